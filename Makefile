@@ -105,7 +105,7 @@ abuse: ## hostile clients at an agent's process, at full strength; prints its pe
 
 .PHONY: bench
 bench: ## run the micro-benchmarks of the hot paths
-	go test -run '^$$' -bench . -benchmem ./director ./director/geo ./dnsserver ./regions/pool
+	go test -run '^$$' -bench . -benchmem ./director ./director/census ./director/geo ./director/mind ./dnsserver ./regions/pool
 
 # The first processor is the name servers'; two minutes to a round of all. CITY names a GeoIP
 # database in MaxMind's City format; without, one is made.

@@ -53,6 +53,7 @@ trusted_proxies: []
 agent:
   name: agent-1          # unique in its region
   region: eu-west        # a DNS label: eu-west.region.<zone>
+  # Where it is: also a cloud provider's region, like aws/eu-west-1, gcp/europe-west4 or azure/northeurope.
   location: {lat: 53.35, lon: -6.26}
 
   # Where clients reach the region. The addresses are what DNS answers.
@@ -72,6 +73,7 @@ agent:
       profile: vllm
       # balance: hash                  (for example)
       # affinity: header:X-Session     (for example; or cookie:NAME, key, uri, client, prompt)
+      # queue_wait: 5s                 (for example; while no region has a free slot: 1ms refuses at once)
     - name: Mistral-7B-Instruct-v0.3
       host: mistral
 

@@ -15,9 +15,11 @@ import (
 	"testing"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 )
@@ -48,12 +50,18 @@ func TestDaemons(t *testing.T) {
 			{"director.yaml", "mountPath: /var/lib/rhumb}", "mountPath: /var/lib/rhumb, readOnly: true}", "can't be written"},
 			{"director.yaml", "director.state", "state/director.state", "its folder is not there"},
 		}},
+		{"journals", checkJournals, []spoilt{
+			{"director.yaml", "path: /var/lib/rhumb/director.journal", "", "keeps no journal"},
+			{"director.yaml", "size: 512MiB", "size: 1GiB", "the journal of 1GiB leaves no room for the state"},
+			{"director.yaml", "{storage: 1Gi}", "{storage: 500Mi}", "the journal of 512MiB leaves no room"},
+		}},
 		{"flags", checkFlags, []spoilt{
 			{"agent.yaml", `"--config"`, `"--conf"`, "rhumb agent has no flag --conf"},
 			{"director.yaml", `"director", "--config"`, `"director", "--verbose", "--config"`, "rhumb director has no flag --verbose"},
 			{"director.yaml", `"director", "--config"`, `"run", "--config"`, "rhumb has no command run"},
 			{"README.md", "keygen gossip", "keygen gosip", "rhumb keygen has no command gosip"},
 			{"README.md", "eu-west --endpoint", "eu-west --endpoints", "rhumb keygen region has no flag --endpoints"},
+			{"check.yaml", "--key-file", "--key", "rhumb check regions has no flag --key"},
 			{"README.md", "--skip-files", "--skip", "rhumb check config has no flag --skip"},
 		}},
 		{"ports", checkPorts, []spoilt{
@@ -91,6 +99,15 @@ func TestDaemons(t *testing.T) {
 			{"triton.yaml", "clusterIP: None", "clusterIP: \"\"", "no headless Service has the name"},
 			{"triton.yaml", "publishNotReadyAddresses: true", "", "leaves out pods that are not ready"},
 			{"triton.yaml", "ipFamilyPolicy: SingleStack", "ipFamilyPolicy: PreferDualStack", "may have two addresses for a pod"},
+		}},
+		{"jobs", checkJobs, []spoilt{
+			{"check.yaml", "- inference.example.com", "- example.com", "asks for the zone example.com, which no director has"},
+			{"check.yaml", "https://rhumb-ns1-admin.", "https://rhumb-ns1.", "the Service rhumb-ns1 has no port 8088"},
+			{"check.yaml", "https://rhumb-ns1-admin.", "https://rhumb-ns2.", "there is no Service rhumb-ns2"},
+			{"check.yaml", "https://rhumb-ns1-admin.", "http://rhumb-ns1-admin.", "asks admin by http, which is served by https"},
+			{"check.yaml", "{key: token, path: token}, ", "", "/etc/rhumb/admin/token: the Secret rhumb-admin is not mounted with such a key"},
+			{"check.yaml", "--key-file=/etc/rhumb/check/key", "--key-file=/etc/rhumb/check/token", "/etc/rhumb/check/token: the Secret rhumb-check"},
+			{"README.md", "DNS:rhumb-ns1-admin.inference.svc", "DNS:rhumb-ns1", "the admin API's certificate is not for rhumb-ns1-admin.inference.svc"},
 		}},
 		{"triton", checkTriton, []spoilt{
 			{"triton.yaml", "--exit-timeout-secs", "--exit-timeout", "Triton has no flag --exit-timeout"},
@@ -142,6 +159,7 @@ type settings struct {
 		TLS    map[string]string
 	}
 	Gossip struct{ Bind string }
+	Zone   struct{ Name string }
 	Agent  *struct {
 		Models []struct {
 			Name  string
@@ -165,6 +183,7 @@ type settings struct {
 		}
 	}
 	Director *struct {
+		Journal  struct{ Path, Size string }
 		DNS      struct{ Listen []string }
 		Redirect struct {
 			Listen []string
@@ -188,7 +207,7 @@ func (w *world) daemons() (all []daemon, found problems) {
 	for _, x := range w.workloads() {
 		for i := range x.pod.Spec.Containers {
 			c := &x.pod.Spec.Containers[i]
-			if !runsRhumb(c) {
+			if !runsRhumb(c) || x.selector == nil {
 				continue
 			}
 			at := slices.Index(c.Args, "--config")
@@ -339,6 +358,33 @@ func checkFiles(w *world) problems {
 	return found
 }
 
+// checkJournals wants a journal of directors that their volume has room for, beside the state.
+func checkJournals(w *world) problems {
+	all, found := w.daemons()
+	for _, d := range all {
+		if d.Director == nil {
+			continue
+		}
+		if d.Director.Journal.Path == "" {
+			found.add(d, "keeps no journal")
+			continue
+		}
+		size, err := resource.ParseQuantity(strings.TrimSuffix(d.Director.Journal.Size, "B"))
+		_, _, mount := d.mounted(d.c, d.Director.Journal.Path)
+		set := get[*appsv1.StatefulSet](w)[d.GetName()]
+		if err != nil || set == nil {
+			found.add(d, "a journal of %q on no volume of its own: %v", d.Director.Journal.Size, err)
+			continue
+		}
+		for _, claim := range set.Spec.VolumeClaimTemplates {
+			if room := claim.Spec.Resources.Requests.Storage(); mount != nil && mount.Name == claim.Name && room.Cmp(size) <= 0 {
+				found.add(d, "the journal of %s leaves no room for the state", d.Director.Journal.Size)
+			}
+		}
+	}
+	return found
+}
+
 // helps are the help texts of our binary's commands.
 var helps sync.Map
 
@@ -466,7 +512,7 @@ func checkProbes(w *world) problems {
 	for _, x := range w.workloads() {
 		for i := range x.pod.Spec.Containers {
 			c := &x.pod.Spec.Containers[i]
-			if c.ReadinessProbe == nil || c.LivenessProbe == nil {
+			if x.selector != nil && (c.ReadinessProbe == nil || c.LivenessProbe == nil) {
 				found.add(x, "%s lacks a probe", c.Name)
 			}
 			for _, p := range probes(c) {

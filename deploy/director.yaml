@@ -46,7 +46,7 @@ fleet:
 zone:
   name: inference.example.com
   serial: 1              # raise it with every change below
-  # ttl: 20s             # of routed answers, 5s to 60s
+  # ttl: 20s             # of routed answers at most, 5s to 60s; shorter the fuller a region is (docs/dns.md)
   ns:
     - {name: ns1, addresses: [192.0.2.1, "2001:db8::1"]}
     - {name: ns2, addresses: [198.51.100.1]}
@@ -59,6 +59,9 @@ zone:
     - {name: api}
     # Its clients are sent nowhere else, whatever happens, and by a policy while there is room.
     - {name: eu, model: llama, only: [eu-west, eu-north], policy: europe}
+    # Its addresses are those of two regions, for clients that try the next one; some then begin
+    # with the second (docs/dns.md).
+    - {name: batch, model: llama, answers: 2}
   # Where clients are to go who are not to go by distance and load alone (docs/policies.md).
   policies:
     - name: europe
@@ -118,14 +121,25 @@ director:
   # Which part of all people a reload may answer otherwise, by any name of the zone: what would
   # move more is not taken over. 1 takes over whatever the configuration says.
   # moves: 0.25
-  # A zone with a new serial is answered by one director first, for this long. If by then more people
-  # than that are answered otherwise than by the zone before, it goes back, and the others never
-  # take it over. 0s: all at once.
+  # One director answers by a changed configuration (or a new GeoIP database) first, for this long. If by
+  # then more people than that are answered otherwise than by the one before, it goes back, and the
+  # others never take it over. 0s: all at once.
   # rollout: 30s
+  # Answer nobody, and compare with who answers today (docs/operating.md). Then dns.listen and
+  # redirect.listen are left out.
+  # shadow:                        (for example)
+  #   name: chat.example.com       (for example) what clients ask for today
+  #   servers: [192.0.2.53:53]     (for example) who answers that, or a resolver that passes client subnets on
+  #   host: "@"                    (for example) which host of the zone is to take its place; "@" is the zone itself
+  #   every: 5m                    # how long it takes to ask for all clients once: 2 questions a second
+  #   regions:                     (for example; where today's addresses are not the agents' endpoints)
+  #     - {name: eu-west, addresses: [203.0.113.7]}
   geo:
     # file: GeoLite2-City.mmdb     (for example; else the built-in country table)
+    correct: true        # networks that regions measure to be elsewhere are answered as there; see docs/data.md
     # Networks that you know better: a /24 or /48 at the finest, none inside of
     # another.
     overrides:
       - {cidr: 203.0.113.0/24, country: JP}
       - {cidr: "2001:db8:100::/40", lat: 37.57, lon: 126.98}
+      - {cidr: 198.51.100.0/24, location: aws/ap-northeast-2}

@@ -15,10 +15,12 @@ import (
 	mrand "math/rand/v2"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -66,8 +68,8 @@ func (c *cluster) command(dir string, words ...string) {
 }
 
 // makeKeys runs the README's rhumb commands that make keys, and makes what it
-// has other tools make.
-func (c *cluster) makeKeys() {
+// has other tools make, for an admin API at an address.
+func (c *cluster) makeKeys(admin string) {
 	c.t.Helper()
 	made := 0
 	for line := range strings.Lines(c.readme) {
@@ -80,8 +82,9 @@ func (c *cluster) makeKeys() {
 		c.t.Fatalf("the README makes only %d keys", made)
 	}
 	c.write(filepath.Join(c.keys, "admin.token"), c.token+"\n")
+	c.write(filepath.Join(c.keys, "check.key"), "an API key\n")
 	for _, name := range []string{"admin", "route", "inference"} {
-		cert, key := certificate(c.t)
+		cert, key := certificate(c.t, admin)
 		c.write(filepath.Join(c.keys, name+".crt"), cert)
 		c.write(filepath.Join(c.keys, name+".key"), key)
 	}
@@ -97,14 +100,14 @@ func (c *cluster) write(file, text string) {
 	}
 }
 
-// certificate is one that nobody trusts.
-func certificate(t *testing.T) (cert, key string) {
+// certificate is one of an address that nobody trusts by itself.
+func certificate(t *testing.T, address string) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour)}
+	x := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.ParseIP(address)}}
 	der, err := x509.CreateCertificate(rand.Reader, x, x, &private.PublicKey, private)
 	if err != nil {
 		t.Fatal(err)
@@ -233,6 +236,43 @@ func (c *cluster) probed(d *daemon, p *corev1.Probe, at string) {
 	}, fmt.Sprintf("%s answers its probe %s", d.GetName(), p.HTTPGet.Path))
 }
 
+// checkRegions runs the job that asks regions, once, by a director's admin API at an address. No name leads
+// to the region here, which is a result, too.
+func (c *cluster) checkRegions(at string) {
+	c.t.Helper()
+	var told atomic.Pointer[string]
+	gateway := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		text := string(body)
+		told.Store(&text)
+	}))
+	defer gateway.Close()
+	for _, x := range c.workloads() {
+		if x.selector != nil {
+			continue
+		}
+		d := daemon{workload: x, c: &x.pod.Spec.Containers[0]}
+		root := c.mount(&d)
+		var args []string
+		for _, arg := range d.c.Args {
+			flag, value, _ := strings.Cut(arg, "=")
+			switch {
+			case flag == "--admin":
+				arg = flag + "=https://" + at + ":8088"
+			case flag == "--metrics":
+				arg = flag + "=" + gateway.URL
+			case strings.HasPrefix(value, "/"):
+				arg = flag + "=" + root + value
+			}
+			args = append(args, arg)
+		}
+		out, err := exec.CommandContext(c.t.Context(), c.rhumb, append(args, "--resolver="+at+":1")...).CombinedOutput()
+		if err == nil || told.Load() == nil || !strings.Contains(string(out), "eu-west  llama") || !strings.Contains(*told.Load(), "rhumb_check_ok") {
+			c.t.Errorf("%s: %v\n%s", x, err, out)
+		}
+	}
+}
+
 // TestLive starts the daemons with the manifests' configurations and looks
 // whether their probes answer, they find each other, and the metrics by which
 // Triton is scaled are there.
@@ -253,12 +293,12 @@ func TestLive(t *testing.T) {
 	if err := os.MkdirAll(c.keys, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	c.makeKeys()
+	pod, director, agent := address(t), address(t), address(t)
+	c.makeKeys(director)
 	all, found := w.daemons()
 	if len(found) > 0 || len(all) != 2 {
 		t.Fatalf("%d daemons, %v", len(all), found)
 	}
-	pod, director, agent := address(t), address(t), address(t)
 	c.process(nil, "pod", "--listen", pod+":8000", "--metrics-listen", pod+":8002", "--model", "llama")
 	for i := range all {
 		d := &all[i]
@@ -302,9 +342,15 @@ func TestLive(t *testing.T) {
 	}
 	ok("the region is ready", "http://"+agent+":8000/v2/health/ready", "", "")
 	ok("the director has heard of it", "https://"+director+":8088/api/v1/regions", c.token, `"state":"ready"`)
+	regionstest.Eventually(t, patience, func() bool {
+		at := time.Now().UTC().Format(time.RFC3339Nano)
+		status, _ := c.ask("https://"+director+":8088/api/v1/explain?client=192.0.2.1&model=llama&at="+at, c.token)
+		return status == http.StatusOK
+	}, "the director says where a client went a moment ago")
 	if status, body := c.ask("https://"+agent+":8088/metrics", ""); status != http.StatusUnauthorized {
 		t.Errorf("metrics without the token: %d %s", status, body)
 	}
+	c.checkRegions(director)
 
 	w.series = ok("the agent has a demand", "https://"+agent+":8088/metrics", c.token, "rhumb_scale_demand_slots{") +
 		ok("the pod has metrics", "http://"+pod+":8002/metrics", "", "nv_")

@@ -11,6 +11,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -30,6 +31,7 @@ var kinds = map[string]func() metav1.Object{
 	"v1/ServiceAccount":                        func() metav1.Object { return new(corev1.ServiceAccount) },
 	"apps/v1/Deployment":                       func() metav1.Object { return new(appsv1.Deployment) },
 	"apps/v1/StatefulSet":                      func() metav1.Object { return new(appsv1.StatefulSet) },
+	"batch/v1/CronJob":                         func() metav1.Object { return new(batchv1.CronJob) },
 	"autoscaling/v2/HorizontalPodAutoscaler":   func() metav1.Object { return new(autoscalingv2.HorizontalPodAutoscaler) },
 	"networking.k8s.io/v1/Ingress":             func() metav1.Object { return new(networkingv1.Ingress) },
 	"networking.k8s.io/v1/NetworkPolicy":       func() metav1.Object { return new(networkingv1.NetworkPolicy) },
@@ -122,7 +124,7 @@ func get[T metav1.Object](w *world) map[string]T {
 // workload is what makes pods.
 type workload struct {
 	object
-	selector *metav1.LabelSelector
+	selector *metav1.LabelSelector // nil of a job, which ends by itself
 	pod      corev1.PodTemplateSpec
 	claims   []string // volumes of its own
 }
@@ -140,6 +142,8 @@ func (w *world) workloads() []workload {
 				x.claims = append(x.claims, c.Name)
 			}
 			out = append(out, x)
+		case *batchv1.CronJob:
+			out = append(out, workload{o, nil, t.Spec.JobTemplate.Spec.Template, nil})
 		}
 	}
 	return out
@@ -287,7 +291,7 @@ func TestManifestsDecode(t *testing.T) {
 	}
 	for _, kind := range []string{
 		"Deployment", "StatefulSet", "ConfigMap", "PodDisruptionBudget", "NetworkPolicy", "HorizontalPodAutoscaler",
-		"ClusterIP", "NodePort", "LoadBalancer", "Ingress", "ServiceAccount", "Role", "RoleBinding",
+		"CronJob", "ClusterIP", "NodePort", "LoadBalancer", "Ingress", "ServiceAccount", "Role", "RoleBinding",
 	} {
 		if !have[kind] {
 			t.Errorf("there is no %s", kind)

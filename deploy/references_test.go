@@ -135,7 +135,7 @@ func checkSelectors(w *world) (found problems) {
 		own := func(s *metav1.LabelSelector) bool {
 			return slices.ContainsFunc(w.selects(s), func(y workload) bool { return y.object == x.object })
 		}
-		if !own(x.selector) {
+		if x.selector != nil && !own(x.selector) {
 			found.add(x, "does not select its own pods")
 		}
 		for _, c := range x.pod.Spec.TopologySpreadConstraints {

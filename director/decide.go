@@ -2,6 +2,7 @@ package director
 
 import (
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -22,6 +23,9 @@ type Decision struct {
 	// Wide is set where every client of the cell gets the same answer, so that
 	// it holds for the client's whole scope; else it holds for the unit.
 	Wide bool
+	// Halved is set where a resolver is told of the first two candidates alike, so that half of its
+	// clients begin at each.
+	Halved bool
 	// AllLost is set where no region is fit and the answer is a guess.
 	AllLost bool
 	// Barred is set where an operator drains every candidate.
@@ -50,15 +54,21 @@ type Candidate struct {
 type Drawn struct {
 	Client regions.Client // of a cell that the table knows
 	Region regions.ID
-	Wide   bool // as a decision's
+	Beside regions.ID // another one that the answer names alike; empty if there is none
+	Wide   bool       // as a decision's
 	TTL    time.Duration
 
 	service *Service
 	row     *row
 	first   uint16
+	second  uint16             // that is told alike, or [None]
+	scout   bool               // the client goes where its cell's scouts do
 	pin     *override.Override // of this client; nil if there is none
 	led     bool               // the client goes where its pin leads
 }
+
+// Led reports whether the client goes where an operator has pinned it to.
+func (d *Drawn) Led() bool { return d.led }
 
 // Scope is the block of clients for all of which the answer holds.
 func (d *Drawn) Scope() netip.Prefix {
@@ -78,8 +88,7 @@ func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool
 	}
 	c, ok := t.cells[client.Cell]
 	if !ok {
-		client.Cell = regions.UnknownCell
-		if c, ok = t.cells[client.Cell]; !ok {
+		if client.Cell, c, ok = t.instead(client.Cell); !ok {
 			return Drawn{}, false
 		}
 	}
@@ -87,19 +96,36 @@ func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool
 	if len(r.ranked) == 0 {
 		return Drawn{}, false
 	}
-	drawn := Drawn{Client: client, Wide: r.pure, TTL: s.ttl, service: s, row: r, first: r.buckets[Bucket(model, client.Unit)]}
+	drawn := Drawn{Client: client, Wide: r.pure, service: s, row: r, first: r.buckets[Bucket(model, client.Unit)], second: None}
 	if client.Turn > 0 && r.turns != nil {
-		drawn.first = r.turns[TurnBucket(model, client.Unit, client.Turn)]
-		drawn.TTL = s.AnswerTTL(true)
+		split := s.Split(c)
+		drawn.first, drawn.second = split.Turn(TurnBucket(model, client.Unit, client.Turn))
+	}
+	if r.scouts > 0 && client.Turn == 0 { // who stands for many is no scout
+		drawn.scouts()
 	}
 	if len(t.pins) > 0 {
-		drawn.pin, drawn.Client.Scope = override.PinOf(t.pins, client.Unit, client.Scope)
+		drawn.pin, drawn.Client.Scope = override.PinOf(t.pins, client.Unit, drawn.Client.Scope)
 		if i, ok := t.leads(drawn.pin, s); ok {
-			drawn.first, drawn.led, drawn.Wide = i, true, true
+			drawn.first, drawn.second, drawn.led, drawn.Wide = i, None, true, true
 		}
 	}
-	drawn.Region = t.Regions[drawn.first].ID
+	if drawn.second != None {
+		drawn.Beside = t.Regions[drawn.second].ID
+	}
+	drawn.Region, drawn.TTL = t.Regions[drawn.first].ID, s.AnswerTTL(drawn.first, client.Turn > 0 && r.turns != nil)
 	return drawn, true
+}
+
+// scouts sends a client where its cell's scouts go if it is one, else it has the answer hold for no scout.
+func (d *Drawn) scouts() {
+	scout, scope := regions.Scout(d.Client.Unit)
+	if scope > d.Client.Scope.Bits() {
+		d.Client.Scope, _ = d.Client.Unit.Addr().Prefix(scope) // no more than the unit has
+	}
+	if scout {
+		d.first, d.scout = d.row.scouts-1, true
+	}
 }
 
 // Split is how the clients of a cell are divided for a service, which is what [Draw] goes by:
@@ -107,11 +133,13 @@ func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool
 type Split struct {
 	// Draw is by [Bucket]. It is nil where no region has the service.
 	Draw *[rowEntries]uint16
-	// Turns is by [TurnBucket], for clients with a turn; nil if they are drawn as others are.
+	// Turns is by [TurnBucket], for clients with a turn; nil if they are drawn as others are. They are told of
+	// two regions: see [Split.Turn].
 	Turns *[rowEntries]uint16
 	// Ranked are the regions of the service in the order of failover.
 	Ranked []uint16
-	Wide   bool // all clients get the same region
+	Wide   bool // all clients get the same region, but for scouts: see [Split.Scout]
+	scouts uint16
 }
 
 // Split is that of a cell of the service, by the cell's index in the plan's inputs.
@@ -120,25 +148,47 @@ func (s *Service) Split(cell int) Split {
 	if len(r.ranked) == 0 {
 		return Split{}
 	}
-	return Split{(*[rowEntries]uint16)(r.buckets), (*[rowEntries]uint16)(r.turns), r.ranked, r.pure}
+	return Split{(*[rowEntries]uint16)(r.buckets), (*[rowEntries]uint16)(r.turns), r.ranked, r.pure, r.scouts}
 }
 
-// AnswerTTL is for how long the service's answers live, and those that are given in turns.
-func (s *Service) AnswerTTL(turns bool) time.Duration {
-	if turns {
-		return min(s.ttl, TurnEvery)
+// None is the index of no region.
+const None = math.MaxUint16
+
+// Turn are the two regions that an answer in turn names alike: a resolver gives its clients the addresses in
+// any order, so that half of them begin at each. The second is [None] if all are for the first.
+func (s *Split) Turn(bucket int) (first, second uint16) {
+	if first, second = s.Turns[bucket], s.Turns[bucket^half]; first == second {
+		second = None
 	}
-	return s.ttl
+	return first, second
 }
 
-// Cell is the index of a cell in the plan's inputs, or of the unknown one for cells that it did
-// not have; false if it had neither.
+// AnswerTTL is for how long answers live that name a region first, by its index in [Table.Regions]; in
+// turns they are given to those who stand for many.
+func (s *Service) AnswerTTL(region uint16, turns bool) time.Duration {
+	if turns {
+		return min(s.ttl[region], TurnEvery)
+	}
+	return s.ttl[region]
+}
+
+// Cell is the index of a cell in the plan's inputs, or for cells that it did not have of where they are
+// at home, or of the unknown one; false if it had none of them.
 func (t *Table) Cell(id regions.CellID) (int, bool) {
 	c, ok := t.cells[id]
 	if !ok {
-		c, ok = t.cells[regions.UnknownCell]
+		_, c, ok = t.instead(id)
 	}
 	return c, ok
+}
+
+// instead is the cell that stands for one which the plan's inputs did not have.
+func (t *Table) instead(id regions.CellID) (regions.CellID, int, bool) {
+	if c, ok := t.cells[id.Home()]; ok {
+		return id.Home(), c, true
+	}
+	c, ok := t.cells[regions.UnknownCell]
+	return regions.UnknownCell, c, ok
 }
 
 // Pins are operators' words that send clients to a region, for whom splits do not hold.
@@ -152,19 +202,32 @@ func Decide(t *Table, model regions.ModelName, client regions.Client) (Decision,
 	if !ok {
 		return Decision{}, false
 	}
-	s, r, first := drawn.service, drawn.row, drawn.first
-	d := Decision{
-		ID: decisionID(t, model, drawn.Client), Model: model, Client: drawn.Client, TTL: drawn.TTL,
-		Wide: drawn.Wide, AllLost: s.AllLost, Barred: s.Barred,
-		Candidates: make([]Candidate, 0, len(r.ranked)),
+	return drawn.decision(t, model), true
+}
+
+// decision is the long form, with those that would follow and the reasons.
+func (d *Drawn) decision(t *Table, model regions.ModelName) Decision {
+	s, r := d.service, d.row
+	out := Decision{
+		ID: decisionID(t, model, d.Client), Model: model, Client: d.Client, TTL: d.TTL,
+		Wide: d.Wide, AllLost: s.AllLost, Barred: s.Barred,
+		Halved: d.second != None, Candidates: make([]Candidate, 0, len(r.ranked)),
 	}
-	d.Candidates = append(d.Candidates, candidate(t, s, r, first, drawn.reason(t)))
+	out.Candidates = append(out.Candidates, candidate(t, s, r, d.first, d.reason(t)))
+	if out.Halved {
+		out.Candidates = append(out.Candidates, candidate(t, s, r, d.second, drawReason(t, s, r, d.second)))
+	}
 	for _, i := range r.ranked {
-		if i != first {
-			d.Candidates = append(d.Candidates, candidate(t, s, r, i, rankReason(t, s, i)))
+		if i == d.first || i == d.second {
+			continue
 		}
+		reason := rankReason(t, s, i)
+		if i+1 == r.scouts {
+			reason += "; " + scouting
+		}
+		out.Candidates = append(out.Candidates, candidate(t, s, r, i, reason))
 	}
-	return d, true
+	return out
 }
 
 func candidate(t *Table, s *Service, r *row, i uint16, reason string) Candidate {
@@ -172,6 +235,19 @@ func candidate(t *Table, s *Service, r *row, i uint16, reason string) Candidate 
 		Region: t.Regions[i].ID, Endpoints: t.Regions[i].Endpoints,
 		RTT: r.rtt[i], Wait: s.Supply[i].Wait, State: t.Regions[i].Verdict.State, Reason: reason,
 	}
+}
+
+// Beside are the regions, by index into [Table.Regions], that clients of a service can be told of
+// beside the one that each is sent to. Who is told of two may begin with either, so it is for those alone
+// that are well and have room, and not where an operator or a policy says who goes where.
+func (t *Table) Beside(s *Service) []bool {
+	out := make([]bool, len(t.Regions))
+	for i, have := range s.Supply {
+		p := &t.Regions[i]
+		well := have.Tier == Fit && p.Verdict.State == Ready && p.Verdict.Aside == 0 && have.Load < have.Target()
+		out[i] = well && s.pinned < 0 && !s.steered() && t.Orders.Weighed(p.ID) == nil
+	}
+	return out
 }
 
 // leads is where a pin of clients leads for a service, if the region is as fit as any.
@@ -183,12 +259,18 @@ func (t *Table) leads(pin *override.Override, s *Service) (uint16, bool) {
 	return uint16(max(0, i)), i >= 0 && s.Supply[i].Tier <= Shaky && s.Supply[i].Tier == s.best()
 }
 
+// scouting is why scouts go where they do.
+var scouting = fmt.Sprintf("one network in %d is sent here until it is known how near it is", regions.Scouts)
+
 // reason is why the client gets this region.
 func (d *Drawn) reason(t *Table) string {
 	if d.led {
 		return "the client is pinned here " + d.pin.By()
 	}
 	reason := drawReason(t, d.service, d.row, d.first)
+	if d.scout {
+		reason = "it may be the nearest: " + scouting
+	}
 	if o := t.Orders.Frozen(); o != nil {
 		reason += "; the plan is frozen " + o.By()
 	}
@@ -216,6 +298,8 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 		return "the nearest is full, this is the client's share of the rest"
 	case r.apart(first):
 		return "as near as others as far as is known, the client's share"
+	case !r.pure && weighed != nil:
+		return fmt.Sprintf("nearest, with a weight of %g%% %s", float64(weighed.Weight)/10, weighed.By())
 	case !r.pure:
 		return "nearest, shared with others for capacity"
 	default:
@@ -243,6 +327,9 @@ func (s *Service) nearest(r *row) uint16 {
 func rankReason(t *Table, s *Service, i uint16) string {
 	switch s.Supply[i].Tier {
 	case Fit:
+		if s.steered() {
+			return "next by the policy of the host " + s.host.Label
+		}
 		return "next in distance and wait"
 	case Closed:
 		return t.Regions[i].Verdict.Reason
@@ -268,6 +355,11 @@ type Explanation struct {
 	// each region has.
 	Bucket int
 	Shares map[regions.ID]int
+	// Turns is set where the client is told the regions in turn, each as often as it has
+	// shares: it gets another bucket every [TurnEvery].
+	Turns bool
+	// Stays is set where load sends the client nowhere else: an operator has pinned it, or has frozen the plan.
+	Stays bool
 	// Supply is what each region had for the model when the plan was made.
 	Supply map[regions.ID]Supply
 }
@@ -275,13 +367,17 @@ type Explanation struct {
 // Explain makes a client's decision and shows what it rests on. It is false
 // where [Decide] is.
 func Explain(t *Table, model regions.ModelName, client regions.Client) (Explanation, bool) {
-	d, ok := Decide(t, model, client)
+	drawn, ok := Draw(t, model, client)
 	if !ok {
 		return Explanation{}, false
 	}
+	d, s, r := drawn.decision(t, model), drawn.service, drawn.row
 	e := Explanation{Decision: d, Bucket: Bucket(model, client.Unit), Shares: map[regions.ID]int{}, Supply: map[regions.ID]Supply{}}
-	s := t.Services[model]
-	for _, i := range s.rows[t.cells[d.Client.Cell]].buckets {
+	e.Stays = drawn.led || s.pinned >= 0 || t.Orders.Frozen() != nil
+	if e.Turns = client.Turn > 0 && r.turns != nil && !d.Wide; e.Turns { // a pin is wide
+		e.Bucket = TurnBucket(model, client.Unit, client.Turn)
+	}
+	for _, i := range r.buckets {
 		e.Shares[t.Regions[i].ID]++
 	}
 	for i, have := range s.Supply {

@@ -76,7 +76,7 @@ func TestNearlyOptimal(t *testing.T) {
 		type point struct{ x, y float64 }
 		at := func() point { return point{g.Float64() * 200, g.Float64() * 100} } // ms of way
 		places := make([]point, n)
-		f := flow{usable: make([]bool, n), held: make([]bool, n), cap: make([]microSlots, n), stray: make([]microSlots, n), also: make([]microSlots, n)}
+		f := flow{usable: make([]bool, n), aside: make([]regions.Permille, n), cap: make([]microSlots, n), stray: make([]microSlots, n), also: make([]microSlots, n)}
 		room, total := make([]int64, n), int64(0)
 		for r := range places {
 			places[r], f.usable[r], f.cap[r] = at(), true, microSlots(100+g.IntN(1000))*1_000_000

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"math"
 	"math/bits"
 	"slices"
 	"sort"
@@ -13,49 +14,6 @@ import (
 // spills: below it queues are short whatever the arrivals' burstiness, and what
 // is left takes the load that moves when a region fails.
 const supplyTarget = 850_000 // millionths
-
-// shedWithin is from the load at which a region gets fewer new clients to that at which it gets
-// none. Of 15, 25 and 30 points, 15 had the lowest TTFT p99 by DNS alone in crowds and when GPUs go;
-// less was not tried.
-const shedWithin = 150_000 // millionths
-
-// shedAfter is how many requests more than that a region has before it gets fewer: with three the
-// plans of some fleets at rest turned with what comes and goes by chance. shedSlots is how many
-// slots a region needs for it: in smaller ones the clients of one resolver are too much or nothing.
-const (
-	shedAfter = 5
-	shedSlots = 40
-)
-
-// open is which part of each region's capacity is for new clients, in millionths: all of it up
-// to the target or, if that is more, to what the tier's regions have together; from there on less.
-// Those that are held stand back from that: others are to be fuller instead of sending clients to
-// and fro between them.
-//
-// The split is right for a load that stays and is known. This mends, within a TTL, what it can't
-// know: a crowd that has just come, a backlog from before GPUs were lost, clients that follow no
-// answer. NS1 sheds load by such a ramp, too, but wherever all are as full.
-func (p *planner) open(all []Supply, best Tier) []int64 {
-	var load, capacity int64
-	for i, have := range all {
-		if have.Tier != best {
-			continue
-		}
-		if load += int64(have.Load); !p.places[i].Verdict.Held {
-			capacity += int64(have.Capacity)
-		}
-	}
-	from := max(supplyTarget, mulDiv(load, million, max(1, capacity)))
-	out := make([]int64, len(all))
-	for i, have := range all {
-		full := mulDiv(int64(have.Load), million, max(1, int64(have.Capacity)))
-		from := from + mulDiv(int64(regions.Slots(shedAfter)), million, max(1, int64(have.Capacity)))
-		if out[i] = million; !p.in.Settled && have.Capacity >= regions.Slots(shedSlots) {
-			out[i] -= min(million, mulDiv(max(0, full-from), million, shedWithin))
-		}
-	}
-	return out
-}
 
 // microSlots are thousandths of a milli-slot: fine enough to split what a cell
 // with hardly any demand has over many regions.
@@ -87,19 +45,23 @@ func mulDiv(a, b, c int64) int64 {
 
 // flow splits the demand of each cell over regions.
 type flow struct {
-	pace   pace               // of the regions' slots, by which cap, demand and load are alike
-	cost   [][]regions.Micros // per cell and region
-	usable []bool             // per region: takes part at all
-	held   []bool             // per region: has only what others have no room for
-	cap    []microSlots       // per region
-	demand []microSlots       // per cell
-	stray  []microSlots       // per region: what is there beside what is sent there
-	also   []microSlots       // per region: what others send there
-	lead   [][]int64          // per cell and region: how clients begin where a policy says so, in millionths
-	x      [][]part
-	load   []microSlots // per region, the sum of x
-	home   []microSlots // per region, what it would have if all had room
-	free   []int        // the cells whose clients are as far from all regions
+	pace    pace               // of the regions' slots, by which cap, demand and load are alike
+	cost    [][]regions.Micros // per cell and region
+	closest []int              // per cell: the only cheapest region, -1 if there are several; nil if that is not known
+	usable  []bool             // per region: takes part at all
+	aside   []regions.Permille // per region: which part of its room is for what others have none for
+	last    regions.Permille   // the most of that of any
+	spared  bool               // held regions have nobody, since the others have room for all
+	cap     []microSlots       // per region
+	slots   []microSlots       // per region: the same while none sheds clients
+	demand  []microSlots       // per cell
+	stray   []microSlots       // per region: what is there beside what is sent there
+	also    []microSlots       // per region: what others send there
+	lead    [][]int64          // per cell and region: how clients begin where a policy says so, in millionths
+	x       [][]part
+	load    []microSlots // per region, the sum of x
+	home    []microSlots // per region, what it would have if all had room
+	free    []int        // the cells whose clients are as far from all regions
 }
 
 type part = market.Part[microSlots]
@@ -184,48 +146,86 @@ func (f *flow) fill(amount microSlots, most []microSlots) []part {
 }
 
 // rooms are what regions can have: their targets, and more where all of them have not enough
-// with that, so that all are as full. Held ones have what the others have no room for. It is nil
-// if there is hardly any capacity.
+// with that, so that all are as full. Those that stand aside have less by that part, as far as the
+// others have room for it. It is nil if there is hardly any capacity.
 func (f *flow) rooms() []microSlots {
 	var demand microSlots
 	for _, load := range f.load {
 		demand += load
 	}
+	f.last = 0
+	for r, ok := range f.usable {
+		if ok {
+			f.last = max(f.last, f.aside[r])
+		}
+	}
+	f.spared = f.spares(demand)
 	const most = 2000 * million // so many times overfull is as bad as any more
 	level := supplyTarget + int64(sort.Search(most-supplyTarget, func(more int) bool {
-		level := supplyTarget + int64(more)
-		return f.beyond(f.beyond(demand, level, false), level, true) == 0
+		return f.fit(demand, supplyTarget+int64(more))
 	}))
 	if level == most {
 		return nil
 	}
-	left := f.beyond(demand, level, false)
-	behind := demand - f.beyond(demand, level, true)
-	out := make([]microSlots, len(f.cap))
+	out, back := make([]microSlots, len(f.cap)), make([]microSlots, len(f.cap))
 	for r := range out {
-		if out[r] = f.room(r, level); f.held[r] && behind > 0 {
-			out[r] = min(out[r], microSlots(mulDiv(int64(out[r]), int64(left), int64(behind)))+1) // rounded up
+		out[r] = f.room(r, level)
+		back[r] = microSlots(mulDiv(int64(out[r]), int64(f.aside[r]), int64(regions.Whole)))
+	}
+	spare, wanted := sum(out)-demand, sum(back)
+	for r := range out {
+		if back[r] > 0 {
+			out[r] -= microSlots(mulDiv(int64(back[r]), int64(min(spare, wanted)), int64(wanted)))
 		}
 	}
 	return out
 }
 
-// beyond is what of an amount all held regions, or all others, have no room for.
-func (f *flow) beyond(amount microSlots, level int64, held bool) microSlots {
-	for r := range f.cap {
-		if f.held[r] == held {
-			amount -= min(amount, f.room(r, level))
+// spares reports whether some regions are held and the others have room for a demand. One that is full just now and
+// sheds clients has as much as ever: its clients are for the others, and no reason to send them to a held one.
+func (f *flow) spares(demand microSlots) bool {
+	some := false
+	for r, ok := range f.usable {
+		some = some || ok && f.held(r)
+	}
+	for r, ok := range f.usable {
+		if some && ok && !f.held(r) {
+			demand -= min(demand, max(0, f.slots[r].part(f.first(r))-f.stray[r]-f.also[r]))
 		}
 	}
-	return amount
+	return some && demand == 0
+}
+
+// sum adds up amounts that are not negative; one beyond int64 saturates.
+func sum(all []microSlots) microSlots {
+	var out microSlots
+	for _, x := range all {
+		out += min(x, math.MaxInt64-out)
+	}
+	return out
+}
+
+// fit reports whether all regions have room for a demand when they are filled to a share of their
+// capacity.
+func (f *flow) fit(demand microSlots, level int64) bool {
+	for r := range f.cap {
+		demand -= min(demand, f.room(r, level))
+	}
+	return demand == 0
 }
 
 // room is what a region can have when it is filled to a share of its capacity.
 func (f *flow) room(r int, level int64) microSlots {
-	if !f.usable[r] {
+	if !f.usable[r] || f.spared && f.held(r) {
 		return 0
 	}
-	return max(0, f.cap[r].part(level)-f.stray[r]-f.also[r])
+	return max(0, f.cap[r].part(max(level, f.first(r)))-f.stray[r]-f.also[r])
+}
+
+// first is to which part of its capacity a region is filled, in millionths, before one that stands more aside
+// has any clients: up to the last slot for one that is held. Who comes to that is likely to be lost with it.
+func (f *flow) first(r int) int64 {
+	return supplyTarget + (million-supplyTarget)*int64(f.last-f.aside[r])/int64(regions.Whole)
 }
 
 // start gives each cell to its cheapest region; where several are equally cheap
@@ -247,9 +247,9 @@ func (f *flow) start() {
 		}
 		rest := d
 		for i, r := range near {
-			amount := microSlots(mulDiv(int64(d), parts[i], total))
-			if i == len(near)-1 {
-				amount = rest
+			amount := rest
+			if i < len(near)-1 {
+				amount = microSlots(mulDiv(int64(d), parts[i], total))
 			}
 			if rest -= amount; amount > 0 {
 				f.x[c] = append(f.x[c], part{Region: r, Amount: amount})
@@ -259,13 +259,16 @@ func (f *flow) start() {
 	}
 }
 
+// held reports whether a region has only what others have no room for.
+func (f *flow) held(r int) bool { return f.aside[r] == regions.Whole }
+
 // begun is how many regions have clients before any has too much.
 func (f *flow) begun() int {
 	all, held := 0, 0
 	for r, ok := range f.usable {
 		if ok {
 			all++
-			if f.held[r] {
+			if f.held(r) {
 				held++
 			}
 		}
@@ -276,7 +279,7 @@ func (f *flow) begun() int {
 	return all - held
 }
 
-// begin is where a cell's clients go while all have room, and in which proportion.
+// begin is where a cell's clients go while all have room, and in which proportion if that is several regions.
 func (f *flow) begin(c int) (to []int, parts []int64) {
 	if f.lead != nil {
 		for r, part := range f.lead[c] {
@@ -286,7 +289,9 @@ func (f *flow) begin(c int) (to []int, parts []int64) {
 		}
 	}
 	if to == nil {
-		to = f.nearest(c)
+		if to = f.nearest(c); len(to) == 1 {
+			return to, nil
+		}
 		for _, r := range to {
 			parts = append(parts, max(1, int64(f.cap[r])))
 		}
@@ -296,6 +301,11 @@ func (f *flow) begin(c int) (to []int, parts []int64) {
 
 // nearest are a cell's cheapest regions. Held ones are only where there are no others.
 func (f *flow) nearest(c int) []int {
+	if f.closest != nil {
+		if r := f.closest[c]; r >= 0 && f.usable[r] && !f.held(r) {
+			return f.closest[c : c+1]
+		}
+	}
 	if near := f.cheapest(c, false); len(near) > 0 {
 		return near
 	}
@@ -306,7 +316,7 @@ func (f *flow) cheapest(c int, held bool) []int {
 	var near []int
 	for r, ok := range f.usable {
 		switch {
-		case !ok || f.held[r] != held:
+		case !ok || f.held(r) != held:
 		case len(near) == 0 || f.cost[c][r] < f.cost[c][near[0]]:
 			near = append(near[:0], r)
 		case f.cost[c][r] == f.cost[c][near[0]]:
@@ -317,7 +327,7 @@ func (f *flow) cheapest(c int, held bool) []int {
 }
 
 // weigh leaves each region only its weight's share of what it was given; the highest
-// weight counts as the whole. The rest is split over the regions of that weight.
+// weight counts as the whole. The rest is split over the regions of that weight. Those of none stand aside.
 func (f *flow) weigh(weights []regions.Permille) {
 	var top regions.Permille
 	for r, ok := range f.usable {
@@ -327,7 +337,7 @@ func (f *flow) weigh(weights []regions.Permille) {
 	}
 	takers, some := make([]bool, len(f.usable)), false
 	for r, ok := range f.usable {
-		takers[r] = ok && weights[r] == top
+		takers[r] = ok && (weights[r] == top || weights[r] == 0)
 		some = some || ok && !takers[r]
 	}
 	if !some {

@@ -37,7 +37,7 @@ func TestARegionThatFlaps(t *testing.T) {
 				}
 				w.in.Control.Verdicts = Judge(w.heard("us", epoch.Add(at)).inputs(), epoch.Add(at))
 				v := w.in.Control.Verdicts[0]
-				if now := v.State == Ready && !v.Held; now != home {
+				if now := v.State == Ready && !v.Held(); now != home {
 					home = now
 					got = append(got, int(at/time.Second))
 				}
@@ -63,7 +63,7 @@ func TestWhoLosesAllHoldsNone(t *testing.T) {
 		}
 		w.in.Control.Verdicts = Judge(w.inputs(), now)
 		for i, v := range w.in.Control.Verdicts {
-			if (v.State == Lost) != lost[i] || v.Held {
+			if (v.State == Lost) != lost[i] || v.Held() {
 				t.Errorf("minute %d: %+v", at, v)
 			}
 		}
@@ -80,7 +80,8 @@ func TestAHeldRegionHasWhatOthersCantTake(t *testing.T) {
 		min, max int // of the buckets of its own cell
 	}{
 		{name: "others have room", load: 50},
-		{name: "others have a little more than they should", load: 95, min: all / 20, max: all / 6},
+		{name: "others have room up to the last slot", load: 99},
+		{name: "others have a little more than they can", load: 110, min: all / 20, max: all / 6},
 		{name: "others are full", load: 150, min: all / 10, max: all},
 		{name: "others are lost", load: 50, lost: true, min: all, max: all},
 	} {
@@ -95,6 +96,40 @@ func TestAHeldRegionHasWhatOthersCantTake(t *testing.T) {
 			table := w.plan(epoch.Add(wellHeard))
 			if got := share(table, "llama", 0, "eu"); got < c.min || got > c.max {
 				t.Errorf("it has %d of %d of its own cell, want %d to %d", got, all, c.min, c.max)
+			}
+		})
+	}
+}
+
+// TestClientsComeBackByAndBy: a region that was held has its clients again within half a minute,
+// ever more of them, as far as the others have room for the rest.
+func TestClientsComeBackByAndBy(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		load uint32 // in the other region, of 100 slots
+		full bool   // so that clients can't wait there
+	}{{name: "others have room", load: 50}, {name: "others are full", load: 150, full: true}} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld().region("eu", 0, model("llama", 100, 0, 0)).region("us", 9, model("llama", 100, c.load, 0))
+			w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 1_000_000}}
+			w.probe("eu", 0, 5).probe("us", 0, 5)
+			control := Control{Verdicts: []Verdict{{Region: "eu", State: Ready, Losses: 1, Back: epoch}}}
+			before := 0
+			for at := DefaultHold; at <= DefaultHold+returnOver; at += returnOver / 5 {
+				now := epoch.Add(at)
+				w.in.Control = control
+				got := share(w.heard("eu", now).heard("us", now).plan(now), "llama", 0, "eu")
+				room := int(supplyTarget/10_000) * int(at-DefaultHold) / int(returnOver)
+				part := min(rowEntries, rowEntries*room/int(c.load))
+				switch {
+				case got < before:
+					t.Errorf("%v after its return it has %d of its clients, and had %d", at, got, before)
+				case c.full && got < rowEntries/3:
+					t.Errorf("%v after its return it has %d of its clients, while there is no room elsewhere", at, got)
+				case !c.full && (got < part-rowEntries/10 || got > part+rowEntries/10):
+					t.Errorf("%v after its return it has %d of its clients, want about %d", at, got, part)
+				}
+				before = got
 			}
 		})
 	}

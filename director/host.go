@@ -16,6 +16,9 @@ type Host struct {
 	Only []regions.ID
 	// Policy is where its clients go while there is room; nil is by distance.
 	Policy *policy.Tree
+	// Places is how many regions DNS names at a time, for clients that try the next address when one
+	// does not answer; 0 is one. No plan depends on it.
+	Places int
 	// Speaks is set if its rules are the model's own: those for who asks for the model by its
 	// name alone.
 	Speaks bool
@@ -126,10 +129,19 @@ const step regions.Micros = 1e9
 // steer has a host's policy say where each cell's clients begin, and what other regions cost
 // them. Held regions stand behind all others.
 func (p *planner) steer(h *Host, f *flow) {
+	f.closest = nil
 	f.cost, f.lead = make([][]regions.Micros, len(p.in.Cells)), make([][]int64, len(p.in.Cells))
-	left := make([]bool, len(p.places))
+	left, prices := make([]bool, len(p.places)), make([]regions.Micros, len(p.places))
+	for id, price := range h.Policy.Prices() {
+		if i := indexOf(p.places, id); i >= 0 {
+			prices[i] = price
+		}
+	}
 	for c := range p.in.Cells {
 		f.cost[c] = slices.Clone(p.rtt[c])
+		for i, price := range prices {
+			f.cost[c][i] += price
+		}
 		ask := policy.Asker{
 			Cell: p.in.Cells[c].ID,
 			Left: func(id regions.ID) bool { i := indexOf(p.places, id); return i >= 0 && left[i] },
@@ -138,14 +150,16 @@ func (p *planner) steer(h *Host, f *flow) {
 		behind, others := regions.Micros(0), false
 		for _, held := range []bool{false, true} {
 			for i := range left {
-				left[i] = f.usable[i] && f.held[i] == held
+				left[i] = f.usable[i] && f.held(i) == held
 			}
 			for parts := h.Policy.Choose(&ask); len(parts) > 0; parts = h.Policy.Choose(&ask) {
 				lead := make([]int64, len(left))
 				for _, x := range parts {
 					i := indexOf(p.places, x.Region)
-					left[i], lead[i] = false, x.Share
-					f.cost[c][i] += behind
+					if lead[i] = x.Share; !x.Standby {
+						left[i] = false
+						f.cost[c][i] += behind
+					}
 				}
 				if f.lead[c] == nil && !others {
 					f.lead[c] = lead

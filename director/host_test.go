@@ -25,6 +25,11 @@ func tree(t testing.TB, kind policy.Kind, to ...policy.Choice) *policy.Tree {
 func TestHostsWithRules(t *testing.T) {
 	thirds := tree(t, policy.Weighted, policy.Choice{Region: "b", Weight: 2}, policy.Choice{Region: "c", Weight: 1})
 	order := tree(t, policy.Failover, policy.Choice{Region: "c"}, policy.Choice{Region: "b"})
+	standby, err := policy.Build([]policy.Policy{{Name: "x", Kind: policy.Failover, Standby: million / 50, To: []policy.Choice{{Region: "c"}, {Region: "b"}}}}, "x")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dear := tree(t, policy.Latency, policy.Choice{Region: "a", Price: 500_000}, policy.Choice{Region: "b"}, policy.Choice{Region: "c"})
 	for _, tt := range []struct {
 		name   string
 		host   Host
@@ -41,6 +46,9 @@ func TestHostsWithRules(t *testing.T) {
 		{"weights, both are barred", Host{Policy: thirds, Only: []regions.ID{"a"}}, 10, "", "a:256 b:0 c:0", "by the policy of the host eu"},
 		{"order", Host{Policy: order}, 10, "", "a:0 b:0 c:256", "by the policy of the host eu"},
 		{"order, the first is lost", Host{Policy: order}, 10, "c", "a:0 b:256 c:0", "by the policy of the host eu"},
+		{"order, the second shows that it works", Host{Policy: standby}, 10, "", "a:0 b:5 c:251", "by the policy of the host eu"},
+		{"order, the first of these is lost", Host{Policy: standby}, 10, "c", "a:0 b:256 c:0", "by the policy of the host eu"},
+		{"the nearest is dear", Host{Policy: dear}, 10, "", "a:0 b:256 c:0", "by the policy of the host eu"},
 	} {
 		tt.host.Label, tt.host.Model = "eu", "llama"
 		w := onALine(tt.load)
@@ -66,6 +74,17 @@ func TestHostsWithRules(t *testing.T) {
 		if got := w.shares(table.At("chat"), 0); tt.lost == "" && got != "a:256 b:0 c:0" {
 			t.Errorf("%s: others are at %s", tt.name, got)
 		}
+	}
+}
+
+// TestNextByPolicy: whoever asks why a region comes second is not told of a distance that does not
+// count. The nearest is the last here.
+func TestNextByPolicy(t *testing.T) {
+	w := onALine(10)
+	w.in.Hosts = []Host{{Label: "eu", Model: "llama", Policy: tree(t, policy.Failover, policy.Choice{Region: "c"}, policy.Choice{Region: "b"}, policy.Choice{Region: "a"})}}
+	d, _ := Decide(w.plan(epoch).At("eu"), "llama", client(0, 0))
+	if next := d.Candidates[1]; next.Region != "b" || next.Reason != "next by the policy of the host eu" {
+		t.Errorf("%s: %q", next.Region, next.Reason)
 	}
 }
 

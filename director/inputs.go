@@ -9,6 +9,7 @@
 package director
 
 import (
+	"math"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -50,6 +51,53 @@ type Latency interface {
 	// much it is to be trusted. Where the cell's place is not known it is the
 	// same for all regions.
 	RTT(cell regions.Cell, region regions.ID, at regions.Location) (regions.Micros, regions.Permille)
+}
+
+// matrix is a [Latency] that has all round-trip times at hand: asked for one by one, those of a
+// hundred regions take half of the time of a plan.
+type matrix interface {
+	Rows(cells []regions.Cell, places []regions.ID, at []regions.Location) [][]regions.Micros
+	// Bounds are the shortest times that there may be in truth, in the same order; nil of cells where
+	// nobody could find out.
+	Bounds() [][]regions.Micros
+}
+
+func (p *planner) measure() {
+	if l, ok := p.in.Latency.(matrix); ok {
+		at := make([]regions.Location, len(p.places))
+		for r := range p.places {
+			at[r] = p.places[r].Location
+		}
+		if p.rtt = l.Rows(p.in.Cells, p.rows.ids, at); p.rtt != nil {
+			p.bounds = l.Bounds()
+			return
+		}
+	}
+	p.rtt = make([][]regions.Micros, len(p.in.Cells))
+	for c, cell := range p.in.Cells {
+		p.rtt[c] = make([]regions.Micros, len(p.places))
+		for r, place := range p.places {
+			p.rtt[c][r], _ = p.in.Latency.RTT(cell, place.ID, place.Location)
+		}
+	}
+}
+
+// closest finds the region at the least cost from each cell, -1 where there are several. It is the same
+// for all models, and to look for it takes half of the time of a plan for twenty.
+func closest(cost [][]regions.Micros) []int {
+	out := make([]int, len(cost))
+	for c, all := range cost {
+		least := regions.Micros(math.MaxInt64)
+		for r, x := range all {
+			switch {
+			case x < least:
+				least, out[c] = x, r
+			case x == least:
+				out[c] = -1
+			}
+		}
+	}
+	return out
 }
 
 // Demand is where requests come from, as measured of late. The numbers are

@@ -1,7 +1,9 @@
 package director
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -153,4 +155,135 @@ func TestOthersHaveIt(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestMostOfTheFleetIsNotLostByOne: who loses its way to most of the fleet goes on sending clients
+// there as soon as anybody has heard of it since; what nobody has is lost, however much it is.
+func TestMostOfTheFleetIsNotLostByOne(t *testing.T) {
+	const at = 5 * time.Second // after the loss
+	for _, c := range []struct {
+		name   string
+		lost   []regions.ID
+		others []regions.ID  // that another director has
+		heard  time.Duration // after the loss, by other members; 0 for never
+		want   State         // of "a"
+	}{
+		{"two of three die", []regions.ID{"a", "b"}, []regions.ID{"c"}, 0, Lost},
+		{"the way to two of three is lost", []regions.ID{"a", "b"}, []regions.ID{"a", "b", "c"}, 0, Degraded},
+		{"the way to one of three is lost", []regions.ID{"a"}, []regions.ID{"a", "b", "c"}, 0, Lost},
+		{"so is that of a lone director, and members hear of them", []regions.ID{"a", "b"}, nil, 2 * time.Second, Degraded},
+		{"what they heard was of before", []regions.ID{"a", "b"}, nil, 500 * time.Millisecond, Lost},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld()
+			for i, id := range []regions.ID{"a", "b", "c"} {
+				w.region(id, int32(i), model("llama", 8, 1, 0)).probe(id, 0, 2)
+			}
+			w.plan(epoch)
+			gone := epoch.Add(time.Minute)
+			for now := gone; !now.After(gone.Add(at)); now = now.Add(at) {
+				for _, id := range []regions.ID{"a", "b", "c"} {
+					if w.heard(id, now); slices.Contains(c.lost, id) {
+						w.probe(id, 9, 0).heard(id, epoch)
+						if c.heard > 0 && now.After(gone) {
+							w.heard(id, gone.Add(c.heard))
+						}
+					}
+				}
+				if c.others != nil {
+					w.in.Others = []Sight{{Heard: now, Has: c.others}}
+				}
+				w.plan(now)
+			}
+			if v := w.in.Control.Verdicts[0]; v.State != c.want {
+				t.Errorf("it is %s (%s), want %s", v.State, v.Reason, c.want)
+			}
+		})
+	}
+}
+
+// TestGivenUpByAndBy: what a director loses alone, while another goes on having it, it gives up by
+// and by; what is lost by most it leaves at once.
+func TestGivenUpByAndBy(t *testing.T) {
+	const all = "abcde"
+	for _, c := range []struct {
+		name string
+		// slots are the regions', and others are which of them each other director has.
+		slots  []int
+		others []string
+		// lost is which regions this director loses its way to at which second. They speak on if speaks
+		// is set, and have said that they are ending if ends is.
+		lost         map[int]string
+		speaks, ends bool
+		want         string // which regions have no clients from which second on
+	}{
+		{"one of two", []int{8, 8}, []string{all}, map[int]string{5: "a"}, false, false, "5:a"},
+		{"one of three", []int{8, 8, 8}, []string{all}, map[int]string{5: "c"}, false, false, "5:c"},
+		{"the largest of three", []int{5, 7, 4}, []string{all}, map[int]string{5: "b"}, false, false, "5:b"},
+		{"two of three, one after the other", []int{8, 8, 8}, []string{all}, map[int]string{5: "a", 25: "b"}, false, false, "5:a 25:b 26:"},
+		{"two of five at once", []int{8, 8, 8, 8, 8}, []string{all}, map[int]string{5: "ab"}, false, false, "5:ab 6:a 65:ab"},
+		{"two of five, one after the other", []int{8, 8, 8, 8, 8}, []string{all}, map[int]string{5: "b", 25: "a"}, false, false, "5:b 25:ab 26:b 65:ab"},
+		{"two small ones", []int{8, 8, 2, 2, 8}, []string{all}, map[int]string{5: "c", 25: "d"}, false, false, "5:c 25:cd"},
+		{"two a minute apart", []int{8, 8, 8, 8, 8}, []string{all}, map[int]string{5: "a", 70: "b"}, false, false, "5:a 70:ab"},
+		{"three of five", []int{8, 8, 8, 8, 8}, []string{all}, map[int]string{5: "a", 25: "b", 80: "c"}, false, false, "5:a 25:ab 26:a 65:ab 80:c 81:"},
+		{"two that speak, and can't be connected to", []int{8, 8, 8, 8, 8}, []string{all}, map[int]string{5: "ab"}, true, false, "5:ab 6:a 65:ab"},
+		{"three that speak", []int{8, 8, 8, 8, 8}, []string{all}, map[int]string{5: "abc"}, true, false, "5:abc 6:"},
+		{"two that speak, and most can connect", []int{8, 8, 8, 8, 8}, []string{all, all}, map[int]string{5: "ab"}, true, false, "5:ab 6:"},
+		{"two that nobody has", []int{8, 8, 8, 8, 8}, []string{"cde"}, map[int]string{5: "ab"}, false, false, "5:ab"},
+		{"two that most have lost", []int{8, 8, 8, 8, 8}, []string{all, "cde"}, map[int]string{5: "ab"}, false, false, "5:ab"},
+		{"three that most have lost", []int{8, 8, 8, 8, 8}, []string{all, "de"}, map[int]string{5: "abc"}, false, false, "5:abc"},
+		{"a director that has none does not count", []int{8, 8, 8, 8, 8}, []string{all, ""}, map[int]string{5: "ab"}, false, false, "5:ab 6:a 65:ab"},
+		{"two that have said that they end", []int{8, 8, 8, 8, 8}, []string{all}, map[int]string{5: "ab"}, false, true, "5:ab"},
+		{"four that have said so", []int{8, 8, 8, 8, 8}, []string{all}, map[int]string{5: "abcd"}, false, true, "5:abcd"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld()
+			for i, slots := range c.slots {
+				w.region(regions.ID(all[i:i+1]), int32(i), model("llama", slots, 0, 0))
+			}
+			var got []string
+			lost, before := "", ""
+			for second := range 130 {
+				now, out := epoch.Add(time.Duration(second)*time.Second), ""
+				lost += c.lost[second]
+				for i := range c.slots {
+					id := regions.ID(all[i : i+1])
+					gone := strings.Contains(lost, string(id))
+					if w.status(id).Stopping = gone && c.ends; !gone || c.speaks {
+						w.heard(id, now)
+					} else {
+						w.heard(id, epoch.Add(-time.Minute))
+					}
+					if w.probe(id, 0, 9); gone {
+						w.probe(id, 9, 0)
+					}
+				}
+				w.in.Others = nil
+				for _, has := range c.others {
+					w.in.Others = append(w.in.Others, Sight{Heard: now, Has: idsOf(has)})
+				}
+				w.in.Control.Verdicts = Judge(w.inputs(), now)
+				for _, v := range w.in.Control.Verdicts {
+					if !v.usable() || v.Confidence == 0 {
+						out += string(v.Region)
+					}
+				}
+				if out != before {
+					got = append(got, fmt.Sprintf("%d:%s", second, out))
+				}
+				before = out
+			}
+			if got := strings.Join(got, " "); got != c.want {
+				t.Errorf("regions without clients are %q, want %q: %+v", got, c.want, w.in.Control.Verdicts)
+			}
+		})
+	}
+}
+
+// idsOf are the regions that are called by the letters of a text.
+func idsOf(letters string) (out []regions.ID) {
+	for _, l := range letters {
+		out = append(out, regions.ID(l))
+	}
+	return out
 }

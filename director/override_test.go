@@ -2,7 +2,9 @@ package director
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -52,6 +54,7 @@ func TestOverriddenPlans(t *testing.T) {
 		{"nothing", nil, "a:256 b:0 c:0", "nearest that can serve"},
 		{"drain", []override.Override{drain}, "a:0 b:256 c:0", "nearest that can serve"},
 		{"half", []override.Override{weigh("a", 500)}, "a:128 b:128 c:0", ""},
+		{"nearly whole", []override.Override{weigh("a", 990)}, "a:253 b:3 c:0", "nearest, with a weight of 99% by alice: a test"},
 		{"a tenth", []override.Override{weigh("a", 100)}, "a:26 b:230 c:0", "the nearest has a weight of 10% by alice: a test"},
 		{"nothing at all", []override.Override{weigh("a", 0)}, "a:0 b:256 c:0", "the nearest has a weight of 0% by alice: a test"},
 		{"the next is weighed too", []override.Override{weigh("a", 500), weigh("b", 500)}, "a:128 b:0 c:128", ""},
@@ -68,10 +71,69 @@ func TestOverriddenPlans(t *testing.T) {
 		if tt.reason != "" && d.Candidates[0].Reason != tt.reason {
 			t.Errorf("%s: %q, want %q", tt.name, d.Candidates[0].Reason, tt.reason)
 		}
+		if e, _ := Explain(table, "llama", client(0, 0)); e.Stays != (table.Services["llama"].pinned >= 0) {
+			t.Errorf("%s: that load moves nobody is %v", tt.name, e.Stays)
+		}
 		if later := w.plan(epoch.Add(2 * time.Hour)); tt.name != "nothing" && len(later.Orders.Holds) > 0 {
 			t.Errorf("%s: it holds for ever", tt.name)
 		}
 	}
+}
+
+// TestWeighedWithNothing: a region with a weight of 0 has what the others have no room for, and no more.
+func TestWeighedWithNothing(t *testing.T) {
+	for load, want := range map[uint32]regions.MilliSlots{50: 0, 80: regions.Slots(40), 100: regions.Slots(100)} {
+		w := onALine(load).orders(override.Override{Do: override.Weight, Region: "a"})
+		w.in.Settled = true
+		if got := w.plan(epoch).Services["llama"].Supply[0].Planned; max(got-want, want-got) > 100 {
+			t.Errorf("with %d of 300: a is to have %d, want %d", 3*load, got, want)
+		}
+	}
+	w := onALine(80).orders(override.Override{Do: override.Weight, Region: "a"}, override.Override{Do: override.Weight, Region: "b", Weight: 500})
+	w.in.Settled = true
+	for i, s := range w.plan(epoch).Services["llama"].Supply {
+		if s.Planned > s.Capacity {
+			t.Errorf("%d: %d while all have room together", i, s.Planned)
+		}
+	}
+}
+
+// TestGuestsByWeight: gateways send on to a region by its weight, and to one of none, or that was lost a moment
+// ago, what the others have no room for.
+func TestGuestsByWeight(t *testing.T) {
+	rows := func(w *world, now time.Time) (out string) {
+		for _, to := range SpillRows(w.plan(now), w.in.Latency, "a")[0].Targets {
+			out += fmt.Sprintf("%s:%d ", to.Region, to.Budget/1000)
+		}
+		return out
+	}
+	weigh := func(p regions.Permille) *world {
+		return onALine(10).orders(override.Override{Do: override.Weight, Region: "b", Weight: p})
+	}
+	if got := rows(weigh(200), epoch); got != "b:9 c:45 " {
+		t.Errorf("a fifth: %s", got)
+	}
+	if got := rows(weigh(0), epoch); got != "c:45 b:45 " {
+		t.Errorf("nothing: %s", got)
+	}
+	w, now := onALine(10), epoch.Add(time.Minute)
+	w.plan(epoch)
+	w.probe("b", 5, 0).heard("a", now).heard("c", now).plan(now)
+	if got := rows(w.heard("b", now).probe("b", 0, 2), now); got != "c:45 b:45 " {
+		t.Errorf("held: %s", got)
+	}
+}
+
+// TestAFullRegionIsNoWantOfRoom: a region that is full for a moment sends its clients to where there is room, and not
+// to a region that has only what others have no room for.
+func TestAFullRegionIsNoWantOfRoom(t *testing.T) {
+	w := newWorld().region("a", 0, model("llama", 100, 0, 0)).region("b", 4, model("llama", 100, 100, 0)).region("c", 9, model("llama", 100, 50, 0))
+	s := w.orders(override.Override{Do: override.Weight, Region: "a"}).plan(epoch).Services["llama"]
+	everyone(s, func(cell, _ int, region uint16) {
+		if region == 0 {
+			t.Fatalf("clients of c%d go to a, with 150 of 200 in the others: %+v", cell, s.Supply)
+		}
+	})
 }
 
 // TestDrainOverTime: a region gets fewer and fewer clients, and then none, not even those for whom
@@ -113,6 +175,9 @@ func TestPinnedClients(t *testing.T) {
 	them.Scope = us.Scope
 	w := onALine(10).orders(override.Override{Do: override.Pin, Clients: us.Unit, Region: "c"})
 	table := w.plan(epoch)
+	if e, _ := Explain(table, "llama", us); !e.Stays {
+		t.Error("pinned, and load would move them")
+	}
 	d, _ := Decide(table, "llama", us)
 	if d.Candidates[0].Region != "c" || d.Candidates[0].Reason != "the client is pinned here by alice: a test" || d.Scope() != us.Unit {
 		t.Errorf("pinned: %s of %v, because %s", d.Candidates[0].Region, d.Scope(), d.Candidates[0].Reason)
@@ -139,8 +204,8 @@ func TestFrozenPlan(t *testing.T) {
 			t.Fatalf("a frozen plan changes: %s", w.shares(now, 0))
 		}
 	}
-	if d, _ := Decide(w.plan(epoch), "llama", client(0, 0)); d.Candidates[0].Reason != "nearest that can serve; the plan is frozen by alice: a test" {
-		t.Error(d.Candidates[0].Reason)
+	if e, _ := Explain(w.plan(epoch), "llama", client(0, 0)); e.Decision.Candidates[0].Reason != "nearest that can serve; the plan is frozen by alice: a test" || !e.Stays {
+		t.Error(e.Decision.Candidates[0].Reason, e.Stays)
 	}
 	w.status("a").Models[0].Pods = regions.PodCounts{Gone: 1}
 	if got := w.shares(w.plan(epoch), 0); got != "a:0 b:256 c:0" {
@@ -168,6 +233,66 @@ func TestFrozenPlanStays(t *testing.T) {
 	}
 }
 
+// TestFrozenWithoutARegion: one that had nothing when the plan was frozen gets its clients once it is back,
+// all that it can have.
+func TestFrozenWithoutARegion(t *testing.T) {
+	now := epoch.Add(time.Minute)
+	for _, tt := range []struct {
+		name         string
+		before, back func(*world)
+	}{
+		{
+			"it was lost", func(w *world) { w.probe("a", 5, 0) },
+			func(w *world) { w.heard("a", now).probe("a", 0, 2) },
+		},
+		{
+			"its pods were gone", func(w *world) { w.heard("a", now).status("a").Models[0] = model("llama", 0, 0, 0) },
+			func(w *world) { w.status("a").Models[0] = model("llama", 100, 0, 0) },
+		},
+		{
+			"a tenth of its pods was there", func(w *world) { w.heard("a", now).status("a").Models[0] = model("llama", 10, 0, 0) },
+			func(w *world) { w.status("a").Models[0] = model("llama", 100, 0, 0) },
+		},
+		{
+			"half of it was believed", func(w *world) { w.probe("a", 0, 5) },
+			func(w *world) { w.heard("a", now) },
+		},
+	} {
+		w := onALine(80).heard("b", now).heard("c", now)
+		w.in.Hold, w.status("a").Models[0].InFlight = 0, 0
+		w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 800_000, "c4": 400_000, "c9": 400_000}}
+		tt.before(w)
+		w.plan(now)
+		w.orders(override.Override{Do: override.Freeze})
+		w.plan(now)
+		tt.back(w)
+		if got := w.shares(w.plan(now), 0); got != "a:256 b:0 c:0" {
+			t.Errorf("%s: %s once it is back", tt.name, got)
+		}
+		w.status("a").Models[0].Slots /= 2 // as learnt slots sway
+		if got := w.shares(w.plan(now), 0); got != "a:256 b:0 c:0" {
+			t.Errorf("%s: %s when it can do less", tt.name, got)
+		}
+	}
+}
+
+// TestFrozenRows: gateways go on sending requests to where there is room now, and ask clients to leave only
+// while there are more of them than the plan has.
+func TestFrozenRows(t *testing.T) {
+	w := onALine(100).orders(override.Override{Do: override.Weight, Region: "a", Weight: 500})
+	w.plan(epoch)
+	w.orders(w.in.Overrides[0], override.Override{Do: override.Freeze})
+	if row := SpillRows(w.plan(epoch), w.in.Latency, "a")[0]; row.Leave == 0 || row.Targets[0].Budget != 0 {
+		t.Fatalf("all are full, and half of the clients are to go: %+v", row)
+	}
+	for _, id := range []regions.ID{"a", "b", "c"} {
+		w.status(id).Models[0].InFlight = 20
+	}
+	if row := SpillRows(w.plan(epoch), w.in.Latency, "a")[0]; row.Leave != 0 || row.Targets[0].Budget != regions.Slots(40) {
+		t.Errorf("all have room: %+v, want half of b's 80 free slots", row)
+	}
+}
+
 // TestAdopt: whoever speaks first, all end with the control of the longest line of plans,
 // and with all models that any has known.
 func TestAdopt(t *testing.T) {
@@ -180,12 +305,18 @@ func TestAdopt(t *testing.T) {
 	a := Shared{Plan: 7, By: "ns1", Common: []regions.ModelName{"a"}, Known: known("eu")}
 	b := Shared{Plan: 7, By: "ns2", Common: []regions.ModelName{"b"}, Known: known("us")}
 	c := Shared{Plan: 8, By: "ns3", Common: []regions.ModelName{"c"}}
+	// The shorter TTL holds, and of equal ones that which was needed last.
+	ttl := func(id regions.ID, seconds, ago int) ShortTTL {
+		return ShortTTL{id, "llama", time.Duration(seconds) * time.Second, epoch.Add(-time.Duration(ago) * time.Second)}
+	}
+	a.Short, b.Short = []ShortTTL{ttl("eu", 10, 7), ttl("us", 5, 8)}, []ShortTTL{ttl("ap", 10, 0), ttl("eu", 5, 9), ttl("us", 5, 3)}
+	short := []ShortTTL{ttl("ap", 10, 0), ttl("eu", 5, 9), ttl("us", 5, 3)}
 	for _, order := range [][]Shared{{a, b, c}, {c, b, a}, {b, a, c}, {b, c, a, a}} {
 		var all Control
 		for _, s := range order {
 			all, _ = all.Adopt(s)
 		}
-		if all.By != "ns3" || all.Common[0] != "c" || len(all.Known) != 2 {
+		if all.By != "ns3" || all.Common[0] != "c" || len(all.Known) != 2 || !slices.Equal(all.Short, short) {
 			t.Errorf("%+v", all.Shared)
 		}
 	}
@@ -194,5 +325,31 @@ func TestAdopt(t *testing.T) {
 	}
 	if _, leads := (Control{Shared: a}).Adopt(b); leads {
 		t.Error("of two as long the higher name leads")
+	}
+}
+
+// TestExplainTurns: of a resolver that is told the regions in turn, each bucket that is said is the one that
+// was drawn, and in 256 turns each region comes as often as its shares say. One that is pinned has no turns.
+func TestExplainTurns(t *testing.T) {
+	w := onALine(10).orders(override.Override{Do: override.Weight, Region: "a", Weight: 500})
+	table := w.plan(epoch)
+	c, came, buckets := client(0, 1), map[regions.ID]int{}, map[int]bool{}
+	var e Explanation
+	for c.Turn = 1; c.Turn <= rowEntries; c.Turn++ {
+		e, _ = Explain(table, "llama", c)
+		came[e.Decision.Candidates[0].Region]++
+		buckets[e.Bucket] = true
+		split, _ := table.Split("llama", c.Cell)
+		if got := table.Regions[split.Turns[e.Bucket]].ID; !e.Turns || got != e.Decision.Candidates[0].Region {
+			t.Fatalf("turn %d: bucket %d is %s's, and %s was drawn", c.Turn, e.Bucket, got, e.Decision.Candidates[0].Region)
+		}
+	}
+	if !maps.Equal(came, e.Shares) || len(buckets) != rowEntries {
+		t.Errorf("%v came, want %v", came, e.Shares)
+	}
+	w.orders(override.Override{Do: override.Pin, Clients: c.Unit, Region: "b"})
+	table = w.plan(epoch)
+	if e, _ = Explain(table, "llama", c); e.Turns || e.Decision.Candidates[0].Region != "b" {
+		t.Errorf("pinned: %+v", e)
 	}
 }

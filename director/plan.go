@@ -27,7 +27,9 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 	}
 	p.places, p.rows = t.Regions, newRowMaker(ids)
 	p.frozen = p.orders.Frozen() != nil && in.Control.Basis != nil
-	if p.rests = in.Control.Basis; !p.frozen {
+	if p.frozen {
+		p.rests = p.raised(in.Control.Basis)
+	} else {
 		p.rests = p.basis()
 	}
 	p.control = Control{Verdicts: in.Verdicts, Shared: Shared{
@@ -40,6 +42,7 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 		p.control.Plan++
 	}
 	p.measure()
+	p.closest, p.weights = closest(p.rtt), weights(p.places, &p.orders)
 	t.hosts = p.hosted()
 	for _, m := range p.models() {
 		t.Services[m] = p.service(m, p.supply(m), nil)
@@ -50,6 +53,7 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 		t.Services[regions.Apex] = p.service(regions.Apex, p.apex(t), nil)
 	}
 	p.complete(t)
+	slices.SortFunc(p.control.Short, ShortTTL.compare)
 	return t, p.control
 }
 
@@ -65,6 +69,9 @@ type planner struct {
 	places  []Place
 	rows    *rowMaker
 	rtt     [][]regions.Micros // per cell and region
+	closest []int              // per cell: the nearest region, -1 if there are several
+	weights []regions.Permille // the regions' by operators' words
+	bounds  [][]regions.Micros // the shortest that they may be; nil if nobody can say
 	ranked  ranking            // of the service before
 	// besides is what hosts with rules of their own bring of each model to each region.
 	besides map[regions.ModelName][]regions.MilliSlots
@@ -78,31 +85,6 @@ func (p *planner) verdict(id regions.ID) Verdict {
 		}
 	}
 	return Verdict{Region: id, State: Lost, Reason: "not judged"}
-}
-
-// matrix is a [Latency] that has all round-trip times at hand: asked for one by one, those of a
-// hundred regions take half of the time of a plan.
-type matrix interface {
-	Rows(cells []regions.Cell, places []regions.ID, at []regions.Location) [][]regions.Micros
-}
-
-func (p *planner) measure() {
-	if l, ok := p.in.Latency.(matrix); ok {
-		at := make([]regions.Location, len(p.places))
-		for r := range p.places {
-			at[r] = p.places[r].Location
-		}
-		if p.rtt = l.Rows(p.in.Cells, p.rows.ids, at); p.rtt != nil {
-			return
-		}
-	}
-	p.rtt = make([][]regions.Micros, len(p.in.Cells))
-	for c, cell := range p.in.Cells {
-		p.rtt[c] = make([]regions.Micros, len(p.places))
-		for r, place := range p.places {
-			p.rtt[c][r], _ = p.in.Latency.RTT(cell, place.ID, place.Location)
-		}
-	}
 }
 
 func (p *planner) models() []regions.ModelName {
@@ -137,8 +119,17 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 		}
 		return Supply{Tier: tier(v, false)}
 	}
-	have := p.rests.of(p.regions[i].ID, m)
-	return Supply{Tier: tier(v, ms.Pods.Taking() > 0), Capacity: have.Capacity, Load: have.Load, Wait: have.Wait, Residence: have.Residence}
+	have, can, now := p.rests.of(p.regions[i].ID, m), capacityOf(ms), loadOf(ms)
+	if p.frozen { // what lasts is each director's own memory, and all are to make the same of it
+		have.Lasting = have.Load
+	}
+	believed := func(slots regions.MilliSlots) regions.MilliSlots {
+		return slots * regions.MilliSlots(v.Confidence) / regions.MilliSlots(regions.Whole)
+	}
+	return Supply{
+		Tier: tier(v, ms.Pods.Taking() > 0), Capacity: believed(have.Capacity), Load: have.Load, Lasting: have.Lasting,
+		Now: now, Free: max(0, believed(can)-now), Wait: have.Wait, Residence: have.Residence,
+	}
 }
 
 func (p *planner) knows(id regions.ID, m regions.ModelName) bool {
@@ -193,6 +184,7 @@ func (p *planner) apexOf(t *Table, i int) Supply {
 		have := t.Services[m].Supply[i]
 		out.Tier = min(out.Tier, have.Tier)
 		out.Load += have.Load
+		out.Lasting += have.Lasting
 		out.Wait = max(out.Wait, have.Wait)
 		out.Residence = max(out.Residence, have.Residence)
 		if ms := p.regions[i].Model(m); ms != nil && have.Capacity > pools[ms.PoolID] {
@@ -206,7 +198,7 @@ func (p *planner) apexOf(t *Table, i int) Supply {
 // service splits a model's load over the regions and draws every cell's row, by the rules of
 // a host if there is one.
 func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Service {
-	s := &Service{Model: m, Supply: supply, pinned: -1, host: h, ttl: p.in.TTL}
+	s := &Service{Model: m, Supply: supply, pinned: -1, host: h}
 	best := s.best()
 	if pin := p.orders.Pinned(m); pin != nil && best <= Shaky {
 		if i := indexOf(p.places, pin.Region); i >= 0 && supply[i].Tier == best {
@@ -228,15 +220,16 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 		own := func(common microSlots) regions.MilliSlots { return f.pace.of(i, common).milli() }
 		supply[i].Home, supply[i].Given, supply[i].Planned = own(f.home[i]), own(f.load[i]), own(planned[i])
 	}
-	s.ttl = p.ttl(s, &f)
+	s.ttl = p.ttl(s)
 	ranked := p.rank(s, f.cost)
 	for c := range p.in.Cells {
 		b := p.divide(f.x[c])
-		s.rows[c] = row{buckets: b.draw, ranked: ranked[c], rtt: p.rtt[c], pure: b.turns == nil}
+		s.rows[c] = row{buckets: b.draw, sum: b.sum, ranked: ranked[c], rtt: p.rtt[c], pure: b.turns == nil}
 		if p.in.Cells[c].Known { // elsewhere it is divided for want of a distance, not of room
 			s.rows[c].turns = b.turns
 		}
 	}
+	p.scout(s, &f)
 	return s
 }
 
@@ -252,33 +245,17 @@ func (p *planner) divide(parts []part) *split {
 	return p.rows.row(shares(amounts))
 }
 
-// restlessTTL is for how long answers live while clients may have to move soon: half of the
-// usual time, for twice the questions.
-const restlessTTL = 10 * time.Second
-
-// ttl is for how long a service's answers live: shorter while one of its regions is shaky, was
-// lost of late, or has more than the plan lets it have at ease.
-func (p *planner) ttl(s *Service, f *flow) time.Duration {
-	for i, have := range s.Supply {
-		v := p.places[i].Verdict
-		if have.Tier != Absent && (v.State == Degraded || v.State == Leaving || v.Held || f.usable[i] && f.over(i, supplyTarget) > 0) {
-			return min(p.in.TTL, restlessTTL)
-		}
-	}
-	return p.in.TTL
-}
-
 // flow splits a service's load over the regions of a tier.
 func (p *planner) flow(s *Service, best Tier) flow {
 	n := len(s.Supply)
 	pace := paceOf(s.Supply, best)
-	f := flow{pace: pace, cost: p.rtt, usable: make([]bool, n), held: make([]bool, n), cap: make([]microSlots, n), also: make([]microSlots, n), stray: make([]microSlots, n)}
+	f := flow{pace: pace, cost: p.rtt, closest: p.closest, usable: make([]bool, n), aside: p.asides(s.Supply, best), cap: make([]microSlots, n), also: make([]microSlots, n), stray: make([]microSlots, n), slots: make([]microSlots, n)}
 	var total regions.MilliSlots
-	open := p.open(s.Supply, best)
+	open := p.open(s.Supply, best, f.aside)
 	for i, have := range s.Supply {
 		f.usable[i] = have.Tier == best && (s.pinned < 0 || s.pinned == i)
-		f.held[i] = p.places[i].Verdict.Held
-		f.cap[i] = pace.common(i, micro(have.Capacity)).part(open[i])
+		f.slots[i] = pace.common(i, micro(have.Capacity))
+		f.cap[i] = f.slots[i].part(open[i])
 		if p.counts(i) {
 			total += pace.common(i, micro(have.Load)).milli()
 		}
@@ -295,7 +272,7 @@ func (p *planner) flow(s *Service, best Tier) flow {
 		f.also[i] = pace.common(i, micro(given))
 	}
 	f.solve()
-	f.weigh(p.weights())
+	f.weigh(p.weights)
 	return f
 }
 
@@ -309,9 +286,19 @@ func (p *planner) share(s *Service, f *flow, total regions.MilliSlots) {
 		}
 	}
 	f.demand = p.rests.Demand.spread(s.Model, p.in.Cells, regions.MilliSlots(mulDiv(int64(total), max(0, left), million)))
+	var all, missing microSlots
 	for i, ok := range f.usable {
 		if ok {
 			f.stray[i] = microSlots(int64(micro(total)) / million * p.rests.of(p.places[i].ID, s.Model).Stray)
+			all, missing = all+f.stray[i], missing+max(0, -f.stray[i])
+		}
+	}
+	if all >= 0 {
+		return
+	}
+	for i, stray := range f.stray { // who strayed to a region that is out by now is missing nowhere
+		if stray < 0 {
+			f.stray[i] += microSlots(mulDiv(int64(-stray), int64(-all), int64(missing)))
 		}
 	}
 }
@@ -363,12 +350,27 @@ func (p *planner) counts(i int) bool {
 	return p.frozen || !slices.Contains(gone, p.places[i].Verdict.State) || p.now.Sub(p.regions[i].Heard) < StaleAfter+p.in.TTL
 }
 
+// asides are which part of each region's room is for what the others have none for: of one that was lost of
+// late, and all of one whose weight is nothing, while another of the tier has some.
+func (p *planner) asides(all []Supply, best Tier) []regions.Permille {
+	out, some := make([]regions.Permille, len(all)), false
+	for i, have := range all {
+		some = some || have.Tier == best && p.weights[i] > 0
+	}
+	for i := range out {
+		if out[i] = p.places[i].Verdict.Aside; some && p.weights[i] == 0 {
+			out[i] = regions.Whole
+		}
+	}
+	return out
+}
+
 // weights are the regions' by operators' words.
-func (p *planner) weights() []regions.Permille {
-	out := make([]regions.Permille, len(p.places))
-	for i, x := range p.places {
+func weights(places []Place, orders *override.Standing) []regions.Permille {
+	out := make([]regions.Permille, len(places))
+	for i, x := range places {
 		out[i] = regions.Whole
-		if o := p.orders.Weighed(x.ID); o != nil {
+		if o := orders.Weighed(x.ID); o != nil {
 			out[i] = o.Weight
 		}
 	}

@@ -287,18 +287,84 @@ func TestFullRegionsGetFewerNewClients(t *testing.T) {
 	}{
 		{"room", 60, 0, 0, 256, 256},
 		{"at the target", 85, 0, 0, 256, 256},
-		{"a crowd begins", 97, 0, 0, 100, 140},
-		{"a crowd is here", 106, 0, 0, 0, 0},
+		{"a little too much", 90, 0, 0, 225, 240},
+		{"a crowd begins", 97, 0, 0, 165, 190},
+		{"a crowd is here", 106, 0, 0, 65, 85},
+		{"it waits", 115, 0, 0, 0, 0},
 		{"a backlog", 250, 20, 20, 0, 0},
-		{"its clients have gone, and it still has them", 106, 60, 0, 0, 0},
+		{"its clients have gone, and it still has them", 115, 60, 0, 0, 0},
 		{"all are full", 100, 100, 100, 80, 90},
-		{"all are overfull, and a most of all", 205, 195, 195, 50, 80},
+		{"all are overfull, and a most of all", 215, 195, 195, 40, 75},
 	} {
 		w := newWorld().region("a", 1, model("llama", 100, c.a, 0)).region("b", 5, model("llama", 100, c.b, 0)).region("c", 9, model("llama", 100, c.c, 0))
 		w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 1_000_000}}
 		if got := share(w.plan(epoch.Add(wellHeard)), "llama", 1, "a"); got < c.want || got > c.upto {
 			t.Errorf("%s: %d of %d buckets, want %d to %d", c.name, got, rowEntries, c.want, c.upto)
 		}
+	}
+}
+
+// TestAnswersLiveAsLongAsThereIsRoom, each by the region that it names.
+func TestAnswersLiveAsLongAsThereIsRoom(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		load      uint32 // of 100 slots
+		residence time.Duration
+		pods      int // of another region
+		want      time.Duration
+	}{
+		{"hardly anybody", 10, time.Second, 1, 60 * time.Second},
+		{"a quarter", 24, time.Second, 1, 20 * time.Second},
+		{"half", 49, time.Second, 1, 10 * time.Second},
+		{"half, by long requests", 49, 40 * time.Second, 1, 40 * time.Second},
+		{"as much as it is to have", 85, time.Second, 1, 5 * time.Second},
+		{"more than it can have", 120, time.Second, 1, 5 * time.Second},
+		{"hardly anybody, and a shaky region elsewhere", 10, time.Second, 0, 10 * time.Second},
+	} {
+		mine := model("llama", 100, c.load, 0)
+		mine.Residence = regions.MicrosOf(c.residence)
+		w := newWorld().region("a", 1, mine).region("b", 9, model("llama", 100, 0, 0))
+		w.in.TTL = 60 * time.Second
+		w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 1_000_000}}
+		if c.pods == 0 {
+			w.probe("b", 2, 0)
+		}
+		d, _ := Decide(w.plan(epoch.Add(wellHeard)), "llama", client(1, 1))
+		if d.TTL != c.want {
+			t.Errorf("%s: %v, want %v", c.name, d.TTL, c.want)
+		}
+		if far, _ := Decide(w.plan(epoch.Add(wellHeard)), "llama", client(9, 1)); c.pods > 0 && c.load < 100 && far.TTL != w.in.TTL {
+			t.Errorf("%s: answers that name the other region live for %v", c.name, far.TTL)
+		}
+	}
+}
+
+// TestTTLsStayShort for some minutes after that was last needed, whatever another director's clock has, and in the
+// plans of all who hear of it.
+func TestTTLsStayShort(t *testing.T) {
+	w := newWorld().region("a", 1, model("llama", 100, 0, 0))
+	step := func(after time.Duration, load uint32, want time.Duration) {
+		t.Helper()
+		w.status("a").Models[0].InFlight = load
+		now := epoch.Add(wellHeard + after)
+		if d, _ := Decide(w.heard("a", now).plan(now), "llama", client(1, 1)); d.TTL != want {
+			t.Errorf("after %v, with %d of 100 slots taken: %v, want %v", after, load, d.TTL, want)
+		}
+	}
+	step(0, 10, 20*time.Second)
+	step(time.Second, 40, 10*time.Second)
+	step(2*time.Second, 10, 10*time.Second)
+	step(4*time.Minute, 40, 10*time.Second)
+	step(8*time.Minute, 10, 10*time.Second)
+	step(9*time.Minute+time.Second, 10, 20*time.Second)
+	if len(w.in.Control.Short) != 0 {
+		t.Errorf("it is remembered for ever: %v", w.in.Control.Short)
+	}
+	for _, said := range []struct{ needed, want time.Duration }{{9 * time.Minute, 5 * time.Second}, {time.Hour, 20 * time.Second}} {
+		short := []ShortTTL{{"a", "llama", 5 * time.Second, epoch.Add(said.needed)}}
+		w.in.Control, _ = w.in.Control.Adopt(Shared{By: "ns2", Short: short})
+		step(9*time.Minute+2*time.Second, 10, said.want)
+		w.in.Control.Short = nil
 	}
 }
 
@@ -329,12 +395,12 @@ func TestEmptyWorldDecidesNothing(t *testing.T) {
 func TestFlowMovesNoMoreThanFits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n, cells := rapid.IntRange(1, 6).Draw(t, "regions"), rapid.IntRange(1, 8).Draw(t, "cells")
-		f := flow{usable: make([]bool, n), held: make([]bool, n), cap: make([]microSlots, n), stray: make([]microSlots, n), also: make([]microSlots, n), cost: make([][]regions.Micros, cells), demand: make([]microSlots, cells)}
-		f.usable[0] = true
+		f := flow{usable: make([]bool, n), aside: make([]regions.Permille, n), cap: make([]microSlots, n), stray: make([]microSlots, n), also: make([]microSlots, n), cost: make([][]regions.Micros, cells), demand: make([]microSlots, cells)}
+		f.usable[0], f.slots = true, f.cap
 		var capacity, demand microSlots
 		for r := range n {
 			f.usable[r] = f.usable[r] || rapid.Bool().Draw(t, "usable")
-			f.held[r] = rapid.Bool().Draw(t, "held")
+			f.aside[r] = regions.Permille(rapid.IntRange(0, 4).Draw(t, "aside")) * regions.Whole / 4
 			f.cap[r] = microSlots(rapid.IntRange(0, 50_000_000).Draw(t, "cap"))
 			if f.usable[r] {
 				capacity += f.cap[r]
@@ -412,4 +478,17 @@ func TestPlanIsDeterministicAndConserves(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestACellOfLater: who has a cell by now that the plan does not know is decided as where the map has
+// him, and who has none there as one of whom nothing is known.
+func TestACellOfLater(t *testing.T) {
+	table := newWorld().region("a", 1, model("llama", 8, 0, 0)).region("b", 8, model("llama", 8, 0, 0)).plan(epoch)
+	for cell, want := range map[regions.CellID]regions.CellID{"c9@a": "c9", "c9": "c9", "xx@a": regions.UnknownCell, "xx": regions.UnknownCell} {
+		who := client(0, 1)
+		who.Cell = cell
+		if d, ok := Decide(table, "llama", who); !ok || d.Client.Cell != want || want == "c9" && d.Candidates[0].Region != "b" {
+			t.Errorf("%s is decided as %+v, want as %s", cell, d, want)
+		}
+	}
 }

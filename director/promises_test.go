@@ -101,6 +101,15 @@ func TestADrainedRegionGetsNobody(t *testing.T) {
 				}
 			})
 		}
+		for _, r := range w.reps {
+			for _, row := range SpillRows(table, w.in.Latency, r.Status.Region) {
+				for _, to := range row.Targets {
+					if table.Services[row.Model].Supply[indexOf(table.Regions, to.Region)].Tier == Closed {
+						t.Fatalf("%s: gateways of %s send to %s, which is drained", row.Model, row.Source, to.Region)
+					}
+				}
+			}
+		}
 	})
 }
 

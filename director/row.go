@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/rhumb-lb/rhumb/director/market"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -26,15 +28,6 @@ func (b *buckets) pure() bool {
 		}
 	}
 	return true
-}
-
-// sum is a hash of them.
-func (b *buckets) sum() uint64 {
-	d := newDigest()
-	for _, r := range b {
-		d.num(uint64(r))
-	}
-	return d.sum()
 }
 
 // counts is how many buckets of a row each region gets, by index into
@@ -107,7 +100,7 @@ func (m *rowMaker) row(n counts) *split {
 	if b, ok := m.made[string(key)]; ok {
 		return b
 	}
-	b := &split{draw: m.assign(n)}
+	b := &split{draw: m.assign(n), sum: xxhash.Sum64(key)}
 	if !b.draw.pure() {
 		b.turns = inTurn(n)
 	}
@@ -122,7 +115,7 @@ func (m *rowMaker) one(region int) *split {
 		for i := range b {
 			b[i] = uint16(region)
 		}
-		m.pure[region] = &split{draw: &b}
+		m.pure[region] = &split{draw: &b, sum: uint64(region)}
 	}
 	return m.pure[region]
 }
@@ -131,28 +124,31 @@ func (m *rowMaker) one(region int) *split {
 type split struct {
 	draw  *buckets // by the unit
 	turns *buckets // by the unit and the time, nil if all get the same
+	sum   uint64   // a hash of how many buckets each region has, by which it has these
 }
 
-// inTurn spreads each region's buckets as evenly as can be, as nginx's smooth weighted round robin
-// does: of any few in a row each region has its part, and at most one more or less.
+// In turns, each answer goes by stride buckets further along the row than the one before, and names the region
+// there and the one that is half a row away. So of any few answers each region has about its part: of all odd
+// strides this one errs least in 2 to 120 answers, for those who use both regions and for those who take the
+// first alone. (It and its double are far from all simple fractions of the row, as in Weyl's sequences.)
+const (
+	stride = 69
+	half   = rowEntries / 2
+)
+
+// inTurn has the buckets in the order of the turns, from a row in which all regions stand with their shares:
+// when these change a little, most turns stay what they were.
 func inTurn(n counts) *buckets {
-	var out buckets
-	var some []int // regions that have any
+	var row, out buckets
+	at := 0
 	for r, c := range n {
-		if c > 0 {
-			some = append(some, r)
+		for range c {
+			row[at] = uint16(r)
+			at++
 		}
 	}
-	due := make([]int, len(n))
 	for i := range out {
-		best := some[0]
-		for _, r := range some {
-			if due[r] += n[r]; due[r] > due[best] {
-				best = r
-			}
-		}
-		due[best] -= rowEntries
-		out[i] = uint16(best)
+		out[i] = row[i*stride%rowEntries]
 	}
 	return &out
 }
@@ -163,6 +159,9 @@ const TurnEvery = 5 * time.Second
 
 // Turn is which answer such a resolver gets at a time.
 func Turn(now time.Time) uint64 { return 1 + uint64(max(0, now.UnixNano())/int64(TurnEvery)) }
+
+// TurnBegan is when a turn began.
+func TurnBegan(turn uint64) time.Time { return time.Unix(0, int64(turn-1)*int64(TurnEvery)) }
 
 // TurnBucket draws the bucket of a unit in a turn.
 func TurnBucket(model regions.ModelName, unit netip.Prefix, turn uint64) int {
@@ -285,4 +284,49 @@ func order(by []standing, away []regions.Micros, best *market.Least) []uint16 {
 		}
 	}
 	return best.Take(nil)
+}
+
+// scout sends the few scouts of a cell ([regions.Scout]) to the region that may be nearer to it than the one
+// where all of its clients go, for all that is known, until they have measured how far it is. By the map alone
+// a region that seems a little further than another would never be tried, however near it is.
+//
+// Both regions are to be as good as any, and the other one to have room for twice as much as the scouts are
+// of all networks. Where an operator or a policy has a say in where clients go, nobody is sent.
+func (p *planner) scout(s *Service, f *flow) {
+	if p.bounds == nil || p.frozen || s.steered() || s.pinned >= 0 || s.best() != Fit {
+		return
+	}
+	able := make([]bool, len(p.places))
+	for i, x := range p.places {
+		have := &s.Supply[i]
+		able[i] = f.usable[i] && x.Verdict.State == Ready && x.Verdict.Aside == 0 && p.orders.Weighed(x.ID) == nil && have.Load < have.Target()
+	}
+	brought := make([]microSlots, len(p.places))
+	for c := range s.rows {
+		r := &s.rows[c]
+		home := r.buckets[0]
+		if p.bounds[c] == nil || !r.pure || !able[home] || p.bounds[c][home] < r.rtt[home] {
+			continue
+		}
+		best, more := home, f.demand[c]/(regions.Scouts/2)
+		for i, ok := range able {
+			if ok && p.bounds[c][i] < p.bounds[c][best] && f.over(i, supplyTarget)+brought[i]+more <= 0 {
+				best = uint16(i)
+			}
+		}
+		if best != home {
+			brought[best] += more
+			r.scouts = best + 1
+		}
+	}
+}
+
+// Scout is where a client of the cell is sent whose unit is a scout, and whether it is one. For all others
+// scope is the length of the largest block around the unit without any.
+func (s *Split) Scout(unit netip.Prefix) (region uint16, scope int, scout bool) {
+	if s.scouts == 0 {
+		return 0, 0, false
+	}
+	scout, scope = regions.Scout(unit)
+	return s.scouts - 1, scope, scout
 }

@@ -119,20 +119,29 @@ func TestAssignIsTheSortedMatching(t *testing.T) {
 	}
 }
 
-// TestTurns: a resolver that stands for many clients is told each region as often as it is due to
-// its place, to within one answer.
+// TestTurns: a resolver that stands for many clients is told of each region as often as is due to its place.
+// It is told of two at a time; so do those who take the first alone, if less evenly.
 func TestTurns(t *testing.T) {
 	n := shares([]microSlots{30, 50, 20})
-	turns := newRowMaker([]regions.ID{"a", "b", "c"}).row(n).turns
+	split := Split{Turns: (*[rowEntries]uint16)(newRowMaker([]regions.ID{"a", "b", "c"}).row(n).turns)}
 	for bucket := range rowEntries {
-		for _, span := range []struct{ answers, off int }{{12, 9}, {120, 1}} { // a minute, ten minutes
-			got := make([]int, len(n))
+		for _, span := range []struct{ answers, both, first int }{{12, 6, 15}, {120, 1, 2}} { // a minute, ten minutes
+			both, alone := make([]int, len(n)), make([]int, len(n))
 			for turn := range span.answers {
-				got[turns[turnOf(bucket, uint64(turn))]]++
+				first, second := split.Turn(turnOf(bucket, uint64(turn)))
+				if second == None {
+					second = first
+				}
+				both[first]++
+				both[second]++
+				alone[first] += 2
 			}
 			for r := range n {
-				if share, due := 100*got[r]/span.answers, 100*n[r]/rowEntries; share < due-span.off || share > due+span.off {
-					t.Fatalf("from bucket %d region %d has %d %% of %d answers, want %d %%", bucket, r, share, span.answers, due)
+				due := 100 * n[r] / rowEntries
+				for _, x := range []struct{ got, off int }{{both[r], span.both}, {alone[r], span.first}} {
+					if share := 50 * x.got / span.answers; share < due-x.off || share > due+x.off {
+						t.Fatalf("from bucket %d region %d has %d %% of %d answers, want %d and at most %d off", bucket, r, share, span.answers, due, x.off)
+					}
 				}
 			}
 		}

@@ -22,7 +22,7 @@ const (
 // with its spare capacity divided among the regions that may spill there. What
 // the plan will send there does not count before it comes: it comes over a TTL, if
 // its clients ask at all, and a region that is full by then has its guests stay at
-// home.
+// home. In a frozen plan, too, what is free now counts.
 func SpillRows(t *Table, latency Latency, source regions.ID) []regions.SpillRow {
 	from := indexOf(t.Regions, source)
 	if from < 0 {
@@ -43,6 +43,22 @@ func SpillRows(t *Table, latency Latency, source regions.ID) []regions.SpillRow 
 	return out
 }
 
+// behind is how much further than it is a region counts that has only what others have no room for: further
+// than any other.
+const behind = 2 * maxWait
+
+// guests is which part of a region's room is for other regions' clients, by an operator's weight, and whether
+// it is only for those for whom nobody else has any: where that is nothing, and where the region is held.
+func (t *Table) guests(region int) (part regions.Permille, last bool) {
+	p := &t.Regions[region]
+	if o := t.Orders.Weighed(p.ID); o != nil && o.Weight > 0 {
+		return o.Weight, p.Verdict.Held()
+	} else if o != nil {
+		return regions.Whole, true
+	}
+	return regions.Whole, p.Verdict.Held()
+}
+
 // targets are the fit regions that are nearest to one, by distance and expected wait.
 func (t *Table) targets(s *Service, from int, rtt []regions.Micros) []regions.SpillTarget {
 	type target struct {
@@ -56,6 +72,9 @@ func (t *Table) targets(s *Service, from int, rtt []regions.Micros) []regions.Sp
 			continue
 		}
 		nearest[n] = target{i, rtt[i] + have.Wait}
+		if _, last := t.guests(i); last {
+			nearest[n].cost += behind
+		}
 		for j := n; j > 0 && nearest[j].cost < nearest[j-1].cost; j-- {
 			nearest[j], nearest[j-1] = nearest[j-1], nearest[j]
 		}
@@ -64,7 +83,8 @@ func (t *Table) targets(s *Service, from int, rtt []regions.Micros) []regions.Sp
 	var out []regions.SpillTarget
 	for _, to := range nearest[:n] {
 		have, p := &s.Supply[to.region], &t.Regions[to.region]
-		spare := max(0, have.Capacity-have.Load) / regions.MilliSlots(max(1, len(t.Regions)-1))
+		part, _ := t.guests(to.region)
+		spare := have.Free * regions.MilliSlots(part) / regions.MilliSlots(regions.Whole) / regions.MilliSlots(max(1, len(t.Regions)-1))
 		out = append(out, regions.SpillTarget{Region: p.ID, Endpoint: p.Endpoints[0], Budget: spare})
 	}
 	return out
@@ -76,16 +96,18 @@ const looseness regions.Permille = 100
 
 // leave is the share of a region's load that the plan has elsewhere: all of it if others are
 // fitter. Once there is no more than planned nobody is asked: if clients left one region as they
-// come, and stayed in others, those would end up with more than their part of the answers.
+// come, and stayed in others, those would end up with more than their part of the answers. What has come
+// since a plan was frozen is none that it has elsewhere.
 func leave(s *Service, source int) regions.Permille {
 	have := s.Supply[source]
+	load := min(have.Load, have.Now)
 	keep := have.Planned + have.Planned*regions.MilliSlots(looseness)/regions.MilliSlots(regions.Whole)
 	switch {
 	case have.Tier != s.best():
 		return regions.Whole
-	case have.Load <= keep:
+	case load <= keep:
 		return 0
 	default:
-		return regions.Permille(mulDiv(int64(have.Load-keep), int64(regions.Whole), int64(have.Load)))
+		return regions.Permille(mulDiv(int64(load-keep), int64(regions.Whole), int64(load)))
 	}
 }

@@ -50,9 +50,9 @@ type Service struct {
 	// Barred is set where an operator drains every region that has the model.
 	Barred bool
 
-	ttl    time.Duration
-	host   *Host // whose rules hold, if it is not all alike
-	pinned int   // index into Table.Regions of where an operator sends all, -1 if nowhere
+	ttl    []time.Duration // by index into Table.Regions, of the answers that name it first
+	host   *Host           // whose rules hold, if it is not all alike
+	pinned int             // index into Table.Regions of where an operator sends all, -1 if nowhere
 	rows   []row
 }
 
@@ -74,7 +74,10 @@ const (
 type Supply struct {
 	Tier     Tier
 	Capacity regions.MilliSlots // slots that can be used, by confidence
-	Load     regions.MilliSlots // in-flight and queued as last reported
+	Load     regions.MilliSlots // in-flight and queued that the plan rests on
+	Lasting  regions.MilliSlots // the same without what is gone before clients can be sent elsewhere for it
+	Now      regions.MilliSlots // load as last reported, also where a frozen plan rests on an earlier one
+	Free     regions.MilliSlots // what is left of the slots by that
 	Home     regions.MilliSlots // load whose nearest region of the best tier it is
 	Given    regions.MilliSlots // load that the plan gives it
 	Planned  regions.MilliSlots // load that it is to have by that, with those whom no plan moves
@@ -92,9 +95,12 @@ func (s *Supply) Target() regions.MilliSlots {
 type row struct {
 	buckets *buckets
 	turns   *buckets         // of those who stand for many; nil if they are none of these
+	sum     uint64           // a hash of the buckets
 	ranked  []uint16         // regions of the service, best first
 	rtt     []regions.Micros // by index into Table.Regions
 	pure    bool             // every bucket is the same region
+	// scouts is one more than the region to which the cell's scouts go, 0 if they go where all do.
+	scouts uint16
 }
 
 // addressable reports whether clients can be told where the region is.
@@ -196,19 +202,89 @@ func (s *Service) digest(d *digest) {
 			d.num(0)
 		}
 	}
-	d.num(uint64(s.ttl))
-	sums := map[*buckets]uint64{} // most cells share a handful
+	for _, ttl := range s.ttl {
+		d.num(uint64(ttl))
+	}
 	for _, r := range s.rows {
 		if r.buckets == nil {
 			continue // of a service that no region has
 		}
-		if _, ok := sums[r.buckets]; !ok {
-			sums[r.buckets] = r.buckets.sum()
-		}
-		d.num(sums[r.buckets])
+		d.num(r.sum)
 		d.num(uint64(len(r.ranked)))
-		for _, i := range r.ranked {
-			d.num(uint64(i))
+		var some uint64 // four at once
+		for i, region := range r.ranked {
+			if some = some<<16 | uint64(region); i%4 == 3 {
+				d.num(some)
+				some = 0
+			}
+		}
+		d.num(some)
+		d.num(uint64(r.scouts))
+	}
+}
+
+const (
+	// restlessTTL is for how long answers live at most while clients may have to move soon.
+	restlessTTL = 10 * time.Second
+
+	// leastTTL is for how long they live at least: many resolvers keep to no shorter time.
+	leastTTL = TurnEvery
+
+	// crowdIn is how soon a crowd can come. How long short requests take says nothing of that.
+	crowdIn = 10 * time.Second
+)
+
+// ttl is for how long answers live that name a region, by region: no longer than its room would last if
+// requests came as they do and none ended. Who has an answer can't be told anything else, be it that the
+// region is full or that it is gone. All live shorter while a region is shaky or was lost of late.
+func (p *planner) ttl(s *Service) []time.Duration {
+	most := p.in.TTL
+	for i, have := range s.Supply {
+		if v := p.places[i].Verdict; have.Tier != Absent && (s.AllLost || v.State == Degraded || v.State == Leaving || v.Aside > 0) {
+			most = min(most, restlessTTL)
 		}
 	}
+	key := s.Model
+	if s.host != nil {
+		key = s.host.Key()
+	}
+	out := make([]time.Duration, len(s.Supply))
+	for i := range s.Supply {
+		out[i] = min(most, p.short(p.places[i].ID, key, s.Supply[i].lasts(p.in.TTL)))
+	}
+	return out
+}
+
+// calm is for how long answers go on living as short as was needed last. Loads sway: without it TTLs would
+// change with every other plan where a region is as full as a step needs, and with them the plan, the signed
+// answers, and what directors say. Somebody who needs 10 s once in five minutes can do without 20 s.
+const calm = 5 * time.Minute
+
+// short is the TTL for a region that needs so much now, given what it needed of late.
+func (p *planner) short(region regions.ID, key regions.ModelName, needs time.Duration) time.Duration {
+	now := ShortTTL{region, key, needs, p.now}
+	if i, had := slices.BinarySearchFunc(p.in.Control.Short, now, ShortTTL.compare); had {
+		if before := p.in.Control.Short[i]; p.now.Sub(before.Needed).Abs() < calm { // who said it may be ahead
+			now = now.shorter(before)
+		}
+	}
+	if now.TTL < p.in.TTL {
+		p.control.Short = append(p.control.Short, now)
+	}
+	return now.TTL
+}
+
+// lasts is for how long the region has room by that, most at the most. Each step is twice the one before:
+// if it changed with every request, so would the plan.
+func (s *Supply) lasts(most time.Duration) time.Duration {
+	load := max(s.Load, s.Planned)
+	if load == 0 || s.Capacity == 0 {
+		return most
+	}
+	room := time.Duration(mulDiv(int64(max(crowdIn, s.Residence.Duration())), int64(max(0, s.Capacity-load)), int64(load)))
+	step := leastTTL
+	for step < most && step <= room/2 {
+		step *= 2
+	}
+	return min(most, step)
 }

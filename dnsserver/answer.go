@@ -93,9 +93,11 @@ func (r Result) String() string {
 // immutable once returned by Lookup: the same pointer means the same bytes,
 // so that packed replies can hang on it.
 type Answer struct {
-	// Targets are the endpoints to give. A and AAAA give the addresses of the
-	// first target with the lowest Priority.
+	// Targets are the endpoints to give.
 	Targets []Target
+	// Addrs are what A and AAAA give; where there are none, those of the first target with the lowest
+	// Priority. Resolvers change their order.
+	Addrs []netip.Addr
 	// Place is what metrics call the place that was decided on; empty is not counted. There are few.
 	Place string
 	// TXT are the strings of the name's TXT record, in order. Strings longer
@@ -134,8 +136,8 @@ type Target struct {
 	Priority uint16
 }
 
-// first returns the target whose addresses A and AAAA give: the first of the
-// lowest priority. One target, so that the two types never name two places.
+// first returns the target whose addresses A and AAAA give where the answer has none of its own: the first
+// of the lowest priority. One target, so that the two types never begin with two places.
 func (a *Answer) first() *Target {
 	var best *Target
 	for i := range a.Targets {
@@ -157,11 +159,12 @@ func (a *Answer) records(z *zone, owner string, qtype uint16) []dns.RR {
 	case dns.TypeHTTPS, dns.TypeSVCB, dns.TypeSRV:
 		return a.ranked(z, header)
 	case dns.TypeA, dns.TypeAAAA:
-		target := a.first()
-		if target == nil {
-			return nil
+		if a.Addrs != nil {
+			return addressRecords(header, a.Addrs)
 		}
-		return addressRecords(header, target.Addrs)
+		if target := a.first(); target != nil {
+			return addressRecords(header, target.Addrs)
+		}
 	case dns.TypeTXT:
 		if len(a.TXT) == 0 {
 			return nil

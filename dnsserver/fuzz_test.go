@@ -74,6 +74,7 @@ func FuzzCopies(f *testing.F) {
 		{name: "example.test.", qtype: dns.TypeDNSKEY, opt: optRecord(1232, 0, doBit|coBit, cookie)},
 		{name: "v4only.example.test.", qtype: dns.TypeAAAA, opt: optRecord(512, 0, 0, subnet, subnet)},
 		{name: "many.example.test.", qtype: dns.TypeA, opt: optRecord(1232, 0, 0, option(dns.EDNS0SUBNET, 0, 2, 0, 0))},
+		{name: "several.example.test.", qtype: dns.TypeA, opt: optRecord(1232, 0, doBit, subnet)},
 		{name: "stale.example.test.", qtype: dns.TypeA, opt: optRecord(1232, 0, 0, option(dns.EDNS0NSID))},
 		{name: "wide.example.test.", qtype: dns.TypeA, opt: optRecord(1232, 0, 0, option(dns.EDNS0SUBNET, 0, 2, 56, 0, 0x20, 1, 0xd, 0xb8, 0, 0xe, 1))},
 		{name: "example.test.", qtype: dns.TypeANY},

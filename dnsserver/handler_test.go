@@ -72,6 +72,9 @@ func TestRecords(t *testing.T) {
 			`ranked.example.test. 20 SVCB 2 us.region.example.test. port="80" ipv4hint="198.51.100.1"`,
 			`ranked.example.test. 20 SVCB 3 ap.region.example.test. alpn="h2" port="443" ipv4hint="198.51.100.3" ipv6hint="2001:db8:1::3"`}},
 		{name: "ranked", qtype: "SRV", authority: denial},
+		{name: "several", qtype: "A", answer: []string{
+			"several.example.test. 20 A 198.51.100.2", "several.example.test. 20 A 198.51.100.1", "several.example.test. 20 A 198.51.100.0"}},
+		{name: "several", qtype: "AAAA", answer: []string{"several.example.test. 20 AAAA 2001:db8:1::2", "several.example.test. 20 AAAA 2001:db8:1::1"}},
 		{name: "_triton-http._tcp.ranked", qtype: "SRV", answer: []string{
 			"_triton-http._tcp.ranked.example.test. 20 SRV 1 0 8443 eu.region.example.test.",
 			"_triton-http._tcp.ranked.example.test. 20 SRV 2 0 80 us.region.example.test.",

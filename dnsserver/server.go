@@ -127,8 +127,6 @@ func checkOptions(opts Options) error {
 	switch {
 	case opts.Answerer == nil:
 		return errors.New("no Answerer")
-	case len(opts.Listen) == 0:
-		return errors.New("no address to listen on")
 	case len(opts.NSID) > longestNSID:
 		return fmt.Errorf("NSID has %d octets; at most %d are allowed", len(opts.NSID), longestNSID)
 	case limits.UDPPayload < minPayload:
@@ -185,6 +183,9 @@ func (s *Server) Bind(ctx context.Context) error {
 	}
 	if s.sockets != nil {
 		return nil
+	}
+	if len(s.opts.Listen) == 0 {
+		return errors.New("DNS server: no address to listen on")
 	}
 	var sockets []socket
 	for _, address := range s.opts.Listen {

@@ -55,6 +55,7 @@ var (
 		{Priority: 2, Name: "us.region.example.test.", Addrs: addrsOf("198.51.100.1"), Port: 80},
 		{Priority: 3, Name: "ap.region", Addrs: addrsOf("198.51.100.3", "2001:db8:1::3"), Port: 443, ALPN: []string{"h2"}},
 	}}
+	answerSeveral = &Answer{TTL: 20 * time.Second, Targets: answerRanked.Targets, Addrs: addrsOf("198.51.100.2", "2001:db8:1::2", "198.51.100.1", "2001:db8:1::1", "198.51.100.0")}
 	answerService = &Answer{TTL: 20 * time.Second, Targets: answerRanked.Targets, Service: true}
 	answerMany    = &Answer{TTL: 20 * time.Second, Targets: []Target{{Addrs: manyAddrs(60)}}}
 	answerHuge    = &Answer{TTL: 20 * time.Second, Targets: []Target{{Addrs: manyAddrs(400)}}}
@@ -102,6 +103,8 @@ func (w *world) Lookup(name string, client Client) (*Answer, uint8, Result) {
 		return &Answer{Place: "eu", Targets: answerRanked.Targets}, 24, Found
 	case "ranked.":
 		return answerRanked, 24, Found
+	case "several.":
+		return answerSeveral, 24, Found
 	case "_triton-http._tcp.ranked.":
 		return answerService, 24, Found
 	case "many.":
@@ -299,7 +302,11 @@ func TestNewRefuses(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			opts := testOptions()
 			test.change(&opts)
-			if _, err := New(opts); err == nil || !strings.Contains(err.Error(), test.want) {
+			s, err := New(opts)
+			if err == nil {
+				err = s.Bind(t.Context())
+			}
+			if err == nil || !strings.Contains(err.Error(), test.want) {
 				t.Errorf("error %v, want one with %q", err, test.want)
 			}
 		})

@@ -61,7 +61,7 @@ func signedOffline(t testing.TB) (*handler, *dnssec.Key) {
 
 // everyName are names of each kind, relative to the zone.
 var everyName = []string{
-	"@", "ns1", "x.ns1", "llama", "v4only", "stale", "_why", "region", "eu.region", "mail", "ent", "down.ent", "deep.down.ent", "www",
+	"@", "ns1", "x.ns1", "llama", "several", "v4only", "stale", "_why", "region", "eu.region", "mail", "ent", "down.ent", "deep.down.ent", "www",
 	"absent", "*absent", "below.llama", "x.wild", "x.y.wild", "*.wild", "wild", "sub.wild", "x.sub.wild", "foo.wild", `a\.b`, `\000`, strings.Repeat("a", 63),
 }
 

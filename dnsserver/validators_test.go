@@ -81,14 +81,20 @@ lua-config-file={{.Dir}}/trust.lua
 `, "trust.lua": "clearTA()\naddTA('.', '{{.Digest}}')\n"}}
 )
 
-// taken counts the addresses that this run of the tests has for itself: a delegation names no
-// ports.
+// taken counts what this run of the tests has for itself.
 var taken atomic.Uint32
 
+func own() uint32 { return uint32(os.Getpid())<<5 + taken.Add(1) }
+
+// ownAddr is an address for one test: a delegation names no ports.
 func ownAddr() netip.Addr {
-	n := uint32(os.Getpid())<<5 + taken.Add(1)
+	n := own()
 	return netip.AddrFrom4([4]byte{127, 64 | byte(n>>16)&63, byte(n >> 8), byte(n)})
 }
+
+// ownPort is a port for one test, below those that the kernel gives to whoever asks for any: one of
+// these that is free now can be another's when a resolver has started.
+func ownPort() uint16 { return uint16(5000 + own()%10000) }
 
 // two are addresses for directors at port 53. The test is left out where nobody can have that.
 func two(t *testing.T) []netip.Addr {
@@ -159,12 +165,7 @@ func resolver(t *testing.T, v *validator, p *parentZone) stub {
 		t.Skipf("%s is not installed (Debian: %s)", v.program, v.debian)
 	}
 	p.serve(t)
-	free, err := net.ListenPacket("udp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := free.LocalAddr().(*net.UDPAddr).AddrPort()
-	_ = free.Close()
+	at := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), ownPort()) // BIND has no other address of the loopback
 	ds, dir := p.keys.DS(), t.TempDir()
 	digest := fmt.Sprintf("%d %d %d ", ds.KeyTag, ds.Algorithm, ds.DigestType)
 	if v.program == "named" {

@@ -1,6 +1,11 @@
 package regions
 
-import "net/netip"
+import (
+	"encoding/binary"
+	"math/bits"
+	"net/netip"
+	"strings"
+)
 
 // The unit of decision: addresses that are never told apart. A /24 and a /48
 // are what public resolvers send at the finest (RFC 7871 section 11.1 advises
@@ -27,9 +32,54 @@ func Unit(addr netip.Addr) netip.Prefix {
 	return p
 }
 
+// Scouts is of how many units one is a scout: 1.6 % are. With fewer, more countries would have less than the
+// three by which their place is known.
+const Scouts = 1 << scoutBits
+
+// scoutBits are by how many bits a unit is longer than the block in which it is the one scout.
+const scoutBits = 6
+
+// Scout reports whether a unit is among the few that are sent to a region only so that it is known how far
+// that is from their place, and the length of the largest block around it in which all units are or none
+// is. It is the same everywhere and always, so that all directors send the same ones, and who counts
+// clients knows them.
+func Scout(unit netip.Prefix) (scout bool, scope int) {
+	var number uint64
+	if a := unit.Addr(); a.Is4() {
+		b := a.As4()
+		number = uint64(binary.BigEndian.Uint32(b[:])) >> (32 - UnitBits4)
+	} else {
+		b := a.As16()
+		number = binary.BigEndian.Uint64(b[:8]) >> (64 - UnitBits6)
+	}
+	// Which one it is of a block is drawn by the block's number: by its product with the golden ratio, whose
+	// first bits are spread evenly.
+	drawn := number >> scoutBits * 0x9e3779b97f4a7c15 >> (64 - scoutBits)
+	differs := bits.Len64(number%Scouts ^ drawn)
+	return differs == 0, unit.Bits() - max(0, differs-1)
+}
+
 // CellID names clients that are treated alike: a country's code, or an
 // operator's CIDR.
 type CellID string
+
+// Country reports whether a cell is a country or a part of one ("US", "US-CA"), which are where the map
+// has them. All others are an operator's.
+func (id CellID) Country() bool {
+	code, _, _ := strings.Cut(string(id), "-")
+	return len(code) == 2 && code == strings.ToUpper(code) && id.Home() == id
+}
+
+// CellBeside is the cell of those whom the map has in another one, and who are measured to be beside a
+// region: "AU@us-west".
+func CellBeside(home CellID, region ID) CellID { return home + "@" + CellID(region) }
+
+// Home is where the map has a cell's clients, which is what rules for them go by: the cell itself, but
+// for those that [CellBeside] gives.
+func (id CellID) Home() CellID {
+	home, _, _ := strings.Cut(string(id), "@")
+	return CellID(home)
+}
 
 // UnknownCell holds the clients of whom no place is known. It is equally far
 // from every region.
@@ -64,9 +114,12 @@ type Trip struct {
 type Reach struct {
 	Cell   CellID
 	Region ID
-	RTT    Micros // the median of the blocks of addresses that it is known of
-	Blocks int    // how many these are
+	RTT    Micros // the median of the blocks of addresses that it is known of; 0 if it is of none
+	Blocks int    // how many these are, or are spoken for by scouts
 	Others int    // how many more the cell's clients are known to come from
+	// Scouts is set if the cell has as many scouts ([Scout]) as can speak for it, and Tried if they have been
+	// at the region.
+	Scouts, Tried bool
 }
 
 // Client is who asks, as far as a decision cares.

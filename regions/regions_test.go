@@ -178,3 +178,47 @@ func TestAgents(t *testing.T) {
 		}
 	}
 }
+
+// TestScout: of each block of 64 units one is a scout, not always the same, and the block that is told
+// around a unit has all units alike, and is the largest of that kind.
+func TestScout(t *testing.T) {
+	for _, c := range []struct {
+		first string
+		bits  int
+		unit  func(i int) netip.Addr
+	}{
+		{"1.0.0.0", 24, func(i int) netip.Addr { return netip.AddrFrom4([4]byte{1, byte(i >> 8), byte(i)}) }},
+		{"2001:db8::", 48, func(i int) netip.Addr { return netip.AddrFrom16([16]byte{0x20, 1, 0xd, 0xb8, byte(i >> 8), byte(i)}) }},
+	} {
+		places := map[int]int{}
+		for block := range 256 {
+			scout := -1
+			for i := range Scouts {
+				if is, _ := Scout(Unit(c.unit(Scouts*block + i))); is && scout >= 0 {
+					t.Fatalf("block %d after %s has two scouts", block, c.first)
+				} else if is {
+					scout = i
+				}
+			}
+			if scout < 0 {
+				t.Fatalf("block %d after %s has no scout", block, c.first)
+			}
+			places[scout]++
+			at := c.unit(Scouts*block + scout)
+			for i := range Scouts {
+				unit := Unit(c.unit(Scouts*block + i))
+				_, scope := Scout(unit)
+				around, _ := unit.Addr().Prefix(scope)
+				wider, _ := unit.Addr().Prefix(scope - 1)
+				if i != scout && (around.Contains(at) || !wider.Contains(at)) || i == scout && scope != c.bits {
+					t.Fatalf("what holds for %v is said of %v, and the scout is %v", unit, around, at)
+				}
+			}
+		}
+		for i, n := range places {
+			if n > 16 {
+				t.Errorf("after %s the scout is in place %d in %d of 256 blocks", c.first, i, n)
+			}
+		}
+	}
+}

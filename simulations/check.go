@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/simulations/places"
 	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
-	"github.com/rhumb-lb/rhumb/simulations/places"
 )
 
 // GPUs are what pods can run on.

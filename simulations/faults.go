@@ -32,6 +32,8 @@ var Faults = []Takes{
 	{Preempt, []string{"region", "grace"}, []string{"model", "pods", "for"}},
 	{Rollout, []string{"region", "every"}, []string{"model"}},
 	{Drain, []string{"region"}, []string{"for"}},
+	{Weight, []string{"region", "share"}, []string{"for"}},
+	{Freeze, nil, []string{"for"}},
 	{Scale, []string{"region", "to"}, []string{"model", "for"}},
 	{Surge, []string{"by"}, []string{"near", "model", "for"}},
 	{Partition, []string{"region|director", "to"}, []string{"for"}},

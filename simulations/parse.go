@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/simulations/places"
 	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
 )
 

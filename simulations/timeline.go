@@ -21,6 +21,8 @@ const (
 	Preempt      Do = "preempt"       // pods are told to end, with Grace to finish
 	Rollout      Do = "rollout"       // all pods are replaced, one after another, each Every
 	Drain        Do = "drain"         // an operator drains a region
+	Weight       Do = "weight"        // an operator gives a region Share of what the plan would
+	Freeze       Do = "freeze"        // an operator has the plan stay as it is, but for failover
 	Scale        Do = "scale"         // the pods of a model become To
 	Surge        Do = "surge"         // the load from Near a place, or from everywhere, becomes By times as much
 	Partition    Do = "partition"     // Region or Director, and To, don't hear each other

@@ -28,7 +28,7 @@ so that it can run every few minutes and alarm; -o json has how long each step t
 	cmd.Flags().StringVar(&o.Scheme, "scheme", "https", "how the gateways listen: http or https")
 	cmd.Flags().Uint16Var(&o.Port, "port", 0, "their `port`; else the scheme's own")
 	cmd.Flags().StringVar(&key, "key-file", "", "`file` with an API key")
-	cmd.Flags().StringVar(&metrics, "metrics", "", "write the results to this `file`, too, for the text files of Prometheus' node exporter")
+	cmd.Flags().StringVar(&metrics, "metrics", "", "leave the results for Prometheus, too: in a `file` that its node exporter reads, or at the URL of a Pushgateway")
 	cmd.Flags().TextVar(&o.Resolver, "resolver", netip.AddrPort{}, "`ADDRESS:PORT` of whom to ask for names; else the system's")
 	cmd.RunE = asking(daemon, func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if o.Zone = args[0]; key != "" {
@@ -48,18 +48,17 @@ so that it can run every few minutes and alarm; -o json has how long each step t
 				all = append(all, o.Make(cmd.Context(), r.ID, m.Name))
 			}
 		}
-		if metrics != "" {
-			if err := all.Save(metrics); err != nil {
-				return err
-			}
-		}
 		if len(all) == 0 {
 			return errors.New("nothing was asked: the director knows no region with a model")
 		}
-		if err := show(cmd, all); err != nil || all.Failed() == 0 {
-			return err
+		var left error
+		if metrics != "" {
+			left = all.Leave(cmd.Context(), metrics)
 		}
-		return fmt.Errorf("%d of %d failed", all.Failed(), len(all))
+		if err := show(cmd, all); err != nil || all.Failed() == 0 {
+			return errors.Join(left, err)
+		}
+		return errors.Join(left, fmt.Errorf("%d of %d failed", all.Failed(), len(all)))
 	})
 	return cmd
 }

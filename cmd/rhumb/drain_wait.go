@@ -30,12 +30,13 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *client.Client, regio
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	var unsure error // why it is not known what the region has left, if it is not
-	left := 0
+	left, ends := 0, ""
 	for {
 		var standing override.Standing
-		now, err := requestsOf(ctx, c, region)
+		said, err := regionOf(ctx, c, region)
 		if err == nil {
-			left = now
+			left, _ = said.load()
+			ends = said.ends(time.Now())
 			err = c.Get(ctx, overridesPath, &standing)
 		}
 		if begins := standing.Weighed(regions.ID(region)); err == nil && begins != nil && begins.Do == override.Drain { // --over
@@ -53,7 +54,7 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *client.Client, regio
 		if time.Now().Before(expired) {
 			more = ", and new ones until " + expired.Format(time.TimeOnly)
 		}
-		progress.say(fmt.Sprintf("%s: %d requests left%s", region, left, more))
+		progress.say(fmt.Sprintf("%s: %d requests left%s%s", region, left, more, ends))
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -63,7 +64,7 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *client.Client, regio
 			if left == 0 {
 				return fmt.Errorf("%s is drained and has no request left, but clients may still come by answers of before, until %s", region, expired.Format(time.TimeOnly))
 			}
-			return fmt.Errorf("%s is drained, but not empty: %d requests left; rhumb status shows when they are done", region, left)
+			return fmt.Errorf("%s is drained, but not empty: %d requests left%s; rhumb status shows when they are done", region, left, ends)
 		}
 	}
 }

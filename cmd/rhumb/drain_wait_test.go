@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -52,5 +53,31 @@ func TestAwaitEmpty(t *testing.T) {
 				t.Errorf("%d looks, want %d", looks, len(c.left))
 			}
 		})
+	}
+}
+
+// TestAwaitEmptySaysWhen: whose time to wait is over learns when the last request is expected to end.
+func TestAwaitEmptySaysWhen(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		answer := `{"ttl_ms":0}`
+		switch r.URL.Path {
+		case "/api/v1/regions":
+			answer = `[{"id":"eu-west","empty_in_ms":90000,"models":[{"in_flight":3}]}]`
+		case overridesPath:
+			answer = `{"holds":[{"do":"drain","region":"eu-west","owner":"alice"}]}`
+			cancel()
+		}
+		_, _ = fmt.Fprint(w, answer)
+	}))
+	defer srv.Close()
+	director, err := client.New(client.Options{Address: strings.TrimPrefix(srv.URL, "http://")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = awaitEmpty(ctx, &cobra.Command{}, director, "eu-west")
+	if err == nil || !strings.Contains(err.Error(), "3 requests left; the last is expected to end at about ") {
+		t.Error(err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 func newDrill() *cobra.Command {
 	return newGroup("drill", "Prove a failover before it is needed, in virtual time",
-		newDrillRun(), newDrillFuzz(), newDrillList(), newDrillShow(), newDrillCheck(), newDrillPolicies(), newDrillFailover(), newDrillGameday())
+		newDrillRun(), newDrillFuzz(), newDrillList(), newDrillShow(), newDrillCheck(), newDrillPolicies(), newDrillFailover())
 }
 
 func newDrillList() *cobra.Command {

@@ -20,6 +20,8 @@ type drillRun struct {
 
 	isLive bool
 	stage  stage.Options
+
+	target realRun
 }
 
 func newDrillRun() *cobra.Command {
@@ -35,10 +37,17 @@ nothing.
 
 With --live each runs on processes of this binary, in as much time as it lasts,
 and is compared with the same in virtual time, or, with --compare, with others'
-servers in the places of Rhumb's (docs/comparison.md).`,
+servers in the places of Rhumb's (docs/comparison.md).
+
+With --target a drill of drains and weights, and nothing else, is run against a
+real fleet, while requests of its own tell what clients see. Without --yes it only
+says what it would do. When it is interrupted, when too many requests fail, when an
+order has no effect or somebody else ends one, it puts all back; what it orders ends
+by itself, too.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return d.run(cmd, args) },
 	}
 	d.flags(cmd.Flags())
+	d.target.flags(cmd)
 	return cmd
 }
 
@@ -46,7 +55,10 @@ func (d *drillRun) run(cmd *cobra.Command, args []string) error {
 	if err := d.complete(cmd, args); err != nil {
 		return err
 	}
-	if d.isLive {
+	switch {
+	case d.target.op.daemon.Address != "":
+		return d.target.run(cmd, d)
+	case d.isLive:
 		return d.live(cmd)
 	}
 	campaign.Collect(3 << 30)

@@ -14,11 +14,11 @@ import (
 
 // write writes all that is asked for.
 func (d *drillRun) write(cmd *cobra.Command, runs []report.Run) error {
-	err := report.Text(cmd.OutOrStdout(), runs)
+	as := report.Text
 	if cmd.Flag("output").Value.String() == "json" {
-		err = report.JSON(cmd.OutOrStdout(), runs)
+		as = report.JSON
 	}
-	return errors.Join(err, d.files(runs, report.Compare))
+	return errors.Join(as(cmd.OutOrStdout(), runs), d.files(runs, report.Compare))
 }
 
 // files writes the files that are asked for, the table as it is in this case.

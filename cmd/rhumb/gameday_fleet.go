@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/client"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 )
@@ -25,45 +24,44 @@ func newRealFleet(op *issuer, cmd *cobra.Command, c *client.Client) *realFleet {
 	return &realFleet{op, cmd, c, "game day of " + time.Now().UTC().Format(time.RFC3339Nano)}
 }
 
-// Drain implements gameday.Fleet.
-func (f *realFleet) Drain(ctx context.Context, region regions.ID, ends time.Duration) error {
-	o, err := f.drained(ctx, region)
+// Order implements gameday.Fleet.
+func (f *realFleet) Order(ctx context.Context, o gameday.Order, ends time.Duration) error {
+	old, err := f.standing(ctx, o)
 	switch {
 	case err != nil:
 		return err
-	case o != nil:
-		return fmt.Errorf("it is drained already, %s", o.By())
+	case old != nil:
+		return fmt.Errorf("there is one already: %s, %s", old, old.By())
 	}
 	f.op.reason, f.op.hold = f.day, ends
-	_, err = f.op.say(f.cmd, f.c, override.Override{Do: override.Drain, Region: region})
+	_, err = f.op.say(f.cmd, f.c, override.Override{Do: override.Do(o.Do), Region: o.Region, Weight: o.Share})
 	return err
 }
 
-// Undrain implements gameday.Fleet. What others have ordered stays.
-func (f *realFleet) Undrain(ctx context.Context, region regions.ID) error {
-	o, err := f.drained(ctx, region)
-	if err != nil || o == nil || o.Reason != f.day {
+// Lift implements gameday.Fleet. What others have ordered stays.
+func (f *realFleet) Lift(ctx context.Context, o gameday.Order) error {
+	old, err := f.standing(ctx, o)
+	if err != nil || old == nil || old.Reason != f.day {
 		return err
 	}
 	f.cmd.SetContext(ctx) // the command's own may be over
-	_, err = f.op.say(f.cmd, f.c, override.Override{Do: override.Drain, Region: region, Lifts: true})
+	_, err = f.op.say(f.cmd, f.c, override.Override{Do: override.Do(o.Do), Region: o.Region, Lifts: true})
 	return err
 }
 
-// drained is the order that drains a region, nil if none does.
-func (f *realFleet) drained(ctx context.Context, region regions.ID) (*override.Override, error) {
+// standing is the word of an order's kind that is said of its region, whoever said it, nil if none is. One
+// that has no effect, as a weight while the region is drained, is one, too.
+func (f *realFleet) standing(ctx context.Context, o gameday.Order) (*override.Override, error) {
 	var s override.Standing
 	err := f.c.Get(ctx, overridesPath, &s)
-	return s.Drained(region), err
-}
-
-// Loads implements gameday.Fleet.
-func (f *realFleet) Loads(ctx context.Context) (map[regions.ID]gameday.Load, error) {
-	all, err := allRegions(ctx, f.c)
-	out := map[regions.ID]gameday.Load{}
-	for _, r := range all {
-		requests, slots := r.load()
-		out[r.ID] = gameday.Load{Load: float64(requests), Slots: slots}
+	all := s.Holds
+	for _, lost := range s.Lost {
+		all = append(all, lost.Override)
 	}
-	return out, err
+	for i := range all {
+		if all[i].Do == override.Do(o.Do) && all[i].Region == o.Region {
+			return &all[i], err
+		}
+	}
+	return nil, err
 }

@@ -15,8 +15,12 @@ func foretell(cmd *cobra.Command, c *client.Client, d *simulations.Drill) error 
 	out := lines{}
 	for _, f := range d.Timeline {
 		q := url.Values{}
-		for _, g := range d.Timeline { // those that are drained by then
-			if g.At <= f.At && (g.For == 0 || f.At < g.At+g.For) {
+		for _, g := range d.Timeline { // what holds by then
+			switch {
+			case g.At > f.At || g.For > 0 && f.At >= g.At+g.For:
+			case g.Do == simulations.Weight:
+				q.Add("weight", fmt.Sprintf("%s=%d", g.Region, g.Share))
+			default:
 				q.Add("drain", string(g.Region))
 			}
 		}

@@ -10,17 +10,22 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/client"
 	"github.com/rhumb-lb/rhumb/regions/override"
+	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/gameday"
 )
 
-// TestOthersDrains: a game day neither takes over what another operator drains nor ends it, and
+// TestOthersOrders: a game day neither takes over what another operator has ordered nor ends it, and
 // says so if no director answers.
-func TestOthersDrains(t *testing.T) {
-	theirs := override.Override{Do: override.Drain, Region: "eu", Owner: "bob", Reason: "new GPUs", At: 1}
+func TestOthersOrders(t *testing.T) {
+	theirs := override.Standing{
+		Holds: []override.Override{{Do: override.Drain, Region: "eu", Owner: "bob", Reason: "new GPUs", At: 1}},
+		Lost:  []override.Lost{{Override: override.Override{Do: override.Weight, Region: "eu", Weight: 100, Owner: "eve", Reason: "a test", At: 1}}},
+	}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			t.Errorf("%s %s", r.Method, r.URL)
 		}
-		if err := json.NewEncoder(w).Encode(override.Standing{Holds: []override.Override{theirs}}); err != nil {
+		if err := json.NewEncoder(w).Encode(theirs); err != nil {
 			t.Error(err)
 		}
 	}))
@@ -29,15 +34,34 @@ func TestOthersDrains(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newRealFleet(&issuer{}, newDrillGameday(), c)
-	if err := f.Drain(t.Context(), "eu", time.Minute); err == nil || !strings.Contains(err.Error(), "drained already, by bob: new GPUs") {
-		t.Errorf("drain: %v", err)
-	}
-	if err := f.Undrain(t.Context(), "eu"); err != nil {
-		t.Errorf("undrain: %v", err)
+	f := newRealFleet(&issuer{}, newDrillRun(), c)
+	for o, want := range map[gameday.Order]string{
+		{Do: simulations.Drain, Region: "eu"}:              "there is one already: drain eu, by bob: new GPUs",
+		{Do: simulations.Weight, Region: "eu", Share: 500}: "there is one already: weight eu 10%, by eve: a test",
+	} {
+		if err := f.Order(t.Context(), o, time.Minute); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", o, err, want)
+		}
+		if err := f.Lift(t.Context(), o); err != nil {
+			t.Errorf("end of %s: %v", o, err)
+		}
 	}
 	s.Close()
-	if err := f.Drain(t.Context(), "eu", time.Minute); err == nil || !strings.Contains(err.Error(), "no daemon answers") {
+	if err := f.Order(t.Context(), gameday.Order{Do: simulations.Drain, Region: "eu"}, time.Minute); err == nil || !strings.Contains(err.Error(), "no daemon answers") {
 		t.Errorf("nobody there: %v", err)
+	}
+}
+
+// TestTarget: a real fleet gets one drill, of nothing that strikes clients.
+func TestTarget(t *testing.T) {
+	for want, args := range map[string][]string{
+		"--target takes one drill":               {"region-loss", "drain-under-load"},
+		"as its file has it":                     {"region-loss", "--live"},
+		"lose-region would strike real clients:": {"region-loss"},
+	} {
+		code, stdout, stderr := rhumb(t, append([]string{"drill", "run", "--target", "127.0.0.1:1"}, args...)...)
+		if code != exitUsage || !strings.Contains(stderr, want) {
+			t.Errorf("%q: exit %d, %q, %q; want %q", args, code, stdout, stderr, want)
+		}
 	}
 }

@@ -24,6 +24,7 @@ func namesOf[T ~string](typed []string) (out []T) {
 type regionSaid struct {
 	ID     regions.ID `json:"id"`
 	Age    float64    `json:"status_age_ms"`
+	Empty  *float64   `json:"empty_in_ms"` // expected, of one that is drained
 	Models []struct {
 		Slots    float64 `json:"slots"`
 		InFlight int     `json:"in_flight"`
@@ -44,21 +45,29 @@ func allRegions(ctx context.Context, c *client.Client) (all []regionSaid, err er
 	return all, err
 }
 
-// requestsOf is how many requests a region has by its last word, running and waiting.
-func requestsOf(ctx context.Context, c *client.Client, region string) (int, error) {
+// regionOf is what a region has said last. It fails if that is long ago.
+func regionOf(ctx context.Context, c *client.Client, region string) (*regionSaid, error) {
 	all, err := allRegions(ctx, c)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	for _, r := range all {
+	for i := range all {
+		r := &all[i]
 		if string(r.ID) != region {
 			continue
 		}
-		left, _ := r.load()
 		if age := time.Duration(r.Age * float64(time.Millisecond)); age > silent {
-			return left, fmt.Errorf("%s has been silent for %s", region, age.Round(time.Second))
+			return r, fmt.Errorf("%s has been silent for %s", region, age.Round(time.Second))
 		}
-		return left, nil
+		return r, nil
 	}
-	return 0, fmt.Errorf("no region %s", region)
+	return nil, fmt.Errorf("no region %s", region)
+}
+
+// ends says when the last of its requests is expected to end, empty if that is not known.
+func (r *regionSaid) ends(now time.Time) string {
+	if r.Empty == nil || *r.Empty == 0 {
+		return ""
+	}
+	return "; the last is expected to end at about " + now.Add(time.Duration(*r.Empty*float64(time.Millisecond))).Format(time.TimeOnly)
 }

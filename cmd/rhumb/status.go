@@ -38,6 +38,7 @@ type regionList []struct {
 	State  string  `json:"state"`
 	Reason string  `json:"reason"`
 	Heard  string  `json:"heard"`
+	Doubt  string  `json:"doubt"`
 	Age    float64 `json:"status_age_ms"`
 	Models []struct {
 		Name     string  `json:"name"`
@@ -70,5 +71,10 @@ func (all regionList) String() string {
 		}
 	}
 	_ = w.Flush() // into memory
+	for _, r := range all {
+		if r.Doubt != "" {
+			fmt.Fprintf(&b, "\n%s: %s.\n", r.ID, r.Doubt)
+		}
+	}
 	return strings.TrimRight(b.String(), "\n")
 }

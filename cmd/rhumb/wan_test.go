@@ -56,6 +56,7 @@ func TestWANFile(t *testing.T) {
 		{sites + "all: {rate: 5mb}\n", "write a rate in bits per second, like 100Mbit"},
 		{sites + "links:\n- {from: a, to: c}\n", `there is no site "c"`},
 		{sites + "seed: -1\n", "wan.yaml:4: seed: -1 is below 0"},
+		{"sites:\n- {name: a, networks: [10.0.0.0]}\n- {name: b, at: \"1,2\"}\n", `wan.yaml:2: sites[0].networks[0]: "10.0.0.0" is no network; write one like`},
 		{"sites:\n- {name: a, at: \"91,2\"}\n- {name: b, at: \"1,2\"}\n", `wan.yaml:2: sites[0].at: "91,2" is no place; write latitude`},
 		{"sites:\n- {name: a}\n- {name: b, at: \"1,2\"}\n", "a to b: how far?"},
 		{sites + "matrix: none.csv\n", "wan.yaml:4: matrix: open none.csv"},

@@ -34,4 +34,5 @@ director:
     listen: ["127.0.0.1:8080"]
     location: endpoint
   state_file: ns1.state
+  journal: {path: ns1.journal}              # what rhumb explain --replay and --at need
   hold: 2s                                  # instead of 15s: regions are lost for play here

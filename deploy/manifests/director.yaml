@@ -55,6 +55,11 @@ data:
           cert_file: /etc/rhumb/redirect/tls.crt
           key_file: /etc/rhumb/redirect/tls.key
       state_file: /var/lib/rhumb/director.state
+      # What was decided, and from what: rhumb explain --replay and --at read it. It holds the
+      # networks of who asked, and takes half of the volume at most.
+      journal:
+        path: /var/lib/rhumb/director.journal
+        size: 512MiB
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -129,7 +134,8 @@ spec:
           secret: {secretName: rhumb-admin, defaultMode: 0440}
         - name: redirect
           secret: {secretName: rhumb-redirect, defaultMode: 0440}
-  # The last good state outlives the pod, so that a restart answers at once.
+  # The last good state outlives the pod, so that a restart answers at once, and so does the
+  # journal.
   volumeClaimTemplates:
     - metadata:
         name: state

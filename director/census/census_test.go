@@ -25,10 +25,18 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var noon = time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// locate has 10.1.0.0/16 in one cell, 10.2.0.0/16 in another, and so on.
-func locate(a netip.Addr) regions.CellID {
-	return regions.CellID(fmt.Sprint("c", a.As4()[1]))
-}
+// rule is a map by a function, which says, too, whether an operator has placed the address.
+type rule func(netip.Addr) (regions.CellID, bool)
+
+func (r *rule) Cell(a netip.Addr) regions.CellID         { cell, _ := (*r)(a); return cell }
+func (r *rule) Home(a netip.Addr) (regions.CellID, bool) { return (*r)(a) }
+
+// home has 10.1.0.0/16 in one cell, 10.2.0.0/16 in another, and so on. An operator has placed 10.1.9.0/24.
+var home = mapBy(func(a netip.Addr) (regions.CellID, bool) {
+	return regions.CellID(fmt.Sprint("c", a.As4()[1])), a.As4()[2] == 9
+})
+
+func mapBy(r rule) *rule { return &r }
 
 // page is a table of units that all asked for llama as often, in thousandths.
 func page(load int64, rtt regions.Micros, units ...string) clients.Page {
@@ -45,19 +53,19 @@ func TestSum(t *testing.T) {
 	said.Blocks[6].Country = "DE"
 	c.Take(noon, "eu/a", "eu", said)
 	both := []string{"eu/a", "us/a"}
-	if r := c.Sum(noon, both, locate); r.Arrivals != nil || !reflect.DeepEqual(r.Unread, []string{"us/a"}) {
+	if r := c.Sum(noon, both, home); r.Arrivals != nil || !reflect.DeepEqual(r.Unread, []string{"us/a"}) {
 		t.Errorf("with an agent unread: %+v", r)
 	}
 	c.Take(noon, "us/a", "us", page(64_000, 90_000, "10.1.0.0/24"))
 	want := Result{
 		Arrivals: map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 4 * 64, "c2": 64, "c3": 64, "DE": 64, regions.UnknownCell: 64}},
 		Came:     map[regions.ModelName]map[regions.ID]int64{"llama": {"eu": 7 * 64, "us": 64}},
-		Reaches:  []regions.Reach{{Cell: "c1", Region: "eu", RTT: 20_000, Blocks: 2}},
+		Reaches:  []regions.Reach{{Cell: "c1", Region: "eu", RTT: 20_000, Blocks: 2}, {Cell: "c2", Region: "eu", RTT: 20_000, Blocks: 1}},
 	}
-	if r := c.Sum(noon, both, locate); !reflect.DeepEqual(r, want) {
+	if r := c.Sum(noon, both, home); !reflect.DeepEqual(r, want) {
 		t.Errorf("sum %+v\nwant %+v", r, want)
 	}
-	if r := c.Sum(noon.Add(-time.Hour), both, locate); !reflect.DeepEqual(r, want) {
+	if r := c.Sum(noon.Add(-time.Hour), both, home); !reflect.DeepEqual(r, want) {
 		t.Errorf("by a clock that was set back: %+v\nwant %+v", r, want)
 	}
 
@@ -65,26 +73,163 @@ func TestSum(t *testing.T) {
 	later := noon.Add(clients.HalfLife)
 	c.Take(later, "us/a", "us", page(0, 0))
 	c.Take(later, "eu/a", "eu", page(64_000, 18_500, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24"))
-	r := c.Sum(later, both, locate)
+	r := c.Sum(later, both, home)
 	if r.Reaches[0].RTT != 20_000 || r.Arrivals["llama"]["c1"] != 3*64+32 || r.Arrivals["llama"]["c2"] != 32 {
 		t.Errorf("a minute later: %+v", r)
 	}
 	c.Take(later, "eu/a", "eu", page(64_000, 9_000, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24"))
-	if r = c.Sum(later, both, locate); r.Reaches[0].RTT != 9_000 {
+	if r = c.Sum(later, both, home); r.Reaches[0].RTT != 9_000 {
 		t.Errorf("on a better route: %+v", r.Reaches)
 	}
 
 	// The clients of one that is gone come to the others now; what it said fades.
-	if r = c.Sum(later, []string{"us/a"}, locate); r.Arrivals["llama"]["c1"] != 3*64+32 {
+	if r = c.Sum(later, []string{"us/a"}, home); r.Arrivals["llama"]["c1"] != 3*64+32 {
 		t.Errorf("without one of two: %+v", r)
 	}
 	later = later.Add(12 * clients.HalfLife)
 	c.Take(later, "us/a", "us", page(64_000, 0, "10.1.0.0/24"))
-	if r = c.Sum(later, []string{"us/a"}, locate); r.Arrivals["llama"]["c1"] != 64 || len(r.Reaches) != 0 {
+	if r = c.Sum(later, []string{"us/a"}, home); r.Arrivals["llama"]["c1"] != 64 || len(r.Reaches) != 0 {
 		t.Errorf("long after it has gone: %+v", r)
 	}
 	if c.Cursor("eu/a") != (clients.Cursor{}) || c.Cursor("us/a").Version != 7 {
 		t.Error("the cursors are wrong")
+	}
+}
+
+// TestClientsNextDoor: those who are a millisecond from a region are told as that, and not as if nobody had
+// measured them.
+func TestClientsNextDoor(t *testing.T) {
+	c := New()
+	c.Take(noon, "eu/a", "eu", page(64_000, 1_000, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24"))
+	want := []regions.Reach{{Cell: "c1", Region: "eu", RTT: 1_000, Blocks: 2}}
+	if r := c.Sum(noon, []string{"eu/a"}, home); !reflect.DeepEqual(r.Reaches, want) {
+		t.Errorf("%+v, want %+v", r.Reaches, want)
+	}
+}
+
+// TestWaysAreRemembered: how far clients are is known for a day after their last request, but those
+// who come now go before those who don't.
+func TestWaysAreRemembered(t *testing.T) {
+	c, there := New(), []string{"eu/a"}
+	c.Take(noon, "eu/a", "eu", page(64_000, 9_000, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24"))
+	for hours, want := range map[int]int{0: 1, 1: 1, 23: 1, 25: 0} {
+		again := New()
+		again.Take(noon, "eu/a", "eu", page(64_000, 9_000, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24"))
+		if r := again.Sum(noon.Add(time.Duration(hours)*time.Hour), there, home); len(r.Reaches) != want {
+			t.Errorf("%d hours later %+v is known", hours, r.Reaches)
+		}
+	}
+	var crowd []string
+	for i := range maxBlocks {
+		crowd = append(crowd, fmt.Sprintf("10.%d.%d.0/24", 100+i>>8, i&0xff))
+	}
+	c.Sum(noon.Add(time.Hour), there, home)
+	c.Take(noon.Add(time.Hour), "eu/a", "eu", page(64_000, 9_000, crowd...))
+	if r := c.Sum(noon.Add(time.Hour), there, home); len(c.agents["eu/a"].blocks) != maxBlocks || r.Came["llama"]["eu"] != 64*maxBlocks {
+		t.Errorf("%d blocks are held, and %d requests of the %d that came", len(c.agents["eu/a"].blocks), r.Came["llama"]["eu"], 64*maxBlocks)
+	}
+}
+
+// flat is an earth on which nobody in c1 is within 60 ms of a region, and of c2 within 9 ms. Who is
+// within 10 ms of a region is beside it, and two who have measured a network agree, but for 66 ms, which
+// rule it out.
+type flat struct{}
+
+func (flat) Least(cell regions.CellID, _ regions.ID) regions.Micros {
+	return map[regions.CellID]regions.Micros{"c1": 60_000, "c2": 9_000}[cell]
+}
+
+func (flat) Beside(cell regions.CellID, trips []regions.Reach) (region regions.ID, agreed bool) {
+	for _, t := range trips {
+		if t.RTT == 66_000 {
+			return "", false
+		}
+		if t.RTT <= 10_000 && t.RTT < (flat{}).Least(cell, t.Region) {
+			region = t.Region
+		}
+	}
+	return region, region != "" && len(trips) > 1
+}
+
+// TestMisplaced has regions measure networks of c1, every ten seconds, and looks which are moved.
+func TestMisplaced(t *testing.T) {
+	const one = "10.1.0.0/24"
+	const second, minute = time.Second, time.Minute
+	type step struct {
+		eu, us regions.Micros // what they measure from then on; -1 if they forget it
+		want   string
+	}
+	for name, steps := range map[string]map[time.Duration]step{
+		"one region's word alone":      {0: {us: 5_000, want: "us"}, 60 * minute: {want: "us"}},
+		"two agree":                    {0: {eu: 170_000, us: 5_000, want: "us"}, 10 * second: {want: "us"}, 20 * second: {want: "us moved"}, 60 * minute: {want: "us moved"}},
+		"too short a while":            {0: {eu: 170_000, us: 5_000, want: "us"}, 10 * second: {us: 80_000, want: ""}, 20 * second: {us: 5_000, want: "us"}, 30 * second: {want: "us"}, 40 * second: {want: "us moved"}},
+		"none but that region goes on": {0: {eu: 170_000, us: 5_000, want: "us"}, 20 * second: {want: "us moved"}, minute: {eu: -1, want: "us moved"}, 1000 * minute: {want: "us moved"}},
+		"nobody goes on":               {0: {eu: 170_000, us: 5_000, want: "us"}, 20 * second: {want: "us moved"}, minute: {eu: -1, us: -1, want: "us moved"}, 1400 * minute: {want: "us moved"}, 1500 * minute: {want: ""}},
+		"ruled out for a moment, then later": {
+			0: {eu: 170_000, us: 5_000, want: "us"}, minute: {eu: 66_000, want: "us moved"}, 5 * minute: {eu: 170_000, want: "us moved"},
+			20 * minute: {eu: 66_000, want: "us moved"}, 24 * minute: {want: "us moved"}, 25 * minute: {want: ""},
+		},
+		"another region opens beside it": {0: {eu: 170_000, us: 5_000, want: "us"}, minute: {eu: 3_000, us: 20_000, want: "us moved"}, 5 * minute: {want: "us moved"}, 6 * minute: {want: "eu moved"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, now := New(), map[regions.ID]regions.Micros{}
+			for at := time.Duration(0); at <= 1500*minute; at += 10 * second {
+				step, told := steps[at]
+				for id, rtt := range map[regions.ID]regions.Micros{"eu": step.eu, "us": step.us} {
+					if rtt != 0 {
+						now[id] = rtt
+					}
+					delete(c.agents, string(id))
+					if now[id] > 0 {
+						c.Take(noon, string(id), id, page(64_000, now[id], one))
+					}
+				}
+				got := ""
+				for _, x := range c.Misplaced(noon.Add(at), home, flat{}) {
+					if got += string(x.Region); x.Moved {
+						got += " moved"
+					}
+				}
+				if told && got != step.want {
+					t.Errorf("after %v: %q, want %q", at, got, step.want)
+				}
+			}
+		})
+	}
+}
+
+// TestWhoIsNotMoved: nobody whom an operator has placed, and no more than a /16 beside one region. What is
+// moved is known over a restart.
+func TestWhoIsNotMoved(t *testing.T) {
+	c, units := New(), []string{"10.1.9.0/24", "10.2.0.0/24"}
+	for i := range 300 {
+		units = append(units, fmt.Sprintf("10.1.%d.0/24", 10+i%200), fmt.Sprintf("10.21.%d.0/24", i%200))
+	}
+	c.Take(noon, "eu/a", "eu", page(64_000, 170_000, units...))
+	c.Take(noon, "us/a", "us", page(64_000, 5_000, units...))
+	far := mapBy(func(a netip.Addr) (regions.CellID, bool) {
+		if cell, declared := home.Home(a); cell != "c21" {
+			return cell, declared
+		}
+		return "c1", false
+	})
+	c.Misplaced(noon, far, flat{})
+	var moved []Misplaced
+	for _, x := range c.Misplaced(noon.Add(settled), far, flat{}) {
+		if x.Moved {
+			moved = append(moved, x)
+		}
+		if x.Network.String() == units[0] {
+			t.Error("a network is misplaced that the operator has placed")
+		}
+	}
+	if len(moved) != mostMoved {
+		t.Errorf("%d networks are moved, want %d", len(moved), mostMoved)
+	}
+	later := New()
+	later.Recall(moved)
+	if again := later.Misplaced(noon.Add(settledAgain+time.Minute), far, flat{}); len(again) != mostMoved || !again[0].Moved {
+		t.Errorf("after a restart %d are", len(again))
 	}
 }
 
@@ -106,7 +251,7 @@ func TestReader(t *testing.T) {
 			}
 			return (&tls.Dialer{Config: trust}).DialContext(ctx, "tcp", s.Listener.Addr().String())
 		},
-		Locate: locate, Now: func() time.Time { return noon }, Log: slog.New(slog.DiscardHandler),
+		Map: func() Corrected { return home }, Earth: func() Earth { return flat{} }, Now: func() time.Time { return noon }, Log: slog.New(slog.DiscardHandler),
 	})
 	r.every = time.Millisecond
 	ctx, stop := context.WithCancel(t.Context())
@@ -117,7 +262,7 @@ func TestReader(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	if got := r.census.agents["eu/a"].blocks[place{prefix: netip.MustParsePrefix("10.1.0.0/24")}]; got == nil || got.loads["llama"] != 200_000 || got.rtt != 5_000 {
+	if got := r.census.agents["eu/a"].blocks; len(got) != 1 || got[0].rtt != 5_000 || len(got[0].loads) != 1 || got[0].loads[0].requests != 200_000 {
 		t.Errorf("read %+v", got)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,10 +41,12 @@ type Options struct {
 	Agents func() []Agent
 	// Dial opens a secure connection to an agent.
 	Dial func(ctx context.Context, name string) (net.Conn, error)
-	// Locate finds the cell of an address.
-	Locate func(netip.Addr) regions.CellID
-	Now    func() time.Time
-	Log    *slog.Logger
+	// Map is where addresses are by now.
+	Map func() Corrected
+	// Earth is where networks can be.
+	Earth func() Earth
+	Now   func() time.Time
+	Log   *slog.Logger
 }
 
 // Reader reads agents' tables. Make it with [NewReader], then [Reader.Run] it once.
@@ -65,6 +67,18 @@ func NewReader(o Options) *Reader {
 
 // Result is what is known by now. Readers must not change it.
 func (r *Reader) Result() *Result { return r.result.Load() }
+
+// Recall goes on from the misplaced networks that an earlier process knew of. It is to be called before
+// [Reader.Run].
+func (r *Reader) Recall(known []Misplaced) {
+	r.census.Recall(known)
+	r.result.Store(&Result{Misplaced: known})
+}
+
+// Moved are the misplaced networks that are answered as elsewhere, for [Reader.Recall].
+func (r *Reader) Moved() []Misplaced {
+	return slices.DeleteFunc(slices.Clone(r.Result().Misplaced), func(x Misplaced) bool { return !x.Moved })
+}
 
 // Run reads all agents again and again, until ctx ends.
 func (r *Reader) Run(ctx context.Context) error {
@@ -91,7 +105,9 @@ func (r *Reader) Run(ctx context.Context) error {
 		}
 		_ = g.Wait() // none fails
 		r.mu.Lock()
-		result := r.census.Sum(r.opts.Now(), names, r.opts.Locate)
+		now, by := r.opts.Now(), r.opts.Map()
+		result := r.census.Sum(now, names, by)
+		result.Misplaced = r.census.Misplaced(now, by, r.opts.Earth())
 		r.mu.Unlock()
 		r.result.Store(&result)
 	}

@@ -74,3 +74,9 @@ func Countries() ([]regions.Cell, error) {
 	}
 	return cells[unknown+1:], nil
 }
+
+// HasCountry reports whether a country has a centroid. Addresses in the others are in the unknown cell.
+func HasCountry(code string) bool {
+	cells, err := Countries()
+	return err == nil && slices.ContainsFunc(cells, func(c regions.Cell) bool { return string(c.ID) == code })
+}

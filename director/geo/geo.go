@@ -10,12 +10,12 @@ package geo
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"os"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -33,8 +33,13 @@ type Map struct {
 	base4 table // the database alone
 	base6 table
 	base  []regions.Cell // of the database alone
+	parts []regions.CellID
 	// sorted is cells in order of ID.
 	sorted []regions.Cell
+	// declared4 and declared6 have 1 where the operator has placed a unit, and before is the map without
+	// moves, nil if it has none.
+	declared4, declared6 table
+	before               *Map
 }
 
 // The shortest scopes. A shorter one would let a resolver answer a part of the
@@ -56,15 +61,19 @@ const maxFile = 1 << 30
 // Enterprise types and their likes, or a flat one whose records have a
 // country_code. It checks the whole file. A database without IPv6 leaves all of
 // IPv6 unknown. The data may be changed or dropped afterwards.
-func Open(data []byte) (*Map, error) {
+//
+// The wanted parts of countries ("DE-BY") are cells of their own if the database knows
+// them, the others where that makes answers better.
+func Open(data []byte, wanted ...regions.CellID) (*Map, error) {
 	places, err := centroids()
 	if err != nil {
 		return nil, err
 	}
 	m := &Map{cells: places}
-	if err := m.read(data); err != nil {
+	if err := m.read(data, wanted); err != nil {
 		return nil, err
 	}
+	m.declared4, m.declared6 = declared(4, nil), declared(6, nil)
 	m.base, m.v4, m.v6 = m.cells, m.base4.indexed(), m.base6.indexed()
 	m.sorted = sortCells(m.cells)
 	return m, nil
@@ -72,7 +81,7 @@ func Open(data []byte) (*Map, error) {
 
 // Load is [Open] for a file. The file is read whole and closed: it may be
 // replaced or overwritten at any time.
-func Load(path string) (*Map, error) {
+func Load(path string, wanted ...regions.CellID) (*Map, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, fmt.Errorf("load the GeoIP database: %w", err)
@@ -84,7 +93,7 @@ func Load(path string) (*Map, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load the GeoIP database: %w", err)
 	}
-	m, err := Open(data)
+	m, err := Open(data, wanted...)
 	if err != nil {
 		return nil, fmt.Errorf("load the GeoIP database %s: %w", path, err)
 	}
@@ -97,28 +106,66 @@ func (m *Map) Kind() string { return m.kind }
 // Built is when the database was made, by its own word.
 func (m *Map) Built() time.Time { return m.built }
 
+// Parts are the states and provinces that the database tells, and what it tells within those, sorted, as
+// one asks for them: "GB-ENG", "GB-LND". They are not to be changed.
+func (m *Map) Parts() []regions.CellID { return m.parts }
+
 // Cells are all cells that [Map.Locate] can answer, sorted by ID: the countries
 // that have a centroid, far states of theirs ("US-CA") if the database tells cities, the
 // operator's, and [regions.UnknownCell]. Weights are
 // in people. The slice is the caller's.
 func (m *Map) Cells() []regions.Cell { return slices.Clone(m.sorted) }
 
-// Samples gives an IPv4 unit of each cell that has any, out of the largest block there.
-func (m *Map) Samples() map[regions.CellID]netip.Prefix {
-	widest, out := map[uint16]uint64{}, map[regions.CellID]netip.Prefix{}
-	for i, s := range m.v4.steps {
-		start, end, cell := s.start(), m.v4.end(), s.cell()
-		if i+1 < len(m.v4.steps) {
-			end = m.v4.steps[i+1].start()
-		}
-		if cell == unknown || end-start <= widest[cell] {
-			continue
-		}
-		widest[cell] = end - start
-		var addr [4]byte
-		binary.BigEndian.PutUint32(addr[:], uint32(start+(end-start)/2)<<(32-regions.UnitBits4))
-		out[m.cells[cell].ID] = netip.PrefixFrom(netip.AddrFrom4(addr), regions.UnitBits4)
+// Digest tells maps apart that place any address, or weigh any cell, otherwise. Two files that say the
+// same of all addresses have the same one.
+func (m *Map) Digest() uint64 {
+	h := sha256.New()
+	var b []byte
+	for _, c := range m.cells {
+		b = binary.BigEndian.AppendUint32(append(append(b, c.ID...), 0), uint32(c.Location.Lat))
+		b = binary.BigEndian.AppendUint32(b, uint32(c.Location.Lon))
+		b = binary.BigEndian.AppendUint64(b, uint64(c.Weight))
 	}
+	for _, t := range []*table{&m.v4, &m.v6} {
+		b = binary.BigEndian.AppendUint64(b, uint64(len(t.steps)))
+		for _, s := range t.steps {
+			if len(b) >= 1<<16 { // large enough to cost nothing each, and all at once would be 100 MB of a city database
+				_, _ = h.Write(b) // never fails
+				b = b[:0]
+			}
+			b = binary.BigEndian.AppendUint64(b, uint64(s))
+		}
+	}
+	_, _ = h.Write(b)
+	return binary.BigEndian.Uint64(h.Sum(nil))
+}
+
+// Samples gives IPv4 units of each cell that has any: as many as count says, evenly spread over the
+// cell's addresses. Each turn gives others.
+func (m *Map) Samples(count func(regions.CellID) int, turn int) map[regions.CellID][]netip.Prefix {
+	type cell struct{ size, passed, given, want uint64 }
+	cells, out := make([]cell, len(m.cells)), map[regions.CellID][]netip.Prefix{}
+	m.v4.each(func(number uint16, start, end uint64) { cells[number].size += end - start })
+	for number := range cells {
+		c := &cells[number]
+		c.want = min(c.size, uint64(max(0, count(m.cells[number].ID))))
+	}
+	// Steps of the golden ratio, in thousandths, come near to no place twice for long.
+	phase := uint64(500+turn%1000*618) % 1000
+	m.v4.each(func(number uint16, start, end uint64) {
+		c := &cells[number]
+		for ; number != unknown && c.given < c.want; c.given++ {
+			at := c.size * (1000*c.given + phase) / (1000 * c.want) // among the cell's units
+			if at >= c.passed+end-start {
+				break
+			}
+			var addr [4]byte
+			binary.BigEndian.PutUint32(addr[:], uint32(start+at-c.passed)<<(32-regions.UnitBits4))
+			id := m.cells[number].ID
+			out[id] = append(out[id], netip.PrefixFrom(netip.AddrFrom4(addr), regions.UnitBits4))
+		}
+		c.passed += end - start
+	})
 	return out
 }
 
@@ -143,18 +190,27 @@ func (m *Map) Locate(addr netip.Addr) regions.Client {
 	return regions.Client{Unit: unit, Cell: m.cells[cell].ID, Scope: scope}
 }
 
-// Source names who says where an address is: the database, or the operator where she says otherwise.
+// Cell is that of [Map.Locate], without the rest.
+func (m *Map) Cell(addr netip.Addr) regions.CellID {
+	cell, _, _ := m.Find(addr)
+	return m.cells[cell].ID
+}
+
+// Source names who says where an address is: the database, or the operator where she says otherwise, or
+// what regions have measured.
 func (m *Map) Source(addr netip.Addr) string {
 	cell, unit, _ := m.Find(addr)
 	if !unit.IsValid() {
 		return ""
 	}
+	if id := m.cells[cell].ID; id.Home() != id {
+		return "round trips, which are too short for " + string(id.Home()) + ", where " + m.before.Source(addr) + " has it"
+	}
 	base, at := &m.base4, number(unit.Addr())
 	if unit.Addr().Is6() {
 		base = &m.base6
 	}
-	i := sort.Search(len(base.steps), func(i int) bool { return base.steps[i].start() > at })
-	if base.steps[i-1].cell() != cell {
+	if base.at(at) != cell {
 		return "director.geo.overrides"
 	}
 	return "database " + m.kind + " of " + m.built.UTC().Format(time.DateOnly)

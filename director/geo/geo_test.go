@@ -317,3 +317,34 @@ func BenchmarkOpen(b *testing.B) {
 		}
 	}
 }
+
+// TestSamples: each cell is stood for by as many units as were asked for, of its own, spread over its
+// addresses, and by others the next time.
+func TestSamples(t *testing.T) {
+	m := embedded(t)
+	count := func(id regions.CellID) int { return map[regions.CellID]int{"US": 200, "DE": 40, "VA": 1 << 20}[id] }
+	first, next := m.Samples(count, 0), m.Samples(count, 1)
+	if len(first) != 3 || len(first["US"]) != 200 || len(first["DE"]) != 40 || len(first["VA"]) == 0 || len(first["VA"]) > 1000 {
+		t.Fatalf("%d cells, with %d, %d and %d networks", len(first), len(first["US"]), len(first["DE"]), len(first["VA"]))
+	}
+	blocks := map[byte]bool{}
+	for id, all := range first {
+		for i, unit := range all {
+			if got := m.Locate(unit.Addr()); got.Cell != id || got.Unit != unit {
+				t.Errorf("%v is said to be in %s, and is in %s", unit, id, got.Cell)
+			}
+			if i > 0 && all[i-1].Addr().Compare(unit.Addr()) >= 0 {
+				t.Errorf("%s: %v after %v", id, unit, all[i-1])
+			}
+			if id == "US" {
+				blocks[unit.Addr().As4()[0]] = true
+			}
+		}
+	}
+	if len(blocks) < 50 {
+		t.Errorf("200 networks of the US are in %d blocks of 2^24 addresses", len(blocks))
+	}
+	if slices.Equal(first["DE"], next["DE"]) || len(next["DE"]) != 40 {
+		t.Errorf("the next are %v", next["DE"])
+	}
+}

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/oschwald/geoip2-golang/v2"
@@ -27,9 +29,10 @@ type record struct {
 		Code string `maxminddb:"iso_code"`
 	} `maxminddb:"country"`
 
-	State string   `maxminddb:"state1"`
-	Lat   *float64 `maxminddb:"latitude"`
-	Lon   *float64 `maxminddb:"longitude"`
+	State  string   `maxminddb:"state1"`
+	County string   `maxminddb:"state2"`
+	Lat    *float64 `maxminddb:"latitude"`
+	Lon    *float64 `maxminddb:"longitude"`
 
 	Subdivisions []struct {
 		Code string `maxminddb:"iso_code"`
@@ -43,16 +46,20 @@ type record struct {
 // country is its code, empty if it has none.
 func (r *record) country() string { return strings.ToUpper(cmp.Or(r.Code, r.Country.Code)) }
 
-// part is the state or province, and where in it the network is; empty if either is not said.
-func (r *record) part() (name string, at regions.Location) {
-	name, lat, lon := r.State, r.Lat, r.Lon
-	if len(r.Subdivisions) > 0 {
-		name, lat, lon = r.Subdivisions[0].Code, r.Location.Lat, r.Location.Lon
+// part is the state or province, what is said of where in that, and the network's place; the state is
+// empty if it or the place is not said.
+func (r *record) part() (state, county string, at regions.Location) {
+	state, county, lat, lon := r.State, r.County, r.Lat, r.Lon
+	if n := len(r.Subdivisions); n > 0 {
+		state, county, lat, lon = r.Subdivisions[0].Code, r.Subdivisions[n-1].Code, r.Location.Lat, r.Location.Lon
+		if n == 1 {
+			county = ""
+		}
 	}
 	if lat == nil || lon == nil || !(math.Abs(*lat) <= 90) || !(math.Abs(*lon) <= 180) {
-		return "", at
+		return "", "", at
 	}
-	return name, regions.Location{Lat: int32(*lat * 1e6), Lon: int32(*lon * 1e6)}
+	return state, county, regions.Location{Lat: int32(*lat * 1e6), Lon: int32(*lon * 1e6)}
 }
 
 // maxBuilt is the last second of the year 9999: what claims to be younger is
@@ -65,7 +72,7 @@ const maxBuilt = 253402300799
 const keepOffsets = 1 << 16
 
 // read takes a database's networks into the map's base tables.
-func (m *Map) read(data []byte) error {
+func (m *Map) read(data []byte, wanted []regions.CellID) error {
 	db, err := maxminddb.OpenBytes(data)
 	if err != nil {
 		return fmt.Errorf("not a sound MaxMind DB file: %w", err)
@@ -80,7 +87,7 @@ func (m *Map) read(data []byte) error {
 		return err
 	}
 	m.kind, m.built = db.Metadata.DatabaseType, db.Metadata.BuildTime().UTC()
-	return m.readNetworks(db)
+	return m.readNetworks(db, wanted)
 }
 
 // checkType lets databases pass that can name countries, and has MaxMind's own
@@ -105,8 +112,8 @@ func checkType(data []byte, db *maxminddb.Reader) error {
 	return nil
 }
 
-func (m *Map) readNetworks(db *maxminddb.Reader) error {
-	codes := newCodes(m.cells)
+func (m *Map) readNetworks(db *maxminddb.Reader, wanted []regions.CellID) error {
+	codes := newCodes(m.cells, wanted)
 	v4, v6 := filler{table: newTable(4)}, filler{table: newTable(6)}
 	left := db.Metadata.NodeCount + 1 // a binary tree has one leaf more than nodes
 	for network := range db.Networks(maxminddb.IncludeNetworksWithoutData()) {
@@ -140,6 +147,7 @@ func (m *Map) readNetworks(db *maxminddb.Reader) error {
 		return fmt.Errorf("no record of this database (type %q) has a country, in country_code or country.iso_code", m.kind)
 	}
 	cells, to := codes.parts.settle()
+	m.parts = slices.Sorted(maps.Keys(codes.parts.told))
 	m.cells, m.base4, m.base6 = cells, v4.done().renumbered(to), v6.done().renumbered(to)
 	return nil
 }
@@ -158,8 +166,8 @@ type spot struct {
 	at   regions.Location
 }
 
-func newCodes(cells []regions.Cell) *codes {
-	c := &codes{countries: make(map[string]uint16, len(cells)), parts: newParts(cells), offsets: make(map[uintptr]spot)}
+func newCodes(cells []regions.Cell, wanted []regions.CellID) *codes {
+	c := &codes{countries: make(map[string]uint16, len(cells)), parts: newParts(cells, wanted), offsets: make(map[uintptr]spot)}
 	for i := range cells {
 		if cells[i].Known {
 			c.countries[string(cells[i].ID)] = uint16(i)
@@ -186,8 +194,8 @@ func (c *codes) spot(network maxminddb.Result) (spot, error) {
 	c.found = c.found || code != ""
 	// Codes that are no country's (EU, AP, ZZ, T1 and others) have no centroid.
 	s := spot{cell: c.countries[code]}
-	if name, at := r.part(); name != "" && s.cell != unknown {
-		s = spot{c.parts.number(s.cell, name), at}
+	if state, county, at := r.part(); state != "" && s.cell != unknown {
+		s = spot{c.parts.number(named{s.cell, state, county}), at}
 	}
 	if len(c.offsets) < keepOffsets {
 		c.offsets[network.Offset()] = s

@@ -52,11 +52,23 @@ func (m *Map) WithOverrides(overrides []Override) (*Map, error) {
 			return nil, fmt.Errorf("GeoIP override %d (%s): %w", i+1, o.Prefix, err)
 		}
 	}
+	placed4, placed6 := declared(4, b.v4), declared(6, b.v6)
 	return &Map{
-		kind: m.kind, built: m.built, base: m.base, base4: m.base4, base6: m.base6,
-		cells: b.cells, sorted: sortCells(b.cells),
+		kind: m.kind, built: m.built, parts: m.parts, base: m.base, base4: m.base4, base6: m.base6,
+		cells: b.cells, sorted: sortCells(b.cells), declared4: placed4, declared6: placed6,
 		v4: m.base4.overlay(b.v4).indexed(), v6: m.base6.overlay(b.v6).indexed(),
 	}, nil
+}
+
+// declared is 1 for the units in the spans, and 0 for all others.
+func declared(family int, spans []span) table {
+	nobody := newTable(family)
+	nobody.step(0, 0)
+	spans = slices.Clone(spans)
+	for i := range spans {
+		spans[i].cell = 1
+	}
+	return nobody.overlay(spans)
 }
 
 // overrider turns overrides into cells and spans.
@@ -169,6 +181,9 @@ func (b *overrider) own(id regions.CellID, o Override) (uint16, error) {
 func checkCellID(id regions.CellID) error {
 	if len(id) > maxCellID || strings.ContainsFunc(string(id), func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return fmt.Errorf("cell %q: want at most %d printable ASCII characters without a space", id, maxCellID)
+	}
+	if id.Home() != id {
+		return fmt.Errorf("cell %q: what is behind an @ is the region beside which somebody is measured to be; choose another name", id)
 	}
 	if isCountry(string(id)) {
 		return fmt.Errorf("cell %q: two letters name a country; put it under country, or choose a longer name", id)

@@ -12,49 +12,80 @@ import (
 // apart is how far, in metres, a part of a country must be from where the country's people
 // live on average to be a cell of its own: light needs 3 ms there and back, and routes twice
 // that. Nearer ones would make plans longer and no answer better. Of the world's states and
-// provinces some 700 are further away, most of them in a dozen countries.
+// provinces some 700 are further away, most of them in a dozen countries. Those that somebody has rules
+// for are cells however near they are.
 const apart = 300_000
 
 // part is a state or province, as far as a database has been read.
 type part struct {
 	country   uint16
 	id        regions.CellID
+	wanted    bool // a cell, however near it is
 	addresses int64
 	// How far its addresses are from the country's place, in microdegrees, added up.
 	north, east int64
+}
+
+// named is a part by the words of a database.
+type named struct {
+	country       uint16
+	state, county string // the latter within the former, if it is known
 }
 
 // parts are those of all countries. Their numbers follow those of the countries.
 type parts struct {
 	cells     []regions.Cell // the countries, and the unknown cell
 	all       []part
+	numbers   map[named]uint16
 	byID      map[regions.CellID]uint16
 	addresses []int64 // of each country with all of its parts
+
+	wanted []regions.CellID        // those that are to be cells of their own
+	told   map[regions.CellID]bool // all that the database names, as one would ask for them
 }
 
-func newParts(cells []regions.Cell) *parts {
-	return &parts{cells: cells, byID: map[regions.CellID]uint16{}, addresses: make([]int64, len(cells))}
+func newParts(cells []regions.Cell, wanted []regions.CellID) *parts {
+	return &parts{
+		cells: cells, numbers: map[named]uint16{}, byID: map[regions.CellID]uint16{}, addresses: make([]int64, len(cells)),
+		wanted: wanted, told: map[regions.CellID]bool{},
+	}
 }
 
-// number is that of a country's part, or the country's where there are too many.
-func (p *parts) number(country uint16, name string) uint16 {
-	id := p.cells[country].ID + "-" + regions.CellID(printable(name))
-	if n, ok := p.byID[id]; ok {
+// number is that of a country's part, or the country's where there are too many. A county is a part of
+// its state, unless it is to be a cell of its own: then its ID has both, as in "GB-ENG/LND".
+func (p *parts) number(x named) uint16 {
+	if n, ok := p.numbers[x]; ok {
 		return n
 	}
-	n := len(p.cells) + len(p.all)
-	if n > math.MaxUint16 || len(id) > maxCellID {
-		return country
+	within := p.cells[x.country].ID + "-"
+	id := within + regions.CellID(printable(x.state))
+	p.told[id] = true
+	wanted := slices.Contains(p.wanted, id)
+	if x.county != "" {
+		county := within + regions.CellID(printable(x.county))
+		p.told[county] = true
+		if slices.Contains(p.wanted, county) {
+			id, wanted = id+"/"+regions.CellID(printable(x.county)), true
+		}
 	}
-	p.all = append(p.all, part{country: country, id: id})
-	p.byID[id] = uint16(n)
-	return uint16(n)
+	n, ok := p.byID[id]
+	switch {
+	case ok:
+	case len(p.cells)+len(p.all) > math.MaxUint16 || len(id) > maxCellID:
+		n = x.country
+	default:
+		n = uint16(len(p.cells) + len(p.all))
+		p.all = append(p.all, part{country: x.country, id: id, wanted: wanted})
+		p.byID[id] = n
+	}
+	p.numbers[x] = n
+	return n
 }
 
-// printable is a name with nothing in it that a cell's ID can't have.
+// printable is a name with nothing in it that a part of a cell's ID can't have.
 func printable(name string) string {
 	return strings.Map(func(r rune) rune {
-		if r <= ' ' || r > '~' {
+		if r <= ' ' || r > '~' || r == '/' || r == '@' {
 			return '-'
 		}
 		return r
@@ -87,7 +118,7 @@ func around(microdegrees int64) int64 {
 	return microdegrees
 }
 
-// settle gives the cells with those parts that are far from their country's place, each with
+// settle gives the cells with those parts that are far from their country's place or wanted, each with
 // as many of its people as it has of its addresses, and for each number the cell's by then.
 func (p *parts) settle() (cells []regions.Cell, to []uint16) {
 	cells = slices.Clone(p.cells)
@@ -101,12 +132,12 @@ func (p *parts) settle() (cells []regions.Cell, to []uint16) {
 			at.Lat += int32(x.north / x.addresses)
 			at.Lon = int32(around(int64(at.Lon) + x.east/x.addresses))
 		}
-		if latency.Distance(at, home.Location) < apart {
+		if !x.wanted && latency.Distance(at, home.Location) < apart {
 			to = append(to, x.country)
 			continue
 		}
 		// At most 1.5 billion people times 2^32 addresses, which an int64 holds.
-		people := home.Weight * x.addresses / p.addresses[x.country]
+		people := home.Weight * x.addresses / max(1, p.addresses[x.country])
 		cells[x.country].Weight -= people
 		to = append(to, uint16(len(cells)))
 		cells = append(cells, regions.Cell{ID: x.id, Location: at, Known: true, Weight: people})

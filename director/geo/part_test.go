@@ -92,6 +92,37 @@ func TestFarStates(t *testing.T) {
 	}
 }
 
+// TestWantedParts: Bavaria and London are too near for a cell of their own, unless somebody asks for it. London
+// is in England then, and nobody is said to be in Atlantis.
+func TestWantedParts(t *testing.T) {
+	london := town("GB", "ENG", 51.5, -0.1)
+	london["subdivisions"] = mmdbtype.Slice{mmdbtype.Map{"iso_code": mmdbtype.String("ENG")}, mmdbtype.Map{"iso_code": mmdbtype.String("LND")}}
+	data := makeDB(t, cityType,
+		entry{"11.0.0.0/16", town("DE", "BY", 49.5, 11.1)}, entry{"11.1.0.0/16", town("DE", "HE", 50.1, 8.7)},
+		entry{"12.0.0.0/16", london}, entry{"12.1.0.0/16", town("GB", "ENG", 52.5, -1.9)}, entry{"2a00::/32", town("GB", "SCT", 55.9, -3.2)},
+	)
+	for _, c := range []struct {
+		wanted []regions.CellID
+		want   []place
+	}{
+		{nil, []place{{"11.0.0.1", "DE", "11.0.0.0/15"}, {"12.0.0.1", "GB", "12.0.0.0/15"}, {"2a00::1", "GB", "2a00::/32"}}},
+		{[]regions.CellID{"DE-BY", "GB-LND", "GB-SCT", "DE-ATLANTIS"}, []place{
+			{"11.0.0.1", "DE-BY", "11.0.0.0/16"}, {"11.1.0.1", "DE", "11.1.0.0/16"},
+			{"12.0.0.1", "GB-ENG/LND", "12.0.0.0/16"}, {"12.1.0.1", "GB", "12.1.0.0/16"}, {"2a00::1", "GB-SCT", "2a00::/32"},
+		}},
+		{[]regions.CellID{"GB-ENG"}, []place{{"12.0.0.1", "GB-ENG", "12.0.0.0/15"}}},
+	} {
+		m, err := Open(data, c.wanted...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkPlaces(t, m, c.want)
+		if got := fmt.Sprint(m.Parts()); got != "[DE-031 DE-BY DE-HE GB-031 GB-ENG GB-LND GB-SCT]" {
+			t.Errorf("it tells %s", got)
+		}
+	}
+}
+
 // TestMostParts: a database with more states than there are numbers leaves the rest to their
 // countries.
 func TestMostParts(t *testing.T) {
@@ -99,9 +130,9 @@ func TestMostParts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := newParts(cells)
+	p := newParts(cells, nil)
 	for i := range 1 << 17 {
-		if n := p.number(1, fmt.Sprint(i)); i > 1<<16 && n != 1 {
+		if n := p.number(named{1, fmt.Sprint(i), ""}); i > 1<<16 && n != 1 {
 			t.Fatalf("part %d is number %d", i, n)
 		}
 	}

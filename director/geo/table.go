@@ -6,6 +6,7 @@ import (
 	"math/bits"
 	"net/netip"
 	"slices"
+	"sort"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -60,6 +61,17 @@ func newTable(family int) table {
 // end is the first number behind the last unit.
 func (t *table) end() uint64 { return 1 << t.bits }
 
+// each tells the steps in order, each with its end.
+func (t *table) each(tell func(cell uint16, start, end uint64)) {
+	for i, s := range t.steps {
+		end := t.end()
+		if i+1 < len(t.steps) {
+			end = t.steps[i+1].start()
+		}
+		tell(s.cell(), s.start(), end)
+	}
+}
+
 // find gives the cell of a unit and the length of its scope.
 //
 // Scopes are equal or disjoint: each is the largest aligned block around its
@@ -86,6 +98,11 @@ func (t *table) find(unit uint64) (cell uint16, scope int) {
 		k = min(k, bits.Len64(unit^t.steps[i+1].start())-1)
 	}
 	return t.steps[i].cell(), t.bits - k
+}
+
+// at is the cell of a unit, also while the table has no index.
+func (t *table) at(unit uint64) uint16 {
+	return t.steps[sort.Search(len(t.steps), func(i int) bool { return t.steps[i].start() > unit })-1].cell()
 }
 
 // step appends a step. Starts must rise; one that starts where the last does
@@ -186,5 +203,25 @@ func (t *table) overlay(spans []span) table {
 		}
 		out.step(edge, cell)
 	}
+	return out
+}
+
+// inserted is the table with some spans in it, which are in order and apart. It costs little more than
+// to copy the table, where [table.overlay] looks at each step.
+func (t *table) inserted(spans []span) table {
+	out := table{bits: t.bits, min: t.min, steps: make([]step, 0, len(t.steps)+2*len(spans))}
+	at := 0 // the first step that is not yet in
+	from := func(unit uint64) int {
+		return at + sort.Search(len(t.steps)-at, func(i int) bool { return t.steps[at+i].start() >= unit })
+	}
+	for _, s := range spans {
+		next := from(s.start)
+		out.steps = append(out.steps, t.steps[at:next]...)
+		out.step(s.start, s.cell)
+		if at = from(s.end + 1); s.end < t.end() {
+			out.step(s.end, t.steps[at-1].cell())
+		}
+	}
+	out.steps = append(out.steps, t.steps[at:]...)
 	return out
 }

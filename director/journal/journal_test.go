@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -51,6 +52,32 @@ func TestADrillAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	again(t, d)
+}
+
+// TestScoutsAgain does the same with a place whose scouts find out how near a region is.
+func TestScoutsAgain(t *testing.T) {
+	d, err := simulations.Parse(t.Name(), []byte(`
+for: 3m
+warm: 60s
+world:
+  regions:
+    - {name: eu, at: aws/eu-west-1, models: [{name: llama, pods: 24, slots: 24}]}
+    - {name: us, at: aws/us-east-1, models: [{name: llama, pods: 24, slots: 24}]}
+clients: {places: [{at: BR}], prefixes: 512, resolvers: [{kind: public-ecs, share: 1}], sdk: {reuse: 10s}}
+load: [{fill: 0.25}]
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if scouts := again(t, d); scouts == 0 {
+		t.Error("no scout was sent")
+	}
+}
+
+// again records a drill and makes its decisions again. It returns how many were for scouts.
+func again(t *testing.T, d *simulations.Drill) (scouts int) {
+	t.Helper()
 	type told struct {
 		id, order string
 		model     regions.ModelName
@@ -69,13 +96,16 @@ func TestADrillAgain(t *testing.T) {
 	tables = make([]*director.Table, len(journals))
 	decide := func(t *director.Table, m regions.ModelName, c regions.Client) (id, order string) {
 		x, _ := director.Decide(t, m, c)
+		if strings.Contains(x.Candidates[0].Reason, "it may be the nearest") {
+			scouts++
+		}
 		for _, y := range x.Candidates {
 			order += string(y.Region) + " "
 		}
 		return x.ID, order
 	}
 	decisions, made := 0, make([]int, len(journals))
-	_, err = engine.Watch(t.Context(), d, &engine.Rhumb{}, engine.Observer{
+	_, err := engine.Watch(t.Context(), d, &engine.Rhumb{}, engine.Observer{
 		Planned: func(p engine.Planning) {
 			tables[p.Director] = p.Table
 			j := journals[p.Director]
@@ -131,7 +161,8 @@ func TestADrillAgain(t *testing.T) {
 		size += info.Size()
 		stop(t, j)
 	}
-	t.Logf("%d decisions by %d plans, in %d KiB", decisions, plans, size>>10)
+	t.Logf("%d decisions by %d plans, in %d KiB; %d were for scouts, counted twice", decisions, plans, size>>10, scouts)
+	return scouts
 }
 
 // plan is of one region at a longitude.

@@ -215,7 +215,14 @@ func BenchmarkEstimates(b *testing.B) {
 	for i := range places {
 		places[i] = Place{regions.ID(rune('a' + i)), at(float64(i-50), float64(i*3-150))}
 	}
-	for b.Loop() {
-		Estimates(cells, places, nil)
-	}
+	b.Run("new", func(b *testing.B) {
+		for b.Loop() {
+			Estimates(cells, places, nil)
+		}
+	})
+	b.Run("renewed", func(b *testing.B) {
+		for m := Estimates(cells, places, nil); b.Loop(); {
+			m.Renewed(nil)
+		}
+	})
 }

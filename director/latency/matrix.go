@@ -29,8 +29,12 @@ type Matrix struct {
 	places map[regions.ID]int
 	at     []regions.Location // by index of the place
 	of     []regions.Cell     // by index of the cell; none of those at regions
-	pairs  []pair             // by index of the cell, then of the place
+	ways   []int64            // in metres, by index of the cell, then of the place
+	pairs  []pair             // in the same order, and then those of the cells at regions
 	rows   [][]regions.Micros // the same by cell, for who wants all of them
+	// refused are the regions whose clients' round trips don't count, by index of the place.
+	refused []bool
+	bounds  [][]regions.Micros // like the rows
 }
 
 type pair struct {
@@ -48,29 +52,45 @@ func Estimates(cells []regions.Cell, places []Place, trips []regions.Trip) *Matr
 		places: make(map[regions.ID]int, len(places)),
 		at:     make([]regions.Location, len(places)),
 		of:     cells,
-		pairs:  make([]pair, 0, (len(cells)+len(places))*len(places)),
+		ways:   make([]int64, 0, len(cells)*len(places)),
 	}
-	points := make([]vector, len(places))
 	for j, p := range places {
-		m.places[p.ID], m.at[j], points[j] = j, p.Location, vectorOf(p.Location)
+		m.places[p.ID], m.at[j] = j, p.Location
 	}
-	mesh := newMesh(m.places, points, trips)
+	points := vectorsOf(m.at)
 	for i, c := range cells {
 		m.cells[c.ID] = i
-		if !c.Known {
-			for range points {
-				m.pairs = append(m.pairs, pair{Nowhere, OfNothing})
-			}
-			continue
+		from := vectorOf(c.Location)
+		for _, to := range points {
+			m.ways = append(m.ways, distance(from, to))
 		}
-		m.pairs = mesh.from(vectorOf(c.Location), m.pairs)
 	}
 	for j, p := range places {
 		m.cells[regions.CellAt(p.ID)] = len(cells) + j
-		m.pairs = append(m.pairs, mesh.between(j)...)
 	}
-	m.line()
-	return m
+	return m.Renewed(trips)
+}
+
+// Renewed is what [Estimates] makes of the same cells and places by other round trips between regions, without
+// measuring the earth anew, which takes most of its time.
+func (m *Matrix) Renewed(trips []regions.Trip) *Matrix {
+	n := len(m.at)
+	out := &Matrix{cells: m.cells, places: m.places, at: m.at, of: m.of, ways: m.ways, pairs: make([]pair, 0, (len(m.of)+n)*n)}
+	mesh := newMesh(m.places, vectorsOf(m.at), trips)
+	for i := range m.of {
+		if m.of[i].Known {
+			out.pairs = mesh.from(m.ways[i*n:(i+1)*n], out.pairs)
+			continue
+		}
+		for range n {
+			out.pairs = append(out.pairs, pair{Nowhere, OfNothing})
+		}
+	}
+	for j := range n {
+		out.pairs = append(out.pairs, mesh.between(j)...)
+	}
+	out.line()
+	return out
 }
 
 // line fills the rows.

@@ -25,7 +25,6 @@ const (
 // mesh is what is measured between the regions of a matrix.
 type mesh struct {
 	points   []vector
-	ways     []int64          // in metres, to each of the points, of who was last asked for
 	measured []pair           // by index of both; a confidence of 0 is nothing
 	wrong    []regions.Micros // by how much the estimate of the way by distance is too short
 }
@@ -35,7 +34,7 @@ type mesh struct {
 // and where two regions contradict each other one of them does that.
 func newMesh(places map[regions.ID]int, points []vector, trips []regions.Trip) *mesh {
 	n := len(points)
-	m := &mesh{points: points, ways: make([]int64, n), measured: make([]pair, n*n), wrong: make([]regions.Micros, n*n)}
+	m := &mesh{points: points, measured: make([]pair, n*n), wrong: make([]regions.Micros, n*n)}
 	for i := range points {
 		m.measured[i*n+i] = pair{0, regions.Whole} // no detour by itself
 	}
@@ -76,15 +75,14 @@ type near struct {
 	metres int64
 }
 
-// from appends the round trips from a place to all regions: the estimates by distance, each
-// as wrong as the same estimate is from a region close by that has measured it.
-func (m *mesh) from(place vector, pairs []pair) []pair {
+// from appends the round trips to all regions from a place that is so many metres from each: the estimates by
+// distance, each as wrong as the same estimate is from a region close by that has measured it.
+func (m *mesh) from(ways []int64, pairs []pair) []pair {
 	// One more than are looked at, since none is its own neighbour.
 	var around [neighbours + 1]near
 	found, first := 0, len(pairs)
-	for j, to := range m.points {
-		x := near{j, distance(place, to)}
-		m.ways[j] = x.metres
+	for j, way := range ways {
+		x := near{j, way}
 		pairs = append(pairs, pair{estimate(x.metres), OfEstimate})
 		at := found
 		for at > 0 && around[at-1].metres > x.metres {
@@ -100,7 +98,7 @@ func (m *mesh) from(place vector, pairs []pair) []pair {
 		for _, x := range around[:found] {
 			if measured := m.measured[x.region*n+j]; measured.confidence > 0 {
 				p := &pairs[first+j]
-				p.rtt = max(p.rtt+m.wrong[x.region*n+j]*reach/regions.Micros(reach+x.metres), Floor(m.ways[j]))
+				p.rtt = max(p.rtt+m.wrong[x.region*n+j]*reach/regions.Micros(reach+x.metres), Floor(ways[j]))
 				break
 			}
 		}

@@ -1,6 +1,7 @@
 package latency
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -67,5 +68,17 @@ func TestClientsShareTheirRegionsWays(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// TestRenewed: a matrix that is renewed has nothing of what was measured before, neither by regions nor by
+// their clients.
+func TestRenewed(t *testing.T) {
+	cells := []regions.Cell{{ID: "FR", Location: at(48.86, 2.35), Known: true}, {ID: regions.UnknownCell}}
+	now := []regions.Trip{{A: "fra", B: "lon", RTT: 15_000, Error: 40}}
+	m := Estimates(cells, fleet, []regions.Trip{{A: "lon", B: "nyc", RTT: 90_000, Error: 40}})
+	m.Reached([]regions.Reach{{Cell: "FR", Region: "lon", RTT: 12_000, Blocks: 64, Scouts: true}})
+	if got, want := m.Renewed(now), Estimates(cells, fleet, now); !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v\nwant %+v", got, want)
 	}
 }

@@ -3,56 +3,161 @@ package latency
 import "github.com/rhumb-lb/rhumb/regions"
 
 const (
-	// trust is from how many blocks of addresses a round trip must be known to count as
-	// much as the estimate. Ten lines of a country say as much of it as its distance does.
+	// trust is of how many blocks of addresses a round trip above the estimate must be known to
+	// count as much as that. Ten lines of a country say as much of it as its distance does.
 	trust = 10
 	// longest is by how much a measured round trip can be above the estimate; what is more
 	// is a queue somewhere, or a lie. Between real regions a tenth is 53 ms above, and
 	// a client's own line adds as much.
 	longest regions.Micros = 200_000
+	// extent is how far from the middle of their country clients live, in metres: one in a
+	// hundred lives further away.
+	extent = 2_500_000
+	// judged is of how many far countries a region must speak to be judged by them: by fewer an
+	// honest one may be unlucky.
+	judged = 4
 )
+
+// nearest is the shortest round trip over a distance in metres that one region is believed when it
+// speaks of a whole country: a third more than light takes. Of 2,321 pairs of real regions none has
+// less than 1.17 times that, and one in ten less than 1.35 times: an honest region loses next to
+// nothing. One that lies draws only those who have no other within 1,750 km less and a tenth of that
+// way, whom it costs 26 to 45 ms by the map.
+func nearest(metres int64) regions.Micros { return Floor(metres) * 4 / 3 }
 
 // Reached takes into account how far clients are from the regions that they use. It is to be
 // called before anybody reads the matrix.
 //
-// A cell is a country, as a rule, and its clients may be half as far away as its middle. One
-// that is nearer than that by the speed of light is in another place than it is taken for,
-// and what is measured counts. But if most of what a region says is so, there is a proxy
-// in front of it, whose distance it measures, and nothing of it counts.
+// What is measured speaks for a cell by its share of the blocks of addresses that the cell's clients
+// are known to come from; the estimate speaks for the others. A few who are nearer to a region than
+// light allows from anywhere in their country are in another place than they are taken for, and say
+// nothing of the country. A cell that an operator has declared may be in another place as a whole:
+// that is believed where most of its blocks say so, as far as what other regions measure allows it.
 //
-// No line is shorter than what is measured of it. So the estimate stands only for those of a cell's
-// blocks that are not known to be nearer than that.
+// If most of what a region says is too near, there is a proxy in front of it, whose distance it
+// measures, or it lies, and nothing of it counts: see [Matrix.Refused].
 func (m *Matrix) Reached(reaches []regions.Reach) {
-	all, near := map[regions.ID]int{}, map[regions.ID]int{}
+	all := m.samples(reaches)
+	m.refuse(all)
+	light := make([]regions.Micros, len(m.at)*len(m.at)) // between regions, as far as it was needed
+	for k := range all {
+		s := &all[k]
+		if m.refused[s.place] || s.odd && (s.country || s.Blocks <= s.Others) {
+			continue
+		}
+		p, rtt := &m.pairs[s.cell*len(m.at)+s.place], s.RTT
+		switch {
+		case rtt >= p.rtt:
+		case s.country:
+			rtt = min(p.rtt, max(rtt, nearest(s.way)))
+		default:
+			rtt = min(p.rtt, max(rtt, m.allowed(all, k, light)))
+		}
+		n, others := regions.Micros(min(s.Blocks, 1000)), regions.Micros(min(s.Others, 1000))
+		if rtt > p.rtt {
+			others = max(others, trust)
+		}
+		p.rtt = (p.rtt*others + min(rtt, p.rtt+longest)*n) / (others + n)
+		m.rows[s.cell][s.place] = p.rtt
+		p.confidence += (regions.Whole - p.confidence) * regions.Permille(n) / regions.Permille(others+n)
+	}
+	m.bound(reaches)
+}
+
+// sample is a reach of a cell whose place is known.
+type sample struct {
+	*regions.Reach
+	cell, place int   // indices
+	way         int64 // between them, in metres
+	country     bool
+	odd         bool // nobody who lives where the cell is can be so near
+}
+
+// samples are the reaches that say something of the matrix.
+func (m *Matrix) samples(reaches []regions.Reach) []sample {
+	out := make([]sample, 0, len(reaches))
 	for k := range reaches {
 		r := &reaches[k]
-		if i, j, ok := m.find(r); ok {
-			all[r.Region] += r.Blocks
-			if r.RTT < Floor(Distance(m.of[i].Location, m.at[j]))/2 {
-				near[r.Region] += r.Blocks
+		i, known := m.cells[r.Cell]
+		j, placed := m.places[r.Region]
+		if r.Blocks <= 0 || !known || !placed || i >= len(m.of) || !m.of[i].Known {
+			continue
+		}
+		way := m.ways[i*len(m.at)+j]
+		out = append(out, sample{r, i, j, way, r.Cell.Country(), r.RTT < least(way)})
+	}
+	return out
+}
+
+// refuse finds the regions of which nothing counts: those to which most blocks are nearer than light
+// allows, or most far countries nearer than [nearest]. The latter are at most a third of any real
+// region's.
+func (m *Matrix) refuse(all []sample) {
+	type sum struct{ blocks, odd, far, near int }
+	sums := make([]sum, len(m.at))
+	for k := range all {
+		s, sum := &all[k], &sums[all[k].place]
+		sum.blocks += s.Blocks
+		if s.odd {
+			sum.odd += s.Blocks
+		}
+		// A few who are elsewhere say nothing of their country.
+		if s.country && s.way > 2*extent && (!s.odd || s.Blocks > s.Others) {
+			sum.far++
+			if s.RTT < nearest(s.way) {
+				sum.near++
 			}
 		}
 	}
-	for k := range reaches {
-		r := &reaches[k]
-		i, j, ok := m.find(r)
-		if !ok || 2*near[r.Region] > all[r.Region] {
-			continue
-		}
-		p := &m.pairs[i*len(m.at)+j]
-		n, guess := regions.Micros(min(r.Blocks, 1000)), regions.Micros(trust)
-		if r.RTT < p.rtt {
-			guess = min(guess, regions.Micros(r.Others))
-		}
-		p.rtt = (p.rtt*guess + min(r.RTT, p.rtt+longest)*n) / (guess + n)
-		m.rows[i][j] = p.rtt
-		p.confidence += (regions.Whole - p.confidence) * regions.Permille(n) / regions.Permille(guess+n)
+	m.refused = make([]bool, len(m.at))
+	for j, sum := range sums {
+		m.refused[j] = 2*sum.odd > sum.blocks || sum.far >= judged && 2*sum.near > sum.far
 	}
 }
 
-// find gives the indices of a cell whose place is known and a region.
-func (m *Matrix) find(r *regions.Reach) (i, j int, ok bool) {
-	i, known := m.cells[r.Cell]
-	j, placed := m.places[r.Region]
-	return i, j, r.Blocks > 0 && known && placed && i < len(m.of) && m.of[i].Known
+// Refused reports whether nothing of what a region has measured of its clients counts, since most of
+// them seem to be nearer to it than light allows.
+func (m *Matrix) Refused(region regions.ID) bool {
+	j, placed := m.places[region]
+	return placed && m.refused != nil && m.refused[j]
+}
+
+// Least is the shortest round trip that anybody can have to a region who lives in a country, by the
+// speed of light; 0 if there is no telling.
+func (m *Matrix) Least(country regions.CellID, region regions.ID) regions.Micros {
+	i, known := m.cells[country]
+	j, placed := m.places[region]
+	if !known || !placed || !country.Country() || !m.of[i].Known {
+		return 0
+	}
+	return least(m.ways[i*len(m.at)+j])
+}
+
+// least is the same over a distance in metres from the middle of the country.
+func least(metres int64) regions.Micros { return Floor(max(0, metres-extent)) }
+
+// allowed is the shortest round trip of a sample that others allow of the same cell, which are beside
+// it: the ways from one place to two regions are together no shorter than light's way between these.
+// Of two who contradict each other the one is wrong who is further from the map.
+func (m *Matrix) allowed(all []sample, k int, light []regions.Micros) (shortest regions.Micros) {
+	s := &all[k]
+	first, last := k, k+1
+	for first > 0 && all[first-1].cell == s.cell {
+		first--
+	}
+	for last < len(all) && all[last].cell == s.cell {
+		last++
+	}
+	for o := range all[first:last] {
+		other := &all[first+o]
+		if other.place == s.place || m.refused[other.place] || estimate(other.way)-other.RTT > estimate(s.way)-s.RTT {
+			continue
+		}
+		between := &light[s.place*len(m.at)+other.place]
+		if *between == 0 {
+			*between = Floor(Distance(m.at[s.place], m.at[other.place]))
+		}
+		shortest = max(shortest, *between-other.RTT)
+	}
+	return shortest
 }

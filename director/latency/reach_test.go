@@ -1,51 +1,144 @@
 package latency
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestReached(t *testing.T) {
+	tokyo := at(35.7, 139.7)
 	cells := []regions.Cell{
-		{ID: "JP", Location: at(35.7, 139.7), Known: true}, {ID: "GB", Location: at(52, -1), Known: true}, {ID: regions.UnknownCell},
+		{ID: "JP", Location: tokyo, Known: true}, {ID: "GB", Location: at(52, -1), Known: true},
+		{ID: "office", Location: tokyo, Known: true}, {ID: regions.UnknownCell},
 	}
-	reach := func(cell regions.CellID, rtt regions.Micros, blocks int) regions.Reach {
-		return regions.Reach{Cell: cell, Region: "lon", RTT: rtt, Blocks: blocks, Others: 100}
+	reach := func(cell regions.CellID, rtt regions.Micros, blocks, others int) regions.Reach {
+		return regions.Reach{Cell: cell, Region: "lon", RTT: rtt, Blocks: blocks, Others: others}
 	}
-	whole := reach("JP", 20_000, 4)
-	whole.Others = 0
+	home := reach("GB", 25_000, 100, 0)
 	// Estimates are 165 ms from Japan, of which light takes 96, and 25 from Britain.
 	for _, c := range []struct {
 		name    string
 		reaches []regions.Reach
-		jp, gb  regions.Micros // by how much the estimates change
+		more    [3]regions.Micros // by how much the estimates change
 	}{
-		{"nothing measured", nil, 0, 0},
-		{"a few", []regions.Reach{reach("JP", 265_000, 10)}, 50_072, 0},
-		{"many", []regions.Reach{reach("JP", 265_000, 990)}, 99_143, 0},
-		{"beyond sense", []regions.Reach{reach("JP", 1_900_000, 10)}, 100_000, 0},
-		{"not where it is taken for", []regions.Reach{reach("JP", 20_000, 90), reach("GB", 25_000, 100)}, -130_370, 365},
-		{"nor any of its other blocks", []regions.Reach{whole, reach("GB", 25_000, 100)}, -144_855, 365},
-		{"a proxy in front of the region", []regions.Reach{reach("JP", 1_000, 100), reach("GB", 1_000, 40)}, 0, 0},
-		{"nobody knows whose", []regions.Reach{reach("XX", 1_000, 100), reach(regions.UnknownCell, 1_000, 100)}, 0, 0},
+		{"nothing measured", nil, [3]regions.Micros{}},
+		{"a few of a few", []regions.Reach{reach("JP", 265_000, 10, 0)}, [3]regions.Micros{50_072}},
+		{"a few of many", []regions.Reach{reach("JP", 265_000, 10, 90)}, [3]regions.Micros{10_014}},
+		{"all", []regions.Reach{reach("JP", 265_000, 990, 0)}, [3]regions.Micros{99_143}},
+		{"beyond sense", []regions.Reach{reach("JP", 1_900_000, 10, 0)}, [3]regions.Micros{100_000}},
+		{"half of them a little nearer", []regions.Reach{reach("JP", 135_000, 50, 50), home}, [3]regions.Micros{-14_928, 365}},
+		{"as near as no country can be", []regions.Reach{reach("JP", 90_000, 50, 0), home}, [3]regions.Micros{-37_419, 365}},
+		{"a few networks elsewhere", []regions.Reach{reach("JP", 5_000, 16, 84), home}, [3]regions.Micros{0, 365}},
+		{"a country that is elsewhere", []regions.Reach{reach("JP", 5_000, 99, 0), home}, [3]regions.Micros{0, 365}},
+		{"some of an office that are elsewhere", []regions.Reach{reach("office", 20_000, 2, 2), home}, [3]regions.Micros{0, 365}},
+		{"an office that is elsewhere", []regions.Reach{reach("office", 20_000, 4, 0), home}, [3]regions.Micros{0, 365, -144_855}},
+		{"a proxy in front of the region", []regions.Reach{reach("JP", 1_000, 100, 0), reach("GB", 1_000, 40, 0)}, [3]regions.Micros{}},
+		{"nobody knows whose", []regions.Reach{reach("XX", 1_000, 100, 0), reach(regions.UnknownCell, 1_000, 100, 0)}, [3]regions.Micros{}},
 	} {
 		m := Estimates(cells, fleet, nil)
 		m.Reached(c.reaches)
-		for i, more := range []regions.Micros{c.jp, c.gb, 0} {
+		for i, cell := range cells {
 			for _, to := range fleet {
-				got, confidence := m.RTT(cells[i], to.ID, to.Location)
-				want, before := Prior{}.RTT(cells[i], to.ID, to.Location)
-				if to.ID == "lon" {
-					want += more
+				got, confidence := m.RTT(cell, to.ID, to.Location)
+				want, before := Prior{}.RTT(cell, to.ID, to.Location)
+				changed := to.ID == "lon" && i < len(c.more) && c.more[i] != 0
+				if changed {
+					want += c.more[i]
 				}
-				if got != want {
-					t.Errorf("%s: %s to %s is %d µs, want %d", c.name, cells[i].ID, to.ID, got, want)
-				}
-				if changed := to.ID == "lon" && more != 0; changed != (confidence > before) {
-					t.Errorf("%s: %s to %s: confidence %d after %d", c.name, cells[i].ID, to.ID, confidence, before)
+				if got != want || changed != (confidence > before) {
+					t.Errorf("%s: %s to %s is %d µs at %d, want %d (by the map %d)", c.name, cell.ID, to.ID, got, confidence, want, before)
 				}
 			}
 		}
+		if got, want := m.Refused("lon"), c.name == "a proxy in front of the region"; got != want {
+			t.Errorf("%s: the region is refused: %v", c.name, got)
+		}
+	}
+}
+
+// TestLeast: nobody in Japan is nearer to London than light over the way less 2,500 km; an office may be.
+func TestLeast(t *testing.T) {
+	tokyo := at(35.7, 139.7)
+	m := Estimates([]regions.Cell{{ID: "JP", Location: tokyo, Known: true}, {ID: "office", Location: tokyo, Known: true}}, fleet, nil)
+	for cell, want := range map[regions.CellID]regions.Micros{"JP": Floor(Distance(tokyo, fleet[1].Location) - 2_500_000), "office": 0, "FR": 0} {
+		if got := m.Least(cell, "lon"); got != want {
+			t.Errorf("%s: %d µs, want %d", cell, got, want)
+		}
+	}
+}
+
+// TestALoneLiar: a region that says that it is nearer to everybody than real regions are gets nobody
+// by that, whatever it makes up, nor an office that another region measures to be near itself. One
+// that says what a region can be gets only those to whom it is little further than the next.
+func TestALoneLiar(t *testing.T) {
+	cells := []regions.Cell{{ID: "office", Location: at(48.9, 2.4), Known: true}} // in Paris
+	for id, place := range map[regions.CellID]regions.Location{
+		"US": at(37, -93), "BR": at(-19, -46), "AR": at(-34, -61), "ZA": at(-28, 28), "GB": at(52, -1), "DE": at(51, 10), "EG": at(30, 31), "JP": at(36, 138),
+	} {
+		cells = append(cells, regions.Cell{ID: id, Location: place, Known: true})
+	}
+	places := []Place{{"virginia", at(38.9, -77.5)}, {"ireland", at(53.4, -6.3)}, {"tokyo", at(35.7, 139.7)}}
+	first := func(m *Matrix, c regions.Cell) (id regions.ID) {
+		best := regions.Micros(1 << 40)
+		for _, p := range places {
+			if rtt, _ := m.RTT(c, p.ID, p.Location); rtt < best {
+				id, best = p.ID, rtt
+			}
+		}
+		return id
+	}
+	truth := Estimates(cells, places, nil)
+	for _, liar := range places {
+		for percent := regions.Micros(0); percent <= 150; percent += 5 { // of what light takes
+			reaches := []regions.Reach{{Cell: "office", Region: "ireland", RTT: 18_000, Blocks: 64, Others: 64}}
+			if liar.ID == "ireland" {
+				reaches = nil
+			}
+			for _, c := range cells {
+				rtt := Floor(Distance(c.Location, liar.Location)) * percent / 100
+				reaches = append(reaches, regions.Reach{Cell: c.ID, Region: liar.ID, RTT: max(1, rtt), Blocks: 8192})
+			}
+			m := Estimates(cells, places, nil)
+			m.Reached(reaches)
+			for _, c := range cells {
+				got, want := first(m, c), first(truth, c)
+				if got == want {
+					continue
+				}
+				further, _ := truth.RTT(c, liar.ID, liar.Location)
+				next, _ := truth.RTT(c, want, places[slices.IndexFunc(places, func(p Place) bool { return p.ID == want })].Location)
+				if percent < 133 || further-next > 45_000 {
+					t.Errorf("%s says %d %% of light: %s goes to %s, not to %s, and is %v further", liar.ID, percent, c.ID, got, want, (further - next).Duration())
+				}
+			}
+		}
+	}
+}
+
+// BenchmarkReached is a hundred regions that have measured all of three hundred cells.
+func BenchmarkReached(b *testing.B) {
+	for _, name := range []string{"US-%d", "office-%d"} {
+		b.Run(name, func(b *testing.B) {
+			var cells []regions.Cell
+			var places []Place
+			var reaches []regions.Reach
+			for i := range 100 {
+				places = append(places, Place{regions.ID(fmt.Sprint(i)), at(float64(i%50), float64(3*i-150))})
+			}
+			for i := range 300 {
+				c := regions.Cell{ID: regions.CellID(fmt.Sprintf(name, i)), Location: at(float64(i%60), float64(i-180)), Known: true}
+				cells = append(cells, c)
+				for _, p := range places {
+					reaches = append(reaches, regions.Reach{Cell: c.ID, Region: p.ID, RTT: Estimate(c.Location, p.Location) * 9 / 10, Blocks: 16})
+				}
+			}
+			m := Estimates(cells, places, nil)
+			for b.Loop() {
+				m.Reached(reaches)
+			}
+		})
 	}
 }

@@ -27,6 +27,10 @@ func TestClear(t *testing.T) {
 		{"one makes room for another", [][]int64{{0, 10, 0}, {5, 0, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 99 * ms}, {10 * ms, 90 * ms, 20 * ms}}, []int64{5, 6, 10}, nil, "[[4 6 0] [1 0 4]]"},
 		{"but not where none may come", [][]int64{{0, 10, 0}, {5, 0, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 99 * ms}, {10 * ms, 90 * ms, 20 * ms}}, []int64{7, 6, 10}, []bool{true, true, false}, "[[2 8 0] [5 0 0]]"},
 		{"of those who are as well off there, who is nearer", [][]int64{{3, 3, 0}, {3, 3, 0}}, [][]regions.Micros{{10 * ms, 90 * ms, 99 * ms}, {90 * ms, 10 * ms, 99 * ms}}, []int64{8, 4, 10}, nil, "[[5 1 0] [3 3 0]]"},
+		{"all are full, and clients everywhere", [][]int64{{3, 3, 3}}, [][]regions.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{1, 2, 1}, nil, "[[3 3 3]]"},
+		{"nobody may stay anywhere", [][]int64{{0, 9, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{0, 0, 0}, nil, "[[0 9 0]]"},
+		{"nobody may stay at home, and there is not enough elsewhere", [][]int64{{0, 9, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{3, 0, 3}, nil, "[[6 0 3]]"},
+		{"some may not stay, and the others' home is full with those who have it", [][]int64{{1, 2, 0}}, [][]regions.Micros{{10 * ms, 10 * ms, 90 * ms}}, []int64{0, 1, 0}, nil, "[[0 3 0]]"},
 		{"all are full", [][]int64{{0, 9, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{1, 2, 1}, nil, "[[1 7 1]]"},
 	} {
 		s := splitOf(tt.home, tt.cost, tt.most)
@@ -90,30 +94,64 @@ func amounts(s *Split[int64]) [][]int64 {
 func TestPricesProveIt(t *testing.T) {
 	g := rand.New(rand.NewPCG(1, 2))
 	for _, n := range []int{3, 30, 100} {
-		for _, fill := range []float64{0.3, 0.7, 0.95, 0.999} {
+		for _, fill := range []float64{0.3, 0.7, 0.95, 0.999, 1} {
 			cells := 500
-			if fill == 0.95 { // so many that small ones stay
+			if fill == 0.95 { // so many that large ones stand for others at first
 				cells = 2500
 			}
 			home, cost, most := plane(g, cells, n, fill)
 			s := splitOf(home, cost, most)
-			m := newMarket(s, 2*n, true)
-			if !m.clear() {
-				t.Fatalf("%d regions, %v full: some has no room", n, fill)
+			market := s.clear()
+			if market == nil {
+				t.Fatalf("%d regions, %v full: none has too much", n, fill)
 			}
-			least := spent(m.parts, cost)
-			if proof := worth(m, home, cost); math.Abs(proof/least-1) > 1e-9 {
-				t.Errorf("%d regions, %v full: clients pay %.9f of the least", n, fill, least/proof)
-			}
-			s.Clear()
 			for r := range most {
 				if s.Load[r] > most[r] {
 					t.Errorf("%d regions, %v full: region %d has %d of %d", n, fill, r, s.Load[r], most[r])
 				}
 			}
-			if got := spent(s.Parts, cost); got > 1.01*least {
-				t.Errorf("%d regions, %v full: clients lose %.2f %% more than need be", n, fill, 100*(got/least-1))
+			least := spent(s.Parts, cost)
+			if proof := worth(market, home, most); math.Abs(proof/least-1) > 1e-9 {
+				t.Errorf("%d regions, %v full: clients pay %.9f of the least", n, fill, least/proof)
 			}
+		}
+	}
+}
+
+// TestTies: in small worlds much is as good as something else, and regions are full to the last
+// client. Whatever is chosen, it comes to an end, and clients pay the least.
+func TestTies(t *testing.T) {
+	g := rand.New(rand.NewPCG(1, 2))
+	for range 20_000 {
+		cells, n := 1+g.IntN(8), 1+g.IntN(6)
+		home, cost, most := make([][]int64, cells), make([][]regions.Micros, cells), make([]int64, n)
+		all := int64(0)
+		for c := range home {
+			home[c], cost[c] = make([]int64, n), make([]regions.Micros, n)
+			for r := range cost[c] {
+				cost[c][r] = regions.Micros(1 + g.IntN(3))
+			}
+			amount := int64(1 + g.IntN(4))
+			home[c][slices.Index(cost[c], slices.Min(cost[c]))] = amount
+			all += amount
+		}
+		for i := range all + int64(g.IntN(3)) {
+			most[(int(i)*g.IntN(2)+g.IntN(n))%n]++
+		}
+		s := splitOf(home, cost, most)
+		market := s.clear()
+		if market == nil {
+			continue
+		}
+		left := int64(0)
+		for r := range most {
+			left += s.Load[r]
+			if s.Load[r] > most[r] {
+				t.Fatalf("%v of %v, %v: %v", home, most, cost, amounts(s))
+			}
+		}
+		if least, proof := spent(s.Parts, cost), worth(market, home, most); left != all || least != proof {
+			t.Fatalf("%v of %v, %v: %v, which costs %v instead of %v", home, most, cost, amounts(s), least, proof)
 		}
 	}
 }
@@ -127,16 +165,18 @@ func spent(all [][]Part[int64], cost [][]regions.Micros) (sum float64) {
 	return sum
 }
 
-func worth(m *market[int64], home [][]int64, cost [][]regions.Micros) (sum float64) {
-	for c, row := range cost {
+func worth(t *tree, home [][]int64, most []int64) (sum float64) {
+	price := make([]regions.Micros, len(most))
+	for at, r := range t.regions {
+		price[r] = regions.Micros((t.price[at] + unit/2) / unit) // without what decides between equals
+		sum -= float64(price[r]) * float64(most[r])
+	}
+	for c, row := range t.costs {
 		best := regions.Micros(math.MaxInt64)
-		for r, way := range row {
-			best = min(best, way+m.price[r])
+		for _, r := range t.regions { // nobody can stay in others
+			best = min(best, row[r]+price[r])
 		}
 		sum += float64(slices.Max(home[c])) * float64(best)
-	}
-	for r, most := range m.Most {
-		sum -= float64(m.price[r]) * float64(most)
 	}
 	return sum
 }

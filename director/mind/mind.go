@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -72,9 +73,12 @@ type Mind struct {
 	planned  time.Time                 // when it was begun
 	made     bool                      // there is one
 	sights   map[string]director.Sight // by other director
-	matrix   *latency.Matrix
+	matrix   *latency.Matrix           // nil for other cells than before
+	renew    bool                      // by what is measured now
 	places   []latency.Place
 	measured Measured
+	free     bool // a plan was made that was not frozen
+	held     bool // a freeze keeps the distances of before it
 }
 
 // sightFor is for how long a sight holds: each director says its own with every plan, and
@@ -103,13 +107,27 @@ func New(s Settings, control director.Control) *Mind {
 // Configure changes over to other settings. The next step plans with them.
 func (m *Mind) Configure(s Settings) { m.set, m.matrix, m.needs = s, nil, "" }
 
-// Measured takes over what is measured by now. The next plan goes by it.
+// Measured takes over what is measured by now, which is not to be changed. The next plan goes by it, but for
+// the distances while these are [Mind.Held].
 func (m *Mind) Measured(x Measured) {
-	if !slices.Equal(x.Trips, m.measured.Trips) || !slices.Equal(x.Reaches, m.measured.Reaches) {
-		m.matrix = nil
+	if m.held {
+		x.Trips, x.Reaches = m.measured.Trips, m.measured.Reaches
+	}
+	if !same(x.Trips, m.measured.Trips) || !same(x.Reaches, m.measured.Reaches) {
+		m.renew = true
 	}
 	m.measured = x
 }
+
+// same is [slices.Equal], at once where it is the same slice: what is measured changes every few seconds, and is
+// taken over at each step. Of a hundred regions that are 30,000 round trips, hundreds of times a second.
+func same[T comparable](a, b []T) bool {
+	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
+}
+
+// Held reports whether where clients are, and how far from regions, is to stay as it was: since an operator has
+// frozen the plan. A mind that begins anew during that has nothing of before to go by, and follows what it finds.
+func (m *Mind) Held() bool { return m.held }
 
 // Control is what the last plan hands to the next one, and to one after a restart.
 func (m *Mind) Control() director.Control { return m.control }
@@ -152,10 +170,13 @@ func (m *Mind) Demand(now time.Time) director.Demand {
 // say, and plans if it is time or something decisive changed; else it reports that there
 // is no change. It is to be called every [JudgeEvery], and when any of it is news.
 func (m *Mind) Step(now time.Time, snapshot regions.Snapshot, probes []director.Probe, overrides []override.Override) (Change, bool) {
+	orders := override.Stand(overrides, now)
+	frozen := orders.Frozen() != nil
+	m.held = frozen && m.free
 	in := m.inputs(snapshot, probes)
 	in.Overrides, in.Others = overrides, m.others(now)
 	in.Verdicts = director.Judge(in, now)
-	needs := decisive(in, now)
+	needs := decisive(in, orders.Holds)
 	if needs == m.needs && now.Sub(m.planned) < PlanEvery && m.made {
 		return Change{}, false
 	}
@@ -169,7 +190,7 @@ func (m *Mind) Step(now time.Time, snapshot regions.Snapshot, probes []director.
 	table, control := director.Plan(in, now)
 	control.By, control.Asked = m.set.Name, m.demand.memory()
 	change := Change{Table: table, Inputs: in, Measured: m.measured, Urgent: urgent, Verdicts: changes(m.control, control)}
-	m.control, m.made = control, true
+	m.control, m.made, m.free = control, true, m.free || !frozen
 	return change, true
 }
 
@@ -186,7 +207,10 @@ func (m *Mind) others(now time.Time) []director.Sight {
 func (m *Mind) inputs(snapshot regions.Snapshot, probes []director.Probe) director.Inputs {
 	places := latency.Places(snapshot)
 	if m.matrix == nil || !slices.Equal(places, m.places) {
-		m.matrix, m.places = latency.Estimates(m.set.Cells, places, m.measured.Trips), places
+		m.matrix, m.places, m.renew = latency.Estimates(m.set.Cells, places, nil), places, true
+	}
+	if m.renew {
+		m.matrix, m.renew = m.matrix.Renewed(m.measured.Trips), false
 		m.matrix.Reached(m.measured.Reaches)
 	}
 	return director.Inputs{
@@ -197,14 +221,13 @@ func (m *Mind) inputs(snapshot regions.Snapshot, probes []director.Probe) direct
 
 // decisive sums up what can't wait for the next plan: verdicts with their
 // confidence, operators' words, who has pods for what, and endpoints. Load is not in it.
-func decisive(in director.Inputs, now time.Time) string {
+func decisive(in director.Inputs, orders []override.Override) string {
 	var b strings.Builder
-	for _, o := range override.Stand(in.Overrides, now).Holds {
+	for _, o := range orders {
 		fmt.Fprintln(&b, o)
 	}
 	for i, r := range in.Snapshot.Regions() {
-		b.WriteString(string(r.ID))
-		fmt.Fprintf(&b, " %d %d ", in.Verdicts[i].State, in.Verdicts[i].Confidence)
+		b.WriteString(string(r.ID) + " " + strconv.Itoa(int(in.Verdicts[i].State)) + " " + strconv.Itoa(int(in.Verdicts[i].Confidence)) + " ")
 		for _, e := range r.Endpoints {
 			b.WriteString(e.URL())
 		}

@@ -218,6 +218,42 @@ func TestWhatIsMeasuredCounts(t *testing.T) {
 	}
 }
 
+// TestAFreezeKeepsDistances: what is measured later moves nobody until it ends, nor in a director that has
+// other cells meanwhile. One that begins anew knows none of before, and goes by what is measured then.
+func TestAFreezeKeepsDistances(t *testing.T) {
+	s := newScene()
+	near := func(id regions.ID) {
+		far := map[regions.ID]regions.ID{"eu": "us", "us": "eu"}[id]
+		s.Measured(Measured{Reaches: []regions.Reach{{Cell: "IE", Region: id, RTT: 60_000, Blocks: 100}, {Cell: "IE", Region: far, RTT: 150_000, Blocks: 100}}})
+	}
+	want := func(when string, to regions.ID) {
+		t.Helper()
+		s.now = s.now.Add(PlanEvery)
+		s.hear("eu", nil)
+		s.hear("us", nil)
+		c, _ := s.step()
+		if d, _ := director.Decide(c.Table, "llama", regions.Client{Unit: netip.MustParsePrefix("192.0.2.0/24"), Cell: "IE"}); d.Candidates[0].Region != to {
+			t.Errorf("%s: the client goes to %s, want %s", when, d.Candidates[0].Region, to)
+		}
+	}
+	near("us")
+	want("before", "us")
+	s.said = []override.Override{{Do: override.Freeze, Owner: "alice", Reason: "a test", At: override.Next(s.now, 0), Expires: s.now.Add(time.Hour)}}
+	want("at once", "us")
+	near("eu")
+	want("frozen", "us")
+	s.Configure(cellsOf("GB", "IE"))
+	want("with other cells", "us")
+	s.Mind = New(cellsOf("IE"), s.Control())
+	near("us")
+	want("anew", "us")
+	near("eu")
+	want("anew, and measured", "eu")
+	near("us")
+	s.said = nil
+	want("after it", "us")
+}
+
 // TestOnlyWhatAllHaveLostIsHeld: a region that is back keeps its clients away for a while,
 // but not if another director, who speaks, has had it all the time.
 func TestOnlyWhatAllHaveLostIsHeld(t *testing.T) {
@@ -253,8 +289,8 @@ func TestOnlyWhatAllHaveLostIsHeld(t *testing.T) {
 				s.found.Of("eu").Record(s.now.Add(time.Duration(i)), true)
 			}
 			s.step()
-			if v := s.Control().Verdicts[0]; v.State != director.Ready || v.Held != c.held {
-				t.Errorf("it is %v, and held is %v, want %v", v.State, v.Held, c.held)
+			if v := s.Control().Verdicts[0]; v.State != director.Ready || v.Held() != c.held {
+				t.Errorf("it is %v, and held is %v, want %v", v.State, v.Held(), c.held)
 			}
 			if steady := slices.Contains(s.Control().Steady, "eu"); steady == c.held {
 				t.Errorf("to others it is steady: %v", steady)

@@ -3,6 +3,7 @@ package mind
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,38 +14,35 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
-// TestANetworkNearerThanTheMap: an office in Tokyo, four networks of addresses that the operator has
-// made a cell, is 20 ms from a region in Oregon by a line of its own, where the map has 140. A few of
-// its requests come there, whatever is answered. Agents count them, a director reads that and plans,
-// and within a minute the office is answered with that region, and nobody else is answered otherwise.
-func TestANetworkNearerThanTheMap(t *testing.T) {
-	tokyo := regions.Location{Lat: 35_690_000, Lon: 139_690_000}
-	places := map[regions.ID]regions.Location{
-		"singapore": {Lat: 1_350_000, Lon: 103_820_000},
-		"oregon":    {Lat: 45_840_000, Lon: -119_700_000},
-	}
-	set := Settings{TTL: 20 * time.Second, Hold: director.DefaultHold, Cells: []regions.Cell{
-		{ID: "JP", Location: tokyo, Known: true, Weight: 100},
-		{ID: "US", Location: regions.Location{Lat: 39_000_000, Lon: -98_000_000}, Known: true, Weight: 100},
-		{ID: "office", Location: tokyo, Known: true, Weight: 1},
-		{ID: regions.UnknownCell},
-	}}
-	cellOf := func(a netip.Addr) regions.CellID { return set.Cells[a.As4()[1]].ID }
-	// From where how many requests come each second, by the second part of their addresses, and
-	// how far that is.
-	type source struct {
-		net, units, each int
-		rtt              regions.Micros
-	}
-	sources := map[regions.ID][]source{
-		"singapore": {{net: 0, units: 20, each: 1, rtt: 70_000}, {net: 2, units: 4, each: 2, rtt: 70_000}},
-		"oregon":    {{net: 1, units: 20, each: 1, rtt: 45_000}},
-	}
-	const line = 30 * time.Second // when the office's line is there
+var (
+	tokyo     = regions.Location{Lat: 35_690_000, Lon: 139_690_000}
+	singapore = regions.Location{Lat: 1_350_000, Lon: 103_820_000}
+	oregon    = regions.Location{Lat: 45_840_000, Lon: -119_700_000}
+)
 
+// network is some units of a cell, and how far they really are from regions.
+type network struct {
+	cell  regions.CellID
+	units int
+	ways  map[regions.ID]regions.Micros
+	also  regions.ID // where a few of its requests come, whatever is answered; "" for none
+}
+
+// atlas has addresses be in the cell that their second byte numbers.
+type atlas []regions.Cell
+
+func (cells *atlas) Cell(a netip.Addr) regions.CellID { return (*cells)[a.As4()[1]].ID }
+
+// journey has clients go where their cell is answered. Agents count them, a director reads that and
+// plans, and moved is told of each cell whose answer changes. It returns the last answers.
+func journey(t *testing.T, places map[regions.ID]regions.Location, cells []regions.Cell, span time.Duration,
+	networks func(at time.Duration) []network, moved func(at time.Duration, cell regions.CellID, from, to regions.ID),
+) map[regions.CellID]regions.ID {
+	t.Helper()
 	s := newScene()
-	s.Mind = New(set, director.Control{})
-	tables, reader := map[regions.ID]*clients.Table{}, census.New()
+	s.Mind = New(Settings{TTL: 20 * time.Second, Hold: director.DefaultHold, Cells: cells}, director.Control{})
+	by := atlas(cells)
+	tables, reader, there := map[regions.ID]*clients.Table{}, census.New(), []string{}
 	var reports []regions.Report
 	for id, at := range places {
 		tables[id] = clients.New(epoch)
@@ -52,18 +50,18 @@ func TestANetworkNearerThanTheMap(t *testing.T) {
 		status.Agent, status.Region, status.Location = regions.AgentID(id), id, at
 		reports = append(reports, regions.Report{Status: &status})
 		s.found.Of(id).Record(epoch, true)
+		there = append(there, string(id))
 	}
-	first := map[regions.CellID]regions.ID{}
-	var moved time.Duration
-	for at := time.Duration(0); at < 3*time.Minute; at += time.Second {
+	answers := map[regions.CellID]regions.ID{}
+	for at := time.Duration(0); at < span; at += time.Second {
 		now := epoch.Add(at)
-		if at == line {
-			sources["oregon"] = append(sources["oregon"], source{net: 2, units: 4, each: 1, rtt: 20_000})
-		}
-		for id, all := range sources {
-			for _, x := range all {
-				for n := range x.units * x.each {
-					tables[id].Arrived(now, netip.AddrFrom4([4]byte{10, byte(x.net), byte(n % x.units), 1}), "llama", x.rtt)
+		for n, x := range networks(at) {
+			cell := slices.IndexFunc(cells, func(c regions.Cell) bool { return c.ID == x.cell })
+			for _, to := range []regions.ID{answers[x.cell], x.also} {
+				for i := range x.units {
+					if to != "" {
+						tables[to].Arrived(now, netip.AddrFrom4([4]byte{10 + byte(n), byte(cell), byte(i), 1}), "llama", x.ways[to])
+					}
 				}
 			}
 		}
@@ -71,7 +69,7 @@ func TestANetworkNearerThanTheMap(t *testing.T) {
 			for id, table := range tables {
 				reader.Take(now, string(id), id, table.Since(now, reader.Cursor(string(id))))
 			}
-			r := reader.Sum(now, []string{"singapore", "oregon"}, cellOf)
+			r := reader.Sum(now, there, &by)
 			s.Measured(Measured{Reaches: r.Reaches, Arrivals: r.Arrivals, Came: r.Came})
 		}
 		for i := range reports {
@@ -81,20 +79,92 @@ func TestANetworkNearerThanTheMap(t *testing.T) {
 		if !planned {
 			t.Fatalf("no plan after %v", at)
 		}
-		for _, c := range set.Cells[:3] {
+		for _, c := range cells {
 			d, _ := director.Decide(change.Table, "llama", regions.Client{Unit: netip.MustParsePrefix("10.0.0.0/24"), Cell: c.ID})
-			got, before := d.Candidates[0].Region, first[c.ID]
-			if first[c.ID] = got; before == "" || got == before {
-				continue
+			got, before := d.Candidates[0].Region, answers[c.ID]
+			if answers[c.ID] = got; c.Known && before != "" && got != before {
+				moved(at, c.ID, before, got)
 			}
-			if c.ID != "office" || got != "oregon" || moved > 0 {
-				t.Errorf("after %v %s is answered with %s, and no longer with %s", at, c.ID, got, before)
-			}
-			moved = at
 		}
 	}
-	if fmt.Sprint(first) != "map[JP:singapore US:oregon office:oregon]" || moved < line || moved > line+time.Minute {
-		t.Errorf("in the end %v, since %v; the line is there since %v", first, moved, line)
+	return answers
+}
+
+// TestANetworkNearerThanTheMap: an office in Tokyo, a network of addresses or four that the operator has
+// made a cell, is 20 ms from a region in Oregon by a line of its own, where the map has 140. A few of
+// its requests come there, whatever is answered. Within a minute the office is answered with that
+// region, and nobody else is answered otherwise.
+func TestANetworkNearerThanTheMap(t *testing.T) {
+	for _, units := range []int{1, 4} {
+		t.Run(fmt.Sprint(units), func(t *testing.T) { nearerThanTheMap(t, units) })
 	}
-	t.Logf("by the map %v; moved after %v", latency.Estimate(tokyo, places["oregon"]).Duration(), moved-line)
+}
+
+func nearerThanTheMap(t *testing.T, units int) {
+	const line = 30 * time.Second // when the office's line is there
+	near := map[regions.ID]regions.Micros{"singapore": 70_000, "oregon": 45_000}
+	var moved time.Duration
+	last := journey(t, map[regions.ID]regions.Location{"singapore": singapore, "oregon": oregon}, []regions.Cell{
+		{ID: "JP", Location: tokyo, Known: true, Weight: 100},
+		{ID: "US", Location: regions.Location{Lat: 39_000_000, Lon: -98_000_000}, Known: true, Weight: 100},
+		{ID: "office", Location: tokyo, Known: true, Weight: 1},
+		{ID: regions.UnknownCell},
+	}, 3*time.Minute, func(at time.Duration) []network {
+		office := network{cell: "office", units: units, ways: near}
+		if at >= line {
+			office.ways, office.also = map[regions.ID]regions.Micros{"singapore": 70_000, "oregon": 20_000}, "oregon"
+		}
+		return []network{{cell: "JP", units: 20, ways: near}, {cell: "US", units: 20, ways: near}, office}
+	}, func(at time.Duration, cell regions.CellID, from, to regions.ID) {
+		if cell != "office" || to != "oregon" || moved > 0 {
+			t.Errorf("after %v %s is answered with %s, and no longer with %s", at, cell, to, from)
+		}
+		moved = at
+	})
+	if last["JP"] != "singapore" || last["US"] != "oregon" || last["office"] != "oregon" || moved < line || moved > line+time.Minute {
+		t.Errorf("in the end %v, since %v; the line is there since %v", last, moved, line)
+	}
+	t.Logf("by the map %v; moved after %v", latency.Estimate(tokyo, oregon).Duration(), moved-line)
+}
+
+// TestNothingGoesToAndFro: what is measured of some, or was measured before clients went elsewhere,
+// moves a country once at most, or there and back where its new region is further than the map has it.
+func TestNothingGoesToAndFro(t *testing.T) {
+	sydney := regions.Location{Lat: -33_000_000, Lon: 147_000_000} // the middle of Australia's people
+	cells := []regions.Cell{
+		{ID: "AU", Location: sydney, Known: true, Weight: 100},
+		{ID: "US", Location: regions.Location{Lat: 39_000_000, Lon: -98_000_000}, Known: true, Weight: 100},
+		{ID: regions.UnknownCell},
+	}
+	for _, c := range []struct {
+		name     string
+		networks []network
+		most     int // moves
+		last     regions.ID
+	}{
+		{"16 of 266 networks are in Oregon", []network{
+			{cell: "AU", units: 250, ways: map[regions.ID]regions.Micros{"singapore": 105_000, "oregon": 190_000}},
+			{cell: "AU", units: 16, ways: map[regions.ID]regions.Micros{"singapore": 170_000, "oregon": 5_000}, also: "oregon"},
+			{cell: "US", units: 20, ways: map[regions.ID]regions.Micros{"singapore": 210_000, "oregon": 45_000}},
+		}, 0, "singapore"},
+		{"a detour to the nearest", []network{
+			{cell: "AU", units: 250, ways: map[regions.ID]regions.Micros{"singapore": 250_000, "oregon": 190_000}},
+		}, 1, "oregon"},
+		{"a longer one to the next", []network{
+			{cell: "AU", units: 250, ways: map[regions.ID]regions.Micros{"singapore": 250_000, "oregon": 290_000}},
+		}, 2, "singapore"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			moves := 0
+			last := journey(t, map[regions.ID]regions.Location{"singapore": singapore, "oregon": oregon}, cells, 30*time.Minute,
+				func(time.Duration) []network { return c.networks },
+				func(at time.Duration, _ regions.CellID, from, to regions.ID) {
+					moves++
+					t.Logf("after %v to %s, and no longer to %s", at, to, from)
+				})
+			if moves > c.most || last["AU"] != c.last {
+				t.Errorf("%d moves, and in the end to %s; want %d at most, to %s", moves, last["AU"], c.most, c.last)
+			}
+		})
+	}
 }

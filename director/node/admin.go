@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -32,7 +33,9 @@ type (
 		Lat        float64      `json:"lat"`
 		Lon        float64      `json:"lon"`
 		StatusAge  float64      `json:"status_age_ms"`
-		Heard      string       `json:"heard"` // by gossip, link or probe, or not
+		Heard      string       `json:"heard"`                 // by gossip, link or probe, or not
+		Doubt      string       `json:"doubt,omitempty"`       // why it is not believed how far its clients are, and what to do
+		Empty      *float64     `json:"empty_in_ms,omitempty"` // expected, of one that an operator drains
 		Models     []adminModel `json:"models"`
 	}
 	adminModel struct {
@@ -86,6 +89,7 @@ func (n *Node) adminMux() *admin.Mux {
 	m.Handle("GET /api/v1/explain", n.adminExplain)
 	m.Handle("GET /api/v1/decisions/{id}", n.adminReplay)
 	m.Handle("GET /api/v1/answers", n.adminAnswers)
+	m.Handle("GET /api/v1/shadow", n.adminShadow)
 	m.Handle("GET /api/v1/preflight", n.adminTry)
 	m.Handle("GET /api/v1/overrides", n.adminOverrides)
 	m.Handle("POST /api/v1/overrides", n.adminOverride)
@@ -120,6 +124,7 @@ func (n *Node) adminRegions() []adminRegion {
 			StatusAge: ms(regions.MicrosOf(max(0, now.Sub(r.Heard)))), Heard: n.way(&r, now), Models: []adminModel{},
 		}
 		if p := w.table.Place(r.ID); p != nil {
+			a.Doubt = doubt(w.latency, r.ID)
 			a.State, a.Reason, a.Confidence = p.Verdict.State.String(), p.Verdict.Reason, float64(p.Verdict.Confidence)/1000
 		}
 		for _, e := range r.Endpoints {
@@ -128,12 +133,32 @@ func (n *Node) adminRegions() []adminRegion {
 		for _, m := range r.Models {
 			a.Models = append(a.Models, adminModel{string(m.Name), m.Pods.Taking(), slots(m.Slots), m.InFlight, m.Queued, ms(m.Wait)})
 		}
+		if coming, drains := w.coming(r.ID, now); drains {
+			if left, known := preflight.Empties(r.Models, coming); known {
+				in := ms(regions.MicrosOf(left))
+				a.Empty = &in
+			}
+		}
 		out = append(out, a)
 	}
 	return out
 }
 
-// adminClients is where clients are, as agents count them, and how far from the regions.
+// coming is for how long clients can still come to a region by answers of before an operator's drain, or
+// while that begins; false if there is none.
+func (w *world) coming(id regions.ID, now time.Time) (time.Duration, bool) {
+	o := w.table.Orders.Drained(id)
+	if o == nil {
+		o = w.table.Orders.Weighed(id)
+	}
+	if o == nil || o.Do != override.Drain {
+		return 0, false
+	}
+	return max(0, o.At.Time().Add(o.Over+w.table.TTL).Sub(now)), true
+}
+
+// adminClients is where clients are, as agents count them, how far from the regions, and which of
+// their networks the map has in the wrong place.
 func (n *Node) adminClients() any {
 	type reach struct {
 		Cell   string  `json:"cell"`
@@ -141,11 +166,25 @@ func (n *Node) adminClients() any {
 		RTT    float64 `json:"rtt_ms"`
 		Blocks int     `json:"blocks"`
 	}
-	known, reaches := n.census.Result(), []reach{}
+	type misplaced struct {
+		Network netip.Prefix `json:"network"`
+		Cell    string       `json:"cell"`
+		Region  string       `json:"region"` // the nearest
+		RTT     float64      `json:"rtt_ms"`
+		Moved   bool         `json:"moved"` // it is answered as one that is beside the region
+	}
+	known, reaches, odd := n.census.Result(), []reach{}, []misplaced{}
+	for _, x := range known.Misplaced {
+		now := n.geography().Cell(x.Network.Addr())
+		odd = append(odd, misplaced{x.Network, string(x.Cell), string(x.Region), ms(x.RTT), now != now.Home()})
+	}
 	for _, r := range known.Reaches {
+		if r.RTT == 0 {
+			continue
+		}
 		reaches = append(reaches, reach{string(r.Cell), string(r.Region), ms(r.RTT), r.Blocks})
 	}
-	return map[string]any{"arrivals": known.Arrivals, "reaches": reaches, "unread": append([]string{}, known.Unread...)}
+	return map[string]any{"arrivals": known.Arrivals, "reaches": reaches, "misplaced": odd, "unread": append([]string{}, known.Unread...)}
 }
 
 // way is how a region is heard of.
@@ -214,7 +253,7 @@ func (n *Node) adminOverride(r *http.Request) (any, error) {
 		if err := n.meant(o); err != nil || in.Force || o.Lifts || o.Do == override.Freeze {
 			return err
 		}
-		if strains := preflight.Try(n.worlds.world.Load().inputs, n.opts.Now(), *o); len(strains) > 0 {
+		if strains := n.strains(o); len(strains) > 0 {
 			return &admin.Error{Status: http.StatusConflict, Err: fmt.Errorf("%s; use --force to have it all the same", preflight.Text(strains))}
 		}
 		return nil
@@ -229,6 +268,15 @@ func (n *Node) adminOverride(r *http.Request) (any, error) {
 	}
 	n.keep() // it is on disk before its owner is told that it holds
 	return o, nil
+}
+
+// strains are what an operator's word would be too much for.
+func (n *Node) strains(o *override.Override) []preflight.Strain {
+	in, now := n.worlds.world.Load().inputs, n.opts.Now()
+	if o.Clients.IsValid() {
+		return preflight.Pinned(in, now, o.Region, n.census.Elsewhere(o.Clients, o.Region))
+	}
+	return preflight.Try(in, now, *o)
 }
 
 // adminChallenges are the records for certificates that are there.

@@ -3,12 +3,18 @@ package node
 import (
 	"encoding/json"
 	"net/http"
+	"net/netip"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/director/policy"
+	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -53,6 +59,7 @@ func TestAdminAPI(t *testing.T) {
 			{"name":"ns1","role":"director","addr":"ADDR","state":"alive","since":"TIME"},
 			{"name":"us-east/a","role":"agent","region":"us-east","addr":"ADDR","state":"alive","since":"TIME"}]`},
 		{"/api/v1/clients", http.StatusOK, `"reaches":[]`},
+		{"/api/v1/clients", http.StatusOK, `"misplaced":[]`},
 		{"/api/v1/views", http.StatusOK, `"member":"us-east/a","accord":"`},
 		{"/api/v1/distances", http.StatusOK, `"a":"eu-west","b":"us-east","rtt_ms":`},
 		{"/api/v1/explain?client=81.2.69.160&model=llama", http.StatusOK, `{
@@ -62,9 +69,11 @@ func TestAdminAPI(t *testing.T) {
 		{"/api/v1/explain?client=2003::1&model=mistral", http.StatusOK, `{
 			"decision":"ID","client":"2003::/48","cell":"DE","found":"MAP","planned":"TIME","bucket":9,"shares_of_256":{"us-east":256},"candidates":[
 				{"region":"us-east","state":"ready","rtt_ms":RTT,"rtt_by":"map","wait_ms":0,"load":0,"capacity":16,"target":13.6,"reason":"nearest that can serve"}]}`},
+		{"/api/v1/explain?client=8.8.8.0/24", http.StatusOK, `"cell":"US"`},
 		{"/api/v1/explain?client=8.8.8.8", http.StatusOK, `"cell":"US"`}, // the zone itself
 		{"/api/v1/explain?client=81.2.69.160&model=gpt", http.StatusNotFound, `{"error":"no region has ever had the model \"gpt\""}`},
-		{"/api/v1/explain?client=britain", http.StatusBadRequest, `an IP address, like ?client=192.0.2.1`},
+		{"/api/v1/explain?client=britain", http.StatusBadRequest, `an IP address, like client=192.0.2.1, or its /24`},
+		{"/api/v1/explain?client=81.2.69.160&resolver=perhaps", http.StatusBadRequest, `want true or false`},
 		{"/api/v1/explain?client=81.2.69.160&host=chat", http.StatusNotFound, `{"error":"no host \"chat\" in the zone"}`},
 		{"/api/v1/explain?client=81.2.69.160&at=noon", http.StatusBadRequest, `want a time like`},
 		{"/api/v1/decisions/0123456789abcdef", http.StatusNotFound, `director.journal.path`},
@@ -128,6 +137,46 @@ func TestReplay(t *testing.T) {
 	}
 	if res, text := get(t, d.adminURL()+"/api/v1/decisions/0123456789abcdef"); res.StatusCode != http.StatusNotFound {
 		t.Errorf("one that nobody was told: %d %s", res.StatusCode, text)
+	}
+}
+
+// TestExplainResolver: what a resolver is told that does not say for whom it asks is what is said of it, and
+// that it will be told something else. The clients of its place are divided by a policy.
+func TestExplainResolver(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	o := m.options()
+	o.Journal, o.JournalSize = filepath.Join(t.TempDir(), "journal"), 1<<20
+	earth, err := geo.Default()
+	if err == nil {
+		o.Geo, err = earth.WithOverrides([]geo.Override{{Prefix: netip.MustParsePrefix("127.0.0.0/24"), Country: "GB"}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.Hosts = []Host{{Label: "chat", Model: "llama", Policy: &policy.Tree{Kind: policy.Weighted, To: []policy.Branch{
+		{Choice: policy.Choice{Region: "eu-west", Weight: 1}}, {Choice: policy.Choice{Region: "us-east", Weight: 1}},
+	}}}}
+	d := m.director(o)
+	m.agent("eu-west", dublin, serves("llama", 24, 2))
+	m.agent("us-east", virginia, serves("llama", 24, 2))
+	regionstest.Eventually(t, patience, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 2 }, "the director answers")
+	const explain = "/api/v1/explain?client=127.0.0.1&host=chat&resolver=true"
+	var e adminExplain
+	regionstest.Eventually(t, patience, func() bool { // a turn can end between the two
+		told, err := d.ask(dnstest.Query{Name: "_why.chat.inference.test", Type: "TXT"})
+		_, text := get(t, d.adminURL()+explain)
+		return err == nil && json.Unmarshal([]byte(text), &e) == nil && e.Turn != nil &&
+			slices.Contains(told.TXT, "decision="+e.ID) && slices.Contains(told.TXT, "region="+strings.Join(e.Turn.Regions, ","))
+	}, "the same decision")
+	if e.Turn.Until.Sub(e.Turn.From) != director.TurnEvery || len(e.Turn.Regions) != 2 || e.Shares["eu-west"] == 0 || e.Shares["us-east"] == 0 {
+		t.Fatalf("it is not said that others follow: %+v", e)
+	}
+	at := e.Turn.From.Add(time.Minute) // by the newest plan
+	_, text := get(t, d.adminURL()+explain+"&at="+at.Format(time.RFC3339))
+	var then adminExplain
+	if err := json.Unmarshal([]byte(text), &then); err != nil || then.Turn == nil || !then.Turn.From.Equal(at) {
+		t.Errorf("of another time is said %s", text)
 	}
 }
 

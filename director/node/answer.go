@@ -137,7 +137,7 @@ func (w *world) say(targets map[string]target, before *world) {
 	var keys []answers.Key
 	for _, t := range targets {
 		if t.model != "" || t.region == "" && !t.route && !t.nothing {
-			keys = append(keys, answers.Key{Host: t.host, Model: t.model})
+			keys = append(keys, t.key())
 		}
 	}
 	w.answers = answers.Make(before.answers, w.table, w.geo, keys)
@@ -151,10 +151,15 @@ func (w *world) say(targets map[string]target, before *world) {
 		case t.region != "":
 			n.fixed = w.fixed(addrsOf(w.table.Place(t.region).Endpoints), before.names[label].fixed)
 		default:
-			n.service = w.answers.Service(answers.Key{Host: t.host, Model: t.model})
+			n.service = w.answers.Service(t.key())
 		}
 		w.names[label] = n
 	}
+}
+
+// key is what the answers of a routed name are found by.
+func (t *target) key() answers.Key {
+	return answers.Key{Host: t.host, Model: t.model, Places: t.places}
 }
 
 // fixed is an answer that is the same for every client.
@@ -182,13 +187,16 @@ func (a *answerer) why(w *world, t target, client netip.Prefix, turn uint64) (*d
 		return nil, 0, dnsserver.Unsure
 	}
 	a.tell(w, t.host, &d)
-	c := d.Candidates[0]
+	c, told := d.Candidates[0], string(d.Candidates[0].Region)
+	if d.Halved {
+		told += "," + string(d.Candidates[1].Region)
+	}
 	return &dnsserver.Answer{TXT: []string{
 		"decision=" + d.ID,
 		"director=" + a.name,
 		"client=" + d.Client.Unit.String(),
 		"cell=" + string(d.Client.Cell),
-		"region=" + string(c.Region),
+		"region=" + told,
 		fmt.Sprintf("rtt=%v", c.RTT.Duration().Round(time.Millisecond)),
 		"reason=" + c.Reason,
 	}}, scopeIn(client, d.Client.Unit.Bits()), dnsserver.Found

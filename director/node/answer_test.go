@@ -33,6 +33,7 @@ func first(a *dnsserver.Answer) string {
 
 func TestLookup(t *testing.T) {
 	r := three(t, Host{Label: "chat", Model: "llama"}, Host{Label: "api", Model: regions.Apex})
+	r.everybody(func(s *regions.Status) { s.Models[0].InFlight = 0 }) // the more there is, the shorter answers live
 	a := r.answers()
 	for _, c := range []struct {
 		name   string // relative to the zone

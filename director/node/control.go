@@ -64,9 +64,9 @@ func (n *Node) heard(r gossip.Received) {
 		n.log.Warn("what another director says of its plan is not understood", "from", r.From.Name, "error", err)
 		return
 	}
-	n.worlds.said.add(sharedOf(c, r.From.Name))
+	n.worlds.said.add(sharedOf(c, r.From.Name, n.opts.Now()))
 	if z := c.GetZone(); z != nil {
-		n.stage.Hear(r.From.Name, rollout.Word{Serial: z.GetSerial(), Age: time.Duration(z.GetAge()) * time.Second, TakenBack: z.GetTakenBack()}, n.opts.Now())
+		n.stage.Hear(r.From.Name, rollout.Word{Settings: z.GetSettings(), Age: time.Duration(z.GetAge()) * time.Second, TakenBack: z.GetTakenBack()}, n.opts.Now())
 	}
 }
 
@@ -106,7 +106,7 @@ func (n *Node) certify(ctx context.Context, changes []update.Change) error {
 func (n *Node) tell(control *director.Control, frozen bool) {
 	now := n.opts.Now()
 	c, own := controlOf(&control.Shared, now, frozen), n.stage.Say(now)
-	c.Zone = &wire.Zone{Serial: own.Serial, Age: uint32(own.Age / time.Second), TakenBack: own.TakenBack}
+	c.Zone = &wire.Zone{Settings: own.Settings, Age: uint32(own.Age / time.Second), TakenBack: own.TakenBack}
 	payload, err := wire.EncodeControl(c)
 	if err == nil {
 		err = n.gossip.Publish(gossip.Record{Kind: wire.Kind_CONTROL, Payload: payload, Audience: gossip.Audience{Role: gossip.RoleDirector}})
@@ -158,11 +158,35 @@ func controlOf(s *director.Shared, now time.Time, frozen bool) *wire.Control {
 			c.Known = append(c.Known, &wire.KnownModel{Region: x.regions.number(k.Region), Model: x.models.number(k.Model), Listed: uint64(max(0, k.Listed.Unix()))})
 		}
 	}
+	c.Short = x.short(s.Short, now)
 	if frozen && s.Basis != nil {
 		c.Basis = x.basis(s.Basis)
 	}
 	c.Regions, c.Models, c.Cells = x.regions.names, x.models.names, x.cells.names
 	return c
+}
+
+// maxShort is how many short TTLs are told: 16 KB of them. Those last needed longest ago are left out, if
+// there are more.
+const maxShort = 1500
+
+// olderBy is by how many seconds a need is said to be older than the whole seconds that it is: more than what was
+// cut off and the way of the message take, so that nobody hears of a younger one than there was. Directors would tell
+// each other of it for ever.
+const olderBy = 2
+
+func (x *names) short(all []director.ShortTTL, now time.Time) (out []*wire.ShortTTL) {
+	if len(all) > maxShort {
+		all = slices.Clone(all)
+		slices.SortStableFunc(all, func(a, b director.ShortTTL) int { return b.Needed.Compare(a.Needed) })
+		all = all[:maxShort]
+	}
+	for _, t := range all {
+		out = append(out, &wire.ShortTTL{
+			Region: x.regions.number(t.Region), Model: x.models.number(t.Model), Seconds: uint32(t.TTL / time.Second), Ago: olderBy + uint32(max(0, now.Sub(t.Needed))/time.Second),
+		})
+	}
+	return out
 }
 
 func (x *names) basis(b *director.Basis) *wire.Basis {
@@ -200,8 +224,8 @@ func (x *names) asked(d *director.Demand) *wire.Asked {
 	return out
 }
 
-// sharedOf is what a director has said.
-func sharedOf(c *wire.Control, by string) director.Shared {
+// sharedOf is what a director has said by now.
+func sharedOf(c *wire.Control, by string, now time.Time) director.Shared {
 	region := func(i uint32) regions.ID { return regions.ID(c.GetRegions()[i]) }
 	model := func(i uint32) regions.ModelName { return regions.ModelName(c.GetModels()[i]) }
 	asked := func(a *wire.Asked) director.Demand {
@@ -231,12 +255,17 @@ func sharedOf(c *wire.Control, by string) director.Shared {
 	for _, k := range c.GetKnown() {
 		s.Known = append(s.Known, director.Known{Region: region(k.GetRegion()), Model: model(k.GetModel()), Listed: time.Unix(int64(k.GetListed()), 0)})
 	}
+	for _, t := range c.GetShort() {
+		s.Short = append(s.Short, director.ShortTTL{
+			Region: region(t.GetRegion()), Model: model(t.GetModel()), TTL: time.Duration(t.GetSeconds()) * time.Second, Needed: now.Add(-time.Duration(t.GetAgo()) * time.Second),
+		})
+	}
 	if b := c.GetBasis(); b != nil {
 		s.Basis = &director.Basis{Demand: asked(b.GetAsked())}
 		for _, f := range b.GetFigures() {
 			s.Basis.Figures = append(s.Basis.Figures, director.Figures{
 				Region: region(f.GetRegion()), Model: model(f.GetModel()),
-				Capacity: regions.MilliSlots(f.GetCapacity()), Load: regions.MilliSlots(f.GetLoad()), Wait: regions.Micros(f.GetWait()),
+				Capacity: regions.MilliSlots(f.GetCapacity()), Load: regions.MilliSlots(f.GetLoad()), Lasting: regions.MilliSlots(f.GetLoad()), Wait: regions.Micros(f.GetWait()),
 				Residence: regions.Micros(f.GetResidence()), Stray: f.GetStray(),
 			})
 		}

@@ -55,15 +55,21 @@ func TestDigExamples(t *testing.T) {
 // documented serves the zone of the documentation by a world of three regions that have room.
 func documented(t *testing.T) netip.AddrPort {
 	t.Helper()
-	a := newRig(t).
+	a := newRig(t, Host{Label: "llama", Model: "llama"}, Host{Label: "chat", Model: "llama", Places: 2}).
 		region("us-east", virginia, serves("llama", 24, 1)).
 		region("eu-west", dublin, serves("llama", 24, 1)).
 		region("ap-northeast", tokyo, serves("llama", 24, 1)).answers()
 	a.zone = "inference.example.com."
+	return nameServer(t, a, `@ CAA 0 issue "ca.example.net"`)
+}
+
+// nameServer answers by an answerer's word until the test ends.
+func nameServer(t *testing.T, a *answerer, static ...string) netip.AddrPort {
+	t.Helper()
 	o := dnsserver.DefaultOptions()
 	o.Zone.Name, o.Zone.Serial, o.Answerer, o.Listen = a.zone, 1, a, []string{"127.0.0.1:0"}
 	o.Zone.NS = []dnsserver.NameServer{{Name: "ns1", Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.53")}}}
-	o.Zone.Static = []string{`@ CAA 0 issue "ca.example.net"`}
+	o.Zone.Static = static
 	s, err := dnsserver.New(o)
 	if err != nil {
 		t.Fatal(err)

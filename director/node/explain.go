@@ -7,12 +7,16 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/preflight"
+	"github.com/rhumb-lb/rhumb/director/redirect"
+	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -29,7 +33,13 @@ type (
 		Told       time.Time        `json:"told,omitzero"`   // when the decision was told, of one that is made again
 		Bucket     int              `json:"bucket"`
 		Shares     map[string]int   `json:"shares_of_256"`
+		Turn       *adminTurn       `json:"turn,omitempty"` // of a resolver that is told the regions in turn, by their shares
 		Candidates []adminCandidate `json:"candidates"`
+	}
+	adminTurn struct {
+		From    time.Time `json:"from"`
+		Until   time.Time `json:"until"`
+		Regions []string  `json:"regions"` // that are named alike
 	}
 	adminCandidate struct {
 		Region string  `json:"region"`
@@ -39,29 +49,19 @@ type (
 		Wait   float64 `json:"wait_ms"`
 		Load   float64 `json:"load"` // requests there when the plan was made
 		Slots  float64 `json:"capacity"`
-		Target float64 `json:"target"` // requests from which on the first clients go elsewhere
+		Target float64 `json:"target,omitempty"` // requests from which on the first clients go elsewhere; none if load sends this one nowhere
 		Reason string  `json:"reason"`
-	}
-	adminAnswers struct {
-		Regions map[string][]netip.Addr `json:"regions"`
-		Cells   []adminAnswer           `json:"cells"`
-	}
-	adminAnswer struct {
-		Cell   string             `json:"cell"`
-		People int64              `json:"people"`
-		Client netip.Prefix       `json:"client"`
-		Region string             `json:"region"`
-		Away   map[string]float64 `json:"rtt_ms"` // by region
 	}
 )
 
 // adminExplain explains a client's decision: ?client=ADDRESS[&model=NAME][&host=LABEL], as it
-// would be now or, with &at=TIME, as the journal has it.
+// would be now or, with &at=TIME, as the journal has it. With &resolver=true the address is that of a
+// resolver that does not say for whom it asks.
 func (n *Node) adminExplain(r *http.Request) (any, error) {
 	q := r.URL.Query()
-	client, err := netip.ParseAddr(q.Get("client"))
+	client, err := redirect.ParseClient(q.Get("client"))
 	if err != nil {
-		return nil, admin.Invalid("client: want an IP address, like ?client=192.0.2.1&model=llama: %w", err)
+		return nil, admin.Invalid("%w", err)
 	}
 	w, model, label := n.worlds.world.Load(), regions.ModelName(q.Get("model")), q.Get("host")
 	if label == "" && model == regions.Apex {
@@ -74,14 +74,27 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	case model == regions.Apex:
 		model = t.model
 	}
-	table, in := w.table, &w.inputs
+	table, in, at := w.table, &w.inputs, n.opts.Now()
 	if q.Has("at") {
-		if table, in, err = n.tableAt(q.Get("at")); err != nil {
+		if at, err = time.Parse(time.RFC3339, q.Get("at")); err != nil {
+			return nil, admin.Invalid("at: want a time like 2026-01-02T15:04:05Z: %w", err)
+		}
+		if table, in, err = n.tableAt(at); err != nil {
 			return nil, err
 		}
 	}
+	where := w.geo.Locate(client)
+	if q.Has("resolver") {
+		resolver, err := strconv.ParseBool(q.Get("resolver"))
+		if err != nil {
+			return nil, admin.Invalid("resolver: want true or false")
+		}
+		if resolver {
+			where.Turn = director.Turn(at)
+		}
+	}
 	host := w.ruling(table, label, model)
-	e, ok := director.Explain(table.At(host), model, w.geo.Locate(client))
+	e, ok := director.Explain(table.At(host), model, where)
 	if !ok {
 		return nil, admin.NotFound("no region has ever had the model %q", model)
 	}
@@ -94,11 +107,7 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 }
 
 // tableAt makes the plan again that was in force at a time, and has what it was made from.
-func (n *Node) tableAt(when string) (*director.Table, *director.Inputs, error) {
-	at, err := time.Parse(time.RFC3339, when)
-	if err != nil {
-		return nil, nil, admin.Invalid("at: want a time like 2026-01-02T15:04:05Z: %w", err)
-	}
+func (n *Node) tableAt(at time.Time) (*director.Table, *director.Inputs, error) {
 	if n.journal == nil {
 		return nil, nil, errNoJournal()
 	}
@@ -133,47 +142,119 @@ func (n *Node) adminReplay(r *http.Request) (any, error) {
 }
 
 // adminAnswers is whom a host would be answered with, ?host=LABEL, for each place that clients
-// can be in, by one network of it.
+// can be in, with networks to ask others for.
 func (n *Node) adminAnswers(r *http.Request) (any, error) {
-	label := cmp.Or(r.URL.Query().Get("host"), apexLabel)
+	return n.would(cmp.Or(r.URL.Query().Get("host"), apexLabel), 0)
+}
+
+// adminShadow is what a shadow has found last.
+func (n *Node) adminShadow(*http.Request) (any, error) {
+	if n.shadow == nil {
+		return nil, admin.NotFound("this director answers by itself: set director.shadow to compare it with another")
+	}
+	if a := n.shadow.Last(); a != nil {
+		return a, nil
+	}
+	return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: fmt.Errorf("the first comparison is under way, which takes %v", n.opts.Shadow.Every)}
+}
+
+// spread is about how many networks stand for all clients, beside one of each cell: of a country with a
+// tenth of them there are forty, by which its share of a region is known to 8 points.
+const spread = 400
+
+// would is what clients of a host would be answered by now. Each turn has other networks.
+func (n *Node) would(label string, turn int) (*today.Answers, error) {
 	w := n.worlds.world.Load()
 	t, known := w.named(label)
-	if !known {
+	switch {
+	case !known:
 		return nil, admin.NotFound("no host %q in the zone", label)
+	case w.table.Services[t.model] == nil || len(w.table.Regions) == 0:
+		return nil, admin.NotFound("no region has ever had what %q stands for", label)
 	}
-	out := adminAnswers{Regions: map[string][]netip.Addr{}, Cells: []adminAnswer{}}
+	out := &today.Answers{Regions: map[string][]netip.Addr{}, Cells: []today.Cell{}}
 	for _, p := range w.table.Regions {
-		out.Regions[string(p.ID)] = addrsOf(p.Endpoints)
+		out.Regions[string(p.ID)] = slices.Concat(addrsOf(p.Endpoints), n.opts.Shadow.Regions[string(p.ID)])
 	}
-	samples := w.geo.Samples()
-	for _, c := range w.geo.Cells() {
-		sample, ok := samples[c.ID]
-		if !ok {
-			continue
+	cells, asked := w.geo.Cells(), w.asked(t.model)
+	var people, requests int64
+	for _, c := range cells {
+		people, requests = people+c.Weight, requests+asked[c.ID]
+	}
+	some := map[regions.CellID]int{}
+	for _, c := range cells {
+		part := float64(c.Weight) / float64(max(1, people))
+		if requests > 0 {
+			part = (part + float64(asked[c.ID])/float64(requests)) / 2
 		}
-		d, ok := director.Decide(w.table.At(t.host), t.model, w.geo.Locate(sample.Addr()))
-		if !ok {
-			return nil, admin.NotFound("no region has ever had what %q stands for", label)
+		some[c.ID] = 1 + int(spread*part)
+	}
+	samples := w.geo.Samples(func(id regions.CellID) int { return some[id] }, turn)
+	for _, c := range cells {
+		x := today.Cell{Cell: string(c.ID), People: c.Weight, Requests: asked[c.ID]}
+		for _, unit := range samples[c.ID] {
+			x.Networks = append(x.Networks, today.Network{Client: unit})
 		}
-		a := adminAnswer{Cell: string(c.ID), People: c.Weight, Client: sample, Region: string(d.Candidates[0].Region), Away: map[string]float64{}}
-		for i, away := range w.table.At(t.host).Away(t.model, d.Client.Cell) {
-			a.Away[string(w.table.Regions[i].ID)] = ms(away)
+		if len(x.Networks) > 0 {
+			n.look(label, &x)
+			out.Cells = append(out.Cells, x)
 		}
-		out.Cells = append(out.Cells, a)
 	}
 	return out, nil
 }
 
-// adminTry says what drains would do together, ?drain=REGION&drain=REGION.
+// look says what a cell's clients would be answered by now.
+func (n *Node) look(label string, c *today.Cell) {
+	w := n.worlds.world.Load()
+	t, _ := w.named(label)
+	c.Would, c.Away = map[string]float64{}, map[string]float64{}
+	table := w.table.At(t.host)
+	e, ok := director.Explain(table, t.model, w.geo.Locate(c.Networks[0].Client.Addr()))
+	if !ok {
+		return
+	}
+	for id, share := range e.Shares {
+		c.Would[string(id)] = float64(share) / 256
+	}
+	for i, away := range table.Away(t.model, e.Decision.Client.Cell) {
+		c.Away[string(table.Regions[i].ID)] = ms(away)
+	}
+}
+
+// asked is how many requests for a model came from each cell of late, for the zone itself those for all.
+func (w *world) asked(model regions.ModelName) map[regions.CellID]int64 {
+	if model != regions.Apex {
+		return w.inputs.Demand.Cells[model]
+	}
+	out := map[regions.CellID]int64{}
+	for _, m := range w.table.Models() {
+		for id, times := range w.inputs.Demand.Cells[m] {
+			out[id] += times
+		}
+	}
+	return out
+}
+
+// adminTry says what drains and weights would do together, ?drain=REGION&weight=REGION=PERMILLE.
 func (n *Node) adminTry(r *http.Request) (any, error) {
 	now := n.opts.Now()
 	var all []override.Override
 	for _, id := range r.URL.Query()["drain"] {
-		o := override.Override{Do: override.Drain, Region: regions.ID(id), At: override.Next(now, 0), Expires: now.Add(time.Hour)}
-		if err := n.meant(&o); err != nil {
+		all = append(all, override.Override{Do: override.Drain, Region: regions.ID(id)})
+	}
+	for _, said := range r.URL.Query()["weight"] {
+		id, share, _ := strings.Cut(said, "=")
+		permille, err := strconv.ParseUint(share, 10, 16)
+		if err != nil || permille >= uint64(regions.Whole) {
+			return nil, admin.Invalid("weight: want a region and 0 to 999 thousandths, like us-east=500")
+		}
+		all = append(all, override.Override{Do: override.Weight, Region: regions.ID(id), Weight: regions.Permille(permille)})
+	}
+	for i := range all {
+		all[i].At, all[i].Expires = override.Next(now, 0), now.Add(time.Hour)
+		if err := n.meant(&all[i]); err != nil {
 			return nil, err
 		}
-		all = append(all, o)
 	}
 	strains := []string{}
 	for _, s := range preflight.Try(n.worlds.world.Load().inputs, now, all...) {
@@ -201,12 +282,23 @@ func explained(e *director.Explanation, t *director.Table, in *director.Inputs) 
 	for id, share := range e.Shares {
 		out.Shares[string(id)] = share
 	}
+	if e.Turns {
+		from := director.TurnBegan(e.Decision.Client.Turn).UTC()
+		out.Turn = &adminTurn{From: from, Until: from.Add(director.TurnEvery), Regions: []string{string(e.Decision.Candidates[0].Region)}}
+		if e.Decision.Halved {
+			out.Turn.Regions = append(out.Turn.Regions, string(e.Decision.Candidates[1].Region))
+		}
+	}
 	for _, c := range e.Decision.Candidates {
 		have := e.Supply[c.Region]
-		out.Candidates = append(out.Candidates, adminCandidate{
+		to := adminCandidate{
 			Region: string(c.Region), State: c.State.String(), RTT: ms(c.RTT), By: knownBy(in, e.Decision.Client.Cell, c.Region, t),
-			Wait: ms(c.Wait), Load: slots(have.Load), Slots: slots(have.Capacity), Target: slots(have.Target()), Reason: c.Reason,
-		})
+			Wait: ms(c.Wait), Load: slots(have.Load), Slots: slots(have.Capacity), Reason: c.Reason,
+		}
+		if !e.Stays {
+			to.Target = slots(have.Target())
+		}
+		out.Candidates = append(out.Candidates, to)
 	}
 	return out
 }

@@ -13,9 +13,10 @@ import (
 // fleet's certificates can add.
 type metrics struct {
 	plans    prometheus.Counter
+	built    prometheus.Gauge
 	broken   prometheus.Counter
 	verdict  *prometheus.GaugeVec
-	planned  func(*director.Table)
+	planned  func(*director.Table, director.Latency)
 	spilling prometheus.Counter
 	unsaved  prometheus.Counter
 	probes   *prometheus.CounterVec
@@ -25,6 +26,8 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	m := &metrics{
 		plans: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_plans_total", Help: "Plans made."}),
+		built: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "rhumb_director_geo_built_timestamp_seconds", Help: "When the geographic database was made, by its own word, in seconds since 1970."}),
 		broken: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_plans_failed_total", Help: "Plans that could not be made: the last one stayed."}),
 		verdict: prometheus.NewGaugeVec(prometheus.GaugeOpts{
@@ -32,8 +35,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 		unsaved: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_state_saves_failed_total", Help: "Times that the state could not be written to disk."}),
 		probes: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "rhumb_director_probes_total",
-			Help: "Probes of a region's endpoint, by reply: account (signed by the region's agent, with its status), stranger (anything else), silence.",
+			Name: "rhumb_director_probes_total", Help: "Probes of a region's endpoint, by reply: account (signed by the region's agent, with its status), stranger (anything else), silence.",
 		}, []string{"region", "reply"}),
 		spilling: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_spill_rows_sent_total", Help: "Spill rows sent to regions."}),
@@ -42,16 +44,25 @@ func newMetrics(r *prometheus.Registry) *metrics {
 		Name: "rhumb_director_planned_load_slots", Help: "Load that the plan gives a region, in slots."}, []string{"region", "model"})
 	capacity := prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_capacity_slots", Help: "Capacity that the plan counts on, in slots."}, []string{"region", "model"})
+	doubted := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "rhumb_director_region_doubted",
+		Help: "1 for a region that is not believed how far its clients are, since most seem nearer than light allows: a load balancer ends their connections before it, or its location is wrong.",
+	}, []string{"region"})
 	var shape string
-	m.planned = func(t *director.Table) {
+	m.planned = func(t *director.Table, by director.Latency) {
 		m.plans.Inc()
 		if now := shapeOf(t); now != shape { // what is gone must not keep its last value
 			shape = now
 			m.verdict.Reset()
 			planned.Reset()
 			capacity.Reset()
+			doubted.Reset()
 		}
 		for i, p := range t.Regions {
+			doubted.WithLabelValues(string(p.ID)).Set(0)
+			if refused(by, p.ID) {
+				doubted.WithLabelValues(string(p.ID)).Set(1)
+			}
 			for s := director.Ready; s <= director.Lost; s++ {
 				is := 0.0
 				if p.Verdict.State == s {
@@ -67,7 +78,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 			}
 		}
 	}
-	r.MustRegister(m.plans, m.broken, m.verdict, m.spilling, m.unsaved, m.probes, planned, capacity)
+	r.MustRegister(m.plans, m.built, m.broken, m.verdict, m.spilling, m.unsaved, m.probes, planned, capacity, doubted)
 	return m
 }
 

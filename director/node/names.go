@@ -23,6 +23,9 @@ const (
 // Host is a configured name under the zone: "@", which is the zone itself, or a label.
 type Host = director.Host
 
+// MostPlaces is the most that a host's Places can be.
+const MostPlaces = answers.MostPlaces
+
 // labels are the zone's names for services. A label that a model got stays
 // with it, so that a name never changes its meaning because another model
 // appears.
@@ -33,6 +36,7 @@ type labels struct {
 	fixed   map[string]bool              // labels of the configuration
 	apex    regions.ModelName            // what the zone itself stands for
 	ruled   map[string]bool              // labels whose clients go by rules of their own
+	places  map[string]int               // how many regions A and AAAA records of a label name, if not one
 }
 
 // newLabels are those of the configuration, and of those that were learnt before
@@ -54,10 +58,13 @@ func (l *labels) configure(hosts []Host) (lost []regions.ModelName) {
 		delete(l.byLabel, label)
 	}
 	l.fixed, l.refused, l.apex = map[string]bool{}, map[regions.ModelName]string{}, regions.Apex
-	l.ruled = map[string]bool{}
+	l.ruled, l.places = map[string]bool{}, map[string]int{}
 	for _, h := range hosts {
 		if h.Ruled() {
 			l.ruled[h.Label] = true
+		}
+		if h.Places > 1 {
+			l.places[h.Label] = h.Places
 		}
 		if h.Label == apexLabel {
 			l.apex = h.Model // which goes on having a name of its own
@@ -156,15 +163,17 @@ type target struct {
 	why     bool   // the decision for model, as TXT
 	nothing bool   // only names below exist
 	host    string // whose rules hold, if there are some
+	places  int    // how many regions A and AAAA records name, if not one
 	srv     bool   // the same by SRV records
 }
 
 // asked is what a label stands for.
 func (l *labels) asked(label string, m regions.ModelName) target {
+	t := target{model: m, places: l.places[label]}
 	if l.ruled[label] {
-		return target{model: m, host: label}
+		t.host = label
 	}
-	return target{model: m}
+	return t
 }
 
 // speaking marks those hosts that speak for their models: the one that is called as the model

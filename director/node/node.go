@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -21,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
 	"github.com/rhumb-lb/rhumb/director/rollout"
+	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -40,10 +42,11 @@ type Node struct {
 	answerer *answerer
 	acme     *acme.Book // records for certificates
 	dns      *dnsserver.Server
-	http     *front // the redirector
+	http     *front        // the redirector
+	shadow   *today.Shadow // nil if the director answers
 	admin    *admin.Mux
 
-	stage   *rollout.Stage // how far the zone has come, here and at other directors
+	stage   *rollout.Stage // how far changed settings have come, here and at other directors
 	current Options        // as they were taken over last
 	before  *Options       // that; nil once there is no way back
 
@@ -68,7 +71,7 @@ func New(o Options) (*Node, error) {
 		opts: o, log: o.Logger.With("component", "director", "director", o.Gossip.Name),
 		wake: make(chan struct{}, 1), planned: make(chan struct{}, 1), changed: make(chan struct{}, 1), killed: make(chan struct{}),
 	}
-	n.current, n.stage = o, rollout.New(o.Gossip.Name, o.Zone.Serial, o.Now())
+	n.current, n.stage = o, rollout.New(o.Gossip.Name, o.digest(), o.Now())
 	err := n.assemble()
 	if err == nil {
 		err = n.bind()
@@ -98,11 +101,12 @@ func (n *Node) assemble() error {
 	}
 	n.gossip = node
 	n.acme = acme.New(acme.Options{Directors: n.directors, Publish: n.spread, Now: o.Now})
-	n.census = census.NewReader(census.Options{Agents: n.agents, Dial: node.Dial, Locate: n.locate, Now: o.Now, Log: n.log})
+	n.census = census.NewReader(census.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.earth, Now: o.Now, Log: n.log})
+	n.census.Recall(kept.Misplaced)
 	n.prober = o.prober(node, n.log, counters.probes, n.nudge)
 	set := o.settings()
 	n.worlds = &worlds{
-		mind: mind.New(set.mind(), kept.Control), snapshot: node.Snapshot, heard: node.Synced, complete: node.Complete, probes: n.prober.all, orders: node.Overrides, measured: n.measured,
+		mind: mind.New(set.mind(), kept.Control), snapshot: node.Snapshot, heard: node.Synced, complete: node.Complete, probes: n.prober.all, orders: node.Overrides, measured: n.measured, misplaced: n.misplaced,
 		log: n.log, metrics: counters, onPlan: n.onPlan, set: set, labels: newLabels(o.Hosts, kept.Names),
 	}
 	n.worlds.decided = n.worlds.mind.Decided
@@ -127,6 +131,11 @@ func (n *Node) assemble() error {
 	if err != nil {
 		return err
 	}
+	if o.shadows() {
+		label := cmp.Or(o.Shadow.Host, apexLabel)
+		n.shadow = today.NewShadow(o.Shadow, func(turn int) (*today.Answers, error) { return n.would(label, turn) },
+			func(c *today.Cell) { n.look(label, c) }, n.log, o.Registry)
+	}
 	n.http = newFront(handler, o.RedirectTLS, n.log)
 	if o.DNSOverHTTPS {
 		n.http.dns = n.dns.Answer
@@ -138,8 +147,10 @@ func (n *Node) assemble() error {
 
 func (n *Node) bind() error {
 	ctx := context.Background() // binding does not wait
-	if err := n.dns.Bind(ctx); err != nil {
-		return err
+	if n.shadow == nil {
+		if err := n.dns.Bind(ctx); err != nil {
+			return err
+		}
 	}
 	var lc net.ListenConfig
 	for _, address := range n.opts.Redirect {
@@ -177,9 +188,13 @@ func (n *Node) Run(ctx context.Context) error {
 		return n.prober.run(parts, n.Regions)
 	})
 	g.Go(func() error { return n.worlds.run(parts, n.wake, n.gossip.Changes(), n.opts.Now) })
-	g.Go(func() error { return n.spill(parts, n.planned) })
 	g.Go(func() error { return n.census.Run(parts) })
-	g.Go(func() error { return n.dns.Run(parts) })
+	if n.shadow == nil {
+		g.Go(func() error { return n.dns.Run(parts) })
+		g.Go(func() error { return n.spill(parts, n.planned) })
+	} else {
+		g.Go(func() error { return n.shadow.Run(parts) })
+	}
 	g.Go(func() error { return n.save(parts) })
 	for _, l := range n.secure {
 		g.Go(func() error { n.dns.ServeTLS(parts, l); return nil })
@@ -260,7 +275,7 @@ func (n *Node) keep() {
 	complete := s.Gossip.Complete
 	s.Saved, s.Gossip = n.opts.Now().Round(0), n.gossip.Memory()
 	if w.synced {
-		s.Names, s.Control, s.Credit = w.learnt, w.control, w.credit
+		s.Names, s.Control, s.Credit, s.Misplaced = w.learnt, w.control, w.credit, n.census.Moved()
 	} else {
 		s.Gossip.Complete = complete
 	}
@@ -345,7 +360,7 @@ func (n *Node) onPlan(c mind.Change) {
 	if n.journal != nil {
 		n.journal.Planned(journal.Plan{Made: c.Table.Made, Table: c.Table.Hash, In: c.Inputs, Trips: c.Measured.Trips, Reaches: c.Measured.Reaches})
 	}
-	if w := n.worlds.world.Load(); w.synced && w.control.Plan > 0 {
+	if w := n.worlds.world.Load(); w.synced && w.control.Plan > 0 && !n.opts.shadows() {
 		n.tell(&w.control, c.Table.Orders.Frozen() != nil)
 	}
 	if c.Urgent {

@@ -5,13 +5,17 @@ package node
 
 import (
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
+	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -24,11 +28,13 @@ import (
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/redirect"
+	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/cookie"
 	"github.com/rhumb-lb/rhumb/dnsserver/rrl"
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
@@ -45,9 +51,13 @@ type Options struct {
 	// Moves is which part of all people a reload may answer otherwise, by any name of the zone; 1
 	// takes over whatever it says.
 	Moves float64
-	// Rollout is for how long one director answers by a changed zone before the others do, and
+	// Rollout is for how long one director answers by changed settings before the others do, and
 	// looks whether it has to go back; 0 has all change at once.
 	Rollout time.Duration
+	// Shadow has the director answer nobody, and compare itself with who answers today. It then has
+	// no addresses but those of gossip and the admin API, sends regions nothing, and the other
+	// directors do not count it.
+	Shadow today.Options
 	// DNS are the name server's addresses, each for UDP and TCP.
 	DNS []string
 	// DNSOverTLS are addresses for DNS over TLS, and DNSOverHTTPS has the redirector answer it at
@@ -89,6 +99,8 @@ type Options struct {
 	Why bool
 	// Geo finds a client's cell; nil is the embedded database.
 	Geo *geo.Map
+	// Correct has networks that regions measure to be elsewhere than Geo has them be answered as there.
+	Correct bool
 	// Gossip connects the director to the fleet. Its Name is the director's.
 	Gossip gossip.Options
 	// ProbeTLS is used to probe https endpoints; nil trusts the system's roots.
@@ -109,7 +121,7 @@ type Options struct {
 // load of 3 queries a minute and resolver.
 func DefaultOptions() Options {
 	return Options{
-		Zone: dnsserver.DefaultOptions().Zone, Rate: rrl.DefaultOptions(), TTL: 20 * time.Second, Hold: director.DefaultHold, Moves: DefaultMoves,
+		Zone: dnsserver.DefaultOptions().Zone, Rate: rrl.DefaultOptions(), TTL: 20 * time.Second, Hold: director.DefaultHold, Moves: DefaultMoves, Correct: true,
 		Location: redirect.ByName, Scheme: "https", Gossip: gossip.DefaultOptions(),
 	}
 }
@@ -125,6 +137,9 @@ const (
 	maxTTL = time.Minute
 )
 
+// shadows reports whether the director answers nobody.
+func (o *Options) shadows() bool { return o.Shadow.Name != "" }
+
 func (o *Options) complete() error {
 	var errs []error
 	if o.TTL < minTTL || o.TTL > maxTTL {
@@ -139,7 +154,16 @@ func (o *Options) complete() error {
 	if o.Hold < 0 {
 		errs = append(errs, errors.New("a region can't be held for less than no time"))
 	}
-	if len(o.DNS) == 0 {
+	switch {
+	case o.shadows():
+		o.Moves, o.Rollout = 1, 0 // nobody is answered otherwise by what it takes over
+		if len(o.DNS)+len(o.DNSOverTLS)+len(o.Redirect) > 0 {
+			errs = append(errs, errors.New("a shadow answers nobody, and so has no address for DNS or redirects"))
+		}
+		if len(o.Shadow.Servers) == 0 || o.Shadow.Every <= 0 {
+			errs = append(errs, errors.New("a shadow needs to know whom to ask, and how long to take for it"))
+		}
+	case len(o.DNS) == 0:
 		errs = append(errs, errors.New("no address for DNS"))
 	}
 	if len(o.DNSOverTLS) > 0 && o.RedirectTLS == nil {
@@ -175,13 +199,14 @@ func (o *Options) complete() error {
 //
 // What is code or keeps state is not compared, and stays as it was: ProbeTLS, Dial,
 // Now, Logger, Registry, OnPlan, and what [gossip.Options.Fixed] leaves out. Reload
-// is not to be called twice at the same time. While other directors are to answer by the zone
+// is not to be called twice at the same time. While other directors are to answer by the settings
 // first, the error is a [rollout.Later].
 func (n *Node) Reload(o Options) error {
 	if err := errors.Join(o.complete(), n.fixed(&o)); err != nil {
 		return fmt.Errorf("director: %w", err)
 	}
-	if err := n.stage.Turn(o.Zone.Serial, n.directors(), o.Rollout, n.opts.Now()); err != nil {
+	digest := o.digest()
+	if err := n.stage.Turn(digest, n.directors(), o.Rollout, n.opts.Now()); err != nil {
 		return fmt.Errorf("director: %w", err)
 	}
 	if err := tooMany(n.moves(&o), o.Moves); err != nil {
@@ -191,13 +216,34 @@ func (n *Node) Reload(o Options) error {
 	if err := n.take(&o); err != nil {
 		return err
 	}
-	n.before = &before
-	n.stage.Taken(o.Zone.Serial, n.opts.Now())
+	if n.stage.Taken(digest, n.opts.Now()) {
+		n.before = &before
+	}
 	return nil
 }
 
-// Review goes back to the zone and the geography before the last reload, and says why, if by now it
-// has too many people answered otherwise than these would ([Options.Moves]): what a change does may show
+// answerAs takes over from other options what clients are answered by and all directors have alike:
+// what goes to one of them first, and what [Node.Review] goes back from. Which proxies are believed is a
+// matter of each site, and the zone's keys replace each other by the clock.
+func (o *Options) answerAs(other *Options) {
+	keys := o.Zone.Keys
+	o.Zone, o.Hosts, o.Geo, o.Correct, o.TTL, o.Hold = other.Zone, other.Hosts, other.Geo, other.Correct, other.TTL, other.Hold
+	o.RouteAddrs, o.Location, o.Scheme, o.Port = other.RouteAddrs, other.Location, other.Scheme, other.Port
+	o.Zone.Keys = keys
+}
+
+// digest tells options apart by which clients are answered otherwise.
+func (o *Options) digest() uint64 {
+	var x Options
+	x.answerAs(o)
+	// They are plain values, which can always be written.
+	text, _ := json.Marshal([]any{x.Zone, x.Hosts, x.Geo.Digest(), x.Correct, x.TTL, x.Hold, x.RouteAddrs, x.Location, x.Scheme, x.Port})
+	sum := sha256.Sum256(text)
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+// Review goes back to what clients were answered by before the last reload, and says why, if by now too
+// many people are answered otherwise than they would be by that ([Options.Moves]): what a change does may show
 // only as load comes and goes. It looks for the time of [Options.Rollout], and is not to be called
 // beside [Node.Reload].
 func (n *Node) Review() error {
@@ -209,10 +255,8 @@ func (n *Node) Review() error {
 		n.before = nil
 		return nil
 	}
-	was := *n.before
 	back := n.current
-	back.Zone, back.Hosts, back.Geo, back.TTL, back.Hold = was.Zone, was.Hosts, was.Geo, was.TTL, was.Hold
-	back.Zone.Keys = n.current.Zone.Keys
+	back.answerAs(n.before)
 	// That the zone before lacks a name is no reason to go back to it.
 	why := tooMany(slices.DeleteFunc(n.moves(&back), canary.Move.Gone), n.current.Moves)
 	if why == nil {
@@ -222,8 +266,8 @@ func (n *Node) Review() error {
 	if err := n.take(&back); err != nil {
 		return err
 	}
-	n.stage.TakenBack(back.Zone.Serial, now)
-	return fmt.Errorf("director: back to the zone with serial %d, by which %w", back.Zone.Serial, why)
+	n.stage.TakenBack(back.digest(), now)
+	return fmt.Errorf("director: back to the configuration before, with serial %d, by which %w", back.Zone.Serial, why)
 }
 
 // take changes over to options.
@@ -257,6 +301,7 @@ func (n *Node) fixed(o *Options) error {
 		"redirect listeners":      !slices.Equal(o.Redirect, n.opts.Redirect),
 		"the admin listener":      o.Admin.Listen != n.opts.Admin.Listen,
 		"the collector of dnstap": o.Tap != n.opts.Tap,
+		"the shadow":              !reflect.DeepEqual(o.Shadow, n.opts.Shadow),
 		"the state file":          o.StateFile != n.opts.StateFile,
 		"the journal":             o.Journal != n.opts.Journal || o.JournalSize != n.opts.JournalSize,
 	} {
@@ -289,10 +334,10 @@ func (n *Node) moves(o *Options) []canary.Move {
 	named := newLabels(o.Hosts, w.learnt)
 	named.learn(in.Snapshot)
 	var places []canary.Place
-	samples := w.geo.Samples()
+	samples := w.geo.Samples(func(regions.CellID) int { return 1 }, 0)
 	for _, c := range w.geo.Cells() {
 		if sample, ok := samples[c.ID]; ok {
-			places = append(places, canary.Place{Cell: c.ID, People: c.Weight, Addr: sample.Addr()})
+			places = append(places, canary.Place{Cell: c.ID, People: c.Weight, Addr: sample[0].Addr()})
 		}
 	}
 	now := &canary.View{Table: w.table, Locate: w.geo.Locate, Names: map[string]canary.Name{}}

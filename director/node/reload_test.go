@@ -17,6 +17,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/redirect"
+	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -206,18 +207,22 @@ func TestReloadChangesNothing(t *testing.T) {
 	r.becomes(answersBefore)
 	another := newMembers(t)
 	for want, spoil := range map[string]func(*Options){
-		"TTL must be between":                    func(o *Options) { o.TTL = time.Hour },
-		"no address for DNS":                     func(o *Options) { o.DNS = nil },
-		"only a restart can switch TLS on":       func(o *Options) { o.RedirectTLS = nil },
-		"without TLS and a token":                func(o *Options) { o.Admin.Listen = "0.0.0.0:8088" },
-		"no name server":                         func(o *Options) { o.Zone.NS = nil },
-		"status":                                 func(o *Options) { o.Zone.Static = []string{"status A not-an-address"} },
-		"route":                                  func(o *Options) { o.Zone.Static = []string{"route A 192.0.2.1"} },
-		"location":                               func(o *Options) { o.Location = "nearest" },
-		"can change the zone's name":             func(o *Options) { o.Zone.Name = "other.test" },
-		"can change DNS listeners":               func(o *Options) { o.DNS = []string{"127.0.0.1:1"} },
-		"can change redirect listeners":          func(o *Options) { o.Redirect = nil },
-		"can change the admin listener":          func(o *Options) { o.Admin.Listen = "127.0.0.1:1" },
+		"TTL must be between":              func(o *Options) { o.TTL = time.Hour },
+		"no address for DNS":               func(o *Options) { o.DNS = nil },
+		"only a restart can switch TLS on": func(o *Options) { o.RedirectTLS = nil },
+		"without TLS and a token":          func(o *Options) { o.Admin.Listen = "0.0.0.0:8088" },
+		"no name server":                   func(o *Options) { o.Zone.NS = nil },
+		"status":                           func(o *Options) { o.Zone.Static = []string{"status A not-an-address"} },
+		"route":                            func(o *Options) { o.Zone.Static = []string{"route A 192.0.2.1"} },
+		"location":                         func(o *Options) { o.Location = "nearest" },
+		"can change the zone's name":       func(o *Options) { o.Zone.Name = "other.test" },
+		"can change DNS listeners":         func(o *Options) { o.DNS = []string{"127.0.0.1:1"} },
+		"can change redirect listeners":    func(o *Options) { o.Redirect = nil },
+		"can change the admin listener":    func(o *Options) { o.Admin.Listen = "127.0.0.1:1" },
+		"redirect listeners, the shadow": func(o *Options) {
+			o.DNS, o.Redirect = nil, nil
+			o.Shadow = today.Options{Name: "chat.example.com", Servers: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:1")}, Every: time.Minute}
+		},
 		"can change the state file":              func(o *Options) { o.StateFile = "elsewhere" },
 		"can change its name in the fleet":       func(o *Options) { o.Gossip.Name = "ns1/other" },
 		"can change whether gossip is encrypted": func(o *Options) { o.Gossip.Keys = nil },
@@ -277,8 +282,8 @@ func TestReloadMovesNoMoreThanAllowed(t *testing.T) {
 // compares or is said to leave alone, so that a new one is not forgotten.
 func TestReloadKnowsEveryOption(t *testing.T) {
 	known := map[string]bool{}
-	for _, name := range strings.Fields(`Zone Cookies Rate Proxies UpdateKeys Hosts TTL Hold Moves Rollout RouteAddrs Location Scheme Port RedirectTLS Admin TrustedProxies Why Geo
-		DNS DNSOverTLS DNSOverHTTPS Tap Redirect StateFile Journal JournalSize Gossip ProbeTLS Dial Now Logger Registry OnPlan`) {
+	for _, name := range strings.Fields(`Zone Cookies Rate Proxies UpdateKeys Hosts TTL Hold Moves Rollout RouteAddrs Location Scheme Port RedirectTLS Admin TrustedProxies Why Geo Correct
+		DNS DNSOverTLS DNSOverHTTPS Tap Redirect Shadow StateFile Journal JournalSize Gossip ProbeTLS Dial Now Logger Registry OnPlan`) {
 		known[name] = true
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Options]()) {

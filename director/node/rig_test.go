@@ -53,7 +53,7 @@ func newRig(tb testing.TB, hosts ...Host) *rig {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	set := &settings{geo: earth, ttl: 20 * time.Second, hold: director.DefaultHold, route: []netip.Addr{netip.MustParseAddr("192.0.2.53")}, why: true, hosts: hosts}
+	set := &settings{geo: earth, correct: true, ttl: 20 * time.Second, hold: director.DefaultHold, route: []netip.Addr{netip.MustParseAddr("192.0.2.53")}, why: true, hosts: hosts}
 	r := &rig{tb: tb, now: epoch, reports: map[regions.ID]regions.Report{}, probed: map[regions.ID]director.Probe{}}
 	r.worlds = &worlds{
 		snapshot: func() regions.Snapshot {
@@ -66,7 +66,7 @@ func newRig(tb testing.TB, hosts ...Host) *rig {
 			return regions.NewSnapshot(all)
 		},
 		heard: r.heardAny, complete: r.heardAny, orders: func() []override.Override { return r.said },
-		measured: func() mind.Measured { return mind.Measured{} },
+		measured: func() mind.Measured { return mind.Measured{} }, misplaced: func() []geo.Move { return nil },
 		probes: func() []director.Probe {
 			r.mu.Lock()
 			defer r.mu.Unlock()

@@ -2,18 +2,23 @@ package node
 
 import (
 	"errors"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/policy"
+	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/director/rollout"
+	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestOneDirectorFirst gives two directors a changed zone. The second waits for the first. Then they
-// get one that keeps a host's clients in a region, while the other has no pods anyway; when it has some
+// TestOneDirectorFirst gives two directors a changed configuration, whose serial is as before. The second
+// waits for the first. Then they get one that keeps a host's clients in a region, while the other has no pods anyway; when it has some
 // again, the first director goes back, and the second never answers by it.
 func TestOneDirectorFirst(t *testing.T) {
 	t.Parallel()
@@ -32,7 +37,7 @@ func TestOneDirectorFirst(t *testing.T) {
 	}, "the directors see each other and both regions")
 
 	later := func(err error) bool { var l *rollout.Later; return errors.As(err, &l) }
-	o1.Zone.Serial, o2.Zone.Serial = 8, 8
+	o1.TTL, o2.TTL = 30*time.Second, 30*time.Second
 	if err := two.Reload(o2); !later(err) || !strings.Contains(err.Error(), "first") {
 		t.Fatalf("the second director: %v", err)
 	}
@@ -50,8 +55,8 @@ func TestOneDirectorFirst(t *testing.T) {
 	}
 	pods(0)
 	o1.Rollout, o2.Rollout = time.Minute, time.Minute
-	o1.Zone.Serial, o1.Hosts = 9, []Host{{Label: "chat", Model: "llama", Only: []regions.ID{"us-east"}}}
-	o2.Zone.Serial, o2.Hosts = 9, o1.Hosts
+	o1.Hosts = []Host{{Label: "chat", Model: "llama", Only: []regions.ID{"us-east"}}}
+	o2.Hosts = o1.Hosts
 	if err := one.Reload(o1); err != nil {
 		t.Fatal(err)
 	}
@@ -61,13 +66,58 @@ func TestOneDirectorFirst(t *testing.T) {
 	pods(3)
 	var why error
 	regionstest.Eventually(t, patience, func() bool { why = one.Review(); return why != nil }, "the first director goes back")
-	if !strings.Contains(why.Error(), "serial 8") || !strings.Contains(why.Error(), "chat") {
+	if !strings.Contains(why.Error(), "the configuration before") || !strings.Contains(why.Error(), "chat") {
 		t.Errorf("it says %v", why)
 	}
 	regionstest.Eventually(t, patience, func() bool {
 		err := two.Reload(o2)
 		return later(err) && strings.Contains(err.Error(), "ns1 has gone back")
 	}, "the second director knows")
+	o1.Hosts, o2.Hosts = []Host{{Label: "chat", Model: "llama"}}, []Host{{Label: "chat", Model: "llama"}}
+	if err := errors.Join(one.Reload(o1), two.Reload(o2)); err != nil {
+		t.Errorf("what they answer by anyway: %v", err)
+	}
+}
+
+// TestWhatGoesToOneFirst changes each option that a reload takes over, by itself: those that clients are
+// answered by go to one director first, and can be gone back from, the others to all at once.
+func TestWhatGoesToOneFirst(t *testing.T) {
+	policed := func(weight int) []Host {
+		below := &policy.Tree{Kind: policy.Weighted, To: []policy.Branch{{Choice: policy.Choice{Region: "eu", Weight: weight}}}}
+		return []Host{{Label: "a", Policy: &policy.Tree{Kind: policy.Failover, To: []policy.Branch{{Below: below}}}}}
+	}
+	was := DefaultOptions()
+	was.Geo, was.Hosts = placed(t, "JP"), policed(1)
+	for name, change := range map[string]func(o *Options){
+		"serial":           func(o *Options) { o.Zone.Serial++ },
+		"static records":   func(o *Options) { o.Zone.Static = []string{"@ TXT hello"} },
+		"name servers":     func(o *Options) { o.Zone.NS = []dnsserver.NameServer{{Name: "ns9"}} },
+		"policies":         func(o *Options) { o.Hosts = policed(2) },
+		"an override":      func(o *Options) { o.Geo = placed(t, "KR") },
+		"TTL":              func(o *Options) { o.TTL++ },
+		"hold":             func(o *Options) { o.Hold++ },
+		"route's address":  func(o *Options) { o.RouteAddrs = []netip.Addr{netip.MustParseAddr("192.0.2.1")} },
+		"redirect's names": func(o *Options) { o.Location = redirect.ByEndpoint },
+		"redirect's port":  func(o *Options) { o.Port++ },
+		"redirect's kind":  func(o *Options) { o.Scheme = "http" },
+		"not the keys":     func(o *Options) { o.Zone.Keys = &dnssec.Keys{} },
+		"not the proxies":  func(o *Options) { o.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")} },
+		"not the token":    func(o *Options) { o.Admin.Token = "other" },
+	} {
+		is := was
+		change(&is)
+		if staged := !strings.HasPrefix(name, "not "); (is.digest() != was.digest()) != staged {
+			t.Errorf("%s: goes to one first: %v, want %v", name, !staged, staged)
+		}
+		if is.answerAs(&was); is.digest() != was.digest() {
+			t.Errorf("%s: there is no way back", name)
+		}
+	}
+	again := was
+	again.Geo, again.Hosts = placed(t, "JP"), policed(1)
+	if again.digest() != was.digest() {
+		t.Error("what was read again is another configuration")
+	}
 }
 
 // TestANewHostStays: that the zone before lacks a host is no reason to go back to it.

@@ -2,11 +2,12 @@ package node
 
 import (
 	"context"
-	"net/netip"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
@@ -60,6 +61,22 @@ func (n *Node) measured() mind.Measured {
 	return mind.Measured{Trips: n.gossip.Trips(), Reaches: r.Reaches, Arrivals: r.Arrivals, Came: r.Came}
 }
 
+// refused reports whether how far a region says that its clients are does not count in a plan.
+func refused(by director.Latency, region regions.ID) bool {
+	m, measured := by.(*latency.Matrix)
+	return measured && m.Refused(region)
+}
+
+// doubt is what an operator should know of a region that is [refused]; empty for others.
+func doubt(by director.Latency, region regions.ID) string {
+	if !refused(by, region) {
+		return ""
+	}
+	return "most of its clients seem nearer to it than light allows, so that it is left to the map how far they are. " +
+		"Is its location right (agent.location)? Else a load balancer ends their connections before it, and measures the way to itself: " +
+		"have it pass TCP through, or leave it as it is"
+}
+
 // agents are those that can be asked who their clients are.
 func (n *Node) agents() (out []census.Agent) {
 	for _, m := range n.gossip.Members() {
@@ -70,7 +87,31 @@ func (n *Node) agents() (out []census.Agent) {
 	return out
 }
 
-// locate finds an address's cell by the current geography.
-func (n *Node) locate(addr netip.Addr) regions.CellID {
-	return n.worlds.world.Load().geo.Locate(addr).Cell
+// geography is where addresses are by now, for the census.
+func (n *Node) geography() census.Corrected { return n.worlds.world.Load().geo }
+
+// earth is where clients can be, by where the regions are.
+func (n *Node) earth() census.Earth {
+	if m, ok := n.worlds.world.Load().latency.(*latency.Matrix); ok {
+		return m
+	}
+	return &latency.Matrix{} // in which nothing is too near
+}
+
+// misplaced are the networks that are beside a region and not where the map has them.
+func (n *Node) misplaced() []geo.Move {
+	return movesOf(n.census.Result().Misplaced, n.worlds.world.Load())
+}
+
+// movesOf has those of them that are moved be where the regions are; none before there is a world.
+func movesOf(all []census.Misplaced, w *world) (out []geo.Move) {
+	for _, x := range all {
+		if !x.Moved || w == nil {
+			continue
+		}
+		if p := w.table.Place(x.Region); p != nil {
+			out = append(out, geo.Move{Unit: x.Network, Region: x.Region, At: p.Location})
+		}
+	}
+	return out
 }

@@ -100,7 +100,7 @@ func (h *halves) director(name string) *Node {
 	set := &settings{name: name, geo: earth, ttl: 20 * time.Second}
 	n.worlds = &worlds{
 		mind: mind.New(set.mind(), director.Control{}), snapshot: n.gossip.Snapshot, heard: n.gossip.Synced, complete: n.gossip.Complete,
-		probes: func() []director.Probe { return h.probes(name) }, orders: n.gossip.Overrides, measured: func() mind.Measured { return mind.Measured{Trips: n.gossip.Trips()} }, set: set,
+		probes: func() []director.Probe { return h.probes(name) }, misplaced: func() []geo.Move { return nil }, orders: n.gossip.Overrides, measured: func() mind.Measured { return mind.Measured{Trips: n.gossip.Trips()} }, set: set,
 		log: n.log, metrics: newMetrics(prometheus.NewRegistry()), labels: newLabels(nil, nil), onPlan: n.onPlan,
 	}
 	n.worlds.decided = n.worlds.mind.Decided

@@ -21,17 +21,19 @@ import (
 // settings are what of the configuration worlds are made by; they are replaced
 // whole.
 type settings struct {
-	name  string // the director's
-	geo   *geo.Map
-	ttl   time.Duration
-	hold  time.Duration
-	route []netip.Addr
-	why   bool
-	hosts []Host
+	name string // the director's
+	geo  *geo.Map
+	// correct has networks that are measured to be elsewhere than the map has them be there.
+	correct bool
+	ttl     time.Duration
+	hold    time.Duration
+	route   []netip.Addr
+	why     bool
+	hosts   []Host
 }
 
 func (o *Options) settings() *settings {
-	return &settings{name: o.Gossip.Name, geo: o.Geo, ttl: o.TTL, hold: o.Hold, route: o.RouteAddrs, why: o.Why, hosts: o.Hosts}
+	return &settings{name: o.Gossip.Name, geo: o.Geo, correct: o.Correct, ttl: o.TTL, hold: o.Hold, route: o.RouteAddrs, why: o.Why, hosts: o.Hosts}
 }
 
 // mind is what of them the mind goes by.
@@ -43,21 +45,24 @@ func (s *settings) mind() mind.Settings {
 // worlds are made of each new plan, and swapped in whole. Only its own goroutine touches
 // them, but for world and the mind's Decided.
 type worlds struct {
-	mind     *mind.Mind
-	snapshot func() regions.Snapshot
-	heard    func() bool // enough of the fleet to choose among it
-	complete func() bool // enough to deny what is not there
-	probes   func() []director.Probe
-	orders   func() []override.Override
-	measured func() mind.Measured
-	decided  decided
-	said     said // by other directors
-	log      *slog.Logger
-	metrics  *metrics
-	onPlan   func(mind.Change)
-	wanted   atomic.Pointer[settings] // to change over to at the next step; nil if none
+	mind      *mind.Mind
+	snapshot  func() regions.Snapshot
+	heard     func() bool // enough of the fleet to choose among it
+	complete  func() bool // enough to deny what is not there
+	probes    func() []director.Probe
+	orders    func() []override.Override
+	measured  func() mind.Measured
+	misplaced func() []geo.Move // the networks that the map has in the wrong place
+	decided   decided
+	said      said // by other directors
+	log       *slog.Logger
+	metrics   *metrics
+	onPlan    func(mind.Change)
+	wanted    atomic.Pointer[settings] // to change over to at the next step; nil if none
 
 	set    *settings
+	moves  []geo.Move // as measured last
+	moved  []geo.Move // by which its map is made
 	labels *labels
 	gen    uint64
 	fresh  bool // the next world shares no answers with the last
@@ -100,6 +105,7 @@ func (ws *worlds) step(now time.Time) {
 	if s := ws.wanted.Swap(nil); s != nil {
 		ws.change(s)
 	}
+	ws.place()
 	if w := ws.world.Load(); w != nil {
 		w.answers.Asked(func(s answers.Key, cell regions.CellID, times int64) { ws.decided.of(s.Host, s.Model, cell, times) })
 	}
@@ -116,7 +122,7 @@ func (ws *worlds) step(now time.Time) {
 		ws.log.Info("verdict", "region", v.Region, "from", v.Before, "to", v.State, "reason", v.Reason)
 	}
 	ws.publish(snapshot, &change)
-	ws.metrics.planned(change.Table)
+	ws.metrics.planned(change.Table, change.Inputs.Latency)
 	if ws.onPlan != nil {
 		ws.onPlan(change)
 	}
@@ -125,12 +131,31 @@ func (ws *worlds) step(now time.Time) {
 // change changes over to new settings. The next step plans with them, and no
 // answer of before is given again.
 func (ws *worlds) change(s *settings) {
-	ws.set = s
+	ws.set, ws.moved = s, nil
 	ws.mind.Configure(s.mind())
 	for _, model := range ws.labels.configure(s.hosts) {
 		ws.log.Warn("model not served by name any more: a host of the zone has its label", "model", model)
 	}
 	ws.fresh = true
+}
+
+// place has the map say of networks what is measured by now, or was before that is held.
+func (ws *worlds) place() {
+	if !ws.mind.Held() {
+		ws.moves = ws.misplaced()
+	}
+	moves := ws.moves
+	if !ws.set.correct {
+		moves = nil
+	}
+	if slices.Equal(moves, ws.moved) {
+		return
+	}
+	ws.log.Info("networks are elsewhere than the database has them, by their round trips", "before", len(ws.moved), "now", len(moves))
+	set := *ws.set
+	set.geo = set.geo.WithMoves(moves)
+	ws.set, ws.moved, ws.fresh = &set, moves, true
+	ws.mind.Configure(set.mind())
 }
 
 // publish swaps the new world in.
@@ -152,11 +177,18 @@ func (ws *worlds) publish(s regions.Snapshot, change *mind.Change) {
 		ws.gen++
 	}
 	w.gen, ws.fresh = ws.gen, false
+	ws.metrics.built.Set(float64(w.geo.Built().Unix()))
 	ws.world.Store(w)
 }
 
-// answersAs reports whether every lookup gives the same in both worlds.
+// answersAs reports whether every lookup gives the same in both worlds. Which regions have room to be
+// named beside others the table's hash does not tell.
 func (w *world) answersAs(other *world, targets map[string]target) bool {
+	for _, t := range targets {
+		if t.places > 1 {
+			return false
+		}
+	}
 	return w.table.Hash == other.table.Hash && w.synced == other.synced && w.complete == other.complete &&
 		maps.EqualFunc(w.names, targets, func(n name, t target) bool { return n.target == t })
 }

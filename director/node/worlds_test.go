@@ -7,10 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
 // TestMindOverTime walks a mind through time. A plan that comes ahead of its
@@ -229,4 +232,64 @@ func TestMindRuns(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// TestDoubt: of a region before which a load balancer ends the clients' connections an operator can
+// see that it is so.
+func TestDoubt(t *testing.T) {
+	r, all := three(t), prometheus.NewRegistry()
+	r.metrics = newMetrics(all)
+	r.measured = func() mind.Measured {
+		return mind.Measured{Reaches: []regions.Reach{
+			{Cell: "JP", Region: "eu-west", RTT: 800, Blocks: 64}, {Cell: "GB", Region: "eu-west", RTT: 800, Blocks: 32},
+			{Cell: "US", Region: "us-east", RTT: 31_000, Blocks: 64},
+		}}
+	}
+	r.step(r.now)
+	w := r.world.Load()
+	if got := doubt(w.latency, "eu-west"); !strings.Contains(got, "agent.location") {
+		t.Errorf("of the region behind a load balancer is said %q", got)
+	}
+	if got := doubt(w.latency, "us-east"); got != "" {
+		t.Errorf("of a region that measures what is true is said %q", got)
+	}
+	found, err := all.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	sum := 0.0
+	for _, f := range found {
+		if f.GetName() == "rhumb_director_geo_built_timestamp_seconds" && f.GetMetric()[0].GetGauge().GetValue() != float64(w.geo.Built().Unix()) {
+			t.Errorf("the map is of %v, and not of %v", w.geo.Built(), f.GetMetric())
+		}
+		if f.GetName() == "rhumb_director_region_doubted" {
+			for _, m := range f.GetMetric() {
+				sum += m.GetGauge().GetValue()
+			}
+		}
+	}
+	if sum != 1 {
+		t.Errorf("%g regions are doubted by the metric, want 1", sum)
+	}
+}
+
+// TestComing: for how long clients still come to a region that is drained, or begins to be.
+func TestComing(t *testing.T) {
+	r := three(t)
+	drain := override.Override{Do: override.Drain, Region: "eu-west", Owner: "alice", Reason: "a test", At: override.Next(epoch, 0), Expires: epoch.Add(time.Hour)}
+	for _, tt := range []struct {
+		over, after, want time.Duration
+	}{{0, 5 * time.Second, 15 * time.Second}, {0, time.Minute, 0}, {time.Minute, 5 * time.Second, 75 * time.Second}} {
+		drain.Over = tt.over
+		r.said = []override.Override{drain}
+		r.now = epoch
+		r.after(tt.after)
+		w := r.world.Load()
+		if got, drains := w.coming("eu-west", r.now); !drains || got != tt.want {
+			t.Errorf("%v after a drain over %v: %v, %v, want %v", tt.after, tt.over, got, drains, tt.want)
+		}
+		if _, drains := w.coming("us-east", r.now); drains {
+			t.Error("us-east is drained, too")
+		}
+	}
 }

@@ -32,13 +32,20 @@ var continentOf = func() map[string]string {
 	return out
 }()
 
-// names are what a cell can be called by, the narrowest first: "US-CA", "US", "north-america".
+// names are what a cell can be called by, the narrowest first: "US-CA", "US", "north-america". What is
+// within a state, as "GB-ENG/LND" is, is called "GB-LND" by itself. Who is measured to be elsewhere than
+// the map has him goes by the rules of where the map has him: no region's word on how near somebody is
+// can have him sent where he may not go.
 func names(cell regions.CellID) []string {
+	cell = cell.Home()
 	out := []string{string(cell)}
 	code, _, part := strings.Cut(string(cell), "-")
 	continent, ok := continentOf[code]
 	if !ok {
 		return out // an operator's own, or the unknown cell
+	}
+	if state, county, within := strings.Cut(string(cell), "/"); within {
+		out = []string{code + "-" + county, state}
 	}
 	if part {
 		out = append(out, code)

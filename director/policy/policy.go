@@ -36,6 +36,9 @@ type Policy struct {
 	Name string
 	Kind Kind
 	To   []Choice
+	// Standby is which part of the clients, in millionths, each choice gets that only waits for
+	// those before it to be lost: a region that nobody uses is not known to work.
+	Standby int64
 }
 
 // Choice is a region, or another policy by its name.
@@ -47,6 +50,9 @@ type Choice struct {
 	Weight int
 	// Bias makes the region seem nearer, by up to 99 percent, or further away below zero.
 	Bias int
+	// Price is how much further away the region counts as than it is, for who would rather pay by
+	// time than for it.
+	Price regions.Micros
 	// Places are a state ("US-CA"), a country ("US"), a continent ("north-america") or a cell
 	// of the operator's own. Without any it is for whoever is in none of the others' places.
 	Places []string
@@ -54,8 +60,9 @@ type Choice struct {
 
 // Tree is a policy with those that it leads to. It is immutable.
 type Tree struct {
-	Kind Kind
-	To   []Branch
+	Kind    Kind
+	To      []Branch
+	Standby int64
 }
 
 // Branch is one of its choices.
@@ -93,7 +100,7 @@ func build(all []Policy, name string, above []string, left *int) (*Tree, error) 
 	if *left -= len(all[i].To); *left < 0 {
 		return nil, fmt.Errorf("policy %q leads to more than %d choices", name, maxChoices)
 	}
-	t := &Tree{Kind: all[i].Kind}
+	t := &Tree{Kind: all[i].Kind, Standby: all[i].Standby}
 	for _, c := range all[i].To {
 		b := Branch{Choice: c}
 		if c.Policy != "" {
@@ -107,8 +114,28 @@ func build(all []Policy, name string, above []string, left *int) (*Tree, error) 
 	return t, nil
 }
 
-// maxBias keeps a distance from vanishing.
-const maxBias = 99
+const (
+	// maxBias keeps a distance from vanishing.
+	maxBias = 99
+
+	// maxPrice is twice around the world by cable: more is an order, for which there is a kind.
+	maxPrice regions.Micros = 1e6
+
+	// maxStandby is what any standby can have: a few are to prove that it works, not to share
+	// the load, for which there is a kind.
+	maxStandby = whole / 20
+)
+
+// Check says what is wrong with a policy by itself.
+func (p *Policy) Check() error {
+	switch {
+	case p.Standby != 0 && p.Kind != Failover:
+		return fmt.Errorf("a standby is for the kind %s", Failover)
+	case p.Standby < 0 || p.Standby > maxStandby:
+		return fmt.Errorf("a standby of %g: want 0 to %g", float64(p.Standby)/whole, float64(maxStandby)/whole)
+	}
+	return nil
+}
 
 // Check says what is wrong with a choice of a policy of some kind.
 func (c *Choice) Check(of Kind) error {
@@ -123,6 +150,10 @@ func (c *Choice) Check(of Kind) error {
 		return fmt.Errorf("a bias is for the kind %s", Geoproximity)
 	case c.Bias < -maxBias || c.Bias > maxBias:
 		return fmt.Errorf("a bias of %d: want -%d to %d", c.Bias, maxBias, maxBias)
+	case c.Price != 0 && of != Latency && of != Geoproximity:
+		return fmt.Errorf("a price is for the kinds %s and %s", Latency, Geoproximity)
+	case c.Price < 0 || c.Price > maxPrice:
+		return fmt.Errorf("a price of %v: want 0 to %v", c.Price.Duration(), maxPrice.Duration())
 	case len(c.Places) > 0 && of != Geo:
 		return fmt.Errorf("places are for the kind %s", Geo)
 	}
@@ -141,6 +172,9 @@ func Place(name string, own func(string) bool) error {
 type Part struct {
 	Region regions.ID
 	Share  int64 // in millionths; 0 of a region that only takes what the others have no room for
+	// Standby is set where the region gets its share only to show that it works: beyond that it
+	// comes after those that stand first.
+	Standby bool
 }
 
 // whole is a share of all.
@@ -166,13 +200,50 @@ func (t *Tree) Choose(a *Asker) []Part {
 	case Geo:
 		return t.place(a)
 	default:
-		for _, b := range t.To {
-			if parts := b.choose(a); len(parts) > 0 {
+		return t.first(a)
+	}
+}
+
+// first gives all to the first choice that is left, but for what those behind it get as standbys.
+func (t *Tree) first(a *Asker) []Part {
+	var all [][]Part
+	for _, b := range t.To {
+		if parts := b.choose(a); len(parts) > 0 {
+			if all = append(all, parts); t.Standby == 0 {
 				return parts
 			}
 		}
-		return nil
 	}
+	var out []Part
+	for i, parts := range all {
+		if i == 0 {
+			out = add(out, parts, whole-t.Standby*int64(len(all)-1), whole)
+			continue
+		}
+		parts = slices.Clone(parts)
+		for j := range parts {
+			parts[j].Standby = true
+		}
+		out = add(out, parts, t.Standby, whole)
+	}
+	return out
+}
+
+// Prices are those of the tree's regions; where several ways lead to one, that of the cheapest.
+func (t *Tree) Prices() map[regions.ID]regions.Micros {
+	out := map[regions.ID]regions.Micros{}
+	for _, b := range t.To {
+		below := map[regions.ID]regions.Micros{b.Region: 0}
+		if b.Below != nil {
+			below = b.Below.Prices()
+		}
+		for id, price := range below {
+			if old, known := out[id]; !known || price+b.Price < old {
+				out[id] = price + b.Price
+			}
+		}
+	}
+	return out
 }
 
 func (b *Branch) choose(a *Asker) []Part {
@@ -180,7 +251,7 @@ func (b *Branch) choose(a *Asker) []Part {
 	case b.Below != nil:
 		return b.Below.Choose(a)
 	case a.Left(b.Region):
-		return []Part{{b.Region, whole}}
+		return []Part{{Region: b.Region, Share: whole}}
 	}
 	return nil
 }
@@ -221,7 +292,7 @@ func (t *Tree) nearest(a *Asker) []Part {
 		if len(parts) == 0 {
 			continue
 		}
-		d := b.biased(away(a, parts))
+		d := b.biased(away(a, parts)) + b.Price
 		all, far = append(all, parts), append(far, d)
 		switch {
 		case least < 0 || d < least:
@@ -245,7 +316,7 @@ func (t *Tree) nearest(a *Asker) []Part {
 func away(a *Asker, parts []Part) regions.Micros {
 	least := regions.Micros(-1)
 	for _, p := range parts {
-		if d := a.Away(p.Region); p.Share > 0 && (least < 0 || d < least) {
+		if d := a.Away(p.Region); p.Share > 0 && !p.Standby && (least < 0 || d < least) {
 			least = d
 		}
 	}
@@ -282,6 +353,7 @@ func add(out, parts []Part, times, over int64) []Part {
 		p.Share = p.Share * times / over
 		if i := slices.IndexFunc(out, func(q Part) bool { return q.Region == p.Region }); i >= 0 {
 			out[i].Share += p.Share
+			out[i].Standby = out[i].Standby && p.Standby
 			continue
 		}
 		out = append(out, p)

@@ -11,22 +11,25 @@ import (
 )
 
 var all = []Policy{
-	{"near", Latency, []Choice{{Region: "eu"}, {Region: "us"}, {Region: "ap"}}},
-	{"biased", Geoproximity, []Choice{{Region: "eu", Bias: 80}, {Region: "us"}, {Region: "ap", Bias: -50}}},
-	{"thirds", Weighted, []Choice{{Region: "eu", Weight: 2}, {Region: "us", Weight: 1}, {Region: "ap"}}},
-	{"order", Failover, []Choice{{Region: "ap"}, {Region: "us"}, {Region: "eu"}}},
-	{"world", Geo, []Choice{
+	{Name: "near", Kind: Latency, To: []Choice{{Region: "eu"}, {Region: "us"}, {Region: "ap"}}},
+	{Name: "biased", Kind: Geoproximity, To: []Choice{{Region: "eu", Bias: 80}, {Region: "us"}, {Region: "ap", Bias: -50}}},
+	{Name: "dear", Kind: Latency, To: []Choice{{Region: "eu"}, {Region: "us", Price: 80_000}, {Region: "ap"}}},
+	{Name: "warm", Kind: Failover, Standby: 10_000, To: []Choice{{Region: "ap"}, {Policy: "thirds"}, {Region: "us"}}},
+	{Name: "thirds", Kind: Weighted, To: []Choice{{Region: "eu", Weight: 2}, {Region: "us", Weight: 1}, {Region: "ap"}}},
+	{Name: "order", Kind: Failover, To: []Choice{{Region: "ap"}, {Region: "us"}, {Region: "eu"}}},
+	{Name: "world", Kind: Geo, To: []Choice{
 		{Places: []string{"europe"}, Region: "eu"},
 		{Places: []string{"US-CA", "asia", "office"}, Region: "ap"},
 		{Places: []string{"US"}, Policy: "thirds"},
 		{Region: "us"},
 	}},
-	{"nested", Failover, []Choice{{Policy: "world"}, {Region: "ap"}}},
-	{"halves", Weighted, []Choice{{Policy: "near"}, {Region: "ap"}}},
-	{"loop", Failover, []Choice{{Region: "eu"}, {Policy: "back"}}},
-	{"back", Latency, []Choice{{Policy: "loop"}}},
-	{"empty", Latency, nil},
-	{"lost", Failover, []Choice{{Policy: "nobody"}}},
+	{Name: "cities", Kind: Geo, To: []Choice{{Places: []string{"GB"}, Region: "eu"}, {Places: []string{"GB-ENG"}, Region: "us"}, {Places: []string{"GB-LND"}, Region: "ap"}}},
+	{Name: "nested", Kind: Failover, To: []Choice{{Policy: "world"}, {Region: "ap"}}},
+	{Name: "halves", Kind: Weighted, To: []Choice{{Policy: "near"}, {Region: "ap"}}},
+	{Name: "loop", Kind: Failover, To: []Choice{{Region: "eu"}, {Policy: "back"}}},
+	{Name: "back", Kind: Latency, To: []Choice{{Policy: "loop"}}},
+	{Name: "empty", Kind: Latency, To: nil},
+	{Name: "lost", Kind: Failover, To: []Choice{{Policy: "nobody"}}},
 }
 
 // TestChoose: who stands first, with which share in percent, and who comes next when those are
@@ -42,6 +45,8 @@ func TestChoose(t *testing.T) {
 		{"near", "US", "", "eu 0 us 100 ap 0"},
 		{"near", "US", "us", "eu 100 ap 0"},
 		{"biased", "US", "", "eu 100 us 0 ap 0"}, // 18 ms, 20 and 240
+		{"dear", "US", "", "eu 100 us 0 ap 0"},   // 90 ms, 100 and 120
+		{"warm", "US", "", "ap 98 (eu 0) (us 1), eu 65 us 33"},
 		{"thirds", "US", "", "eu 66 us 33, ap 100"},
 		{"thirds", "US", "eu", "us 100, ap 100"},
 		{"thirds", "US", "eu us", "ap 100"},
@@ -49,11 +54,15 @@ func TestChoose(t *testing.T) {
 		{"order", "US", "ap", "us 100, eu 100"},
 		{"world", "GB", "", "eu 100, us 100"},
 		{"world", "US-CA", "", "ap 100, eu 66 us 33"},
+		{"world", "US-CA@eu", "", "ap 100, eu 66 us 33"}, // by distance alone it is elsewhere
 		{"world", "US-NY", "", "eu 66 us 33, ap 100"},
 		{"world", "US-NY", "eu us ap", ""},
 		{"world", "office", "", "ap 100, us 100"},
 		{"world", "203.0.113.0/24", "", "us 100"},
 		{"world", "unknown", "", "us 100"},
+		{"cities", "GB-ENG/LND", "", "ap 100, us 100, eu 100"},
+		{"cities", "GB-ENG", "", "us 100, eu 100"},
+		{"cities", "GB", "", "eu 100"},
 		{"nested", "GB", "", "eu 100, us 100, ap 100"},
 		{"halves", "US", "", "eu 0 us 50 ap 50"},
 		{"halves", "US", "us", "eu 50 ap 50"},
@@ -71,6 +80,10 @@ func TestChoose(t *testing.T) {
 		for {
 			var group []string
 			for _, p := range tree.Choose(ask) {
+				if p.Standby {
+					group = append(group, fmt.Sprintf("(%s %d)", p.Region, p.Share/10_000))
+					continue
+				}
 				group = append(group, fmt.Sprintf("%s %d", p.Region, p.Share/10_000))
 				gone = append(gone, string(p.Region))
 			}
@@ -86,10 +99,10 @@ func TestChoose(t *testing.T) {
 }
 
 func TestBadPolicies(t *testing.T) {
-	wide := []Policy{{"0", Latency, []Choice{{Region: "eu"}}}}
+	wide := []Policy{{Name: "0", Kind: Latency, To: []Choice{{Region: "eu"}}}}
 	for i := range 20 {
 		below := Choice{Policy: fmt.Sprint(i)}
-		wide = append(wide, Policy{fmt.Sprint(i + 1), Latency, []Choice{below, below}})
+		wide = append(wide, Policy{Name: fmt.Sprint(i + 1), Kind: Latency, To: []Choice{below, below}})
 	}
 	for _, tt := range []struct {
 		in   []Policy
@@ -113,6 +126,8 @@ func TestBadPolicies(t *testing.T) {
 		{Latency, Choice{}, "either"}, {Latency, Choice{Region: "eu", Policy: "near"}, "either"},
 		{Latency, Choice{Region: "eu", Weight: 1}, "weighted"}, {Weighted, Choice{Region: "eu", Weight: -1}, "0 to 1000"},
 		{Weighted, Choice{Region: "eu", Bias: 1}, "geoproximity"}, {Geoproximity, Choice{Region: "eu", Bias: 100}, "-99 to 99"},
+		{Latency, Choice{Region: "eu", Price: 40_000}, ""}, {Geoproximity, Choice{Region: "eu", Price: -1}, "0 to 1s"},
+		{Failover, Choice{Region: "eu", Price: 1}, "latency and geoproximity"},
 		{Failover, Choice{Region: "eu", Places: []string{"US"}}, "geo"},
 	} {
 		if err := tt.choice.Check(tt.kind); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {

@@ -1,5 +1,5 @@
 // Package preflight says what an operator's order would do before it is given: it plans with the
-// order as a director would. It is pure.
+// order as a director would. Of a drain it also says when it will be over. It is pure.
 package preflight
 
 import (
@@ -69,11 +69,53 @@ func Try(in director.Inputs, now time.Time, orders ...override.Override) []Strai
 			out = append(out, Strain{Model: m})
 			continue
 		}
+		then, now := planned(before, was), planned(after, is)
 		for i, have := range is.Supply {
-			if have.Planned > have.Capacity && have.Planned > was.Supply[i].Planned {
-				out = append(out, Strain{Region: after.Regions[i].ID, Model: m, Planned: have.Planned, Capacity: have.Capacity})
+			if now[i] > have.Capacity && now[i] > then[i] {
+				out = append(out, Strain{Region: after.Regions[i].ID, Model: m, Planned: now[i], Capacity: have.Capacity})
 			}
 		}
+	}
+	return out
+}
+
+// Pinned gives what it would be too much for if some clients were pinned to a region, given which part of all
+// requests for each model comes from them to others.
+func Pinned(in director.Inputs, now time.Time, to regions.ID, from map[regions.ModelName]float64) []Strain {
+	var out []Strain
+	t := plan(in, now)
+	at := slices.IndexFunc(t.Regions, func(p director.Place) bool { return p.ID == to })
+	for _, m := range t.Models() {
+		s := t.Services[m]
+		if at < 0 || s.Supply[at].Tier != director.Fit { // where it is not, they are not sent there
+			continue
+		}
+		all, have := regions.MilliSlots(0), planned(t, s)
+		for _, x := range have {
+			all += x
+		}
+		more, most := regions.MilliSlots(float64(all)*from[m]), s.Supply[at].Capacity
+		if have[at]+more > most && more > 0 {
+			out = append(out, Strain{Region: to, Model: m, Planned: have[at] + more, Capacity: most})
+		}
+	}
+	return out
+}
+
+// planned is what each region is to have by a plan. One that is frozen rests on the load of an earlier time:
+// it splits what there is now in the same proportions.
+func planned(t *director.Table, s *director.Service) []regions.MilliSlots {
+	out := make([]regions.MilliSlots, len(s.Supply))
+	var then, now regions.MilliSlots
+	for i, have := range s.Supply {
+		out[i] = have.Planned
+		then, now = then+have.Planned, now+have.Now
+	}
+	if t.Orders.Frozen() == nil || then == 0 {
+		return out
+	}
+	for i := range out {
+		out[i] = regions.MilliSlots(float64(out[i]) * float64(now) / float64(then))
 	}
 	return out
 }

@@ -35,6 +35,33 @@ func bound(in director.Inputs, only regions.ID) director.Inputs {
 	return in
 }
 
+// TestPinned: clients who have a part of all 150 requests come to eu, which is to have 85 and can do 100.
+func TestPinned(t *testing.T) {
+	in := fleet(50, 50, 50)
+	for _, tt := range []struct {
+		to   regions.ID
+		part float64
+		want string
+	}{
+		{"eu", 0, ""},
+		{"eu", 0.08, ""},
+		{"eu", 0.5, "eu would have 160 % of what it can do of llama"},
+		{"mars", 0.5, ""},
+	} {
+		if got := Text(Pinned(in, noon, tt.to, map[regions.ModelName]float64{"llama": tt.part})); got != tt.want {
+			t.Errorf("%g to %s: %q, want %q", tt.part, tt.to, got, tt.want)
+		}
+	}
+}
+
+// frozen has the plan frozen since before.
+func frozen(before, in director.Inputs) director.Inputs {
+	before.Verdicts = director.Judge(before, noon)
+	_, in.Control = director.Plan(before, noon)
+	in.Overrides = []override.Override{{Do: override.Freeze, Owner: "bob", Reason: "a test", At: override.Next(noon, 0), Expires: noon.Add(time.Hour)}}
+	return in
+}
+
 func TestTry(t *testing.T) {
 	say := func(o override.Override) override.Override {
 		o.Owner, o.Reason, o.At, o.Expires = "alice", "a test", override.Next(noon, 0), noon.Add(time.Hour)
@@ -51,6 +78,7 @@ func TestTry(t *testing.T) {
 		{"there is none", fleet(80, 80, 80), drain, "ap would have 120 % of what it can do of llama; us would have 120 % of what it can do of llama"},
 		{"the last one", fleet(10), drain, "no region would be left for llama: its clients would go on to drained ones"},
 		{"it is too much already", fleet(150, 150, 150), say(override.Override{Do: override.Freeze}), ""},
+		{"the plan rests on a quieter time", frozen(fleet(10, 10, 10), fleet(80, 80, 80)), drain, "us would have 240 % of what it can do of llama"},
 		{"the last one of a host", bound(fleet(10, 10, 10), "eu"), drain, "no region would be left for the host here: its clients would go on to drained ones"},
 		{"all to one", fleet(50, 50, 50), say(override.Override{Do: override.Pin, Model: "llama", Region: "us"}), "us would have 150 % of what it can do of llama"},
 	} {

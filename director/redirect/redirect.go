@@ -15,6 +15,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
 	"time"
 
@@ -171,11 +172,12 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) answer {
 		return failed(http.StatusRequestTimeout, resultNoBody,
 			"the body, which is to name the model, did not arrive; name it in the path or in the header "+modelHeader)
 	}
-	d, err := h.opts.Decider.Decide(h.label(r.Host), model, h.Client(r))
+	client := h.Client(r)
+	d, err := h.opts.Decider.Decide(h.label(r.Host), model, client)
 	if err != nil {
 		return h.refusal(err, model, namedBy)
 	}
-	first := &d.Candidates[0]
+	first := reachable(d.Candidates, client)
 	base, err := h.base(first)
 	if err != nil {
 		return h.refusal(err, model, namedBy)
@@ -190,6 +192,21 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) answer {
 		a.result, a.degraded = resultDegraded, true
 	}
 	return a
+}
+
+// reachable is the first region that a client can connect to for all that is known: who came by IPv4 may have
+// nothing else. DNS answers go by the same.
+func reachable(all []director.Candidate, client netip.Addr) *director.Candidate {
+	four := func(a netip.Addr) bool { return a.Unmap().Is4() }
+	if client.IsValid() && four(client) {
+		for i := range all {
+			c := &all[i]
+			if c.State != director.Draining && len(c.Endpoints) > 0 && slices.ContainsFunc(c.Endpoints[0].Addrs, four) {
+				return c
+			}
+		}
+	}
+	return &all[0]
 }
 
 // Client is the address of who asks, behind trusted proxies too.

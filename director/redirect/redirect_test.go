@@ -194,6 +194,35 @@ func TestAnswerOfARedirect(t *testing.T) {
 	}
 }
 
+// TestARegionWithoutIPv4 is nowhere to send a client who came by IPv4.
+func TestARegionWithoutIPv4(t *testing.T) {
+	d := euWest()
+	second := d.choice.Candidates[0]
+	first := second
+	first.Region, first.Endpoints = "six", []regions.Endpoint{{Scheme: "http", Host: "six.test", Port: 8080, Addrs: []netip.Addr{netip.MustParseAddr("2001:db8::1")}}}
+	drained := second
+	drained.Region, drained.State = "drained", director.Draining
+	addr := func() string {
+		o := options(d)
+		o.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
+		return serve(t, o)
+	}
+	for _, c := range []struct {
+		client string
+		all    []director.Candidate
+		want   string
+	}{
+		{"198.51.100.1", []director.Candidate{first, drained, second}, "eu-west"},
+		{"2001:db8::2", []director.Candidate{first, drained, second}, "six"},
+		{"198.51.100.1", []director.Candidate{first, drained}, "six"},
+	} {
+		d.choice.Candidates = c.all
+		if _, body := ask(t, addr(), post("/v2/models/llama/generate", "X-Forwarded-For: "+c.client+"\r\n", "{}")); body != `{"region":"`+c.want+`"}`+"\n" {
+			t.Errorf("%s is sent to %s, want %s", c.client, body, c.want)
+		}
+	}
+}
+
 func TestLocationByName(t *testing.T) {
 	for _, c := range []struct {
 		zone, scheme string

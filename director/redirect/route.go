@@ -58,7 +58,7 @@ func (h *Handler) route(r *http.Request) answer {
 	}
 	client := h.Client(r)
 	if query.Has("client") {
-		other, err := parseClient(query.Get("client"))
+		other, err := ParseClient(query.Get("client"))
 		if err != nil {
 			return failed(http.StatusBadRequest, resultBadQuery, err.Error())
 		}
@@ -80,8 +80,8 @@ func (h *Handler) route(r *http.Request) answer {
 	return h.ranked(&d, namedBy)
 }
 
-// parseClient reads an address, or a unit as answers give it.
-func parseClient(text string) (netip.Addr, error) {
+// ParseClient reads who is asked about: an address, or a unit as answers give it.
+func ParseClient(text string) (netip.Addr, error) {
 	if p, err := netip.ParsePrefix(text); err == nil && p == regions.Unit(p.Addr()) {
 		return p.Addr(), nil
 	}

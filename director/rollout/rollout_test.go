@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 )
@@ -11,7 +12,9 @@ type rig struct {
 	now   time.Time
 	names []string
 	all   map[string]*Stage
-	taken map[string]time.Duration // when each took the last zone over
+	taken map[string]time.Duration // when each took the last settings over
+
+	silent []string // those that are there and say nothing
 }
 
 func newRig() *rig {
@@ -24,8 +27,8 @@ func newRig() *rig {
 
 const trial = 30 * time.Second
 
-// run has those of the directors have a zone with a serial for so long.
-func (r *rig) run(serial uint32, long time.Duration, who ...string) {
+// run has those of the directors have settings for so long.
+func (r *rig) run(settings uint64, long time.Duration, who ...string) {
 	began := r.now
 	for ; r.now.Sub(began) < long; r.now = r.now.Add(time.Second) {
 		for _, from := range r.names {
@@ -36,14 +39,14 @@ func (r *rig) run(serial uint32, long time.Duration, who ...string) {
 			}
 		}
 		for _, name := range who {
-			var others []string
+			others := slices.Clone(r.silent)
 			for _, other := range r.names {
 				if other != name {
 					others = append(others, other)
 				}
 			}
-			if s := r.all[name]; s.Say(r.now).Serial != serial && s.Turn(serial, others, trial, r.now) == nil {
-				s.Taken(serial, r.now)
+			if s := r.all[name]; s.Say(r.now).Settings != settings && s.Turn(settings, others, trial, r.now) == nil {
+				s.Taken(settings, r.now)
 				r.taken[name] = r.now.Sub(began)
 			}
 		}
@@ -60,7 +63,18 @@ func TestTurns(t *testing.T) {
 		{"one is changed by hand", func(r *rig) { r.run(2, 2*time.Minute, "ns3") }, "map[ns3:1m0s]"},
 		{"then the others", func(r *rig) { r.run(2, 2*time.Minute, "ns3"); r.run(2, time.Minute, r.names...) }, "map[ns1:0s ns2:0s ns3:1m0s]"},
 		{"back to the one before", func(r *rig) { r.run(2, time.Minute, r.names...); r.run(1, time.Second, r.names...) }, "map[ns1:0s ns2:0s ns3:0s]"},
+		{"back to the one before on the first alone", func(r *rig) { r.run(2, 10*time.Second, r.names...); r.run(1, time.Minute, r.names...) }, "map[ns1:0s]"},
+		{"to one from long ago", func(r *rig) {
+			r.run(3, time.Minute, r.names...)
+			r.run(2, time.Minute, r.names...)
+			r.run(1, time.Minute, r.names...)
+		}, "map[ns1:0s ns2:30s ns3:30s]"},
+		{"the second has others for good", func(r *rig) {
+			r.run(2, time.Second, "ns1", "ns3")
+			r.run(5, time.Minute, "ns2")
+		}, "map[ns1:0s ns2:30s]"},
 		{"the first is dead", func(r *rig) { r.names = r.names[1:]; r.run(2, time.Minute, r.names...) }, "map[ns2:0s ns3:30s]"},
+		{"the first answers nobody", func(r *rig) { r.silent = []string{"a-shadow"}; r.run(2, time.Minute, r.names...) }, "map[ns1:3s ns2:33s ns3:33s]"},
 		{"the first goes back", func(r *rig) {
 			r.run(2, 10*time.Second, r.names...)
 			r.all["ns1"].TakenBack(1, r.now)

@@ -166,6 +166,7 @@ type Control struct {
 	Asked         *Asked                 `protobuf:"bytes,8,opt,name=asked,proto3" json:"asked,omitempty"`           // of this director, counted so far, in thousandths
 	Steady        []uint32               `protobuf:"varint,9,rep,packed,name=steady,proto3" json:"steady,omitempty"` // regions that it has not lost of late
 	Zone          *Zone                  `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
+	Short         []*ShortTTL            `protobuf:"bytes,11,rep,name=short,proto3" json:"short,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -270,19 +271,95 @@ func (x *Control) GetZone() *Zone {
 	return nil
 }
 
+func (x *Control) GetShort() []*ShortTTL {
+	if x != nil {
+		return x.Short
+	}
+	return nil
+}
+
+// ShortTTL is for how long answers live that name a region, where its room has been small of late.
+type ShortTTL struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Region        uint32                 `protobuf:"varint,1,opt,name=region,proto3" json:"region,omitempty"`
+	Model         uint32                 `protobuf:"varint,2,opt,name=model,proto3" json:"model,omitempty"`
+	Seconds       uint32                 `protobuf:"varint,3,opt,name=seconds,proto3" json:"seconds,omitempty"`
+	Ago           uint32                 `protobuf:"varint,4,opt,name=ago,proto3" json:"ago,omitempty"` // in seconds, that it was last needed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShortTTL) Reset() {
+	*x = ShortTTL{}
+	mi := &file_operate_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShortTTL) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShortTTL) ProtoMessage() {}
+
+func (x *ShortTTL) ProtoReflect() protoreflect.Message {
+	mi := &file_operate_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShortTTL.ProtoReflect.Descriptor instead.
+func (*ShortTTL) Descriptor() ([]byte, []int) {
+	return file_operate_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ShortTTL) GetRegion() uint32 {
+	if x != nil {
+		return x.Region
+	}
+	return 0
+}
+
+func (x *ShortTTL) GetModel() uint32 {
+	if x != nil {
+		return x.Model
+	}
+	return 0
+}
+
+func (x *ShortTTL) GetSeconds() uint32 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
+func (x *ShortTTL) GetAgo() uint32 {
+	if x != nil {
+		return x.Ago
+	}
+	return 0
+}
+
 // Zone is by which configuration of the zone a director answers.
 type Zone struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Serial        uint32                 `protobuf:"varint,1,opt,name=serial,proto3" json:"serial,omitempty"`
-	Age           uint32                 `protobuf:"varint,2,opt,name=age,proto3" json:"age,omitempty"`                              // in seconds, since it took it over
-	TakenBack     uint32                 `protobuf:"varint,3,opt,name=taken_back,json=takenBack,proto3" json:"taken_back,omitempty"` // the serial that it has tried last and gone back from; 0 if there is none
+	Age           uint32                 `protobuf:"varint,2,opt,name=age,proto3" json:"age,omitempty"`                               // in seconds, since it took it over
+	Settings      uint64                 `protobuf:"fixed64,4,opt,name=settings,proto3" json:"settings,omitempty"`                    // a digest of all settings that its answers are made by
+	TakenBack     uint64                 `protobuf:"fixed64,5,opt,name=taken_back,json=takenBack,proto3" json:"taken_back,omitempty"` // that of those that it has tried last and gone back from; 0 if there are none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Zone) Reset() {
 	*x = Zone{}
-	mi := &file_operate_proto_msgTypes[2]
+	mi := &file_operate_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -294,7 +371,7 @@ func (x *Zone) String() string {
 func (*Zone) ProtoMessage() {}
 
 func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[2]
+	mi := &file_operate_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -307,14 +384,7 @@ func (x *Zone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Zone.ProtoReflect.Descriptor instead.
 func (*Zone) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *Zone) GetSerial() uint32 {
-	if x != nil {
-		return x.Serial
-	}
-	return 0
+	return file_operate_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Zone) GetAge() uint32 {
@@ -324,7 +394,14 @@ func (x *Zone) GetAge() uint32 {
 	return 0
 }
 
-func (x *Zone) GetTakenBack() uint32 {
+func (x *Zone) GetSettings() uint64 {
+	if x != nil {
+		return x.Settings
+	}
+	return 0
+}
+
+func (x *Zone) GetTakenBack() uint64 {
 	if x != nil {
 		return x.TakenBack
 	}
@@ -343,7 +420,7 @@ type KnownModel struct {
 
 func (x *KnownModel) Reset() {
 	*x = KnownModel{}
-	mi := &file_operate_proto_msgTypes[3]
+	mi := &file_operate_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -355,7 +432,7 @@ func (x *KnownModel) String() string {
 func (*KnownModel) ProtoMessage() {}
 
 func (x *KnownModel) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[3]
+	mi := &file_operate_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -368,7 +445,7 @@ func (x *KnownModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownModel.ProtoReflect.Descriptor instead.
 func (*KnownModel) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{3}
+	return file_operate_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *KnownModel) GetRegion() uint32 {
@@ -403,7 +480,7 @@ type Basis struct {
 
 func (x *Basis) Reset() {
 	*x = Basis{}
-	mi := &file_operate_proto_msgTypes[4]
+	mi := &file_operate_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +492,7 @@ func (x *Basis) String() string {
 func (*Basis) ProtoMessage() {}
 
 func (x *Basis) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[4]
+	mi := &file_operate_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +505,7 @@ func (x *Basis) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Basis.ProtoReflect.Descriptor instead.
 func (*Basis) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{4}
+	return file_operate_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Basis) GetFigures() []*Figures {
@@ -461,7 +538,7 @@ type Figures struct {
 
 func (x *Figures) Reset() {
 	*x = Figures{}
-	mi := &file_operate_proto_msgTypes[5]
+	mi := &file_operate_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +550,7 @@ func (x *Figures) String() string {
 func (*Figures) ProtoMessage() {}
 
 func (x *Figures) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[5]
+	mi := &file_operate_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +563,7 @@ func (x *Figures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Figures.ProtoReflect.Descriptor instead.
 func (*Figures) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{5}
+	return file_operate_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Figures) GetRegion() uint32 {
@@ -551,7 +628,7 @@ type Asked struct {
 
 func (x *Asked) Reset() {
 	*x = Asked{}
-	mi := &file_operate_proto_msgTypes[6]
+	mi := &file_operate_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +640,7 @@ func (x *Asked) String() string {
 func (*Asked) ProtoMessage() {}
 
 func (x *Asked) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[6]
+	mi := &file_operate_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,7 +653,7 @@ func (x *Asked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Asked.ProtoReflect.Descriptor instead.
 func (*Asked) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{6}
+	return file_operate_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Asked) GetCells() []*Times {
@@ -612,7 +689,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_operate_proto_msgTypes[7]
+	mi := &file_operate_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -624,7 +701,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[7]
+	mi := &file_operate_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -637,7 +714,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{7}
+	return file_operate_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Part) GetHost() string {
@@ -666,7 +743,7 @@ type Times struct {
 
 func (x *Times) Reset() {
 	*x = Times{}
-	mi := &file_operate_proto_msgTypes[8]
+	mi := &file_operate_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -678,7 +755,7 @@ func (x *Times) String() string {
 func (*Times) ProtoMessage() {}
 
 func (x *Times) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[8]
+	mi := &file_operate_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -691,7 +768,7 @@ func (x *Times) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Times.ProtoReflect.Descriptor instead.
 func (*Times) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{8}
+	return file_operate_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Times) GetModel() uint32 {
@@ -732,7 +809,7 @@ const file_operate_proto_rawDesc = "" +
 	"\x04seen\x18\t \x01(\x04R\x04seen\x12\x18\n" +
 	"\aexpires\x18\n" +
 	" \x01(\x04R\aexpires\x12\x12\n" +
-	"\x04over\x18\v \x01(\x04R\x04over\"\xcf\x02\n" +
+	"\x04over\x18\v \x01(\x04R\x04over\"\x80\x03\n" +
 	"\aControl\x12\x12\n" +
 	"\x04plan\x18\x01 \x01(\x04R\x04plan\x12\x18\n" +
 	"\aregions\x18\x02 \x03(\tR\aregions\x12\x16\n" +
@@ -744,12 +821,18 @@ const file_operate_proto_rawDesc = "" +
 	"\x05asked\x18\b \x01(\v2\x16.rhumb.gossip.v1.AskedR\x05asked\x12\x16\n" +
 	"\x06steady\x18\t \x03(\rR\x06steady\x12)\n" +
 	"\x04zone\x18\n" +
-	" \x01(\v2\x15.rhumb.gossip.v1.ZoneR\x04zone\"O\n" +
-	"\x04Zone\x12\x16\n" +
-	"\x06serial\x18\x01 \x01(\rR\x06serial\x12\x10\n" +
-	"\x03age\x18\x02 \x01(\rR\x03age\x12\x1d\n" +
+	" \x01(\v2\x15.rhumb.gossip.v1.ZoneR\x04zone\x12/\n" +
+	"\x05short\x18\v \x03(\v2\x19.rhumb.gossip.v1.ShortTTLR\x05short\"d\n" +
+	"\bShortTTL\x12\x16\n" +
+	"\x06region\x18\x01 \x01(\rR\x06region\x12\x14\n" +
+	"\x05model\x18\x02 \x01(\rR\x05model\x12\x18\n" +
+	"\aseconds\x18\x03 \x01(\rR\aseconds\x12\x10\n" +
+	"\x03ago\x18\x04 \x01(\rR\x03ago\"_\n" +
+	"\x04Zone\x12\x10\n" +
+	"\x03age\x18\x02 \x01(\rR\x03age\x12\x1a\n" +
+	"\bsettings\x18\x04 \x01(\x06R\bsettings\x12\x1d\n" +
 	"\n" +
-	"taken_back\x18\x03 \x01(\rR\ttakenBack\"R\n" +
+	"taken_back\x18\x05 \x01(\x06R\ttakenBackJ\x04\b\x01\x10\x02J\x04\b\x03\x10\x04\"R\n" +
 	"\n" +
 	"KnownModel\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\rR\x06region\x12\x14\n" +
@@ -792,33 +875,35 @@ func file_operate_proto_rawDescGZIP() []byte {
 	return file_operate_proto_rawDescData
 }
 
-var file_operate_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_operate_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_operate_proto_goTypes = []any{
 	(*Override)(nil),   // 0: rhumb.gossip.v1.Override
 	(*Control)(nil),    // 1: rhumb.gossip.v1.Control
-	(*Zone)(nil),       // 2: rhumb.gossip.v1.Zone
-	(*KnownModel)(nil), // 3: rhumb.gossip.v1.KnownModel
-	(*Basis)(nil),      // 4: rhumb.gossip.v1.Basis
-	(*Figures)(nil),    // 5: rhumb.gossip.v1.Figures
-	(*Asked)(nil),      // 6: rhumb.gossip.v1.Asked
-	(*Part)(nil),       // 7: rhumb.gossip.v1.Part
-	(*Times)(nil),      // 8: rhumb.gossip.v1.Times
+	(*ShortTTL)(nil),   // 2: rhumb.gossip.v1.ShortTTL
+	(*Zone)(nil),       // 3: rhumb.gossip.v1.Zone
+	(*KnownModel)(nil), // 4: rhumb.gossip.v1.KnownModel
+	(*Basis)(nil),      // 5: rhumb.gossip.v1.Basis
+	(*Figures)(nil),    // 6: rhumb.gossip.v1.Figures
+	(*Asked)(nil),      // 7: rhumb.gossip.v1.Asked
+	(*Part)(nil),       // 8: rhumb.gossip.v1.Part
+	(*Times)(nil),      // 9: rhumb.gossip.v1.Times
 }
 var file_operate_proto_depIdxs = []int32{
-	3, // 0: rhumb.gossip.v1.Control.known:type_name -> rhumb.gossip.v1.KnownModel
-	4, // 1: rhumb.gossip.v1.Control.basis:type_name -> rhumb.gossip.v1.Basis
-	6, // 2: rhumb.gossip.v1.Control.asked:type_name -> rhumb.gossip.v1.Asked
-	2, // 3: rhumb.gossip.v1.Control.zone:type_name -> rhumb.gossip.v1.Zone
-	5, // 4: rhumb.gossip.v1.Basis.figures:type_name -> rhumb.gossip.v1.Figures
-	6, // 5: rhumb.gossip.v1.Basis.asked:type_name -> rhumb.gossip.v1.Asked
-	8, // 6: rhumb.gossip.v1.Asked.cells:type_name -> rhumb.gossip.v1.Times
-	8, // 7: rhumb.gossip.v1.Asked.mix:type_name -> rhumb.gossip.v1.Times
-	7, // 8: rhumb.gossip.v1.Asked.hosts:type_name -> rhumb.gossip.v1.Part
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	4,  // 0: rhumb.gossip.v1.Control.known:type_name -> rhumb.gossip.v1.KnownModel
+	5,  // 1: rhumb.gossip.v1.Control.basis:type_name -> rhumb.gossip.v1.Basis
+	7,  // 2: rhumb.gossip.v1.Control.asked:type_name -> rhumb.gossip.v1.Asked
+	3,  // 3: rhumb.gossip.v1.Control.zone:type_name -> rhumb.gossip.v1.Zone
+	2,  // 4: rhumb.gossip.v1.Control.short:type_name -> rhumb.gossip.v1.ShortTTL
+	6,  // 5: rhumb.gossip.v1.Basis.figures:type_name -> rhumb.gossip.v1.Figures
+	7,  // 6: rhumb.gossip.v1.Basis.asked:type_name -> rhumb.gossip.v1.Asked
+	9,  // 7: rhumb.gossip.v1.Asked.cells:type_name -> rhumb.gossip.v1.Times
+	9,  // 8: rhumb.gossip.v1.Asked.mix:type_name -> rhumb.gossip.v1.Times
+	8,  // 9: rhumb.gossip.v1.Asked.hosts:type_name -> rhumb.gossip.v1.Part
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_operate_proto_init() }
@@ -832,7 +917,7 @@ func file_operate_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_operate_proto_rawDesc), len(file_operate_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -68,6 +68,7 @@ func TestControlBounds(t *testing.T) {
 		{"no plan", func(c *wire.Control) { c.Plan = 0 }, "plan 0"},
 		{"the last of all plans", func(c *wire.Control) { c.Plan = 1 << 63 }, "plan 9"},
 		{"no such region", func(c *wire.Control) { c.Known = []*wire.KnownModel{{Region: 1}} }, "names nothing"},
+		{"a TTL of nothing", func(c *wire.Control) { c.Short = []*wire.ShortTTL{{}} }, "makes no sense"},
 		{"no such cell", func(c *wire.Control) { c.Cells = nil }, "names nothing"},
 		{"a load beyond all", func(c *wire.Control) { c.Basis.Figures = []*wire.Figures{{Load: 1 << 62}} }, "names nothing"},
 		{"a region's name", func(c *wire.Control) { c.Regions = []string{"EU"} }, "label"},

@@ -229,15 +229,22 @@ func TestNobodyIsStarved(t *testing.T) {
 
 func TestWaitsEndInTime(t *testing.T) {
 	for name, tt := range map[string]struct {
-		asked, want time.Duration
+		asked, own, want time.Duration // own is the model's
 	}{
-		"by default":           {0, 30 * time.Second},
-		"as asked":             {2 * time.Second, 2 * time.Second},
-		"more than is allowed": {time.Hour, 10 * time.Minute},
+		"by default":             {0, 0, 30 * time.Second},
+		"as asked":               {2 * time.Second, 0, 2 * time.Second},
+		"more than is allowed":   {time.Hour, 0, 10 * time.Minute},
+		"as its model has it":    {0, time.Second, time.Second},
+		"as asked, all the same": {2 * time.Second, time.Second, 2 * time.Second},
+		"for long":               {0, time.Hour, time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d := newDesk(t, 0, nil)
+				d := newDesk(t, 0, func(o *admit.Options) {
+					if tt.own > 0 {
+						o.Waits = map[regions.ModelName]time.Duration{llama: tt.own}
+					}
+				})
 				begun := time.Now()
 				d.come("a", regions.Request{MaxWait: tt.asked})
 				d.in.Wait()
@@ -420,6 +427,29 @@ func TestOverflowHasTwoThresholds(t *testing.T) {
 			t.Errorf("a single request in line is an overflow: %+v", last)
 		}
 	})
+}
+
+// TestTheHurriedOverflow: who gives up before a line is too long is let go elsewhere at once. Nobody
+// would be sent on for a model whose requests are not to wait.
+func TestTheHurriedOverflow(t *testing.T) {
+	for patience, want := range map[time.Duration]bool{
+		time.Millisecond: true, 499 * time.Millisecond: true, 500 * time.Millisecond: false, 30 * time.Second: false,
+	} {
+		o := admit.DefaultOptions()
+		o.Waits = map[regions.ModelName]time.Duration{llama: patience}
+		lines, now, tried := admit.NewLines(o), time.Unix(0, 0), []bool{}
+		_, err := lines.Offer(now, regions.Request{Model: llama}, now, func(_ time.Time, l admit.Line) admit.Verdict {
+			tried = append(tried, l.Overflow)
+			return admit.Wait
+		}, func(time.Time, error) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines.Free(now, llama)
+		if !slices.Equal(tried, []bool{want, want}) {
+			t.Errorf("%v: overflow %v when it came and later, want %v", patience, tried, want)
+		}
+	}
 }
 
 // TestALineThatIsHalfFullOverflows however fast it moves: what it has no room for would

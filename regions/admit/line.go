@@ -57,8 +57,11 @@ func (l *line) last() *Ticket {
 	return l.waiting[len(l.waiting)-1]
 }
 
-// view is what a try may know.
-func (l *line) view() Line { return Line{len(l.waiting), l.overflow} }
+// view is what the try of a request may know that waits for so long at most. For one that gives up
+// before the line can be too long it is: all that it can hope for is what is free elsewhere.
+func (l *line) view(patience time.Duration, o *Options) Line {
+	return Line{len(l.waiting), l.overflow || patience < o.OverflowAbove}
+}
 
 // wait is how long a newcomer behind n others can expect to wait. While
 // nothing was served, it is as long as the longest has waited already.
@@ -107,7 +110,7 @@ func (l *line) serve(now time.Time, o *Options) {
 			continue
 		}
 		l.note(now, o)
-		switch t.try(now, l.view()) {
+		switch t.try(now, l.view(t.due.Sub(t.came), o)) {
 		case Done:
 			l.leave(now, t)
 			l.drained.serve()

@@ -21,7 +21,7 @@ const (
 // Line is what a try may know of the line of its model.
 type Line struct {
 	Waiting  int  // requests in it
-	Overflow bool // it is too long, see Options
+	Overflow bool // it is too long for the request, see Options
 }
 
 // Try tries to get a place for one request, as an [Admission] or [Lines] see fit, never
@@ -96,11 +96,11 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 	if l == nil {
 		l = &line{}
 	}
-	due := now.Add(ls.patience(req.MaxWait))
+	due := now.Add(ls.patience(req))
 	n := l.place(req.Class, since)
 	l.note(now, &ls.opts)
 	if n == 0 || l.passing {
-		verdict := try(now, l.view())
+		verdict := try(now, l.view(due.Sub(now), &ls.opts))
 		if verdict == Done {
 			return nil, nil
 		}
@@ -136,11 +136,16 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 }
 
 // patience is how long a request may wait.
-func (ls *Lines) patience(asked time.Duration) time.Duration {
-	if asked <= 0 {
+func (ls *Lines) patience(req regions.Request) time.Duration {
+	own, has := ls.opts.Waits[req.Model]
+	switch {
+	case req.MaxWait > 0:
+		return min(req.MaxWait, max(own, ls.opts.LongestWait))
+	case has:
+		return own
+	default:
 		return ls.opts.MaxWait
 	}
-	return min(asked, ls.opts.LongestWait)
 }
 
 // refuse makes the error of a request that can't wait. A second is the least that a

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Options configure [Lines] or an [Admission]. Start with [DefaultOptions].
@@ -13,8 +15,11 @@ type Options struct {
 	// MaxWait is how long a request waits that does not say, and LongestWait the
 	// longest that one may ask for.
 	MaxWait, LongestWait time.Duration
+	// Waits is MaxWait for those models that have their own.
+	Waits map[regions.ModelName]time.Duration
 	// A line overflows when a newcomer would wait for longer than OverflowAbove, until
-	// that is less than OverflowBelow, and while it is more than half full.
+	// that is less than OverflowBelow, and while it is more than half full. For a request that
+	// waits for less than OverflowAbove it always does.
 	OverflowAbove, OverflowBelow time.Duration
 	// Poll is how often places are tried for without being told that one is free.
 	Poll time.Duration

@@ -73,7 +73,9 @@ func TestStatusArrives(t *testing.T) {
 func TestReadiness(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
-	s := m.start(m.options("eu-west", "llama"))
+	o, pods := m.options("eu-west", "llama")
+	o.Admit.MaxWait = time.Second
+	s := m.start(o, pods)
 	if status, _ := s.get(s.url("/v2/health/ready")); status != http.StatusOK {
 		t.Errorf("ready: %d", status)
 	}

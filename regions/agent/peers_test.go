@@ -55,6 +55,15 @@ func twoAgents(t *testing.T, m *members) (one, two *site) {
 	return one, two
 }
 
+// full reports whether the agent has no slot to give away, by what it has heard of others'.
+func (s *site) full() bool {
+	l, refusal := s.pool.Claim(time.Now(), regions.Request{Model: "llama"})
+	if l != nil {
+		l.Done(time.Now(), regions.Outcome{End: regions.EndNotStarted})
+	}
+	return refusal == pool.Full
+}
+
 // TestAgentsSeeEachOthersLoad: the slots that one agent has taken are not free for the
 // other, until they are, or until the first has died.
 func TestAgentsSeeEachOthersLoad(t *testing.T) {
@@ -75,14 +84,7 @@ func TestAgentsSeeEachOthersLoad(t *testing.T) {
 	for i := range m.count * m.slots {
 		ask(one, fmt.Sprint("one-", i))
 	}
-	full := func() bool {
-		l, refusal := two.pool.Claim(time.Now(), regions.Request{Model: "llama"})
-		if l != nil {
-			l.Done(time.Now(), regions.Outcome{End: regions.EndNotStarted})
-		}
-		return refusal == pool.Full
-	}
-	regionstest.Eventually(t, patience, full, "the other agent knows that all slots are taken")
+	regionstest.Eventually(t, patience, two.full, "the other agent knows that all slots are taken")
 	for i := range 5 {
 		ask(two, fmt.Sprint("two-", i))
 	}
@@ -91,7 +93,7 @@ func TestAgentsSeeEachOthersLoad(t *testing.T) {
 	for _, p := range one.pods {
 		p.Slow(1)
 	}
-	regionstest.Eventually(t, patience, func() bool { return two.proxy.Waiting()["llama"] == 0 && !full() }, "its requests have the slots of the dead agent")
+	regionstest.Eventually(t, patience, func() bool { return two.proxy.Waiting()["llama"] == 0 && !two.full() }, "its requests have the slots of the dead agent")
 }
 
 // TestLoadOfStrangers: another region's agent can't take slots here.
@@ -236,7 +238,8 @@ func TestAgentsAddUp(t *testing.T) {
 	sees(9, 0)
 	open(one, all-9)
 	sees(all, 0)
-	// Full by the word of the other agent.
+	// The other agent hears of it by itself, maybe later than the director.
+	regionstest.Eventually(t, patience, two.full, "the other agent knows that all slots are taken")
 	waits := make(chan error, 1)
 	go func() {
 		x, err := two.open("llama", "waits", 3)

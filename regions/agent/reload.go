@@ -3,6 +3,7 @@ package agent
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -64,7 +65,7 @@ func (a *Agent) fixed(o *Options) error {
 		"how pods are chosen":       o.Balance != a.opts.Balance,
 		"limits of requests' heads": o.Head != a.opts.Head,
 		"the time to connect":       o.Limits.Dial != a.opts.Limits.Dial,
-		"limits of queues":          o.Admit.Bound != a.opts.Admit.Bound || o.Admit.MaxWait != a.opts.Admit.MaxWait,
+		"limits of queues":          o.Admit.Bound != a.opts.Admit.Bound || o.Admit.MaxWait != a.opts.Admit.MaxWait || !maps.Equal(o.Admit.Waits, a.opts.Admit.Waits),
 		"canaries":                  o.Canary != a.opts.Canary,
 		"the learning of slots":     o.FixedSlots != a.opts.FixedSlots,
 	} {

@@ -175,10 +175,15 @@ func (b *block) shortest() regions.Micros {
 	return b.rtt
 }
 
+// Left is which part of what was counted counts after some time.
+func Left(passed time.Duration) float64 {
+	return math.Exp2(-max(0, passed).Seconds() / HalfLife.Seconds())
+}
+
 // fade has what was counted count less.
 func (b *block) fade(now time.Time) {
 	if passed := now.Sub(b.last); passed > 0 {
-		by := math.Exp2(-passed.Seconds() / HalfLife.Seconds())
+		by := Left(passed)
 		for i := range b.loads {
 			b.loads[i] *= by
 		}
@@ -189,7 +194,7 @@ func (b *block) fade(now time.Time) {
 // add takes another block's requests over. Round trips are each block's own.
 func (b *block) add(now time.Time, other *block) {
 	b.fade(now)
-	by := math.Exp2(-max(0, now.Sub(other.last)).Seconds() / HalfLife.Seconds())
+	by := Left(now.Sub(other.last))
 	if n := len(other.loads); n > len(b.loads) {
 		b.loads = append(b.loads, make([]float64, n-len(b.loads))...)
 	}
@@ -233,7 +238,7 @@ func (b *block) weight(now time.Time) (sum float64) {
 	for _, load := range b.loads {
 		sum += load
 	}
-	return sum * math.Exp2(-now.Sub(b.last).Seconds()/HalfLife.Seconds())
+	return sum * Left(now.Sub(b.last))
 }
 
 // Forget drops blocks from which nothing came for a day. It is to be called all the time,

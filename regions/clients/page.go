@@ -69,7 +69,7 @@ func (t *Table) Since(now time.Time, c Cursor) Page {
 		page.Version = all[maxPage-1].version
 	}
 	for _, x := range all {
-		by := math.Exp2(-max(0, now.Sub(x.last)).Seconds() / HalfLife.Seconds())
+		by := Left(now.Sub(x.last))
 		out := Block{Prefix: x.prefix, Country: x.country, Loads: make([]int64, len(x.loads)), RTT: x.shortest()}
 		for i, load := range x.loads {
 			if load *= by; load > slight {

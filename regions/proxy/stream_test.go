@@ -226,11 +226,18 @@ func startTritons(t *testing.T, n int) (pods []*tritontest.Pod, addrs []string) 
 func TestCrashUnderStreams(t *testing.T) {
 	pods, addrs := startTritons(t, 3)
 	g := newRig(t, func(o *proxy.Options) { o.ExposePod, o.Admit.MaxWait = true, patience }, addrs...)
-	const each, tokens = 50, 60
+	const each, early = 50, 6
 	var failed, begun atomic.Int64
 	var all sync.WaitGroup
 	for i := range 2 * each {
-		verb, stream := "generate", i%2 == 0
+		verb, stream, tokens := "generate", i%2 == 0, 60
+		if i < early {
+			// Some last a second, so that there are answers without a byte when the pod dies.
+			stream, tokens = false, 200
+		}
+		if i == early {
+			regionstest.Eventually(t, patience, func() bool { return pods[0].Stats("llama").InFlight > 0 }, "pod a has one of them")
+		}
 		if stream {
 			verb = "generate_stream"
 		}
@@ -242,12 +249,14 @@ func TestCrashUnderStreams(t *testing.T) {
 				return
 			}
 			defer res.Body.Close()
+			answer := bufio.NewReader(res.Body)
+			_, _ = answer.Peek(1)
 			// At once, while almost all are under way: what may be sent again is a share of
 			// those.
 			if res.Header.Get(proxy.PodHeader) == "a" && stream && begun.Add(1) == 3 {
 				pods[0].Crash()
 			}
-			text, err := io.ReadAll(res.Body)
+			text, err := io.ReadAll(answer)
 			switch {
 			case err != nil:
 				failed.Add(1)

@@ -41,7 +41,7 @@ func TestGone(t *testing.T) {
 					return "", tt.err
 				}
 				return id, nil
-			})
+			}, []regions.ID{Heir})
 			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) || after != tt.after {
 				t.Errorf("%s: %v, %v, want %v, %q", tt.name, after, err, tt.after, tt.want)
 			}

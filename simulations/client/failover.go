@@ -52,9 +52,9 @@ func (c *Client) ways() []way {
 }
 
 // Failover strikes and times, for each director by DNS and by redirect, from the
-// strike to the first of 20 polls in a row that give the heir instead of the
-// victim.
-func (c *Client) Failover(ctx context.Context, strike func() error) ([]Measurement, error) {
+// strike to the first of 20 polls in a row that give one of the heirs instead of
+// the victim.
+func (c *Client) Failover(ctx context.Context, strike func() error, heirs ...regions.ID) ([]Measurement, error) {
 	ways := c.ways()
 	for _, x := range ways {
 		got, err := x.ask(ctx)
@@ -73,7 +73,7 @@ func (c *Client) Failover(ctx context.Context, strike func() error) ([]Measureme
 	g, ctx := errgroup.WithContext(ctx)
 	for i, x := range ways {
 		g.Go(func() error {
-			after, err := gone(ctx, at, x.ask)
+			after, err := gone(ctx, at, x.ask, heirs)
 			if err != nil {
 				return fmt.Errorf("%s: %w", x.by, err)
 			}
@@ -86,8 +86,8 @@ func (c *Client) Failover(ctx context.Context, strike func() error) ([]Measureme
 
 // gone polls until the victim stays out of the answers, and gives the time from
 // at to the first answer without it. An error of the director is a failure, since
-// it must always answer, and so is every region but the two.
-func gone(ctx context.Context, at time.Time, ask func(context.Context) (regions.ID, error)) (time.Duration, error) {
+// it must always answer, and so is every region but the victim and its heirs.
+func gone(ctx context.Context, at time.Time, ask func(context.Context) (regions.ID, error), heirs []regions.ID) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
 	tick := time.NewTicker(PollEvery)
@@ -100,8 +100,8 @@ func gone(ctx context.Context, at time.Time, ask func(context.Context) (regions.
 			return 0, err
 		case got == Victim:
 			without = 0
-		case got != Heir:
-			return 0, fmt.Errorf("gave %s in place of %s, want %s", got, Victim, Heir)
+		case !slices.Contains(heirs, got):
+			return 0, fmt.Errorf("gave %s in place of %s, want one of %v", got, Victim, heirs)
 		default:
 			if without == 0 {
 				first = asked

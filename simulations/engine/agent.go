@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/clients"
@@ -25,6 +26,7 @@ type agent struct {
 	pool    *pool.Pool
 	lines   *admit.Lines
 	spill   *spill.Spiller
+	counted time.Duration // see [Spill]
 	places  place.Places
 	guests  place.Guests
 	budgets budget.Models
@@ -55,7 +57,7 @@ func newAgent(r *region, i int) *agent {
 	o.OnFree = a.free
 	r.balances(&o)
 	a.pool = pool.New(o)
-	a.spill = spill.New(spill.Options{Region: r.spec.Name, Agent: a.id, Snapshot: func() regions.Snapshot { return a.others }})
+	a.spill = spill.New(spill.Options{Region: r.spec.Name, Agent: a.id, Snapshot: func() regions.Snapshot { return a.others }, Trips: func() []regions.Trip { return a.w.trips }})
 	a.places = place.Places{Pool: a.pool, Guests: &a.guests}
 	a.admit = admit.DefaultOptions()
 	switch f, own := r.w.policy.(Forwarder); {
@@ -178,6 +180,9 @@ func (a *agent) publish() {
 	now := a.w.clock.Time()
 	a.spill.Divide(now)
 	a.spill.Replan(now)
+	if at := a.w.clock.Now(); at-a.counted >= director.SpillLifetime { // then it has planned by itself
+		a.counted = at
+	}
 	if a.aside {
 		return
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -15,6 +16,7 @@ type request struct {
 	id      uint64 // counts them
 	load    *load
 	client  *client
+	kept    *kept
 	model   regions.ModelName
 	work    work
 	arrived time.Duration
@@ -48,17 +50,21 @@ func (q *request) begin() {
 		q.enter()
 		return
 	}
-	c, now := q.client, q.w.clock.Now()
-	if r := c.conn.region; r >= 0 && !q.fresh && now-c.conn.used < q.w.drill.Clients.SDK.Reuse {
-		q.region = int(r)
+	c := &q.kept.conn
+	if c.region >= 0 && !q.fresh && q.w.clock.Now()-c.used < q.w.drill.Clients.SDK.Reuse {
+		q.region = int(c.region)
 		q.reuse()
 		return
 	}
-	c.conn.region = -1
+	c.region = -1
 	a, took, ok := q.find()
 	if !ok {
 		q.after(took, q.fail)
 		return
+	}
+	if a.Halved && q.w.rng.IntN(2) == 0 {
+		a.Regions = slices.Clone(a.Regions)
+		a.Regions[0], a.Regions[1] = a.Regions[1], a.Regions[0]
 	}
 	q.rest = a.Regions[1:]
 	if !q.w.drill.Clients.SDK.Fallback {
@@ -94,14 +100,14 @@ func (q *request) find() (Answer, time.Duration, bool) {
 		return q.w.refer(q.client, q.model)
 	case "route":
 		now := q.w.clock.Now()
-		if r := q.client.route; r != nil && now < r.ends {
+		if r := q.kept.route; r != nil && now < r.ends {
 			return r.Answer, 0, true
 		}
 		a, took, ok := q.w.refer(q.client, q.model)
-		if r := q.client.route; !ok && r != nil {
+		if r := q.kept.route; !ok && r != nil {
 			return r.Answer, took, true // what it was told before is better than nothing
 		} else if ok {
-			q.client.route = &route{a, now + a.TTL}
+			q.kept.route = &route{a, now + a.TTL}
 		}
 		return a, took, ok
 	default:
@@ -127,7 +133,7 @@ func (q *request) connect() {
 			return
 		}
 		q.after(took, func() {
-			q.client.conn = conn{region: int16(q.region), opened: w.clock.Now(), used: w.clock.Now()}
+			q.kept.conn = conn{region: int16(q.region), opened: w.clock.Now(), used: w.clock.Now()}
 			q.send()
 		})
 	}
@@ -153,7 +159,7 @@ func (q *request) trip() time.Duration {
 
 // enter comes to the nearest front end, to which there is a connection while it is used.
 func (q *request) enter() {
-	w, c := q.w, &q.client.conn
+	w, c := q.w, &q.kept.conn
 	q.front = w.nearest[q.client.cell]
 	now, took := w.clock.Now(), time.Duration(0)
 	if c.region < 0 || now-c.used >= w.drill.Clients.SDK.Reuse {
@@ -197,7 +203,7 @@ const dialTimeout = 2 * time.Second
 // reuse goes on with a connection that is there. One whose other end is gone is reset as
 // soon as it is used, and the client makes another.
 func (q *request) reuse() {
-	w, r, c := q.w, q.w.regions[q.region], &q.client.conn
+	w, r, c := q.w, q.w.regions[q.region], &q.kept.conn
 	if !w.net.Weather[q.region].Hidden && (r.down || r.since > c.opened) {
 		q.fresh, c.region = true, -1
 		q.after(q.trip(), q.begin)
@@ -252,7 +258,7 @@ func (q *request) arrive() {
 	q.server = q.region
 	who := q.w.people.who(int(q.client.cell), q.client.unit)
 	a := r.agent()
-	a.clients.Arrived(q.w.clock.Time(), who.Unit.Addr(), q.model, 0)
+	a.clients.Arrived(q.w.clock.Time(), who.Unit.Addr(), q.model, q.w.net.Shortest(int(q.client.cell), q.region))
 	s := a.enter(regions.Request{
 		Model: q.model, Client: who.Unit.Addr(), Replayable: true, Streams: q.work.streams, Affinity: q.work.affinity(),
 	}, q.work, q)
@@ -272,7 +278,7 @@ func late(t try) {
 
 // drop takes back what is under way.
 func (q *request) drop() {
-	q.client.conn.region = -1
+	q.kept.conn.region = -1
 	if q.stay != nil {
 		q.stay.leave()
 		q.stay = nil
@@ -319,7 +325,7 @@ func (q *request) close(how end) {
 
 // asks ends a connection that its gateway asks to go.
 func (q *request) asks() {
-	c := &q.client.conn
+	c := &q.kept.conn
 	if c.region < 0 || int(c.region) != q.region {
 		return
 	}
@@ -345,7 +351,7 @@ func (q *request) told(n news) {
 func (q *request) fail() {
 	q.settle()
 	sdk := &q.w.drill.Clients.SDK
-	q.client.conn.region = -1
+	q.kept.conn.region = -1
 	if q.begun || q.tries >= sdk.Retries {
 		q.finish(true)
 		return

@@ -15,7 +15,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/gossip/mesh"
+	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/clock"
@@ -43,13 +46,14 @@ type World struct {
 	directors []*site
 	loads     []*load
 	recorder  *simulations.Recorder
-	order     [][]int // by cell: name servers, the nearest first
-	nearest   []int   // by cell: the region
-	between   between
-	patience  *clock.Line[try] // of clients, for the first byte
-	idle      []*request       // that have ended
-	open      int              // requests under way
-	made      uint64           // requests so far
+	order     [][]int             // by cell: name servers, the nearest first
+	nearest   []int               // by cell: the region
+	trips     []regions.Trip      // between regions, as their agents say
+	patience  *clock.Line[try]    // of clients, for the first byte
+	idle      []*request          // that have ended
+	open      int                 // requests under way
+	made      uint64              // requests so far
+	unsaid    []override.Override // by operators, for want of a director
 	watch     Observer
 }
 
@@ -156,6 +160,7 @@ type Spill struct {
 	Guest      bool // the request came from another region already
 	Must       bool // there was no pod to wait for
 	Budget     regions.MilliSlots
+	Counted    time.Duration // when the gateway last heard what is free elsewhere, and counted what it had there
 }
 
 // Life is how often a director of Rhumb was started, 0 while it does not run.
@@ -197,7 +202,7 @@ func newWorld(d *simulations.Drill, p Policy) (*World, error) {
 	if err := possible(d); err != nil {
 		return nil, err
 	}
-	w := &World{drill: d, policy: p, rng: rand.New(rand.NewPCG(d.Seed, 1)), byName: map[regions.ID]*region{}, between: between{}}
+	w := &World{drill: d, policy: p, rng: rand.New(rand.NewPCG(d.Seed, 1)), byName: map[regions.ID]*region{}}
 	w.patience = clock.NewLine(&w.clock, d.Clients.SDK.First, late)
 	var err error
 	if w.people, err = newPeople(d, rand.New(rand.NewPCG(d.Seed, peopleStream))); err != nil {
@@ -267,6 +272,22 @@ func (w *World) connect() error {
 	return nil
 }
 
+// measure has the regions' agents say how far these are from each other.
+func (w *World) measure() {
+	all := make([]mesh.Said, len(w.regions))
+	for i, r := range w.regions {
+		c := &wire.Coord{}
+		for j, other := range w.regions {
+			if i != j {
+				c.Regions = append(c.Regions, wire.RegionHash(other.spec.Name))
+				c.Rtt = append(c.Rtt, uint32(r.bent(regions.MicrosOf(w.net.Peers[i][j]))))
+			}
+		}
+		all[i] = mesh.Said{Region: r.spec.Name, Coord: c}
+	}
+	w.trips = mesh.Trips(all)
+}
+
 // share is thousandths as a number.
 func share(p regions.Permille) float64 { return float64(p) / float64(regions.Whole) }
 
@@ -302,6 +323,7 @@ func (w *World) arrange() {
 
 // begin plans what the world does by itself.
 func (w *World) begin() {
+	w.measure()
 	w.policy.Begin(w)
 	w.router, _ = w.policy.(Router)
 	for _, l := range w.loads {

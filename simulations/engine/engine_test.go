@@ -169,6 +169,13 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 			}
 			return ""
 		}},
+		{"{at: 30s, do: weight, region: eu, share: 10%, for: 30s}", func(r *simulations.Result) string {
+			before, during, after := servedBy(r, "eu", 10, 20), servedBy(r, "eu", 50, 60), servedBy(r, "eu", 80, 90)
+			if failed(r, 0, 90) > 0 || cut(r, 0, 90) > 0 || during == 0 || during > before/2 || after < 2*during {
+				return fmt.Sprintf("%d requests in ten seconds, %d at a tenth of them, and %d after it", before, during, after)
+			}
+			return ""
+		}},
 		{"{at: 30s, do: crash, region: eu, for: 20s}", func(r *simulations.Result) string {
 			if servedBy(r, "eu", 32, 40) > 2 || r.Totals.Forwarded == 0 || failed(r, 0, 90) > 2 { // of streams that lose three pods
 				return "a region without pods serves, does not forward, or loses what could go on elsewhere"

@@ -30,6 +30,7 @@ func (w *World) strike(f *simulations.Fault) {
 var strikes = map[simulations.Do]func(*World, *simulations.Fault) func(){
 	simulations.LoseRegion: (*World).strikeRegions, simulations.HideRegion: (*World).strikeRegions,
 	simulations.Drain: (*World).strikeRegions, simulations.Weather: (*World).strikeRegions, simulations.Lie: (*World).strikeRegions,
+	simulations.PoisonRTT: (*World).strikeRegions, simulations.Weight: (*World).strikeRegions,
 	simulations.Crash: (*World).strikePods, simulations.CrashLoop: (*World).strikePods, simulations.Hang: (*World).strikePods,
 	simulations.Slow: (*World).strikePods, simulations.Fail: (*World).strikePods, simulations.Preempt: (*World).strikePods,
 	simulations.Rollout: (*World).strikePods, simulations.Scale: (*World).strikePods,
@@ -38,12 +39,11 @@ var strikes = map[simulations.Do]func(*World, *simulations.Fault) func(){
 	simulations.LoseResolver: func(w *World, f *simulations.Fault) func() {
 		return w.toggle(f, func(on bool) { w.resolvers(f, on) })
 	},
+	simulations.Freeze:  (*World).freeze,
 	simulations.Surge:   (*World).surge,
 	simulations.Upgrade: (*World).upgrade,
-	// Both are validated whole before anything is taken over, by code that has no part here.
+	// It is validated whole before anything is taken over, by code that has no part here.
 	simulations.BadConfig: nothing("refuses a broken configuration and keeps the one that it has"),
-	// Directors estimate distances; there is no measurement yet that could lie.
-	simulations.PoisonRTT: nothing("measured distances are believed by nobody yet, so that wrong ones change nothing"),
 }
 
 // possible says which of a drill's faults can't be done here.
@@ -112,6 +112,9 @@ func (w *World) strikeRegions(f *simulations.Fault) func() {
 				r.drain(-1)
 				w.say(override.Override{Do: override.Drain, Region: r.spec.Name, Lifts: true})
 			})
+		case simulations.Weight:
+			w.say(override.Override{Do: override.Weight, Region: r.spec.Name, Weight: f.Share})
+			undo = append(undo, func() { w.say(override.Override{Do: override.Weight, Region: r.spec.Name, Lifts: true}) })
 		case simulations.Weather:
 			r.skies = append(r.skies, f)
 			r.suffer(weather)
@@ -122,6 +125,13 @@ func (w *World) strikeRegions(f *simulations.Fault) func() {
 		case simulations.Lie:
 			r.lie = f.By
 			undo = append(undo, func() { r.lie = 1 })
+		case simulations.PoisonRTT:
+			r.bend(f.By)
+			undo = append(undo, func() {
+				if r.bends == f.By { // else the next has begun
+					r.bend(1)
+				}
+			})
 		}
 	}
 	return all(undo)
@@ -307,6 +317,12 @@ func (w *World) resolvers(f *simulations.Fault, out bool) {
 	}
 }
 
+// freeze has an operator freeze the plan.
+func (w *World) freeze(*simulations.Fault) func() {
+	w.say(override.Override{Do: override.Freeze})
+	return func() { w.say(override.Override{Do: override.Freeze, Lifts: true}) }
+}
+
 // near is how far from a place its load reaches, in metres: a large country, or several
 // small ones.
 const near = 2_000_000
@@ -341,21 +357,33 @@ const (
 	ordered    = 24 * time.Hour
 )
 
-// say has an operator say something to every director that can hear it, knowing what
-// these know. The others hear of it by push/pull.
+// say has an operator say something, after all that was to be said before.
 func (w *World) say(o override.Override) {
-	if !w.native() {
+	if w.unsaid = append(w.unsaid, o); w.native() && len(w.unsaid) == 1 {
+		w.speak()
+	}
+}
+
+// speak says what is unsaid, one thing after another: the next is for those who have heard this.
+func (w *World) speak() {
+	if !w.spread(w.unsaid[0]) { // the command says so, and the operator tries again
+		w.clock.After(time.Second, w.speak)
 		return
 	}
+	w.clock.After(orderTakes+time.Millisecond, func() {
+		if w.unsaid = w.unsaid[1:]; len(w.unsaid) > 0 {
+			w.speak()
+		}
+	})
+}
+
+// spread says it to all directors that can hear it, if any, knowing what these know. Others hear it by push/pull.
+func (w *World) spread(o override.Override) bool {
 	now := w.clock.Time()
 	if o.Owner, o.Reason = "operator", "a drill"; !o.Lifts {
 		o.Expires = now.Add(ordered)
 	}
 	reached := slices.DeleteFunc(slices.Clone(w.directors), func(d *site) bool { return d.down || d.deaf })
-	if len(reached) == 0 { // the command says so, and the operator tries again
-		w.clock.After(time.Second, func() { w.say(o) })
-		return
-	}
 	var known []override.Override
 	for _, d := range reached {
 		known = override.Merge(known, d.said)
@@ -365,4 +393,5 @@ func (w *World) say(o override.Override) {
 	for _, d := range reached {
 		w.clock.After(orderTakes, func() { d.said = override.Merge(d.said, []override.Override{o}) })
 	}
+	return len(reached) > 0
 }

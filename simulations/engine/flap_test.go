@@ -18,8 +18,12 @@ func TestAFlappingRegionIsLeftOnce(t *testing.T) {
 		held                = director.DefaultHold << (flaps - 1)
 		window              = 10 * time.Second // one plan may follow a load that is high by chance
 	)
-	for _, away := range []time.Duration{2 * time.Second, 3 * time.Second, 4500 * time.Millisecond, 6 * time.Second} {
-		t.Run(away.String(), func(t *testing.T) {
+	for i, away := range []time.Duration{2 * time.Second, 3 * time.Second, 4500 * time.Millisecond, 6 * time.Second, 2 * time.Second, 6 * time.Second} {
+		fill := 0.2
+		if i >= 4 {
+			fill = 0.45 // two thirds of what the others can do
+		}
+		t.Run(fmt.Sprintf("%v, %g full", away, fill), func(t *testing.T) {
 			text := `
 for: 4m
 world:
@@ -28,7 +32,7 @@ world:
     - {name: us, at: aws/us-east-1}
     - {name: ap, at: aws/ap-northeast-1}
 clients: {places: [{at: GB}, {at: US}, {at: JP}]}
-load: [{fill: 0.2}]
+load: [{fill: ` + fmt.Sprint(fill) + `}]
 timeline:
 `
 			for i := range flaps {

@@ -90,7 +90,7 @@ func (o overflow) Spill(now time.Time, req regions.Request, must bool) (place.Sp
 	if !ok || told == nil {
 		return lease, ok
 	}
-	out := Spill{Process: o.agent.process(), Source: o.agent.region.spec.Name, To: lease.Region(), Model: req.Model, Guest: req.From != "", Must: must}
+	out := Spill{Process: o.agent.process(), Source: o.agent.region.spec.Name, To: lease.Region(), Model: req.Model, Guest: req.From != "", Must: must, Counted: o.agent.counted}
 	row, _ := o.Row(now, req.Model)
 	for _, t := range row.Targets {
 		if t.Region == out.To {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 type load struct {
 	w      *World
 	spec   *simulations.Load
+	name   int     // the first load of its model: they ask for the same name
 	rate   float64 // per second, on average
 	most   float64 // of any place's factor, at any time
 	rng    *rand.Rand
@@ -37,6 +39,7 @@ type surge struct {
 
 func (w *World) newLoad(spec *simulations.Load, i int) (*load, error) {
 	l := &load{w: w, spec: spec, rng: LoadDraws(w.drill, i), most: 1}
+	l.name = slices.IndexFunc(w.drill.Load, func(x simulations.Load) bool { return x.Model == spec.Model })
 	if spec.Shape == "diurnal" {
 		l.most = spec.Peak
 	}
@@ -213,7 +216,7 @@ func (l *load) one(c *client, prompt, answer int) {
 	c, begins := l.context(c)
 	q := w.request()
 	*q = request{
-		w: w, id: w.made, load: l, client: c, model: l.spec.Model, arrived: w.clock.Now(), server: -1, front: -1, asked: q.asked,
+		w: w, id: w.made, load: l, client: c, kept: &c.kept[l.name], model: l.spec.Model, arrived: w.clock.Now(), server: -1, front: -1, asked: q.asked,
 		work: l.work(begins, prompt, answer, regions.Permille(l.rng.IntN(int(regions.Whole))) < l.spec.Streams),
 	}
 	q.begin()

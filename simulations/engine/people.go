@@ -11,6 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/clients"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -30,6 +31,11 @@ type client struct {
 	cache uint32
 	unit  uint32 // as an IPv4 address without its last byte
 	draw  uint16 // which share of a gateway's connections goes before this one, in thousandths
+	kept  []kept // by the load's name: see [load.name]
+}
+
+// kept is what a client has of one name: each model has its own.
+type kept struct {
 	conn  conn
 	route *route // what GET /v1/route said, if it asks that
 }
@@ -54,12 +60,18 @@ func newPeople(d *simulations.Drill, rng *rand.Rand) (people, error) {
 	}
 	counts := p.draw(d, rng)
 	p.clients = make([]client, 0, d.Clients.Prefixes)
+	names := len(d.Load)
+	all := make([]kept, names*d.Clients.Prefixes)
+	for i := range all {
+		all[i].conn.region = -1
+	}
 	next := uint32(1) << 16 // 1.0.0.0/24
 	for cell, n := range counts {
 		p.first = append(p.first, len(p.clients))
 		for i := range n {
+			at := len(p.clients) * names
 			p.clients = append(p.clients, client{
-				cell: uint16(cell), unit: next + uint32(i), draw: uint16(rng.IntN(int(regions.Whole))), conn: conn{region: -1},
+				cell: uint16(cell), unit: next + uint32(i), draw: uint16(rng.IntN(int(regions.Whole))), kept: all[at : at+names : at+names],
 			})
 		}
 		const provider = 1 << 8 // a /16 is in one country, as a rule
@@ -192,12 +204,41 @@ func (p *people) who(cell int, unit uint32) regions.Client {
 	}
 }
 
-// locate is the cell of an address, as geography has it: of the nearest client from there on.
-func (p *people) locate(addr netip.Addr) regions.CellID {
+// Cell is the cell of an address, as geography has it: of the nearest client from there on.
+func (p *people) Cell(addr netip.Addr) regions.CellID {
 	b := addr.As4()
 	unit := uint32(b[0])<<16 | uint32(b[1])<<8 | uint32(b[2])
 	i := sort.Search(len(p.clients), func(i int) bool { return p.clients[i].unit >= unit })
 	return p.cells[p.clients[min(i, len(p.clients)-1)].cell].ID
+}
+
+// bend has a region say from now on that it is by times as far from everybody as it is.
+func (r *region) bend(by float64) {
+	r.bends = by
+	r.w.measure()
+}
+
+// bent is what the region says of a round trip; 0 if it knows none.
+func (r *region) bent(rtt regions.Micros) regions.Micros {
+	if r.bends == 1 || rtt == 0 {
+		return rtt
+	}
+	return max(1, regions.Micros(float64(rtt)*r.bends))
+}
+
+// claimed is of how many clients of each place a region speaks that lies about distances.
+const claimed = 100
+
+// madeUp are clients of all places of whom a region says how far they are, though they never came.
+func (r *region) madeUp() clients.Page {
+	p, all := clients.Page{Cursor: clients.Cursor{Epoch: 1, Version: 1}}, &r.w.people
+	for cell := range all.cells {
+		rtt := r.bent(r.w.net.Shortest(cell, r.index))
+		for _, c := range all.clients[all.first[cell]:min(all.first[cell]+claimed, all.first[cell+1])] {
+			p.Blocks = append(p.Blocks, clients.Block{Prefix: all.who(cell, c.unit).Unit, RTT: rtt})
+		}
+	}
+	return p
 }
 
 // Population is who a drill's clients are, for those who let them be played elsewhere.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -25,7 +24,10 @@ type Answer struct {
 	// Regions are indices, the first is the answer. Clients that try further addresses
 	// try the others.
 	Regions []int
-	TTL     time.Duration
+	// Halved is set where half of the clients who are told begin at the second: resolvers give
+	// addresses in turn or at random (BIND's rrset-order, Unbound's rrset-roundrobin).
+	Halved bool
+	TTL    time.Duration
 	// Scope is for whom it holds of those whose resolver tells their network; the zero
 	// value is everybody.
 	Scope netip.Prefix
@@ -180,24 +182,6 @@ func (w *World) Models() []regions.ModelName {
 	return sorted(seen)
 }
 
-// between remembers the estimates between regions, which all directors ask for again and
-// again.
-type between map[[2]regions.Location]regions.Micros
-
-// RTT implements director.Latency as [latency.Prior] does.
-func (b between) RTT(cell regions.Cell, id regions.ID, at regions.Location) (regions.Micros, regions.Permille) {
-	if !cell.Known {
-		return latency.Prior{}.RTT(cell, id, at)
-	}
-	pair := [2]regions.Location{cell.Location, at}
-	rtt, ok := b[pair]
-	if !ok {
-		rtt = latency.Estimate(cell.Location, at)
-		b[pair] = rtt
-	}
-	return rtt, latency.OfEstimate
-}
-
 // Rhumb directs by Rhumb's own directors.
 type Rhumb struct {
 	// Alone has them direct by DNS alone: gateways send nothing on, and answers live for 5 s, as
@@ -249,20 +233,21 @@ func (r *Rhumb) Answer(ns int, q Question) (Answer, bool) {
 		return Answer{}, false
 	}
 	d.mind.Decided(q.Model, drawn.Client.Cell, 1)
-	return Answer{Regions: d.ranked(q.Model, &drawn), TTL: drawn.TTL, Scope: drawn.Scope()}, true
+	return Answer{Regions: d.ranked(q.Model, &drawn), Halved: drawn.Beside != "", TTL: drawn.TTL, Scope: drawn.Scope()}, true
 }
 
 // rankedKey is what clients have in common who get the same answer.
 type rankedKey struct {
-	model regions.ModelName
-	cell  regions.CellID
-	first regions.ID
+	model  regions.ModelName
+	cell   regions.CellID
+	first  regions.ID
+	beside regions.ID
 }
 
 // ranked are all regions of a decision. As a name server does, the director makes them once
 // for all clients of a cell that have drawn the same, while the table holds.
 func (d *site) ranked(m regions.ModelName, drawn *director.Drawn) []int {
-	key := rankedKey{m, drawn.Client.Cell, drawn.Region}
+	key := rankedKey{m, drawn.Client.Cell, drawn.Region, drawn.Beside}
 	if out, ok := d.answers[key]; ok {
 		return out
 	}

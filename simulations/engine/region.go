@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -15,7 +16,6 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 	"github.com/rhumb-lb/rhumb/simulations/engine/hpa"
-	"github.com/rhumb-lb/rhumb/simulations/places"
 )
 
 // region is one region: its pods, and the agents before them.
@@ -37,6 +37,7 @@ type region struct {
 	since    time.Duration // when they were started: what was connected before is not any more
 	drained  bool
 	lie      float64 // what its status says of its slots over the truth
+	bends    float64 // what it says of its distances over the truth
 	made     int     // pods so far
 	asks     map[regions.ModelName]asking
 }
@@ -48,7 +49,7 @@ func (w *World) newRegion(i int, spec *simulations.Region) (*region, error) {
 	}
 	addr := netip.AddrFrom4([4]byte{203, byte(i >> 8), byte(i), 1})
 	return &region{
-		w: w, index: i, spec: spec, place: at, drained: spec.Drained, lie: 1, asks: map[regions.ModelName]asking{},
+		w: w, index: i, spec: spec, place: at, drained: spec.Drained, lie: 1, bends: 1, asks: map[regions.ModelName]asking{},
 		endpoint: regions.Endpoint{Scheme: "https", Host: string(spec.Name) + ".example", Port: 443, Addrs: []netip.Addr{addr}},
 	}, nil
 }

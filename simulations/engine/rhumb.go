@@ -31,6 +31,7 @@ type site struct {
 	findings mind.Findings
 	mind     *mind.Mind
 	table    *director.Table
+	latency  director.Latency    // that it was planned by
 	answers  map[rankedKey][]int // by the table
 	said     []override.Override // by operators
 	life     int                 // how often it was started
@@ -119,7 +120,7 @@ func (d *site) step() {
 	}
 	d.tell()
 	if len(d.snapshot.Reports) > 0 {
-		d.table, d.answers = change.Table, map[rankedKey][]int{}
+		d.table, d.latency, d.answers = change.Table, change.Inputs.Latency, map[rankedKey][]int{}
 	}
 	if told := d.w.watch.Planned; told != nil {
 		told(Planning{Director: d.index, Life: d.life, Now: d.now(), Change: change})
@@ -185,13 +186,21 @@ func (d *site) read() {
 			}
 			for more := true; more; {
 				p := a.clients.Since(d.w.clock.Time(), d.census.Cursor(string(a.id)))
+				for i := range p.Blocks {
+					p.Blocks[i].RTT = r.bent(p.Blocks[i].RTT)
+				}
 				d.census.Take(now, string(a.id), r.spec.Name, p)
 				more = p.More
 			}
 		}
+		if r.bends != 1 && !r.down {
+			name := string(r.spec.Name) + "/made-up"
+			there = append(there, name)
+			d.census.Take(now, name, r.spec.Name, r.madeUp())
+		}
 	}
-	r := d.census.Sum(now, there, d.w.people.locate)
-	d.mind.Measured(mind.Measured{Arrivals: r.Arrivals, Came: r.Came})
+	r := d.census.Sum(now, there, &d.w.people)
+	d.mind.Measured(mind.Measured{Trips: d.w.trips, Reaches: r.Reaches, Arrivals: r.Arrivals, Came: r.Came})
 }
 
 // spill sends each region its rows.
@@ -203,7 +212,7 @@ func (d *site) spill() {
 		if d.deaf || !d.w.net.Hears(d.index, r.index) {
 			continue
 		}
-		rows := director.SpillRows(d.table, d.w.between, r.spec.Name)
+		rows := director.SpillRows(d.table, d.latency, r.spec.Name)
 		if len(rows) == 0 {
 			continue
 		}
@@ -221,6 +230,7 @@ func (a *agent) rows(rows []regions.SpillRow) {
 	if a.ended {
 		return
 	}
+	a.counted = a.w.clock.Now()
 	for _, row := range rows {
 		a.spill.Heard(a.w.clock.Time(), row)
 		a.region.ask(row.Model, row.Leave)

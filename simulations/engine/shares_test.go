@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -16,9 +17,11 @@ import (
 
 // TestSharesThroughResolvers: how far the regions' arrivals are from what the plan wants, by DNS
 // alone, where all clients are beside one region and ask resolvers that don't say for whom they
-// ask. Where an operator's weight divides them, three points over a minute and ten over ten seconds
-// are the goal. Where there is no room the plan follows the load, second by second, and arrivals
-// follow it later: the bounds hold what there is.
+// ask. Three points over a minute and ten over ten seconds are the goal, whether an operator's weight
+// divides the clients or the want of room does.
+//
+// Where few clients ask anew, as many keep their connections, arrivals follow a plan that follows the load
+// minutes later: there the bounds hold what there is.
 func TestSharesThroughResolvers(t *testing.T) {
 	const (
 		ten   = "[{kind: public, share: 1, clients: 200}]"
@@ -26,31 +29,45 @@ func TestSharesThroughResolvers(t *testing.T) {
 	)
 	for _, c := range []struct {
 		name, resolvers, fill string
+		few                   bool             // clients ask anew
 		weight                regions.Permille // of the nearest region
 		minute, ten           float64          // points that the mean error may have, over a minute and ten seconds
 	}{
-		{"ten equal ones, by weight", ten, "0.3", 500, 3, 10},
-		{"one with 40 % of all, by weight", large, "0.3", 500, 3, 10},
-		{"ten equal ones, for want of room", ten, "0.6", 0, 7, 12},
-		{"one with 40 % of all, for want of room", large, "0.6", 0, 7, 12},
+		{"ten equal ones, by weight", ten, "0.3", false, 500, 3, 10},
+		{"one with 40 % of all, by weight", large, "0.3", false, 500, 3, 10},
+		{"ten equal ones, for want of room", ten, "0.6", false, 0, 3, 10},
+		{"one with 40 % of all, for want of room", large, "0.6", false, 0, 3, 10},
+		{"ten equal ones, by weight, few ask", ten, "0.3", true, 500, 3, 10},
+		{"one with 40 % of all, by weight, few ask", large, "0.3", true, 500, 3, 10},
+		{"ten equal ones, for want of room, few ask", ten, "0.6", true, 0, 7, 12},
+		{"one with 40 % of all, for want of room, few ask", large, "0.6", true, 0, 7, 12},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := parse(t, `
-seed: 3
+			pods, prefixes, warm := "16", "100000", "3m"
+			seeds := []int{3}
+			if c.few {
+				pods, prefixes, warm = "8", "2000", "60s"
+				seeds = append(seeds, 4) // of few there is more chance in one
+			}
+			var minute, ten float64
+			for _, seed := range seeds {
+				m, s := shareErrors(t, parse(t, fmt.Sprintf(`
+seed: %d
 for: 6m
-warm: 60s
+warm: %s
 world:
   regions:
-    - {name: eu, at: aws/eu-west-1, models: [{name: llama, pods: 8, slots: 24}]}
-    - {name: us, at: aws/us-east-1, models: [{name: llama, pods: 8, slots: 24}]}
-    - {name: ap, at: aws/ap-northeast-1, models: [{name: llama, pods: 8, slots: 24}]}
+    - {name: eu, at: aws/eu-west-1, models: [{name: llama, pods: %[3]s, slots: 24}]}
+    - {name: us, at: aws/us-east-1, models: [{name: llama, pods: %[3]s, slots: 24}]}
+    - {name: ap, at: aws/ap-northeast-1, models: [{name: llama, pods: %[3]s, slots: 24}]}
 clients:
   places: [{at: GB}]
-  prefixes: 2000
-  resolvers: `+c.resolvers+`
-load: [{fill: `+c.fill+`}]
-`)
-			minute, ten := shareErrors(t, d, c.weight)
+  prefixes: %[4]s
+  resolvers: %[5]s
+load: [{fill: %[6]s}]
+`, seed, warm, pods, prefixes, c.resolvers, c.fill)), c.weight)
+				minute, ten = minute+m/float64(len(seeds)), ten+s/float64(len(seeds))
+			}
 			t.Logf("off by %.1f points over a minute, and by %.1f over ten seconds", minute, ten)
 			if minute > c.minute || ten > c.ten {
 				t.Errorf("want at most %.0f and %.0f", c.minute, c.ten)

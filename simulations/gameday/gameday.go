@@ -1,5 +1,6 @@
 // Package gameday runs a drill against a real fleet, in real time. It does only what an operator
-// may do at any time, which is to drain regions, and sees what comes of it by requests of its own.
+// may do at any time, which is to drain regions and to weigh them, and sees what comes of it by what
+// directors answer and by requests of its own.
 package gameday
 
 import (
@@ -18,14 +19,38 @@ import (
 // Load is what a region has in flight and in line, and its slots.
 type Load struct{ Load, Slots float64 }
 
+// Order is an operator's word on a region.
+type Order struct {
+	Do     simulations.Do // Drain or Weight
+	Region regions.ID
+	Share  regions.Permille // of a weight
+}
+
+// String is the order as people say it.
+func (o Order) String() string {
+	if o.Do == simulations.Weight {
+		return fmt.Sprintf("weight %s %g%%", o.Region, float64(o.Share)/10)
+	}
+	return fmt.Sprintf("%s %s", o.Do, o.Region)
+}
+
+// Sight is what is seen of a fleet.
+type Sight struct {
+	Loads map[regions.ID]Load
+	// Sent is which part of all people directors send to each region by now.
+	Sent map[regions.ID]float64
+	// Holds are the orders of the day that hold: anybody can end them.
+	Holds []Order
+}
+
 // Fleet is what is drilled.
 type Fleet interface {
-	// Drain orders a region's drain, which ends by itself after a time, whatever becomes of
-	// who ordered it. A region that somebody else drains is refused.
-	Drain(ctx context.Context, region regions.ID, ends time.Duration) error
-	// Undrain ends it, if it has not ended.
-	Undrain(ctx context.Context, region regions.ID) error
-	Loads(ctx context.Context) (map[regions.ID]Load, error)
+	// Order gives an order, which ends by itself after a time, whatever becomes of who gave it.
+	// Where somebody else's of the kind holds, it is refused.
+	Order(ctx context.Context, o Order, ends time.Duration) error
+	// Lift ends it, if it has not ended.
+	Lift(ctx context.Context, o Order) error
+	Look(ctx context.Context) (Sight, error)
 }
 
 // Answer is what came of a request.
@@ -57,6 +82,9 @@ const (
 	besides = 100
 	// slack is how much longer an order holds than it is to: its end is ordered, too.
 	slack = time.Minute
+	// takes is how long an order may have no effect on what directors answer: they hear of it within a
+	// second, and plan each second.
+	takes = 15 * time.Second
 	// restoring bounds the calls that put all back.
 	restoring = 30 * time.Second
 )
@@ -64,12 +92,26 @@ const (
 // ErrAborted ends a day on which too much failed.
 var ErrAborted = errors.New("too many requests failed: all is put back")
 
+// ErrStopped ends a day of which somebody has ended an order.
+var ErrStopped = errors.New("somebody else has ended it: all is put back")
+
+// errNoEffect ends a day of which an order changes nothing.
+var errNoEffect = errors.New("it has no effect")
+
 // Can says what of a drill can't be done to a real fleet.
 func Can(d *simulations.Drill) error {
 	var errs []error
 	for i, f := range d.Timeline {
-		if f.Do != simulations.Drain {
-			errs = append(errs, fmt.Errorf("timeline[%d]: %s would strike real clients: only drains are done to a real fleet", i, f.Do))
+		if f.Do != simulations.Drain && f.Do != simulations.Weight {
+			errs = append(errs, fmt.Errorf("timeline[%d]: %s would strike real clients: only drains and weights are done to a real fleet", i, f.Do))
+		}
+		if f.Do == simulations.Weight && f.Share >= regions.Whole {
+			errs = append(errs, fmt.Errorf("timeline[%d]: a weight of 100%% changes nothing", i))
+		}
+		for j, g := range d.Timeline[:i] {
+			if f.Do == g.Do && f.Region == g.Region && f.At < g.At+lasts(d, &g) && g.At < f.At+lasts(d, &f) {
+				errs = append(errs, fmt.Errorf("timeline[%d]: %s of %s begins before that of timeline[%d] has ended", i, f.Do, f.Region, j))
+			}
 		}
 	}
 	if len(d.Timeline) == 0 {
@@ -78,20 +120,26 @@ func Can(d *simulations.Drill) error {
 	return errors.Join(errs...)
 }
 
+// lasts is how long a fault does.
+func lasts(d *simulations.Drill, f *simulations.Fault) time.Duration {
+	return cmp.Or(f.For, d.For-f.At)
+}
+
 // step is an order's beginning or end.
 type step struct {
-	at     time.Duration
-	region regions.ID
-	ends   time.Duration // of its drain; 0 undrains it
+	at time.Duration
+	Order
+	ends time.Duration // after which the order ends by itself; 0 ends it
 }
 
 func steps(d *simulations.Drill) []step {
 	var out []step
-	for _, f := range d.Timeline {
-		last := cmp.Or(f.For, d.For-f.At)
-		out = append(out, step{f.At, f.Region, last + slack})
+	for i := range d.Timeline {
+		f := &d.Timeline[i]
+		o, last := Order{f.Do, f.Region, f.Share}, lasts(d, f)
+		out = append(out, step{f.At, o, last + slack})
 		if f.At+last < d.For { // what lasts to the end is put back with all else
-			out = append(out, step{f.At + last, f.Region, 0})
+			out = append(out, step{f.At + last, o, 0})
 		}
 	}
 	slices.SortStableFunc(out, func(a, b step) int { return cmp.Compare(a.at, b.at) })
@@ -101,28 +149,46 @@ func steps(d *simulations.Drill) []step {
 // day is one that is under way.
 type day struct {
 	Options
-	began   time.Time
-	record  *simulations.Recorder
-	index   map[regions.ID]int
-	drained map[regions.ID]bool
-	failed  []bool // of the last requests
+	began  time.Time
+	record *simulations.Recorder
+	index  map[regions.ID]int
+	orders map[Order]*effect // those that hold
+	sent   map[regions.ID]float64
+	failed []bool // of the last requests
+}
+
+// effect is what came of an order.
+type effect struct {
+	given  time.Duration
+	before float64 // which part of all people was sent to the region
+	shown  bool
 }
 
 // Run runs the drill until its end, until ctx ends or until too much fails, and puts all back.
-// What was measured until then is the result, also beside an error.
+// What was measured until then is the result, also beside an error; but nothing has held then.
 func Run(ctx context.Context, o Options) (*simulations.Result, error) {
 	if err := Can(o.Drill); err != nil {
 		return nil, err
 	}
-	d := &day{Options: o, began: time.Now(), index: map[regions.ID]int{}, drained: map[regions.ID]bool{}}
+	d := &day{Options: o, began: time.Now(), index: map[regions.ID]int{}, orders: map[Order]*effect{}}
 	var ids []regions.ID
 	for i, r := range o.Drill.World.Regions {
 		ids, d.index[r.Name] = append(ids, r.Name), i
 	}
 	d.record = simulations.NewRecorder(o.Drill, ids)
-	err := d.run(ctx)
+	err := d.look(ctx) // how it is before anything is done
+	if err == nil {
+		err = d.run(ctx)
+	}
+	cut, ended := err != nil, d.now()
 	err = errors.Join(err, d.restore(ctx))
-	return d.record.Result("rhumb", true), err
+	result := d.record.Result("rhumb", true)
+	for i := range result.Checks {
+		if c := &result.Checks[i]; cut && c.Held { // what was to hold for longer is not known to
+			c.Held, c.Note = false, fmt.Sprintf("the drill ended after %s", ended.Round(time.Second))
+		}
+	}
+	return result, err
 }
 
 // now is the time since it began.
@@ -172,7 +238,9 @@ func (d *day) run(until context.Context) (err error) {
 				next.Reset(max(0, todo[0].at-d.now()))
 			}
 		case <-look.C:
-			d.look(ctx)
+			if err := d.look(ctx); err != nil {
+				return err
+			}
 		case <-ask.C:
 			select {
 			case room <- struct{}{}:
@@ -191,22 +259,27 @@ func (d *day) run(until context.Context) (err error) {
 
 // do gives an order, or ends it.
 func (d *day) do(ctx context.Context, s step) (err error) {
-	what := "drain"
+	what := s.String()
 	if s.ends > 0 {
-		err = d.Fleet.Drain(ctx, s.region, s.ends)
-		d.drained[s.region] = true
+		d.orders[s.Order] = &effect{given: d.now(), before: d.sent[s.Region]}
+		err = d.Fleet.Order(ctx, s.Order, s.ends)
 	} else {
-		what = "undrain"
-		if err = d.Fleet.Undrain(ctx, s.region); err == nil {
-			delete(d.drained, s.region)
+		what = "end of " + what
+		if err = d.Fleet.Lift(ctx, s.Order); err == nil {
+			delete(d.orders, s.Order)
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%s %s: %w", what, s.region, err)
+		return fmt.Errorf("%s: %w", what, err)
 	}
-	d.record.Event(d.now(), "%s %s", what, s.region)
-	d.Say(fmt.Sprintf("%s %s", what, s.region))
+	d.tell("%s", what)
 	return nil
+}
+
+// tell says what happens, and keeps it with the result.
+func (d *day) tell(format string, args ...any) {
+	d.record.Event(d.now(), format, args...)
+	d.Say(fmt.Sprintf(format, args...))
 }
 
 // restore ends what is still ordered, also when its caller has been told to stop.
@@ -214,25 +287,52 @@ func (d *day) restore(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoring)
 	defer cancel()
 	var errs []error
-	for id := range d.drained {
-		if err := d.Fleet.Undrain(ctx, id); err != nil {
-			errs = append(errs, fmt.Errorf("%s is still drained, and will be until its order ends by itself: %w", id, err))
+	for o := range d.orders {
+		if err := d.Fleet.Lift(ctx, o); err != nil {
+			errs = append(errs, fmt.Errorf("%s still holds, and will until it ends by itself: %w", o, err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// look samples the regions' loads.
-func (d *day) look(ctx context.Context) {
-	all, err := d.Fleet.Loads(ctx)
+// look samples the regions' loads, and sees what became of the orders.
+func (d *day) look(ctx context.Context) error {
+	seen, err := d.Fleet.Look(ctx)
 	if err != nil {
-		return // the drill's bounds on loads will say that nobody measured
+		if d.sent == nil {
+			return fmt.Errorf("before anything is done: %w", err)
+		}
+		return nil // the drill's bounds on loads will say that nobody measured
 	}
-	for id, x := range all {
+	for id, x := range seen.Loads {
 		if i, ok := d.index[id]; ok {
 			d.record.Load(d.now(), i, x.Load, x.Slots)
 		}
 	}
+	d.sent = seen.Sent
+	for o, e := range d.orders {
+		if !slices.Contains(seen.Holds, o) {
+			return fmt.Errorf("%s: %w", o, ErrStopped)
+		}
+		if err := d.effect(o, e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// effect looks whether directors answer by an order. One on a region to which they sent nobody has none.
+func (d *day) effect(o Order, e *effect) error {
+	now := d.sent[o.Region]
+	switch {
+	case e.shown || e.before == 0:
+	case now == 0, o.Do == simulations.Weight && now < e.before:
+		e.shown = true
+		d.tell("%s: directors send %.0f %% of all people there, %.0f %% before", o, 100*now, 100*e.before)
+	case d.now()-e.given > takes:
+		return fmt.Errorf("%s: %w: after %s directors still send %.0f %% of all people there", o, errNoEffect, takes, 100*now)
+	}
+	return nil
 }
 
 func (d *day) count(a asked) {

@@ -23,31 +23,45 @@ type fleet struct {
 	t      *testing.T
 	began  time.Time
 	said   []string
+	holds  []Order
 	down   atomic.Bool
 	strict bool
+	deaf   bool          // orders change nothing
+	others time.Duration // when somebody else ends all orders; 0 is never
 }
 
-func (f *fleet) note(what string, r regions.ID) {
-	f.said = append(f.said, time.Since(f.began).Round(time.Second).String()+" "+what+" "+string(r))
+func (f *fleet) note(what string, o Order) {
+	f.said = append(f.said, time.Since(f.began).Round(time.Second).String()+" "+what+o.String())
 }
 
-func (f *fleet) Drain(_ context.Context, r regions.ID, ends time.Duration) error {
+func (f *fleet) Order(_ context.Context, o Order, ends time.Duration) error {
 	if ends < time.Minute {
 		f.t.Errorf("the order ends after %s", ends)
 	}
-	f.note("drain", r)
+	f.note("", o)
+	f.holds = append(f.holds, o)
 	f.down.Store(true)
 	return nil
 }
 
-func (f *fleet) Undrain(ctx context.Context, r regions.ID) error {
-	f.note("undrain", r)
+func (f *fleet) Lift(ctx context.Context, o Order) error {
+	f.note("end ", o)
+	f.holds = slices.DeleteFunc(f.holds, func(x Order) bool { return x == o })
 	f.down.Store(false)
 	return ctx.Err()
 }
 
-func (f *fleet) Loads(context.Context) (map[regions.ID]Load, error) {
-	return map[regions.ID]Load{"eu": {4, 8}}, nil
+func (f *fleet) Look(context.Context) (Sight, error) {
+	if f.others > 0 && time.Since(f.began) > f.others {
+		f.holds = nil
+	}
+	s := Sight{Loads: map[regions.ID]Load{"eu": {4, 8}}, Sent: map[regions.ID]float64{"eu": 0.6, "us": 0.4}, Holds: slices.Clone(f.holds)}
+	for _, o := range f.holds {
+		if !f.deaf {
+			s.Sent[o.Region] *= float64(o.Share) / 1000 // 0 of a drain
+		}
+	}
+	return s, nil
 }
 
 func (f *fleet) ask(ctx context.Context) Answer {
@@ -66,23 +80,24 @@ const text = `
 for: 90s
 warm: 5s
 world: {regions: [{name: eu, at: aws/eu-west-1}, {name: us, at: aws/us-east-1}]}
-timeline: [{at: 20s, do: drain, region: us, for: 30s}]
+timeline: [{at: 10s, do: weight, region: eu, share: 50%}, {at: 20s, do: drain, region: us, for: 30s}]
 want: [{errors: 0, overshoot: <=100%, ttft_p99: <1s}]
 `
 
 func TestRun(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		strict  bool
+		fleet   *fleet
 		stop    time.Duration // somebody interrupts it
 		said    []string
 		err     error
-		held    bool
 		atLeast int // requests
 	}{
-		{"all is well", false, 0, []string{"20s drain us", "50s undrain us"}, nil, true, 400},
-		{"requests fail", true, 0, []string{"20s drain us", "21s undrain us"}, ErrAborted, false, 90},
-		{"interrupted", false, 30 * time.Second, []string{"20s drain us", "30s undrain us"}, context.Canceled, true, 140},
+		{"all is well", &fleet{}, 0, []string{"10s weight eu 50%", "20s drain us", "50s end drain us", "1m30s end weight eu 50%"}, nil, 400},
+		{"requests fail", &fleet{strict: true}, 0, []string{"10s weight eu 50%", "11s end weight eu 50%"}, ErrAborted, 45},
+		{"interrupted", &fleet{}, 15 * time.Second, []string{"10s weight eu 50%", "15s end weight eu 50%"}, context.Canceled, 65},
+		{"somebody else ends it", &fleet{others: 12 * time.Second}, 0, []string{"10s weight eu 50%", "13s end weight eu 50%"}, ErrStopped, 55},
+		{"nobody heeds it", &fleet{deaf: true}, 0, []string{"10s weight eu 50%", "20s drain us", "26s end drain us", "26s end weight eu 50%"}, errNoEffect, 120},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -95,15 +110,18 @@ func TestRun(t *testing.T) {
 				if c.stop > 0 {
 					time.AfterFunc(c.stop, cancel)
 				}
-				f := &fleet{t: t, began: time.Now(), strict: c.strict}
+				f := c.fleet
+				f.t, f.began = t, time.Now()
 				result, err := Run(ctx, Options{Drill: d, Fleet: f, Ask: f.ask, Every: 200 * time.Millisecond, Abort: 0.2, Say: func(string) {}})
 				if !errors.Is(err, c.err) || err == nil != (c.err == nil) {
 					t.Errorf("error %v, want %v", err, c.err)
 				}
+				slices.Sort(f.said) // what is put back at the end is in no order
+				slices.Sort(c.said)
 				if !slices.Equal(f.said, c.said) {
 					t.Errorf("ordered %q, want %q", f.said, c.said)
 				}
-				if result.Held() != c.held || result.Requests < c.atLeast {
+				if result.Held() != (c.err == nil) || result.Requests < c.atLeast { // a day that was cut short proves nothing
 					t.Errorf("%d requests, held: %v", result.Requests, result.Checks)
 				}
 			})
@@ -111,12 +129,19 @@ func TestRun(t *testing.T) {
 	}
 }
 
-func TestOnlyDrains(t *testing.T) {
-	d, err := simulations.Parse("x", []byte(strings.Replace(text, "do: drain", "do: lose-region", 1)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Run(t.Context(), Options{Drill: d}); err == nil || !strings.Contains(err.Error(), "timeline[0]: lose-region would strike real clients") {
-		t.Error(err)
+// TestCan: what strikes clients is not done, nor what would end another step.
+func TestCan(t *testing.T) {
+	for old, c := range map[string]struct{ with, want string }{
+		"do: drain":             {"do: lose-region", "timeline[1]: lose-region would strike real clients"},
+		"share: 50%":            {"share: 100%", "timeline[0]: a weight of 100% changes nothing"},
+		"do: drain, region: us": {"do: weight, share: 10%, region: eu", "timeline[1]: weight of eu begins before that of timeline[0] has ended"},
+	} {
+		d, err := simulations.Parse("x", []byte(strings.Replace(text, old, c.with, 1)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Run(t.Context(), Options{Drill: d}); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%v, want %q", err, c.want)
+		}
 	}
 }

@@ -41,8 +41,8 @@ func TestDraw(t *testing.T) {
 			t.Errorf("seed %d: its file is of another drill, or it is another when drawn again: %v", seed, err)
 		}
 	}
-	if len(kinds) != len(simulations.Faults) {
-		t.Errorf("%d kinds of faults of %d: %v", len(kinds), len(simulations.Faults), kinds)
+	if want := len(simulations.Faults) - 1; len(kinds) != want || kinds[simulations.Freeze] {
+		t.Errorf("%d kinds of faults, want the %d that are no freeze: %v", len(kinds), want, kinds)
 	}
 }
 

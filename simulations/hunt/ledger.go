@@ -82,7 +82,7 @@ func (s *spills) spilled(x engine.Spill) func() {
 		s.fail(Spilled, "%s sends a request for %s on to %s, which had been sent on to it", x.Agent, x.Model, x.To)
 	}
 	key := path{x.Process, x.To, x.Model}
-	standing := s.standing(key)
+	standing := s.standing(key, x.Counted)
 	s.change(key, 1)
 	if n := regions.Slots(s.out[key] - standing); !x.Must && n > x.Budget {
 		s.fail(Spilled, "%s has %d thousandths of slots of %s in %s beside %d before, of %d that its row gives", x.Agent, n, x.Model, x.To, standing, x.Budget)
@@ -90,11 +90,10 @@ func (s *spills) spilled(x engine.Spill) func() {
 	return func() { s.change(key, -1) }
 }
 
-// Of what has been in another region a row knows the mean of some time between these ago,
-// its own age included.
+// Of what has been in another region a row knows, when it comes, the mean of some time between these ago.
 const (
 	unseen = time.Second
-	seen   = 6 * time.Second
+	seen   = 4 * time.Second
 )
 
 // level is how many sequences there are on a path from a moment on.
@@ -108,16 +107,16 @@ func (s *spills) change(key path, by int) {
 	s.levels[key] = append(s.levels[key], level{s.world.Now(), s.out[key]})
 }
 
-// standing is the most that has been on a path of what a row may know.
-func (s *spills) standing(key path) int {
-	all, now := s.levels[key], s.world.Now()
-	for len(all) > 1 && now-all[1].from >= seen {
+// standing is the most that has been on a path of what a row may know that came then.
+func (s *spills) standing(key path, came time.Duration) int {
+	all := s.levels[key]
+	for len(all) > 1 && came-all[1].from >= seen {
 		all = all[1:]
 	}
 	s.levels[key] = all
 	most := 0
 	for _, x := range all {
-		if now-x.from >= unseen {
+		if came-x.from >= unseen {
 			most = max(most, x.n)
 		}
 	}

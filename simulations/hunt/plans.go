@@ -69,11 +69,16 @@ func shuffled(in director.Inputs, ahead time.Duration) director.Inputs {
 	for i := range in.Control.Known {
 		in.Control.Known[i].Listed = in.Control.Known[i].Listed.Add(ahead)
 	}
+	in.Control.Short = slices.Clone(in.Control.Short)
+	for i := range in.Control.Short {
+		in.Control.Short[i].Needed = in.Control.Short[i].Needed.Add(ahead)
+	}
 	return in
 }
 
 // fair wants no region to be given more than it can do while another has room, now as well as by the
-// plan: who is full now gets few new clients until that is worked off.
+// plan: who is full now gets few new clients until that is worked off. The room of a region that an
+// operator weighs is not for others' clients.
 func (p *plans) fair(x engine.Planning) {
 	for _, m := range x.Table.Models() {
 		supply := x.Table.Services[m].Supply
@@ -91,7 +96,7 @@ func (p *plans) fair(x engine.Planning) {
 			case s.Tier != best:
 			case min(s.Planned-s.Capacity, s.Given) > full:
 				full, which = min(s.Planned-s.Capacity, s.Given), x.Table.Regions[i].ID
-			default:
+			case x.Table.Orders.Weighed(x.Table.Regions[i].ID) == nil:
 				room = max(room, s.Capacity-max(s.Planned, s.Load))
 			}
 		}

@@ -11,10 +11,12 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
-// timeline draws faults of all kinds, which overlap and all end within [trouble].
+// timeline draws faults of all kinds, which overlap and all end within [trouble]. None is a freeze: then
+// plans are not to follow the load, which is what most invariants are about.
 func (g *drawing) timeline() error {
+	kinds := slices.DeleteFunc(slices.Clone(simulations.Faults), func(t simulations.Takes) bool { return t.Do == simulations.Freeze })
 	for range g.IntN(9) {
-		f, ok, err := g.fault(simulations.Faults[g.IntN(len(simulations.Faults))])
+		f, ok, err := g.fault(kinds[g.IntN(len(kinds))])
 		if err != nil {
 			return err
 		}

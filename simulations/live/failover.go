@@ -29,7 +29,7 @@ func (w *World) loss(strike func() error) func(context.Context) ([]client.Measur
 		if err := errors.Join(w.Ready(ctx), w.home(ctx), client.OutOfStep(ctx)); err != nil {
 			return nil, err
 		}
-		all, err := w.client.Failover(ctx, strike)
+		all, err := w.client.Failover(ctx, strike, client.Heir)
 		return all, errors.Join(err, w.Heal(ctx))
 	}
 }

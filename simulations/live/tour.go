@@ -179,7 +179,7 @@ func (w *World) busiest(ctx context.Context, r int) (pod, inFlight int, err erro
 
 // lost strikes and says how long new answers named the victim, then heals.
 func (w *World) lost(ctx context.Context, strike func() error) (string, error) {
-	took, err := w.client.Failover(ctx, strike)
+	took, err := w.client.Failover(ctx, strike, client.Heir)
 	if err != nil {
 		return "", err
 	}

@@ -55,6 +55,8 @@ timeline:
   - {at: 1s, do: preempt, region: eu, grace: 5s}
   - {at: 1s, do: rollout, region: eu, every: 5s}
   - {at: 1s, do: drain, region: eu}
+  - {at: 1s, do: weight, region: eu, share: 50%}
+  - {at: 1s, do: freeze, for: 1s}
   - {at: 1s, do: scale, region: eu, model: llama, to: 0}
   - {at: 1s, do: surge, by: 3, near: FR, model: llama}
   - {at: 1s, do: partition, director: ns1, to: us}

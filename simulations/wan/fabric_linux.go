@@ -45,7 +45,7 @@ func (w *WAN) found(ctx context.Context, i int) error {
 	var tun *os.File
 	space, err := newSpace(func() (err error) {
 		if tun, err = openTUN(); err == nil {
-			err = furnish(ctx, w.sites[i])
+			err = furnish(ctx, w.sites, i)
 		}
 		return err
 	})

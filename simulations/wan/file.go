@@ -3,6 +3,7 @@ package wan
 import (
 	"fmt"
 	"math"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -27,6 +28,8 @@ type FileSite struct {
 	Name string `mapstructure:"name"`
 	// At is "latitude,longitude" in degrees, or the place's name in the matrix.
 	At string `mapstructure:"at"`
+	// Networks are more of the site's own, like 133.242.0.0/16.
+	Networks []string `mapstructure:"networks"`
 }
 
 // FileLink is an [Override] of a [File].
@@ -84,6 +87,14 @@ func (f File) matrix(dir string) (Matrix, error) {
 
 func (s FileSite) place(fail Fail) Place {
 	p := Place{Name: s.Name}
+	for i, text := range s.Networks {
+		n, err := netip.ParsePrefix(text)
+		if err != nil {
+			fail(fmt.Sprintf("networks[%d]", i), fmt.Sprintf("%q is no network", text), "write one like 133.242.0.0/16")
+			continue
+		}
+		p.Networks = append(p.Networks, n)
+	}
 	lat, lon, two := strings.Cut(s.At, ",")
 	if !two {
 		p.Code = s.At

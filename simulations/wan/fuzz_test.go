@@ -30,7 +30,7 @@ func FuzzDestination(f *testing.F) {
 		f.Add(packetTo(netip.MustParseAddr(a)))
 	}
 	f.Fuzz(func(t *testing.T, packet []byte) {
-		i, ok := destination(packet)
+		i, ok := new(WAN).destination(packet)
 		if !ok {
 			return
 		}

@@ -41,6 +41,8 @@ type Place struct {
 	Code string
 	// At is where it is; nil if only the matrix knows how far it is from others.
 	At *regions.Location
+	// Networks are the site's besides those that all sites have.
+	Networks []netip.Prefix
 }
 
 // Override changes the links between two sites, or only those that go From To.
@@ -67,6 +69,8 @@ type Site struct {
 	Name string       `json:"name"`
 	Net4 netip.Prefix `json:"net4"`
 	Net6 netip.Prefix `json:"net6"`
+	// Networks are more of its own: addresses of the world's, which a geographic database knows.
+	Networks []netip.Prefix `json:"networks,omitempty"`
 	// Namespace is the path of its network namespace, while the WAN runs; nsenter(1)
 	// takes it.
 	Namespace string `json:"namespace"`
@@ -97,21 +101,6 @@ func siteAt(i int, name string) Site {
 	b4, b6 := all4.Addr().As4(), all6.Addr().As16()
 	b4[2], b6[7] = byte(i+1), byte(i+1)
 	return Site{Name: name, Net4: netip.PrefixFrom(netip.AddrFrom4(b4), 24), Net6: netip.PrefixFrom(netip.AddrFrom16(b6), 64)}
-}
-
-// destination is the index of the site that an IP packet is for; false for any other
-// place, and for what is no packet.
-func destination(packet []byte) (int, bool) {
-	const head4, head6 = 20, 40
-	switch {
-	case len(packet) >= head4 && packet[0]>>4 == 4:
-		to := netip.AddrFrom4([4]byte(packet[16:20]))
-		return int(packet[18]) - 1, all4.Contains(to) && packet[18] > 0
-	case len(packet) >= head6 && packet[0]>>4 == 6:
-		to := netip.AddrFrom16([16]byte(packet[24:40]))
-		return int(packet[31]) - 1, all6.Contains(to) && packet[30] == 0 && packet[31] > 0
-	}
-	return 0, false
 }
 
 // shapes are those of all links by index of from and to, as the options say.
@@ -173,7 +162,7 @@ func (o Options) index() (map[string]int, error) {
 		}
 		index[s.Name] = i
 	}
-	return index, nil
+	return index, o.checkNetworks()
 }
 
 // delay is one way between two places: half of what was measured there and back, else

@@ -45,6 +45,12 @@ func open(t testing.TB, all link.Change, links ...Override) *WAN {
 	if all.Delay == nil {
 		o.All.Delay = ptr(time.Duration(0))
 	}
+	return openWith(t, o)
+}
+
+// openWith runs a WAN while the test does.
+func openWith(t testing.TB, o Options) *WAN {
+	t.Helper()
 	w, err := Open(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)

@@ -103,9 +103,10 @@ func openTUN() (*os.File, error) {
 const sendQueue = 4000
 
 // furnish gives the namespace that the thread is in its addresses and routes. All of a
-// site's two networks are local to it (a route of type local), so that each of its
+// site's networks are local to it (a route of type local), so that each of its
 // daemons can have an address of its own; the other sites are behind the device.
-func furnish(ctx context.Context, s Site) error {
+func furnish(ctx context.Context, sites []Site, i int) error {
+	s := sites[i]
 	orders := []string{
 		"link set lo up",
 		fmt.Sprintf("link set %s mtu %d txqueuelen %d addrgenmode none", device, mtu, sendQueue),
@@ -114,6 +115,15 @@ func furnish(ctx context.Context, s Site) error {
 		fmt.Sprintf("addr add %s/%d dev %s nodad", s.Addr6(), all6.Bits(), device),
 		fmt.Sprintf("route add local %s dev lo", s.Net4),
 		fmt.Sprintf("route add local %s dev lo", s.Net6),
+	}
+	for j, other := range sites {
+		for _, n := range other.Networks {
+			if j == i {
+				orders = append(orders, fmt.Sprintf("route add local %s dev lo", n))
+			} else {
+				orders = append(orders, fmt.Sprintf("route add %s dev %s", n, device))
+			}
+		}
 	}
 	cmd := exec.CommandContext(ctx, "ip", "-batch", "-") // it starts on this thread, hence here
 	cmd.Stdin = strings.NewReader(strings.Join(orders, "\n") + "\n")

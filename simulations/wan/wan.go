@@ -29,6 +29,7 @@ type WAN struct {
 	log      *slog.Logger
 	sites    []Site
 	index    map[string]int
+	owners   []int // the sites that have further networks
 	asOpened [][]link.Shape
 	began    time.Time
 	fabric   fabric
@@ -68,7 +69,11 @@ func newWAN(o Options) (*WAN, error) {
 	w := &WAN{log: o.Logger, index: make(map[string]int), asOpened: shapes, began: time.Now()}
 	for i, p := range o.Sites {
 		w.index[p.Name] = i
-		w.sites = append(w.sites, siteAt(i, p.Name))
+		site := siteAt(i, p.Name)
+		if site.Networks = p.Networks; len(p.Networks) > 0 {
+			w.owners = append(w.owners, i)
+		}
+		w.sites = append(w.sites, site)
 		row := make([]*link.Link, len(o.Sites))
 		for j, to := range o.Sites {
 			if i != j {
@@ -105,7 +110,7 @@ const (
 // takeLocked takes a packet from a site. It reports whether it arrives before until,
 // which is then its arrival: whoever delivers must be told.
 func (w *WAN) takeLocked(from int, packet []byte, now time.Duration) (earlier bool) {
-	to, ok := destination(packet)
+	to, ok := w.destination(packet)
 	if !ok || to >= len(w.sites) || to == from {
 		return false // multicast, or an address of nobody
 	}

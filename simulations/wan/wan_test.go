@@ -54,6 +54,9 @@ func TestShapes(t *testing.T) {
 	}
 }
 
+// world is a site's one further network.
+func world(n string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(n)} }
+
 func TestOptionsRefused(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -66,6 +69,11 @@ func TestOptionsRefused(t *testing.T) {
 		{"no place", func(o *Options) { o.Matrix = nil }, "us-east to moon: how far?"},
 		{"no such site", func(o *Options) { o.Links = []Override{{From: "us-east", To: "mars"}} }, `there is no site "mars"`},
 		{"to itself", func(o *Options) { o.Links = []Override{{From: "moon", To: "moon"}} }, "moon has no link to itself"},
+		{"a network of two", func(o *Options) {
+			o.Sites[0].Networks, o.Sites[2].Networks = world("133.242.7.0/24"), world("133.242.0.0/16")
+		}, "133.242.0.0/16 overlaps 133.242.7.0/24"},
+		{"a network with more", func(o *Options) { o.Sites[0].Networks = world("133.242.7.9/16") }, "nothing after its prefix"},
+		{"a network of sites", func(o *Options) { o.Sites[0].Networks = world("198.0.0.0/8") }, "is not the world's"},
 		{"a shape", func(o *Options) { o.All.Delay = ptr(-ms) }, "delay -1ms: want 0s to"},
 	}
 	for _, test := range tests {
@@ -126,10 +134,21 @@ func packetTo(to netip.Addr) []byte {
 }
 
 func TestDestination(t *testing.T) {
+	o := three()
+	o.Sites[1].Networks = []netip.Prefix{netip.MustParsePrefix("133.242.0.0/16"), netip.MustParsePrefix("2001:db8:7::/48")}
+	w, err := newWAN(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, a := range []string{"133.242.7.9", "2001:db8:7::9"} {
+		if got, ok := w.destination(packetTo(netip.MustParseAddr(a))); !ok || got != 1 {
+			t.Errorf("%s is of site %d, %v", a, got, ok)
+		}
+	}
 	for i := range MaxSites {
 		s := siteAt(i, "x")
 		for _, a := range []netip.Addr{s.Addr4(), s.Addr6(), s.Host4(254), s.Host6(255)} {
-			if got, ok := destination(packetTo(a)); !ok || got != i {
+			if got, ok := w.destination(packetTo(a)); !ok || got != i {
 				t.Fatalf("%v is of site %d, got %d %v", a, i, got, ok)
 			}
 		}
@@ -138,12 +157,12 @@ func TestDestination(t *testing.T) {
 		}
 	}
 	for _, a := range []string{"198.18.0.1", "198.19.1.1", "10.0.0.1", "ff02::2", "2001:2:0:0::1", "2001:2:0:100::1", "2001:db8::1"} {
-		if got, ok := destination(packetTo(netip.MustParseAddr(a))); ok {
+		if got, ok := w.destination(packetTo(netip.MustParseAddr(a))); ok {
 			t.Errorf("%s is of site %d", a, got)
 		}
 	}
 	for _, b := range [][]byte{nil, {0x45}, make([]byte, 60), packetTo(netip.MustParseAddr("198.18.1.1"))[:19], packetTo(netip.MustParseAddr("2001:2:0:1::1"))[:39]} {
-		if got, ok := destination(b); ok {
+		if got, ok := w.destination(b); ok {
 			t.Errorf("%v is for site %d", b, got)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 )
 
@@ -54,5 +55,11 @@ func (x loss) measure(ctx context.Context, w *World) ([]client.Measurement, erro
 	}
 	c := client.New(w.opts.Layout)
 	defer c.Close()
-	return c.Failover(ctx, func() error { return x.strike(w) })
+	heirs := []regions.ID{client.Heir}
+	if x.storm {
+		// As soon as the members measure it, all regions are equally far from each other, so
+		// that either of the two others is next.
+		heirs = append(heirs, "ap-northeast")
+	}
+	return c.Failover(ctx, func() error { return x.strike(w) }, heirs...)
 }

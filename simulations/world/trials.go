@@ -22,7 +22,7 @@ var endless = client.Question{Model: "llama", Tokens: 5000, From: client.Homes[0
 // nearest, by DNS and redirect, at both directors, and completions come whole from
 // there.
 func (t *tour) moved(ctx context.Context, strike func() error) (string, error) {
-	took, err := t.client.Failover(ctx, strike)
+	took, err := t.client.Failover(ctx, strike, client.Heir)
 	if err != nil {
 		return "", err
 	}

@@ -18,7 +18,7 @@ func (c *checker) agent(a *Agent) {
 		c.fail("agent.region", fmt.Sprintf("%q is not a region's name", a.Region), "write a lower-case DNS label, like eu-west")
 	}
 	if !c.doc.Has("agent.location") {
-		c.fail("agent.location", "is missing", "write where the region is, like {lat: 50.11, lon: 8.68}")
+		c.fail("agent.location", "is missing", "write where the region is, like aws/us-east-1 or {lat: 50.11, lon: 8.68}")
 	} else {
 		c.location("agent.location", a.Location.Lat, a.Location.Lon)
 	}
@@ -119,6 +119,9 @@ func (c *checker) generation(at string, m *Model) {
 		if x.value != "" {
 			c.oneOf(at+x.key, x.value, "on", "off")
 		}
+	}
+	if m.QueueWait != 0 {
+		between(c, at+".queue_wait", m.QueueWait, time.Millisecond, time.Hour)
 	}
 	if m.Resume == "on" && m.Profile == "" {
 		c.fail(at+".resume", "has no effect without a profile", "write a profile beside it, one of "+strings.Join(resume.Names(), ", "))

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
@@ -17,7 +18,9 @@ import (
 )
 
 func (c *checker) director(d *Director) {
-	c.some("director.dns.listen", len(d.DNS.Listen), "list the addresses for DNS, like 192.0.2.1:53")
+	if !c.shadow(d) {
+		c.some("director.dns.listen", len(d.DNS.Listen), "list the addresses for DNS, like 192.0.2.1:53")
+	}
 	c.serveAll("director.dns.listen", d.DNS.Listen)
 	c.serveAll("director.dns.tls", d.DNS.TLS)
 	if len(d.DNS.TLS) > 0 && d.Redirect.TLS.CertFile == "" {
@@ -51,6 +54,50 @@ func (c *checker) director(d *Director) {
 	between(c, "director.rollout", d.Rollout, 0, time.Hour)
 	c.file("director.geo.file", &d.Geo.File, optional)
 	c.overrides(d.Geo.Overrides)
+	if d.Geo.File == "" {
+		c.told("the built-in database", nil) // of countries
+	}
+}
+
+// The bounds of director.shadow.every. Within two minutes its 600 questions are five a second, which no
+// name server minds, and what is a day old is no comparison with today.
+const (
+	minShadow = 2 * time.Minute
+	maxShadow = 24 * time.Hour
+)
+
+// shadow checks whether the director answers nobody, and says so.
+func (c *checker) shadow(d *Director) bool {
+	s := &d.Shadow
+	if s.Name == "" && !c.doc.Has("director.shadow") {
+		return false
+	}
+	s.Name = strings.ToLower(strings.TrimSuffix(s.Name, "."))
+	if !isName(s.Name) {
+		c.fail("director.shadow.name", fmt.Sprintf("%q is not a domain name", s.Name), "write what clients ask DNS for today, like chat.example.com")
+	}
+	c.some("director.shadow.servers", len(s.Servers), "list who answers that today, or a resolver that passes client subnets on, like 8.8.8.8:53")
+	for i, at := range s.Servers {
+		if to, err := netip.ParseAddrPort(at); err != nil || to.Port() == 0 {
+			c.fail(index("director.shadow.servers", i), fmt.Sprintf("%q is not an address and a port", at), "write it like 192.0.2.53:53")
+		}
+	}
+	if s.Host != "@" {
+		c.hostLabel("director.shadow.host", s.Host)
+	}
+	between(c, "director.shadow.every", s.Every, minShadow, maxShadow)
+	for i, r := range s.Regions {
+		at := index("director.shadow.regions", i)
+		c.hostLabel(at+".name", r.Name)
+		c.some(at+".addresses", len(r.Addresses), "list what DNS answers for the region today")
+		c.addresses(at+".addresses", r.Addresses)
+	}
+	for path, listen := range map[string][]string{"director.dns.listen": d.DNS.Listen, "director.dns.tls": d.DNS.TLS, "director.redirect.listen": d.Redirect.Listen} {
+		if len(listen) > 0 {
+			c.fail(path, "is set beside director.shadow, by which the director answers nobody", "remove one of them")
+		}
+	}
+	return true
 }
 
 // maxHold is the longest time for which a region that was lost is held.
@@ -135,14 +182,23 @@ func (c *checker) overrides(list []Override) {
 var countryShape = regexp.MustCompile(`^[A-Z]{2}$`)
 
 func (c *checker) place(at string, o Override) {
-	atPoint := c.doc.Has(at+".lat") || c.doc.Has(at+".lon")
+	atPoint, given := c.doc.Has(at+".lat") || c.doc.Has(at+".lon"), 0
+	for _, is := range []bool{atPoint, o.Country != "", o.Location != ""} {
+		if is {
+			given++
+		}
+	}
 	switch {
-	case o.Country != "" && atPoint:
-		c.fail(at+".country", "is given beside lat and lon", "keep the country or the place")
-	case o.Country == "" && !atPoint:
-		c.fail(at, "has no place", "give it a country, or lat and lon")
+	case given > 1:
+		c.fail(at, "has more than one place", "keep one of country, location, and lat and lon")
+	case given == 0:
+		c.fail(at, "has no place", "give it a country, a location like aws/us-east-1, or lat and lon")
 	case o.Country != "" && !countryShape.MatchString(o.Country):
 		c.fail(at+".country", fmt.Sprintf("%q is not a country code", o.Country), "write two capital letters, like DE")
+	case o.Location != "":
+		if _, what, remedy := cloudRegion(o.Location); what != "" {
+			c.fail(at+".location", what, remedy)
+		}
 	case atPoint:
 		c.location(at, o.Lat, o.Lon)
 	}

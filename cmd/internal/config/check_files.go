@@ -46,8 +46,11 @@ func (c *checker) contents() {
 			}
 		}
 		if path := "director.geo.file"; c.readable(path, d.Geo.File) {
-			if _, err := geo.Load(d.Geo.File); err != nil {
+			earth, err := geo.Load(d.Geo.File)
+			if err != nil {
 				c.fail(path, err.Error(), "name a City or Country database in MaxMind's format, or remove the line to use the built-in one")
+			} else {
+				c.told(path, earth.Parts())
 			}
 		}
 	}

@@ -2,12 +2,16 @@ package config
 
 import (
 	"fmt"
+	"iter"
+	"math"
 	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
@@ -235,8 +239,14 @@ func (c *checker) rules(at string, z *Zone, n *ServiceName) {
 			c.fail(index(at+".only", i), err.Error(), "write the region's name as its certificate has it")
 		}
 	}
+	if n.Answers != 0 || c.doc.Has(at+".answers") {
+		between(c, at+".answers", n.Answers, 1, node.MostPlaces)
+	}
 	if n.Policy == "" {
 		return
+	}
+	if n.Answers > 1 {
+		c.fail(at+".answers", fmt.Sprintf("has clients begin with any of %d regions, whatever the policy %q says", n.Answers, n.Policy), "remove it, or the policy")
 	}
 	if err := policy.Check(z.policies(), n.Policy); err != nil {
 		c.fail(at+".policy", err.Error(), "mend zone.policies, or name another one")
@@ -260,6 +270,10 @@ func (c *checker) policies(z *Zone) {
 			kinds[j] = string(k)
 		}
 		c.oneOf(at+".kind", p.Kind, kinds...)
+		own := p.policy()
+		if err := own.Check(); err != nil {
+			c.fail(at+".standby", err.Error(), "see docs/policies.md")
+		}
 		c.some(at+".to", len(p.To), "list regions, or other policies: - {region: eu-west}")
 		for j, to := range p.To {
 			c.choice(index(at+".to", j), p.Kind, to)
@@ -280,7 +294,58 @@ func (c *checker) choice(at, kind string, to Choice) {
 	for i, place := range to.Places {
 		if err := policy.Place(place, c.ownCell); err != nil {
 			c.fail(index(at+".places", i), err.Error(), "write one of those")
+		} else if countryShape.MatchString(place) && !geo.HasCountry(place) {
+			c.fail(index(at+".places", i), fmt.Sprintf("addresses in %s count as unknown, so nobody would be found there", place), "remove it, or give its networks a place in director.geo.overrides and name them here")
 		}
+	}
+}
+
+// places are those that policies name, by the path of each.
+func (z *Zone) places() iter.Seq2[string, string] {
+	return func(yield func(path, place string) bool) {
+		for i, p := range z.Policies {
+			for j, to := range p.To {
+				for k, place := range to.Places {
+					if !yield(index(index(index("zone.policies", i)+".to", j)+".places", k), place) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// stateShape is a part of a country by a code of ISO 3166-2, or by the name that a database has for it.
+var stateShape = regexp.MustCompile(`^[A-Z]{2}-.`)
+
+// states are the parts of countries that policies name.
+func (z *Zone) states() (out []regions.CellID) {
+	for _, place := range z.places() {
+		if stateShape.MatchString(place) {
+			out = append(out, regions.CellID(place))
+		}
+	}
+	return out
+}
+
+// told refuses states that a database does not tell: their clients would silently go elsewhere. Parts are those
+// that it does.
+func (c *checker) told(database string, parts []regions.CellID) {
+	for at, place := range c.cfg.Zone.places() {
+		if !stateShape.MatchString(place) || slices.Contains(parts, regions.CellID(place)) {
+			continue
+		}
+		var its []string
+		for _, part := range parts {
+			if strings.HasPrefix(string(part), place[:3]) {
+				its = append(its, string(part))
+			}
+		}
+		if len(its) == 0 {
+			c.fail(at, fmt.Sprintf("%s does not tell where in %s somebody is, so nobody would be found in %s", database, place[:2], place), "name a City database in director.geo.file, or write the country")
+			continue
+		}
+		c.fail(at, fmt.Sprintf("%s knows nobody in %s", database, place), "write a part of the country that it knows, like "+strings.Join(its[:min(3, len(its))], ", "))
 	}
 }
 
@@ -291,17 +356,22 @@ func (c *checker) ownCell(place string) bool {
 }
 
 func (to Choice) choice() policy.Choice {
-	return policy.Choice{Region: regions.ID(to.Region), Policy: to.Policy, Weight: to.Weight, Bias: to.Bias, Places: to.Places}
+	return policy.Choice{Region: regions.ID(to.Region), Policy: to.Policy, Weight: to.Weight, Bias: to.Bias, Price: regions.Micros(to.Price.Microseconds()), Places: to.Places}
 }
 
 // policies are the zone's.
 func (z *Zone) policies() []policy.Policy {
 	out := make([]policy.Policy, len(z.Policies))
 	for i, p := range z.Policies {
-		out[i] = policy.Policy{Name: p.Name, Kind: policy.Kind(p.Kind)}
-		for _, to := range p.To {
-			out[i].To = append(out[i].To, to.choice())
-		}
+		out[i] = p.policy()
+	}
+	return out
+}
+
+func (p *Policy) policy() policy.Policy {
+	out := policy.Policy{Name: p.Name, Kind: policy.Kind(p.Kind), Standby: int64(math.Round(p.Standby * 1e6))}
+	for _, to := range p.To {
+		out.To = append(out.To, to.choice())
 	}
 	return out
 }

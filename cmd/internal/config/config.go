@@ -92,7 +92,7 @@ type Zone struct {
 	Names  []ServiceName `mapstructure:"names" reload:"live"`
 	// Policies are what names can send their clients by.
 	Policies []Policy      `mapstructure:"policies" reload:"live"`
-	TTL      time.Duration `mapstructure:"ttl" default:"20s" reload:"live"` // of routed answers, 5 s to 60 s
+	TTL      time.Duration `mapstructure:"ttl" default:"20s" reload:"live"` // of routed answers at most, 5 s to 60 s
 	Static   []Record      `mapstructure:"static" reload:"live"`
 	DNSSEC   DNSSEC        `mapstructure:"dnssec" reload:"live"`
 }
@@ -118,7 +118,8 @@ type ServiceName struct {
 	// Policy says where clients go while there is room; by distance without one.
 	Policy string `mapstructure:"policy"`
 	// Only lists the regions that clients are ever sent to; none listed: all.
-	Only []string `mapstructure:"only"`
+	Only    []string `mapstructure:"only"`
+	Answers int      `mapstructure:"answers"` // how many regions A and AAAA records name, 1 to 4; 0 is one
 }
 
 // Policy is a way to choose between regions and other policies.
@@ -126,6 +127,8 @@ type Policy struct {
 	Name string   `mapstructure:"name"`
 	Kind string   `mapstructure:"kind"` // latency, geoproximity, geo, weighted or failover
 	To   []Choice `mapstructure:"to"`
+	// Standby is which part of the clients each choice of a failover gets that waits for others.
+	Standby float64 `mapstructure:"standby"`
 }
 
 // Choice is one of a policy's: a region, or another policy.
@@ -135,6 +138,8 @@ type Choice struct {
 	Weight int      `mapstructure:"weight"` // of the kind weighted
 	Bias   int      `mapstructure:"bias"`   // of geoproximity, in percent
 	Places []string `mapstructure:"places"` // of geo; none listed: everywhere else
+	// Price is how much further away it counts as, of latency and geoproximity.
+	Price time.Duration `mapstructure:"price"`
 }
 
 // Record is a static record of the zone. Name is relative to the zone, "@" is
@@ -159,9 +164,10 @@ type Director struct {
 	Hold time.Duration `mapstructure:"hold" default:"15s" reload:"live"`
 	// Moves is which part of all people a reload may answer otherwise, by any name of the zone.
 	Moves float64 `mapstructure:"moves" default:"0.25" reload:"live"`
-	// Rollout is for how long one director answers by a changed zone before the others do.
+	// Rollout is for how long one director answers by a changed configuration before the others do.
 	Rollout time.Duration `mapstructure:"rollout" default:"30s" reload:"live"`
 	Geo     Geo           `mapstructure:"geo" reload:"live"`
+	Shadow  Shadow        `mapstructure:"shadow"`
 }
 
 // Redirect is the HTTP redirector; without an address there is none.
@@ -186,19 +192,21 @@ type Journal struct {
 	Size Size   `mapstructure:"size" default:"256MiB"`
 }
 
-// Geo says where clients are. An empty File means the built-in country table.
+// Geo says where clients are: by the built-in table without a File, and if Correct by round trips, too.
 type Geo struct {
 	File      string     `mapstructure:"file"`
 	Overrides []Override `mapstructure:"overrides"`
+	Correct   bool       `mapstructure:"correct" default:"true"`
 }
 
-// Override places a client network: in a country, or at Lat and Lon (degrees)
-// when Country is empty.
+// Override places a client network: in a country, where a cloud provider has a region, or at Lat
+// and Lon (degrees).
 type Override struct {
-	CIDR    netip.Prefix `mapstructure:"cidr"`
-	Country string       `mapstructure:"country"` // ISO 3166-1 alpha-2
-	Lat     float64      `mapstructure:"lat"`
-	Lon     float64      `mapstructure:"lon"`
+	CIDR     netip.Prefix `mapstructure:"cidr"`
+	Country  string       `mapstructure:"country"`  // ISO 3166-1 alpha-2
+	Location string       `mapstructure:"location"` // like aws/us-east-1
+	Lat      float64      `mapstructure:"lat"`
+	Lon      float64      `mapstructure:"lon"`
 }
 
 // Agent is what only a region's agent needs.
@@ -234,7 +242,8 @@ type Probe struct {
 	CanaryText string `mapstructure:"canary_text" default:"Hello"`
 }
 
-// Location is a place in degrees, north and east positive.
+// Location is a place in degrees, north and east positive. The code of a cloud provider's region can
+// stand for it, like aws/us-east-1.
 type Location struct {
 	Lat float64 `mapstructure:"lat"`
 	Lon float64 `mapstructure:"lon"`
@@ -267,6 +276,9 @@ type Model struct {
 	// elsewhere, and Resume whether cut streams go on elsewhere: on (as if empty) or off.
 	Replay string `mapstructure:"replay"`
 	Resume string `mapstructure:"resume"`
+	// QueueWait is for how long its requests wait for a free slot where no region has one,
+	// unless they say so themselves; 0 is agent.limits.queue_wait.
+	QueueWait time.Duration `mapstructure:"queue_wait"`
 }
 
 // Discovery is one source of pods, of type static, file, dns or kubernetes. The

@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func read(t *testing.T, path string) string {
@@ -58,6 +60,8 @@ func TestDefaults(t *testing.T) {
 			Moves:     0.25,
 			Rollout:   30 * time.Second,
 			Journal:   Journal{Size: 256 << 20},
+			Geo:       Geo{Correct: true},
+			Shadow:    Shadow{Host: "@", Every: 5 * time.Minute},
 		},
 	}
 	if !reflect.DeepEqual(cfg, want) {
@@ -65,6 +69,22 @@ func TestDefaults(t *testing.T) {
 	}
 	if got := cfg.Zone.NS[0].Addresses[0].String(); got != "192.0.2.1" {
 		t.Errorf("address of ns1 = %s", got)
+	}
+}
+
+// TestShadow: a director that only compares needs no address to answer at, in whichever way it is said.
+func TestShadow(t *testing.T) {
+	text := strings.Replace(minimal, `dns: {listen: ["127.0.0.1:53"]}`, `shadow: {name: Chat.example.com., servers: ["192.0.2.53:53"], regions: [{name: eu, addresses: [203.0.113.7]}]}`, 1)
+	cfg, err := Parse("rhumb.yaml", []byte(text), Source{SkipFiles: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if o := fmt.Sprintf("%+v", cfg.Director.Shadow.options()); o != "{Name:chat.example.com Servers:[192.0.2.53:53] Host:@ Every:5m0s Regions:map[eu:[203.0.113.7]]}" {
+		t.Errorf("%s", o)
+	}
+	src := Source{SkipFiles: true, Environ: []string{"RHUMB_DIRECTOR_SHADOW_NAME=chat.example.com", "RHUMB_DIRECTOR_SHADOW_SERVERS=192.0.2.53:53", "RHUMB_DIRECTOR_DNS_LISTEN="}}
+	if _, err := Parse("rhumb.yaml", []byte(minimal), src); err != nil {
+		t.Errorf("by the environment: %v", err)
 	}
 }
 
@@ -218,5 +238,55 @@ func TestListenOnAll(t *testing.T) {
 	want := []string{"0.0.0.0:53", "[::]:53", "0.0.0.0:54", "[::]:54", "0.0.0.0:55", "192.0.2.1:53", "[2001:db8::1]:53"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
+	}
+}
+
+// TestCloudRegions: a cloud provider's region stands for where it is, for a region and for networks of clients.
+func TestCloudRegions(t *testing.T) {
+	const regional = `gossip: {key_file: g, advertise: "192.0.2.1:7946"}
+fleet: {ca_file: a, cert_file: b, key_file: c}
+agent:
+  name: a
+  region: eu
+  location: %s
+  endpoints: [{url: "https://192.0.2.1"}]
+  models: [{name: llama}]
+  discovery: [{type: static, pods: [{name: p, http: "192.0.2.2:8000"}]}]
+  listen: [":8080"]
+`
+	for at, want := range map[string]string{
+		"aws/eu-west-1":              "",
+		`"azure/japaneast"`:          "",
+		"{lat: 53.3498, lon: -6.26}": "",
+		"aws/eu-wset-1":              `rhumb.yaml:6: agent.location: "aws/eu-wset-1" is no cloud region that is known; did you mean aws/eu-west-1? If not, write lat and lon`,
+		"Dublin":                     `like aws/us-east-1`,
+		"53.35":                      `is no cloud region`,
+		"[53.35, -6.26]":             "is not a mapping",
+	} {
+		c, err := Parse("rhumb.yaml", fmt.Appendf(nil, regional, at), Source{SkipFiles: true})
+		if want != "" {
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: %v, want %s", at, err, want)
+			}
+			continue
+		}
+		if err != nil {
+			t.Errorf("%s: %v", at, err)
+		} else if at == "aws/eu-west-1" && (c.Agent.Location != Location{Lat: 53.3498, Lon: -6.2603}) {
+			t.Errorf("%s is at %+v", at, c.Agent.Location)
+		}
+	}
+	c, err := Parse("rhumb.yaml", []byte(strings.Replace(minimal, "state_file: keep/state", "geo: {overrides: [{cidr: 203.0.113.0/24, location: gcp/asia-northeast1}]}", 1)), Source{SkipFiles: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	earth, err := c.Director.Geo.load(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cells := earth.Cells()
+	i := slices.IndexFunc(cells, func(c regions.Cell) bool { return c.ID == "203.0.113.0/24" })
+	if i < 0 || cells[i].Location != (regions.Location{Lat: 35_676_200, Lon: 139_650_000}) {
+		t.Errorf("the network is not in Tokyo: %d", i)
 	}
 }

@@ -1,10 +1,14 @@
 package config
 
 import (
+	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
+	"github.com/rhumb-lb/rhumb/director/geo/geotest"
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // served is an agent whose certificates are named by the test.
@@ -114,5 +118,50 @@ func TestOneFileForKeyAndCertificate(t *testing.T) {
 	}
 	if o, err := cfg.AgentOptions(noon); err != nil || o.TLS == nil {
 		t.Errorf("options: %v", err)
+	}
+}
+
+// TestStatesOfPolicies: clients in a state that a policy names are found there, if the database can tell them; if it
+// can't, the configuration is refused.
+func TestStatesOfPolicies(t *testing.T) {
+	f := surroundings(t)
+	data, err := geotest.States(map[string]string{"11.0.0.0/16": "DE-BY", "11.1.0.0/16": "DE-HE", "12.0.0.0/16": "US-CA"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.Write("city.mmdb", string(data))
+	for _, c := range []struct{ places, geo, fails string }{
+		{"DE-BY, US-CA, europe, FR", "{file: city.mmdb}", ""},
+		{"europe, FR", "{}", ""},
+		{"US-CA", "{}", "rhumb.yaml:7: zone.policies[0].to[0].places[0]: the built-in database does not tell where in US somebody is, so nobody would be found in US-CA; name a City database in director.geo.file, or write the country"},
+		{"US-ZZQQ", "{file: city.mmdb}", "places[0]: director.geo.file knows nobody in US-ZZQQ; write a part of the country that it knows, like US-CA"},
+		{"FR, FR-75", "{file: city.mmdb}", "places[1]: director.geo.file does not tell where in FR"},
+		{"IO", "{file: city.mmdb}", "places[0]: addresses in IO count as unknown"},
+	} {
+		path := f.Write("rhumb.yaml", fmt.Sprintf(`gossip: {key_file: gossip.key, advertise: "192.0.2.1:7946"}
+fleet: {ca_file: fleet.pem, cert_file: ns1.pem, key_file: ns1.key}
+zone:
+  name: inference.example.com
+  serial: 1
+  ns: [{name: ns1, addresses: [192.0.2.1]}]
+  policies: [{name: p, kind: geo, to: [{region: eu, places: [%s]}]}]
+director: {dns: {listen: ["127.0.0.1:53"]}, geo: %s}
+`, c.places, c.geo))
+		cfg, err := Load(path, Source{Now: atNoon})
+		if (err == nil) != (c.fails == "") || err != nil && !strings.Contains(plain(f, err.Error()), c.fails) {
+			t.Errorf("%s with %s: %v, want %q", c.places, c.geo, err, c.fails)
+		}
+		if err != nil || !strings.Contains(c.places, "DE-BY") {
+			continue
+		}
+		o, err := cfg.DirectorOptions(noon)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for addr, want := range map[string]regions.CellID{"11.0.0.1": "DE-BY", "11.1.0.1": "DE", "12.0.0.1": "US-CA"} {
+			if got := o.Geo.Locate(netip.MustParseAddr(addr)).Cell; got != want {
+				t.Errorf("%s is in %s, want %s", addr, got, want)
+			}
+		}
 	}
 }

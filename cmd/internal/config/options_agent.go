@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
@@ -20,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
 
 // AgentOptions reads what the configuration names and makes an agent's options
@@ -43,6 +46,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	if o.Endpoints, err = a.endpoints(id.Cert); err != nil {
 		return o, err
 	}
+	waits := map[regions.ModelName]time.Duration{}
 	for i, m := range a.Models {
 		affinity, err := regions.ParseAffinity(m.Affinity)
 		if err != nil {
@@ -53,6 +57,9 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 			if route.Profile, err = resume.NewProfile(m.Profile); err != nil {
 				return o, fmt.Errorf("%s.profile: %w", index("agent.models", i), err)
 			}
+		}
+		if m.QueueWait > 0 {
+			waits[regions.ModelName(m.Name)] = m.QueueWait
 		}
 		o.Models = append(o.Models, agent.Model{Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route})
 	}
@@ -75,6 +82,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	o.Canary.Text, o.FixedSlots = a.Probe.CanaryText, !a.LearnSlots
 	o.Listen, o.TrustedProxies = a.Listen, c.TrustedProxies
 	a.Limits.apply(&o)
+	o.Admit.Waits = waits
 	o.Linger, o.Countries = a.Linger, geo.CountryOf
 	return o, nil
 }
@@ -105,6 +113,37 @@ func (l Limits) apply(o *agent.Options) {
 	if l.Memory == 0 {
 		o.Connections.Memory = guard.MemoryLimit()
 	}
+}
+
+// Named implements strict.Named: a region of a cloud provider is where it says that it is.
+func (Location) Named(code string) (values map[string]string, what, remedy string) {
+	at, what, remedy := cloudRegion(code)
+	if what != "" {
+		return nil, what, remedy
+	}
+	degrees := func(micro int32) string { return strconv.FormatFloat(float64(micro)/1e6, 'f', -1, 64) }
+	return map[string]string{"lat": degrees(at.Lat), "lon": degrees(at.Lon)}, "", ""
+}
+
+// cloudRegion finds where a cloud provider's region is by its code, or says what is wrong with that and
+// what to do.
+func cloudRegion(code string) (at regions.Location, what, remedy string) {
+	all, err := places.Clouds()
+	if err != nil {
+		return at, err.Error(), "write latitude and longitude"
+	}
+	var codes []string
+	for _, p := range all {
+		if p.Code == code {
+			return p.Location, "", ""
+		}
+		codes = append(codes, p.Code)
+	}
+	remedy = "write one like aws/us-east-1, gcp/europe-west4 or azure/japaneast, or lat and lon"
+	if near := spelling.Nearest(code, codes); near != "" {
+		remedy = "did you mean " + near + "? If not, write lat and lon"
+	}
+	return at, fmt.Sprintf("%q is no cloud region that is known", code), remedy
 }
 
 // microdegrees is a place in the unit of the wire.

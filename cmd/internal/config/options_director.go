@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/director/redirect"
+	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/rrl"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
@@ -73,15 +74,17 @@ func (c *Config) DirectorOptions(now time.Time) (node.Options, error) {
 	if o.RedirectTLS, err = serverTLS("director.redirect.tls", d.Redirect.TLS); err != nil {
 		return o, err
 	}
-	if o.Geo, err = d.Geo.load(); err != nil {
+	if o.Geo, err = d.Geo.load(c.Zone.states()); err != nil {
 		return o, err
 	}
+	o.Correct = d.Geo.Correct
 	c.Zone.apply(&o)
 	if o.Zone.Keys, err = c.Zone.keys(); err != nil {
 		return o, fmt.Errorf("zone.dnssec.key_dir: %w", err)
 	}
 	o.StateFile, o.TrustedProxies = d.StateFile, c.TrustedProxies
 	o.Hold, o.Moves, o.Rollout, o.Journal, o.JournalSize = d.Hold, d.Moves, d.Rollout, d.Journal.Path, int64(d.Journal.Size)
+	o.Shadow = d.Shadow.options()
 	if err := d.DNS.apply(&o); err != nil {
 		return o, err
 	}
@@ -101,7 +104,7 @@ func (z Zone) apply(o *node.Options) {
 		o.Zone.NS = append(o.Zone.NS, dnsserver.NameServer{Name: ns.Name, Addrs: ns.Addresses})
 	}
 	for _, n := range z.Names {
-		h := node.Host{Label: n.Name, Model: regions.ModelName(n.Model)}
+		h := node.Host{Label: n.Name, Model: regions.ModelName(n.Model), Places: n.Answers}
 		for _, id := range n.Only {
 			h.Only = append(h.Only, regions.ID(id))
 		}
@@ -153,17 +156,51 @@ func (d DNS) apply(o *node.Options) (err error) {
 	return nil
 }
 
+// Shadow has a director answer nobody, and compare itself with what DNS answers today for Name.
+type Shadow struct {
+	Name    string   `mapstructure:"name"`
+	Servers []string `mapstructure:"servers"` // ADDRESS:PORT of name servers or resolvers to ask
+	// Host is the host of the zone that is to take the place of Name.
+	Host string `mapstructure:"host" default:"@"`
+	// Every is how long it takes to ask for all clients once.
+	Every time.Duration `mapstructure:"every" default:"5m"`
+	// Regions have other addresses today than their agents say.
+	Regions []Reached `mapstructure:"regions"`
+}
+
+// Reached is by which addresses a region is reached today.
+type Reached struct {
+	Name      string       `mapstructure:"name"`
+	Addresses []netip.Addr `mapstructure:"addresses"`
+}
+
+// options are what a director compares itself with; nothing without a name.
+func (s Shadow) options() today.Options {
+	if s.Name == "" {
+		return today.Options{}
+	}
+	o := today.Options{Name: s.Name, Host: s.Host, Every: s.Every, Regions: map[string][]netip.Addr{}}
+	for _, at := range s.Servers {
+		o.Servers = append(o.Servers, netip.MustParseAddrPort(at)) // checked before
+	}
+	for _, r := range s.Regions {
+		o.Regions[r.Name] = append(o.Regions[r.Name], r.Addresses...)
+	}
+	return o
+}
+
 // apply puts the redirector's settings into a director's options.
 func (r Redirect) apply(o *node.Options) {
 	o.Redirect, o.Location = r.Listen, redirect.Location(r.Location)
 	o.Scheme, o.Port, o.RouteAddrs = r.Scheme, uint16(r.Port), r.Addresses
 }
 
-// load reads the database, or the one that is built in, with the overrides.
-func (g Geo) load() (*geo.Map, error) {
+// load reads the database, or the one that is built in, with the overrides. States that somebody has rules
+// for are told apart.
+func (g Geo) load(states []regions.CellID) (*geo.Map, error) {
 	m, err := geo.Default()
 	if g.File != "" {
-		m, err = geo.Load(g.File)
+		m, err = geo.Load(g.File, states...)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("director.geo.file: %w", err)
@@ -171,7 +208,10 @@ func (g Geo) load() (*geo.Map, error) {
 	var all []geo.Override
 	for _, o := range g.Overrides {
 		x := geo.Override{Prefix: o.CIDR, Country: o.Country}
-		if o.Country == "" {
+		switch {
+		case o.Location != "":
+			x.Location, _, _ = cloudRegion(o.Location) // checked before
+		case o.Country == "":
 			x.Location = microdegrees(o.Lat, o.Lon)
 		}
 		all = append(all, x)

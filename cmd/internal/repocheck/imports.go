@@ -131,17 +131,19 @@ var Imports = []Rule{
 	{Packages: []string{"director/acme"}, StdOnly: true, Never: outside, Pure: true},
 	// What plans were made from, on disk.
 	{Packages: []string{"director/journal"}, May: []string{"regions", "director", "director/latency"}},
+	// What is answered today in the directors' place. It asks as a resolver would.
+	{Packages: []string{"director/today"}, May: []string{"dnsserver/dnstest"}},
 	// What an operator's order would do.
 	{Packages: []string{"director/preflight"}, May: []string{"regions", "regions/override", "director"}, StdOnly: true, Never: outside, Pure: true},
 	// Whom a new configuration would answer otherwise.
 	{Packages: []string{"director/canary"}, May: []string{"regions", "director"}, StdOnly: true, Never: outside, Pure: true},
-	// Which director answers by a changed zone first.
+	// Which director answers by a changed configuration first.
 	{Packages: []string{"director/rollout"}, StdOnly: true, Never: outside, Pure: true},
 	// What a director has in mind from one plan to the next.
 	{Packages: []string{"director/mind"}, May: []string{"regions", "regions/override", "director", "director/credit", "director/latency"}, StdOnly: true, Never: outside, Pure: true},
 	{Packages: []string{"director/geo/..."}, May: []string{"regions", "director/geo", "director/latency"}},
 	{Packages: []string{"director/redirect", "director/dashboard"}, May: []string{"regions", "regions/peek", "director"}},
-	{Packages: []string{"director/node/statefile"}, May: []string{"regions", "director", "director/credit", "gossip"}},
+	{Packages: []string{"director/node/statefile"}, May: []string{"regions", "director", "director/census", "director/credit", "gossip"}},
 	{Packages: []string{"director/node/answers"}, May: []string{"regions", "director", "director/geo", "dnsserver"}, Never: outside, Pure: true},
 	{
 		Packages: []string{"director/node"},
@@ -175,8 +177,6 @@ var Imports = []Rule{
 		May:      []string{"regions/...", "gossip/...", "director/...", "dnsserver/...", "simulations/...", "deploy/example"},
 	},
 	{Packages: []string{"cmd/internal/client", "cmd/internal/telemetry", "cmd/internal/repocheck", "cmd/internal/trial"}},
-	// It asks as a resolver would.
-	{Packages: []string{"cmd/internal/today"}, May: []string{"dnsserver/dnstest"}},
 	// YAML that must have the shape of a Go type, whatever it says.
 	{Packages: []string{"cmd/internal/config/strict"}, May: []string{"regions/spelling"}},
 	{Packages: []string{"cmd/internal/config/keysfile"}, May: []string{"cmd/internal/config/strict", "regions", "regions/gateway/keyring"}},
@@ -189,13 +189,13 @@ var Imports = []Rule{
 		May: []string{
 			"cmd/internal/config/strict", "cmd/internal/config/keysfile", "cmd/internal/config/podsfile", "regions/spelling",
 			"regions", "regions/admin", "regions/agent", "regions/balance", "regions/discovery/...", "regions/gateway/...", "regions/proxy/...", "gossip", "gossip/fleet", "gossip/ring",
-			"director/node", "director/geo", "director/policy", "director/redirect", "dnsserver", "dnsserver/cookie", "dnsserver/dnssec", "dnsserver/rrl", "dnsserver/tap", "dnsserver/update",
+			"director/node", "director/geo", "director/geo/places", "director/policy", "director/redirect", "director/today", "dnsserver", "dnsserver/cookie", "dnsserver/dnssec", "dnsserver/rrl", "dnsserver/tap", "dnsserver/update",
 		},
 	},
 	{
 		Packages: []string{"cmd/rhumb"},
 		May: []string{
-			"cmd/internal/client", "cmd/internal/config/...", "cmd/internal/telemetry", "cmd/internal/today", "cmd/internal/trial", "regions", "regions/override", "regions/agent", "regions/gateway/...", "regions/triton/tritontest",
+			"cmd/internal/client", "cmd/internal/config/...", "cmd/internal/telemetry", "cmd/internal/trial", "director/today", "regions", "regions/override", "regions/agent", "regions/gateway/...", "regions/triton/tritontest",
 			"director/node", "gossip", "gossip/fleet", "gossip/operator", "gossip/ring", "gossip/trust", "dnsserver", "dnsserver/delegation", "dnsserver/dnssec", "simulations/...",
 		},
 	},

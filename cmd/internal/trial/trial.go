@@ -3,7 +3,6 @@
 package trial
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,7 +13,6 @@ import (
 	"net/http/httptrace"
 	"net/netip"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -80,41 +78,6 @@ func (all Trials) String() string {
 	}
 	_ = w.Flush() // into memory
 	return strings.TrimRight(b.String(), "\n")
-}
-
-// Save replaces a file by their metrics, whole.
-func (all Trials) Save(file string) error {
-	var text bytes.Buffer
-	err := all.Metrics(&text)
-	if err == nil {
-		err = os.WriteFile(file+".new", text.Bytes(), 0o644)
-	}
-	if err == nil {
-		err = os.Rename(file+".new", file)
-	}
-	if err != nil {
-		return fmt.Errorf("keep the results: %w", err)
-	}
-	return nil
-}
-
-// Metrics writes them as the text that Prometheus' node exporter reads from a folder.
-func (all Trials) Metrics(w io.Writer) error {
-	var b strings.Builder
-	b.WriteString("# HELP rhumb_check_ok Whether the last request to a region for a model was answered.\n# TYPE rhumb_check_ok gauge\n")
-	for _, t := range all {
-		ok := 1
-		if t.Failed != "" {
-			ok = 0
-		}
-		fmt.Fprintf(&b, "rhumb_check_ok{region=%q,model=%q} %d\n", t.Region, t.Model, ok)
-	}
-	b.WriteString("# HELP rhumb_check_seconds How long it took to its end.\n# TYPE rhumb_check_seconds gauge\n")
-	for _, t := range all {
-		fmt.Fprintf(&b, "rhumb_check_seconds{region=%q,model=%q} %g\n", t.Region, t.Model, t.All/1000)
-	}
-	_, err := io.WriteString(w, b.String())
-	return err
 }
 
 // Make makes the request for a model to a region, on a connection of its own, for a single token.

@@ -9,7 +9,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -73,8 +76,39 @@ func TestMake(t *testing.T) {
 			t.Errorf("%q, want %q", line, want)
 		}
 	}
-	var text bytes.Buffer
-	if err := all[2:3].Metrics(&text); err != nil || !strings.Contains(text.String(), "\n"+`rhumb_check_ok{region="eu",model="llama"} 0`+"\n") {
-		t.Errorf("%v: %s", err, text.String())
+}
+
+// TestLeave: a file and a Pushgateway have the last results, and no others.
+func TestLeave(t *testing.T) {
+	var pushed atomic.Pointer[string]
+	gateway := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		text, _ := io.ReadAll(r.Body)
+		said := r.Method + " " + r.URL.Path + "\n" + string(text)
+		pushed.Store(&said)
+	}))
+	defer gateway.Close()
+	file := filepath.Join(t.TempDir(), "rhumb.prom")
+	for _, all := range []Trials{{{Region: "us", Model: "llama"}}, {{Region: "eu", Model: "llama", All: 1500, Failed: "nobody is there"}}} {
+		for _, to := range []string{file, gateway.URL} {
+			if err := all.Leave(t.Context(), to); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{`rhumb_check_ok{model="llama",region="eu"} 0` + "\n", `rhumb_check_seconds{model="llama",region="eu"} 1.5` + "\n", "\nrhumb_check_timestamp_seconds "} {
+		if !strings.Contains(string(text), want) || strings.Contains(string(text), `"us"`) {
+			t.Errorf("%q is missing, or something is left, in\n%s", want, text)
+		}
+	}
+	// That replaces what was there under the same job.
+	if said := *pushed.Load(); !strings.HasPrefix(said, "PUT /metrics/job/rhumb_check\n") || !strings.Contains(said, "rhumb_check_ok") {
+		t.Errorf("the Pushgateway is told %q", said)
+	}
+	if err := (Trials{}).Leave(t.Context(), filepath.Join(file, "below")); err == nil || !strings.Contains(err.Error(), "leave the results") {
+		t.Errorf("%v", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/maxmind/mmdbwriter"
 	"github.com/maxmind/mmdbwriter/mmdbtype"
@@ -15,6 +16,48 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/regions"
 )
+
+// States makes a database in the form of MaxMind's City that has each network in a state, like "DE-BY".
+func States(networks map[string]string) ([]byte, error) {
+	tree, err := newTree("Made up, to tell states apart")
+	if err != nil {
+		return nil, err
+	}
+	for network, state := range networks {
+		_, into, err := net.ParseCIDR(network)
+		country, part, _ := strings.Cut(state, "-")
+		if err == nil {
+			err = tree.Insert(into, mmdbtype.Map{
+				"country":      mmdbtype.Map{"iso_code": mmdbtype.String(country)},
+				"subdivisions": mmdbtype.Slice{mmdbtype.Map{"iso_code": mmdbtype.String(part)}},
+				"location":     mmdbtype.Map{"latitude": mmdbtype.Float64(50), "longitude": mmdbtype.Float64(10)},
+			})
+		}
+		if err != nil {
+			return nil, fmt.Errorf("add %s to a GeoIP database: %w", network, err)
+		}
+	}
+	return written(tree)
+}
+
+func newTree(what string) (*mmdbwriter.Tree, error) {
+	tree, err := mmdbwriter.New(mmdbwriter.Options{
+		DatabaseType: "GeoLite2-City", RecordSize: 28, Languages: []string{"en"}, BuildEpoch: 1_767_225_600,
+		Description: map[string]string{"en": what},
+	})
+	if err != nil {
+		return nil, fmt.Errorf("make a GeoIP database: %w", err)
+	}
+	return tree, nil
+}
+
+func written(tree *mmdbwriter.Tree) ([]byte, error) {
+	var b bytes.Buffer
+	if _, err := tree.WriteTo(&b); err != nil {
+		return nil, fmt.Errorf("write a GeoIP database: %w", err)
+	}
+	return b.Bytes(), nil
+}
 
 // City makes a database in the form of MaxMind's City, with so many networks of IPv4, and gives a
 // unit in each of some of them, as many as there are samples to be. Where they are is drawn from
@@ -29,12 +72,9 @@ func City(seed uint64, networks, samples int) (data []byte, units []netip.Prefix
 	for _, c := range cells {
 		people += c.Weight
 	}
-	tree, err := mmdbwriter.New(mmdbwriter.Options{
-		DatabaseType: "GeoLite2-City", RecordSize: 28, Languages: []string{"en"}, BuildEpoch: 1_767_225_600,
-		Description: map[string]string{"en": "Made up, to measure name servers by"},
-	})
+	tree, err := newTree("Made up, to measure name servers by")
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a GeoIP database: %w", err)
+		return nil, nil, err
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
 	for i := range networks {
@@ -57,11 +97,8 @@ func City(seed uint64, networks, samples int) (data []byte, units []netip.Prefix
 			units = append(units, regions.Unit(network.Addr()))
 		}
 	}
-	var b bytes.Buffer
-	if _, err := tree.WriteTo(&b); err != nil {
-		return nil, nil, fmt.Errorf("write a GeoIP database: %w", err)
-	}
-	return b.Bytes(), units, nil
+	data, err = written(tree)
+	return data, units, err
 }
 
 // record is a network's, somewhere within a few hundred kilometres of a cell's place. Continents

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -50,6 +51,21 @@ func newFleet(tb testing.TB, earth *geo.Map, count, models int) *fleet {
 	return f
 }
 
+// reaches have each country be as far from its nearest region as by the map, with scouts who may find a
+// nearer one.
+func (f *fleet) reaches(away *latency.Matrix, s regions.Snapshot) (out []regions.Reach) {
+	for _, c := range f.in.Cells {
+		best := regions.Reach{Cell: c.ID, Blocks: 512, Scouts: true, Tried: true}
+		for _, p := range latency.Places(s) {
+			if rtt, _ := away.RTT(c, p.ID, p.Location); c.Known && (best.RTT == 0 || rtt < best.RTT) {
+				best.Region, best.RTT = p.ID, rtt
+			}
+		}
+		out = append(out, best)
+	}
+	return out
+}
+
 // plan judges and plans; change may change a copy of the first region's status.
 func (f *fleet) plan(change func(*regions.Status)) *director.Table {
 	all := slices.Clone(f.all)
@@ -61,7 +77,9 @@ func (f *fleet) plan(change func(*regions.Status)) *director.Table {
 	}
 	in := f.in
 	in.Snapshot = regions.NewSnapshot(all)
-	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
+	away := latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
+	away.Reached(f.reaches(away, in.Snapshot))
+	in.Latency = away
 	in.Verdicts = director.Judge(in, epoch)
 	t, _ := director.Plan(in, epoch)
 	return t
@@ -86,13 +104,22 @@ func TestAnswersAreDecisions(t *testing.T) {
 		Do: override.Pin, Clients: netip.MustParsePrefix("64.0.0.0/4"), Region: "r05", Owner: "a", Reason: "b",
 		At: override.Stamp(epoch.UnixNano()), Expires: epoch.Add(time.Hour),
 	}
-	for _, words := range [][]override.Override{nil, {pin}} {
+	for _, words := range [][]override.Override{nil, {pin}, nil} {
+		idle := f.in.Overrides != nil // the third time nobody has anything to do, and scouts are sent
+		if idle {
+			for _, r := range f.all {
+				for m := range r.Status.Models {
+					r.Status.Models[m].InFlight, r.Status.Models[m].Queued = 0, 0
+				}
+			}
+		}
 		f.in.Overrides = words
 		plan := f.plan(nil)
 		if len(plan.Pins()) != len(words) {
 			t.Fatalf("%d pins, want %d", len(plan.Pins()), len(words))
 		}
-		table, wide, narrow := Make(nil, plan, f.earth, keys), 0, 0
+		table, wide, narrow, scouts := Make(nil, plan, f.earth, keys), 0, 0, 0
+		halved := 0 // tell resolvers of two regions alike
 		for range 20_000 {
 			addr := netip.AddrFrom4([4]byte{byte(1 + random.IntN(220)), byte(random.IntN(256)), byte(random.IntN(256)), 1})
 			turn := uint64(random.IntN(3) * 1000)
@@ -110,6 +137,9 @@ func TestAnswersAreDecisions(t *testing.T) {
 				if scope != want.Scope().Bits() || got.TTL != want.TTL || got.Stale != want.AllLost {
 					t.Fatalf("%s of %v: scope %d, TTL %v; decided is %v, %v", addr, key, scope, got.TTL, want.Scope(), want.TTL)
 				}
+				if strings.Contains(want.Candidates[0].Reason, "it may be the nearest") {
+					scouts++
+				}
 				if want.Wide {
 					wide++
 				} else {
@@ -118,16 +148,153 @@ func TestAnswersAreDecisions(t *testing.T) {
 				if len(got.Targets) != min(mostRegions, len(want.Candidates)) {
 					t.Fatalf("%d targets for %d candidates", len(got.Targets), len(want.Candidates))
 				}
+				if want.Halved {
+					halved++
+					if two := slices.Concat(want.Candidates[0].Endpoints[0].Addrs, want.Candidates[1].Endpoints[0].Addrs); !slices.Equal(got.Addrs, two) {
+						t.Fatalf("%s of %v: A records name %v, want %v", addr, key, got.Addrs, two)
+					}
+				}
 				for i, target := range got.Targets {
-					if target.Addrs[0] != want.Candidates[i].Endpoints[0].Addrs[0] || int(target.Priority) != i+1 {
+					priority := i + 1
+					if want.Halved {
+						priority = max(1, i)
+					}
+					if target.Addrs[0] != want.Candidates[i].Endpoints[0].Addrs[0] || int(target.Priority) != priority {
 						t.Fatalf("%s of %v: target %d is %v, decided is %s", addr, key, i, target, want.Candidates[i].Region)
 					}
 				}
 			}
 		}
-		if wide == 0 || narrow == 0 {
-			t.Errorf("%d answers hold for whole cells, %d for units; want some of both", wide, narrow)
+		if wide == 0 || narrow == 0 || idle != (scouts > 0) || idle == (halved > 0) {
+			t.Errorf("%d answers hold for whole cells, %d for units, %d are for scouts, and %d name two regions alike; want some of each", wide, narrow, scouts, halved)
 		}
+	}
+}
+
+// TestAnswersNameMore has A and AAAA records name up to four regions: the one that was decided on, then the
+// next of the decision that are well, have room, and that nobody keeps the client from.
+func TestAnswersNameMore(t *testing.T) {
+	f, random := newFleet(t, earth(t), 12, 1), rand.New(rand.NewPCG(1, 2))
+	f.in.Hosts = []director.Host{{Label: "eu", Model: "m0000", Only: []regions.ID{"r02", "r04", "r05"}}}
+	for i := range f.all {
+		addrs := &f.all[i].Status.Endpoints[0].Addrs
+		*addrs = append(*addrs, netip.AddrFrom4([4]byte{198, 51, 100, byte(i + 1)}), netip.AddrFrom16([16]byte{0x20, 1, 0xd, 0xb8, 15: byte(i + 1)}))
+	}
+	f.all[6].Status.Draining = true
+	f.in.Probes = []director.Probe{{Region: "r08", Failed: 3, Ever: true}}
+	words := func(o override.Override) override.Override {
+		o.Owner, o.Reason, o.At, o.Expires = "a", "b", override.Stamp(epoch.UnixNano()), epoch.Add(time.Hour)
+		return o
+	}
+	pin := words(override.Override{Do: override.Pin, Clients: netip.MustParsePrefix("64.0.0.0/4"), Region: "r04"})
+	f.in.Overrides = []override.Override{pin, words(override.Override{Do: override.Weight, Region: "r10", Weight: 500})}
+	// Of r00 to r11 every second has too much to do.
+	well := []regions.ID{"r00", "r02", "r04"}
+	plan := f.plan(nil)
+	keys := []Key{{Model: "m0000"}, {Model: "m0000", Places: 1}, {Model: "m0000", Places: 2}, {Model: "m0000", Places: MostPlaces}, {Host: "eu", Model: "m0000", Places: 3}}
+	table, most := Make(nil, plan, f.earth, keys), map[Key]int{}
+	for range 5000 {
+		addr := netip.AddrFrom4([4]byte{byte(1 + random.IntN(220)), byte(random.IntN(256)), byte(random.IntN(256)), 1})
+		for _, key := range keys {
+			decision, _ := director.Decide(plan.At(key.Host), key.Model, f.earth.Locate(addr))
+			first := decision.Candidates[0].Endpoints[0].Addrs
+			four, six := slices.Clone(first[:2]), slices.Clone(first[2:])
+			for _, c := range decision.Candidates[1:] {
+				if len(six) < key.Places && slices.Contains(well, c.Region) && !pin.Clients.Contains(addr) {
+					four, six = append(four, c.Endpoints[0].Addrs[0]), append(six, c.Endpoints[0].Addrs[2]) // one of each family
+				}
+			}
+			got, _, _ := table.Service(key).Answer(Client{Addr: addr})
+			if want := slices.Concat(four, six); !slices.Equal(got.Addrs, want) {
+				t.Fatalf("%s of %v, sent to %s, is told of %v, want %v", addr, key, decision.Candidates[0].Region, got.Addrs, want)
+			}
+			most[key] = max(most[key], len(six)-1)
+		}
+	}
+	for key, n := range most {
+		if want := max(0, key.Places-1); n != want {
+			t.Errorf("%v: at most %d more regions, want %d", key, n, want)
+		}
+	}
+	service := table.Service(keys[3])
+	if n := testing.AllocsPerRun(100, func() { service.Answer(Client{Addr: netip.MustParseAddr("81.2.69.1")}) }); n > 0 {
+		t.Errorf("an answer that was given before takes %v allocations", n)
+	}
+}
+
+// TestAddressesOfBothFamilies has regions with more addresses than others, and with those of one family alone.
+// Every client finds an IPv4 address, and an IPv6 one of no other region than its own; who is told of two
+// regions alike is told of as many addresses of each.
+func TestAddressesOfBothFamilies(t *testing.T) {
+	for _, without := range []int{3, 6} { // have no IPv4 address
+		t.Run(fmt.Sprint(without), func(t *testing.T) { bothFamilies(t, without, false) })
+	}
+	t.Run("the last one with IPv4 is lost", func(t *testing.T) { bothFamilies(t, 6, true) })
+}
+
+func bothFamilies(t *testing.T, without int, lost bool) {
+	f, key := newFleet(t, earth(t), 7, 1), Key{Model: "m0000"}
+	if lost {
+		f.all[6].Heard = epoch.Add(-time.Hour)
+		f.in.Probes = []director.Probe{{Region: "r06", Failed: 9, Ever: true}}
+	}
+	of := map[netip.Addr]int{} // whose addresses they are
+	for i := range f.all {
+		var all []netip.Addr
+		for n := range byte(1 + i%3) {
+			if i < without+2 {
+				all = append(all, netip.AddrFrom16([16]byte{0x20, 1, 0xd, 0xb8, 14: byte(i), 15: n}))
+			}
+			if i >= without {
+				all = append(all, netip.AddrFrom4([4]byte{198, 51, byte(i), n}))
+			}
+		}
+		for _, a := range all {
+			of[a] = i
+		}
+		f.all[i].Status.Endpoints[0].Addrs = all
+	}
+	table, random, halved, alone := Make(nil, f.plan(nil), f.earth, []Key{key}), rand.New(rand.NewPCG(1, 2)), 0, 0
+	for range 20_000 {
+		addr := netip.AddrFrom4([4]byte{byte(1 + random.IntN(220)), byte(random.IntN(256)), byte(random.IntN(256)), 1})
+		turn := uint64(random.IntN(3) * 1000)
+		got, _, _ := table.Service(key).Answer(Client{Addr: addr, Turn: turn})
+		client := f.earth.Locate(addr)
+		client.Turn = turn
+		decision, _ := director.Decide(table.plan, key.Model, client)
+		own := func(n int) int { return of[decision.Candidates[n].Endpoints[0].Addrs[0]] }
+		var times [2]map[int]int // by family and region
+		for _, a := range got.Addrs {
+			family := 0
+			if a.Is6() {
+				family = 1
+			}
+			if times[family] == nil {
+				times[family] = map[int]int{}
+			}
+			times[family][of[a]]++
+		}
+		if len(times[0]) == 0 {
+			t.Fatalf("%s is told of no IPv4 address: %v", addr, got.Addrs)
+		}
+		if first := own(0); first < without+2 && times[1][first] == 0 || first >= without+2 && len(times[1]) > 0 {
+			t.Fatalf("%s, sent to %d, is told of %v", addr, first, got.Addrs)
+		}
+		if own(0) < without && !decision.Halved {
+			alone++
+		}
+		if !decision.Halved {
+			continue
+		}
+		halved++
+		for family, counts := range times {
+			if a, b := counts[own(0)], counts[own(1)]; a != b && a > 0 && b > 0 {
+				t.Fatalf("%s, sent to %d and %d alike, is told of %v (family %d)", addr, own(0), own(1), got.Addrs, family)
+			}
+		}
+	}
+	if halved == 0 || alone == 0 {
+		t.Errorf("%d are told of two regions, %d are sent to one without IPv4; want some of each", halved, alone)
 	}
 }
 
@@ -136,12 +303,12 @@ func TestWhatStaysIsShared(t *testing.T) {
 	f := newFleet(t, earth(t), 7, 1)
 	key := Key{Model: "m0000"}
 	before := Make(nil, f.plan(nil), f.earth, []Key{key})
-	samples := f.earth.Samples()
+	samples := f.earth.Samples(func(regions.CellID) int { return 1 }, 0)
 	region := f.all[0].Status.Endpoints[0].Addrs[0]
 	kept := func(table *Table) (n int) {
 		for cell, unit := range samples {
-			old, _, _ := before.Service(key).Answer(Client{Addr: unit.Addr()})
-			now, _, _ := table.Service(key).Answer(Client{Addr: unit.Addr()})
+			old, _, _ := before.Service(key).Answer(Client{Addr: unit[0].Addr()})
+			now, _, _ := table.Service(key).Answer(Client{Addr: unit[0].Addr()})
 			if old == now {
 				n++
 				continue

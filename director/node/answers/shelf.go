@@ -11,11 +11,14 @@ import (
 // content is all that an answer says, and for which service: packed replies, which hang on it,
 // have that one's name.
 type content struct {
-	places  [mostRegions]uint32 // by number; 0 behind the last
+	places  [mostRegions]uint32    // by number; 0 behind the last
+	also    [MostPlaces - 1]uint32 // the same, of those that A and AAAA records name
+	other   uint32                 // the same, of the one that A records name where the first has no IPv4 address
 	service uint32
 	ttl     time.Duration
 	stale   bool
 	srv     bool
+	halved  bool // the first two places are named alike
 }
 
 // The shelf has room for the answers of a thousand names in use, and takes some 70 MB when all of
@@ -45,7 +48,7 @@ func (s *shelf) place(c *content) *[shelfDepth]atomic.Pointer[kept] {
 	// outside chooses what is mixed.
 	const one, other = 0x9E3779B97F4A7C15, 0xC2B2AE3D27D4EB4F
 	sum := (uint64(c.places[0]) | uint64(c.places[1])<<32) * one
-	sum = (sum>>32 ^ sum ^ uint64(c.places[2]) ^ uint64(c.service)<<32) * other
+	sum = (sum>>32 ^ sum ^ uint64(c.places[2]^c.also[0]<<16) ^ uint64(c.service)<<32) * other
 	sum = (sum>>32 ^ sum ^ uint64(c.ttl)) * one
 	return &s.places[sum>>52%shelfPlaces]
 }

@@ -35,7 +35,7 @@ func (s *State) fits(o Owner) error {
 // check refuses values that planning has never seen: a checksum only tells that
 // the file is what somebody wrote.
 func (s *State) check() error {
-	if len(s.Names) > maxNames || len(s.Control.Known) > maxNames || len(s.Gossip.Records)+len(s.Gossip.Marks)+len(s.Gossip.Certs) > maxRecords {
+	if len(s.Names) > maxNames || len(s.Control.Known) > maxNames || len(s.Control.Short) > maxNames || len(s.Gossip.Records)+len(s.Gossip.Marks)+len(s.Gossip.Certs) > maxRecords {
 		return fmt.Errorf("it has %d names and %d records, more than any fleet", len(s.Names), len(s.Gossip.Records))
 	}
 	for _, n := range s.Names {
@@ -69,6 +69,11 @@ func checkControl(c *director.Control) error {
 	for _, k := range c.Known {
 		if err := k.Region.Validate(); err != nil {
 			return fmt.Errorf("known model: %w", err)
+		}
+	}
+	for _, t := range c.Short {
+		if err := t.Region.Validate(); err != nil || t.TTL <= 0 {
+			return fmt.Errorf("TTL of %s for %q in %q", t.TTL, t.Model, t.Region)
 		}
 	}
 	if !c.Asked.Sane() || c.Basis != nil && !c.Basis.Demand.Sane() {

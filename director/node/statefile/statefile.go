@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/credit"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -25,6 +26,8 @@ type State struct {
 	Control director.Control
 	// Credit is how much work the regions have done, by which their claims are believed.
 	Credit []credit.Account
+	// Misplaced are networks that are answered as elsewhere than the map has them.
+	Misplaced []census.Misplaced
 }
 
 // Owner is a director of a zone and a fleet.

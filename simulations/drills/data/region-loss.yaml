@@ -12,7 +12,7 @@ rival: >-
 for: 3m30s
 warm: 20s
 world:
-  ttl: 10s # who can't afford to lose what the default of 20 s costs says so
+  ttl: 10s # and no longer, however much room there is
   regions:
     - {name: eu-west, at: aws/eu-west-1, models: [{name: llama, pods: 6, slots: 24}]}
     - {name: us-east, at: aws/us-east-1, models: [{name: llama, pods: 6, slots: 24}]}

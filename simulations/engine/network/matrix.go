@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/simulations/places"
 )
 
 // Matrix holds measured round trips between cloud regions, by their codes.

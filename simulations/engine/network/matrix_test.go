@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/simulations/places"
+	"github.com/rhumb-lb/rhumb/director/geo/places"
 )
 
 func TestMatrix(t *testing.T) {

@@ -87,6 +87,12 @@ func (n *Network) Client(cell, region int) time.Duration {
 	return n.Clients[cell][region] + n.Mile() + 2*n.Weather[region].Delay
 }
 
+// Shortest is the round trip that a client's connections to a region show, the shortest of a dozen:
+// little of the last mile is in it.
+func (n *Network) Shortest(cell, region int) regions.Micros {
+	return regions.MicrosOf(n.Clients[cell][region] + n.jitter/4 + 2*n.Weather[region].Delay)
+}
+
 // Asker is one round trip between a resolver in a cell and a director.
 func (n *Network) Asker(cell, director int) time.Duration { return n.Askers[cell][director] }
 

@@ -151,6 +151,9 @@ func (d *Document) node(n *yaml.Node, t reflect.Type, path string) bool {
 	case n.Tag == "!!null":
 		return d.cut(n.Line, path, "has no value", "give it "+Sample(t)+", or remove the line")
 	case IsMapping(t):
+		if name, can := reflect.Zero(t).Interface().(Named); can && n.Kind == yaml.ScalarNode {
+			return d.named(n, t, path, name)
+		}
 		if n.Kind != yaml.MappingNode {
 			return d.cut(n.Line, path, "is not a mapping", "give it "+Sample(t))
 		}
@@ -165,6 +168,27 @@ func (d *Document) node(n *yaml.Node, t reflect.Type, path string) bool {
 	default:
 		return d.scalar(n, t, path)
 	}
+}
+
+// Named is a mapping that a name can stand for.
+type Named interface {
+	// Named is what a name stands for, by key; nil if it is none, with what is wrong and what to do.
+	Named(name string) (values map[string]string, what, remedy string)
+}
+
+// named puts a mapping in the place of a name that stands for it.
+func (d *Document) named(n *yaml.Node, t reflect.Type, path string, by Named) bool {
+	values, what, remedy := by.Named(n.Value)
+	if values == nil {
+		return d.cut(n.Line, path, what, remedy)
+	}
+	*n = yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: n.Line}
+	for _, f := range fieldsOf(t) {
+		value := yaml.Node{Kind: yaml.ScalarNode, Value: values[f.key], Line: n.Line}
+		value.Tag = value.ShortTag() // as if it stood in the file without quotes
+		n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: f.key, Line: n.Line}, &value)
+	}
+	return d.mapping(n, t, path)
 }
 
 // mapping checks the keys of a mapping and cuts out those that are wrong, so

@@ -21,3 +21,5 @@ director:
       - {cidr: 172.16.0.0/12}
       - {cidr: 192.168.0.0/16, lat: 91, lon: .nan}
       - {country: DE}
+      - {cidr: 172.32.0.0/24, location: aws/us-est-1}
+      - {cidr: 172.33.0.0/24, location: gcp/us-east1, lat: 1.5, lon: 2.5}

@@ -8,7 +8,11 @@ zone:
     - {name: a, only: [EU West]}
     - {name: b, policy: nobody}
     - {name: c, policy: round}
+    - {name: d, answers: 5}
+    - {name: e, answers: 0}
+    - {name: f, answers: 2, policy: near}
   policies:
+    - {name: near, kind: latency, to: [{region: eu-west}, {region: us-east, price: 40ms}]}
     - {name: round, kind: failover, to: [{region: eu-west}, {policy: about}]}
     - {name: about, kind: latency, to: [{policy: round, weight: 3}]}
     - {name: about, kind: fastest, to: []}

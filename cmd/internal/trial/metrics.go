@@ -1,0 +1,48 @@
+package trial
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/push"
+)
+
+// Leave leaves the results for Prometheus: at the URL of a Pushgateway, or in a file from which its node
+// exporter reads. They take the place of the last ones, whole.
+func (all Trials) Leave(ctx context.Context, to string) error {
+	var err error
+	r := all.metrics(time.Now())
+	if strings.HasPrefix(to, "http://") || strings.HasPrefix(to, "https://") {
+		err = push.New(to, "rhumb_check").Gatherer(r).PushContext(ctx)
+	} else {
+		err = prometheus.WriteToTextfile(to, r)
+	}
+	if err != nil {
+		return fmt.Errorf("leave the results for Prometheus: %w", err)
+	}
+	return nil
+}
+
+func (all Trials) metrics(now time.Time) *prometheus.Registry {
+	ok := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "rhumb_check_ok", Help: "Whether the last request to a region for a model was answered."}, []string{"region", "model"})
+	took := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "rhumb_check_seconds", Help: "How long it took to its end."}, []string{"region", "model"})
+	at := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "rhumb_check_timestamp_seconds", Help: "When the regions were asked last, in seconds since 1970."})
+	at.Set(float64(now.Unix()))
+	for _, t := range all {
+		took.WithLabelValues(t.Region, t.Model).Set(t.All / 1000)
+		answered := 0.0
+		if t.Failed == "" {
+			answered = 1
+		}
+		ok.WithLabelValues(t.Region, t.Model).Set(answered)
+	}
+	r := prometheus.NewRegistry()
+	r.MustRegister(ok, took, at)
+	return r
+}

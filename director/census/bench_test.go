@@ -1,0 +1,58 @@
+package census
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/clients"
+)
+
+// BenchmarkSum is what a director does every five seconds with a hundred regions of as many networks as are
+// held, after each has told so many of them anew, one in twenty with another round trip. Three in four are of
+// the region's own country.
+func BenchmarkSum(b *testing.B) {
+	countries := mapBy(func(a netip.Addr) (regions.CellID, bool) {
+		n := a.As4()[0]
+		return regions.CellID([]byte{'A' + n/16, 'A' + n%16}), false
+	})
+	for _, news := range []int{200, 2000} {
+		b.Run(fmt.Sprint(news), func(b *testing.B) {
+			r, c, now := rand.New(rand.NewPCG(1, 2)), New(), noon
+			var names []string
+			pages := make([]clients.Page, 100)
+			for i := range pages {
+				names = append(names, fmt.Sprint("r", i))
+				pages[i] = clients.Page{Cursor: clients.Cursor{Epoch: 1}, Models: []regions.ModelName{"llama", "mistral"}}
+				for range maxBlocks {
+					country := i
+					if r.IntN(4) == 0 {
+						country = r.IntN(250)
+					}
+					unit := netip.PrefixFrom(netip.AddrFrom4([4]byte{byte(country), byte(r.Uint32()), byte(r.Uint32())}), regions.UnitBits4)
+					pages[i].Blocks = append(pages[i].Blocks, clients.Block{Prefix: unit, Loads: []int64{64_000, 32_000}, RTT: regions.Micros(5_000 + r.IntN(200_000))})
+				}
+				c.Take(now, names[i], regions.ID(names[i]), pages[i])
+			}
+			c.Sum(now, names, countries)
+			round := 0
+			for b.Loop() {
+				now = now.Add(Every)
+				for i, p := range pages {
+					at := round * news % (maxBlocks - news)
+					p.Blocks = p.Blocks[at : at+news]
+					for range news / 20 {
+						p.Blocks[r.IntN(news)].RTT = regions.Micros(5_000 + r.IntN(200_000))
+					}
+					c.Take(now, names[i], regions.ID(names[i]), p)
+				}
+				round++
+				if r := c.Sum(now, names, countries); len(r.Reaches) < 1000 {
+					b.Fatal("little is known:", len(r.Reaches))
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,48 @@
+package census
+
+import (
+	"math"
+	"net/netip"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/clients"
+)
+
+// Elsewhere is which part of all requests for each model, at most 1, came of late from a block of addresses to
+// other regions than one: what that region gets if the block's clients are sent there. Of networks that agents
+// tell of together the block has as much as of their addresses.
+func (r *Reader) Elsewhere(from netip.Prefix, than regions.ID) map[regions.ModelName]float64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.census.elsewhere(r.opts.Now(), from, than)
+}
+
+func (c *Census) elsewhere(now time.Time, from netip.Prefix, than regions.ID) map[regions.ModelName]float64 {
+	all, out := map[regions.ModelName]float64{}, map[regions.ModelName]float64{}
+	for _, a := range c.agents {
+		for i := range a.blocks {
+			b := &a.blocks[i]
+			by := clients.Left(now.Sub(b.at))
+			part := common(c.networks.rows[b.network].key.prefix, from)
+			for _, l := range b.loads {
+				m, requests := c.sources.rows[l.source].key.model, float64(l.requests)*by
+				if all[m] += requests; a.region != than {
+					out[m] += requests * part
+				}
+			}
+		}
+	}
+	for m := range out {
+		out[m] /= max(1, all[m]) // thousandths of requests
+	}
+	return out
+}
+
+// common is which part of a network's addresses is in a block.
+func common(network, block netip.Prefix) float64 {
+	if !network.Overlaps(block) {
+		return 0
+	}
+	return math.Exp2(float64(min(0, network.Bits()-block.Bits())))
+}

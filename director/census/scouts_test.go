@@ -1,0 +1,66 @@
+package census
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// TestScoutsSpeakForAll: clients of c1 come to eu from 256 networks, and some of these to us, too. What those
+// few measure is each one's own, but for scouts who are sent there: they speak for all of c1, also when it
+// has begun to follow them.
+func TestScoutsSpeakForAll(t *testing.T) {
+	var all, scouts, others []string
+	for i := range 256 {
+		unit := fmt.Sprintf("10.1.%d.0/24", i)
+		if all = append(all, unit); isScout(netip.MustParsePrefix(unit)) {
+			scouts = append(scouts, unit)
+		} else {
+			others = append(others, unit)
+		}
+	}
+	for _, c := range []struct {
+		name  string
+		rtt   regions.Micros
+		came  []string
+		later []string // a minute after
+		after time.Duration
+		want  regions.Reach
+	}{
+		{"nobody", 0, nil, nil, 0, regions.Reach{}},
+		{"some by themselves", 9_000, others[:60], nil, 0, regions.Reach{RTT: 9_000, Blocks: 32, Others: 128}},
+		{"the scouts", 9_000, scouts, nil, 0, regions.Reach{RTT: 9_000, Blocks: 256, Tried: true}},
+		{"the scouts, then others", 9_000, scouts, others[:100], 0, regions.Reach{RTT: 9_000, Blocks: 256, Tried: true}},
+		{"scouts who can't be measured", 0, scouts, nil, 0, regions.Reach{Tried: true}},
+		{"one whose resolver tells for whom it asks", 9_000, scouts[:1], nil, 0, regions.Reach{}},
+		{"no more than that one", 9_000, scouts[:1], nil, 2 * time.Hour, regions.Reach{Tried: true}},
+	} {
+		census, there := New(), []string{"eu/a", "us/a"}
+		now := noon
+		census.Take(now, "eu/a", "eu", page(64_000, 50_000, all...))
+		census.Take(now, "us/a", "us", page(64_000, c.rtt, c.came...))
+		census.Sum(now, there, home)
+		now = now.Add(time.Minute + c.after)
+		census.Take(now, "eu/a", "eu", page(64_000, 50_000, all...))
+		census.Take(now, "us/a", "us", page(64_000, c.rtt, append(c.came, c.later...)...))
+		var got regions.Reach
+		for _, r := range census.Sum(now, there, home).Reaches {
+			if r.Region == "us" {
+				got = r
+			} else if !r.Scouts {
+				t.Errorf("%s: c1 has no scouts: %+v", c.name, r)
+			}
+		}
+		if got.Cell, got.Region, got.Scouts = "", "", false; got != c.want {
+			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
+		}
+	}
+}
+
+func isScout(unit netip.Prefix) bool {
+	scout, _ := regions.Scout(unit)
+	return scout
+}

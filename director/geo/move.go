@@ -1,0 +1,70 @@
+package geo
+
+import (
+	"math"
+	"net/netip"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Move has a unit be beside a region, as round trips show, and not where the database has it.
+type Move struct {
+	Unit   netip.Prefix
+	Region regions.ID
+	At     regions.Location // where the region is
+}
+
+// WithMoves is the map as it was configured with these moves, in place of any that m has; they are in
+// the order of their units. Those who are moved have cells of their own ([regions.CellBeside]), by their
+// cell before and the region. What the operator has placed stays where it is.
+func (m *Map) WithMoves(moves []Move) *Map {
+	if m.before != nil {
+		m = m.before
+	}
+	if len(moves) == 0 {
+		return m
+	}
+	out := *m
+	out.before, out.cells = m, slices.Clone(m.cells)
+	index := map[regions.CellID]uint16{}
+	var v4, v6 []span
+	for _, x := range moves {
+		home, declared := m.Home(x.Unit.Addr())
+		id := regions.CellBeside(home, x.Region)
+		at, known := index[id]
+		if declared || !known && len(out.cells) > math.MaxUint16 {
+			continue
+		}
+		if !known {
+			at = uint16(len(out.cells))
+			index[id] = at
+			// No people are taken to be there before some have come: how many they are nobody knows.
+			out.cells = append(out.cells, regions.Cell{ID: id, Location: x.At, Known: true})
+		}
+		start := number(x.Unit.Addr())
+		if s := (span{start, start + 1, at}); x.Unit.Addr().Is4() {
+			v4 = append(v4, s)
+		} else {
+			v6 = append(v6, s)
+		}
+	}
+	out.v4, out.v6, out.sorted = m.v4.inserted(v4).indexed(), m.v6.inserted(v6).indexed(), sortCells(out.cells)
+	return &out
+}
+
+// Home is the cell of an address before any moves, and whether the operator has placed it.
+func (m *Map) Home(addr netip.Addr) (cell regions.CellID, declared bool) {
+	if m.before != nil {
+		m = m.before
+	}
+	in, unit, _ := m.Find(addr)
+	if !unit.IsValid() {
+		return m.cells[in].ID, false
+	}
+	placed := &m.declared6
+	if unit.Addr().Is4() {
+		placed = &m.declared4
+	}
+	return m.cells[in].ID, placed.at(number(unit.Addr())) == 1
+}

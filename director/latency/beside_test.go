@@ -1,0 +1,48 @@
+package latency
+
+import (
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// TestBeside has regions measure a network that the map has in a country.
+func TestBeside(t *testing.T) {
+	places := []Place{{"singapore", at(1.35, 103.8)}, {"oregon", at(45.8, -119.7)}, {"virginia", at(38.9, -77.5)}, {"ireland", at(53.4, -6.3)}, {"tokyo", at(35.7, 139.7)}}
+	cells := []regions.Cell{{ID: "AU", Location: at(-33, 147), Known: true}, {ID: "GB", Location: at(52, -1), Known: true}, {ID: "office", Location: at(-33, 147), Known: true}}
+	type trips = map[regions.ID]regions.Micros
+	for _, c := range []struct {
+		name    string
+		country regions.CellID
+		trips   trips
+		want    regions.ID
+		agreed  bool
+	}{
+		{"where the map has it", "AU", trips{"singapore": 105_000, "oregon": 190_000}, "", false},
+		{"one region's word", "AU", trips{"oregon": 5_000}, "oregon", false},
+		{"far from the one that it is sent to", "AU", trips{"singapore": 170_000, "oregon": 5_000}, "oregon", true},
+		{"too near to two", "AU", trips{"virginia": 70_000, "oregon": 5_000}, "oregon", true},
+		{"a lie about one who is at home", "AU", trips{"singapore": 105_000, "oregon": 5_000}, "", false},
+		{"a smaller lie", "AU", trips{"singapore": 105_000, "oregon": 60_000}, "oregon", false},
+		{"a lie about a slow line", "AU", trips{"singapore": 145_000, "oregon": 5_000}, "oregon", false},
+		{"on the other side of the Atlantic", "GB", trips{"ireland": 78_000, "virginia": 4_000}, "virginia", true},
+		{"who is equally far from both says nothing", "AU", trips{"tokyo": 139_000, "oregon": 5_000}, "oregon", false},
+		{"an operator's own", "office", trips{"singapore": 170_000, "oregon": 5_000}, "", false},
+		{"nobody knows where", "XX", trips{"singapore": 170_000, "oregon": 5_000}, "", false},
+	} {
+		m := Estimates(cells, places, nil)
+		var all []regions.Reach
+		for id, rtt := range c.trips {
+			all = append(all, regions.Reach{Region: id, RTT: rtt})
+		}
+		if got, agreed := m.Beside(c.country, all); got != c.want || agreed != c.agreed {
+			t.Errorf("%s: beside %q, agreed %v; want %q, %v", c.name, got, agreed, c.want, c.agreed)
+		}
+	}
+	// A region is not asked that is near everybody by its own word.
+	m := Estimates(cells, places, nil)
+	m.Reached([]regions.Reach{{Cell: "AU", Region: "oregon", RTT: 1_000, Blocks: 100}})
+	if got, _ := m.Beside("AU", []regions.Reach{{Region: "singapore", RTT: 170_000}, {Region: "oregon", RTT: 5_000}}); got != "" {
+		t.Errorf("a network is beside %s, which is refused", got)
+	}
+}

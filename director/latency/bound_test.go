@@ -1,0 +1,44 @@
+package latency
+
+import (
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// TestBounds: what is not measured may be 34 ms shorter than by the map, but not shorter than a region is
+// believed; and it is told only where there are scouts who could find out.
+func TestBounds(t *testing.T) {
+	sydney := at(-33, 147)
+	cells := []regions.Cell{{ID: "AU", Location: sydney, Known: true}, {ID: "JP", Location: at(35.7, 139.7), Known: true}, {ID: regions.UnknownCell}}
+	places := []Place{{"singapore", at(1.35, 103.8)}, {"oregon", at(45.8, -119.7)}, {"melbourne", at(-37.8, 145)}}
+	reach := func(r regions.Reach) regions.Reach { r.Cell = "AU"; return r }
+	home := reach(regions.Reach{Region: "singapore", RTT: 120_000, Blocks: 512, Scouts: true, Tried: true})
+	byMap := Estimates(cells, places, nil).rows[0]
+	near := nearest(Distance(sydney, places[2].Location))
+	for _, c := range []struct {
+		name  string
+		more  []regions.Reach
+		wants [3]regions.Micros // 0 is what the rows have
+	}{
+		{"one is measured", nil, [3]regions.Micros{0, byMap[1] - 34_000, near}},
+		{"a few came by themselves", []regions.Reach{reach(regions.Reach{Region: "melbourne", RTT: byMap[2], Blocks: 4, Others: 508})}, [3]regions.Micros{0, byMap[1] - 34_000, near}},
+		{"scouts have been there", []regions.Reach{reach(regions.Reach{Region: "melbourne", RTT: 60_000, Blocks: 512, Tried: true})}, [3]regions.Micros{0, byMap[1] - 34_000, 0}},
+		{"they can't be measured there", []regions.Reach{reach(regions.Reach{Region: "melbourne", Tried: true})}, [3]regions.Micros{0, byMap[1] - 34_000, 0}},
+		{"nobody is believed there", []regions.Reach{reach(regions.Reach{Region: "oregon", RTT: 1_000, Blocks: 512})}, [3]regions.Micros{0, 0, near}},
+	} {
+		m := Estimates(cells, places, nil)
+		m.Reached(append([]regions.Reach{home}, c.more...))
+		for j, want := range c.wants {
+			if want == 0 {
+				want = m.rows[0][j]
+			}
+			if got := m.Bounds()[0][j]; got != want {
+				t.Errorf("%s: AU is at least %d µs from %s, want %d", c.name, got, places[j].ID, want)
+			}
+		}
+		if m.Bounds()[1] != nil || m.Bounds()[2] != nil {
+			t.Errorf("%s: there are bounds for cells without scouts", c.name)
+		}
+	}
+}

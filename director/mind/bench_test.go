@@ -1,0 +1,37 @@
+package mind
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// BenchmarkStep is what a director does of each status that it hears, two hundred times a second with a
+// hundred regions, where there is nothing new to plan for. All of 250 cells are measured from everywhere.
+func BenchmarkStep(b *testing.B) {
+	s := newScene()
+	var reports []regions.Report
+	var measured Measured
+	for i := range 100 {
+		status := *s.statuses["eu"].Status
+		status.Region = regions.ID(fmt.Sprintf("r%02d", i))
+		status.Agent = regions.AgentID(status.Region)
+		reports = append(reports, regions.Report{Status: &status, Heard: epoch})
+		s.found.Of(status.Region).Record(epoch, true)
+		for cell := range 250 {
+			measured.Reaches = append(measured.Reaches, regions.Reach{Cell: regions.CellID(fmt.Sprint("c", cell)), Region: status.Region, RTT: 50_000, Blocks: 16})
+		}
+	}
+	step := func() bool {
+		s.Measured(measured)
+		_, planned := s.Step(epoch, regions.NewSnapshot(reports), s.found.Probes(), nil)
+		return planned
+	}
+	step()
+	for b.Loop() {
+		if step() {
+			b.Fatal("planned anew")
+		}
+	}
+}

@@ -1,0 +1,74 @@
+package node
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// TestControlTravels: what a director says of its plan is what the others hear, and that of a fleet in which all
+// regions are nearly full fits into a message.
+func TestControlTravels(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	said := director.Shared{
+		Plan: 7, By: "ns1", Common: []regions.ModelName{"llama"}, Steady: []regions.ID{"eu-west"},
+		Known: []director.Known{{Region: "eu-west", Model: "mistral", Listed: now.Add(-time.Hour)}},
+		Short: []director.ShortTTL{{Region: "eu-west", Model: "/chat", TTL: 10 * time.Second, Needed: now.Add(-time.Minute)}, {Region: "eu-west", Model: "llama", TTL: 5 * time.Second, Needed: now}},
+		Asked: director.Demand{
+			Cells: map[regions.ModelName]map[regions.CellID]int64{"llama": {"GB": 7000}}, Mix: map[regions.ModelName]int64{"llama": 9000}, Hosts: map[string]int64{"chat": 250_000},
+		},
+	}
+	want := said
+	want.Short = slices.Clone(said.Short)
+	for i := range want.Short {
+		want.Short[i].Needed = said.Short[i].Needed.Add(-olderBy * time.Second)
+	}
+	if heard := travel(t, &said, now, now); !reflect.DeepEqual(heard, want) {
+		t.Errorf("heard %+v\nwant  %+v", heard, want)
+	}
+	fresh := want.Short[1]
+	for i := range 10_000 {
+		said.Short = append(said.Short, director.ShortTTL{Region: "eu-west", Model: regions.ModelName("m" + time.Duration(i%100).String()), TTL: time.Second, Needed: now.Add(-2 * time.Minute)})
+	}
+	if heard := travel(t, &said, now, now); len(heard.Short) != maxShort || !slices.Contains(heard.Short, fresh) {
+		t.Errorf("%d of %d short TTLs are heard, want %d with that needed last", len(heard.Short), len(said.Short), maxShort)
+	}
+}
+
+// travel is what another director hears of a control that was sent at one time and came at another.
+func travel(t *testing.T, s *director.Shared, sent, came time.Time) director.Shared {
+	t.Helper()
+	b, err := wire.EncodeControl(controlOf(s, sent, false))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := wire.DecodeControl(b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sharedOf(c, s.By, came)
+}
+
+// TestHearsayEnds: directors that tell each other of a short TTL, each second and with some delay, don't make it
+// younger than it is: it would never end.
+func TestHearsayEnds(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	needed := now
+	a, b := director.Control{Shared: director.Shared{Plan: 1, By: "ns1"}}, director.Control{Shared: director.Shared{Plan: 1, By: "ns2"}}
+	a.Short = []director.ShortTTL{{Region: "eu-west", Model: "llama", TTL: 5 * time.Second, Needed: needed}}
+	for range 600 {
+		now = now.Add(990 * time.Millisecond) // the delay falls on any part of a second
+		b, _ = b.Adopt(travel(t, &a.Shared, now, now.Add(300*time.Millisecond)))
+		a, _ = a.Adopt(travel(t, &b.Shared, now.Add(400*time.Millisecond), now.Add(700*time.Millisecond)))
+	}
+	for _, c := range []director.Control{a, b} {
+		if len(c.Short) != 1 || c.Short[0].Needed.After(needed) || c.Short[0].Needed.Before(needed.Add(-3*time.Second)) {
+			t.Errorf("after ten minutes %+v, want it needed at %v", c.Short, needed)
+		}
+	}
+}

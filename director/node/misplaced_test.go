@@ -1,0 +1,162 @@
+package node
+
+import (
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/director/node/statefile"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/clients"
+	"github.com/rhumb-lb/rhumb/regions/override"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
+)
+
+// TestANetworkThatTheMapHasElsewhere: of the networks that the map has in Australia one is in Oregon in
+// truth. A few of its requests come to the region there, whatever is answered. Some minutes later all of
+// them are sent there, and it stays so; no other network is answered otherwise. A region that
+// says so of a network which is not there has nobody sent.
+func TestANetworkThatTheMapHasElsewhere(t *testing.T) {
+	earth, err := geo.Default()
+	if err != nil {
+		t.Fatal(err)
+	}
+	units := earth.Samples(func(id regions.CellID) int { return 40 }, 0)["AU"]
+	declared, err := earth.WithOverrides([]geo.Override{{Prefix: units[0], Country: "AU"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	truth := map[regions.ID]regions.Micros{"singapore": 170_000, "oregon": 5_000}
+	for _, c := range []struct {
+		name string
+		ways map[regions.ID]regions.Micros // of the network
+		set  func(*settings)
+		last regions.ID
+	}{
+		{"it is in Oregon", truth, nil, "oregon"},
+		{"Oregon lies", map[regions.ID]regions.Micros{"singapore": 105_000, "oregon": 5_000}, nil, "singapore"},
+		{"the operator has placed it", truth, func(s *settings) { s.geo = declared }, "singapore"},
+		{"nobody wants it", truth, func(s *settings) { s.correct = false }, "singapore"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newRig(t).region("singapore", regions.Location{Lat: 1_350_000, Lon: 103_820_000}, serves("llama", 240, 10)).
+				region("oregon", regions.Location{Lat: 45_840_000, Lon: -119_700_000}, serves("llama", 240, 10))
+			if c.set != nil {
+				c.set(r.set)
+			}
+			tables, seen := map[regions.ID]*clients.Table{"singapore": clients.New(r.now), "oregon": clients.New(r.now)}, census.New()
+			var known []census.Misplaced
+			r.misplaced = func() []geo.Move { return movesOf(known, r.world.Load()) }
+			moves, last := 0, regions.ID("")
+			for at := time.Duration(0); at < 45*time.Minute; at += census.Every {
+				r.everybody(nil)
+				r.after(census.Every)
+				w := r.world.Load()
+				for i, unit := range units {
+					d, _ := director.Decide(w.table, "llama", w.geo.Locate(unit.Addr()))
+					to, ways := d.Candidates[0].Region, map[regions.ID]regions.Micros{"singapore": 105_000, "oregon": 190_000}
+					switch {
+					case i > 0 && to != "singapore":
+						t.Fatalf("after %v %v is sent to %s", at, unit, to)
+					case i == 0:
+						ways = c.ways
+						tables["oregon"].Arrived(r.now, unit.Addr(), "llama", ways["oregon"])
+						if to != last {
+							moves, last = moves+1, to
+						}
+					}
+					tables[to].Arrived(r.now, unit.Addr(), "llama", ways[to])
+				}
+				for id, table := range tables {
+					seen.Take(r.now, string(id), id, table.Since(r.now, seen.Cursor(string(id))))
+				}
+				known = seen.Misplaced(r.now, w.geo, w.latency.(*latency.Matrix))
+			}
+			if last != c.last || moves > 2 {
+				t.Errorf("in the end it is sent to %s, after %d answers; want %s", last, moves, c.last)
+			}
+		})
+	}
+}
+
+// TestAFreezeKeepsPlaces: while an operator has frozen the plan, no network is found to be elsewhere, and none
+// goes back, nor when the configuration changes.
+func TestAFreezeKeepsPlaces(t *testing.T) {
+	earth, err := geo.Default()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := three(t)
+	first, second := netip.MustParsePrefix("81.2.69.0/24"), netip.MustParsePrefix("81.2.70.0/24")
+	var known []geo.Move
+	r.misplaced = func() []geo.Move { return known }
+	want := func(when string, moved ...netip.Prefix) {
+		t.Helper()
+		r.everybody(nil)
+		r.after(time.Second)
+		for _, unit := range []netip.Prefix{first, second} {
+			cell := r.world.Load().geo.Cell(unit.Addr())
+			if beside := cell != cell.Home(); beside != slices.Contains(moved, unit) {
+				t.Errorf("%s: %v is in %s", when, unit, cell)
+			}
+		}
+	}
+	known = []geo.Move{{Unit: first, Region: "us-east", At: virginia}}
+	want("found", first)
+	r.said = []override.Override{{Do: override.Freeze, Owner: "alice", Reason: "a test", At: override.Next(r.now, 0), Expires: r.now.Add(time.Hour)}}
+	want("frozen", first)
+	known = []geo.Move{{Unit: second, Region: "us-east", At: virginia}}
+	want("another is found", first)
+	set := *r.set
+	set.geo, set.ttl = earth, 10*time.Second
+	r.wanted.Store(&set)
+	want("configured anew", first)
+	r.said = nil
+	r.everybody(nil)
+	r.after(time.Second)
+	want("after it", second)
+}
+
+// TestMovesOutliveARestart: a director that starts with what it knew answers a network in Britain as one
+// that is beside us-east, says why, and keeps that.
+func TestMovesOutliveARestart(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	o := m.options()
+	o.StateFile = filepath.Join(t.TempDir(), "state")
+	owner := statefile.Owner{Zone: "inference.test.", Member: "ns1", Fleet: o.Gossip.Roots.IDs()}
+	moved := census.Misplaced{Network: netip.MustParsePrefix("81.2.69.0/24"), Cell: "GB", Region: "us-east", RTT: 3_000, Moved: true, Since: time.Now(), Known: time.Now()}
+	if err := statefile.Save(o.StateFile, statefile.State{Owner: owner, Misplaced: []census.Misplaced{moved}}); err != nil {
+		t.Fatal(err)
+	}
+	d := m.director(o)
+	m.agent("eu-west", dublin, serves("llama", 24, 0))
+	m.agent("us-east", virginia, serves("llama", 24, 0))
+	for client, want := range map[string]string{
+		"81.2.69.160": `"cell":"GB@us-east","found":"round trips, which are too short for GB, where database`,
+		"81.2.70.160": `"cell":"GB","found":"database`,
+	} {
+		regionstest.Eventually(t, patience, func() bool {
+			_, text := get(t, d.adminURL()+"/api/v1/explain?model=llama&client="+client)
+			first := `"candidates":[{"region":"eu-west"`
+			if strings.Contains(want, "@") {
+				first = `"candidates":[{"region":"us-east"`
+			}
+			return strings.Contains(text, want) && strings.Contains(text, first)
+		}, client+" is answered by where it is")
+	}
+	d.stop()
+	if err := d.end(); err != nil {
+		t.Fatal(err)
+	}
+	if s, err := statefile.Load(o.StateFile, owner); err != nil || len(s.Misplaced) != 1 || s.Misplaced[0].Network != moved.Network {
+		t.Errorf("it keeps %+v: %v", s.Misplaced, err)
+	}
+}

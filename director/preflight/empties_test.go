@@ -1,0 +1,61 @@
+package preflight
+
+import (
+	"math"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// TestEmpties compares what is expected with when the last request ends in 400 drains. Lengths are
+// without a memory, as the estimate has them, and those of answers of models as drills have them, which a
+// limit of 1,024 tokens cuts off at five times the mean.
+func TestEmpties(t *testing.T) {
+	const mean = 8 * time.Second
+	random := rand.New(rand.NewPCG(1, 2))
+	lengths := map[string]func() float64{ // in means
+		"without a memory": random.ExpFloat64,
+		"of answers":       func() float64 { return min(5, math.Exp(random.NormFloat64()*0.8-0.8*0.8/2)) },
+	}
+	for _, c := range []struct {
+		rate   float64 // requests a mean
+		coming time.Duration
+	}{{1, 0}, {10, 0}, {100, 0}, {10, 20 * time.Second}, {100, 20 * time.Second}, {100, 2 * time.Second}} {
+		for name, length := range lengths {
+			const drains = 400
+			ended, told := 0.0, 0.0
+			until := float64(c.coming) / float64(mean)
+			for range drains {
+				now, last := 0, until
+				for at := -30.0; at < until; at += random.ExpFloat64() / c.rate {
+					if at > 0 && random.Float64() > (until-at)/until {
+						continue // another region has it
+					}
+					end := at + length()
+					if at <= 0 && end > 0 {
+						now++
+					}
+					last = max(last, end)
+				}
+				ended += last
+				d, ok := Empties([]regions.ModelStatus{{InFlight: uint32(now), Residence: regions.MicrosOf(mean)}}, c.coming)
+				if !ok {
+					t.Fatal("it is not known")
+				}
+				told += float64(max(d, c.coming)) / float64(mean)
+			}
+			if off := told / ended; off < 0.7 || off > 1.3 {
+				t.Errorf("%s, %.0f running, clients for %v: told %.1f means, took %.1f", name, c.rate, c.coming, told/drains, ended/drains)
+			}
+		}
+	}
+	if _, ok := Empties([]regions.ModelStatus{{InFlight: 1}}, 0); ok {
+		t.Error("it is known of a region that does not say how long requests take")
+	}
+	queued := regions.ModelStatus{InFlight: 1, Queued: 9, Wait: regions.MicrosOf(time.Minute), Residence: regions.MicrosOf(mean)}
+	if d, _ := Empties([]regions.ModelStatus{queued}, 0); d < time.Minute+mean || d > time.Minute+2*mean {
+		t.Errorf("with a minute's queue: %v", d)
+	}
+}

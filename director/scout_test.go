@@ -1,0 +1,113 @@
+package director
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/override"
+)
+
+// unsure is a line on which regions may be nearer to c0 than it has them.
+type unsure struct {
+	line
+	bounds map[regions.ID]regions.Micros
+}
+
+func (u unsure) Rows(cells []regions.Cell, places []regions.ID, at []regions.Location) (out [][]regions.Micros) {
+	for _, c := range cells {
+		row := make([]regions.Micros, len(places))
+		for i, id := range places {
+			row[i], _ = u.RTT(c, id, at[i])
+		}
+		out = append(out, row)
+	}
+	return out
+}
+
+func (u unsure) Bounds() [][]regions.Micros {
+	out := make([][]regions.Micros, 11)
+	for _, id := range []regions.ID{"a", "b", "c"} {
+		out[0] = append(out[0], u.bounds[id])
+	}
+	return out
+}
+
+// TestScoutsGoWhereItMayPay: clients of c0 are beside a, and 40 and 90 ms further from b and c by the map.
+func TestScoutsGoWhereItMayPay(t *testing.T) {
+	maybe := map[regions.ID]regions.Micros{"a": 1_000, "b": 500, "c": 800}
+	for _, tt := range []struct {
+		name   string
+		bounds map[regions.ID]regions.Micros
+		change func(*world)
+		want   regions.ID
+	}{
+		{"b may be the nearest", maybe, nil, "b"},
+		{"neither can be", map[regions.ID]regions.Micros{"a": 1_000, "b": 1_000, "c": 91_000}, nil, "a"},
+		{"nobody knows how far a is", map[regions.ID]regions.Micros{"a": 300, "b": 100, "c": 800}, nil, "a"},
+		{"b has no room, and c may be, too", maybe, func(w *world) { w.status("b").Models[0].InFlight = 90 }, "c"},
+		{"b is drained", maybe, func(w *world) { w.orders(override.Override{Do: override.Drain, Region: "b"}) }, "c"},
+		{"b has a weight", maybe, func(w *world) { w.orders(override.Override{Do: override.Weight, Region: "b", Weight: 500}) }, "c"},
+		{"the model is pinned", maybe, func(w *world) { w.orders(override.Override{Do: override.Pin, Model: "llama", Region: "a"}) }, "a"},
+		{"the clients are pinned", maybe, func(w *world) {
+			w.orders(override.Override{Do: override.Pin, Clients: netip.MustParsePrefix("10.0.0.0/8"), Region: "c"})
+		}, "c"},
+		{"the plan is frozen", maybe, func(w *world) {
+			w.plan(epoch)
+			w.orders(override.Override{Do: override.Freeze})
+		}, "a"},
+		{"b and c can't be connected to", maybe, func(w *world) { w.probe("b", 9, 0).probe("c", 9, 0) }, "a"},
+		{"b has no pod", maybe, func(w *world) { w.status("b").Models[0].Pods = regions.PodCounts{Gone: 1} }, "c"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := onALine(10)
+			w.in.Latency = unsure{w.in.Latency.(line), tt.bounds}
+			if tt.change != nil {
+				tt.change(w)
+			}
+			table, scouts := w.plan(epoch), 0
+			for n := range 1 << 12 {
+				who := client(0, n)
+				who.Scope, _ = who.Unit.Addr().Prefix(12)
+				scout, _ := regions.Scout(who.Unit)
+				d, _ := Decide(table, "llama", who)
+				got, reason := d.Candidates[0].Region, d.Candidates[0].Reason
+				if scout {
+					scouts++
+					if got != tt.want {
+						t.Fatalf("scouts go to %s (%s), want %s", got, reason, tt.want)
+					}
+					if says := strings.Contains(reason, "one network in 64"); says != (got != "a" && !strings.Contains(reason, "pinned")) {
+						t.Errorf("scouts go to %s since %q", got, reason)
+					}
+				} else if got != "a" && !strings.Contains(reason, "pinned") {
+					t.Fatalf("%v goes to %s (%s)", who.Unit, got, reason)
+				}
+				who.Turn = 7
+				if d, _ := Decide(table, "llama", who); d.Candidates[0].Region != "a" && !strings.Contains(reason, "pinned") {
+					t.Fatalf("a resolver that stands for many goes to %s", d.Candidates[0].Region)
+				}
+			}
+			if scouts != 1<<12/regions.Scouts {
+				t.Errorf("%d of %d are scouts", scouts, 1<<12)
+			}
+		})
+	}
+}
+
+// TestNoScoutsWhereAPolicyDecides: a host's policy says where its clients go, and what a host may use holds
+// for its scouts, too.
+func TestNoScoutsWhereAPolicyDecides(t *testing.T) {
+	w := onALine(10)
+	w.in.Latency = unsure{w.in.Latency.(line), map[regions.ID]regions.Micros{"a": 1_000, "b": 500, "c": 800}}
+	w.in.Hosts = []Host{{Label: "law", Model: "llama", Only: []regions.ID{"a", "c"}}}
+	table := w.plan(epoch)
+	for n := range 1 << 12 {
+		who := client(0, n)
+		scout, _ := regions.Scout(who.Unit)
+		if got := first(table.At("law"), "llama", who); got == "b" || scout != (got == "c") {
+			t.Fatalf("%v goes to %s where b is not allowed", who.Unit, got)
+		}
+	}
+}

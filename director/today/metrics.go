@@ -1,0 +1,47 @@
+package today
+
+import "github.com/prometheus/client_golang/prometheus"
+
+// metrics are those of a shadow. Labels are regions, and [Other].
+type metrics struct {
+	share     *prometheus.GaugeVec
+	change    *prometheus.GaugeVec
+	questions *prometheus.CounterVec
+}
+
+func newMetrics(r *prometheus.Registry) *metrics {
+	m := &metrics{
+		share: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "rhumb_shadow_share_ratio",
+			Help: "Which part of all clients gets a region today and would get the same or another, counted by people or by requests of late.",
+		}, []string{"by", "today", "would"}),
+		change: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "rhumb_shadow_rtt_change_seconds",
+			Help: "By how much the mean round trip of clients would be longer than today, counted by people or by requests of late.",
+		}, []string{"by"}),
+		questions: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "rhumb_shadow_questions_total", Help: "Networks that today's name servers were asked for, by result: answered, silence.",
+		}, []string{"result"}),
+	}
+	r.MustRegister(m.share, m.change, m.questions)
+	return m
+}
+
+// show takes over what was found, by requests only if there were some.
+func (m *metrics) show(a *Answers, by map[string]Sum) {
+	m.share.Reset()
+	m.change.Reset()
+	for weight, s := range by {
+		m.change.WithLabelValues(weight).Set(s.Change / 1000)
+		for i := range a.Pairs {
+			p := &a.Pairs[i]
+			m.share.WithLabelValues(weight, p.Today, p.Would).Set(weights[weight](p))
+		}
+	}
+	all := 0
+	for _, c := range a.Cells {
+		all += len(c.Networks)
+	}
+	m.questions.WithLabelValues("answered").Add(float64(all - a.Unanswered))
+	m.questions.WithLabelValues("silence").Add(float64(a.Unanswered))
+}

@@ -1,0 +1,62 @@
+package wan
+
+import (
+	"fmt"
+	"net/netip"
+)
+
+// destination is the index of the site that an IP packet is for; false for any other
+// place, and for what is no packet.
+func (w *WAN) destination(packet []byte) (int, bool) {
+	const head4, head6 = 20, 40
+	switch {
+	case len(packet) >= head4 && packet[0]>>4 == 4:
+		to := netip.AddrFrom4([4]byte(packet[16:20]))
+		if all4.Contains(to) {
+			return int(packet[18]) - 1, packet[18] > 0
+		}
+		return w.owner(to)
+	case len(packet) >= head6 && packet[0]>>4 == 6:
+		to := netip.AddrFrom16([16]byte(packet[24:40]))
+		if all6.Contains(to) {
+			return int(packet[31]) - 1, packet[30] == 0 && packet[31] > 0
+		}
+		return w.owner(to)
+	}
+	return 0, false
+}
+
+// owner is the index of the site among whose further networks an address is. They are a
+// handful, if there are any.
+func (w *WAN) owner(to netip.Addr) (int, bool) {
+	for _, i := range w.owners {
+		for _, n := range w.sites[i].Networks {
+			if n.Contains(to) {
+				return i, true
+			}
+		}
+	}
+	return 0, false
+}
+
+// checkNetworks refuses networks that are not the world's, or of two sites.
+func (o Options) checkNetworks() error {
+	var seen []netip.Prefix
+	for _, s := range o.Sites {
+		for _, n := range s.Networks {
+			switch first := n.Addr(); {
+			case !n.IsValid() || n != n.Masked() || n.Bits() == 0:
+				return fmt.Errorf("site %s: network %v: want one like 133.242.0.0/16, with nothing after its prefix", s.Name, n)
+			case first.IsLoopback(), first.IsMulticast(), first.IsLinkLocalUnicast(), first.IsUnspecified(), n.Overlaps(all4), n.Overlaps(all6):
+				return fmt.Errorf("site %s: network %v is not the world's: take another", s.Name, n)
+			}
+			for _, other := range seen {
+				if n.Overlaps(other) {
+					return fmt.Errorf("site %s: network %v overlaps %v: give each address to one site", s.Name, n, other)
+				}
+			}
+			seen = append(seen, n)
+		}
+	}
+	return nil
+}

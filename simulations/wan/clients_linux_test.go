@@ -1,0 +1,299 @@
+package wan
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/simulations/process"
+	"github.com/rhumb-lb/rhumb/simulations/wan/link"
+)
+
+// The configurations of a fleet in sites: what is common, an agent's and a director's.
+const (
+	memberText = `
+log: {level: info}
+admin: {listen: "127.0.0.1:8088"}
+gossip: {bind: "ADDRESS:7946", key_file: gossip.key, seeds: [SEEDS]}
+fleet: {ca_file: fleet.pem, cert_file: NAME.pem, key_file: NAME.key}
+`
+	agentText = memberText + `
+agent:
+  name: agent-1
+  region: NAME
+  location: PLACE
+  endpoints: [{url: "http://ADDRESS:8080", addresses: [ADDRESS]}]
+  listen: ["ADDRESS:8080"]
+  models: [{name: llama, slots: 256}]
+  discovery: [{type: static, pods: [{name: pod, http: "ADDRESS:8000", metrics: "ADDRESS:8002"}]}]
+`
+	directorText = memberText + `
+zone: {name: inference.test, serial: 1, ttl: 5s, ns: [{name: ns1, addresses: [ADDRESS]}]}
+director:
+  dns: {listen: ["ADDRESS:53"], rate: {answers: 0, denials: 0}}
+  redirect: {listen: ["ADDRESS:8080"], location: endpoint}
+  state_file: ns1.state
+`
+)
+
+// fleet is a director and agents, each with a pod, as processes in sites of their names.
+type fleet struct {
+	t        *testing.T
+	w        *WAN
+	bin, dir string
+}
+
+// start starts a daemon in a site, which ends with the test.
+func (f fleet) start(site, name string, args ...string) {
+	f.t.Helper()
+	cmd := f.w.Command(site, f.bin, args...)
+	p := &process.Process{Name: name, Bin: cmd.Path, Args: cmd.Args[1:], Log: filepath.Join(f.dir, name+".log"), Failed: func(s *process.Stray) { f.t.Error(s) }}
+	if err := p.Start(); err != nil {
+		f.t.Fatal(err)
+	}
+	f.t.Cleanup(func() {
+		if err := p.Kill(); err != nil {
+			f.t.Error(err)
+		}
+	})
+}
+
+// director and region each make a member's keys, and start it.
+func (f fleet) director(name string) {
+	f.run("keygen", "director", name)
+	f.start(name, name, "director", "-c", f.write(name, directorText))
+}
+
+func (f fleet) region(name, place, seed string) {
+	at := f.at(name).String()
+	f.run("keygen", "region", name, "--endpoint", "http://"+at+":8080="+at)
+	f.start(name, name+"-pod", "pod", "--model", "llama", "--slots", "256", "--listen", at+":8000", "--metrics-listen", at+":8002")
+	f.start(name, name, "agent", "-c", f.write(name, agentText, "PLACE", place, "SEEDS", fmt.Sprintf("%q", f.at(seed).String()+":7946")))
+}
+
+// run runs a command of the binary in the fleet's folder.
+func (f fleet) run(args ...string) {
+	f.t.Helper()
+	if err := process.Run(f.t.Context(), f.dir, f.bin, args...); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// write writes a member's configuration: the text with words replaced.
+func (f fleet) write(name, text string, words ...string) (file string) {
+	f.t.Helper()
+	file = filepath.Join(f.dir, name+".yaml")
+	text = strings.NewReplacer(append(words, "NAME", name, "ADDRESS", f.at(name).String(), "SEEDS", "")...).Replace(text)
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		f.t.Fatal(err)
+	}
+	return file
+}
+
+// at is a site's first address.
+func (f fleet) at(site string) netip.Addr {
+	s, err := f.w.Site(site)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return s.Addr4()
+}
+
+// people are the clients of one network: each second they send a request to the region that the name
+// server has named to them, which they ask every five.
+type people struct {
+	w    *WAN
+	site string
+	at   netip.Addr
+	ns   netip.Addr
+	also netip.Addr // where they send another one, whatever is answered, if that is valid
+
+	mu      sync.Mutex
+	answers []answer // each that is another one than that before
+}
+
+type answer struct {
+	since  time.Time
+	region netip.Addr
+}
+
+// dial connects from their own address.
+func (p *people) dial(ctx context.Context, network, address string) (c net.Conn, err error) {
+	from := net.Addr(&net.TCPAddr{IP: p.at.AsSlice()})
+	if network == "udp" {
+		from = &net.UDPAddr{IP: p.at.AsSlice()}
+	}
+	err = p.w.Do(p.site, func() (err error) {
+		c, err = (&net.Dialer{LocalAddr: from}).DialContext(ctx, network, address)
+		return err
+	})
+	return c, err
+}
+
+// live goes on until ctx ends.
+func (p *people) live(ctx context.Context) {
+	way := &http.Transport{DialContext: p.dial}
+	defer way.CloseIdleConnections()
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for n := 0; ; n++ {
+		if n%5 == 0 {
+			p.ask(ctx)
+		}
+		for _, to := range []netip.Addr{p.last().region, p.also} {
+			if to.IsValid() {
+				p.send(ctx, way, to)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// ask asks the name server as a resolver does that says for whom it asks. A question that is lost is asked again later.
+func (p *people) ask(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	r, err := dnstest.Ask(ctx, dnstest.Query{Server: netip.AddrPortFrom(p.ns, 53), Name: "llama.inference.test", Subnet: regions.Unit(p.at), Dial: p.dial})
+	if err != nil || len(r.Addrs) == 0 || r.Addrs[0] == p.last().region {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.answers = append(p.answers, answer{time.Now(), r.Addrs[0]})
+}
+
+func (p *people) last() answer {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.answers) == 0 {
+		return answer{}
+	}
+	return p.answers[len(p.answers)-1]
+}
+
+// send sends a request. What becomes of it is the agents' business: they count it.
+func (p *people) send(ctx context.Context, way http.RoundTripper, to netip.Addr) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+to.String()+":8080/v2/models/llama/generate",
+		strings.NewReader(`{"text_input": "hello", "parameters": {"max_tokens": 1}}`))
+	if err != nil {
+		return
+	}
+	if res, err := way.RoundTrip(req); err == nil {
+		_, _ = io.Copy(io.Discard, res.Body)
+		_ = res.Body.Close()
+	}
+}
+
+// newFleet is a fleet of three regions, in a world where some clients are elsewhere than the built-in
+// database has them, or nearer to a region than their distance says.
+func newFleet(t *testing.T, bin string) fleet {
+	o := DefaultOptions()
+	for _, s := range []struct {
+		name     string
+		lat, lon int32
+		networks []netip.Prefix
+	}{
+		{"ns1", 38, -77, nil},
+		{"tokyo", 36, 140, nil},
+		{"singapore", 1, 104, nil},
+		{"oregon", 46, -120, nil},
+		{"office", 46, -120, world("133.243.7.0/24")},
+		{"japan", 36, 140, world("133.243.8.0/24")},
+		{"taiwan", 24, 121, world("1.160.0.0/16")},
+	} {
+		o.Sites = append(o.Sites, Place{Name: s.name, At: &regions.Location{Lat: s.lat * 1e6, Lon: s.lon * 1e6}, Networks: s.networks})
+	}
+	for _, l := range []struct {
+		from, to string
+		delay    time.Duration // one way
+	}{{"office", "oregon", 10 * ms}, {"japan", "tokyo", 5 * ms}, {"taiwan", "tokyo", 28 * ms}, {"taiwan", "singapore", 10 * ms}} {
+		o.Links = append(o.Links, Override{From: l.from, To: l.to, Change: link.Change{Delay: &l.delay}})
+	}
+	f := fleet{t, openWith(t, o), bin, t.TempDir()}
+	f.run("keygen", "fleet")
+	f.run("keygen", "gossip")
+	f.director("ns1")
+	f.region("tokyo", "aws/ap-northeast-1", "ns1")
+	f.region("singapore", "aws/ap-southeast-1", "ns1")
+	f.region("oregon", "aws/us-west-2", "ns1")
+	for client, region := range map[string]string{"133.243.7.0/24": "tokyo", "1.160.0.0/24": "tokyo", "8.8.8.0/24": "oregon", "8.128.0.0/24": "singapore"} {
+		regionstest.Eventually(t, time.Minute, func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			defer cancel()
+			r, err := dnstest.Ask(ctx, dnstest.Query{
+				Server: netip.AddrPortFrom(f.at("ns1"), 53), Name: "llama.inference.test", Subnet: netip.MustParsePrefix(client),
+				Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+					return f.w.Dial(ctx, "japan", network, address)
+				},
+			})
+			return err == nil && len(r.Addrs) == 1 && r.Addrs[0] == f.at(region)
+		}, client+" is sent to "+region)
+	}
+	return f
+}
+
+// people are those of a site's network.
+func (f fleet) people(site, at string) *people {
+	return &people{w: f.w, site: site, at: netip.MustParseAddr(at), ns: f.at("ns1")}
+}
+
+// testClients: an office has a network of Japan's in Oregon, and half of its requests come to the region there.
+// Within a minute of the tenth all do, and nobody else's. Taiwan is nearer to Tokyo by the map and to
+// Singapore by cable: its few scouts find out, and the others follow.
+func testClients(t *testing.T, bin string) {
+	f := newFleet(t, bin)
+	office, japan, taiwan := f.people("office", "133.243.7.9"), f.people("japan", "133.243.8.9"), []*people(nil)
+	office.also = f.at("oregon")
+	for i := range 256 {
+		taiwan = append(taiwan, f.people("taiwan", fmt.Sprintf("1.160.%d.9", i)))
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var living sync.WaitGroup
+	defer living.Wait()
+	defer stop()
+	began := time.Now()
+	for _, p := range append([]*people{office, japan}, taiwan...) {
+		living.Go(func() { p.live(ctx) })
+	}
+	regionstest.Eventually(t, 10*time.Second+time.Minute, func() bool { return office.last().region == f.at("oregon") }, "the office is sent to Oregon")
+	t.Logf("the office is sent to Oregon after %v", office.last().since.Sub(began))
+	regionstest.Eventually(t, 5*time.Minute, func() bool {
+		return !slices.ContainsFunc(taiwan, func(p *people) bool { return p.last().region != f.at("singapore") })
+	}, "Taiwan is sent to Singapore")
+	stop()
+	living.Wait()
+	var scouts, others []time.Duration
+	for _, p := range taiwan {
+		after := p.answers[slices.IndexFunc(p.answers, func(a answer) bool { return a.region == f.at("singapore") })].since.Sub(began)
+		if scout, _ := regions.Scout(regions.Unit(p.at)); scout {
+			scouts = append(scouts, after)
+		} else {
+			others = append(others, after)
+		}
+	}
+	slices.Sort(scouts)
+	t.Logf("Taiwan's scouts are sent to Singapore after %v, and the others after %v to %v", scouts, slices.Min(others), slices.Max(others))
+	if scouts[2] >= slices.Min(others) {
+		t.Error("others were sent before three scouts")
+	}
+	if len(japan.answers) != 1 || japan.answers[0].region != f.at("tokyo") {
+		t.Errorf("the office's neighbours were answered %v", japan.answers)
+	}
+}
