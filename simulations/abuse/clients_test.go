@@ -160,15 +160,17 @@ func TestIdleConnections(t *testing.T) {
 		limit := n * 2 / 5
 		v := attack(t, func(l *limits) { l.connections.PerClient = limit })
 		b := v.beside(fmt.Sprintf("%d connections, %d allowed", n, limit))
+		// Who is at the limit makes room among its own connections: the bystanders must be somebody else.
+		other := net.Dialer{Timeout: patience, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 		var open []net.Conn
 		for range n {
-			c, err := v.tryDial()
+			c, err := other.DialContext(t.Context(), "tcp", v.addr)
 			if err != nil {
 				t.Fatal(err)
 			}
 			open = append(open, c)
 		}
-		eventually(t, func() bool { return v.connections() <= limit }, "there are no more than allowed")
+		eventually(t, func() bool { return int(v.metric("rhumb_guard_closed_total")) == n-limit }, "those beyond the limit are closed")
 		b.done(64)
 		for _, c := range open {
 			_ = c.Close()

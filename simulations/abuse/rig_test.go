@@ -282,12 +282,7 @@ func (v *victim) beside(name string) *bystanders {
 		}
 	})
 	b.all.Go(func() {
-		for {
-			select {
-			case <-b.stop:
-				return
-			case <-time.After(10 * time.Millisecond):
-			}
+		for { // once at least, however soon the attack is over
 			began := time.Now()
 			res := b.ask("/v2/models/llama/generate", "fine")
 			if res == nil {
@@ -301,6 +296,11 @@ func (v *victim) beside(name string) *bystanders {
 			b.mu.Lock()
 			b.took = append(b.took, time.Since(began))
 			b.mu.Unlock()
+			select {
+			case <-b.stop:
+				return
+			case <-time.After(10 * time.Millisecond):
+			}
 		}
 	})
 	b.routines = runtime.NumGoroutine()
