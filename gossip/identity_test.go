@@ -120,8 +120,14 @@ func TestRevocation(t *testing.T) {
 		w.agent("us-east/a")
 		w.until(time.Minute, "the others are back", func() bool { return d1.fresh(time.Second, "us-east/a") && d2.fresh(time.Second, "us-east/a") })
 		advance(30 * time.Second)
-		if !gone(d1)() || !gone(d2)() {
-			t.Errorf("after a restart of all others it is believed again: %v %s, %v %s", d1.ages(), d1.state("eu-west/a"), d2.ages(), d2.state("eu-west/a"))
+		// Whenever it finds them again it is a newcomer, who is listed for ten seconds, and believed for none.
+		for _, d := range []*proc{d1, d2} {
+			w.until(15*time.Second, "it is put out again", func() bool {
+				if d.report("eu-west/a") != nil {
+					t.Fatalf("after a restart of all others it is believed again: %v", d.ages())
+				}
+				return gone(d)()
+			})
 		}
 
 		// A new certificate, and it is back. An old list brings nothing back, nor out.
