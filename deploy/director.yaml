@@ -136,7 +136,7 @@ director:
   #     - {name: eu-west, addresses: [203.0.113.7]}
   geo:
     # file: GeoLite2-City.mmdb     (for example; else the built-in country table)
-    correct: true        # networks that regions measure to be elsewhere are answered as there; see docs/data.md
+    correct: true        # networks that regions measure to be elsewhere, or nearer to another, are answered so; see docs/data.md
     # Networks that you know better: a /24 or /48 at the finest, none inside of
     # another.
     overrides:

@@ -74,11 +74,23 @@ func (id CellID) Country() bool {
 // region: "AU@us-west".
 func CellBeside(home CellID, region ID) CellID { return home + "@" + CellID(region) }
 
+// CellNearer is the cell of those of a country who are nearer to a region than to the one where the others go:
+// "US~us-west".
+func CellNearer(home CellID, region ID) CellID { return home + "~" + CellID(region) }
+
+// Nearer is the region of a cell that [CellNearer] gives, and empty for all others.
+func (id CellID) Nearer() ID {
+	_, region, _ := strings.Cut(string(id), "~")
+	return ID(region)
+}
+
 // Home is where the map has a cell's clients, which is what rules for them go by: the cell itself, but
-// for those that [CellBeside] gives.
+// for those that [CellBeside] and [CellNearer] give.
 func (id CellID) Home() CellID {
-	home, _, _ := strings.Cut(string(id), "@")
-	return CellID(home)
+	if i := strings.IndexAny(string(id), "@~"); i >= 0 {
+		return id[:i]
+	}
+	return id
 }
 
 // UnknownCell holds the clients of whom no place is known. It is equally far
@@ -94,7 +106,19 @@ type Cell struct {
 	// Weight is the share of all clients that live here before anything was
 	// measured, in any unit common to all cells.
 	Weight int64
+	// Towns are where the people of a wide cell live; none if all are about at its location. They are
+	// not to be changed.
+	Towns []Town `json:",omitempty"`
 }
+
+// Town is a city with all who live within [TownRadius] of it.
+type Town struct {
+	At    Location
+	Share Permille // of its cell's people
+}
+
+// TownRadius is in metres: 5 ms of a round trip, for less than which nobody is sent elsewhere.
+const TownRadius = 300_000
 
 // CellAt is the cell of those clients that are where a region is, its own gateways
 // among them.

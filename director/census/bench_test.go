@@ -6,14 +6,15 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
-// BenchmarkSum is what a director does every five seconds with a hundred regions of as many networks as are
+// BenchmarkSurvey is what a director does every five seconds with a hundred regions of as many networks as are
 // held, after each has told so many of them anew, one in twenty with another round trip. Three in four are of
 // the region's own country.
-func BenchmarkSum(b *testing.B) {
+func BenchmarkSurvey(b *testing.B) {
 	countries := mapBy(func(a netip.Addr) (regions.CellID, bool) {
 		n := a.As4()[0]
 		return regions.CellID([]byte{'A' + n/16, 'A' + n%16}), false
@@ -21,6 +22,7 @@ func BenchmarkSum(b *testing.B) {
 	for _, news := range []int{200, 2000} {
 		b.Run(fmt.Sprint(news), func(b *testing.B) {
 			r, c, now := rand.New(rand.NewPCG(1, 2)), New(), noon
+			earth := drawnEarth(r)
 			var names []string
 			pages := make([]clients.Page, 100)
 			for i := range pages {
@@ -36,7 +38,7 @@ func BenchmarkSum(b *testing.B) {
 				}
 				c.Take(now, names[i], regions.ID(names[i]), pages[i])
 			}
-			c.Sum(now, names, countries)
+			c.Survey(now, names, countries, earth)
 			round := 0
 			for b.Loop() {
 				now = now.Add(Every)
@@ -49,10 +51,26 @@ func BenchmarkSum(b *testing.B) {
 					c.Take(now, names[i], regions.ID(names[i]), p)
 				}
 				round++
-				if r := c.Sum(now, names, countries); len(r.Reaches) < 1000 {
+				if r := c.Survey(now, names, countries, earth); len(r.Reaches) < 1000 {
 					b.Fatal("little is known:", len(r.Reaches))
 				}
 			}
 		})
 	}
+}
+
+// drawnEarth has these countries, of thirty towns each, and the regions, so near each other that nobody is misplaced.
+func drawnEarth(r *rand.Rand) Earth {
+	somewhere := func() regions.Location { return regions.Location{Lat: r.Int32N(18e6), Lon: r.Int32N(18e6)} }
+	cells, places := make([]regions.Cell, 250), make([]latency.Place, 100)
+	for n := range byte(len(cells)) {
+		cells[n] = regions.Cell{ID: regions.CellID([]byte{'A' + n/16, 'A' + n%16}), Location: somewhere(), Known: true}
+		for range 30 {
+			cells[n].Towns = append(cells[n].Towns, regions.Town{At: somewhere(), Share: 33})
+		}
+	}
+	for i := range places {
+		places[i] = latency.Place{ID: regions.ID(fmt.Sprint("r", i)), Location: somewhere()}
+	}
+	return latency.Estimates(cells, places, nil)
 }

@@ -44,6 +44,8 @@ type Result struct {
 	Unread []string
 	// Misplaced are the networks that can't be where the map has them.
 	Misplaced []Misplaced
+	// Nearer are those that go to another region than their country.
+	Nearer []Nearer
 }
 
 // Map says where addresses are. It never changes: another one takes its place, and is told from it by ==.
@@ -68,6 +70,9 @@ type Census struct {
 	sums  uint32   // how often it was summed up
 	// misplaced are networks that can't be where the map has them.
 	misplaced map[netip.Prefix]Misplaced
+	// followed are those that are nearer to another region than their country, or were tried at one.
+	followed map[netip.Prefix]followed
+	turn     int // the network that was looked at last for that
 }
 
 type pair struct {
@@ -117,7 +122,7 @@ type load struct {
 
 // New is a census that knows of nobody.
 func New() *Census {
-	return &Census{agents: map[string]*agent{}, units: map[regions.CellID]int{}, misplaced: map[netip.Prefix]Misplaced{}}
+	return &Census{agents: map[string]*agent{}, units: map[regions.CellID]int{}, misplaced: map[netip.Prefix]Misplaced{}, followed: map[netip.Prefix]followed{}}
 }
 
 // Cursor is up to where an agent's table was read.

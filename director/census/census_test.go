@@ -227,7 +227,7 @@ func TestWhoIsNotMoved(t *testing.T) {
 		t.Errorf("%d networks are moved, want %d", len(moved), mostMoved)
 	}
 	later := New()
-	later.Recall(moved)
+	later.Recall(Memory{Misplaced: moved})
 	if again := later.Misplaced(noon.Add(settledAgain+time.Minute), far, flat{}); len(again) != mostMoved || !again[0].Moved {
 		t.Errorf("after a restart %d are", len(again))
 	}

@@ -31,8 +31,8 @@ type Corrected interface {
 	Home(addr netip.Addr) (cell regions.CellID, declared bool)
 }
 
-// Earth is where networks can be, as round trips have it.
-type Earth interface {
+// Limits are where networks can be, as round trips have it.
+type Limits interface {
 	// Least is the shortest round trip that is possible from a cell to a region.
 	Least(cell regions.CellID, region regions.ID) regions.Micros
 	// Beside is the region beside which a network is that can't be in its cell, by what regions have
@@ -53,20 +53,13 @@ type Misplaced struct {
 	Since, Known time.Time
 }
 
-// Recall goes on from the misplaced networks that an earlier process knew of.
-func (c *Census) Recall(known []Misplaced) {
-	for _, x := range known {
-		c.misplaced[x.Network] = x
-	}
-}
-
 // Misplaced finds the misplaced networks, in the order of their addresses, given where the map has them.
 // Those that an operator has put somewhere are there.
 //
 // A network is moved after regions have agreed on it for [settled], and back when for [settledAgain] nobody
 // has found it too near, or another region has ruled it out. Once its clients go to the region beside it no
 // other measures them, so that its word alone has them stay.
-func (c *Census) Misplaced(now time.Time, by Corrected, earth Earth) []Misplaced {
+func (c *Census) Misplaced(now time.Time, by Corrected, earth Limits) []Misplaced {
 	c.follow(by)
 	moved := map[regions.ID]int{}
 	for _, x := range c.misplaced {
@@ -113,7 +106,7 @@ func (c *Census) Misplaced(now time.Time, by Corrected, earth Earth) []Misplaced
 }
 
 // suspects are the networks that some region is too near to, and those that were before, in order.
-func (c *Census) suspects(earth Earth) []netip.Prefix {
+func (c *Census) suspects(earth Limits) []netip.Prefix {
 	out := map[netip.Prefix]bool{}
 	for network := range c.misplaced {
 		out[network] = true
@@ -135,16 +128,11 @@ func (c *Census) suspects(earth Earth) []netip.Prefix {
 }
 
 // trips are the round trips to a network, by region.
-func (c *Census) trips(network netip.Prefix) []regions.Reach {
-	shortest := map[regions.ID]regions.Micros{}
+func (c *Census) trips(network netip.Prefix) (out []regions.Reach) {
 	for _, a := range c.agents {
-		if i, has := a.at[place{prefix: network}]; has && a.blocks[i].rtt > 0 && (shortest[a.region] == 0 || a.blocks[i].rtt < shortest[a.region]) {
-			shortest[a.region] = a.blocks[i].rtt
+		if i, has := a.at[place{prefix: network}]; has && a.blocks[i].rtt > 0 {
+			out = withTrip(out, a.region, a.blocks[i].rtt)
 		}
-	}
-	out := make([]regions.Reach, 0, len(shortest))
-	for _, region := range slices.Sorted(maps.Keys(shortest)) {
-		out = append(out, regions.Reach{Region: region, RTT: shortest[region]})
 	}
 	return out
 }

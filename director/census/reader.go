@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,16 +67,10 @@ func NewReader(o Options) *Reader {
 // Result is what is known by now. Readers must not change it.
 func (r *Reader) Result() *Result { return r.result.Load() }
 
-// Recall goes on from the misplaced networks that an earlier process knew of. It is to be called before
-// [Reader.Run].
-func (r *Reader) Recall(known []Misplaced) {
-	r.census.Recall(known)
-	r.result.Store(&Result{Misplaced: known})
-}
-
-// Moved are the misplaced networks that are answered as elsewhere, for [Reader.Recall].
-func (r *Reader) Moved() []Misplaced {
-	return slices.DeleteFunc(slices.Clone(r.Result().Misplaced), func(x Misplaced) bool { return !x.Moved })
+// Recall goes on from what an earlier process knew. It is to be called before [Reader.Run].
+func (r *Reader) Recall(m Memory) {
+	known := r.census.Recall(m)
+	r.result.Store(&known)
 }
 
 // Run reads all agents again and again, until ctx ends.
@@ -105,9 +98,7 @@ func (r *Reader) Run(ctx context.Context) error {
 		}
 		_ = g.Wait() // none fails
 		r.mu.Lock()
-		now, by := r.opts.Now(), r.opts.Map()
-		result := r.census.Sum(now, names, by)
-		result.Misplaced = r.census.Misplaced(now, by, r.opts.Earth())
+		result := r.census.Survey(r.opts.Now(), names, r.opts.Map(), r.opts.Earth())
 		r.mu.Unlock()
 		r.result.Store(&result)
 	}

@@ -8,6 +8,20 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
+// Earth is what round trips say of single networks.
+type Earth interface {
+	Limits
+	Distances
+}
+
+// Survey is [Census.Sum] with the networks that are [Census.Misplaced] and [Census.Nearer].
+func (c *Census) Survey(now time.Time, there []string, by Corrected, earth Earth) Result {
+	r := c.Sum(now, there, by)
+	r.Misplaced = c.Misplaced(now, by, earth)
+	r.Nearer = c.Nearer(now, by, earth)
+	return r
+}
+
 // Sum adds up what is known by now, given which agents are there and where addresses are. What others have
 // said fades: their clients come to the others now.
 func (c *Census) Sum(now time.Time, there []string, by Map) Result {

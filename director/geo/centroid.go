@@ -4,6 +4,7 @@ import (
 	"bytes"
 	_ "embed" // the centroids
 	"encoding/csv"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -15,6 +16,9 @@ import (
 //go:embed data/centroids.csv
 var centroidRows []byte
 
+//go:embed data/towns.csv
+var townRows []byte
+
 // unknown is the number of the unknown cell in every map.
 const unknown = 0
 
@@ -23,7 +27,7 @@ const unknown = 0
 // hundredth of the clients may be in none.
 const unknownPerMille = 10
 
-var readCentroids = sync.OnceValues(func() ([]regions.Cell, error) { return parseCentroids(centroidRows) })
+var readCentroids = sync.OnceValues(func() ([]regions.Cell, error) { return parseCentroids(centroidRows, townRows) })
 
 // centroids are the cells that every map has, the unknown one first. The slice
 // is the caller's.
@@ -32,37 +36,50 @@ func centroids() ([]regions.Cell, error) {
 	return slices.Clone(cells), err
 }
 
-// parseCentroids reads rows of code, latitude and longitude in microdegrees, and
-// population, under one line of headings.
-func parseCentroids(rows []byte) ([]regions.Cell, error) {
+// parseCentroids makes cells of the tables of countries and of their towns.
+func parseCentroids(countries, towns []byte) ([]regions.Cell, error) {
+	in := map[regions.CellID][]regions.Town{}
+	if err := eachPlace(towns, func(id regions.CellID, at regions.Location, share int64) {
+		in[id] = append(in[id], regions.Town{At: at, Share: regions.Permille(share)})
+	}); err != nil {
+		return nil, fmt.Errorf("read the towns: %w", err)
+	}
+	cells := []regions.Cell{{ID: regions.UnknownCell}}
+	if err := eachPlace(countries, func(id regions.CellID, at regions.Location, people int64) {
+		cells = append(cells, regions.Cell{ID: id, Known: true, Weight: people, Location: at, Towns: in[id]})
+		cells[unknown].Weight += people
+	}); err != nil {
+		return nil, fmt.Errorf("read the centroids: %w", err)
+	}
+	cells[unknown].Weight = cells[unknown].Weight * unknownPerMille / 1000
+	return cells, nil
+}
+
+// eachPlace reads rows of a country's code, latitude and longitude in microdegrees, and
+// people, under one line of headings.
+func eachPlace(rows []byte, take func(country regions.CellID, at regions.Location, people int64)) error {
 	r := csv.NewReader(bytes.NewReader(rows))
 	r.Comment, r.FieldsPerRecord = '#', 4
 	records, err := r.ReadAll()
 	if err != nil {
-		return nil, fmt.Errorf("read the centroids: %w", err)
+		return err
 	}
 	if len(records) == 0 {
-		return nil, fmt.Errorf("read the centroids: there are none")
+		return errors.New("there are none")
 	}
-	cells := []regions.Cell{{ID: regions.UnknownCell}}
 	for _, rec := range records[1:] {
 		var lat, lon, people int64
 		for i, into := range []*int64{&lat, &lon, &people} {
 			if *into, err = strconv.ParseInt(rec[i+1], 10, 64); err != nil {
-				return nil, fmt.Errorf("read the centroid of %q: %w", rec[0], err)
+				return fmt.Errorf("%q: %w", rec[0], err)
 			}
 		}
 		if !isCountry(rec[0]) || max(lat, -lat) > 90_000_000 || max(lon, -lon) > 180_000_000 || people < 0 {
-			return nil, fmt.Errorf("read the centroid of %q: %v is not a country on the globe", rec[0], rec)
+			return fmt.Errorf("%v is not a country on the globe", rec)
 		}
-		cells = append(cells, regions.Cell{
-			ID: regions.CellID(rec[0]), Known: true, Weight: people,
-			Location: regions.Location{Lat: int32(lat), Lon: int32(lon)},
-		})
-		cells[unknown].Weight += people
+		take(regions.CellID(rec[0]), regions.Location{Lat: int32(lat), Lon: int32(lon)}, people)
 	}
-	cells[unknown].Weight = cells[unknown].Weight * unknownPerMille / 1000
-	return cells, nil
+	return nil
 }
 
 // Countries are the cells of the countries that have a centroid, by code, weighted by

@@ -44,7 +44,7 @@ func TestCentroidsThatAreRefused(t *testing.T) {
 		"off the globe":    head + "DE,91000000,10000000,1\n",
 		"nobody and fewer": head + "DE,51000000,10000000,-1\n",
 	} {
-		if _, err := parseCentroids([]byte(rows)); err == nil {
+		if _, err := parseCentroids([]byte(rows), townRows); err == nil {
 			t.Errorf("%s was accepted", name)
 		}
 	}

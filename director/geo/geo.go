@@ -40,6 +40,7 @@ type Map struct {
 	// moves, nil if it has none.
 	declared4, declared6 table
 	before               *Map
+	moved                int
 }
 
 // The shortest scopes. A shorter one would let a resolver answer a part of the
@@ -203,7 +204,10 @@ func (m *Map) Source(addr netip.Addr) string {
 	if !unit.IsValid() {
 		return ""
 	}
-	if id := m.cells[cell].ID; id.Home() != id {
+	switch id := m.cells[cell].ID; {
+	case id.Nearer() != "":
+		return m.before.Source(addr) + ", and the network's own round trips, which speak for " + string(id.Nearer())
+	case id.Home() != id:
 		return "round trips, which are too short for " + string(id.Home()) + ", where " + m.before.Source(addr) + " has it"
 	}
 	base, at := &m.base4, number(unit.Addr())

@@ -8,16 +8,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Move has a unit be beside a region, as round trips show, and not where the database has it.
+// Move has a unit be elsewhere than the rest of its cell, as round trips show.
 type Move struct {
-	Unit   netip.Prefix
-	Region regions.ID
-	At     regions.Location // where the region is
+	Unit netip.Prefix
+	Cell regions.CellID   // by [regions.CellBeside] or [regions.CellNearer]
+	At   regions.Location // where that is
 }
 
 // WithMoves is the map as it was configured with these moves, in place of any that m has; they are in
-// the order of their units. Those who are moved have cells of their own ([regions.CellBeside]), by their
-// cell before and the region. What the operator has placed stays where it is.
+// the order of their units. What the operator has placed stays where it is, and so does what is not at home
+// where the move has it: that was found by another map.
 func (m *Map) WithMoves(moves []Move) *Map {
 	if m.before != nil {
 		m = m.before
@@ -31,16 +31,15 @@ func (m *Map) WithMoves(moves []Move) *Map {
 	var v4, v6 []span
 	for _, x := range moves {
 		home, declared := m.Home(x.Unit.Addr())
-		id := regions.CellBeside(home, x.Region)
-		at, known := index[id]
-		if declared || !known && len(out.cells) > math.MaxUint16 {
+		at, known := index[x.Cell]
+		if declared || home != x.Cell.Home() || !known && len(out.cells) > math.MaxUint16 {
 			continue
 		}
 		if !known {
 			at = uint16(len(out.cells))
-			index[id] = at
+			index[x.Cell] = at
 			// No people are taken to be there before some have come: how many they are nobody knows.
-			out.cells = append(out.cells, regions.Cell{ID: id, Location: x.At, Known: true})
+			out.cells = append(out.cells, regions.Cell{ID: x.Cell, Location: x.At, Known: true})
 		}
 		start := number(x.Unit.Addr())
 		if s := (span{start, start + 1, at}); x.Unit.Addr().Is4() {
@@ -50,8 +49,12 @@ func (m *Map) WithMoves(moves []Move) *Map {
 		}
 	}
 	out.v4, out.v6, out.sorted = m.v4.inserted(v4).indexed(), m.v6.inserted(v6).indexed(), sortCells(out.cells)
+	out.moved = len(v4) + len(v6)
 	return &out
 }
+
+// Moved is how many units are.
+func (m *Map) Moved() int { return m.moved }
 
 // Home is the cell of an address before any moves, and whether the operator has placed it.
 func (m *Map) Home(addr netip.Addr) (cell regions.CellID, declared bool) {

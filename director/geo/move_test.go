@@ -32,13 +32,14 @@ func TestMovesYieldToTheOperator(t *testing.T) {
 		t.Fatal(err)
 	}
 	moved := m.WithMoves([]Move{
-		{prefix("11.64.7.0/24"), "asia", osaka}, {prefix("11.65.0.0/24"), "asia", osaka}, {prefix("11.65.1.0/24"), "asia", osaka}, {prefix("11.65.2.0/24"), "eu", berlin},
-		{prefix("2a00:4::/48"), "asia", osaka}, {prefix("2b00::/48"), "asia", osaka},
+		{prefix("11.64.7.0/24"), "US@asia", osaka}, {prefix("11.65.0.0/24"), "US@asia", osaka}, {prefix("11.65.1.0/24"), "US@asia", osaka}, {prefix("11.65.2.0/24"), "US~eu", berlin},
+		{prefix("11.65.3.0/24"), "FR@eu", berlin},
+		{prefix("2a00:4::/48"), "DE@asia", osaka}, {prefix("2b00::/48"), "lab@asia", osaka},
 	})
 	checkPlaces(t, moved, []place{
 		{"11.64.7.1", "US", "11.64.0.0/16"},
 		{"11.65.0.1", "US@asia", "11.65.0.0/23"},
-		{"11.65.2.1", "US@eu", "11.65.2.0/24"},
+		{"11.65.2.1", "US~eu", "11.65.2.0/24"},
 		{"11.65.3.1", "US", "11.65.3.0/24"},
 		{"2a00:4::1", "DE@asia", "2a00:4::/48"},
 		{"2a00:4:1::1", "DE", "2a00:4:1::/48"},

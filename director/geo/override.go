@@ -183,7 +183,7 @@ func checkCellID(id regions.CellID) error {
 		return fmt.Errorf("cell %q: want at most %d printable ASCII characters without a space", id, maxCellID)
 	}
 	if id.Home() != id {
-		return fmt.Errorf("cell %q: what is behind an @ is the region beside which somebody is measured to be; choose another name", id)
+		return fmt.Errorf("cell %q: what is behind an @ or a ~ is the region near which somebody is measured to be; choose another name", id)
 	}
 	if isCountry(string(id)) {
 		return fmt.Errorf("cell %q: two letters name a country; put it under country, or choose a longer name", id)

@@ -2,6 +2,7 @@ package geo
 
 import (
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -61,7 +62,7 @@ func TestOverridesCutWhatSurroundsThem(t *testing.T) {
 		}
 		return cells[i]
 	}
-	if got, want := find("office"), (regions.Cell{ID: "office", Location: berlin, Known: true, Weight: 11}); got != want {
+	if got, want := find("office"), (regions.Cell{ID: "office", Location: berlin, Known: true, Weight: 11}); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if got := find("11.66.0.0/16"); got.Location != osaka || !got.Known {

@@ -85,7 +85,7 @@ func (p *parts) number(x named) uint16 {
 // printable is a name with nothing in it that a part of a cell's ID can't have.
 func printable(name string) string {
 	return strings.Map(func(r rune) rune {
-		if r <= ' ' || r > '~' || r == '/' || r == '@' {
+		if r <= ' ' || r >= '~' || r == '/' || r == '@' {
 			return '-'
 		}
 		return r

@@ -62,9 +62,9 @@ for: 3m
 warm: 60s
 world:
   regions:
-    - {name: eu, at: aws/eu-west-1, models: [{name: llama, pods: 24, slots: 24}]}
-    - {name: us, at: aws/us-east-1, models: [{name: llama, pods: 24, slots: 24}]}
-clients: {places: [{at: BR}], prefixes: 512, resolvers: [{kind: public-ecs, share: 1}], sdk: {reuse: 10s}}
+    - {name: sg, at: aws/ap-southeast-1, models: [{name: llama, pods: 24, slots: 24}]}
+    - {name: jp, at: aws/ap-northeast-1, models: [{name: llama, pods: 24, slots: 24}]}
+clients: {places: [{at: TW}], prefixes: 512, resolvers: [{kind: public-ecs, share: 1}], sdk: {reuse: 10s}}
 load: [{fill: 0.25}]
 `))
 	if err != nil {

@@ -3,8 +3,8 @@ package latency
 import "github.com/rhumb-lb/rhumb/regions"
 
 // telling is how much further a region must be from one of two places than from the other for its
-// measurements to tell which of them somebody is at: by so much one round trip in ten is longer than
-// its distance has it.
+// measurements to tell which of them somebody is at: by so much one round trip in ten between four clouds
+// is longer than its distance has it.
 const telling regions.Micros = 53_000
 
 // Beside finds the region beside which a network is that can't be where the map has it, by the round
@@ -33,11 +33,11 @@ func (m *Matrix) Beside(country regions.CellID, trips []regions.Reach) (region r
 		if !placed || j == there || m.Refused(t.Region) {
 			continue
 		}
-		way := Distance(m.at[there], m.at[j])
-		if t.RTT+near.RTT < Floor(way) {
+		way := m.spots[there].to(m.spots[j])
+		if t.RTT+near.RTT < Floor(way.metres) {
 			return "", false
 		}
-		fromHome, fromThere := m.pairs[home*len(m.at)+j].rtt, estimate(way)
+		fromHome, fromThere := m.pairs[home*len(m.at)+j].rtt, way.estimate()
 		apart := max(fromHome-fromThere, fromThere-fromHome)
 		nearer := max(t.RTT-fromThere, fromThere-t.RTT) < max(t.RTT-fromHome, fromHome-t.RTT)
 		agreed = agreed || t.RTT < m.Least(country, t.Region) || apart >= telling && nearer

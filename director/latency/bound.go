@@ -2,8 +2,8 @@ package latency
 
 import "github.com/rhumb-lb/rhumb/regions"
 
-// tooLong is by how much an estimate by distance may be too long: more than one in ten round trips
-// between real regions is.
+// tooLong is by how much an estimate by distance may be too long: fewer than one in ten round trips
+// between real regions are shorter still.
 const tooLong regions.Micros = 34_000
 
 // Bounds are the shortest round trips that there may be from each cell to each of the places, in the order
@@ -16,7 +16,8 @@ func (m *Matrix) Bounds() [][]regions.Micros { return m.bounds }
 func (m *Matrix) bound(reaches []regions.Reach) {
 	m.bounds = make([][]regions.Micros, len(m.of))
 	for k := range reaches {
-		if i, known := m.cells[reaches[k].Cell]; known && i < len(m.of) && m.of[i].Known && reaches[k].Scouts && m.bounds[i] == nil {
+		scouts := reaches[k].Scouts && reaches[k].Cell.Nearer() == "" // those are tried one by one
+		if i, known := m.cells[reaches[k].Cell]; known && i < len(m.of) && m.of[i].Known && scouts && m.bounds[i] == nil {
 			m.bounds[i] = m.boundsOf(i)
 		}
 	}
@@ -35,7 +36,7 @@ func (m *Matrix) boundsOf(cell int) []regions.Micros {
 	out := make([]regions.Micros, len(m.at))
 	for j, rtt := range m.rows[cell] {
 		if out[j] = rtt; !m.refused[j] { // what a refused region measures does not count
-			out[j] = max(rtt-tooLong, min(rtt, nearest(m.ways[cell*len(m.at)+j])))
+			out[j] = max(rtt-tooLong, min(rtt, nearest(m.ways[cell][j].metres)))
 		}
 	}
 	return out

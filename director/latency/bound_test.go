@@ -11,7 +11,7 @@ import (
 func TestBounds(t *testing.T) {
 	sydney := at(-33, 147)
 	cells := []regions.Cell{{ID: "AU", Location: sydney, Known: true}, {ID: "JP", Location: at(35.7, 139.7), Known: true}, {ID: regions.UnknownCell}}
-	places := []Place{{"singapore", at(1.35, 103.8)}, {"oregon", at(45.8, -119.7)}, {"melbourne", at(-37.8, 145)}}
+	places := []Place{{"singapore", at(1.35, 103.8)}, {"mumbai", at(19, 72.9)}, {"melbourne", at(-37.8, 145)}}
 	reach := func(r regions.Reach) regions.Reach { r.Cell = "AU"; return r }
 	home := reach(regions.Reach{Region: "singapore", RTT: 120_000, Blocks: 512, Scouts: true, Tried: true})
 	byMap := Estimates(cells, places, nil).rows[0]
@@ -25,7 +25,7 @@ func TestBounds(t *testing.T) {
 		{"a few came by themselves", []regions.Reach{reach(regions.Reach{Region: "melbourne", RTT: byMap[2], Blocks: 4, Others: 508})}, [3]regions.Micros{0, byMap[1] - 34_000, near}},
 		{"scouts have been there", []regions.Reach{reach(regions.Reach{Region: "melbourne", RTT: 60_000, Blocks: 512, Tried: true})}, [3]regions.Micros{0, byMap[1] - 34_000, 0}},
 		{"they can't be measured there", []regions.Reach{reach(regions.Reach{Region: "melbourne", Tried: true})}, [3]regions.Micros{0, byMap[1] - 34_000, 0}},
-		{"nobody is believed there", []regions.Reach{reach(regions.Reach{Region: "oregon", RTT: 1_000, Blocks: 512})}, [3]regions.Micros{0, 0, near}},
+		{"nobody is believed there", []regions.Reach{reach(regions.Reach{Region: "mumbai", RTT: 1_000, Blocks: 512})}, [3]regions.Micros{0, 0, near}},
 	} {
 		m := Estimates(cells, places, nil)
 		m.Reached(append([]regions.Reach{home}, c.more...))

@@ -125,9 +125,9 @@ func TestEstimateIsTheFit(t *testing.T) {
 		want regions.Micros
 	}{
 		{"one place", at(50, 8), at(50, 8), 23_400},
-		{"London to New York", at(51.5074, -0.1278), at(40.7128, -74.0060), 105_839},
-		{"Frankfurt to Tokyo", at(50.11, 8.68), at(35.68, 139.69), 161_528},
-		{"antipodes", at(0, 0), at(0, 180), 319_624},
+		{"London to New York", at(51.5074, -0.1278), at(40.7128, -74.0060), 110_296},
+		{"Frankfurt to Tokyo", at(50.11, 8.68), at(35.68, 139.69), 241_791},
+		{"antipodes", at(0, 0), at(0, 180), 515_772},
 	} {
 		if got := Estimate(c.a, c.b); got != c.want {
 			t.Errorf("%s: %d µs, want %d", c.name, got, c.want)
@@ -145,7 +145,7 @@ func TestNoEstimateBeatsLight(t *testing.T) {
 }
 
 func TestNowhereIsTheMeanOfRandomPlaces(t *testing.T) {
-	want := 23_400 + 14.8*math.Pi*6371.009/2
+	want := 23_400 + 16.5*math.Pi*6371.009/2
 	if math.Abs(float64(Nowhere)-want) > 100 {
 		t.Errorf("nowhere is %d µs, want about %.0f", Nowhere, want)
 	}

@@ -25,16 +25,24 @@ func Places(s regions.Snapshot) []Place {
 // confidence in each. It is immutable: a plan reads it while the next one is
 // made. [Estimates] fills one from distances.
 type Matrix struct {
-	cells  map[regions.CellID]int
-	places map[regions.ID]int
-	at     []regions.Location // by index of the place
-	of     []regions.Cell     // by index of the cell; none of those at regions
-	ways   []int64            // in metres, by index of the cell, then of the place
-	pairs  []pair             // in the same order, and then those of the cells at regions
-	rows   [][]regions.Micros // the same by cell, for who wants all of them
+	earth
+	pairs []pair             // by index of the cell, then of the place; after these those of the cells at regions
+	rows  [][]regions.Micros // the same by cell, for who wants all of them
 	// refused are the regions whose clients' round trips don't count, by index of the place.
 	refused []bool
 	bounds  [][]regions.Micros // like the rows
+}
+
+// earth is what of a matrix no measurement changes.
+type earth struct {
+	cells  map[regions.CellID]int
+	places map[regions.ID]int
+	ids    []regions.ID // by index of the place, as are the next
+	at     []regions.Location
+	spots  []spot
+	of     []regions.Cell // by index of the cell, as are the next; none of those at regions
+	ways   [][]way
+	towns  [][]town
 }
 
 type pair struct {
@@ -47,23 +55,20 @@ type pair struct {
 // clients at the regions themselves ([regions.CellAt]). If an ID is given twice the last one
 // counts.
 func Estimates(cells []regions.Cell, places []Place, trips []regions.Trip) *Matrix {
-	m := &Matrix{
+	m := &Matrix{earth: earth{
 		cells:  make(map[regions.CellID]int, len(cells)+len(places)),
 		places: make(map[regions.ID]int, len(places)),
-		at:     make([]regions.Location, len(places)),
 		of:     cells,
-		ways:   make([]int64, 0, len(cells)*len(places)),
-	}
+		ways:   make([][]way, len(cells)),
+		towns:  make([][]town, len(cells)),
+	}}
 	for j, p := range places {
-		m.places[p.ID], m.at[j] = j, p.Location
+		m.places[p.ID] = j
+		m.ids, m.at, m.spots = append(m.ids, p.ID), append(m.at, p.Location), append(m.spots, spotOf(p.Location))
 	}
-	points := vectorsOf(m.at)
 	for i, c := range cells {
 		m.cells[c.ID] = i
-		from := vectorOf(c.Location)
-		for _, to := range points {
-			m.ways = append(m.ways, distance(from, to))
-		}
+		m.ways[i], m.towns[i] = waysOf(c, m.spots)
 	}
 	for j, p := range places {
 		m.cells[regions.CellAt(p.ID)] = len(cells) + j
@@ -75,11 +80,11 @@ func Estimates(cells []regions.Cell, places []Place, trips []regions.Trip) *Matr
 // measuring the earth anew, which takes most of its time.
 func (m *Matrix) Renewed(trips []regions.Trip) *Matrix {
 	n := len(m.at)
-	out := &Matrix{cells: m.cells, places: m.places, at: m.at, of: m.of, ways: m.ways, pairs: make([]pair, 0, (len(m.of)+n)*n)}
-	mesh := newMesh(m.places, vectorsOf(m.at), trips)
+	out := &Matrix{earth: m.earth, pairs: make([]pair, 0, (len(m.of)+n)*n)}
+	mesh := newMesh(m.places, m.spots, trips)
 	for i := range m.of {
 		if m.of[i].Known {
-			out.pairs = mesh.from(m.ways[i*n:(i+1)*n], out.pairs)
+			out.pairs = mesh.from(m.ways[i], out.pairs)
 			continue
 		}
 		for range n {

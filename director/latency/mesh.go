@@ -24,7 +24,7 @@ const (
 
 // mesh is what is measured between the regions of a matrix.
 type mesh struct {
-	points   []vector
+	points   []spot
 	measured []pair           // by index of both; a confidence of 0 is nothing
 	wrong    []regions.Micros // by how much the estimate of the way by distance is too short
 }
@@ -32,7 +32,7 @@ type mesh struct {
 // newMesh takes over what is possible, and surer than an estimate by distance: a round trip
 // in less time than light takes is wrong about where one of the two is, or it is made up,
 // and where two regions contradict each other one of them does that.
-func newMesh(places map[regions.ID]int, points []vector, trips []regions.Trip) *mesh {
+func newMesh(places map[regions.ID]int, points []spot, trips []regions.Trip) *mesh {
 	n := len(points)
 	m := &mesh{points: points, measured: make([]pair, n*n), wrong: make([]regions.Micros, n*n)}
 	for i := range points {
@@ -44,13 +44,12 @@ func newMesh(places map[regions.ID]int, points []vector, trips []regions.Trip) *
 		if !known || !too || i == j {
 			continue
 		}
-		way := distance(points[i], points[j])
+		way := points[i].to(points[j])
 		p := pair{t.RTT, regions.Whole - t.Error}
-		if t.RTT < Floor(way) || p.confidence < OfEstimate {
+		if t.RTT < Floor(way.metres) || p.confidence < OfEstimate {
 			continue
 		}
-		// The base stands for a client's own line, which no region has.
-		wrong := min(max(t.RTT+base-estimate(way), -mostWrong), mostWrong)
+		wrong := min(max(t.RTT-way.backbone, -mostWrong), mostWrong)
 		m.measured[i*n+j], m.measured[j*n+i] = p, p
 		m.wrong[i*n+j], m.wrong[j*n+i] = wrong, wrong
 	}
@@ -63,7 +62,7 @@ func (m *mesh) between(i int) []pair {
 	out := slices.Clone(m.measured[i*n : (i+1)*n])
 	for j := range out {
 		if out[j].confidence == 0 {
-			out[j] = pair{estimate(distance(m.points[i], m.points[j])), OfEstimate}
+			out[j] = pair{m.points[i].to(m.points[j]).backbone, OfEstimate}
 		}
 	}
 	return out
@@ -75,15 +74,15 @@ type near struct {
 	metres int64
 }
 
-// from appends the round trips to all regions from a place that is so many metres from each: the estimates by
+// from appends the round trips to all regions from a place that has these ways to them: the estimates by
 // distance, each as wrong as the same estimate is from a region close by that has measured it.
-func (m *mesh) from(ways []int64, pairs []pair) []pair {
+func (m *mesh) from(ways []way, pairs []pair) []pair {
 	// One more than are looked at, since none is its own neighbour.
 	var around [neighbours + 1]near
 	found, first := 0, len(pairs)
 	for j, way := range ways {
-		x := near{j, way}
-		pairs = append(pairs, pair{estimate(x.metres), OfEstimate})
+		x := near{j, way.metres}
+		pairs = append(pairs, pair{way.estimate(), OfEstimate})
 		at := found
 		for at > 0 && around[at-1].metres > x.metres {
 			at--
@@ -98,7 +97,7 @@ func (m *mesh) from(ways []int64, pairs []pair) []pair {
 		for _, x := range around[:found] {
 			if measured := m.measured[x.region*n+j]; measured.confidence > 0 {
 				p := &pairs[first+j]
-				p.rtt = max(p.rtt+m.wrong[x.region*n+j]*reach/regions.Micros(reach+x.metres), Floor(ways[j]))
+				p.rtt = max(p.rtt+m.wrong[x.region*n+j]*reach/regions.Micros(reach+x.metres), Floor(ways[j].metres))
 				break
 			}
 		}

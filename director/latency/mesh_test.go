@@ -24,8 +24,8 @@ func TestRegionsAreAsFarAsMeasured(t *testing.T) {
 	}{
 		{0, 1, 15_000, 960},
 		{1, 0, 15_000, 960},
-		{1, 2, Estimate(fleet[1].Location, fleet[2].Location), OfEstimate},
-		{0, 2, Estimate(fleet[0].Location, fleet[2].Location), OfEstimate},
+		{1, 2, Estimate(fleet[1].Location, fleet[2].Location) - access, OfEstimate},
+		{0, 2, Estimate(fleet[0].Location, fleet[2].Location) - access, OfEstimate},
 	} {
 		from, to := fleet[c.from], fleet[c.to]
 		rtt, confidence := m.RTT(regions.Cell{ID: regions.CellAt(from.ID), Location: from.Location, Known: true}, to.ID, to.Location)
@@ -51,7 +51,7 @@ func TestClientsShareTheirRegionsWays(t *testing.T) {
 		rtt  regions.Micros
 		more [4]regions.Micros // than by distance, to New York
 	}{
-		{"a detour", ocean - base + 50_000, [4]regions.Micros{50_000, 42_671, 30_644, 0}},
+		{"a detour", ocean - access + 50_000, [4]regions.Micros{50_000, 42_671, 30_644, 0}},
 		{"a lie", ocean + 900_000, [4]regions.Micros{100_000, 85_343, 61_288, 0}},
 		{"faster than light", 1_000, [4]regions.Micros{}},
 	} {

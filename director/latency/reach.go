@@ -10,6 +10,10 @@ const (
 	// is a queue somewhere, or a lie. Between real regions a tenth is 53 ms above, and
 	// a client's own line adds as much.
 	longest regions.Micros = 200_000
+	// shortest is by how much one region is believed that a country is nearer than the estimate: a quick line, and
+	// a way as good as one in ten. So much at most it costs those whom it draws by a lie, also where cables go far
+	// round and light allows much more.
+	shortest regions.Micros = 45_000
 	// extent is how far from the middle of their country clients live, in metres: one in a
 	// hundred lives further away.
 	extent = 2_500_000
@@ -21,8 +25,7 @@ const (
 // nearest is the shortest round trip over a distance in metres that one region is believed when it
 // speaks of a whole country: a third more than light takes. Of 2,321 pairs of real regions none has
 // less than 1.17 times that, and one in ten less than 1.35 times: an honest region loses next to
-// nothing. One that lies draws only those who have no other within 1,750 km less and a tenth of that
-// way, whom it costs 26 to 45 ms by the map.
+// nothing.
 func nearest(metres int64) regions.Micros { return Floor(metres) * 4 / 3 }
 
 // Reached takes into account how far clients are from the regions that they use. It is to be
@@ -49,26 +52,27 @@ func (m *Matrix) Reached(reaches []regions.Reach) {
 		switch {
 		case rtt >= p.rtt:
 		case s.country:
-			rtt = min(p.rtt, max(rtt, nearest(s.way)))
+			rtt = min(p.rtt, max(rtt, nearest(s.metres), s.estimate()-shortest))
 		default:
 			rtt = min(p.rtt, max(rtt, m.allowed(all, k, light)))
 		}
 		n, others := regions.Micros(min(s.Blocks, 1000)), regions.Micros(min(s.Others, 1000))
-		if rtt > p.rtt {
+		if rtt > p.rtt && s.Cell.Nearer() == "" { // there those who are measured are all there are
 			others = max(others, trust)
 		}
 		p.rtt = (p.rtt*others + min(rtt, p.rtt+longest)*n) / (others + n)
 		m.rows[s.cell][s.place] = p.rtt
 		p.confidence += (regions.Whole - p.confidence) * regions.Permille(n) / regions.Permille(others+n)
 	}
+	m.prefer()
 	m.bound(reaches)
 }
 
 // sample is a reach of a cell whose place is known.
 type sample struct {
 	*regions.Reach
-	cell, place int   // indices
-	way         int64 // between them, in metres
+	cell, place int // indices
+	way             // between them
 	country     bool
 	odd         bool // nobody who lives where the cell is can be so near
 }
@@ -83,8 +87,9 @@ func (m *Matrix) samples(reaches []regions.Reach) []sample {
 		if r.Blocks <= 0 || !known || !placed || i >= len(m.of) || !m.of[i].Known {
 			continue
 		}
-		way := m.ways[i*len(m.at)+j]
-		out = append(out, sample{r, i, j, way, r.Cell.Country(), r.RTT < least(way)})
+		way := m.ways[i][j]
+		odd := r.RTT < least(way.metres) && r.Cell.Nearer() == "" // whose town is a guess
+		out = append(out, sample{r, i, j, way, r.Cell.Country(), odd})
 	}
 	return out
 }
@@ -102,9 +107,9 @@ func (m *Matrix) refuse(all []sample) {
 			sum.odd += s.Blocks
 		}
 		// A few who are elsewhere say nothing of their country.
-		if s.country && s.way > 2*extent && (!s.odd || s.Blocks > s.Others) {
+		if s.country && s.metres > 2*extent && (!s.odd || s.Blocks > s.Others) {
 			sum.far++
-			if s.RTT < nearest(s.way) {
+			if s.RTT < nearest(s.metres) {
 				sum.near++
 			}
 		}
@@ -130,7 +135,7 @@ func (m *Matrix) Least(country regions.CellID, region regions.ID) regions.Micros
 	if !known || !placed || !country.Country() || !m.of[i].Known {
 		return 0
 	}
-	return least(m.ways[i*len(m.at)+j])
+	return least(m.ways[i][j].metres)
 }
 
 // least is the same over a distance in metres from the middle of the country.
@@ -150,7 +155,7 @@ func (m *Matrix) allowed(all []sample, k int, light []regions.Micros) (shortest 
 	}
 	for o := range all[first:last] {
 		other := &all[first+o]
-		if other.place == s.place || m.refused[other.place] || estimate(other.way)-other.RTT > estimate(s.way)-s.RTT {
+		if other.place == s.place || m.refused[other.place] || other.estimate()-other.RTT > s.estimate()-s.RTT {
 			continue
 		}
 		between := &light[s.place*len(m.at)+other.place]

@@ -38,14 +38,6 @@ func vectorOf(l regions.Location) vector {
 	return vector{times(cosLat, cosLon), times(cosLat, sinLon), sinLat}
 }
 
-func vectorsOf(all []regions.Location) []vector {
-	out := make([]vector, len(all))
-	for i, at := range all {
-		out[i] = vectorOf(at)
-	}
-	return out
-}
-
 // distance is twice the arc tangent of the difference over the sum: that holds
 // its accuracy for neighbours and antipodes alike, where the arc cosine of the
 // dot product loses it.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/acme"
+	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
@@ -176,7 +177,7 @@ func (n *Node) adminClients() any {
 	known, reaches, odd := n.census.Result(), []reach{}, []misplaced{}
 	for _, x := range known.Misplaced {
 		now := n.geography().Cell(x.Network.Addr())
-		odd = append(odd, misplaced{x.Network, string(x.Cell), string(x.Region), ms(x.RTT), now != now.Home()})
+		odd = append(odd, misplaced{x.Network, string(x.Cell), string(x.Region), ms(x.RTT), now == regions.CellBeside(x.Cell, x.Region)})
 	}
 	for _, r := range known.Reaches {
 		if r.RTT == 0 {
@@ -184,7 +185,30 @@ func (n *Node) adminClients() any {
 		}
 		reaches = append(reaches, reach{string(r.Cell), string(r.Region), ms(r.RTT), r.Blocks})
 	}
-	return map[string]any{"arrivals": known.Arrivals, "reaches": reaches, "misplaced": odd, "unread": append([]string{}, known.Unread...)}
+	return map[string]any{"arrivals": known.Arrivals, "reaches": reaches, "misplaced": odd, "nearer": nearer(known, n.geography()), "unread": append([]string{}, known.Unread...)}
+}
+
+// nearer counts the networks that a map has nearer to another region than their country, by cell.
+func nearer(known *census.Result, by census.Map) any {
+	type counts struct {
+		Measured int `json:"measured"`
+		OnTrial  int `json:"on_trial"`
+	}
+	out := map[regions.CellID]counts{}
+	for _, x := range known.Nearer {
+		cell := by.Cell(x.Network.Addr())
+		c := out[cell]
+		switch {
+		case cell.Nearer() != x.Region:
+			continue
+		case x.Trial:
+			c.OnTrial++
+		default:
+			c.Measured++
+		}
+		out[cell] = c
+	}
+	return out
 }
 
 // way is how a region is heard of.

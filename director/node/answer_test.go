@@ -47,12 +47,12 @@ func TestLookup(t *testing.T) {
 		{name: "chat", client: british, want: dnsserver.Found, addr: atEU},
 		{name: "api", client: british, want: dnsserver.Found, addr: atEU},
 		{name: "mistral", client: british, want: dnsserver.Found, addr: atEU},
-		{name: "mistral", client: japanese, want: dnsserver.Found, addr: atEU}, // Tokyo has none, Dublin is nearer than Virginia
+		{name: "mistral", client: japanese, want: dnsserver.Found, addr: atUS}, // Tokyo has none, and cables to Dublin go round Asia
 		{name: "llama", client: british, want: dnsserver.NotFound},             // it is called chat
 		{name: "eu-west.region", client: japanese, want: dnsserver.Found, addr: atEU, fixed: true},
 		{name: "eu-west.route", client: japanese, want: dnsserver.Found, addr: atEU, fixed: true},
 		{name: "_triton-http._tcp", client: british, want: dnsserver.Found, addr: atEU},
-		{name: "_triton-grpc._tcp.mistral", client: japanese, want: dnsserver.Found, addr: atEU},
+		{name: "_triton-grpc._tcp.mistral", client: japanese, want: dnsserver.Found, addr: atUS},
 		{name: "_triton-grpc._tcp.gpt", client: british, want: dnsserver.NotFound},
 		{name: "_triton-grpc._tcp.route", client: british, want: dnsserver.NotFound},
 		{name: "_triton-grpc._udp.mistral", client: british, want: dnsserver.NotFound},
@@ -135,7 +135,7 @@ func TestWhy(t *testing.T) {
 		t.Errorf("scope %d, TTL %v, targets %v", scope, answer.TTL, answer.Targets)
 	}
 	text := strings.Join(answer.TXT, "\n")
-	for _, want := range []string{"director=ns1", "client=81.2.69.0/24", "cell=GB", "region=eu-west", "rtt=28ms", "reason=nearest"} {
+	for _, want := range []string{"director=ns1", "client=81.2.69.0/24", "cell=GB", "region=eu-west", "rtt=32ms", "reason=nearest"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}

@@ -14,6 +14,7 @@ import (
 type metrics struct {
 	plans    prometheus.Counter
 	built    prometheus.Gauge
+	moved    prometheus.Gauge
 	broken   prometheus.Counter
 	verdict  *prometheus.GaugeVec
 	planned  func(*director.Table, director.Latency)
@@ -24,10 +25,11 @@ type metrics struct {
 
 func newMetrics(r *prometheus.Registry) *metrics {
 	m := &metrics{
-		plans: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "rhumb_director_plans_total", Help: "Plans made."}),
+		plans: prometheus.NewCounter(prometheus.CounterOpts{Name: "rhumb_director_plans_total", Help: "Plans made."}),
 		built: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "rhumb_director_geo_built_timestamp_seconds", Help: "When the geographic database was made, by its own word, in seconds since 1970."}),
+		moved: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "rhumb_director_moved_networks", Help: "Networks that are answered by their own round trips, and not as their country is."}),
 		broken: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_plans_failed_total", Help: "Plans that could not be made: the last one stayed."}),
 		verdict: prometheus.NewGaugeVec(prometheus.GaugeOpts{
@@ -78,7 +80,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 			}
 		}
 	}
-	r.MustRegister(m.plans, m.built, m.broken, m.verdict, m.spilling, m.unsaved, m.probes, planned, capacity, doubted)
+	r.MustRegister(m.plans, m.built, m.moved, m.broken, m.verdict, m.spilling, m.unsaved, m.probes, planned, capacity, doubted)
 	return m
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
@@ -52,8 +51,8 @@ func TestANetworkThatTheMapHasElsewhere(t *testing.T) {
 				c.set(r.set)
 			}
 			tables, seen := map[regions.ID]*clients.Table{"singapore": clients.New(r.now), "oregon": clients.New(r.now)}, census.New()
-			var known []census.Misplaced
-			r.misplaced = func() []geo.Move { return movesOf(known, r.world.Load()) }
+			var known *census.Result
+			r.surveyed = func() *census.Result { return known }
 			moves, last := 0, regions.ID("")
 			for at := time.Duration(0); at < 45*time.Minute; at += census.Every {
 				r.everybody(nil)
@@ -77,7 +76,7 @@ func TestANetworkThatTheMapHasElsewhere(t *testing.T) {
 				for id, table := range tables {
 					seen.Take(r.now, string(id), id, table.Since(r.now, seen.Cursor(string(id))))
 				}
-				known = seen.Misplaced(r.now, w.geo, w.latency.(*latency.Matrix))
+				known = new(seen.Survey(r.now, []string{"oregon", "singapore"}, w.geo, w.earth()))
 			}
 			if last != c.last || moves > 2 {
 				t.Errorf("in the end it is sent to %s, after %d answers; want %s", last, moves, c.last)
@@ -95,8 +94,9 @@ func TestAFreezeKeepsPlaces(t *testing.T) {
 	}
 	r := three(t)
 	first, second := netip.MustParsePrefix("81.2.69.0/24"), netip.MustParsePrefix("81.2.70.0/24")
-	var known []geo.Move
-	r.misplaced = func() []geo.Move { return known }
+	r.after(time.Second)
+	var known *census.Result
+	r.surveyed = func() *census.Result { return known }
 	want := func(when string, moved ...netip.Prefix) {
 		t.Helper()
 		r.everybody(nil)
@@ -108,11 +108,11 @@ func TestAFreezeKeepsPlaces(t *testing.T) {
 			}
 		}
 	}
-	known = []geo.Move{{Unit: first, Region: "us-east", At: virginia}}
+	known = &census.Result{Misplaced: []census.Misplaced{{Network: first, Cell: "GB", Region: "us-east", Moved: true}}}
 	want("found", first)
 	r.said = []override.Override{{Do: override.Freeze, Owner: "alice", Reason: "a test", At: override.Next(r.now, 0), Expires: r.now.Add(time.Hour)}}
 	want("frozen", first)
-	known = []geo.Move{{Unit: second, Region: "us-east", At: virginia}}
+	known = &census.Result{Nearer: []census.Nearer{{Network: second, Cell: "GB", Region: "us-east"}}}
 	want("another is found", first)
 	set := *r.set
 	set.geo, set.ttl = earth, 10*time.Second
@@ -133,7 +133,8 @@ func TestMovesOutliveARestart(t *testing.T) {
 	o.StateFile = filepath.Join(t.TempDir(), "state")
 	owner := statefile.Owner{Zone: "inference.test.", Member: "ns1", Fleet: o.Gossip.Roots.IDs()}
 	moved := census.Misplaced{Network: netip.MustParsePrefix("81.2.69.0/24"), Cell: "GB", Region: "us-east", RTT: 3_000, Moved: true, Since: time.Now(), Known: time.Now()}
-	if err := statefile.Save(o.StateFile, statefile.State{Owner: owner, Misplaced: []census.Misplaced{moved}}); err != nil {
+	known := census.Memory{Misplaced: []census.Misplaced{moved}, Nearer: map[regions.CellID][]netip.Prefix{"GB~us-east": {netip.MustParsePrefix("81.2.71.0/24")}}}
+	if err := statefile.Save(o.StateFile, statefile.State{Owner: owner, Memory: known}); err != nil {
 		t.Fatal(err)
 	}
 	d := m.director(o)
@@ -141,12 +142,13 @@ func TestMovesOutliveARestart(t *testing.T) {
 	m.agent("us-east", virginia, serves("llama", 24, 0))
 	for client, want := range map[string]string{
 		"81.2.69.160": `"cell":"GB@us-east","found":"round trips, which are too short for GB, where database`,
+		"81.2.71.160": `"cell":"GB~us-east","found":"database`,
 		"81.2.70.160": `"cell":"GB","found":"database`,
 	} {
 		regionstest.Eventually(t, patience, func() bool {
 			_, text := get(t, d.adminURL()+"/api/v1/explain?model=llama&client="+client)
 			first := `"candidates":[{"region":"eu-west"`
-			if strings.Contains(want, "@") {
+			if strings.ContainsAny(want, "@~") {
 				first = `"candidates":[{"region":"us-east"`
 			}
 			return strings.Contains(text, want) && strings.Contains(text, first)
@@ -156,7 +158,7 @@ func TestMovesOutliveARestart(t *testing.T) {
 	if err := d.end(); err != nil {
 		t.Fatal(err)
 	}
-	if s, err := statefile.Load(o.StateFile, owner); err != nil || len(s.Misplaced) != 1 || s.Misplaced[0].Network != moved.Network {
-		t.Errorf("it keeps %+v: %v", s.Misplaced, err)
+	if s, err := statefile.Load(o.StateFile, owner); err != nil || len(s.Misplaced) != 1 || s.Misplaced[0].Network != moved.Network || len(s.Nearer["GB~us-east"]) != 1 {
+		t.Errorf("it keeps %+v: %v", s.Memory, err)
 	}
 }

@@ -153,13 +153,13 @@ func TestTheZoneItselfCanBeOneModel(t *testing.T) {
 	// Tokyo is nearest but has no mistral.
 	r := three(t, Host{Label: "@", Model: "mistral"})
 	a := r.answers()
-	if answer, _, _ := a.Lookup("inference.test.", dnsserver.Client{Prefix: japanese}); first(answer) != atEU {
-		t.Errorf("the zone is at %s for Japan, want %s as its model", first(answer), atEU)
+	if answer, _, _ := a.Lookup("inference.test.", dnsserver.Client{Prefix: japanese}); first(answer) != atUS {
+		t.Errorf("the zone is at %s for Japan, want %s as its model", first(answer), atUS)
 	}
-	if answer, _, _ := a.Lookup("mistral.inference.test.", dnsserver.Client{Prefix: japanese}); first(answer) != atEU {
+	if answer, _, _ := a.Lookup("mistral.inference.test.", dnsserver.Client{Prefix: japanese}); first(answer) != atUS {
 		t.Errorf("its model's own name is at %s", first(answer))
 	}
-	if answer, _, _ := a.Lookup("_why.inference.test.", dnsserver.Client{Prefix: japanese}); answer == nil || !strings.Contains(strings.Join(answer.TXT, " "), "region=eu-west") {
+	if answer, _, _ := a.Lookup("_why.inference.test.", dnsserver.Client{Prefix: japanese}); answer == nil || !strings.Contains(strings.Join(answer.TXT, " "), "region=us-east") {
 		t.Errorf("_why says %v", answer)
 	}
 }

@@ -102,11 +102,11 @@ func (n *Node) assemble() error {
 	n.gossip = node
 	n.acme = acme.New(acme.Options{Directors: n.directors, Publish: n.spread, Now: o.Now})
 	n.census = census.NewReader(census.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.earth, Now: o.Now, Log: n.log})
-	n.census.Recall(kept.Misplaced)
+	n.census.Recall(kept.Memory)
 	n.prober = o.prober(node, n.log, counters.probes, n.nudge)
 	set := o.settings()
 	n.worlds = &worlds{
-		mind: mind.New(set.mind(), kept.Control), snapshot: node.Snapshot, heard: node.Synced, complete: node.Complete, probes: n.prober.all, orders: node.Overrides, measured: n.measured, misplaced: n.misplaced,
+		mind: mind.New(set.mind(), kept.Control), snapshot: node.Snapshot, heard: node.Synced, complete: node.Complete, probes: n.prober.all, orders: node.Overrides, measured: n.measured, surveyed: n.census.Result,
 		log: n.log, metrics: counters, onPlan: n.onPlan, set: set, labels: newLabels(o.Hosts, kept.Names),
 	}
 	n.worlds.decided = n.worlds.mind.Decided
@@ -275,7 +275,7 @@ func (n *Node) keep() {
 	complete := s.Gossip.Complete
 	s.Saved, s.Gossip = n.opts.Now().Round(0), n.gossip.Memory()
 	if w.synced {
-		s.Names, s.Control, s.Credit, s.Misplaced = w.learnt, w.control, w.credit, n.census.Moved()
+		s.Names, s.Control, s.Credit, s.Memory = w.learnt, w.control, w.credit, n.census.Result().Memory()
 	} else {
 		s.Gossip.Complete = complete
 	}

@@ -37,7 +37,7 @@ func TestRedirect(t *testing.T) {
 	}{
 		{what: "nearest", model: "llama", client: "81.2.69.1", region: "eu-west"},
 		{what: "nearest to another", model: "llama", client: "8.8.8.8", region: "us-east"},
-		{what: "nearest that has the model", model: "mistral", client: "133.242.0.1", region: "eu-west"},
+		{what: "nearest that has the model", model: "mistral", client: "133.242.0.1", region: "us-east"},
 		{what: "no model named", model: regions.Apex, client: "81.2.69.1", region: "eu-west"},
 		{what: "unknown model", model: "gpt", client: "81.2.69.1", err: redirect.ErrUnknownModel},
 		{what: "models are not labels", model: "LLAMA", client: "81.2.69.1", err: redirect.ErrUnknownModel},
@@ -316,8 +316,8 @@ func TestRulesOfHosts(t *testing.T) {
 		want  regions.ID // empty: nobody may
 	}{
 		{"llama", "llama", "eu-west"}, {"chat", "llama", "ap-northeast"}, {"", "llama", "eu-west"}, {"route", "llama", "eu-west"},
-		{"asia", regions.Apex, "ap-northeast"}, {"asia", "llama", ""}, {"west", "llama", "eu-west"}, {"west", regions.Apex, "eu-west"},
-		{"@", regions.Apex, "us-east"}, {"@", "llama", ""}, {"", regions.Apex, "ap-northeast"}, {"", "mistral", "eu-west"},
+		{"asia", regions.Apex, "ap-northeast"}, {"asia", "llama", ""}, {"west", "llama", "eu-west"}, {"west", regions.Apex, "us-east"},
+		{"@", regions.Apex, "us-east"}, {"@", "llama", ""}, {"", regions.Apex, "ap-northeast"}, {"", "mistral", "us-east"},
 	} {
 		d, err := a.Decide(c.label, c.model, japanese.Addr())
 		switch {
@@ -327,7 +327,7 @@ func TestRulesOfHosts(t *testing.T) {
 			t.Errorf("%q for %q: %+v, %v, want %s", c.label, c.model, d.Candidates, err, c.want)
 		}
 	}
-	for name, want := range map[string]regions.ID{"llama.": "eu-west", "chat.": "ap-northeast", "asia.": "ap-northeast", "west.": "eu-west", "": "us-east"} {
+	for name, want := range map[string]regions.ID{"llama.": "eu-west", "chat.": "ap-northeast", "asia.": "ap-northeast", "west.": "us-east", "": "us-east"} {
 		answer, _, _ := a.Lookup(name+"inference.test.", dnsserver.Client{Prefix: japanese})
 		if addr := r.reports[want].Status.Endpoints[0].Addrs[0].String(); first(answer) != addr {
 			t.Errorf("DNS for %q says %s, want %s", name, first(answer), addr)

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
@@ -66,7 +67,7 @@ func newRig(tb testing.TB, hosts ...Host) *rig {
 			return regions.NewSnapshot(all)
 		},
 		heard: r.heardAny, complete: r.heardAny, orders: func() []override.Override { return r.said },
-		measured: func() mind.Measured { return mind.Measured{} }, misplaced: func() []geo.Move { return nil },
+		measured: func() mind.Measured { return mind.Measured{} }, surveyed: func() *census.Result { return nil },
 		probes: func() []director.Probe {
 			r.mu.Lock()
 			defer r.mu.Unlock()

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
@@ -91,27 +92,28 @@ func (n *Node) agents() (out []census.Agent) {
 func (n *Node) geography() census.Corrected { return n.worlds.world.Load().geo }
 
 // earth is where clients can be, by where the regions are.
-func (n *Node) earth() census.Earth {
-	if m, ok := n.worlds.world.Load().latency.(*latency.Matrix); ok {
+func (n *Node) earth() census.Earth { return n.worlds.world.Load().earth() }
+
+// earth is what the plan has gone by.
+func (w *world) earth() *latency.Matrix {
+	if m, ok := w.latency.(*latency.Matrix); ok {
 		return m
 	}
 	return &latency.Matrix{} // in which nothing is too near
 }
 
-// misplaced are the networks that are beside a region and not where the map has them.
-func (n *Node) misplaced() []geo.Move {
-	return movesOf(n.census.Result().Misplaced, n.worlds.world.Load())
-}
-
-// movesOf has those of them that are moved be where the regions are; none before there is a world.
-func movesOf(all []census.Misplaced, w *world) (out []geo.Move) {
-	for _, x := range all {
-		if !x.Moved || w == nil {
-			continue
-		}
-		if p := w.table.Place(x.Region); p != nil {
-			out = append(out, geo.Move{Unit: x.Network, Region: x.Region, At: p.Location})
+// moves are those of the networks that a census has found to be elsewhere, in order.
+func (w *world) moves(found *census.Result) (out []geo.Move) {
+	for _, x := range found.Nearer {
+		if at, known := w.earth().Toward(x.Cell, x.Region); known {
+			out = append(out, geo.Move{Unit: x.Network, Cell: regions.CellNearer(x.Cell, x.Region), At: at})
 		}
 	}
+	for _, x := range found.Misplaced {
+		if p := w.table.Place(x.Region); x.Moved && p != nil {
+			out = append(out, geo.Move{Unit: x.Network, Cell: regions.CellBeside(x.Cell, x.Region), At: p.Location})
+		}
+	}
+	slices.SortFunc(out, func(a, b geo.Move) int { return a.Unit.Addr().Compare(b.Unit.Addr()) })
 	return out
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/rollout"
@@ -100,7 +101,7 @@ func (h *halves) director(name string) *Node {
 	set := &settings{name: name, geo: earth, ttl: 20 * time.Second}
 	n.worlds = &worlds{
 		mind: mind.New(set.mind(), director.Control{}), snapshot: n.gossip.Snapshot, heard: n.gossip.Synced, complete: n.gossip.Complete,
-		probes: func() []director.Probe { return h.probes(name) }, misplaced: func() []geo.Move { return nil }, orders: n.gossip.Overrides, measured: func() mind.Measured { return mind.Measured{Trips: n.gossip.Trips()} }, set: set,
+		probes: func() []director.Probe { return h.probes(name) }, surveyed: func() *census.Result { return nil }, orders: n.gossip.Overrides, measured: func() mind.Measured { return mind.Measured{Trips: n.gossip.Trips()} }, set: set,
 		log: n.log, metrics: newMetrics(prometheus.NewRegistry()), labels: newLabels(nil, nil), onPlan: n.onPlan,
 	}
 	n.worlds.decided = n.worlds.mind.Decided

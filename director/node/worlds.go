@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
@@ -36,6 +37,15 @@ func (o *Options) settings() *settings {
 	return &settings{name: o.Gossip.Name, geo: o.Geo, correct: o.Correct, ttl: o.TTL, hold: o.Hold, route: o.RouteAddrs, why: o.Why, hosts: o.Hosts}
 }
 
+// with are the same with networks moved, if that is wanted.
+func (s *settings) with(moves []geo.Move) *settings {
+	out := *s
+	if s.correct {
+		out.geo = s.geo.WithMoves(moves)
+	}
+	return &out
+}
+
 // mind is what of them the mind goes by.
 func (s *settings) mind() mind.Settings {
 	ruled := slices.DeleteFunc(speaking(s.hosts), func(h Host) bool { return !h.Ruled() })
@@ -45,24 +55,24 @@ func (s *settings) mind() mind.Settings {
 // worlds are made of each new plan, and swapped in whole. Only its own goroutine touches
 // them, but for world and the mind's Decided.
 type worlds struct {
-	mind      *mind.Mind
-	snapshot  func() regions.Snapshot
-	heard     func() bool // enough of the fleet to choose among it
-	complete  func() bool // enough to deny what is not there
-	probes    func() []director.Probe
-	orders    func() []override.Override
-	measured  func() mind.Measured
-	misplaced func() []geo.Move // the networks that the map has in the wrong place
-	decided   decided
-	said      said // by other directors
-	log       *slog.Logger
-	metrics   *metrics
-	onPlan    func(mind.Change)
-	wanted    atomic.Pointer[settings] // to change over to at the next step; nil if none
+	mind     *mind.Mind
+	snapshot func() regions.Snapshot
+	heard    func() bool // enough of the fleet to choose among it
+	complete func() bool // enough to deny what is not there
+	probes   func() []director.Probe
+	orders   func() []override.Override
+	measured func() mind.Measured
+	surveyed func() *census.Result
+	decided  decided
+	said     said // by other directors
+	log      *slog.Logger
+	metrics  *metrics
+	onPlan   func(mind.Change)
+	wanted   atomic.Pointer[settings] // to change over to at the next step; nil if none
 
 	set    *settings
-	moves  []geo.Move // as measured last
-	moved  []geo.Move // by which its map is made
+	found  *census.Result // taken over last
+	moves  []geo.Move     // by that
 	labels *labels
 	gen    uint64
 	fresh  bool // the next world shares no answers with the last
@@ -131,8 +141,8 @@ func (ws *worlds) step(now time.Time) {
 // change changes over to new settings. The next step plans with them, and no
 // answer of before is given again.
 func (ws *worlds) change(s *settings) {
-	ws.set, ws.moved = s, nil
-	ws.mind.Configure(s.mind())
+	ws.set = s.with(ws.moves)
+	ws.mind.Configure(ws.set.mind())
 	for _, model := range ws.labels.configure(s.hosts) {
 		ws.log.Warn("model not served by name any more: a host of the zone has its label", "model", model)
 	}
@@ -141,21 +151,22 @@ func (ws *worlds) change(s *settings) {
 
 // place has the map say of networks what is measured by now, or was before that is held.
 func (ws *worlds) place() {
-	if !ws.mind.Held() {
-		ws.moves = ws.misplaced()
-	}
-	moves := ws.moves
-	if !ws.set.correct {
-		moves = nil
-	}
-	if slices.Equal(moves, ws.moved) {
+	found, w := ws.surveyed(), ws.world.Load()
+	if found == ws.found || w == nil || len(w.table.Regions) == 0 || ws.mind.Held() {
 		return
 	}
-	ws.log.Info("networks are elsewhere than the database has them, by their round trips", "before", len(ws.moved), "now", len(moves))
-	set := *ws.set
-	set.geo = set.geo.WithMoves(moves)
-	ws.set, ws.moved, ws.fresh = &set, moves, true
-	ws.mind.Configure(set.mind())
+	before := ws.moves
+	ws.found, ws.moves = found, w.moves(found)
+	if !ws.set.correct || slices.Equal(ws.moves, before) {
+		return
+	}
+	cells := ws.set.geo.Cells()
+	ws.set, ws.fresh = ws.set.with(ws.moves), true
+	// Networks come and go all the time, cells seldom: only for these is the earth measured anew.
+	if !slices.EqualFunc(cells, ws.set.geo.Cells(), func(a, b regions.Cell) bool { return a.ID == b.ID && a.Location == b.Location }) {
+		ws.log.Info("networks are answered by their own round trips", "networks", len(ws.moves))
+		ws.mind.Configure(ws.set.mind())
+	}
 }
 
 // publish swaps the new world in.
@@ -177,6 +188,7 @@ func (ws *worlds) publish(s regions.Snapshot, change *mind.Change) {
 		ws.gen++
 	}
 	w.gen, ws.fresh = ws.gen, false
+	ws.metrics.moved.Set(float64(w.geo.Moved()))
 	ws.metrics.built.Set(float64(w.geo.Built().Unix()))
 	ws.world.Store(w)
 }

@@ -17,10 +17,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
+	"github.com/rhumb-lb/rhumb/simulations/globe"
 )
 
 // Options are what clients find where they are. All fields but Server are required.
@@ -179,7 +179,7 @@ func (c *Crowd) placeOf(name string) (*place, error) {
 
 func (c *Crowd) far(from regions.Location, to string) (regions.Micros, error) {
 	at, err := c.opts.Drill.Locate(to)
-	return latency.Estimate(from, at), err
+	return regions.MicrosOf(globe.RTT(from, at)), err
 }
 
 // Lose lets all resolvers of a kind be out, or back.

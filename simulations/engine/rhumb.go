@@ -7,11 +7,11 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/census"
-	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
+	"github.com/rhumb-lb/rhumb/simulations/globe"
 )
 
 // site is a director: its mind, what it hears and finds, and where it is.
@@ -375,7 +375,7 @@ func (d *site) tell() {
 	}
 	for _, o := range d.others() {
 		life := o.life
-		d.w.clock.After(d.late+latency.Estimate(d.place, o.place).Duration()/2, func() {
+		d.w.clock.After(d.late+globe.RTT(d.place, o.place)/2, func() {
 			if !o.down && o.life == life {
 				o.mind.Heard(o.now(), shared)
 			}

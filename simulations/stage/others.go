@@ -11,11 +11,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/globe"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 	"github.com/rhumb-lb/rhumb/simulations/rival"
 )
@@ -145,7 +145,7 @@ func (o *others) survey() error {
 func (o *others) order(from regions.Location) []*rival.Region {
 	far := map[*rival.Region]regions.Micros{}
 	for i, r := range o.regions {
-		far[r] = latency.Estimate(from, o.at[i])
+		far[r] = regions.MicrosOf(globe.RTT(from, o.at[i]))
 	}
 	return slices.SortedStableFunc(slices.Values(o.regions), func(a, b *rival.Region) int { return cmp.Compare(far[a], far[b]) })
 }

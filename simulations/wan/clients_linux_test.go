@@ -201,7 +201,7 @@ func (p *people) send(ctx context.Context, way http.RoundTripper, to netip.Addr)
 	}
 }
 
-// newFleet is a fleet of three regions, in a world where some clients are elsewhere than the built-in
+// newFleet is a fleet of four regions, in a world where some clients are elsewhere than the built-in
 // database has them, or nearer to a region than their distance says.
 func newFleet(t *testing.T, bin string) fleet {
 	o := DefaultOptions()
@@ -214,6 +214,9 @@ func newFleet(t *testing.T, bin string) fleet {
 		{"tokyo", 36, 140, nil},
 		{"singapore", 1, 104, nil},
 		{"oregon", 46, -120, nil},
+		{"virginia", 39, -77, nil},
+		{"seattle", 47, -122, world("73.1.1.0/24")},
+		{"boston", 42, -71, world("73.1.2.0/24")},
 		{"office", 46, -120, world("133.243.7.0/24")},
 		{"japan", 36, 140, world("133.243.8.0/24")},
 		{"taiwan", 24, 121, world("1.160.0.0/16")},
@@ -233,7 +236,8 @@ func newFleet(t *testing.T, bin string) fleet {
 	f.region("tokyo", "aws/ap-northeast-1", "ns1")
 	f.region("singapore", "aws/ap-southeast-1", "ns1")
 	f.region("oregon", "aws/us-west-2", "ns1")
-	for client, region := range map[string]string{"133.243.7.0/24": "tokyo", "1.160.0.0/24": "tokyo", "8.8.8.0/24": "oregon", "8.128.0.0/24": "singapore"} {
+	f.region("virginia", "aws/us-east-1", "ns1")
+	for client, region := range map[string]string{"133.243.7.0/24": "tokyo", "1.160.0.0/24": "tokyo", "8.8.8.0/24": "virginia", "202.3.224.0/24": "oregon", "8.128.0.0/24": "singapore"} {
 		regionstest.Eventually(t, time.Minute, func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
@@ -256,10 +260,12 @@ func (f fleet) people(site, at string) *people {
 
 // testClients: an office has a network of Japan's in Oregon, and half of its requests come to the region there.
 // Within a minute of the tenth all do, and nobody else's. Taiwan is nearer to Tokyo by the map and to
-// Singapore by cable: its few scouts find out, and the others follow.
+// Singapore by cable: its few scouts find out, and the others follow. Of two networks of the United States the one
+// that is far from Virginia finds Oregon.
 func testClients(t *testing.T, bin string) {
 	f := newFleet(t, bin)
 	office, japan, taiwan := f.people("office", "133.243.7.9"), f.people("japan", "133.243.8.9"), []*people(nil)
+	seattle, boston := f.people("seattle", "73.1.1.9"), f.people("boston", "73.1.2.9")
 	office.also = f.at("oregon")
 	for i := range 256 {
 		taiwan = append(taiwan, f.people("taiwan", fmt.Sprintf("1.160.%d.9", i)))
@@ -269,7 +275,7 @@ func testClients(t *testing.T, bin string) {
 	defer living.Wait()
 	defer stop()
 	began := time.Now()
-	for _, p := range append([]*people{office, japan}, taiwan...) {
+	for _, p := range append([]*people{office, japan, seattle, boston}, taiwan...) {
 		living.Go(func() { p.live(ctx) })
 	}
 	regionstest.Eventually(t, 10*time.Second+time.Minute, func() bool { return office.last().region == f.at("oregon") }, "the office is sent to Oregon")
@@ -277,8 +283,13 @@ func testClients(t *testing.T, bin string) {
 	regionstest.Eventually(t, 5*time.Minute, func() bool {
 		return !slices.ContainsFunc(taiwan, func(p *people) bool { return p.last().region != f.at("singapore") })
 	}, "Taiwan is sent to Singapore")
+	regionstest.Eventually(t, time.Minute, func() bool { return seattle.last().region == f.at("oregon") }, "Seattle is sent to Oregon")
 	stop()
 	living.Wait()
+	t.Logf("Seattle is sent to Oregon after %v", seattle.last().since.Sub(began))
+	if boston.last().region != f.at("virginia") {
+		t.Errorf("Boston was answered %v", boston.answers)
+	}
 	var scouts, others []time.Duration
 	for _, p := range taiwan {
 		after := p.answers[slices.IndexFunc(p.answers, func(a answer) bool { return a.region == f.at("singapore") })].since.Sub(began)

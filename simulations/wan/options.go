@@ -9,8 +9,8 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/simulations/globe"
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
@@ -176,7 +176,7 @@ func (o Options) delay(from, to Place) (time.Duration, bool) {
 	if from.At == nil || to.At == nil {
 		return 0, false
 	}
-	return latency.Estimate(*from.At, *to.At).Duration() / 2, true
+	return globe.RTT(*from.At, *to.At) / 2, true
 }
 
 // says reports whether the options give a link its delay outright.

@@ -240,8 +240,8 @@ func idle(s *site) error {
 }
 
 func (t *tour) scarce(ctx context.Context) (string, error) {
-	// From Tokyo, Dublin is nearer than Ashburn by 1,300 km over the pole.
-	tokyo, want := client.Homes[1], regions.ID("eu-west")
+	// From Tokyo, Dublin is nearer than Ashburn over the pole, but not by cable.
+	tokyo, want := client.Homes[1], regions.ID("us-east")
 	if err := t.everywhere(ctx, "mistral."+layout.Zone, tokyo, want); err != nil {
 		return "", err
 	}
@@ -257,5 +257,5 @@ func (t *tour) scarce(ctx context.Context) (string, error) {
 		}
 		client.Pause(ctx, 100*time.Millisecond)
 	}
-	return "mistral from Tokyo → eu-west by DNS, and by one hop from ap-northeast's gateway", nil
+	return "mistral from Tokyo → us-east by DNS, and by one hop from ap-northeast's gateway", nil
 }

@@ -109,7 +109,7 @@ func TestAnswersAreDecisions(t *testing.T) {
 		if idle {
 			for _, r := range f.all {
 				for m := range r.Status.Models {
-					r.Status.Models[m].InFlight, r.Status.Models[m].Queued = 0, 0
+					r.Status.Models[m].InFlight, r.Status.Models[m].Queued, r.Status.Models[m].Slots = 0, 0, regions.Slots(80)
 				}
 			}
 		}

@@ -26,8 +26,8 @@ type State struct {
 	Control director.Control
 	// Credit is how much work the regions have done, by which their claims are believed.
 	Credit []credit.Account
-	// Misplaced are networks that are answered as elsewhere than the map has them.
-	Misplaced []census.Misplaced
+	// Memory is of networks that are answered otherwise than the map has them.
+	census.Memory
 }
 
 // Owner is a director of a zone and a fleet.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/simulations/globe"
 )
 
 // Matrix holds measured round trips between cloud regions, by their codes.
@@ -144,7 +145,7 @@ func (m *Matrix) trip(a, b Spot, from, to string) time.Duration {
 		}
 	}
 	if !a.Known || !b.Known {
-		return latency.Nowhere.Duration()
+		return globe.Anywhere
 	}
-	return latency.Estimate(a.At, b.At).Duration()
+	return globe.RTT(a.At, b.At)
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -16,7 +15,7 @@ import (
 type city struct {
 	country, feature string
 	population       int64
-	dLon, dLat       int64
+	lon, lat         int64
 }
 
 // The fields of a record.
@@ -55,10 +54,9 @@ func (s *sum) place() (lat, lon int64) {
 	return round(math.Atan2(s.z, math.Hypot(s.x, s.y))), round(math.Atan2(s.y, s.x))
 }
 
-// centroids is the table of countries as CSV. A country of whose places no
-// population is known gets their plain mean and a population of 0.
-func centroids(raw []byte) ([]byte, error) {
-	weighted, plain := map[string]*sum{}, map[string]*sum{}
+// readCities gives the cities by country, at their own coordinates.
+func readCities(raw []byte) (map[string][]city, error) {
+	all := map[string][]city{}
 	var lat, lon int64
 	for len(raw) > 0 {
 		size, n := binary.Uvarint(raw)
@@ -70,29 +68,34 @@ func centroids(raw []byte) ([]byte, error) {
 			return nil, err
 		}
 		raw = raw[n+int(size):]
-		lat, lon = lat+c.dLat, lon+c.dLon
-		if len(c.country) != 2 || slices.Contains(doubled, c.feature) {
-			continue
+		lat, lon = lat+c.lat, lon+c.lon
+		if c.lat, c.lon = lat, lon; len(c.country) == 2 && !slices.Contains(doubled, c.feature) {
+			all[c.country] = append(all[c.country], c)
 		}
-		if plain[c.country] == nil {
-			plain[c.country], weighted[c.country] = new(sum), new(sum)
-		}
-		plain[c.country].add(float64(lat)/1e5, float64(lon)/1e5, 1)
-		weighted[c.country].add(float64(lat)/1e5, float64(lon)/1e5, float64(c.population))
-		weighted[c.country].population += c.population
 	}
+	return all, nil
+}
+
+// centroids is the table of countries as CSV. A country of whose places no
+// population is known gets their plain mean and a population of 0.
+func centroids(all map[string][]city) []byte {
 	var out bytes.Buffer
 	fmt.Fprintf(&out, "# Population-weighted centroids, made from %s (see NOTICE.md).\n", cities.pkg)
 	fmt.Fprintln(&out, "code,lat_microdeg,lon_microdeg,population")
-	for _, code := range slices.SortedFunc(maps.Keys(weighted), cmp.Compare[string]) {
-		s := weighted[code]
+	for _, code := range slices.Sorted(maps.Keys(all)) {
+		var s, plain sum
+		for _, c := range all[code] {
+			plain.add(float64(c.lat)/1e5, float64(c.lon)/1e5, 1)
+			s.add(float64(c.lat)/1e5, float64(c.lon)/1e5, float64(c.population))
+			s.population += c.population
+		}
 		if s.population == 0 {
-			s = plain[code]
+			s = plain
 		}
 		lat, lon := s.place()
 		fmt.Fprintf(&out, "%s,%d,%d,%d\n", code, lat, lon, s.population)
 	}
-	return out.Bytes(), nil
+	return out.Bytes()
 }
 
 func readCity(msg []byte) (city, error) {
@@ -130,9 +133,9 @@ func (c *city) number(field, value uint64) {
 	case fieldPopulation:
 		c.population = int64(value)
 	case fieldLon:
-		c.dLon = signed
+		c.lon = signed
 	case fieldLat:
-		c.dLat = signed
+		c.lat = signed
 	}
 }
 

@@ -38,18 +38,28 @@ func TestCentroidsWeighPeople(t *testing.T) {
 	raw = append(raw, place("AQ", "STN", 0, 0, -13_000_000)...)         // nobody lives there
 	raw = append(raw, place("FJ", "PPL", 10, 16_400_000, 6_000_000)...) // 178 E 20 S
 	raw = append(raw, place("FJ", "PPL", 10, -35_600_000, 0)...)        // 178 W 20 S
-	got, err := centroids(raw)
+	all, err := readCities(raw)
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines := strings.Split(strings.TrimSpace(string(got)), "\n")[2:]
+	lines := strings.Split(strings.TrimSpace(string(centroids(all))), "\n")[2:]
 	want := []string{"AQ,-80000000,14000000,0", "DE,50013000,11000000,400", "FJ,-20011000,180000000,20"}
 	if strings.Join(lines, "\n") != strings.Join(want, "\n") {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(lines, "\n"), strings.Join(want, "\n"))
 	}
 }
 
-func FuzzCentroids(f *testing.F) {
+func TestTownsTakeInTheirSurroundings(t *testing.T) {
+	got := string(towns(map[string][]city{
+		"AU": {{lat: -33e5, lon: 152e5, population: 100}, {lat: -34e5, lon: 151e5, population: 700}, {lat: -32e5, lon: 116e5, population: 199}, {lat: -24e5, lon: 134e5, population: 1}},
+		"BE": {{lat: 51e5, lon: 4e5, population: 10}, {lat: 50e5, lon: 5e5, population: 10}},
+	}))
+	if want := "permille\nAU,-34000000,151000000,800\nAU,-32000000,116000000,199\n"; !strings.HasSuffix(got, want) {
+		t.Errorf("got\n%s\nwant it to end in\n%s", got, want)
+	}
+}
+
+func FuzzCities(f *testing.F) {
 	f.Add(place("DE", "PPL", 300, 1_000_000, 5_000_000))
-	f.Fuzz(func(_ *testing.T, raw []byte) { _, _ = centroids(raw) })
+	f.Fuzz(func(_ *testing.T, raw []byte) { _, _ = readCities(raw) })
 }

@@ -1,0 +1,102 @@
+package census
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// On the flat earth all go to eu, and who is more than 50 ms from there may be nearer to us.
+func (flat) Nearer(_ regions.CellID, trips []regions.Reach, was regions.ID) regions.ID {
+	switch {
+	case len(trips) < 2:
+		return was
+	case trips[1].RTT < trips[0].RTT:
+		return "us"
+	}
+	return ""
+}
+
+func (flat) Promising(_ regions.CellID, trips []regions.Reach, tried func(regions.ID) bool) regions.ID {
+	if len(trips) == 1 && trips[0].RTT > 50_000 && !tried("us") {
+		return "us"
+	}
+	return ""
+}
+
+// TestTrials has requests of a network come to regions, each minute, and looks where it is sent.
+func TestTrials(t *testing.T) {
+	type trips = map[regions.ID]regions.Micros
+	type step struct {
+		comes trips // from then on, if it is not nil
+		want  string
+	}
+	const hour = 60
+	far := step{trips{"eu": 70_000}, "us?"}
+	for name, steps := range map[string]map[int]step{
+		"it is near":        {0: {trips{"eu": 20_000}, ""}, hour: {}},
+		"it is nearer":      {0: far, 1: {trips{"us": 20_000}, "us"}, 48 * hour: {want: "us"}},
+		"it is not":         {0: far, 1: {trips{"us": 120_000}, ""}, 2: {far.comes, ""}, 24 * hour: {}, 24*hour + 5: {want: "us?"}},
+		"it does not come":  {0: far, 14: {want: "us?"}, 15: {}, 6*hour - 1: {}, 6 * hour: {want: "us?"}},
+		"its route changes": {0: far, 1: {trips{"us": 20_000}, "us"}, hour: {trips{"us": 90_000}, ""}},
+		"it falls silent":   {0: far, 1: {trips{"us": 20_000}, "us"}, 2: {trips{}, "us"}, 24 * hour: {want: "us"}, 25 * hour: {}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, comes := New(), trips{}
+			for minute := range 49 * hour {
+				now := noon.Add(time.Duration(minute) * time.Minute)
+				step, told := steps[minute]
+				if step.comes != nil {
+					comes = step.comes
+				}
+				for id, rtt := range comes {
+					c.Take(now, string(id), id, page(64_000, rtt, "10.3.0.0/24", "10.3.9.0/24")) // the latter is an operator's
+				}
+				got := ""
+				for _, x := range c.Survey(now, []string{"eu", "us"}, home, flat{}).Nearer {
+					if got += string(x.Region); x.Trial {
+						got += "?"
+					}
+				}
+				if told && got != step.want {
+					t.Errorf("in minute %d: %q, want %q", minute, got, step.want)
+				}
+			}
+		})
+	}
+}
+
+// TestFewAreOnTrial: of more networks than are looked at at once no more than a sixteenth is on trial, and all
+// have their turn. What they have shown outlives the process.
+func TestFewAreOnTrial(t *testing.T) {
+	const cells, each = 100, 200
+	c := New()
+	come := func(region regions.ID, rtt regions.Micros, network string) {
+		c.Take(noon, string(region)+network[:5], region, page(64_000, rtt, network))
+	}
+	for i := range cells * each {
+		come("eu", 70_000, fmt.Sprintf("10.%d.%d.0/24", 10+i/each, 10+i%each))
+	}
+	var r Result
+	for range 40 {
+		r.Nearer = c.Nearer(noon, home, flat{})
+		trials := map[regions.CellID]int{}
+		for _, x := range r.Nearer {
+			if !x.Trial {
+				continue
+			}
+			if trials[x.Cell]++; trials[x.Cell] > 13 {
+				t.Fatalf("more than 13 of %d are on trial in %s", each, x.Cell)
+			}
+			come("us", 20_000, x.Network.String())
+		}
+	}
+	later := New()
+	later.Recall(r.Memory())
+	if again := later.Nearer(noon.Add(time.Hour), home, flat{}); len(again) != cells*each || !reflect.DeepEqual(again, r.Nearer) {
+		t.Errorf("%d networks are nearer, and %d after a restart; want %d", len(r.Nearer), len(again), cells*each)
+	}
+}

@@ -1,0 +1,83 @@
+package latency
+
+import (
+	"math"
+	"slices"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+var (
+	newYork, losAngeles = at(40.7, -74), at(34, -118.2)
+
+	states = regions.Cell{ID: "US", Location: at(38, -92), Known: true, Towns: []regions.Town{
+		{At: newYork, Share: 500}, {At: at(41.9, -87.6), Share: 250}, {At: losAngeles, Share: 200}, {At: at(47.6, -122.3), Share: 50},
+	}}
+	coasts = []Place{{"east", at(38.9, -77.5)}, {"west", at(45.8, -119.7)}, {"canada", at(45.5, -73.6)}, {"ireland", at(53.4, -6.3)}}
+)
+
+// TestOneNetwork of a country whose others go east.
+func TestOneNetwork(t *testing.T) {
+	m := Estimates([]regions.Cell{states}, coasts, nil)
+	type ms = map[regions.ID]regions.Micros
+	for _, c := range []struct {
+		name               string
+		trips              ms
+		was, nearer, trial regions.ID
+	}{
+		{"New York", ms{"east": 15}, "", "", ""},
+		{"Chicago, or a slow line", ms{"east": 40}, "", "", ""},
+		{"California, or a very slow one", ms{"east": 70}, "", "", "west"},
+		{"California", ms{"east": 70, "west": 30}, "", "west", ""},
+		{"a very slow line", ms{"east": 70, "west": 130}, "", "", ""},
+		{"it came, and was not measured", ms{"east": 70, "west": 0}, "", "", ""},
+		{"too little to go", ms{"east": 50, "west": 45}, "", "", ""},
+		{"enough to stay", ms{"east": 50, "west": 45}, "west", "west", ""},
+		{"not any more", ms{"east": 50, "west": 51}, "west", "", ""},
+		{"a provider's own way", ms{"east": 40, "canada": 20}, "", "canada", ""},
+		{"a third is as near", ms{"east": 70, "west": 40, "canada": 38}, "west", "west", ""},
+		{"east has forgotten", ms{"west": 30}, "west", "west", ""},
+		{"and it has moved", ms{"west": 75}, "west", "west", "east"},
+		{"west is lost for a while", ms{"east": 70}, "west", "west", "west"},
+		{"its region is no more", ms{"east": 15}, "south", "", ""},
+		{"one region's word", ms{"west": 5}, "", "", ""},
+		{"a lie about New York", ms{"east": 25, "west": 1}, "", "", ""},
+		{"a lie from overseas", ms{"east": 60, "ireland": 45}, "", "", ""},
+		{"absurd", ms{"east": 15, "west": math.MaxInt64 / 1000, "canada": -1}, "", "", ""},
+	} {
+		var all []regions.Reach
+		for id, rtt := range c.trips {
+			all = append(all, regions.Reach{Region: id, RTT: rtt * 1000})
+		}
+		came := func(id regions.ID) bool { _, is := c.trips[id]; return is }
+		if nearer, trial := m.Nearer("US", all, c.was), m.Promising("US", all, came); nearer != c.nearer || trial != c.trial {
+			t.Errorf("%s: nearer to %q, to be tried at %q; want %q and %q", c.name, nearer, trial, c.nearer, c.trial)
+		}
+		if again := m.Promising("US", all, func(id regions.ID) bool { return came(id) || id == c.trial }); again != "" {
+			t.Errorf("%s: after %q it is to be tried at %q", c.name, c.trial, again)
+		}
+	}
+}
+
+func TestAWideCountryIsWhereItsPeopleAre(t *testing.T) {
+	rtt, _ := Prior{}.RTT(states, "", states.Location)
+	if next := Estimate(states.Towns[1].At, states.Location); rtt <= next || rtt >= Estimate(losAngeles, states.Location) {
+		t.Errorf("a region in its middle is at %d µs, and its nearest town at %d", rtt, next)
+	}
+	m := Estimates([]regions.Cell{states}, coasts, nil)
+	for region, want := range map[regions.ID]regions.Location{"west": losAngeles, "ireland": newYork} {
+		if got, _ := m.Toward("US", region); got != want {
+			t.Errorf("who is nearer to %s is at %v, want %v", region, got, want)
+		}
+	}
+}
+
+// TestSlowLinesStayAtTheirRegion: others that have not measured them seem no nearer, and keep their order.
+func TestSlowLinesStayAtTheirRegion(t *testing.T) {
+	m := Estimates([]regions.Cell{{ID: "US~west", Location: losAngeles, Known: true}}, coasts, nil)
+	m.Reached([]regions.Reach{{Cell: "US~west", Region: "west", RTT: 120_000, Blocks: 1}})
+	if r := m.rows[0]; r[1] != 120_000 || !slices.IsSorted([]regions.Micros{r[1], r[0] - 1, r[2] - 2, r[3] - 3}) {
+		t.Errorf("east, west, canada and ireland are at %v", r)
+	}
+}

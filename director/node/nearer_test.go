@@ -1,0 +1,221 @@
+package node
+
+import (
+	"encoding/csv"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/geo/places"
+	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/clients"
+)
+
+var people = flag.String("people", "", "a `file` of where users live: place,country,lat,lon,users")
+
+// network sends a request each time that a director reads the agents.
+type network struct {
+	unit  netip.Prefix
+	ways  map[regions.ID]regions.Micros // in truth
+	asks  netip.Addr                    // its own address, or its resolver's
+	at    regions.ID
+	moves int
+}
+
+// users are networks, the agents' tables of them, and a director that reads these, in virtual time.
+type users struct {
+	*rig
+	all    []*network
+	tables map[regions.ID]*clients.Table
+	census *census.Census
+	found  *census.Result
+	rng    *rand.Rand
+}
+
+func newUsers(t *testing.T, fleet ...regions.ID) *users {
+	u := &users{rig: newRig(t), tables: map[regions.ID]*clients.Table{}, census: census.New(), found: &census.Result{}, rng: rand.New(rand.NewPCG(1, 1))}
+	for _, id := range fleet {
+		at, err := places.Lookup("aws/" + string(id))
+		if err != nil {
+			t.Fatal(err)
+		}
+		u.region(id, at, serves("llama", 240, 10))
+		u.tables[id] = clients.New(u.now)
+	}
+	u.onPlan, u.surveyed = nil, func() *census.Result { return u.found }
+	u.measured = func() mind.Measured {
+		return mind.Measured{Reaches: u.found.Reaches, Arrivals: u.found.Arrivals, Came: u.found.Came}
+	}
+	return u
+}
+
+// add has a network be somewhere, by a line of its own. Each of its ways takes 1.4 to 2 times as long as light does.
+func (u *users) add(unit netip.Prefix, at regions.Location, line regions.Micros) *network {
+	n := &network{unit: unit, asks: unit.Addr(), ways: map[regions.ID]regions.Micros{}}
+	for _, id := range slices.Sorted(maps.Keys(u.reports)) {
+		n.ways[id] = line + latency.Floor(latency.Distance(at, u.reports[id].Status.Location))*regions.Micros(140+u.rng.IntN(60))/100
+	}
+	u.all = append(u.all, n)
+	return n
+}
+
+// live lets time pass.
+func (u *users) live(long time.Duration) {
+	for range long / census.Every {
+		u.now = u.now.Add(census.Every)
+		u.everybody(nil)
+		u.step(u.now)
+		w := u.world.Load()
+		for _, n := range u.all {
+			d, _ := director.Draw(w.table, "llama", w.geo.Locate(n.asks))
+			if n.at != d.Region && n.at != "" {
+				n.moves++
+			}
+			n.at = d.Region
+			u.tables[n.at].Arrived(u.now, n.unit.Addr(), "llama", n.ways[n.at]+regions.Micros(u.rng.IntN(10_000)))
+		}
+		var there []string
+		for _, id := range slices.Sorted(maps.Keys(u.tables)) {
+			there = append(there, string(id))
+			for more := true; more; {
+				p := u.tables[id].Since(u.now, u.census.Cursor(string(id)))
+				u.census.Take(u.now, string(id), id, p)
+				more = p.More
+			}
+		}
+		u.found = new(u.census.Survey(u.now, there, w.geo, w.earth()))
+	}
+}
+
+// TestBothCoasts: the map knows no more than that all are in the United States. Those in California end up in
+// Oregon, by IPv6 too, and stay when the agents have forgotten why. Slow lines in New York are tried there once,
+// and the others never.
+func TestBothCoasts(t *testing.T) {
+	const east, west = "us-east-1", "us-west-2"
+	newYork, losAngeles := regions.Location{Lat: 40_700_000, Lon: -74_000_000}, regions.Location{Lat: 34_000_000, Lon: -118_200_000}
+	type end struct {
+		at    regions.ID
+		moves int
+	}
+	u, want := newUsers(t, east, west, "eu-west-1"), map[*network]end{}
+	for i, unit := range u.set.geo.Samples(func(regions.CellID) int { return 80 }, 0)["US"] {
+		switch i % 8 {
+		case 0:
+			want[u.add(unit, losAngeles, 10_000)] = end{west, 1}
+		case 1:
+			want[u.add(netip.MustParsePrefix(fmt.Sprintf("2601:%d::/48", i)), losAngeles, 10_000)] = end{west, 1}
+		case 2:
+			want[u.add(unit, newYork, 60_000)] = end{east, 2}
+		default:
+			want[u.add(unit, newYork, 10_000)] = end{east, 0}
+		}
+	}
+	check := func(when string) {
+		for n, w := range want {
+			if got := (end{n.at, n.moves}); got != w {
+				t.Errorf("%s: %v at %v: %+v, want %+v", when, n.unit, n.ways, got, w)
+			}
+		}
+	}
+	u.live(10 * time.Minute)
+	check("at first")
+	for id := range u.tables {
+		u.tables[id] = clients.New(u.now)
+	}
+	u.live(20 * time.Minute)
+	check("after the agents' restart")
+	if got := fmt.Sprint(nearer(u.found, u.world.Load().geo)); got != "map[US~us-west-2:{20 0}]" {
+		t.Errorf("operators are told %s", got)
+	}
+}
+
+// TestWhatOwnRoundTripsAreWorth has 4,000 networks be where the world's users live, and tells how far they are
+// sent after two hours.
+func TestWhatOwnRoundTripsAreWorth(t *testing.T) {
+	if *people == "" {
+		t.Skip("no users: name a file of them, as in docs/benchmarks.md")
+	}
+	homes := drawHomes(t, 4000)
+	fleet := []regions.ID{
+		"us-east-1", "eu-west-1", "ap-northeast-1", "us-west-2", "ap-southeast-1", "ap-south-1", "sa-east-1", "eu-central-1",
+		"ap-southeast-2", "us-east-2", "ap-east-1", "af-south-1",
+	}
+	for _, size := range []int{5, 8, 12} {
+		for _, told := range []int{0, 4, 1} { // of how many networks one is told apart; 0 is by country alone
+			u := newUsers(t, fleet[:size]...)
+			u.set.correct = told > 0
+			units := u.set.geo.Samples(func(id regions.CellID) int { return len(homes[id]) + 1 }, 0)
+			var states []*network
+			for _, id := range slices.Sorted(maps.Keys(units)) {
+				for i, unit := range units[id][1:] {
+					n := u.add(unit, homes[id][i], 3_000+regions.Micros(12_000*u.rng.ExpFloat64()))
+					if told > 0 && i%told > 0 {
+						n.asks = units[id][0].Addr()
+					}
+					if id == "US" {
+						states = append(states, n)
+					}
+				}
+			}
+			u.live(2 * time.Hour)
+			t.Logf("%d regions, one in %d: %s; in the US %s", size, told, detours(u.all), detours(states))
+		}
+	}
+}
+
+func detours(all []*network) string {
+	var far, lost, moves float64
+	most := 0
+	for _, n := range all {
+		by := n.ways[n.at] - slices.Min(slices.Collect(maps.Values(n.ways)))
+		if by > 20_000 {
+			far++
+		}
+		lost, moves, most = lost+float64(by)/1000, moves+float64(n.moves), max(most, n.moves)
+	}
+	n := float64(len(all))
+	return fmt.Sprintf("%.1f %% more than 20 ms too far, %.1f ms on average, %.2f moves (%d at most)", 100*far/n, lost/n, moves/n, most)
+}
+
+// drawHomes draws places by their users.
+func drawHomes(t *testing.T, n int) map[regions.CellID][]regions.Location {
+	f, err := os.Open(filepath.Clean(*people))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = f.Close() }()
+	rows, err := csv.NewReader(f).ReadAll()
+	if err != nil {
+		t.Fatal(err)
+	}
+	number := func(s string) float64 {
+		v, err := strconv.ParseFloat(s, 64)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+	sums := []float64{0} // of the headings
+	for _, r := range rows[1:] {
+		sums = append(sums, sums[len(sums)-1]+number(r[4]))
+	}
+	out, rng := map[regions.CellID][]regions.Location{}, rand.New(rand.NewPCG(2, 2))
+	for range n {
+		i, _ := slices.BinarySearch(sums, rng.Float64()*sums[len(sums)-1])
+		id := regions.CellID(rows[i][1])
+		out[id] = append(out[id], regions.Location{Lat: int32(1e6 * number(rows[i][2])), Lon: int32(1e6 * number(rows[i][3]))})
+	}
+	return out
+}
