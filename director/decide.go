@@ -86,6 +86,9 @@ func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool
 	if !ok {
 		return Drawn{}, false
 	}
+	if client.Turn > 0 {
+		client.Cell = client.Cell.OfMany()
+	}
 	c, ok := t.cells[client.Cell]
 	if !ok {
 		if client.Cell, c, ok = t.instead(client.Cell); !ok {

@@ -154,6 +154,39 @@ func (t *Table) Models() []regions.ModelName {
 	return out
 }
 
+// Choice are the regions among which single networks are sent by their own round trips, whatever they ask
+// for: those that have most of the common models, or of all while none are known to be. Open are those of them
+// that get whoever is nearest to them now: see [Table.Beside].
+func (t *Table) Choice(common []regions.ModelName) (serving, open []regions.ID) {
+	if len(common) == 0 {
+		common = t.Models()
+	}
+	has, room, most := make([]int, len(t.Regions)), make([]int, len(t.Regions)), 1
+	for _, m := range common {
+		s := t.Services[m]
+		if s == nil {
+			continue
+		}
+		for i, well := range t.Beside(s) {
+			if s.Supply[i].Tier != Absent {
+				has[i]++
+			}
+			if most = max(most, has[i]); well {
+				room[i]++
+			}
+		}
+	}
+	for i := range t.Regions {
+		if has[i] == most {
+			serving = append(serving, t.Regions[i].ID)
+		}
+		if room[i] == most && t.Orders.Frozen() == nil {
+			open = append(open, t.Regions[i].ID)
+		}
+	}
+	return serving, open
+}
+
 // hash sums up all that decisions depend on.
 func (t *Table) hash() uint64 {
 	d := newDigest()

@@ -84,6 +84,13 @@ func (id CellID) Nearer() ID {
 	return ID(region)
 }
 
+// OfMany is the cell by which an address is answered that stands for many: what is nearer to a resolver's
+// network need not be to its clients.
+func (id CellID) OfMany() CellID {
+	home, _, _ := strings.Cut(string(id), "~")
+	return CellID(home)
+}
+
 // Home is where the map has a cell's clients, which is what rules for them go by: the cell itself, but
 // for those that [CellBeside] and [CellNearer] give.
 func (id CellID) Home() CellID {

@@ -72,5 +72,17 @@ func drawnEarth(r *rand.Rand) Earth {
 	for i := range places {
 		places[i] = latency.Place{ID: regions.ID(fmt.Sprint("r", i)), Location: somewhere()}
 	}
-	return latency.Estimates(cells, places, nil)
+	return allOpen{latency.Estimates(cells, places, nil).Among(func(regions.ID) bool { return true }), places}
+}
+
+type allOpen struct {
+	*latency.Choice
+	places []latency.Place
+}
+
+func (e allOpen) Open() (out []regions.ID) {
+	for _, p := range e.places {
+		out = append(out, p.ID)
+	}
+	return out
 }

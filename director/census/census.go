@@ -71,8 +71,9 @@ type Census struct {
 	// misplaced are networks that can't be where the map has them.
 	misplaced map[netip.Prefix]Misplaced
 	// followed are those that are nearer to another region than their country, or were tried at one.
-	followed map[netip.Prefix]followed
-	turn     int // the network that was looked at last for that
+	followed map[netip.Prefix]*followed
+	closed   map[regions.ID]time.Time // when each region was last, of those that were ever open
+	turn     int                      // the network that was looked at last for that
 }
 
 type pair struct {
@@ -122,7 +123,10 @@ type load struct {
 
 // New is a census that knows of nobody.
 func New() *Census {
-	return &Census{agents: map[string]*agent{}, units: map[regions.CellID]int{}, misplaced: map[netip.Prefix]Misplaced{}, followed: map[netip.Prefix]followed{}}
+	return &Census{
+		agents: map[string]*agent{}, units: map[regions.CellID]int{}, misplaced: map[netip.Prefix]Misplaced{},
+		followed: map[netip.Prefix]*followed{}, closed: map[regions.ID]time.Time{},
+	}
 }
 
 // Cursor is up to where an agent's table was read.

@@ -25,7 +25,7 @@ func (r *Result) Memory() Memory {
 		}
 	}
 	for _, x := range r.Nearer {
-		if id := regions.CellNearer(x.Cell, x.Region); !x.Trial {
+		if id := regions.CellNearer(x.Cell, x.Region); x.Region != "" {
 			m.Nearer[id] = append(m.Nearer[id], x.Network)
 		}
 	}
@@ -40,7 +40,7 @@ func (c *Census) Recall(m Memory) Result {
 	for id, networks := range m.Nearer {
 		for _, network := range networks {
 			if clients.IsUnit(network) && len(c.followed) < mostFollowed {
-				c.followed[network] = followed{cell: id.Home(), nearer: id.Nearer()}
+				c.followed[network] = &followed{cell: id.Home(), nearer: id.Nearer()}
 			}
 		}
 	}

@@ -10,13 +10,9 @@ import (
 )
 
 const (
-	// trialFor is how long a network is waited for at a region: its connections live for five minutes, and the
-	// agent there tells of it after ten requests. Who does not come has a resolver that does not say for whom it asks.
-	trialFor = 15 * time.Minute
-	// trialAgain is when it is tried there again: the agent adds up a slow network's requests within a day.
-	trialAgain = 6 * time.Hour
-	// mostTried is after how many regions it is tried at no more: by four round trips it is clear where it is.
-	mostTried = 4
+	// calm is for how long a region must have been open again before it says something of a network where it
+	// goes: until then some keep connections to where they were sent instead.
+	calm = 6 * time.Minute
 	// onTrial is of how many networks of a country one is on trial at a time. If none of them comes, the plan
 	// expects 6 % of that country at the wrong region, where it leaves 15 % free.
 	onTrial = 16
@@ -31,88 +27,74 @@ const (
 type Nearer struct {
 	Network netip.Prefix
 	Cell    regions.CellID // by the map
-	Region  regions.ID
-	// Trial is set while it is sent there to find out how near that is.
-	Trial bool
+	Region  regions.ID     // that is measured to be nearer; empty if none is yet
+	Trial   regions.ID     // where it is sent for now, to find out how near that is; empty if nowhere
 }
+
+// To is where it is sent.
+func (n *Nearer) To() regions.ID { return cmp.Or(n.Trial, n.Region) }
 
 // Distances say what a network's own round trips speak for.
 type Distances interface {
+	// Own are the regions to which its cell goes.
+	Own(cell regions.CellID) []regions.ID
 	// Nearer is the region that is nearer to it than that of its cell, given which it was; empty if none is.
 	Nearer(cell regions.CellID, trips []regions.Reach, was regions.ID) regions.ID
 	// Promising is one that was not tried, and may be nearer than all that have measured it; empty if none may.
 	Promising(cell regions.CellID, trips []regions.Reach, tried func(regions.ID) bool) regions.ID
 }
 
-// followed is what is kept of a network beside what agents say, who forget with each restart.
-type followed struct {
-	cell          regions.CellID
-	nearer, trial regions.ID
-	// tried are the regions to which it was sent or came, each with when that was known last.
-	tried []visit
-	since time.Time // of the last trial
-	seen  time.Time // when requests came last; zero if not since this process began
-}
-
-type visit struct {
-	region regions.ID
-	at     time.Time
-}
-
-// visit notes that a network was tried at a region.
-func (f *followed) visit(now time.Time, region regions.ID) {
-	if i := slices.IndexFunc(f.tried, func(v visit) bool { return v.region == region }); i >= 0 {
-		f.tried[i].at = now
-	} else if len(f.tried) < mostTried {
-		f.tried = append(f.tried, visit{region, now})
-	}
-}
-
-// visited reports whether it was of late.
-func (f *followed) visited(region regions.ID) bool {
-	return slices.ContainsFunc(f.tried, func(v visit) bool { return v.region == region })
-}
-
 // Nearer finds the networks that are to go elsewhere than their country, in the order of their addresses: those
 // that are measured to be nearer to another region, and a few at a time that may be. It leaves those that an
-// operator has placed, and the [Census.Misplaced].
+// operator has placed, and the [Census.Misplaced]. Open are the regions to which the plan sends all who are
+// nearest to them.
 //
 // Directors need not tell each other: all read what a trial has shown from the agents, whoever began it.
-func (c *Census) Nearer(now time.Time, by Corrected, earth Distances) []Nearer {
+func (c *Census) Nearer(now time.Time, by Corrected, earth Distances, open []regions.ID) []Nearer {
 	c.follow(by)
-	trials := c.age(now, by)
-	for _, x := range c.look() {
+	steady := c.steady(now, open)
+	trials := c.age(now, by, steady)
+	for _, x := range c.look(now) {
 		cell, free := c.free(x.network, by)
-		f, known := c.followed[x.network]
-		if !free || !known && len(c.followed) >= mostFollowed {
+		f := c.followed[x.network]
+		if !free || f == nil && len(c.followed) >= mostFollowed {
 			continue
 		}
-		f.cell, f.seen, f.nearer = cell, now, earth.Nearer(cell, x.trips, f.nearer)
-		for _, t := range x.trips {
-			if f.visit(now, t.Region); t.Region == f.trial {
-				f.trial = ""
-				trials[cell]--
-			}
+		if f == nil {
+			f = &followed{cell: cell}
 		}
-		if f.trial == "" && len(f.tried) < mostTried && trials[cell] <= c.units[cell]/onTrial {
-			if f.trial = earth.Promising(cell, x.trips, f.visited); f.trial != "" {
-				f.since = now
-				f.visit(now, f.trial)
-				trials[cell]++
-			}
+		if next := f.judge(now, &x.sighting, earth, steady); next != "" && trials[cell] <= c.units[cell]/onTrial {
+			f.try(now, next)
+			trials[cell]++
 		}
-		if known || f.nearer != "" || f.trial != "" {
+		if !f.idle() {
 			c.followed[x.network] = f
 		}
 	}
 	return c.nearer()
 }
 
+// steady tells the regions that are open, and have been for [calm] or since they first were.
+func (c *Census) steady(now time.Time, open []regions.ID) func(regions.ID) bool {
+	for region := range c.closed {
+		if !slices.Contains(open, region) {
+			c.closed[region] = now
+		}
+	}
+	out := map[regions.ID]bool{}
+	for _, region := range open {
+		last := c.closed[region]
+		c.closed[region], out[region] = last, now.Sub(last) >= calm
+	}
+	return func(region regions.ID) bool { return out[region] }
+}
+
 // nearer lists those of the followed networks that go elsewhere.
-func (c *Census) nearer() (out []Nearer) {
+func (c *Census) nearer() []Nearer {
+	out := make([]Nearer, 0, len(c.followed))
 	for network, f := range c.followed {
-		if region := cmp.Or(f.trial, f.nearer); region != "" {
-			out = append(out, Nearer{network, f.cell, region, f.trial != ""})
+		if x := (Nearer{network, f.cell, f.nearer, f.trial}); x.To() != "" {
+			out = append(out, x)
 		}
 	}
 	slices.SortFunc(out, func(a, b Nearer) int { return a.Network.Addr().Compare(b.Network.Addr()) })
@@ -126,37 +108,27 @@ func (c *Census) free(network netip.Prefix, by Corrected) (regions.CellID, bool)
 }
 
 // age ends what has lasted long enough, and counts the trials that go on, by cell.
-func (c *Census) age(now time.Time, by Corrected) map[regions.CellID]int {
+func (c *Census) age(now time.Time, by Corrected, steady func(regions.ID) bool) map[regions.CellID]int {
 	trials := map[regions.CellID]int{}
 	for network, f := range c.followed {
-		if f.seen.IsZero() {
-			f.seen = now
-		}
-		if now.Sub(f.since) >= trialFor {
-			f.trial = ""
-		}
-		f.tried = slices.DeleteFunc(f.tried, func(v visit) bool { return now.Sub(v.at) >= trialAgain })
-		if cell, free := c.free(network, by); !free || cell != f.cell || now.Sub(f.seen) > remembered || f.nearer == "" && now.Sub(f.since) >= trialAgain {
+		f.age(now, steady)
+		if cell, free := c.free(network, by); !free || cell != f.cell || now.Sub(f.seen) > remembered || f.idle() {
 			delete(c.followed, network)
-			continue
-		}
-		if c.followed[network] = f; f.trial != "" {
+		} else if f.trial != "" {
 			trials[f.cell]++
 		}
 	}
 	return trials
 }
 
-// looked is a network with the shortest round trip to each region that it came to, 0 where none is known.
 type looked struct {
 	network netip.Prefix
-	trips   []regions.Reach
-	active  bool
+	sighting
 }
 
 // look gathers the networks whose turn it is and those on trial, in order, if requests come from them.
-func (c *Census) look() []looked {
-	var out []looked
+func (c *Census) look(now time.Time) []looked {
+	out := make([]looked, 0, min(mostLooked, len(c.networks.rows)))
 	at := make([]int32, len(c.networks.rows)) // one more than where each is in out
 	want := func(n int) {
 		if at[n] == 0 {
@@ -180,11 +152,13 @@ func (c *Census) look() []looked {
 		for i := range a.blocks {
 			if b := &a.blocks[i]; b.unit && at[b.network] > 0 {
 				x := &out[at[b.network]-1]
-				x.trips, x.active = withTrip(x.trips, a.region, b.rtt), x.active || b.loads != nil
+				if x.trips = withTrip(x.trips, a.region, b.rtt); b.loads != nil && now.Sub(b.at) < fresh {
+					x.comes = append(x.comes, a.region)
+				}
 			}
 		}
 	}
-	out = slices.DeleteFunc(out, func(x looked) bool { return !x.active })
+	out = slices.DeleteFunc(out, func(x looked) bool { return x.comes == nil })
 	slices.SortFunc(out, func(a, b looked) int { return a.network.Addr().Compare(b.network.Addr()) })
 	return out
 }

@@ -27,6 +27,9 @@ func (flat) Promising(_ regions.CellID, trips []regions.Reach, tried func(region
 	return ""
 }
 
+func (flat) Own(regions.CellID) []regions.ID { return []regions.ID{"eu"} }
+func (flat) Open() []regions.ID              { return []regions.ID{"eu", "us"} }
+
 // TestTrials has requests of a network come to regions, each minute, and looks where it is sent.
 func TestTrials(t *testing.T) {
 	type trips = map[regions.ID]regions.Micros
@@ -37,12 +40,14 @@ func TestTrials(t *testing.T) {
 	const hour = 60
 	far := step{trips{"eu": 70_000}, "us?"}
 	for name, steps := range map[string]map[int]step{
-		"it is near":        {0: {trips{"eu": 20_000}, ""}, hour: {}},
-		"it is nearer":      {0: far, 1: {trips{"us": 20_000}, "us"}, 48 * hour: {want: "us"}},
-		"it is not":         {0: far, 1: {trips{"us": 120_000}, ""}, 2: {far.comes, ""}, 24 * hour: {}, 24*hour + 5: {want: "us?"}},
-		"it does not come":  {0: far, 14: {want: "us?"}, 15: {}, 6*hour - 1: {}, 6 * hour: {want: "us?"}},
-		"its route changes": {0: far, 1: {trips{"us": 20_000}, "us"}, hour: {trips{"us": 90_000}, ""}},
-		"it falls silent":   {0: far, 1: {trips{"us": 20_000}, "us"}, 2: {trips{}, "us"}, 24 * hour: {want: "us"}, 25 * hour: {}},
+		"it is near":         {0: {trips{"eu": 20_000}, ""}, hour: {}},
+		"it is nearer":       {0: far, 1: {trips{"us": 20_000}, "us"}, hour: {want: "us"}, hour + 1: {want: "eu?"}, hour + 2: {far.comes, "us"}, hour + 3: {trips{"us": 20_000}, "us"}, 5 * hour: {want: "us"}, 5*hour + 1: {want: "eu?"}},
+		"a passing detour":   {0: far, 1: {trips{"us": 20_000}, "us"}, hour + 2: {trips{"eu": 10_000}, ""}, 48 * hour: {}},
+		"it stops following": {0: far, 1: {trips{"us": 20_000}, "us"}, 2: {far.comes, "us"}, 16: {want: "us"}, 17: {}},
+		"it is not":          {0: far, 1: {trips{"us": 120_000}, ""}, 2: {far.comes, ""}, 24 * hour: {}, 24*hour + 5: {want: "us?"}},
+		"it does not come":   {0: far, 14: {want: "us?"}, 15: {}, 6*hour - 1: {}, 6 * hour: {want: "us?"}},
+		"its route changes":  {0: far, 1: {trips{"us": 20_000}, "us"}, hour: {trips{"us": 90_000}, ""}},
+		"it falls silent":    {0: far, 1: {trips{"us": 20_000}, "us"}, 2: {trips{}, "us"}, 24 * hour: {want: "us"}, 25 * hour: {}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, comes := New(), trips{}
@@ -57,7 +62,7 @@ func TestTrials(t *testing.T) {
 				}
 				got := ""
 				for _, x := range c.Survey(now, []string{"eu", "us"}, home, flat{}).Nearer {
-					if got += string(x.Region); x.Trial {
+					if got += string(x.To()); x.Trial != "" {
 						got += "?"
 					}
 				}
@@ -81,11 +86,11 @@ func TestFewAreOnTrial(t *testing.T) {
 		come("eu", 70_000, fmt.Sprintf("10.%d.%d.0/24", 10+i/each, 10+i%each))
 	}
 	var r Result
-	for range 40 {
-		r.Nearer = c.Nearer(noon, home, flat{})
+	for range 80 {
+		r.Nearer = c.Nearer(noon, home, flat{}, flat{}.Open())
 		trials := map[regions.CellID]int{}
 		for _, x := range r.Nearer {
-			if !x.Trial {
+			if x.Trial == "" {
 				continue
 			}
 			if trials[x.Cell]++; trials[x.Cell] > 13 {
@@ -96,7 +101,7 @@ func TestFewAreOnTrial(t *testing.T) {
 	}
 	later := New()
 	later.Recall(r.Memory())
-	if again := later.Nearer(noon.Add(time.Hour), home, flat{}); len(again) != cells*each || !reflect.DeepEqual(again, r.Nearer) {
+	if again := later.Nearer(noon.Add(time.Hour), home, flat{}, nil); len(again) != cells*each || !reflect.DeepEqual(again, r.Nearer) {
 		t.Errorf("%d networks are nearer, and %d after a restart; want %d", len(r.Nearer), len(again), cells*each)
 	}
 }

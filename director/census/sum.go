@@ -12,13 +12,15 @@ import (
 type Earth interface {
 	Limits
 	Distances
+	// Open are the regions to which the plan sends all who are nearest to them.
+	Open() []regions.ID
 }
 
 // Survey is [Census.Sum] with the networks that are [Census.Misplaced] and [Census.Nearer].
 func (c *Census) Survey(now time.Time, there []string, by Corrected, earth Earth) Result {
 	r := c.Sum(now, there, by)
 	r.Misplaced = c.Misplaced(now, by, earth)
-	r.Nearer = c.Nearer(now, by, earth)
+	r.Nearer = c.Nearer(now, by, earth, earth.Open())
 	return r
 }
 

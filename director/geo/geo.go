@@ -206,7 +206,7 @@ func (m *Map) Source(addr netip.Addr) string {
 	}
 	switch id := m.cells[cell].ID; {
 	case id.Nearer() != "":
-		return m.before.Source(addr) + ", and the network's own round trips, which speak for " + string(id.Nearer())
+		return m.before.Source(addr) + "; the network itself is measured to be nearer to " + string(id.Nearer()) + ", or is being tried there"
 	case id.Home() != id:
 		return "round trips, which are too short for " + string(id.Home()) + ", where " + m.before.Source(addr) + " has it"
 	}

@@ -18,8 +18,9 @@ const (
 	access regions.Micros = 17_400
 	// worldPace is the pace of all continents together.
 	worldPace regions.Micros = 165
-	tenKm                    = 10_000 // m
 )
+
+const tenKm = 10_000 // m
 
 // fibrePace is how many metres of distance a round trip in fibre covers per
 // microsecond: light goes 200 km per millisecond there (a refractive index of

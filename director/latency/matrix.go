@@ -137,3 +137,12 @@ func (m *Matrix) RTT(cell regions.Cell, region regions.ID, at regions.Location) 
 	p := m.pairs[i*len(m.at)+j]
 	return p.rtt, p.confidence
 }
+
+// At is where a region is, if the matrix holds it.
+func (m *Matrix) At(region regions.ID) (regions.Location, bool) {
+	j, placed := m.places[region]
+	if !placed {
+		return regions.Location{}, false
+	}
+	return m.at[j], true
+}

@@ -10,7 +10,7 @@ import (
 // ways too: those share the cables of the regions around them. With 3 to 20 of 50 real
 // regions as a fleet, and clients at the others, it changes little about which region is
 // nearest, since that depends on the clients' own lines. But when the nearest is lost or
-// full, a quarter to a third fewer are sent further than need be (real_test.go).
+// full, a sixth to a quarter fewer are sent further than need be (real_test.go).
 const (
 	// reach is the distance in metres at which what a region measures counts half as much
 	// as next door. Half of it and twice as much are as good within a tenth.

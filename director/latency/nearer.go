@@ -2,6 +2,7 @@ package latency
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -29,17 +30,71 @@ type trip struct {
 	rtt   regions.Micros
 }
 
+// Choice is a matrix for single networks, which choose among some of its regions.
+type Choice struct {
+	*Matrix
+	among []int          // places, in order
+	own   [][]regions.ID // by cell
+}
+
+// Among is the choice among the regions that are wanted.
+func (m *Matrix) Among(wanted func(regions.ID) bool) *Choice {
+	out := &Choice{Matrix: m, own: make([][]regions.ID, len(m.rows))}
+	for j, id := range m.ids {
+		if wanted(id) {
+			out.among = append(out.among, j)
+		}
+	}
+	for i, row := range m.rows {
+		least := regions.Micros(math.MaxInt64)
+		for _, j := range out.among {
+			least = min(least, row[j])
+		}
+		for _, j := range out.among {
+			if row[j] <= least+alike {
+				out.own[i] = append(out.own[i], m.ids[j])
+			}
+		}
+	}
+	return out
+}
+
+// Own are the regions to which a cell's clients go while all have room. They are not to be changed.
+func (m *Choice) Own(cell regions.CellID) []regions.ID {
+	if i, known := m.cells[cell]; known && i < len(m.own) {
+		return m.own[i]
+	}
+	return nil
+}
+
+// place is the index of a region that can be chosen, and is believed; else -1.
+func (m *Choice) place(region regions.ID) int {
+	j, placed := m.places[region]
+	if _, among := slices.BinarySearch(m.among, j); !placed || !among || m.Refused(region) {
+		return -1
+	}
+	return j
+}
+
+// first is the place that a town would choose.
+func (m *Choice) first(t *town) int {
+	if _, among := slices.BinarySearch(m.among, t.nearest); among {
+		return t.nearest
+	}
+	return slices.MinFunc(m.among, func(a, b int) int { return cmp.Compare(t.ways[a].backbone, t.ways[b].backbone) })
+}
+
 // Nearer is the region that is nearer to a network than the one to which its country goes, by the round trips
 // that regions have measured to it, and given which it was so far. It is empty if there is none.
 //
 // No region takes a network by its own word: the country's region must have measured it, or the one that has it
 // so far, and others are believed only what is possible from a town that this round trip allows. So one that lies
 // gets no more than those who may as well be nearer to it.
-func (m *Matrix) Nearer(country regions.CellID, measured []regions.Reach, was regions.ID) regions.ID {
+func (m *Choice) Nearer(country regions.CellID, measured []regions.Reach, was regions.ID) regions.ID {
 	i, trips := m.believed(country, measured)
-	has, placed := m.places[was]
-	if !placed || m.Refused(was) {
-		was, has = "", -1
+	has := m.place(was)
+	if has < 0 {
+		was = ""
 	}
 	own := slices.IndexFunc(trips, func(t trip) bool { return m.owns(i, t.place) })
 	now := slices.IndexFunc(trips, func(t trip) bool { return t.place == has })
@@ -71,7 +126,7 @@ func (m *Matrix) Nearer(country regions.CellID, measured []regions.Reach, was re
 // Promising is the region at which a network of a wide country is to be tried, since its round trips are those of
 // towns that are nearer to that one: 65 ms to Virginia are from California rather than from New York. It is empty
 // if there is none but those that were tried.
-func (m *Matrix) Promising(country regions.CellID, measured []regions.Reach, tried func(regions.ID) bool) regions.ID {
+func (m *Choice) Promising(country regions.CellID, measured []regions.Reach, tried func(regions.ID) bool) regions.ID {
 	i, trips := m.believed(country, measured)
 	if len(trips) == 0 || len(m.towns[i]) < 2 {
 		return ""
@@ -80,13 +135,13 @@ func (m *Matrix) Promising(country regions.CellID, measured []regions.Reach, tri
 	chances := map[int]int64{}
 	for k := range m.towns[i] {
 		t := &m.towns[i][k]
-		chance, id := t.chance(trips), m.ids[t.nearest]
+		chance, j := t.chance(trips), m.first(t)
 		all += chance
-		if chance == 0 || t.ways[best.place].backbone-t.ways[t.nearest].backbone < margin(best.rtt) || m.Refused(id) || tried(id) {
+		if chance == 0 || t.ways[best.place].backbone-t.ways[j].backbone < margin(best.rtt) || m.Refused(m.ids[j]) || tried(m.ids[j]) {
 			continue
 		}
-		if chances[t.nearest] += chance; chances[t.nearest] > chances[first] {
-			first = t.nearest
+		if chances[j] += chance; chances[j] > chances[first] {
+			first = j
 		}
 	}
 	if chances[first]*odds <= all {
@@ -114,13 +169,13 @@ func (m *Matrix) Toward(country regions.CellID, region regions.ID) (regions.Loca
 
 // believed are the index of a country, and those round trips to one of its networks that can be from there, the
 // shortest first. There are none of other cells.
-func (m *Matrix) believed(country regions.CellID, measured []regions.Reach) (cell int, trips []trip) {
+func (m *Choice) believed(country regions.CellID, measured []regions.Reach) (cell int, trips []trip) {
 	cell, known := m.cells[country]
 	if !known || !country.Country() {
 		return 0, nil
 	}
 	for _, r := range measured {
-		if j, placed := m.places[r.Region]; placed && !m.Refused(r.Region) && r.RTT > least(m.ways[cell][j].metres) {
+		if j := m.place(r.Region); j >= 0 && r.RTT > least(m.ways[cell][j].metres) {
 			trips = append(trips, trip{j, min(r.RTT, m.ways[cell][j].estimate()+10*longest)}) // so that no square overflows
 		}
 	}
@@ -131,16 +186,17 @@ func (m *Matrix) believed(country regions.CellID, measured []regions.Reach) (cel
 func shorter(a, b trip) int { return cmp.Or(cmp.Compare(a.rtt, b.rtt), cmp.Compare(a.place, b.place)) }
 
 // owns reports whether a cell's clients go to a place while all have room.
-func (m *Matrix) owns(cell, place int) bool {
-	return m.rows[cell][place] <= slices.Min(m.rows[cell])+alike
+func (m *Choice) owns(cell, place int) bool {
+	return slices.Contains(m.own[cell], m.ids[place])
 }
 
-// possible is the shortest round trip to a place from those towns of a cell that another one can be from. It is
-// at most just above that other one, which is all that a comparison needs.
-func (m *Matrix) possible(cell int, witness trip, place int) regions.Micros {
+// possible is the shortest round trip to a place from those towns of a cell that another one can be from, and to
+// which it may be the nearer of the two for all that the estimate can be wrong by. It is at most just above
+// that other one, which is all that a comparison needs.
+func (m *Choice) possible(cell int, witness trip, place int) regions.Micros {
 	shortest := witness.rtt + 1
 	for k := range m.towns[cell] {
-		if t := &m.towns[cell][k]; t.least(witness.place) <= witness.rtt {
+		if t := &m.towns[cell][k]; t.least(witness.place) <= witness.rtt && t.ways[place].backbone-t.ways[witness.place].backbone <= tooLong {
 			shortest = min(shortest, t.least(place))
 		}
 	}

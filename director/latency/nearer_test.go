@@ -19,7 +19,8 @@ var (
 
 // TestOneNetwork of a country whose others go east.
 func TestOneNetwork(t *testing.T) {
-	m := Estimates([]regions.Cell{states}, coasts, nil)
+	m := Estimates([]regions.Cell{states}, append([]Place{{"without the model", at(40, -83)}}, coasts...), nil).
+		Among(func(id regions.ID) bool { return id != "without the model" })
 	type ms = map[regions.ID]regions.Micros
 	for _, c := range []struct {
 		name               string
@@ -44,6 +45,7 @@ func TestOneNetwork(t *testing.T) {
 		{"one region's word", ms{"west": 5}, "", "", ""},
 		{"a lie about New York", ms{"east": 25, "west": 1}, "", "", ""},
 		{"a lie from overseas", ms{"east": 60, "ireland": 45}, "", "", ""},
+		{"the same of a very slow line", ms{"east": 150, "west": 200, "ireland": 70}, "", "", ""},
 		{"absurd", ms{"east": 15, "west": math.MaxInt64 / 1000, "canada": -1}, "", "", ""},
 	} {
 		var all []regions.Reach

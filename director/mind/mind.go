@@ -204,7 +204,8 @@ func (m *Mind) others(now time.Time) []director.Sight {
 	return out
 }
 
-func (m *Mind) inputs(snapshot regions.Snapshot, probes []director.Probe) director.Inputs {
+// Distances are what a plan for the regions of a snapshot would go by now.
+func (m *Mind) Distances(snapshot regions.Snapshot) *latency.Matrix {
 	places := latency.Places(snapshot)
 	if m.matrix == nil || !slices.Equal(places, m.places) {
 		m.matrix, m.places, m.renew = latency.Estimates(m.set.Cells, places, nil), places, true
@@ -213,9 +214,13 @@ func (m *Mind) inputs(snapshot regions.Snapshot, probes []director.Probe) direct
 		m.matrix, m.renew = m.matrix.Renewed(m.measured.Trips), false
 		m.matrix.Reached(m.measured.Reaches)
 	}
+	return m.matrix
+}
+
+func (m *Mind) inputs(snapshot regions.Snapshot, probes []director.Probe) director.Inputs {
 	return director.Inputs{
 		Snapshot: snapshot, Probes: probes, Cells: m.set.Cells,
-		Latency: m.matrix, Control: m.control, TTL: m.set.TTL, Hold: m.set.Hold, Hosts: m.set.Hosts,
+		Latency: m.Distances(snapshot), Control: m.control, TTL: m.set.TTL, Hold: m.set.Hold, Hosts: m.set.Hosts,
 	}
 }
 

@@ -199,9 +199,9 @@ func nearer(known *census.Result, by census.Map) any {
 		cell := by.Cell(x.Network.Addr())
 		c := out[cell]
 		switch {
-		case cell.Nearer() != x.Region:
+		case cell.Nearer() != x.To():
 			continue
-		case x.Trial:
+		case x.Trial != "":
 			c.OnTrial++
 		default:
 			c.Measured++

@@ -102,6 +102,8 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	if !q.Has("at") {
 		n.answerer.tell(w, host, &e.Decision)
 		out.Found = w.geo.Source(client)
+	} else if home := where.Cell.Home(); slices.ContainsFunc(in.Cells, func(c regions.Cell) bool { return c.ID != home && c.ID.Home() == home }) {
+		out.Found = "today's map. Some networks of " + string(home) + " went by their own round trips then, and the journal does not say which: only a decision's ID is sure"
 	}
 	return out, nil
 }

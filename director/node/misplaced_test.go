@@ -94,7 +94,6 @@ func TestAFreezeKeepsPlaces(t *testing.T) {
 	}
 	r := three(t)
 	first, second := netip.MustParsePrefix("81.2.69.0/24"), netip.MustParsePrefix("81.2.70.0/24")
-	r.after(time.Second)
 	var known *census.Result
 	r.surveyed = func() *census.Result { return known }
 	want := func(when string, moved ...netip.Prefix) {

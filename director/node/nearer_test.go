@@ -19,8 +19,10 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
+	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
 var people = flag.String("people", "", "a `file` of where users live: place,country,lat,lon,users")
@@ -99,12 +101,14 @@ func (u *users) live(long time.Duration) {
 	}
 }
 
+const east, west = "us-east-1", "us-west-2"
+
+var newYork, losAngeles = regions.Location{Lat: 40_700_000, Lon: -74_000_000}, regions.Location{Lat: 34_000_000, Lon: -118_200_000}
+
 // TestBothCoasts: the map knows no more than that all are in the United States. Those in California end up in
 // Oregon, by IPv6 too, and stay when the agents have forgotten why. Slow lines in New York are tried there once,
 // and the others never.
 func TestBothCoasts(t *testing.T) {
-	const east, west = "us-east-1", "us-west-2"
-	newYork, losAngeles := regions.Location{Lat: 40_700_000, Lon: -74_000_000}, regions.Location{Lat: 34_000_000, Lon: -118_200_000}
 	type end struct {
 		at    regions.ID
 		moves int
@@ -138,6 +142,89 @@ func TestBothCoasts(t *testing.T) {
 	check("after the agents' restart")
 	if got := fmt.Sprint(nearer(u.found, u.world.Load().geo)); got != "map[US~us-west-2:{20 0}]" {
 		t.Errorf("operators are told %s", got)
+	}
+}
+
+// TestCoastsInTrouble has 10 networks in California and 30 in New York, and counts those that go west.
+func TestCoastsInTrouble(t *testing.T) {
+	order := func(u *users, o override.Override, long time.Duration) {
+		o.Owner, o.Reason, o.At, o.Expires = "alice", "a test", override.Next(u.now, 0), u.now.Add(long)
+		u.said = []override.Override{o}
+		u.live(long)
+	}
+	for name, story := range map[string]func(t *testing.T, u *users, want func(int)){
+		"a freeze uses no trial up": func(_ *testing.T, u *users, want func(int)) {
+			order(u, override.Override{Do: override.Freeze}, time.Hour)
+			want(0)
+			u.live(15 * time.Minute)
+			want(10)
+		},
+		"a drain is not held against them": func(_ *testing.T, u *users, want func(int)) {
+			u.live(10 * time.Minute)
+			order(u, override.Override{Do: override.Drain, Region: west}, 30*time.Minute)
+			u.live(time.Minute)
+			want(10)
+		},
+		"the country's nearest lacks the model": func(_ *testing.T, u *users, want func(int)) {
+			u.region("ohio", regions.Location{Lat: 40e6, Lon: -83e6})
+			u.live(10 * time.Minute)
+			want(10)
+		},
+		"a detour passes": func(_ *testing.T, u *users, want func(int)) {
+			u.all[10].ways[east] += 90_000
+			u.live(10 * time.Minute)
+			want(11)
+			u.all[10].ways[east] -= 90_000
+			u.live(time.Hour)
+			want(10)
+		},
+		"who follows no answer of its own counts at home after a failover": func(t *testing.T, u *users, _ func(int)) {
+			for _, n := range u.all {
+				n.asks = netip.MustParseAddr("8.8.8.8")
+			}
+			u.live(time.Minute)
+			order(u, override.Override{Do: override.Drain, Region: east}, 5*time.Minute)
+			for range 30 {
+				if u.live(time.Minute); len(u.found.Nearer) > 3 || len(u.found.Memory().Nearer) > 0 {
+					t.Fatalf("%v are expected in the west", u.found.Nearer)
+				}
+			}
+		},
+		"a resolver's clients don't follow its network": func(t *testing.T, u *users, _ func(int)) {
+			u.live(10 * time.Minute)
+			for sender, region := range map[bool]regions.ID{false: west, true: east} {
+				client := dnsserver.Client{Prefix: u.all[0].unit, Sender: sender}
+				answer, _, _ := u.answers().Lookup("llama.inference.test.", client)
+				why, _, _ := u.answers().Lookup("_why.llama.inference.test.", client)
+				if first(answer) != u.reports[region].Status.Endpoints[0].Addrs[0].String() || !slices.Contains(why.TXT, "region="+string(region)) {
+					t.Errorf("%+v is told %s, since %v; want %s", client, first(answer), why.TXT, region)
+				}
+			}
+		},
+		"a director's first plan has them": func(t *testing.T, u *users, want func(int)) {
+			u.live(10 * time.Minute)
+			later := newUsers(t, east, west)
+			later.all, later.found = u.all, new(later.census.Recall(u.found.Memory()))
+			for range 100 {
+				later.live(census.Every)
+				want(10)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			u := newUsers(t, east, west)
+			for i, unit := range u.set.geo.Samples(func(regions.CellID) int { return 40 }, 0)["US"] {
+				u.add(unit, []regions.Location{losAngeles, newYork}[min(1, i/10)], 10_000)
+			}
+			story(t, u, func(n int) {
+				t.Helper()
+				for i, x := range u.all {
+					if x.at == west != (i < n) {
+						t.Fatalf("network %d goes to %s; the first %d are to go west", i, x.at, n)
+					}
+				}
+			})
+		})
 	}
 }
 

@@ -94,24 +94,33 @@ func (n *Node) geography() census.Corrected { return n.worlds.world.Load().geo }
 // earth is where clients can be, by where the regions are.
 func (n *Node) earth() census.Earth { return n.worlds.world.Load().earth() }
 
-// earth is what the plan has gone by.
-func (w *world) earth() *latency.Matrix {
-	if m, ok := w.latency.(*latency.Matrix); ok {
-		return m
-	}
-	return &latency.Matrix{} // in which nothing is too near
+// planned is what a plan says of distances and regions, for the census.
+type planned struct {
+	*latency.Choice
+	open []regions.ID
 }
 
-// moves are those of the networks that a census has found to be elsewhere, in order.
-func (w *world) moves(found *census.Result) (out []geo.Move) {
+func (p planned) Open() []regions.ID { return p.open }
+
+func (w *world) earth() planned {
+	m, ok := w.latency.(*latency.Matrix)
+	if !ok {
+		m = &latency.Matrix{} // in which nothing is too near
+	}
+	serving, open := w.table.Choice(w.control.Common)
+	return planned{m.Among(func(id regions.ID) bool { return slices.Contains(serving, id) }), open}
+}
+
+// movesOf are those of the networks that a census has found to be elsewhere, in order.
+func movesOf(found *census.Result, by *latency.Matrix) (out []geo.Move) {
 	for _, x := range found.Nearer {
-		if at, known := w.earth().Toward(x.Cell, x.Region); known {
-			out = append(out, geo.Move{Unit: x.Network, Cell: regions.CellNearer(x.Cell, x.Region), At: at})
+		if at, known := by.Toward(x.Cell, x.To()); known {
+			out = append(out, geo.Move{Unit: x.Network, Cell: regions.CellNearer(x.Cell, x.To()), At: at})
 		}
 	}
 	for _, x := range found.Misplaced {
-		if p := w.table.Place(x.Region); x.Moved && p != nil {
-			out = append(out, geo.Move{Unit: x.Network, Cell: regions.CellBeside(x.Cell, x.Region), At: p.Location})
+		if at, known := by.At(x.Region); x.Moved && known {
+			out = append(out, geo.Move{Unit: x.Network, Cell: regions.CellBeside(x.Cell, x.Region), At: at})
 		}
 	}
 	slices.SortFunc(out, func(a, b geo.Move) int { return a.Unit.Addr().Compare(b.Unit.Addr()) })

@@ -115,7 +115,8 @@ func (ws *worlds) step(now time.Time) {
 	if s := ws.wanted.Swap(nil); s != nil {
 		ws.change(s)
 	}
-	ws.place()
+	snapshot := ws.snapshot()
+	ws.place(snapshot)
 	if w := ws.world.Load(); w != nil {
 		w.answers.Asked(func(s answers.Key, cell regions.CellID, times int64) { ws.decided.of(s.Host, s.Model, cell, times) })
 	}
@@ -123,7 +124,6 @@ func (ws *worlds) step(now time.Time) {
 		ws.mind.Heard(now, other)
 	}
 	ws.mind.Measured(ws.measured())
-	snapshot := ws.snapshot()
 	change, planned := ws.mind.Step(now, snapshot, ws.probes(), ws.orders())
 	if !planned {
 		return
@@ -150,13 +150,13 @@ func (ws *worlds) change(s *settings) {
 }
 
 // place has the map say of networks what is measured by now, or was before that is held.
-func (ws *worlds) place() {
-	found, w := ws.surveyed(), ws.world.Load()
-	if found == ws.found || w == nil || len(w.table.Regions) == 0 || ws.mind.Held() {
+func (ws *worlds) place(s regions.Snapshot) {
+	found := ws.surveyed()
+	if found == ws.found || len(s.Reports) == 0 || ws.mind.Held() {
 		return
 	}
 	before := ws.moves
-	ws.found, ws.moves = found, w.moves(found)
+	ws.found, ws.moves = found, movesOf(found, ws.mind.Distances(s))
 	if !ws.set.correct || slices.Equal(ws.moves, before) {
 		return
 	}

@@ -41,6 +41,7 @@ type Table struct {
 	plan     *director.Table
 	earth    *geo.Map
 	cells    []uint16         // the plan's, by the map's numbers
+	ofMany   []uint16         // the same for those who stand for many
 	ids      []regions.CellID // by the plan's cell
 	places   []place          // by the plan's region
 	services map[Key]*Service
@@ -82,9 +83,12 @@ func Make(before *Table, plan *director.Table, earth *geo.Map, keys []Key) *Tabl
 	t := &Table{plan: plan, earth: earth, services: make(map[Key]*Service, len(keys)), made: before.made}
 	numbered := earth.Numbered()
 	t.cells, t.ids = make([]uint16, len(numbered)), make([]regions.CellID, len(numbered))
+	t.ofMany = make([]uint16, len(numbered))
 	for i, c := range numbered {
 		cell, _ := plan.Cell(c.ID)
 		t.cells[i], t.ids[cell] = uint16(cell), c.ID
+		cell, _ = plan.Cell(c.ID.OfMany())
+		t.ofMany[i] = uint16(cell)
 	}
 	for i := range plan.Regions {
 		t.places = append(t.places, before.place(&plan.Regions[i]))
@@ -149,6 +153,9 @@ func (s *Service) Answer(c Client) (answer *dnsserver.Answer, scope int, ok bool
 	}
 	number, unit, scope := s.table.earth.Find(c.Addr)
 	cell := int(s.table.cells[number])
+	if c.Turn > 0 {
+		cell = int(s.table.ofMany[number])
+	}
 	split := s.split.Split(cell)
 	if split.Draw == nil {
 		return nil, 0, false
