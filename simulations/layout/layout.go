@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 
@@ -59,14 +58,6 @@ type Layout struct {
 // Default is 127.0.0.0/16 at port 8080.
 func Default() Layout {
 	return Layout{Net: netip.MustParsePrefix("127.0.0.0/16"), Port: defaultPort}
-}
-
-// Random is a random /16 of loopback, so that worlds can run beside each
-// other.
-func Random() Layout {
-	l := Default()
-	l.Net = netip.PrefixFrom(netip.AddrFrom4([4]byte{127, byte(1 + rand.IntN(254)), 0, 0}), 16)
-	return l
 }
 
 // Check refuses a layout that is not on loopback or has no room.

@@ -21,3 +21,14 @@ func TestLayoutCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestNoNetIsDrawnWhileItIsClaimed(t *testing.T) {
+	drawn := map[netip.Prefix]int{}
+	for i := range 1000 {
+		l := Random()
+		if before, was := drawn[l.Net]; was && i-before < mostClaims || l.Check() != nil {
+			t.Fatalf("draw %d is %v, as was draw %d: %v", i, l.Net, before, l.Check())
+		}
+		drawn[l.Net] = i
+	}
+}

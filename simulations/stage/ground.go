@@ -3,11 +3,11 @@ package stage
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 
 	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
 // ground is what the processes stand on: sites with addresses, and ways between them.
@@ -74,7 +74,7 @@ type loopback struct {
 }
 
 func newLoopback(names []string) (*loopback, error) {
-	l := &loopback{net: byte(1 + rand.IntN(254)), index: map[string]byte{}}
+	l := &loopback{net: layout.Random().Net.Addr().As4()[1], index: map[string]byte{}}
 	if len(names) > 250 {
 		return nil, fmt.Errorf("%d regions, directors and places of resolvers are more than a /16 has networks for", len(names))
 	}
