@@ -66,7 +66,10 @@ func textOf(t *testing.T, events string) string {
 // client gets the text that no crash would have changed.
 func TestCrashesAreNotSeen(t *testing.T) {
 	pods, addrs := startTritons(t, 4)
-	g := newRig(t, resuming(t), addrs...)
+	g := newRig(t, func(o *proxy.Options) {
+		resuming(t)(o)
+		o.Limits.Replays = 2 // one for each crash: a request may meet both before its first token
+	}, addrs...)
 	g.learn(len(pods))
 	const each, tokens = 40, 80
 	var resumed, begun atomic.Int64
