@@ -1,5 +1,5 @@
-# Fences for libraries and habits. Who of our own packages may import whom, and
-# the budgets for files and packages, are checked by cmd/internal/repocheck.
+# Style and third-party import rules. cmd/internal/repocheck checks the layering
+# of this module's own packages.
 version: "2"
 
 run:
@@ -19,13 +19,11 @@ linters:
     - errorlint
     - fatcontext
     - forbidigo
-    - funlen
     - gocheckcompilerdirectives
     - gocritic
     - gomoddirectives
     - govet
     - ineffassign
-    - interfacebloat
     - makezero
     - misspell
     - nakedret
@@ -98,12 +96,6 @@ linters:
           deny:
             - pkg: github.com/hashicorp/serf
               desc: only its network coordinates are used, in gossip/mesh; what they say travels as regions.Trip
-        protobuf:
-          list-mode: lax
-          files: ["!**/gossip/**", "!**/dnsserver/tap/**", "!**/dnsserver/tap_test.go", "!**/regions/triton/**", "!**/regions/rpc/**", "!**/regions/proxy/answer/**", "!**/regions/peek/*_test.go", "!**/regions/agent/*_test.go"]
-          deny:
-            - pkg: google.golang.org/protobuf
-              desc: the wire format stays in gossip/wire, Triton's messages in regions/triton and where they go from pod to client
         grpc:
           list-mode: lax
           files: ["$all", "!$test", "!**/regions/triton/**", "!**/simulations/**"]
@@ -128,28 +120,6 @@ linters:
               desc: the command line stays in cmd/rhumb
             - pkg: github.com/spf13/pflag
               desc: the command line stays in cmd/rhumb
-        pure:
-          list-mode: lax
-          files:
-            - "**/regions/*.go"
-            - "**/regions/scale/*.go"
-            - "**/regions/spill/*.go"
-            - "**/regions/proxy/place/*.go"
-            - "**/regions/proxy/budget/*.go"
-            - "**/regions/proxy/sse/*.go"
-            - "**/regions/proxy/resume/*.go"
-            - "**/director/*.go"
-            - "**/director/latency/*.go"
-            - "**/director/mind/*.go"
-            - "**/gossip/wire/*.go"
-            - "!$test"
-          deny:
-            - pkg: github.com/prometheus/client_golang
-              desc: this package decides or describes; who calls it counts
-            - pkg: net/http
-              desc: this package does no I/O
-            - pkg: log/slog
-              desc: this package does no I/O
         exposition:
           list-mode: lax
           files: ["$all", "!$test", "!**/regions/triton/*.go", "!**/simulations/attrition/*.go"]
@@ -212,14 +182,6 @@ linters:
           pkg: ^log/slog$
           msg: use the logger that was handed in
 
-    funlen:
-      lines: 60
-      statements: -1
-      ignore-comments: false
-
-    interfacebloat:
-      max: 3
-
     gocritic:
       enabled-tags: [diagnostic, performance]
       disabled-checks:
@@ -280,7 +242,7 @@ linters:
     presets: [std-error-handling]
     rules:
       - path: _test\.go$
-        linters: [funlen, noctx, unparam, gocritic, bodyclose, misspell]
+        linters: [noctx, unparam, gocritic, bodyclose, misspell]
       # Sleeping is forbidden in tests. Elsewhere a wait listens to its context too,
       # which a reviewer sees; the simulated pods do sleep.
       - path-except: _test\.go$

@@ -1,9 +1,8 @@
-// Package repocheck holds the repository to its own rules: who may import whom,
-// how large things may grow, how metrics are named, which words and licences
-// have no place here. Each rule is a function from inputs to violations; the
-// package's tests apply them to this repository.
+// Package repocheck enforces the repository's rules on layering, package
+// comments, metric names, wording and licences. Each check returns a list of
+// violations; the package's tests apply the checks to this repository.
 //
-// The fences around libraries are depguard's, in .golangci.yml.
+// Restrictions on third-party imports are depguard rules in .golangci.yml.
 package repocheck
 
 import (

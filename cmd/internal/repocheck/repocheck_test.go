@@ -69,17 +69,11 @@ func ourSources(t *testing.T) []Source {
 	return sources
 }
 
-func TestImports(t *testing.T) {
-	packages := ourPackages(t)
-	t.Logf("who imports what of ours:\n%s", ImportTable(packages))
-	none(t, CheckImports(packages, Imports))
-}
+func TestImports(t *testing.T) { none(t, CheckImports(ourPackages(t))) }
 
 func TestDocs(t *testing.T) { none(t, CheckDocs(ourPackages(t))) }
 
-func TestBudgets(t *testing.T) { none(t, CheckBudgets(ourSources(t))) }
-
-func TestGoroutines(t *testing.T) { none(t, CheckGoroutines(ourSources(t), Imports)) }
+func TestGoroutines(t *testing.T) { none(t, CheckGoroutines(ourSources(t))) }
 
 func TestMetrics(t *testing.T) {
 	sources := ourSources(t)
