@@ -129,7 +129,7 @@ func TestValidatingResolver(t *testing.T) {
 	directors := two(t)
 	keys, key := signing(t, dns.ECDSAP256SHA256)
 	answers := &failing{}
-	servers := delegated(t, directors, keys, answers)
+	servers := delegated(t, directors, keys, answers, time.Now)
 	resolver(t, &unbound, &parentZone{child: key, at: directors}).hideNothing()
 	s := resolver(t, &unboundByClient, &parentZone{child: key, at: directors})
 

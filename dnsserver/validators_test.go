@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -43,6 +44,8 @@ const unboundText = `server:
   do-not-query-localhost: no
   local-zone: "test." nodefault
   aggressive-nsec: yes
+  log-servfail: yes
+  val-log-level: 2
   root-hints: "{{.Dir}}/hints"
   trust-anchor: "{{.Anchor}}"
 `
@@ -108,12 +111,13 @@ func two(t *testing.T) []netip.Addr {
 	return out
 }
 
-// delegated are the directors of the tests' zone, with keys.
-func delegated(t *testing.T, at []netip.Addr, keys *dnssec.Keys, answers Answerer) (all []*Server) {
+// delegated starts a name server for the signed test zone at each address, with now as its clock.
+func delegated(t *testing.T, at []netip.Addr, keys *dnssec.Keys, answers Answerer, now func() time.Time) (all []*Server) {
 	t.Helper()
 	for _, addr := range at {
 		s, _ := serve(t, func(o *Options) {
 			o.Zone.Keys, o.Answerer, o.Listen = keys, answers, []string{addr.String() + ":53"}
+			o.Now = now
 			o.Zone.NS = []NameServer{{Name: "ns1", Addrs: at[:1]}, {Name: "ns2", Addrs: at[1:]}}
 		})
 		all = append(all, s)
@@ -206,18 +210,26 @@ func resolver(t *testing.T, v *validator, p *parentZone) stub {
 	}
 }
 
-// TestValidators asks three resolvers ten thousand questions, while the answers change all the time
-// and one key of the zone takes the place of another: all that they say is validated. (Knot Resolver
-// believes in no name server with a loopback address.)
+// TestValidators checks that every installed resolver validates all replies while the answers change
+// and the zone-signing key rolls over. (Knot Resolver refuses name servers on loopback addresses.)
+//
+// The servers' clock advances by one step per query, so neither the rollover nor the rate seen by the
+// signer's flood limit depends on the speed of the machine.
 func TestValidators(t *testing.T) {
-	const questions = 3400 // for each
+	const (
+		questions = 3400 // per resolver
+		phase     = questions / 4
+		step      = 10 * time.Millisecond
+	)
 	directors := two(t)
-	began := time.Now().Add(-24 * time.Hour)
-	roll := time.Now().Add(4 * time.Second) // both keys are in caches by then
+	start := time.Now().Truncate(time.Second)
+	began, roll := start.Add(-24*time.Hour), start.Add(questions/2*step)
+	var steps atomic.Int64
+	now := func() time.Time { return start.Add(time.Duration(steps.Load()) * step) }
 	keys, all := ring(t, dns.ECDSAP256SHA256, 1,
 		dnssec.Times{Created: began, Publish: began, Activate: began}, dnssec.Times{Created: began, Publish: began, Activate: began, Inactive: roll}, dnssec.Times{Created: began, Publish: began, Activate: roll})
 	answers := &failing{}
-	delegated(t, directors, keys, answers)
+	delegated(t, directors, keys, answers, now)
 	var resolvers []stub
 	for _, v := range []*validator{&unbound, &named, &recursor} {
 		if _, err := exec.LookPath(v.program); err != nil {
@@ -229,8 +241,19 @@ func TestValidators(t *testing.T) {
 	if len(resolvers) == 0 {
 		t.Skip("no validating resolver is installed")
 	}
-	for i := 0; (i < questions || time.Now().Before(roll.Add(time.Second))) && !t.Failed(); i++ {
-		answers.lost.Store(i%50 < 25) // pods come and go
+	for i := 0; i < questions && !t.Failed(); i++ {
+		steps.Store(int64(i))
+		zsk := all[1]
+		if !now().Before(roll) {
+			zsk = all[2]
+		}
+		if i%phase == 0 { // Each key signs both the normal answer and the failover answer.
+			lost := i / phase % 2
+			answers.lost.Store(lost == 1)
+			for _, s := range resolvers {
+				s.awaitAddress("llama.example.test.", []string{"198.51.100.1", "198.51.100.2"}[lost])
+			}
+		}
 		name, qtype, there := "llama.example.test.", []string{"A", "AAAA", "HTTPS", "MX"}[i/8%4], i/8%4 < 2
 		switch i % 8 {
 		case 0:
@@ -245,9 +268,34 @@ func TestValidators(t *testing.T) {
 			name, qtype, there = "mail.example.test.", "A", true
 		}
 		for _, s := range resolvers {
-			if got := len(s.ask(name, qtype, "").Answer) > 0; got != there {
+			answer := s.ask(name, qtype, "").Answer
+			if got := len(answer) > 0; got != there {
 				t.Errorf("%s %s has an answer: %v", name, qtype, got)
+			}
+			// Each wildcard name is new, so its signature cannot come from a cache.
+			if strings.Contains(name, ".wild.") && !signedBy(answer, zsk) {
+				t.Errorf("%s is not signed by key %d: %v", name, zsk.DNSKEY.KeyTag(), answer)
 			}
 		}
 	}
+}
+
+// awaitAddress waits until the resolver's cached answer expires and name resolves to want.
+func (s stub) awaitAddress(name, want string) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	defer cancel()
+	for got := s.address(name, ""); got != want; got = s.address(name, "") {
+		if s.Failed() || !pause(ctx, 10*time.Millisecond) {
+			s.Fatalf("%s resolves to %s, want %s", name, got, want)
+		}
+	}
+}
+
+// signedBy reports whether records contain a signature by key.
+func signedBy(records []dns.RR, key *dnssec.Key) bool {
+	return slices.ContainsFunc(records, func(rr dns.RR) bool {
+		sig, ok := rr.(*dns.RRSIG)
+		return ok && sig.KeyTag == key.DNSKEY.KeyTag()
+	})
 }
