@@ -155,7 +155,7 @@ test-triton: ## hold the simulated pods against a real Triton server and its off
 # The detector has nothing to see in these: a check that reads the sources, functions without state,
 # worlds in virtual time, each of which is one goroutine (that some run side by side the tests of the
 # commands cover), and tests of processes, which are built without it.
-ALONE := /(repocheck|deploy|internal/config|director(/(market|geo|geo/geotest))?|simulations/(engine|hunt|balancing|speed|live|attrition|abuse|wan))$$
+ALONE := /(repocheck|compat|deploy|internal/config|director(/(market|geo|geo/geotest))?|simulations/(engine|hunt|balancing|speed|live|attrition|abuse|wan))$$
 
 .PHONY: race
 race: ## run the tests in which things happen side by side under the race detector
@@ -186,6 +186,15 @@ lint: $(LINT) ## check format, modules, vet and style
 	go vet ./...
 	$(LINT) run ./...
 
+APICHECK := .tools/bin/apicheck
+$(APICHECK): .tools/go.mod .tools/go.sum .tools/apicheck/main.go
+	cd .tools && go build -trimpath -o bin/apicheck ./apicheck
+
+.PHONY: compat
+compat: $(APICHECK) ## check compatibility with the last release
+	$(APICHECK) cmd/internal/compat/testdata/released/api.gz
+	go test -count=1 ./cmd/internal/compat
+
 .PHONY: tidy
 tidy: ## format the code and tidy the modules
 	gofmt -w .
@@ -193,4 +202,4 @@ tidy: ## format the code and tidy the modules
 	cd .tools && go mod tidy
 
 .PHONY: check
-check: lint test race ## all of the above that must pass
+check: lint compat test race ## all of the above that must pass

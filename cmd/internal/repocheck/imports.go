@@ -26,7 +26,8 @@ var impure = []string{
 	"github.com/prometheus/client_golang/prometheus/promauto",
 }
 
-// typesOnly maps a pure package to an impure import that it uses only for types and constants.
+// typesOnly maps a pure package to an impure import that it needs for constants
+// or for the types of values that its callers supply.
 var typesOnly = map[string]string{
 	"gossip/mesh":              "log/slog",
 	"gossip/ring":              "log/slog",

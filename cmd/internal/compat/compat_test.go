@@ -1,0 +1,161 @@
+package compat
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"flag"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	root     = "../../.."
+	input    = "testdata/input"
+	released = "testdata/released"
+)
+
+var (
+	writeFixtures  = flag.Bool("write-fixtures", false, "write the fixture files (used by regenerate)")
+	writeBaselines = flag.Bool("write-baselines", false, "write the baselines (used by regenerate)")
+)
+
+// must returns v and panics on an error. The subtests started by baseline report
+// the panic as a failure.
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func check(err error) {
+	if err != nil {
+		panic(failure{err})
+	}
+}
+
+type failure struct{ error }
+
+// facts is a list of observations, each either a name or "name = value".
+type facts []string
+
+func (f *facts) addf(format string, args ...any) { *f = append(*f, fmt.Sprintf(format, args...)) }
+
+// add records every exported leaf of v. It does not use JSON, because a changed
+// struct tag or marshaler is one of the faults to detect.
+func (f *facts) add(path string, v any) {
+	switch x := v.(type) {
+	case time.Time:
+		f.addf("%s = %s", path, x.UTC().Format(time.RFC3339Nano))
+		return
+	case time.Duration, netip.Addr, netip.AddrPort, netip.Prefix:
+		f.addf("%s = %s", path, x)
+		return
+	case []byte:
+		f.addf("%s = %d bytes, SHA-256 %.8x", path, len(x), sha256.Sum256(x))
+		return
+	}
+	switch r := reflect.Indirect(reflect.ValueOf(v)); r.Kind() {
+	case reflect.Invalid:
+		f.addf("%s = nil", path)
+	case reflect.Struct:
+		for field, value := range r.Fields() {
+			if field.IsExported() {
+				f.add(path+"."+cmp.Or(field.Tag.Get("mapstructure"), field.Name), value.Interface())
+			}
+		}
+	case reflect.Slice, reflect.Array, reflect.Map:
+		if r.Kind() == reflect.Array && r.Type().Elem().Kind() == reflect.Uint8 {
+			f.addf("%s = %d", path, v)
+			return
+		}
+		f.addf("%s = %d items", path, r.Len())
+		for key, value := range r.Seq2() {
+			f.add(fmt.Sprintf("%s[%v]", path, key), value.Interface())
+		}
+	default:
+		verb := "%#v" // bypasses String methods, whose wording may change
+		if r.CanInt() || r.CanUint() {
+			verb = "%d"
+		}
+		f.addf("%s = "+verb, path, r)
+	}
+}
+
+// baseline runs a subtest that requires observe to produce every line of name.txt.
+func baseline(t *testing.T, name string, observe func(*testing.T, *facts)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) {
+		defer func() {
+			switch r := recover().(type) {
+			case nil:
+			case failure:
+				t.Error(r)
+			default:
+				panic(r)
+			}
+		}()
+		file := must(filepath.Abs(filepath.Join(released, name+".txt")))
+		var got facts
+		observe(t, &got)
+		slices.Sort(got)
+		if *writeBaselines {
+			writeFile(file, []byte(strings.Join(slices.Compact(got), "\n")+"\n"))
+		}
+		for want := range strings.SplitSeq(strings.TrimSpace(string(readFile(file))), "\n") {
+			if slices.Contains(got, want) {
+				continue
+			}
+			key, _, _ := strings.Cut(want, " = ")
+			if i := slices.IndexFunc(got, func(s string) bool { return strings.HasPrefix(s, key+" = ") }); i >= 0 {
+				t.Errorf("changed: %s\n    now: %s", want, got[i])
+			} else {
+				t.Errorf("missing: %s", want)
+			}
+		}
+	})
+}
+
+func readFile(name string) []byte { return must(os.ReadFile(name)) }
+
+func writeFile(name string, data []byte) { check(os.WriteFile(name, data, 0o600)) }
+
+// enterCopy changes to a temporary directory holding the files of dirs. Readers
+// may repair or rename a file, and key files need modes that git does not keep.
+func enterCopy(t *testing.T, dirs ...string) {
+	t.Helper()
+	to := t.TempDir()
+	for _, dir := range dirs {
+		for _, e := range must(os.ReadDir(dir)) {
+			writeFile(filepath.Join(to, e.Name()), readFile(filepath.Join(dir, e.Name())))
+		}
+	}
+	t.Chdir(to)
+}
+
+// run runs a program and returns its standard output.
+func run(t *testing.T, program string, args ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, &stderr)
+	}
+	return string(out)
+}
+
+// build builds the rhumb command and returns its path.
+func build(t *testing.T) string {
+	t.Helper()
+	bin := filepath.Join(t.TempDir(), "rhumb")
+	run(t, "go", "build", "-ldflags=-s", "-o", bin, root+"/cmd/rhumb")
+	return bin
+}
