@@ -43,6 +43,10 @@ type Request struct {
 	// Not are regions that the request is not sent on to, and Only those that it may be
 	// served in; none is all.
 	Not, Only []ID
+	// Adapter is the name that the client used if that is a LoRA adapter of Model.
+	Adapter ModelName
+	// Pods restricts the request to these pods of the region. Nil allows all.
+	Pods []PodID
 	// Tried are pods that already failed this request; they are not chosen again.
 	Tried []PodID
 }

@@ -42,5 +42,5 @@ type needs struct {
 }
 
 func needsOf(req *regions.Request) needs {
-	return needs{req.Frontend, req.Same, len(req.Tried) > 0}
+	return needs{req.Frontend, req.Same, len(req.Tried) > 0 || req.Pods != nil}
 }

@@ -62,6 +62,9 @@ type Options struct {
 	// Guest checks the word of the region whose gateway has sent a request on, in
 	// Rhumb-Spill. Nil: no such request is let in.
 	Guest func(r *http.Request, now time.Time) (regions.Guest, error)
+	// Redeem opens a redirector's ticket for a request and returns the API key in
+	// it. If it is nil, tickets are rejected.
+	Redeem func(ticket string, r *http.Request, now time.Time) (token string, err error)
 	// Arrived is told of each client's request that is let in, before it is forwarded;
 	// direct is whether the connection is the client's own, not a proxy's. It must not
 	// block. Nil: nobody is told.
@@ -122,6 +125,9 @@ type Policy struct {
 	TrustedProxies []netip.Prefix
 	// Keys are the API keys. Nil lets everybody in.
 	Keys *keyring.Ring
+	// ExtraPaths are further paths whose POST requests are forwarded to the OpenAI
+	// port of pods.
+	ExtraPaths []string
 }
 
 // door is a policy made ready, immutable but for the limiter's counts.

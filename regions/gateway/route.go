@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -180,4 +181,15 @@ func findModel(part []string) (route, bool) {
 	default:
 		return route{}, false
 	}
+}
+
+// CheckExtraPath returns an error if path cannot be one of [Policy.ExtraPaths].
+func CheckExtraPath(path string) error {
+	if clean, ok := normalize(path); !ok || clean != path || strings.ContainsAny(path, "?* ") {
+		return fmt.Errorf("%q is not an exact path; write it like /v1/score, without a query or wildcard", path)
+	}
+	if _, _, ok := find(path); ok || path == statusPath {
+		return fmt.Errorf("%s is a built-in route; remove it from the list", path)
+	}
+	return nil
 }

@@ -162,5 +162,8 @@ func (s *seat) fits(req *regions.Request) bool {
 	if req.Frontend != regions.HTTP && !s.pod.spec.At(req.Frontend).IsValid() {
 		return false // HTTP every pod has
 	}
+	if req.Pods != nil && !slices.Contains(req.Pods, s.pod.id) {
+		return false
+	}
 	return req.Same == (regions.Fingerprint{}) || req.Same == s.facts.Fingerprint
 }

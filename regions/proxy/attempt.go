@@ -163,7 +163,7 @@ func (a *attempt) request(out *http.Request) *http.Request {
 	if !a.x.req.Until.IsZero() {
 		req.Header.Set(rpc.TimeoutHeader, rpc.FormatTimeout(a.x.req.Until.Sub(a.begun)))
 	}
-	if a.place.Pod != nil && a.x.proxy.opts.Load != nil && a.x.req.Replayable {
+	if a.place.Pod != nil && a.x.proxy.opts.Load != nil && a.x.req.Replayable && a.x.proxy.opts.ReportsLoad(a.place.PodID(), a.x.req.Model) {
 		req.Header.Set(loadFormatHeader, "text")
 	}
 	if a.x.stream != nil && a.x.stream.calls != nil {

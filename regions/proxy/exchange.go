@@ -39,7 +39,7 @@ type exchange struct {
 }
 
 func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req regions.Request) *exchange {
-	x := &exchange{proxy: p, limits: limits, in: in, w: w, req: req, route: p.opts.Routes[req.Model], begun: p.opts.Now()}
+	x := &exchange{proxy: p, limits: limits, in: in, w: w, req: req, route: (*p.routes.Load())[req.Model], begun: p.opts.Now()}
 	x.search = place.Search{Places: &p.places, Request: &x.req, Rest: limits.Rest}
 	x.tries = budget.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
 	return x

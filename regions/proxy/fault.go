@@ -195,7 +195,7 @@ func (f fault) write(w http.ResponseWriter, r *http.Request, x *exchange) {
 	if f.hangUp && r.ProtoMajor == 1 {
 		h.Set("Connection", "close")
 	}
-	shape.Error{Status: f.status, Text: f.text, Code: f.code()}.Write(w, x.req.Frontend)
+	shape.Error{Status: f.status, Text: f.text, Code: f.code()}.WriteFor(w, x.req.Frontend, r)
 }
 
 // code is OpenAI's word for what is wrong.

@@ -39,6 +39,12 @@ type Options struct {
 	// endpoint-load-metrics), which they are asked for unless it is nil. Like Observe
 	// it must not block.
 	Load func(pod regions.PodID, model regions.ModelName, report string)
+	// Engine returns the name of the server on a pod's OpenAI port, or "" if it is
+	// not known. It must not block. It may be nil.
+	Engine func(regions.PodID) string
+	// ReportsLoad reports whether a pod can send load reports for a model. It must
+	// not block. If it is nil, every pod is asked.
+	ReportsLoad func(regions.PodID, regions.ModelName) bool
 	// Now is the clock by which pods are claimed and requests are timed; the
 	// system's if nil. Deadlines of sockets always follow the system's.
 	Now func() time.Time
@@ -159,6 +165,12 @@ func (o Options) withDefaults() Options {
 	o.Admit.Now, o.Admit.Registry = o.Now, o.Registry
 	if o.Observe == nil {
 		o.Observe = func(regions.Observation) {}
+	}
+	if o.Engine == nil {
+		o.Engine = func(regions.PodID) string { return "" }
+	}
+	if o.ReportsLoad == nil {
+		o.ReportsLoad = func(regions.PodID, regions.ModelName) bool { return true }
 	}
 	if o.Vouch == nil {
 		o.Vouch = func(regions.ID, regions.Request) string { return string(o.Region) }

@@ -15,8 +15,6 @@ package proxy
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -57,6 +55,7 @@ const (
 type Proxy struct {
 	opts      Options
 	limits    atomic.Pointer[Limits]
+	routes    atomic.Pointer[map[regions.ModelName]Route]
 	links     *link.Links
 	admission *admit.Admission
 	budgets   budget.Models
@@ -82,6 +81,7 @@ func New(o Options) *Proxy {
 	}
 	p.places = place.Places{Pool: o.Pool, Spill: o.Spill, Guests: &p.guests}
 	p.SetLimits(o.Limits)
+	p.SetRoutes(o.Routes)
 	return p
 }
 
@@ -97,6 +97,9 @@ func (p *Proxy) Waiting() map[regions.ModelName]int { return p.admission.Waiting
 // SetLimits changes over to other limits for the requests from now on; connections
 // that are kept are kept. Dial alone stays as it was.
 func (p *Proxy) SetLimits(l Limits) { p.limits.Store(&l) }
+
+// SetRoutes replaces [Options.Routes] for new requests. The map must not be modified afterwards.
+func (p *Proxy) SetRoutes(routes map[regions.ModelName]Route) { p.routes.Store(&routes) }
 
 // Dismiss ends the streams of calls that wait for their client, and from now on those that
 // come to it, each with UNAVAILABLE. Call it before waiting for all requests to end.
@@ -211,32 +214,6 @@ func (x *exchange) bounded(ctx context.Context) (context.Context, context.Cancel
 	}
 	ctx, last := context.WithTimeoutCause(ctx, x.limits.Total, errTotal)
 	return ctx, func() { last(); cancel() }
-}
-
-// readBody reads the client's body, or of one half of a conversation nothing yet.
-func (x *exchange) readBody() (*client.Body, error) {
-	if x.req.Streams && x.req.Frontend == regions.GRPC {
-		return client.Stream(x.in, x.w.Control()), nil
-	}
-	l := x.limits
-	until, _ := x.in.Context().Deadline()
-	body, err := client.Read(x.in, x.w.Control(), client.Limits{Size: l.Body, Buffer: l.Buffer, Stall: l.BodyStall, Until: until})
-	switch {
-	case !errors.Is(err, client.ErrOverdue): // of which the server has made a departure
-	case l.Total == 0, !x.req.Until.IsZero() && x.req.Until.Sub(x.begun) < l.Total:
-		return body, errDeadline
-	default:
-		return body, errTotal
-	}
-	if err != nil || !body.Whole() {
-		return body, err
-	}
-	x.prompt = len(body.Bytes())
-	if x.generates() && !json.Valid(body.Bytes()) {
-		// Triton answers with 500, like to what is wrong with itself.
-		return body, errNotJSON
-	}
-	return body, nil
 }
 
 // silent takes what the library would log: the exchange reports the same, with

@@ -91,6 +91,15 @@ func (b *Body) Length() int64 { return b.length }
 // Bytes is the body if it is whole and was not let go of. It is not to be changed.
 func (b *Body) Bytes() []byte { return b.head }
 
+// Content returns a whole body for random access, or nil if the body is not
+// whole. The result remains readable after Forget, until Release.
+func (b *Body) Content() *io.SectionReader {
+	if !b.Whole() {
+		return nil
+	}
+	return io.NewSectionReader(bytes.NewReader(b.head), 0, b.length)
+}
+
 // Intact reports that the body can be sent from its beginning.
 func (b *Body) Intact() bool { return b.rest == nil || b.rest.read.Load() == 0 }
 
