@@ -59,6 +59,8 @@ type attempt struct {
 	whole   bool          // what is sent was there when it was begun
 	settled bool
 	parting bool // the pod is let go, and ends its side itself
+
+	producing bool // firstToken was called
 }
 
 func newAttempt(x *exchange, to place.Place, body payload) *attempt {
@@ -315,4 +317,13 @@ func (a *attempt) settle(end regions.End) {
 		x.proxy.admission.Free(x.req.Model)
 	}
 	x.proxy.metrics.inFlight.WithLabelValues(string(x.req.Model)).Dec()
+}
+
+// firstToken records that a stream has produced its first real output. Only the
+// first call has an effect.
+func (a *attempt) firstToken() {
+	if !a.producing {
+		a.producing = true
+		a.first.Store(int64(a.x.proxy.opts.Now().Sub(a.begun)) + 1)
+	}
 }
