@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"net"
+	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -50,6 +51,11 @@ type Options struct {
 	Now func() time.Time
 	// Dial opens connections to pods and regions; [link.Dialer]'s if nil.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// DialPod replaces Dial for connections to pods, for example to add TLS. It may be nil.
+	DialPod func(ctx context.Context, network, addr string) (net.Conn, error)
+	// Prepare edits a request just before it is sent to a pod, for example to add
+	// a credential. It never sees requests to other regions. It may be nil.
+	Prepare func(*http.Request)
 	// SpillTLS is used towards https endpoints of other regions. Nil: the
 	// system's roots, no client certificate.
 	SpillTLS *tls.Config
@@ -171,6 +177,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.ReportsLoad == nil {
 		o.ReportsLoad = func(regions.PodID, regions.ModelName) bool { return true }
+	}
+	if o.Prepare == nil {
+		o.Prepare = func(*http.Request) {}
 	}
 	if o.Vouch == nil {
 		o.Vouch = func(regions.ID, regions.Request) string { return string(o.Region) }

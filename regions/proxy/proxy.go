@@ -74,7 +74,7 @@ func New(o Options) *Proxy {
 	o = o.withDefaults()
 	p := &Proxy{
 		opts:      o,
-		links:     link.New(link.Options{Dial: o.Dial, Timeout: o.Limits.Dial, TLS: o.SpillTLS, Now: o.Now}),
+		links:     link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, Now: o.Now}),
 		admission: admit.New(o.Admit),
 		log:       o.Logger.With("component", "proxy"),
 		metrics:   newMetrics(o.Registry),

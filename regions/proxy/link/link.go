@@ -42,6 +42,8 @@ type Options struct {
 	// Dial opens them, each within Timeout; a TLS handshake may take as long again.
 	Dial    DialFunc
 	Timeout time.Duration
+	// DialPod replaces Dial for connections to pods. It may be nil.
+	DialPod DialFunc
 	// TLS is used towards https endpoints of other regions. Nil: the system's roots,
 	// no client certificate.
 	TLS *tls.Config
@@ -59,23 +61,32 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 // five minutes without having sent data closes the connection. A host that vanishes
 // is found out by TCP's own keep-alive, see [Dialer].
 type Links struct {
-	pooled *http.Transport // HTTP/1.1, keeps connections
-	fresh  *http.Transport // HTTP/1.1, one connection per request
-	secure *http.Transport // over TLS, whose handshake chooses the protocol
-	plain  *http.Transport // HTTP/2 over plain TCP, to regions
-	call   *http.Transport // HTTP/2 over plain TCP, to pods, for gRPC
-	recall *http.Transport // the same, one connection per request
-	tunnel *http.Transport // HTTP/2 over TLS, to regions, for gRPC
-	peers  peers
+	pod      *http.Transport // HTTP/1.1, to pods
+	podFresh *http.Transport // the same, one connection per request
+	pooled   *http.Transport // HTTP/1.1, to regions
+	fresh    *http.Transport // the same, one connection per request
+	secure   *http.Transport // over TLS, whose handshake chooses the protocol
+	plain    *http.Transport // HTTP/2 over plain TCP, to regions
+	call     *http.Transport // HTTP/2 over plain TCP, to pods, for gRPC
+	recall   *http.Transport // the same, one connection per request
+	tunnel   *http.Transport // HTTP/2 over TLS, to regions, for gRPC
+	peers    peers
 }
 
 // New makes links without connections.
 func New(o Options) *Links {
+	if o.DialPod == nil {
+		o.DialPod = o.Dial
+	}
 	l := &Links{}
+	l.pod, l.podFresh = newTransport(o, o.DialPod), newTransport(o, o.DialPod)
+	l.pod.Protocols.SetHTTP1(true)
+	l.podFresh.Protocols.SetHTTP1(true)
+	l.podFresh.DisableKeepAlives = true
 	l.pooled, l.fresh = newTransport(o, o.Dial), newTransport(o, o.Dial)
 	l.pooled.Protocols.SetHTTP1(true)
 	l.fresh.Protocols.SetHTTP1(true)
-	l.call, l.recall = newTransport(o, o.Dial), newTransport(o, o.Dial)
+	l.call, l.recall = newTransport(o, o.DialPod), newTransport(o, o.DialPod)
 	l.call.Protocols.SetUnencryptedHTTP2(true)
 	l.recall.Protocols.SetUnencryptedHTTP2(true)
 	l.fresh.DisableKeepAlives, l.recall.DisableKeepAlives = true, true
@@ -116,9 +127,13 @@ func (l *Links) To(t Target) *http.Transport {
 		return l.tunnel
 	case t.GRPC:
 		return l.plain
+	case !t.Region && t.Fresh:
+		return l.podFresh
+	case !t.Region:
+		return l.pod
 	case t.Fresh:
 		return l.fresh
-	case !t.Region || !t.Whole:
+	case !t.Whole:
 		return l.pooled
 	case t.Scheme == "https":
 		return l.secure
@@ -131,7 +146,7 @@ func (l *Links) To(t Target) *http.Transport {
 
 // CloseIdle closes the connections that no request uses.
 func (l *Links) CloseIdle() {
-	for _, t := range []*http.Transport{l.pooled, l.secure, l.plain, l.call, l.tunnel} {
+	for _, t := range []*http.Transport{l.pod, l.pooled, l.secure, l.plain, l.call, l.tunnel} {
 		t.CloseIdleConnections()
 	}
 }
