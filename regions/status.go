@@ -58,6 +58,11 @@ type Status struct {
 	// ConfigHash is a hash of API keys and routes, so that agents of one region
 	// (and an operator) can see that they serve the same.
 	ConfigHash uint64
+	// TicketKey is the public key to which redirectors encrypt tickets. It is empty
+	// if the agent cannot open them.
+	TicketKey []byte `json:",omitempty"`
+	// ExtraPaths are the paths that the gateway serves besides the built-in routes.
+	ExtraPaths []string `json:",omitempty"`
 }
 
 // Newer reports whether s replaces old of the same agent.

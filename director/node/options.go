@@ -83,6 +83,8 @@ type Options struct {
 	Location redirect.Location
 	Scheme   string
 	Port     uint16
+	// DisableTickets stops the redirector from carrying API keys in tickets.
+	DisableTickets bool
 	// RedirectTLS serves the redirector over TLS; nil is plain HTTP.
 	RedirectTLS *tls.Config
 	// StateFile keeps the last good state over a restart; empty keeps none.
@@ -377,6 +379,7 @@ func (n *Node) names(o *Options) dnsserver.Options {
 func (n *Node) redirector(o *Options) (*redirect.Handler, error) {
 	to := redirect.DefaultOptions()
 	to.Zone, to.Location, to.Scheme, to.Port = o.Zone.Name, o.Location, o.Scheme, o.Port
+	to.Snapshot, to.DisableTickets, to.Now = n.gossip.Snapshot, o.DisableTickets, n.opts.Now
 	to.TrustedProxies, to.Token, to.Decider, to.Labels = o.TrustedProxies, o.Admin.Token, n.answerer, n.answerer.label
 	to.Logger, to.Registry = n.opts.Logger.With("director", n.opts.Gossip.Name), n.opts.Registry
 	return redirect.New(to)

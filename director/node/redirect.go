@@ -29,8 +29,8 @@ type front struct {
 }
 
 // newFront serves redirects over HTTP/1.1 and HTTP/2, which over plain TCP is spoken
-// by who knows of it beforehand: heads of up to 32 KiB within 5 s, and of bodies only
-// what names the model. A client that sends more is not waited for.
+// by who knows of it beforehand: heads of up to 32 KiB within 5 s. The redirect handler
+// sets its own deadlines for bodies.
 func newFront(h *redirect.Handler, c *tls.Config, log *slog.Logger) *front {
 	f := &front{tls: livetls.New(c)}
 	f.handler.Store(h)

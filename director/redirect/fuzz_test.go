@@ -65,7 +65,7 @@ func checkLocation(t *testing.T, r *http.Request, w *httptest.ResponseRecorder, 
 	if err != nil {
 		t.Fatalf("the location %q is no URL: %v", location, err)
 	}
-	if u.Host != host || u.User != nil || u.Fragment != "" || !strings.HasPrefix(u.Path, "/v1/") && u.Path != "/v2" && !strings.HasPrefix(u.Path, "/v2/") {
+	if u.Host != host || u.User != nil || u.Fragment != "" || !strings.HasPrefix(u.Path, "/v1/") && !slices.Contains([]string{"/v2", "/rerank", "/tokenize", "/detokenize"}, u.Path) && !strings.HasPrefix(u.Path, "/v2/") {
 		t.Fatalf("the location %q of %q leads astray", location, r.RequestURI)
 	}
 	if resolved := (&url.URL{Scheme: "http", Host: "x"}).ResolveReference(u); resolved.Path != u.Path {

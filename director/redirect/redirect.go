@@ -1,7 +1,8 @@
 // Package redirect sends HTTP requests on to the region that should serve them:
 // it answers with 307 and the region's address, so that the client repeats the
-// same request, method and body, there. It neither sees nor keeps credentials
-// and, unless only the body names the model, it answers before the body is read.
+// same request, method and body, there. A Bearer key, which most clients would
+// drop, travels in an encrypted ticket; it is never checked, stored or logged here.
+// Unless only the body names the model, the response is sent before the body is read.
 // Programs that choose for themselves ask /v1/route for all regions in order.
 //
 // 307 and no other: 301 and 302 turn a POST into a GET in many clients, and 301
@@ -17,12 +18,15 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/shape"
 )
 
 // Decider says which region a request goes to. It is asked by many goroutines
@@ -76,7 +80,14 @@ type Options struct {
 	Decider Decider
 	// Labels finds the model that is served under a label of the zone. Without
 	// it the host names no model.
-	Labels   func(label string) (regions.ModelName, bool)
+	Labels func(label string) (regions.ModelName, bool)
+	// Snapshot returns the agents' statuses, which advertise ticket keys and extra
+	// paths. It must be cheap. If it is nil, there are neither.
+	Snapshot func() regions.Snapshot
+	// DisableTickets leaves tickets out of all redirects.
+	DisableTickets bool
+	// Now is the clock of tickets; nil uses the system's.
+	Now      func() time.Time
 	Logger   *slog.Logger
 	Registry *prometheus.Registry // nil counts nothing that can be read
 }
@@ -95,6 +106,7 @@ type Handler struct {
 	trust   regions.TrustedProxies
 	token   *regions.Token // nil if there is none
 	metrics *metrics
+	warned  *sync.Map // regions whose unusable ticket keys were logged
 }
 
 // New makes a handler. It fails if an option is missing or wrong, or if the
@@ -112,26 +124,50 @@ func New(opts Options) (*Handler, error) {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
+	if opts.Snapshot == nil {
+		opts.Snapshot = func() regions.Snapshot { return regions.Snapshot{} }
+	}
+	if opts.Now == nil {
+		opts.Now = time.Now
+	}
 	opts.Logger = opts.Logger.With("component", "redirect")
 	return &Handler{
 		opts: opts, zone: zone, trust: regions.NewTrustedProxies(opts.TrustedProxies),
-		token: regions.NewToken(opts.Token), metrics: m,
+		token: regions.NewToken(opts.Token), metrics: m, warned: new(sync.Map),
 	}, nil
 }
 
 // ServeHTTP answers with 307, at /v1/route with the regions in order, or with an
-// error in Triton's form: {"error":"..."}.
+// error in the format that the path's clients expect.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
+	if rpc.IsCall(r) {
+		h.metrics.count(answer{result: resultNotFound, namedBy: byNothing}, time.Since(start))
+		rpc.Refuse(w, rpc.Unimplemented, "this is an HTTP redirector, and gRPC clients cannot follow redirects; "+h.useDNS())
+		return
+	}
 	h.write(w, r, h.answer(w, r), start)
+}
+
+// useDNS is the advice for clients that cannot follow redirects.
+func (h *Handler) useDNS() string {
+	return "connect to the DNS name " + h.zone + ", or to the model's name under it, instead"
+}
+
+// redirection is the body of a 307. Only clients that do not follow it see the
+// body, and SDKs show them its "error".
+type redirection struct {
+	Region regions.ID `json:"region"`
+	Error  string     `json:"error"`
 }
 
 // answer is what a client gets.
 type answer struct {
 	status       int
-	result       string // for metrics
-	namedBy      string // for metrics
-	content      any    // becomes JSON
+	result       string      // for metrics
+	namedBy      string      // for metrics
+	content      any         // becomes JSON; nil for an error
+	problem      shape.Error // without its status
 	location     string
 	decision     string
 	degraded     bool
@@ -142,12 +178,7 @@ type answer struct {
 
 // failed is an answer with an error's text, before any model is looked for.
 func failed(status int, result, text string) answer {
-	return answer{status: status, result: result, namedBy: byNothing, content: problem{text}}
-}
-
-// problem is an error in Triton's form.
-type problem struct {
-	Error string `json:"error"`
+	return answer{status: status, result: result, namedBy: byNothing, problem: shape.Error{Text: text}}
 }
 
 // Why a client should come back later, and when, in seconds. Each client draws
@@ -164,7 +195,7 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) answer {
 	switch {
 	case ok && t.path == routePath:
 		return h.route(r)
-	case !ok || !t.served():
+	case !ok || !t.clean() || !t.builtIn() && !h.isExtraPath(r.URL.Path):
 		return failed(http.StatusNotFound, resultNotFound, "Not Found")
 	}
 	model, namedBy, err := h.model(w, r, t)
@@ -183,15 +214,33 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) answer {
 		return h.refusal(err, model, namedBy)
 	}
 	a := answer{
-		status: http.StatusTemporaryRedirect, result: resultRedirected, namedBy: namedBy, location: base + t.carry(), decision: d.ID,
-		content: struct {
-			Region regions.ID `json:"region"`
-		}{first.Region},
+		status: http.StatusTemporaryRedirect, result: resultRedirected, namedBy: namedBy, decision: d.ID,
+		location: base + h.withTicket(t.carry(), r, first.Region),
+		content:  redirection{first.Region, "repeat the request at the Location header's URL; if your client cannot follow redirects, " + h.useDNS()},
 	}
 	if d.AllLost {
 		a.result, a.degraded = resultDegraded, true
 	}
 	return a
+}
+
+// isExtraPath reports whether any agent lists path as an extra path.
+func (h *Handler) isExtraPath(path string) bool {
+	return slices.ContainsFunc(h.opts.Snapshot().Reports, func(r regions.Report) bool {
+		return slices.Contains(r.Status.ExtraPaths, path)
+	})
+}
+
+// errorFormat returns the frontend whose error format the sender of r expects.
+func (h *Handler) errorFormat(r *http.Request) regions.Frontend {
+	switch {
+	case r.URL.Path == routePath: // belongs to no SDK
+		return regions.HTTP
+	case h.isExtraPath(r.URL.Path):
+		return regions.OpenAI
+	default:
+		return shape.FrontendOf(r)
+	}
 }
 
 // reachable is the first region that a client can connect to for all that is known: who came by IPv4 may have
@@ -222,6 +271,7 @@ func (h *Handler) refusal(err error, model regions.ModelName, namedBy string) an
 	case errors.Is(err, ErrUnknownModel):
 		a.status, a.result = http.StatusNotFound, resultUnknownModel
 		text = "Request for unknown model: '" + string(model) + "' is not found"
+		a.problem.Param, a.problem.Code = "model", "model_not_found"
 	case errors.Is(err, ErrBarred):
 		a.result, a.retryAfter = resultBarred, jitter(retryBarred)
 		text = "every region is drained; retry later"
@@ -232,7 +282,7 @@ func (h *Handler) refusal(err error, model regions.ModelName, namedBy string) an
 		a.result, a.retryAfter = resultNotReady, jitter(retryNotReady)
 		text = "nothing is known of the regions yet; retry later"
 	}
-	a.content = problem{text}
+	a.problem.Text = text
 	return a
 }
 
@@ -258,10 +308,14 @@ func (h *Handler) write(w http.ResponseWriter, r *http.Request, a answer, start 
 	if a.retryAfter > 0 {
 		head.Set("Retry-After", strconv.Itoa(a.retryAfter))
 	}
-	body, err := json.Marshal(a.content)
-	if err != nil { // all contents are strings, numbers and addresses
+	out := bufferedResponse{ResponseWriter: w, status: a.status}
+	if a.content == nil {
+		a.problem.Status = a.status
+		a.problem.WriteFor(&out, h.errorFormat(r), r)
+		out.body.WriteByte('\n')
+	} else if err := json.NewEncoder(&out).Encode(a.content); err != nil { // all contents are strings, numbers and addresses
 		h.opts.Logger.Error("encode an answer", "error", err)
 	}
 	h.metrics.count(a, time.Since(start))
-	send(w, r, a.status, append(body, '\n'))
+	send(w, r, out.status, out.body.Bytes())
 }

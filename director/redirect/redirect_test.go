@@ -135,6 +135,10 @@ func TestModelIsNamedByPathHostHeaderOrBody(t *testing.T) {
 	}{
 		{"path", get("/v2/models/mistral/ready", host, ""), "mistral"},
 		{"path of v1", get("/v1/models/mistral", host, ""), "mistral"},
+		{"path with a slash and a colon", get("/v1/models/org/name:q4", host, ""), "org/name:q4"},
+		{"path with an escaped slash", get("/v1/models/org%2Fname%3Aq4", host, ""), "org/name:q4"},
+		{"path of v1 with a verb", get("/v1/models/mistral/versions/3/generate_stream", host, ""), "mistral"},
+		{"path with an escaped verb", get("/v1/models/org%2Fready", host, ""), "org/ready"},
 		{"path, with a version", get("/v2/models/mistral/versions/3/ready", host, ""), "mistral"},
 		{"path, escaped", get("/v2/models/my%20model%2Fbig/ready", host, ""), "my model/big"},
 		{"path before host and header", get("/v2/models/mistral", "llama.inference.test", "Rhumb-Model: other\r\n"), "mistral"},
@@ -184,7 +188,7 @@ func TestAnswerOfARedirect(t *testing.T) {
 			t.Errorf("%s is %q, want %q", name, got, want)
 		}
 	}
-	if body != `{"region":"eu-west"}`+"\n" || res.StatusCode != http.StatusTemporaryRedirect {
+	if !strings.HasPrefix(body, `{"region":"eu-west",`) || !strings.Contains(body, "DNS name inference.test") || res.StatusCode != http.StatusTemporaryRedirect {
 		t.Errorf("%s %s", res.Status, body)
 	}
 	d.choice.AllLost = true
@@ -217,7 +221,7 @@ func TestARegionWithoutIPv4(t *testing.T) {
 		{"198.51.100.1", []director.Candidate{first, drained}, "six"},
 	} {
 		d.choice.Candidates = c.all
-		if _, body := ask(t, addr(), post("/v2/models/llama/generate", "X-Forwarded-For: "+c.client+"\r\n", "{}")); body != `{"region":"`+c.want+`"}`+"\n" {
+		if _, body := ask(t, addr(), post("/v2/models/llama/generate", "X-Forwarded-For: "+c.client+"\r\n", "{}")); !strings.HasPrefix(body, `{"region":"`+c.want+`",`) {
 			t.Errorf("%s is sent to %s, want %s", c.client, body, c.want)
 		}
 	}

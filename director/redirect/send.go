@@ -1,36 +1,66 @@
 package redirect
 
 import (
+	"bytes"
+	"errors"
 	"io"
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/ticket"
 )
 
-// A body that nobody wants is taken from its connection, so that the connection
-// can carry the next request, but not at any price.
+// Many clients upload the whole body before they read the response. Closing the
+// connection on them causes a reset that discards the response, so the unread
+// body is drained, within these bounds.
 const (
-	// lingerBytes is what net/http takes as well: more costs more than a new
-	// connection.
-	lingerBytes = 256 << 10
-	// lingerWait lets those bytes arrive at 1 Mbit/s.
-	lingerWait = 2 * time.Second
+	// Each lingerStep bytes must arrive within lingerWait.
+	lingerStep = 16 << 10
+	lingerWait = 5 * time.Second
+	// lingerBytes is ten times a gateway's default body limit.
+	lingerBytes = 1 << 30
+	// lingerTime leaves the client time to use its ticket.
+	lingerTime = ticket.Lifetime - 5*time.Second
 )
 
-// send answers at once, though the body may not have come. Left to itself,
-// net/http waits for up to 256 KiB of it before it sends an answer.
+// keepAliveBytes is the largest body after which the connection is reused. Above
+// it, "Connection: close" lets clients that read early abandon the upload.
+const keepAliveBytes = 256 << 10
+
+// writeWait bounds writing a response. The server's own write timeout may have
+// passed while the body was searched for the model.
+const writeWait = 15 * time.Second
+
+// bufferedResponse collects a status and body so that [send] can write them.
+// Headers go to the underlying writer.
+type bufferedResponse struct {
+	http.ResponseWriter
+	status int
+	body   bytes.Buffer
+}
+
+// WriteHeader records the status.
+func (b *bufferedResponse) WriteHeader(status int) { b.status = status }
+
+// Write appends to the body.
+func (b *bufferedResponse) Write(p []byte) (int, error) { return b.body.Write(p) }
+
+// send responds at once, even if the request body has not arrived. By default
+// net/http would first wait for up to 256 KiB of it.
 //
-// Full duplex turns that off, and with it the care for what is left of the body:
-// if net/http meets its end after the handler, the next read of the connection
-// panics. So the rest is read here, to its end, or the connection is closed.
+// Full duplex turns that off, and makes the handler responsible for the rest of
+// the body: if net/http reaches its end after the handler returns, the next read
+// of the connection panics. So send reads it to the end or closes the connection.
 func send(w http.ResponseWriter, r *http.Request, status int, body []byte) {
 	control := http.NewResponseController(w)
 	ahead := r.ProtoMajor == 1 && r.Body != nil && r.Body != http.NoBody && control.EnableFullDuplex() == nil
-	closing := status == http.StatusRequestTimeout || r.ContentLength < 0 || r.ContentLength > lingerBytes || r.Header.Get("Expect") != ""
+	closing := status == http.StatusRequestTimeout || r.ContentLength < 0 || r.ContentLength > keepAliveBytes || r.Header.Get("Expect") != ""
 	if ahead && closing {
 		w.Header().Set("Connection", "close")
 	}
-	// With its length the answer is complete before the handler is.
+	_ = control.SetWriteDeadline(time.Now().Add(writeWait))
+	// With a length, the response is complete before the handler returns.
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
 	_, _ = w.Write(body)                               // an error means that the client is gone
@@ -38,11 +68,19 @@ func send(w http.ResponseWriter, r *http.Request, status int, body []byte) {
 		return
 	}
 	_ = control.Flush()
-	_ = control.SetReadDeadline(time.Now().Add(lingerWait)) // whoever has full duplex has deadlines
-	if closing {
-		return
+	if !drain(control, r.Body) {
+		panic(http.ErrAbortHandler) // closes the connection silently; the response is out
 	}
-	if _, err := io.Copy(io.Discard, r.Body); err != nil {
-		panic(http.ErrAbortHandler) // closes the connection, silently; the answer is out
+}
+
+// drain discards body and reports whether it ended within the linger bounds.
+func drain(control *http.ResponseController, body io.Reader) bool {
+	end := time.Now().Add(lingerTime)
+	for range lingerBytes / lingerStep {
+		_ = control.SetReadDeadline(time.Now().Add(min(lingerWait, time.Until(end))))
+		if _, err := io.CopyN(io.Discard, body, lingerStep); err != nil {
+			return errors.Is(err, io.EOF)
+		}
 	}
+	return false
 }

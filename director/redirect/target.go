@@ -3,6 +3,7 @@ package redirect
 import (
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 )
 
@@ -35,36 +36,40 @@ func parseTarget(r *http.Request) (target, bool) {
 	return t, true
 }
 
-// served says whether gateways serve the path: the paths of Triton that are for
-// clients, and those of OpenAI. Triton's repository, shared memory, trace and
-// logging settings are not. A path that is not in its simplest form (empty or
-// dot segments, which clients resolve before they follow) is nobody's, and so is
-// the director's own [routePath].
-func (t target) served() bool {
-	part := strings.Split(strings.TrimPrefix(t.path, "/"), "/")
-	for _, p := range part {
+// clean reports whether the path is free of empty and dot segments, which clients
+// would resolve before they follow a redirect.
+func (t target) clean() bool {
+	for p := range strings.SplitSeq(strings.TrimPrefix(t.path, "/"), "/") {
 		switch strings.ReplaceAll(strings.ToLower(p), "%2e", ".") {
 		case "", ".", "..":
 			return false
 		}
 	}
-	switch part[0] {
-	case "v1":
-		return len(part) > 1 && t.path != routePath
-	case "v2":
-		return len(part) == 1 || len(part) > 2 && (part[1] == "models" || part[1] == "health")
-	default:
-		return false
-	}
+	return true
 }
 
-// model is the model that the path names: /v1/models/M... or /v2/models/M...
+// builtIn reports whether the path can be one of a gateway's built-in routes.
+// Triton's repository, shared memory, trace and logging routes are not. All of /v1
+// is left to the gateway, which may be newer than the director.
+func (t target) builtIn() bool {
+	switch t.path {
+	case "/v2", "/rerank", "/v2/rerank", "/tokenize", "/detokenize":
+		return true
+	}
+	return strings.HasPrefix(t.path, "/v1/") || strings.HasPrefix(t.path, "/v2/models/") || strings.HasPrefix(t.path, "/v2/health/")
+}
+
+// modelPath matches a path that names a model. Under /v1 the name may contain
+// slashes, so it extends to Triton's version and verb, if there are any.
+var modelPath = regexp.MustCompile(`^/v2/models/([^/]+)|^/v1/models/(.+?)(?:/versions/\d+)?(?:/(?:ready|config|stats|infer|generate|generate_stream))?$`)
+
+// model returns the model that the path names, or "".
 func (t target) model() string {
-	part := strings.Split(t.path, "/")
-	if len(part) < 4 || part[2] != "models" || t.path == "/v2/models/stats" {
+	match := modelPath.FindStringSubmatch(t.path)
+	if match == nil || t.path == "/v2/models/stats" {
 		return ""
 	}
-	name, err := url.PathUnescape(part[3])
+	name, err := url.PathUnescape(match[1] + match[2])
 	if err != nil {
 		return ""
 	}

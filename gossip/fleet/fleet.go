@@ -11,6 +11,7 @@ package fleet
 
 import (
 	"crypto/ed25519"
+	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
@@ -132,6 +133,14 @@ type Identity struct {
 // Sign signs a message for one use.
 func (i *Identity) Sign(domain Domain, message []byte) []byte {
 	return ed25519.Sign(i.key, domain.input(message))
+}
+
+// DeriveSecret returns 32 bytes that only holders of the private key can compute.
+// They reveal nothing about the key or about the secrets of other domains.
+func (i *Identity) DeriveSecret(domain Domain) []byte {
+	mac := hmac.New(sha256.New, i.key.Seed())
+	mac.Write(domain.input(nil))
+	return mac.Sum(nil)
 }
 
 // TLS is the identity as a client or server of TLS shows it.

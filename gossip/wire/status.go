@@ -31,6 +31,8 @@ const (
 	maxModelName = 255 // a file name: Triton's models are directories
 	maxHost      = 253 // RFC 1035 section 2.3.4, as text without the final dot
 
+	ticketKeySize = 32 // X25519
+
 	maxLat, maxLon = 90_000_000, 180_000_000
 	// maxTime bounds times that enter a decision; a day is longer than any queue.
 	maxTime = int64(24 * time.Hour / time.Microsecond)
@@ -43,6 +45,7 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 		Region: string(s.Region), Protocol: s.Protocol,
 		Lat: s.Location.Lat, Lon: s.Location.Lon,
 		Draining: s.Draining, Stopping: s.Stopping, ConfigHash: s.ConfigHash,
+		TicketKey: s.TicketKey, ExtraPaths: s.ExtraPaths,
 	}
 	for i := range s.Endpoints {
 		m.Endpoints = append(m.Endpoints, encodeEndpoint(&s.Endpoints[i]))
@@ -93,6 +96,7 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 		Region: regions.ID(m.GetRegion()), Protocol: m.GetProtocol(),
 		Location: regions.Location{Lat: m.GetLat(), Lon: m.GetLon()},
 		Draining: m.GetDraining(), Stopping: m.GetStopping(), ConfigHash: m.GetConfigHash(),
+		TicketKey: m.GetTicketKey(), ExtraPaths: m.GetExtraPaths(),
 	}
 	for _, e := range m.GetEndpoints() {
 		if endpoint, known := decodeEndpoint(e); known {
@@ -118,6 +122,8 @@ func checkStatus(m *Status) error {
 		return fmt.Errorf("longitude of %d millionths outside of ±180°", m.GetLon())
 	case len(m.GetEndpoints()) > MaxEndpoints:
 		return fmt.Errorf("%d endpoints, at most %d allowed", len(m.GetEndpoints()), MaxEndpoints)
+	case len(m.GetTicketKey()) != 0 && len(m.GetTicketKey()) != ticketKeySize:
+		return fmt.Errorf("ticket key of %d bytes, want %d", len(m.GetTicketKey()), ticketKeySize)
 	case len(m.GetModels()) > MaxModels:
 		return fmt.Errorf("%d models, at most %d allowed", len(m.GetModels()), MaxModels)
 	}

@@ -375,6 +375,8 @@ type Status struct {
 	Draining      bool                   `protobuf:"varint,7,opt,name=draining,proto3" json:"draining,omitempty"`
 	ConfigHash    uint64                 `protobuf:"fixed64,8,opt,name=config_hash,json=configHash,proto3" json:"config_hash,omitempty"`
 	Stopping      bool                   `protobuf:"varint,9,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	TicketKey     []byte                 `protobuf:"bytes,10,opt,name=ticket_key,json=ticketKey,proto3" json:"ticket_key,omitempty"` // X25519 public key; empty if the agent cannot open tickets
+	ExtraPaths    []string               `protobuf:"bytes,11,rep,name=extra_paths,json=extraPaths,proto3" json:"extra_paths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -470,6 +472,20 @@ func (x *Status) GetStopping() bool {
 		return x.Stopping
 	}
 	return false
+}
+
+func (x *Status) GetTicketKey() []byte {
+	if x != nil {
+		return x.TicketKey
+	}
+	return nil
+}
+
+func (x *Status) GetExtraPaths() []string {
+	if x != nil {
+		return x.ExtraPaths
+	}
+	return nil
 }
 
 // Endpoint is a public address of a region.
@@ -1823,7 +1839,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x18\n" +
 	"\apayload\x18\x05 \x01(\fR\apayload\x12\x10\n" +
-	"\x03key\x18\x06 \x01(\tR\x03key\"\xa2\x02\n" +
+	"\x03key\x18\x06 \x01(\tR\x03key\"\xe2\x02\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\x10\n" +
@@ -1834,7 +1850,12 @@ const file_wire_proto_rawDesc = "" +
 	"\bdraining\x18\a \x01(\bR\bdraining\x12\x1f\n" +
 	"\vconfig_hash\x18\b \x01(\x06R\n" +
 	"configHash\x12\x1a\n" +
-	"\bstopping\x18\t \x01(\bR\bstopping\"y\n" +
+	"\bstopping\x18\t \x01(\bR\bstopping\x12\x1d\n" +
+	"\n" +
+	"ticket_key\x18\n" +
+	" \x01(\fR\tticketKey\x12\x1f\n" +
+	"\vextra_paths\x18\v \x03(\tR\n" +
+	"extraPaths\"y\n" +
 	"\bEndpoint\x12/\n" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +

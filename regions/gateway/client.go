@@ -32,8 +32,9 @@ func notStarted(text string) error {
 // region has checked and charged the key; it must be one that is known here too, if
 // there are keys, and what it says of the client is believed.
 func (g *Gateway) enter(d *door, v *visit, r *http.Request, path string) error {
+	sealed := takeTicket(r)
 	if _, ok := r.Header[spillHeader]; !ok {
-		return d.enter(v, r, path)
+		return g.authenticate(d, v, r, path, sealed)
 	}
 	guest, err := g.opts.Guest(r, v.begun)
 	if err != nil {

@@ -1,25 +1,83 @@
 package gateway
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/ticket"
 )
 
 // keyHeader is where the token may stand instead of in Authorization.
 const keyHeader = "X-Api-Key"
 
-// enter finds the key of a request and counts it against the key's rate. Without
-// keys everybody enters; load balancers ask for health without one.
-func (d *door) enter(v *visit, r *http.Request, path string) error {
+// unauthenticated returns a 401.
+func unauthenticated(text string) error {
+	return &refusal{status: http.StatusUnauthorized, text: text}
+}
+
+// invalidKeyText answers a missing key and a wrong one alike.
+const invalidKeyText = "send a valid API key as Authorization: Bearer KEY. Most clients drop Authorization when they follow " +
+	"a redirect to another host; if yours did, send X-Api-Key: KEY, which survives redirects, or use the service's DNS name"
+
+var errNoTickets = errors.New("this gateway does not accept tickets")
+
+// takeTicket removes the redirector's ticket from r and returns it, so that it
+// reaches no pod, peer region, log or affinity hash.
+func takeTicket(r *http.Request) string {
+	uri, sealed := ticket.Cut(r.RequestURI)
+	if uri != r.RequestURI {
+		_, query, hasQuery := strings.Cut(uri, "?")
+		r.RequestURI, r.URL.RawQuery, r.URL.ForceQuery = uri, query, hasQuery && query == ""
+	}
+	return sealed
+}
+
+// KeyID returns the ID of the API key token and reports whether the current policy
+// accepts it. It does not count against the key's rate.
+func (g *Gateway) KeyID(token string) (id string, ok bool) {
+	if keys := g.door.Load().keys; keys != nil {
+		if key, ok := keys.Check(token); ok {
+			return key.ID, true
+		}
+	}
+	return "", false
+}
+
+// credential returns the API key in the request's headers or, if there are no such
+// headers, in its ticket.
+func (g *Gateway) credential(v *visit, r *http.Request, sealed string) (string, error) {
+	token, err := "", errNoTickets
+	if sealed != "" && g.opts.Redeem != nil {
+		// A ticket is redeemed even if it is not needed, so that it cannot be used later.
+		token, err = g.opts.Redeem(sealed, r, v.begun)
+	}
+	if sealed == "" || r.Header["Authorization"] != nil || r.Header[keyHeader] != nil {
+		return tokenOf(r), nil
+	}
+	if err != nil {
+		// OpenAI's and Anthropic's SDKs then start again at the redirector.
+		v.Header().Set("X-Should-Retry", "true")
+		return "", unauthenticated(err.Error() + "; repeat the request at the redirector, or send X-Api-Key: KEY, which survives redirects")
+	}
+	return token, nil
+}
+
+// authenticate finds the key of a request and counts the request against its rate.
+// Health checks need no key, nor does any request if no keys are configured.
+func (g *Gateway) authenticate(d *door, v *visit, r *http.Request, path, sealed string) error {
 	if d.keys == nil || v.route.name == routeHealth || strings.HasPrefix(path, health) {
 		return nil
 	}
-	key, ok := d.keys.Check(tokenOf(r))
+	token, err := g.credential(v, r, sealed)
+	if err != nil {
+		return err
+	}
+	key, ok := d.keys.Check(token)
 	if !ok {
-		return unauthorized()
+		return unauthenticated(invalidKeyText)
 	}
 	v.key = key
 	if wait, ok := d.limiter.Admit(key, v.begun); !ok {

@@ -1,0 +1,63 @@
+package redirect
+
+import (
+	"bytes"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/ticket"
+)
+
+// withTicket returns uri with a ticket for the request's Bearer key, if the client
+// needs one and the region can open it. A ticket already in uri is dropped.
+func (h *Handler) withTicket(uri string, r *http.Request, region regions.ID) string {
+	uri, _ = ticket.Cut(uri)
+	auth := r.Header.Values("Authorization")
+	if h.opts.DisableTickets || len(auth) != 1 || len(r.Header.Values("X-Api-Key")) > 0 { // X-Api-Key survives redirects
+		return uri
+	}
+	token, _ := regions.Bearer(auth[0])
+	scope := ticket.Scope{Region: region, Method: r.Method, Path: r.URL.Path}
+	sealed, err := ticket.Seal(ticketKeys(h.opts.Snapshot(), region), scope, token, h.opts.Now())
+	if err != nil {
+		if _, again := h.warned.LoadOrStore(region, true); !again {
+			h.opts.Logger.Warn("redirecting without tickets", "region", region, "error", err)
+		}
+	}
+	if sealed == "" {
+		return uri
+	}
+	return ticket.Add(uri, sealed)
+}
+
+// ticketKeys returns the distinct ticket keys of a region's live agents, any of
+// which may receive the request. It returns nil if one of them has no key: that
+// agent would pass the ticket on to a pod.
+//
+// Liveness is relative to the region's newest report, so a director that is cut
+// off keeps using the keys it last saw.
+func ticketKeys(s regions.Snapshot, region regions.ID) [][]byte {
+	var newest time.Time
+	for _, r := range s.Regions() {
+		if r.ID == region {
+			newest = r.Heard
+		}
+	}
+	live := s.Agents(region, newest)
+	var keys [][]byte
+	for _, r := range s.Reports {
+		if r.Status.Region != region || !slices.Contains(live, r.Status.Agent) {
+			continue
+		}
+		key := r.Status.TicketKey
+		if len(key) == 0 {
+			return nil
+		}
+		if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}

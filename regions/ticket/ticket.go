@@ -1,0 +1,120 @@
+// Package ticket carries a client's API key across a redirect, on which most
+// clients drop the Authorization header.
+//
+// The redirector encrypts the key with HPKE (RFC 9180) to the public keys that
+// the target region's agents advertise, and adds the result to the Location. A
+// ticket is bound to the region, method and path. It is not signed: anyone can
+// make one, and it grants no more than the API key inside it.
+//
+// A ticket has one part per public key, joined by dots. Each part is the base64url
+// encoding of
+//
+//	first 4 bytes of the public key | HPKE(ID | issue time in Unix ms | API key)
+package ticket
+
+import (
+	"crypto/ecdh"
+	"crypto/hpke"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Param is the query parameter that holds a ticket.
+const Param = "rhumb_ticket"
+
+// Lifetime is how long a ticket is valid. It includes the time that a client
+// takes to finish its upload to the redirector before it reads the redirect.
+const Lifetime = time.Minute
+
+const (
+	// maxRecipients and maxToken keep a ticket under 2.2 kB; proxies commonly
+	// limit response headers to 4 kB. No API key is longer than maxToken.
+	maxRecipients = 8
+	maxToken      = 128
+
+	hintSize   = 4
+	idSize     = 16
+	headerSize = idSize + 8
+)
+
+var (
+	kem      = hpke.DHKEM(ecdh.X25519())
+	kdf      = hpke.HKDFSHA256()
+	aead     = hpke.AES128GCM()
+	encoding = base64.RawURLEncoding
+)
+
+// Scope is the request that a ticket is valid for.
+type Scope struct {
+	Region regions.ID
+	Method string
+	// Path is percent-decoded, because clients may re-encode a Location.
+	Path string
+}
+
+func (s Scope) info() []byte {
+	return fmt.Appendf(nil, "rhumb ticket v1\x00%s\x00%s\x00%s", s.Region, s.Method, s.Path)
+}
+
+// Seal returns a ticket for the API key token that the holder of any of the
+// public keys can open. It returns "" and no error if token cannot be an API key.
+func Seal(publicKeys [][]byte, scope Scope, token string, now time.Time) (string, error) {
+	if token == "" || len(token) > maxToken {
+		return "", nil
+	}
+	if len(publicKeys) > maxRecipients {
+		return "", fmt.Errorf("the region's agents use %d certificates and tickets support %d; share certificates among them", len(publicKeys), maxRecipients)
+	}
+	var id [idSize]byte
+	_, _ = rand.Read(id[:]) // never fails
+	plain := append(binary.BigEndian.AppendUint64(id[:], uint64(now.UnixMilli())), token...)
+	var parts []string
+	for _, raw := range publicKeys {
+		key, err := kem.NewPublicKey(raw)
+		if err != nil {
+			return "", fmt.Errorf("parse ticket key: %w", err)
+		}
+		sealed, err := hpke.Seal(key, kdf, aead, scope.info(), plain)
+		if err != nil {
+			return "", fmt.Errorf("seal ticket: %w", err)
+		}
+		parts = append(parts, encoding.EncodeToString(slices.Concat(raw[:hintSize], sealed)))
+	}
+	return strings.Join(parts, "."), nil
+}
+
+// Add returns uri with ticket as its last query parameter.
+func Add(uri, ticket string) string {
+	if strings.Contains(uri, "?") {
+		return uri + "&" + Param + "=" + ticket
+	}
+	return uri + "?" + Param + "=" + ticket
+}
+
+// Cut removes all tickets from uri and returns the last. It undoes [Add] and
+// leaves every other byte as it is.
+func Cut(uri string) (rest, ticket string) {
+	path, query, _ := strings.Cut(uri, "?")
+	if !strings.Contains(query, Param) {
+		return uri, ""
+	}
+	var kept strings.Builder
+	separator := byte('?')
+	for pair := range strings.SplitSeq(query, "&") {
+		if value, ok := strings.CutPrefix(pair, Param+"="); ok {
+			ticket = value
+			continue
+		}
+		kept.WriteByte(separator)
+		kept.WriteString(pair)
+		separator = '&'
+	}
+	return path + kept.String(), ticket
+}
