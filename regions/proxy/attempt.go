@@ -101,7 +101,7 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	}
 	to := link.Target{
 		Scheme: a.scheme, Host: a.host, Region: a.place.Region != nil,
-		GRPC: a.x.req.Frontend == regions.GRPC, Fresh: a.x.tries.Replayed(), Whole: a.sent.Whole(),
+		GRPC: a.x.req.Frontend == regions.GRPC, Fresh: a.x.tries.Replayed(), Whole: a.sent.Whole() && a.sent.Length() <= a.x.limits.Buffer,
 	}
 	res, err := a.x.proxy.links.To(to).RoundTrip(req)
 	if errors.Is(err, link.ErrNotHTTP2) && !to.GRPC {
@@ -159,13 +159,16 @@ func (a *attempt) request(out *http.Request) *http.Request {
 		req.Header.Del("Authorization")
 		req.Header.Del("X-Api-Key")
 	}
+	if a.place.Pod != nil {
+		a.x.proxy.opts.Prepare(req)
+	}
 	if a.x.stream != nil && a.x.stream.calls != nil {
 		req.Header.Set(rpc.AcceptEncodingHeader, "identity") // messages are read here
 	}
 	if !a.x.req.Until.IsZero() {
 		req.Header.Set(rpc.TimeoutHeader, rpc.FormatTimeout(a.x.req.Until.Sub(a.begun)))
 	}
-	if a.place.Pod != nil && a.x.proxy.opts.Load != nil && a.x.req.Replayable && a.x.proxy.opts.ReportsLoad(a.place.PodID(), a.x.req.Model) {
+	if a.place.Pod != nil && a.x.proxy.opts.Load != nil && a.x.req.Replayable && a.x.req.Frontend == regions.HTTP && a.x.proxy.opts.ReportsLoad(a.place.PodID(), a.x.req.Model) {
 		req.Header.Set(loadFormatHeader, "text")
 	}
 	if a.x.stream != nil && a.x.stream.calls != nil {
