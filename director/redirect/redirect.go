@@ -2,7 +2,7 @@
 // it answers with 307 and the region's address, so that the client repeats the
 // same request, method and body, there. A Bearer key, which most clients would
 // drop, travels in an encrypted ticket; it is never checked, stored or logged here.
-// Unless only the body names the model, the response is sent before the body is read.
+// The body is inspected only if nothing else names the model.
 // Programs that choose for themselves ask /v1/route for all regions in order.
 //
 // 307 and no other: 301 and 302 turn a POST into a GET in many clients, and 301
@@ -195,7 +195,7 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) answer {
 	switch {
 	case ok && t.path == routePath:
 		return h.route(r)
-	case !ok || !t.clean() || !t.builtIn() && !h.isExtraPath(r.URL.Path):
+	case !ok || !t.builtIn() && !h.isExtraPath(r.URL.Path):
 		return failed(http.StatusNotFound, resultNotFound, "Not Found")
 	}
 	model, namedBy, err := h.model(w, r, t)

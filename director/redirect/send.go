@@ -52,8 +52,16 @@ func (b *bufferedResponse) Write(p []byte) (int, error) { return b.body.Write(p)
 // Full duplex turns that off, and makes the handler responsible for the rest of
 // the body: if net/http reaches its end after the handler returns, the next read
 // of the connection panics. So send reads it to the end or closes the connection.
+//
+// Over HTTP/2 an early response resets the stream, which curl and httpx report as
+// an error. Draining afterwards would stall clients that abandon the upload and
+// wait for the stream to end, so there a body of known length is drained first.
 func send(w http.ResponseWriter, r *http.Request, status int, body []byte) {
 	control := http.NewResponseController(w)
+	if r.ProtoMajor == 2 && r.ContentLength > 0 && r.Header.Get("Expect") == "" && status != http.StatusRequestTimeout {
+		_ = control.SetWriteDeadline(time.Time{}) // it would reset the stream too
+		drain(control, r.Body)
+	}
 	ahead := r.ProtoMajor == 1 && r.Body != nil && r.Body != http.NoBody && control.EnableFullDuplex() == nil
 	closing := status == http.StatusRequestTimeout || r.ContentLength < 0 || r.ContentLength > keepAliveBytes || r.Header.Get("Expect") != ""
 	if ahead && closing {

@@ -185,3 +185,66 @@ func TestHTTP2(t *testing.T) {
 		t.Errorf("%s %s %v", res.Proto, res.Status, res.Header)
 	}
 }
+
+func TestClientUploadsBeforeItReads(t *testing.T) {
+	addr, body := serve(t, options(euWest())), `{"model":"llama","prompt":"`+strings.Repeat("x", 10<<20)+`"}`
+	for _, c := range []struct {
+		request string
+		status  int
+	}{
+		{post("/v1/completions", "", body), http.StatusTemporaryRedirect},
+		{post("/v2/models/llama/infer", "Expect: 100-continue\r\n", body), http.StatusTemporaryRedirect},
+		{fmt.Sprintf("POST /v1/completions HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n", len(body), body), http.StatusTemporaryRedirect},
+		{post("/nowhere", "", body), http.StatusNotFound},
+	} {
+		if res, _ := ask(t, addr, c.request); res.StatusCode != c.status {
+			t.Errorf("%.60q: %s", c.request, res.Status)
+		}
+	}
+}
+
+// endlessUpload is a body that takes pause for each read, and its connection.
+type endlessUpload struct {
+	http.ResponseWriter
+	pause    time.Duration
+	deadline time.Time
+	read     int
+}
+
+func (u *endlessUpload) SetReadDeadline(t time.Time) error {
+	u.deadline = t
+	return nil
+}
+
+func (u *endlessUpload) Read(p []byte) (int, error) {
+	time.Sleep(min(u.pause, time.Until(u.deadline)))
+	if !time.Now().Before(u.deadline) {
+		return 0, context.DeadlineExceeded
+	}
+	u.read += len(p)
+	return len(p), nil
+}
+
+func TestDrainIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for pause, want := range map[time.Duration]time.Duration{0: 0, time.Second: lingerTime, time.Hour: lingerWait} {
+			u, start := &endlessUpload{pause: pause}, time.Now()
+			if drain(http.NewResponseController(u), u) || u.read > lingerBytes || time.Since(start) != want {
+				t.Errorf("pause %v: drained %d bytes in %v, want to give up after %v", pause, u.read, time.Since(start), want)
+			}
+		}
+	})
+}
+
+func TestHTTP2UploadIsNotReset(t *testing.T) {
+	h, err := New(options(euWest()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	body := bytes.NewReader(make([]byte, 10<<20))
+	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/v2/models/llama/infer", body)
+	r.ProtoMajor = 2
+	if h.ServeHTTP(w, r); w.Code != http.StatusTemporaryRedirect || body.Len() > 0 {
+		t.Errorf("status %d with %d bytes unread", w.Code, body.Len())
+	}
+}

@@ -56,7 +56,7 @@ func (t target) builtIn() bool {
 	case "/v2", "/rerank", "/v2/rerank", "/tokenize", "/detokenize":
 		return true
 	}
-	return strings.HasPrefix(t.path, "/v1/") || strings.HasPrefix(t.path, "/v2/models/") || strings.HasPrefix(t.path, "/v2/health/")
+	return t.clean() && (strings.HasPrefix(t.path, "/v1/") || strings.HasPrefix(t.path, "/v2/models/") || strings.HasPrefix(t.path, "/v2/health/"))
 }
 
 // modelPath matches a path that names a model. Under /v1 the name may contain
