@@ -100,7 +100,7 @@ func (a *attempt) callTrailer(lost error) http.Header {
 		switch code = rpc.Unavailable; {
 		case errors.As(lost, new(peek.BodyError)):
 			return rpc.Trailer(rpc.InvalidArgument, cutText(lost))
-		case errors.Is(lost, errStalled), errors.Is(lost, errIdle), a.x.cause() != nil:
+		case errors.Is(lost, errStalled), errors.Is(lost, errSilent), errors.Is(lost, errIdle), a.x.cause() != nil:
 			code = rpc.DeadlineExceeded
 		}
 		return rpc.Trailer(code, "stream_interrupted: "+cutText(lost))

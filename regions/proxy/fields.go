@@ -47,6 +47,9 @@ func (x *exchange) rewrite(pr *httputil.ProxyRequest) {
 	// Our server sends the 100 when the body is first read.
 	h.Del("Expect")
 	call := x.req.Frontend == regions.GRPC
+	if !call && (x.req.Frontend == regions.OpenAI || x.req.Streams || x.generates()) {
+		h.Set("Accept-Encoding", "identity") // the proxy reads events and errors
+	}
 	for _, name := range idempotent {
 		// These let a client make the transport send a POST twice. Calls have any
 		// metadata; the transport does not know a name that is written like this.
@@ -94,6 +97,9 @@ func (x *exchange) answer(res *http.Response) error {
 		if x.proxy.opts.ExposePod {
 			res.Header.Set(PodHeader, string(a.place.PodID()))
 		}
+	}
+	if s == nil && x.req.Frontend == regions.OpenAI && isEventStream(res) {
+		x.adoptStream(res)
 	}
 	if s != nil && s.object != nil && s.resumed() > 0 {
 		res.Header.Set(ResumedHeader, strconv.Itoa(s.resumed())) // no trailer: all of it is here

@@ -84,6 +84,7 @@ func (s *stream) early(res *http.Response) (*http.Response, error) {
 	if !strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") {
 		return res, nil
 	}
+	decodeResponse(res)
 	text, err := io.ReadAll(io.LimitReader(res.Body, maxRefusal))
 	if err != nil {
 		return nil, &lostError{s.x.current.place, err}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"mime"
 	"net/http"
 	"strconv"
 	"strings"
@@ -63,6 +62,8 @@ func (x *exchange) newStream() *stream {
 			Arrived: func() { x.proxy.opts.Pool.Arrive(x.req.Model) },
 		})
 		s.Answer = s.calls
+	case x.req.Streams && x.req.Frontend == regions.OpenAI && x.in.URL.Path != completionsPath && x.in.URL.Path != chatPath:
+		s.Answer = answer.NewRelay(x.in.URL.Path, x.body)
 	case x.req.Streams:
 		if x.req.Frontend == regions.OpenAI {
 			// Its words are the same whatever is behind it; a model without a profile is
@@ -86,6 +87,18 @@ func (x *exchange) newStream() *stream {
 	return s
 }
 
+// adoptStream follows an event stream that the request did not announce, so that
+// it too ends with an error event if it is cut.
+func (x *exchange) adoptStream(res *http.Response) {
+	decodeResponse(res)
+	s := &stream{Answer: answer.NewRelay(x.in.URL.Path, x.body), x: x, from: res.Body, buf: make([]byte, readSize), own: new(http.Response)}
+	res.Body, res.ContentLength = s, -1
+	res.Header.Del("Content-Length")
+}
+
+// readSize is enough for a burst of events.
+const readSize = 4 << 10
+
 // duplex reports that the request goes on while it is answered.
 func (x *exchange) duplex() bool { return x.req.Frontend == regions.GRPC && x.req.Streams }
 
@@ -97,8 +110,7 @@ func (s *stream) takes(res *http.Response) bool {
 		code, answered := rpc.Answered(res.Header)
 		return res.StatusCode == http.StatusOK && (!answered || s.own != nil && code == rpc.OK)
 	}
-	kind, _, _ := mime.ParseMediaType(res.Header.Get("Content-Type"))
-	return res.StatusCode == http.StatusOK && kind == "text/event-stream"
+	return isEventStream(res)
 }
 
 // open takes a pod's answer over, waits for its first part and gives the answer for
@@ -106,9 +118,10 @@ func (s *stream) takes(res *http.Response) bool {
 // part are for nobody.
 func (s *stream) open(res *http.Response) (*http.Response, error) {
 	s.x.current.events.Store(true)
+	decodeResponse(res)
 	s.from, s.cut = res.Body, nil
 	if s.buf == nil {
-		s.buf = make([]byte, 4<<10) // a burst of events; they come one by one
+		s.buf = make([]byte, readSize)
 	}
 	for s.took = false; !s.took && s.end == nil && s.cut == nil; {
 		s.step()
@@ -212,10 +225,15 @@ func (s *stream) step() {
 	case h.Cut != nil || h.End != nil || err == nil:
 	case errors.Is(err, io.EOF):
 		h = h.Then(s.Over(s.x.current.trailers()))
+	case s.complete():
+		h.End = io.EOF
 	default:
 		h.Cut = err
 	}
 	a := s.x.current
+	if h.Output {
+		a.firstToken()
+	}
 	a.sick, a.erred = a.sick || h.Sick, a.erred || h.Told > 0
 	s.x.proxy.metrics.told(s.x.req.Model, h.Told)
 	s.took = s.took || h.Some
@@ -224,6 +242,13 @@ func (s *stream) step() {
 		a.bodyErr = io.EOF // though the pod may not know
 	}
 	s.resumable.Store(!s.x.route.NoResume && s.Refusal() == "")
+}
+
+// complete reports whether the client has the last event, after which a broken
+// connection is no interruption.
+func (s *stream) complete() bool {
+	c, ok := s.Answer.(interface{ Complete() bool })
+	return ok && c.Complete()
 }
 
 // movable reports that an attempt's answer could go on elsewhere. Its pod's fingerprint may
@@ -351,7 +376,7 @@ func cutText(cut error) string {
 	switch {
 	case errors.As(cut, &bad):
 		return bad.Error()
-	case errors.Is(cut, errStalled):
+	case errors.Is(cut, errStalled), errors.Is(cut, errSilent):
 		return "no token from the pod for too long"
 	case errors.Is(cut, errTotal):
 		return "the request took too long"
@@ -361,6 +386,12 @@ func cutText(cut error) string {
 		return "the pod was lost in the middle of its answer"
 	}
 }
+
+// The OpenAI paths whose streams can be resumed.
+const (
+	completionsPath = "/v1/completions"
+	chatPath        = "/v1/chat/completions"
+)
 
 // The two ways to ask a pod for text. Triton does not notice that the client of a
 // generate has left, and works on to the end; with generate_stream it does.

@@ -63,6 +63,9 @@ type Heard struct {
 	// Some tells that something whole was heard of the answer, or why there is none:
 	// not only that the pod lives, or that it is the one that can't give it.
 	Some bool
+	// Output reports that the current pod has sent model output, as opposed to a
+	// preamble such as a role chunk.
+	Output bool
 	// Told is how many errors the pod told.
 	Told int
 	// Sick tells of an error that is the pod's: in the middle of an answer. One before it
@@ -78,5 +81,6 @@ type Heard struct {
 func (h Heard) Then(next Heard) Heard {
 	next.Out = append(h.Out, next.Out...)
 	next.Some, next.Sick, next.Told = h.Some || next.Some, h.Sick || next.Sick, h.Told+next.Told
+	next.Output = h.Output || next.Output
 	return next
 }

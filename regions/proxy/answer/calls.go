@@ -129,6 +129,7 @@ func (c *Calls) Hear(p []byte) (h Heard) {
 		size := int(binary.BigEndian.Uint32(c.in[1:prefix]))
 		if c.in[0] != 0 || size > maxPart {
 			c.loseLocked()
+			h.Output = true
 			n := min(prefix+size, len(c.in))
 			h.Out, h.Some, c.pass = append(h.Out, c.in[:n]...), true, prefix+size-n
 			c.in = c.in[n:]
@@ -157,6 +158,7 @@ func (c *Calls) messageLocked(h *Heard, frame []byte) {
 		h.Out = append(h.Out, frame...)
 		return
 	}
+	h.Output = h.Output || m.GetErrorMessage() == ""
 	t := c.ofLocked(m.GetInferResponse())
 	switch {
 	case t == nil:

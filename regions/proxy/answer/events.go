@@ -13,13 +13,16 @@ import (
 
 // Events is an answer of server-sent events, which the client gets whole.
 type Events struct {
-	session *resume.Session
-	opaque  Payload // the client's body, if it is not in memory
-	body    []byte  // for the present pod
-	split   *sse.Splitter
-	own     []byte // the pod's own words on why it ended
-	torn    bool   // an event was passed on in parts
-	heard   bool   // there was something of the answer
+	session  *resume.Session
+	opaque   Payload // the client's body, if it is not in memory
+	body     []byte  // for the present pod
+	split    *sse.Splitter
+	own      []byte // the pod's own words on why it ended
+	preamble []byte // events that wait for the first output
+	torn     bool   // an oversized event is being passed on in pieces
+	output   bool   // the current pod has sent model output
+	failed   bool   // the client has received an error event
+	heard    bool   // there was something of the answer
 }
 
 // NewEvents follows the answer to a request that asks for events. Without a body in
@@ -36,7 +39,7 @@ func NewEvents(p resume.Profile, l resume.Limits, client Payload, body []byte) *
 
 // Open implements Payload.
 func (e *Events) Open(moved func()) io.ReadCloser {
-	e.split, e.own = sse.NewSplitter(maxPart), nil
+	e.split, e.own, e.preamble, e.output = sse.NewSplitter(maxPart), nil, nil, false
 	if e.opaque != nil {
 		return e.opaque.Open(moved)
 	}
@@ -55,16 +58,47 @@ func (e *Events) Length() int64 {
 func (e *Events) Whole() bool { return e.opaque == nil }
 
 // Hear implements Listener.
-func (e *Events) Hear(p []byte) Heard {
+func (e *Events) Hear(p []byte) Heard { return e.holdPreamble(e.parse(p)) }
+
+// maxPreamble bounds the bytes that are held before the first output.
+const maxPreamble = 16 << 10
+
+// holdPreamble delays events such as the role chunk until there is output. Until
+// then the request can still be retried, or fail with an HTTP status.
+func (e *Events) holdPreamble(h Heard) Heard {
+	if e.heard || h.Some || h.End != nil || len(e.preamble)+len(h.Out) > maxPreamble {
+		if e.preamble != nil {
+			h.Out, e.preamble = append(e.preamble, h.Out...), nil
+		}
+		if len(h.Out) > 0 {
+			h.Some, e.heard = true, true
+		}
+		return h
+	}
+	if !sse.Parse(h.Out).Silent {
+		e.preamble = append(e.preamble, h.Out...)
+	}
+	h.Out = nil
+	return h
+}
+
+// parse passes the complete events in p through the session.
+func (e *Events) parse(p []byte) Heard {
 	var h Heard
 	e.split.Feed(p)
 	for h.Cut == nil && h.End == nil {
 		event, tooLong := e.split.Next()
 		if tooLong != nil {
-			return e.pass(h)
+			event = e.split.Drain()
 		}
 		if event == nil {
 			break
+		}
+		if tooLong != nil || e.torn {
+			e.session.Skip()
+			e.torn, h.Some, h.Output = tooLong != nil, true, true
+			h.Out = append(h.Out, event...)
+			continue
 		}
 		out, err := e.session.Event(event)
 		if told, ok := errors.AsType[*resume.PodError](err); ok {
@@ -73,9 +107,11 @@ func (e *Events) Hear(p []byte) Heard {
 				h.Cut, e.own = told, out
 				break
 			}
-			h.Some = true
+			h.Some, e.failed = true, true
 		}
-		e.heard = e.heard || err == nil && !sse.Parse(event).Silent
+		e.output = e.output || err == nil && hasOutput(sse.Parse(event).Data)
+		h.Output = h.Output || e.output
+		e.heard = e.heard || e.output
 		h.Some = h.Some || e.heard
 		if h.Out = append(h.Out, out...); e.session.Stopped() {
 			return e.finish(h)
@@ -84,23 +120,17 @@ func (e *Events) Hear(p []byte) Heard {
 	return h
 }
 
-// pass gives an event that is too long to the client as far as it has come, and what
-// follows as it comes.
-func (e *Events) pass(h Heard) Heard {
-	h.Some, e.torn = true, true
-	h.Out = append(h.Out, e.split.Rest()...)
-	e.split = sse.NewSplitter(maxPart)
-	e.session.Skip()
-	return h
-}
+// Complete reports whether the client has the stream's last event: the end marker
+// or an error.
+func (e *Events) Complete() bool { return e.failed || e.session.Done() }
 
 // Over implements Listener.
-func (e *Events) Over(http.Header) Heard { return e.finish(Heard{}) }
+func (e *Events) Over(http.Header) Heard { return e.holdPreamble(e.finish(Heard{})) }
 
 // finish ends an answer that is complete, or that its pod ended cleanly.
 func (e *Events) finish(h Heard) Heard {
 	last, err := e.session.Finish()
-	if err != nil {
+	if err != nil && !e.failed {
 		h.Cut = err
 		return h
 	}

@@ -71,6 +71,7 @@ func (o *Object) Hear(p []byte) Heard {
 			return h
 		}
 		o.heard, h.Some = true, true
+		h.Output = h.Output || !sse.Parse(event).Silent
 		if o.gather.Stopped() {
 			return o.finish(h)
 		}

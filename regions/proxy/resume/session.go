@@ -84,6 +84,9 @@ func (s *Session) Body() []byte { return s.request.first() }
 // and sends the client what Finish gives.
 func (s *Session) Stopped() bool { return s.stopped }
 
+// Done reports whether the pod has sent OpenAI's end marker.
+func (s *Session) Done() bool { return s.done }
+
 // Event takes one whole event of the pod and gives what the client gets for it:
 // the same bytes, in the same memory, where nothing has to be changed, and nothing
 // once Stopped. An error that the pod tells in-band is a *PodError; out is then the

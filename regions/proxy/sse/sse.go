@@ -105,6 +105,15 @@ func (s *Splitter) step(b byte) int {
 	return 0
 }
 
+// Drain removes and returns the beginning of an event for which Next has returned
+// ErrTooLong. Next then continues with the remainder of that event.
+func (s *Splitter) Drain() []byte {
+	n := max(0, s.seen-1) // one byte stays, so that the remainder is never empty
+	head := s.kept[:n:n]
+	s.kept, s.seen = s.kept[n:], s.seen-n
+	return head
+}
+
 // Rest is what was fed and is not part of a whole event: at the end of a stream
 // that was cut, half an event.
 func (s *Splitter) Rest() []byte { return s.kept }
