@@ -2,12 +2,22 @@ package regions
 
 import "strings"
 
-// ModelName is a model as Triton spells it; case matters.
+// ModelName is a model as its engine spells it; case matters.
 type ModelName string
 
 // Apex is the pseudo-model that stands for the zone's apex: any region that is
 // fit for the fleet's mix of models.
 const Apex ModelName = ""
+
+// AnyModel, as the only model of a [Pod], stands for the models that the pod lists.
+const AnyModel ModelName = "*"
+
+// Valid reports whether m consists of 1 to 255 ASCII letters, digits and characters of "._-:/@+".
+func (m ModelName) Valid() bool {
+	return m != "" && len(m) <= 255 && !strings.ContainsFunc(string(m), func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("._-:/@+", r)
+	})
+}
 
 // Label is the DNS label under which the model is served unless the
 // configuration gives another: lower case, everything outside of [a-z0-9-] as a

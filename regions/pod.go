@@ -5,29 +5,44 @@ import (
 	"time"
 )
 
-// PodID names one Triton server, unique within its region.
+// PodID names one inference server, unique within its region.
 type PodID string
 
-// Pod is one Triton server as discovery reports it.
+// Pod is one inference server as discovery reports it. HTTP or OpenAI must be set.
 type Pod struct {
 	ID      PodID
-	HTTP    netip.AddrPort // KServe v2 over HTTP/1.1; always set
+	HTTP    netip.AddrPort // KServe v2 over HTTP/1.1; zero if not served
 	GRPC    netip.AddrPort // KServe v2 over gRPC; zero if not served
-	OpenAI  netip.AddrPort // Triton's OpenAI frontend; zero if not served
+	OpenAI  netip.AddrPort // the OpenAI API; zero if not served
 	Metrics netip.AddrPort // zero if not served
 	// Models are those that discovery says the pod may serve. Whether it does
 	// is the probe's finding.
 	Models []PodModel
 	// Terminating pods take no new requests and finish what they have.
 	Terminating bool
+	// Host is the name to use in the Host header and for TLS. It may be empty.
+	Host string
+	// TLS requires TLS on all of the pod's ports.
+	TLS bool
 }
+
+// Addr returns the address that identifies the server: HTTP if it is set, otherwise OpenAI.
+func (p *Pod) Addr() netip.AddrPort {
+	if p.HTTP.IsValid() {
+		return p.HTTP
+	}
+	return p.OpenAI
+}
+
+// SameServer reports whether p and q serve the same protocol at the same [Pod.Addr].
+func (p *Pod) SameServer(q *Pod) bool { return p.HTTP == q.HTTP && p.Addr() == q.Addr() }
 
 // Frontend is one of the servers by which a pod takes requests.
 type Frontend uint8
 
 // The frontends of a Triton server.
 const (
-	HTTP   Frontend = iota // KServe v2 over HTTP/1.1; every pod has it
+	HTTP   Frontend = iota // KServe v2 over HTTP/1.1
 	GRPC                   // KServe v2 over gRPC
 	OpenAI                 // the OpenAI frontend
 )

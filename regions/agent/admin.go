@@ -8,6 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/signals"
 )
 
@@ -16,6 +17,7 @@ import (
 type adminPod struct {
 	ID       string `json:"id"`
 	Model    string `json:"model"`
+	Engine   string `json:"engine,omitempty"` // on the OpenAI port
 	State    string `json:"state"`
 	Why      string `json:"why,omitempty"` // it is ejected
 	InFlight int    `json:"in_flight"`
@@ -38,7 +40,7 @@ func (a *Agent) adminPods() []adminPod {
 	out := []adminPod{}
 	for _, p := range a.pool.Pods() {
 		row := adminPod{
-			ID: string(p.ID), Model: string(p.Model), State: p.State.String(), Why: p.Why,
+			ID: string(p.ID), Model: string(p.Model), State: p.State.String(), Why: p.Why, Engine: a.engine(p.ID),
 			InFlight: p.InFlight, Slots: p.Slots, Served: p.Served, Failed: p.Failed,
 		}
 		if r, known := a.signals.Reading(p.ID, p.Model); known {
@@ -71,6 +73,25 @@ func (p *adminPod) add(r *signals.Reading) {
 	}
 }
 
+// adminEngine is the result of a pod's inspection in the admin API.
+type adminEngine struct {
+	Pod        regions.PodID  `json:"pod"`
+	KServe     bool           `json:"kserve"`
+	Engine     string         `json:"engine,omitempty"`
+	HealthPath string         `json:"health_path,omitempty"`
+	Metrics    engine.Metrics `json:"metrics,omitzero"`
+	Models     []engine.Model `json:"models,omitempty"`
+}
+
+func (a *Agent) adminEngines() []adminEngine {
+	out := []adminEngine{}
+	for _, p := range a.catalog.Load().Pods {
+		s := a.inventory.Server(p.ID)
+		out = append(out, adminEngine{p.ID, s.KServe, s.Engine.Name, s.Engine.HealthPath, s.Engine.Metrics, s.Models})
+	}
+	return out
+}
+
 // adminModel is a model in the admin API.
 type adminModel struct {
 	Name       string  `json:"name"`
@@ -85,6 +106,7 @@ type adminModel struct {
 func (a *Agent) adminMux() *admin.Mux {
 	m := admin.NewMux(a.opts.Registry, a.check, a.log)
 	m.Handle("GET /api/v1/pods", func(*http.Request) (any, error) { return a.adminPods(), nil })
+	m.Handle("GET /api/v1/engines", func(*http.Request) (any, error) { return a.adminEngines(), nil })
 	m.Handle("GET /api/v1/models", func(*http.Request) (any, error) {
 		out := []adminModel{}
 		for _, s := range a.pool.Models(a.opts.Now(), a.proxy.Waiting()) {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,6 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
 	"github.com/rhumb-lb/rhumb/regions/livetls"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/probe"
@@ -39,8 +41,8 @@ type Agent struct {
 	pool    *pool.Pool
 	runner  *probe.Runner
 	signals *signals.Signals
-	gossip  *gossip.Node
-	spill   *spill.Spiller
+	gossip  *gossip.Node   // nil if standalone
+	spill   *spill.Spiller // nil if standalone
 	proxy   *proxy.Proxy
 	gateway *gateway.Gateway
 	guard   *guard.Guard
@@ -64,9 +66,16 @@ type Agent struct {
 
 	facts atomic.Pointer[scale.Facts] // what the demand is made from; nil before the first count
 
-	podsMu sync.Mutex
-	pods   *discovery.Union // guarded by podsMu
-	peers  map[string]word  // of the region's other agents, by name; guarded by podsMu
+	inventory     *inventory.Inventory
+	catalog       atomic.Pointer[catalog] // replaced under podsMu
+	newSources    chan []discovery.Source // from Reload; capacity 1
+	sourcesKey    string                  // used only by Reload
+	sourceMetrics *discovery.Metrics
+
+	podsMu  sync.Mutex
+	removed map[regions.ModelName]bool // models that reloads have removed; guarded by podsMu
+	pods    *discovery.Union           // guarded by podsMu
+	peers   map[string]word            // of the region's other agents, by name; guarded by podsMu
 }
 
 // New makes an agent and binds its addresses, so that they are known and an
@@ -78,6 +87,7 @@ func New(o Options) (*Agent, error) {
 	a := &Agent{
 		opts: o, log: o.Logger.With("component", "agent", "region", o.Region),
 		news: make(chan struct{}, 1), killed: make(chan struct{}), peers: map[string]word{},
+		newSources: make(chan []discovery.Source, 1), sourcesKey: o.SourcesKey, removed: map[regions.ModelName]bool{},
 	}
 	a.drain.Store(&drain{})
 	a.farewell.Store(&farewell{o.Linger, o.Grace})
@@ -97,14 +107,18 @@ func (a *Agent) assemble() error {
 	o := &a.opts
 	parts := o.Logger.With("region", o.Region) // for those that say what component they are
 	a.assemblePods(parts)
-	g := o.Gossip
-	g.OnRecord, g.Logger, g.Registry, g.Now = a.heard, o.Logger, o.Registry, o.Now
-	node, err := gossip.New(g)
-	if err != nil {
-		return err
+	if !o.Standalone {
+		g := o.Gossip
+		g.OnRecord, g.Logger, g.Registry, g.Now = a.heard, o.Logger, o.Registry, o.Now
+		node, err := gossip.New(g)
+		if err != nil {
+			return err
+		}
+		a.gossip, a.asked = node, node.Serve(fleet.RoleDirector)
 	}
-	a.gossip, a.asked = node, node.Serve(fleet.RoleDirector)
 	a.assembleDoor(parts)
+	a.catalog.Store(&catalog{})
+	a.applyLocked(slices.Clone(o.Models))
 	o.Registry.MustRegister(&demand{facts: a.facts.Load, now: o.Now})
 	a.admin = a.adminMux()
 	a.admin.Set(o.Admin)
@@ -117,46 +131,43 @@ func (a *Agent) assemblePods(parts *slog.Logger) {
 	pools := pool.DefaultOptions()
 	pools.Registry, pools.Seed = o.Registry, rand.Uint64()
 	pools.OnFree, pools.OnDone = func(m regions.ModelName) { a.proxy.Free(m) }, a.ended
-	pools.Selector = func(model regions.ModelName) balance.Selector {
-		chosen, err := balance.ByName(o.balance(model), rand.New(rand.NewPCG(rand.Uint64(), 0)))
-		if err != nil { // not after Options.complete
-			return balance.LeastConnections{}
-		}
-		return chosen
-	}
-	for _, m := range o.Models {
-		pools.Models = append(pools.Models, m.Name)
-	}
+	pools.Selector = func(regions.ModelName) balance.Selector { return newSelector(o.Balance) }
 	a.pool = pool.New(pools)
-	found := discovery.NewMetrics(o.Registry)
-	a.pods = discovery.NewUnion(len(o.Sources), parts, found)
-	for _, s := range o.Sources {
-		if r, ok := s.(reporter); ok {
-			r.Report(parts, found)
-		}
-	}
+	a.sourceMetrics = discovery.NewMetrics(o.Registry)
+	a.pods = discovery.NewUnion(len(o.Sources), parts, a.sourceMetrics)
+	a.instrument(o.Sources)
 	a.assembleAskers()
+}
+
+func newSelector(name string) balance.Selector {
+	chosen, err := balance.ByName(name, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+	if err != nil { // not after Options.complete
+		return balance.LeastConnections{}
+	}
+	return chosen
 }
 
 // assembleDoor makes what takes and forwards requests.
 func (a *Agent) assembleDoor(parts *slog.Logger) {
 	o := &a.opts
-	a.spill = spill.New(spill.Options{Region: o.Region, Agent: regions.AgentID(o.Gossip.Name), Snapshot: a.gossip.Snapshot, Trips: a.gossip.Trips})
 	to := proxy.DefaultOptions(o.Region, a.pool)
-	to.Spill, to.Vouch, to.SpillTLS, to.Observe, to.Load = spillover{a.spill}, a.vouch, a.spillTLS(), a.runner.Observe, a.loaded
+	if !o.Standalone {
+		a.spill = spill.New(spill.Options{Region: o.Region, Agent: regions.AgentID(o.Gossip.Name), Snapshot: a.gossip.Snapshot, Trips: a.gossip.Trips})
+		to.Spill, to.Vouch, to.SpillTLS = spillover{a.spill}, a.vouch, a.spillTLS()
+	}
+	to.Observe, to.Load, to.ReportsLoad = a.runner.Observe, a.loaded, a.signals.WantsReport
+	to.DialPod, to.Prepare, to.Engine = a.inventory.Dial, a.inventory.Prepare, a.engine
 	to.Dial, to.Limits, to.Admit, to.Now = o.Dial, o.Limits, o.Admit, o.Now
 	to.Logger, to.Registry = parts, o.Registry
-	to.Routes = map[regions.ModelName]proxy.Route{}
-	for _, m := range o.Models {
-		to.Routes[m.Name] = m.Route
-	}
 	a.proxy = proxy.New(to)
-	door := gateway.DefaultOptions(a.proxy)
-	door.Ready, door.Models, door.Affinity, door.Generates = a.ready, a.models, o.affinity, o.generates
+	door := gateway.DefaultOptions(adapterRouter{a.proxy, a.catalog.Load})
+	door.Ready, door.Models, door.Affinity, door.Generates = a.ready, a.models, a.affinity, a.generates
 	door.Region = o.Region
 	door.Policy, door.Version, door.Now = o.policy(), o.Version, o.Now
 	door.Logger, door.Registry = parts, o.Registry
-	door.Guest, door.Status = a.guest(voucher.NewChecker(o.Region, o.Gossip.Roots)), a.respond()
+	if !o.Standalone {
+		door.Guest, door.Status = a.guest(voucher.NewChecker(o.Region, o.Gossip.Roots)), a.respond()
+	}
 	a.clients = clients.New(o.Now())
 	door.Arrived = a.arrived
 	a.gateway = gateway.New(door)
@@ -194,7 +205,9 @@ func (a *Agent) closeListeners() {
 	if a.private != nil {
 		_ = a.private.Close()
 	}
-	a.gossip.Kill()
+	if a.gossip != nil {
+		a.gossip.Kill()
+	}
 }
 
 // Addrs are the gateway's addresses.
@@ -213,7 +226,9 @@ func (a *Agent) Addrs() []netip.AddrPort {
 func (a *Agent) Kill() {
 	a.kill.Do(func() {
 		close(a.killed)
-		a.gossip.Kill()
+		if a.gossip != nil {
+			a.gossip.Kill()
+		}
 		_ = a.server.Close()
 		a.closeListeners()
 	})
@@ -225,6 +240,7 @@ func (a *Agent) podChanged(pod regions.PodID, model regions.ModelName, _, to reg
 	a.pool.SetState(a.opts.Now(), pod, model, to)
 	a.proxy.PodOut(pod, model, to == regions.PodGone)
 	a.signals.Changed(pod, model, to)
+	a.inventory.Refresh(pod)
 	if to == regions.PodDraining {
 		a.proxy.CloseIdle()
 	}
@@ -242,14 +258,6 @@ func (a *Agent) ready() bool {
 		}
 	}
 	return false
-}
-
-func (a *Agent) models() []regions.ModelName {
-	var out []regions.ModelName
-	for _, m := range a.pool.Models(a.opts.Now(), nil) {
-		out = append(out, m.Name)
-	}
-	return out
 }
 
 // heard takes what the fleet says besides statuses.

@@ -15,7 +15,7 @@ import (
 
 // vouch is the region's word for a request that goes to another.
 func (a *Agent) vouch(to regions.ID, req regions.Request) string {
-	return voucher.Issue(a.gossip.Identity(), to, req, a.opts.Now())
+	return voucher.Issue(a.gossip.Identity(), to, withClientName(req), a.opts.Now())
 }
 
 // spillTLS shows other regions' gateways the region's certificate, if they ask.
@@ -36,7 +36,7 @@ func (a *Agent) spillTLS() *tls.Config {
 // clients all the same; browsers don't ask their users if none of theirs would do.
 func (o *Options) serverTLS() *tls.Config {
 	c := o.TLS.Clone()
-	if c != nil {
+	if c != nil && !o.Standalone {
 		c.ClientAuth, c.ClientCAs = tls.RequestClientCert, o.Gossip.Roots.ClientCAs()
 	}
 	return c

@@ -28,16 +28,20 @@ func (a *Agent) Run(ctx context.Context) error {
 	parts, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	g, parts := errgroup.WithContext(parts)
-	g.Go(func() error { return a.gossip.Run(parts) })
+	about := []any{"gateway", a.Addrs()}
+	if !a.opts.Standalone {
+		about = append(about, "endpoint", a.opts.Endpoints[0].URL())
+		g.Go(func() error { return a.gossip.Run(parts) })
+		g.Go(func() error { return a.share(parts) })
+		g.Go(func() error { return a.tell(parts) })
+	}
 	g.Go(func() error { return a.runner.Run(parts) })
 	g.Go(func() error { return a.signals.Run(parts) })
 	g.Go(func() error { return a.publish(parts) })
-	g.Go(func() error { return a.share(parts) })
 	g.Go(func() error { return a.guard.Run(parts) })
-	g.Go(func() error { return a.tell(parts) })
-	for i := range a.opts.Sources {
-		g.Go(func() error { return a.opts.Sources[i].Run(parts, func(pods []regions.Pod) { a.found(i, pods) }) })
-	}
+	g.Go(func() error { return a.inventory.Run(parts) })
+	g.Go(func() error { return a.followInventory(parts) })
+	g.Go(func() error { return a.discover(parts) })
 	for _, l := range a.listeners {
 		g.Go(func() error {
 			return a.serve(l)
@@ -58,7 +62,7 @@ func (a *Agent) Run(ctx context.Context) error {
 			return a.server.Close()
 		}
 	})
-	a.log.Info("agent runs", "gateway", a.Addrs(), "endpoint", a.opts.Endpoints[0].URL())
+	a.log.Info("agent runs", about...)
 	err := g.Wait()
 	if a.isKilled() {
 		return nil
@@ -120,19 +124,6 @@ func (a *Agent) leave(ctx context.Context) error {
 	return nil
 }
 
-// found takes the set of pods of one source.
-func (a *Agent) found(source int, pods []regions.Pod) {
-	a.podsMu.Lock()
-	defer a.podsMu.Unlock()
-	a.pods.Set(source, pods)
-	all := a.pods.Pods()
-	a.pool.SetPods(a.opts.Now(), all)
-	a.retellLocked()
-	a.signals.SetPods(all)
-	a.proxy.Keep(all)
-	a.runner.SetPods(all) // last: it tells the others what it finds
-}
-
 // publish renews what the agent says of its region, twice a second and at
 // once when pods or drain change; gossip sends it.
 func (a *Agent) publish(ctx context.Context) error {
@@ -142,15 +133,17 @@ func (a *Agent) publish(ctx context.Context) error {
 	for {
 		now := a.opts.Now()
 		heard.tell(now, a.pool.Pods())
-		a.obey(now)
-		status := a.status(now)
-		a.facts.Store(a.count(now, status.Models))
-		if err := a.gossip.PublishStatus(status); err != nil {
-			a.log.Error("status not published", "error", err)
+		models := a.pool.Models(now, a.proxy.Waiting())
+		a.facts.Store(a.count(now, models))
+		if !a.opts.Standalone {
+			a.obey(now)
+			if err := a.gossip.PublishStatus(a.status(models)); err != nil {
+				a.log.Error("status not published", "error", err)
+			}
+			a.spill.Divide(now)
+			a.spill.Replan(now)
+			a.forgetPeers(now)
 		}
-		a.spill.Divide(now)
-		a.spill.Replan(now)
-		a.forgetPeers(now)
 		select {
 		case <-ctx.Done():
 			return nil

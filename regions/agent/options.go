@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -37,10 +36,20 @@ type Options struct {
 	// Endpoints are where clients reach the region, the best first.
 	Endpoints []regions.Endpoint
 	// Models are those that the region is meant to serve. Pods may serve others
-	// too.
+	// too; see [regions.AnyModel].
 	Models []Model
 	// Sources find the pods. Two sources must not find the same pod.
 	Sources []discovery.Source
+	// SourcesKey identifies the configuration of Sources. [Agent.Reload] replaces the
+	// running sources if it has changed.
+	SourcesKey string
+	// Upstream holds the credential and TLS settings for pods.
+	Upstream Upstream
+	// ExtraPaths are further paths whose POST requests go to the pods' OpenAI port.
+	ExtraPaths []string
+	// Standalone runs the agent outside any fleet, without gossip or spillover.
+	// Gossip and Endpoints are not used.
+	Standalone bool
 	// Listen are the gateway's addresses, IP:port.
 	Listen []string
 	// Admin is the admin API.
@@ -106,6 +115,23 @@ type Model struct {
 	Affinity regions.Affinity
 	// Route is what is done when a pod is lost.
 	Route proxy.Route
+	// Base makes this a LoRA adapter of another model, whose slots and settings it
+	// shares. It is needed only if the engine does not mark its adapters.
+	Base regions.ModelName
+}
+
+// Upstream holds the credential and TLS settings for requests and probes to pods.
+// They are never used for other regions.
+type Upstream struct {
+	// Credential is the pods' API key. It may be empty.
+	Credential string
+	// Header is the header that carries Credential. If it is empty or
+	// "Authorization", the credential is sent as a bearer token.
+	Header string
+	// TLS, if not nil, is used to connect to pods.
+	TLS *tls.Config
+	// TLSPorts limits TLS to some of "http", "grpc", "openai" and "metrics".
+	TLSPorts []string
 }
 
 // DefaultOptions are the defaults of all that has one. Linger is the default TTL
@@ -122,21 +148,6 @@ func DefaultOptions() Options {
 		Linger:      25 * time.Second,
 		Grace:       10 * time.Minute,
 	}
-}
-
-// affinity is what the requests for a model have in common that meet on one pod.
-func (o *Options) affinity(name regions.ModelName) regions.Affinity {
-	for _, m := range o.Models {
-		if m.Name == name {
-			return m.Affinity
-		}
-	}
-	return regions.Affinity{}
-}
-
-// generates reports that a model writes text, which is what its profile is of.
-func (o *Options) generates(name regions.ModelName) bool {
-	return slices.ContainsFunc(o.Models, func(m Model) bool { return m.Name == name && m.Route.Profile.Name != "" })
 }
 
 // balance is how a pod is chosen for a model.
@@ -166,7 +177,7 @@ func (o *Options) complete() error {
 	if len(o.Listen) == 0 {
 		errs = append(errs, errors.New("no address to listen on"))
 	}
-	if len(o.Endpoints) == 0 {
+	if len(o.Endpoints) == 0 && !o.Standalone {
 		errs = append(errs, errors.New("no endpoint: clients would not know where the region is"))
 	}
 	for _, e := range o.Endpoints {
@@ -178,6 +189,9 @@ func (o *Options) complete() error {
 		errs = append(errs, errors.New("no source of pods"))
 	}
 	errs = append(errs, o.Admin.Check())
+	for _, path := range o.ExtraPaths {
+		errs = append(errs, gateway.CheckExtraPath(path))
+	}
 	for _, name := range o.balances() {
 		if _, err := balance.ByName(name, nil); err != nil {
 			errs = append(errs, err)

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/probe"
+	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/signals"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
@@ -25,24 +27,30 @@ type Canary struct {
 // assembleAskers makes what asks the pods: probes, canaries and signals.
 func (a *Agent) assembleAskers() {
 	o := &a.opts
-	client := triton.DefaultOptions()
-	client.Dial = o.Dial
-	asker := triton.New(client)
-	client.Timeout = 0 // a canary waits for as long as the probes say
+	dial := o.Dial
+	if dial == nil {
+		dial = link.Dialer().DialContext
+	}
+	a.inventory = inventory.New(dial, inventory.Access(o.Upstream), a.log)
 
 	probes := probe.DefaultOptions()
 	probes.Policy.Canary = o.Canary.Every
-	probes.Canary = &canary{client: triton.New(client), text: o.Canary.Text, log: a.log}
+	probes.Canary = &canary{pods: a.inventory, text: o.Canary.Text, log: a.log}
 	probes.Logger, probes.Registry = a.log, o.Registry
 	probes.OnChange = a.podChanged
 	probes.OnSuspect = a.pool.SetSuspect
-	a.runner = probe.NewRunner(probes, prober{asker})
+	probes.Ports = prober(a.inventory.ProbePorts)
+	if o.Standalone {
+		probes.Timeout = probes.PortsTimeout // its pods may be far away
+	}
+	a.runner = probe.NewRunner(probes, prober(a.inventory.Probe))
 
 	heard := signals.DefaultOptions()
 	heard.Learn, heard.Slots = !o.FixedSlots, pool.DefaultOptions().DefaultSlots
 	heard.InFlight, heard.OnFacts = a.inFlight, a.learned
 	heard.Now, heard.Logger, heard.Registry = o.Now, a.log, o.Registry
-	a.signals = signals.New(heard, asker)
+	heard.ReportedSlots = func(pod regions.PodID) int { return a.inventory.Server(pod).Slots }
+	a.signals = signals.New(heard, a.inventory)
 }
 
 // inFlight is how many requests each pod has.
@@ -70,18 +78,20 @@ func (a *Agent) loaded(pod regions.PodID, model regions.ModelName, report string
 	a.signals.Heard(pod, model, report, a.opts.Now())
 }
 
-// prober probes pods by Triton's word on the model.
-type prober struct{ client *triton.Client }
+// engine returns the name of the server on a pod's OpenAI port, or "".
+func (a *Agent) engine(pod regions.PodID) string { return a.inventory.Server(pod).Engine.Name }
+
+// prober adapts a function to probe.Prober.
+type prober func(context.Context, regions.Pod, regions.ModelName) regions.Sight
 
 // Probe implements probe.Prober.
 func (p prober) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
-	sight, took, _ := p.client.ModelReady(ctx, pod.HTTP, model)
-	return regions.Observation{Pod: pod.ID, Model: model, Sight: sight, Took: took}
+	return regions.Observation{Sight: p(ctx, pod, model)}
 }
 
 // canary has pods generate a token.
 type canary struct {
-	client *triton.Client
+	pods   *inventory.Inventory
 	text   string
 	log    *slog.Logger
 	warned sync.Map // models of which it was said that no canary can be made
@@ -90,7 +100,7 @@ type canary struct {
 
 // Probe implements probe.Prober.
 func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
-	sight, took, err := c.client.Canary(ctx, pod.HTTP, model, c.text)
+	sight, err := c.pods.Canary(ctx, pod, model, c.text)
 	if sight == regions.SawReady {
 		c.good.Store(model, true)
 	}
@@ -107,7 +117,7 @@ func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.Model
 			c.log.Warn("a canary says nothing of a pod", "pod", pod.ID, "model", model, "error", err)
 		}
 	}
-	return regions.Observation{Pod: pod.ID, Model: model, Sight: sight, Took: took}
+	return regions.Observation{Pod: pod.ID, Model: model, Sight: sight}
 }
 
 // opinions logs which pods the pool takes out by the results of their requests, and when

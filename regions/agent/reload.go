@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
 )
 
 // farewell is how long a stopping agent goes on; see Options.
@@ -18,7 +19,7 @@ type farewell struct{ linger, grace time.Duration }
 
 // policy is who the gateway lets in.
 func (o *Options) policy() gateway.Policy {
-	return gateway.Policy{TrustedProxies: o.TrustedProxies, Keys: o.Keys}
+	return gateway.Policy{TrustedProxies: o.TrustedProxies, Keys: o.Keys, ExtraPaths: o.ExtraPaths}
 }
 
 // connections are the limits of connections, with who is exempt.
@@ -28,12 +29,14 @@ func (o *Options) connections() guard.Limits {
 	return l
 }
 
-// Reload changes over to new options while requests go on: trusted proxies, API
+// Reload changes over to new options while requests go on: models, upstream
+// settings, extra paths, trusted proxies, API
 // keys, limits (but for Dial and heads), certificates, gossip keys, the admin API's token, Linger and
 // Grace. Requests that are under way end by what they began with. If anything in
 // them is wrong, or other data differs, nothing changes and the error says what.
 //
-// What is code or keeps state is not compared, and stays as it was: Sources,
+// What is code or keeps state is not compared, and stays as it was: Sources
+// (unless SourcesKey has changed),
 // SpillTLS, ListenStream, Dial, Now, Logger, Registry, Version, and what
 // [gossip.Options.Fixed] leaves out. Reload is not to be called twice at the same
 // time.
@@ -41,9 +44,13 @@ func (a *Agent) Reload(o Options) error {
 	if err := errors.Join(o.complete(), a.fixed(&o)); err != nil {
 		return fmt.Errorf("agent of region %s: %w", a.opts.Region, err)
 	}
-	if err := a.gossip.Reload(&o.Gossip); err != nil {
-		return fmt.Errorf("agent of region %s: %w", a.opts.Region, err)
+	if !o.Standalone {
+		if err := a.gossip.Reload(&o.Gossip); err != nil {
+			return fmt.Errorf("agent of region %s: %w", a.opts.Region, err)
+		}
 	}
+	a.inventory.SetAccess(inventory.Access(o.Upstream))
+	a.reloadModels(&o)
 	a.gateway.SetPolicy(o.policy())
 	a.guard.SetLimits(o.connections())
 	a.proxy.SetLimits(o.Limits)
@@ -53,15 +60,39 @@ func (a *Agent) Reload(o Options) error {
 	return nil
 }
 
+// reloadModels applies new models and sources.
+func (a *Agent) reloadModels(o *Options) {
+	a.podsMu.Lock()
+	defer a.podsMu.Unlock()
+	for _, m := range a.catalog.Load().configured {
+		a.removed[m.Name] = true
+	}
+	for _, m := range o.Models {
+		delete(a.removed, m.Name)
+	}
+	a.applyLocked(slices.Clone(o.Models))
+	if o.SourcesKey != a.sourcesKey {
+		select {
+		case <-a.newSources: // superseded before they ran
+		default:
+		}
+		a.sourcesKey = o.SourcesKey
+		a.newSources <- o.Sources
+	}
+}
+
 // fixed is the error of options that can't change while the agent runs.
 func (a *Agent) fixed(o *Options) error {
-	names := a.opts.Gossip.Fixed(&o.Gossip)
+	var names []string
+	if !o.Standalone && !a.opts.Standalone {
+		names = a.opts.Gossip.Fixed(&o.Gossip)
+	}
 	for name, differs := range map[string]bool{
 		"the region":                o.Region != a.opts.Region || o.Location != a.opts.Location,
 		"endpoints":                 !slices.EqualFunc(o.Endpoints, a.opts.Endpoints, sameEndpoint),
 		"gateway listeners":         !slices.Equal(o.Listen, a.opts.Listen),
 		"the admin listener":        o.Admin.Listen != a.opts.Admin.Listen,
-		"models":                    !slices.Equal(o.Models, a.opts.Models),
+		"standalone mode":           o.Standalone != a.opts.Standalone,
 		"how pods are chosen":       o.Balance != a.opts.Balance,
 		"limits of requests' heads": o.Head != a.opts.Head,
 		"the time to connect":       o.Limits.Dial != a.opts.Limits.Dial,

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,13 @@ import (
 // regions to scale: no pods here would serve it.
 func (a *Agent) count(now time.Time, models []regions.ModelStatus) *scale.Facts {
 	a.clients.Forget(now)
-	in, out, refused := a.proxy.SpilledIn(), a.spill.Out(), a.proxy.Refused()
+	in, refused := a.proxy.SpilledIn(), a.proxy.Refused()
+	out, adapters := map[regions.ModelName]regions.MilliSlots{}, a.catalog.Load().Adapters
+	if a.spill != nil {
+		for name, n := range a.spill.Out() {
+			out[cmp.Or(adapters[name].Base, name)] += n
+		}
+	}
 	f := &scale.Facts{At: now, Complete: a.foundAll()}
 	for _, m := range models {
 		f.Models = append(f.Models, scale.Model{

@@ -11,12 +11,13 @@ import (
 
 // status is what the agent says of its region now. Agent, epoch and version are
 // gossip's to add.
-func (a *Agent) status(now time.Time) regions.Status {
-	models := a.pool.Models(now, a.proxy.Waiting())
+func (a *Agent) status(models []regions.ModelStatus) regions.Status {
+	current := a.catalog.Load()
+	models = a.withAdapters(current, models)
 	for i := range models {
 		m := &models[i]
-		if j := slices.IndexFunc(a.opts.Models, func(c Model) bool { return c.Name == m.Name }); j >= 0 {
-			m.Host = a.opts.Models[j].Host
+		if j := slices.IndexFunc(current.configured, func(c Model) bool { return c.Name == m.Name }); j >= 0 {
+			m.Host = current.configured[j].Host
 		}
 	}
 	return regions.Status{

@@ -46,10 +46,10 @@ func Validate(pods []regions.Pod) error {
 		}
 		if err := validateAddresses(p); err != nil {
 			bad("%v", err)
-		} else if other, ok := at[p.HTTP]; ok {
-			bad("pod %q has the same HTTP address %s; list each server once, with all of its models", string(other), p.HTTP)
+		} else if other, ok := at[p.Addr()]; ok {
+			bad("pod %q has the same HTTP address %s; list each server once, with all of its models", string(other), p.Addr())
 		} else {
-			at[p.HTTP] = p.ID
+			at[p.Addr()] = p.ID
 		}
 		if err := validateModels(p.Models); err != nil {
 			bad("%v", err)
@@ -58,26 +58,26 @@ func Validate(pods []regions.Pod) error {
 	return errors.Join(errs...)
 }
 
-// validateAddresses reports the first address that can't be dialled. Only the
-// HTTP address is required.
+// validateAddresses reports the first address that can't be dialled. The HTTP
+// or the OpenAI address is required. The OpenAI port may also serve HTTP and metrics.
 func validateAddresses(p regions.Pod) error {
 	type address struct {
 		name     string
 		addr     netip.AddrPort
 		required bool
 	}
-	all := [...]address{{"HTTP", p.HTTP, true}, {"GRPC", p.GRPC, false}, {"OpenAI", p.OpenAI, false}, {"metrics", p.Metrics, false}}
+	all := [...]address{{"HTTP", p.HTTP, !p.OpenAI.IsValid()}, {"GRPC", p.GRPC, false}, {"OpenAI", p.OpenAI, false}, {"metrics", p.Metrics, false}}
 	for i, a := range all {
 		switch {
 		case a.addr == netip.AddrPort{} && !a.required:
 			continue
 		case !a.addr.IsValid():
-			return fmt.Errorf("it has no %s address; set it to the address and port of the KServe v2 server, like 10.0.0.7:8000", a.name)
+			return fmt.Errorf("it has no %s address; set it to the address and port of the inference server, like 10.0.0.7:8000", a.name)
 		case a.addr.Port() == 0 || a.addr.Addr().IsUnspecified():
 			return fmt.Errorf("its %s address %s can't be dialled; it needs a port and the pod's own address", a.name, a.addr)
 		}
 		for _, b := range all[:i] {
-			if a.addr == b.addr {
+			if a.addr == b.addr && (a.addr != p.OpenAI || a.addr == p.GRPC) {
 				// Triton's metrics server answers 200 to any path, a probe's included.
 				return fmt.Errorf("its %s and %s addresses are both %s; Triton serves HTTP at port 8000, gRPC at 8001, metrics at 8002 and OpenAI at 9000 unless told otherwise", b.name, a.name, a.addr)
 			}

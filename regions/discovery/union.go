@@ -12,11 +12,12 @@ import (
 // once, as the first source of the two has it: its slots are there once. So does a name
 // that two sources give. It is for one goroutine at a time.
 type Union struct {
-	log     *slog.Logger
-	metrics *Metrics
-	sets    [][]regions.Pod // by source, nil before its first set
-	all     []regions.Pod
-	twins   map[twin]bool
+	log      *slog.Logger
+	metrics  *Metrics
+	sets     [][]regions.Pod // by source, nil before its first set
+	all      []regions.Pod
+	previous []regions.Pod // found before Reset
+	twins    map[twin]bool
 }
 
 // twin is a pod that is left out for another's sake.
@@ -37,25 +38,39 @@ func (u *Union) Set(source int, pods []regions.Pod) {
 	ids, at := map[regions.PodID]bool{}, map[netip.AddrPort]regions.PodID{}
 	twins := map[twin]bool{}
 	u.all = nil
+	if u.Complete() {
+		u.previous = nil
+	}
 	for _, set := range u.sets {
 		for _, p := range set {
-			kept, taken := at[p.HTTP]
+			kept, taken := at[p.Addr()]
 			if ids[p.ID] {
 				kept, taken = p.ID, true
 			}
 			if !taken {
-				ids[p.ID], at[p.HTTP] = true, p.ID
+				ids[p.ID], at[p.Addr()] = true, p.ID
 				u.all = append(u.all, p)
 				continue
 			}
-			t := twin{p.ID, kept, p.HTTP}
+			t := twin{p.ID, kept, p.Addr()}
 			if twins[t] = true; !u.twins[t] {
 				u.log.Warn("two sources find the same pod, or give two pods one name; the first one's counts", "left_out", t.left, "at", t.at, "for", t.kept)
 			}
 		}
 	}
+	for _, p := range u.previous {
+		if _, taken := at[p.Addr()]; !taken && !ids[p.ID] {
+			u.all = append(u.all, p)
+		}
+	}
 	u.twins = twins
 	u.metrics.twins.Set(float64(len(twins)))
+}
+
+// Reset starts over with a number of new sources. The current pods are kept until
+// each of them has reported.
+func (u *Union) Reset(sources int) {
+	u.previous, u.sets = u.all, make([][]regions.Pod, sources)
 }
 
 // Pods are all that count. They must not be changed.

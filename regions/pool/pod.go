@@ -155,9 +155,9 @@ func (p *pod) list(spec regions.Pod, o *Options, find func(regions.ModelName) *m
 		}
 	}
 	for _, m := range spec.Models {
-		s := p.seat(m.Name)
+		s, of := p.seat(m.Name), find(m.Name)
 		if s == nil {
-			s = &seat{pod: p, model: find(m.Name), ending: spec.Terminating}
+			s = &seat{pod: p, model: of, ending: spec.Terminating}
 			p.seats = append(p.seats, s)
 			s.model.sit(s)
 		}

@@ -32,6 +32,7 @@ type Pool struct {
 	pods       map[regions.PodID]*pod
 	leaving    []*pod // not in the set any more, with requests that have not ended
 	models     map[regions.ModelName]*model
+	removed    map[regions.ModelName]*model // no longer known, but may have requests in flight
 	peers      []*peer
 	claims     uint64
 	leases     []Lease // not given out yet
@@ -56,6 +57,7 @@ func New(o Options) *Pool {
 		loaded:  make(chan struct{}, 1),
 		pods:    map[regions.PodID]*pod{},
 		models:  map[regions.ModelName]*model{},
+		removed: map[regions.ModelName]*model{},
 		rng:     rand.New(rand.NewPCG(o.Seed, 0)),
 	}
 	for _, name := range o.Models {
@@ -91,7 +93,7 @@ func (p *Pool) setPods(now time.Time, pods []regions.Pod) {
 			continue // discovery refuses twins; the first is as good as the second
 		}
 		known := old[spec.ID]
-		if known != nil && known.spec.HTTP == spec.HTTP {
+		if known != nil && known.spec.SameServer(&spec) {
 			delete(old, spec.ID)
 		} else {
 			known = p.returnLocked(spec)
@@ -120,7 +122,7 @@ func (p *Pool) setPods(now time.Time, pods []regions.Pod) {
 // its requests go on counting, or makes a new one.
 func (p *Pool) returnLocked(spec regions.Pod) *pod {
 	for i, left := range p.leaving {
-		if left.spec.ID == spec.ID && left.spec.HTTP == spec.HTTP {
+		if left.spec.ID == spec.ID && left.spec.SameServer(&spec) {
 			p.leaving = append(p.leaving[:i], p.leaving[i+1:]...)
 			return left
 		}
@@ -144,7 +146,10 @@ func (p *Pool) sweepLocked() {
 func (p *Pool) modelLocked(name regions.ModelName) *model {
 	m := p.models[name]
 	if m == nil {
-		m = &model{name: name, selector: p.options.Selector(name)}
+		if m = p.removed[name]; m == nil {
+			m = &model{name: name, selector: p.options.Selector(name)}
+		}
+		delete(p.removed, name)
 		p.models[name] = m
 	}
 	return m

@@ -24,6 +24,11 @@ type Options struct {
 	Policy Policy
 	// Timeout is how long a probe waits for an answer.
 	Timeout time.Duration
+	// Ports continues each probe that finds the model ready, to check ports that may
+	// respond more slowly. It may be nil.
+	Ports Prober
+	// PortsTimeout is how long Ports waits for a response.
+	PortsTimeout time.Duration
 	// Concurrency is how many probes run at a time.
 	Concurrency int
 	// Canary makes the canaries of [Policy.Canary]; nil makes none. It is asked like
@@ -55,12 +60,15 @@ type Options struct {
 // 256 pods that all hang are each probed without waiting for another, at the
 // price of 256 file descriptors at worst.
 //
+// Ports get 2 s, because most OpenAI servers run one event loop, which a large
+// prompt blocks while it is parsed.
+//
 // A canary waits 10 s for one token: it reads a prompt of a few words, and whoever
 // waits longer on a pod that serves nobody meanwhile has waited for nothing. 32 at
 // a time are 3 a second if all of them hang, and hundreds if none does.
 func DefaultOptions() Options {
 	return Options{
 		Policy: DefaultPolicy(), Timeout: 400 * time.Millisecond, Concurrency: 256,
-		CanaryTimeout: 10 * time.Second, CanaryConcurrency: 32,
+		PortsTimeout: 2 * time.Second, CanaryTimeout: 10 * time.Second, CanaryConcurrency: 32,
 	}
 }

@@ -62,6 +62,9 @@ func NewRunner(o Options, prober Prober) *Runner {
 	if o.Timeout <= 0 {
 		o.Timeout = DefaultOptions().Timeout
 	}
+	if o.PortsTimeout <= 0 {
+		o.PortsTimeout = DefaultOptions().PortsTimeout
+	}
 	if o.CanaryConcurrency <= 0 {
 		o.CanaryConcurrency = DefaultOptions().CanaryConcurrency
 	}
@@ -194,15 +197,23 @@ func (r *Runner) watch(ctx context.Context, w *watch) {
 
 // probe asks once.
 func (r *Runner) probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
-	ctx, cancel := await(ctx, r.options.Timeout)
-	defer cancel()
 	began := time.Now()
-	obs := r.prober.Probe(ctx, pod, model)
-	if obs.Sight == 0 && errors.Is(context.Cause(ctx), errSilent) {
-		obs.Sight = regions.SawTimeout
+	obs := probeWithin(ctx, r.options.Timeout, r.prober, pod, model)
+	if obs.Sight == regions.SawReady && r.options.Ports != nil {
+		obs = probeWithin(ctx, r.options.PortsTimeout, r.options.Ports, pod, model)
 	}
 	obs.Pod, obs.Model, obs.Took = pod.ID, model, time.Since(began)
 	r.metrics.seconds.WithLabelValues(string(model)).Observe(obs.Took.Seconds())
+	return obs
+}
+
+func probeWithin(ctx context.Context, timeout time.Duration, p Prober, pod regions.Pod, model regions.ModelName) regions.Observation {
+	ctx, cancel := await(ctx, timeout)
+	defer cancel()
+	obs := p.Probe(ctx, pod, model)
+	if obs.Sight == 0 && errors.Is(context.Cause(ctx), errSilent) {
+		obs.Sight = regions.SawTimeout
+	}
 	return obs
 }
 
@@ -257,7 +268,7 @@ func (w *watch) now() (regions.Pod, State) {
 func (w *watch) keep(pod regions.Pod) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.pod.HTTP != pod.HTTP {
+	if !w.pod.SameServer(&pod) {
 		return false
 	}
 	w.pod = pod

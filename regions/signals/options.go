@@ -37,6 +37,9 @@ type Options struct {
 	Learn bool
 	// InFlight is how many requests each pod has; nil takes every pod for busy.
 	InFlight func() map[regions.PodID]int
+	// ReportedSlots returns the slots that a pod reports outside its metrics, or 0.
+	// It must not block or call the Signals. It may be nil.
+	ReportedSlots func(regions.PodID) int
 	// OnFacts is told what is known of a pod and model whenever that has changed
 	// or was said anew. Calls for one pod are in order and never overlap; after the
 	// SetPods that removes it there are none. It must be quick and must not call the

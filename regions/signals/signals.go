@@ -26,6 +26,9 @@ const (
 	// reportsApart is the least time between two tellings of load reports of one pod
 	// and model. A pod that answers a thousand requests a second sends as many.
 	reportsApart = 100 * time.Millisecond
+
+	// retryReports is how often a pod that has never sent a load report is asked for one.
+	retryReports = time.Minute
 )
 
 // Signals reads pods and keeps what they said. Each pod is read by a goroutine of
@@ -163,6 +166,33 @@ func (s *Signals) Heard(pod regions.PodID, model regions.ModelName, header strin
 	}
 }
 
+// WantsReport reports whether the next request to a pod should ask for a load
+// report, and if so assumes that it does. Triton serializes all of its metrics for
+// each report, and logs errors if they lack TensorRT-LLM's KV cache gauges.
+func (s *Signals) WantsReport(pod regions.PodID, model regions.ModelName) bool {
+	w := s.find(pod)
+	if w == nil {
+		return false
+	}
+	now := s.options.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	m := w.models[model]
+	if m == nil || !w.pod.HTTP.IsValid() {
+		return false
+	}
+	able := !m.heard.IsZero()
+	for _, metrics := range w.page.Models {
+		able = able || metrics.KV != nil
+	}
+	since := now.Sub(m.asked)
+	wanted := able && since >= reportsApart || w.at.IsZero() && since >= retryReports
+	if wanted {
+		m.asked = now
+	}
+	return wanted
+}
+
 // Observe takes in how a request on a pod ended: inFlight is how many requests of
 // the model were on the pod when it was claimed, this one included, and ahead how
 // many more wanted a slot, at the gateway or inside of the pod beyond its slots.
@@ -235,6 +265,7 @@ func (s *Signals) watch(ctx context.Context, w *watch) {
 		}
 		s.scrape(ctx, w)
 		s.mark(ctx, w)
+		s.updateSlots(w)
 		<-s.reading
 		if ctx.Err() != nil {
 			return

@@ -38,6 +38,7 @@ type model struct {
 	full     regions.Permille    // of the KV cache, by the newest load report
 	heard    time.Time           // of that report; zero if there was none
 	told     time.Time
+	asked    time.Time      // when a load report was last requested
 	queues   bool           // it has had requests in Triton's own queue
 	wait     regions.Micros // there, between the two newest pages; -1 if not known
 }
@@ -57,7 +58,7 @@ func newWatch(pod regions.Pod, assumed int) *watch {
 func (w *watch) keep(pod regions.Pod, assumed int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.pod.HTTP != pod.HTTP {
+	if !w.pod.SameServer(&pod) {
 		return false
 	}
 	if w.pod.Metrics != pod.Metrics {
@@ -162,11 +163,27 @@ func (s *Signals) took(w *watch, at netip.AddrPort, page triton.Metrics, err err
 	}
 }
 
+// updateSlots applies [Options.ReportedSlots].
+func (s *Signals) updateSlots(w *watch) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.over || s.options.ReportedSlots == nil {
+		return
+	}
+	n := min(s.options.ReportedSlots(w.pod.ID), mostReported)
+	for name, m := range w.models {
+		if n > 0 && m.reported != n {
+			m.reported = n
+			s.tellLocked(w, name, m, s.options.Now())
+		}
+	}
+}
+
 // mark asks which load of each model the pod has, where that is due.
 func (s *Signals) mark(ctx context.Context, w *watch) {
 	now := s.options.Now()
 	w.mu.Lock()
-	at, id := w.pod.HTTP, w.pod.ID
+	at, id := w.pod.Addr(), w.pod.ID
 	var due []regions.ModelName
 	for name, m := range w.models {
 		if m.taking && (m.marked.IsZero() || now.Sub(m.marked) >= s.options.Renew) {

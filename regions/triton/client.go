@@ -33,6 +33,8 @@ type Options struct {
 	// Header is sent with every request, such as the key of a Triton that runs
 	// with --http-restricted-api.
 	Header http.Header
+	// Prepare may change the Host and Header of each request. It may be nil.
+	Prepare func(*http.Request)
 	// MaxBody is the largest answer that is read, in bytes.
 	MaxBody int64
 }
@@ -92,6 +94,28 @@ func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (regions.Si
 		return sight, took, fmt.Errorf("ask pod %s whether it is ready: %w", at, err)
 	}
 	return sight, took, nil
+}
+
+// Fetch sends a GET request, or a POST request if body is not empty, and returns
+// the body of a 200 response. The sights are those of [Client.ModelReady].
+func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string) ([]byte, regions.Sight, error) {
+	method := http.MethodGet
+	if body != "" {
+		method = http.MethodPost
+	}
+	got, err := c.exchange(ctx, at, call{method: method, path: path, body: body})
+	sight := regions.SawNotReady
+	switch {
+	case err != nil:
+		sight = sightOf(err)
+	case got.status != http.StatusOK:
+		err = got.refusal()
+	case got.cut:
+		err = fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
+	default:
+		return got.body, regions.SawReady, nil
+	}
+	return nil, sight, fmt.Errorf("%s %s%s: %w", method, at, path, err)
 }
 
 // ready makes one GET and reads its answer as a sight.

@@ -8,9 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strings"
 	"syscall"
 	"time"
@@ -49,6 +51,9 @@ func (a answer) refusal() error {
 	if message == "" {
 		message = strings.ToValidUTF8(string(a.body), "?")
 	}
+	if a.status == http.StatusUnauthorized {
+		message = "" // some servers quote the key that they rejected
+	}
 	message = strings.TrimSpace(message[:min(len(message), messageLimit)])
 	return &StatusError{Status: a.status, Message: message}
 }
@@ -65,8 +70,8 @@ func (e *StatusError) Error() string {
 	if e.Message != "" {
 		text += fmt.Sprintf(": %q", e.Message)
 	}
-	if e.Status == http.StatusForbidden {
-		text += " (if the server runs with --http-restricted-api, configure its header)"
+	if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
+		text += " (put the server's key in agent.upstream.credential_file; for Triton's --http-restricted-api, also set agent.upstream.header)"
 	}
 	return text
 }
@@ -143,12 +148,17 @@ func (c *Client) exchange(ctx context.Context, at netip.AddrPort, ask call) (ans
 // request is the request's bytes. The connection is closed after the answer.
 func (c *Client) request(at netip.AddrPort, ask call) []byte {
 	host := netip.AddrPortFrom(at.Addr().WithZone(""), at.Port()) // RFC 6874 section 1: a zone has no meaning elsewhere
+	r := &http.Request{Method: ask.method, URL: &url.URL{Host: at.String()}, Host: host.String(), Header: http.Header{}}
+	maps.Copy(r.Header, c.options.Header)
+	if c.options.Prepare != nil {
+		c.options.Prepare(r)
+	}
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "%s %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: rhumb\r\nConnection: close\r\n", ask.method, ask.path, host)
+	fmt.Fprintf(&b, "%s %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: rhumb\r\nConnection: close\r\n", ask.method, ask.path, r.Host)
 	if ask.method == http.MethodPost {
 		fmt.Fprintf(&b, "Content-Type: application/json\r\nContent-Length: %d\r\n", len(ask.body))
 	}
-	_ = c.options.Header.Write(&b) // a bytes.Buffer does not fail
+	_ = r.Header.Write(&b) // a bytes.Buffer does not fail
 	b.WriteString("\r\n")
 	b.WriteString(ask.body)
 	return b.Bytes()

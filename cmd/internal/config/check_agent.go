@@ -2,11 +2,13 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
@@ -33,6 +35,13 @@ func (c *checker) agent(a *Agent) {
 	between(c, "agent.linger", a.Linger, 0, time.Hour)
 	c.limits(a.Limits)
 	c.auth(&a.Auth)
+	c.upstream(&a.Upstream)
+	for i, path := range a.ExtraPaths {
+		if err := gateway.CheckExtraPath(path); err != nil {
+			c.fail(index("agent.extra_paths", i), err.Error(), "write the path of an inference route, like /v1/score")
+		}
+	}
+	c.distinct("agent.extra_paths", a.ExtraPaths)
 }
 
 func notInName(r rune) bool {
@@ -62,17 +71,23 @@ func (c *checker) endpoints(list []Endpoint) {
 	c.distinct("agent.endpoints", urls)
 }
 
-// maxModelName is longer than any name that fits a path segment which people
-// type, and short enough that eight models fit a status packet.
-const maxModelName = 128
-
-// modelName checks a name as it stands in URLs.
+// modelName checks a model's name.
 func (c *checker) modelName(path, name string) bool {
-	if name == "" || len(name) > maxModelName || strings.ContainsFunc(name, func(r rune) bool { return notInName(r) && r != ':' }) {
-		c.fail(path, fmt.Sprintf("%q is not a model's name", name), fmt.Sprintf("write at most %d of a-z, A-Z, 0-9, '.', '_', ':' and '-'", maxModelName))
+	if !regions.ModelName(name).Valid() {
+		c.fail(path, fmt.Sprintf("%q is not a model's name", name), "write at most 255 of a-z, A-Z, 0-9 and . _ - : / @ +")
 		return false
 	}
 	return true
+}
+
+// adapter checks a model that names a base model.
+func (c *checker) adapter(at string, m *Model, all []Model) {
+	if !slices.ContainsFunc(all, func(base Model) bool { return base.Name == m.Base && base.Base == "" }) {
+		c.fail(at+".base", fmt.Sprintf("there is no base model %q", m.Base), "name a model under agent.models that has no base itself")
+	}
+	if *m != (Model{Name: m.Name, Base: m.Base, Host: m.Host}) {
+		c.fail(at+".base", "makes this an adapter, which uses the settings of its base model", "keep only name, base and host")
+	}
 }
 
 // maxSlots is far above what any server batches; more is a slip of the finger.
@@ -80,13 +95,16 @@ const maxSlots = 65536
 
 func (c *checker) models(a *Agent) {
 	list := a.Models
-	c.some("agent.models", len(list), "list what the region serves: - {name: llama}")
 	names, labels := map[string]int{}, map[string]int{}
 	for i, m := range list {
 		at := index("agent.models", i)
 		between(c, at+".slots", m.Slots, 0, maxSlots)
-		c.balance(at, &m, a.Balance)
-		c.generation(at, &m)
+		if m.Base != "" {
+			c.adapter(at, &m, list)
+		} else {
+			c.balance(at, &m, a.Balance)
+			c.generation(at, &m)
+		}
 		if !c.modelName(at+".name", m.Name) {
 			continue
 		}

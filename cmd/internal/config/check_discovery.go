@@ -87,10 +87,14 @@ func (c *checker) staticSource(at string, d *Discovery, known map[string]bool, n
 			continue
 		}
 		names[p.Name] = path
-		if first, twice := names["at "+p.HTTP]; twice && p.HTTP != "" {
-			c.fail(path+".http", fmt.Sprintf("%s is already the address of %s", p.HTTP, first), "list each server once, with all of its models")
+		key, address := ".http", p.HTTP
+		if address == "" {
+			key, address = ".openai", p.OpenAI
 		}
-		names["at "+p.HTTP] = path
+		if first, twice := names["at "+address]; twice && address != "" {
+			c.fail(path+key, fmt.Sprintf("%s is already the address of %s", address, first), "list each server once, with all of its models")
+		}
+		names["at "+address] = path
 	}
 }
 
@@ -100,11 +104,11 @@ func (c *checker) pod(at string, p Pod, known map[string]bool) {
 	}
 	by := map[string]string{}
 	for _, x := range [...]struct{ key, address string }{{"http", p.HTTP}, {"grpc", p.GRPC}, {"openai", p.OpenAI}, {"metrics", p.Metrics}} {
-		if x.address == "" && x.key != "http" {
+		if x.address == "" && (x.key != "http" || p.OpenAI != "") {
 			continue
 		}
 		c.podAddress(strict.Join(at, x.key), x.address)
-		if other, twice := by[x.address]; twice {
+		if other, twice := by[x.address]; twice && (x.address != p.OpenAI || x.address == p.GRPC) {
 			c.fail(strict.Join(at, x.key), fmt.Sprintf("%s is the address for %s too", x.address, other), "write the address of each; "+tritonPorts)
 		}
 		by[x.address] = x.key
@@ -198,7 +202,7 @@ func (c *checker) found(at string, d *Discovery, known map[string]bool) {
 		is   int // the port that it then is
 	}{{"http_port", d.HTTPPort, d.httpPort()}, {"grpc_port", d.GRPCPort, d.GRPCPort}, {"openai_port", d.OpenAIPort, d.OpenAIPort}, {"metrics_port", d.MetricsPort, d.MetricsPort}} {
 		between(c, strict.Join(at, p.key), p.port, 0, maxPort)
-		if other, twice := ports[p.is]; twice {
+		if other, twice := ports[p.is]; twice && (p.is != d.OpenAIPort || p.is == d.GRPCPort) {
 			c.fail(strict.Join(at, p.key), fmt.Sprintf("%d is the %s too", p.is, other), "write the port of each; "+tritonPorts)
 		}
 		if p.is != 0 {

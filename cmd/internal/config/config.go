@@ -215,8 +215,8 @@ type Agent struct {
 	Region    string      `mapstructure:"region"`
 	Location  Location    `mapstructure:"location"`
 	Endpoints []Endpoint  `mapstructure:"endpoints"`
-	Models    []Model     `mapstructure:"models"`
-	Discovery []Discovery `mapstructure:"discovery"`
+	Models    []Model     `mapstructure:"models" reload:"live"` // empty: those that the pods list
+	Discovery []Discovery `mapstructure:"discovery" reload:"live"`
 	Listen    []string    `mapstructure:"listen"` // the gateway
 	TLS       TLS         `mapstructure:"tls" reload:"live"`
 	// Balance is how a pod is chosen among those of a model: least-connections,
@@ -228,9 +228,12 @@ type Agent struct {
 	Probe      Probe `mapstructure:"probe"`
 	// Linger is how long a stopping agent still takes new requests: until clients
 	// have heard that they go elsewhere.
-	Linger time.Duration `mapstructure:"linger" default:"25s" reload:"live"`
-	Limits Limits        `mapstructure:"limits"`
-	Auth   Auth          `mapstructure:"auth" reload:"live"`
+	Linger   time.Duration `mapstructure:"linger" default:"25s" reload:"live"`
+	Limits   Limits        `mapstructure:"limits"`
+	Auth     Auth          `mapstructure:"auth" reload:"live"`
+	Upstream Upstream      `mapstructure:"upstream" reload:"live"`
+	// ExtraPaths are further paths whose POST requests go to the pods' OpenAI port.
+	ExtraPaths []string `mapstructure:"extra_paths" reload:"live"`
 }
 
 // Probe says how pods are probed beyond whether they are ready.
@@ -258,7 +261,9 @@ type Endpoint struct {
 
 // Model is a model that the region serves.
 type Model struct {
-	Name string `mapstructure:"name"` // as Triton spells it
+	Name string `mapstructure:"name"` // as the engine spells it
+	// Base makes this a LoRA adapter of another model, if the engine does not mark it as one.
+	Base string `mapstructure:"base"`
 	// Host is the model's DNS label; empty derives it from the name.
 	Host string `mapstructure:"host"`
 	// Slots is how many sequences a pod runs at once; 0 asks the pod.
@@ -320,7 +325,7 @@ type PortNames struct {
 	Metrics string `mapstructure:"metrics"`
 }
 
-// Pod is one Triton server. Addresses are IP:port; an empty one means that
+// Pod is one inference server, with HTTP, OpenAI or both. Addresses are IP:port; an empty one means that
 // the pod does not offer that service.
 type Pod struct {
 	Name    string   `mapstructure:"name"`

@@ -61,9 +61,14 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		if m.QueueWait > 0 {
 			waits[regions.ModelName(m.Name)] = m.QueueWait
 		}
-		o.Models = append(o.Models, agent.Model{Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route})
+		o.Models = append(o.Models, agent.Model{Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route, Base: regions.ModelName(m.Base)})
 	}
 	if o.Sources, err = a.sources(); err != nil {
+		return o, err
+	}
+	models, _ := a.slots()
+	o.SourcesKey, o.ExtraPaths = fmt.Sprintf("%#v %#v", a.Discovery, models(nil, 0)), a.ExtraPaths
+	if o.Upstream, err = a.Upstream.options(); err != nil {
 		return o, err
 	}
 	if o.Admin, err = c.adminOptions(); err != nil {
@@ -189,6 +194,9 @@ func (a *Agent) slots() (of func(only []string, own int) []regions.PodModel, nam
 		slots[m.Name], names = m.Slots, append(names, m.Name)
 	}
 	return func(only []string, own int) []regions.PodModel {
+		if len(names) == 0 {
+			return []regions.PodModel{{Name: regions.AnyModel, Slots: own}}
+		}
 		if len(only) == 0 {
 			only = names
 		}

@@ -40,7 +40,7 @@ func (o *Options) read(all []*discoveryv1.EndpointSlice) (pods []regions.Pod, le
 		if !o.wants(slice.AddressType) {
 			continue
 		}
-		if o.port(o.Ports.HTTP, slice) == 0 {
+		if o.port(o.Ports.HTTP, slice) == 0 && o.port(o.Ports.OpenAI, slice) == 0 {
 			if len(slice.Endpoints) > 0 {
 				leave("the service has no port named %s for HTTP, only %s", o.Ports.HTTP.Name, names(slice.Ports))
 			}
@@ -133,7 +133,7 @@ func (o *Options) endpoint(slice *discoveryv1.EndpointSlice, e *discoveryv1.Endp
 		return netip.AddrPort{}
 	}
 	p := regions.Pod{HTTP: at(o.Ports.HTTP), GRPC: at(o.Ports.GRPC), OpenAI: at(o.Ports.OpenAI), Metrics: at(o.Ports.Metrics), Models: o.Models}
-	p.ID = regions.PodID(p.HTTP.String())
+	p.ID = regions.PodID(p.Addr().String())
 	key = string(p.ID)
 	if t := e.TargetRef; t != nil && t.Kind == "Pod" && t.Name != "" {
 		p.ID = regions.PodID(cmp.Or(t.Namespace, slice.Namespace) + "/" + t.Name)
@@ -183,8 +183,8 @@ func unique(seen map[string]sight) []regions.Pod {
 	ids, at := map[regions.PodID]bool{}, map[netip.AddrPort]bool{}
 	out := make([]regions.Pod, 0, len(keys))
 	for _, key := range keys {
-		if p := seen[key].pod; !ids[p.ID] && !at[p.HTTP] {
-			ids[p.ID], at[p.HTTP] = true, true
+		if p := seen[key].pod; !ids[p.ID] && !at[p.Addr()] {
+			ids[p.ID], at[p.Addr()] = true, true
 			out = append(out, p)
 		}
 	}

@@ -12,6 +12,22 @@ type Engine struct {
 	// IgnoresDisconnect reports that the OpenAI port keeps generating after its
 	// client has disconnected.
 	IgnoresDisconnect bool
+	// Owner is the owned_by value by which the engine is recognized in its model list.
+	Owner string
+	// HealthPath responds with 200 while the engine can serve. If it is empty,
+	// only the model list is probed.
+	HealthPath string
+	// InfoPath responds with an [Info]. It may be empty.
+	InfoPath string
+	Metrics  Metrics
+}
+
+// Metrics locates an engine's load gauges. A name is empty if there is no such gauge.
+type Metrics struct {
+	Path    string `json:"path"`
+	Running string `json:"running,omitempty"`
+	Waiting string `json:"waiting,omitempty"`
+	KVCache string `json:"kv_cache,omitempty"`
 }
 
 // Engine names.
@@ -26,13 +42,32 @@ const (
 )
 
 var engines = []Engine{
-	{Name: Triton, IgnoresDisconnect: true},
-	{Name: VLLM, ContinuesChat: true},
-	{Name: SGLang, ContinuesChat: true},
-	{Name: TRTLLM},
-	{Name: NIM},
-	{Name: LlamaCPP, ContinuesChat: true},
-	{Name: Generic},
+	{
+		Name: Triton, Owner: "Triton Inference Server", HealthPath: "/health/ready", IgnoresDisconnect: true,
+		Metrics: Metrics{Path: "/metrics", Waiting: "nv_inference_pending_request_count"},
+	},
+	{
+		Name: VLLM, Owner: "vllm", HealthPath: "/health", ContinuesChat: true,
+		Metrics: Metrics{"/metrics", "vllm:num_requests_running", "vllm:num_requests_waiting", "vllm:kv_cache_usage_perc"},
+	},
+	{
+		// SGLang's /health generates a token by default, which is too slow for a probe.
+		Name: SGLang, Owner: "sglang", InfoPath: "/get_model_info", ContinuesChat: true,
+		Metrics: Metrics{"/metrics", "sglang:num_running_reqs", "sglang:num_queue_reqs", "sglang:token_usage"},
+	},
+	{
+		Name: TRTLLM, Owner: "tensorrt_llm", HealthPath: "/health",
+		Metrics: Metrics{"/prometheus/metrics", "trtllm_num_requests_running", "trtllm_num_requests_waiting", "trtllm_kv_cache_utilization"},
+	},
+	{
+		Name: NIM, HealthPath: "/v1/health/ready",
+		Metrics: Metrics{"/v1/metrics", "num_requests_running", "num_requests_waiting", "gpu_cache_usage_perc"},
+	},
+	{
+		Name: LlamaCPP, Owner: "llamacpp", HealthPath: "/health", InfoPath: "/props", ContinuesChat: true,
+		Metrics: Metrics{Path: "/metrics", Running: "llamacpp:requests_processing", Waiting: "llamacpp:requests_deferred"},
+	},
+	{Name: Generic, HealthPath: "/health"},
 }
 
 // Named returns the engine with the given name, or the zero Engine.

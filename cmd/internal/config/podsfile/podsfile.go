@@ -56,10 +56,14 @@ func (r Rules) Decode(path string, text []byte) ([]regions.Pod, error) {
 		if first, twice := names[e.Name]; twice {
 			c.fail("name", fmt.Sprintf("%q is already the name of pods[%d]", e.Name, first), "name each pod differently")
 		}
-		if first, twice := addresses[p.HTTP]; twice && p.HTTP.IsValid() {
-			c.fail("http", fmt.Sprintf("%s is already the address of pods[%d]", p.HTTP, first), "list each server once, with all of its models")
+		if first, twice := addresses[p.Addr()]; twice && p.Addr().IsValid() {
+			key := "http"
+			if e.HTTP == "" {
+				key = "openai"
+			}
+			c.fail(key, fmt.Sprintf("%s is already the address of pods[%d]", p.Addr(), first), "list each server once, with all of its models")
 		}
-		names[e.Name], addresses[p.HTTP] = i, i
+		names[e.Name], addresses[p.Addr()] = i, i
 		out = append(out, p)
 	}
 	if err := doc.Err(); err != nil {
@@ -90,14 +94,14 @@ func (c *checked) pod(e entry, r Rules) regions.Pod {
 		key, text string
 		into      *netip.AddrPort
 	}{{"http", e.HTTP, &p.HTTP}, {"grpc", e.GRPC, &p.GRPC}, {"openai", e.OpenAI, &p.OpenAI}, {"metrics", e.Metrics, &p.Metrics}} {
-		if x.text == "" && x.key != "http" {
+		if x.text == "" && (x.key != "http" || e.OpenAI != "") {
 			continue
 		}
 		at, err := netip.ParseAddrPort(x.text)
 		switch other, twice := by[at]; {
 		case err != nil || at.Port() == 0 || at.Addr().IsUnspecified():
 			c.fail(x.key, fmt.Sprintf("%q is not the IP and port of a pod", x.text), "write it like 10.0.0.1:8000 or [fd00::1]:8000; names are for discovery of type dns")
-		case twice:
+		case twice && (x.text != e.OpenAI || x.text == e.GRPC):
 			c.fail(x.key, fmt.Sprintf("%s is the address for %s too", at, other), "write the address of each; Triton's ports are 8000, 8001 for gRPC, 8002 for metrics and 9000 for OpenAI")
 		default:
 			*x.into, by[at] = at, x.key

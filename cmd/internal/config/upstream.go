@@ -1,0 +1,129 @@
+package config
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/rhumb-lb/rhumb/regions/agent"
+)
+
+// Upstream holds the credential and TLS settings for pods.
+type Upstream struct {
+	// CredentialFile holds the pods' API key as its only line.
+	CredentialFile string `mapstructure:"credential_file"`
+	// Header carries the key. Empty sends it as a bearer token in Authorization.
+	Header string      `mapstructure:"header"`
+	TLS    UpstreamTLS `mapstructure:"tls"`
+}
+
+// UpstreamTLS configures TLS to pods.
+type UpstreamTLS struct {
+	Enabled    bool   `mapstructure:"enabled" default:"false"`
+	CAFile     string `mapstructure:"ca_file"`     // empty: the system's roots
+	ServerName string `mapstructure:"server_name"` // empty: the pod's IP address
+	// CertFile and KeyFile are an optional client certificate.
+	CertFile string `mapstructure:"cert_file"`
+	KeyFile  string `mapstructure:"key_file"`
+	// Ports limits TLS to some of http, grpc, openai and metrics.
+	Ports []string `mapstructure:"ports"`
+}
+
+var (
+	headerName = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
+	// protocolHeaders cannot carry a credential.
+	protocolHeaders = []string{"host", "connection", "content-length", "content-type", "transfer-encoding", "te", "upgrade"}
+)
+
+func (c *checker) upstream(u *Upstream) {
+	const at = "agent.upstream"
+	c.file(at+".credential_file", &u.CredentialFile, optional)
+	switch {
+	case u.Header == "":
+	case !headerName.MatchString(u.Header) || slices.Contains(protocolHeaders, strings.ToLower(u.Header)):
+		c.fail(at+".header", "is not the name of a header that can carry a key", "write only the name, like X-Api-Key")
+	case u.CredentialFile == "":
+		c.fail(at+".header", "has no effect without credential_file", "name the file that holds the header's value")
+	}
+	t := &u.TLS
+	if !t.Enabled && (t.CAFile+t.ServerName+t.CertFile+t.KeyFile != "" || len(t.Ports) > 0) {
+		c.fail(at+".tls", "has no effect without enabled: true", "add it, or remove the other settings")
+	}
+	if t.ServerName != "" && !isHost(t.ServerName) {
+		c.fail(at+".tls.server_name", fmt.Sprintf("%q is not a host name", t.ServerName), "write a name from the pods' certificate, without scheme or port")
+	}
+	c.file(at+".tls.ca_file", &t.CAFile, optional)
+	pair := TLS{t.CertFile, t.KeyFile}
+	c.tls(at+".tls", &pair)
+	t.CertFile, t.KeyFile = pair.CertFile, pair.KeyFile
+	for i, port := range t.Ports {
+		c.oneOf(index(at+".tls.ports", i), port, "http", "grpc", "openai", "metrics")
+	}
+}
+
+// upstreamFiles checks the contents of the files that u names.
+func (c *checker) upstreamFiles(u Upstream) {
+	if path := "agent.upstream.credential_file"; c.readable(path, u.CredentialFile) {
+		if _, err := ReadCredential(u.CredentialFile); err != nil {
+			c.fail(path, err.Error(), "write the pods' key as the file's only line")
+		}
+	}
+	if path := "agent.upstream.tls.ca_file"; c.readable(path, u.TLS.CAFile) {
+		if _, err := readCAs(u.TLS.CAFile); err != nil {
+			c.fail(path, err.Error(), "name the certificate of the CA that signed the pods' certificates")
+		}
+	}
+	c.pair("agent.upstream.tls", TLS{u.TLS.CertFile, u.TLS.KeyFile})
+}
+
+// ReadCredential reads a file whose only line is an upstream API key.
+func ReadCredential(file string) (string, error) {
+	line, err := readLine(file)
+	if strings.ContainsFunc(line, unicode.IsControl) {
+		return "", fmt.Errorf("%s contains a control character", file)
+	}
+	return line, err
+}
+
+func readCAs(file string) (*x509.CertPool, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s contains no PEM certificate", file)
+	}
+	return pool, nil
+}
+
+func (u Upstream) options() (o agent.Upstream, err error) {
+	o.Header, o.TLSPorts = u.Header, u.TLS.Ports
+	if u.CredentialFile != "" {
+		if o.Credential, err = ReadCredential(u.CredentialFile); err != nil {
+			return o, fmt.Errorf("agent.upstream.credential_file: %w", err)
+		}
+	}
+	if !u.TLS.Enabled {
+		return o, nil
+	}
+	o.TLS = &tls.Config{ServerName: u.TLS.ServerName, MinVersion: tls.VersionTLS12}
+	if u.TLS.CAFile != "" {
+		if o.TLS.RootCAs, err = readCAs(u.TLS.CAFile); err != nil {
+			return o, fmt.Errorf("agent.upstream.tls.ca_file: %w", err)
+		}
+	}
+	if u.TLS.CertFile != "" {
+		pair, err := tls.LoadX509KeyPair(u.TLS.CertFile, u.TLS.KeyFile)
+		if err != nil {
+			return o, fmt.Errorf("agent.upstream.tls.cert_file: %w", err)
+		}
+		o.TLS.Certificates = []tls.Certificate{pair}
+	}
+	return o, nil
+}

@@ -1,0 +1,52 @@
+package agent
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+)
+
+// adapterRouter is a proxy that counts a request for a LoRA adapter against its
+// base model, and sends it only to pods that have the adapter.
+type adapterRouter struct {
+	*proxy.Proxy
+	catalog func() *catalog
+}
+
+// Forward implements gateway.Forwarder.
+func (p adapterRouter) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+	if adapter, ok := p.catalog().Adapters[req.Model]; ok {
+		req.Adapter, req.Model = req.Model, adapter.Base
+		if req.Pods == nil {
+			req.Pods = adapter.Pods
+		}
+	}
+	p.Proxy.Forward(w, r, req)
+}
+
+// withClientName returns req with the model name that the client used, which is
+// the one by which other regions know it.
+func withClientName(req regions.Request) regions.Request {
+	req.Model = cmp.Or(req.Adapter, req.Model)
+	return req
+}
+
+// withAdapters adds a status for each adapter: that of its base model on the pods
+// that have the adapter. Directors and other regions then route it like any model.
+func (a *Agent) withAdapters(c *catalog, models []regions.ModelStatus) []regions.ModelStatus {
+	bases := regions.Status{Models: models}
+	for _, name := range c.names {
+		adapter := c.Adapters[name]
+		if base := bases.Model(adapter.Base); base != nil && bases.Model(name) == nil && len(models) < wire.MaxModels {
+			status := a.pool.Subset(adapter.Base, adapter.Pods, int(base.Queued))
+			status.Name = name
+			models = append(models, status)
+		}
+	}
+	slices.SortFunc(models, func(a, b regions.ModelStatus) int { return cmp.Compare(a.Name, b.Name) })
+	return models
+}

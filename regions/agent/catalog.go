@@ -1,0 +1,140 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+)
+
+// catalog is what the region serves, by configuration and by inspection of its
+// pods. It is immutable.
+type catalog struct {
+	inventory.Catalog
+	configured []Model
+	// settings has the configured and the discovered models, without adapters.
+	settings map[regions.ModelName]Model
+	names    []regions.ModelName // of models and adapters, sorted
+}
+
+// model returns the settings that apply to a model or an adapter.
+func (c *catalog) model(name regions.ModelName) Model {
+	return c.settings[cmp.Or(c.Adapters[name].Base, name)]
+}
+
+// newCatalog combines the pods' and the configured models.
+func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *catalog {
+	c := &catalog{Catalog: found, configured: configured, settings: map[regions.ModelName]Model{}}
+	for _, p := range c.Pods {
+		for _, m := range p.Models {
+			// Models that only a source names are left to the pool, which never forgets them.
+			if !c.Discovered[m.Name] {
+				continue
+			}
+			settings := c.settings[m.Name]
+			if settings.Name = m.Name; !p.HTTP.IsValid() {
+				settings.Route.Profile = resume.OpenAI()
+			}
+			c.settings[m.Name] = settings
+		}
+	}
+	if len(c.settings) == 0 && len(configured) == 0 {
+		// A region that has lost all pods still spills requests for its models.
+		maps.Copy(c.settings, last.settings)
+	}
+	for _, m := range configured {
+		if _, adapter := c.Adapters[m.Name]; !adapter {
+			c.settings[m.Name] = m
+		}
+	}
+	return c
+}
+
+// applyLocked rebuilds the catalog and passes it to the agent's parts.
+func (a *Agent) applyLocked(configured []Model) {
+	now, last := a.opts.Now(), a.catalog.Load()
+	bases := map[regions.ModelName]regions.ModelName{}
+	for _, m := range configured {
+		if m.Base != "" {
+			bases[m.Name] = m.Base
+		}
+	}
+	c := newCatalog(a.inventory.Catalog(bases, &last.Catalog), configured, last)
+	for i := range c.Pods {
+		// A source may still name a model that a reload has removed.
+		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return a.removed[m.Name] && !c.Discovered[m.Name] })
+	}
+	if c.Dropped > last.Dropped {
+		a.log.Warn("pods list too many models; name the ones to serve in agent.models", "dropped", c.Dropped)
+	}
+	routes := map[regions.ModelName]proxy.Route{}
+	for name, m := range c.settings {
+		routes[name] = m.Route
+		if old, ok := last.settings[name]; !ok || old.Balance != m.Balance {
+			a.pool.AddModel(name, newSelector(cmp.Or(m.Balance, a.opts.Balance)))
+		}
+	}
+	a.proxy.SetRoutes(routes)
+	a.pool.SetPods(now, c.Pods)
+	for _, name := range last.names {
+		if c.settings[name].Name == "" && (last.settings[name].Name != "" || c.Adapters[name].Base != "") {
+			a.pool.RemoveModel(name)
+		}
+	}
+	c.names = slices.Collect(maps.Keys(c.Adapters))
+	for _, m := range a.pool.Models(now, nil) {
+		c.names = append(c.names, m.Name)
+	}
+	slices.Sort(c.names)
+	a.catalog.Store(c)
+	a.retellLocked()
+	a.signals.SetPods(c.Pods)
+	a.proxy.Keep(c.Pods)
+	a.runner.SetPods(c.Pods) // last, because it reports to the others
+}
+
+// followInventory applies the results of inspections until ctx is done.
+func (a *Agent) followInventory(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-a.inventory.Changed():
+		}
+		a.podsMu.Lock()
+		a.applyLocked(a.catalog.Load().configured)
+		a.podsMu.Unlock()
+	}
+}
+
+func (a *Agent) models() []regions.ModelName { return a.catalog.Load().names }
+
+func (a *Agent) affinity(name regions.ModelName) regions.Affinity {
+	return a.catalog.Load().model(name).Affinity
+}
+
+// generates reports whether a model is known to generate text.
+func (a *Agent) generates(name regions.ModelName) bool {
+	return a.catalog.Load().model(name).Route.Profile.Name != ""
+}
+
+// Ready returns a model that takes requests now and a frontend that serves it,
+// preferring [regions.OpenAI]. ok is false if there is no such model.
+func (a *Agent) Ready() (model regions.ModelName, frontend regions.Frontend, ok bool) {
+	pods := a.catalog.Load().Pods
+	for _, info := range a.pool.Pods() {
+		if !info.State.Takes() {
+			continue
+		}
+		if slices.ContainsFunc(pods, func(p regions.Pod) bool { return p.ID == info.ID && p.OpenAI.IsValid() }) {
+			return info.Model, regions.OpenAI, true
+		}
+		model = cmp.Or(model, info.Model)
+	}
+	return model, regions.HTTP, model != ""
+}

@@ -1,0 +1,63 @@
+package agent
+
+import (
+	"context"
+	"sync"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/discovery"
+)
+
+// discover runs the sources of pods, and those that reloads replace them with,
+// until ctx is done or one of the initial sources fails.
+func (a *Agent) discover(ctx context.Context) error {
+	sources := a.opts.Sources
+	for initial := true; ; initial = false {
+		running, stop := context.WithCancel(ctx)
+		failed := make(chan error, len(sources))
+		var all sync.WaitGroup
+		for i, s := range sources {
+			all.Go(func() {
+				err := s.Run(running, func(pods []regions.Pod) { a.found(i, pods) })
+				if err != nil && initial {
+					failed <- err
+				} else if err != nil {
+					a.log.Error("reloaded source of pods failed; keeping the previous pods", "error", err)
+				}
+			})
+		}
+		var err error
+		select {
+		case <-ctx.Done():
+		case err = <-failed:
+		case sources = <-a.newSources:
+		}
+		stop()
+		all.Wait()
+		if err != nil || ctx.Err() != nil {
+			return err
+		}
+		a.instrument(sources)
+		a.podsMu.Lock()
+		a.pods.Reset(len(sources))
+		a.podsMu.Unlock()
+	}
+}
+
+// instrument gives sources a logger and metrics.
+func (a *Agent) instrument(sources []discovery.Source) {
+	for _, s := range sources {
+		if r, ok := s.(reporter); ok {
+			r.Report(a.opts.Logger.With("region", a.opts.Region), a.sourceMetrics)
+		}
+	}
+}
+
+// found replaces the pods of one source.
+func (a *Agent) found(source int, pods []regions.Pod) {
+	a.podsMu.Lock()
+	defer a.podsMu.Unlock()
+	a.pods.Set(source, pods)
+	a.inventory.SetPods(a.pods.Pods())
+	a.applyLocked(a.catalog.Load().configured)
+}

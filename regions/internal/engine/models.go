@@ -1,0 +1,90 @@
+package engine
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// ModelsPath is where every engine lists its models.
+const ModelsPath = "/v1/models"
+
+// maxListed bounds the names that are read from one list.
+const maxListed = 1024
+
+// Model is an entry of a server's model list.
+type Model struct {
+	Name regions.ModelName `json:"name"`
+	// Base is the model that this one is a LoRA adapter of, if any.
+	Base regions.ModelName `json:"base,omitempty"`
+
+	weights weights
+}
+
+// weights holds the fields of a list entry that identify its weights.
+type weights struct {
+	Root string `json:"root"` // vLLM: the path or repository
+	Meta struct {
+		Vocabulary int64 `json:"n_vocab"`
+		Width      int64 `json:"n_embd"`
+		Parameters int64 `json:"n_params"`
+		Size       int64 `json:"size"`
+	} `json:"meta"` // llama.cpp
+}
+
+// ParseModels parses the response at [ModelsPath] and identifies the engine by the
+// owner of its models. It skips repeated and invalid names.
+func ParseModels(body []byte) (Engine, []Model, error) {
+	var list struct {
+		Data []struct {
+			weights
+			ID      regions.ModelName   `json:"id"`
+			Aliases []regions.ModelName `json:"aliases"`
+			Parent  regions.ModelName   `json:"parent"`
+			Owner   string              `json:"owned_by"`
+		} `json:"data"`
+	}
+	// Invalid JSON leaves Data nil. Other errors concern optional fields, to which
+	// unknown servers may give other types.
+	if _ = json.Unmarshal(body, &list); list.Data == nil {
+		return Engine{}, nil, errors.New(`the response is not a model list: want {"data": [...]}`)
+	}
+	found := Named(Generic)
+	var models []Model
+	seen := map[regions.ModelName]bool{}
+	for _, m := range list.Data {
+		if i := slices.IndexFunc(engines, func(e Engine) bool { return e.Owner == m.Owner }); i >= 0 && m.Owner != "" {
+			found = engines[i]
+		}
+		if m.Parent == m.ID {
+			m.Parent = ""
+		}
+		for _, name := range append([]regions.ModelName{m.ID}, m.Aliases...) {
+			if name.Valid() && !seen[name] && len(models) < maxListed {
+				seen[name] = true
+				models = append(models, Model{Name: name, Base: m.Parent, weights: m.weights})
+			}
+		}
+	}
+	return found, models, nil
+}
+
+// Info is the response at [Engine.InfoPath].
+type Info struct {
+	Slots    int    `json:"total_slots"`
+	Path     string `json:"model_path"`
+	Version  string `json:"weight_version"`
+	Template string `json:"chat_template"`
+}
+
+// Fingerprint identifies a model's weights as far as the engine describes them.
+// It ignores what differs between replicas, such as start time, slots and context size.
+func (e Engine) Fingerprint(m Model, info Info) regions.Fingerprint {
+	h := fnv.New64a()
+	_, _ = fmt.Fprintf(h, "%q %d", []string{e.Name, string(m.Name), m.weights.Root, info.Path, info.Version, info.Template}, m.weights.Meta)
+	return regions.Fingerprint{Version: 1, ConfigHash: max(1, h.Sum64())}
+}

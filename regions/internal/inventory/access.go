@@ -1,0 +1,100 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/rpc"
+)
+
+// Access holds the credential and TLS settings for pods. See agent.Upstream for its fields.
+type Access struct {
+	Credential string
+	Header     string
+	TLS        *tls.Config
+	TLSPorts   []string
+}
+
+var errHandshake = errors.New("TLS handshake failed")
+
+// SetAccess replaces the settings for new requests and connections.
+func (v *Inventory) SetAccess(a Access) { v.access.Store(&a) }
+
+// encrypts reports whether connections to one of a pod's addresses use TLS.
+func (a *Access) encrypts(pod *regions.Pod, at netip.AddrPort) bool {
+	if pod.TLS || a.TLS == nil {
+		return pod.TLS
+	}
+	if len(a.TLSPorts) == 0 {
+		return true
+	}
+	ports := map[string]netip.AddrPort{"http": pod.HTTP, "grpc": pod.GRPC, "openai": pod.OpenAI, "metrics": pod.Metrics}
+	return slices.ContainsFunc(a.TLSPorts, func(name string) bool { return ports[name] == at })
+}
+
+// Dial connects to a pod, using TLS where that is configured.
+func (v *Inventory) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	at, err := netip.ParseAddrPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	access, pod := v.access.Load(), v.at(at).pod
+	if pod.ID == "" { // whether it needs TLS is unknown
+		return nil, fmt.Errorf("%s is no longer the address of a pod", addr)
+	}
+	conn, err := v.dial(ctx, network, addr)
+	if err != nil || !access.encrypts(&pod, at) {
+		return conn, err
+	}
+	config := cmp.Or(access.TLS.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
+	config.ServerName = cmp.Or(config.ServerName, pod.Host, at.Addr().WithZone("").String())
+	config.NextProtos = []string{"http/1.1"}
+	if at == pod.GRPC {
+		config.NextProtos = []string{"h2"}
+	}
+	secure := tls.Client(conn, config)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("%w: %w", errHandshake, err)
+	}
+	// The wrapper keeps net/http from negotiating a protocol of its own.
+	return struct{ net.Conn }{secure}, nil
+}
+
+// Prepare sets the host name and the credential of a request to a pod.
+func (v *Inventory) Prepare(r *http.Request) {
+	at, _ := netip.ParseAddrPort(r.URL.Host)
+	access, pod := v.access.Load(), v.at(at).pod
+	secure, host := access.encrypts(&pod, at), pod.Host
+	if secure && access.TLS != nil {
+		host = cmp.Or(host, access.TLS.ServerName)
+	}
+	switch {
+	case host == "":
+	case secure && at.Port() == 443, !secure && at.Port() == 80:
+		r.Host = host
+	default:
+		r.Host = net.JoinHostPort(host, strconv.Itoa(int(at.Port())))
+	}
+	switch {
+	case access.Credential == "":
+	case access.Header == "" || strings.EqualFold(access.Header, "Authorization"):
+		r.Header.Set("Authorization", "Bearer "+access.Credential)
+	default:
+		r.Header.Set(access.Header, access.Credential)
+		if rpc.IsType(r.Header.Get("Content-Type")) {
+			// Triton's --grpc-restricted-protocol expects this prefix.
+			r.Header.Set("Triton-Grpc-Protocol-"+access.Header, access.Credential)
+		}
+	}
+}

@@ -1,0 +1,213 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/proxy/link"
+)
+
+// portState is the history of a secondary port: the gRPC port, or the OpenAI
+// port of a pod that also serves KServe.
+//
+// The failure of a port that has worked takes the pod out of rotation. A port
+// that has never worked is only left unused, because a Service may name ports
+// on which its pods do not listen.
+type portState uint8
+
+const (
+	portUntried portState = iota
+	portWorked
+	portUnused
+)
+
+// portsEvery is how often the secondary ports of a healthy pod are probed,
+// however many models it has.
+const portsEvery = 2 * time.Second
+
+// Probe is the quick part of a probe. It checks the model's readiness on the
+// KServe port or, if there is none, that the host accepts a connection.
+func (v *Inventory) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Sight {
+	if !pod.HTTP.IsValid() {
+		conn, err := v.dial(ctx, "tcp", pod.OpenAI.String())
+		if err == nil {
+			_ = conn.Close()
+		}
+		return transportSight(ctx, err)
+	}
+	e, s := v.find(pod.ID)
+	if e == nil {
+		return 0
+	}
+	sight, _, err := v.client.ModelReady(ctx, pod.HTTP, s.kserveName(model))
+	if status := statusOf(err); err == nil || status == http.StatusUnauthorized || status == http.StatusForbidden || errors.Is(err, errHandshake) {
+		v.report(e, "pod rejected a probe", err)
+	}
+	return sight
+}
+
+// kserveName returns the name by which the KServe port knows a model.
+func (s *state) kserveName(name regions.ModelName) regions.ModelName {
+	m, _ := findModel(s.server.Models, name)
+	return cmp.Or(m.Base, name)
+}
+
+// ProbePorts is the part of a probe that checks the OpenAI and gRPC ports.
+func (v *Inventory) ProbePorts(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Sight {
+	e, s := v.find(pod.ID)
+	if e == nil {
+		return 0
+	}
+	if !pod.HTTP.IsValid() {
+		if sight := v.probeOpenAI(ctx, e, s, model); sight != regions.SawReady {
+			return sight
+		}
+	}
+	v.mu.RLock()
+	fresh := time.Since(e.checked) < portsEvery
+	v.mu.RUnlock()
+	if fresh {
+		return regions.SawReady
+	}
+	for _, f := range [...]regions.Frontend{regions.GRPC, regions.OpenAI} {
+		if !pod.At(f).IsValid() || pod.At(f) == pod.Addr() || s.ports[f] == portUnused {
+			continue
+		}
+		err := v.ping(ctx, &s, f)
+		if link.Scarce(err) || errors.Is(context.Cause(ctx), context.Canceled) {
+			return 0
+		}
+		if v.recordPort(e, f, err) == portWorked && err != nil {
+			return sightOf(err)
+		}
+		if ctx.Err() != nil {
+			return regions.SawReady // an unused port took all the time; the next probe skips it
+		}
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	e.checked = time.Now()
+	return regions.SawReady
+}
+
+// probeOpenAI checks that a pod without KServe is healthy and lists a model. The
+// list is read every time because some engines serve a request for any name.
+func (v *Inventory) probeOpenAI(ctx context.Context, e *entry, s state, model regions.ModelName) regions.Sight {
+	_, models, err := v.list(ctx, s.pod.Addr())
+	if err != nil {
+		return sightOf(err)
+	}
+	if _, listed := findModel(models, model); !listed {
+		var names []regions.ModelName
+		for _, m := range models[:min(len(models), 8)] {
+			names = append(names, m.Name)
+		}
+		v.report(e, "pod does not list a configured model", fmt.Errorf("want %q, found %q; use the engine's name for the model, or set the pod's models", model, names))
+		return regions.SawNotReady
+	}
+	if !s.server.identified() {
+		if s = v.update(ctx, e); !s.server.identified() {
+			return 0
+		}
+	}
+	if path := s.server.Engine.HealthPath; path != "" {
+		_, err = v.get(ctx, s.pod.Addr(), path)
+	}
+	return sightOf(err)
+}
+
+// recordPort records the result of a ping and returns the port's new state.
+func (v *Inventory) recordPort(e *entry, f regions.Frontend, err error) portState {
+	v.report(e, "pod's "+f.String()+" port does not respond", err)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	old := e.ports[f]
+	if err == nil {
+		e.ports[f] = portWorked
+	} else if old == portUntried {
+		e.ports[f] = portUnused
+	}
+	if (old == portUnused) != (e.ports[f] == portUnused) {
+		notify(v.changed)
+		notify(e.wake)
+	}
+	return e.ports[f]
+}
+
+// reopen pings a pod's unused ports and reports whether none is left.
+func (v *Inventory) reopen(ctx context.Context, e *entry, s state) bool {
+	all := true
+	for f, port := range s.ports {
+		if port != portUnused {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+		if v.ping(ctx, &s, regions.Frontend(f)) == nil {
+			v.recordPort(e, regions.Frontend(f), nil)
+		} else {
+			all = false
+		}
+		cancel()
+	}
+	return all
+}
+
+// ping checks that a secondary port responds. A 4xx status counts as a response:
+// Triton's frontend sends one while any other model loads.
+func (v *Inventory) ping(ctx context.Context, s *state, f regions.Frontend) error {
+	if f == regions.GRPC {
+		return v.pingGRPC(ctx, s.pod.GRPC)
+	}
+	_, err := v.get(ctx, s.pod.OpenAI, cmp.Or(s.server.Engine.HealthPath, engine.ModelsPath))
+	if statusOf(err)/100 == 4 {
+		return nil
+	}
+	return err
+}
+
+// pingGRPC calls ServerLive on a new connection and accepts any response.
+func (v *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
+	const emptyMessage = "\x00\x00\x00\x00\x00"
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://pod/inference.GRPCInferenceService/ServerLive", strings.NewReader(emptyMessage))
+	if err != nil {
+		return err
+	}
+	r.URL.Host, r.Host = at.String(), ""
+	r.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}, "User-Agent": {"rhumb"}}
+	v.Prepare(r)
+	t := &http.Transport{DialContext: v.Dial, Protocols: new(http.Protocols)}
+	t.Protocols.SetUnencryptedHTTP2(true)
+	conn, err := t.NewClientConn(ctx, "http", at.String())
+	if err != nil {
+		return &requestError{transportSight(ctx, err), err}
+	}
+	defer func() { _ = conn.Close() }()
+	res, err := conn.RoundTrip(r)
+	if err != nil {
+		return &requestError{transportSight(ctx, err), err}
+	}
+	_ = res.Body.Close()
+	return nil
+}
+
+// transportSight returns what the result of connecting shows about the pod.
+func transportSight(ctx context.Context, err error) regions.Sight {
+	switch {
+	case err == nil:
+		return regions.SawReady
+	case errors.Is(ctx.Err(), context.Canceled), link.Scarce(err):
+		return 0
+	case link.TimedOut(err):
+		return regions.SawTimeout
+	default:
+		return regions.SawRefused
+	}
+}

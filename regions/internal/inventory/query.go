@@ -1,0 +1,65 @@
+package inventory
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/netip"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/triton"
+)
+
+// Metrics reads Triton's metrics page at an address.
+func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metrics, error) {
+	return v.client.Metrics(ctx, at)
+}
+
+// Fingerprint identifies the weights that the pod at an address has for a model.
+// It uses no cached result, because the pod may just have restarted.
+func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
+	if s := v.at(at); s.addresses().HTTP.IsValid() {
+		return v.client.Fingerprint(ctx, at, s.kserveName(model))
+	}
+	e, models, err := v.list(ctx, at)
+	if err != nil {
+		return regions.Fingerprint{}, err
+	}
+	m, listed := findModel(models, model)
+	if !listed {
+		return regions.Fingerprint{}, fmt.Errorf("pod %s does not list model %q", at, model)
+	}
+	info, err := v.info(ctx, at, e)
+	if err != nil {
+		return regions.Fingerprint{}, err
+	}
+	return e.Fingerprint(m, info), nil
+}
+
+// Canary makes a pod generate one token. Its results are those of [triton.Client.Canary].
+func (v *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions.ModelName, text string) (regions.Sight, error) {
+	if pod.HTTP.IsValid() {
+		_, s := v.find(pod.ID)
+		sight, _, err := v.client.Canary(ctx, pod.HTTP, s.kserveName(model), text)
+		return sight, err
+	}
+	request, err := json.Marshal(map[string]any{"model": model, "prompt": text, "max_tokens": 1})
+	if err != nil {
+		return 0, err
+	}
+	body, sight, err := v.client.Fetch(ctx, pod.OpenAI, "/v1/completions", string(request))
+	if status := statusOf(err); status != 0 && status < 500 || status == http.StatusNotImplemented {
+		return 0, err // the server is busy, or the model does not generate text
+	}
+	if err != nil {
+		return sight, err
+	}
+	var response struct {
+		Choices []json.RawMessage `json:"choices"`
+	}
+	if json.Unmarshal(body, &response) != nil || len(response.Choices) == 0 {
+		return regions.SawNotReady, fmt.Errorf("pod %s returned a completion without choices", pod.OpenAI)
+	}
+	return regions.SawReady, nil
+}

@@ -1,0 +1,43 @@
+package pool
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/balance"
+)
+
+// AddModel makes a model known, as [Options.Models] does, and sets its selector.
+func (p *Pool) AddModel(name regions.ModelName, selector balance.Selector) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.modelLocked(name).selector = selector
+	p.notify()
+}
+
+// RemoveModel makes a model unknown unless a pod of the current set has it.
+// Requests in flight finish normally.
+func (p *Pool) RemoveModel(name regions.ModelName) {
+	p.mu.Lock()
+	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.seats, func(s *seat) bool { return s.listed }) {
+		delete(p.models, name)
+		p.removed[name] = m
+		p.notify()
+	}
+	maps.DeleteFunc(p.removed, func(_ regions.ModelName, m *model) bool { return len(m.seats) == 0 })
+	p.mu.Unlock()
+	p.freed(name)
+}
+
+// Subset returns a model's status as if it had only the given pods.
+func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID, queued int) regions.ModelStatus {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	part := model{name: name}
+	if m := p.models[name]; m != nil {
+		part = *m
+	}
+	part.seats = slices.DeleteFunc(slices.Clone(part.seats), func(s *seat) bool { return !slices.Contains(pods, s.pod.id) })
+	return part.status(queued)
+}
