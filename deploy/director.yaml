@@ -105,6 +105,7 @@ director:
     # scheme: https
     # port: 8443                   (for example; else the scheme's own)
     # addresses: [192.0.2.1]       (for example; else those of the name servers)
+    # tickets: true      # carry Bearer keys across the redirect; see docs/clients.md
     tls:
       cert_file: /etc/rhumb/route.pem
       key_file: /etc/rhumb/route.key

@@ -125,7 +125,7 @@ const (
 
 // String is the sight's name in logs and metrics.
 func (s Sight) String() string {
-	names := [...]string{"nothing", "ready", "not-ready", "refused", "closed", "timeout", "lost", "served"}
+	names := [...]string{"nothing", "ready", "not-ready", "refused", "closed", "timeout", "lost", "served", "aborted"}
 	if int(s) < len(names) {
 		return names[s]
 	}

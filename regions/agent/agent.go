@@ -54,7 +54,9 @@ type Agent struct {
 	private   net.Listener // the admin API's, nil if there is none
 	asked     net.Listener // for directors that read who the clients are
 
-	clients *clients.Table
+	clients    *clients.Table
+	tickets    *tickets // nil if standalone
+	extraPaths atomic.Pointer[[]string]
 
 	drain    atomic.Pointer[drain]
 	ordered  atomic.Pointer[drain] // by an operator's word to the fleet; nil if none
@@ -90,6 +92,7 @@ func New(o Options) (*Agent, error) {
 		newSources: make(chan []discovery.Source, 1), sourcesKey: o.SourcesKey, removed: map[regions.ModelName]bool{},
 	}
 	a.drain.Store(&drain{})
+	a.extraPaths.Store(&o.ExtraPaths)
 	a.farewell.Store(&farewell{o.Linger, o.Grace})
 	if err := a.assemble(); err != nil {
 		return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
@@ -167,6 +170,8 @@ func (a *Agent) assembleDoor(parts *slog.Logger) {
 	door.Logger, door.Registry = parts, o.Registry
 	if !o.Standalone {
 		door.Guest, door.Status = a.guest(voucher.NewChecker(o.Region, o.Gossip.Roots)), a.respond()
+		a.tickets = newTickets(a)
+		door.Redeem = a.tickets.redeem
 	}
 	a.clients = clients.New(o.Now())
 	door.Arrived = a.arrived

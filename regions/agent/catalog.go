@@ -9,7 +9,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
 // catalog is what the region serves, by configuration and by inspection of its
@@ -33,14 +32,9 @@ func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *cat
 	for _, p := range c.Pods {
 		for _, m := range p.Models {
 			// Models that only a source names are left to the pool, which never forgets them.
-			if !c.Discovered[m.Name] {
-				continue
+			if c.Discovered[m.Name] {
+				c.settings[m.Name] = Model{Name: m.Name}
 			}
-			settings := c.settings[m.Name]
-			if settings.Name = m.Name; !p.HTTP.IsValid() {
-				settings.Route.Profile = resume.OpenAI()
-			}
-			c.settings[m.Name] = settings
 		}
 	}
 	if len(c.settings) == 0 && len(configured) == 0 {

@@ -52,6 +52,7 @@ func (a *Agent) Reload(o Options) error {
 	a.inventory.SetAccess(inventory.Access(o.Upstream))
 	a.reloadModels(&o)
 	a.gateway.SetPolicy(o.policy())
+	a.extraPaths.Store(&o.ExtraPaths)
 	a.guard.SetLimits(o.connections())
 	a.proxy.SetLimits(o.Limits)
 	a.tls.Set(o.serverTLS())

@@ -71,7 +71,7 @@ func (e *StatusError) Error() string {
 		text += fmt.Sprintf(": %q", e.Message)
 	}
 	if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
-		text += " (put the server's key in agent.upstream.credential_file; for Triton's --http-restricted-api, also set agent.upstream.header)"
+		text += " (put the server's key in agent.upstream.credential_file, or --backend-key-file of rhumb serve; for Triton's --http-restricted-api, also set agent.upstream.header)"
 	}
 	return text
 }

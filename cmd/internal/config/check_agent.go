@@ -141,9 +141,6 @@ func (c *checker) generation(at string, m *Model) {
 	if m.QueueWait != 0 {
 		between(c, at+".queue_wait", m.QueueWait, time.Millisecond, time.Hour)
 	}
-	if m.Resume == "on" && m.Profile == "" {
-		c.fail(at+".resume", "has no effect without a profile", "write a profile beside it, one of "+strings.Join(resume.Names(), ", "))
-	}
 }
 
 // balance checks how pods are chosen for a model of its own. An affinity that

@@ -176,6 +176,8 @@ type Redirect struct {
 	// Location is "name" for <region>.route.<zone>, or "endpoint" for the
 	// region's own address.
 	Location string `mapstructure:"location" default:"name" reload:"live"`
+	// Tickets carries Bearer keys across redirects, on which most clients drop them.
+	Tickets bool `mapstructure:"tickets" default:"true" reload:"live"`
 	// Scheme and Port are those of the regions' gateways in <region>.route.<zone>;
 	// port 0 is the scheme's own.
 	Scheme string `mapstructure:"scheme" default:"https" reload:"live"`
@@ -273,9 +275,8 @@ type Model struct {
 	// Affinity is what requests have in common that balance hash keeps on one pod:
 	// header:NAME, cookie:NAME, key, uri, client or prompt.
 	Affinity string `mapstructure:"affinity"`
-	// Profile is how the model's pods talk, which is needed to go on with a stream that
-	// its pod has cut: vllm, vllm-uncounted, trtllm, trtllm-cumulative or openai. Empty:
-	// such streams end with an error.
+	// Profile names the model's request format, which resuming a stream on Triton's
+	// KServe ports requires; see resume.Names.
 	Profile string `mapstructure:"profile"`
 	// Replay says whether generation that was lost before its first event is sent again
 	// elsewhere, and Resume whether cut streams go on elsewhere: on (as if empty) or off.

@@ -191,6 +191,7 @@ func (s Shadow) options() today.Options {
 
 // apply puts the redirector's settings into a director's options.
 func (r Redirect) apply(o *node.Options) {
+	o.DisableTickets = !r.Tickets
 	o.Redirect, o.Location = r.Listen, redirect.Location(r.Location)
 	o.Scheme, o.Port, o.RouteAddrs = r.Scheme, uint16(r.Port), r.Addresses
 }
