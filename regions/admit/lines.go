@@ -96,7 +96,7 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 	if l == nil {
 		l = &line{}
 	}
-	due := now.Add(ls.patience(req))
+	due := now.Add(ls.opts.WaitLimit(req))
 	n := l.place(req.Class, since)
 	l.note(now, &ls.opts)
 	if n == 0 || l.passing {
@@ -133,19 +133,6 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 	l.polled = true
 	l.join(now, t)
 	return t, nil
-}
-
-// patience is how long a request may wait.
-func (ls *Lines) patience(req regions.Request) time.Duration {
-	own, has := ls.opts.Waits[req.Model]
-	switch {
-	case req.MaxWait > 0:
-		return min(req.MaxWait, max(own, ls.opts.LongestWait))
-	case has:
-		return own
-	default:
-		return ls.opts.MaxWait
-	}
 }
 
 // refuse makes the error of a request that can't wait. A second is the least that a

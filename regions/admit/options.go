@@ -53,3 +53,16 @@ func DefaultOptions() Options {
 		Poll:          50 * time.Millisecond,
 	}
 }
+
+// WaitLimit returns how long a request may wait.
+func (o *Options) WaitLimit(req regions.Request) time.Duration {
+	own, has := o.Waits[req.Model]
+	switch {
+	case req.MaxWait > 0:
+		return min(req.MaxWait, max(own, o.LongestWait))
+	case has:
+		return own
+	default:
+		return o.MaxWait
+	}
+}

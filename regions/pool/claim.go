@@ -17,6 +17,8 @@ const (
 	NoPod                // the model is known, and no pod takes requests like this one for it
 	AllTried             // only pods that already failed the request take any
 	Full                 // a pod would take it that has no free slot: wait, and claim again
+	NoPort               // the model has pods, and none has the port for the request; see [Pool.Check]
+	PinnedOut            // no pod that holds the request's state takes requests; see [Pool.Check]
 )
 
 // String is the refusal's name in logs and metrics.
@@ -32,6 +34,10 @@ func (r Refusal) String() string {
 		return "all-tried"
 	case Full:
 		return "full"
+	case NoPort:
+		return "no-port"
+	case PinnedOut:
+		return "pinned-pod-out"
 	default:
 		return "unknown"
 	}
@@ -159,8 +165,8 @@ func (p *Pool) asideLocked() *Lease {
 
 // fits reports whether the pod could serve a request of this kind at all.
 func (s *seat) fits(req *regions.Request) bool {
-	if req.Frontend != regions.HTTP && !s.pod.spec.At(req.Frontend).IsValid() {
-		return false // HTTP every pod has
+	if !s.hasPort(req.Frontend) {
+		return false
 	}
 	if req.Pods != nil && !slices.Contains(req.Pods, s.pod.id) {
 		return false

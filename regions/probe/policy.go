@@ -88,6 +88,7 @@ type State struct {
 	failed   time.Time // the newest sight that speaks against the pod
 	doubted  time.Time // since when an answer is wanted at once; zero if not
 	lost     time.Time // the newest lost request that no probe has explained
+	aborted  time.Time // the newest aborted request that no probe has followed
 	timeouts int       // in a row
 	falls    int       // out of rotation, each within FallMemory of the one before
 	fell     time.Time // the newest fall
@@ -105,9 +106,11 @@ func (s State) Since() time.Time { return s.since }
 // Why is what led to the pod's state, in words; empty if nothing was seen.
 func (s State) Why() string { return s.why }
 
-// Suspect reports whether the pod lost a request or timed out and has not
+// Suspect reports whether the pod lost or aborted a request or timed out and has not
 // answered a probe since. A suspect pod still takes requests, after the others.
-func (s State) Suspect() bool { return s.pod.Takes() && (s.timeouts > 0 || !s.lost.IsZero()) }
+func (s State) Suspect() bool {
+	return s.pod.Takes() && (s.timeouts > 0 || !s.lost.IsZero() || !s.aborted.IsZero())
+}
 
 // Step is what is known of a pod and model after one more observation, made at
 // now. An observation of a probe carries in Took how long ago it began.
@@ -118,6 +121,7 @@ func (s State) Suspect() bool { return s.pod.Takes() && (s.timeouts > 0 || !s.lo
 //	closed             draining: may finish streams     as it was
 //	timeout            suspect; gone at the second      gone, after the second
 //	lost               suspect; ejected at the second   as it was
+//	aborted            suspect until a probe decides    as it was
 //	served             as it was                        as it was
 //
 // A ready answer is void if its probe began before the newest sight that speaks
@@ -142,6 +146,11 @@ func (p Policy) Step(s State, obs regions.Observation, now time.Time) State {
 		return p.timeout(s, now)
 	case regions.SawLost:
 		return p.loses(s, now)
+	case regions.SawAborted:
+		if s.pod.Takes() {
+			s.aborted, s.doubted = now, now
+		}
+		return s
 	case regions.SawServed:
 		s.served, s.canaries = now, 0
 		return s
@@ -155,7 +164,10 @@ func (p Policy) ready(s State, began, now time.Time) State {
 	if began.Before(s.failed) {
 		return s
 	}
-	s.timeouts, s.lost, s.doubted = 0, time.Time{}, time.Time{}
+	if !began.Before(s.aborted) {
+		s.aborted = time.Time{}
+	}
+	s.timeouts, s.lost, s.doubted = 0, time.Time{}, s.aborted
 	switch {
 	case s.pod == regions.PodReady:
 		return s
@@ -234,7 +246,7 @@ func (p Policy) leave(s State, to regions.PodState, why string, now time.Time) S
 		s.falls++
 		s.fell = now
 	}
-	s.down, s.failed = true, now
+	s.down, s.failed, s.aborted = true, now, time.Time{}
 	s.timeouts, s.canaries, s.lost, s.doubted = 0, 0, time.Time{}, time.Time{}
 	if to == regions.PodEjected {
 		s.doubted = now // dead, or only rude? The answer decides what it is next.

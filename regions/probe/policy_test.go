@@ -104,6 +104,22 @@ func TestStep(t *testing.T) {
 			{100 * ms, regions.SawLost, 0, ejected, false},
 			{101 * ms, regions.SawRefused, 1 * ms, gone, false},
 		}},
+		{"aborted requests leave the decision to a later probe", []step{
+			{0, regions.SawReady, 0, ready, false},
+			{100 * ms, regions.SawAborted, 0, ready, true},
+			{102 * ms, regions.SawAborted, 0, ready, true},
+			{103 * ms, regions.SawReady, 2 * ms, ready, true},
+			{123 * ms, regions.SawReady, 2 * ms, ready, false},
+			{200 * ms, regions.SawAborted, 0, ready, true},
+			{201 * ms, regions.SawRefused, 0, gone, false},
+		}},
+		{"aborted requests do not join separate timeouts", []step{
+			{0, regions.SawReady, 0, ready, false},
+			{900 * ms, regions.SawTimeout, 400 * ms, ready, true},
+			{902 * ms, regions.SawAborted, 0, ready, true},
+			{903 * ms, regions.SawReady, 2 * ms, ready, true},
+			{1400 * ms, regions.SawTimeout, 400 * ms, ready, true},
+		}},
 		{"two lost requests far apart do not", []step{
 			{0, regions.SawReady, 0, ready, false},
 			{100 * ms, regions.SawLost, 0, ready, true},
@@ -218,6 +234,7 @@ func TestDue(t *testing.T) {
 	}{
 		{"ready", sights{{1 * ms, regions.SawReady}}, 0, 500 * ms},
 		{"suspect after a lost request", sights{{1 * ms, regions.SawReady}, {100 * ms, regions.SawLost}}, 0, 100 * ms},
+		{"after an aborted request", sights{{1 * ms, regions.SawReady}, {100 * ms, regions.SawAborted}}, 0, 100 * ms},
 		{"suspect, but just probed", sights{{1 * ms, regions.SawReady}, {2 * ms, regions.SawLost}}, 0, 20 * ms},
 		{"suspect, probe in flight is newer", sights{{1 * ms, regions.SawReady}, {2 * ms, regions.SawLost}}, 5 * ms, 505 * ms},
 		{"after the first timeout", sights{{1 * ms, regions.SawReady}, {900 * ms, regions.SawTimeout}}, 500 * ms, 900 * ms},

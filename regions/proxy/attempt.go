@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -60,7 +61,17 @@ type attempt struct {
 	settled bool
 	parting bool // the pod is let go, and ends its side itself
 
-	producing bool // firstToken was called
+	producing bool        // firstToken was called
+	tokenDue  time.Time   // by the system's clock
+	aborted   bool        // the connection was lost, perhaps as a rejection of the request
+	noPort    bool        // the region has no pod with the request's port
+	discarded atomic.Bool // the kept connection was closed unused
+	resent    bool        // the request was also written to an earlier connection
+
+	// For pods that ignore a disconnect; see outlivesClient.
+	detached             bool
+	finished             chan struct{} // closed when the pod's response has ended
+	delivered, lingering atomic.Bool
 }
 
 func newAttempt(x *exchange, to place.Place, body payload) *attempt {
@@ -85,7 +96,12 @@ func (a *attempt) seat() regions.Seat {
 
 // send sends the request with a body and waits for the head of the answer.
 func (a *attempt) send(out *http.Request) (*http.Response, error) {
-	ctx, stop := context.WithCancelCause(out.Context())
+	ctx := out.Context()
+	if a.detached = a.outlivesClient(); a.detached {
+		ctx = context.WithoutCancel(ctx)
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	a.tokenDue = time.Now().Add(a.x.limits.FirstByte)
 	a.stop, a.over = stop, func() error { return context.Cause(ctx) }
 	if a.place.Pod != nil {
 		a.x.proxy.flights.begin(a)
@@ -93,7 +109,7 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	if a.x.owed() {
 		a.vigil.Wait(a.x.limits.FirstByte, errSilent)
 	}
-	req := a.request(out.WithContext(httptrace.WithClientTrace(ctx, a.trace())))
+	req := a.request(out.WithContext(httptrace.WithClientTrace(ctx, a.trace(ctx))))
 	if a.x.duplex() {
 		// While the client is waited for, the transport does not see that the attempt
 		// is given up.
@@ -101,13 +117,19 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	}
 	to := link.Target{
 		Scheme: a.scheme, Host: a.host, Region: a.place.Region != nil,
-		GRPC: a.x.req.Frontend == regions.GRPC, Fresh: a.x.tries.Replayed(), Whole: a.sent.Whole() && a.sent.Length() <= a.x.limits.Buffer,
+		GRPC: a.x.req.Frontend == regions.GRPC, Fresh: a.needsNewConn(), Whole: a.sent.Whole() && a.sent.Length() <= a.x.limits.Buffer,
 	}
-	res, err := a.x.proxy.links.To(to).RoundTrip(req)
+	res, err := a.roundTrip(to, req)
 	if errors.Is(err, link.ErrNotHTTP2) && !to.GRPC {
 		// Nothing of the request was written, so that its body is as it was.
 		req.Body = a.sent.Open(a.moved)
-		res, err = a.x.proxy.links.To(to).RoundTrip(req)
+		res, err = a.roundTrip(to, req)
+	}
+	if err != nil && a.lostKeptConn() {
+		a.resent, to.Fresh = !a.discarded.Load() && !a.nothingWritten(), true
+		again := *req // the transport may still read the first
+		again.Body = a.sent.Open(a.moved)
+		res, err = a.roundTrip(to, &again)
 	}
 	if err != nil {
 		return nil, link.Begun(a.given(err))
@@ -123,14 +145,10 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	if a.x.stream != nil && a.x.stream.calls != nil {
 		a.x.prompt = a.x.stream.calls.Size()
 	}
-	// A question for metadata is answered by a pod that generates nothing, too.
-	if a.verdict() == regions.EndServed && !a.x.req.Aside {
-		a.sight(regions.SawServed, a.ttft())
-		if a.place.Pod != nil && a.inParts && a.paced() {
-			a.place.Pod.Began(a.x.proxy.opts.Now(), a.ttft(), a.x.prompt)
-		}
-	}
 	a.body, a.res = res.Body, res
+	if !a.awaitsToken() {
+		a.reportOutput()
+	}
 	if a.x.req.Frontend != regions.GRPC {
 		res.Body = &answerBody{a}
 		return res, nil
@@ -141,6 +159,52 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	own.Body, own.Trailer = &answerBody{a}, nil
 	a.own = &own
 	return a.own, nil
+}
+
+// roundTrip sends the request once.
+func (a *attempt) roundTrip(to link.Target, req *http.Request) (*http.Response, error) {
+	via := a.x.proxy.links.To(to)
+	if a.detached {
+		return a.roundTripDetached(via, req)
+	}
+	return via.RoundTrip(req)
+}
+
+// awaitsToken reports whether the response is an event stream without output so far.
+// Engines send headers and a role chunk before they even queue the request.
+func (a *attempt) awaitsToken() bool { return a.inParts && !a.x.duplex() && !a.producing }
+
+// firstToken records that a stream has produced its first real output. Only the
+// first call has an effect.
+func (a *attempt) firstToken() {
+	awaited := a.awaitsToken()
+	a.producing = true
+	if awaited {
+		a.first.Store(int64(a.x.proxy.opts.Now().Sub(a.begun)) + 1)
+		a.reportOutput()
+		a.x.clear(a)
+	}
+}
+
+// reportOutput reports to the probes and the pool that the pod is serving the request.
+func (a *attempt) reportOutput() {
+	// A pod that cannot generate still serves metadata.
+	if a.verdict() != regions.EndServed || a.x.req.Aside {
+		return
+	}
+	a.sight(regions.SawServed, a.ttft())
+	if a.place.Pod != nil && a.inParts && a.paced() && a.hasOutput() {
+		a.place.Pod.Began(a.x.proxy.opts.Now(), a.ttft(), a.x.prompt)
+	}
+}
+
+// hasOutput reports whether the response has begun and is not a rejection.
+func (a *attempt) hasOutput() bool {
+	if a.res == nil || a.status >= http.StatusBadRequest || a.awaitsToken() {
+		return false
+	}
+	code, alone := rpc.Answered(a.res.Header)
+	return !alone || code == rpc.OK
 }
 
 // payload is what is sent: the client's body, or one made of it.
@@ -191,6 +255,7 @@ func (a *attempt) vet(res *http.Response) error {
 	case res.StatusCode == http.StatusSwitchingProtocols:
 		return errSwitched
 	case a.place.Region != nil && res.Header.Get(NotStartedHeader) != "":
+		a.noPort = res.Header.Get(ReasonHeader) == pool.NoPort.String()
 		return errNoRoom
 	case a.x.req.Frontend == regions.GRPC:
 		return a.vetCall(res)
@@ -199,16 +264,34 @@ func (a *attempt) vet(res *http.Response) error {
 	}
 }
 
-// trace notes what the transport does. The hook of the first byte runs on
-// another goroutine, the others on this one. The transport connects anew by itself
+// A pod may reject a large body and close the connection without reading it all. The
+// transport would report the failed write and drop the response, so that report is delayed.
+const (
+	largeBody         = 32 << 10
+	earlyResponseWait = 250 * time.Millisecond
+)
+
+// trace notes what the transport does. The connection hooks run on the goroutine of
+// the round trip, the others on the transport's. The transport connects anew by itself
 // where it is sure that nothing was sent.
-func (a *attempt) trace() *httptrace.ClientTrace {
+func (a *attempt) trace(ctx context.Context) *httptrace.ClientTrace {
+	large := a.usesKeepAlive() && a.sent.Length() > largeBody
 	return &httptrace.ClientTrace{
 		GetConn: func(string) { a.linked, a.conn = false, nil },
 		GotConn: func(info httptrace.GotConnInfo) {
 			a.linked, a.reused = true, info.Reused
 			if c, ok := info.Conn.(*link.Conn); ok {
 				a.conn, a.wrote = c, c.Wrote()
+			}
+			a.discardIfStale(info)
+		},
+		WroteRequest: func(info httptrace.WroteRequestInfo) {
+			a.delivered.Store(info.Err == nil)
+			if info.Err != nil && large && !a.discarded.Load() {
+				select {
+				case <-ctx.Done():
+				case <-time.After(earlyResponseWait):
+				}
 			}
 		},
 		GotFirstResponseByte: func() {
@@ -241,12 +324,16 @@ func (a *attempt) given(err error) error {
 	return why
 }
 
-// answerBody reads the answer, each read under Token, and notes its end.
+// answerBody reads the answer, under FirstByte until the first token and then each read
+// under Token, and notes its end.
 type answerBody struct{ a *attempt }
 
 // Read reads from the pod.
 func (b *answerBody) Read(p []byte) (int, error) {
-	if b.a.x.owed() {
+	switch {
+	case b.a.awaitsToken():
+		b.a.vigil.Wait(time.Until(b.a.tokenDue), errSilent)
+	case b.a.x.owed():
 		b.a.vigil.Wait(b.a.x.limits.Token, errStalled)
 	}
 	n, err := b.a.body.Read(p)
@@ -270,12 +357,12 @@ func (b *answerBody) Close() error { return b.a.body.Close() }
 // its part of it.
 func (a *attempt) paced() bool { return a.whole || a.x.duplex() }
 
-// ttft is the time to the first byte, 0 if none came.
+// ttft is the time to the first token of a stream or else to the first byte, 0 if none came.
 func (a *attempt) ttft() time.Duration { return time.Duration(max(0, a.first.Load()-1)) }
 
 // nothingWritten reports that provably no byte of the request left.
 func (a *attempt) nothingWritten() bool {
-	return !a.linked || a.conn != nil && a.conn.Wrote() == a.wrote
+	return !a.resent && (!a.linked || a.conn != nil && a.conn.Wrote() == a.wrote)
 }
 
 // sight tells what was seen of a pod; other regions are not observed.
@@ -291,20 +378,13 @@ func (a *attempt) settle(end regions.End) {
 		return
 	}
 	a.settled = true
-	if a.stop != nil {
-		a.vigil.Rest()
-		if !a.parting {
-			a.stop(nil)
-		}
-		a.x.proxy.flights.end(a)
-	}
 	x := a.x
 	x.end = end
 	now := x.proxy.opts.Now()
 	outcome := regions.Outcome{End: end, Took: now.Sub(a.begun), SawBytes: a.first.Load() != 0, Prompt: x.prompt, Answer: a.read, Parts: a.inParts}
-	// Only inference has a TTFT: a question for metadata is answered in no time
+	// Only inference has a TTFT: a question for metadata or a rejection takes no time
 	// and says nothing of how busy the pod is.
-	if outcome.SawBytes && !x.req.Aside {
+	if a.hasOutput() && !x.req.Aside {
 		if a.paced() {
 			outcome.TTFT = a.ttft()
 		}
@@ -312,6 +392,33 @@ func (a *attempt) settle(end regions.End) {
 			x.proxy.metrics.ttft.WithLabelValues(string(x.req.Model)).Observe((a.begun.Sub(x.begun) + a.ttft()).Seconds())
 		}
 	}
+	if a.aborted || a.noPort {
+		outcome.End = regions.EndFailed // no evidence against the pod or region
+	}
+	if a.finished != nil && (end == regions.EndClientGone || end == regions.EndOverdue) {
+		go func() {
+			a.linger()
+			a.release(outcome)
+		}()
+		return
+	}
+	if end.Resumable() && !a.nothingWritten() {
+		x.search.Ran(outcome.Took, a.hasOutput())
+	}
+	a.release(outcome)
+}
+
+// release cancels the upstream request and frees its slot.
+func (a *attempt) release(outcome regions.Outcome) {
+	x := a.x
+	if a.stop != nil {
+		a.vigil.Rest()
+		if !a.parting {
+			a.stop(nil)
+		}
+		x.proxy.flights.end(a)
+	}
+	now := x.proxy.opts.Now()
 	a.place.Done(now, outcome)
 	if x.req.From != "" && a.place.Pod != nil {
 		x.proxy.guests.Add(now, x.req.Model, x.req.From, -1)
@@ -320,13 +427,4 @@ func (a *attempt) settle(end regions.End) {
 		x.proxy.admission.Free(x.req.Model)
 	}
 	x.proxy.metrics.inFlight.WithLabelValues(string(x.req.Model)).Dec()
-}
-
-// firstToken records that a stream has produced its first real output. Only the
-// first call has an effect.
-func (a *attempt) firstToken() {
-	if !a.producing {
-		a.producing = true
-		a.first.Store(int64(a.x.proxy.opts.Now().Sub(a.begun)) + 1)
-	}
 }

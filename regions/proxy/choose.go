@@ -19,7 +19,11 @@ func (x *exchange) choose() (place.Place, error) {
 		x.try(now, admit.Line{})
 		return x.found()
 	}
-	err := x.proxy.admission.Enter(x.in.Context(), x.req, x.begun, x.try)
+	queued := x.search.Queued(now, x.proxy.opts.Admit.WaitLimit(x.req))
+	if x.search.Futile() && x.try(now, admit.Line{}) == admit.Done {
+		return x.found()
+	}
+	err := x.proxy.admission.Enter(x.in.Context(), queued, x.begun, x.try)
 	var refused *admit.RefusedError
 	switch {
 	case err == nil:
@@ -46,6 +50,8 @@ func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
 func (x *exchange) found() (place.Place, error) {
 	to, refusal := x.search.Found()
 	switch {
+	case refusal == pool.NoPort:
+		return to, &noPortError{x.req.Model, x.req.Frontend}
 	case to.None():
 		return to, &refusedError{refusal, x.req.Model, x.req.From != ""}
 	case to.Region != nil:

@@ -91,7 +91,9 @@ func (x *exchange) launch(body payload) (*http.Response, error) {
 				next = to
 				continue
 			}
-			x.clear(a)
+			if !a.awaitsToken() {
+				x.clear(a)
+			}
 			return res, nil
 		}
 		end, err := a.failed(err)
@@ -117,8 +119,15 @@ func (x *exchange) followed() bool {
 
 // avoid takes the attempt's pod out of the next choice.
 func (x *exchange) avoid(a *attempt) {
-	if a.place.Pod != nil { // else its region's lease has heard
+	switch { // a region's lease records its other failures
+	case a.aborted, a.place.Pod != nil && a.erred && x.req.From != "":
+		// The request may be at fault. With nowhere else to go it is retried on this pod at
+		// once, so that it ends with its own error instead of a wait or "no room".
+		x.search.Avoid(a.place.PodID(), !x.search.CanSpill(x.proxy.opts.Now()))
+	case a.place.Pod != nil:
 		x.search.Avoid(a.place.PodID(), a.reused)
+	case a.noPort:
+		x.search.Exclude(a.place.Region.Region())
 	}
 }
 

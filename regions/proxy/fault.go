@@ -38,6 +38,7 @@ var (
 	errIdle         = errors.New("no request for too long")
 	errDraining     = errors.New("the pod shuts down")
 	errNoRoom       = errors.New("the region has no room")
+	errAborted      = errors.New("the pod dropped the request before any output")
 	errDeadline     = errors.New("the client's time is over")
 	errNotJSON      = errors.New("the request body is not JSON")
 	errClientGone   = errors.New("the client left")
@@ -67,7 +68,29 @@ func (e *refusedError) Error() string {
 		// Triton's words.
 		return fmt.Sprintf("Request for unknown model: '%s' is not found", e.model)
 	}
+	if e.refusal == pool.PinnedOut {
+		return fmt.Sprintf("the pod that holds this request's state for model '%s' is unavailable; start a new sequence or conversation", e.model)
+	}
 	return fmt.Sprintf("no pod can take a request for model '%s' at the moment, try again", e.model)
+}
+
+// noPortError is a request for an API that none of the model's pods serves.
+type noPortError struct {
+	model    regions.ModelName
+	frontend regions.Frontend
+}
+
+// Error returns the cause and the remedy.
+func (e *noPortError) Error() string {
+	api, other := "KServe", "the OpenAI API under /v1"
+	switch e.frontend {
+	case regions.OpenAI:
+		api, other = "OpenAI", "the KServe API under /v2"
+	case regions.GRPC:
+		api, other = "gRPC", "HTTP"
+	case regions.HTTP:
+	}
+	return fmt.Sprintf("no pod of model '%s' serves the %s API: use %s, or add the pods' %s port to agent.discovery", e.model, api, other, e.frontend)
 }
 
 // waitedError is a request that could not or not longer wait for a place.
@@ -122,6 +145,10 @@ func faultOf(err error) fault {
 		return fault{status: told.Status(), reason: "pod-error", text: told.Text, retry: retryAfter()}
 	case errors.As(err, &refused) && refused.refusal == pool.UnknownModel:
 		return fault{status: http.StatusNotFound, reason: "unknown-model", text: refused.Error()}
+	case errors.As(err, new(*noPortError)):
+		return fault{status: http.StatusNotImplemented, reason: pool.NoPort.String(), text: err.Error(), fresh: true}
+	case errors.As(err, &refused) && refused.refusal == pool.PinnedOut:
+		return fault{status: http.StatusServiceUnavailable, reason: pool.PinnedOut.String(), text: refused.Error(), fresh: true}
 	case errors.As(err, &refused):
 		return fault{status: http.StatusServiceUnavailable, reason: "no-pod", text: refused.Error(), retry: retryAfter(), fresh: true}
 	case errors.As(err, &waited) && waited.none:
@@ -142,6 +169,8 @@ func faultOf(err error) fault {
 		return fault{status: http.StatusGatewayTimeout, reason: "token-timeout", text: "no token from the pod for too long; the request may have run"}
 	case errors.Is(err, errSilent):
 		return fault{status: http.StatusGatewayTimeout, reason: "first-byte-timeout", text: "the pod did not answer in time"}
+	case errors.Is(err, errAborted):
+		return fault{status: http.StatusBadGateway, reason: "pod-lost", text: errAborted.Error() + ": it failed, or it rejected the request, such as a prompt longer than the model's context"}
 	default:
 		return fault{status: http.StatusBadGateway, reason: "pod-lost", text: "the pod was lost before it answered; the request may have run"}
 	}
@@ -188,6 +217,9 @@ func (f fault) write(w http.ResponseWriter, r *http.Request, x *exchange) {
 	if f.fresh {
 		h.Set(NotStartedHeader, "1")
 	}
+	if f.status == http.StatusNotImplemented {
+		h.Set("X-Should-Retry", "false") // the OpenAI and Anthropic SDKs retry every 5xx otherwise
+	}
 	if f.retry > 0 {
 		// Whole seconds (RFC 9110 section 10.2.3), rounded up.
 		h.Set("Retry-After", strconv.Itoa(int((f.retry+time.Second-1)/time.Second)))
@@ -211,7 +243,9 @@ func (f fault) code() string {
 // model.
 func (a *attempt) verdict() regions.End {
 	switch {
-	case a.sick:
+	case a.sick && (a.x.req.Frontend != regions.OpenAI || a.producing && errors.As(a.bodyErr, new(*resume.PodError))):
+		// OpenAI servers also report a request's own errors in mid-stream, such as a full
+		// context. Only an error known to be the engine's cuts the stream.
 		return regions.EndPodError
 	case a.full:
 		return regions.EndNotStarted
@@ -259,12 +293,30 @@ func (a *attempt) failed(err error) (regions.End, error) {
 		err = fmt.Errorf("%w: %w", errNoConnection, err)
 	case !a.linked:
 		a.sight(regions.SawRefused, took)
+	case a.mayBeRejected():
+		a.aborted = true
+		a.sight(regions.SawAborted, took)
+		err = fmt.Errorf("%w: %w", errAborted, err)
 	case !a.reused && a.first.Load() == 0 && took < soon:
 		a.sight(regions.SawClosed, took)
 	default:
 		a.sight(regions.SawLost, took)
 	}
 	return regions.EndPodLost, &lostError{a.place, err}
+}
+
+// mayBeRejected reports whether a lost connection may be the engine's way to reject the
+// request. The pod is then blamed only if a probe fails or another pod serves the
+// request. A KServe port that closes without a status is draining or dead.
+func (a *attempt) mayBeRejected() bool {
+	switch {
+	case a.place.Pod == nil, a.x.req.Frontend == regions.GRPC:
+		return false
+	case !a.answered.Load():
+		return a.x.req.Frontend == regions.OpenAI && a.first.Load() == 0
+	default:
+		return isEventStream(a.res) && !a.producing || a.read == 0 || a.erred || a.status >= http.StatusBadRequest && a.status <= http.StatusNotImplemented
+	}
 }
 
 // overdue classes an attempt that took so long when the time for all of its request was
@@ -285,7 +337,7 @@ func (a *attempt) ended() regions.End {
 		return a.verdict()
 	case errors.Is(a.bodyErr, errStalled) && a.x.duplex() && !a.x.followed():
 		return regions.EndClientGone // it may be the client's turn
-	case errors.Is(a.bodyErr, errStalled):
+	case errors.Is(a.bodyErr, errStalled), errors.Is(a.bodyErr, errSilent):
 		return regions.EndTimeout
 	case errors.Is(a.bodyErr, vigil.ErrAbandoned):
 		return regions.EndPodLost
@@ -299,6 +351,10 @@ func (a *attempt) ended() regions.End {
 		return regions.EndOverdue
 	case a.bodyErr == nil, a.x.w.Failed() != nil, a.x.cause() != nil, a.x.body.Failure() != nil:
 		return regions.EndClientGone
+	case a.mayBeRejected():
+		a.aborted = true
+		a.sight(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
+		return regions.EndPodLost
 	default:
 		a.sight(regions.SawLost, a.x.proxy.opts.Now().Sub(a.begun))
 		return regions.EndPodLost

@@ -32,7 +32,7 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 		}, []string{"model", "end"}),
 		ttft: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_proxy_ttft_seconds",
-			Help: "Time from a request being read to the first byte of its answer, replays included.",
+			Help: "Time from a request being read to the first token of a stream or the first byte of another response, replays included.",
 			// From a warm embedding to a prompt behind a long queue.
 			Buckets:                         []float64{.01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 180, 600},
 			NativeHistogramBucketFactor:     1.1,

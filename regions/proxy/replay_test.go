@@ -183,8 +183,8 @@ func TestKeptConnectionClosedInTheMeantime(t *testing.T) {
 			if requests.Load() != tt.requests {
 				t.Errorf("the pod got %d requests, want %d", requests.Load(), tt.requests)
 			}
-			if !slices.Contains(g.saw(), "a:lost") {
-				t.Errorf("saw %v, want the loss among it", g.saw())
+			if slices.Contains(g.saw(), "a:lost") != (tt.want != 200) {
+				t.Errorf("saw %v, want a loss only if the request failed", g.saw())
 			}
 		})
 	}

@@ -19,8 +19,11 @@ import (
 // so before its answer began.
 func (x *exchange) retries(a *attempt, end regions.End, err error) bool {
 	was := x.attemptWas(a, end, err)
-	if was.How == budget.Told {
+	if was.How == budget.Told || a.aborted {
 		x.doubt(a)
+	}
+	if was.How == budget.Unreached && x.search.Expired(a.begun) { // one failover may outlast a short deadline
+		return false
 	}
 	again := x.tries.Again(x.proxy.opts.Now(), was)
 	if again && was.How != budget.NoRoom {
@@ -43,6 +46,8 @@ func (x *exchange) attemptWas(a *attempt, end regions.End, err error) budget.Att
 		was.How = budget.Told
 	case end != regions.EndPodLost:
 		was.How = budget.Ended
+	case a.aborted && !a.nothingWritten():
+		was.How = budget.Aborted
 	case !a.nothingWritten():
 		was.How = budget.Lost
 	case errors.Is(err, errNoConnection):
@@ -79,7 +84,7 @@ func (x *exchange) secondOpinion(a *attempt) (to place.Place, asked bool) {
 
 // doubt keeps whom to blame for an error if another pod serves the request.
 func (x *exchange) doubt(a *attempt) {
-	if x.doubted == nil && a.verdict() == regions.EndFailed {
+	if x.doubted == nil && a.place.Pod != nil && (a.aborted || a.verdict() == regions.EndFailed) {
 		x.doubted = a.place.Pod
 		x.doubted.Doubt()
 	}
@@ -90,7 +95,9 @@ func (x *exchange) doubt(a *attempt) {
 func (x *exchange) clear(a *attempt) {
 	if x.doubted != nil && a.status < http.StatusBadRequest && a.verdict() == regions.EndServed {
 		now := x.proxy.opts.Now()
-		x.doubted.Blame(now)
+		if a.place.Pod != nil { // another region may have other limits, such as a longer context
+			x.doubted.Blame(now)
+		}
 		x.proxy.budgets.Right(now, x.req.Model)
 	}
 	x.trust()
@@ -164,7 +171,7 @@ func (x *exchange) count() { x.proxy.metrics.replays.WithLabelValues(string(x.re
 // movable reports that a request whose pod is out and silent can go on elsewhere. It
 // is called from the vigil, beside the exchange.
 func (x *exchange) movable(a *attempt) bool {
-	if a.events.Load() && x.stream.begun.Load() && x.stream.movable(a) {
+	if a.lingering.Load() || a.events.Load() && x.stream.begun.Load() && x.stream.movable(a) {
 		return true
 	}
 	if x.shown(a) || !a.repeatable {

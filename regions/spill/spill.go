@@ -93,7 +93,7 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, 
 	var over regions.MilliSlots // of least: what it would have in flight per thousand of budget
 	for i := range row.Targets {
 		t := &row.Targets[i]
-		if !same(t.Region) || slices.Contains(req.Not, t.Region) || len(req.Only) > 0 && !slices.Contains(req.Only, t.Region) || s.failedLocked(t.Region, now) || s.fullLocked(target{t.Region, req.Model}, now) {
+		if !same(t.Region) || !allows(&req, t.Region) || s.failedLocked(t.Region, now) || s.fullLocked(target{t.Region, req.Model}, now) {
 			continue
 		}
 		would := s.standingLocked(target{t.Region, req.Model}).would()
@@ -109,6 +109,22 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, 
 		return nil, false
 	}
 	return s.claimLocked(now, least, req.Model), true
+}
+
+// allows reports whether a request may be sent to a region.
+func allows(req *regions.Request, id regions.ID) bool {
+	return !slices.Contains(req.Not, id) && (len(req.Only) == 0 || slices.Contains(req.Only, id))
+}
+
+// HasTarget reports whether the request may be sent to some reachable region, even if
+// that region is full at the moment.
+func (s *Spiller) HasTarget(now time.Time, req regions.Request) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	row, _ := s.rowLocked(now, req.Model)
+	return slices.ContainsFunc(row.Targets, func(t regions.SpillTarget) bool {
+		return allows(&req, t.Region) && !s.failedLocked(t.Region, now)
+	})
 }
 
 // sameAs tells which regions can go on with an answer: those whose pods for the model all

@@ -98,6 +98,7 @@ func (s *stay) release(how regions.End) {
 	if how == regions.EndServed {
 		out.TTFT = out.Took // where the answer came in parts the pool was told before
 	}
+	s.search.Ran(out.Took, s.shown && s.seq != nil)
 	lease, p := s.lease, s.pod
 	s.lease, s.seq, s.pod = nil, nil, nil
 	if p != nil {
@@ -328,6 +329,7 @@ func (h *host) ended(how end) {
 			s.end(served)
 			return
 		}
+		s.search.Ran(s.now().Sub(s.began), s.shown)
 		s.made += h.away.made
 		s.rest()
 	})

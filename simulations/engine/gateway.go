@@ -193,7 +193,7 @@ func (s *stay) close() {
 func (s *stay) seek() {
 	now, a := s.now(), s.agent
 	s.search.Begin(now)
-	ticket, err := a.lines.Offer(now, s.req, s.begun, s.search.Try, func(_ time.Time, err error) {
+	ticket, err := a.lines.Offer(now, s.search.Queued(now, a.admit.WaitLimit(s.req)), s.begun, s.search.Try, func(_ time.Time, err error) {
 		s.ticket = nil
 		s.after(0, func() { s.found(err) }) // not from within the lines
 	})

@@ -25,6 +25,7 @@ const (
 	Told                 // the pod's first word was an error that may be its own
 	Ailing               // the answer is a status by which a pod says that it is in trouble
 	Failed               // the answer is an error that may be the pod's or the request's own
+	Aborted              // the pod dropped the request before any output: it died, or rejected the request
 )
 
 // Attempt is what decides on whether another attempt may follow one.
@@ -90,12 +91,14 @@ func (t *Tries) Again(now time.Time, a Attempt) bool {
 		return !a.Doubted && a.Repeatable && t.Budgets.Error(now, t.Model)
 	case Failed:
 		return !a.Doubted && a.Repeatable && t.Budgets.Doubt(now, t.Model)
-	case Lost:
+	case Lost, Aborted:
 		if !a.Repeatable || a.Shown {
 			return false
 		}
 		t.replays++
-		return a.Paid || t.Budgets.Death(now, t.Model)
+		// Rejected requests must not be the first to use up the budget for crashes.
+		doubt := a.How == Aborted && !a.Paid && t.Budgets.Doubt(now, t.Model)
+		return a.Paid || doubt || t.Budgets.Death(now, t.Model)
 	default:
 		return false
 	}

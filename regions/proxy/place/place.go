@@ -17,6 +17,19 @@ type Pool interface {
 	Takes(model regions.ModelName) bool
 }
 
+// portChecker is a Pool whose pods may differ in their ports.
+type portChecker interface {
+	Check(req regions.Request) pool.Refusal
+	AllServe(model regions.ModelName, f regions.Frontend) bool
+}
+
+var _ portChecker = (*pool.Pool)(nil)
+
+// targetChecker is a Spiller that can tell full regions from no regions.
+type targetChecker interface {
+	HasTarget(now time.Time, req regions.Request) bool
+}
+
 // Spiller gives out other regions for requests that no pod here can take.
 type Spiller interface {
 	// Spill chooses a region for the request, or reports that there is none. With must

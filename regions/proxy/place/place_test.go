@@ -50,6 +50,8 @@ type elsewhere struct {
 
 func (e *elsewhere) Knows(m regions.ModelName) bool { return slices.Contains(e.knows, m) }
 
+func (e *elsewhere) HasTarget(_ time.Time, req regions.Request) bool { return e.Knows(req.Model) }
+
 func (e *elsewhere) Spill(_ time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
 	e.must = append(e.must, must)
 	if len(e.room) == 0 || slices.Contains(req.Not, e.room[0]) {
@@ -111,9 +113,10 @@ func TestATry(t *testing.T) {
 		"a busy pod, and one had failed": {slots: 1, busy: true, spill: none, req: regions.Request{Tried: []regions.PodID{"z"}}, want: "pass", known: true},
 		"a guest's pod":                  {slots: 1, spill: there(llama), req: regions.Request{From: "ap"}, want: "pod a", known: true},
 		"a guest, a busy pod":            {slots: 1, busy: true, spill: there(llama), req: regions.Request{From: "ap"}, line: long, want: "full", known: true},
-		"a guest, no pod for it":         {slots: 1, spill: there(llama), req: regions.Request{From: "ap", Frontend: regions.GRPC}, want: "no-pod", known: true},
+		"a guest, no pod for it":         {slots: 1, spill: there(llama), req: regions.Request{From: "ap", Frontend: regions.GRPC}, want: "no-port", known: true},
 		"no pod for it":                  {slots: 1, spill: there(llama), req: regions.Request{Frontend: regions.GRPC}, want: "region eu", known: true},
 		"no pod for it, nobody has room": {slots: 1, spill: full, req: regions.Request{Frontend: regions.GRPC}, want: "pass", known: true},
+		"no pod for it anywhere":         {slots: 1, spill: func() place.Spiller { return nil }, req: regions.Request{Frontend: regions.GRPC}, want: "no-port", known: true},
 		"unknown":                        {spill: none, want: "unknown-model"},
 		"unknown there, too":             {spill: func() place.Spiller { return &elsewhere{} }, want: "unknown-model"},
 		"a guest of an unknown one":      {spill: there(), req: regions.Request{From: "ap"}, want: "unknown-model"},

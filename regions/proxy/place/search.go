@@ -1,6 +1,7 @@
 package place
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -51,6 +52,8 @@ type Search struct {
 	again  regions.PodID // lost on a kept connection: perhaps only the connection was
 	known  bool          // the model is known here or there
 
+	deadline time.Time // for all waiting; see Queued
+
 	// Of the attempt that the search is for.
 	begun   time.Time
 	found   Place
@@ -74,7 +77,12 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	}
 	s.known = s.known || refusal != pool.UnknownModel
 	s.tried, s.none = true, refusal != pool.Full
+	if refusal == pool.NoPod {
+		refusal = cmp.Or(s.check(), refusal)
+	}
 	switch {
+	case refusal == pool.PinnedOut, refusal == pool.UnknownModel && pool.Pinned(*req):
+		return s.refuse(refusal)
 	case req.From != "":
 		// The region that sent it has the line, and other regions to ask.
 		return s.refuse(refusal)
@@ -82,12 +90,47 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Done
 	case refusal == pool.UnknownModel && (spill == nil || !spill.Knows(req.Model)):
 		return s.refuse(refusal)
+	case refusal == pool.NoPort && !s.CanSpill(now):
+		return s.refuse(refusal)
 	case req.Same != (regions.Fingerprint{}) && refusal != pool.Full && now.Sub(s.begun) >= s.Rest:
 		return s.refuse(refusal)
-	case refusal == pool.Full && len(req.Tried) == 0 && req.Pods == nil && req.Frontend == regions.HTTP:
+	case refusal == pool.Full && len(req.Tried) == 0 && req.Pods == nil && req.Frontend == regions.HTTP && s.allServe():
 		return admit.Wait
 	default:
 		return admit.Pass
+	}
+}
+
+// Futile reports whether no pod of this region could serve the request however long it
+// waited. Such a request is tried without queueing behind others.
+func (s *Search) Futile() bool { return s.check() != pool.Claimed }
+
+func (s *Search) check() pool.Refusal {
+	if p, ok := s.Places.Pool.(portChecker); ok {
+		return p.Check(*s.Request)
+	}
+	return pool.Claimed
+}
+
+// allServe reports whether every pod has the request's port. If not, a request further
+// back in the queue may find a pod where this one found none.
+func (s *Search) allServe() bool {
+	p, ok := s.Places.Pool.(portChecker)
+	return !ok || p.AllServe(s.Request.Model, s.Request.Frontend)
+}
+
+// CanSpill reports whether another region may yet take the request.
+func (s *Search) CanSpill(now time.Time) bool {
+	t, ok := s.Places.Spill.(targetChecker)
+	return ok && s.Request.From == "" && !pool.Pinned(*s.Request) && t.HasTarget(now, *s.Request)
+}
+
+// Exclude rules out a region that can never serve the request. Another region may be
+// tried at once in its place.
+func (s *Search) Exclude(region regions.ID) {
+	if !slices.Contains(s.Request.Not, region) {
+		s.Request.Not = append(slices.Clip(s.Request.Not), region)
+		s.spills--
 	}
 }
 
@@ -115,12 +158,12 @@ func (s *Search) claim(now time.Time) pool.Refusal {
 // pod here takes it, or if the line is too long.
 func (s *Search) spillable(now time.Time, refusal pool.Refusal, line admit.Line) bool {
 	switch {
-	case s.Places.Spill == nil:
+	case s.Places.Spill == nil, pool.Pinned(*s.Request):
 		return false
 	case refusal == pool.Full:
 		return line.Overflow && s.spills < spillTries
 	default:
-		return s.spills < spillTries || now.Sub(s.asked) >= askAgain
+		return s.spills < spillTries || now.Sub(s.asked) >= askAgain && !s.Expired(now)
 	}
 }
 
@@ -129,7 +172,7 @@ func (s *Search) spillable(now time.Time, refusal pool.Refusal, line admit.Line)
 func (s *Search) spill(now time.Time, must bool) bool {
 	req := *s.Request
 	if !must {
-		req.Not = s.Places.Guests.From(now, req.Model)
+		req.Not = slices.Concat(req.Not, s.Places.Guests.From(now, req.Model))
 	}
 	lease, ok := s.Places.Spill.Spill(now, req, must)
 	if !ok {
@@ -195,6 +238,6 @@ func (s *Search) Another(now time.Time, failed regions.PodID) (Place, bool) {
 
 // Renew forgets what was of the attempts so far, for what is as good as another request.
 func (s *Search) Renew() {
-	s.spills, s.again = 0, ""
+	s.spills, s.again, s.deadline = 0, "", time.Time{}
 	s.Request.Tried, s.Request.Same = nil, regions.Fingerprint{}
 }

@@ -57,7 +57,8 @@ type Options struct {
 	// Name is for logs only.
 	Name string
 	// Addr is the host:port of the HTTP frontend; port 0 takes a free one, here
-	// and below.
+	// and below. If it is empty and OpenAIAddr is not, the pod has no KServe HTTP port,
+	// like a stock OpenAI frontend.
 	Addr string
 	// GRPCAddr, OpenAIAddr and MetricsAddr are those of the gRPC frontend, the
 	// OpenAI frontend and the metrics server. An empty one is not served.

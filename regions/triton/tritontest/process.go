@@ -82,7 +82,9 @@ func (p *process) server(life context.Context, h http.Handler) *http.Server {
 func (p *process) start() {
 	life, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
-	p.serve(p.server(life, http.HandlerFunc(p.serveAPI)), p.api)
+	if p.api != nil {
+		p.serve(p.server(life, http.HandlerFunc(p.serveAPI)), p.api)
+	}
 	if p.metrics != nil {
 		p.serve(p.server(life, http.HandlerFunc(p.serveMetrics)), p.metrics)
 	}
@@ -131,16 +133,21 @@ func (p *process) drain(ctx context.Context, timeout time.Duration) int {
 	if p.chat != nil {
 		chat.Go(func() { _ = p.chat.Shutdown(ctx) }) // what it leaves is counted below
 	}
-	select {
-	case <-p.api.Refuse():
-	case <-ctx.Done():
-	case <-p.gone:
-		cancel() // crashed meanwhile
+	if p.api != nil {
+		select {
+		case <-p.api.Refuse():
+		case <-ctx.Done():
+		case <-p.gone:
+			cancel() // crashed meanwhile
+		}
 	}
 	chat.Wait()
-	left := len(p.api.Conns())
-	for _, c := range p.api.Conns() {
-		c.Cut(false)
+	left := 0
+	if p.api != nil {
+		left = len(p.api.Conns())
+		for _, c := range p.api.Conns() {
+			c.Cut(false)
+		}
 	}
 	if p.rpc != nil {
 		p.rpc.Drain(ctx)

@@ -135,7 +135,7 @@ func (p *Pod) listen(ctx context.Context) (listeners, error) {
 		{apiPort, "HTTP", &ls.api}, {grpcPort, "gRPC", &ls.grpc}, {openaiPort, "OpenAI", &ls.openai}, {metricsPort, "metrics", &ls.metrics},
 	} {
 		addr := p.at(want.port)
-		if addr == "" && want.port != apiPort {
+		if addr == "" && (want.port != apiPort || p.opts.OpenAIAddr != "") {
 			continue
 		}
 		ln, err := p.opts.Listen(ctx, "tcp", addr)

@@ -65,6 +65,9 @@ type Model struct {
 	Unloaded bool
 	// MaxTokens is the context length: prompt and output together.
 	MaxTokens int
+	// DefaultMaxTokens is the OpenAI frontend's --default-max-tokens, the limit for
+	// requests that set none. 0 means Triton's default of 16.
+	DefaultMaxTokens int
 	// StopEvery ends a text by itself (finish reason "stop") at one in so many
 	// tokens on average; 0 is never. Like the tokens, it depends on the text only.
 	StopEvery int
@@ -99,6 +102,8 @@ func (m Model) Validate() error {
 		return errors.New("slots must be at least 1; start from DefaultModel")
 	case m.MaxTokens < 1:
 		return errors.New("max tokens must be at least 1; start from DefaultModel")
+	case m.DefaultMaxTokens < 0:
+		return errors.New("default max tokens must not be negative")
 	case m.Flavour == VLLM && m.Coupled:
 		return errors.New("the vLLM backend is always decoupled; use TRTLLM for a coupled model")
 	case m.Flavour == VLLM && m.Cumulative:

@@ -83,9 +83,6 @@ func (h *Handler) run(w http.ResponseWriter, r *http.Request, eng *core.Engine, 
 		body:    body{ID: "cmpl-" + uuid(), Created: time.Now().Unix(), Model: req.Model, Object: "text_completion"},
 	}
 	ctx := h.whole(r) // its client's leaving is not noticed
-	if q.Stream {
-		ctx = r.Context()
-	}
 	if chat {
 		out.body.Object = "chat.completion"
 		if q.Stream {
@@ -94,10 +91,8 @@ func (h *Handler) run(w http.ResponseWriter, r *http.Request, eng *core.Engine, 
 	}
 	j := h.core.Begin(core.OpenAI, eng.Model(), q, q.Stream)
 	socket.Of(r.Context()).Carry(j)
-	end := core.Running
-	if out.begin() == nil {
-		end = h.core.Generate(ctx, eng, j, q, out)
-	}
+	out.broken = out.begin() != nil
+	end := h.core.Generate(ctx, eng, j, q, out)
 	j.Ended(end)
 	if end == core.Running || out.broken {
 		panic(http.ErrAbortHandler)
@@ -170,7 +165,9 @@ func (o *writer) Send(m core.Model, q core.Request, s core.Step) error {
 	o.counted = m.Flavour == core.VLLM
 	if o.streaming {
 		o.ended = s.Last() && m.Flavour == core.VLLM
-		return o.piece(s.Text, o.ended)
+		// The frontend does not cancel the backend when its client disconnects.
+		o.broken = o.broken || o.piece(s.Text, o.ended) != nil
+		return nil
 	}
 	b := o.body
 	if o.counted {
@@ -218,6 +215,6 @@ func (o *writer) Finish(err *core.Error) core.End {
 	if failed == nil {
 		failed = o.event("[DONE]")
 	}
-	o.broken = failed != nil
+	o.broken = o.broken || failed != nil
 	return core.Completed
 }

@@ -2,7 +2,7 @@
 // another program than the others: uvicorn, FastAPI and their manners. Its event
 // streams begin before the model has done anything, finish_reason is "stop"
 // whatever ended the text, and a failure of the model during a stream cuts the
-// body without a word.
+// body without a word. Generation continues after a client disconnects.
 package openai
 
 import (
@@ -34,7 +34,7 @@ type Handler struct {
 	started time.Time
 	metrics func() string
 	load    func(model string) *core.Error
-	whole   func(*http.Request) context.Context // of a request that is not streamed
+	whole   func(*http.Request) context.Context // of a generation, which outlives its client
 }
 
 // New returns a handler. What requests begin may outlive their clients, until

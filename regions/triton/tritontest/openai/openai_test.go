@@ -332,9 +332,9 @@ func TestLifecycle(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	begin(ctx)
+	begin(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- p.Shutdown(context.WithoutCancel(t.Context())) }()
+	go func() { done <- p.Shutdown(ctx) }()
 	eventually(t, "the port is closed", func() bool {
 		c, err := new(net.Dialer).DialContext(t.Context(), "tcp", p.OpenAIAddr())
 		if err == nil {
@@ -348,10 +348,33 @@ func TestLifecycle(t *testing.T) {
 	default:
 	}
 	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
+	if err := <-done; !errors.Is(err, tritontest.ErrExitTimeout) {
+		t.Errorf("got %v, want the open stream cut", err)
 	}
-	if s := p.Stats("llama"); s.Canceled != 1 {
-		t.Errorf("stats: %+v", s)
+}
+
+// A stock frontend has one port, its own default limit, and no cancellation.
+func TestStockFrontend(t *testing.T) {
+	m := fast("llama")
+	m.DefaultMaxTokens, m.MaxTokens, m.InterToken = 40, 100, time.Millisecond
+	p := tritontest.New(tritontest.Options{OpenAIAddr: "127.0.0.1:0", Models: []tritontest.Model{m}, ExitTimeout: within})
+	if err := p.Start(t.Context()); err != nil || p.Addr() != "" {
+		t.Fatalf("%v, KServe at %q", err, p.Addr())
+	}
+	defer p.Close()
+	const chat = `{"model":"llama","stream":true,"messages":[{"role":"user","content":%q}]}`
+	req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+p.OpenAIAddr()+"/v1/chat/completions", strings.NewReader(fmt.Sprintf(chat, "hi")))
+	res, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = res.Body.Close()
+	eventually(t, "all tokens are generated for nobody", func() bool { return p.Stats("llama").Tokens == 40 })
+	res, text, err := call(t, p, "/v1/chat/completions", fmt.Sprintf(chat, strings.Repeat("word ", 100)))
+	if res.StatusCode != http.StatusOK || strings.Count(text, "data:") != 1 || err == nil {
+		t.Errorf("a long prompt got %d %q, %v; want 200, the role and an abort", res.StatusCode, text, err)
+	}
+	if err := p.Shutdown(t.Context()); err != nil {
+		t.Error(err)
 	}
 }

@@ -1,6 +1,7 @@
 package openai
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -9,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// defaultMaxTokens is --default-max-tokens.
+// defaultMaxTokens is the default of --default-max-tokens.
 const defaultMaxTokens = 16
 
 // request is the body of chat/completions and completions.
@@ -106,7 +107,7 @@ func (h *Handler) decodeChat(body []byte) (*core.Engine, request, core.Request, 
 	if r.MaxCompletionTokens != nil {
 		r.MaxTokens = r.MaxCompletionTokens
 	}
-	return eng, r, r.toCore(prompt(r.Messages)), nil
+	return eng, r, r.toCore(eng.Model(), prompt(r.Messages)), nil
 }
 
 // decodeCompletion reads a prompt for one of the models.
@@ -139,7 +140,7 @@ func (h *Handler) decodeCompletion(body []byte) (*core.Engine, request, core.Req
 	if p != nil {
 		return nil, r, core.Request{}, p
 	}
-	q := r.toCore(text)
+	q := r.toCore(eng.Model(), text)
 	q.Prepend = r.Echo
 	return eng, r, q, nil
 }
@@ -161,9 +162,9 @@ func (h *Handler) admit(r request) (*core.Engine, *problem) {
 }
 
 // toCore is the request in the words of the backends.
-func (r request) toCore(prompt string) core.Request {
+func (r request) toCore(m core.Model, prompt string) core.Request {
 	q := core.Request{
-		Prompt: prompt, PromptTokens: core.CountTokens(prompt), Stream: r.Stream, MaxTokens: defaultMaxTokens, Stop: core.Stops(r.Stop),
+		Prompt: prompt, PromptTokens: core.CountTokens(prompt), Stream: r.Stream, MaxTokens: cmp.Or(m.DefaultMaxTokens, defaultMaxTokens), Stop: core.Stops(r.Stop),
 	}
 	if r.MaxTokens != nil {
 		q.MaxTokens = *r.MaxTokens

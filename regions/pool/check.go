@@ -1,0 +1,51 @@
+package pool
+
+import (
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Check returns [NoPort] or [PinnedOut] if waiting for a pod of this pool is futile,
+// and [Claimed] otherwise. It claims nothing. A model without pods is worth waiting
+// for, because it may be scaling up from zero.
+func (p *Pool) Check(req regions.Request) Refusal {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[req.Model]
+	if m == nil {
+		return Claimed
+	}
+	pinned, refusal := Pinned(req), Claimed
+	if pinned {
+		refusal = PinnedOut
+	}
+	for _, s := range m.seats {
+		switch {
+		case !s.listed, req.Pods != nil && !slices.Contains(req.Pods, s.pod.id), pinned && s.open() == 0:
+		case s.hasPort(req.Frontend):
+			return Claimed
+		case s.open() > 0, req.Frontend != regions.OpenAI && !s.ending:
+			// A pod that is still starting may yet turn out to be an OpenAI server.
+			refusal = NoPort
+		}
+	}
+	return refusal
+}
+
+// Pinned reports whether a request needs state that only its Pods hold.
+func Pinned(req regions.Request) bool { return req.Pods != nil && req.Adapter == "" }
+
+// AllServe reports whether every pod of a model has the frontend's port.
+func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[name]
+	return m == nil || !slices.ContainsFunc(m.seats, func(s *seat) bool { return !s.hasPort(f) })
+}
+
+// hasPort reports whether the pod has a frontend. Only a pod with an OpenAI port can
+// lack KServe's HTTP port.
+func (s *seat) hasPort(f regions.Frontend) bool {
+	return s.pod.spec.At(f).IsValid() || f == regions.HTTP && !s.pod.spec.OpenAI.IsValid()
+}

@@ -1,0 +1,45 @@
+package proxy
+
+import (
+	"net/http/httptrace"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// A pod may close a kept connection just as a request is written to it, which looks
+// the same as a pod that read the request and failed. A request that may run twice is
+// resent on a new connection. Any other request avoids connections that are at risk.
+
+// safeIdle is shorter than any server's keep-alive timeout, and long enough for a busy
+// pod's connections to be reused.
+const safeIdle = 100 * time.Millisecond
+
+// usesKeepAlive reports whether the attempt sends a complete body to a pod over HTTP/1.1.
+func (a *attempt) usesKeepAlive() bool {
+	return a.place.Pod != nil && a.x.req.Frontend != regions.GRPC && a.whole
+}
+
+// needsNewConn reports whether the attempt must not use a kept connection. OpenAI
+// servers may also close one unannounced right after a stream or an error.
+func (a *attempt) needsNewConn() bool {
+	return a.x.tries.Replayed() || a.usesKeepAlive() && !a.repeatable && a.x.req.Frontend == regions.OpenAI
+}
+
+// discardIfStale closes a connection that is at risk before anything is written to it.
+func (a *attempt) discardIfStale(info httptrace.GotConnInfo) {
+	stale := a.usesKeepAlive() && !a.repeatable && info.IdleTime > safeIdle
+	a.discarded.Store(stale)
+	if stale {
+		_ = info.Conn.Close()
+	}
+}
+
+// lostKeptConn reports whether a failed round trip is to be repeated on a new
+// connection to the same pod, without blame and outside the retry budgets.
+func (a *attempt) lostKeptConn() bool {
+	if a.x.cause() != nil || a.over() != nil || !a.usesKeepAlive() || !a.linked || a.first.Load() != 0 {
+		return false
+	}
+	return a.discarded.Load() || a.reused && (a.nothingWritten() || a.repeatable && a.x.proxy.opts.Now().Sub(a.begun) < soon)
+}

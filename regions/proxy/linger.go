@@ -1,0 +1,69 @@
+package proxy
+
+import (
+	"context"
+	"io"
+	"net/http"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+)
+
+// outlivesClient reports whether the pod would keep working on the request after a
+// disconnect. The end of its response is then the only sign that the slot is free.
+func (a *attempt) outlivesClient() bool {
+	x := a.x
+	return a.place.Pod != nil && x.req.Frontend == regions.OpenAI && !x.req.Aside && x.in.Method == http.MethodPost &&
+		engine.Named(x.proxy.opts.Engine(a.place.PodID())).IgnoresDisconnect
+}
+
+// roundTripDetached sends a request whose context does not end with the client's.
+// The call and reads of the body return when the client's context ends, while a
+// goroutine reads the response to its end and then closes a.finished.
+func (a *attempt) roundTripDetached(via http.RoundTripper, req *http.Request) (*http.Response, error) {
+	type result struct {
+		res *http.Response
+		err error
+	}
+	client, head, finished := a.x.in.Context(), make(chan result, 1), make(chan struct{})
+	a.finished = finished
+	go func() {
+		defer close(finished)
+		res, err := via.RoundTrip(req)
+		if err != nil {
+			head <- result{nil, err}
+			return
+		}
+		defer func() { _ = res.Body.Close() }()
+		r, w := io.Pipe()
+		for _, ctx := range []context.Context{client, req.Context()} {
+			defer context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })()
+		}
+		piped := *res
+		piped.Body, piped.Trailer = r, nil // the transport writes trailers on this goroutine
+		head <- result{&piped, nil}
+		_, err = io.CopyBuffer(w, res.Body, make([]byte, 4<<10))
+		w.CloseWithError(err)
+		_, _ = io.Copy(io.Discard, res.Body)
+	}()
+	select {
+	case got := <-head:
+		return got.res, got.err
+	case <-client.Done():
+	}
+	if !a.delivered.Load() { // the pod cannot have started
+		a.stop(context.Cause(client))
+		<-finished
+	}
+	return nil, context.Cause(client)
+}
+
+// linger waits until the pod has finished a request that has no client any more. It
+// gives up after Limits.FirstByte, the time allowed for a whole unstreamed response,
+// when the pod is taken out, and when the proxy shuts down.
+func (a *attempt) linger() {
+	a.lingering.Store(true)
+	a.vigil.Wait(a.x.limits.FirstByte, errSilent)
+	defer a.x.proxy.resting.begin(new(stream), a.stop)()
+	<-a.finished
+}

@@ -1,0 +1,36 @@
+package place
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Queued returns the request to offer to the queue, with MaxWait reduced to what is
+// left of limit. The first call starts the deadline, which then covers every wait,
+// failed connection and refusal by another region. Past it, a request still gets a
+// place that is free at once.
+func (s *Search) Queued(now time.Time, limit time.Duration) regions.Request {
+	req := *s.Request
+	if s.deadline.IsZero() {
+		s.deadline = now.Add(limit)
+	} else {
+		req.MaxWait = max(s.deadline.Sub(now), time.Nanosecond) // zero means the default
+	}
+	return req
+}
+
+// Ran records that a pod worked on the request for some time, which does not count
+// as waiting. If it produced output, the rest of the response gets a new deadline.
+func (s *Search) Ran(took time.Duration, output bool) {
+	if output {
+		s.deadline = time.Time{}
+	} else if !s.deadline.IsZero() {
+		s.deadline = s.deadline.Add(took)
+	}
+}
+
+// Expired reports whether the request has waited for as long as it may.
+func (s *Search) Expired(now time.Time) bool {
+	return !s.deadline.IsZero() && !now.Before(s.deadline)
+}

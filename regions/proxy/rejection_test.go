@@ -1,0 +1,305 @@
+package proxy_test
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/regions/spill"
+)
+
+const (
+	streamedPrompt = `{"model":"llama","prompt":"x","stream":true,"max_tokens":9}`
+	emptyChunk     = `{"id":"c","choices":[{"index":0,"delta":{"role":"assistant","content":""},"text":""}]}`
+	wordChunk      = `{"id":"c","choices":[{"index":0,"text":" a"}]}`
+	stopChunk      = `{"id":"c","choices":[{"index":0,"text":" b","finish_reason":"stop"}]}`
+	errorChunk     = `{"error":{"message":"the context is full"}}`
+)
+
+// sendChunks reads the request, then sends and flushes events.
+func sendChunks(w http.ResponseWriter, r *http.Request, chunks ...string) {
+	_, _ = io.Copy(io.Discard, r.Body)
+	w.Header().Set("Content-Type", "text/event-stream")
+	for _, c := range chunks {
+		_, _ = io.WriteString(w, "data: "+c+"\n\n")
+	}
+	_ = http.NewResponseController(w).Flush()
+}
+
+func endsAfter(chunks ...string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) { sendChunks(w, r, chunks...) }
+}
+
+func abortsAfter(chunks ...string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		sendChunks(w, r, chunks...)
+		panic(http.ErrAbortHandler)
+	}
+}
+
+func dropsConnection(_ http.ResponseWriter, r *http.Request) {
+	_, _ = io.Copy(io.Discard, r.Body)
+	panic(http.ErrAbortHandler)
+}
+
+func rejectsWith(status int) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) { http.Error(w, errorChunk, status) }
+}
+
+// rowSpiller adapts a real spiller to the proxy.
+type rowSpiller struct{ *spill.Spiller }
+
+func (s rowSpiller) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
+	return s.Spiller.Spill(now, req, must)
+}
+
+// spillingTo makes a proxy spill to the given ones, in order.
+func spillingTo(peers ...*rig) func(*proxy.Options) {
+	s := spill.New(spill.Options{Region: "here", Snapshot: func() regions.Snapshot { return regions.Snapshot{} }})
+	row := regions.SpillRow{Source: "here", Model: llama, Lifetime: time.Hour}
+	for _, p := range peers {
+		at := netip.MustParseAddrPort(p.addr)
+		row.Targets = append(row.Targets, regions.SpillTarget{
+			Region: regions.ID(p.addr), Endpoint: regions.Endpoint{Scheme: "http", Host: at.Addr().String(), Port: at.Port()},
+		})
+	}
+	s.Heard(time.Now(), row)
+	return func(o *proxy.Options) { o.Spill = rowSpiller{s} }
+}
+
+// wantBlameless fails if the pool or the probes hold anything against a pod.
+func (g *rig) wantBlameless() {
+	g.tb.Helper()
+	g.settled()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	against := func(o regions.Observation) bool { return o.Sight != regions.SawServed && o.Sight != regions.SawAborted }
+	if g.blamed() > 0 || slices.ContainsFunc(g.sights, against) {
+		g.tb.Errorf("blamed %d times, observed %v", g.blamed(), g.sights)
+	}
+}
+
+func TestRejectedRequestsBlameNoPod(t *testing.T) {
+	for name, reject := range map[string]http.HandlerFunc{
+		"dropped":                    dropsConnection,
+		"abort after headers":        abortsAfter(),
+		"abort after role":           abortsAfter(emptyChunk),
+		"end after role":             endsAfter(emptyChunk),
+		"error event":                endsAfter(emptyChunk, errorChunk),
+		"error event and abort":      abortsAfter(errorChunk),
+		"error in an engine's words": endsAfter(emptyChunk, `{"error":{"message":"tool unavailable"}}`),
+		"error after output":         endsAfter(wordChunk, errorChunk),
+		"500":                        rejectsWith(500),
+		"501":                        rejectsWith(501),
+	} {
+		t.Run(name, func(t *testing.T) {
+			pod := startPod(t, reject)
+			one, three, peer := newRig(t, nil, pod), newRig(t, resuming(t), pod, pod, pod), newRig(t, nil, pod, pod)
+			three.learn(3)
+			var all sync.WaitGroup
+			for _, g := range []*rig{one, three, newRig(t, spillingTo(peer))} {
+				for range 12 {
+					all.Go(func() {
+						if _, _, err := g.post("/v1/completions", streamedPrompt); err != nil {
+							t.Error(err)
+						}
+					})
+				}
+			}
+			all.Wait()
+			for _, g := range []*rig{one, three, peer} {
+				g.wantBlameless()
+			}
+		})
+	}
+}
+
+// A spilled request that a pod drops must not look like a region without room.
+func TestSpilledRejectionIsNotRepeatedForever(t *testing.T) {
+	g := newRig(t, spillingTo(newRig(t, nil, startPod(t, dropsConnection))))
+	res, text, err := g.post("/v1/completions", streamedPrompt)
+	if err != nil || res.StatusCode != http.StatusBadGateway || !strings.Contains(text, "rejected") {
+		t.Fatalf("%v, %s", err, text)
+	}
+}
+
+func TestPodThatAbortsGoodRequestsIsEjected(t *testing.T) {
+	for _, broken := range []http.HandlerFunc{dropsConnection, abortsAfter(emptyChunk)} {
+		g := newRig(t, nil, startPod(t, broken), startPod(t, endsAfter(emptyChunk, stopChunk, "[DONE]")))
+		for range 12 {
+			if _, text, err := g.post("/v1/completions", streamedPrompt); err != nil || !strings.Contains(text, "[DONE]") {
+				t.Fatalf("%v, %s", err, text)
+			}
+			g.settled()
+		}
+		if p := g.pool.Pods()[0]; p.State != regions.PodEjected || p.Failed != 5 {
+			t.Errorf("%+v, want it ejected after five failures", p)
+		}
+	}
+}
+
+func TestRejectionDuringUploadReachesTheClient(t *testing.T) {
+	pod := rawPod(t, func(c net.Conn) {
+		_, _ = c.Read(make([]byte, 4<<10))
+		_, _ = io.WriteString(c, "HTTP/1.1 413 Too Large\r\nConnection: close\r\nContent-Length: 2\r\n\r\nno")
+	})
+	g := newRig(t, func(o *proxy.Options) { o.Limits.Buffer = 16 << 20 }, pod)
+	res, text, err := g.post("/v2/models/llama/infer", strings.Repeat("x", 10<<20))
+	if err != nil || res.StatusCode != http.StatusRequestEntityTooLarge || text != "no" {
+		t.Fatalf("%v, %s", err, text)
+	}
+	g.wantBlameless()
+}
+
+func TestClosedKeepAliveCostsNothing(t *testing.T) {
+	for _, c := range []struct {
+		path     string
+		requests int
+		idle     time.Duration
+	}{
+		{"/v1/completions", 20, 0}, // more than any retry budget
+		{"/v1/responses", 3, 0},
+		{"/v2/models/llama/infer", 2, 200 * time.Millisecond},
+	} {
+		now := time.Now()
+		g := newRig(t, func(o *proxy.Options) { o.Now = func() time.Time { return now } }, hangUpPod(t, new(atomic.Int32)))
+		for range c.requests {
+			if _, text, err := g.post(c.path, "{}"); err != nil || text != "ok" {
+				t.Fatalf("%s: %v, %s", c.path, err, text)
+			}
+			<-time.After(c.idle)
+		}
+		g.wantBlameless()
+	}
+}
+
+func TestFirstByteLimitLastsUntilTheFirstToken(t *testing.T) {
+	g := newRig(t, func(o *proxy.Options) { o.Limits.FirstByte = 50 * time.Millisecond }, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+		sendChunks(w, r, emptyChunk)
+		<-r.Context().Done()
+	}))
+	_, _, _ = g.post("/v1/completions", streamedPrompt)
+	g.ended(regions.EndTimeout, 1)
+	if saw := g.saw(); len(saw) > 0 {
+		t.Errorf("observed %v without a token", saw)
+	}
+}
+
+func TestTTFTMeasuresOutput(t *testing.T) {
+	for _, c := range []struct {
+		pod   http.HandlerFunc
+		least time.Duration
+	}{
+		{rejectsWith(400), 0},
+		{endsAfter(emptyChunk, errorChunk), 0},
+		{func(w http.ResponseWriter, r *http.Request) {
+			sendChunks(w, r, emptyChunk)
+			<-time.After(50 * time.Millisecond)
+			sendChunks(w, r, stopChunk, "[DONE]")
+		}, 50 * time.Millisecond},
+	} {
+		ttft := make(chan time.Duration, 1)
+		po := pool.DefaultOptions()
+		po.OnDone = func(_ time.Time, r pool.Result) { ttft <- r.Outcome.TTFT }
+		p := pool.New(po)
+		setOnlyPod(p, regions.Pod{OpenAI: netip.MustParseAddrPort(startPod(t, c.pod))})
+		_, _, _ = newRig(t, func(o *proxy.Options) { o.Pool = p }).post("/v1/completions", streamedPrompt)
+		if got := <-ttft; got < c.least || c.least == 0 && got != 0 {
+			t.Errorf("TTFT %v, want %v", got, c.least)
+		}
+	}
+}
+
+func setOnlyPod(p *pool.Pool, pod regions.Pod) {
+	pod.ID, pod.Models = "a", []regions.PodModel{{Name: llama, Slots: 8}}
+	p.SetPods(time.Now(), []regions.Pod{pod})
+	p.SetState(time.Now(), pod.ID, llama, regions.PodReady)
+}
+
+func TestMissingPortIsRefusedWithoutWaiting(t *testing.T) {
+	at := netip.MustParseAddrPort(startPod(t, echo("a")))
+	region := func(pod regions.Pod, peers ...*rig) *rig {
+		g := newRig(t, spillingTo(peers...))
+		setOnlyPod(g.pool, pod)
+		return g
+	}
+	kserve, openAI := regions.Pod{HTTP: at}, regions.Pod{OpenAI: at}
+	for _, c := range []struct {
+		g          *rig
+		path, want string
+		status     int
+	}{
+		{region(kserve), "/v1/embeddings", "openai port", 501},
+		{region(openAI), "/v2/models/llama/infer", "http port", 501},
+		{region(kserve, region(kserve), region(kserve), region(kserve)), "/v1/embeddings", "openai port", 501},
+		{region(kserve, region(kserve), region(kserve), region(openAI)), "/v1/embeddings", "a:2", 200},
+	} {
+		res, text, err := c.g.post(c.path, "{}", "Test-Wait", "1m")
+		if err != nil || res.StatusCode != c.status || !strings.Contains(text, c.want) {
+			t.Errorf("%s: %v, %s; want %d with %q", c.path, err, text, c.status, c.want)
+		}
+	}
+}
+
+func TestSlotAfterDisconnect(t *testing.T) {
+	for _, c := range []struct {
+		name, engine string
+		streams      bool
+	}{
+		{"finishes", "triton", true}, {"finishes", "triton", false}, {"shutdown", "triton", true}, {"never ends", "triton", true}, {"cancelled", "vllm", true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			started, finish := make(chan struct{}), make(chan struct{})
+			g := newRig(t, func(o *proxy.Options) {
+				o.Engine = func(regions.PodID) string { return c.engine }
+				if c.name == "never ends" {
+					o.Limits.FirstByte = 200 * time.Millisecond
+				}
+			}, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				if c.streams {
+					sendChunks(w, r, wordChunk)
+				}
+				close(started)
+				select {
+				case <-finish:
+					sendChunks(w, r, stopChunk, "[DONE]")
+				case <-r.Context().Done():
+				}
+			}))
+			ctx, leave := context.WithCancel(t.Context())
+			defer leave()
+			if !c.streams {
+				go func() { <-started; leave() }()
+			}
+			if res, err := g.client.Do(newRequest(t, http.MethodPost, g.url+"/v1/completions", strings.NewReader(streamedPrompt)).WithContext(ctx)); err == nil {
+				res.Body.Close()
+			}
+			switch c.name {
+			case "finishes":
+				g.ended(regions.EndClientGone, 1)
+				if n := g.pool.Pods()[0].InFlight; n != 1 {
+					t.Errorf("%d in flight while the pod generates, want 1", n)
+				}
+				close(finish)
+				g.wantBlameless()
+			case "shutdown":
+				g.proxy.Dismiss()
+			}
+			regionstest.Eventually(t, patience, func() bool { return g.pool.Pods()[0].InFlight == 0 }, "the slot is free")
+		})
+	}
+}
