@@ -45,6 +45,8 @@ type Request struct {
 	Not, Only []ID
 	// Adapter is the name that the client used if that is a LoRA adapter of Model.
 	Adapter ModelName
+	// State is what the request needs from, or leaves on, one particular pod.
+	State State
 	// Pods restricts the request to these pods of the region. Nil allows all.
 	Pods []PodID
 	// Tried are pods that already failed this request; they are not chosen again.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 )
@@ -16,9 +18,20 @@ import (
 // modelHeader names the model for clients that can't in path, host or body.
 const modelHeader = "Rhumb-Model"
 
-// peekWait is how long those bytes may take. A client on a bad line sends them
-// in seconds; one that never does holds a connection for no longer.
-const peekWait = 10 * time.Second
+const (
+	// A client has peekWait for each peekStep bytes of a body that names the model.
+	peekWait = 10 * time.Second
+	peekStep = 64 << 10
+
+	// peekLimit is how far a body is searched. A director does not know the agents'
+	// limits.body, so this is ten times its default. Nothing of the body is kept.
+	peekLimit = 1 << 30
+)
+
+// inflateRate bounds the bytes per second that the process decompresses beyond
+// the first peekStep of each body. Clients are not authenticated here, and 100 kB
+// of gzip can expand to 100 MB.
+var inflateRate = rate.NewLimiter(32<<20, 32<<20)
 
 // model finds the model that a request is for, and says what named it. The
 // error is that of reading the body.
@@ -29,11 +42,10 @@ func (h *Handler) model(w http.ResponseWriter, r *http.Request, t target) (regio
 	if name, namedBy := h.headModel(r); namedBy != byNothing || !mayName(r) {
 		return name, namedBy, nil
 	}
-	// Not every writer has deadlines. Then the server's own have to do.
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(peekWait))
-	name, err := peekModel(r.Body)
-	if name == "" || err != nil {
-		return regions.Apex, byNothing, err
+	body := &timedBody{from: io.LimitReader(r.Body, peekLimit), ctl: http.NewResponseController(w)}
+	name := peekModel(r, body)
+	if name == "" {
+		return regions.Apex, byNothing, body.err
 	}
 	return regions.ModelName(name), byBody, nil
 }
@@ -82,35 +94,78 @@ func (h *Handler) label(host string) string {
 	return label
 }
 
-// mayName says whether a request's body can name the model: a POST of JSON, or
+// mayName says whether a request's body can name the model: a POST of JSON, a form, or
 // of what curl says of any data unless it is told otherwise.
 func mayName(r *http.Request) bool {
-	if r.Method != http.MethodPost || r.Body == nil || r.ContentLength == 0 || r.Header.Get("Content-Encoding") != "" {
+	if r.Method != http.MethodPost || r.Body == nil || r.ContentLength == 0 {
 		return false
 	}
 	kind := r.Header.Get("Content-Type")
-	if kind == "" {
+	if kind == "" || peek.Boundary(kind) != "" {
 		return true
 	}
 	media, _, err := mime.ParseMediaType(kind)
 	return err == nil && (media == "application/json" || media == "application/x-www-form-urlencoded" || strings.HasSuffix(media, "+json"))
 }
 
-// peekModel reads the "model" of a JSON object, and no further than that. It is empty
-// if it is not within the first bytes or if they are no such JSON: what is wrong
-// with them is the gateway's to say. The error is the connection's.
-func peekModel(body io.Reader) (string, error) {
-	var o untilNamed
-	_, err := peek.Head(body, &o, peek.Most)
-	var bad peek.BodyError
-	if o.Model != "" || errors.As(err, &bad) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return o.Model, nil
+// peekModel returns the model that a body names, or "". The gateway reports what
+// is wrong with a malformed body.
+func peekModel(r *http.Request, body io.Reader) string {
+	plain, err := peek.Decode(body, r.Header.Get("Content-Encoding"))
+	if err != nil {
+		return ""
 	}
-	return "", err
+	if plain != body {
+		plain = io.MultiReader(io.LimitReader(plain, peekStep), &pacedReader{io.LimitReader(plain, peekLimit), r})
+	}
+	if boundary := peek.Boundary(r.Header.Get("Content-Type")); boundary != "" {
+		form, _ := peek.ReadForm(plain, boundary)
+		return form.Model
+	}
+	var o peek.Object
+	buf := make([]byte, 4<<10)
+	for o.Model == "" && !o.Enough() {
+		n, err := plain.Read(buf)
+		if _, bad := o.Write(buf[:n]); bad != nil || err != nil {
+			break
+		}
+	}
+	return o.Model
 }
 
-// untilNamed has enough once it has the model.
-type untilNamed struct{ peek.Object }
+// timedBody reads under a rolling deadline and keeps the connection's error.
+type timedBody struct {
+	from io.Reader
+	ctl  *http.ResponseController
+	due  int // bytes until the deadline is extended
+	err  error
+}
 
-// Enough reports that the model is known, or that it will not come.
-func (o *untilNamed) Enough() bool { return o.Model != "" || o.Object.Enough() }
+func (b *timedBody) Read(p []byte) (int, error) {
+	if b.due <= 0 {
+		b.due = peekStep
+		// If the writer has no deadlines, those of the server apply.
+		_ = b.ctl.SetReadDeadline(time.Now().Add(peekWait))
+		_ = b.ctl.SetWriteDeadline(time.Now().Add(2 * peekWait))
+	}
+	n, err := b.from.Read(p)
+	b.due -= n
+	if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+		b.err = err
+	}
+	return n, err
+}
+
+// pacedReader reads at inflateRate until its request is canceled.
+type pacedReader struct {
+	from    io.Reader
+	request *http.Request
+}
+
+func (r *pacedReader) Read(p []byte) (int, error) {
+	n, err := r.from.Read(p)
+	if err == nil {
+		err = inflateRate.WaitN(r.request.Context(), n)
+	}
+	return n, err
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 	"github.com/rhumb-lb/rhumb/regions/shape"
 )
@@ -17,6 +18,7 @@ import (
 type refusal struct {
 	status int
 	text   string
+	reason string // for Rhumb-Reason; may be empty
 	allow  string // the method of a 405
 	hangUp bool   // the connection is closed after it; over HTTP/2 only its stream ends
 	retry  int    // seconds after which a 429 or 503 may come again
@@ -72,6 +74,10 @@ func reply(w *visit, r *http.Request, err error) {
 	if no.allow != "" {
 		w.Header().Set("Allow", no.allow)
 	}
+	if no.reason != "" {
+		w.Header().Set(proxy.ReasonHeader, no.reason)
+		no.code = strings.ReplaceAll(no.reason, "-", "_")
+	}
 	if no.fresh {
 		w.Header().Set(notStartedHeader, "1")
 	}
@@ -87,14 +93,11 @@ func reply(w *visit, r *http.Request, err error) {
 	if no.hangUp && r.ProtoMajor == 1 {
 		w.Header().Set("Connection", "close")
 	}
-	form := w.route.frontend
-	switch isCall := rpc.IsCall(r); {
-	case isCall:
-		form = regions.GRPC
-	case form == regions.GRPC: // a call's path, asked for in another way
-		form = regions.HTTP
+	form := shape.FrontendOf(r)
+	if w.route.frontend == regions.OpenAI {
+		form = regions.OpenAI // also for extra paths
 	}
-	shape.Error{Status: no.status, Text: no.text, Param: no.param, Code: no.code}.Write(w, form)
+	shape.Error{Status: no.status, Text: no.text, Param: no.param, Code: no.code}.WriteFor(w, form, r)
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {

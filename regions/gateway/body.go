@@ -1,169 +1,145 @@
 package gateway
 
 import (
+	"cmp"
 	"errors"
-	"io"
 	"net/http"
-	"os"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
 	"github.com/rhumb-lb/rhumb/regions/peek"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
 
-const (
-	// senderStep is how much of a body may be waited for anew: a sender of single bytes
-	// gets one senderStall for all of the next KiB. A model's name needs no more than
-	// 64 of them.
-	senderStep  = 1 << 10
-	senderStall = 30 * time.Second
+// modelHeader names the model of a request whose path and body do not.
+const modelHeader = "Rhumb-Model"
 
-	// streamIdle is how long the first message of a stream may take: clients open one
-	// before they have anything to say.
-	streamIdle = 10 * time.Minute
-)
+const errTruncatedCall = peek.BodyError("the call ends before its first message does")
 
-// sender reads a body from the client under a rolling deadline, and under the one of
-// the whole request, if it has one.
-type sender struct {
-	from  io.Reader
-	ctl   *http.ResponseController
-	due   int           // bytes until the wait begins anew
-	wait  time.Duration // how long the client is still waited for until then
-	until time.Time     // the zero time: no end
-}
-
-// Read reads from the client.
-func (s *sender) Read(p []byte) (int, error) {
-	began := time.Now()
-	end := began.Add(s.wait)
-	if !s.until.IsZero() && s.until.Before(end) {
-		end = s.until
-	}
-	_ = s.ctl.SetReadDeadline(end)
-	n, err := s.from.Read(p)
-	s.wait -= time.Since(began)
-	if s.due -= n; s.due <= 0 {
-		s.due, s.wait = senderStep, senderStall
-	}
-	return n, err
-}
-
-// readHead reads the beginning of the request's body until the scanner has enough.
-// After it nobody waits for the client, until the forwarder does.
-func (v *visit) readHead(r *http.Request, s peek.Scanner) ([]byte, error) {
-	ctl := http.NewResponseController(v)
-	from := &sender{from: r.Body, ctl: ctl, due: 1, wait: senderStall}
-	if v.route.name == callStreamInfer {
-		from.wait = streamIdle
-	}
-	if v.timeout > 0 {
-		from.until = time.Now().Add(v.timeout)
-	}
-	// Over HTTP/2 a deadline of writing that passes meanwhile would cut the stream.
-	_ = ctl.SetWriteDeadline(time.Time{})
-	head, err := peek.Head(from, s, peek.Most)
-	_ = ctl.SetReadDeadline(time.Time{})
-	_ = ctl.SetWriteDeadline(time.Now().Add(ownWrite))
-	return head, err
-}
-
-// broken is the answer to a body that could not be read.
-func broken(err error) error {
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return &refusal{status: http.StatusRequestTimeout, text: "the request body came too slowly", hangUp: true}
-	}
-	return badRequest("the request body could not be read")
-}
-
-// read reads the route's model, where it is in the body, and the prompt, where it is
-// wanted, and makes the body whole again.
+// read receives the body and finds the fields that affect routing, wherever they are.
 func (g *Gateway) read(v *visit, r *http.Request) error {
-	if v.route.frontend == regions.GRPC {
-		return g.readMessage(v, r)
+	limits := g.bodyLimits()
+	var deadline time.Time // the client's own
+	if v.timeout > 0 {
+		deadline = time.Now().Add(v.timeout)
 	}
-	if v.route.frontend == regions.OpenAI {
-		return g.readObject(v, r)
+	// Over HTTP/2, a write deadline that expired during the upload would reset the stream.
+	ctl := http.NewResponseController(v)
+	_ = ctl.SetWriteDeadline(time.Time{})
+	var err error
+	if v.route.name == callStreamInfer {
+		limits.Until = deadline
+		err = v.readStream(r, limits)
+	} else {
+		limits.Until = earliest(limits.Until, deadline)
+		err = v.readBody(r, limits)
 	}
-	v.meet = g.opts.Affinity(v.route.model)
-	if affinity.Wants(v.meet) && (v.route.name == routeGenerate || v.route.name == routeGenerateStream) {
-		return v.readPrompt(r)
+	_ = ctl.SetWriteDeadline(time.Now().Add(ownWrite))
+	if err == nil {
+		return g.defaultModel(v, r)
 	}
-	return nil
+	v.Header().Set(proxy.RegionHeader, string(g.opts.Region))
+	no := &refusal{hangUp: true, retry: 1}
+	switch no.status, no.reason, no.text = client.Describe(err); {
+	case no.status == 0:
+		return err
+	case no.status == http.StatusServiceUnavailable:
+		no.fresh = true
+		g.spoolFull.Do(func() {
+			g.log.Warn("failed to store a large request body; TMPDIR must be writable and have free space", "error", err)
+		})
+	case errors.Is(err, client.ErrOverdue) && limits.Until.Equal(deadline):
+		no.reason = "deadline"
+	case errors.Is(err, peek.ErrEncoding) && v.route.frontend == regions.GRPC:
+		no.status, no.accept = http.StatusNotImplemented, peek.Encodings
+	}
+	return no
 }
 
-// readObject reads the model of one of OpenAI's requests.
-func (g *Gateway) readObject(v *visit, r *http.Request) error {
-	if kind := r.Header.Get("Content-Encoding"); kind != "" && kind != "identity" {
-		return &refusal{status: http.StatusUnsupportedMediaType, text: "send the body without Content-Encoding", hangUp: true}
+// bodyLimits returns the forwarder's limits if it has any, or else the proxy's defaults.
+func (g *Gateway) bodyLimits() client.Limits {
+	if f, ok := g.opts.Forward.(interface{ BodyLimits() client.Limits }); ok {
+		return f.BodyLimits()
 	}
-	o := &peek.Object{Keep: affinity.PromptBytes}
-	head, err := v.readHead(r, o)
-	var bad peek.BodyError
+	l := proxy.DefaultLimits()
+	return client.Limits{Size: l.Body, Buffer: l.Buffer, Stall: l.BodyStall}
+}
+
+// readBody receives and scans any body but that of a gRPC stream.
+func (v *visit) readBody(r *http.Request, limits client.Limits) error {
+	body, err := client.Read(r, http.NewResponseController(v), limits)
+	if err != nil {
+		return err
+	}
+	v.release = body.Release
 	switch {
-	case errors.As(err, &bad):
-		return badRequest(bad.Error())
-	case errors.Is(err, io.ErrUnexpectedEOF):
-		return badRequest("the body must be a JSON object, and ends before its end")
-	case err != nil:
-		return broken(err)
-	case o.Model == "" && o.Enough():
-		return &refusal{status: http.StatusBadRequest, text: `the body must name its model, as "model"`, param: "model"}
-	case o.Model == "":
-		return &refusal{
-			status: http.StatusBadRequest, text: `"model" is not within the first 64 KiB of the body; send it first`,
-			param: "model", hangUp: true,
+	case v.route.frontend == regions.GRPC:
+		return v.scanMessage(body)
+	case r.Method != http.MethodPost, v.route.response != "":
+		return nil
+	case v.route.name == routeAudio, v.route.name == routeExtra:
+		if boundary := peek.Boundary(r.Header.Get("Content-Type")); boundary != "" {
+			r.Header["Content-Type"] = r.Header["Content-Type"][:1] // the pod must use this boundary too
+			form, err := peek.ReadForm(body.Content(), boundary)
+			v.route.model, v.streams = regions.ModelName(form.Model), form.Stream
+			return err
 		}
 	}
-	v.route.model = regions.ModelName(o.Model)
-	v.meet = g.opts.Affinity(v.route.model)
-	v.streams, v.prompt = o.Stream, o.Prompt
-	r.Body = peek.Whole(head, r.Body, o)
+	return v.scanJSON(body)
+}
+
+func (v *visit) scanJSON(body *client.Body) error {
+	o := peek.Object{Keep: affinity.PromptBytes, Triton: v.route.frontend == regions.HTTP, Scalar: v.state.set}
+	_, err := body.WriteTo(&o)
+	if v.route.name != routeInfer {
+		v.prompt = o.Prompt
+	}
+	switch {
+	case o.Triton:
+		return nil // the path names the model, and binary tensors may follow the object
+	case err != nil:
+		return err
+	case !o.Enough():
+		return peek.BodyError("the body must be a JSON object, but it is empty or truncated")
+	}
+	v.route.model, v.streams = regions.ModelName(o.Model), o.Stream
 	return nil
 }
 
-// readMessage reads the model of a call.
-func (g *Gateway) readMessage(v *visit, r *http.Request) error {
-	m := new(peek.Messages)
-	head, err := v.readHead(r, m)
-	var bad peek.BodyError
-	switch {
-	case errors.Is(err, peek.ErrCompressed):
-		return &refusal{status: http.StatusNotImplemented, text: err.Error(), accept: "identity"}
-	case errors.As(err, &bad):
-		return badRequest(bad.Error())
-	case errors.Is(err, io.ErrUnexpectedEOF):
-		return badRequest("the call ends before its first message does")
-	case err != nil:
-		return broken(err)
-	case m.Model == "" && m.Enough():
-		return badRequest("the message names no model")
-	case m.Model == "":
-		return badRequest("the model's name is not within the first 64 KiB of the message")
+func (v *visit) scanMessage(body *client.Body) error {
+	m := peek.Messages{Field: v.state.messageField}
+	if _, err := body.WriteTo(&m); err != nil {
+		return err
+	}
+	if !m.Enough() {
+		return errTruncatedCall
 	}
 	v.route.model = regions.ModelName(m.Model)
-	v.meet = g.opts.Affinity(v.route.model)
-	r.Body = peek.Whole(head, r.Body, m)
 	return nil
 }
 
-// readPrompt reads how a prompt begins. What is wrong with such a body is the pod's
-// to say, so it then is one without a prompt.
-func (v *visit) readPrompt(r *http.Request) error {
-	o := &prompt{peek.Object{Keep: affinity.PromptBytes}}
-	head, err := v.readHead(r, o)
-	var bad peek.BodyError
-	if err != nil && !errors.As(err, &bad) && !errors.Is(err, io.ErrUnexpectedEOF) {
-		return broken(err)
+// defaultModel chooses the model of a request that names none. Single-model
+// servers accept such requests, and llama.cpp's /tokenize has no model field.
+func (g *Gateway) defaultModel(v *visit, r *http.Request) error {
+	switch {
+	case v.route.model != "":
+		return nil
+	case v.route.frontend == regions.GRPC:
+		return badRequest("the message names no model")
+	case len(r.Header.Get(modelHeader)) > 255:
+		return badField(modelHeader, "a model name of at most 255 bytes")
 	}
-	v.prompt = o.Prompt
-	r.Body = peek.Whole(head, r.Body, nil)
+	v.route.model = cmp.Or(v.guest.Model, regions.ModelName(r.Header.Get(modelHeader)))
+	if models := g.opts.Models(); v.route.model == "" && len(models) == 1 {
+		v.route.model = models[0]
+	}
+	if v.route.model == "" && v.route.response == "" {
+		return &refusal{
+			status: http.StatusBadRequest, param: "model",
+			text: `the request must name its model, as "model" in the body or in the header ` + modelHeader,
+		}
+	}
 	return nil
 }
-
-// prompt has enough once it has as much of the prompt as is kept.
-type prompt struct{ peek.Object }
-
-// Enough reports that the prompt's beginning is known, or that it will not come.
-func (p *prompt) Enough() bool { return len(p.Prompt) == p.Keep || p.Object.Enough() }

@@ -3,11 +3,11 @@
 //
 // A request passes through, in this order: vetting of its form (refused with
 // 400, 431), who sent it, the API key (401) and its rate (429), the route (404,
-// 405), the beginning of its body where that names the model (400, 408), the key's
+// 405), its body, which may name the model (400, 408, 413, 415), the key's
 // models (403), and the proxy. Keys come before routes, so that nothing is told of
 // routes and models to who has no key.
 //
-// Clients speak Triton's HTTP (/v2), OpenAI's (/v1) or Triton's gRPC, and are told
+// Clients speak Triton's HTTP (/v2), OpenAI's or Anthropic's (/v1) or Triton's gRPC, and are told
 // errors in the form of what they speak.
 package gateway
 
@@ -32,6 +32,10 @@ import (
 // back. It panics with [http.ErrAbortHandler] to cut an answer short. The
 // request's path is the pod's by then, and X-Forwarded-Proto and
 // X-Forwarded-Host are there only if a trusted proxy set them.
+//
+// The gateway has received and decompressed the body, except that of a gRPC
+// stream. If the Forwarder has a method BodyLimits() client.Limits, as the proxy
+// does, those limits apply; otherwise the proxy's defaults do.
 type Forwarder interface {
 	Forward(w http.ResponseWriter, r *http.Request, req regions.Request)
 }
@@ -132,20 +136,22 @@ type Policy struct {
 
 // door is a policy made ready, immutable but for the limiter's counts.
 type door struct {
-	trusted regions.TrustedProxies
-	keys    *keyring.Ring
-	limiter *keyring.Limiter // nil without keys
+	trusted    regions.TrustedProxies
+	extraPaths []string
+	keys       *keyring.Ring
+	limiter    *keyring.Limiter // nil without keys
 }
 
 // Gateway is the handler of a region's client port. It is safe for concurrent
 // use.
 type Gateway struct {
-	opts    Options
-	door    atomic.Pointer[door]
-	born    time.Time
-	strange sync.Once // a guest was refused
-	log     *slog.Logger
-	metrics *metrics
+	opts      Options
+	door      atomic.Pointer[door]
+	born      time.Time
+	strange   sync.Once // a guest was refused
+	spoolFull sync.Once // a body could not be stored
+	log       *slog.Logger
+	metrics   *metrics
 }
 
 // New makes a gateway. It starts nothing.
@@ -164,7 +170,7 @@ func New(o Options) *Gateway {
 // SetPolicy changes over to a policy for the requests from now on. Keys that stay
 // go on with what they have used of their rates.
 func (g *Gateway) SetPolicy(p Policy) {
-	d := &door{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys}
+	d := &door{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, extraPaths: p.ExtraPaths}
 	if p.Keys != nil {
 		var before *keyring.Limiter
 		if old := g.door.Load(); old != nil {
@@ -178,7 +184,8 @@ func (g *Gateway) SetPolicy(p Policy) {
 // ServeHTTP handles one request, logs and counts it. A panic by which the
 // answer is cut passes through.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	v := &visit{recorder: recorder{ResponseWriter: w}, begun: g.opts.Now()}
+	v := &visit{recorder: recorder{ResponseWriter: w}, begun: g.opts.Now(), release: func() {}}
+	defer func() { v.release() }()
 	defer g.record(v, r)
 	bound(v, r)
 	g.handle(v, r)
@@ -198,7 +205,7 @@ func (g *Gateway) handle(v *visit, r *http.Request) {
 		return
 	}
 	// Logs and metrics say what was asked for; who has no key is told nothing of it.
-	v.route, err = routeOf(r, path)
+	v.route, err = routeOf(r, path, d.extraPaths)
 	if err := g.enter(d, v, r, path); err != nil {
 		reply(v, r, err)
 		return
@@ -218,6 +225,10 @@ func (g *Gateway) handle(v *visit, r *http.Request) {
 	u := *r.URL
 	u.Path, u.RawPath = v.route.path(), ""
 	r.URL = &u
+	if v.route.model == "" {
+		g.findResponse(v, r)
+		return
+	}
 	req := g.request(v, r)
 	if req.From == "" && g.knows(req.Model) {
 		remote := regions.ParseHop(r.RemoteAddr)
@@ -235,6 +246,9 @@ func (g *Gateway) admit(v *visit, r *http.Request) error {
 		}
 		if err := v.ask(r.Header); err != nil {
 			return err
+		}
+		if v.route.model != "" && !v.key.Allows(v.route.model) {
+			return forbidden() // without waiting for the upload
 		}
 		if err := g.read(v, r); err != nil {
 			return err
@@ -260,17 +274,19 @@ func (g *Gateway) admit(v *visit, r *http.Request) error {
 
 // request is what choosing a pod needs to know.
 func (g *Gateway) request(v *visit, r *http.Request) regions.Request {
+	state := v.state.of(v.route)
 	return regions.Request{
+		State:      state,
 		Model:      v.route.model,
 		Client:     v.client,
 		URI:        r.RequestURI,
-		Affinity:   affinity.Of(v.meet, r, v.client, keyLabel(v.key), v.prompt),
+		Affinity:   affinity.Of(g.opts.Affinity(v.route.model), r, v.client, keyLabel(v.key), v.prompt),
 		Frontend:   v.route.frontend,
 		Aside:      v.route.aside(),
 		Class:      v.class,
 		MaxWait:    v.maxWait,
 		Until:      v.until(),
-		Replayable: v.route.replayable(g.opts.Generates),
+		Replayable: v.route.replayable(g.opts.Generates) && state.Kind != regions.StateSequence,
 		Streams:    v.streams || v.route.name == routeGenerateStream || v.route.name == callStreamInfer,
 		From:       v.guest.From,
 		Same:       v.guest.Same,

@@ -3,6 +3,8 @@ package gateway
 import (
 	"fmt"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -26,7 +28,16 @@ const (
 	routeChat           = "chat"
 	routeCompletions    = "completions"
 	routeEmbeddings     = "embeddings"
+	routeResponses      = "responses"
+	routeStoredResponse = "stored_response"
+	routeMessages       = "messages"
+	routeRerank         = "rerank"
+	routeAudio          = "audio"
+	routeTokenize       = "tokenize"
+	routeExtra          = "extra"
 )
+
+const modelsPrefix = "/v1/models/"
 
 // verbs are what may be asked of a model and by which method. It is an
 // allow-list: of Triton's other paths, loading and unloading models, shared
@@ -36,11 +47,38 @@ var verbs = map[string]string{
 	routeInfer: http.MethodPost, routeGenerate: http.MethodPost, routeGenerateStream: http.MethodPost,
 }
 
-// openAI are the paths of OpenAI's that a pod serves, by POST. The model is in the
-// body.
+// openAI maps the POST paths of a pod's OpenAI port to route names. The model is
+// in the body.
 var openAI = map[string]string{
-	"/v1/chat/completions": routeChat, "/v1/completions": routeCompletions, "/v1/embeddings": routeEmbeddings,
+	"/v1/chat/completions":       routeChat,
+	"/v1/completions":            routeCompletions,
+	"/v1/embeddings":             routeEmbeddings,
+	"/v1/responses":              routeResponses,
+	"/v1/messages":               routeMessages,
+	"/rerank":                    routeRerank,
+	"/v1/rerank":                 routeRerank,
+	"/v2/rerank":                 routeRerank,
+	"/v1/audio/transcriptions":   routeAudio,
+	"/v1/audio/translations":     routeAudio,
+	"/v1/audio/speech":           routeAudio,
+	"/tokenize":                  routeTokenize,
+	"/detokenize":                routeTokenize,
+	"/v1/tokenize":               routeTokenize,
+	"/v1/detokenize":             routeTokenize,
+	"/v1/messages/count_tokens":  routeTokenize,
+	"/v1/responses/input_tokens": routeTokenize,
 }
+
+// storedResponse matches the paths of one stored response, and responseMethods
+// gives the methods for each suffix.
+var (
+	storedResponse  = regexp.MustCompile(`^/v1/responses/([\w.:=-]{1,255})(|/cancel|/input_items)$`)
+	responseMethods = map[string]string{"": "GET, DELETE", "/cancel": http.MethodPost, "/input_items": http.MethodGet}
+)
+
+// adminPath matches well-known routes that reconfigure or stop an engine.
+var adminPath = regexp.MustCompile(`^/(v2/(repository|logging|trace|\w+sharedmemory)|v[12]/models/|models/|(v1/)?(un)?load_lora_adapter|` +
+	`lora-adapters|slots|props|sleep|wake_up|collective_rpc|reset_\w+_cache|flush_cache|update_weights|(start|stop)_profile)`)
 
 // route is where a request goes.
 type route struct {
@@ -49,6 +87,7 @@ type route struct {
 	model    regions.ModelName // empty for the gateway's own answers, and while it is in the body
 	version  string            // of the model; empty: the newest
 	fixed    string            // the pod's path, where it does not name the model
+	response string            // ID of the stored response that the path names
 	// answer is set if the gateway answers by itself.
 	answer func(*Gateway, *visit)
 }
@@ -73,7 +112,8 @@ func (r route) path() string {
 // its calls only the model tells.
 func (r route) replayable(generates func(regions.ModelName) bool) bool {
 	switch r.name {
-	case routeGenerate, routeGenerateStream, routeChat, routeCompletions, routeEmbeddings:
+	case routeGenerate, routeGenerateStream, routeChat, routeCompletions, routeEmbeddings,
+		routeResponses, routeMessages, routeRerank, routeAudio, routeTokenize:
 		return true
 	case callStreamInfer:
 		return generates(r.model)
@@ -82,10 +122,11 @@ func (r route) replayable(generates func(regions.ModelName) bool) bool {
 	}
 }
 
-// aside reports that the request is about the model and not for it.
+// aside reports whether the request runs no inference, and so takes no slot.
 func (r route) aside() bool {
 	switch r.name {
-	case routeMetadata, routeReady, routeConfig, routeStats, callMetadata, callReady, callConfig, callStatistics:
+	case routeMetadata, routeReady, routeConfig, routeStats, callMetadata, callReady, callConfig, callStatistics,
+		routeTokenize, routeStoredResponse:
 		return true
 	default:
 		return false
@@ -94,8 +135,8 @@ func (r route) aside() bool {
 
 // routeOf finds the route of a request by its path in its simplest form. The error is
 // a 404 or, for a path that is known by another method or protocol, what that is.
-func routeOf(r *http.Request, path string) (route, error) {
-	found, err := parse(r.Method, path)
+func routeOf(r *http.Request, path string, extraPaths []string) (route, error) {
+	found, err := parse(r.Method, path, extraPaths)
 	switch isCall := rpc.IsCall(r); {
 	case isCall && found.frontend != regions.GRPC:
 		return route{name: routeNone}, unimplemented()
@@ -108,12 +149,16 @@ func routeOf(r *http.Request, path string) (route, error) {
 
 // parse finds the route of a path. The error is a 404 or, for a path that is known by
 // another method, a 405.
-func parse(method, path string) (route, error) {
+func parse(method, path string, extraPaths []string) (route, error) {
 	r, allow, ok := find(path)
-	if !ok {
+	if slices.Contains(extraPaths, path) {
+		r, allow, ok = route{name: routeExtra, frontend: regions.OpenAI, fixed: path}, http.MethodPost, true
+	}
+	// Only GET can mean a model name with a slash: POST /v1/models/M/load is an admin route.
+	if !ok || method != allow && strings.Contains(string(r.model), "/") {
 		return route{name: routeNone}, notFound()
 	}
-	if method != allow {
+	if method != allow && !slices.Contains(strings.Split(allow, ", "), method) {
 		return r, &refusal{status: http.StatusMethodNotAllowed, text: "Method Not Allowed", allow: allow}
 	}
 	return r, nil
@@ -141,16 +186,19 @@ func find(path string) (r route, allow string, ok bool) {
 		r.frontend, r.fixed = regions.GRPC, path
 		return r, http.MethodPost, true
 	}
+	if m := storedResponse.FindStringSubmatch(path); m != nil {
+		return route{name: routeStoredResponse, frontend: regions.OpenAI, fixed: path, response: m[1]}, responseMethods[m[2]], true
+	}
 	family, rest, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/models/")
 	if family != "v1" && family != "v2" {
 		return route{}, "", false
 	}
 	r, ok = findModel(strings.Split(rest, "/"))
+	if family == "v1" && rest != "" && (!ok || r.name == routeMetadata && r.version == "") {
+		return route{name: routeList, frontend: regions.OpenAI, model: regions.ModelName(rest), answer: (*Gateway).show}, http.MethodGet, true
+	}
 	if !ok {
 		return route{}, "", false
-	}
-	if family == "v1" && r.name == routeMetadata && r.version == "" {
-		return route{name: routeList, frontend: regions.OpenAI, model: r.model, answer: (*Gateway).show}, http.MethodGet, true
 	}
 	if r.name == routeMetadata {
 		return r, http.MethodGet, true
@@ -188,7 +236,10 @@ func CheckExtraPath(path string) error {
 	if clean, ok := normalize(path); !ok || clean != path || strings.ContainsAny(path, "?* ") {
 		return fmt.Errorf("%q is not an exact path; write it like /v1/score, without a query or wildcard", path)
 	}
-	if _, _, ok := find(path); ok || path == statusPath {
+	if adminPath.MatchString(path) {
+		return fmt.Errorf("%s administers the engine and cannot be opened to clients; call it on the pod directly", path)
+	}
+	if r, _, ok := find(path); ok && r.response == "" || path == statusPath {
 		return fmt.Errorf("%s is a built-in route; remove it from the list", path)
 	}
 	return nil

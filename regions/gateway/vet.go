@@ -85,6 +85,12 @@ func vet(r *http.Request) (string, error) {
 	}
 	raw, _, _ := strings.Cut(r.RequestURI, "?")
 	p, ok := normalize(raw)
+	if name, isModel := strings.CutPrefix(raw, modelsPrefix); !ok && isModel && r.Method == http.MethodGet {
+		// SDKs encode the slash in a name like org/model.
+		p, ok = normalize(modelsPrefix + strings.NewReplacer("%2F", "/", "%2f", "/").Replace(name))
+		found, _, _ := find(p)
+		ok = ok && found.name == routeList // which never reaches a pod
+	}
 	if !ok {
 		return "", badRequest("the request's path must be in its simplest form")
 	}

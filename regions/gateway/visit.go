@@ -16,13 +16,14 @@ import (
 // answer.
 type visit struct {
 	recorder
-	begun  time.Time
-	client netip.Addr
-	key    *keyring.Key  // nil for nobody's
-	guest  regions.Guest // of another region, if it has a From
-	route  route
-	meet   regions.Affinity
-	class  regions.Class
+	begun   time.Time
+	client  netip.Addr
+	key     *keyring.Key  // nil for nobody's
+	guest   regions.Guest // of another region, if it has a From
+	route   route
+	state   stateFields
+	release func() // frees the stored body
+	class   regions.Class
 	// maxWait is how long the request may wait for a slot, and timeout for its end; 0
 	// if it does not say.
 	maxWait, timeout time.Duration

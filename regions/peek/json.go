@@ -1,16 +1,18 @@
 package peek
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"unicode/utf8"
 )
 
 const (
 	// maxEscaped is the most that a byte of text takes in JSON, as in "\u006d".
 	maxEscaped = 6
 
-	// maxKey is the longest key that is looked for, "text_input".
-	maxKey = 10
+	// maxKey is the longest key that is looked for, "previous_response_id".
+	maxKey = 20
 
 	// maxDepth is how deep values may stand in each other. A tool's JSON Schema has
 	// some 20 levels; Python's own reader gives up near 1000.
@@ -30,11 +32,18 @@ const (
 type Object struct {
 	// Keep is how many bytes of the prompt are kept.
 	Keep int
+	// Triton selects the rules of Triton's own routes: "model" and "stream" are
+	// ordinary members, and NaN and Infinity are numbers.
+	Triton bool
+	// Scalar, if set, is called for each string, number and literal of at most 255
+	// bytes at the top level or in the top-level object "parameters". Strings are
+	// unescaped, and null is skipped.
+	Scalar func(key, value string)
 	// Model is the value of "model", empty if there was none so far.
 	Model string
 	// Stream is true where "stream" is true.
 	Stream bool
-	// Prompt is the beginning of the first of "text_input", "prompt" and "messages", as
+	// Prompt is the beginning of the first of "text_input", "prompt", "messages" and "input", as
 	// it stands in the body.
 	Prompt []byte
 
@@ -44,6 +53,7 @@ type Object struct {
 	arrays [maxDepth/64 + 1]uint64 // by depth, whether it is an array
 	seen   struct{ model, stream bool }
 	member member // whose value comes or is read, on the top level
+	name   string // the latest key for which atMember held
 	prompt bool   // bytes are the prompt's
 
 	key    bool   // the string that is read is a key
@@ -62,6 +72,7 @@ const (
 	memberModel
 	memberStream
 	memberPrompt
+	memberParameters
 )
 
 // state is what the next byte is read as.
@@ -90,8 +101,8 @@ const (
 	stateExpDigits
 )
 
-// literals are JSON's, by their first letters.
-var literals = map[byte]string{'t': "true", 'f': "false", 'n': "null"}
+// literals are JSON's and Triton's, by their first letters.
+var literals = map[byte]string{'t': "true", 'f': "false", 'n': "null", 'N': "NaN", 'I': "Infinity"}
 
 // Enough reports that the object has ended.
 func (o *Object) Enough() bool { return o.state == stateEnd }
@@ -134,10 +145,17 @@ func (o *Object) step(c byte) error {
 	if o.state >= stateMinus {
 		if next, ok := number(o.state, c); ok {
 			o.state = next
+			o.keep([]byte{c})
 			return nil
+		}
+		if o.state == stateMinus && c == 'I' {
+			return o.value(c)
 		}
 		if o.state != stateZero && o.state != stateInt && o.state != stateFrac && o.state != stateExpDigits {
 			return errNoObject
+		}
+		if !o.over {
+			o.report(string(o.raw))
 		}
 		o.ended() // and the byte is of what follows
 	}
@@ -187,12 +205,15 @@ func (o *Object) value(c byte) error {
 	case c == '{' || c == '[':
 		return o.open(c == '[')
 	case c == '-':
-		o.state = stateMinus
+		o.beginNumber(c, stateMinus)
 	case c == '0':
-		o.state = stateZero
+		o.beginNumber(c, stateZero)
 	case c >= '1' && c <= '9':
-		o.state = stateInt
-	case c == 't' || c == 'f' || c == 'n':
+		o.beginNumber(c, stateInt)
+	case c == 't' || c == 'f':
+		o.report(literals[c])
+		fallthrough
+	case c == 'n', o.Triton && (c == 'N' || c == 'I'):
 		o.state, o.expect = stateLiteral, literals[c][1:]
 	default:
 		return errNoObject
@@ -238,11 +259,30 @@ func (o *Object) ended() {
 func (o *Object) begin(key bool) {
 	o.state, o.key, o.raw, o.over, o.room = stateText, key, o.raw[:0], false, 0
 	switch {
-	case o.depth != 1:
+	case !o.atMember():
 	case key:
 		o.room = maxKey * maxEscaped
-	case o.member == memberModel:
+	case o.member == memberModel, o.Scalar != nil:
 		o.room = maxName * maxEscaped
+	}
+}
+
+func (o *Object) beginNumber(c byte, s state) {
+	o.begin(false)
+	o.state = s
+	o.keep([]byte{c})
+}
+
+// atMember reports whether the scanner is directly inside the top-level object or
+// its "parameters".
+func (o *Object) atMember() bool {
+	return o.depth == 1 || o.depth == 2 && o.member == memberParameters && !o.inArray()
+}
+
+// report passes the current member's value to Scalar.
+func (o *Object) report(value string) {
+	if o.Scalar != nil && o.atMember() && len(value) <= maxName {
+		o.Scalar(o.name, value)
 	}
 }
 
@@ -299,8 +339,11 @@ func (o *Object) escaped(c byte) error {
 func (o *Object) finish() error {
 	if o.key {
 		o.state = stateColon
+		if o.atMember() {
+			o.name, _ = o.unescape()
+		}
 		if o.depth == 1 {
-			return o.named()
+			return o.named(o.name)
 		}
 		return nil
 	}
@@ -311,20 +354,30 @@ func (o *Object) finish() error {
 		}
 		o.Model = name
 	}
+	if o.Scalar != nil {
+		if value, ok := o.unescape(); ok {
+			o.report(value)
+		}
+	}
 	o.ended()
 	return nil
 }
 
 // named takes a key of the top level.
-func (o *Object) named() error {
-	name, _ := o.unescape()
+func (o *Object) named(name string) error {
+	if o.Triton && (name == "model" || name == "stream") {
+		return nil
+	}
 	seen := &o.seen.model
 	switch name {
 	case "model":
 		o.member = memberModel
 	case "stream":
 		o.member, seen = memberStream, &o.seen.stream
-	case "text_input", "prompt", "messages":
+	case "parameters":
+		o.member = memberParameters
+		return nil
+	case "text_input", "prompt", "messages", "input":
 		if len(o.Prompt) == 0 {
 			o.member = memberPrompt
 		}
@@ -343,6 +396,9 @@ func (o *Object) named() error {
 func (o *Object) unescape() (text string, ok bool) {
 	if o.over {
 		return "", false
+	}
+	if bytes.IndexByte(o.raw, '\\') < 0 && utf8.Valid(o.raw) {
+		return string(o.raw), true
 	}
 	quoted := append(append([]byte{'"'}, o.raw...), '"')
 	return text, json.Unmarshal(quoted, &text) == nil

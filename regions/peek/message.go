@@ -2,9 +2,9 @@ package peek
 
 import "encoding/binary"
 
-// ErrCompressed refuses messages that are compressed. A second name could stand
-// anywhere in one, so that all of it would have to be unpacked, however large.
-const ErrCompressed = BodyError("compressed messages are not taken: send without grpc-encoding")
+// ErrCompressed is returned for a compressed message. The caller of [Messages]
+// must decompress messages first.
+const ErrCompressed = BodyError("the message is compressed, but grpc-encoding does not say how")
 
 const (
 	errNoMessage = BodyError("the message can't be read as one of the method")
@@ -17,6 +17,9 @@ const (
 // a flag for compression and four bytes of length.
 const prefixSize = 5
 
+// maxField is the size of the largest field that is passed to [Messages.Field].
+const maxField = 512
+
 // Messages reads a stream of gRPC's length-prefixed messages, given in parts of any
 // size, and finds the string in field 1 of each, which is the model's name in all of
 // Triton's requests for one. All else is passed over by its length. A name that stands
@@ -27,6 +30,9 @@ type Messages struct {
 	Model string
 	// First is true once the first message's name is known, or that it has none.
 	First bool
+	// Field, if set, is called with the number and content of each other
+	// length-delimited field of at most 512 bytes. It must not retain the content.
+	Field func(number int, content []byte)
 
 	err error
 
@@ -37,8 +43,9 @@ type Messages struct {
 	shift  uint   // of the varint that is read
 	number uint64 // what was read of it
 	skip   uint64 // bytes of the field that are passed over
-	name   []byte
-	want   uint64 // bytes of the name
+	field  int    // number of the current field
+	text   []byte // its content, if that is kept
+	want   uint64 // length of that content
 	named  bool   // the message has its name
 }
 
@@ -50,7 +57,7 @@ const (
 	fieldVarint
 	fieldLength
 	fieldName // the length of field 1
-	fieldText // its text
+	fieldText // the content of a field that is kept
 	fieldSkip
 )
 
@@ -86,8 +93,8 @@ func (m *Messages) step(p []byte) int {
 	n := 1
 	switch m.state {
 	case fieldText:
-		n = min(len(p), int(m.want)-len(m.name))
-		m.name = append(m.name, p[:n]...)
+		n = min(len(p), int(m.want)-len(m.text))
+		m.text = append(m.text, p[:n]...)
 	case fieldSkip:
 		n = int(min(uint64(len(p)), m.skip))
 		m.skip -= uint64(n)
@@ -113,7 +120,7 @@ func (m *Messages) head(p []byte) int {
 		m.err = errNoMessage
 	}
 	m.have, m.left = 0, binary.BigEndian.Uint32(m.prefix[1:])
-	m.state, m.named, m.name = fieldTag, false, m.name[:0]
+	m.state, m.named, m.text = fieldTag, false, m.text[:0]
 	m.shift, m.number = 0, 0
 	m.settle()
 	return n
@@ -124,9 +131,13 @@ func (m *Messages) settle() {
 	if m.err != nil {
 		return
 	}
-	if m.state == fieldText && len(m.name) == int(m.want) {
-		m.state, m.named = fieldTag, true
-		m.err = m.check(string(m.name))
+	if m.state == fieldText && len(m.text) == int(m.want) {
+		if m.field == 1 {
+			m.named, m.err = true, m.check(string(m.text))
+		} else {
+			m.Field(m.field, m.text)
+		}
+		m.state, m.text = fieldTag, m.text[:0]
 	}
 	if m.state == fieldSkip && m.skip == 0 {
 		m.state = fieldTag
@@ -171,6 +182,9 @@ func (m *Messages) varint(c byte) error {
 		m.state = fieldTag
 	case fieldLength:
 		m.state, m.skip = fieldSkip, n
+		if m.Field != nil && n <= maxField {
+			m.state, m.want = fieldText, n
+		}
 	case fieldName:
 		if n > maxName {
 			return errNameLong
@@ -186,6 +200,7 @@ func (m *Messages) tag(n uint64) error {
 	if field == 0 || field >= 1<<29 {
 		return errNoMessage
 	}
+	m.field = int(field)
 	switch wire := n & 7; {
 	case field == 1 && wire != wireBytes:
 		return errNoMessage

@@ -1,7 +1,6 @@
-// Package peek reads the beginning of a request's body, as far as it says which
-// model the request is for, and puts it back. What follows is looked at as it
-// streams by, so that a body can't name one model to the gateway and another one
-// to a pod. Memory does not grow with the body, and nothing else is decoded.
+// Package peek finds the fields of a request body that affect routing, in JSON,
+// multipart forms and gRPC messages. Its scanners use constant memory, and reject
+// a body that could name one model to the gateway and another to a pod.
 package peek
 
 import (
@@ -12,8 +11,7 @@ import (
 )
 
 const (
-	// Most is how much of a body is read in search of the model. Clients put it first
-	// or behind the messages; 64 KiB is some 15,000 tokens of prompt.
+	// Most is a suitable limit for [Head]: about 15,000 tokens of prompt.
 	Most = 64 << 10
 
 	// maxName is the longest name of a model in bytes: Triton keeps each in a folder of

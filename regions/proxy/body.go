@@ -1,10 +1,11 @@
 package proxy
 
 import (
-	"encoding/json"
 	"errors"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
 
@@ -23,13 +24,27 @@ func (x *exchange) readBody() (*client.Body, error) {
 	default:
 		return body, errTotal
 	}
-	if err != nil || !body.Whole() {
+	if err != nil {
 		return body, err
 	}
-	x.prompt = len(body.Bytes())
-	if x.generates() && !json.Valid(body.Bytes()) {
-		// Triton answers with 500, like to what is wrong with itself.
-		return body, errNotJSON
+	x.prompt = int(body.Length())
+	if x.generates() {
+		// Triton would respond with 500, as it does to faults of its own.
+		object := peek.Object{Triton: true}
+		if _, err := body.WriteTo(&object); err != nil || !object.Enough() {
+			return body, errNotJSON
+		}
 	}
 	return body, nil
+}
+
+// BodyLimits returns the limits for the body of a request that arrives now. The
+// gateway uses them to receive the body before it calls Forward.
+func (p *Proxy) BodyLimits() client.Limits {
+	l := p.limits.Load()
+	limits := client.Limits{Size: l.Body, Buffer: l.Buffer, Stall: l.BodyStall}
+	if l.Total > 0 {
+		limits.Until = time.Now().Add(l.Total)
+	}
+	return limits
 }

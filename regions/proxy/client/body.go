@@ -11,10 +11,13 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"os"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/spool"
+	"github.com/rhumb-lb/rhumb/regions/peek"
+	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
 // What can be wrong with a client's body.
@@ -28,52 +31,114 @@ var (
 
 // Limits bound a body.
 type Limits struct {
-	// Size is the most bytes, and Buffer the most that are kept in memory.
+	// Size is the largest body in bytes, both before and after decompression.
+	// Buffer is the largest that is kept in memory rather than in a temporary file.
 	Size, Buffer int64
 	// Stall is how long the client may take for the next KiB.
 	Stall time.Duration
-	// Until is when reading into memory ends with ErrOverdue; the zero value is never.
+	// Until is when reading ends with ErrOverdue; the zero value is never.
 	Until time.Time
 }
 
-// Body is a request's body as it is sent to pods: its head in memory, and
-// the rest, if any, still at the client. A body without rest can be sent
-// again at any time, one with it until the rest was touched.
+// Body is a request body. It is either whole, and can be sent any number of
+// times, or the client's half of a gRPC stream.
 type Body struct {
-	head   []byte
-	rest   *source // nil: the head is all
-	length int64   // in bytes, -1 if unknown
+	stored spool.Buffer
+	rest   *source       // nil if the body is whole
+	length int64         // in bytes, -1 for a stream
+	took   time.Duration // to receive a whole body
 }
 
-// Read reads the body into memory if it is small enough to be kept for a
-// replay. Doing so before a pod is claimed keeps slow and broken senders from
-// taking slots.
+// Read receives and decompresses the whole body of r, so that slow and broken
+// senders never hold a pod's slot. It updates r to describe the result; a second
+// call returns the same Body. The caller must call [Body.Release].
 func Read(r *http.Request, ctl *http.ResponseController, l Limits) (*Body, error) {
+	if done, ok := r.Body.(*storedBody); ok {
+		if done.body.length > l.Size {
+			return nil, ErrTooLarge
+		}
+		return done.body, nil
+	}
 	if r.Body == nil || r.Body == http.NoBody || r.ContentLength == 0 {
 		return &Body{}, nil
 	}
 	if r.ContentLength > l.Size {
 		return nil, ErrTooLarge
 	}
-	rest := &source{from: r.Body, ctl: ctl, left: l.Size, stall: l.Stall}
-	if r.ContentLength > l.Buffer {
-		return &Body{rest: rest, length: r.ContentLength}, nil
-	}
-	rest.until = l.Until
-	var buf bytes.Buffer
-	// Grow by what was announced, but not at once by what may never come.
-	buf.Grow(int(min(max(r.ContentLength, 0)+bytes.MinRead, 64<<10)))
-	n, err := buf.ReadFrom(io.LimitReader(rest, l.Buffer+1))
-	if err != nil {
-		rest.release()
+	began := time.Now()
+	from := &source{from: r.Body, ctl: ctl, left: l.Size, stall: l.Stall, until: l.Until}
+	b := &Body{stored: spool.Buffer{Threshold: l.Buffer}}
+	if err := b.receive(r, from, l); err != nil {
+		from.release()
+		b.Release()
+		if from.err != nil && !errors.Is(from.err, io.EOF) {
+			err = from.err // rather than what a decompressor made of it
+		}
 		return nil, err
 	}
-	if n <= l.Buffer {
-		return &Body{head: buf.Bytes(), length: n}, nil
+	b.took = time.Since(began)
+	r.Body = &storedBody{body: b}
+	if r.ContentLength > 0 {
+		r.ContentLength = b.length
 	}
-	rest.read.Store(0)
-	rest.until = time.Time{} // the attempts know
-	return &Body{head: buf.Bytes(), rest: rest, length: r.ContentLength}, nil
+	return b, nil
+}
+
+func (b *Body) receive(r *http.Request, from io.Reader, l Limits) (err error) {
+	if rpc.IsCall(r) {
+		messages := Inflate(r.Header, io.NopCloser(from), l)
+		defer messages.Close()
+		from = messages
+	}
+	b.length, err = decode(&b.stored, from, strings.Join(r.Header["Content-Encoding"], ","), l.Size)
+	r.Header.Del("Content-Encoding")
+	return err
+}
+
+var copyBuffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
+
+// decode decompresses all of from into to and returns the decompressed size.
+func decode(to io.Writer, from io.Reader, encoding string, limit int64) (n int64, err error) {
+	buf := copyBuffers.Get().(*[32 << 10]byte)
+	defer copyBuffers.Put(buf)
+	plain, err := peek.Decode(from, encoding)
+	if err == nil {
+		n, err = io.CopyBuffer(to, io.LimitReader(plain, min(limit, math.MaxInt64-1)+1), buf[:])
+	}
+	switch {
+	case n > limit:
+		return n, ErrTooLarge
+	case err == nil:
+		_, err = io.Copy(io.Discard, from) // zlib stops at its checksum
+		return n, err
+	case plain == from, errors.Is(err, peek.ErrEncoding), errors.Is(err, spool.ErrFull):
+		return n, err
+	default:
+		return n, peek.BodyError(fmt.Sprintf("the request is not valid %s data", encoding))
+	}
+}
+
+// storedBody replaces the body of a request that [Read] has received.
+type storedBody struct {
+	body   *Body
+	reader io.Reader // created on demand, so that Forget frees the memory
+}
+
+func (s *storedBody) Read(p []byte) (int, error) {
+	if s.reader == nil {
+		s.reader = s.body.Content()
+	}
+	return s.reader.Read(p)
+}
+
+func (*storedBody) Close() error { return nil }
+
+// UploadTime returns how long [Read] took for r, or 0 if it has not been called.
+func UploadTime(r *http.Request) time.Duration {
+	if done, ok := r.Body.(*storedBody); ok {
+		return done.body.took
+	}
+	return 0
 }
 
 // Stream takes a body that is one half of a conversation: it goes on as it comes, may
@@ -82,14 +147,32 @@ func Stream(r *http.Request, ctl *http.ResponseController) *Body {
 	return &Body{rest: &source{from: r.Body, ctl: ctl, left: math.MaxInt64, patient: true}, length: -1}
 }
 
-// Whole reports that all of the body is in memory.
+// Whole reports whether all of the body has been received.
 func (b *Body) Whole() bool { return b.rest == nil }
 
 // Length is its length in bytes, -1 if that is not known.
 func (b *Body) Length() int64 { return b.length }
 
-// Bytes is the body if it is whole and was not let go of. It is not to be changed.
-func (b *Body) Bytes() []byte { return b.head }
+// Bytes returns a whole body, which must not be modified. It loads a large body
+// into memory; prefer Content or WriteTo.
+func (b *Body) Bytes() []byte {
+	if data := b.stored.Bytes(); data != nil {
+		return data
+	}
+	data, err := io.ReadAll(b.stored.Reader())
+	if err != nil || len(data) == 0 {
+		return nil
+	}
+	return data
+}
+
+// WriteTo writes a whole body to w.
+func (b *Body) WriteTo(w io.Writer) (int64, error) {
+	if data := b.stored.Bytes(); data != nil {
+		return bytes.NewReader(data).WriteTo(w)
+	}
+	return io.Copy(w, b.stored.Reader())
+}
 
 // Content returns a whole body for random access, or nil if the body is not
 // whole. The result remains readable after Forget, until Release.
@@ -97,7 +180,7 @@ func (b *Body) Content() *io.SectionReader {
 	if !b.Whole() {
 		return nil
 	}
-	return io.NewSectionReader(bytes.NewReader(b.head), 0, b.length)
+	return b.stored.Reader()
 }
 
 // Intact reports that the body can be sent from its beginning.
@@ -122,20 +205,22 @@ func (b *Body) Peek() io.ReadCloser {
 	return io.NopCloser(bytes.NewReader(nil))
 }
 
-// Open is the body from its beginning, for one attempt. moved is called as the
-// rest streams.
+// Open is the body from its beginning, for one attempt. moved is called as a stream
+// or a large body is read.
 func (b *Body) Open(moved func()) io.ReadCloser {
 	switch {
 	case b.length == 0:
 		return http.NoBody
-	case b.rest == nil:
-		return io.NopCloser(&headReader{*bytes.NewReader(b.head)})
+	case b.rest != nil:
+		return &restBody{movingReader{b.rest, moved}, b.rest}
+	case b.stored.Bytes() != nil:
+		return io.NopCloser(&headReader{*bytes.NewReader(b.stored.Bytes())})
 	default:
-		return &restBody{io.MultiReader(&headReader{*bytes.NewReader(b.head)}, movingReader{b.rest, moved}), b.rest}
+		return io.NopCloser(movingReader{b.stored.Reader(), moved})
 	}
 }
 
-// restBody is a body that is not all in memory.
+// restBody is the client's half of a stream.
 type restBody struct {
 	io.Reader
 	from *source
@@ -145,17 +230,17 @@ type restBody struct {
 // library closes a body when its connection is lost, and waits for who reads it. One of
 // which nothing was read is for the next attempt.
 func (b *restBody) Close() error {
-	if b.from.patient && b.from.read.Load() > 0 {
+	if b.from.read.Load() > 0 {
 		b.from.release()
 	}
 	return nil
 }
 
-// Forget lets go of the head once there is an answer: nothing is replayed after
+// Forget lets go of a body in memory once there is an answer: nothing is replayed after
 // that, and a stream lives for long.
-func (b *Body) Forget() { b.head = nil }
+func (b *Body) Forget() { b.stored.Forget() }
 
-// headReader reads the head and lets go of it at its end, since the request that
+// headReader reads a body in memory and lets go of it at its end, since the request that
 // holds the reader lives as long as its answer.
 type headReader struct{ bytes.Reader }
 
@@ -174,10 +259,14 @@ func (h *headReader) WriteTo(w io.Writer) (int64, error) {
 	return h.Reader.WriteTo(w)
 }
 
-// Release stops whoever still reads the rest and waits for that: reading a
+// Release frees the storage and waits for any reader of a stream to stop: reading a
 // client's connection after its request has ended would steal from the next.
 func (b *Body) Release() {
-	if b != nil && b.rest != nil {
+	if b == nil {
+		return
+	}
+	b.stored.Close()
+	if b.rest != nil {
 		b.rest.release()
 	}
 }
@@ -191,136 +280,4 @@ func (m movingReader) Read(p []byte) (int, error) {
 	n, err := m.r.Read(p)
 	m.moved()
 	return n, err
-}
-
-// bodyStep is how much of a body may be waited for anew: a sender of single bytes
-// gets one BodyStall for all of the next KiB.
-const bodyStep = 1 << 10
-
-// source reads a body from the client under a limit and a rolling deadline.
-// Its errors wrap one of the errBody sentinels. The deadline is there only while
-// the client is waited for: over HTTP/2 one that passes ends the body, though it
-// may be a pod that takes no more of it.
-type source struct {
-	from  io.Reader
-	ctl   *http.ResponseController
-	stall time.Duration
-	until time.Time // zero for never
-	// patient sources are waited for without end.
-	patient bool
-	read    atomic.Int64 // bytes, from where the head ends
-	over    atomic.Bool  // the request has ended
-	ending  sync.Once    // who ends it waits for who is ending it: the writer is not ours for longer
-	// failed is the client's doing only.
-	failed atomic.Pointer[error]
-
-	mu   sync.Mutex    // held while reading
-	left int64         // bytes that may still come
-	due  int64         // bytes until the wait begins anew
-	wait time.Duration // how long the client is still waited for until then
-	err  error         // the end, once it was reached
-}
-
-// Read reads from the client.
-func (b *source) Read(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.over.Load() {
-		return 0, ErrClosed
-	}
-	if b.err != nil {
-		return 0, b.err
-	}
-	if b.due <= 0 {
-		b.due, b.wait = bodyStep, b.stall
-	}
-	if int64(len(p))-1 > b.left {
-		p = p[:b.left+1]
-	}
-	n, err := b.waitLocked(p)
-	b.due -= int64(n)
-	b.left -= int64(n)
-	b.read.Add(int64(n))
-	if b.left < 0 {
-		n, err = n-1, ErrTooLarge
-	}
-	if err != nil {
-		b.err = b.endLocked(err)
-	}
-	return n, b.err
-}
-
-// waitLocked reads while there is a deadline. After a clean end there must be none
-// either: the server then watches the connection for the client's departure, and
-// would take the deadline for it.
-func (b *source) waitLocked(p []byte) (int, error) {
-	if b.patient {
-		return b.from.Read(p)
-	}
-	began := time.Now()
-	last := began.Add(b.wait)
-	if !b.until.IsZero() && b.until.Before(last) {
-		last = b.until
-	}
-	b.deadline(last)
-	if b.over.Load() {
-		return 0, ErrClosed
-	}
-	n, err := b.from.Read(p)
-	b.deadline(time.Time{})
-	b.wait -= time.Since(began)
-	return n, err
-}
-
-// deadline sets the deadline of reads, or the one of the request's end, which is
-// set by release after over. Not every writer can.
-func (b *source) deadline(t time.Time) {
-	_ = b.ctl.SetReadDeadline(t)
-	if b.over.Load() {
-		_ = b.ctl.SetReadDeadline(past)
-	}
-}
-
-// past is a deadline that has passed.
-var past = time.Unix(1, 0)
-
-// endLocked classes an error.
-func (b *source) endLocked(err error) error {
-	switch {
-	case errors.Is(err, io.EOF):
-		return io.EOF
-	case b.over.Load():
-		return ErrClosed
-	case errors.Is(err, ErrTooLarge):
-	case errors.Is(err, os.ErrDeadlineExceeded) && !b.until.IsZero() && !time.Now().Before(b.until):
-		return ErrOverdue
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		err = ErrStalled
-	default:
-		err = fmt.Errorf("%w: %w", ErrBroken, err)
-	}
-	b.failed.Store(&err)
-	return err
-}
-
-// release makes a pending read return and later ones fail. If nobody reads, the
-// server may still drain a little of what is left; it gets a deadline for that.
-func (b *source) release() { b.ending.Do(b.finish) }
-
-func (b *source) finish() {
-	b.over.Store(true)
-	if b.mu.TryLock() {
-		defer b.mu.Unlock()
-		switch {
-		case b.patient, errors.Is(b.err, io.EOF):
-		case errors.Is(b.err, ErrStalled), errors.Is(b.err, ErrBroken):
-			_ = b.ctl.SetReadDeadline(past) // it had its time
-		default:
-			_ = b.ctl.SetReadDeadline(time.Now().Add(b.stall))
-		}
-		return
-	}
-	_ = b.ctl.SetReadDeadline(past)
-	b.mu.Lock()
-	defer b.mu.Unlock()
 }

@@ -1,0 +1,106 @@
+package gateway
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/spool"
+	"github.com/rhumb-lb/rhumb/regions/peek"
+	"github.com/rhumb-lb/rhumb/regions/proxy/client"
+)
+
+// streamIdle is how long the first message of a gRPC stream may take to start:
+// clients open a stream before they have a request.
+const streamIdle = 10 * time.Minute
+
+// readStream receives the first message of a gRPC stream, which selects the model
+// and the pod. Later messages are checked as they pass.
+func (v *visit) readStream(r *http.Request, limits client.Limits) error {
+	from := &timedReader{ReadCloser: r.Body, ctl: http.NewResponseController(v), limits: limits, due: 1, wait: streamIdle}
+	messages := client.Inflate(r.Header, from, limits)
+	first := &spool.Buffer{Threshold: limits.Buffer}
+	v.release = func() {
+		_ = messages.Close()
+		first.Close()
+	}
+	scanner := &peek.Messages{Field: v.state.messageField}
+	to := io.MultiWriter(scanner, first)
+	var prefix bytes.Buffer // compression flag and length
+	_, err := io.CopyN(to, io.TeeReader(messages, &prefix), 5)
+	if err == nil {
+		// The rest of an even larger message passes without being stored.
+		_, err = io.CopyN(to, messages, min(int64(binary.BigEndian.Uint32(prefix.Bytes()[1:])), limits.Size))
+	}
+	if errors.Is(err, io.EOF) {
+		err = errTruncatedCall
+	}
+	if err != nil {
+		return err
+	}
+	from.stop()
+	scanner.Field = nil
+	v.route.model = regions.ModelName(scanner.Model)
+	r.Body = struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(first.Reader(), closeOnRead{first}, peek.Whole(nil, messages, scanner)), messages}
+	first.Forget()
+	return nil
+}
+
+// closeOnRead is an empty reader that frees a buffer, since a stream may last for hours.
+type closeOnRead struct{ buffer *spool.Buffer }
+
+func (c closeOnRead) Read([]byte) (int, error) {
+	c.buffer.Close()
+	return 0, io.EOF
+}
+
+// timedReader allows a client limits.Stall for each KiB, until it is stopped.
+type timedReader struct {
+	io.ReadCloser
+	ctl    *http.ResponseController // nil once stopped
+	limits client.Limits
+	due    int           // bytes until wait is reset
+	wait   time.Duration // time left for those bytes
+}
+
+func (t *timedReader) Read(p []byte) (int, error) {
+	if t.ctl == nil {
+		return t.ReadCloser.Read(p)
+	}
+	began := time.Now()
+	_ = t.ctl.SetReadDeadline(earliest(began.Add(t.wait), t.limits.Until))
+	n, err := t.ReadCloser.Read(p)
+	t.wait -= time.Since(began)
+	if t.due -= n; t.due <= 0 {
+		t.due, t.wait = 1<<10, t.limits.Stall
+	}
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		err = client.ErrStalled
+	case err != nil && !errors.Is(err, io.EOF):
+		err = fmt.Errorf("%w: %w", client.ErrBroken, err)
+	}
+	return n, err
+}
+
+func (t *timedReader) stop() {
+	_ = t.ctl.SetReadDeadline(time.Time{})
+	t.ctl = nil
+}
+
+// earliest returns the earlier of two deadlines. The zero time means none.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}

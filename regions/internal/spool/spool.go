@@ -1,0 +1,127 @@
+// Package spool stores request bodies: small ones in memory, large ones in
+// temporary files. The large bodies of a process share one budget.
+package spool
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"sync/atomic"
+)
+
+// ErrFull is returned when there is no room to store a body.
+var ErrFull = errors.New("no room to store the request body")
+
+var (
+	// disk holds 40 bodies of the default maximum size.
+	disk = &budget{limit: 4 << 30}
+	// memory is used when no temporary file can be created, as in a container with
+	// a read-only root file system. It holds one body of the default maximum size.
+	memory = &budget{limit: 128 << 20}
+)
+
+// budget bounds the total size of a set of buffers.
+type budget struct {
+	limit int64
+	used  atomic.Int64
+}
+
+// take reserves n more bytes for a buffer that has reserved held. A buffer that
+// is alone may exceed the limit, so that every permitted body can be served.
+func (b *budget) take(n, held int64) bool {
+	if used := b.used.Add(n); used > b.limit && used > held+n {
+		b.used.Add(-n)
+		return false
+	}
+	return true
+}
+
+// Buffer is written once and can then be read any number of times. It must be
+// closed. Its methods are not safe for concurrent use; its readers are.
+type Buffer struct {
+	// Threshold is the largest size in bytes that stays in memory.
+	Threshold int64
+
+	data   []byte
+	file   *os.File
+	size   int64
+	budget *budget // nil up to Threshold
+	held   int64   // bytes reserved from budget
+}
+
+// Write appends p. Any error wraps [ErrFull].
+func (b *Buffer) Write(p []byte) (int, error) {
+	size := b.size + int64(len(p))
+	if size > b.Threshold {
+		if err := b.reserve(size); err != nil {
+			return 0, err
+		}
+	}
+	if b.file == nil {
+		b.data = append(b.data, p...)
+	} else if _, err := b.file.Write(p); err != nil {
+		return 0, fmt.Errorf("%w: %w", ErrFull, err)
+	}
+	b.size = size
+	return len(p), nil
+}
+
+// reserve makes room for a size above the threshold.
+func (b *Buffer) reserve(size int64) error {
+	if b.budget == nil {
+		b.budget = memory
+		if b.moveToFile() == nil {
+			b.budget = disk
+		}
+	}
+	if !b.budget.take(size-b.held, b.held) {
+		return ErrFull
+	}
+	b.held = size
+	return nil
+}
+
+// moveToFile moves the data to a file that has no name, so that a crash leaves
+// no prompt behind.
+func (b *Buffer) moveToFile() error {
+	f, err := os.CreateTemp("", "rhumb-body-")
+	if err != nil {
+		return err
+	}
+	if err := os.Remove(f.Name()); err != nil {
+		return errors.Join(err, f.Close(), os.Remove(f.Name()))
+	}
+	if _, err := f.Write(b.data); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	b.file, b.data = f, nil
+	return nil
+}
+
+// Reader returns a new reader of the content. It is valid until Close.
+func (b *Buffer) Reader() *io.SectionReader {
+	if b.file != nil {
+		return io.NewSectionReader(b.file, 0, b.size)
+	}
+	return io.NewSectionReader(bytes.NewReader(b.data), 0, int64(len(b.data)))
+}
+
+// Bytes returns the content if it is in memory, and nil otherwise.
+func (b *Buffer) Bytes() []byte { return b.data }
+
+// Forget drops the buffer's reference to content in memory. Existing readers
+// keep theirs.
+func (b *Buffer) Forget() { b.data = nil }
+
+// Close frees the storage. It may be called more than once.
+func (b *Buffer) Close() {
+	if b.file != nil {
+		_ = b.file.Close() // the content is no longer needed
+	}
+	if b.held > 0 {
+		b.budget.used.Add(-b.held)
+		b.held = 0
+	}
+}
