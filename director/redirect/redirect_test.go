@@ -2,6 +2,7 @@ package redirect
 
 import (
 	"bufio"
+	"compress/gzip"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -154,9 +155,12 @@ func TestModelIsNamedByPathHostHeaderOrBody(t *testing.T) {
 		{"body, with a charset", post("/v1/completions", "Content-Type: application/json; charset=utf-8\r\n", `{"model":"llama"}`), "llama"},
 		{"body, without a type", post("/v1/completions", "", `{"model":"llama"}`), "llama"},
 		{"body, late", post("/v1/completions", jsonType, `{"n":1,"messages":[{"model":"inner"}],"model":"llama"}`), "llama"},
-		{"body, too late", post("/v1/completions", jsonType, `{"prompt":"`+filler+`","model":"llama"}`), ""},
+		{"body, after a long prompt", post("/v1/completions", jsonType, `{"prompt":"`+filler+`","model":"llama"}`), "llama"},
+		{"body, gzip", post("/v1/completions", jsonType+"Content-Encoding: gzip\r\n", gzipped(`{"prompt":"`+filler+`","model":"llama"}`)), "llama"},
+		{"form, after a file", post("/v1/audio/transcriptions", "Content-Type: multipart/form-data; boundary=b\r\n",
+			"--b\r\nContent-Disposition: form-data; name=file\r\n\r\n"+filler+"\r\n--b\r\nContent-Disposition: form-data; name=model\r\n\r\nllama\r\n--b--\r\n"), "llama"},
 		{"body of another type", post("/v1/completions", "Content-Type: text/plain\r\n", `{"model":"llama"}`), ""},
-		{"body, compressed", post("/v1/completions", jsonType+"Content-Encoding: gzip\r\n", `{"model":"llama"}`), ""},
+		{"body, invalid gzip", post("/v1/completions", jsonType+"Content-Encoding: gzip\r\n", `{"model":"llama"}`), ""},
 		{"body, a number", post("/v1/completions", jsonType, `{"model":7}`), ""},
 		{"body, an object", post("/v1/completions", jsonType, `{"model":{"model":"llama"}}`), ""},
 		{"body, a list", post("/v1/completions", jsonType, `["model","llama"]`), ""},
@@ -429,4 +433,12 @@ rhumb_redirect_requests_total{named_by="path",result="redirected"} 2
 	if problems, err := testutil.GatherAndLint(o.Registry); err != nil || len(problems) > 0 {
 		t.Error(problems, err)
 	}
+}
+
+func gzipped(text string) string {
+	var b strings.Builder
+	w := gzip.NewWriter(&b)
+	_, _ = w.Write([]byte(text))
+	_ = w.Close()
+	return b.String()
 }

@@ -38,11 +38,6 @@ func badRequest(text string) error {
 // notFound has Triton's words for a path that it does not know.
 func notFound() error { return &refusal{status: http.StatusNotFound, text: "Not Found"} }
 
-// unauthorized is the answer to no key and to a wrong one alike.
-func unauthorized() error {
-	return &refusal{status: http.StatusUnauthorized, text: "send a valid API key as Authorization: Bearer KEY"}
-}
-
 // tooMany refuses for a while. Retry-After has whole seconds (RFC 9110 section
 // 10.2.3): rounded up, so that who heeds it is admitted.
 func tooMany(wait time.Duration) error {

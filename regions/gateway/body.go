@@ -95,6 +95,8 @@ func (v *visit) scanJSON(body *client.Body) error {
 	_, err := body.WriteTo(&o)
 	if v.route.name != routeInfer {
 		v.prompt = o.Prompt
+	} else if v.state.id != "" && body.Length() <= maxDecoded {
+		v.state.decodeInfer(body.Bytes())
 	}
 	switch {
 	case o.Triton:
@@ -117,6 +119,7 @@ func (v *visit) scanMessage(body *client.Body) error {
 		return errTruncatedCall
 	}
 	v.route.model = regions.ModelName(m.Model)
+	v.state.decodeMessage()
 	return nil
 }
 

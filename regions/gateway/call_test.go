@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/encoding/gzip"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -238,10 +237,9 @@ func TestCallsRefused(t *testing.T) {
 		code codes.Code
 		want string
 	}{
-		"no model":   {infer(ctx, &inferencepb.ModelInferRequest{Id: "1"}), codes.InvalidArgument, "names no model"},
-		"long":       {infer(ctx, &inferencepb.ModelInferRequest{ModelName: long}), codes.InvalidArgument, "at most 255 bytes"},
-		"compressed": {infer(ctx, &inferencepb.ModelInferRequest{ModelName: "llama"}, grpc.UseCompressor(gzip.Name)), codes.Unimplemented, "without grpc-encoding"},
-		"class":      {infer(metadata.AppendToOutgoingContext(ctx, "rhumb-priority", "urgent"), &inferencepb.ModelInferRequest{ModelName: "llama"}), codes.InvalidArgument, "Rhumb-Priority"},
+		"no model": {infer(ctx, &inferencepb.ModelInferRequest{Id: "1"}), codes.InvalidArgument, "names no model"},
+		"long":     {infer(ctx, &inferencepb.ModelInferRequest{ModelName: long}), codes.InvalidArgument, "at most 255 bytes"},
+		"class":    {infer(metadata.AppendToOutgoingContext(ctx, "rhumb-priority", "urgent"), &inferencepb.ModelInferRequest{ModelName: "llama"}), codes.InvalidArgument, "Rhumb-Priority"},
 		"all models": {func() error {
 			_, err := triton.ModelStatistics(ctx, &inferencepb.ModelStatisticsRequest{})
 			return err
@@ -318,7 +316,7 @@ func TestCallsByHand(t *testing.T) {
 	defer way.CloseIdleConnections()
 	const infer = "/inference.GRPCInferenceService/ModelInfer"
 	named := []byte{0, 0, 0, 0, 7, 1<<3 | 2, 5, 'l', 'l', 'a', 'm', 'a'}
-	behind := append([]byte{0, 0, 1, 0x11, 0x77, 2<<3 | 2, 0xf0, 0xa2, 4}, bytes.Repeat([]byte("x"), 70000)...)
+	behind := append([]byte{0, 0, 1, 0x11, 0x7b, 2<<3 | 2, 0xf0, 0xa2, 4}, bytes.Repeat([]byte("x"), 70000)...)
 	for name, tt := range map[string]struct {
 		path, kind, timeout string
 		body                []byte
@@ -330,7 +328,7 @@ func TestCallsByHand(t *testing.T) {
 		"half a message":   {infer, "application/grpc", "", named[:8], 200, "3", "ends before its first message"},
 		"an empty message": {infer, "application/grpc", "", named[:5:5], 200, "3", ""},
 		"odd timeout":      {infer, "application/grpc", "5s", named, 200, "3", "grpc-timeout"},
-		"far behind":       {infer, "application/grpc", "", behind, 200, "3", "64 KiB"},
+		"far behind":       {infer, "application/grpc", "", append(behind, named[5:]...), 200, "0", ""},
 		"web":              {infer, "application/grpc-web", "", named, 415, "", ""},
 		"JSON":             {infer, "application/json", "", named, 415, "", ""},
 		"no such service":  {"/x.Y/Z", "application/grpc", "", named, 200, "12", "unknown method"},

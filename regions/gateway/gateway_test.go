@@ -90,6 +90,7 @@ func (d *door) do(method, path string, fields ...string) (*http.Response, string
 func TestRoutes(t *testing.T) {
 	d := open(t, nil)
 	const notFound, notAllowed = `{"error":"Not Found"}`, `{"error":"Method Not Allowed"}`
+	const noOpenAIPath = `{"error":{"message":"Not Found","type":"invalid_request_error","param":null,"code":null}}`
 	const notOpenAI = `{"error":{"message":"Method Not Allowed","type":"invalid_request_error","param":null,"code":null}}`
 	tests := []struct {
 		method, path string
@@ -121,7 +122,7 @@ func TestRoutes(t *testing.T) {
 		{"POST", "/v2/logging", 404, notFound},
 		{"GET", "/v2/trace/setting", 404, notFound},
 		{"POST", "/v2/models/llama/trace/setting", 404, notFound},
-		{"POST", "/v1/models/llama/load", 404, notFound},
+		{"POST", "/v1/models/llama/load", 404, noOpenAIPath},
 		{"GET", "/v2/models/stats", 404, notFound}, // of all models
 		{"GET", "/v2/models", 404, notFound},
 		{"GET", "/v2/models/", 404, notFound},
@@ -135,15 +136,21 @@ func TestRoutes(t *testing.T) {
 		{"GET", "/x/v2/models/llama", 404, notFound},
 		{"GET", "/metrics", 404, notFound},
 		{"GET", "/", 404, notFound},
-		{"GET", "/v1/models/", 404, notFound},
+		{"GET", "/v1/models/", 404, noOpenAIPath},
 
 		{"GET", "/v2/models/llama/generate", 405, notAllowed},
 		{"POST", "/v2/models/llama/ready", 405, notAllowed},
 		{"POST", "/v2/models/llama", 405, notAllowed},
 		{"DELETE", "/v1/models/llama", 405, notOpenAI},
 		{"GET", "/v1/chat/completions", 405, notOpenAI},
-		{"POST", "/v1/chat", 404, notFound},
-		{"POST", "/v1/responses", 404, notFound},
+		{"POST", "/v1/chat", 404, noOpenAIPath},
+		{"POST", "/v1/load_lora_adapter", 404, noOpenAIPath},
+		{"POST", "/slots/0", 404, notFound},
+		{"POST", "/v1/messages/batches", 404, `{"error":{"message":"Not Found","type":"not_found_error"},"type":"error"}`},
+		{"GET", "/v1/responses/resp_1", 200, "GET /v1/responses/resp_1"},
+		{"DELETE", "/v1/responses/resp_1", 200, "DELETE /v1/responses/resp_1"},
+		{"POST", "/v1/responses/resp_1/cancel", 200, "POST /v1/responses/resp_1/cancel"},
+		{"PUT", "/v1/responses/resp_1", 405, notOpenAI},
 		{"GET", "/inference.GRPCInferenceService/ServerLive", 405, notAllowed},
 		{"POST", "/inference.GRPCInferenceService/ModelInfer", 505, `{"error":"gRPC needs HTTP/2"}`},
 		{"POST", "/inference.GRPCInferenceService/RepositoryModelLoad", 404, notFound},

@@ -371,7 +371,7 @@ func (c *counting) Read(p []byte) (int, error) {
 }
 
 // digits are JSON of a size.
-func digits(size int) []byte { return bytes.Repeat([]byte("1"), size) }
+func digits(size int) []byte { return fmt.Appendf(nil, `{"":%s}`, bytes.Repeat([]byte("1"), size-5)) }
 
 // TestBodyMayWaitForItsPod: while a pod is yet to be connected to, nobody waits for
 // the client.
@@ -382,7 +382,7 @@ func TestBodyMayWaitForItsPod(t *testing.T) {
 			n, _ := io.Copy(io.Discard, r.Body)
 			_, _ = fmt.Fprint(w, n)
 		}
-		for _, size := range []int{5 << 20, 100} { // streamed through, and kept
+		for _, size := range []int{5 << 20, 100} { // in a file, and in memory
 			text, err := whole(b.post(b.t.Context(), bytes.NewReader(digits(size))))
 			if err != nil || text != fmt.Sprint(size) {
 				b.t.Errorf("%d bytes: got %q, %v", size, text, err)

@@ -126,13 +126,14 @@ func TestOpenAIRefuses(t *testing.T) {
 	}{
 		{`{"messages":[]}`, nil, 400, `must name its model`, "model"},
 		{`{"model":""}`, nil, 400, `must name its model`, "model"},
-		{`{"prompt":"` + fill + `","model":"llama"}`, nil, 400, "not within the first 64 KiB", "model"},
+		{`{"model":"llama","prompt":"` + fill + fill + `","model":"mistral"}`, nil, 400, `"model" twice`, ""},
 		{`{"model":"a","model":"b"}`, nil, 400, `"model" twice`, ""},
 		{`{"model":7}`, nil, 400, "must be a string", ""},
 		{`["llama"]`, nil, 400, "must be a JSON object", ""},
-		{`{"model":"llama"`, nil, 400, "ends before its end", ""},
-		{``, nil, 400, "ends before its end", ""},
-		{`{"model":"llama"}`, []string{"Content-Encoding", "gzip"}, 415, "without Content-Encoding", ""},
+		{`{"model":"llama"`, nil, 400, "empty or truncated", ""},
+		{``, nil, 400, "empty or truncated", ""},
+		{`{"model":"llama"}`, []string{"Content-Encoding", "br"}, 415, "use gzip or deflate", ""},
+		{`{"model":"llama"}`, []string{"Content-Encoding", "gzip"}, 400, "not valid gzip", ""},
 		{`{"model":"llama"}`, []string{"Rhumb-Priority", "urgent"}, 400, "Rhumb-Priority: want high, normal or low", ""},
 	} {
 		status, text := d.post("/v1/chat/completions", strings.NewReader(tt.body), tt.fields...)
@@ -146,11 +147,6 @@ func TestOpenAIRefuses(t *testing.T) {
 	}
 	if n := len(pods.reqs); n != 0 {
 		t.Errorf("%d were forwarded", n)
-	}
-	// What stands behind the first 64 KiB can't be answered beforehand, but goes no further.
-	status, text := d.post("/v1/completions", strings.NewReader(`{"model":"llama","prompt":"`+fill+fill+`","model":"mistral"}`))
-	if status != http.StatusBadRequest || !strings.Contains(text, `body: the body has "model" twice`) {
-		t.Errorf("a second model far behind: %d %.100s", status, text)
 	}
 }
 
@@ -260,7 +256,7 @@ func TestAffinity(t *testing.T) {
 		{"/v1/models/uri/generate?x=1", `{}`, "/v1/models/uri/generate?x=1"},
 		{"/v2/models/client/generate", `{}`, "127.0.0.1"},
 		{"/v2/models/prompt/generate", `{"text_input":"Once upon"}`, `"Once upon"`},
-		{"/v2/models/prompt/generate_stream", `{"x":"` + long + `","text_input":"Once upon"}`, ``}, // too far behind
+		{"/v2/models/prompt/generate_stream", `{"x":"` + long + `","text_input":"Once upon"}`, `"Once upon"`},
 		{"/v2/models/prompt/generate", `{"text_input":"` + long + `"}`, `"` + long[:255]},
 		{"/v2/models/prompt/generate", `{"text_input":"O`, `"O`}, // the pod's to refuse
 		{"/v2/models/prompt/generate", `rubbish`, ``},

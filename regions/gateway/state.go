@@ -1,9 +1,11 @@
 package gateway
 
 import (
-	"cmp"
+	"bytes"
+	"encoding/json"
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -18,6 +20,8 @@ import (
 type stateFields struct {
 	sequence, previousResponse, id string
 	start, noStore, stop           bool
+	// message collects the small fields of a ModelInferRequest.
+	message []byte
 }
 
 // set records one field or parameter of a request.
@@ -38,20 +42,26 @@ func (f *stateFields) set(key, value string) {
 	}
 }
 
-// messageField records one field of a ModelInferRequest.
+// maxDecoded bounds how much of an inference request is decoded in full. That is
+// enough for its parameters, and for all of a request that only stops another.
+const maxDecoded = 16 << 10
+
+// messageField collects one field of a ModelInferRequest for decodeMessage.
 func (f *stateFields) messageField(number int, content []byte) {
-	const id, inputs = 3, 5 // the parameters are between them
-	if number < id || number > inputs {
-		return
+	const parameters = 4
+	if len(f.message) < maxDecoded/2 || number <= parameters && len(f.message) < maxDecoded {
+		f.message = protowire.AppendBytes(protowire.AppendTag(f.message, protowire.Number(number), protowire.BytesType), content)
 	}
+}
+
+func (f *stateFields) decodeMessage() {
 	var m inferencepb.ModelInferRequest
-	field := protowire.AppendBytes(protowire.AppendTag(nil, protowire.Number(number), protowire.BytesType), content)
-	if proto.Unmarshal(field, &m) != nil {
-		return // the pod rejects it
-	}
-	f.id = cmp.Or(m.GetId(), f.id)
-	for _, input := range m.GetInputs() {
-		f.stop = f.stop || input.GetName() == "stop" && input.GetDatatype() == "BOOL"
+	_ = proto.Unmarshal(f.message, &m) // the pod rejects a malformed message
+	f.id, f.message = m.GetId(), nil
+	for i, input := range m.GetInputs() {
+		if raw := m.GetRawInputContents(); input.GetName() == "stop" {
+			f.stop = slices.Contains(input.GetContents().GetBoolContents(), true) || len(raw) == len(m.GetInputs()) && string(raw[i]) == "\x01"
+		}
 	}
 	for key, parameter := range m.GetParameters() {
 		switch p := parameter.GetParameterChoice().(type) {
@@ -64,6 +74,34 @@ func (f *stateFields) messageField(number int, content []byte) {
 		case *inferencepb.InferParameter_StringParam:
 			f.set(key, p.StringParam)
 		}
+	}
+}
+
+// decodeInfer looks for a true input "stop" in the body of an HTTP infer request.
+func (f *stateFields) decodeInfer(body []byte) {
+	if !bytes.Contains(body, []byte(`"stop"`)) {
+		return
+	}
+	var request struct {
+		Inputs []struct {
+			Name       string
+			Data       json.RawMessage
+			Parameters struct {
+				Size uint `json:"binary_data_size"`
+			}
+		}
+	}
+	d := json.NewDecoder(bytes.NewReader(body))
+	if d.Decode(&request) != nil {
+		return
+	}
+	tensors := body[d.InputOffset():]
+	for _, input := range request.Inputs {
+		size := min(input.Parameters.Size, uint(len(tensors)))
+		if input.Name == "stop" {
+			f.stop = string(tensors[:size]) == "\x01" || string(bytes.Trim(input.Data, "[] \t\r\n")) == "true"
+		}
+		tensors = tensors[size:]
 	}
 }
 

@@ -46,6 +46,7 @@ func (v *visit) readStream(r *http.Request, limits client.Limits) error {
 	}
 	from.stop()
 	scanner.Field = nil
+	v.state.decodeMessage()
 	v.route.model = regions.ModelName(scanner.Model)
 	r.Body = struct {
 		io.Reader

@@ -78,11 +78,11 @@ func FuzzNormalize(f *testing.F) {
 			t.Fatalf("%q: normalize(%q) = %q, %v; want %q", raw, encoded, again, ok, p)
 		}
 		// What is routed is inside of the allow-list, and says the same again.
-		if r, err := parse("POST", p); err == nil && r.answer == nil {
-			if !strings.HasPrefix(r.path(), "/v2/models/") || strings.Count(string(r.model), "/") != 0 {
+		if r, err := parse("POST", p, nil); err == nil && r.answer == nil {
+			if r.fixed == "" && !strings.HasPrefix(r.path(), "/v2/models/") || strings.Count(string(r.model), "/") != 0 {
 				t.Fatalf("%q is routed to %q", raw, r.path())
 			}
-			if same, err := parse("POST", r.path()); err != nil || same.path() != r.path() {
+			if same, err := parse("POST", r.path(), nil); err != nil || same.path() != r.path() {
 				t.Fatalf("%q is routed to %q, which is routed to %q, %v", raw, r.path(), same.path(), err)
 			}
 		}

@@ -227,39 +227,25 @@ func TestContinueIsSentWhenTheBodyIsWanted(t *testing.T) {
 	}
 }
 
-func TestBigBodyStreamsThrough(t *testing.T) {
-	half := make(chan struct{})
-	g := newRig(t, nil, startPod(t, func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.CopyN(io.Discard, r.Body, 2<<20)
-		close(half)
-		n, _ := io.Copy(io.Discard, r.Body)
-		fmt.Fprint(w, 2<<20+n)
-	}))
-	in, out := io.Pipe()
-	go func() {
-		block := make([]byte, 1<<20)
-		for i := range 5 {
-			if i == 3 {
-				<-half // the pod reads what the client has not finished
-			}
-			_, _ = out.Write(block)
-		}
-		out.Close()
-	}()
-	res, text, err := g.do(newRequest(t, http.MethodPost, g.url+"/v2/models/llama/infer", in))
-	if err != nil || res.StatusCode != http.StatusOK || text != "5242880" {
+func TestLargeBodyIsRetried(t *testing.T) {
+	body := `{"text_input":"` + strings.Repeat("x", 5<<20) + `"}`
+	g := newRig(t, nil, rawPod(t, func(c net.Conn) { _ = readRequest(c) }), startPod(t, echo("b")))
+	res, text, err := g.post("/v2/models/llama/generate", body)
+	if err != nil || res.StatusCode != http.StatusOK || text != fmt.Sprint("b:", len(body)) {
 		t.Errorf("got %v %q %v", res, text, err)
 	}
-	g.ended(regions.EndServed, 1)
+	if got := g.metric("rhumb_proxy_replays_total"); len(got) != 1 || got[0] != 1 {
+		t.Errorf("retries = %v, want 1", got)
+	}
 }
 
-func TestPodAnswersBeforeABigBodyIsThere(t *testing.T) {
-	g := newRig(t, limits(func(l *proxy.Limits) { l.Buffer, l.BodyStall = 100, time.Second }), rawPod(t, func(c net.Conn) {
+func TestPodRespondsWithoutReadingALargeBody(t *testing.T) {
+	g := newRig(t, nil, rawPod(t, func(c net.Conn) {
 		_, _ = http.ReadRequest(bufio.NewReader(c))
 		_, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\nContent-Length: 2\r\n\r\nno")
-		_, _ = io.Copy(io.Discard, c)
+		<-t.Context().Done()
 	}))
-	res, text, err := g.raw("POST /v2/models/llama/infer HTTP/1.1\r\nHost: x\r\nContent-Length: 5000\r\n\r\nonly this")
+	res, text, err := g.post("/v2/models/llama/infer", strings.Repeat("x", 10<<20))
 	if err != nil || res.StatusCode != http.StatusBadRequest || text != "no" {
 		t.Errorf("got %v %q %v; want the pod's own 400", res, text, err)
 	}

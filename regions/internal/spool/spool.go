@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync"
 	"sync/atomic"
 )
 
@@ -48,7 +49,8 @@ type Buffer struct {
 	file   *os.File
 	size   int64
 	budget *budget // nil up to Threshold
-	held   int64   // bytes reserved from budget
+	closed sync.Once
+	held   int64 // bytes reserved from budget
 }
 
 // Write appends p. Any error wraps [ErrFull].
@@ -115,13 +117,14 @@ func (b *Buffer) Bytes() []byte { return b.data }
 // keep theirs.
 func (b *Buffer) Forget() { b.data = nil }
 
-// Close frees the storage. It may be called more than once.
+// Close frees the storage. Calls of Close may be repeated and concurrent.
 func (b *Buffer) Close() {
-	if b.file != nil {
-		_ = b.file.Close() // the content is no longer needed
-	}
-	if b.held > 0 {
-		b.budget.used.Add(-b.held)
-		b.held = 0
-	}
+	b.closed.Do(func() {
+		if b.file != nil {
+			_ = b.file.Close() // the content is no longer needed
+		}
+		if b.budget != nil {
+			b.budget.used.Add(-b.held)
+		}
+	})
 }

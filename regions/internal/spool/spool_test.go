@@ -1,0 +1,53 @@
+package spool
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestBuffer(t *testing.T) {
+	for name, pool := range map[string]*budget{"file": disk, "no temporary directory": memory} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			if pool == memory {
+				dir = filepath.Join(dir, "missing")
+			}
+			t.Setenv("TMPDIR", dir)
+			defer func(limit int64) { pool.limit = limit }(pool.limit)
+			pool.limit = 8
+
+			first, second := &Buffer{Threshold: 4}, &Buffer{Threshold: 4}
+			for _, part := range []string{"abc", "def", "ghi"} {
+				if _, err := io.WriteString(first, part); err != nil {
+					t.Fatalf("a single buffer may exceed the budget: %v", err)
+				}
+			}
+			for range 2 {
+				if got, err := io.ReadAll(first.Reader()); string(got) != "abcdefghi" || err != nil {
+					t.Errorf("read %q, %v", got, err)
+				}
+			}
+			if inMemory := first.Bytes() != nil; inMemory != (pool == memory) {
+				t.Errorf("in memory: %v", inMemory)
+			}
+			if files, _ := os.ReadDir(dir); len(files) > 0 {
+				t.Errorf("visible files: %v", files)
+			}
+			if _, err := io.WriteString(second, "1234"); err != nil {
+				t.Errorf("a small body needs no budget: %v", err)
+			}
+			if _, err := io.WriteString(second, "5"); !errors.Is(err, ErrFull) {
+				t.Errorf("beyond the budget: %v", err)
+			}
+			first.Close()
+			first.Close()
+			second.Close()
+			if used := pool.used.Load(); used != 0 {
+				t.Errorf("%d bytes are still reserved", used)
+			}
+		})
+	}
+}
