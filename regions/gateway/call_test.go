@@ -116,6 +116,7 @@ func TestCalls(t *testing.T) {
 		want := regions.Request{Model: "mistral", URI: "/inference.GRPCInferenceService/ModelInfer", Frontend: regions.GRPC, Affinity: "s1", Class: regions.ClassLow}
 		got := pods.last()
 		want.Client = got.Client
+		want.State = regions.State{Kind: regions.StateRequest, ID: id, Creates: true}
 		if fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%+v, want %+v", got, want)
 		}

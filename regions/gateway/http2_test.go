@@ -371,7 +371,7 @@ func (c *counting) Read(p []byte) (int, error) {
 }
 
 // digits are JSON of a size.
-func digits(size int) []byte { return fmt.Appendf(nil, `{"":%s}`, bytes.Repeat([]byte("1"), size-5)) }
+func digits(size int) []byte { return bytes.Repeat([]byte("1"), size) }
 
 // TestBodyMayWaitForItsPod: while a pod is yet to be connected to, nobody waits for
 // the client.

@@ -28,14 +28,21 @@ func (x *exchange) readBody() (*client.Body, error) {
 		return body, err
 	}
 	x.prompt = int(body.Length())
-	if x.generates() {
+	if x.generates() && !isJSON(body) {
 		// Triton would respond with 500, as it does to faults of its own.
-		object := peek.Object{Triton: true}
-		if _, err := body.WriteTo(&object); err != nil || !object.Enough() {
-			return body, errNotJSON
-		}
+		return body, errNotJSON
 	}
 	return body, nil
+}
+
+// isJSON checks the syntax of a body in constant memory, by scanning it as the
+// value of an object's member.
+func isJSON(body *client.Body) bool {
+	o := peek.Object{Triton: true}
+	_, _ = o.Write([]byte(`{"":`))
+	_, _ = body.WriteTo(&o)
+	_, err := o.Write([]byte(`}`)) // also returns any earlier error
+	return err == nil && o.Enough()
 }
 
 // BodyLimits returns the limits for the body of a request that arrives now. The
