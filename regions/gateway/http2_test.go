@@ -150,7 +150,7 @@ func wait(d time.Duration) { <-time.After(d) }
 func TestSilenceIsNoStall(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		const pause = 9 * time.Minute // below the limit of 10
-		body := bytes.Repeat([]byte("x"), 3<<20)
+		body := digits(3 << 20)
 		b.pod = func(w http.ResponseWriter, r *http.Request) {
 			got := 0
 			for part := make([]byte, 1<<20); ; wait(pause) {

@@ -1,0 +1,20 @@
+package pool
+
+import "github.com/rhumb-lb/rhumb/regions"
+
+// Eligible returns the pods that could serve req now, whether or not they have a free slot.
+func (p *Pool) Eligible(req regions.Request) []regions.PodID {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[req.Model]
+	if m == nil {
+		return nil
+	}
+	var pods []regions.PodID
+	for _, s := range m.seats {
+		if s.open() > 0 && s.fits(&req) {
+			pods = append(pods, s.pod.id)
+		}
+	}
+	return pods
+}

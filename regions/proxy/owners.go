@@ -1,0 +1,47 @@
+package proxy
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/cespare/xxhash/v2"
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// ownerTable maps a stateKey to the pod that last served the state.
+type ownerTable = lru.Cache[uint64, regions.PodID]
+
+// maxOwners bounds the table to about 8 MiB. An evicted entry costs a search.
+const maxOwners = 1 << 16
+
+func newOwnerTable() *ownerTable {
+	table, _ := lru.New[uint64, regions.PodID](maxOwners) // fails only for a size below 1
+	return table
+}
+
+// stateKey identifies the state with the given ID that belongs to req's kind and model.
+func stateKey(req *regions.Request, id string) uint64 {
+	if req.State.Kind == regions.StateRequest {
+		id += "\x00" + req.Key // clients commonly number their requests from 1
+	}
+	return xxhash.Sum64String(strconv.Itoa(int(req.State.Kind)) + string(req.Model) + "\x00" + id)
+}
+
+// searchOrder sorts pods by rendezvous hash, with the remembered owner first. An
+// owner that takes no requests comes last, so that a search ends with that cause.
+func searchOrder(key uint64, pods []regions.PodID, owner regions.PodID) []regions.PodID {
+	rank := make(map[regions.PodID]uint64, len(pods))
+	for _, pod := range pods {
+		if pod != owner {
+			rank[pod] = xxhash.Sum64String(strconv.FormatUint(key, 16) + string(pod))
+		}
+	}
+	slices.SortFunc(pods, func(a, b regions.PodID) int { return cmp.Compare(rank[a], rank[b]) })
+	if owner != "" && !slices.Contains(pods, owner) {
+		pods = append(pods, owner)
+	}
+	return pods
+}
