@@ -1,0 +1,183 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/agent"
+	"github.com/rhumb-lb/rhumb/regions/discovery"
+)
+
+// defaultServeAddr avoids the engines' default ports: 8000 to 8002, 8080, 9000 and 30000.
+const defaultServeAddr = "127.0.0.1:8400"
+
+type serveFlags struct {
+	backends        []string
+	listen, keyFile string
+}
+
+func newServe() *cobra.Command {
+	var f serveFlags
+	cmd := &cobra.Command{
+		Use:   "serve --backend URL [--backend URL ...]",
+		Short: "Balance requests across inference servers, without configuration",
+		Long: `Run an agent in front of OpenAI-compatible or Triton servers, without API keys,
+a configuration file or a director. It discovers the backends' models, waits for
+one to be ready and prints a request to try. Backends may start later.
+
+Ctrl-C gives running requests one second to finish. For API keys, TLS, metrics or
+several regions, use rhumb agent.`,
+		Example: "  rhumb serve --backend http://localhost:8080 --backend http://localhost:8081",
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+	}
+	cmd.Flags().StringArrayVar(&f.backends, "backend", nil, "http or https `URL` of an inference server, with or without /v1; can be repeated")
+	cmd.Flags().StringVar(&f.listen, "listen", defaultServeAddr, "`address` for clients")
+	cmd.Flags().StringVar(&f.keyFile, "backend-key-file", "", "`file` with the API key that is sent to every backend")
+	return cmd
+}
+
+// options returns the options of a standalone agent.
+func (f *serveFlags) options() (agent.Options, error) {
+	o := agent.DefaultOptions()
+	o.Standalone, o.Region, o.Listen = true, "local", []string{f.listen}
+	o.Linger, o.Grace, o.Version = 0, time.Second, telemetry.ReadBuild().Version
+	if len(f.backends) == 0 {
+		return o, errors.New("--backend is required, for example: rhumb serve --backend http://localhost:8080")
+	}
+	if _, _, err := net.SplitHostPort(f.listen); err != nil { // net.Listen takes "" for every interface
+		return o, fmt.Errorf("--listen %q: want HOST:PORT, such as %s", f.listen, defaultServeAddr)
+	}
+	for _, backend := range f.backends {
+		source, err := discovery.NewURL(backend)
+		if err != nil {
+			return o, fmt.Errorf("--backend: %w", err)
+		}
+		o.Sources = append(o.Sources, source)
+	}
+	if f.keyFile != "" {
+		key, err := config.ReadCredential(f.keyFile)
+		if err != nil {
+			return o, fmt.Errorf("--backend-key-file: %w", err)
+		}
+		o.Upstream.Credential = key
+	}
+	return o, nil
+}
+
+func (f *serveFlags) run(cmd *cobra.Command) error {
+	o, err := f.options()
+	if err != nil {
+		return badInput{err}
+	}
+	if o.Logger, err = telemetry.NewLogger(cmd.ErrOrStderr(), slog.LevelWarn, "text"); err != nil {
+		return err
+	}
+	a, err := agent.New(o)
+	if cause, ok := errors.AsType[*net.OpError](err); ok {
+		return badInput{fmt.Errorf("--listen %s: %w; choose a free HOST:PORT, such as 127.0.0.1:8401", f.listen, cause.Err)}
+	} else if err != nil {
+		return badInput{err}
+	}
+	addr := a.Addrs()[0]
+	for _, backend := range f.backends {
+		if pointsAt(backend, addr) {
+			a.Kill()
+			return badInput{fmt.Errorf("--backend %s is this command's own address; choose another --listen", backend)}
+		}
+	}
+	fmt.Fprint(cmd.ErrOrStderr(), listenNotice(addr))
+	g, ctx := errgroup.WithContext(cmd.Context())
+	g.Go(func() error { return a.Run(ctx) })
+	g.Go(func() error { return announce(ctx, cmd, a) })
+	return g.Wait()
+}
+
+// pointsAt reports whether a backend URL evidently leads to the listener at addr,
+// which would forward requests to itself.
+func pointsAt(backend string, addr netip.AddrPort) bool {
+	u, err := url.Parse(backend)
+	if err != nil || u.Port() != strconv.Itoa(int(addr.Port())) {
+		return false
+	}
+	ip, _ := netip.ParseAddr(u.Hostname())
+	if strings.EqualFold(u.Hostname(), "localhost") {
+		ip = loopback
+	}
+	return ip == addr.Addr() || ip.IsLoopback() && addr.Addr().IsUnspecified()
+}
+
+var loopback = netip.MustParseAddr("127.0.0.1")
+
+// localURL returns the URL at which this machine reaches the listener at addr.
+func localURL(addr netip.AddrPort) string {
+	if addr.Addr().IsUnspecified() {
+		addr = netip.AddrPortFrom(loopback, addr.Port())
+	}
+	return "http://" + addr.String()
+}
+
+// listenNotice returns the first lines of output.
+func listenNotice(addr netip.AddrPort) string {
+	text := fmt.Sprintf("Listening on %s. Waiting for a backend with a ready model.\n", addr)
+	if !addr.Addr().IsLoopback() {
+		text += "Warning: there are no API keys, so anyone who can reach this address can use the backends. To require keys, use rhumb agent.\n"
+	}
+	return text
+}
+
+// announce prints an example request once a model is ready.
+func announce(ctx context.Context, cmd *cobra.Command, a *agent.Agent) error {
+	for {
+		if model, frontend, ok := a.Ready(); ok {
+			base := localURL(a.Addrs()[0])
+			return show(cmd, serving{URL: base, Model: model, Example: exampleRequest(base, model, frontend)})
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+// serving is the output of rhumb serve.
+type serving struct {
+	URL     string            `json:"url"`
+	Model   regions.ModelName `json:"model"`
+	Example string            `json:"example"`
+}
+
+// String returns the text form.
+func (s serving) String() string {
+	return fmt.Sprintf("Ready at %s. Try:\n\n  %s\n", s.URL, s.Example)
+}
+
+// exampleRequest returns a shell command that sends a request to model. The name
+// comes from a backend and is not trusted.
+func exampleRequest(base string, model regions.ModelName, frontend regions.Frontend) string {
+	path, body := "/v2/models/"+url.PathEscape(string(model))+"/generate", `{"text_input":"Hello","max_tokens":32}`
+	if frontend == regions.OpenAI {
+		name, _ := json.Marshal(model) // strings always marshal
+		path, body = "/v1/chat/completions", `{"model":`+string(name)+`,"messages":[{"role":"user","content":"Hello"}],"max_tokens":32}`
+	}
+	return "curl " + shellQuote(base+path) + " -H 'Content-Type: application/json' \\\n    -d " + shellQuote(body)
+}
+
+// shellQuote returns s as one word of a POSIX shell.
+func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
