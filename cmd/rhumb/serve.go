@@ -63,10 +63,10 @@ func (f *serveFlags) options() (agent.Options, error) {
 	if _, _, err := net.SplitHostPort(f.listen); err != nil { // net.Listen takes "" for every interface
 		return o, fmt.Errorf("--listen %q: want HOST:PORT, such as %s", f.listen, defaultServeAddr)
 	}
-	for _, backend := range f.backends {
+	for i, backend := range f.backends {
 		source, err := discovery.NewURL(backend)
 		if err != nil {
-			return o, fmt.Errorf("--backend: %w", err)
+			return o, fmt.Errorf("--backend %d of %d: %w", i+1, len(f.backends), err) // the URL may hold a secret
 		}
 		o.Sources = append(o.Sources, source)
 	}
@@ -116,7 +116,7 @@ func pointsAt(backend string, addr netip.AddrPort) bool {
 		return false
 	}
 	ip, _ := netip.ParseAddr(u.Hostname())
-	if strings.EqualFold(u.Hostname(), "localhost") {
+	if ip.IsUnspecified() || strings.EqualFold(u.Hostname(), "localhost") {
 		ip = loopback
 	}
 	return ip == addr.Addr() || ip.IsLoopback() && addr.Addr().IsUnspecified()

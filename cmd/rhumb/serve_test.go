@@ -108,7 +108,7 @@ func TestServeRejectsBadInput(t *testing.T) {
 	addr := taken.Listener.Addr().String()
 	for args, want := range map[string]string{
 		"":                        "--backend is required",
-		"--backend ftp://" + addr: "--backend: ",
+		"--backend ftp://" + addr: "--backend 1 of 1: ",
 		"--backend " + taken.URL + " --backend-key-file absent": "--backend-key-file: ",
 		"--backend " + taken.URL + " --listen 8400":             "HOST:PORT",
 		"--backend " + taken.URL + " --listen=":                 "HOST:PORT",

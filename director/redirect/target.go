@@ -59,9 +59,11 @@ func (t target) builtIn() bool {
 	return t.clean() && (strings.HasPrefix(t.path, "/v1/") || strings.HasPrefix(t.path, "/v2/models/") || strings.HasPrefix(t.path, "/v2/health/"))
 }
 
-// modelPath matches a path that names a model. Under /v1 the name may contain
-// slashes, so it extends to Triton's version and verb, if there are any.
-var modelPath = regexp.MustCompile(`^/v2/models/([^/]+)|^/v1/models/(.+?)(?:/versions/\d+)?(?:/(?:ready|config|stats|infer|generate|generate_stream))?$`)
+// modelPath matches a path that names a model. The name is one segment in Triton's
+// routes and their aliases under /v1, and the rest of the path in OpenAI's.
+var modelPath = regexp.MustCompile(`^/v2/models/([^/]+)` +
+	`|^/v1/models/([^/]+)(?:/versions/\d+)?(?:/(?:ready|config|stats|infer|generate|generate_stream))?$` +
+	`|^/v1/models/(.+)`)
 
 // model returns the model that the path names, or "".
 func (t target) model() string {
@@ -69,7 +71,7 @@ func (t target) model() string {
 	if match == nil || t.path == "/v2/models/stats" {
 		return ""
 	}
-	name, err := url.PathUnescape(match[1] + match[2])
+	name, err := url.PathUnescape(match[1] + match[2] + match[3])
 	if err != nil {
 		return ""
 	}
