@@ -104,7 +104,7 @@ func New(o Options) (*Source, error) {
 		return nil, errors.New("kubernetes: no service to look for")
 	case o.Family != "" && o.Family != "ip4" && o.Family != "ip6":
 		return fail("family %q: want ip4, ip6 or none for either", o.Family)
-	case o.Ports.HTTP == Port{} && o.Ports.OpenAI == Port{}:
+	case o.Ports.HTTP == Port{}:
 		return fail("no name or number of the HTTP port")
 	}
 	// Any pod of the source shows whether numbers and models make sense. Ports by name

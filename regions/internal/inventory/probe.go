@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/netip"
-	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -41,7 +41,7 @@ func (v *Inventory) Probe(ctx context.Context, pod regions.Pod, model regions.Mo
 		if err == nil {
 			_ = conn.Close()
 		}
-		return transportSight(ctx, err)
+		return transportSight(ctx, err, regions.SawRefused)
 	}
 	e, s := v.find(pod.ID)
 	if e == nil {
@@ -173,33 +173,35 @@ func (v *Inventory) ping(ctx context.Context, s *state, f regions.Frontend) erro
 	return err
 }
 
-// pingGRPC calls ServerLive on a new connection and accepts any response.
+// pingGRPC checks that the server starts an HTTP/2 connection (RFC 9113, section 3.4).
+// Unlike a call, this works whichever of Triton's APIs are restricted.
 func (v *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
-	const emptyMessage = "\x00\x00\x00\x00\x00"
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://pod/inference.GRPCInferenceService/ServerLive", strings.NewReader(emptyMessage))
+	const (
+		preface       = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+		emptySettings = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+		frameType     = 3 // offset in a frame header
+	)
+	conn, err := v.Dial(ctx, "tcp", at.String())
 	if err != nil {
-		return err
-	}
-	r.URL.Host, r.Host = at.String(), ""
-	r.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}, "User-Agent": {"rhumb"}}
-	v.Prepare(r)
-	t := &http.Transport{DialContext: v.Dial, Protocols: new(http.Protocols)}
-	t.Protocols.SetUnencryptedHTTP2(true)
-	conn, err := t.NewClientConn(ctx, "http", at.String())
-	if err != nil {
-		return &requestError{transportSight(ctx, err), err}
+		return &requestError{transportSight(ctx, err, regions.SawRefused), err}
 	}
 	defer func() { _ = conn.Close() }()
-	res, err := conn.RoundTrip(r)
-	if err != nil {
-		return &requestError{transportSight(ctx, err), err}
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
+	var header [len(emptySettings)]byte
+	if _, err = io.WriteString(conn, preface+emptySettings); err == nil {
+		_, err = io.ReadFull(conn, header[:])
 	}
-	_ = res.Body.Close()
+	if err != nil {
+		return &requestError{transportSight(ctx, err, regions.SawClosed), err}
+	}
+	if header[frameType] != emptySettings[frameType] {
+		return fmt.Errorf("%s does not speak HTTP/2", at)
+	}
 	return nil
 }
 
-// transportSight returns what the result of connecting shows about the pod.
-func transportSight(ctx context.Context, err error) regions.Sight {
+// transportSight returns what the result of a network operation shows about the pod.
+func transportSight(ctx context.Context, err error, failed regions.Sight) regions.Sight {
 	switch {
 	case err == nil:
 		return regions.SawReady
@@ -208,6 +210,6 @@ func transportSight(ctx context.Context, err error) regions.Sight {
 	case link.TimedOut(err):
 		return regions.SawTimeout
 	default:
-		return regions.SawRefused
+		return failed
 	}
 }
