@@ -12,7 +12,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
-	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -180,28 +179,19 @@ func faultOf(err error) fault {
 func clientFault(err error) (fault, bool) {
 	f := fault{client: true, hangUp: true}
 	var field *fieldError
-	var bad peek.BodyError
 	switch {
 	case errors.Is(err, errNotJSON):
 		f.status, f.reason, f.text, f.hangUp = http.StatusBadRequest, "bad-body", errNotJSON.Error(), false
-	case errors.As(err, &bad):
-		f.status, f.reason, f.text = http.StatusBadRequest, "bad-body", bad.Error()
 	case errors.Is(err, errDeadline):
 		f.status, f.reason, f.text, f.hangUp = http.StatusGatewayTimeout, "deadline", errDeadline.Error(), false
 	case errors.As(err, &field):
 		f.status, f.reason, f.text = field.status, "bad-field", field.text
-	case errors.Is(err, client.ErrTooLarge):
-		f.status, f.reason, f.text = http.StatusRequestEntityTooLarge, "body-too-large", "the request body is too large"
-	case errors.Is(err, client.ErrStalled):
-		f.status, f.reason, f.text = http.StatusRequestTimeout, "body-timeout", "the request body came too slowly"
-	case errors.Is(err, client.ErrBroken):
-		f.status, f.reason, f.text = http.StatusBadRequest, "body-broken", "the request body could not be read"
 	case errors.Is(err, errClientGone):
 		f.status, f.reason, f.text = statusClientGone, "client-gone", "the client left"
 	default:
-		return fault{}, false
+		f.status, f.reason, f.text = client.Describe(err)
 	}
-	return f, true
+	return f, f.status != 0
 }
 
 // retryAfter is 1 to 3 seconds: a pod that crashed is out of rotation within

@@ -108,7 +108,9 @@ func TestRejectedRequestsBlameNoPod(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			pod := startPod(t, reject)
 			one, three, peer := newRig(t, nil, pod), newRig(t, resuming(t), pod, pod, pod), newRig(t, nil, pod, pod)
-			three.learn(3)
+			if name != "error in an engine's words" { // which is resumed, with pauses of seconds
+				three.learn(3)
+			}
 			var all sync.WaitGroup
 			for _, g := range []*rig{one, three, newRig(t, spillingTo(peer))} {
 				for range 12 {

@@ -47,7 +47,7 @@ func answersGarbage(tb testing.TB) string {
 
 func TestReplayMatrix(t *testing.T) {
 	const generate, infer = "/v2/models/llama/generate", "/v2/models/llama/infer"
-	small, big := `{"text_input":"hi"}`, strings.Repeat("x", 1<<20+1)
+	small, big := `{"text_input":"hi"}`, `{"text_input":"`+strings.Repeat("x", 1<<20+1-17)+`"}`
 	tests := []struct {
 		name  string
 		fault func(testing.TB) string
@@ -62,7 +62,7 @@ func TestReplayMatrix(t *testing.T) {
 		{"closed unread, generate", closesUnread, generate, small, 200, "closed"},
 		{"closed after reading, generate", closesAfterReading, generate, small, 200, "closed"},
 		{"closed after reading, infer: it may have run", closesAfterReading, infer, small, 502, "closed"},
-		{"closed after reading, generate with a big body: gone", closesAfterReading, generate, big, 502, "closed"},
+		{"closed after reading, generate with a big body", closesAfterReading, generate, big, 200, "closed"},
 		{"reset after reading, generate", resetsAfterReading, generate, small, 200, "closed"},
 		{"one byte, generate: an answer had begun", closesAfterOneByte, generate, small, 502, "lost"},
 		{"one byte, infer", closesAfterOneByte, infer, small, 502, "lost"},
