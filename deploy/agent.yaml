@@ -1,4 +1,4 @@
-# An agent: one per region and cluster. It finds the Triton pods, probes them,
+# An agent: one per region and cluster. It finds the inference pods, probes them,
 # proxies to them and tells the directors how they do.
 #
 #   rhumb check config deploy/agent.yaml --skip-files
@@ -61,12 +61,11 @@ agent:
     - url: https://eu-west.example.com
       addresses: [192.0.2.10, 2001:db8::10]
 
-  # What the region serves, as Triton spells it. The DNS label is the name in
-  # lower case with other characters as hyphens, unless host: gives another.
-  # slots is how many sequences a pod runs at once; a pod that reports it is
-  # believed, and without either it is learnt. With a profile, which is how its pods
-  # write text (vllm, vllm-uncounted, trtllm, trtllm-cumulative, openai), streams go
-  # on at another pod when theirs is lost: docs/resume.md.
+  # What the region serves, by the engine's names. Without this list, it serves what
+  # the pods list. The DNS label is the name in lower case with other characters as
+  # hyphens, unless host: gives another. slots is how many sequences a pod runs at
+  # once; a number that the pod reports takes precedence, and without either it is
+  # learned. Resuming streams on Triton's KServe ports needs a profile: docs/resume.md.
   models:
     - name: llama
       slots: 8
@@ -76,6 +75,7 @@ agent:
       # queue_wait: 5s                 (for example; while no region has a free slot: 1ms refuses at once)
     - name: Mistral-7B-Instruct-v0.3
       host: mistral
+    # - {name: llama-sql, base: llama}  (for example; a LoRA adapter)
 
   # Where the pods are: any number of sources; what two of them find counts once. A pod
   # serves all models unless it lists some. A source that is away, or a file that is
@@ -86,6 +86,7 @@ agent:
         - {name: triton-0, http: "10.0.0.10:8000", metrics: "10.0.0.10:8002"}
         - {name: triton-1, http: "10.0.0.11:8000", grpc: "10.0.0.11:8001", openai: "10.0.0.11:9000"}
         - {name: triton-2, http: "[fd00::12]:8000", models: [llama], slots: 16}
+        # - {name: vllm-0, openai: "10.0.0.13:8000"}  (for example; see docs/engines.md)
     # The same list in a file of its own ("pods:" and the items), which may change while
     # the agent runs. There "terminating: true" drains a pod. (For example.)
     # - type: file
@@ -114,6 +115,21 @@ agent:
     # - type: dns
     #   name: _http._tcp.triton-llama.inference.svc.cluster.local.
     #   grpc_port: 8001
+
+  # The pods' API key, and TLS to them.
+  upstream:
+    # credential_file: pods.key      (for example)
+    # header: X-Api-Key              (for example; unless given, a bearer token in Authorization)
+    tls:
+      # enabled: false
+      # ca_file: pods-ca.pem         (for example; unless given, the system's roots)
+      # server_name: pods.internal   (for example; unless given, the pod's IP address)
+      # cert_file: client.pem        (for example; a client certificate)
+      # key_file: client.key         (for example)
+      # ports: [grpc, openai]        (for example; unless given, also http and metrics)
+
+  # Further paths whose POST requests go to the pods' OpenAI port.
+  # extra_paths: [/v1/score]         (for example)
 
   # How a pod is chosen: least-connections, round-robin, weighted, ip-hash, uri-hash,
   # peak-ewma, lanes, or hash, for which each model says by affinity: what its

@@ -37,14 +37,17 @@ func withClientName(req regions.Request) regions.Request {
 
 // withAdapters adds a status for each adapter: that of its base model on the pods
 // that have the adapter. Directors and other regions then route it like any model.
+// It has the base's pool ID and no load, so that slots and requests count once.
 func (a *Agent) withAdapters(c *catalog, models []regions.ModelStatus) []regions.ModelStatus {
 	bases := regions.Status{Models: models}
 	for _, name := range c.names {
 		adapter := c.Adapters[name]
 		if base := bases.Model(adapter.Base); base != nil && bases.Model(name) == nil && len(models) < wire.MaxModels {
-			status := a.pool.Subset(adapter.Base, adapter.Pods, int(base.Queued))
-			status.Name = name
-			models = append(models, status)
+			part := a.pool.Subset(adapter.Base, adapter.Pods)
+			models = append(models, regions.ModelStatus{
+				Name: name, Fingerprint: part.Fingerprint, Pods: part.Pods, Slots: part.Slots, SlotsSource: part.SlotsSource,
+				PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
+			})
 		}
 	}
 	slices.SortFunc(models, func(a, b regions.ModelStatus) int { return cmp.Compare(a.Name, b.Name) })

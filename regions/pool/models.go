@@ -31,7 +31,7 @@ func (p *Pool) RemoveModel(name regions.ModelName) {
 }
 
 // Subset returns a model's status as if it had only the given pods.
-func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID, queued int) regions.ModelStatus {
+func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID) regions.ModelStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	part := model{name: name}
@@ -39,5 +39,5 @@ func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID, queued int) 
 		part = *m
 	}
 	part.seats = slices.DeleteFunc(slices.Clone(part.seats), func(s *seat) bool { return !slices.Contains(pods, s.pod.id) })
-	return part.status(queued)
+	return part.status(0)
 }

@@ -63,6 +63,7 @@ type Proxy struct {
 	guests    place.Guests // requests spilled in that hold a pod
 	places    place.Places
 	resting   resting
+	owners    *ownerTable
 	buffers   bufferPool
 	log       *slog.Logger
 	metrics   *metrics
@@ -74,6 +75,7 @@ func New(o Options) *Proxy {
 	o = o.withDefaults()
 	p := &Proxy{
 		opts:      o,
+		owners:    newOwnerTable(),
 		links:     link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, Now: o.Now}),
 		admission: admit.New(o.Admit),
 		log:       o.Logger.With("component", "proxy"),
@@ -212,7 +214,7 @@ func (x *exchange) bounded(ctx context.Context) (context.Context, context.Cancel
 	if x.limits.Total == 0 {
 		return ctx, cancel
 	}
-	ctx, last := context.WithTimeoutCause(ctx, x.limits.Total, errTotal)
+	ctx, last := context.WithTimeoutCause(ctx, x.limits.Total-client.UploadTime(x.in), errTotal)
 	return ctx, func() { last(); cancel() }
 }
 

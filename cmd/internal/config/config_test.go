@@ -54,7 +54,7 @@ func TestDefaults(t *testing.T) {
 		},
 		Director: &Director{
 			DNS:       DNS{Listen: []string{"127.0.0.1:53"}, Rate: Rate{Answers: 500, Denials: 100, Slip: 1}},
-			Redirect:  Redirect{Location: "name", Scheme: "https"},
+			Redirect:  Redirect{Location: "name", Scheme: "https", Tickets: true},
 			StateFile: "dir/keep/state",
 			Hold:      15 * time.Second,
 			Moves:     0.25,

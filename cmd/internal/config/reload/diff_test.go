@@ -24,6 +24,9 @@ var live = []string{
 	"agent.limits.body", "agent.limits.first_byte_timeout", "agent.limits.total_timeout", "agent.limits.read_timeout", "agent.limits.write_timeout", "agent.limits.stream_idle_timeout", "agent.limits.resume_wait", "agent.limits.drain_timeout",
 	"agent.limits.connections", "agent.limits.connections_per_client", "agent.limits.connection_age", "agent.limits.memory",
 	"agent.auth.mode", "agent.auth.keys_file", "agent.auth.pepper_file",
+	"director.redirect.tickets", "agent.models", "agent.discovery", "agent.extra_paths",
+	"agent.upstream.header", "agent.upstream.tls.enabled", "agent.upstream.tls.server_name", "agent.upstream.tls.ports",
+	"agent.upstream.credential_file", "agent.upstream.tls.ca_file", "agent.upstream.tls.cert_file", "agent.upstream.tls.key_file",
 }
 
 // both is a configuration of both daemons.
@@ -149,6 +152,7 @@ func TestFiles(t *testing.T) {
 		"admin.token_file", "admin.tls.cert_file", "admin.tls.key_file", "gossip.key_file", "fleet.cert_file", "fleet.key_file", "fleet.revoked_file",
 		"zone.dnssec.key_dir", "director.dns.cookie_file", "director.dns.update_keys_file", "director.redirect.tls.cert_file", "director.redirect.tls.key_file", "director.geo.file",
 		"agent.tls.cert_file", "agent.tls.key_file", "agent.auth.keys_file", "agent.auth.pepper_file",
+		"agent.upstream.credential_file", "agent.upstream.tls.ca_file", "agent.upstream.tls.cert_file", "agent.upstream.tls.key_file",
 	}; !slices.Equal(changing, want) {
 		t.Errorf("changing files %v, want %v", changing, want)
 	}
