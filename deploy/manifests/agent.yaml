@@ -188,7 +188,11 @@ spec:
             - {name: fleet, mountPath: /etc/rhumb/fleet, readOnly: true}
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
+            - {name: bodies, mountPath: /tmp}
       volumes:
+        # Request bodies above 1 MiB, up to 4 GiB in total.
+        - name: bodies
+          emptyDir: {sizeLimit: 5Gi}
         - name: config
           configMap: {name: rhumb-agent}
         - name: fleet

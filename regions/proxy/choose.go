@@ -39,6 +39,9 @@ func (x *exchange) choose() (place.Place, error) {
 
 // try is one try for a place.
 func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
+	if x.req.State.Kind == regions.StateResponse {
+		line.Overflow = false // the next turn could not reach a response stored in another region
+	}
 	verdict := x.search.Try(now, line)
 	if x.search.Known() {
 		x.know()

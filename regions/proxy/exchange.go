@@ -32,10 +32,12 @@ type exchange struct {
 	known   bool         // the model is known here or there
 	resumed int          // how often its stream went on elsewhere
 	current *attempt
-	asked   bool        // another pod was, after an error
-	doubted *pool.Lease // of the pod whose error may be the request's own
-	stream  *stream     // the answer in parts, nil if it is none
-	end     regions.End
+	// candidates are the pods that may yet hold the state that req names.
+	candidates []regions.PodID
+	asked      bool        // another pod was, after an error
+	doubted    *pool.Lease // of the pod whose error may be the request's own
+	stream     *stream     // the answer in parts, nil if it is none
+	end        regions.End
 }
 
 func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req regions.Request) *exchange {
@@ -49,6 +51,7 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 // one is sound.
 func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 	x.out = out
+	x.pin()
 	var body payload = x.body
 	if x.stream = x.newStream(); x.stream != nil {
 		body = x.stream
@@ -74,11 +77,17 @@ func (x *exchange) launch(body payload) (*http.Response, error) {
 		}
 		a := newAttempt(x, to, body)
 		x.current = a
+		x.trackRunning(to.PodID())
 		res, err := a.send(x.out)
 		if err == nil && x.stream != nil && x.stream.takes(res) {
 			res, err = x.stream.open(res)
 		}
 		switch {
+		case err == nil && x.lacksState(res):
+			_ = res.Body.Close()
+			a.settle(regions.EndNotStarted)
+			x.pinNext()
+			continue
 		case err == nil && x.busy(a, res):
 			_ = res.Body.Close()
 			a.settle(regions.EndNotStarted)
@@ -94,6 +103,7 @@ func (x *exchange) launch(body payload) (*http.Response, error) {
 			if !a.awaitsToken() {
 				x.clear(a)
 			}
+			x.rememberOwner(to.PodID(), res)
 			return res, nil
 		}
 		end, err := a.failed(err)
@@ -152,6 +162,7 @@ func (x *exchange) fail(_ http.ResponseWriter, r *http.Request, err error) {
 // finish runs when the exchange is over, by return or by panic.
 func (x *exchange) finish() {
 	x.body.Release()
+	x.trackRunning("")
 	if x.stream != nil && x.stream.calls != nil {
 		x.stream.calls.Done()
 	}

@@ -1,0 +1,116 @@
+package proxy
+
+// Stateful requests must reach the pod that holds their state, although the agents
+// of a region share no table. Each agent tries the pod that it remembers, and then
+// the others in an order that all agents compute alike, until one does not reject
+// the request for lack of the state. A new sequence starts on the first pod of that
+// order, so that another agent's first guess is right.
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/rpc"
+)
+
+// pin restricts a request that names state to the pod most likely to hold it.
+func (x *exchange) pin() {
+	state := x.req.State
+	if state.ID == "" || state.Kind == regions.StateRequest && state.Creates {
+		return
+	}
+	key := stateKey(&x.req, state.ID)
+	owner, known := x.proxy.owners.Get(key)
+	if state.Kind == regions.StateRequest {
+		// A stop must not queue behind the request that it stops. Removing the entry
+		// grants that once per running request. A stream may carry more than the stop.
+		if known && x.proxy.owners.Remove(key) {
+			x.req.Pods, x.req.Aside, x.req.Replayable = []regions.PodID{owner}, !x.duplex(), false
+		}
+		return
+	}
+	// If this region has no pod, the request that created the state spilled over as well.
+	if pods := x.proxy.opts.Pool.Eligible(x.req); len(pods) > 0 {
+		x.candidates = searchOrder(key, pods, owner)
+		x.pinNext()
+	}
+}
+
+func (x *exchange) pinNext() { x.req.Pods, x.candidates = x.candidates[:1:1], x.candidates[1:] }
+
+// lacksState reports whether a pod rejected the request because it does not hold
+// the state, and another pod is left to try.
+func (x *exchange) lacksState(res *http.Response) bool {
+	if len(x.candidates) == 0 || x.duplex() {
+		return false
+	}
+	message := res.Header.Get(rpc.MessageHeader)
+	if res.StatusCode >= http.StatusBadRequest {
+		text, _ := io.ReadAll(io.LimitReader(res.Body, maxBusy))
+		res.Body = &gatheredBody{io.MultiReader(bytes.NewReader(text), res.Body), res.Body}
+		message = string(text)
+	}
+	if x.req.State.Kind == regions.StateSequence {
+		return strings.Contains(strings.ReplaceAll(message, "%20", " "), "must specify the START flag")
+	}
+	return res.StatusCode == http.StatusNotFound || strings.Contains(message, x.req.State.ID) && strings.Contains(message, "not found")
+}
+
+// trackRunning records which pod runs a request with an ID, or with "" that none does.
+func (x *exchange) trackRunning(pod regions.PodID) {
+	switch state := x.req.State; {
+	case state.Kind != regions.StateRequest || !state.Creates:
+	case pod == "":
+		x.proxy.owners.Remove(stateKey(&x.req, state.ID))
+	default:
+		x.proxy.owners.Add(stateKey(&x.req, state.ID), pod)
+	}
+}
+
+// rememberOwner records that a pod holds the state of a request that it has served.
+func (x *exchange) rememberOwner(pod regions.PodID, res *http.Response) {
+	state := x.req.State
+	if state.Kind != regions.StateSequence && state.Kind != regions.StateResponse || pod == "" {
+		return
+	}
+	if code, ended := rpc.Answered(res.Header); res.StatusCode != http.StatusOK || ended && code != rpc.OK {
+		return
+	}
+	remember := func(id string) { x.proxy.owners.Add(stateKey(&x.req, id), pod) }
+	if state.ID != "" {
+		remember(state.ID)
+	}
+	if state.Kind == regions.StateResponse && state.Creates {
+		res.Body = &idReader{ReadCloser: res.Body, found: remember}
+	}
+}
+
+var firstID = regexp.MustCompile(`"id"\s*:\s*"([^"]+)"`)
+
+// idReader finds the ID near the start of a response or of its first event.
+type idReader struct {
+	io.ReadCloser
+	head  []byte
+	found func(id string) // nil once the search is over
+}
+
+func (r *idReader) Read(p []byte) (int, error) {
+	const window = 4 << 10
+	n, err := r.ReadCloser.Read(p)
+	if r.found == nil {
+		return n, err
+	}
+	r.head = append(r.head, p[:min(n, window-len(r.head))]...)
+	match := firstID.FindSubmatch(r.head)
+	if match != nil {
+		r.found(string(match[1]))
+	}
+	if match != nil || len(r.head) == window {
+		r.head, r.found = nil, nil
+	}
+	return n, err
+}
