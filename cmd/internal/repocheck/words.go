@@ -32,7 +32,7 @@ var words = []word{
 		"a reference that only we can follow; say the fact itself (or owner/repo#n for another project)",
 	},
 	{
-		regexp.MustCompile(`(?i)\bdesign\.` + `md\b|house-style\.` + `md|\bshared/(des` + `ign|ref` + `erence)|\bas an ` + `AI\b|\b(AI|LLM)-gener` + `ated|\bcla` + `ude\b|\banth` + `ropic\b|\bchat` + `gpt\b|\bco` + `pilot\b|co-authored` + `-by:`),
+		regexp.MustCompile(`(?i)\bdesign\.` + `md\b|house-style\.` + `md|\bshared/(des` + `ign|ref` + `erence)|\bas an ` + `AI\b|\b(AI|LLM)-gener` + `ated|\bcla` + `ude\b|(\b(made|written|generated) (by|with) |@)anth` + `ropic([^-\w]|$)|\bchat` + `gpt\b|\bco` + `pilot\b|co-authored` + `-by:`),
 		"speaks of how this was made; say what it is",
 	},
 }
