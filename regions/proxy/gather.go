@@ -51,7 +51,11 @@ func (s *stream) startOver() bool {
 	}
 	x.avoid(x.current)
 	x.req.Same = regions.Fingerprint{} // of another answer
-	s.object = answer.NewObject(x.route.Profile, resume.DefaultLimits(), x.body.Bytes())
+	object := answer.NewObjectFrom(x.route.Profile, resume.DefaultLimits(), x.body.Content())
+	if object == nil { // the body could not be read again
+		return false
+	}
+	s.object = object
 	s.Answer, s.lost, s.end = s.object, nil, nil
 	return true
 }
@@ -71,8 +75,8 @@ func (s *stream) gathered(res *http.Response) (*http.Response, error) {
 	case s.lost != nil:
 		return nil, &lostError{x.current.place, s.lost}
 	}
-	status, body := s.object.Result()
-	return inOne(res, status, body), nil
+	status, body, size := s.object.OpenResult()
+	return withJSON(res, status, body, size), nil
 }
 
 // maxRefusal bounds the answer of a pod that refuses, in bytes; Triton's are short.
@@ -99,13 +103,18 @@ func (s *stream) early(res *http.Response) (*http.Response, error) {
 // inOne is an answer with a JSON body instead of its events. What is left of these
 // was read.
 func inOne(res *http.Response, status int, body []byte) *http.Response {
+	return withJSON(res, status, bytes.NewReader(body), int64(len(body)))
+}
+
+// withJSON is like inOne for a body that is not in memory.
+func withJSON(res *http.Response, status int, body io.Reader, size int64) *http.Response {
 	own := *res
 	own.Header = res.Header.Clone()
 	own.Header.Set("Content-Type", "application/json")
-	own.Header.Set("Content-Length", strconv.Itoa(len(body)))
+	own.Header.Set("Content-Length", strconv.FormatInt(size, 10))
 	own.StatusCode, own.Status = status, ""
-	own.ContentLength, own.TransferEncoding, own.Trailer = int64(len(body)), nil, nil
-	own.Body = &gatheredBody{bytes.NewReader(body), res.Body}
+	own.ContentLength, own.TransferEncoding, own.Trailer = size, nil, nil
+	own.Body = &gatheredBody{body, res.Body}
 	return &own
 }
 

@@ -2,8 +2,8 @@ package proxy
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -15,7 +15,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
@@ -25,6 +24,7 @@ type stream struct {
 	answer.Answer
 	x      *exchange
 	object *answer.Object // the answer, if it is one object
+	openai *answer.Events // the answer, if it is a chat or a completion
 	calls  *answer.Calls  // the answer, if it is these
 
 	head *attempt      // that has given the head of the answer, if it is one object
@@ -64,20 +64,19 @@ func (x *exchange) newStream() *stream {
 		s.Answer = s.calls
 	case x.req.Streams && x.req.Frontend == regions.OpenAI && x.in.URL.Path != completionsPath && x.in.URL.Path != chatPath:
 		s.Answer = answer.NewRelay(x.in.URL.Path, x.body)
+	case x.req.Streams && x.req.Frontend == regions.OpenAI:
+		if profile = resume.OpenAI(); x.in.URL.Path == chatPath {
+			profile = resume.Chat()
+		}
+		s.openai = answer.NewEventsFrom(profile, limits, x.body, x.body.Content())
+		s.Answer = s.openai
 	case x.req.Streams:
-		if x.req.Frontend == regions.OpenAI {
-			// Its words are the same whatever is behind it; a model without a profile is
-			// not resumed all the same.
-			if profile.Name == "" {
-				limits = resume.Limits{}
-			}
-			profile = resume.OpenAI()
-		} else if profile.Name == resume.OpenAI().Name {
+		if profile.Name == resume.OpenAI().Name {
 			profile = resume.Profile{}
 		}
-		s.Answer = answer.NewEvents(profile, limits, x.body, x.body.Bytes())
+		s.Answer = answer.NewEventsFrom(profile, limits, x.body, x.body.Content())
 	case x.unary() && x.body.Whole():
-		if s.object = answer.NewObject(profile, limits, x.body.Bytes()); s.object == nil {
+		if s.object = answer.NewObjectFrom(profile, limits, x.body.Content()); s.object == nil {
 			return nil
 		}
 		s.Answer = s.object
@@ -119,6 +118,7 @@ func (s *stream) takes(res *http.Response) bool {
 func (s *stream) open(res *http.Response) (*http.Response, error) {
 	s.x.current.events.Store(true)
 	decodeResponse(res)
+	s.noteEngine()
 	s.from, s.cut = res.Body, nil
 	if s.buf == nil {
 		s.buf = make([]byte, readSize)
@@ -272,6 +272,12 @@ func (s *stream) goOn() {
 	}
 	for {
 		a := x.current
+		if refused, ok := errors.AsType[*resume.RefusalError](s.cut); ok {
+			s.release() // this pod is not at fault
+			x.proxy.metrics.resumed(x.req.Model, refused)
+			s.tell(cut, refused)
+			return
+		}
 		if !a.settled {
 			a.bodyErr = s.cut
 			_ = s.from.Close()
@@ -295,7 +301,7 @@ func (s *stream) goOn() {
 		if cut = s.carryOn(a); cut == nil {
 			return
 		}
-		if s.cut = cut; x.current == a { // no place was to be had
+		if s.cut = cut; errors.Is(cut, errNoPlace) {
 			s.tell(cut, errNoPlace)
 			return
 		}
@@ -339,21 +345,20 @@ func (s *stream) carryOn(lost *attempt) error {
 		x.req.Same = lost.place.Fingerprint()
 	}
 	x.avoid(lost)
-	res, err := x.launch(s)
+	if s.openai != nil && x.req.Affinity == "" {
+		x.req.Affinity = rand.Text() // the probes fill one pod's prefix cache for the continuation
+	}
+	err := s.relaunch()
 	if x.current != lost { // a place was had
 		x.resumed++
 	}
-	for last := lost; err != nil; res, err = x.launch(s) {
-		if x.current == last || !errors.Is(err, vigil.ErrAbandoned) || !x.tries.Miss() {
-			return err
+	for err == nil && s.openai != nil && s.openai.Probing() {
+		if err = s.finishProbe(); err == nil {
+			err = s.relaunch()
 		}
-		last = x.current
-		x.avoid(last)
 	}
-	if now := x.current; !now.events.Load() {
-		_ = res.Body.Close()
-		now.settle(now.verdict())
-		return fmt.Errorf("%s: status %d where the rest of a stream was asked for", now.place, now.status)
+	if err != nil {
+		return err
 	}
 	s.resumes = x.resumed
 	x.proxy.metrics.resumed(x.req.Model, nil)

@@ -74,6 +74,9 @@ func say(t testing.TB, id, text string, last bool) []byte {
 			Name: name, Datatype: "BYTES", Shape: []int64{1}, Contents: &inferencepb.InferTensorContents{BytesContents: [][]byte{[]byte(value)}},
 		})
 	}
+	r.Outputs = append(r.Outputs, &inferencepb.ModelInferResponse_InferOutputTensor{
+		Name: "num_output_tokens", Datatype: "UINT32", Shape: []int64{1}, Contents: &inferencepb.InferTensorContents{UintContents: []uint32{1}},
+	})
 	return frame(t, &inferencepb.ModelStreamInferResponse{InferResponse: r})
 }
 

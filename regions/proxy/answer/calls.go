@@ -159,6 +159,9 @@ func (c *Calls) messageLocked(h *Heard, frame []byte) {
 		return
 	}
 	h.Output = h.Output || m.GetErrorMessage() == ""
+	if c.acknowledgeLocked(h, m, frame) {
+		return
+	}
 	t := c.ofLocked(m.GetInferResponse())
 	switch {
 	case t == nil:
@@ -200,6 +203,11 @@ func (c *Calls) messageLocked(h *Heard, frame []byte) {
 // request goes on elsewhere if that helps it and is alone, else once the others have ended,
 // if nothing of it was answered.
 func (c *Calls) failLocked(h *Heard, t *turn, told *resume.PodError, words []byte) {
+	if t.canceled {
+		h.Out = append(h.Out, words...)
+		c.dropLocked(t)
+		return
+	}
 	h.Told++
 	// What is wrong with a request is said before any of its text.
 	h.Sick = h.Sick || t.heard
@@ -251,7 +259,7 @@ func (c *Calls) lateLocked(m *inferencepb.ModelStreamInferResponse) bool {
 func (c *Calls) finishLocked(h *Heard, t *turn) {
 	last, err := t.text.Finish()
 	switch {
-	case err != nil && c.opaque: // it can't go on, and others may be well
+	case err != nil && (c.opaque || t.canceled): // it can't go on, and others may be well
 		c.dropLocked(t)
 		return
 	case err != nil:
@@ -320,6 +328,7 @@ func (c *Calls) Continue(now time.Time) (out []byte, err error) {
 	if c.wire != nil {
 		c.wire.closed = true // it takes nothing of what is for the next pod
 	}
+	out = c.dropCanceledLocked()
 	for _, t := range slices.Clone(c.turns) {
 		if t.over {
 			c.dropLocked(t)
@@ -389,7 +398,7 @@ func (c *Calls) Refusal() resume.Reason {
 		return resume.ReasonEvent
 	}
 	for _, t := range c.turns {
-		if why := t.text.Refusal(); why != "" && !t.over {
+		if why := t.text.Refusal(); why != "" && !t.over && !t.canceled {
 			return why
 		}
 	}

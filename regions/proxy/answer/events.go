@@ -1,7 +1,6 @@
 package answer
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"net/http"
@@ -14,8 +13,9 @@ import (
 // Events is an answer of server-sent events, which the client gets whole.
 type Events struct {
 	session  *resume.Session
-	opaque   Payload // the client's body, if it is not in memory
-	body     []byte  // for the present pod
+	opaque   Payload // the client's body, if it is sent unchanged
+	request  outline
+	body     []byte // for the present pod
 	split    *sse.Splitter
 	own      []byte // the pod's own words on why it ended
 	preamble []byte // events that wait for the first output
@@ -37,13 +37,40 @@ func NewEvents(p resume.Profile, l resume.Limits, client Payload, body []byte) *
 	return e
 }
 
+// NewEventsFrom is like NewEvents for a body of any size, which must stay readable.
+// content is nil if the body is not whole.
+func NewEventsFrom(p resume.Profile, l resume.Limits, client Payload, content *io.SectionReader) *Events {
+	var request outline
+	if content != nil {
+		request = newOutline(content)
+	}
+	e := NewEvents(p, l, client, request.text)
+	if e.request = request; request.text == nil {
+		e.opaque = client
+	}
+	return e
+}
+
+// ServedBy calls [resume.Session.ServedBy].
+func (e *Events) ServedBy(engine resume.Support) { e.session.ServedBy(engine) }
+
+// Probing reports whether the payload is a probe, whose response is not for the client.
+func (e *Events) Probing() bool { return e.session.Probing() }
+
+// Advance makes the payload that follows a finished probe.
+func (e *Events) Advance() (err error) {
+	e.body, err = e.session.Advance()
+	return err
+}
+
 // Open implements Payload.
 func (e *Events) Open(moved func()) io.ReadCloser {
 	e.split, e.own, e.preamble, e.output = sse.NewSplitter(maxPart), nil, nil, false
 	if e.opaque != nil {
 		return e.opaque.Open(moved)
 	}
-	return io.NopCloser(bytes.NewReader(e.body))
+	body, _ := e.request.expand(e.body)
+	return io.NopCloser(body)
 }
 
 // Length implements Payload.
@@ -51,11 +78,12 @@ func (e *Events) Length() int64 {
 	if e.opaque != nil {
 		return e.opaque.Length()
 	}
-	return int64(len(e.body))
+	_, size := e.request.expand(e.body)
+	return size
 }
 
 // Whole implements Payload.
-func (e *Events) Whole() bool { return e.opaque == nil }
+func (e *Events) Whole() bool { return e.opaque == nil || e.opaque.Whole() }
 
 // Hear implements Listener.
 func (e *Events) Hear(p []byte) Heard { return e.holdPreamble(e.parse(p)) }
@@ -66,6 +94,10 @@ const maxPreamble = 16 << 10
 // holdPreamble delays events such as the role chunk until there is output. Until
 // then the request can still be retried, or fail with an HTTP status.
 func (e *Events) holdPreamble(h Heard) Heard {
+	if e.Probing() {
+		h.Out, e.torn = nil, false
+		return h
+	}
 	if e.heard || h.Some || h.End != nil || len(e.preamble)+len(h.Out) > maxPreamble {
 		if e.preamble != nil {
 			h.Out, e.preamble = append(e.preamble, h.Out...), nil
@@ -108,11 +140,14 @@ func (e *Events) parse(p []byte) Heard {
 				break
 			}
 			h.Some, e.failed = true, true
+		} else if err != nil {
+			h.Some, h.Cut = true, err
+			break
 		}
 		e.output = e.output || err == nil && hasOutput(sse.Parse(event).Data)
 		h.Output = h.Output || e.output
-		e.heard = e.heard || e.output
-		h.Some = h.Some || e.heard
+		e.heard = e.heard || e.output && !e.Probing()
+		h.Some = h.Some || e.heard || e.output
 		if h.Out = append(h.Out, out...); e.session.Stopped() {
 			return e.finish(h)
 		}
@@ -131,10 +166,15 @@ func (e *Events) Over(http.Header) Heard { return e.holdPreamble(e.finish(Heard{
 func (e *Events) finish(h Heard) Heard {
 	last, err := e.session.Finish()
 	if err != nil && !e.failed {
-		h.Cut = err
+		if h.Cut = err; e.session.Stopped() { // the pod is healthy, but its usage is not the client's
+			h.Cut = &resume.RefusalError{Reason: resume.ReasonCount}
+		}
 		return h
 	}
-	h.Out = append(append(h.Out, e.split.Rest()...), last...)
+	if len(last) == 0 && !e.session.Stopped() {
+		last = e.split.Rest()
+	}
+	h.Out = append(h.Out, last...)
 	h.End = io.EOF
 	return h
 }

@@ -1,7 +1,6 @@
 package answer
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"net/http"
@@ -14,11 +13,12 @@ import (
 // Object is an answer of one JSON object that is made of a pod's events. Nothing of it
 // comes out before its end: Result has it.
 type Object struct {
-	gather *resume.Gathering
-	body   []byte
-	split  *sse.Splitter
-	told   *resume.PodError // what it ended with instead
-	heard  bool             // there was something of the answer
+	gather  *resume.Gathering
+	request outline
+	body    []byte
+	split   *sse.Splitter
+	told    *resume.PodError // what it ended with instead
+	heard   bool             // there was something of the answer
 }
 
 // NewObject follows the answer to a request for one object, and is nil if that can't be
@@ -31,14 +31,28 @@ func NewObject(p resume.Profile, l resume.Limits, body []byte) *Object {
 	return &Object{gather: gather, body: gather.Body(), split: sse.NewSplitter(maxPart)}
 }
 
+// NewObjectFrom is like NewObject for a body of any size, which must stay readable.
+func NewObjectFrom(p resume.Profile, l resume.Limits, content *io.SectionReader) *Object {
+	request := newOutline(content)
+	o := NewObject(p, l, request.text)
+	if o != nil {
+		o.request = request
+	}
+	return o
+}
+
 // Open implements Payload.
 func (o *Object) Open(func()) io.ReadCloser {
 	o.split, o.told = sse.NewSplitter(maxPart), nil
-	return io.NopCloser(bytes.NewReader(o.body))
+	body, _ := o.request.expand(o.body)
+	return io.NopCloser(body)
 }
 
 // Length implements Payload.
-func (o *Object) Length() int64 { return int64(len(o.body)) }
+func (o *Object) Length() int64 {
+	_, size := o.request.expand(o.body)
+	return size
+}
 
 // Whole implements Payload.
 func (o *Object) Whole() bool { return true }
@@ -119,4 +133,18 @@ func (o *Object) Failed(status int) (int, []byte, bool) {
 }
 
 // Result is the status and the JSON of an answer that is complete.
-func (o *Object) Result() (status int, body []byte) { return o.gather.Answer() }
+func (o *Object) Result() (status int, body []byte) {
+	status, r, _ := o.OpenResult()
+	body, err := io.ReadAll(r)
+	if err != nil {
+		return http.StatusInternalServerError, []byte(`{"error":"failed to read the prompt"}`)
+	}
+	return status, body
+}
+
+// OpenResult is like Result, but does not load the prompt into memory.
+func (o *Object) OpenResult() (status int, body io.Reader, size int64) {
+	status, text := o.gather.Answer()
+	body, size = o.request.expand(text)
+	return status, body, size
+}

@@ -20,12 +20,7 @@ func hasOutput(data []byte) bool {
 	if json.Unmarshal(data, &e) != nil {
 		return len(data) > 0
 	}
-	switch e.Type {
-	case "ping", "error", "message_start", "content_block_start",
-		"response.created", "response.queued", "response.in_progress", "response.failed":
-		return false
-	}
-	if e.Error != nil || strings.HasSuffix(e.Type, ".added") {
+	if e.Error != nil || isPreamble(e.Type) {
 		return false
 	}
 	for _, c := range e.Choices {
@@ -39,4 +34,14 @@ func hasOutput(data []byte) bool {
 		}
 	}
 	return e.Choices == nil
+}
+
+// isPreamble reports whether events of a type can precede the first token.
+func isPreamble(kind string) bool {
+	switch kind {
+	case "ping", "message_start", "content_block_start", "response.created", "response.queued", "response.in_progress":
+		return true
+	default:
+		return strings.HasSuffix(kind, ".added")
+	}
 }

@@ -88,6 +88,7 @@ func (r *relay) Hear(b []byte) (h Heard) {
 		case tooLong != nil:
 			if event = r.split.Drain(); !p.partial {
 				p.partial, p.kind = true, peekType(event)
+				p.output = p.output || !isPreamble(p.kind)
 			}
 		case event == nil:
 			h.Some, h.Output = len(h.Out) > 0, p.output

@@ -24,6 +24,9 @@ type turn struct {
 	told  []byte // the pod's own words on why it fails, for the client
 	// over tells that the client has all, which the pod does not know.
 	over bool
+
+	target   *turn // the request that this one cancels
+	canceled bool  // set on a cancellation and on its target
 }
 
 // Slots are what a pod has room for beside a stream's first request.
@@ -63,7 +66,7 @@ func (c *Calls) ofLocked(r *inferencepb.ModelInferResponse) *turn {
 	sent := 0
 	for _, t := range c.turns {
 		switch {
-		case !t.sent:
+		case !t.sent, t.target != nil:
 			continue
 		case r != nil && t.id == r.GetId():
 			return t
@@ -95,7 +98,7 @@ func (c *Calls) giveLocked() {
 func (c *Calls) runningLocked() int {
 	n := 0
 	for _, t := range c.turns {
-		if t.sent {
+		if t.sent && t.target == nil {
 			n++
 		}
 	}

@@ -156,6 +156,9 @@ func (c *Calls) unsentLocked() bool {
 // nextLocked is the next message for the present pod, nil if there is none yet, or no
 // slot for it.
 func (c *Calls) nextLocked() []byte {
+	if frame := c.nextCancellationLocked(); frame != nil {
+		return frame
+	}
 	for _, t := range c.turns {
 		switch {
 		case c.leaves:
@@ -208,7 +211,7 @@ func (c *Calls) pump() {
 
 // request takes one request, or a part of what can't be followed.
 func (c *Calls) request() error {
-	if c.lost() {
+	if c.lost(true) {
 		part := make([]byte, 32<<10) // the proxy's unit of copying
 		n, err := c.from.Read(part)
 		c.add(part[:n])
@@ -220,6 +223,9 @@ func (c *Calls) request() error {
 		return whole(n, err)
 	}
 	size := int(binary.BigEndian.Uint32(head[1:]))
+	if size > c.opts.Keep-c.Size() {
+		c.lost(false) // waiting requests must not use up the room
+	}
 	if head[0] != 0 || size > c.opts.Keep-c.Size() {
 		c.add(head[:])
 		return nil
@@ -244,10 +250,11 @@ func whole(n int, err error) error {
 }
 
 // lost reports that requests can't be followed, once the client is to be read again.
-func (c *Calls) lost() bool {
+// ahead allows reading past requests that wait for a slot.
+func (c *Calls) lost(ahead bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.half == nil && c.unsentLocked() {
+	for c.half == nil && c.unsentLocked() && (!ahead || !c.readsAheadLocked()) {
 		c.change.Wait()
 	}
 	return c.opaque
@@ -272,7 +279,11 @@ func (c *Calls) begin(m *inferencepb.ModelInferRequest, frame []byte) {
 	defer c.change.Broadcast()
 	t := &turn{own: m.GetId(), frame: frame, size: len(frame)}
 	c.stays = c.stays || m.GetParameters()[sequenceID] != nil
-	m.Id = c.aliasLocked(m.GetId())
+	if t.target = c.targetLocked(m); t.target != nil {
+		m.Id, t.canceled, t.target.canceled = t.target.id, true, true
+	} else {
+		m.Id = c.aliasLocked(m.GetId())
+	}
 	if t.id = m.GetId(); t.id != t.own {
 		t.frame = appendMessage(nil, m)
 	}
@@ -281,7 +292,7 @@ func (c *Calls) begin(m *inferencepb.ModelInferRequest, frame []byte) {
 		t.frame = appendMessage(nil, first)
 	}
 	c.turns = append(c.turns, t)
-	if c.begun && c.opts.Arrived != nil {
+	if c.begun && t.target == nil && c.opts.Arrived != nil {
 		c.opts.Arrived()
 	}
 	c.begun = true

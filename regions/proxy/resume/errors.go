@@ -131,6 +131,9 @@ const (
 	ReasonText      Reason = "text"
 	ReasonEvent     Reason = "event"
 	ReasonCharacter Reason = "character"
+	ReasonCount     Reason = "count"
+	ReasonReasoning Reason = "reasoning"
+	ReasonSeam      Reason = "seam"
 )
 
 // Explain says a reason in a sentence; empty for what is none.
@@ -156,12 +159,12 @@ var reasons = []struct {
 	reason Reason
 	why    string
 }{
-	{ReasonOff, "The model has no resume profile, or resuming is switched off."},
+	{ReasonOff, "Resuming is switched off, or the engine is not known to continue this kind of request."},
 	{ReasonBody, "The body is not a JSON object in UTF-8 with each key once and at most 64 of them, or a parameter is a list or an object where a plain value is expected."},
-	{ReasonPrompt, "The prompt is missing or not a plain string, so nothing can be put behind it."},
+	{ReasonPrompt, "The prompt is missing or not a plain string, or the messages end with an assistant message."},
 	{ReasonUnary, "The answer was not asked for as a stream (`stream` is not true)."},
 	{ReasonUnknown, "A parameter is on neither list: it may do anything."},
-	{ReasonLimit, "The number of tokens is not set where the model has no default, or is not a whole number above 0, so what is left of it is not known."},
+	{ReasonLimit, "The token limit is not a positive integer, or is missing where the engine applies a default."},
 	{ReasonStops, "The stop strings are empty, more than 64, longer than 1,024 bytes, or not a string or list of strings; or they are kept in the text on request."},
 	{ReasonChoices, "Several answers come interleaved, each cut elsewhere."},
 	{ReasonBeams, "Beams weigh whole texts against each other; their scores are lost with the pod."},
@@ -179,5 +182,8 @@ var reasons = []struct {
 	{ReasonTokens, "Prompt or text are changed in their tokens, which the second pod would do to the first one's text as well."},
 	{ReasonText, "The text has grown beyond what is kept of it."},
 	{ReasonEvent, "The pod sent an event that is not understood."},
+	{ReasonCount, "The engine did not report token counts, or only the finish reason or usage was lost."},
+	{ReasonReasoning, "The output includes reasoning, which cannot be sent back as plain text."},
+	{ReasonSeam, "The continuation does not fit the text that the client has."},
 	{ReasonCharacter, "The text has a replacement character (U+FFFD): part of a character was cut off, or the pod has written one; what it stands for can't be given to another pod."},
 }

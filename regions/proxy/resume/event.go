@@ -13,6 +13,10 @@ type answer struct {
 	// what is around it in the array.
 	choice   object
 	brackets [2][]byte
+
+	delta    object // of a chat chunk
+	other    Reason // set if the delta has output other than text
+	repeated int    // leading bytes of text that the client already has
 }
 
 // read reads an event. It is false for one that may have more in it than is
@@ -37,7 +41,12 @@ func (d *dialect) read(o object) (a answer, ok bool) {
 		a.choice = in
 	}
 	a.tokens = -1
-	if a.text, ok = asString(in.value(d.text)); !ok {
+	if d.chat {
+		ok = a.readDelta(in.value("delta"))
+	} else {
+		a.text, ok = asString(in.value(d.text))
+	}
+	if !ok {
 		return a, false
 	}
 	raw := in.value(d.finish)
@@ -68,6 +77,9 @@ func (d *dialect) join(o object, a answer, inner, outer []change) []byte {
 		return o.with(append(inner, outer...)...)
 	}
 	if len(inner) > 0 {
+		if d.chat {
+			inner = a.intoDelta(inner)
+		}
 		choice := append(bytes.Clone(a.brackets[0]), a.choice.with(inner...)...)
 		outer = append(outer, change{"choices", append(choice, a.brackets[1]...)})
 	}

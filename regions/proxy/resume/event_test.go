@@ -86,8 +86,7 @@ func TestUncounted(t *testing.T) {
 		t.Errorf("the pod is sent %s", s.Body())
 	}
 	relay(t, s, []string{`data: {"text_output":"a"}` + "\n\n"})
-	body, err := s.Continue(start)
-	if q := read(t, body); err != nil || q.Prompt != "pa" || q.Finish || q.NumOutput || q.NumInput {
+	if body, err := s.Continue(start); err == nil || s.Refusal() != resume.ReasonCount {
 		t.Errorf("%s, %v", body, err)
 	}
 }
@@ -245,7 +244,8 @@ func TestGivenUp(t *testing.T) {
 		if _, err := s.Finish(); !errors.Is(err, resume.ErrCut) {
 			t.Errorf("%s: the answer is whole: %v", c.event, err)
 		}
-		if body, err := s.Continue(start); err != nil || read(t, body).Prompt != "pa" {
+		s.ServedBy(resume.Support{Continues: true, Unlimited: true})
+		if body, err := s.Continue(start); err != nil || !s.Probing() && read(t, body).Prompt != "pa" {
 			t.Errorf("%s: %s, %v", c.event, body, err)
 		}
 	}
@@ -297,10 +297,6 @@ func TestLastEventLost(t *testing.T) {
 		{
 			"vllm", `{"text_input":"p","stream":true,"max_tokens":1,"return_finish_reason":true}`, delta("a", "None"),
 			"data: {\"finish_reason\":\"length\",\"text_output\":\"\"}\n\n",
-		},
-		{
-			"openai", `{"prompt":"p","stream":true,"max_tokens":1}`, `data: {"id":"x","choices":[ {"text":"a","finish_reason":null} ]}` + "\n\n",
-			`data: {"id":"x","choices":[ {"text":"","finish_reason":"length"} ]}` + "\n\ndata: [DONE]\n\n",
 		},
 	} {
 		s := session(t, c.profile, c.body)

@@ -107,6 +107,26 @@ func input(r *inferencepb.ModelInferRequest, n int) tensor {
 	return t
 }
 
+// IsCancellation reports whether r asks TensorRT-LLM to cancel the request with the same id.
+func IsCancellation(r *inferencepb.ModelInferRequest) bool {
+	if raw := r.GetRawInputContents(); r.GetId() == "" || len(raw) > 0 && len(raw) != len(r.GetInputs()) {
+		return false
+	}
+	for n, in := range r.GetInputs() {
+		if in.GetName() == "stop" && in.GetDatatype() == "BOOL" {
+			value, _ := input(r, n).json()
+			return string(value) == "true"
+		}
+	}
+	return false
+}
+
+// Streams reports whether the request may have several responses.
+func (i *Inference) Streams() bool {
+	r := i.session.request
+	return r.streams || r.reason == ReasonBody || r.profile.Name != llmapi
+}
+
 // Wished tells that the client wants the last response marked.
 func (i *Inference) Wished() bool { return i.wished }
 
@@ -208,8 +228,7 @@ func parameterOf(value []byte) *inferencepb.InferParameter {
 	return &inferencepb.InferParameter{ParameterChoice: &inferencepb.InferParameter_BoolParam{BoolParam: string(value) == "true"}}
 }
 
-// setInput sets an input, or puts it in. What vLLM takes as a parameter of sampling
-// goes there.
+// setInput sets an input, or puts it in.
 func (i *Inference) setInput(r *inferencepb.ModelInferRequest, name string, value []byte) {
 	prompt := i.in.GetInputs()
 	at, shape := -1, []int64{1}
@@ -220,10 +239,6 @@ func (i *Inference) setInput(r *inferencepb.ModelInferRequest, name string, valu
 		if in.GetName() == i.session.request.dialect.prompt {
 			shape = in.GetShape()
 		}
-	}
-	if at < 0 && name == i.session.request.dialect.limit {
-		r.Parameters[name] = parameterOf(value)
-		return
 	}
 	t := tensor{datatype: "BOOL", isRaw: len(r.GetRawInputContents()) > 0}
 	if at >= 0 {

@@ -298,7 +298,7 @@ func TestInferenceRefusals(t *testing.T) {
 	}{
 		{"nothing", func(*inferRequest) {}, ""},
 		{"a seed", func(r *inferRequest) { r.Parameters["seed"] = whole(1) }, resume.ReasonSeed},
-		{"no parameters", func(r *inferRequest) { r.Parameters = nil }, ""},
+		{"no parameters", func(r *inferRequest) { r.Parameters = nil }, resume.ReasonLimit},
 		{"a list of prompts", func(r *inferRequest) {
 			r.Inputs[0].Shape, r.Inputs[0].Contents.BytesContents = []int64{2}, [][]byte{[]byte("a"), []byte("b")}
 		}, resume.ReasonPrompt},

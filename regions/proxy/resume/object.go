@@ -3,6 +3,7 @@ package resume
 import (
 	"bytes"
 	"encoding/json"
+	"strconv"
 	"unicode/utf8"
 )
 
@@ -185,6 +186,9 @@ func asCount(raw []byte) (int, bool) {
 	}
 	return n, len(raw) > 0
 }
+
+// count returns n as a raw value.
+func count(n int) []byte { return strconv.AppendInt(nil, int64(n), 10) }
 
 // appendQuoted appends a JSON string.
 func appendQuoted(b []byte, text string) []byte {

@@ -27,26 +27,28 @@ func Parameters() []Parameter { return slices.Clone(parameters) }
 var (
 	all       = []string{vllm, trtllm, openai}
 	generates = []string{vllm, trtllm}
+	tritons   = []string{vllm, trtllm, llmapi}
 	engines   = []string{vllm, openai}
 )
 
 var parameters = []Parameter{
 	// What acts on each token alone, or on none.
-	{Name: "id", Profiles: generates},
+	{Name: "id", Profiles: tritons},
 	{Name: "model", Profiles: []string{openai}},
 	{Name: "user", Profiles: []string{openai}},
-	{Name: "priority", Profiles: generates},
-	{Name: "timeout", Profiles: generates},
-	{Name: "triton_enable_empty_final_response", Profiles: generates},
+	{Name: "priority", Profiles: tritons},
+	{Name: "timeout", Profiles: tritons},
+	{Name: "triton_enable_empty_final_response", Profiles: tritons},
 	{Name: "temperature", Profiles: all},
 	{Name: "top_p", Profiles: all},
 	{Name: "top_k", Profiles: all},
 	{Name: "min_p", Profiles: engines},
 	{Name: "ignore_eos", Profiles: engines},
+	{Name: "cache_prompt", Profiles: []string{openai}},
 	{Name: "lora_name", Profiles: []string{vllm}},
 	{Name: "end_id", Profiles: []string{trtllm}},
 	{Name: "pad_id", Profiles: []string{trtllm}},
-	{Name: "return_finish_reason", Profiles: []string{vllm}},
+	{Name: "return_finish_reason", Profiles: []string{vllm, llmapi}},
 	{Name: "return_num_input_tokens", Profiles: []string{vllm}},
 	{Name: "return_num_output_tokens", Profiles: []string{vllm}},
 
@@ -66,7 +68,7 @@ var parameters = []Parameter{
 	{Name: "logprobs", Profiles: engines, Reason: ReasonScores},
 	{Name: "prompt_logprobs", Profiles: engines, Reason: ReasonScores},
 	{Name: "return_logprobs", Profiles: []string{vllm}, Reason: ReasonScores, Unless: []string{"false"}},
-	{Name: "return_cumulative_logprob", Profiles: []string{vllm}, Reason: ReasonScores, Unless: []string{"false"}},
+	{Name: "return_cumulative_logprob", Profiles: []string{vllm, llmapi}, Reason: ReasonScores, Unless: []string{"false"}},
 	{Name: "return_log_probs", Profiles: []string{trtllm}, Reason: ReasonScores, Unless: []string{"false"}},
 	{Name: "return_context_logits", Profiles: []string{trtllm}, Reason: ReasonScores, Unless: []string{"false"}},
 	{Name: "return_generation_logits", Profiles: []string{trtllm}, Reason: ReasonScores, Unless: []string{"false"}},
@@ -118,6 +120,18 @@ var parameters = []Parameter{
 	{Name: "spaces_between_special_tokens", Profiles: engines, Reason: ReasonTokens, Unless: []string{"true"}, foldable: true},
 	{Name: "detokenize", Profiles: engines, Reason: ReasonTokens, Unless: []string{"true"}},
 	{Name: "add_special_tokens", Profiles: []string{openai}, Reason: ReasonTokens, Unless: []string{"true"}},
+
+	{Name: "streaming", Profiles: []string{llmapi}, Reason: ReasonUnary, Unless: []string{"true"}},
+	{Name: "return_stop_reason", Profiles: []string{llmapi}},
+	{Name: "sampling_param_temperature", Profiles: []string{llmapi}},
+	{Name: "sampling_param_top_k", Profiles: []string{llmapi}},
+	{Name: "sampling_param_top_p", Profiles: []string{llmapi}},
+	{Name: "sampling_param_exclude_input_from_output", Profiles: []string{llmapi}, Reason: ReasonEcho, Unless: []string{"true"}},
+	{Name: "sampling_param_best_of", Profiles: []string{llmapi}, Reason: ReasonChoices, Unless: []string{"1"}},
+	{Name: "sampling_param_frequency_penalty", Profiles: []string{llmapi}, Reason: ReasonPenalties, Unless: []string{"0"}},
+	{Name: "sampling_param_presence_penalty", Profiles: []string{llmapi}, Reason: ReasonPenalties, Unless: []string{"0"}},
+	{Name: "sampling_param_seed", Profiles: []string{llmapi}, Reason: ReasonSeed},
+	{Name: "sampling_param_return_perf_metrics", Profiles: []string{llmapi}, Reason: ReasonScores, Unless: []string{"false"}},
 }
 
 // parameter finds a row.

@@ -8,13 +8,14 @@ import (
 // Profile is how the pods of a model talk. The zero Profile is of a model of
 // which nothing is known: its streams pass, and are not resumed.
 type Profile struct {
-	// Name is vllm, trtllm or openai.
+	// Name is vllm, trtllm, trtllm-llmapi or openai.
 	Name string
 	// Cumulative tells that each event has the whole text so far rather than what
 	// is new, as tensorrt_llm_bls does with accumulate_tokens.
 	Cumulative bool
 	// Uncounted tells that pods must not be asked for counters: a vLLM backend
-	// that does not know the questions takes them for sampling parameters.
+	// that does not know the questions takes them for sampling parameters. Its
+	// streams cannot be continued once they have text.
 	Uncounted bool
 
 	dialect *dialect
@@ -30,11 +31,12 @@ var profiles = []struct {
 	{trtllm, Profile{Name: trtllm, dialect: &dialects[1]}},
 	{trtllm + "-cumulative", Profile{Name: trtllm, Cumulative: true, dialect: &dialects[1]}},
 	{openai, Profile{Name: openai, dialect: &dialects[2]}},
+	{llmapi, Profile{Name: llmapi, Cumulative: true, dialect: &dialects[4]}},
 }
 
 // Names are the profiles that exist: vllm and trtllm for generate_stream of the
-// vLLM backend and of the ensemble of TensorRT-LLM, each with a variant, and openai for
-// /v1/completions.
+// vLLM backend and of the ensemble of TensorRT-LLM, each with a variant, openai for
+// OpenAI-compatible servers, and trtllm-llmapi for the LLM API of TensorRT-LLM.
 func Names() (names []string) {
 	for _, p := range profiles {
 		names = append(names, p.name)
@@ -56,7 +58,15 @@ func NewProfile(name string) (Profile, error) {
 // pods are behind it.
 func OpenAI() Profile { return Profile{Name: openai, dialect: &dialects[2]} }
 
+// Chat returns the profile of /v1/chat/completions.
+func Chat() Profile { return Profile{Name: openai, dialect: &dialects[3]} }
+
+// CancelsByRequest reports whether the backend takes requests for which
+// [IsCancellation] is true.
+func (p Profile) CancelsByRequest() bool { return p.Name == trtllm || p.Name == llmapi }
+
 const (
+	llmapi = "trtllm-llmapi"
 	vllm   = "vllm"
 	trtllm = "trtllm"
 	openai = "openai"
@@ -68,7 +78,8 @@ type dialect struct {
 	// Of the request.
 	prompt   string
 	limit    string // most tokens of the answer
-	unsaid   int    // tokens if the request sets no limit; 0 if it has to
+	stream   string // asks for a stream
+	echoes   bool   // the answer may include the prompt unless exclude is set
 	stops    string // strings that end the text
 	kept     bool   // the text ends behind such a string, not before it
 	exclude  string // asks for the answer without the prompt
@@ -81,28 +92,38 @@ type dialect struct {
 	unfinished                  string // what finish is in an event that is not the last
 	// choices tells that text and finish are in the one element of an array.
 	choices bool
+	// chat means that the prompt is a list of messages and the text is in a delta.
+	chat bool
+	// stepwise means that the backend sends one event per token.
+	stepwise bool
 }
 
 // The questions for counters of the vLLM backend. Each names an event's field with
 // "return_" before it.
 const question = "return_"
 
-// dialects are those of vllm, trtllm and openai.
-//
-// 16 tokens are the default of vLLM's SamplingParams and of Triton's OpenAI
-// frontend; the ensemble of TensorRT-LLM has none.
+// dialects are those of vllm, trtllm, completions, chat and trtllm-llmapi.
 var dialects = [...]dialect{
 	{
-		prompt: "text_input", limit: "max_tokens", unsaid: 16, stops: "stop", exclude: "exclude_input_in_output",
+		prompt: "text_input", limit: "max_tokens", stream: "stream", stops: "stop", exclude: "exclude_input_in_output",
 		nested: "parameters", sampling: "sampling_parameters", asks: true, folds: true,
 		text: "text_output", finish: "finish_reason", tokens: "num_output_tokens", input: "num_input_tokens", unfinished: "None",
 	},
 	{
 		prompt: "text_input", limit: "max_tokens", stops: "stop_words", kept: true, exclude: "exclude_input_in_output",
-		nested: "parameters", text: "text_output",
+		nested: "parameters", stream: "stream", text: "text_output", stepwise: true,
 	},
 	{
-		prompt: "prompt", limit: "max_tokens", unsaid: 16, stops: "stop",
+		prompt: "prompt", limit: "max_tokens", stream: "stream", stops: "stop",
 		text: "text", finish: "finish_reason", choices: true,
+	},
+	{
+		prompt: "messages", limit: "max_tokens", stream: "stream", stops: "stop",
+		text: "content", finish: "finish_reason", choices: true, chat: true,
+	},
+	{
+		prompt: "text_input", limit: "sampling_param_max_tokens", stream: "streaming", stops: "sampling_param_stop",
+		exclude: "sampling_param_exclude_input_from_output", echoes: true, nested: "parameters", asks: true,
+		text: "text_output", finish: "finish_reason", unfinished: "None", stepwise: true,
 	},
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -16,7 +17,7 @@ const (
 // progress is what a stream has come to, whatever protocol it is in.
 type progress struct {
 	limits Limits
-	limit  int   // the tokens that were asked for
+	limit  int   // the tokens that were asked for; 0 if there is no limit
 	many   bool  // there may be several texts, and why one has ended says nothing of the others
 	stops  stops // the strings that end the text
 
@@ -29,6 +30,10 @@ type progress struct {
 	lag      int    // the newest of tokens, which gave no text yet
 	debt     int    // tokens that the client was told of and that were lost
 	estimate bool   // some tokens were not counted by their pod
+
+	// anchor is the length of given, and anchorTokens the value of tokens, after the
+	// latest event that did not end in white space.
+	anchor, anchorTokens int
 
 	seam   string // the end of the text at the cut, while a stop string may straddle it
 	held   string // this pod's text, while it waits for what the seam turns out to be
@@ -51,6 +56,12 @@ func (p *progress) lose(why Reason) {
 	if p.reason == "" {
 		p.reason, p.given = why, nil
 	}
+}
+
+// refuse gives up resuming and returns the first reason as an error.
+func (p *progress) refuse(why Reason) error {
+	p.lose(why)
+	return &RefusalError{p.reason, p.detail}
 }
 
 // add takes a portion. It gives the text that is for the client, and tells whether
@@ -105,6 +116,9 @@ func (p *progress) note(text string) {
 		return
 	}
 	p.given = append(p.given, text...)
+	if last, _ := utf8.DecodeLastRuneInString(text); text != "" && !unicode.IsSpace(last) {
+		p.anchor, p.anchorTokens = len(p.given), p.tokens
+	}
 }
 
 // owe is how many tokens of a portion the client is to be told: those that were
@@ -129,7 +143,7 @@ func (p *progress) cut(now time.Time) (left int, err error) {
 		p.finish = finishStop
 		return 0, ErrComplete
 	}
-	if left = p.limit - p.tokens + p.lag; left <= 0 {
+	if left = p.limit - p.tokens + p.lag; p.limit > 0 && left <= 0 {
 		p.finish = finishLength
 		return 0, ErrComplete
 	}

@@ -2,7 +2,6 @@ package resume
 
 import (
 	"bytes"
-	"strconv"
 	"unicode/utf8"
 )
 
@@ -27,11 +26,15 @@ type request struct {
 	opaque bool // its events may be anything
 	many   bool // it may have several answers, of which one ends before another
 
-	limit  int
-	stops  stops
-	prompt []byte // raw
-	whole  bool   // the answer in one piece has the prompt before it
-	tells  bool   // the client's events say why the text has ended
+	limit   int      // 0 if there is none
+	limits  []string // the keys that set it
+	usage   bool     // the client asked for usage
+	greedy  bool     // the temperature is 0
+	streams bool     // the client asked for a stream
+	stops   stops
+	prompt  []byte // raw
+	whole   bool   // the answer in one piece has the prompt before it
+	tells   bool   // the client's events say why the text has ended
 }
 
 // parseRequest reads a body. What can't be continued has a reason.
@@ -141,16 +144,16 @@ func (r *request) readAll() {
 			}
 		}
 	}
-	if !r.unary && string(r.value("stream")) != "true" {
+	if r.streams = string(r.value(r.dialect.stream)) == "true"; !r.unary && !r.streams {
 		r.refuse(ReasonUnary, "", false)
+	}
+	if r.dialect.echoes && string(r.value(r.dialect.exclude)) != "true" {
+		r.refuse(ReasonEcho, r.dialect.exclude, false)
 	}
 }
 
 func (r *request) readOne(name string, raw []byte) {
-	if name == "stream_options" && r.profile.Name == openai {
-		if o, ok := parseObject(raw); !ok || len(o.members) != 1 || o.members[0].name != "include_usage" {
-			r.refuse(ReasonUnknown, name, false)
-		}
+	if r.dialect.choices && r.readOpenAI(name, raw) {
 		return
 	}
 	p, known := parameter(r.profile.Name, name)
@@ -176,21 +179,31 @@ func (r *request) readOne(name string, raw []byte) {
 
 func (r *request) readPrompt() {
 	r.prompt = r.value(r.dialect.prompt)
-	if _, ok := asString(r.prompt); !ok {
+	if r.dialect.chat {
+		r.readMessages()
+	} else if _, ok := asString(r.prompt); !ok {
 		r.refuse(ReasonPrompt, "", false)
 	}
 	r.whole = r.unary && r.dialect.exclude != "" && string(r.value(r.dialect.exclude)) != "true"
 }
 
 func (r *request) readLimit() {
-	raw := r.sampled(r.dialect.limit)
-	if raw == nil {
-		r.limit = r.dialect.unsaid
-	} else if n, ok := asCount(bytes.Trim(raw, `"`)); ok {
-		r.limit = n
+	for _, name := range []string{r.dialect.limit, chatLimit} {
+		raw := r.sampled(name)
+		if raw == nil || string(raw) == "null" {
+			continue
+		}
+		n, _ := asCount(bytes.Trim(raw, `"`))
+		if n < 1 || r.limit != 0 && r.limit != n {
+			r.refuse(ReasonLimit, name, true)
+		}
+		r.limit, r.limits = n, append(r.limits, name)
 	}
-	if r.limit < 1 {
-		r.refuse(ReasonLimit, r.dialect.limit, true)
+	if r.limits == nil {
+		r.limits = []string{r.dialect.limit}
+		if !r.dialect.choices { // there it depends on the engine
+			r.refuse(ReasonLimit, r.dialect.limit, true)
+		}
 	}
 }
 
@@ -242,7 +255,7 @@ func (r *request) questions() []string {
 	}
 	var missing []string
 	for _, field := range []string{r.dialect.finish, r.dialect.tokens, r.dialect.input} {
-		if string(r.value(question+field)) != "true" {
+		if field != "" && string(r.value(question+field)) != "true" {
 			missing = append(missing, field)
 		}
 	}
@@ -265,21 +278,22 @@ func (r *request) first() []byte {
 }
 
 // continued is the body for another pod, which finds the given text behind the
-// prompt and has so many tokens left.
-func (r *request) continued(given []byte, left int) []byte {
-	prompt := bytes.Clone(r.prompt[:len(r.prompt)-1])
-	prompt = append(appendEscaped(prompt, string(given)), '"')
-	changes := []change{{r.dialect.prompt, prompt}}
-	number := strconv.AppendInt(nil, int64(left), 10)
-	if raw := r.sampled(r.dialect.limit); raw != nil && raw[0] == '"' {
-		number = appendQuoted(nil, string(number))
-	}
-	limit := change{r.dialect.limit, number}
+// prompt and has so many tokens left; 0 sets no limit.
+func (r *request) continued(given []byte, left int, extra ...change) []byte {
+	changes := append(r.prefill(given), extra...)
 	var sampling []change
-	if r.sampling != nil {
-		sampling = []change{limit}
-	} else {
-		changes = append(changes, limit)
+	for _, name := range r.limits {
+		limit := change{name, count(left)}
+		if raw := r.sampled(name); raw != nil && raw[0] == '"' {
+			limit.value = appendQuoted(nil, string(limit.value))
+		}
+		switch {
+		case left == 0:
+		case r.sampling != nil:
+			sampling = append(sampling, limit)
+		default:
+			changes = append(changes, limit)
+		}
 	}
 	if r.dialect.exclude != "" {
 		changes = append(changes, change{r.dialect.exclude, []byte("true")})

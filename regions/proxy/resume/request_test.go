@@ -18,6 +18,23 @@ var bodies = map[string]string{
 	"openai": `{"prompt":"p","stream":true,"max_tokens":5%s}`,
 }
 
+const llmAPIBody = `{"text_input":"p","streaming":true,"sampling_param_exclude_input_from_output":true,"sampling_param_max_tokens":5%s}`
+
+func TestLLMAPI(t *testing.T) {
+	event := func(text, finish string) string {
+		return fmt.Sprintf(`data: {"finish_reason":%q,"text_output":%q}`+"\n\n", finish, text)
+	}
+	s := session(t, "trtllm-llmapi", fmt.Sprintf(llmAPIBody, ""))
+	relay(t, s, []string{event("a", "None"), event("ab", "None")})
+	want := strings.NewReplacer(`"p"`, `"pab"`, "5%s", `3,"return_finish_reason":true`).Replace(llmAPIBody)
+	if body, err := s.Continue(start); err != nil || string(body) != want {
+		t.Fatalf("Continue: %s, %v", body, err)
+	}
+	if got := relay(t, s, []string{event("c", "stop")}) + finish(t, s); got != `data: {"text_output":"abc"}`+"\n\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
 // Every parameter of the table does what it says, at the top, among the parameters
 // and in the string of sampling parameters.
 func TestParameters(t *testing.T) {
@@ -26,6 +43,9 @@ func TestParameters(t *testing.T) {
 			places := []string{bodies[name]}
 			if name != "openai" {
 				places = append(places, `{"text_input":"p","max_tokens":5,"parameters":{"stream":true,"top_k":1%s}}`)
+			}
+			if name == "trtllm-llmapi" {
+				places = []string{strings.Replace(llmAPIBody, `,"`+row.Name+`":true`, "", 1)}
 			}
 			for _, place := range places {
 				check := func(value string, want resume.Reason) {
@@ -63,8 +83,8 @@ func TestRefusals(t *testing.T) {
 		profile, body string
 		want          resume.Reason
 	}{
-		{"vllm", `{"text_input":"p","stream":true}`, ""},
-		{"vllm", `{"text_input":"p","stream":true,"stop":["a","b"],"n":1.0,"seed":null}`, ""},
+		{"vllm", `{"text_input":"p","stream":true}`, resume.ReasonLimit},
+		{"vllm", `{"text_input":"p","stream":true,"max_tokens":5,"stop":["a","b"],"n":1.0,"seed":null}`, ""},
 		{"vllm", `{"text_input":"p","parameters":{"stream":true,"temperature":"0.1","max_tokens":"9","n":"1"}}`, ""},
 		{"vllm", `{"text_input":"p","stream":true,"use_beam_search":"false"}`, resume.ReasonBeams},
 		{"openai", `{"prompt":"p","stream":true,"stream_options":{"include_usage":true}}`, ""},
@@ -96,12 +116,12 @@ func TestRefusals(t *testing.T) {
 		{"vllm", `{"text_input":"p","stream":true,"max_tokens":-1}`, resume.ReasonLimit},
 		{"vllm", `{"text_input":"p","stream":true,"max_tokens":1e2}`, resume.ReasonLimit},
 		{"vllm", `{"text_input":"p","stream":true,"max_tokens":99999999999999999999}`, resume.ReasonLimit},
-		{"vllm", `{"text_input":"p","stream":true,"stop":""}`, resume.ReasonStops},
-		{"vllm", `{"text_input":"p","stream":true,"stop":["a",1]}`, resume.ReasonStops},
-		{"vllm", `{"text_input":"p","stream":true,"stop":[["a"]]}`, resume.ReasonStops},
-		{"vllm", `{"text_input":"p","stream":true,"stop":["` + strings.Repeat("x", 1025) + `"]}`, resume.ReasonStops},
-		{"vllm", `{"text_input":"p","stream":true,"stop":[` + strings.Repeat(`"x",`, 64) + `"x"]}`, resume.ReasonStops},
-		{"openai", `{"prompt":"p","stream":true,"stream_options":{"continuous_usage_stats":true}}`, resume.ReasonUnknown},
+		{"vllm", `{"text_input":"p","stream":true,"max_tokens":5,"stop":""}`, resume.ReasonStops},
+		{"vllm", `{"text_input":"p","stream":true,"max_tokens":5,"stop":["a",1]}`, resume.ReasonStops},
+		{"vllm", `{"text_input":"p","stream":true,"max_tokens":5,"stop":[["a"]]}`, resume.ReasonStops},
+		{"vllm", `{"text_input":"p","stream":true,"max_tokens":5,"stop":["` + strings.Repeat("x", 1025) + `"]}`, resume.ReasonStops},
+		{"vllm", `{"text_input":"p","stream":true,"max_tokens":5,"stop":[` + strings.Repeat(`"x",`, 64) + `"x"]}`, resume.ReasonStops},
+		{"openai", `{"prompt":"p","stream":true,"stream_options":{"other":true}}`, resume.ReasonUnknown},
 		{"vllm", `{` + strings.Repeat(`"`, 2) + `:1}`, resume.ReasonUnknown},
 	} {
 		s := session(t, c.profile, c.body)
@@ -157,8 +177,8 @@ func TestBodies(t *testing.T) {
 		},
 		{
 			"sampling", "vllm",
-			`{"text_input":"a","stream":true,"max_tokens":2,"sampling_parameters":"{\"temperature\": 0.1}"}`,
-			`{"text_input":"a","stream":true,"max_tokens":2,"sampling_parameters":"{\"temperature\": 0.1}","return_finish_reason":true,"return_num_output_tokens":true,"return_num_input_tokens":true}`,
+			`{"text_input":"a","stream":true,"max_tokens":2,"sampling_parameters":"{\"temperature\": 0.1,\"max_tokens\":16}"}`,
+			`{"text_input":"a","stream":true,"max_tokens":2,"sampling_parameters":"{\"temperature\": 0.1,\"max_tokens\":16}","return_finish_reason":true,"return_num_output_tokens":true,"return_num_input_tokens":true}`,
 			`{"text_input":"a \"x\"\n","stream":true,"max_tokens":2,"sampling_parameters":"{\"temperature\": 0.1,\"max_tokens\":15}","exclude_input_in_output":true,"return_finish_reason":true,"return_num_output_tokens":true,"return_num_input_tokens":true}`,
 		},
 		{
@@ -171,9 +191,6 @@ func TestBodies(t *testing.T) {
 			"trtllm", "trtllm", `{"text_input":"a","stream":true,"max_tokens":9}`, "",
 			`{"text_input":"a \"x\"\n","stream":true,"max_tokens":8,"exclude_input_in_output":true}`,
 		},
-		{
-			"openai", "openai", `{"prompt":"a","stream":true}`, "", `{"prompt":"a \"x\"\n","stream":true,"max_tokens":15}`,
-		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := session(t, c.profile, c.body)
@@ -184,9 +201,6 @@ func TestBodies(t *testing.T) {
 				t.Errorf("first body\n%s\nwant\n%s", got, c.first)
 			}
 			event := `data: {"text_output":" \"x\"\n","num_output_tokens":1}` + "\n\n"
-			if c.profile == "openai" {
-				event = `data: {"choices":[{"text":" \"x\"\n","finish_reason":null}]}` + "\n\n"
-			}
 			relay(t, s, []string{event})
 			next, err := s.Continue(start)
 			if err != nil || string(next) != c.next {
@@ -226,7 +240,7 @@ func FuzzOpen(f *testing.F) {
 				continue
 			}
 			given := text
-			if strings.HasSuffix(name, "-cumulative") {
+			if profile(t, name).Cumulative {
 				// The beginning of a character is shown as U+FFFD, and is not the text's yet.
 				given = strings.TrimRight(strings.ToValidUTF8(text, "\uFFFD"), "\uFFFD")
 			}

@@ -24,7 +24,7 @@
 //		s.Stopped(): leave the pod; to the client: what Finish gives; the end
 //	clean end of the pod's body: out, err := s.Finish(); to the client: out; err == nil is the end
 //	cut, *PodError with Retryable, or Finish's ErrCut: body, err := s.Continue(now)
-//		err == nil: send body to another pod
+//		err == nil: send body to another pod; while s.Probing(), read its answer and send s.Advance()
 //		ErrComplete: to the client: what Finish gives; the end, clean
 //		else: to the client: the pod's own error event if there is one, or s.Terminal(text); the end
 package resume

@@ -244,6 +244,20 @@ func relay(tb testing.TB, s *resume.Session, events []string) string {
 	return b.String()
 }
 
+// continueAt returns the continuation's body, after run has answered the probes.
+func continueAt(tb testing.TB, s *resume.Session, run func([]byte) []string) ([]byte, error) {
+	tb.Helper()
+	s.ServedBy(resume.Support{Continues: true})
+	body, err := s.Continue(start)
+	for err == nil && s.Probing() {
+		if out := relay(tb, s, run(body)) + finish(tb, s); out != "" {
+			tb.Fatalf("a probe reached the client: %q", out)
+		}
+		body, err = s.Advance()
+	}
+	return body, err
+}
+
 // finish ends a client's stream.
 func finish(tb testing.TB, s *resume.Session) string {
 	tb.Helper()

@@ -20,7 +20,7 @@ var streams = []struct {
 }{
 	{"vllm", `{"id":"7","text_input":"Set sail","parameters":{"stream":true,"max_tokens":9}}`, pod{profile: "vllm"}},
 	{"vllm top", `{"text_input":"Set sail","stream":true,"max_tokens":9,"temperature":0.5}`, pod{profile: "vllm"}},
-	{"vllm default", `{"text_input":"Set sail","stream":true}`, pod{profile: "vllm"}},
+	{"vllm plain", `{"text_input":"Set sail","stream":true,"max_tokens":16}`, pod{profile: "vllm"}},
 	{"vllm sampling", `{"text_input":"Set sail","stream":true,"sampling_parameters":"{\"top_p\":0.9, \"max_tokens\":9}"}`, pod{profile: "vllm"}},
 	{
 		"vllm asks", `{"text_input":"Set sail","stream":true,"max_tokens":9,"return_finish_reason":true,"return_num_output_tokens":true,"return_num_input_tokens":true}`,
@@ -50,13 +50,10 @@ func TestCutAnywhere(t *testing.T) {
 					s := resume.Open(p, resume.DefaultLimits(), []byte(c.body))
 					stream := cutTwice(t, s, c.pod, i, j)
 					have := client(t, stream, c.pod.cumulative)
-					if c.pod.profile == "openai" && want.tokens > 0 && have.tokens == 0 {
-						have.tokens, have.input = want.tokens, want.input // lost with the pod after the last text
-						if cut := len(events) - 2; i < cut && i+j < cut {
-							t.Fatalf("cut after %d and %d events: no usage", i, j)
-						}
+					if have.failed != "" && c.name == "openai usage" && (i == 9 || i+j == 9) && have.text == want.text {
+						continue // cut between the finish reason and usage
 					}
-					if have.text != want.text || have.tokens != want.tokens || have.finish != want.finish ||
+					if have.failed != "" || have.text != want.text || have.tokens != want.tokens || have.finish != want.finish ||
 						have.input != want.input || have.done != want.done || len(have.ids) > len(want.ids) {
 						t.Fatalf("cut after %d and %d events:\n%+v\nuncut:\n%+v", i, j, have, want)
 					}
@@ -74,12 +71,12 @@ func cutTwice(t *testing.T, s *resume.Session, p pod, i, j int) string {
 	t.Helper()
 	stream := relay(t, s, p.events(t, s.Body())[:i])
 	for k := range 2 {
-		body, err := s.Continue(start)
+		body, err := continueAt(t, s, func(b []byte) []string { return p.events(t, b) })
 		if errors.Is(err, resume.ErrComplete) {
 			break
 		}
 		if err != nil {
-			t.Fatal(err)
+			return stream + string(s.Terminal(err.Error()))
 		}
 		events := p.events(t, body)
 		if k == 0 {

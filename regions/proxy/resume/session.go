@@ -2,7 +2,6 @@ package resume
 
 import (
 	"bytes"
-	"strconv"
 	"strings"
 	"time"
 
@@ -27,6 +26,12 @@ type Session struct {
 	prefix string // what the client has of earlier pods, where events have all text
 	pod    string // this pod's text so far, there
 	sent   int    // how much of it the client has
+
+	probe     probe
+	supported bool   // ServedBy was called
+	overlap   string // text that the client has and that this pod must repeat first
+	uncounted bool   // an event carried an unknown number of tokens
+	counted   bool   // the final usage was seen
 
 	stopped bool // a stop string ended the answer, which the pod does not know
 	closing bool // the last event was lost with a pod: the client gets one of our own
@@ -61,7 +66,12 @@ func open(p Profile, l Limits, unary bool, body []byte) *Session {
 
 // Refusal says why the stream can't be resumed, as far as is known now; empty if
 // it can.
-func (s *Session) Refusal() Reason { return s.reason }
+func (s *Session) Refusal() Reason {
+	if s.reason == "" && s.uncounted {
+		return ReasonCount
+	}
+	return s.reason
+}
 
 // Detail says more of the refusal: the name of a parameter. It is the client's
 // word, for a log and not for a metric's label.
@@ -91,7 +101,7 @@ func (s *Session) Done() bool { return s.done }
 // the same bytes, in the same memory, where nothing has to be changed, and nothing
 // once Stopped. An error that the pod tells in-band is a *PodError; out is then the
 // pod's event, for the client unless the stream goes on elsewhere; nil where it is to get
-// Terminal.
+// Terminal. A continuation that does not fit the text so far is a *RefusalError.
 func (s *Session) Event(event []byte) (out []byte, err error) {
 	d := s.request.dialect
 	if s.stopped {
@@ -102,6 +112,9 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	}
 	s.heard = true
 	e := sse.Parse(event)
+	if s.Probing() {
+		return nil, s.probeEvent(e)
+	}
 	if d != nil && d.choices && bytes.Equal(e.Data, doneMark) {
 		s.done = true
 	}
@@ -126,9 +139,16 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 		return event, nil
 	case gaveUp(a.finish) && (s.reason == "" || len(s.strip) > 0):
 		return nil, errAborted
+	case s.resumes.Count() > 0 && !s.skipOverlap(&a):
+		return nil, s.refuse(ReasonSeam)
+	case a.other != "":
+		s.lose(a.other)
 	}
 	data := s.rewrite(o, a)
+	s.counted = s.counted || s.finish != "" && !isEmpty(o.value("usage"))
 	switch {
+	case data == nil:
+		return nil, nil
 	case bytes.Equal(data, e.Data):
 		return event, nil
 	case e.To > 0:
@@ -142,7 +162,8 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 // event that is too long to be kept. The stream passes on, and is no longer resumed.
 func (s *Session) Skip() { s.lose(ReasonEvent) }
 
-// rewrite records one event, which was read, and makes it what the client gets.
+// rewrite records one event, which was read, and makes it what the client gets:
+// nil for nothing.
 func (s *Session) rewrite(o object, a answer) []byte {
 	var inner, outer []change
 	if a.silent { // such as OpenAI's count of tokens
@@ -152,8 +173,22 @@ func (s *Session) rewrite(o object, a answer) []byte {
 	if s.kept.input == nil {
 		s.kept.input = bytes.Clone(a.input)
 	}
-	text, stopped := s.add(s.delta(a.portion))
-	if s.stopped = stopped; stopped && a.finishes {
+	d, in := s.request.dialect, a.portion
+	switch {
+	case d.choices: // a lower bound, until probes measure the text
+		in.tokens, in.text, s.estimate = min(1, len(a.text)), a.text[a.repeated:], true
+	case a.tokens < 0 && !d.stepwise:
+		s.uncounted = true
+	}
+	continues := d.choices && s.resumes.Count() > 0 && s.length > 0
+	text, stopped := s.add(s.delta(in))
+	if continues && text == "" && s.finish == "" && a.other == "" {
+		return nil // such as a second role chunk
+	}
+	if continues && !isEmpty(a.delta.value("role")) {
+		inner = append(inner, change{"role", nil})
+	}
+	if s.stopped = stopped; stopped && (a.finishes || d.choices) {
 		inner = append(inner, change{s.request.dialect.finish, appendQuoted(nil, finishStop)})
 	}
 	s.sent += len(text)
@@ -162,7 +197,7 @@ func (s *Session) rewrite(o object, a answer) []byte {
 	}
 	if s.resumes.Count() > 0 && a.tokens >= 0 {
 		if told := s.owe(a.tokens); told != a.tokens {
-			outer = append(outer, change{s.request.dialect.tokens, strconv.AppendInt(nil, int64(told), 10)})
+			outer = append(outer, change{s.request.dialect.tokens, count(told)})
 		}
 	}
 	outer = append(outer, s.repeat(o)...)
@@ -170,7 +205,9 @@ func (s *Session) rewrite(o object, a answer) []byte {
 		outer = append(outer, change{field, nil})
 	}
 	data := s.request.dialect.join(o, a, inner, outer)
-	s.keep(data)
+	if !d.choices || text != "" {
+		s.keep(data)
+	}
 	return data
 }
 
@@ -204,7 +241,7 @@ func (s *Session) full(pod, text string) string {
 // repeat are the changes that make a later pod's event look like the first pod's.
 func (s *Session) repeat(o object) []change {
 	d := s.request.dialect
-	if d.choices && s.kept.id == nil {
+	if d.choices && s.frame == nil && (s.length == 0 || s.reason == "") { // until text is sent, a retry may change the id
 		s.kept.id, s.kept.created = bytes.Clone(o.value("id")), bytes.Clone(o.value("created"))
 	}
 	if s.resumes.Count() == 0 {
@@ -222,22 +259,27 @@ func (s *Session) repeat(o object) []change {
 			list = append(list, change{name, raw})
 		}
 	}
+	list = append(list, change{"timings", nil}) // llama.cpp's counts, of this pod only
 	if usage, ok := parseObject(o.value("usage")); ok {
 		list = append(list, change{"usage", s.usage(usage)})
 	}
 	return list
 }
 
-// usage moves the tokens of earlier pods from the prompt to the answer.
+// usage converts a continuation's usage to that of the client's request.
 func (s *Session) usage(o object) []byte {
-	prompt, ok := asCount(o.value("prompt_tokens"))
-	answer, also := asCount(o.value("completion_tokens"))
-	if !ok || !also {
-		return o.text
+	generated, ok := asCount(o.value("completion_tokens"))
+	if !ok {
+		return []byte("null")
 	}
-	moved := min(s.kept.carried, prompt)
-	return o.with(change{"prompt_tokens", strconv.AppendInt(nil, int64(prompt-moved), 10)},
-		change{"completion_tokens", strconv.AppendInt(nil, int64(answer+moved), 10)})
+	prompt := s.probe.original
+	generated += s.kept.carried
+	changes := []change{{"prompt_tokens", count(prompt)}, {"completion_tokens", count(generated)}, {"total_tokens", count(prompt + generated)}}
+	details, _ := parseObject(o.value("prompt_tokens_details"))
+	if cached, _ := asCount(details.value("cached_tokens")); cached > prompt {
+		changes = append(changes, change{"prompt_tokens_details", details.with(change{"cached_tokens", count(prompt)})})
+	}
+	return o.with(changes...)
 }
 
 // keep makes the frame for events of our own of the first event.
@@ -247,7 +289,7 @@ func (s *Session) keep(data []byte) {
 	}
 	if o, ok := parseObject(data); ok {
 		if a, ok := s.request.dialect.read(o); ok {
-			empty := []change{{s.request.dialect.text, []byte(`""`)}}
+			empty := []change{{s.request.dialect.text, []byte(`""`)}, {"role", nil}}
 			s.frame = bytes.Clone(s.request.dialect.join(o, a, empty, nil))
 		}
 	}
@@ -260,18 +302,34 @@ func (s *Session) keep(data []byte) {
 // Continue makes the body for the next pod, which must serve the same
 // fingerprint. Its error is ErrComplete, ErrSpent, or a *RefusalError. A pod that
 // could not be reached with it costs no further resume: the body is as good for
-// another one.
+// another one. For an OpenAI stream the body is a probe: see [Session.Probing].
 func (s *Session) Continue(now time.Time) ([]byte, error) {
 	if s.done {
 		return nil, ErrComplete
 	}
 	ended := s.finish != ""
+	choices := s.request.dialect != nil && s.request.dialect.choices
+	if ended && s.lacksUsage() || !ended && (s.uncounted || choices && !s.supported) {
+		return nil, s.refuse(ReasonCount)
+	}
+	if choices && s.request.dialect.chat && bytes.Contains(s.given, []byte("think>")) {
+		s.lose(ReasonReasoning) // chat templates rewrite <think> blocks
+	}
 	left, err := s.cut(now)
+	if !ended && s.finish != "" && s.estimate && s.request.tells {
+		s.finish = "" // only the pod could have said how the text ends
+		return nil, s.refuse(ReasonCount)
+	}
 	if err != nil {
 		s.closing = s.closing || !ended && s.finish != ""
 		return nil, err
 	}
-	s.kept.carried = s.tokens
+	switch {
+	case choices && s.probe.original == 0:
+		return s.startProbe(probeOriginal), nil
+	case choices:
+		return s.startProbe(probeContinued), nil
+	}
 	if s.request.profile.Cumulative {
 		s.prefix, s.pod, s.sent = string(s.given), "", 0
 	}
@@ -290,6 +348,9 @@ func (s *Session) Finish() ([]byte, error) {
 	if s.awaits() {
 		return nil, ErrCut
 	}
+	if s.Probing() {
+		return nil, nil
+	}
 	text := s.held
 	s.seam, s.held = "", ""
 	s.note(text)
@@ -305,11 +366,18 @@ func (s *Session) Finish() ([]byte, error) {
 	return out, nil
 }
 
+// lacksUsage reports whether the client asked for usage and has not received it.
+func (s *Session) lacksUsage() bool { return s.request.usage && !s.counted }
+
 // awaits tells whether an answer that ended now would lack something.
 func (s *Session) awaits() bool {
 	switch d := s.request.dialect; {
-	case s.finish != "" || s.done:
+	case s.Probing():
+		return !s.probe.reply.ended && s.probe.reply.tokens == 0
+	case s.done:
 		return false
+	case s.finish != "":
+		return s.lacksUsage()
 	case d.choices:
 		return s.marks || !s.heard // else it is of another frontend
 	case s.reason != "":

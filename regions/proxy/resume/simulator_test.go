@@ -93,7 +93,13 @@ func TestSimulatorCutAnywhere(t *testing.T) {
 				s := session(t, c.profile, c.body)
 				first := asked(t, c.addr, c.path, s.Body())
 				stream := relay(t, s, first[:min(cut, len(first))])
-				body, err := s.Continue(start)
+				body, err := continueAt(t, s, func(b []byte) []string { return asked(t, c.addr, c.path, b) })
+				if name == "trtllm" && c.profile == "openai" { // reports no usage
+					if err == nil || s.Refusal() != resume.ReasonCount {
+						t.Errorf("cut after %d: %v, want a refusal", cut, err)
+					}
+					continue
+				}
 				if err == nil {
 					stream += relay(t, s, asked(t, c.addr, c.path, body))
 				} else if !errors.Is(err, resume.ErrComplete) {

@@ -1,0 +1,78 @@
+package answer
+
+import (
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+)
+
+// TensorRT-LLM cancels a request when it receives a second one with the same id
+// and the input stop. Such a turn shares its target's id, takes no slot and
+// overtakes requests that wait for one.
+
+// maxReadAhead is how many waiting requests a cancellation can overtake.
+const maxReadAhead = 64
+
+// targetLocked returns the request that m cancels, or nil.
+func (c *Calls) targetLocked(m *inferencepb.ModelInferRequest) *turn {
+	if !resume.IsCancellation(m) {
+		return nil
+	}
+	for _, t := range slices.Backward(c.turns) {
+		if t.own == m.GetId() && t.target == nil {
+			return t
+		}
+	}
+	return nil
+}
+
+// readsAheadLocked reports whether the client is read although requests wait for a
+// slot, because a cancellation may follow them.
+func (c *Calls) readsAheadLocked() bool {
+	running := c.runningLocked()
+	return c.opts.Profile.CancelsByRequest() && !c.opaque && running > 0 && len(c.turns)-running < maxReadAhead
+}
+
+// nextCancellationLocked returns a cancellation that can be sent now, or nil.
+func (c *Calls) nextCancellationLocked() []byte {
+	for _, t := range c.turns {
+		if !t.sent && t.target != nil && t.target.sent {
+			t.sent = true
+			return t.frame
+		}
+	}
+	return nil
+}
+
+// acknowledgeLocked relays m if it is the response to a cancellation, and reports
+// whether it is. That response is an error or empty, and no failure of the pod.
+func (c *Calls) acknowledgeLocked(h *Heard, m *inferencepb.ModelStreamInferResponse, frame []byte) bool {
+	r := m.GetInferResponse()
+	i := slices.IndexFunc(c.turns, func(t *turn) bool {
+		return t.sent && t.target != nil && (t.id == r.GetId() || r.GetId() == "")
+	})
+	if i < 0 || m.GetErrorMessage() == "" && len(r.GetOutputs()) > 0 {
+		return false
+	}
+	t := c.turns[i]
+	if out, _ := t.text.Response(m); out != nil { // an error is expected
+		h.Out = t.appendTo(h.Out, m, frame)
+	}
+	c.dropLocked(t)
+	if !t.target.text.Streams() { // it gets no response of its own
+		c.dropLocked(t.target)
+	}
+	return true
+}
+
+// dropCanceledLocked ends the canceled requests of a lost pod and their cancellations.
+func (c *Calls) dropCanceledLocked() (out []byte) {
+	for _, t := range slices.Clone(c.turns) {
+		if t.canceled && !t.over {
+			out = t.appendTo(out, t.text.Failed("the request was canceled by the client"), nil)
+			c.dropLocked(t)
+		}
+	}
+	return out
+}

@@ -1,0 +1,219 @@
+package answer
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/rand"
+	"encoding/json"
+	"io"
+)
+
+const (
+	// maxInline is the size above which a value is left out of an outline.
+	maxInline = 4 << 10
+	// maxOutline bounds an outline's text.
+	maxOutline = 512 << 10
+	// maxGaps bounds the values that are left out: the members of two objects.
+	maxGaps = 128
+)
+
+// outline is a JSON request whose large values are replaced by short placeholders
+// of the same type. Package resume edits the outline, and expand puts the values
+// back, so a prompt is never held in memory.
+type outline struct {
+	text    []byte // nil if the request has no outline
+	content *io.SectionReader
+	gaps    []gap
+}
+
+// gap is the inside of a string, array or object that was left out.
+type gap struct {
+	placeholder []byte // contains a random string
+	from, to    int64
+}
+
+// newOutline reads content once. The syntax within large values is the pod's to check.
+func newOutline(content *io.SectionReader) outline {
+	s := outliner{outline: outline{content: content}, in: bufio.NewReader(io.NewSectionReader(content, 0, content.Size()))}
+	if content.Size() > maxInline {
+		s.members(func(name string) {
+			if name == "parameters" && s.peek() == '{' {
+				s.members(s.elide)
+			} else {
+				s.elide(name)
+			}
+		})
+	}
+	if s.copyTo(content.Size()); s.failed {
+		return outline{}
+	}
+	return s.outline
+}
+
+// expand returns text, which derives from the outline, with its placeholders
+// replaced by their values, and the size of the result.
+func (o outline) expand(text []byte) (io.Reader, int64) {
+	var parts []io.Reader
+	size := int64(len(text))
+	for _, g := range o.gaps { // edits keep the order of members
+		if before, after, found := bytes.Cut(text, g.placeholder); found {
+			parts = append(parts, bytes.NewReader(before), io.NewSectionReader(o.content, g.from, g.to-g.from))
+			size += g.to - g.from - int64(len(g.placeholder))
+			text = after
+		}
+	}
+	if parts == nil {
+		return bytes.NewReader(text), size // net/http sends this type together with the headers
+	}
+	return io.MultiReader(append(parts, bytes.NewReader(text))...), size
+}
+
+// outliner scans JSON in constant memory.
+type outliner struct {
+	outline
+	in     *bufio.Reader
+	at     int64  // offset of the next byte
+	copied int64  // offset up to which text is complete
+	short  []byte // beginning of the latest string
+	failed bool
+}
+
+func (s *outliner) next() byte {
+	c, err := s.in.ReadByte()
+	s.failed = s.failed || err != nil
+	s.at++
+	return c
+}
+
+// peek skips white space and returns the next byte without consuming it.
+func (s *outliner) peek() byte {
+	for !s.failed {
+		if c := s.next(); c > ' ' {
+			_ = s.in.UnreadByte() // a byte was just read
+			s.at--
+			return c
+		}
+	}
+	return 0
+}
+
+// accept consumes c if it comes next.
+func (s *outliner) accept(c byte) bool { return s.peek() == c && s.next() == c }
+
+func (s *outliner) expect(c byte) { s.failed = !s.accept(c) || s.failed }
+
+func (s *outliner) skipString() {
+	s.expect('"')
+	s.short = append(s.short[:0], '"')
+	for escaped := false; !s.failed; {
+		c := s.next()
+		if len(s.short) < 128 {
+			s.short = append(s.short, c)
+		}
+		if c == '"' && !escaped {
+			return
+		}
+		escaped = c == '\\' && !escaped
+	}
+}
+
+// word consumes a string and returns it, or "" if it is long.
+func (s *outliner) word() (text string) {
+	s.skipString()
+	_ = json.Unmarshal(s.short, &text) // a truncated string leaves text empty
+	return text
+}
+
+// skipValue consumes a member's value.
+func (s *outliner) skipValue() {
+	for depth := 0; !s.failed; {
+		switch c := s.peek(); {
+		case depth == 0 && (c == ',' || c == '}' || c == ']'):
+			return
+		case c == '"':
+			s.skipString()
+		case c == '{' || c == '[':
+			s.next()
+			depth++
+		case c == '}' || c == ']':
+			s.next()
+			depth--
+		default:
+			s.next()
+			continue
+		}
+		if depth == 0 {
+			return
+		}
+	}
+}
+
+// list consumes an array or object, calling item to consume each element.
+func (s *outliner) list(open, end byte, item func()) {
+	s.expect(open)
+	for more := s.peek() != end; more && !s.failed; more = s.accept(',') {
+		item()
+	}
+	s.expect(end)
+}
+
+// members consumes an object, calling value to consume each member's value.
+func (s *outliner) members(value func(name string)) {
+	s.list('{', '}', func() {
+		name := s.word()
+		s.expect(':')
+		value(name)
+	})
+}
+
+// lastRole consumes a list of messages and returns the role of the last one.
+func (s *outliner) lastRole() (role string) {
+	s.list('[', ']', func() {
+		s.members(func(name string) {
+			if name == "role" {
+				role = s.word()
+			} else {
+				s.skipValue()
+			}
+		})
+	})
+	return role
+}
+
+// elide consumes a member's value and leaves it out if it is large.
+func (s *outliner) elide(name string) {
+	kind := s.peek()
+	from, role := s.at, ""
+	if name == "messages" && kind == '[' {
+		role = s.lastRole()
+	} else {
+		s.skipValue()
+	}
+	if s.at-from <= maxInline || name == "stop" || name == "stop_words" || name == "sampling_param_stop" || name == "sampling_parameters" {
+		return // package resume reads these
+	}
+	placeholder := []byte(rand.Text())
+	switch kind {
+	case '"':
+	case '[':
+		placeholder, _ = json.Marshal(map[string]string{"role": role, "content": string(placeholder)}) // cannot fail
+	case '{':
+		placeholder = []byte(`"` + string(placeholder) + `":0`)
+	default:
+		return
+	}
+	s.copyTo(from + 1)
+	s.text, s.copied = append(s.text, placeholder...), s.at-1
+	s.gaps = append(s.gaps, gap{placeholder, from + 1, s.at - 1})
+}
+
+// copyTo extends the text up to an offset of the content.
+func (s *outliner) copyTo(offset int64) {
+	have, n := len(s.text), offset-s.copied
+	if s.failed = s.failed || int64(have)+n > maxOutline || len(s.gaps) > maxGaps; s.failed {
+		return
+	}
+	s.text = append(s.text, make([]byte, n)...)
+	read, _ := s.content.ReadAt(s.text[have:], s.copied)
+	s.failed = int64(read) < n
+}
