@@ -282,7 +282,7 @@ func TestReloadMovesNoMoreThanAllowed(t *testing.T) {
 // compares or is said to leave alone, so that a new one is not forgotten.
 func TestReloadKnowsEveryOption(t *testing.T) {
 	known := map[string]bool{}
-	for _, name := range strings.Fields(`Zone Cookies Rate Proxies UpdateKeys Hosts TTL Hold Moves Rollout RouteAddrs Location Scheme Port RedirectTLS Admin TrustedProxies Why Geo Correct
+	for _, name := range strings.Fields(`Zone Cookies Rate Proxies UpdateKeys Hosts TTL Hold Moves Rollout RouteAddrs Location Scheme Port RedirectTLS DisableTickets Admin TrustedProxies Why Geo Correct
 		DNS DNSOverTLS DNSOverHTTPS Tap Redirect Shadow StateFile Journal JournalSize Gossip ProbeTLS Dial Now Logger Registry OnPlan`) {
 		known[name] = true
 	}

@@ -217,7 +217,7 @@ func (u *endlessUpload) SetReadDeadline(t time.Time) error {
 }
 
 func (u *endlessUpload) Read(p []byte) (int, error) {
-	time.Sleep(min(u.pause, time.Until(u.deadline)))
+	time.Sleep(min(u.pause, time.Until(u.deadline))) //nolint:forbidigo // runs under synctest
 	if !time.Now().Before(u.deadline) {
 		return 0, context.DeadlineExceeded
 	}
