@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/netip"
 	"net/url"
@@ -85,9 +84,7 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return badInput{err}
 	}
-	if o.Logger, err = telemetry.NewLogger(cmd.ErrOrStderr(), slog.LevelWarn, "text"); err != nil {
-		return err
-	}
+	o.Logger = newServeLogger(cmd.ErrOrStderr())
 	a, err := agent.New(o)
 	if cause, ok := errors.AsType[*net.OpError](err); ok {
 		return badInput{fmt.Errorf("--listen %s: %w; choose a free HOST:PORT, such as 127.0.0.1:8401", f.listen, cause.Err)}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -135,5 +137,13 @@ func TestServeAddresses(t *testing.T) {
 		if url != c.url || exposed != c.exposed || loop != c.loop {
 			t.Errorf("%s: URL %s, exposed %v, loop %v", c.listen, url, exposed, loop)
 		}
+	}
+}
+
+func TestServeLogAddsHints(t *testing.T) {
+	var out strings.Builder
+	newServeLogger(&out).With("region", "local").Warn("failed", "error", fmt.Errorf("dial: %w", syscall.ECONNREFUSED))
+	if !strings.Contains(out.String(), `msg=failed error="dial: connection refused" hint="start the backend`) {
+		t.Error(out.String())
 	}
 }
