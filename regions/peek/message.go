@@ -4,7 +4,7 @@ import "encoding/binary"
 
 // ErrCompressed is returned for a compressed message. The caller of [Messages]
 // must decompress messages first.
-const ErrCompressed = BodyError("the message is compressed, but grpc-encoding does not say how")
+const ErrCompressed = BodyError("compressed messages are not taken: send without grpc-encoding")
 
 const (
 	errNoMessage = BodyError("the message can't be read as one of the method")
