@@ -121,6 +121,7 @@ const (
 	SawTimeout                   // no answer in time
 	SawLost                      // a request in flight lost its connection
 	SawServed                    // a request was answered
+	SawAborted                   // a request was dropped before any output, which is how some engines reject one
 )
 
 // String is the sight's name in logs and metrics.

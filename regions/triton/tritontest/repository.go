@@ -1,6 +1,7 @@
 package tritontest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -120,8 +121,8 @@ func (p *process) config(name, version string) (string, *core.Error) {
 		b = fmt.Appendf(b, `,"dynamic_batching":{"default_queue_policy":{"timeout_action":"REJECT","default_timeout_microseconds":%d,`+
 			`"allow_timeout_override":true,"max_queue_size":%d}}`, m.QueueTimeout.Microseconds(), m.QueueLimit)
 	}
-	if m.Checkpoint != "" {
-		b = append(appendJSON(append(b, `,"parameters":{"model":{"string_value":`...), m.Checkpoint), "}}"...)
+	if m.Checkpoint != "" || m.Flavour == core.VLLM {
+		b = append(appendJSON(append(b, `,"parameters":{"model":{"string_value":`...), cmp.Or(m.Checkpoint, m.Name)), "}}"...)
 	}
 	return string(fmt.Appendf(b, `,"model_transaction_policy":{"decoupled":%t}}`, !m.Coupled)), nil
 }

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -69,8 +70,8 @@ func (s *Server) ModelConfig(_ context.Context, r *pb.ModelConfigRequest) (*pb.M
 			DefaultTimeoutMicroseconds: uint64(m.QueueTimeout.Microseconds()), AllowTimeoutOverride: true, MaxQueueSize: uint32(m.QueueLimit),
 		}}}
 	}
-	if m.Checkpoint != "" {
-		c.Parameters = map[string]*pb.ModelParameter{"model": {StringValue: m.Checkpoint}}
+	if m.Checkpoint != "" || m.Flavour == core.VLLM {
+		c.Parameters = map[string]*pb.ModelParameter{"model": {StringValue: cmp.Or(m.Checkpoint, m.Name)}}
 	}
 	return &pb.ModelConfigResponse{Config: c}, nil
 }
