@@ -137,7 +137,7 @@ func (r *relay) noteType(kind string) {
 		return
 	}
 	switch kind {
-	case "response.completed", "response.incomplete", "response.failed", "response.cancelled", //nolint:misspell // the API's spelling
+	case "response.completed", "response.incomplete", "response.failed", "response.cancelled",
 		"message_stop", "transcript.text.done", "speech.audio.done":
 		r.progress.ended = true
 	case "transcript.text.delta", "speech.audio.delta":
