@@ -118,6 +118,9 @@ type Model struct {
 	// Base makes this a LoRA adapter of another model, whose slots and settings it
 	// shares. It is needed only if the engine does not mark its adapters.
 	Base regions.ModelName
+	// TrustVersion assumes that pods of Triton's vLLM backend have the same weights
+	// if the model's version and configuration are equal.
+	TrustVersion bool
 }
 
 // Upstream holds the credential and TLS settings for requests and probes to pods.

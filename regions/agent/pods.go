@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -50,7 +51,7 @@ func (a *Agent) assembleAskers() {
 	heard.InFlight, heard.OnFacts = a.inFlight, a.learned
 	heard.Now, heard.Logger, heard.Registry = o.Now, a.log, o.Registry
 	heard.ReportedSlots = func(pod regions.PodID) int { return a.inventory.Server(pod).Slots }
-	a.signals = signals.New(heard, a.inventory)
+	a.signals = signals.New(heard, podReader{a.inventory, a.catalog.Load})
 }
 
 // inFlight is how many requests each pod has.
@@ -80,6 +81,23 @@ func (a *Agent) loaded(pod regions.PodID, model regions.ModelName, report string
 
 // engine returns the name of the server on a pod's OpenAI port, or "".
 func (a *Agent) engine(pod regions.PodID) string { return a.inventory.Server(pod).Engine.Name }
+
+// podReader is a signals.Asker that withholds fingerprints which could let a
+// stream resume on other weights.
+type podReader struct {
+	*inventory.Inventory
+	catalog func() *catalog
+}
+
+// Fingerprint implements signals.Asker.
+func (r podReader) Fingerprint(ctx context.Context, at netip.AddrPort, name regions.ModelName) (regions.Fingerprint, error) {
+	if m := r.catalog().model(name); !m.TrustVersion && !m.Route.NoResume {
+		if err := r.CheckWeights(ctx, at, name); err != nil {
+			return regions.Fingerprint{}, err
+		}
+	}
+	return r.Inventory.Fingerprint(ctx, at, name)
+}
 
 // prober adapts a function to probe.Prober.
 type prober func(context.Context, regions.Pod, regions.ModelName) regions.Sight

@@ -192,7 +192,8 @@ func TestReloadChangesNothing(t *testing.T) {
 		"can change endpoints":                   func(o *Options) { o.Endpoints = append(o.Endpoints[:1:1], endpointOf("us-east")) },
 		"can change endpoints, the region":       func(o *Options) { o.Endpoints, o.Region = append(o.Endpoints[:1:1], endpointOf("us-east")), "us-east" },
 		"can change gateway listeners":           func(o *Options) { o.Listen = []string{"127.0.0.1:1"} },
-		"can change models":                      func(o *Options) { o.Models = []Model{{Name: "llama", Host: "chat"}} },
+		"can change standalone mode":             func(o *Options) { o.Standalone = true },
+		"can change which ports of pods":         func(o *Options) { o.Upstream.TLS = o.TLS },
 		"can change how pods are chosen":         func(o *Options) { o.Balance = "round-robin" },
 		"no way \"random\" to choose":            func(o *Options) { o.Models = []Model{{Name: "llama", Balance: "random"}} },
 		"can change limits of requests":          func(o *Options) { o.Head.Size++ },
@@ -229,7 +230,7 @@ func TestReloadChangesNothing(t *testing.T) {
 func TestReloadKnowsEveryOption(t *testing.T) {
 	known := map[string]bool{}
 	for _, name := range strings.Fields(`TrustedProxies Keys Limits Connections TLS Admin Linger Grace
-		Region Location Endpoints Listen Models Head Admit Gossip Canary FixedSlots
+		Region Location Endpoints Listen Models Head Admit Gossip Canary FixedSlots SourcesKey Upstream ExtraPaths Standalone
 		Balance Sources SpillTLS ListenStream Dial Countries Now Logger Registry Version`) {
 		known[name] = true
 	}

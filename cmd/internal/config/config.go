@@ -233,7 +233,7 @@ type Agent struct {
 	Linger   time.Duration `mapstructure:"linger" default:"25s" reload:"live"`
 	Limits   Limits        `mapstructure:"limits"`
 	Auth     Auth          `mapstructure:"auth" reload:"live"`
-	Upstream Upstream      `mapstructure:"upstream" reload:"live"`
+	Upstream Upstream      `mapstructure:"upstream"`
 	// ExtraPaths are further paths whose POST requests go to the pods' OpenAI port.
 	ExtraPaths []string `mapstructure:"extra_paths" reload:"live"`
 }
@@ -280,6 +280,7 @@ type Model struct {
 	Profile string `mapstructure:"profile"`
 	// Replay says whether generation that was lost before its first event is sent again
 	// elsewhere, and Resume whether cut streams go on elsewhere: on (as if empty) or off.
+	// An explicit "resume: on" also sets agent.Model.TrustVersion.
 	Replay string `mapstructure:"replay"`
 	Resume string `mapstructure:"resume"`
 	// QueueWait is for how long its requests wait for a free slot where no region has one,

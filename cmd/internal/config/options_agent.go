@@ -61,7 +61,10 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		if m.QueueWait > 0 {
 			waits[regions.ModelName(m.Name)] = m.QueueWait
 		}
-		o.Models = append(o.Models, agent.Model{Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route, Base: regions.ModelName(m.Base)})
+		o.Models = append(o.Models, agent.Model{
+			Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route,
+			Base: regions.ModelName(m.Base), TrustVersion: m.Resume == "on",
+		})
 	}
 	if o.Sources, err = a.sources(); err != nil {
 		return o, err

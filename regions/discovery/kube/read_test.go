@@ -247,3 +247,14 @@ func TestReadWhatever(t *testing.T) {
 		}
 	})
 }
+
+func TestServiceWithOnlyAnOpenAIPort(t *testing.T) {
+	o := DefaultOptions("triton-llama")
+	o.Models = []regions.PodModel{{Name: "llama"}}
+	s := slice("s", v4, e("a", "10.0.0.1"), e("b", "10.0.0.2"))
+	s.Ports = []discoveryv1.EndpointPort{port("openai", 9000)}
+	pods, left := o.read([]*discoveryv1.EndpointSlice{s})
+	if len(pods) != 2 || pods[0].HTTP.IsValid() || pods[0].OpenAI.Port() != 9000 {
+		t.Errorf("got %v; left out: %s", pods, left)
+	}
+}

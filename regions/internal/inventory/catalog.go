@@ -109,7 +109,7 @@ func (c *Catalog) discover(states []state, known map[regions.ModelName]bool) {
 func (s *state) addresses() regions.Pod {
 	p := s.pod
 	if s.server.identified() && !s.server.KServe {
-		p.HTTP, p.OpenAI = netip.AddrPort{}, p.Addr()
+		p.HTTP, p.OpenAI = netip.AddrPort{}, cmp.Or(p.OpenAI, p.HTTP)
 	}
 	switch {
 	case p.HTTP.IsValid():
@@ -121,7 +121,7 @@ func (s *state) addresses() regions.Pod {
 	if s.ports[regions.GRPC] == portUnused {
 		p.GRPC = netip.AddrPort{}
 	}
-	if s.ports[regions.OpenAI] == portUnused {
+	if s.ports[regions.OpenAI] == portUnused && p.HTTP.IsValid() {
 		p.OpenAI = netip.AddrPort{}
 	}
 	return p

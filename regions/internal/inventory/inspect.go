@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -44,9 +45,7 @@ func findModel(models []engine.Model, name regions.ModelName) (engine.Model, boo
 // update inspects a pod and returns its new state. If the pod cannot be
 // identified, earlier findings are kept.
 func (v *Inventory) update(ctx context.Context, e *entry) state {
-	v.mu.RLock()
-	s := e.state
-	v.mu.RUnlock()
+	s := v.snapshot(e)
 	found, err := v.inspect(ctx, s.pod, s.server)
 	if ctx.Err() != nil {
 		return s
@@ -69,22 +68,19 @@ func (v *Inventory) update(ctx context.Context, e *entry) state {
 func (v *Inventory) inspect(ctx context.Context, pod regions.Pod, last Server) (Server, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	s := Server{KServe: pod.HTTP.IsValid()}
-	var noKServe error
-	if s.KServe && (!pod.OpenAI.IsValid() || pod.OpenAI == pod.HTTP) {
-		_, noKServe = v.get(ctx, pod.HTTP, "/v2/health/live")
-		if statusOf(noKServe)/100 == 4 {
-			s.KServe, pod.OpenAI = false, pod.HTTP
-		} else if noKServe != nil {
-			return Server{}, noKServe
-		}
+	kserve, kserveErr := v.hasKServe(ctx, pod, last.KServe)
+	if kserve && kserveErr != nil {
+		return Server{}, kserveErr
+	}
+	s := Server{KServe: kserve}
+	if !kserve {
+		pod.OpenAI = cmp.Or(pod.OpenAI, pod.HTTP)
 	}
 	var err error
 	if pod.OpenAI.IsValid() {
-		if s.Engine, s.Models, err = v.list(ctx, pod.OpenAI); err != nil {
-			if !s.KServe || last.Engine.Name != "" {
-				return Server{}, errors.Join(err, noKServe)
-			}
+		s.Engine, s.Models, err = v.list(ctx, pod.OpenAI)
+		if err != nil && (!kserve || last.Engine.Name != "") {
+			return Server{}, errors.Join(err, kserveErr)
 		}
 	}
 	if s.KServe || s.Engine.Name == engine.Triton {
@@ -104,6 +100,24 @@ func (v *Inventory) inspect(ctx context.Context, pod regions.Pod, last Server) (
 		s.Slots = last.Slots
 	}
 	return s, err
+}
+
+// hasKServe reports whether a pod may serve /v2, and the error of the check. A
+// separate HTTP port is given up only if it has never accepted a connection.
+func (v *Inventory) hasKServe(ctx context.Context, pod regions.Pod, had bool) (bool, error) {
+	separate := pod.OpenAI.IsValid() && pod.OpenAI != pod.HTTP
+	if !pod.HTTP.IsValid() || separate && had {
+		return pod.HTTP.IsValid(), nil
+	}
+	_, err := v.get(ctx, pod.HTTP, "/v2/health/live")
+	switch {
+	case !separate:
+		return statusOf(err)/100 != 4, err
+	case statusOf(err) != 0:
+		return true, nil
+	default:
+		return sightOf(err) != regions.SawRefused || errors.Is(err, errHandshake), err
+	}
 }
 
 // findHealth returns e with the first health path that the server has, or with none.

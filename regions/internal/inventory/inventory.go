@@ -133,6 +133,12 @@ func (v *Inventory) find(id regions.PodID) (*entry, state) {
 	return nil, state{}
 }
 
+func (v *Inventory) snapshot(e *entry) state {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return e.state
+}
+
 // at returns the state of the pod that has an address, or the zero state.
 func (v *Inventory) at(addr netip.AddrPort) state {
 	v.mu.RLock()
@@ -173,7 +179,8 @@ func (v *Inventory) watch(ctx context.Context, e *entry) {
 		case v.running <- struct{}{}:
 		}
 		wait := inspectEvery
-		if s := v.update(ctx, e); !v.reopen(ctx, e, s) || !s.server.identified() {
+		open := v.reopen(ctx, e)
+		if s := v.update(ctx, e); !open || !s.server.identified() {
 			wait = retryEvery
 		}
 		<-v.running

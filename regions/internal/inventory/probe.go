@@ -101,7 +101,8 @@ func (v *Inventory) ProbePorts(ctx context.Context, pod regions.Pod, model regio
 // probeOpenAI checks that a pod without KServe is healthy and lists a model. The
 // list is read every time because some engines serve a request for any name.
 func (v *Inventory) probeOpenAI(ctx context.Context, e *entry, s state, model regions.ModelName) regions.Sight {
-	_, models, err := v.list(ctx, s.pod.Addr())
+	at := cmp.Or(s.pod.OpenAI, s.pod.HTTP)
+	_, models, err := v.list(ctx, at)
 	if err != nil {
 		return sightOf(err)
 	}
@@ -119,7 +120,7 @@ func (v *Inventory) probeOpenAI(ctx context.Context, e *entry, s state, model re
 		}
 	}
 	if path := s.server.Engine.HealthPath; path != "" {
-		_, err = v.get(ctx, s.pod.Addr(), path)
+		_, err = v.get(ctx, at, path)
 	}
 	return sightOf(err)
 }
@@ -143,7 +144,8 @@ func (v *Inventory) recordPort(e *entry, f regions.Frontend, err error) portStat
 }
 
 // reopen pings a pod's unused ports and reports whether none is left.
-func (v *Inventory) reopen(ctx context.Context, e *entry, s state) bool {
+func (v *Inventory) reopen(ctx context.Context, e *entry) bool {
+	s := v.snapshot(e)
 	all := true
 	for f, port := range s.ports {
 		if port != portUnused {

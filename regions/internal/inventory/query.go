@@ -3,9 +3,11 @@ package inventory
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
+	"net/url"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/triton"
@@ -35,6 +37,31 @@ func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model re
 		return regions.Fingerprint{}, err
 	}
 	return e.Fingerprint(m, info), nil
+}
+
+// CheckWeights returns an error if a Triton model's fingerprint does not cover its
+// weights. The vLLM backend reads their name from model.json, which no API shows,
+// so its configuration needs a parameter that stands for them.
+func (v *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model regions.ModelName) error {
+	s := v.at(at)
+	if !s.addresses().HTTP.IsValid() {
+		return nil
+	}
+	body, err := v.get(ctx, at, "/v2/models/"+url.PathEscape(string(s.kserveName(model)))+"/config")
+	if err != nil {
+		return err
+	}
+	var config struct {
+		Backend    string         `json:"backend"`
+		Parameters map[string]any `json:"parameters"`
+	}
+	if err := json.Unmarshal(body, &config); err != nil {
+		return err
+	}
+	if config.Backend == "vllm" && config.Parameters["model"] == nil {
+		return errors.New(`the vLLM backend does not report its weights, so streams are not resumed; name the weights in a parameter "model" in config.pbtxt, or set resume: on if they change only with the model's version`)
+	}
+	return nil
 }
 
 // Canary makes a pod generate one token. Its results are those of [triton.Client.Canary].

@@ -25,7 +25,7 @@ var live = []string{
 	"agent.limits.connections", "agent.limits.connections_per_client", "agent.limits.connection_age", "agent.limits.memory",
 	"agent.auth.mode", "agent.auth.keys_file", "agent.auth.pepper_file",
 	"director.redirect.tickets", "agent.models", "agent.discovery", "agent.extra_paths",
-	"agent.upstream.header", "agent.upstream.tls.enabled", "agent.upstream.tls.server_name", "agent.upstream.tls.ports",
+	"agent.upstream.header", "agent.upstream.tls.server_name",
 	"agent.upstream.credential_file", "agent.upstream.tls.ca_file", "agent.upstream.tls.cert_file", "agent.upstream.tls.key_file",
 }
 

@@ -1,0 +1,61 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestEngineSettings(t *testing.T) {
+	const pod = `{type: static, pods: [{name: p, openai: "10.0.0.1:80"}, {name: q, openai: "10.0.0.2:80", metrics: "10.0.0.2:80"}]}`
+	for _, tt := range []struct{ setting, source, problem string }{
+		{"", pod, ""},
+		{"", "{type: dns, name: a., openai_port: 8000}", ""},
+		{"", "{type: kubernetes, name: a, openai_port: 9000, metrics_port: 9000}", ""},
+		{"", `{type: static, pods: [{name: p, openai: "10.0.0.1:80", grpc: "10.0.0.1:80"}]}`, "address for grpc too"},
+		{"", strings.ReplaceAll(pod, ".2:", ".1:"), "pods[1].openai"},
+		{`models: [{name: "org/m:8b"}, {name: sql, base: "org/m:8b"}]`, pod, ""},
+		{`models: [{name: a/b}, {name: "a:b"}]`, pod, `DNS label "a-b"`},
+		{`models: [{name: "*"}]`, pod, "not a model's name"},
+		{"models: [{name: a, base: a}]", pod, "no base model"},
+		{"models: [{name: m}, {name: a, base: m, slots: 2}]", pod, "settings of its base"},
+		{"extra_paths: [score]", pod, "agent.extra_paths[0]"},
+		{"upstream: {header: X-Key}", pod, "without credential_file"},
+		{"upstream: {header: Host, credential_file: k}", pod, "agent.upstream.header"},
+		{"upstream: {tls: {ca_file: ca}}", pod, "without enabled"},
+		{"upstream: {tls: {enabled: true, cert_file: c}}", pod, "tls.key_file"},
+		{"upstream: {tls: {enabled: true, ports: [https]}}", pod, "ports[0]"},
+	} {
+		text := strings.Replace(regional, "models: [{name: llama, slots: 4}, {name: mistral}]", tt.setting, 1) + "    - " + tt.source
+		cfg, err := Parse("rhumb.yaml", []byte(text), Source{SkipFiles: true})
+		if err == nil {
+			_, err = cfg.Agent.sources()
+		}
+		if (err == nil) != (tt.problem == "") || err != nil && !strings.Contains(err.Error(), tt.problem) {
+			t.Errorf("%+v: %v", tt, err)
+		}
+	}
+}
+
+func TestOnePortPodsInAFile(t *testing.T) {
+	pods, err := new(Agent).podRules().Decode("pods.yaml", []byte(`pods: [{name: p, openai: "10.0.0.1:80"}, {name: q, openai: "10.0.0.2:80"}]`))
+	if err != nil || len(pods) != 2 {
+		t.Errorf("got %v, %v", pods, err)
+	}
+}
+
+func TestUpstreamFiles(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "key")
+	for text, want := range map[string]string{"k\n": "k", "": "", "a\nb": "", "a\x00b": ""} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if o, err := (Upstream{CredentialFile: file}).options(); o.Credential != want || (err == nil) != (want != "") {
+			t.Errorf("%q: got %q, %v", text, o.Credential, err)
+		}
+	}
+	if _, err := (Upstream{TLS: UpstreamTLS{Enabled: true, CAFile: file}}).options(); err == nil {
+		t.Error("a CA file without certificates was accepted")
+	}
+}

@@ -1,0 +1,171 @@
+package agent
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/discovery"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
+)
+
+const (
+	baseOnly    = `{"id":"org/base:8b","owned_by":"llamacpp"}`
+	withAdapter = baseOnly + `,{"id":"sql","parent":"org/base:8b"}`
+)
+
+// onePort returns an unstarted OpenAI server whose completions echo its name and the request's key.
+func onePort(t *testing.T, name, models string) *httptest.Server {
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		switch key := r.Header.Get("Authorization"); {
+		case r.TLS != nil && key == "":
+			w.WriteHeader(http.StatusUnauthorized)
+		case r.URL.Path == "/v1/models":
+			_, _ = fmt.Fprintf(w, `{"data":[%s]}`, models)
+		case r.URL.Path == "/props":
+			_, _ = io.WriteString(w, `{"total_slots":3}`)
+		case r.Method == http.MethodPost:
+			_, _ = fmt.Fprintf(w, "%s(%s)", name, key)
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	t.Cleanup(s.Close)
+	return s
+}
+
+// serving starts an agent that discovers the servers' models, and waits until it knows their slots.
+func serving(t *testing.T, o *Options, servers ...*httptest.Server) *site {
+	t.Helper()
+	o.Sources, o.Linger = nil, 0
+	for _, server := range servers {
+		if server.URL == "" {
+			server.Start()
+		}
+		source, err := discovery.NewURL(server.URL)
+		if err != nil {
+			t.Fatal(err)
+		}
+		o.Sources = append(o.Sources, source)
+	}
+	a, err := New(*o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &site{Agent: a, t: t, scheme: "http", ended: make(chan error, 1), client: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+	go func() { s.ended <- a.Run(t.Context()) }()
+	t.Cleanup(func() {
+		if err := s.end(); err != nil {
+			t.Error(err)
+		}
+	})
+	regionstest.Eventually(t, patience, func() bool {
+		m := a.pool.Models(time.Now(), nil)
+		return len(m) == 1 && m[0].Slots == regions.Slots(3*len(servers))
+	}, "the pods report their slots")
+	return s
+}
+
+func (s *site) wantCompletion(path, model, want string) {
+	s.t.Helper()
+	if _, got, err := s.do(http.MethodPost, s.url(path), `{"model":"`+model+`","prompt":"hi"}`); err != nil || !strings.Contains(got, want) {
+		s.t.Errorf("%s for %s: got %q, %v; want %q", path, model, got, err, want)
+	}
+}
+
+func standaloneOptions() Options {
+	o := DefaultOptions()
+	o.Standalone, o.Region, o.Listen, o.Admin.Listen = true, "local", []string{"127.0.0.1:0"}, "127.0.0.1:0"
+	return o
+}
+
+func TestUpstreamTLSAndCredential(t *testing.T) {
+	t.Parallel()
+	pod := onePort(t, "pod", baseOnly)
+	pod.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert}
+	pod.StartTLS()
+	o := standaloneOptions()
+	o.Upstream = Upstream{Credential: "one", TLS: pod.Client().Transport.(*http.Transport).TLSClientConfig.Clone()}
+	o.Upstream.TLS.ServerName, o.Upstream.TLS.Certificates = "example.com", pod.TLS.Certificates
+	s := serving(t, &o, pod)
+	s.wantCompletion("/v1/completions", "org/base:8b", "pod(Bearer one)")
+	for _, path := range []string{"/api/v1/pods", "/api/v1/engines"} {
+		if _, body := s.get(s.adminURL(path)); !strings.Contains(body, `"llama.cpp"`) {
+			t.Errorf("%s: %s", path, body)
+		}
+	}
+
+	o.Upstream.Credential, o.ExtraPaths = "two", []string{"/v1/score"}
+	if err := s.Reload(o); err != nil {
+		t.Fatal(err)
+	}
+	s.wantCompletion("/v1/score", "org/base:8b", "pod(Bearer two)")
+
+	o.Upstream.TLS = o.Upstream.TLS.Clone()
+	o.Upstream.TLS.ServerName = "other.test"
+	if err := s.Reload(o); err != nil {
+		t.Fatal(err)
+	}
+	regionstest.Eventually(t, patience, func() bool { return !s.ready() }, "a certificate for another name is rejected")
+}
+
+func TestAdapters(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	m.count = 0
+	o, _ := m.options("eu-west")
+	eu := serving(t, &o, onePort(t, "plain", baseOnly), onePort(t, "tuned", withAdapter))
+	for range 4 {
+		eu.wantCompletion("/v1/completions", "sql", "tuned()")
+	}
+	if _, list := eu.get(eu.url("/v1/models")); !strings.Contains(list, `"sql"`) {
+		t.Errorf("the adapter is not listed: %s", list)
+	}
+	m.sees("eu-west", "the adapter shares its base's pool", func(r *regions.Region) bool {
+		base, sql := r.Model("org/base:8b"), r.Model("sql")
+		return sql != nil && sql.Slots == regions.Slots(3) && sql.PoolID == base.PoolID && base.Arrivals == 4 && sql.Arrivals == 0
+	})
+
+	// No pod of this region has the adapter, and its credential must stay here.
+	o, _ = m.options("us-east")
+	o.Upstream.Credential, o.Models = "secret", []Model{{Name: "sql", Base: "org/base:8b"}}
+	us := serving(t, &o, onePort(t, "us", baseOnly))
+	row := rowFrom("us-east", "sql", eu.target(3))
+	row.Table = 1
+	m.sends(us, row)
+	us.wantCompletion("/v1/completions", "sql", "tuned()")
+}
+
+func TestReloadModels(t *testing.T) {
+	t.Parallel()
+	o := standaloneOptions()
+	s := serving(t, &o, onePort(t, "old", baseOnly))
+	pod := onePort(t, "new", `{"id":"a"},{"id":"b"}`)
+	pod.Start()
+	last := "org/base:8b"
+	for _, name := range []regions.ModelName{"a", "b", "a"} {
+		source, err := discovery.NewStatic([]regions.Pod{{ID: "new", OpenAI: netip.MustParseAddrPort(pod.Listener.Addr().String()), Models: []regions.PodModel{{Name: name}}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		o.Models, o.Sources, o.SourcesKey = []Model{{Name: name}}, []discovery.Source{source}, string(name)
+		if err := s.Reload(o); err != nil {
+			t.Fatal(err)
+		}
+		regionstest.Eventually(t, patience, func() bool { return s.pool.Takes(name) && slices.Equal(s.models(), []regions.ModelName{name}) }, "only the new model is served")
+		s.wantCompletion("/v1/completions", string(name), "new()")
+		s.wantCompletion("/v1/completions", last, "model_not_found")
+		last = string(name)
+	}
+}

@@ -1,0 +1,236 @@
+package inventory
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+)
+
+var (
+	httpPort   = netip.MustParseAddrPort("192.0.2.1:8000")
+	grpcPort   = netip.MustParseAddrPort("192.0.2.1:8001")
+	openaiPort = netip.MustParseAddrPort("192.0.2.1:9000")
+)
+
+// routes maps paths to "STATUS BODY". A server with nil routes hangs.
+type routes map[string]string
+
+// network is a set of in-memory servers.
+type network map[netip.AddrPort]routes
+
+func (n network) dial(_ context.Context, _, addr string) (net.Conn, error) {
+	paths, ok := n[netip.MustParseAddrPort(addr)]
+	if !ok {
+		return nil, syscall.ECONNREFUSED
+	}
+	client, server := net.Pipe()
+	go func() {
+		defer func() { _ = server.Close() }()
+		r, err := http.ReadRequest(bufio.NewReader(server))
+		switch {
+		case err != nil || paths == nil:
+			_, _ = io.Copy(io.Discard, server)
+		case r.Method == "PRI":
+			_, _ = server.Write([]byte{3: 4, 8: 0})
+		case paths[r.URL.Path] == "":
+			_, _ = io.WriteString(server, "HTTP/1.1 404 \r\n\r\n")
+		default:
+			status, body, _ := strings.Cut(paths[r.URL.Path], " ")
+			_, _ = fmt.Fprintf(server, "HTTP/1.1 %s \r\n\r\n%s", status, body)
+		}
+	}()
+	return client, nil
+}
+
+// fixture is an inventory of one inspected pod.
+type fixture struct {
+	*Inventory
+	logs strings.Builder
+}
+
+func inspected(t *testing.T, n network, pod regions.Pod) *fixture {
+	f := &fixture{}
+	f.Inventory = New(n.dial, Access{}, slog.New(slog.NewTextHandler(&f.logs, nil)))
+	pod.ID, pod.Models = "p", []regions.PodModel{{Name: regions.AnyModel}}
+	f.SetPods([]regions.Pod{pod})
+	f.update(t.Context(), f.entries[0])
+	return f
+}
+
+func (f *fixture) pod() *regions.Pod { return &f.Catalog(nil, &Catalog{}).Pods[0] }
+
+func (f *fixture) wantProbe(t *testing.T, when string, want regions.Sight) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	f.Refresh("p")
+	if got := f.ProbePorts(ctx, *f.pod(), "m"); got != want {
+		t.Errorf("%s: probe saw %v, want %v", when, got, want)
+	}
+}
+
+func listOf(owner string) string { return `200 {"data":[{"id":"m","owned_by":"` + owner + `"}]}` }
+
+func TestDetection(t *testing.T) {
+	for _, tt := range []struct{ owner, health, want string }{
+		{"Triton Inference Server", "/health/ready", engine.Triton},
+		{"vllm", "/health", engine.VLLM},
+		{"sglang", "", engine.SGLang},
+		{"tensorrt_llm", "/health", engine.TRTLLM},
+		{"system", "/v1/health/ready", engine.NIM},
+		{"llamacpp", "/health", engine.LlamaCPP},
+		{"", "/health", engine.Generic},
+		{"library", "", engine.Generic},
+	} {
+		for _, pod := range []regions.Pod{{OpenAI: openaiPort}, {HTTP: openaiPort}, {HTTP: openaiPort, OpenAI: openaiPort}, {HTTP: httpPort, OpenAI: openaiPort}} {
+			n := network{openaiPort: {"/v1/models": listOf(tt.owner), tt.health: "200"}}
+			f := inspected(t, n, pod)
+			e, p := f.Server("p").Engine, f.pod()
+			if e.Name != tt.want || e.HealthPath != tt.health || p.HTTP.IsValid() || p.OpenAI != openaiPort || p.Metrics.IsValid() != (tt.want == engine.Triton) {
+				t.Errorf("%v: found %+v on %+v", tt, e, p)
+			}
+			f.wantProbe(t, tt.want, regions.SawReady)
+			if n[openaiPort] = (routes{"/v1/models": listOf(tt.owner), tt.health: "503"}); tt.health != "" {
+				f.wantProbe(t, tt.want+" unhealthy", regions.SawNotReady)
+			}
+			n[openaiPort] = routes{"/v1/models": `200 {"data":[{"id":"other"}]}`, tt.health: "200"}
+			f.wantProbe(t, tt.want+" with another model", regions.SawNotReady)
+		}
+	}
+}
+
+func TestRepositoryIsDiscovered(t *testing.T) {
+	index := `200 [{"name":"m","state":"READY"},{"name":"m","state":"READY"},{"name":"unloaded"}]`
+	p := inspected(t, network{httpPort: {"/v2/health/live": "200", "/v2/repository/index": index}}, regions.Pod{HTTP: httpPort}).pod()
+	if p.HTTP != httpPort || p.OpenAI.IsValid() || len(p.Models) != 1 || !mayServe(*p, "m") {
+		t.Errorf("got %+v", p)
+	}
+}
+
+func TestSecondaryPorts(t *testing.T) {
+	pod := regions.Pod{HTTP: httpPort, GRPC: grpcPort, OpenAI: openaiPort}
+	for _, port := range []regions.Frontend{regions.GRPC, regions.OpenAI} {
+		synctest.Test(t, func(t *testing.T) {
+			n := network{httpPort: {}, grpcPort: {}, openaiPort: {}}
+			n[pod.At(port)] = nil
+			f := inspected(t, n, pod)
+			if f.wantProbe(t, "never worked", regions.SawReady); f.pod().At(port).IsValid() {
+				t.Errorf("%v is used although it has never worked", port)
+			}
+			n[pod.At(port)] = routes{}
+			if !f.reopen(t.Context(), f.entries[0]) || !f.pod().At(port).IsValid() {
+				t.Errorf("%v is unused although it works", port)
+			}
+			n[pod.At(port)] = nil
+			f.wantProbe(t, "hung", regions.SawTimeout)
+			delete(n, pod.At(port))
+			f.wantProbe(t, "closed", regions.SawRefused)
+		})
+	}
+}
+
+func TestRejectedKeyIsLoggedOnce(t *testing.T) {
+	f := inspected(t, network{openaiPort: {"/v1/models": "401 bad key hunter2"}}, regions.Pod{OpenAI: openaiPort})
+	f.update(t.Context(), f.entries[0])
+	if logs := f.logs.String(); strings.Count(logs, "agent.upstream.credential_file") != 1 || strings.Contains(logs, "hunter2") {
+		t.Error(logs)
+	}
+}
+
+func TestFingerprint(t *testing.T) {
+	of := func(from, to string) regions.Fingerprint {
+		f := inspected(t, network{openaiPort: {
+			"/v1/models": strings.Replace(`200 {"data":[{"id":"m","owned_by":"llamacpp","created":11,"root":"22","meta":{"n_ctx":33,"size":44}}]}`, from, to, 1),
+			"/props":     strings.Replace(`200 {"total_slots":55,"model_path":"66","chat_template":"77"}`, from, to, 1),
+		}}, regions.Pod{OpenAI: openaiPort})
+		got, err := f.Fingerprint(t.Context(), openaiPort, "m")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return got
+	}
+	for value, same := range map[string]bool{"11": true, "22": false, "33": true, "44": false, "55": true, "66": false, "77": false} {
+		if got := of(value, "9") == of("", ""); got != same {
+			t.Errorf("changing %s: equal = %v", value, got)
+		}
+	}
+}
+
+func TestCheckWeights(t *testing.T) {
+	for config, ok := range map[string]bool{
+		`{"backend":"vllm","parameters":{"REPORT_CUSTOM_METRICS":{}}}`: false,
+		`{"backend":"vllm","parameters":{"model":{}}}`:                 true,
+		`{"backend":"tensorrtllm"}`:                                    true,
+	} {
+		f := inspected(t, network{httpPort: {"/v2/models/m/config": "200 " + config}}, regions.Pod{HTTP: httpPort})
+		if err := f.CheckWeights(t.Context(), httpPort, "m"); (err == nil) != ok {
+			t.Errorf("%s: %v", config, err)
+		}
+	}
+}
+
+func TestCanary(t *testing.T) {
+	for response, want := range map[string]regions.Sight{
+		`200 {"choices":[{}]}`: regions.SawReady, `200 {"error":"x"}`: regions.SawNotReady, "500": regions.SawNotReady, "429": 0, "404": 0, "501": 0,
+	} {
+		f := inspected(t, network{openaiPort: {"/v1/completions": response}}, regions.Pod{OpenAI: openaiPort})
+		if got, err := f.Canary(t.Context(), *f.pod(), "m", "hi"); got != want {
+			t.Errorf("%s: %v, %v", response, got, err)
+		}
+	}
+}
+
+func TestTritonAdapters(t *testing.T) {
+	f := inspected(t, network{
+		httpPort:   {"/v2/models/m_lora_merged/ready": "200"},
+		openaiPort: {"/v1/models": `200 {"data":[{"id":"m"},{"id":"m_bls"},{"id":"m_lora_sql"},{"id":"m_lora_merged"},{"id":"m+x"}]}`},
+	}, regions.Pod{HTTP: httpPort, OpenAI: openaiPort})
+	c := f.Catalog(map[regions.ModelName]regions.ModelName{"m+x": "m", "absent": "m"}, &Catalog{})
+	if got, want := fmt.Sprint(c.Adapters, c.Pods[0].Models), "map[absent:{m []} m+x:{m [p]} m_lora_sql:{m [p]}] [{m 0} {m_bls 0} {m_lora_merged 0}]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestDiscoveryIsBounded(t *testing.T) {
+	s := state{pod: regions.Pod{Models: []regions.PodModel{{Name: regions.AnyModel}}}}
+	for i := range 200 {
+		name := regions.ModelName(fmt.Sprint("m", i))
+		s.server.Models = append(s.server.Models, engine.Model{Name: name}, engine.Model{Name: "a" + name, Base: "m99"})
+	}
+	c := resolve([]state{s}, nil, map[regions.ModelName]bool{"m99": true})
+	if len(c.Pods[0].Models) != maxModels || len(c.Adapters) != maxAdapters || !c.Discovered["m99"] {
+		t.Errorf("%d models and %d adapters; m99 kept: %v", len(c.Pods[0].Models), len(c.Adapters), c.Discovered["m99"])
+	}
+	s.pod.Models[0].Name = "m99"
+	if c := resolve([]state{s}, nil, nil); len(c.Pods[0].Models) != 1 || len(c.Adapters) != 0 {
+		t.Errorf("a configured pod exposes %v and %v", c.Pods[0].Models, c.Adapters)
+	}
+}
+
+func TestTLSPortsAndCustomHeader(t *testing.T) {
+	f := inspected(t, network{httpPort: {}, grpcPort: {}}, regions.Pod{HTTP: httpPort, GRPC: grpcPort})
+	access := Access{Credential: "k", Header: "admin", TLS: new(tls.Config), TLSPorts: []string{"grpc"}}
+	if access.encrypts(f.pod(), httpPort) || !access.encrypts(f.pod(), grpcPort) {
+		t.Error("want TLS on the gRPC port only")
+	}
+	f.SetAccess(access)
+	r := &http.Request{URL: &url.URL{Host: grpcPort.String()}, Header: http.Header{"Content-Type": {"application/grpc"}, "Admin": {"client"}}}
+	if f.Prepare(r); r.Header.Get("admin") != "k" || r.Header.Get("triton-grpc-protocol-admin") != "k" || r.Header.Get("Authorization") != "" {
+		t.Error(r.Header)
+	}
+}
