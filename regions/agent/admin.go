@@ -17,7 +17,6 @@ import (
 type adminPod struct {
 	ID       string `json:"id"`
 	Model    string `json:"model"`
-	Engine   string `json:"engine,omitempty"` // on the OpenAI port
 	State    string `json:"state"`
 	Why      string `json:"why,omitempty"` // it is ejected
 	InFlight int    `json:"in_flight"`
@@ -33,6 +32,7 @@ type adminPod struct {
 	Age     *float64 `json:"metrics_age_seconds,omitempty"`
 	Version uint32   `json:"version,omitempty"`
 	Config  string   `json:"config,omitempty"` // hash of the model's configuration
+	Engine  string   `json:"engine,omitempty"` // on the OpenAI port
 }
 
 // adminPods are the pods of the pool with what is known of them beside it.
