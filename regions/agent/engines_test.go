@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -167,5 +168,19 @@ func TestReloadModels(t *testing.T) {
 		s.wantCompletion("/v1/completions", string(name), "new()")
 		s.wantCompletion("/v1/completions", last, "model_not_found")
 		last = string(name)
+	}
+}
+
+func TestCanaryTimeoutOnAFullPod(t *testing.T) {
+	c := canary{
+		generate: func(context.Context, regions.Pod, regions.ModelName, string) (regions.Sight, error) {
+			return regions.SawTimeout, context.DeadlineExceeded
+		},
+		full: func(id regions.PodID) bool { return id == "full" },
+	}
+	for id, want := range map[regions.PodID]regions.Sight{"full": 0, "idle": regions.SawTimeout} {
+		if got := c.Probe(t.Context(), regions.Pod{ID: id}, "m").Sight; got != want {
+			t.Errorf("%s pod: saw %v, want %v", id, got, want)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,7 +37,7 @@ func (a *Agent) assembleAskers() {
 
 	probes := probe.DefaultOptions()
 	probes.Policy.Canary = o.Canary.Every
-	probes.Canary = &canary{pods: a.inventory, text: o.Canary.Text, log: a.log}
+	probes.Canary = &canary{generate: a.inventory.Canary, full: a.full, text: o.Canary.Text, log: a.log}
 	probes.Logger, probes.Registry = a.log, o.Registry
 	probes.OnChange = a.podChanged
 	probes.OnSuspect = a.pool.SetSuspect
@@ -61,6 +62,11 @@ func (a *Agent) inFlight() map[regions.PodID]int {
 		out[p.ID] += p.InFlight
 	}
 	return out
+}
+
+// full reports whether this agent's requests occupy all slots of a model on a pod.
+func (a *Agent) full(pod regions.PodID) bool {
+	return slices.ContainsFunc(a.pool.Pods(), func(p pool.PodInfo) bool { return p.ID == pod && p.InFlight >= p.Slots })
 }
 
 // learned takes what is known of a pod and model beyond whether it serves.
@@ -109,16 +115,20 @@ func (p prober) Probe(ctx context.Context, pod regions.Pod, model regions.ModelN
 
 // canary has pods generate a token.
 type canary struct {
-	pods   *inventory.Inventory
-	text   string
-	log    *slog.Logger
-	warned sync.Map // models of which it was said that no canary can be made
-	good   sync.Map // models whose canaries some pod has answered well
+	generate func(context.Context, regions.Pod, regions.ModelName, string) (regions.Sight, error)
+	full     func(regions.PodID) bool
+	text     string
+	log      *slog.Logger
+	warned   sync.Map // models of which it was said that no canary can be made
+	good     sync.Map // models whose canaries some pod has answered well
 }
 
 // Probe implements probe.Prober.
 func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
-	sight, err := c.pods.Canary(ctx, pod, model, c.text)
+	sight, err := c.generate(ctx, pod, model, c.text)
+	if sight == regions.SawTimeout && !pod.HTTP.IsValid() && c.full(pod.ID) {
+		return regions.Observation{} // it waited in the engine's queue behind long requests
+	}
 	if sight == regions.SawReady {
 		c.good.Store(model, true)
 	}
