@@ -50,7 +50,7 @@ func (v *Inventory) update(ctx context.Context, e *entry) state {
 	if ctx.Err() != nil {
 		return s
 	}
-	v.report(e, "failed to inspect pod", err)
+	v.report(e, "inspection", err)
 	if !found.identified() || reflect.DeepEqual(found, s.server) {
 		return s
 	}

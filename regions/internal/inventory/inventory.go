@@ -54,7 +54,7 @@ type entry struct {
 	wake    chan struct{}
 	stop    context.CancelFunc // nil until its goroutine has started
 	checked time.Time          // when its secondary ports last responded
-	logged  map[string]string  // the last problem logged, by message
+	logged  map[string]string  // the last problem logged, by check
 }
 
 // state is what is known about a pod. Its slices are never modified.
@@ -193,15 +193,15 @@ func (v *Inventory) watch(ctx context.Context, e *entry) {
 	}
 }
 
-// report logs a problem unless it is the one that was last logged with msg.
+// report logs a problem unless it is the one that was last logged for a check.
 // A nil err marks the problem as solved.
-func (v *Inventory) report(e *entry, msg string, err error) {
+func (v *Inventory) report(e *entry, check string, err error) {
 	v.mu.Lock()
-	id, last, kind := e.pod.ID, e.logged[msg], kindOf(err)
-	e.logged[msg] = kind
+	id, last, kind := e.pod.ID, e.logged[check], kindOf(err)
+	e.logged[check] = kind
 	v.mu.Unlock()
 	if err != nil && kind != last {
-		v.log.Warn(msg, "pod", id, "error", err)
+		v.log.Warn("pod check failed", "pod", id, "check", check, "error", err)
 	}
 }
 

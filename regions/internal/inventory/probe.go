@@ -49,7 +49,7 @@ func (v *Inventory) Probe(ctx context.Context, pod regions.Pod, model regions.Mo
 	}
 	sight, _, err := v.client.ModelReady(ctx, pod.HTTP, s.kserveName(model))
 	if status := statusOf(err); err == nil || status == http.StatusUnauthorized || status == http.StatusForbidden || errors.Is(err, errHandshake) {
-		v.report(e, "pod rejected a probe", err)
+		v.report(e, "access", err)
 	}
 	return sight
 }
@@ -111,7 +111,7 @@ func (v *Inventory) probeOpenAI(ctx context.Context, e *entry, s state, model re
 		for _, m := range models[:min(len(models), 8)] {
 			names = append(names, m.Name)
 		}
-		v.report(e, "pod does not list a configured model", fmt.Errorf("want %q, found %q; use the engine's name for the model, or set the pod's models", model, names))
+		v.report(e, "model list", fmt.Errorf("want %q, found %q; use the engine's name for the model, or set the pod's models", model, names))
 		return regions.SawNotReady
 	}
 	if !s.server.identified() {
@@ -127,7 +127,7 @@ func (v *Inventory) probeOpenAI(ctx context.Context, e *entry, s state, model re
 
 // recordPort records the result of a ping and returns the port's new state.
 func (v *Inventory) recordPort(e *entry, f regions.Frontend, err error) portState {
-	v.report(e, "pod's "+f.String()+" port does not respond", err)
+	v.report(e, f.String()+" port", err)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	old := e.ports[f]

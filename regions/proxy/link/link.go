@@ -191,8 +191,9 @@ type Conn struct {
 
 // Write counts and writes.
 func (c *Conn) Write(p []byte) (int, error) {
+	c.wrote.Add(int64(len(p))) // first, because the pod may respond before Write returns
 	n, err := c.Conn.Write(p)
-	c.wrote.Add(int64(n))
+	c.wrote.Add(int64(n - len(p)))
 	return n, err
 }
 
