@@ -17,6 +17,8 @@ type Options struct {
 	MaxWait, LongestWait time.Duration
 	// Waits is MaxWait for those models that have their own.
 	Waits map[regions.ModelName]time.Duration
+	// CurrentWaits, if not nil, replaces Waits with a map that can change between calls.
+	CurrentWaits func() map[regions.ModelName]time.Duration
 	// A line overflows when a newcomer would wait for longer than OverflowAbove, until
 	// that is less than OverflowBelow, and while it is more than half full. For a request that
 	// waits for less than OverflowAbove it always does.
@@ -57,6 +59,9 @@ func DefaultOptions() Options {
 // WaitLimit returns how long a request may wait.
 func (o *Options) WaitLimit(req regions.Request) time.Duration {
 	own, has := o.Waits[req.Model]
+	if o.CurrentWaits != nil {
+		own, has = o.CurrentWaits()[req.Model]
+	}
 	switch {
 	case req.MaxWait > 0:
 		return min(req.MaxWait, max(own, o.LongestWait))
