@@ -362,7 +362,7 @@ func (a *attempt) ttft() time.Duration { return time.Duration(max(0, a.first.Loa
 
 // nothingWritten reports that provably no byte of the request left.
 func (a *attempt) nothingWritten() bool {
-	return !a.resent && (!a.linked || a.conn != nil && a.conn.Wrote() == a.wrote)
+	return !a.resent && a.first.Load() == 0 && (!a.linked || a.conn != nil && a.conn.Wrote() == a.wrote)
 }
 
 // sight tells what was seen of a pod; other regions are not observed.

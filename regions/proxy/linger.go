@@ -36,9 +36,8 @@ func (a *attempt) roundTripDetached(via http.RoundTripper, req *http.Request) (*
 		}
 		defer func() { _ = res.Body.Close() }()
 		r, w := io.Pipe()
-		for _, ctx := range []context.Context{client, req.Context()} {
-			defer context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })()
-		}
+		defer context.AfterFunc(client, func() { w.CloseWithError(context.Cause(client)) })()
+		defer context.AfterFunc(req.Context(), func() { w.CloseWithError(a.over()) })()
 		piped := *res
 		piped.Body, piped.Trailer = r, nil // the transport writes trailers on this goroutine
 		head <- result{&piped, nil}
