@@ -57,6 +57,7 @@ type Agent struct {
 	clients    *clients.Table
 	tickets    *tickets // nil if standalone
 	extraPaths atomic.Pointer[[]string]
+	queueWaits atomic.Pointer[map[regions.ModelName]time.Duration]
 
 	drain    atomic.Pointer[drain]
 	ordered  atomic.Pointer[drain] // by an operator's word to the fleet; nil if none
@@ -93,6 +94,7 @@ func New(o Options) (*Agent, error) {
 	}
 	a.drain.Store(&drain{})
 	a.extraPaths.Store(&o.ExtraPaths)
+	a.queueWaits.Store(&o.Admit.Waits)
 	a.farewell.Store(&farewell{o.Linger, o.Grace})
 	if err := a.assemble(); err != nil {
 		return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
@@ -161,6 +163,7 @@ func (a *Agent) assembleDoor(parts *slog.Logger) {
 	to.Observe, to.Load, to.ReportsLoad = a.runner.Observe, a.loaded, a.signals.WantsReport
 	to.DialPod, to.Prepare, to.Engine = a.inventory.Dial, a.inventory.Prepare, a.engine
 	to.Dial, to.Limits, to.Admit, to.Now = o.Dial, o.Limits, o.Admit, o.Now
+	to.Admit.CurrentWaits = func() map[regions.ModelName]time.Duration { return *a.queueWaits.Load() }
 	to.Logger, to.Registry = parts, o.Registry
 	a.proxy = proxy.New(to)
 	door := gateway.DefaultOptions(adapterRouter{a.proxy, a.catalog.Load})

@@ -161,6 +161,7 @@ func TestReloadModels(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.Models, o.Sources, o.SourcesKey = []Model{{Name: name}}, []discovery.Source{source}, string(name)
+		o.Admit.Waits = map[regions.ModelName]time.Duration{name: time.Minute}
 		if err := s.Reload(o); err != nil {
 			t.Fatal(err)
 		}

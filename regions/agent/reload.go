@@ -3,7 +3,6 @@ package agent
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -53,6 +52,7 @@ func (a *Agent) Reload(o Options) error {
 	a.reloadModels(&o)
 	a.gateway.SetPolicy(o.policy())
 	a.extraPaths.Store(&o.ExtraPaths)
+	a.queueWaits.Store(&o.Admit.Waits)
 	a.guard.SetLimits(o.connections())
 	a.proxy.SetLimits(o.Limits)
 	a.tls.Set(o.serverTLS())
@@ -97,7 +97,7 @@ func (a *Agent) fixed(o *Options) error {
 		"how pods are chosen":         o.Balance != a.opts.Balance,
 		"limits of requests' heads":   o.Head != a.opts.Head,
 		"the time to connect":         o.Limits.Dial != a.opts.Limits.Dial,
-		"limits of queues":            o.Admit.Bound != a.opts.Admit.Bound || o.Admit.MaxWait != a.opts.Admit.MaxWait || !maps.Equal(o.Admit.Waits, a.opts.Admit.Waits),
+		"limits of queues":            o.Admit.Bound != a.opts.Admit.Bound || o.Admit.MaxWait != a.opts.Admit.MaxWait,
 		"which ports of pods use TLS": (o.Upstream.TLS == nil) != (a.opts.Upstream.TLS == nil) || !slices.Equal(o.Upstream.TLSPorts, a.opts.Upstream.TLSPorts),
 		"canaries":                    o.Canary != a.opts.Canary,
 		"the learning of slots":       o.FixedSlots != a.opts.FixedSlots,
