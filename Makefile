@@ -1,6 +1,7 @@
 # Needs Go, make, gcc (race detector), git and bash; everything else is a pinned
 # Go module. ARGS and RUNS are passed on: make demo ARGS=--check. PROCESSES=1 runs
 # the world of demo and failover as a process for each pod, agent and director.
+# lint, test-engines and demo-real need more: see docs/testing-engines.md.
 # make fuzz FUZZTIME=5s PACKAGES=./dnsserver fuzzes a little.
 
 SHELL := bash
@@ -152,6 +153,19 @@ test-triton: ## hold the simulated pods against a real Triton server and its off
 	go test -count=1 -timeout 10m ./regions/triton/conformance -v -args -triton=$(CURDIR)/$(TRITON) | \
 		{ grep -vE '^ *(=== |--- (PASS|SKIP)|PASS$$)' || true; }
 
+# Both install pinned engines, SDKs and a small model under .tools: docs/testing-engines.md.
+ENGINES := simulations/internal/engines
+
+.PHONY: test-engines
+test-engines: build ## compare real SDKs on llama-server and Triton, direct and through Rhumb; ARGS="--client http"
+	$(ENGINES)/setup suite
+	.tools/engines/latest/bin/python $(ENGINES)/suite.py $(ARGS)
+
+.PHONY: demo-real
+demo-real: build ## chat with a real model in three regions while a pod and a region are killed
+	$(ENGINES)/setup demo
+	.tools/engines/latest/bin/python $(ENGINES)/demo.py $(ARGS)
+
 # The detector has nothing to see in these: a check that reads the sources, functions without state,
 # worlds in virtual time, each of which is one goroutine (that some run side by side the tests of the
 # commands cover), and tests of processes, which are built without it.
@@ -185,6 +199,7 @@ lint: $(LINT) ## check format, modules, vet and style
 	go mod tidy -diff
 	go vet ./...
 	$(LINT) run ./...
+	$(ENGINES)/lint cmd/internal/compat/regenerate
 
 APICHECK := .tools/bin/apicheck
 $(APICHECK): .tools/go.mod .tools/go.sum .tools/apicheck/main.go

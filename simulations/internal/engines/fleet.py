@@ -1,0 +1,242 @@
+"""Runs real engines, agents and directors as processes on a private loopback network."""
+
+import contextlib
+import ctypes
+import json
+import os
+import random
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parents[2]
+TOOLS = ROOT / ".tools/engines"
+TRITON = ROOT / ".tools/triton"
+
+ZONE = "inference.test"
+TTL = 5
+DNS_PORT = 5300
+CLAIM_PORT = 7945  # as in package simulations/layout
+GOSSIP_PORT = 7946
+POD_PORT = 8000
+GRPC_PORT = 8001
+HTTP_PORT = 8080
+ADMIN_PORT = 8088
+
+STARTUP_SECONDS = 120
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+PR_SET_PDEATHSIG = 1
+
+
+class Failure(Exception):
+    """A check failed or a process did not start."""
+
+
+def get_json(url: str) -> Any:
+    with urllib.request.urlopen(url, timeout=10) as response:
+        return json.loads(response.read() or "null")
+
+
+def http_url(host: str, port: int = HTTP_PORT) -> str:
+    return f"http://{host}:{port}"
+
+
+def die_with_parent() -> None:
+    """Asks Linux to kill the calling process when its parent exits, even by SIGKILL."""
+    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+
+
+class Fleet:
+    """A set of named processes with their keys, configuration and logs in one folder."""
+
+    def __init__(self, rhumb: Path, folder: Path, network: str) -> None:
+        self.rhumb = rhumb
+        self.folder = folder
+        self.network = network
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.directors: list[str] = []
+        for kind in ("fleet", "gossip", "pepper"):
+            self.keygen(kind)
+        self.key: str = self.keygen("key", "team", "--keys", "keys.yaml")["token"]
+
+    def host(self, subnet: int, number: int) -> str:
+        return f"{self.network}.{subnet}.{number}"
+
+    def keygen(self, *args: str) -> Any:
+        return json.loads(subprocess.check_output([self.rhumb, "keygen", *args, "-o", "json"], cwd=self.folder))
+
+    def start(self, name: str, *command: str | Path) -> None:
+        with (self.folder / f"{name}.log").open("ab") as log:
+            self.processes[name] = subprocess.Popen(
+                command,
+                cwd=self.folder,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                process_group=0,
+                preexec_fn=die_with_parent,
+            )
+
+    def kill(self, *names: str) -> None:
+        """Sends SIGKILL to the named processes and their children."""
+        for name in names:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(self.processes[name].pid, signal.SIGKILL)
+        for name in names:
+            self.processes.pop(name).wait()
+
+    def close(self) -> None:
+        self.kill(*self.processes)
+        for region in Path("/dev/shm").glob(f"{self.folder.name}-*"):  # left by Triton's Python backend
+            region.unlink()
+
+    def check_running(self) -> None:
+        for name, process in self.processes.items():
+            if process.poll() is not None:
+                tail = (self.folder / f"{name}.log").read_text(errors="replace")[-1000:]
+                raise Failure(f"{name} exited with status {process.returncode}:\n{tail}")
+
+    def wait_for(self, url: str, ready: Callable[[Any], bool] = lambda _: True) -> None:
+        """Polls url until it succeeds with a JSON body that satisfies ready."""
+        deadline = time.monotonic() + STARTUP_SECONDS
+        while time.monotonic() < deadline:
+            self.check_running()
+            try:
+                if ready(last := get_json(url)):
+                    return
+            except OSError as error:
+                last = error
+            time.sleep(0.2)
+        raise Failure(f"{url} was not ready after {STARTUP_SECONDS} s: {last}")
+
+    def start_llama(self, name: str, host: str, model: str, *flags: str) -> dict[str, Any]:
+        """Starts llama-server and returns its pod configuration.
+
+        Sampling is greedy and the prompt cache is off, so equal requests get equal responses.
+        """
+        self.start(
+            name,
+            TOOLS / "llama-server/bin/llama-server",
+            *("--model", TOOLS / "model/smol.gguf", "--alias", model, "--host", host, "--port", str(POD_PORT)),
+            *("--threads", "1", "--threads-http", "32", "--parallel", "2", "--ctx-size", "8192", "--temp", "0"),
+            *("--no-cache-prompt", "--cache-ram", "0", "--jinja", "--metrics", *flags),
+        )
+        self.wait_for(http_url(host, POD_PORT) + "/health")
+        return {"name": name, "openai": f"{host}:{POD_PORT}", "models": [model]}
+
+    def start_triton(self, name: str, host: str, models: Sequence[str]) -> dict[str, Any]:
+        """Starts Triton with models from the models folder and returns its pod configuration."""
+        repository = self.folder / name
+        for model in models:
+            (repository / model / "1").mkdir(parents=True)
+            shutil.copy(HERE / f"models/{model}.pbtxt", repository / model / "config.pbtxt")
+            shutil.copy(HERE / "models/model.py", repository / model / "1")
+        self.start(
+            name,
+            TRITON / "tritonserver",
+            f"--model-repository={repository}",
+            f"--backend-config=python,shm-region-prefix-name={self.folder.name}-{name}",
+            *(f"--http-address={host}", f"--http-port={POD_PORT}"),
+            *(f"--grpc-address={host}", f"--grpc-port={GRPC_PORT}", "--allow-metrics=false"),
+        )
+        self.wait_for(http_url(host, POD_PORT) + "/v2/health/ready")
+        return {"name": name, "http": f"{host}:{POD_PORT}", "grpc": f"{host}:{GRPC_PORT}", "models": models}
+
+    def start_member(self, role: str, name: str, host: str, identity: str, **sections: Any) -> None:
+        seeds = [f"{director}:{GOSSIP_PORT}" for director in self.directors if director != host]
+        config = {
+            "admin": {"listen": f"{host}:{ADMIN_PORT}"},
+            "gossip": {"bind": f"{host}:{GOSSIP_PORT}", "seeds": seeds, "key_file": "gossip.key"},
+            "fleet": {"ca_file": "fleet.pem", "cert_file": f"{identity}.pem", "key_file": f"{identity}.key"},
+        }
+        (self.folder / f"{name}.yaml").write_text(json.dumps(config | sections, indent=2))
+        self.start(name, self.rhumb, role, "--config", f"{name}.yaml")
+
+    def start_directors(self, count: int, **redirect: Any) -> None:
+        hosts = {f"ns{n}": self.host(0, n) for n in range(1, count + 1)}
+        self.directors = list(hosts.values())
+        zone = {"name": ZONE, "serial": 1, "ttl": f"{TTL}s"}
+        zone["ns"] = [{"name": name, "addresses": [host]} for name, host in hosts.items()]
+        for name, host in hosts.items():
+            self.keygen("director", name)
+            director = {
+                "dns": {"listen": [f"{host}:{DNS_PORT}"]},
+                "redirect": {"listen": [f"{host}:{HTTP_PORT}"], **redirect},
+                # Clients connect from 127.0.0.1.
+                "geo": {"overrides": [{"cidr": "127.0.0.0/24", "country": "IE"}]},
+                "state_file": f"{name}.state",
+            }
+            self.start_member("director", name, host, name, zone=zone, director=director)
+
+    def start_region(self, region: str, location: str, hosts: Sequence[str], pods: list[dict[str, Any]]) -> None:
+        """Starts an agent on each host and waits until all of their pods are ready."""
+        self.keygen("region", region, *(f"--endpoint={http_url(host)}={host}" for host in hosts))
+        models = sorted({model for pod in pods for model in pod["models"]})
+        for number, host in enumerate(hosts, 1):
+            name = f"{region}-agent-{number}"
+            agent = {
+                "name": name,
+                "region": region,
+                "location": location,
+                "endpoints": [{"url": http_url(host), "addresses": [host]}],
+                "listen": [f"{host}:{HTTP_PORT}"],
+                "auth": {"mode": "keys", "keys_file": "keys.yaml", "pepper_file": "pepper"},
+                "models": [{"name": model} for model in models],
+                "discovery": [{"type": "static", "pods": pods}],
+            }
+            self.start_member("agent", name, host, region, agent=agent)
+        want = ["ready"] * sum(len(pod["models"]) for pod in pods)
+        for host in hosts:
+            self.wait_for(http_url(host, ADMIN_PORT) + "/api/v1/pods", lambda page: [p["state"] for p in page] == want)
+
+    def wait_for_routes(self, model: str, regions: int) -> None:
+        """Waits until every director offers the model in the given number of regions."""
+        for host in self.directors:
+            self.wait_for(
+                f"{http_url(host)}/v1/route?model={model}",
+                lambda route: len({endpoint["region"] for endpoint in route["endpoints"]}) == regions,
+            )
+
+
+def claim_network(claim: socket.socket) -> str:
+    """Reserves a /16 of loopback for as long as claim is open, and returns its two octets."""
+    for octet in random.sample(range(1, 255), 254):
+        with contextlib.suppress(OSError):
+            claim.bind((f"127.{octet}.255.254", CLAIM_PORT))
+            return f"127.{octet}"
+    raise SystemExit("no free network in 127.0.0.0/8: this needs Linux, where all of it is local")
+
+
+@contextlib.contextmanager
+def open_fleet(rhumb: Path, name: str) -> Iterator[Fleet]:
+    """Yields an empty fleet. On exit it stops all processes and keeps only their logs, in TOOLS/logs/name."""
+    if not rhumb.is_file():
+        sys.exit(f"{rhumb} does not exist: run make build")
+    os.environ["no_proxy"] = os.environ["NO_PROXY"] = "*"
+    for stop in STOP_SIGNALS:
+        signal.signal(stop, lambda number, _: sys.exit(128 + number))
+    logs = TOOLS / "logs" / name
+    with socket.socket(type=socket.SOCK_DGRAM) as claim, tempfile.TemporaryDirectory(prefix="rhumb-") as folder:
+        fleet = Fleet(rhumb.resolve(), Path(folder), claim_network(claim))
+        try:
+            yield fleet
+            fleet.check_running()
+        except Failure as failure:
+            sys.exit(f"FAIL: {failure}\nLogs are in {logs}")
+        finally:
+            for stop in STOP_SIGNALS:
+                signal.signal(stop, signal.SIG_IGN)
+            fleet.close()
+            shutil.rmtree(logs, ignore_errors=True)
+            logs.mkdir(parents=True)
+            for log in fleet.folder.glob("*.log"):
+                shutil.copy(log, logs)

@@ -1,0 +1,67 @@
+# shellcheck shell=bash
+# Installation functions shared by setup and lint.
+
+here=$(cd "${BASH_SOURCE[0]%/*}" && pwd)
+root=$(cd "$here/../../.." && pwd)
+tools=$root/.tools/engines
+python=${PYTHON:-python3}
+
+fail() {
+  echo "$*" >&2
+  exit 1
+}
+
+# once NAME INPUTS COMMAND... runs COMMAND with the empty destination $tools/NAME as
+# its last argument, unless it has already succeeded there for the same INPUTS.
+once() {
+  local folder=$tools/$1 stamp
+  stamp=$(sha256sum <<<"$folder $2")
+  if [[ -e $folder/stamp && $(<"$folder/stamp") == "$stamp" ]]; then return; fi
+  echo "installing ${folder#"$root"/}" >&2
+  rm -rf "$folder"
+  mkdir -p "$tools"
+  "${@:3}" "$folder"
+  echo "$stamp" >"$folder/stamp"
+}
+
+create_venv() {
+  "$python" -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
+    fail "$python is not Python 3.11 or later with the venv module: install one, or name it in PYTHON"
+  "$python" -m venv "$2"
+  "$2/bin/pip" install --quiet --no-deps --no-compile --only-binary :all: -r "$1"
+}
+
+# install_python NAME installs requirements/NAME.txt in a virtual environment.
+install_python() {
+  once "$1" "$(<"$here/requirements/$1.txt")" create_venv "$here/requirements/$1.txt"
+}
+
+create_node_modules() {
+  type -P npm >/dev/null || fail "npm was not found: install Node.js 20.19 or later"
+  mkdir "$2"
+  cp "$1"/package{,-lock}.json "$2"
+  (cd "$2" && npm ci --loglevel=error --ignore-scripts --no-audit --no-fund >/dev/null)
+}
+
+# install_node NAME FOLDER installs the packages of FOLDER/package-lock.json.
+install_node() {
+  once "$1" "$(<"$here/$2/package-lock.json")" create_node_modules "$here/$2"
+}
+
+create_program() {
+  local found
+  if found=$(type -P micromamba || type -P mamba || type -P conda); then
+    "$found" create --yes --quiet --prefix "$3" --override-channels --channel conda-forge "$2" >&2
+  elif found=$(type -P "$1"); then
+    echo "using $found; the pinned version ($2) needs micromamba, mamba or conda" >&2
+    mkdir -p "$3/bin"
+    ln -s "$found" "$3/bin/$1"
+  else
+    fail "cannot install $1: put micromamba, mamba or conda on PATH to get $2 from conda-forge, or put $1 itself on PATH"
+  fi
+}
+
+# install_program PROGRAM PACKAGE provides $tools/PROGRAM/bin/PROGRAM.
+install_program() {
+  once "$1" "$2" create_program "$1" "$2"
+}

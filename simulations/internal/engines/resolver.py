@@ -1,0 +1,34 @@
+"""A caching DNS resolver for one process, in place of a delegation of the test zone."""
+
+import socket
+from typing import Any
+
+import dns.exception
+import dns.resolver
+
+from fleet import DNS_PORT, ZONE
+
+
+def install(directors: list[str]) -> dns.resolver.Resolver:
+    """Makes this process resolve the zone at the directors, and returns the resolver.
+
+    Answers are cached for their TTL, as a recursive resolver would cache them.
+    """
+    resolver = dns.resolver.Resolver(configure=False)
+    resolver.port = DNS_PORT
+    resolver.nameservers = directors
+    resolver.rotate = True
+    resolver.cache = dns.resolver.Cache()
+    system_lookup = socket.getaddrinfo
+
+    def lookup(host: Any, *args: Any, **options: Any) -> Any:
+        if not f".{host}".endswith(f".{ZONE}"):
+            return system_lookup(host, *args, **options)
+        try:
+            answer = resolver.resolve(f"{host}.", "A")
+        except dns.exception.DNSException as error:
+            raise socket.gaierror(socket.EAI_AGAIN, str(error)) from error
+        return [entry for record in answer for entry in system_lookup(record.address, *args, **options)]
+
+    socket.getaddrinfo = lookup
+    return resolver
