@@ -110,7 +110,7 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 const serverName = "rhumb"
 
 // extensions are those of Triton's that can be used through here.
-var extensions = []string{"classification", "model_configuration", "binary_tensor_data", "parameters", "statistics"}
+var extensions = []string{"classification", "sequence", "schedule_policy", "model_configuration", "binary_tensor_data", "parameters", "statistics"}
 
 // serverMetadata answers GET /v2.
 func (g *Gateway) serverMetadata(v *visit) {

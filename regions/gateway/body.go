@@ -3,7 +3,10 @@ package gateway
 import (
 	"cmp"
 	"errors"
+	"io"
+	"mime"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -81,13 +84,29 @@ func (v *visit) readBody(r *http.Request, limits client.Limits) error {
 		return nil
 	case v.route.name == routeAudio, v.route.name == routeExtra:
 		if boundary := peek.Boundary(r.Header.Get("Content-Type")); boundary != "" {
-			r.Header["Content-Type"] = r.Header["Content-Type"][:1] // the pod must use this boundary too
+			boundary = actualBoundary(boundary, body.Content())
+			// Rewriting the header ensures that the pod uses the same boundary.
+			r.Header.Set("Content-Type", mime.FormatMediaType("multipart/form-data", map[string]string{"boundary": boundary}))
 			form, err := peek.ReadForm(body.Content(), boundary)
 			v.route.model, v.streams = regions.ModelName(form.Model), form.Stream
 			return err
 		}
 	}
 	return v.scanJSON(body)
+}
+
+// actualBoundary corrects the boundary of a form that Node's fetch sent after a
+// redirect: it encodes the form again with a new boundary, but keeps the old header.
+func actualBoundary(declared string, body io.Reader) string {
+	const prefix = "----formdata-undici-"
+	if !strings.HasPrefix(declared, prefix) {
+		return declared
+	}
+	head, _ := io.ReadAll(io.LimitReader(body, 74)) // RFC 2046: "--", 70 bytes, CRLF
+	if line, _, ok := strings.Cut(string(head), "\r\n"); ok && strings.TrimRight(line, "0123456789") == "--"+prefix {
+		return line[2:]
+	}
+	return declared
 }
 
 func (v *visit) scanJSON(body *client.Body) error {

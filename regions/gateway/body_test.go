@@ -212,3 +212,16 @@ func TestStoredResponseIsFoundAmongAllowedModels(t *testing.T) {
 		t.Errorf("with a key for another model: %d %s", status, text)
 	}
 }
+
+func TestFormRedirectedByNode(t *testing.T) {
+	d := open(t, func(o *gateway.Options) {
+		o.Forward = forwardFunc(func(w http.ResponseWriter, r *http.Request, req regions.Request) {
+			fmt.Fprintf(w, "%s %s", req.Model, r.FormValue("model"))
+		})
+	})
+	body := "------formdata-undici-02\r\nContent-Disposition: form-data; name=model\r\n\r\nllama\r\n------formdata-undici-02--\r\n"
+	_, text := d.post("/v1/audio/transcriptions", strings.NewReader(body), "Content-Type", "multipart/form-data; boundary=----formdata-undici-01")
+	if text != "llama llama" {
+		t.Errorf("got %s", text)
+	}
+}

@@ -31,6 +31,9 @@ func (e Error) Write(w http.ResponseWriter, f regions.Frontend) {
 	}
 	var v any = map[string]string{"error": e.Text}
 	if f == regions.OpenAI {
+		if e.Code == "model_not_found" {
+			e.Param = "model"
+		}
 		v = map[string]object{"error": {e.Text, kind(e.Status), word(e.Param), word(e.Code)}}
 	}
 	e.writeJSON(w, v)
