@@ -165,7 +165,7 @@ func TestCalls(t *testing.T) {
 		}
 	}
 	meta, err := triton.ServerMetadata(ctx, &inferencepb.ServerMetadataRequest{})
-	if err != nil || meta.GetName() != "rhumb" || meta.GetVersion() != "1.2.3" || len(meta.GetExtensions()) != 5 {
+	if err != nil || meta.GetName() != "rhumb" || meta.GetVersion() != "1.2.3" || len(meta.GetExtensions()) != 7 {
 		t.Errorf("ServerMetadata: %v, %v", meta, err)
 	}
 }
