@@ -2,6 +2,9 @@ package main
 
 import (
 	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -37,5 +40,42 @@ func TestCheckConfigFiles(t *testing.T) {
 	}
 	if code, stdout, _ := rhumb(t, "check", "config", file, "--skip-files"); code != exitOK || stdout != file+": ok (agent)\n" {
 		t.Errorf("with --skip-files: exit %d, %q", code, stdout)
+	}
+}
+
+// TestCheckDelegation: what is asked for has to be clear, and a zone that nobody serves is an error
+// with what to do.
+func TestCheckDelegation(t *testing.T) {
+	const nobody = "127.0.0.1:1"
+	for _, test := range []struct {
+		args []string
+		code int
+		want string
+	}{
+		{nil, exitUsage, "name either the zone or a director's file"},
+		{[]string{"example.com", "--config", "x.yaml"}, exitUsage, "name either the zone or a director's file"},
+		{[]string{"example.com", "--parent", "ns1"}, exitUsage, "write ADDRESS:PORT"},
+		{[]string{"bad..name", "--parent", nobody, "--admin", nobody}, exitUsage, "is not a zone's name"},
+		{[]string{"example.com", "--parent", nobody, "--admin", nobody}, exitFailed, "no name server of example.com is known"},
+	} {
+		code, stdout, stderr := rhumb(t, append([]string{"check", "delegation"}, test.args...)...)
+		if code != test.code || !strings.Contains(stdout+stderr, test.want) {
+			t.Errorf("%q: exit %d, %q, %q; want %d and %q", test.args, code, stdout, stderr, test.code, test.want)
+		}
+	}
+}
+
+// TestCheckRegionsOfNobody: where there is nothing to ask, or no pod is left, that is no success.
+func TestCheckRegionsOfNobody(t *testing.T) {
+	for known, want := range map[string]string{
+		`[]`: "no region with a model",
+		`[{"id":"eu","state":"ready","models":[{"name":"llama","pods_taking":0}]}]`: "1 of 1 failed",
+	} {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, known) }))
+		code, stdout, stderr := rhumb(t, "check", "regions", "example.invalid", "--admin", strings.TrimPrefix(s.URL, "http://"))
+		s.Close()
+		if code != exitFailed || !strings.Contains(stderr, want) {
+			t.Errorf("%s: exit %d, %q, %q", known, code, stdout, stderr)
+		}
 	}
 }

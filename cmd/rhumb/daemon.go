@@ -6,15 +6,61 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
 	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
+	"github.com/rhumb-lb/rhumb/director/node"
+	"github.com/rhumb-lb/rhumb/regions/agent"
 )
+
+func newAgent() *cobra.Command {
+	return role[agent.Options]{
+		name: "agent", short: "Run the agent of a region",
+		long: `Run the agent of a region: it finds and probes the Triton pods, takes the
+clients' requests and tells the directors how the region does. SIGTERM drains it;
+a second one ends it at once. SIGHUP, or a changed file, reloads its configuration.`,
+		options: func(cfg *config.Config, k *kit) (agent.Options, error) {
+			o, err := cfg.AgentOptions(time.Now())
+			o.Logger, o.Registry, o.Version = k.log, k.registry, k.build.Version
+			return o, err
+		},
+		start: func(o agent.Options) (daemon[agent.Options], error) { return agent.New(o) },
+	}.command()
+}
+
+func newDirector() *cobra.Command {
+	return role[node.Options]{
+		name: "director", short: "Run a director: DNS, redirects and the mind behind them",
+		long: `Run a director: it hears the regions, plans, and answers clients by DNS and by
+redirect. SIGTERM ends it. SIGHUP, or a changed file, reloads its configuration.`,
+		options: func(cfg *config.Config, k *kit) (node.Options, error) {
+			o, err := cfg.DirectorOptions(time.Now())
+			o.Logger, o.Registry = k.log, k.registry
+			return o, err
+		},
+		start: func(o node.Options) (daemon[node.Options], error) { return node.New(o) },
+	}.command()
+}
+
+// settingsHelp ends the help of a daemon.
+const settingsHelp = `
+
+Its settings are in a YAML file; the commented deploy/agent.yaml and
+deploy/director.yaml show all of them, and rhumb check config FILE checks one. Any
+single value can also be set without the file, in rising order, by
+  the environment: RHUMB_SECTION_KEY=VALUE, as RHUMB_ZONE_TTL=30s for zone.ttl
+  a flag:          --set section.key=VALUE, as --set zone.ttl=30s
+A list is its items with commas between them. A misspelt RHUMB_ variable is an
+error that names the one that was probably meant. Values that are set like this
+stay over reloads.`
 
 // daemon is an agent or a director with options O.
 type daemon[O any] interface {
@@ -77,4 +123,65 @@ func (r role[O]) run(cmd *cobra.Command, file string, src config.Source) error {
 	})
 	g.Go(func() error { return r.watch(ctx, w, d, k) })
 	return g.Wait()
+}
+
+// load reads the configuration of a daemon of this role, and makes its kit.
+func (r role[O]) load(cmd *cobra.Command, file string, src config.Source) (*config.Config, *kit, error) {
+	var warnings config.Problems
+	src.Serving, src.Warn = true, func(p config.Problem) { warnings = append(warnings, p) }
+	cfg, err := config.Load(file, src)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !slices.Contains(cfg.Roles(), r.name) {
+		return nil, nil, fmt.Errorf("%s has no section %q; it is for: rhumb %s", file, r.name, cfg.Roles()[0])
+	}
+	k := &kit{level: new(slog.LevelVar), build: telemetry.ReadBuild()}
+	k.registry = telemetry.NewRegistry(k.build)
+	level, err := telemetry.ParseLevel(cfg.Log.Level)
+	if err != nil {
+		return nil, nil, err
+	}
+	k.level.Set(level)
+	k.log, err = telemetry.NewLogger(cmd.ErrOrStderr(), k.level, cfg.Log.Format)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, p := range warnings {
+		k.warn(p)
+	}
+	return cfg, k, nil
+}
+
+func (k *kit) warn(p config.Problem) { k.log.Warn("configuration", "warning", p.String()) }
+
+// watcher begins to watch the configuration that was just loaded.
+func (r role[O]) watcher(cfg *config.Config, k *kit, file string, src config.Source) *reload.Watcher {
+	src.Serving, src.Warn = true, k.warn
+	w := reload.New(file, src, cfg)
+	w.Log, w.Registry = k.log, k.registry
+	return w
+}
+
+// watch takes changes of the configuration over until ctx is done.
+func (r role[O]) watch(ctx context.Context, w *reload.Watcher, d daemon[O], k *kit) error {
+	w.Apply = func(renewed *config.Config) error {
+		level, err := telemetry.ParseLevel(renewed.Log.Level)
+		if err != nil {
+			return err
+		}
+		o, err := r.options(renewed, k)
+		if err != nil {
+			return err
+		}
+		if err := d.Reload(o); err != nil {
+			return err
+		}
+		k.level.Set(level)
+		return nil
+	}
+	if d, ok := d.(interface{ Review() error }); ok {
+		w.Review = d.Review
+	}
+	return w.Run(ctx)
 }

@@ -1,9 +1,25 @@
 package main
 
 import (
-	"github.com/spf13/cobra"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/baseline"
 	"github.com/rhumb-lb/rhumb/simulations/campaign"
+	"github.com/rhumb-lb/rhumb/simulations/drills"
+	"github.com/rhumb-lb/rhumb/simulations/engine"
+	"github.com/rhumb-lb/rhumb/simulations/report"
+	"github.com/rhumb-lb/rhumb/simulations/rival"
+	"github.com/rhumb-lb/rhumb/simulations/size"
 	"github.com/rhumb-lb/rhumb/simulations/stage"
 )
 
@@ -73,4 +89,272 @@ func (d *drillRun) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	return failures(runs)
+}
+
+// flags are the command's.
+func (d *drillRun) flags(f *pflag.FlagSet) {
+	f.BoolVar(&d.all, "all", false, "run all drills that the binary carries")
+	f.StringSliceVar(&d.compare, "compare", nil, "run them by these `policies`, too (rhumb drill policies; \"all\" for all)")
+	f.Uint64Var(&d.seed, "seed", 0, "use this `seed` instead of the drills' own")
+	f.IntVar(&d.Seeds, "seeds", 1, "run each with as many seeds, from its own on")
+	f.IntVar(&d.Workers, "workers", 0, "how many runs side by side; 0 for one to a processor")
+	f.StringVar(&d.html, "html", "", "write a page for the browser to this `file`")
+	f.StringVar(&d.json, "record", "", "write the results as JSON to this `file`")
+	f.StringVar(&d.xml, "junit", "", "write the checks as JUnit XML to this `file`")
+	f.BoolVar(&d.isLive, "live", false, "run them on live processes, one after another")
+	f.StringVar(&d.stage.Net, "net", d.stage.Net, "what live processes stand on: `loopback`, wan (Linux, root) or auto")
+	f.StringVar(&d.stage.Resolvers, "resolvers", d.stage.Resolvers, "whom live clients ask: resolvers that are `played` as in virtual time, or unbound")
+	f.StringVar(&d.stage.Triton, "triton", "", "have live pods be real Triton servers from this `folder`, which make test-triton makes")
+	f.Float64Var(&d.stage.Scale, "scale", 0, "play only this `part` of the drills' slots, clients and load; without it all in virtual time, and live what two cores afford")
+	f.StringVar(&d.table, "table", "", "write a table in Markdown to this `file`: of policies, or of model and reality")
+	f.StringVar(&d.trace, "trace", "", "replay this `file` of requests instead of loads that are constant")
+	f.StringVar(&d.matrix, "matrix", "", "take round trips between cloud regions from this `file`")
+}
+
+// complete makes options of flags and arguments.
+func (d *drillRun) complete(cmd *cobra.Command, args []string) (err error) {
+	switch {
+	case d.all == (len(args) > 0):
+		return badInput{errors.New("give the drills to run, or --all; rhumb drill list shows them")}
+	case d.Seeds < 1 || d.Workers < 0:
+		return badInput{fmt.Errorf("--seeds %d, --workers %d: want at least 1 seed, and no negative number", d.Seeds, d.Workers)}
+	case d.all:
+		args = drills.Names()
+	}
+	if d.Drills, err = loadDrills(args); err != nil {
+		return err
+	}
+	for _, x := range d.Drills {
+		if cmd.Flags().Changed("seed") {
+			x.Seed = d.seed
+		}
+		d.real(x)
+	}
+	if err := d.scale(); err != nil {
+		return badInput{err}
+	}
+	return d.choose(cmd)
+}
+
+// scale makes the drills of virtual time smaller, as live ones are made when they are run.
+func (d *drillRun) scale() (err error) {
+	if d.isLive || d.stage.Scale == 0 {
+		return nil
+	}
+	for i, x := range d.Drills {
+		if d.Drills[i], err = size.Scaled(x, d.stage.Scale); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// real gives a drill the loads and distances that the flags name.
+func (d *drillRun) real(x *simulations.Drill) {
+	if d.matrix != "" {
+		x.World.Network.Matrix = d.matrix
+	}
+	for i := range x.Load {
+		if l := &x.Load[i]; d.trace != "" && l.Shape == "constant" {
+			l.Shape, l.Trace = "trace", d.trace
+		}
+	}
+}
+
+// brief is Rhumb with answers that live as short as its rivals', so that a table tells what
+// comes of that.
+const (
+	brief    = "rhumb-ttl5"
+	briefTTL = 5 * time.Second
+)
+
+// installed are the rivals whose programs are there, after Rhumb's own with short answers;
+// it says which are left out.
+func installed(cmd *cobra.Command) []string {
+	out := []string{brief}
+	for _, r := range rival.All() {
+		if missing := r.Missing(); len(missing) > 0 {
+			cmd.PrintErrf("left out: %s, since %s is not installed\n", r, strings.Join(missing, " and "))
+			continue
+		}
+		out = append(out, r.String())
+	}
+	return out
+}
+
+// choose finds who directs: Rhumb, and those that it is compared with.
+func (d *drillRun) choose(cmd *cobra.Command) error {
+	d.Policies = append(d.Policies, report.Rhumb)
+	isKnown := func(name string) error { _, err := baseline.ByName(name); return err }
+	if d.isLive {
+		isKnown = func(name string) error { _, err := rival.ByName(name); return err }
+	}
+	if slices.Equal(d.compare, []string{"all"}) {
+		if d.compare = baseline.Names(); d.isLive {
+			d.compare = installed(cmd)
+		}
+	}
+	for _, name := range d.compare {
+		if slices.Contains(d.Policies, name) {
+			continue
+		}
+		if err := isKnown(name); err != nil && (!d.isLive || name != brief) {
+			return badInput{err}
+		}
+		d.Policies = append(d.Policies, name)
+	}
+	return nil
+}
+
+// live runs drills on processes, one after another, and each in virtual time as it was
+// played.
+func (d *drillRun) live(cmd *cobra.Command) error {
+	if len(d.Policies) > 1 {
+		return d.beside(cmd)
+	}
+	if d.Seeds > 1 {
+		return badInput{errors.New("--live goes with --seeds only where there is something to --compare")}
+	}
+	for _, x := range d.Drills { // before anything starts
+		if err := stage.Check(d.stage, x); err != nil {
+			return badInput{fmt.Errorf("drill %s: %w", x.Name, err)}
+		}
+	}
+	var runs []report.Run
+	var pairs []report.Pair
+	for _, x := range d.Drills {
+		p, err := d.pair(cmd, x)
+		if err != nil {
+			return err
+		}
+		r := report.Run{Drill: p.Drill, Result: p.Live}
+		runs, pairs = append(runs, r), append(pairs, p)
+		if cmd.Flag("output").Value.String() == "text" {
+			if err := errors.Join(report.Text(cmd.OutOrStdout(), []report.Run{r}), report.Pairs(cmd.OutOrStdout(), []report.Pair{p})); err != nil {
+				return err
+			}
+		}
+	}
+	table := func(w io.Writer, _ []report.Run) error { return report.PairsTable(w, pairs) }
+	if err := d.writeLive(cmd, runs, table); err != nil {
+		return err
+	}
+	return failures(runs)
+}
+
+// pair runs a drill both ways.
+func (d *drillRun) pair(cmd *cobra.Command, x *simulations.Drill) (report.Pair, error) {
+	r, err := onStage(cmd, d.stage, x)
+	if err != nil {
+		return report.Pair{}, err
+	}
+	virtual, err := engine.Run(cmd.Context(), r.Drill, &engine.Rhumb{}, nil)
+	return report.Pair{Drill: r.Drill, Virtual: virtual, Live: r.Result}, err
+}
+
+// onStage runs a drill on live processes, and tells how far it is.
+func onStage(cmd *cobra.Command, o stage.Options, x *simulations.Drill) (report.Run, error) {
+	bar := newBar(cmd.ErrOrStderr())
+	defer bar.clear()
+	o.Progress = func(at time.Duration) {
+		bar.show(campaign.Progress{Runs: 1, Now: x.Name, Virtual: at, Done: float64(at) / float64(x.For)})
+	}
+	played, live, err := stage.Run(cmd.Context(), o, x)
+	return report.Run{Drill: played, Result: live}, err
+}
+
+// beside runs each drill live by Rhumb and by its rivals, in turn: what else the machine
+// does at some time strikes all of them.
+func (d *drillRun) beside(cmd *cobra.Command) error {
+	type job struct {
+		drill  simulations.Drill
+		policy string
+		stage  stage.Options
+	}
+	var jobs []job
+	for i := range d.Seeds {
+		for _, x := range d.Drills {
+			for _, name := range d.Policies {
+				j := job{drill: *x, policy: name, stage: d.stage}
+				j.drill.Seed += uint64(i)
+				if name == brief {
+					j.drill.World.TTL = briefTTL
+				} else if name != report.Rhumb {
+					j.stage.Rival, _ = rival.ByName(name) // it was checked
+				}
+				if err := stage.Check(j.stage, x); err != nil { // before anything starts
+					return badInput{fmt.Errorf("drill %s: %w", x.Name, err)}
+				}
+				jobs = append(jobs, j)
+			}
+		}
+	}
+	var runs []report.Run
+	for _, j := range jobs {
+		r, err := onStage(cmd, j.stage, &j.drill)
+		if err != nil {
+			return errors.Join(err, d.files(runs, report.Compare))
+		}
+		r.Result.Policy = j.policy
+		runs = append(runs, r)
+		if cmd.Flag("output").Value.String() == "text" {
+			if err := report.Text(cmd.OutOrStdout(), []report.Run{r}); err != nil {
+				return err
+			}
+		}
+	}
+	return errors.Join(d.writeLive(cmd, runs, report.Compare), failures(runs))
+}
+
+// write writes all that is asked for.
+func (d *drillRun) write(cmd *cobra.Command, runs []report.Run) error {
+	as := report.Text
+	if cmd.Flag("output").Value.String() == "json" {
+		as = report.JSON
+	}
+	return errors.Join(as(cmd.OutOrStdout(), runs), d.files(runs, report.Compare))
+}
+
+// files writes the files that are asked for, the table as it is in this case.
+func (d *drillRun) files(runs []report.Run, table func(io.Writer, []report.Run) error) (err error) {
+	for _, f := range []struct {
+		path string
+		as   func(io.Writer, []report.Run) error
+	}{{d.html, report.HTML}, {d.json, report.JSON}, {d.xml, report.JUnit}, {d.table, table}} {
+		if f.path != "" && err == nil {
+			err = writeTo(f.path, func(w io.Writer) error { return f.as(w, runs) })
+		}
+	}
+	return err
+}
+
+func writeTo(path string, write func(io.Writer) error) error {
+	f, err := os.Create(path)
+	if err != nil {
+		return fmt.Errorf("report: %w", err)
+	}
+	return errors.Join(write(f), f.Close())
+}
+
+// writeLive writes what is to be written when all drills are over.
+func (d *drillRun) writeLive(cmd *cobra.Command, runs []report.Run, table func(io.Writer, []report.Run) error) error {
+	var err error
+	if cmd.Flag("output").Value.String() == "json" {
+		err = report.JSON(cmd.OutOrStdout(), runs)
+	}
+	return errors.Join(err, d.files(runs, table))
+}
+
+// failures names the runs that did not pass.
+func failures(runs []report.Run) error {
+	var failed []string
+	for _, r := range runs {
+		if !r.OK() {
+			failed = append(failed, fmt.Sprintf("%s (seed %d)", r.Drill.Name, r.Drill.Seed))
+		}
+	}
+	if len(failed) > 0 {
+		return fmt.Errorf("%d of %d runs failed: %s", len(failed), len(runs), strings.Join(failed, ", "))
+	}
+	return nil
 }

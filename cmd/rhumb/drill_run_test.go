@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 )
 
@@ -17,5 +18,24 @@ func TestDrillRunAsJSON(t *testing.T) {
 	}
 	if code != exitOK || stderr != "" {
 		t.Errorf("exit %d with %q", code, stderr)
+	}
+}
+
+// TestDrillBeside: who can be compared with live is listed, and others are refused before
+// anything starts.
+func TestDrillBeside(t *testing.T) {
+	if code, stdout, _ := rhumb(t, "drill", "policies"); code != exitOK || !strings.Contains(stdout, "\ngdnsd+haproxy ") {
+		t.Errorf("exit %d with %q", code, stdout)
+	}
+	for args, say := range map[string]string{
+		"--compare route53 region-loss":    "gdnsd, pdns, knot, alone or with one of haproxy, nginx",
+		"--compare gdnsd+knot region-loss": "no rival is called",
+		"--compare gdnsd rollout":          "Rhumb's own daemons",
+		"--seeds 2 region-loss":            "--compare",
+	} {
+		code, _, stderr := rhumb(t, strings.Fields("drill run --live --net loopback "+args)...)
+		if code != exitUsage || !strings.Contains(stderr, say) {
+			t.Errorf("%s: exit %d with %q, want %q", args, code, stderr, say)
+		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/client"
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
@@ -30,7 +30,7 @@ func TestOthersOrders(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	c, err := client.New(client.Options{Address: s.URL})
+	c, err := adminclient.New(adminclient.Options{Address: s.URL})
 	if err != nil {
 		t.Fatal(err)
 	}

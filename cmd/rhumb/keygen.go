@@ -1,13 +1,28 @@
 package main
 
 import (
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
+	"net/netip"
+	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // lifetime is a certificate's, of some days.
@@ -67,4 +82,365 @@ type revokedList struct {
 // String is what a person needs to know of it.
 func (l revokedList) String() string {
 	return fmt.Sprintf("list          %s\nnumber        %d\ncertificates  %d\nGive it to a director: rhumb gossip revoke %s", l.File, l.Number, l.Certificates, l.File)
+}
+
+func keygenFleet() *cobra.Command {
+	var name, dir string
+	var days int
+	cmd := &cobra.Command{
+		Use:   "fleet",
+		Short: "Make a fleet: its certificate, which every member trusts, and its key",
+		Long: `Make a fleet: fleet.pem, the certificate that every member trusts (fleet.ca_file),
+and fleet.key, which signs the certificates of regions and directors. Keep the
+key offline: who has it can be any region.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			life, err := lifetime(days)
+			if err != nil {
+				return badInput{err}
+			}
+			authority, err := fleet.NewAuthority(name, time.Now(), life)
+			if err != nil {
+				return badInput{err}
+			}
+			k := keyFiles{Expires: authority.NotAfter(), Note: "Give the certificate to all members; keep the key offline."}
+			if err := k.save(authority, dir, "fleet"); err != nil {
+				return err
+			}
+			return show(cmd, k)
+		},
+	}
+	cmd.Flags().StringVar(&name, "name", "rhumb", "the fleet's `name`, for people")
+	cmd.Flags().StringVar(&dir, "out", ".", "`folder` for the two files")
+	cmd.Flags().IntVar(&days, "days", 3650, "`days` until it expires, and all certificates with it")
+	return cmd
+}
+
+// useOf says what to do with the files of a new certificate.
+func useOf(role fleet.Role) string {
+	if role == fleet.RoleOperator {
+		return "Keep both with the person or the program that gives orders: they sign them. No daemon needs them."
+	}
+	return fmt.Sprintf("Name them in the %s's configuration as fleet.cert_file and fleet.key_file.", role)
+}
+
+// keygenMember makes the command that certifies a region, a director or an operator.
+func keygenMember(role fleet.Role) *cobra.Command {
+	var (
+		caFile, keyFile, dir string
+		endpoints            []string
+		slots, days          int
+	)
+	cmd := &cobra.Command{
+		Use:   string(role) + " NAME",
+		Short: fmt.Sprintf("Make the key and certificate of one %s, signed by the fleet's key", role),
+		Args:  cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			request, err := memberRequest(role, args[0], endpoints, slots, days)
+			if err != nil {
+				return badInput{err}
+			}
+			authority, err := fleet.LoadAuthority(caFile, keyFile)
+			if err != nil {
+				return badInput{fmt.Errorf("%w (make a fleet with rhumb keygen fleet)", err)}
+			}
+			id, err := authority.Issue(request, time.Now())
+			if err != nil {
+				return badInput{err}
+			}
+			k := keyFiles{Expires: id.Cert.NotAfter, Note: useOf(role)}
+			if err := k.save(id, dir, args[0]); err != nil {
+				return err
+			}
+			return show(cmd, k)
+		},
+	}
+	cmd.Flags().StringVar(&caFile, "fleet", "fleet.pem", "the fleet's certificate `file`")
+	cmd.Flags().StringVar(&keyFile, "fleet-key", "fleet.key", "the fleet's key `file`")
+	cmd.Flags().StringVar(&dir, "out", ".", "`folder` for the two files")
+	cmd.Flags().IntVar(&days, "days", 365, "`days` until it expires")
+	if role == fleet.RoleRegion {
+		cmd.Flags().StringArrayVar(&endpoints, "endpoint", nil, "an endpoint that the region may publish, `URL[=ADDRESS,...]`; can be repeated")
+		cmd.Flags().IntVar(&slots, "max-slots", 0, "the most `slots` that it may claim for a model; 0 is no limit")
+	}
+	return cmd
+}
+
+// parseGrant reads what a region may claim.
+func parseGrant(endpoints []string, slots int) (fleet.Grant, error) {
+	g := fleet.Grant{MaxSlots: slots}
+	for _, s := range endpoints {
+		url, list, _ := strings.Cut(s, "=")
+		var addrs []netip.Addr
+		for text := range strings.SplitSeq(list, ",") {
+			if text == "" {
+				continue
+			}
+			a, err := netip.ParseAddr(text)
+			if err != nil {
+				return g, fmt.Errorf("--endpoint %s: address %q: want https://host=192.0.2.1,2001:db8::1", s, text)
+			}
+			addrs = append(addrs, a)
+		}
+		e, err := regions.ParseEndpoint(url, addrs...)
+		if err != nil {
+			return g, fmt.Errorf("--endpoint %s: %w", s, err)
+		}
+		g.Endpoints = append(g.Endpoints, e)
+	}
+	return g, nil
+}
+
+func keygenRevoke() *cobra.Command {
+	var caFile, keyFile, file string
+	cmd := &cobra.Command{
+		Use:   "revoke CERTIFICATE...",
+		Short: "Revoke certificates, by a list that the fleet's key signs",
+		Long: `Revoke certificates (their .pem files): add them to the fleet's list of revoked ones,
+which is made if it is not there. Members learn of it by rhumb gossip revoke, or by
+fleet.revoked_file in the configuration of any of them.`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			authority, err := fleet.LoadAuthority(caFile, keyFile)
+			if err != nil {
+				return badInput{err}
+			}
+			list, err := revoke(authority, file, args)
+			if err != nil {
+				return badInput{err}
+			}
+			return show(cmd, revokedList{file, list.Number, list.Count()})
+		},
+	}
+	cmd.Flags().StringVar(&caFile, "fleet", "fleet.pem", "the fleet's certificate `file`")
+	cmd.Flags().StringVar(&keyFile, "fleet-key", "fleet.key", "the fleet's key `file`")
+	cmd.Flags().StringVar(&file, "list", "revoked.pem", "`file` of the list")
+	return cmd
+}
+
+// revoke adds the certificates of files to a list, which is in order at any time.
+func revoke(authority *fleet.Authority, file string, names []string) (list *fleet.Revoked, err error) {
+	old, err := os.ReadFile(file)
+	made := errors.Is(err, fs.ErrNotExist)
+	if err == nil {
+		list, err = fleet.NewRoots(authority).ParseRevoked(old)
+	}
+	if err != nil && !made {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	var certs [][]byte
+	for _, name := range names {
+		b, err := os.ReadFile(name)
+		if err != nil {
+			return nil, err
+		}
+		certs = append(certs, b)
+	}
+	if list, err = authority.Revoke(list, certs, time.Now()); err != nil {
+		return nil, err
+	}
+	if made {
+		return list, fleet.WriteNew(file, list.MarshalPEM())
+	}
+	return list, keysfile.Replace(file, list.MarshalPEM())
+}
+
+func keygenGossip() *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:   "gossip",
+		Short: "Make the key that all members of a fleet share for their gossip",
+		Long: `Make the key that all members of a fleet share for their gossip
+(gossip.key_file): 32 random bytes as one line of base64.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := saveSecret(file, gossip.KeySize); err != nil {
+				return err
+			}
+			return show(cmd, gossipKey{file})
+		},
+	}
+	cmd.Flags().StringVar(&file, "out", "gossip.key", "`file` to write")
+	return cmd
+}
+
+// gossipKey is what was made.
+type gossipKey struct {
+	File string `json:"key_file"`
+}
+
+// String is what a person needs to know of it.
+func (k gossipKey) String() string {
+	return fmt.Sprintf("key  %s\nGive the same file to all members.", k.File)
+}
+
+// saveSecret writes random bytes to a new file, as one line of base64.
+func saveSecret(file string, size int) error {
+	secret := make([]byte, size)
+	_, _ = rand.Read(secret) // never fails
+	if err := fleet.WriteNew(file, []byte(base64.StdEncoding.EncodeToString(secret)+"\n")); err != nil {
+		return badInput{err}
+	}
+	return nil
+}
+
+func keygenPepper() *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:   "pepper",
+		Short: "Make the secret under which a gateway's API keys are hashed",
+		Long: `Make the secret under which a gateway's API keys are hashed
+(agent.auth.pepper_file): 32 random bytes as one line of base64. With another
+pepper all keys are worthless, so keep it as long as the keys.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := saveSecret(file, keyring.HashSize); err != nil {
+				return err
+			}
+			return show(cmd, pepper{file})
+		},
+	}
+	cmd.Flags().StringVar(&file, "out", "pepper", "`file` to write")
+	return cmd
+}
+
+// pepper is what was made.
+type pepper struct {
+	File string `json:"pepper_file"`
+}
+
+// String is what a person needs to know of it.
+func (p pepper) String() string {
+	return "pepper  " + p.File + "\nGive it to the gateways that know the keys, and to nobody else. Make keys with rhumb keygen key."
+}
+
+func keygenKey() *cobra.Command {
+	var k keyring.Key
+	var pepperFile, keysFile, priority string
+	var models, within []string
+	cmd := &cobra.Command{
+		Use:   "key ID",
+		Short: "Make an API key of a gateway: a token for who holds it, an entry for the keys file",
+		Long: `Make an API key of a gateway: the token, which is printed once and kept nowhere,
+and the entry for the keys file (agent.auth.keys_file), which holds its hash. With
+--keys the entry is added to the file, which is made if it is not there; a gateway
+that runs takes it over by itself. ID names the key in logs and metrics.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			k.ID = args[0]
+			var ok bool
+			if k.Class, ok = regions.ParseClass(priority); !ok {
+				return badInput{fmt.Errorf("--priority %s: want high, normal or low", priority)}
+			}
+			k.Models, k.Regions = namesOf[regions.ModelName](models), namesOf[regions.ID](within)
+			key, err := makeKey(k, pepperFile, keysFile)
+			if err != nil {
+				return badInput{err}
+			}
+			return show(cmd, key)
+		},
+	}
+	cmd.Flags().StringVar(&pepperFile, "pepper", "pepper", "`file` that rhumb keygen pepper made")
+	cmd.Flags().StringVar(&keysFile, "keys", "", "keys `file` to add the entry to")
+	cmd.Flags().StringArrayVar(&models, "model", nil, "a `model` that the key is for; can be repeated; all without it")
+	cmd.Flags().StringArrayVar(&within, "region", nil, "a `region` that may serve its requests; can be repeated; all without it")
+	cmd.Flags().Float64Var(&k.Rate, "rate", 0, "how many `requests` a second it may send in the long run; 0 is no limit")
+	cmd.Flags().IntVar(&k.Burst, "burst", 0, "how many `requests` it may send at once; 0 is a second's worth")
+	cmd.Flags().StringVar(&priority, "priority", regions.ClassNormal.String(), "the highest `class` that its requests may have, and have by themselves: high, normal or low")
+	return cmd
+}
+
+// apiKey is what was made.
+type apiKey struct {
+	ID    string `json:"id"`
+	Token string `json:"token"`
+	Entry string `json:"entry"`               // for the keys file
+	File  string `json:"keys_file,omitempty"` // it was added to
+}
+
+// makeKey makes a key and adds it to the keys file, if one is named.
+func makeKey(k keyring.Key, pepperFile, keysFile string) (apiKey, error) {
+	pepper, err := config.ReadPepper(pepperFile)
+	if err != nil {
+		return apiKey{}, fmt.Errorf("--pepper: %w; make one with rhumb keygen pepper", err)
+	}
+	token, k, err := keyring.Make(pepper, k)
+	if err == nil && keysFile != "" {
+		err = keysfile.Append(keysFile, k)
+	}
+	return apiKey{ID: k.ID, Token: token, Entry: keysfile.Entry(k), File: keysFile}, err
+}
+
+// String is what a person needs to know of it.
+func (k apiKey) String() string {
+	text := fmt.Sprintf("token  %s\nGive it to who holds the key. It is kept nowhere and can't be printed again.\n", k.Token)
+	if k.File != "" {
+		return text + "added to " + k.File
+	}
+	return text + "Add to the list \"keys\" of the keys file:\n\n" + k.Entry
+}
+
+func keygenDNSSEC() *cobra.Command {
+	var dir, algorithm string
+	var zoneOnly bool
+	names := strings.Join(slices.Sorted(maps.Keys(dnssec.Algorithms)), " or ")
+	cmd := &cobra.Command{
+		Use:   "dnssec ZONE",
+		Short: "Make a key that signs the zone",
+		Long: `Make a key that signs the zone, in the two files that BIND's dnssec-keygen makes, for
+the folder zone.dnssec.key_dir of every director, and print the DS record that the parent zone
+needs. To replace a key, make the next: it signs the data two hours later, when every
+resolver knows it (docs/dnssec.md).`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			number, ok := dnssec.Algorithms[strings.ToLower(algorithm)]
+			if !ok {
+				return badInput{fmt.Errorf("--algorithm %s: want %s", algorithm, names)}
+			}
+			now := time.Now().UTC().Truncate(time.Second)
+			k, err := dnssec.Generate(args[0], number, !zoneOnly, dnssec.Times{Created: now, Publish: now, Activate: now})
+			if err != nil {
+				return badInput{err}
+			}
+			made := zoneKey{File: filepath.Join(dir, k.Name())}
+			if !zoneOnly {
+				made.DS = k.DS().String()
+			}
+			public, private := k.Texts()
+			if err := fleet.WriteNew(made.File+".private", private); err != nil {
+				return badInput{err}
+			}
+			if err := fleet.WriteNew(made.File+".key", public); err != nil {
+				return badInput{errors.Join(err, os.Remove(made.File+".private"))}
+			}
+			return show(cmd, made)
+		},
+	}
+	cmd.Flags().StringVar(&dir, "out", ".", "`folder` for the two files")
+	cmd.Flags().StringVar(&algorithm, "algorithm", "ecdsap256sha256", "`name` of the algorithm: "+names)
+	cmd.Flags().BoolVar(&zoneOnly, "zsk", false, "a key for the zone's data alone, beside one that signs the keys")
+	return cmd
+}
+
+// zoneKey is a key that was made.
+type zoneKey struct {
+	File string `json:"file"`
+	DS   string `json:"ds,omitempty"`
+}
+
+// String is what a person needs to know of it.
+func (k zoneKey) String() string {
+	text := fmt.Sprintf("key  %s.key and .private\nCopy both files to zone.dnssec.key_dir of every director within an hour.", k.File)
+	if k.DS != "" {
+		text += "\nWhen all of them sign (rhumb check delegation), enter at the parent zone:\n" + strings.ReplaceAll(k.DS, "\t", " ")
+	}
+	return text
+}
+
+// namesOf are names as they were typed.
+func namesOf[T ~string](typed []string) (out []T) {
+	for _, n := range typed {
+		out = append(out, T(n))
+	}
+	return out
 }

@@ -1,12 +1,23 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"net/netip"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/client"
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/trust"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
@@ -14,7 +25,7 @@ const overridesPath = "/api/v1/overrides"
 
 // issuer is who gives the fleet an order, and how.
 type issuer struct {
-	daemon    *client.Options
+	daemon    *adminclient.Options
 	as, fleet string
 	reason    string
 	hold      time.Duration
@@ -28,7 +39,7 @@ func newOrder(use, short, long string, args cobra.PositionalArgs, read func([]st
 		Use: use, Short: short, Long: long, Args: args,
 	}
 	op.daemon = askFlags(cmd)
-	cmd.RunE = asking(op.daemon, func(cmd *cobra.Command, c *client.Client, args []string) error {
+	cmd.RunE = asking(op.daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 		o, err := read(args)
 		if err != nil {
 			return badInput{fmt.Errorf("rhumb %s: %w", cmd.Name(), err)}
@@ -54,4 +65,295 @@ func (op *issuer) signs(cmd *cobra.Command) {
 func (op *issuer) holds(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&op.hold, "for", 24*time.Hour, "`time` after which it ends by itself, at most 744h")
 	cmd.Flags().BoolVar(&op.force, "force", false, "although regions would have more than they can do")
+}
+
+// say signs the word as an answer to all that the director knows, and hands it in.
+func (op *issuer) say(cmd *cobra.Command, c *adminclient.Client, o override.Override) (*said, error) {
+	if op.as == "" {
+		return nil, badInput{fmt.Errorf("rhumb %s: say by --as NAME who orders it, of NAME.pem and NAME.key; rhumb keygen operator NAME makes them", cmd.Name())}
+	}
+	id, err := op.identity()
+	if err != nil {
+		return nil, badInput{fmt.Errorf("--as %s: %w", op.as, err)}
+	}
+	var standing override.Standing
+	if err := c.Get(cmd.Context(), overridesPath, &standing); err != nil {
+		return nil, err
+	}
+	o.Owner, o.Reason = id.Cert.Name, op.reason
+	out := &said{Ends: []override.Override{}}
+	o, ends := standing.Answer(o, time.Now())
+	out.Ends = append(out.Ends, ends...)
+	if o.Lifts && o.Seen == 0 {
+		return nil, badInput{fmt.Errorf("rhumb %s: there is nothing to end; rhumb overrides lists what holds", cmd.Name())}
+	}
+	if !o.Lifts {
+		o.Expires = o.At.Time().Add(op.hold)
+	}
+	if err := o.Validate(); err != nil {
+		return nil, badInput{fmt.Errorf("rhumb %s: %w", cmd.Name(), err)}
+	}
+	record, err := trust.SignOverride(id, o)
+	if err != nil {
+		return nil, badInput{fmt.Errorf("--as %s: %w", op.as, err)}
+	}
+	in := map[string]any{"cert": id.Cert.DER, "record": record, "force": op.force}
+	if err := c.Post(cmd.Context(), overridesPath, in, &out.Override); err != nil {
+		return nil, err
+	}
+	err = c.Get(cmd.Context(), overridesPath, &standing)
+	for i, l := range standing.Lost {
+		if l.Owner == o.Owner && l.At == o.At {
+			out.Lost = &standing.Lost[i]
+		}
+	}
+	return out, err
+}
+
+func (op *issuer) identity() (*fleet.Identity, error) {
+	name := strings.TrimSuffix(op.as, ".pem")
+	if op.fleet == "" {
+		op.fleet = filepath.Join(filepath.Dir(name), "fleet.pem")
+	}
+	roots, err := fleet.LoadRoots(op.fleet)
+	if err != nil {
+		return nil, fmt.Errorf("%w (name it by --fleet)", err)
+	}
+	id, err := fleet.LoadIdentity(name+".pem", name+".key", roots, time.Now())
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%w; rhumb keygen operator makes the two files", err)
+	}
+	return id, err
+}
+
+// said is a word that the fleet has taken, what ended with it, and what still goes
+// before it.
+type said struct {
+	override.Override
+	Ends []override.Override `json:"ends"`
+	Lost *override.Lost      `json:"lost,omitempty"`
+}
+
+// String tells a person what holds now.
+func (s *said) String() string {
+	var b strings.Builder
+	if s.Lifts {
+		fmt.Fprintf(&b, "done: %s", s.Override.String())
+	} else {
+		fmt.Fprintf(&b, "%s, until %s", s.Override.String(), s.Expires.Local().Format(moment))
+	}
+	for _, o := range s.Ends {
+		if !o.Lifts {
+			fmt.Fprintf(&b, "\nends: %s, since %s, %s", o.String(), o.At.Time().Local().Format(moment), o.By())
+		}
+	}
+	if s.Lost != nil {
+		fmt.Fprintf(&b, "\nbut it has no effect: %s, since %s, %s (%s)", s.Lost.To.String(), s.Lost.To.At.Time().Local().Format(moment), s.Lost.To.By(), s.Lost.Why)
+	}
+	return b.String()
+}
+
+func newDrain() *cobra.Command {
+	var over time.Duration
+	cmd, op := newOrder("drain REGION", "Send a region no new clients; what it has ends there",
+		`Send a region no new clients. Those that still come by an old answer are served, and
+streams end by themselves. With --over it gets fewer and fewer first. With --wait it
+returns when the last has ended, or fails after --timeout; the region stays drained
+either way.`, cobra.ExactArgs(1), func(args []string) (override.Override, error) {
+			return ofRegion(override.Override{Do: override.Drain, Over: over})(args)
+		})
+	op.holds(cmd)
+	cmd.Flags().DurationVar(&over, "over", 0, "`time` until it gets none any more, such as 10m; fewer and fewer until then")
+	wait := cmd.Flags().Bool("wait", false, "return when the region has nothing left to do")
+	timeout := cmd.Flags().Duration("timeout", 10*time.Minute, "`time` to wait at most")
+	say := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := say(cmd, args); err != nil || !*wait {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(cmd.Context(), *timeout)
+		defer cancel()
+		return asking(op.daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+			return awaitEmpty(ctx, cmd, c, args[0])
+		})(cmd, args)
+	}
+	return cmd
+}
+
+func newUndrain() *cobra.Command {
+	cmd, _ := newOrder("undrain REGION", "End a region's drain", "", cobra.ExactArgs(1),
+		ofRegion(override.Override{Do: override.Drain, Lifts: true}))
+	return cmd
+}
+
+// lookEvery is how often a region is looked at while it empties: as often as it speaks.
+const lookEvery = 500 * time.Millisecond
+
+// awaitEmpty waits until a drained region has neither requests nor clients who can still
+// come by an answer of before the drain. It fails as soon as the drain has ended.
+func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, region string) error {
+	var plan struct {
+		TTL float64 `json:"ttl_ms"`
+	}
+	if err := c.Get(ctx, "/api/v1/plan", &plan); err != nil {
+		return err
+	}
+	expired := time.Now().Add(time.Duration(plan.TTL * float64(time.Millisecond)))
+	progress := newBar(cmd.ErrOrStderr())
+	defer progress.clear()
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	var unsure error // why it is not known what the region has left, if it is not
+	left, ends := 0, ""
+	for {
+		var standing override.Standing
+		said, err := regionOf(ctx, c, region)
+		if err == nil {
+			left, _ = said.load()
+			ends = said.ends(time.Now())
+			err = c.Get(ctx, overridesPath, &standing)
+		}
+		if begins := standing.Weighed(regions.ID(region)); err == nil && begins != nil && begins.Do == override.Drain { // --over
+			expired = time.Now().Add(time.Duration(plan.TTL * float64(time.Millisecond)))
+		} else if err == nil && standing.Drained(regions.ID(region)) == nil {
+			return fmt.Errorf("%s is not drained any more: it was ended before the region was empty", region)
+		}
+		if err == nil && left == 0 && time.Now().After(expired) {
+			return nil
+		}
+		if ctx.Err() == nil {
+			unsure = err
+		}
+		more := ""
+		if time.Now().Before(expired) {
+			more = ", and new ones until " + expired.Format(time.TimeOnly)
+		}
+		progress.say(fmt.Sprintf("%s: %d requests left%s%s", region, left, more, ends))
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			if unsure != nil {
+				return fmt.Errorf("%s is drained; whether it is empty is not known: %w", region, unsure)
+			}
+			if left == 0 {
+				return fmt.Errorf("%s is drained and has no request left, but clients may still come by answers of before, until %s", region, expired.Format(time.TimeOnly))
+			}
+			return fmt.Errorf("%s is drained, but not empty: %d requests left%s; rhumb status shows when they are done", region, left, ends)
+		}
+	}
+}
+
+// ofRegion reads a word on the region that is named.
+func ofRegion(o override.Override) func([]string) (override.Override, error) {
+	return func(args []string) (override.Override, error) {
+		o.Region = regions.ID(args[0])
+		return o, o.Region.Validate()
+	}
+}
+
+func newWeight() *cobra.Command {
+	cmd, op := newOrder("weight REGION PERCENT", "Give a region a share of what the plan would give it",
+		`Give a region a share of what the plan would give it, such as 50%. At 0% it gets
+clients only when no other region can have them. 100% ends it.`, cobra.ExactArgs(2),
+		func(args []string) (override.Override, error) {
+			percent, err := strconv.ParseFloat(strings.TrimSuffix(args[1], "%"), 64)
+			if err != nil || !(percent >= 0 && percent <= 100) {
+				return override.Override{}, fmt.Errorf("weight %q: want 0%% to 100%%", args[1])
+			}
+			if percent > 0 && percent < 1 && !strings.HasSuffix(args[1], "%") {
+				return override.Override{}, fmt.Errorf("weight %s: is that %s%% or %g%%? Write it with its sign", args[1], args[1], percent*100)
+			}
+			o := override.Override{Do: override.Weight, Weight: regions.Permille(percent*10 + 0.5)}
+			if o.Weight == regions.Whole {
+				o.Weight, o.Lifts = 0, true
+			}
+			return ofRegion(o)(args)
+		})
+	op.holds(cmd)
+	return cmd
+}
+
+func newFreeze(lifts bool) *cobra.Command {
+	use, short, long := "freeze", "Keep the plan as it is, but for failover",
+		`Keep the plan as it is: load moves nobody any more. Regions that fail, drain or come
+back still change it.`
+	if lifts {
+		use, short, long = "unfreeze", "Let the plan follow the load again", ""
+	}
+	cmd, op := newOrder(use, short, long, cobra.NoArgs, func([]string) (override.Override, error) {
+		return override.Override{Do: override.Freeze, Lifts: lifts}, nil
+	})
+	if !lifts {
+		op.holds(cmd)
+	}
+	return cmd
+}
+
+// pinned reads what is pinned: clients by an address or block, else a model.
+func pinned(name string) override.Override {
+	o := override.Override{Do: override.Pin}
+	if p, err := netip.ParsePrefix(name); err == nil {
+		o.Clients = p.Masked()
+	} else if a, err := netip.ParseAddr(name); err == nil {
+		o.Clients = regions.Unit(a)
+	} else {
+		o.Model = regions.ModelName(name)
+	}
+	return o
+}
+
+func newPin() *cobra.Command {
+	cmd, op := newOrder("pin CLIENTS|MODEL REGION", "Send a network's clients, or a model's, to one region",
+		`Send a network's clients (203.0.113.0/24), or a model's (llama), to one region for as
+long as it is as fit as any other. Where both are pinned, the network counts.`, cobra.ExactArgs(2),
+		func(args []string) (override.Override, error) { return ofRegion(pinned(args[0]))(args[1:]) })
+	op.holds(cmd)
+	return cmd
+}
+
+func newUnpin() *cobra.Command {
+	cmd, _ := newOrder("unpin CLIENTS|MODEL", "End a pin", "", cobra.ExactArgs(1), func(args []string) (override.Override, error) {
+		o := pinned(args[0])
+		o.Lifts = true
+		return o, nil
+	})
+	return cmd
+}
+
+func newOverrides() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "overrides", Short: "List what operators have ordered, and what of it lost against what", Args: cobra.NoArgs,
+	}
+	cmd.RunE = asking(askFlags(cmd), func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+		var s standing
+		if err := c.Get(cmd.Context(), overridesPath, &s); err != nil {
+			return err
+		}
+		return show(cmd, s)
+	})
+	return cmd
+}
+
+// standing is what holds, for people.
+type standing struct{ override.Standing }
+
+// String is a table of what holds, and one of what lost.
+func (s standing) String() string {
+	if len(s.Holds)+len(s.Lost) == 0 {
+		return "no operator's word holds"
+	}
+	var b strings.Builder
+	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "HOLDS\tBY\tSINCE\tUNTIL\tREASON")
+	for _, o := range s.Holds {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", o.String(), o.Owner, o.At.Time().Local().Format(moment), o.Expires.Local().Format(moment), o.Reason)
+	}
+	if len(s.Lost) > 0 {
+		fmt.Fprintln(w, "\t\t\t\t\nLOST\tBY\tSINCE\tAGAINST\tWHY")
+	}
+	for _, l := range s.Lost {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s by %s\t%s\n", l.Override.String(), l.Owner, l.At.Time().Local().Format(moment), l.To.String(), l.To.Owner, l.Why)
+	}
+	_ = w.Flush() // into memory
+	return strings.TrimRight(b.String(), "\n")
 }

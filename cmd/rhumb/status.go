@@ -8,7 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/client"
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/operator"
 )
 
 func newStatus() *cobra.Command {
@@ -22,7 +24,7 @@ not where nothing was heard for two seconds.`,
 	}
 	daemon := askFlags(cmd)
 	cmd.AddCommand(newStatusMembers(daemon), newStatusDistances(daemon))
-	cmd.RunE = asking(daemon, func(cmd *cobra.Command, c *client.Client, _ []string) error {
+	cmd.RunE = asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		s := regionList{}
 		if err := c.Get(cmd.Context(), "/api/v1/regions", &s); err != nil {
 			return err
@@ -76,5 +78,113 @@ func (all regionList) String() string {
 			fmt.Fprintf(&b, "\n%s: %s.\n", r.ID, r.Doubt)
 		}
 	}
+	return strings.TrimRight(b.String(), "\n")
+}
+
+func newStatusMembers(daemon *adminclient.Options) *cobra.Command {
+	return &cobra.Command{
+		Use: "members", Short: "List the members, and what each knows of the others", Args: cobra.NoArgs,
+		Long: `List the members of the fleet as a director sees them, and what each of them knows of
+the others, which the director asks every 15 seconds: until then everybody differs who has
+not said yet that it knows of a change. With -o json it is all there.`,
+		RunE: asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+			var s fleetStatus
+			if err := c.Get(cmd.Context(), "/api/v1/members", &s.Members); err != nil {
+				return err
+			}
+			if err := c.Get(cmd.Context(), "/api/v1/views", &s.Views); err != nil {
+				return err
+			}
+			return show(cmd, &s)
+		}),
+	}
+}
+
+// fleetStatus is who is there, and what they know.
+type fleetStatus struct {
+	Members []struct {
+		Name  string    `json:"name"`
+		Role  string    `json:"role"`
+		Addr  string    `json:"addr"`
+		State string    `json:"state"`
+		Since time.Time `json:"since"`
+	} `json:"members"`
+	Views []operator.View `json:"views"`
+}
+
+// String is a table with a line for each member.
+func (s *fleetStatus) String() string {
+	views := map[string]operator.View{}
+	for _, v := range s.Views {
+		views[v.Member] = v
+	}
+	var b strings.Builder
+	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "MEMBER\tROLE\tSTATE\tSINCE\tADDRESS\tACCORD\tKNOWS")
+	for _, m := range s.Members {
+		v, asked := views[m.Name]
+		if !asked {
+			v.Accord = "-"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, m.Role, m.State, m.Since.Local().Format(moment), m.Addr, v.Accord, known(v))
+	}
+	_ = w.Flush() // into memory
+	return strings.TrimRight(b.String(), "\n")
+}
+
+// known sums up what a member knows: how many are alive, who is not, and the oldest status;
+// and when it said so, if that differs from what is known here.
+func known(v operator.View) string {
+	alive, oldest, parts := 0, operator.Known{}, []string{}
+	for _, k := range v.Knows {
+		if k.State == string(gossip.MemberAlive) {
+			alive++
+		} else {
+			parts = append(parts, k.Member+" "+k.State)
+		}
+		if k.Age != nil && (oldest.Age == nil || *k.Age > *oldest.Age) {
+			oldest = k
+		}
+	}
+	if oldest.Age != nil {
+		parts = append(parts, fmt.Sprintf("status of %s %.1f s old", oldest.Member, *oldest.Age/1000))
+	}
+	if v.Accord == gossip.Differs {
+		parts = append(parts, fmt.Sprintf("said %.0f s ago", v.Age/1000))
+	}
+	if len(v.Knows) == 0 {
+		return ""
+	}
+	return strings.Join(append([]string{fmt.Sprintf("%d alive", alive)}, parts...), ", ")
+}
+
+func newStatusDistances(daemon *adminclient.Options) *cobra.Command {
+	return &cobra.Command{
+		Use: "distances", Short: "List how far regions are from each other, as their agents measure", Args: cobra.NoArgs,
+		RunE: asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+			var all distances
+			if err := c.Get(cmd.Context(), "/api/v1/distances", &all); err != nil {
+				return err
+			}
+			return show(cmd, all)
+		}),
+	}
+}
+
+// distances are those between all regions.
+type distances []operator.Distance
+
+// String is a table with a line for each pair.
+func (d distances) String() string {
+	if len(d) == 0 {
+		return "nothing is measured between regions yet"
+	}
+	var b strings.Builder
+	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "REGION\tREGION\tROUND TRIP\tWRONG BY UP TO")
+	for _, x := range d {
+		fmt.Fprintf(w, "%s\t%s\t%.1f ms\t%.0f %%\n", x.A, x.B, x.RTT, 100*x.Error)
+	}
+	_ = w.Flush() // into memory
 	return strings.TrimRight(b.String(), "\n")
 }

@@ -3,13 +3,16 @@ package main
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/simulations/wan"
+	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
 func newWAN() *cobra.Command {
@@ -62,4 +65,98 @@ func wanRefused(err error) error {
 		return badInput{fmt.Errorf("rhumb wan: %w", err)}
 	}
 	return err
+}
+
+func wanList(c *wan.Client) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "Show the sites, and what the links do and have done", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			s, err := c.State(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return show(cmd, s)
+		},
+	}
+}
+
+// wanOrder is a command that gives an order about the links of the sites it is given.
+func wanOrder(c *wan.Client, use, short string, args cobra.PositionalArgs) *cobra.Command {
+	do, _, _ := strings.Cut(use, " ")
+	return wanOrderOf(c, &wan.Order{Do: do}, use, short, args)
+}
+
+func wanOrderOf(c *wan.Client, o *wan.Order, use, short string, args cobra.PositionalArgs) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: use, Short: short, Args: args,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			sites := [2]string{} // none is all
+			copy(sites[:], args)
+			o.From, o.To = sites[0], sites[1]
+			done, err := c.Do(cmd.Context(), *o)
+			if err != nil {
+				return wanRefused(err)
+			}
+			return show(cmd, done)
+		},
+	}
+	cmd.Flags().BoolVar(&o.OneWay, "one-way", false, "only what goes from the first site to the second")
+	return cmd
+}
+
+func wanExec(c *wan.Client) *cobra.Command {
+	var resolver string
+	cmd := &cobra.Command{
+		Use: "exec SITE -- COMMAND [ARG...]", Short: "Run a command in a site", Args: cobra.MinimumNArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			addr, err := netip.ParseAddr(resolver)
+			if args[1] == "--" {
+				args = append(args[:1:1], args[2:]...)
+			}
+			if err != nil && resolver != "" || len(args) < 2 {
+				return badInput{errors.New("want rhumb wan exec [--resolver ADDRESS] SITE -- COMMAND")}
+			}
+			site, err := c.Site(cmd.Context(), args[0])
+			if err != nil {
+				return wanRefused(err)
+			}
+			return wan.Enter(site, addr, args[1:])
+		},
+	}
+	cmd.Flags().SetInterspersed(false) // what follows the site is the command's
+	cmd.Flags().StringVar(&resolver, "resolver", "", "`address` of the name server that the command asks")
+	return cmd
+}
+
+func wanShape(c *wan.Client) *cobra.Command {
+	o := &wan.Order{Do: "shape"}
+	cmd := wanOrderOf(c, o, "shape [SITE [SITE]]", "Change links between two sites, of one, or all; what no flag names stays", cobra.MaximumNArgs(2))
+	var s link.Shape
+	f := cmd.Flags()
+	f.DurationVar(&s.Delay, "delay", 0, "one-way `time`")
+	f.DurationVar(&s.Jitter, "jitter", 0, "`time` by less than which each packet is later")
+	f.TextVar(&s.Loss, "loss", s.Loss, "`share` of packets that vanish, like 0.5%")
+	f.TextVar(&s.Duplicate, "duplicate", s.Duplicate, "`share` of packets that arrive twice")
+	f.TextVar(&s.Reorder, "reorder", s.Reorder, "`share` of packets that later ones overtake")
+	f.TextVar(&s.Rate, "rate", s.Rate, "`rate` of the line, like 100Mbit; 0bit for no limit")
+	f.DurationVar(&s.Queue, "queue", 0, "longest `time` to wait for the line")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		o.Change = link.Change{
+			Delay: given(cmd, "delay", &s.Delay), Jitter: given(cmd, "jitter", &s.Jitter), Queue: given(cmd, "queue", &s.Queue), Rate: given(cmd, "rate", &s.Rate),
+			Loss: given(cmd, "loss", &s.Loss), Duplicate: given(cmd, "duplicate", &s.Duplicate), Reorder: given(cmd, "reorder", &s.Reorder),
+		}
+		if o.Change == (link.Change{}) {
+			return badInput{errors.New("rhumb wan shape: give a flag that says what becomes different, like --delay 40ms")}
+		}
+		return nil
+	}
+	return cmd
+}
+
+// given is a flag's value, nil unless it was given.
+func given[T any](cmd *cobra.Command, name string, v *T) *T {
+	if cmd.Flags().Changed(name) {
+		return v
+	}
+	return nil
 }

@@ -1,5 +1,5 @@
-// Package client asks the admin API of a daemon.
-package client
+// Package adminclient asks the admin API of a daemon.
+package adminclient
 
 import (
 	"bytes"

@@ -1,6 +1,6 @@
-// Package trial makes one short request to each region for each model, the whole way that a client
+// Package smoketest makes one short request to each region for each model, the whole way that a client
 // goes: name, connection, TLS, key, and the first token.
-package trial
+package smoketest
 
 import (
 	"context"

@@ -1,0 +1,111 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// askFlags are the flags of commands that ask a running daemon.
+func askFlags(cmd *cobra.Command) *adminclient.Options {
+	o := &adminclient.Options{}
+	cmd.PersistentFlags().StringVar(&o.Address, "admin", "127.0.0.1:8088", "a director's admin `address`: IP:port here, https://HOST:PORT elsewhere")
+	cmd.PersistentFlags().StringVar(&o.TokenFile, "token-file", "", "`file` with its admin token")
+	cmd.PersistentFlags().StringVar(&o.CAFile, "ca-file", "", "certificate `file` of who signed its certificate; else the system's are trusted")
+	return o
+}
+
+// asking makes a command's business out of what it does with a client. A call that the
+// daemon finds wrong was the caller's mistake.
+func asking(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclient.Client, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		c, err := adminclient.New(*o)
+		if err != nil {
+			return badInput{err}
+		}
+		err = do(cmd, c, args)
+		if r, ok := errors.AsType[*adminclient.Refused](err); ok && r.Status == http.StatusBadRequest {
+			return badInput{fmt.Errorf("%s: %w", cmd.CommandPath(), err)}
+		}
+		return err
+	}
+}
+
+// patiently tries again what the daemon refuses for now, until the time is over.
+func patiently(ctx context.Context, wait time.Duration, try func() error) error {
+	const pause = 500 * time.Millisecond
+	end := time.Now().Add(wait)
+	for {
+		err := try()
+		if !adminclient.Passing(err) || time.Now().Add(pause).After(end) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(pause):
+		}
+	}
+}
+
+// silent is the age from which on a region's last word says nothing of what it does now.
+const silent = 5 * time.Second
+
+// regionSaid is what a director knows of a region by the region's last word.
+type regionSaid struct {
+	ID     regions.ID `json:"id"`
+	Age    float64    `json:"status_age_ms"`
+	Empty  *float64   `json:"empty_in_ms"` // expected, of one that is drained
+	Models []struct {
+		Slots    float64 `json:"slots"`
+		InFlight int     `json:"in_flight"`
+		Queued   int     `json:"queued"`
+	} `json:"models"`
+}
+
+// load is how many requests it has, running and waiting, and its slots.
+func (r *regionSaid) load() (requests int, slots float64) {
+	for _, m := range r.Models {
+		requests, slots = requests+m.InFlight+m.Queued, slots+m.Slots
+	}
+	return requests, slots
+}
+
+func allRegions(ctx context.Context, c *adminclient.Client) (all []regionSaid, err error) {
+	err = c.Get(ctx, "/api/v1/regions", &all)
+	return all, err
+}
+
+// regionOf is what a region has said last. It fails if that is long ago.
+func regionOf(ctx context.Context, c *adminclient.Client, region string) (*regionSaid, error) {
+	all, err := allRegions(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	for i := range all {
+		r := &all[i]
+		if string(r.ID) != region {
+			continue
+		}
+		if age := time.Duration(r.Age * float64(time.Millisecond)); age > silent {
+			return r, fmt.Errorf("%s has been silent for %s", region, age.Round(time.Second))
+		}
+		return r, nil
+	}
+	return nil, fmt.Errorf("no region %s", region)
+}
+
+// ends says when the last of its requests is expected to end, empty if that is not known.
+func (r *regionSaid) ends(now time.Time) string {
+	if r.Empty == nil || *r.Empty == 0 {
+		return ""
+	}
+	return "; the last is expected to end at about " + now.Add(time.Duration(*r.Empty*float64(time.Millisecond))).Format(time.TimeOnly)
+}
