@@ -15,7 +15,6 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/baseline"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 	"github.com/rhumb-lb/rhumb/simulations/hunt"
-	"github.com/rhumb-lb/rhumb/simulations/report"
 	"github.com/rhumb-lb/rhumb/simulations/rival"
 	"github.com/rhumb-lb/rhumb/simulations/stage"
 )
