@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/acme"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -20,61 +21,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/spelling"
-)
-
-// The admin API's values. Times are RFC 3339, spans in milliseconds, slots in
-// slots.
-type (
-	adminRegion struct {
-		ID         string       `json:"id"`
-		State      string       `json:"state"`
-		Confidence float64      `json:"confidence"`
-		Reason     string       `json:"reason"`
-		Endpoints  []string     `json:"endpoints"`
-		Lat        float64      `json:"lat"`
-		Lon        float64      `json:"lon"`
-		StatusAge  float64      `json:"status_age_ms"`
-		Heard      string       `json:"heard"`                 // by gossip, link or probe, or not
-		Doubt      string       `json:"doubt,omitempty"`       // why it is not believed how far its clients are, and what to do
-		Empty      *float64     `json:"empty_in_ms,omitempty"` // expected, of one that an operator drains
-		Models     []adminModel `json:"models"`
-	}
-	adminModel struct {
-		Name     string  `json:"name"`
-		Pods     int     `json:"pods_taking"`
-		Slots    float64 `json:"slots"`
-		InFlight uint32  `json:"in_flight"`
-		Queued   uint32  `json:"queued"`
-		Wait     float64 `json:"wait_ms"`
-	}
-	adminService struct {
-		Model   string        `json:"model"`
-		Label   string        `json:"label,omitempty"`
-		AllLost bool          `json:"all_lost,omitempty"`
-		Barred  bool          `json:"barred,omitempty"`
-		Regions []adminSupply `json:"regions"`
-	}
-	adminSupply struct {
-		Region   string  `json:"region"`
-		Capacity float64 `json:"capacity"`
-		Load     float64 `json:"load"`
-		Planned  float64 `json:"planned"`
-	}
-	adminPlan struct {
-		Table    string         `json:"table"` // hex, as decisions are
-		Made     time.Time      `json:"made"`
-		TTL      float64        `json:"ttl_ms"`
-		Services []adminService `json:"services"`
-	}
-	adminMember struct {
-		Name   string    `json:"name"`
-		Role   string    `json:"role"`
-		Region string    `json:"region,omitempty"`
-		Addr   string    `json:"addr"`
-		State  string    `json:"state"`
-		Since  time.Time `json:"since"`
-		Linked bool      `json:"linked,omitempty"` // by a TLS stream of its own
-	}
 )
 
 func ms(m regions.Micros) float64        { return float64(m) / 1000 }
@@ -98,9 +44,12 @@ func (n *Node) adminMux() *admin.Mux {
 	m.Handle("POST /api/v1/challenges", n.adminChallenge)
 	m.Handle("GET /api/v1/clients", func(*http.Request) (any, error) { return n.adminClients(), nil })
 	m.Handle("GET /api/v1/members", func(*http.Request) (any, error) {
-		out := []adminMember{}
+		out := []adminapi.Member{}
 		for _, x := range n.gossip.Members() {
-			out = append(out, adminMember{x.Name, string(x.Role), string(x.Region), x.Addr.String(), string(x.State), x.Since, x.Linked})
+			out = append(out, adminapi.Member{
+				Name: x.Name, Role: string(x.Role), Region: string(x.Region), Addr: x.Addr.String(),
+				State: string(x.State), Since: x.Since, Linked: x.Linked,
+			})
 		}
 		return out, nil
 	})
@@ -116,13 +65,13 @@ func (n *Node) Ready() error {
 	return nil
 }
 
-func (n *Node) adminRegions() []adminRegion {
+func (n *Node) adminRegions() []adminapi.Region {
 	now, w := n.opts.Now(), n.worlds.world.Load()
-	out := []adminRegion{}
+	out := []adminapi.Region{}
 	for _, r := range n.Regions() {
-		a := adminRegion{
+		a := adminapi.Region{
 			ID: string(r.ID), Lat: degrees(r.Location.Lat), Lon: degrees(r.Location.Lon),
-			StatusAge: ms(regions.MicrosOf(max(0, now.Sub(r.Heard)))), Heard: n.way(&r, now), Models: []adminModel{},
+			StatusAge: ms(regions.MicrosOf(max(0, now.Sub(r.Heard)))), Heard: n.way(&r, now), Models: []adminapi.Model{},
 		}
 		if p := w.table.Place(r.ID); p != nil {
 			a.Doubt = doubt(w.latency, r.ID)
@@ -132,7 +81,9 @@ func (n *Node) adminRegions() []adminRegion {
 			a.Endpoints = append(a.Endpoints, e.URL())
 		}
 		for _, m := range r.Models {
-			a.Models = append(a.Models, adminModel{string(m.Name), m.Pods.Taking(), slots(m.Slots), m.InFlight, m.Queued, ms(m.Wait)})
+			a.Models = append(a.Models, adminapi.Model{
+				Name: string(m.Name), Pods: m.Pods.Taking(), Slots: slots(m.Slots), InFlight: m.InFlight, Queued: m.Queued, Wait: ms(m.Wait),
+			})
 		}
 		if coming, drains := w.coming(r.ID, now); drains {
 			if left, known := preflight.Empties(r.Models, coming); known {
@@ -225,7 +176,7 @@ func (n *Node) way(r *regions.Region, now time.Time) string {
 	}
 }
 
-func (n *Node) adminPlan() adminPlan {
+func (n *Node) adminPlan() adminapi.Plan {
 	w := n.worlds.world.Load()
 	byModel := map[regions.ModelName]string{}
 	for _, label := range slices.Sorted(maps.Keys(w.labels)) {
@@ -233,13 +184,15 @@ func (n *Node) adminPlan() adminPlan {
 			byModel[m] = label
 		}
 	}
-	out := adminPlan{Table: fmt.Sprintf("%016x", w.table.Hash), Made: w.table.Made, TTL: ms(regions.MicrosOf(w.table.TTL)), Services: []adminService{}}
+	out := adminapi.Plan{Table: fmt.Sprintf("%016x", w.table.Hash), Made: w.table.Made, TTL: ms(regions.MicrosOf(w.table.TTL)), Services: []adminapi.Service{}}
 	for _, m := range w.table.Models() {
 		s := w.table.Services[m]
-		a := adminService{Model: string(m), Label: byModel[m], AllLost: s.AllLost, Barred: s.Barred, Regions: []adminSupply{}}
+		a := adminapi.Service{Model: string(m), Label: byModel[m], AllLost: s.AllLost, Barred: s.Barred, Regions: []adminapi.Supply{}}
 		for i, have := range s.Supply {
 			if have.Tier != director.Absent {
-				a.Regions = append(a.Regions, adminSupply{string(w.table.Regions[i].ID), slots(have.Capacity), slots(have.Load), slots(have.Planned)})
+				a.Regions = append(a.Regions, adminapi.Supply{
+					Region: string(w.table.Regions[i].ID), Capacity: slots(have.Capacity), Load: slots(have.Load), Planned: slots(have.Planned),
+				})
 			}
 		}
 		out.Services = append(out.Services, a)

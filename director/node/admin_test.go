@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
@@ -122,13 +123,13 @@ func TestReplay(t *testing.T) {
 	d := m.director(o)
 	m.agent("eu-west", dublin, serves("llama", 24, 2))
 	explain := "/api/v1/explain?client=81.2.69.160&model=llama"
-	var told adminExplain
+	var told adminapi.Explanation
 	regionstest.Eventually(t, patience, func() bool {
 		res, text := get(t, d.adminURL()+explain)
 		return res.StatusCode == http.StatusOK && json.Unmarshal([]byte(text), &told) == nil && told.Candidates[0].State == "ready"
 	}, "it decides")
 	for _, path := range []string{"/api/v1/decisions/" + told.ID, explain + "&at=" + time.Now().UTC().Format(time.RFC3339Nano)} {
-		var again adminExplain
+		var again adminapi.Explanation
 		if res, text := get(t, d.adminURL()+path); res.StatusCode != http.StatusOK || json.Unmarshal([]byte(text), &again) != nil {
 			t.Errorf("%s: %d %s", path, res.StatusCode, text)
 		} else if again.ID != told.ID || again.Candidates[0].Region != "eu-west" {
@@ -162,7 +163,7 @@ func TestExplainResolver(t *testing.T) {
 	m.agent("us-east", virginia, serves("llama", 24, 2))
 	regionstest.Eventually(t, patience, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 2 }, "the director answers")
 	const explain = "/api/v1/explain?client=127.0.0.1&host=chat&resolver=true"
-	var e adminExplain
+	var e adminapi.Explanation
 	regionstest.Eventually(t, patience, func() bool { // a turn can end between the two
 		told, err := d.ask(dnstest.Query{Name: "_why.chat.inference.test", Type: "TXT"})
 		_, text := get(t, d.adminURL()+explain)
@@ -174,7 +175,7 @@ func TestExplainResolver(t *testing.T) {
 	}
 	at := e.Turn.From.Add(time.Minute) // by the newest plan
 	_, text := get(t, d.adminURL()+explain+"&at="+at.Format(time.RFC3339))
-	var then adminExplain
+	var then adminapi.Explanation
 	if err := json.Unmarshal([]byte(text), &then); err != nil || then.Turn == nil || !then.Turn.From.Equal(at) {
 		t.Errorf("of another time is said %s", text)
 	}

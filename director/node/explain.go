@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/preflight"
@@ -20,38 +21,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"
-)
-
-// What the admin API says of decisions. Spans are in milliseconds.
-type (
-	adminExplain struct {
-		ID         string           `json:"decision"`
-		Unit       string           `json:"client"`
-		Cell       string           `json:"cell"`
-		Found      string           `json:"found,omitempty"` // who says that it is there
-		Planned    time.Time        `json:"planned"`         // when the plan was made
-		Told       time.Time        `json:"told,omitzero"`   // when the decision was told, of one that is made again
-		Bucket     int              `json:"bucket"`
-		Shares     map[string]int   `json:"shares_of_256"`
-		Turn       *adminTurn       `json:"turn,omitempty"` // of a resolver that is told the regions in turn, by their shares
-		Candidates []adminCandidate `json:"candidates"`
-	}
-	adminTurn struct {
-		From    time.Time `json:"from"`
-		Until   time.Time `json:"until"`
-		Regions []string  `json:"regions"` // that are named alike
-	}
-	adminCandidate struct {
-		Region string  `json:"region"`
-		State  string  `json:"state"`
-		RTT    float64 `json:"rtt_ms"`
-		By     string  `json:"rtt_by"` // how it is known
-		Wait   float64 `json:"wait_ms"`
-		Load   float64 `json:"load"` // requests there when the plan was made
-		Slots  float64 `json:"capacity"`
-		Target float64 `json:"target,omitempty"` // requests from which on the first clients go elsewhere; none if load sends this one nowhere
-		Reason string  `json:"reason"`
-	}
 )
 
 // adminExplain explains a client's decision: ?client=ADDRESS[&model=NAME][&host=LABEL], as it
@@ -276,8 +245,8 @@ func unfound(err error) error {
 	return err
 }
 
-func explained(e *director.Explanation, t *director.Table, in *director.Inputs) adminExplain {
-	out := adminExplain{
+func explained(e *director.Explanation, t *director.Table, in *director.Inputs) adminapi.Explanation {
+	out := adminapi.Explanation{
 		ID: e.Decision.ID, Unit: e.Decision.Client.Unit.String(), Cell: string(e.Decision.Client.Cell), Planned: t.Made,
 		Bucket: e.Bucket, Shares: map[string]int{},
 	}
@@ -286,14 +255,14 @@ func explained(e *director.Explanation, t *director.Table, in *director.Inputs) 
 	}
 	if e.Turns {
 		from := director.TurnBegan(e.Decision.Client.Turn).UTC()
-		out.Turn = &adminTurn{From: from, Until: from.Add(director.TurnEvery), Regions: []string{string(e.Decision.Candidates[0].Region)}}
+		out.Turn = &adminapi.Turn{From: from, Until: from.Add(director.TurnEvery), Regions: []string{string(e.Decision.Candidates[0].Region)}}
 		if e.Decision.Halved {
 			out.Turn.Regions = append(out.Turn.Regions, string(e.Decision.Candidates[1].Region))
 		}
 	}
 	for _, c := range e.Decision.Candidates {
 		have := e.Supply[c.Region]
-		to := adminCandidate{
+		to := adminapi.Candidate{
 			Region: string(c.Region), State: c.State.String(), RTT: ms(c.RTT), By: knownBy(in, e.Decision.Client.Cell, c.Region, t),
 			Wait: ms(c.Wait), Load: slots(have.Load), Slots: slots(have.Capacity), Reason: c.Reason,
 		}

@@ -1,0 +1,102 @@
+// Package adminapi defines the JSON responses of a director's admin API, for the server and its clients.
+//
+// Times are RFC 3339, durations are milliseconds, and capacity and load are slots (concurrent requests).
+package adminapi
+
+import "time"
+
+// Region is an element of the response to GET /api/v1/regions.
+type Region struct {
+	ID         string   `json:"id"`
+	State      string   `json:"state"`
+	Confidence float64  `json:"confidence"` // fraction of the capacity that plans use, 0 to 1
+	Reason     string   `json:"reason"`
+	Endpoints  []string `json:"endpoints"`
+	Lat        float64  `json:"lat"`
+	Lon        float64  `json:"lon"`
+	StatusAge  float64  `json:"status_age_ms"`
+	Heard      string   `json:"heard"`                 // status source: "gossip", "link", "probe", or "not" if stale
+	Doubt      string   `json:"doubt,omitempty"`       // why the region's client RTTs are ignored, and the remedy
+	Empty      *float64 `json:"empty_in_ms,omitempty"` // estimated time until a drained region is idle
+	Models     []Model  `json:"models"`
+}
+
+// Model is a region's reported capacity and load for one model.
+type Model struct {
+	Name     string  `json:"name"`
+	Pods     int     `json:"pods_taking"` // pods that accept requests
+	Slots    float64 `json:"slots"`
+	InFlight uint32  `json:"in_flight"`
+	Queued   uint32  `json:"queued"`
+	Wait     float64 `json:"wait_ms"`
+}
+
+// Plan is the response to GET /api/v1/plan.
+type Plan struct {
+	Table    string    `json:"table"` // routing table hash, 16 hex digits
+	Made     time.Time `json:"made"`
+	TTL      float64   `json:"ttl_ms"`
+	Services []Service `json:"services"`
+}
+
+// Service is the plan for one model, and an element of the response to GET /api/v1/models.
+type Service struct {
+	Model   string   `json:"model"`
+	Label   string   `json:"label,omitempty"`
+	AllLost bool     `json:"all_lost,omitempty"` // no region is healthy, so answers are a best guess
+	Barred  bool     `json:"barred,omitempty"`   // operators have drained every region
+	Regions []Supply `json:"regions"`
+}
+
+// Supply is one region's capacity, observed load and planned load for a model.
+type Supply struct {
+	Region   string  `json:"region"`
+	Capacity float64 `json:"capacity"`
+	Load     float64 `json:"load"`
+	Planned  float64 `json:"planned"`
+}
+
+// Member is an element of the response to GET /api/v1/members.
+type Member struct {
+	Name   string    `json:"name"`
+	Role   string    `json:"role"`
+	Region string    `json:"region,omitempty"`
+	Addr   string    `json:"addr"`
+	State  string    `json:"state"`
+	Since  time.Time `json:"since"`
+	Linked bool      `json:"linked,omitempty"` // connected through its own TLS stream
+}
+
+// Explanation is the response to GET /api/v1/explain and GET /api/v1/decisions/{id}.
+type Explanation struct {
+	ID         string         `json:"decision"`
+	Unit       string         `json:"client"` // client prefix (/24 or /48)
+	Cell       string         `json:"cell"`
+	Found      string         `json:"found,omitempty"` // source of the client's location
+	Planned    time.Time      `json:"planned"`         // when the plan was computed
+	Told       time.Time      `json:"told,omitzero"`   // when a replayed decision was originally served
+	Bucket     int            `json:"bucket"`
+	Shares     map[string]int `json:"shares_of_256"`
+	Turn       *Turn          `json:"turn,omitempty"` // set for a resolver whose answers rotate among regions
+	Candidates []Candidate    `json:"candidates"`
+}
+
+// Turn is one rotation interval of a resolver's answers.
+type Turn struct {
+	From    time.Time `json:"from"`
+	Until   time.Time `json:"until"`
+	Regions []string  `json:"regions"` // returned with equal priority
+}
+
+// Candidate is one region of an [Explanation], in failover order.
+type Candidate struct {
+	Region string  `json:"region"`
+	State  string  `json:"state"`
+	RTT    float64 `json:"rtt_ms"`
+	By     string  `json:"rtt_by"` // source of RTT: "clients", "map" or "nothing"
+	Wait   float64 `json:"wait_ms"`
+	Load   float64 `json:"load"` // requests in the region when the plan was computed
+	Slots  float64 `json:"capacity"`
+	Target float64 `json:"target,omitempty"` // load at which clients start to overflow; 0 if pinned or frozen
+	Reason string  `json:"reason"`
+}
