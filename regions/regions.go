@@ -1,11 +1,3 @@
-// Package regions is Rhumb's vocabulary: the plain types in which agents,
-// gossip, directors, the name server and the simulator speak of regions, pods,
-// load and clients. It is a leaf: it imports the standard library only, does no
-// I/O and reads no clock.
-//
-// Quantities that enter a decision are integers with the unit in their type
-// ([Micros], [MilliSlots], [Permille]), so that every machine decides alike to
-// the byte.
 package regions
 
 import (

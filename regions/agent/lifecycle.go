@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/heads"
 )
 
@@ -124,32 +123,5 @@ func (a *Agent) leave(ctx context.Context) error {
 	return nil
 }
 
-// publish renews what the agent says of its region, twice a second and at
-// once when pods or drain change; gossip sends it.
-func (a *Agent) publish(ctx context.Context) error {
-	tick := time.NewTicker(regions.StatusEvery)
-	defer tick.Stop()
-	heard := opinions{log: a.log}
-	for {
-		now := a.opts.Now()
-		heard.tell(now, a.pool.Pods())
-		models := a.pool.Models(now, a.proxy.Waiting())
-		a.facts.Store(a.count(now, models))
-		if !a.opts.Standalone {
-			a.obey(now)
-			if err := a.gossip.PublishStatus(a.status(models)); err != nil {
-				a.log.Error("status not published", "error", err)
-			}
-			a.spill.Divide(now)
-			a.spill.Replan(now)
-			a.forgetPeers(now)
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-a.pool.Changed():
-		case <-a.news:
-		case <-tick.C:
-		}
-	}
-}
+// farewell is how long a stopping agent goes on; see Options.
+type farewell struct{ linger, grace time.Duration }

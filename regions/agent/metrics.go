@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
@@ -41,12 +42,10 @@ func (d *demand) Collect(to chan<- prometheus.Metric) {
 
 // questions counts what comes to the path of the status probe.
 func questions(r prometheus.Registerer) *prometheus.CounterVec {
-	c := prometheus.NewCounterVec(prometheus.CounterOpts{
+	return promauto.With(r).NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_agent_status_questions_total",
 		Help: "Directors' questions for the region's status, by what became of them (answered, malformed, refused, elsewhere, repeated, too-many, failed).",
 	}, []string{"result"})
-	r.MustRegister(c)
-	return c
 }
 
 // resultOf is what became of a question, as the metric calls it.

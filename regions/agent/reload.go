@@ -5,16 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
 )
-
-// farewell is how long a stopping agent goes on; see Options.
-type farewell struct{ linger, grace time.Duration }
 
 // policy is who the gateway lets in.
 func (o *Options) policy() gateway.Policy {

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -60,4 +61,10 @@ func (a *Agent) found(source int, pods []regions.Pod) {
 	a.pods.Set(source, pods)
 	a.inventory.SetPods(a.pods.Pods())
 	a.applyLocked(a.catalog.Load().configured)
+}
+
+// reporter is a source of pods that has something to log and count. It is given
+// where to before it runs.
+type reporter interface {
+	Report(log *slog.Logger, m *discovery.Metrics)
 }

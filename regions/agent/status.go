@@ -1,12 +1,12 @@
 package agent
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
 // status is what the agent says of its region now. Agent, epoch and version are
@@ -41,54 +41,43 @@ func (a *Agent) respond() func(question string, now time.Time) []byte {
 	}
 }
 
-// drain is why the region takes no new clients, if it does not.
-type drain struct {
-	Draining bool      `json:"draining"`
-	Reason   string    `json:"reason,omitempty"`
-	Since    time.Time `json:"since,omitzero"`
-}
-
-// drains reports whether the region takes no new clients. An agent that stops
-// takes none whatever an operator says.
-func (a *Agent) drains() bool { return a.drainedBy().Draining || a.stopped.Load() != 0 }
-
-// drainedBy is why the region is drained, if it is: it was told here, or an operator told
-// the fleet.
-func (a *Agent) drainedBy() *drain {
-	if here := a.drain.Load(); here.Draining || a.ordered.Load() == nil {
-		return here
-	}
-	return a.ordered.Load()
-}
-
-// obey drains the region while an operator's word does. Directors know of it by
-// themselves; so does who asks the gateway whether it is ready, and other regions when no
-// director is left.
-func (a *Agent) obey(now time.Time) {
-	standing := override.Stand(a.gossip.Overrides(), now)
-	o, was := standing.Drained(a.opts.Region), a.ordered.Load()
-	switch {
-	case o == nil && was != nil:
-		a.ordered.Store(nil)
-		a.log.Info("drain", "from", true, "to", a.drain.Load().Draining, "reason", "no operator's word drains the region any more")
-	case o != nil && (was == nil || !was.Since.Equal(o.At.Time())):
-		a.ordered.Store(&drain{Draining: true, Reason: o.By(), Since: o.At.Time()})
-		a.log.Info("drain", "from", was != nil, "to", true, "reason", o.By())
+// publish renews what the agent says of its region, twice a second and at
+// once when pods or drain change; gossip sends it.
+func (a *Agent) publish(ctx context.Context) error {
+	tick := time.NewTicker(regions.StatusEvery)
+	defer tick.Stop()
+	heard := opinions{log: a.log}
+	for {
+		now := a.opts.Now()
+		heard.tell(now, a.pool.Pods())
+		models := a.pool.Models(now, a.proxy.Waiting())
+		a.facts.Store(a.count(now, models))
+		if !a.opts.Standalone {
+			a.obey(now)
+			if err := a.gossip.PublishStatus(a.status(models)); err != nil {
+				a.log.Error("status not published", "error", err)
+			}
+			a.spill.Divide(now)
+			a.spill.Replan(now)
+			a.forgetPeers(now)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-a.pool.Changed():
+		case <-a.news:
+		case <-tick.C:
+		}
 	}
 }
 
-// Drain takes the region out of the plan, or puts it back. Requests that still
-// come are served: the clients have not heard yet.
-func (a *Agent) Drain(draining bool, reason string) {
-	old := a.drain.Load()
-	if old.Draining == draining {
-		return
+// nudge wakes the publisher.
+func (a *Agent) nudge() { wake(a.news) }
+
+// wake leaves one wake-up, if none waits.
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
-	d := &drain{Draining: draining, Reason: reason}
-	if draining {
-		d.Since = a.opts.Now()
-	}
-	a.drain.Store(d)
-	a.log.Info("drain", "from", old.Draining, "to", draining, "reason", reason)
-	a.nudge()
 }

@@ -4,6 +4,9 @@
 package balance
 
 import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -49,4 +52,39 @@ func older(a, b *Candidate) bool {
 		return a.LastClaim < b.LastClaim
 	}
 	return a.Draw < b.Draw
+}
+
+// choices are the selectors by their names in the configuration.
+var choices = []struct {
+	name string
+	make func(*rand.Rand) Selector
+}{
+	{"least-connections", func(*rand.Rand) Selector { return LeastConnections{} }},
+	{"round-robin", func(*rand.Rand) Selector { return RoundRobin{} }},
+	{"weighted", func(*rand.Rand) Selector { return NewWeighted() }},
+	{"ip-hash", func(*rand.Rand) Selector { return Hash{Key: clientKey} }},
+	{"uri-hash", func(*rand.Rand) Selector { return Hash{Key: uriKey} }},
+	{"hash", func(*rand.Rand) Selector { return Hash{Key: affinityKey} }},
+	{"peak-ewma", func(rng *rand.Rand) Selector { return NewPeakEWMA(rng) }},
+	{"lanes", func(*rand.Rand) Selector { return NewLanes() }},
+}
+
+// Names are the ways to choose a pod, as in the configuration.
+func Names() []string {
+	var out []string
+	for _, c := range choices {
+		out = append(out, c.name)
+	}
+	return out
+}
+
+// ByName makes the selector of a name, for one pool; [Names] has them. What it
+// does by chance it draws from rng.
+func ByName(name string, rng *rand.Rand) (Selector, error) {
+	for _, c := range choices {
+		if c.name == name {
+			return c.make(rng), nil
+		}
+	}
+	return nil, fmt.Errorf("there is no way %q to choose a pod; there are %s", name, strings.Join(Names(), ", "))
 }

@@ -1,6 +1,9 @@
 package discovery
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
 
 // Metrics count what the sources of one agent do.
 type Metrics struct {
@@ -14,32 +17,32 @@ type Metrics struct {
 // NewMetrics makes the metrics of all sources together and registers them,
 // unless with nil.
 func NewMetrics(registry *prometheus.Registry) *Metrics {
-	m := &Metrics{
-		lookups: prometheus.NewCounterVec(prometheus.CounterOpts{
+	var factory promauto.Factory // the zero value registers nothing
+	if registry != nil {
+		factory = promauto.With(registry)
+	}
+	return &Metrics{
+		lookups: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_discovery_lookups_total",
 			Help: "Lookups of a name that has pods, one for each family or for SRV, by result: found, none or error.",
 		}, []string{"name", "result"}),
-		healed: prometheus.NewCounterVec(prometheus.CounterOpts{
+		healed: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_discovery_healed_total",
 			Help: "EndpointSlices that a complete list found to differ from what the watch had told.",
 		}, []string{"name"}),
-		gone: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		gone: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_discovery_away",
 			Help: "1 while a source of pods does not answer and its pods stay as they were.",
 		}, []string{"name"}),
-		pods: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		pods: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_discovery_pods",
 			Help: "Pods that a source has found, whatever their state.",
 		}, []string{"name"}),
-		twins: prometheus.NewGauge(prometheus.GaugeOpts{
+		twins: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "rhumb_discovery_twins",
 			Help: "Pods that are left out, since another source has found the same server or given the same name.",
 		}),
 	}
-	if registry != nil {
-		registry.MustRegister(m.lookups, m.healed, m.gone, m.pods, m.twins)
-	}
-	return m
 }
 
 func (m *Metrics) lookedUp(name string, a answer) {

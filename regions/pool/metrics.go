@@ -2,6 +2,7 @@ package pool
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -14,28 +15,28 @@ type metrics struct {
 }
 
 func newMetrics(registry *prometheus.Registry) *metrics {
-	m := &metrics{
-		claims: prometheus.NewCounterVec(prometheus.CounterOpts{
+	var factory promauto.Factory // the zero value registers nothing
+	if registry != nil {
+		factory = promauto.With(registry)
+	}
+	return &metrics{
+		claims: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_claims_total",
 			Help: "Requests that asked for a pod, by what they got; the model is empty if it is unknown.",
 		}, []string{"model", "result"}),
-		ends: prometheus.NewCounterVec(prometheus.CounterOpts{
+		ends: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_requests_total",
 			Help: "Requests that had a pod, by how they ended.",
 		}, []string{"model", "end"}),
-		ejections: prometheus.NewCounterVec(prometheus.CounterOpts{
+		ejections: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_ejections_total",
 			Help: "Pods taken out by the results of their requests, by reason: errors or slow.",
 		}, []string{"model", "reason"}),
-		doubles: prometheus.NewCounter(prometheus.CounterOpts{
+		doubles: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_pool_double_releases_total",
 			Help: "Pods that were released more than once for one request, which is a bug.",
 		}),
 	}
-	if registry != nil {
-		registry.MustRegister(m.claims, m.ends, m.ejections, m.doubles)
-	}
-	return m
 }
 
 // claim counts a claim. The name of an unknown model is the client's word and

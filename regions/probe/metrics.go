@@ -2,6 +2,7 @@ package probe
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -14,30 +15,30 @@ type metrics struct {
 }
 
 func newMetrics(registry *prometheus.Registry) *metrics {
-	m := &metrics{
-		sights: prometheus.NewCounterVec(prometheus.CounterOpts{
+	var factory promauto.Factory // the zero value registers nothing
+	if registry != nil {
+		factory = promauto.With(registry)
+	}
+	return &metrics{
+		sights: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_probe_sights_total",
 			Help: "What probes and requests saw of a pod, by sight.",
 		}, []string{"model", "pod", "sight"}),
-		changes: prometheus.NewCounterVec(prometheus.CounterOpts{
+		changes: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_probe_state_changes_total",
 			Help: "Changes of a pod's state, by the new state.",
 		}, []string{"model", "pod", "state"}),
-		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		seconds: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_probe_duration_seconds",
 			Help: "How long probes took until their answer or failure.",
 			// From a loopback answer to past the default timeout.
 			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .4, .8},
 		}, []string{"model"}),
-		canaries: prometheus.NewCounterVec(prometheus.CounterOpts{
+		canaries: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_probe_canaries_total",
 			Help: "Generations of one token that were made to see whether a pod generates, by what was seen.",
 		}, []string{"model", "pod", "sight"}),
 	}
-	if registry != nil {
-		registry.MustRegister(m.sights, m.changes, m.seconds, m.canaries)
-	}
-	return m
 }
 
 func (m *metrics) saw(obs regions.Observation) {
