@@ -2,10 +2,6 @@ package dnsserver
 
 import (
 	"fmt"
-	"log/slog"
-	"runtime"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -179,52 +175,4 @@ func (m *metrics) truncated(via transport) { m.truncation.WithLabelValues(via.St
 // took notes the mean time for messages that were read together, as one.
 func (m *metrics) took(via transport, since time.Time, messages int) {
 	m.duration[via].Observe(time.Since(since).Seconds() / float64(messages))
-}
-
-// panics logs each kind of panic once: a query that panics can be sent a
-// thousand times a second.
-type panics struct {
-	mu   sync.Mutex
-	seen map[string]bool // by place in the code, under mu
-}
-
-// log reports where a panic came from. Its value may hold a piece of a query
-// or a secret, so only an error of the Go runtime is quoted: its text has
-// types and indices and no data.
-func (p *panics) log(log *slog.Logger, fault any) {
-	place := panicPlace()
-	p.mu.Lock()
-	again := p.seen[place]
-	if p.seen == nil {
-		p.seen = make(map[string]bool)
-	}
-	p.seen[place] = true
-	p.mu.Unlock()
-	if again {
-		return
-	}
-	what := fmt.Sprintf("%T", fault)
-	if err, ok := fault.(runtime.Error); ok {
-		what = err.Error()
-	}
-	log.Error("answering a query panicked; further panics at this place are only counted", "at", place, "panic", what)
-}
-
-// panicPlace returns the function and line that panicked: the first frame
-// below the runtime's, called from within a recovering deferred function.
-func panicPlace() string {
-	pcs := make([]uintptr, 32)
-	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs)])
-	panicking := false
-	for {
-		frame, more := frames.Next()
-		inRuntime := strings.HasPrefix(frame.Function, "runtime.")
-		if panicking && !inRuntime {
-			return fmt.Sprintf("%s:%d", frame.Function, frame.Line)
-		}
-		panicking = panicking || inRuntime
-		if !more {
-			return "unknown"
-		}
-	}
 }

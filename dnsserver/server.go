@@ -1,17 +1,7 @@
-// Package dnsserver is an authoritative DNS server for one zone, over UDP and
-// TCP. It owns the protocol: which messages are answered and how, EDNS, client
-// subnets, truncation, limits. What a name means for a client it asks an
-// Answerer.
-//
-// Messages and record types are the DNS library's; sockets, limits, the
-// checks on what comes in and the decisions on what goes out are this
-// package's own, since the library's server takes what it should not, does not
-// survive a panic and bounds neither goroutines nor connections.
 package dnsserver
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -23,8 +13,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"github.com/miekg/dns"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/cookie"
 	"github.com/rhumb-lb/rhumb/dnsserver/datagram"
@@ -308,9 +296,6 @@ func (s *Server) Run(ctx context.Context) error {
 	return err
 }
 
-// atOnce is how many updates by UDP are made at one time: a handful of clients, who ask again.
-const atOnce = 16
-
 // Answer answers a query that came by other ways than the server's own, which is HTTPS (RFC 8484).
 // It is nil if there is no answer.
 func (s *Server) Answer(query []byte, client netip.Addr) []byte {
@@ -324,29 +309,6 @@ func (s *Server) Answer(query []byte, client netip.Addr) []byte {
 func (s *Server) proxied(addr netip.Addr) bool {
 	proxies := *s.proxies.Load()
 	return len(proxies) > 0 && slices.ContainsFunc(proxies, func(p netip.Prefix) bool { return p.Contains(addr.Unmap()) })
-}
-
-// isUpdate reports whether a message is an update that somebody may make.
-func (s *Server) isUpdate(wire []byte) bool {
-	return len(wire) >= headerSize && !isResponse(wire) && opcode(binary.BigEndian.Uint16(wire[2:])) == dns.OpcodeUpdate && len(s.handler.updates.Load().Keys) > 0
-}
-
-// update takes an update that came by UDP off its worker's hands: it may have to wait for other
-// machines.
-func (s *Server) update(m *datagram.Message, send func(reply []byte) error) {
-	select {
-	case s.updating <- struct{}{}:
-	default:
-		s.metrics.drop(overUDP, dropBusy)
-		return
-	}
-	wire, source := slices.Clone(m.Data), m.From.Addr()
-	s.updates.Go(func() {
-		defer func() { <-s.updating }()
-		if err := send(s.handler.handle(nil, wire, source, overUDP)); err != nil && !s.stopped() {
-			s.metrics.drop(overUDP, dropSend)
-		}
-	})
 }
 
 // stop ends all reading: queries that were read are still answered.
