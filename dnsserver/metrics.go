@@ -92,23 +92,23 @@ func newMetrics(registry *prometheus.Registry) (*metrics, error) {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 	}
 	m := &metrics{
-		queries:    vec("rhumb_dns_queries_total", "Queries that were answered, by transport, type and response code.", "transport", "qtype", "rcode"),
-		packed:     vec("rhumb_dns_packed_total", "Replies to queries that were packed anew, by transport; the others are copies of these, the fast path.", "transport"),
-		places:     vec("rhumb_dns_answers_total", "Answers that were decided on for a client, by place, and whether the query said for which subnet.", "place", "subnet"),
+		queries:    vec("rhumb_dns_queries_total", "Queries answered, by transport, type and response code.", "transport", "qtype", "rcode"),
+		packed:     vec("rhumb_dns_packed_total", "Replies packed on the slow path, by transport. All other replies are copied from templates.", "transport"),
+		places:     vec("rhumb_dns_answers_total", "Client-specific answers, by destination and by whether the query carried a client subnet.", "place", "subnet"),
 		dropped:    vec("rhumb_dns_dropped_total", "Messages that were not answered, by transport and reason.", "transport", "reason"),
 		truncation: vec("rhumb_dns_truncated_total", "Replies with the TC bit, by transport.", "transport"),
-		updates:    vec("rhumb_dns_updates_total", "Updates of the zone (RFC 2136), by result.", "result"),
-		limited:    vec("rhumb_dns_limited_total", "Replies over the rate of their source, by what was sent instead.", "instead"),
+		updates:    vec("rhumb_dns_updates_total", "Dynamic updates (RFC 2136), by result.", "result"),
+		limited:    vec("rhumb_dns_limited_total", "Replies suppressed by response rate limiting, by what was sent instead.", "instead"),
 		durations: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_dns_query_duration_seconds",
-			Help: "Time from reading a message to having its reply, by transport; of messages that were read together the mean, as one.",
+			Help: "Time from reading a query to building its reply, by transport. A UDP batch is observed once, as its mean.",
 			// 5 us (a reply from memory) to 20 ms (something is wrong).
 			Buckets: prometheus.ExponentialBuckets(5e-6, 4, 7),
 		}, []string{"transport"}),
-		panics:     prometheus.NewCounter(prometheus.CounterOpts{Name: "rhumb_dns_panics_total", Help: "Panics while answering one message, recovered."}),
+		panics:     prometheus.NewCounter(prometheus.CounterOpts{Name: "rhumb_dns_panics_total", Help: "Panics recovered while answering a query."}),
 		packErrors: prometheus.NewCounter(prometheus.CounterOpts{Name: "rhumb_dns_pack_errors_total", Help: "Replies that could not be packed and became SERVFAIL."}),
-		untapped:   prometheus.NewCounter(prometheus.CounterOpts{Name: "rhumb_dns_tap_lost_total", Help: "Messages that the collector of dnstap did not get."}),
-		sockets:    vec("rhumb_dns_socket_errors_total", "Errors of listening sockets, by transport.", "transport"),
+		untapped:   prometheus.NewCounter(prometheus.CounterOpts{Name: "rhumb_dns_tap_lost_total", Help: "Dnstap messages dropped before reaching the collector."}),
+		sockets:    vec("rhumb_dns_socket_errors_total", "Errors on listening sockets, by transport.", "transport"),
 		conns:      prometheus.NewGauge(prometheus.GaugeOpts{Name: "rhumb_dns_tcp_connections", Help: "Open TCP connections."}),
 		closed:     vec("rhumb_dns_tcp_closed_total", "TCP connections closed, by reason.", "reason"),
 		signatures: dnssec.NewMetrics(),

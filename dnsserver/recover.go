@@ -37,7 +37,7 @@ func (p *panics) log(log *slog.Logger, fault any) {
 	if err, ok := fault.(runtime.Error); ok {
 		what = err.Error()
 	}
-	log.Error("answering a query panicked; further panics at this place are only counted", "at", place, "panic", what)
+	log.Error("recovered from a panic while answering a query; further panics at this location are counted but not logged", "at", place, "panic", what)
 }
 
 // panicPlace returns the function and line that panicked: the first frame

@@ -84,7 +84,7 @@ func (h *handler) pack(buf []byte, q *query, out outcome, limit int) (reply []by
 		case len(msg.Answer) > 0:
 			msg.Answer, msg.Truncated = shed(msg.Answer), true
 		default:
-			return nil, false, fmt.Errorf("reply of %d octets without a record is over the limit of %d", len(reply), limit)
+			return nil, false, fmt.Errorf("reply is %d octets even without records, exceeding the limit of %d", len(reply), limit)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func New(opts Options) (*Server, error) {
 	}
 	log = log.With("component", "dns")
 	if len(opts.Zone.NS) == 1 {
-		log.Warn("the zone has one name server; with its loss the zone is gone, so run two in different networks", "zone", z.name)
+		log.Warn("zone has only one name server, a single point of failure; run two in different networks", "zone", z.name)
 	}
 	now := opts.Now
 	if now == nil {
@@ -114,16 +114,16 @@ func checkOptions(opts Options) error {
 	}
 	switch {
 	case opts.Answerer == nil:
-		return errors.New("no Answerer")
+		return errors.New("no Answerer is set in Options")
 	case len(opts.NSID) > longestNSID:
 		return fmt.Errorf("NSID has %d octets; at most %d are allowed", len(opts.NSID), longestNSID)
 	case limits.UDPPayload < minPayload:
 		return fmt.Errorf("UDP payload is %d octets; at least %d are needed (RFC 6891)", limits.UDPPayload, minPayload)
 	case min(limits.UDPWorkers, limits.TCPConns, limits.TCPConnsPerSource, limits.TCPPipeline, limits.TCPWorkers) < 1,
 		min(limits.TCPIdle, limits.TCPMessage, limits.TCPWrite) <= 0:
-		return errors.New("a limit is not positive; start from DefaultOptions")
+		return errors.New("all Limits must be positive; start from DefaultOptions")
 	case min(opts.Zone.TTL, opts.Zone.Negative, opts.Zone.Refresh, opts.Zone.Retry, opts.Zone.Expire) < time.Second:
-		return errors.New("a time of the zone is under 1 s; start from DefaultOptions")
+		return errors.New("zone TTL, Negative, Refresh, Retry and Expire must be at least 1 s; start from DefaultOptions")
 	}
 	for _, address := range opts.Listen {
 		if _, err := netip.ParseAddrPort(address); err != nil {
@@ -141,7 +141,7 @@ func (s *Server) Reload(opts Options) error {
 		err = opts.Rate.Check()
 	}
 	if err != nil {
-		return fmt.Errorf("reload DNS zone, the old one stays: %w", err)
+		return fmt.Errorf("reload DNS zone (keeping the previous one): %w", err)
 	}
 	s.set(z, &opts)
 	return nil
@@ -217,14 +217,14 @@ func (s *Server) bindOnce(ctx context.Context, want netip.AddrPort) (socket, err
 	}
 	packets, err := s.listenUDP(ctx, want)
 	if err != nil {
-		return socket{}, fmt.Errorf("listen for DNS on %s over UDP (choose another address, or stop what holds it): %w", want, err)
+		return socket{}, fmt.Errorf("listen for DNS on %s over UDP (choose another address, or stop the process using it): %w", want, err)
 	}
 	bound := socket{addr: netip.AddrPortFrom(want.Addr(), packets[0].Port()), packets: packets}
 	at := bound.addr
 	listener, err := listenStream(ctx, "tcp"+family, at.String())
 	if err != nil {
 		bound.close()
-		return socket{}, fmt.Errorf("listen for DNS on %s over TCP (choose another address, or stop what holds it): %w", at, err)
+		return socket{}, fmt.Errorf("listen for DNS on %s over TCP (choose another address, or stop the process using it): %w", at, err)
 	}
 	bound.listener = listener
 	return bound, nil

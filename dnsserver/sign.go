@@ -47,7 +47,7 @@ func (h *handler) sign(q *query, out outcome) outcome {
 	var err error
 	if out.until, err = reply.Done(); err != nil {
 		if errors.Is(err, dnssec.ErrClock) {
-			h.unsigned.Do(func() { h.log.Error("no answer is signed: set the clock", "error", err, "now", h.now()) })
+			h.unsigned.Do(func() { h.log.Error("cannot sign answers; correct the system clock", "error", err, "now", h.now()) })
 		}
 		failed := extras{cookie: out.extras.cookie, ecs: out.extras.ecs, hasEDE: true, ede: dns.ExtendedErrorCodeNotReady}
 		return outcome{rcode: dns.RcodeServerFailure, extras: failed}

@@ -51,7 +51,7 @@ func (h *handler) update(wire []byte) []byte {
 	case reply == nil:
 		h.log.Debug("update refused", "error", err) // anybody can send these
 	case err != nil:
-		h.log.Warn("update not made", "result", result, "error", err)
+		h.log.Warn("failed to apply dynamic update", "result", result, "error", err)
 	}
 	return reply
 }

@@ -40,7 +40,7 @@ func newZone(opts Zone) (*zone, error) {
 	}
 	z := &zone{name: name, nodes: map[string]*node{name: {}}, keys: opts.Keys}
 	if len(opts.NS) == 0 {
-		return nil, fmt.Errorf("zone %s: no name server; add one, better two, with their addresses", name)
+		return nil, fmt.Errorf("zone %s: no name server; add at least one (two are recommended) with its addresses", name)
 	}
 	mbox, err := z.mailbox(opts.Hostmaster)
 	if err != nil {
@@ -76,7 +76,7 @@ func zoneName(s string) (string, error) {
 		return "", errors.New("zone name is empty; set the domain that is delegated to this server")
 	}
 	if _, ok := dns.IsDomainName(name); !ok || !plain(name) {
-		return "", fmt.Errorf("zone name %q is not a domain name of letters, digits, hyphens and underscores", s)
+		return "", fmt.Errorf("zone name %q must be a domain name containing only letters, digits, hyphens and underscores", s)
 	}
 	return name, nil
 }
@@ -145,18 +145,18 @@ func (z *zone) addNameServers(opts Zone) error {
 	for _, server := range opts.NS {
 		name := z.absolute(server.Name)
 		if _, ok := dns.IsDomainName(name); !ok || !plain(name) || name == z.name {
-			return fmt.Errorf("zone %s: name server %q is not a host name below the zone or elsewhere", z.name, server.Name)
+			return fmt.Errorf("zone %s: name server %q must be a valid host name other than the zone apex", z.name, server.Name)
 		}
 		if strings.HasSuffix(name, "."+z.name+z.name) {
 			return fmt.Errorf("zone %s: name server %q lacks the final dot", z.name, server.Name)
 		}
 		ns := &dns.NS{Hdr: dns.RR_Header{Name: z.name, Rrtype: dns.TypeNS, Class: dns.ClassINET, Ttl: ttl}, Ns: name}
 		if !z.addUnique(ns) {
-			return fmt.Errorf("zone %s: name server %q is there twice", z.name, server.Name)
+			return fmt.Errorf("zone %s: name server %q is listed twice", z.name, server.Name)
 		}
 		if !z.contains(name) {
 			if len(server.Addrs) > 0 {
-				return fmt.Errorf("zone %s: name server %q is outside of the zone, so its addresses can't be served here; remove them", z.name, server.Name)
+				return fmt.Errorf("zone %s: name server %q is outside of the zone, so its addresses cannot be served here; remove them", z.name, server.Name)
 			}
 			continue
 		}
@@ -174,13 +174,13 @@ func (z *zone) addGlue(name string, addrs []netip.Addr, ttl uint32) error {
 		header.Rrtype = rtype
 		for _, rr := range addressRecords(header, addrs) {
 			if !z.addUnique(rr) {
-				return fmt.Errorf("zone %s: name server %s has an address twice: %s", z.name, name, rr)
+				return fmt.Errorf("zone %s: name server %s lists an address twice: %s", z.name, name, rr)
 			}
 		}
 	}
 	n := z.nodes[name]
 	if n == nil || len(n.sets) == 0 {
-		return fmt.Errorf("zone %s: name server %s has no address; give it those of this server or of its peer", z.name, name)
+		return fmt.Errorf("zone %s: name server %s has no address; add its public IP addresses", z.name, name)
 	}
 	n.closed = true
 	return nil
@@ -213,19 +213,19 @@ func parseStatic(zone, line string, ttl uint32) (dns.RR, error) {
 		return nil, errors.New("no record; write owner, TTL, type and data as in a zone file")
 	}
 	if parser.Comment() != "" {
-		return nil, errors.New("what follows the semicolon is a comment in zone-file form; put the text into double quotes")
+		return nil, errors.New("an unquoted semicolon starts a zone-file comment; put the text in double quotes")
 	}
 	if text, ok := rr.(*dns.TXT); ok && len(text.Txt) > 1 && !strings.Contains(line, `"`) {
-		return nil, errors.New("each word would be a string of its own, and who reads them joins them without blanks; put the text into double quotes")
+		return nil, errors.New("unquoted words become separate TXT strings, which clients join without spaces; put the text in double quotes")
 	}
 	if _, more := parser.Next(); more || parser.Err() != nil {
-		return nil, errors.New("more than one record; write one in each entry")
+		return nil, errors.New("more than one record; write one per entry")
 	}
 	if _, err := dns.PackRR(rr, make([]byte, dns.MaxMsgSize), 0, nil, false); err != nil {
-		return nil, fmt.Errorf("can't be sent: %w", err)
+		return nil, fmt.Errorf("cannot encode record: %w", err)
 	}
 	if to := target(rr); strings.HasSuffix("."+strings.ToLower(to), "."+zone+zone) {
-		return nil, fmt.Errorf("it leads to %s, which has the zone's name twice; end an absolute name with a dot", to)
+		return nil, fmt.Errorf("target %s contains the zone name twice; end an absolute name with a dot", to)
 	}
 	return rr, nil
 }
@@ -255,7 +255,7 @@ func (z *zone) addStatic(line string, opts Zone) error {
 		return err
 	}
 	if !z.addUnique(rr) {
-		return errors.New("is there twice")
+		return errors.New("record is listed twice")
 	}
 	z.wildcard = z.wildcard || strings.HasPrefix(header.Name, "*.")
 	return nil
@@ -266,16 +266,16 @@ func (z *zone) checkStatic(header *dns.RR_Header, opts Zone) error {
 	name := header.Name
 	switch {
 	case header.Class != dns.ClassINET:
-		return errors.New("class is not IN")
+		return errors.New("class must be IN")
 	case !z.contains(name):
 		return fmt.Errorf("%s is outside of the zone", name)
 	case name != z.name && strings.HasSuffix(name, "."+z.name+z.name):
-		return fmt.Errorf("%s has the zone's name twice; end an absolute name with a dot", name)
+		return fmt.Errorf("%s contains the zone name twice; end an absolute name with a dot", name)
 	}
 	switch header.Rrtype {
 	case dns.TypeNS, dns.TypeSOA, dns.TypeDNAME, dns.TypeDS, dns.TypeDNSKEY, dns.TypeRRSIG,
 		dns.TypeNSEC, dns.TypeNSEC3, dns.TypeNSEC3PARAM, dns.TypeCDS, dns.TypeCDNSKEY, dns.TypeOPT, dns.TypeNone:
-		return fmt.Errorf("type %s is the server's own or needs a delegation, which static records can't be", dns.Type(header.Rrtype))
+		return fmt.Errorf("type %s is not allowed in static records: it is generated by the server or requires a delegation", dns.Type(header.Rrtype))
 	}
 	if header.Rrtype >= dns.TypeTKEY && header.Rrtype <= dns.TypeANY {
 		return fmt.Errorf("type %s is for queries only", dns.Type(header.Rrtype))
@@ -283,17 +283,17 @@ func (z *zone) checkStatic(header *dns.RR_Header, opts Zone) error {
 	if name == z.name {
 		switch header.Rrtype {
 		case dns.TypeCNAME:
-			return errors.New("CNAME can't stand at the zone's apex, beside SOA and NS (RFC 1912 section 2.4)")
+			return errors.New("CNAME is not allowed at the zone apex, which has SOA and NS records (RFC 1912 section 2.4)")
 		case dns.TypeA, dns.TypeAAAA, dns.TypeHTTPS, dns.TypeSVCB:
-			return fmt.Errorf("type %s of the zone's apex is decided per client", dns.Type(header.Rrtype))
+			return fmt.Errorf("type %s at the zone apex is answered per client and cannot be static", dns.Type(header.Rrtype))
 		}
 	}
 	if n := z.nodes[name]; n != nil && n.closed && n.sets[dns.TypeCNAME] == nil {
-		return fmt.Errorf("%s is a name server's name; give its addresses there", name)
+		return fmt.Errorf("%s is a name server and cannot have static records; set its addresses in the name server list", name)
 	}
 	for _, reserved := range opts.Reserved {
 		if within(z.absolute(reserved), name) {
-			return fmt.Errorf("%s is reserved for names that are decided per client; choose a name that is not %s or below it", name, z.absolute(reserved))
+			return fmt.Errorf("%s is reserved for names answered per client; choose a name that is not %s or below it", name, z.absolute(reserved))
 		}
 	}
 	return nil
@@ -347,7 +347,7 @@ func parent(name string) string {
 func (z *zone) finish() error {
 	for name, n := range z.nodes {
 		if cnames := n.sets[dns.TypeCNAME]; len(cnames) > 1 || (len(cnames) == 1 && len(n.sets) > 1) {
-			return fmt.Errorf("zone %s: %s has a CNAME beside other records, which RFC 1034 section 3.6.2 forbids; remove one", z.name, name)
+			return fmt.Errorf("zone %s: %s has a CNAME alongside other records, which RFC 1034 section 3.6.2 forbids; remove one", z.name, name)
 		}
 		for _, set := range n.sets {
 			lowest := slices.MinFunc(set, func(a, b dns.RR) int { return int(int64(a.Header().Ttl) - int64(b.Header().Ttl)) })

@@ -63,15 +63,15 @@ func Parse(text string) (Secrets, error) {
 		}
 		var s Secret
 		if n, err := hex.Decode(s[:], []byte(line[:min(len(line), 2*len(s))])); err != nil || n != len(s) || len(line) != 2*len(s) {
-			return nil, fmt.Errorf("line %d is not a secret of %d hexadecimal digits", number, 2*len(s))
+			return nil, fmt.Errorf("line %d: a cookie secret must be %d hexadecimal digits", number, 2*len(s))
 		}
 		all = append(all, s)
 	}
 	switch {
 	case len(all) == 0:
-		return nil, errors.New("there is no secret")
+		return nil, errors.New("no secret found; add a line of 32 hexadecimal digits")
 	case len(all) > MaxSecrets:
-		return nil, fmt.Errorf("there are %d secrets; one makes cookies and one more may be accepted", len(all))
+		return nil, fmt.Errorf("found %d secrets; at most two are allowed, one to issue cookies and one to accept during rotation", len(all))
 	}
 	return all, nil
 }

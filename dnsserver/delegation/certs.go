@@ -68,7 +68,7 @@ func (a *asker) look(ctx context.Context, o *Options, h *heard, r *region) {
 		}
 	}
 	if !at.IsValid() {
-		r.err = errors.New("no name server has its IPv4 address")
+		r.err = errors.New("no name server returned the region's IPv4 address")
 		return
 	}
 	r.at = at.String()
@@ -110,23 +110,23 @@ const soon = 14 * 24 * time.Hour
 func (r *region) findings(now time.Time) (out []Finding) {
 	who := fmt.Sprintf("the certificate of region %s (%s)", r.name, r.at)
 	if r.err != nil {
-		return []Finding{{Grade: Warning, What: fmt.Sprintf("%s could not be looked at: %v", who, r.err)}}
+		return []Finding{{Grade: Warning, What: fmt.Sprintf("%s could not be checked: %v", who, r.err)}}
 	}
-	const renew = "put a new certificate and its key in place of agent.tls.cert_file and key_file; the running agent takes it over"
+	const renew = "replace the files at agent.tls.cert_file and key_file; the running agent reloads them"
 	ends := r.expires.UTC().Format(time.DateOnly)
 	if len(r.missing) > 0 {
-		out = append(out, Finding{Grade: Wrong, What: who + " does not have " + strings.Join(r.missing, ", "), Do: "have one made with all four names, since clients come by each: " + renew})
+		out = append(out, Finding{Grade: Wrong, What: who + " does not cover " + strings.Join(r.missing, ", "), Do: "issue a certificate for all four names, because clients use each of them, then " + renew})
 	}
 	switch {
 	case now.After(r.expires):
-		out = append(out, Finding{Grade: Wrong, What: who + " has expired on " + ends, Do: renew})
+		out = append(out, Finding{Grade: Wrong, What: who + " expired on " + ends, Do: renew})
 	case r.expires.Sub(now) < soon:
 		out = append(out, Finding{Grade: Warning, What: who + " expires on " + ends, Do: renew})
 	case r.doubt != nil:
-		out = append(out, Finding{Grade: Warning, What: fmt.Sprintf("%s is not trusted here: %v", who, r.doubt), Do: "have it signed by an authority that your clients trust, with the chain in the same file"})
+		out = append(out, Finding{Grade: Warning, What: fmt.Sprintf("%s is not trusted by this machine: %v", who, r.doubt), Do: "use a CA that your clients trust, and include the chain in the certificate file"})
 	}
 	if len(out) == 0 {
-		out = append(out, Finding{Grade: OK, What: who + " has all names and holds until " + ends})
+		out = append(out, Finding{Grade: OK, What: who + " covers all names and is valid until " + ends})
 	}
 	return out
 }

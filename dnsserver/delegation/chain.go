@@ -17,7 +17,7 @@ func (h *heard) chain(f *findings) {
 	}
 	for _, p := range h.parents[at:] {
 		if p.err == nil && len(p.found) > 0 && !sameDS(p.ds, h.parents[at].ds) {
-			f.add(Warning, fmt.Sprintf("the parent's servers %s and %s have different DS records", h.parents[at].who, p.who), "wait until they have the same, and check again")
+			f.add(Warning, fmt.Sprintf("the parent's servers %s and %s have different DS records", h.parents[at].who, p.who), "wait for the change to propagate, then check again")
 			return
 		}
 	}
@@ -26,9 +26,9 @@ func (h *heard) chain(f *findings) {
 	case len(k.all) == 0 && len(ds) == 0:
 		f.ok("%s is not signed, and the parent has no DS record", bare(h.zone))
 	case len(k.all) == 0:
-		f.add(Wrong, "the parent has DS records, but the zone is not signed: whoever validates refuses all its answers", "remove at the parent, at once", linesOf(ds)...)
+		f.add(Wrong, "the parent has DS records, but the zone is not signed: validating resolvers reject all its answers", "remove at the parent immediately", linesOf(ds)...)
 	case k.remove && len(ds) == 0:
-		f.ok("the parent has no DS record any more: when its TTL is over, zone.dnssec can be removed")
+		f.ok("the parent no longer has a DS record: zone.dnssec can be removed once the record's TTL has expired")
 	case k.remove:
 		f.add(Wrong, "the zone asks the parent to remove its DS records (zone.dnssec.withdraw)", "remove at the parent", linesOf(ds)...)
 	default:
@@ -57,17 +57,17 @@ func (k *keys) vouched(f *findings, ds []*dns.DS) {
 	}
 	switch {
 	case len(ds) == 0:
-		f.add(Warning, "the zone is signed, but the parent has no DS record, so that nobody checks the signatures", "enter at the parent, an hour after all directors sign", linesOf(missing)...)
+		f.add(Warning, "the zone is signed, but the parent has no DS record, so resolvers do not validate it", "add at the parent, one hour after all directors have started signing", linesOf(missing)...)
 		return
 	case !holds:
-		f.add(Wrong, "no DS record of the parent is of a key that signs the zone: whoever validates refuses all its answers", "enter at the parent, at once", linesOf(missing)...)
+		f.add(Wrong, "no DS record at the parent matches a key that signs the zone: validating resolvers reject all its answers", "add at the parent immediately", linesOf(missing)...)
 	case len(missing) > 0:
-		f.add(Warning, "the parent has no DS record yet of a key that is to take over", "enter at the parent", linesOf(missing)...)
+		f.add(Warning, "the parent has no DS record for the successor key yet", "add at the parent", linesOf(missing)...)
 	default:
-		f.ok("the parent vouches for the keys that sign the zone: %v", tags(k.signed))
+		f.ok("the parent's DS records match the zone's signing keys: %v", tags(k.signed))
 	}
 	if len(useless) > 0 {
-		f.add(Warning, "the parent has DS records of keys that the zone does not have", "remove at the parent", linesOf(useless)...)
+		f.add(Warning, "the parent has DS records for keys that the zone does not publish", "remove at the parent", linesOf(useless)...)
 	}
 }
 

@@ -88,9 +88,9 @@ func (a *asker) find(ctx context.Context, name string, qtype uint16) ([]dns.RR, 
 	reply, err := a.ask(ctx, a.resolver, question{name: name, qtype: qtype, recurse: true})
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("the resolver %s: %w", a.resolver, err)
+		return nil, fmt.Errorf("resolver %s: %w", a.resolver, err)
 	case reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError:
-		return nil, fmt.Errorf("the resolver %s answers %s for %s", a.resolver, dns.RcodeToString[reply.Rcode], name)
+		return nil, fmt.Errorf("resolver %s returned %s for %s", a.resolver, dns.RcodeToString[reply.Rcode], name)
 	}
 	return pick(reply.Answer, qtype), nil
 }
@@ -127,7 +127,7 @@ func (a *asker) parents(ctx context.Context, zone string) (name string, servers 
 			return name, servers, nil
 		}
 	}
-	return "", nil, fmt.Errorf("the resolver %s knows no name server above %s", a.resolver, zone)
+	return "", nil, fmt.Errorf("resolver %s found no name server for any parent of %s", a.resolver, zone)
 }
 
 // pick returns the records of a type.

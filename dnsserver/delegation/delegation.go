@@ -92,7 +92,7 @@ func (r *Report) String() string {
 // Check asks all there is to ask and judges it. Its error is one of the options, or the end of ctx.
 func Check(ctx context.Context, o Options) (*Report, error) {
 	if _, ok := dns.IsDomainName(o.Zone); !ok || strings.Trim(o.Zone, ".") == "" {
-		return nil, fmt.Errorf("%q is not a zone's name; write it like inference.example.com", o.Zone)
+		return nil, fmt.Errorf("%q is not a valid zone name; use a domain such as inference.example.com", o.Zone)
 	}
 	o.Zone = dns.CanonicalName(o.Zone)
 	if o.Dial == nil {

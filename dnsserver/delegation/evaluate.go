@@ -53,20 +53,20 @@ func (c *child) String() string {
 // servers looks at each of the zone's servers by itself.
 func (h *heard) servers(f *findings) {
 	if len(h.children) == 0 {
-		f.add(Wrong, "no name server of "+bare(h.zone)+" is known", "name the director's configuration with --config, or enter the delegation at the parent first")
+		f.add(Wrong, "no name server of "+bare(h.zone)+" is known", "pass the director's configuration with --config, or add the delegation at the parent first")
 	}
 	for _, c := range h.children {
 		switch {
 		case c.away:
-			f.add(Warning, fmt.Sprintf("%v was not asked: this machine has no IPv6", &c), "")
+			f.add(Warning, fmt.Sprintf("%v was not queried: this machine has no IPv6 connectivity", &c), "")
 		case c.err != nil && c.tcpErr != nil:
-			f.add(Wrong, fmt.Sprintf("%v does not answer: %v", &c, c.err), "start the director there, or open port 53 to it by UDP and TCP; if it is gone, remove it from zone.ns and the parent")
+			f.add(Wrong, fmt.Sprintf("%v does not answer: %v", &c, c.err), "start that director or open UDP and TCP port 53; if it was decommissioned, remove it from zone.ns and the parent")
 		case c.err != nil:
-			f.add(Wrong, fmt.Sprintf("%v answers over TCP, but not over UDP: %v", &c, c.err), "open UDP port 53 to it from everywhere")
+			f.add(Wrong, fmt.Sprintf("%v answers over TCP, but not over UDP: %v", &c, c.err), "open UDP port 53 to all sources")
 		case c.rcode != dns.RcodeSuccess || !c.auth:
-			f.add(Wrong, fmt.Sprintf("%v is lame: it answers %s and does not speak for %s", &c, dns.RcodeToString[c.rcode], bare(h.zone)), "set zone.name there to "+bare(h.zone)+", or take it out of the delegation")
+			f.add(Wrong, fmt.Sprintf("%v is lame: it answers %s and is not authoritative for %s", &c, dns.RcodeToString[c.rcode], bare(h.zone)), "set its zone.name to "+bare(h.zone)+", or remove it from the delegation")
 		case c.tcpErr != nil:
-			f.add(Wrong, fmt.Sprintf("%v does not answer over TCP: %v", &c, c.tcpErr), "open TCP port 53 to it from everywhere: long answers need it")
+			f.add(Wrong, fmt.Sprintf("%v does not answer over TCP: %v", &c, c.tcpErr), "open TCP port 53 to all sources: large answers require it")
 		default:
 			f.ok("%v answers over UDP and TCP, serial %d", &c, c.serial)
 		}
@@ -83,15 +83,15 @@ func (h *heard) agree(f *findings) {
 	for _, c := range good {
 		switch {
 		case c.serial != newest.serial:
-			f.add(Wrong, fmt.Sprintf("%v has serial %d where %v has %d", &c, c.serial, &newest, newest.serial), "give all directors the same zone section, with its serial raised")
+			f.add(Wrong, fmt.Sprintf("%v has serial %d but %v has %d", &c, c.serial, &newest, newest.serial), "deploy the same zone section to all directors and increase its serial")
 		case !same(c.found, newest.found):
-			f.add(Wrong, fmt.Sprintf("%v names other name servers than %v under the same serial", &c, &newest), "give all directors the same zone section, with its serial raised")
+			f.add(Wrong, fmt.Sprintf("%v and %v list different name servers under the same serial", &c, &newest), "deploy the same zone section to all directors and increase its serial")
 		case !slices.Equal(tags(c.keys.all), tags(newest.keys.all)):
-			f.add(Wrong, fmt.Sprintf("%v has the DNSSEC keys %v where %v has %v", &c, tags(c.keys.all), &newest, tags(newest.keys.all)), "copy the same files into zone.dnssec.key_dir of all directors")
+			f.add(Wrong, fmt.Sprintf("%v has the DNSSEC keys %v but %v has %v", &c, tags(c.keys.all), &newest, tags(newest.keys.all)), "copy the same files into zone.dnssec.key_dir on all directors")
 		}
 	}
 	if h.expected != nil && !same(h.expected, newest.found) {
-		f.add(Warning, "the configuration names other name servers than the running directors do", "give it to all of them; until then the parent is held against the configuration")
+		f.add(Warning, "the configuration and the running directors list different name servers", "deploy the configuration to all directors; this check compares the parent with the configuration")
 	}
 }
 
@@ -102,9 +102,9 @@ func (h *heard) clocks(f *findings, now time.Time) {
 		switch off := c.keys.now.Sub(now).Round(time.Second); {
 		case len(c.keys.all) == 0:
 		case c.keys.err != nil:
-			f.add(Wrong, fmt.Sprintf("%v %v", &c, c.keys.err), "start a region's agent if none ever ran, since until then no name is denied; else look at its log and at rhumb_dns_signatures_refused_total")
+			f.add(Wrong, fmt.Sprintf("%v %v", &c, c.keys.err), "start an agent if none has ever run, because directors deny no names until then; otherwise check the director's log and rhumb_dns_signatures_refused_total")
 		case off.Abs() > most:
-			f.add(Wrong, fmt.Sprintf("the clock of %v differs from this machine's by %v", &c, off), "run NTP on both: signatures of a wrong time are refused")
+			f.add(Wrong, fmt.Sprintf("the clock of %v differs from this machine's by %v", &c, off), "run NTP on both: resolvers reject signatures outside their validity period")
 		}
 	}
 }
@@ -146,7 +146,7 @@ func (h *heard) views() (out []*view) {
 // delegation compares what the parent's servers say with what they should.
 func (h *heard) delegation(f *findings) {
 	if h.parentErr != nil {
-		f.add(Wrong, "the parent's name servers were not found: "+h.parentErr.Error(), "name another resolver by --resolver, or one of them by --parent")
+		f.add(Wrong, "the parent's name servers were not found: "+h.parentErr.Error(), "choose another resolver with --resolver, or a parent server with --parent")
 		return
 	}
 	for _, p := range h.parents {
@@ -154,33 +154,33 @@ func (h *heard) delegation(f *findings) {
 			f.add(Warning, fmt.Sprintf("the parent's server %s does not answer: %v", p.who, p.err), "")
 		}
 		if len(p.other) > 0 {
-			f.add(Wrong, fmt.Sprintf("the parent's server %s has plain records for %s", p.who, bare(h.zone)), "remove at the parent, since they stand in the delegation's way", p.other...)
+			f.add(Wrong, fmt.Sprintf("the parent's server %s has address or CNAME records for %s", p.who, bare(h.zone)), "remove at the parent, because they conflict with the delegation", p.other...)
 		}
 	}
 	if !slices.ContainsFunc(h.parents, func(p parent) bool { return p.err == nil }) {
-		f.add(Wrong, "none of the parent's name servers answers, so that the delegation is not known", "name another resolver by --resolver, or one of them by --parent")
+		f.add(Wrong, "cannot check the delegation: none of the parent's name servers answers", "choose another resolver with --resolver, or a parent server with --parent")
 	}
 	for _, v := range h.views() {
 		who := strings.Join(v.who, ", ")
 		if h.wanted() == nil { // all that the parent has may be right
-			f.add(Wrong, who+" can't be held against anything: no name server of the zone answers", "name the director's configuration by --config")
+			f.add(Wrong, who+" cannot be checked: no name server of the zone answers", "pass the director's configuration with --config")
 			continue
 		}
 		switch {
 		case len(v.found) == 0:
-			f.add(Wrong, fmt.Sprintf("%s is not delegated by %s", bare(h.zone), who), "enter at the parent", v.enter...)
+			f.add(Wrong, fmt.Sprintf("%s is not delegated by %s", bare(h.zone), who), "add at the parent", v.enter...)
 		case len(v.enter)+len(v.remove) == 0:
 			f.ok("%s is delegated to %s by %s", bare(h.zone), bare(strings.Join(v.found.names(), ", ")), who)
 		}
 		if len(v.found) > 0 && len(v.enter) > 0 {
-			f.add(Wrong, "the delegation lacks records at "+who, "enter at the parent", v.enter...)
+			f.add(Wrong, "the delegation lacks records at "+who, "add at the parent", v.enter...)
 		}
 		if len(v.remove) > 0 {
-			f.add(Wrong, "the delegation has records that are not the zone's at "+who, "remove at the parent", v.remove...)
+			f.add(Wrong, "the delegation has unexpected records at "+who, "remove at the parent", v.remove...)
 		}
 	}
 	if len(h.wanted()) == 1 {
-		f.add(Warning, "there is one name server; with its loss the zone is gone", "run a second director in another network, and add it to zone.ns and the parent")
+		f.add(Warning, "the zone has only one name server, a single point of failure", "run a second director in another network, and add it to zone.ns and the parent")
 	}
 }
 

@@ -142,7 +142,7 @@ func (a *asker) gatherParents(ctx context.Context, o *Options, h *heard) {
 				h.parents[i] = a.parentAt(ctx, o.Zone, bare(name), netip.AddrPortFrom(addrs[0], dnsPort))
 				return
 			case err == nil:
-				err = errors.New("its name has no address")
+				err = errors.New("host name has no address")
 			}
 			h.parents[i] = parent{who: bare(name), err: err, found: hosts{}}
 		})
@@ -271,7 +271,7 @@ func (a *asker) keys(ctx context.Context, zone string, at netip.AddrPort) (k key
 		}
 	}
 	proof := pick(reply.Ns, dns.TypeNSEC)
-	k.err = errors.New("has no proof of what is missing")
+	k.err = errors.New("returned no signed proof of nonexistence")
 	for _, rr := range pick(reply.Ns, dns.TypeRRSIG) {
 		sig := rr.(*dns.RRSIG)
 		for _, key := range k.all {

@@ -130,7 +130,7 @@ var plain = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 // else too where no other key does.
 func Generate(zone string, algorithm uint8, entry bool, times Times) (*Key, error) {
 	if _, ok := dns.IsDomainName(zone); !ok || !plain.MatchString(zone) {
-		return nil, fmt.Errorf("%q is not a zone's name; write it like inference.example.com", zone)
+		return nil, fmt.Errorf("%q is not a valid zone name; use a domain such as inference.example.com", zone)
 	}
 	flags := uint16(dns.ZONE)
 	if entry {
@@ -143,7 +143,7 @@ func Generate(zone string, algorithm uint8, entry bool, times Times) (*Key, erro
 	const bits = 256 // of both algorithms
 	private, err := k.DNSKEY.Generate(bits)
 	if err != nil {
-		return nil, fmt.Errorf("make a key for %s: %w", zone, err)
+		return nil, fmt.Errorf("generate a key for %s: %w", zone, err)
 	}
 	k.signer = private.(crypto.Signer)
 	return k, nil
@@ -168,23 +168,23 @@ func Parse(public, private []byte) (*Key, error) {
 	rr, ok := parser.Next()
 	record, isKey := rr.(*dns.DNSKEY)
 	if err := parser.Err(); err != nil || !ok || !isKey {
-		return nil, errors.Join(errors.New("the .key file holds no DNSKEY record"), err)
+		return nil, errors.Join(errors.New("the .key file contains no DNSKEY record"), err)
 	}
 	record.Hdr.Name = dns.CanonicalName(record.Hdr.Name)
 	k := &Key{DNSKEY: record}
 	switch {
 	case record.Algorithm != dns.ECDSAP256SHA256 && record.Algorithm != dns.ED25519:
-		return nil, fmt.Errorf("its algorithm is %s; make one of ECDSAP256SHA256 or ED25519", dns.AlgorithmToString[record.Algorithm])
+		return nil, fmt.Errorf("algorithm %s is not supported; use ECDSAP256SHA256 or ED25519", dns.AlgorithmToString[record.Algorithm])
 	case record.Flags&^dns.SEP != dns.ZONE || record.Protocol != 3:
-		return nil, fmt.Errorf("its flags are %d; a zone's key has 256 or 257", record.Flags)
+		return nil, fmt.Errorf("key flags are %d; a zone key must have flags 256 or 257 and protocol 3", record.Flags)
 	}
 	secret, err := record.NewPrivateKey(string(private))
 	if err != nil {
-		return nil, errors.New("the .private file holds no private key in BIND's form") // the library's errors may quote it
+		return nil, errors.New("the .private file contains no private key in BIND format") // the library's errors may quote it
 	}
 	k.signer, ok = secret.(crypto.Signer)
 	if !ok || !k.fits() {
-		return nil, errors.New("the .private file is not that of the .key file")
+		return nil, errors.New("the .private file does not match the .key file")
 	}
 	return k, k.Times.parse(private)
 }
@@ -211,7 +211,7 @@ func (t *Times) parse(private []byte) error {
 	for lines.Scan() {
 		name, value, _ := strings.Cut(lines.Text(), ":")
 		if name == "Revoke" {
-			return errors.New("it has a time Revoke, which is for trust anchors (RFC 5011); set Inactive and Delete instead")
+			return errors.New("the Revoke time is for trust anchors (RFC 5011) and is not supported; set Inactive and Delete instead")
 		}
 		for _, f := range t.fields() {
 			if f.name != name {
@@ -219,7 +219,7 @@ func (t *Times) parse(private []byte) error {
 			}
 			at, err := time.Parse(stamp, strings.TrimSpace(value))
 			if err != nil {
-				return fmt.Errorf("its time %s is not like %s: %w", name, stamp, err)
+				return fmt.Errorf("time %s must have the format %s: %w", name, stamp, err)
 			}
 			*f.at = at
 		}
@@ -245,12 +245,12 @@ func Load(dir, zone string) ([]*Key, error) {
 			return nil, fmt.Errorf("%s: %w", filepath.Join(dir, entry.Name()), err)
 		}
 		if k.DNSKEY.Hdr.Name != dns.CanonicalName(zone) {
-			return nil, fmt.Errorf("%s: it is a key of %s", filepath.Join(dir, entry.Name()), k.DNSKEY.Hdr.Name)
+			return nil, fmt.Errorf("%s: key belongs to another zone, %s", filepath.Join(dir, entry.Name()), k.DNSKEY.Hdr.Name)
 		}
 		keys = append(keys, k)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s has no key of %s; make one with: rhumb keygen dnssec %s --out %s", dir, zone, zone, dir)
+		return nil, fmt.Errorf("%s has no key for %s; generate one with: rhumb keygen dnssec %s --out %s", dir, zone, zone, dir)
 	}
 	slices.SortFunc(keys, func(a, b *Key) int { return strings.Compare(a.Name(), b.Name()) })
 	return keys, nil

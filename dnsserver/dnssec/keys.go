@@ -40,7 +40,7 @@ type signers struct {
 // to remove its DS records (RFC 8078 section 4), after which the zone can become unsigned.
 func NewKeys(keys []*Key, ttl time.Duration, withdraw bool) (*Keys, error) {
 	if !slices.ContainsFunc(keys, (*Key).entry) {
-		return nil, errors.New("no key has the flags 257, and the parent can't have a DS record of another; make one with: rhumb keygen dnssec")
+		return nil, errors.New("no key-signing key (flags 257) for the parent's DS record; generate one with: rhumb keygen dnssec")
 	}
 	return &Keys{all: keys, ttl: uint32(ttl / time.Second), withdraw: withdraw}, nil
 }

@@ -11,10 +11,10 @@ type Metrics struct {
 // NewMetrics returns counters to be registered.
 func NewMetrics() *Metrics {
 	made := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "rhumb_dns_signatures_total", Help: "DNSSEC signatures made, by whether the name is in the zone or anybody's thought.",
+		Name: "rhumb_dns_signatures_total", Help: "DNSSEC signatures generated, by kind of name: zone for existing names, other for nonexistent names, wildcard matches and uncacheable answers.",
 	}, []string{"names"})
 	missed := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "rhumb_dns_signatures_refused_total", Help: "Record sets that were not signed because too many were new; SERVFAIL or an earlier answer was given.",
+		Name: "rhumb_dns_signatures_refused_total", Help: "Record sets not signed because the signing rate limit was reached. The reply was SERVFAIL or a previously signed answer.",
 	}, []string{"names"})
 	m := &Metrics{vecs: []prometheus.Collector{made, missed}}
 	for i, names := range []string{"zone", "other"} {

@@ -34,7 +34,7 @@ const (
 )
 
 // ErrBusy is the error of a reply that would have needed more new signatures than are made.
-var ErrBusy = errors.New("too many new signatures")
+var ErrBusy = errors.New("signing rate limit exceeded")
 
 // Signer makes and keeps signatures, bounded in memory and in work. It is safe for concurrent
 // use.
@@ -65,7 +65,7 @@ func New(metrics *Metrics) *Signer {
 // ErrClock is the error of all replies while the clock is more than a day before the time at which a key
 // of the zone was made, as on machines that begin in 1970: their signatures would be refused
 // everywhere, and resolvers ask another server only if they get none.
-var ErrClock = errors.New("the clock is before the zone's keys were made")
+var ErrClock = errors.New("system clock is earlier than the creation time of the zone's keys")
 
 // Reply is one reply to be signed.
 type Reply struct {

@@ -79,11 +79,11 @@ func Ask(ctx context.Context, q Query) (Reply, error) {
 	}
 	raw, err := exchange(ctx, dial, q.Server, q.TCP, wire)
 	if err != nil {
-		return Reply{}, fmt.Errorf("ask %s for %s %s: %w", q.Server, q.Name, q.Type, err)
+		return Reply{}, fmt.Errorf("query %s for %s %s: %w", q.Server, q.Name, q.Type, err)
 	}
 	var msg dns.Msg
 	if err := msg.Unpack(raw); err != nil {
-		return Reply{}, fmt.Errorf("ask %s for %s %s: malformed reply: %w", q.Server, q.Name, q.Type, err)
+		return Reply{}, fmt.Errorf("query %s for %s %s: malformed reply: %w", q.Server, q.Name, q.Type, err)
 	}
 	return read(&msg), nil
 }

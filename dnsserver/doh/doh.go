@@ -26,7 +26,7 @@ func Serve(w http.ResponseWriter, r *http.Request, answer func(query []byte) []b
 	}
 	reply := answer(query)
 	if reply == nil {
-		http.Error(w, "there is no answer to this now; ask another name server", http.StatusServiceUnavailable)
+		http.Error(w, "no answer is available; try another name server", http.StatusServiceUnavailable)
 		return
 	}
 	w.Header().Set("Content-Type", mediaType)
@@ -41,19 +41,19 @@ func read(w http.ResponseWriter, r *http.Request) (query []byte, status int, err
 		text := r.URL.Query().Get("dns")
 		query, err = base64.RawURLEncoding.DecodeString(text)
 		if err != nil || text == "" || len(query) > longest {
-			return nil, http.StatusBadRequest, errors.New("the parameter dns is not a query in base64url")
+			return nil, http.StatusBadRequest, errors.New("the dns parameter must be a base64url-encoded query")
 		}
 		return query, 0, nil
 	case http.MethodPost:
 		if r.Header.Get("Content-Type") != mediaType {
-			return nil, http.StatusUnsupportedMediaType, errors.New("the body's type is not " + mediaType)
+			return nil, http.StatusUnsupportedMediaType, errors.New("the Content-Type must be " + mediaType)
 		}
 		query, err = io.ReadAll(http.MaxBytesReader(w, r.Body, longest))
 		if errors.As(err, new(*http.MaxBytesError)) {
-			return nil, http.StatusRequestEntityTooLarge, errors.New("no query is as long")
+			return nil, http.StatusRequestEntityTooLarge, errors.New("query must not exceed 4096 bytes")
 		}
 		return query, http.StatusBadRequest, err
 	}
 	w.Header().Set("Allow", "GET, POST")
-	return nil, http.StatusMethodNotAllowed, errors.New("queries come by GET or POST")
+	return nil, http.StatusMethodNotAllowed, errors.New("method must be GET or POST")
 }

@@ -22,7 +22,7 @@ const Most = 512
 
 // The errors of headers.
 var (
-	ErrNone = errors.New("there is no PROXY header of version 2")
+	ErrNone = errors.New("missing or invalid PROXY protocol v2 header")
 	ErrLong = errors.New("the PROXY header is too long")
 )
 

@@ -55,7 +55,7 @@ const Most = int(time.Second/time.Microsecond) / network
 // Check returns an error for limits that can't be.
 func (o Options) Check() error {
 	if min(o.Data, o.Other, o.Slip) < 0 || max(o.Data, o.Other) > Most {
-		return fmt.Errorf("limits of replies are between 0, which is none, and %d a second", Most)
+		return fmt.Errorf("response rate limits must be between 0 (unlimited) and %d per second, and slip must not be negative", Most)
 	}
 	return nil
 }

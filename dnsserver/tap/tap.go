@@ -41,7 +41,7 @@ type Tap struct {
 func Address(text string) (network, address string, err error) {
 	network, address, _ = strings.Cut(text, ":")
 	if (network != "unix" && network != "tcp") || address == "" {
-		return "", "", fmt.Errorf("%q is neither unix:/path nor tcp:host:port", text)
+		return "", "", fmt.Errorf("collector address %q must be unix:/path or tcp:host:port", text)
 	}
 	return network, address, nil
 }
@@ -109,7 +109,7 @@ func (t *Tap) Run(ctx context.Context) {
 			return
 		}
 		if took || !away {
-			t.log.Warn("no collector takes what is asked; trying on", "address", t.address, "error", err)
+			t.log.Warn("dnstap collector is unavailable; retrying", "address", t.address, "error", err)
 		}
 		away = true
 		select {

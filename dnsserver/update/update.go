@@ -45,21 +45,21 @@ func ParseKeys(text string) ([]Key, error) {
 	for strings.TrimSpace(rest) != "" {
 		found := clause.FindStringSubmatch(rest)
 		if found == nil {
-			return nil, fmt.Errorf("what follows key %d is not of the form: key \"name\" { algorithm hmac-sha256; secret \"…\"; };", len(keys))
+			return nil, fmt.Errorf("syntax error after %d valid keys; expected the form: key \"name\" { algorithm hmac-sha256; secret \"…\"; };", len(keys))
 		}
 		name, algorithm := dns.CanonicalName(found[1]), algorithms[strings.ToLower(found[2])]
 		secret, err := base64.StdEncoding.DecodeString(found[3])
 		switch {
 		case algorithm == "":
-			return nil, fmt.Errorf("key %s: the algorithm %s is not taken; make one of hmac-sha256", name, found[2])
+			return nil, fmt.Errorf("key %s: algorithm %s is not supported; use hmac-sha256", name, found[2])
 		case err != nil || len(secret) < leastSecret:
-			return nil, fmt.Errorf("key %s: its secret is not at least %d octets in base64", name, leastSecret)
+			return nil, fmt.Errorf("key %s: secret must be at least %d octets, encoded in base64", name, leastSecret)
 		}
 		keys = append(keys, Key{name, algorithm, found[3]})
 		rest = rest[len(found[0]):]
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("there is no key")
+		return nil, errors.New("no key found; generate one with tsig-keygen")
 	}
 	return keys, nil
 }
@@ -156,7 +156,7 @@ const fudge = 300
 func verify(m *dns.Msg, wire []byte, keys []Key) (key *Key, fault uint16, err error) {
 	t := m.IsTsig()
 	if t == nil {
-		return nil, 0, errors.New("update: it is not signed")
+		return nil, 0, errors.New("update: message has no TSIG signature")
 	}
 	for i := range keys {
 		k := &keys[i]
@@ -171,7 +171,7 @@ func verify(m *dns.Msg, wire []byte, keys []Key) (key *Key, fault uint16, err er
 		}
 		return k, 0, nil
 	}
-	return nil, dns.RcodeBadKey, errors.New("update: its key is not known")
+	return nil, dns.RcodeBadKey, errors.New("update: unknown TSIG key")
 }
 
 // refusal is the reply to who signed wrongly, and says how. It is signed only if the fault is the
@@ -208,15 +208,15 @@ func refusal(m *dns.Msg, key *Key, fault uint16) []byte {
 func read(m *dns.Msg, zone string, rcode *int) ([]Change, error) {
 	if len(m.Question) != 1 || m.Question[0].Qtype != dns.TypeSOA || m.Question[0].Qclass != dns.ClassINET {
 		*rcode = dns.RcodeFormatError
-		return nil, errors.New("update: it names no zone")
+		return nil, errors.New("update: zone section must contain exactly one IN SOA entry")
 	}
 	if dns.CanonicalName(m.Question[0].Name) != zone {
 		*rcode = dns.RcodeNotAuth
-		return nil, fmt.Errorf("update: it is for the zone %s", m.Question[0].Name)
+		return nil, fmt.Errorf("update: not authoritative for zone %s", m.Question[0].Name)
 	}
 	if len(m.Answer) > 0 {
 		*rcode = dns.RcodeNotImplemented
-		return nil, errors.New("update: it has prerequisites, which are not supported")
+		return nil, errors.New("update: prerequisites are not supported")
 	}
 	var changes []Change
 	for _, rr := range m.Ns {
