@@ -13,43 +13,42 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/template"
 )
 
-// Answerer decides what a name of the zone means for a client. The server
-// asks it for every query that the zone's own records do not settle, from
-// many goroutines at once, so it must be fast (microseconds: no I/O) and safe
-// for concurrent use.
+// Answerer supplies the client-specific answers of a zone. The server calls it for every query that
+// the zone's static records do not answer. It must be safe for concurrent use and return within
+// microseconds, without I/O.
 //
-// The promise that health never makes a name vanish is the Answerer's: for a
-// configured name it returns Found with its last good Answer however bad
-// things look. The server turns nothing but NotFound into NXDOMAIN.
+// A health failure must never make a name disappear: for a configured name, an Answerer returns
+// Found with its last good Answer. Only NotFound results in NXDOMAIN.
 type Answerer interface {
-	// Lookup answers for name, the absolute lower-case query name (it ends in
-	// a dot and lies inside the zone), and for a client.
+	// Lookup returns the answer for a client. name is the query name: absolute, lower case and
+	// inside the zone.
 	//
-	// scope is the prefix length in bits for which the answer holds (RFC 7871
-	// SCOPE PREFIX-LENGTH, in client's address family). Every address inside
-	// of it must get this same answer, and scopes must be equal or disjoint.
-	// It counts only with Found and is clamped to the family's width.
+	// scope is the prefix length for which the answer is valid (RFC 7871 SCOPE PREFIX-LENGTH, in
+	// the client's address family). Every address in that prefix must get the same answer, and
+	// scopes must be equal or disjoint. It is used only with Found and is clamped to the address
+	// length.
 	Lookup(name string, client Client) (answer *Answer, scope uint8, result Result)
 
-	// Generation changes whenever any answer may have changed. Whoever keeps
-	// answers compares it before reusing one.
+	// Generation changes whenever any answer may have changed. Callers that cache answers compare
+	// it before reusing one.
 	Generation() uint64
 }
 
-// Client is for whom an answer is.
+// Client identifies the network that an answer is intended for.
 type Client struct {
-	// Prefix is what the query's client-subnet option carried, bits as they came, or the
-	// packet's source address as a /32 or /128.
+	// Prefix is the query's client subnet, unmodified, or else the packet's source address as a /32
+	// or /128.
 	Prefix netip.Prefix
-	// Sender is set for the latter: it may be a resolver, and stand for one client or a million.
+	// Sender is set if Prefix is the source address, which may be a resolver serving any number of
+	// clients.
 	Sender bool
-	// Lane is the number of who asks: goroutines that ask at one time have different ones, as far
-	// as that matters for speed. Counts that are kept by it do not wait for each other's cores.
+	// Lane is a counter shard index: the number of the calling UDP worker. Sharding counters by it
+	// avoids contention between cores. It is not guaranteed to be unique.
 	Lane int
 }
 
-// Result says what the Answerer knows of a name. Its zero value is no result
-// and is answered with SERVFAIL, so that a forgotten one denies nothing.
+// Result is the status of a lookup. The zero value is invalid and produces SERVFAIL, so an unset
+// result never denies that a name exists.
 type Result uint8
 
 // The results of a lookup.
@@ -57,18 +56,17 @@ const (
 	// Found: the name exists and its Answer is not nil. A type that the
 	// Answer has no data for is answered NODATA.
 	Found Result = iota + 1
-	// NotFound: the name does not exist by configuration. The reply is
-	// NXDOMAIN, but where static records lie at or below the name.
+	// NotFound: the name is not configured. The reply is NXDOMAIN unless static records exist at or
+	// below the name.
 	NotFound
 	// Empty: the name has no data itself but names below it do (RFC 8020's
 	// empty non-terminal). The reply is NODATA.
 	Empty
-	// Unready: neither a last good state nor a first sync yet. The query is
-	// dropped, so that the resolver asks another name server.
+	// Unready: there is no saved state and the first sync has not completed. The query is dropped
+	// so that the resolver tries another name server.
 	Unready
-	// Unsure: started but not synced, and the name is not in the
-	// configuration: it may be a learnt one. The reply is SERVFAIL, which a
-	// resolver does not take for a denial.
+	// Unsure: the name is not configured but may be discovered once the first sync completes. The
+	// reply is SERVFAIL, which resolvers do not cache as nonexistence.
 	Unsure
 )
 
@@ -89,56 +87,54 @@ func (r Result) String() string {
 	return "invalid"
 }
 
-// Answer is everything that the server may say of a name to a client. It is
-// immutable once returned by Lookup: the same pointer means the same bytes,
-// so that packed replies can hang on it.
+// Answer holds the data of all record types for one name and client. It must not be modified after
+// Lookup returns it, because the server caches packed replies in it.
 type Answer struct {
-	// Targets are the endpoints to give.
+	// Targets are the endpoints to return.
 	Targets []Target
-	// Addrs are what A and AAAA give; where there are none, those of the first target with the lowest
-	// Priority. Resolvers change their order.
+	// Addrs are the addresses for A and AAAA records. If nil, those of the first target with the
+	// lowest Priority are used. Resolvers may reorder them.
 	Addrs []netip.Addr
-	// Place is what metrics call the place that was decided on; empty is not counted. There are few.
+	// Place is the destination's metric label and must have low cardinality. Answers with an empty
+	// Place are not counted.
 	Place string
 	// TXT are the strings of the name's TXT record, in order. Strings longer
 	// than 255 octets are split, as RFC 1035 section 3.3.14 needs.
 	TXT []string
-	// Apart makes each of TXT a record of its own.
+	// Apart puts each TXT string in a separate record.
 	Apart bool
-	// TTL is how long resolvers may keep the answer. It goes out in whole
-	// seconds, rounded up.
+	// TTL is how long resolvers may cache the answer. It is rounded up to whole seconds.
 	TTL time.Duration
-	// Service is set for the name of a service, as "_triton-http._tcp" below a host: it has SRV
-	// records (RFC 2782) and no others.
+	// Service marks a service name such as "_triton-http._tcp.<host>", which has only SRV records
+	// (RFC 2782).
 	Service bool
-	// Stale marks an answer from a last good state that could not be
-	// refreshed: a reply with EDNS says so by Extended DNS Error 3 (RFC 8914).
+	// Stale marks an answer from saved state that could not be refreshed. EDNS replies then carry
+	// Extended DNS Error 3 (RFC 8914).
 	Stale bool
 
-	packed   template.Set                          // replies that were packed from it
-	counters [2]atomic.Pointer[prometheus.Counter] // of Place, without and with a client subnet
+	templates template.Set                          // cached reply templates
+	counters  [2]atomic.Pointer[prometheus.Counter] // counters for Place, without and with a client subnet
 }
 
-// Target is one endpoint of an Answer: what A, AAAA and, where they are
-// served, HTTPS and SVCB records say of it.
+// Target is one endpoint of an Answer, as published in A, AAAA, HTTPS, SVCB and SRV records.
 type Target struct {
-	// Name is the endpoint's own name, relative to the zone or absolute with a final dot; empty
-	// is the name that was asked.
+	// Name is the endpoint's host name, relative to the zone or absolute with a final dot. Empty
+	// means the query name.
 	Name string
-	// Addrs are its IPv4 and IPv6 addresses, in the order to give them.
+	// Addrs are the endpoint's IPv4 and IPv6 addresses, in reply order.
 	Addrs []netip.Addr
 	// Port is its TCP port, 0 for the scheme's default.
 	Port uint16
-	// ALPN are the protocol ids that it speaks over TLS beside HTTP/1.1: "h2". An endpoint
-	// without any has no HTTPS record, which would have clients ask for a certificate.
+	// ALPN lists the protocols supported over TLS in addition to HTTP/1.1, such as "h2". If nil,
+	// the endpoint gets no HTTPS record, because that record makes clients use TLS.
 	ALPN []string
 	// Priority orders targets as in RFC 9460: the lowest is tried first. 0 counts as 1.
 	Priority uint16
 }
 
-// first returns the target whose addresses A and AAAA give where the answer has none of its own: the first
-// of the lowest priority. One target, so that the two types never begin with two places.
-func (a *Answer) first() *Target {
+// primaryTarget returns the first target with the lowest priority. A and AAAA both default to this target,
+// so they never point to different destinations.
+func (a *Answer) primaryTarget() *Target {
 	var best *Target
 	for i := range a.Targets {
 		if best == nil || a.Targets[i].Priority < best.Priority {
@@ -148,8 +144,7 @@ func (a *Answer) first() *Target {
 	return best
 }
 
-// records returns the answer's record set of one type under owner, a name of the zone, nil if
-// it has none.
+// records returns the answer's record set of type qtype with the given owner name, or nil.
 func (a *Answer) records(z *zone, owner string, qtype uint16) []dns.RR {
 	header := dns.RR_Header{Name: owner, Rrtype: qtype, Class: dns.ClassINET, Ttl: seconds(a.TTL)}
 	if a.Service != (qtype == dns.TypeSRV) {
@@ -157,12 +152,12 @@ func (a *Answer) records(z *zone, owner string, qtype uint16) []dns.RR {
 	}
 	switch qtype {
 	case dns.TypeHTTPS, dns.TypeSVCB, dns.TypeSRV:
-		return a.ranked(z, header)
+		return a.serviceRecords(z, header)
 	case dns.TypeA, dns.TypeAAAA:
 		if a.Addrs != nil {
 			return addressRecords(header, a.Addrs)
 		}
-		if target := a.first(); target != nil {
+		if target := a.primaryTarget(); target != nil {
 			return addressRecords(header, target.Addrs)
 		}
 	case dns.TypeTXT:
@@ -181,12 +176,12 @@ func (a *Answer) records(z *zone, owner string, qtype uint16) []dns.RR {
 	return nil
 }
 
-// ranked returns a record of type HTTPS, SVCB or SRV, as the header says, for every target.
-func (a *Answer) ranked(z *zone, header dns.RR_Header) []dns.RR {
+// serviceRecords returns one HTTPS, SVCB or SRV record per target, according to header.Rrtype.
+func (a *Answer) serviceRecords(z *zone, header dns.RR_Header) []dns.RR {
 	var set []dns.RR
 	for i := range a.Targets {
 		t := &a.Targets[i]
-		priority, name := max(1, t.Priority), strings.ToLower(header.Name) // one signature for all spellings
+		priority, name := max(1, t.Priority), strings.ToLower(header.Name) // so the signature is independent of the query's case
 		if t.Name != "" {
 			name = z.absolute(t.Name)
 		}
@@ -202,7 +197,7 @@ func (a *Answer) ranked(z *zone, header dns.RR_Header) []dns.RR {
 	return set
 }
 
-// parameters are what a client needs to know to connect without asking for more (RFC 9460
+// parameters returns the SvcParams that let a client connect without further queries (RFC 9460
 // section 7).
 func (t *Target) parameters() []dns.SVCBKeyValue {
 	var all []dns.SVCBKeyValue
@@ -229,8 +224,8 @@ func (t *Target) parameters() []dns.SVCBKeyValue {
 	return all
 }
 
-// addresses returns the addresses of the targets that SRV records name, which resolvers would
-// ask for next. HTTPS records have them as hints.
+// addresses returns address records for SRV targets, saving resolvers a query. HTTPS records carry
+// the addresses as hints instead.
 func (a *Answer) addresses(z *zone) []dns.RR {
 	var all []dns.RR
 	for _, rtype := range []uint16{dns.TypeA, dns.TypeAAAA} {
@@ -244,8 +239,8 @@ func (a *Answer) addresses(z *zone) []dns.RR {
 	return all
 }
 
-// addressRecords returns an A or AAAA record, as the header says, for every
-// address of that family.
+// addressRecords returns an A or AAAA record, according to header.Rrtype, for each address of that
+// family.
 func addressRecords(header dns.RR_Header, addrs []netip.Addr) []dns.RR {
 	var set []dns.RR
 	for _, addr := range addrs {
@@ -277,16 +272,15 @@ func characterStrings(texts []string) []string {
 
 func escapeText(s string) string { return strings.ReplaceAll(s, `\`, `\\`) }
 
-// seconds converts a TTL to whole seconds, rounded up, so that a TTL of less
-// than a second does not become "never keep", and inside the 31 bits of RFC
-// 2181 section 8.
+// seconds converts a TTL to whole seconds, capped at 31 bits (RFC 2181 section 8). It rounds up so
+// that a sub-second TTL does not disable caching.
 func seconds(d time.Duration) uint32 {
-	const most = 1<<31 - 1
+	const maximum = 1<<31 - 1
 	switch whole := (d + time.Second - 1) / time.Second; {
 	case d <= 0:
 		return 0
-	case d > most*time.Second:
-		return most
+	case d > maximum*time.Second:
+		return maximum
 	default:
 		return uint32(whole)
 	}

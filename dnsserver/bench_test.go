@@ -27,10 +27,10 @@ func BenchmarkHandle(b *testing.B) {
 			}
 		})
 		b.Run(bench.name+", copied", func(b *testing.B) {
-			wire, own := bench.query.wire(), newLocals(1)
+			wire, worker := bench.query.wire(), newWorkerState(1)
 			b.ReportAllocs()
 			for b.Loop() {
-				h.handleWith(own, buf, wire, somewhere, overUDP)
+				h.handleWith(worker, buf, wire, somewhere, overUDP)
 			}
 		})
 	}
@@ -52,9 +52,9 @@ func BenchmarkSigned(b *testing.B) {
 				}
 			})
 			b.Run(name+"/"+kind+" copied", func(b *testing.B) {
-				wire, own := raw{name: name, qtype: dns.TypeA, opt: optRecord(1232, 0, doBit, subnet)}.wire(), newLocals(1)
+				wire, worker := raw{name: name, qtype: dns.TypeA, opt: optRecord(1232, 0, doBit, subnet)}.wire(), newWorkerState(1)
 				for b.Loop() {
-					handlers[kind].handleWith(own, buf, wire, somewhere, overUDP)
+					handlers[kind].handleWith(worker, buf, wire, somewhere, overUDP)
 				}
 			})
 		}

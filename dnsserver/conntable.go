@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// connTable counts and finds the open TCP connections.
+// connTable tracks open TCP connections and enforces the connection limits. mu guards all fields.
 type connTable struct {
 	mu       sync.Mutex
-	stopping bool                 // no more: set once, under mu
-	open     map[*tcpConn]bool    // under mu
-	source   map[netip.Prefix]int // open ones by source, under mu
+	stopping bool // refuse new connections
+	open     map[*tcpConn]bool
+	source   map[netip.Prefix]int // open connections per source
 }
 
-// sourceOf returns what the per-source limit counts by: an IPv6 client has a
-// /64 to choose addresses from.
+// sourceOf returns the key for the per-source limit. IPv6 addresses are grouped by /64, because a
+// client usually controls a whole one.
 func sourceOf(addr netip.Addr) netip.Prefix {
 	addr = addr.Unmap().WithZone("")
 	bits := addr.BitLen()
@@ -25,14 +25,14 @@ func sourceOf(addr netip.Addr) netip.Prefix {
 	}
 	prefix, err := addr.Prefix(bits)
 	if err != nil {
-		return netip.Prefix{} // no IP address: all such share one entry
+		return netip.Prefix{} // non-IP sources share one entry
 	}
 	return prefix
 }
 
-// add takes in a connection, or says why not. Where there is no place left, one is to be closed that
-// waits for a query: those who have one come before those who sit there.
-func (t *connTable) add(c *tcpConn, source netip.Prefix, limits Limits) (instead *tcpConn, refusal string) {
+// add registers a connection or returns the reason for refusing it. If the table is full, it evicts
+// an idle connection, which the caller must close.
+func (t *connTable) add(c *tcpConn, source netip.Prefix, limits Limits) (evicted *tcpConn, refusal string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -41,29 +41,29 @@ func (t *connTable) add(c *tcpConn, source netip.Prefix, limits Limits) (instead
 	case t.source[source] >= limits.TCPConnsPerSource:
 		return nil, closedSource
 	case len(t.open) >= limits.TCPConns:
-		if instead = t.idlestLocked(); instead == nil {
+		if evicted = t.idlestLocked(); evicted == nil {
 			return nil, closedTotal
 		}
-		delete(t.open, instead)
+		delete(t.open, evicted)
 	}
 	if t.open == nil {
 		t.open, t.source = make(map[*tcpConn]bool), make(map[netip.Prefix]int)
 	}
 	t.open[c] = true
 	t.source[source]++
-	return instead, ""
+	return evicted, ""
 }
 
-// idlestLocked returns the one of some connections that has waited longest for a query, nil if all
-// have one.
+// idlestLocked returns the longest-idle connection in a sample, or nil if all sampled connections
+// are busy.
 func (t *connTable) idlestLocked() (idlest *tcpConn) {
-	const some = 16 // a map begins anywhere
+	const sampleSize = 16 // map iteration starts at a random entry
 	looked := 0
 	for c := range t.open {
 		if len(c.slots) == 0 && (idlest == nil || c.since.Load() < idlest.since.Load()) {
 			idlest = c
 		}
-		if looked++; looked == some {
+		if looked++; looked == sampleSize {
 			break
 		}
 	}
@@ -95,9 +95,8 @@ func (t *connTable) stop(each func(net.Conn)) {
 	}
 }
 
-// idleFor returns how long a connection may wait for its next query when open
-// of limits.TCPConns are: all of TCPIdle up to one half, from there on in
-// proportion less, down to a tenth.
+// idleFor returns the idle timeout for a number of open connections: TCPIdle up to half of
+// TCPConns, then decreasing linearly to a tenth.
 func idleFor(open int, limits Limits) time.Duration {
 	half := limits.TCPConns / 2
 	if open <= half {

@@ -7,17 +7,16 @@ import (
 	"github.com/miekg/dns"
 )
 
-// The address families of RFC 7871 section 6 (IANA address family numbers).
-// Family 0 is not one: dig sends it with SOURCE 0 for "+subnet=0", and every
-// name server accepts that.
+// IANA address family numbers (RFC 7871 section 6). Family 0 is nonstandard, but dig sends it with
+// SOURCE 0 for "+subnet=0" and other name servers accept it.
 const (
 	familyNone = 0
 	familyIPv4 = 1
 	familyIPv6 = 2
 )
 
-// ecsHeader is FAMILY, SOURCE PREFIX-LENGTH and SCOPE PREFIX-LENGTH, and
-// ecsScope where the last one stands in the option's data.
+// ecsHeader is the combined size of FAMILY, SOURCE PREFIX-LENGTH and SCOPE PREFIX-LENGTH. ecsScope
+// is the offset of the last of these.
 const (
 	ecsHeader = 4
 	ecsScope  = 3
@@ -25,14 +24,13 @@ const (
 
 // ecs is a query's client-subnet option (RFC 7871).
 type ecs struct {
-	raw    []byte       // the option's data as it came, part of the query's wire
-	client netip.Prefix // invalid for SOURCE 0: the query does not say
+	raw    []byte       // option data; aliases the query buffer
+	client netip.Prefix // invalid if SOURCE is 0 (client withheld)
 }
 
-// parseECS reads the data of a client-subnet option. It works on the option's
-// octets, since RFC 7871 section 6 wants FORMERR where their number does
-// not fit SOURCE, or bits past SOURCE are set: a decoder that pads the address
-// can't tell.
+// parseECS parses the raw data of a client-subnet option. RFC 7871 section 6 requires FORMERR if
+// the address length does not match SOURCE or bits past SOURCE are set, which a decoder that pads
+// the address cannot detect.
 func parseECS(data []byte) (ecs, error) {
 	if len(data) < ecsHeader {
 		return ecs{}, errFormat
@@ -67,22 +65,22 @@ func parseECS(data []byte) (ecs, error) {
 	if source == 0 {
 		return ecs{raw: data}, nil
 	}
-	if past := address[len(address)-1] << (1 + (source-1)%8); past != 0 { // bits behind SOURCE
+	if past := address[len(address)-1] << (1 + (source-1)%8); past != 0 { // bits beyond SOURCE
 		return ecs{}, errFormat
 	}
 	return ecs{raw: data, client: netip.PrefixFrom(addr, source)}, nil
 }
 
-// option returns the option for the reply: FAMILY, SOURCE and ADDRESS as they
-// came, octet for octet, and the scope (RFC 7871 section 7.2.1).
+// option returns the reply's option, which echoes FAMILY, SOURCE and ADDRESS and sets the scope
+// (RFC 7871 section 7.2.1).
 func (e ecs) option(scope uint8) dns.EDNS0 {
 	data := append([]byte(nil), e.raw...)
 	data[ecsScope] = e.scope(scope)
 	return &dns.EDNS0_LOCAL{Code: dns.EDNS0SUBNET, Data: data}
 }
 
-// scope is the scope to give for one that was looked up: 0 to those who did not say for whom
-// they ask, and no more than the family has.
+// scope clamps the Answerer's scope to the address length. It returns 0 if the query withheld the
+// client's address.
 func (e ecs) scope(lookedUp uint8) uint8 {
 	if !e.client.IsValid() {
 		return 0

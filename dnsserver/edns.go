@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// minPayload is the size of a UDP message without EDNS, and what a
-	// smaller advertised size is read as (RFC 6891 section 6.2.3).
+	// minPayload is the maximum UDP message size without EDNS. Smaller advertised sizes are raised
+	// to it (RFC 6891 section 6.2.3).
 	minPayload = dns.MinMsgSize
 	// doBit is the only EDNS flag that is copied into a reply: the others are
 	// zero there (RFC 6891 section 6.1.4).
 	doBit = 1 << 15
-	// coBit, beside DO, takes NXDOMAIN for names whose proof says that they exist without data
-	// (RFC 9824 section 5.1). Only such a reply copies it.
+	// coBit (Compact Answers OK), together with DO, signals that the client accepts NXDOMAIN with a
+	// compact denial proof (RFC 9824 section 5.1). It is echoed only in such replies.
 	coBit = 1 << 14
 )
 
-// edns is what a query's OPT record says.
+// edns is a query's parsed OPT record.
 type edns struct {
 	present bool
 	version uint8
@@ -29,10 +29,10 @@ type edns struct {
 	co      bool
 	payload uint16 // as advertised, not yet raised to minPayload
 	nsid    bool
-	others  bool // it has options other than a client subnet and a cookie
+	others  bool // has options other than client subnet and cookie
 	hasECS  bool
 	ecs     ecs
-	cookie  []byte // the option's data as it came, part of the query's wire; nil without one
+	cookie  []byte // option data, aliasing the query buffer; nil if absent
 }
 
 // parse reads an OPT record of version 0: class and ttl are its header
@@ -55,7 +55,7 @@ func (e *edns) parse(class uint16, ttl uint32, data []byte) error {
 			return errFormat
 		}
 		e.others = e.others || code != dns.EDNS0SUBNET && code != dns.EDNS0COOKIE
-		if err := e.option(code, data[4:4+size]); err != nil {
+		if err := e.parseOption(code, data[4:4+size]); err != nil {
 			return err
 		}
 		data = data[4+size:]
@@ -63,10 +63,9 @@ func (e *edns) parse(class uint16, ttl uint32, data []byte) error {
 	return nil
 }
 
-// option notes one option of the query. Options that the server has no use
-// for are ignored (RFC 6891 section 6.1.2). A second client subnet is refused: there
-// is no telling which of them decides. Of cookies the first counts (RFC 7873 section 5.2).
-func (e *edns) option(code uint16, data []byte) (err error) {
+// parseOption parses one EDNS option and ignores unknown ones (RFC 6891 section 6.1.2). A second client
+// subnet is ambiguous and is rejected. Only the first cookie is used (RFC 7873 section 5.2).
+func (e *edns) parseOption(code uint16, data []byte) (err error) {
 	switch code {
 	case dns.EDNS0NSID:
 		e.nsid = true
@@ -87,18 +86,17 @@ func (e *edns) option(code uint16, data []byte) (err error) {
 	return err
 }
 
-// limit returns the largest UDP reply in octets for this query: what the
-// client takes, and no more than the server sends.
-func (e *edns) limit(most uint16) int {
+// limit returns the maximum UDP reply size: the smaller of the client's and the server's limits.
+func (e *edns) limit(maximum uint16) int {
 	if !e.present {
 		return minPayload
 	}
-	return int(min(max(e.payload, minPayload), most))
+	return int(min(max(e.payload, minPayload), maximum))
 }
 
-// reply returns the OPT record that answers the query's: version 0, the DO
-// bit copied, and nothing that was not asked for but an extended error.
-func (e *edns) reply(payload uint16, nsid string, extra extras) *dns.OPT {
+// reply returns the reply's OPT record, with version 0 and the query's DO bit. Apart from an
+// extended error, it contains only options that the query requested.
+func (e *edns) reply(payload uint16, nsid string, extra replyOptions) *dns.OPT {
 	opt := &dns.OPT{Hdr: dns.RR_Header{Name: ".", Rrtype: dns.TypeOPT, Class: payload}}
 	if e.do {
 		opt.SetDo()
@@ -121,9 +119,9 @@ func (e *edns) reply(payload uint16, nsid string, extra extras) *dns.OPT {
 	return opt
 }
 
-// extras is what a reply's OPT record says beside the fixed part.
-type extras struct {
-	cookie []byte // the client's and ours
+// replyOptions holds the variable parts of a reply's OPT record.
+type replyOptions struct {
+	cookie []byte // client cookie followed by server cookie
 	ecs    bool   // copy the query's client subnet, if it has one
 	scope  uint8  // its SCOPE PREFIX-LENGTH
 	co     bool   // set the CO bit

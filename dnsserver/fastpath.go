@@ -12,59 +12,61 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/template"
 )
 
-// locals are what a goroutine that answers many queries has to itself.
-type locals struct {
-	lane int       // its number among them
-	now  time.Time // of the messages that it read last; zero if nobody notes it
-	// Names that it read of late, so that one that many ask for is read once. Their places hold the
-	// names of most zones; of names that meet in one the last is remembered.
+// workerState is the state of one UDP worker. It is not shared and needs no locks.
+type workerState struct {
+	shard int       // worker index, passed as Client.Lane
+	now   time.Time // when the current batch was read; zero if not recorded
+	// names is a direct-mapped cache of decoded query names, large enough for most zones. A
+	// collision replaces the older entry.
 	seed  maphash.Seed
-	names [1024]name
-	// replies of one kind that are not in the counter yet: one that all cores add to costs each of
-	// them the others' time.
+	names [1024]cachedName
+	// replies is a count not yet added to counter. Batching increments avoids contention between
+	// cores.
 	counter prometheus.Counter
 	replies int
-	cookie  []byte // of the last reply that had one
+	cookie  []byte // reused buffer holding the latest reply cookie
 }
 
-// name is a name that was read, in lower case.
-type name struct {
+// cachedName is a lower-case query name with the result of its static zone lookup.
+type cachedName struct {
 	wire, text string
-	zone       *zone // that was looked at
-	inside     bool  // the name is in it
-	own        *node // what it has there
+	zone       *zone // the zone for which the fields below are valid
+	inside     bool  // the name is inside zone
+	static     *node // the name's static records, or nil
 }
 
-func newLocals(lane int) *locals { return &locals{lane: lane, seed: maphash.MakeSeed()} }
+func newWorkerState(shard int) *workerState {
+	return &workerState{shard: shard, seed: maphash.MakeSeed()}
+}
 
-// find finds or reads a name.
-func (l *locals) find(wire []byte) *name {
-	if n := l.place(wire); n.wire == string(wire) {
+// find returns the cache entry for a wire-format name, decoding the name on a miss.
+func (l *workerState) find(wire []byte) *cachedName {
+	if n := l.slot(wire); n.wire == string(wire) {
 		return n
 	}
 	var buf [maxName]byte
 	key := lower(buf[:], wire)
-	n := l.place(key)
+	n := l.slot(key)
 	if n.wire != string(key) {
-		*n = name{wire: string(key), text: textOf(key)}
+		*n = cachedName{wire: string(key), text: textOf(key)}
 	}
 	return n
 }
 
-func (l *locals) place(wire []byte) *name {
+func (l *workerState) slot(wire []byte) *cachedName {
 	return &l.names[maphash.Bytes(l.seed, wire)%uint64(len(l.names))]
 }
 
-// in says what a zone has of the name.
-func (n *name) in(z *zone) (own *node, inside bool) {
+// lookupStatic returns the name's static records in z and whether the name is inside z.
+func (n *cachedName) lookupStatic(z *zone) (static *node, inside bool) {
 	if n.zone != z {
-		n.zone, n.inside, n.own = z, z.contains(n.text), z.nodes[n.text]
+		n.zone, n.inside, n.static = z, z.contains(n.text), z.nodes[n.text]
 	}
-	return n.own, n.inside
+	return n.static, n.inside
 }
 
-// count counts a reply; flush has to follow.
-func (l *locals) count(c prometheus.Counter) {
+// count buffers an increment of c until the next flush.
+func (l *workerState) count(c prometheus.Counter) {
 	if c != l.counter {
 		l.flush()
 		l.counter = c
@@ -72,45 +74,45 @@ func (l *locals) count(c prometheus.Counter) {
 	l.replies++
 }
 
-func (l *locals) flush() {
+func (l *workerState) flush() {
 	if l.replies > 0 {
 		l.counter.Add(float64(l.replies))
 		l.replies = 0
 	}
 }
 
-// found is what the Answerer says of a query's name.
-type found struct {
+// lookupResult holds the return values of Answerer.Lookup.
+type lookupResult struct {
 	answer *Answer
 	scope  uint8
 	result Result
 }
 
-// lookup asks the Answerer, once for each query: it counts who asks.
+// lookup calls the Answerer at most once per query, because the Answerer counts lookups as demand.
 func (h *handler) lookup(q *query, client Client) (*Answer, uint8, Result) {
 	if q.found.result == 0 {
 		q.found.answer, q.found.scope, q.found.result = h.answerer.Lookup(q.canonical, client)
 		if q.found.answer != nil {
-			h.metrics.decided(q.found.answer, q.edns.hasECS)
+			h.metrics.countAnswer(q.found.answer, q.edns.hasECS)
 		}
 	}
 	return q.found.answer, q.found.scope, q.found.result
 }
 
-// copied replies by a copy of what was packed for the same answer before, or returns nil: then
-// the query is one of a kind that is packed each time, or the first of its kind. It gives no
-// reply that packing would not give, which [template.Set] sees to for each kind of query.
-func (h *handler) copied(buf, wire []byte, q *query, source netip.Addr) []byte {
-	// Types from 128 on are questions about data rather than data.
+// replyFastPath builds the reply from a template, without allocating once the name and template are
+// cached. It returns nil if the query needs the slow path. [template.Set] verifies that each
+// template reproduces the slow path's reply.
+func (h *handler) replyFastPath(buf, wire []byte, q *query, source netip.Addr) []byte {
+	// Types from 128 upward, which include the meta types, use the slow path.
 	if q.qclass != dns.ClassINET || q.qtype == dns.TypeNone || q.qtype >= dns.TypeNXNAME || q.edns.version != 0 || q.edns.others {
 		return nil
 	}
 	z := h.zone.Load()
-	if z.keys != nil { // also without DO: who asks for the keys gets those of now
-		h.renew(z.keys, h.clock(q))
+	if z.keys != nil { // even without DO, because DNSKEY queries must return the current keys
+		h.expireTemplates(z.keys, h.clock(q))
 	}
 	epoch := h.epoch.Load()
-	if own, inside := q.known.in(z); !inside || own != nil && (own.closed || own.sets[q.qtype] != nil) {
+	if static, inside := q.cached.lookupStatic(z); !inside || static != nil && (static.staticOnly || static.sets[q.qtype] != nil) {
 		return nil
 	}
 	answer, scope, result := h.lookup(q, clientOf(q, source))
@@ -118,10 +120,10 @@ func (h *handler) copied(buf, wire []byte, q *query, source netip.Addr) []byte {
 		return nil
 	}
 	kind := template.KindOf(q.qtype, q.edns.present, q.edns.do, q.edns.hasECS, q.edns.cookie != nil)
-	t, known := answer.packed.Find(epoch, q.canonical, kind)
+	t, known := answer.templates.Find(epoch, q.canonical, kind)
 	if !known {
-		t = answer.packed.Make(epoch, q.canonical, kind, q.question, func(sample []byte, scope uint8) []byte {
-			return h.sample(sample, found{answer, scope, Found})
+		t = answer.templates.Make(epoch, q.canonical, kind, q.question, func(sample []byte, scope uint8) []byte {
+			return h.packSample(sample, lookupResult{answer, scope, Found})
 		})
 	}
 	if t == nil {
@@ -133,27 +135,27 @@ func (h *handler) copied(buf, wire []byte, q *query, source netip.Addr) []byte {
 	}
 	if q.edns.cookie != nil {
 		secrets, now := *h.cookies.Load(), h.clock(q)
-		q.sender = secrets.Check(q.edns.cookie, source, now)
-		q.locals.cookie = secrets.Append(q.locals.cookie[:0], q.edns.cookie, source, now)
-		ask.Cookie = q.locals.cookie
+		q.cookieState = secrets.Check(q.edns.cookie, source, now)
+		q.worker.cookie = secrets.Append(q.worker.cookie[:0], q.edns.cookie, source, now)
+		ask.Cookie = q.worker.cookie
 	}
 	if t.Size(&ask) > q.edns.limit(h.payload) {
-		return nil // it has to be cut
+		return nil // the slow path handles truncation
 	}
 	return t.Append(buf[:0], &ask)
 }
 
-// clock is the time, as of when the query was read if somebody noted that.
+// clock returns the time at which the query's batch was read, or else the current time.
 func (h *handler) clock(q *query) time.Time {
-	if q.locals != nil && !q.locals.now.IsZero() {
-		return q.locals.now
+	if q.worker != nil && !q.worker.now.IsZero() {
+		return q.worker.now
 	}
 	return h.now()
 }
 
-// renew lets the epoch rise when signatures that were packed have had their time: when the keys
-// change, and each hour, since a signature may be given for a day after it is due.
-func (h *handler) renew(keys *dnssec.Keys, now time.Time) {
+// expireTemplates invalidates the templates when the keys change and once an hour. Hourly is enough because a
+// signature remains usable well past its renewal time.
+func (h *handler) expireTemplates(keys *dnssec.Keys, now time.Time) {
 	at := h.renewal.Load()
 	if left := time.Unix(at, 0).Sub(now); 0 < left && left <= time.Hour {
 		return
@@ -167,14 +169,15 @@ func (h *handler) renew(keys *dnssec.Keys, now time.Time) {
 	}
 }
 
-// sample packs the whole reply to a query of which the Answerer has said something.
-func (h *handler) sample(wire []byte, f found) []byte {
+// packSample packs the untruncated reply to a template's sample query, using f instead of calling the
+// Answerer. It returns nil if the reply must not be cached.
+func (h *handler) packSample(wire []byte, f lookupResult) []byte {
 	q := query{found: f}
 	if q.parse(wire) != nil {
 		return nil
 	}
 	out := h.sign(&q, h.decide(&q, nil, netip.Addr{}))
-	if out.drop != dropNot || out.rcode != dns.RcodeSuccess || (!out.until.IsZero() && !out.until.After(h.now())) {
+	if out.drop != dropNone || out.rcode != dns.RcodeSuccess || (!out.until.IsZero() && !out.until.After(h.now())) {
 		return nil
 	}
 	reply, _, err := h.pack(nil, &q, out, dns.MaxMsgSize)

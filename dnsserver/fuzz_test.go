@@ -90,13 +90,13 @@ func FuzzCopies(f *testing.F) {
 		f.Fatal(err)
 	}
 	handlers := []*handler{offline(f), signed.handler}
-	buf, copied, own := scratch(), scratch(), newLocals(1)
+	buf, copied, worker := scratch(), scratch(), newWorkerState(1)
 	source := netip.MustParseAddr("2001:db8::9")
 	f.Fuzz(func(t *testing.T, wire []byte) {
 		for _, h := range handlers {
 			want := h.handle(buf, wire, source, overUDP)
 			for i := range 3 { // looked at, packed, copied
-				if got := h.handleWith(own, copied, wire, source, overUDP); !bytes.Equal(got, want) {
+				if got := h.handleWith(worker, copied, wire, source, overUDP); !bytes.Equal(got, want) {
 					t.Fatalf("reply %d to %x is\n%x, packed it is\n%x", i, wire, got, want)
 				}
 			}
@@ -122,7 +122,7 @@ func checkReply(t *testing.T, h *handler, wire, got []byte, via transport) {
 	t.Helper()
 	var q query
 	parsed := q.parse(wire)
-	q.spell()
+	q.decodeName()
 	limit := dns.MaxMsgSize
 	if via == overUDP {
 		limit = q.edns.limit(h.payload)
@@ -261,7 +261,7 @@ func FuzzStream(f *testing.F) {
 	}
 	source, buf := netip.MustParseAddr("2001:db8::9"), scratch()
 	f.Fuzz(func(t *testing.T, stream []byte, piece byte) {
-		queries := framesOf(stream, tcpQuery)
+		queries := framesOf(stream, maxTCPQuery)
 		want, quiet := map[string]int{}, false
 		for _, q := range queries {
 			reply := s.handler.handle(buf, q, source, overTCP)

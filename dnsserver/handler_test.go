@@ -365,13 +365,13 @@ func TestAmplification(t *testing.T) {
 	for _, name := range []string{"", "llama.", "absent.", "region.", "mail.", "www.", "ns1.", "ranked.", "_triton-http._tcp.ranked."} {
 		for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA, dns.TypeTXT, dns.TypeHTTPS, dns.TypeSVCB, dns.TypeSRV, dns.TypeANY, dns.TypeDNSKEY, dns.TypeMX, dns.TypeSOA, dns.TypeNS} {
 			sent := raw{name: name + "example.test.", qtype: qtype, opt: optRecord(4096, 0, 1<<15)}.wire()
-			for h, most := range map[*handler]float64{unsigned: 2.5, signed: 9} {
+			for h, maximum := range map[*handler]float64{unsigned: 2.5, signed: 9} {
 				if strings.Contains(name, "ranked") || qtype == dns.TypeNS || qtype == dns.TypeSVCB {
-					most = max(most, 6)
+					maximum = max(maximum, 6)
 				}
 				got := h.handle(buf, sent, somewhere, overUDP)
-				if times := float64(len(got)) / float64(len(sent)); times > most {
-					t.Errorf("%s%s: %d octets for %d, %.1f times, want %v", name, dns.Type(qtype), len(got), len(sent), times, most)
+				if times := float64(len(got)) / float64(len(sent)); times > maximum {
+					t.Errorf("%s%s: %d octets for %d, %.1f times, want %v", name, dns.Type(qtype), len(got), len(sent), times, maximum)
 				}
 			}
 		}

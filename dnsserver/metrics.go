@@ -15,29 +15,29 @@ import (
 type dropReason string
 
 const (
-	dropNot      dropReason = ""
-	dropShort    dropReason = "short"    // less than a header
-	dropLong     dropReason = "long"     // over TCP, longer than any query
+	dropNone     dropReason = ""
+	dropShort    dropReason = "short"    // shorter than a header
+	dropLong     dropReason = "long"     // longer than maxTCPQuery
 	dropResponse dropReason = "response" // QR=1
-	dropUnready  dropReason = "unready"  // the Answerer has nothing to go by
-	dropSource   dropReason = "source"   // from port 0 or no IP address: nowhere to send to
+	dropUnready  dropReason = "unready"  // the Answerer returned Unready
+	dropSource   dropReason = "source"   // source has port 0 or is not an IP address
 	dropSend     dropReason = "send"     // the reply could not be sent
-	dropLate     dropReason = "late"     // it waited for longer than clients do
+	dropLate     dropReason = "late"     // queued for longer than maxQueueDelay
 	dropRate     dropReason = "rate"     // over Options.Rate
-	dropProxy    dropReason = "proxy"    // from a proxy that does not say for whom
-	dropBusy     dropReason = "busy"     // an update, while others are being made
+	dropProxy    dropReason = "proxy"    // sent by a proxy without a valid PROXY header
+	dropBusy     dropReason = "busy"     // too many concurrent updates
 )
 
-// Why a TCP connection ended.
+// Reasons for closing a TCP connection.
 const (
 	closedDone    = "done"         // by the client, or the server stopped
 	closedIdle    = "idle"         // no query for Limits.TCPIdle
-	closedSlow    = "slow"         // a query not whole in Limits.TCPMessage
-	closedWrite   = "write"        // a reply not taken in Limits.TCPWrite
-	closedTotal   = "limit_total"  // over Limits.TCPConns: this one waited for a query, or all others had one
+	closedSlow    = "slow"         // query not complete within Limits.TCPMessage
+	closedWrite   = "write"        // reply not written within Limits.TCPWrite
+	closedTotal   = "limit_total"  // evicted while idle, or refused, at Limits.TCPConns
 	closedSource  = "limit_source" // over Limits.TCPConnsPerSource
-	closedProxy   = "proxy"        // a proxy does not say for whom it asks
-	closedUnready = "unready"      // a query dropped: silence would hold the client
+	closedProxy   = "proxy"        // missing or invalid PROXY header
+	closedUnready = "unready"      // a query was dropped; closing keeps the client from waiting
 )
 
 // qtypeLabels bounds the type label: any other type is "other".
@@ -49,25 +49,25 @@ var qtypeLabels = map[uint16]string{
 	dns.TypeANY: "ANY", dns.TypeAXFR: "AXFR", dns.TypeIXFR: "IXFR",
 }
 
-// rcodeLabels are the codes that the server gives.
+// rcodeLabels covers every response code that the server returns to a query.
 var rcodeLabels = map[int]string{
 	dns.RcodeSuccess: "NOERROR", dns.RcodeFormatError: "FORMERR", dns.RcodeServerFailure: "SERVFAIL",
 	dns.RcodeNameError: "NXDOMAIN", dns.RcodeNotImplemented: "NOTIMP", dns.RcodeRefused: "REFUSED",
 	dns.RcodeBadVers: "BADVERS", dns.RcodeBadCookie: "BADCOOKIE",
 }
 
-// mostTypes and mostRcodes are above all numbers in the tables of labels.
+// numTypes and numRcodes exceed every key in qtypeLabels and rcodeLabels.
 const (
-	mostTypes  = 258
-	mostRcodes = dns.RcodeBadCookie + 1
+	numTypes  = 258
+	numRcodes = dns.RcodeBadCookie + 1
 )
 
-// metrics are the server's counters. Labels have few values, all from here.
+// metrics holds the server's collectors. All labels have low cardinality.
 type metrics struct {
 	queries *prometheus.CounterVec
-	// replies are those of queries that were needed so far, by number: to find one by its
-	// labels costs as much as a whole reply. The last type is any without a label.
-	replies    [transports][mostTypes + 1][mostRcodes]atomic.Pointer[prometheus.Counter]
+	// replies caches the children of queries, because a lookup by label costs as much as building a
+	// reply. Types from numTypes upward share the last index.
+	replies    [transports][numTypes + 1][numRcodes]atomic.Pointer[prometheus.Counter]
 	packs      [transports]prometheus.Counter
 	packed     *prometheus.CounterVec
 	places     *prometheus.CounterVec
@@ -79,14 +79,15 @@ type metrics struct {
 	durations  *prometheus.HistogramVec
 	panics     prometheus.Counter
 	packErrors prometheus.Counter
-	untapped   prometheus.Counter
+	tapDropped prometheus.Counter
 	sockets    *prometheus.CounterVec
 	conns      prometheus.Gauge
 	closed     *prometheus.CounterVec
 	signatures *dnssec.Metrics
 }
 
-// newMetrics makes the metrics and registers them, if there is a registry.
+// newMetrics creates the metrics and registers them if registry is not nil. It avoids promauto so
+// that a duplicate registration is an error rather than a panic.
 func newMetrics(registry *prometheus.Registry) (*metrics, error) {
 	vec := func(name, help string, labels ...string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
@@ -107,7 +108,7 @@ func newMetrics(registry *prometheus.Registry) (*metrics, error) {
 		}, []string{"transport"}),
 		panics:     prometheus.NewCounter(prometheus.CounterOpts{Name: "rhumb_dns_panics_total", Help: "Panics recovered while answering a query."}),
 		packErrors: prometheus.NewCounter(prometheus.CounterOpts{Name: "rhumb_dns_pack_errors_total", Help: "Replies that could not be packed and became SERVFAIL."}),
-		untapped:   prometheus.NewCounter(prometheus.CounterOpts{Name: "rhumb_dns_tap_lost_total", Help: "Dnstap messages dropped before reaching the collector."}),
+		tapDropped: prometheus.NewCounter(prometheus.CounterOpts{Name: "rhumb_dns_tap_lost_total", Help: "Dnstap messages dropped before reaching the collector."}),
 		sockets:    vec("rhumb_dns_socket_errors_total", "Errors on listening sockets, by transport.", "transport"),
 		conns:      prometheus.NewGauge(prometheus.GaugeOpts{Name: "rhumb_dns_tcp_connections", Help: "Open TCP connections."}),
 		closed:     vec("rhumb_dns_tcp_closed_total", "TCP connections closed, by reason.", "reason"),
@@ -129,16 +130,16 @@ func newMetrics(registry *prometheus.Registry) (*metrics, error) {
 
 // all returns the collectors to register.
 func (m *metrics) all() []prometheus.Collector {
-	return append(m.signatures.Collectors(), m.queries, m.packed, m.places, m.dropped, m.truncation, m.limited, m.updates, m.durations, m.panics, m.packErrors, m.untapped, m.sockets, m.conns, m.closed)
+	return append(m.signatures.Collectors(), m.queries, m.packed, m.places, m.dropped, m.truncation, m.limited, m.updates, m.durations, m.panics, m.packErrors, m.tapDropped, m.sockets, m.conns, m.closed)
 }
 
 func (m *metrics) answered(via transport, qtype uint16, rcode int) {
-	m.reply(via, qtype, rcode).Inc()
+	m.replyCounter(via, qtype, rcode).Inc()
 }
 
-// reply is the counter of a kind of replies.
-func (m *metrics) reply(via transport, qtype uint16, rcode int) prometheus.Counter {
-	reply := &m.replies[via][min(qtype, mostTypes)][rcode]
+// replyCounter returns the query counter for a transport, type and response code.
+func (m *metrics) replyCounter(via transport, qtype uint16, rcode int) prometheus.Counter {
+	reply := &m.replies[via][min(qtype, numTypes)][rcode]
 	if reply.Load() == nil {
 		label, ok := qtypeLabels[qtype]
 		if !ok {
@@ -150,8 +151,9 @@ func (m *metrics) reply(via transport, qtype uint16, rcode int) prometheus.Count
 	return *reply.Load()
 }
 
-// decided counts an answer, whose counters hang on it: to find them costs more.
-func (m *metrics) decided(a *Answer, subnet bool) {
+// countAnswer counts an answer by destination. The counter is cached in the Answer to avoid a lookup by
+// label.
+func (m *metrics) countAnswer(a *Answer, subnet bool) {
 	if a.Place == "" {
 		return
 	}
@@ -172,7 +174,7 @@ func (m *metrics) drop(via transport, reason dropReason) {
 
 func (m *metrics) truncated(via transport) { m.truncation.WithLabelValues(via.String()).Inc() }
 
-// took notes the mean time for messages that were read together, as one.
-func (m *metrics) took(via transport, since time.Time, messages int) {
+// observeDuration records the mean handling time of a batch as a single observation.
+func (m *metrics) observeDuration(via transport, since time.Time, messages int) {
 	m.duration[via].Observe(time.Since(since).Seconds() / float64(messages))
 }

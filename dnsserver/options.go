@@ -20,57 +20,52 @@ import (
 type Options struct {
 	// Zone is what the server is authoritative for.
 	Zone Zone
-	// Listen are the addresses to serve, "IP:port" each ("192.0.2.1:53",
-	// "[2001:db8::1]:53"), over UDP and TCP both. Port 0 picks a free port,
-	// the same for the two. A wildcard is one address family: write
-	// "0.0.0.0:53" and "[::]:53" for all.
+	// Listen lists the IP:port addresses to serve over both UDP and TCP. Port 0 picks one free port
+	// for both. A wildcard covers one address family; use "0.0.0.0:53" and "[::]:53" to cover both.
 	Listen []string
-	// Answerer is asked for what the zone's own records do not settle.
+	// Answerer handles queries that the zone's static records do not answer.
 	Answerer Answerer
-	// NSID is this server's identity, at most 128 octets, given to those who
-	// ask for it (RFC 5001). Empty gives none.
+	// NSID is the server identifier returned on request (RFC 5001), at most 128 octets. Empty
+	// disables it.
 	NSID string
-	// Limits bound what clients can make the server spend.
+	// Limits bound the resources that clients can consume.
 	Limits Limits
-	// Cookies are the secrets by which the server knows clients again (RFC 7873): the
-	// same on all servers of the zone, so that they know each other's. Without any the
-	// server has one of its own until it ends.
+	// Cookies are the DNS cookie secrets (RFC 7873). Servers that share them accept each other's
+	// cookies. If empty, the server generates a random secret at startup.
 	Cookies cookie.Secrets
-	// Rate limits replies over UDP to clients that it does not know so.
+	// Rate limits UDP replies to clients without a valid server cookie.
 	Rate rrl.Options
-	// Tap is a collector that is told of all that is asked and answered, by dnstap: unix:/path or
-	// tcp:host:port. Empty is none.
+	// Tap is the address of a dnstap collector, unix:/path or tcp:host:port. Empty disables dnstap.
 	Tap string
-	// Updates are taken from who signs them; without keys all are refused.
+	// Updates configures signed dynamic updates. Without keys, all updates are refused.
 	Updates Updates
-	// Proxies are the networks of those who pass on what clients ask, and say for whom by the
-	// PROXY protocol, version 2: before each datagram, and once on each connection. What comes
-	// from there without it is dropped; from elsewhere it is not understood.
+	// Proxies lists the networks of trusted proxies. These must send a PROXY protocol v2 header
+	// before each datagram and at the start of each connection, or their traffic is dropped. The
+	// header is not recognized from other sources.
 	Proxies []netip.Prefix
-	// Now is the clock that cookies, rates and signatures go by; nil uses the system's.
+	// Now is the clock for cookies, rate limits and signatures. Nil means time.Now.
 	Now func() time.Time
-	// Logger gets starts, stops and faults, never a query. Nil discards them.
+	// Logger receives lifecycle events and errors, never queries. Nil discards them.
 	Logger *slog.Logger
 	// Registry gets the rhumb_dns_* metrics. Nil keeps them unregistered.
 	Registry *prometheus.Registry
-	// ListenPacket opens a UDP socket ("udp4" or "udp6"). Nil opens a real
-	// one; a simulated network puts its own here, which must honour
-	// deadlines. A socket other than a *net.UDPConn answers from the address
-	// it chooses.
+	// ListenPacket opens a UDP socket ("udp4" or "udp6"). Nil uses the operating system. A
+	// simulated socket must honour deadlines, and any socket other than a *net.UDPConn chooses the
+	// source address of replies itself.
 	ListenPacket func(ctx context.Context, network, address string) (net.PacketConn, error)
-	// ListenStream opens a TCP listener ("tcp4" or "tcp6"), likewise.
+	// ListenStream opens a TCP listener ("tcp4" or "tcp6"). Nil uses the operating system.
 	ListenStream func(ctx context.Context, network, address string) (net.Listener, error)
 }
 
-// Updates are what clients may change of the zone (RFC 2136).
+// Updates configures dynamic updates (RFC 2136).
 type Updates struct {
-	// Keys are those of the clients.
+	// Keys are the TSIG keys that may sign updates.
 	Keys []update.Key
-	// Apply makes their changes. It may take seconds.
+	// Apply applies the changes of an authenticated update. It may block for seconds.
 	Apply update.Apply
 }
 
-// Zone is a zone's own data: what does not depend on who asks.
+// Zone holds the zone data that is the same for every client.
 type Zone struct {
 	// Name is the zone's apex, with or without the final dot. Letters,
 	// digits, hyphens and underscores only.
@@ -80,28 +75,26 @@ type Zone struct {
 	Serial uint32
 	// NS are the zone's name servers, at least one.
 	NS []NameServer
-	// Hostmaster is the mailbox of who runs the zone, "user@host". Empty
-	// means hostmaster at the zone itself.
+	// Hostmaster is the zone administrator's mailbox, "user@host". The default is
+	// hostmaster@<zone>.
 	Hostmaster string
-	// Static are fixed records, one each, in zone-file form relative to the
-	// zone: `@ 300 IN MX 10 mail`, `www CNAME other.example.`. A record
-	// without a TTL has the zone's.
+	// Static lists fixed records, one per entry, in zone-file syntax relative to the zone, such as
+	// `@ 300 IN MX 10 mail`. Records without a TTL use the zone's.
 	Static []string
-	// Reserved are names (relative, or absolute with a final dot) at and
-	// below which no static record may stand: the Answerer's own.
+	// Reserved lists names (relative, or absolute with a final dot) that belong to the Answerer.
+	// Static records are not allowed at or below them.
 	Reserved []string
 
-	// Keys sign the zone for those who ask for signatures. Nil leaves it unsigned.
+	// Keys sign replies to queries with the DO bit. Nil leaves the zone unsigned.
 	Keys *dnssec.Keys
 
-	// TTL is that of SOA, NS, the name servers' addresses and static records
-	// that name none. Whole seconds, as all below.
+	// TTL applies to SOA, NS and name server address records, and is the default for static
+	// records. All durations in Zone are rounded up to whole seconds.
 	TTL time.Duration
-	// Negative is how long resolvers may keep a denial (SOA MINIMUM, RFC 2308).
+	// Negative is how long resolvers may cache a negative answer (SOA MINIMUM, RFC 2308).
 	Negative time.Duration
-	// Refresh, Retry and Expire are the SOA's timers for secondaries. There
-	// are none (every server gets the configuration), but validators of
-	// delegations look at them.
+	// Refresh, Retry and Expire are the SOA timers. No secondary uses them, because every server
+	// has the full configuration, but delegation checkers inspect them.
 	Refresh, Retry, Expire time.Duration
 }
 
@@ -122,19 +115,18 @@ type Limits struct {
 	// UDPPayload is the largest UDP reply in octets, and the size that the
 	// server advertises. At least 512.
 	UDPPayload uint16
-	// TCPConns is the most open TCP connections, all addresses together.
-	// Beyond it a new one takes the place of one that waits for a query.
+	// TCPConns is the maximum number of open TCP connections across all addresses. At the limit, a
+	// new connection evicts an idle one.
 	TCPConns int
-	// TCPConnsPerSource is the most from one client: an IPv4 address or an
-	// IPv6 /64.
+	// TCPConnsPerSource is the maximum number of connections per IPv4 address or IPv6 /64.
 	TCPConnsPerSource int
-	// TCPPipeline is the most unanswered queries per connection: no more are
-	// read until one is answered.
+	// TCPPipeline is the maximum number of unanswered queries per connection. Reading pauses at the
+	// limit.
 	TCPPipeline int
-	// TCPWorkers is the most TCP queries being answered at one time.
+	// TCPWorkers is the maximum number of TCP queries handled concurrently.
 	TCPWorkers int
-	// TCPIdle closes a connection without a query. While more than half of
-	// TCPConns are open it shrinks, to a tenth when they all are.
+	// TCPIdle is the idle timeout. Once more than half of TCPConns are open it shrinks linearly, to
+	// a tenth at the limit.
 	TCPIdle time.Duration
 	// TCPMessage bounds the time from a query's first octet to its last.
 	TCPMessage time.Duration
@@ -142,31 +134,30 @@ type Limits struct {
 	TCPWrite time.Duration
 }
 
-// DefaultOptions returns the options to start from: all but Zone.Name, Serial
-// and NS, Listen and Answerer.
+// DefaultOptions returns the defaults. The caller must set Zone.Name, Zone.Serial, Zone.NS, Listen
+// and Answerer.
 func DefaultOptions() Options {
 	return Options{
 		Rate: rrl.DefaultOptions(),
 		Zone: Zone{
-			// An hour: a name server's address that moves is a planned event.
+			// Name server addresses change rarely and with notice.
 			TTL: time.Hour,
-			// A denial is cached for the whole subtree (RFC 8020), and models
-			// appear without warning: a new name is found within 20 s.
+			// NXDOMAIN is cached for the whole subtree (RFC 8020) and new models can appear at any
+			// time, so keep this short.
 			Negative: 20 * time.Second,
-			// The least values that zonemaster's delegation checks accept.
+			// The minimum values that Zonemaster's delegation checks accept.
 			Refresh: 4 * time.Hour,
 			Retry:   time.Hour,
 			Expire:  7 * 24 * time.Hour,
 		},
 		Limits: Limits{
-			// Answering is computing: more than one worker a core only means
-			// fewer messages with each call.
+			// Answering is CPU-bound: more than one worker per core only makes batches smaller.
 			UDPWorkers: runtime.GOMAXPROCS(0),
-			// What fits into IPv6's least MTU of 1280 after the headers:
-			// never fragmented (RFC 9715).
+			// Fits the minimum IPv6 MTU of 1280 with headers, so replies are never fragmented (RFC
+			// 9715).
 			UDPPayload: 1232,
-			// At most about 32 KiB each, whatever a client does, 6 KiB when
-			// idle: 128 MiB at the very worst.
+			// A connection uses 6 KiB when idle and at most about 32 KiB, so 128 MiB in the worst
+			// case.
 			TCPConns: 4096,
 			// A big resolver holds a few dozen connections to one server.
 			TCPConnsPerSource: 64,
@@ -176,7 +167,7 @@ func DefaultOptions() Options {
 			// RFC 9210 section 4.2 asks for seconds; resolvers that reuse a
 			// connection send the next query well within 10.
 			TCPIdle: 10 * time.Second,
-			// A query is one segment. 4 s leave room for two lost ones.
+			// A query fits in one segment; 4 s allows two retransmissions.
 			TCPMessage: 4 * time.Second,
 			TCPWrite:   4 * time.Second,
 		},

@@ -20,42 +20,39 @@ const (
 const (
 	// maxName is the longest name on the wire (RFC 1035 section 2.3.4).
 	maxName = 255
-	// maxPointers bounds the pointers in one name: it has at most 127 labels,
-	// and a pointer to nothing but a pointer serves only to cost time.
+	// maxPointers bounds the compression pointers in a name. A name has at most 127 labels, so
+	// longer chains only waste CPU time.
 	maxPointers = 127
 )
 
-// errFormat is every way in which a message can be malformed: the reply says
-// no more than FORMERR, so the error does not either.
+// errFormat is returned for every malformed message. It has no detail because FORMERR carries none.
 var errFormat = errors.New("malformed message")
 
-// query is a parsed message of opcode QUERY. Its slices are parts of the wire
-// it was parsed from.
+// query is a parsed message with opcode QUERY. Its slices alias the input buffer.
 type query struct {
-	id        uint16
-	bits      uint16 // the header's second word
-	question  []byte // the question section, octet for octet; nil if unreadable
-	canonical string // its name in lower case, absolute; empty without a question
-	name      string // the same as asked, case kept: once spell was called
-	qtype     uint16
-	qclass    uint16
-	edns      edns
-	keyed     bool         // its sender has signed it (TSIG), and the reply may have to be
-	locals    *locals      // of who answers it, nil if there are none
-	known     *name        // its name among them
-	found     found        // what the Answerer says, if it was asked already
-	sender    cookie.State // what its cookie says of who sent it
+	id          uint16
+	bits        uint16 // header flags, opcode and rcode
+	question    []byte // raw question section; nil if unreadable
+	canonical   string // absolute lower-case query name; empty without a question
+	name        string // query name in its original case; set by decodeName
+	qtype       uint16
+	qclass      uint16
+	edns        edns
+	hasTSIG     bool         // has a TSIG record, so the reply may need one
+	worker      *workerState // state of the UDP worker, or nil
+	cached      *cachedName  // the name's entry in the worker's cache
+	found       lookupResult // memoized result of Answerer.Lookup
+	cookieState cookie.State // result of the cookie check
 }
 
-// opcode returns the opcode of the header's second word.
+// opcode extracts the opcode from the header flags.
 func opcode(bits uint16) int { return int(bits>>11) & 0xF }
 
 // parse reads wire, at least headerSize octets, into q. On an error q holds
 // what was readable before it (question, OPT), which the FORMERR reply needs.
 //
-// It is stricter than the library's decoder, which accepts trailing octets,
-// counts that lie and compressed question names: whatever is not a well-formed
-// query with one question is refused, whatever is merely unknown is not.
+// It is stricter than the miekg/dns decoder, which accepts trailing octets, wrong section counts
+// and compressed question names. Unknown types and options are not errors.
 func (q *query) parse(wire []byte) error {
 	q.id = binary.BigEndian.Uint16(wire)
 	q.bits = binary.BigEndian.Uint16(wire[2:])
@@ -75,28 +72,28 @@ func (q *query) parse(wire []byte) error {
 			q.readQuestion(wire[start:off])
 		}
 	}
-	// The sections before the additional one are empty in a query, but for
-	// the SOA that IXFR carries (RFC 1995 section 3).
+	// The answer and authority sections of a query must be empty, except for the SOA in an IXFR
+	// query (RFC 1995 section 3).
 	bad := qd > 1 || an != 0 || (ns != 0 && q.qtype != dns.TypeIXFR)
 	for range uint32(an) + uint32(ns) {
-		if off, err = q.record(wire, off, false); err != nil {
+		if off, err = q.parseRecord(wire, off, false); err != nil {
 			return err
 		}
 	}
 	for range ar {
-		if off, err = q.record(wire, off, true); err != nil {
+		if off, err = q.parseRecord(wire, off, true); err != nil {
 			return err
 		}
 	}
-	// Without a question, a cookie is asked for (RFC 7873 section 5.4), or nothing.
+	// A query without a question is valid only as a cookie request (RFC 7873 section 5.4).
 	if bad || off != len(wire) || (qd == 0 && q.edns.cookie == nil) {
 		return errFormat
 	}
 	return nil
 }
 
-// skipQuestion returns the offset after the question at off. Its name can't be
-// compressed: nothing stands before it that a pointer could mean.
+// skipQuestion returns the offset after the question at off. It rejects compression, because there
+// is no earlier name to point to.
 func skipQuestion(wire []byte, off int) (int, error) {
 	end, err := skipName(wire, off, false)
 	if err != nil || end+4 > len(wire) {
@@ -105,13 +102,13 @@ func skipQuestion(wire []byte, off int) (int, error) {
 	return end + 4, nil
 }
 
-// readQuestion takes in a question that skipQuestion accepted.
+// readQuestion parses a question that skipQuestion has validated.
 func (q *query) readQuestion(question []byte) {
 	end := len(question) - 4
 	q.question = question
-	if q.locals != nil {
-		q.known = q.locals.find(question[:end])
-		q.canonical = q.known.text
+	if q.worker != nil {
+		q.cached = q.worker.find(question[:end])
+		q.canonical = q.cached.text
 	} else {
 		q.canonical = textOf(lower(make([]byte, maxName), question[:end]))
 	}
@@ -119,14 +116,14 @@ func (q *query) readQuestion(question []byte) {
 	q.qclass = binary.BigEndian.Uint16(question[end+2:])
 }
 
-// spell reads the name as it was asked, for records that are packed with it.
-func (q *query) spell() {
+// decodeName sets q.name, preserving the query's letter case. It allocates, so the fast path skips it.
+func (q *query) decodeName() {
 	if q.question != nil {
 		q.name = textOf(q.question[:len(q.question)-4])
 	}
 }
 
-// textOf is a name in zone-file form.
+// textOf converts a name from wire format to zone-file syntax.
 func textOf(wire []byte) string {
 	name, _, err := dns.UnpackDomainName(wire, 0)
 	if err != nil {
@@ -135,10 +132,10 @@ func textOf(wire []byte) string {
 	return name
 }
 
-// lower writes a name in lower case to the beginning of buf, which is long enough.
+// lower copies a wire-format name into buf in lower case. buf must be large enough.
 func lower(buf, wire []byte) []byte {
 	out := buf[:copy(buf, wire)]
-	for i, c := range out { // a label's length is below all letters
+	for i, c := range out { // length octets are at most 63, below 'A'
 		if 'A' <= c && c <= 'Z' {
 			out[i] = c + 'a' - 'A'
 		}
@@ -146,10 +143,9 @@ func lower(buf, wire []byte) []byte {
 	return out
 }
 
-// record walks over the resource record at off and takes in an OPT record,
-// which may stand once, in the additional section, and is owned by the root
-// (RFC 6891 section 6.1.1).
-func (q *query) record(wire []byte, off int, additional bool) (int, error) {
+// parseRecord returns the offset after the resource record at off, parsing it if it is OPT. OPT may
+// appear only once, in the additional section, with the root as owner (RFC 6891 section 6.1.1).
+func (q *query) parseRecord(wire []byte, off int, additional bool) (int, error) {
 	const fixed = 10 // TYPE, CLASS, TTL and RDLENGTH
 	end, err := skipName(wire, off, true)
 	if err != nil || end+fixed > len(wire) {
@@ -162,7 +158,7 @@ func (q *query) record(wire []byte, off int, additional bool) (int, error) {
 		return 0, errFormat
 	}
 	if rtype != dns.TypeOPT {
-		q.keyed = q.keyed || additional && rtype == dns.TypeTSIG
+		q.hasTSIG = q.hasTSIG || additional && rtype == dns.TypeTSIG
 		return data + size, nil
 	}
 	if !additional || q.edns.present {
@@ -174,9 +170,8 @@ func (q *query) record(wire []byte, off int, additional bool) (int, error) {
 	return data + size, nil
 }
 
-// skipName returns the offset after the name at off. Pointers are followed to
-// see that the name is whole; each must point before the labels it ends
-// (RFC 1035 section 4.1.4), so that following them ends.
+// skipName validates the name at off and returns the offset after it. Compression pointers must
+// point before the labels that they terminate (RFC 1035 section 4.1.4), which rules out loops.
 func skipName(wire []byte, off int, compressed bool) (int, error) {
 	end, length, begin, pointers := 0, 0, off, 0
 	for {

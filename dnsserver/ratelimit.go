@@ -9,10 +9,10 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/rrl"
 )
 
-// judge counts a reply with so many answers to a source by UDP, and says whether it may go there. A
-// client that is known to be where it says has no limit.
-func (h *handler) judge(answers int, q *query, source netip.Addr) rrl.Verdict {
-	if q.sender == cookie.Proven {
+// checkRate applies response rate limiting to a UDP reply with the given number of answer records.
+// Clients with a valid server cookie are exempt, because their address is not spoofed.
+func (h *handler) checkRate(answers int, q *query, source netip.Addr) rrl.Verdict {
+	if q.cookieState == cookie.Proven {
 		return rrl.Send
 	}
 	kind := rrl.Other
@@ -22,18 +22,18 @@ func (h *handler) judge(answers int, q *query, source netip.Addr) rrl.Verdict {
 	return h.limiter.Judge(source, kind, h.clock(q))
 }
 
-// instead is what goes in place of a reply that may not: an error that hands out the cookie, where
-// the client knows of them (RFC 7873 section 5.2.3), else the word to ask by TCP, or nothing.
-func (h *handler) instead(verdict rrl.Verdict, handout []byte) outcome {
+// limitedOutcome returns the substitute for a rate-limited reply: a drop, BADCOOKIE with a fresh cookie if
+// the client supports cookies (RFC 7873 section 5.2.3), or an empty reply with TC set.
+func (h *handler) limitedOutcome(verdict rrl.Verdict, replyCookie []byte) outcome {
 	switch {
 	case verdict == rrl.Drop:
 		h.metrics.limited.WithLabelValues("nothing").Inc()
 		return outcome{drop: dropRate}
-	case handout != nil:
+	case replyCookie != nil:
 		h.metrics.limited.WithLabelValues("cookie").Inc()
-		return outcome{rcode: dns.RcodeBadCookie, extras: extras{cookie: handout}}
+		return outcome{rcode: dns.RcodeBadCookie, options: replyOptions{cookie: replyCookie}}
 	default:
 		h.metrics.limited.WithLabelValues("truncated").Inc()
-		return outcome{cut: true}
+		return outcome{truncated: true}
 	}
 }

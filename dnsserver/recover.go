@@ -11,24 +11,23 @@ import (
 	"github.com/miekg/dns"
 )
 
-// panics logs each kind of panic once: a query that panics can be sent a
-// thousand times a second.
-type panics struct {
+// panicLogger logs each panic location only once, because a client can repeat the offending query
+// thousands of times per second.
+type panicLogger struct {
 	mu   sync.Mutex
-	seen map[string]bool // by place in the code, under mu
+	seen map[string]bool // keyed by code location; guarded by mu
 }
 
-// log reports where a panic came from. Its value may hold a piece of a query
-// or a secret, so only an error of the Go runtime is quoted: its text has
-// types and indices and no data.
-func (p *panics) log(log *slog.Logger, fault any) {
-	place := panicPlace()
+// log logs the location of a panic. The panic value may contain query data or a secret, so it is
+// included only for runtime errors, whose text has just types and indices.
+func (p *panicLogger) log(log *slog.Logger, fault any) {
+	location := panicLocation()
 	p.mu.Lock()
-	again := p.seen[place]
+	again := p.seen[location]
 	if p.seen == nil {
 		p.seen = make(map[string]bool)
 	}
-	p.seen[place] = true
+	p.seen[location] = true
 	p.mu.Unlock()
 	if again {
 		return
@@ -37,12 +36,12 @@ func (p *panics) log(log *slog.Logger, fault any) {
 	if err, ok := fault.(runtime.Error); ok {
 		what = err.Error()
 	}
-	log.Error("recovered from a panic while answering a query; further panics at this location are counted but not logged", "at", place, "panic", what)
+	log.Error("recovered from a panic while answering a query; further panics at this location are counted but not logged", "at", location, "panic", what)
 }
 
-// panicPlace returns the function and line that panicked: the first frame
+// panicLocation returns the function and line that panicked: the first frame
 // below the runtime's, called from within a recovering deferred function.
-func panicPlace() string {
+func panicLocation() string {
 	pcs := make([]uintptr, 32)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs)])
 	panicking := false
@@ -59,10 +58,10 @@ func panicPlace() string {
 	}
 }
 
-// failure returns SERVFAIL made from nothing but what was parsed: header,
-// question and an empty OPT. It is the reply after a panic, so it relies on
-// no other code; for a message that is never answered it is nil.
-func (q *query) failure(buf, wire []byte) []byte {
+// servfail builds a SERVFAIL reply from the parsed header and question, with an empty OPT record. It
+// runs after a panic, so it avoids the normal packing code. It returns nil for messages that must
+// not be answered.
+func (q *query) servfail(buf, wire []byte) []byte {
 	if len(wire) < headerSize {
 		return nil
 	}

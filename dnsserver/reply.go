@@ -10,9 +10,9 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 )
 
-// reply packs and counts what a query comes to.
+// reply packs an outcome and updates the metrics. It returns nil for a dropped query.
 func (h *handler) reply(buf, wire []byte, q *query, out outcome, via transport) []byte {
-	if out.drop != dropNot {
+	if out.drop != dropNone {
 		h.metrics.drop(via, out.drop)
 		return nil
 	}
@@ -20,7 +20,7 @@ func (h *handler) reply(buf, wire []byte, q *query, out outcome, via transport) 
 	if via == overUDP {
 		limit = q.edns.limit(h.payload)
 	}
-	if q.keyed {
+	if q.hasTSIG {
 		limit -= update.Room
 	}
 	h.metrics.packs[via].Inc()
@@ -28,7 +28,7 @@ func (h *handler) reply(buf, wire []byte, q *query, out outcome, via transport) 
 	if err != nil {
 		h.metrics.packErrors.Inc()
 		out.rcode, truncated = dns.RcodeServerFailure, false
-		reply = q.failure(buf, wire)
+		reply = q.servfail(buf, wire)
 	}
 	h.metrics.answered(via, q.qtype, out.rcode)
 	if truncated {
@@ -37,17 +37,16 @@ func (h *handler) reply(buf, wire []byte, q *query, out outcome, via transport) 
 	return reply
 }
 
-// pack makes the reply message in buf (or in new memory, if it is too small),
-// at most limit octets. What does not fit is left out by whole record sets
-// (RFC 2181 section 9): first the additional ones, which nobody needs; leaving
-// out more sets TC. Question and OPT always stay.
+// pack encodes a reply of at most limit octets into buf, allocating if buf is too small. It removes
+// whole record sets until the reply fits (RFC 2181 section 9). Additional records go first;
+// removing any others sets TC. The question and OPT record are always kept.
 func (h *handler) pack(buf []byte, q *query, out outcome, limit int) (reply []byte, truncated bool, err error) {
 	msg := dns.Msg{
 		MsgHdr: dns.MsgHdr{
 			Id:               q.id,
 			Response:         true,
 			Authoritative:    out.auth,
-			Truncated:        out.cut,
+			Truncated:        out.truncated,
 			RecursionDesired: q.bits&bitRD != 0,
 			CheckingDisabled: q.bits&bitCD != 0, // RFC 4035 section 3.1.6
 			Rcode:            out.rcode,
@@ -61,7 +60,7 @@ func (h *handler) pack(buf []byte, q *query, out outcome, limit int) (reply []by
 	}
 	var opt []dns.RR
 	if q.edns.present {
-		opt = []dns.RR{q.edns.reply(h.payload, h.nsid, out.extras)}
+		opt = []dns.RR{q.edns.reply(h.payload, h.nsid, out.options)}
 	}
 	extra := out.extra
 	for {
@@ -78,20 +77,19 @@ func (h *handler) pack(buf []byte, q *query, out outcome, limit int) (reply []by
 		}
 		switch {
 		case len(extra) > 0:
-			extra = shed(extra)
+			extra = dropLastSet(extra)
 		case len(msg.Ns) > 0:
-			msg.Ns, msg.Truncated = shed(msg.Ns), true
+			msg.Ns, msg.Truncated = dropLastSet(msg.Ns), true
 		case len(msg.Answer) > 0:
-			msg.Answer, msg.Truncated = shed(msg.Answer), true
+			msg.Answer, msg.Truncated = dropLastSet(msg.Answer), true
 		default:
 			return nil, false, fmt.Errorf("reply is %d octets even without records, exceeding the limit of %d", len(reply), limit)
 		}
 	}
 }
 
-// shed returns the records without the last set: those at the end that share
-// owner and type, and the signatures that follow them.
-func shed(rrs []dns.RR) []dns.RR {
+// dropLastSet returns rrs without its last record set and that set's signatures.
+func dropLastSet(rrs []dns.RR) []dns.RR {
 	last := rrs[len(rrs)-1]
 	end := len(rrs)
 	for end > 0 && rrs[end-1].Header().Name == last.Header().Name && covered(rrs[end-1]) == covered(last) {
@@ -100,7 +98,7 @@ func shed(rrs []dns.RR) []dns.RR {
 	return rrs[:end]
 }
 
-// covered is the type of the set that a record belongs to.
+// covered returns the type of rr or, for an RRSIG, the type that it covers.
 func covered(rr dns.RR) uint16 {
 	if sig, ok := rr.(*dns.RRSIG); ok {
 		return sig.TypeCovered
@@ -108,8 +106,7 @@ func covered(rr dns.RR) uint16 {
 	return rr.Header().Rrtype
 }
 
-// headerOnly returns the reply to an opcode that is not served: the header,
-// with the opcode and no flag of the query.
+// headerOnly returns a bare header with the query's ID and opcode and the given rcode.
 func headerOnly(buf, wire []byte, rcode int) []byte {
 	var header [headerSize]byte
 	copy(header[:2], wire)

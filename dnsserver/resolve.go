@@ -6,17 +6,16 @@ import (
 	"github.com/miekg/dns"
 )
 
-// resolve finds the records of the name and type: the zone's own first, then
-// the Answerer's.
+// resolve looks up the query in the zone's static records, then in the Answerer.
 func (h *handler) resolve(z *zone, q *query, client Client) outcome {
-	own := z.nodes[q.canonical]
+	static := z.nodes[q.canonical]
 	if z.keys != nil && q.canonical == z.name {
 		if set := z.keys.Set(h.now(), q.qtype); set != nil {
-			return outcome{answer: owned(set, q), own: own, routed: true}
+			return outcome{answer: withQueryName(set, q), static: static, routed: true}
 		}
 	}
-	if own != nil && (own.closed || (q.qtype != dns.TypeANY && own.sets[q.qtype] != nil)) {
-		return z.own(own, q)
+	if static != nil && (static.staticOnly || (q.qtype != dns.TypeANY && static.sets[q.qtype] != nil)) {
+		return z.answerStatic(static, q)
 	}
 	answer, scope, result := h.lookup(q, client)
 	switch result {
@@ -24,33 +23,33 @@ func (h *handler) resolve(z *zone, q *query, client Client) outcome {
 		if answer == nil {
 			return outcome{rcode: dns.RcodeServerFailure}
 		}
-		out := outcome{answer: answer.records(z, q.name, q.qtype), extras: extras{scope: scope}}
+		out := outcome{answer: answer.records(z, q.name, q.qtype), options: replyOptions{scope: scope}}
 		if q.qtype == dns.TypeSRV && len(out.answer) > 0 {
 			out.extra = answer.addresses(z)
 		}
 		if q.qtype == dns.TypeANY {
-			out = z.any(own, answer, scope, q)
+			out = z.answerAny(static, answer, scope, q)
 		}
-		out.own, out.routed = own, true
+		out.static, out.routed = static, true
 		if answer.Stale {
-			out.extras.hasEDE, out.extras.ede = true, dns.ExtendedErrorCodeStaleAnswer
+			out.options.hasEDE, out.options.ede = true, dns.ExtendedErrorCodeStaleAnswer
 		}
 		return out
 	case Empty:
-		return z.own(own, q)
+		return z.answerStatic(static, q)
 	case NotFound:
-		if own == nil {
-			return h.wild(z, q, client)
+		if static == nil {
+			return h.resolveWildcard(z, q, client)
 		}
-		return z.own(own, q)
+		return z.answerStatic(static, q)
 	case Unready:
 		return outcome{drop: dropUnready}
 	}
-	return outcome{rcode: dns.RcodeServerFailure, extras: extras{hasEDE: true, ede: dns.ExtendedErrorCodeNotReady}}
+	return outcome{rcode: dns.RcodeServerFailure, options: replyOptions{hasEDE: true, ede: dns.ExtendedErrorCodeNotReady}}
 }
 
-// own answers from a node of the zone, which may be nil: a name without data.
-func (z *zone) own(n *node, q *query) outcome {
+// answerStatic answers from a node's static records. A nil node produces NODATA.
+func (z *zone) answerStatic(n *node, q *query) outcome {
 	if n == nil {
 		return outcome{}
 	}
@@ -59,30 +58,28 @@ func (z *zone) own(n *node, q *query) outcome {
 		set = n.anySet()
 	}
 	if alias := n.sets[dns.TypeCNAME]; alias != nil {
-		// The resolver follows it by itself; what it leads to may depend on
-		// the client, and the alias does not.
+		// Let the resolver follow the CNAME: the target's records may depend on the client, while
+		// the alias does not.
 		set = alias
 	}
-	out := outcome{answer: owned(set, q), own: n}
+	out := outcome{answer: withQueryName(set, q), static: n}
 	if q.qtype == dns.TypeNS {
 		out.extra = z.glue(set)
 	}
 	return out
 }
 
-// any answers ANY with one record set (RFC 8482 section 4.1), addresses for
-// choice.
-func (z *zone) any(own *node, answer *Answer, scope uint8, q *query) outcome {
+// answerAny answers an ANY query with a single record set (RFC 8482 section 4.1), preferring addresses.
+func (z *zone) answerAny(static *node, answer *Answer, scope uint8, q *query) outcome {
 	for _, rtype := range []uint16{dns.TypeA, dns.TypeAAAA, dns.TypeTXT, dns.TypeSRV} {
 		if set := answer.records(z, q.name, rtype); set != nil {
-			return outcome{answer: set, extras: extras{scope: scope}}
+			return outcome{answer: set, options: replyOptions{scope: scope}}
 		}
 	}
-	return z.own(own, q)
+	return z.answerStatic(static, q)
 }
 
-// anySet returns one set of the node, the same each time: that of the lowest
-// type.
+// anySet returns the record set with the lowest type number, so that the choice is deterministic.
 func (n *node) anySet() []dns.RR {
 	lowest := uint16(0)
 	for rtype := range n.sets {
@@ -93,23 +90,23 @@ func (n *node) anySet() []dns.RR {
 	return n.sets[lowest]
 }
 
-// wild answers a name that does not exist: from a wildcard at its closest
+// resolveWildcard answers a name that does not exist: from a wildcard at its closest
 // encloser (RFC 4592 section 3.3.1), or by NXDOMAIN.
-func (h *handler) wild(z *zone, q *query, client Client) outcome {
+func (h *handler) resolveWildcard(z *zone, q *query, client Client) outcome {
 	if !z.wildcard {
 		return outcome{rcode: dns.RcodeNameError}
 	}
 	for at := parent(q.canonical); z.contains(at); at = parent(at) {
 		if z.nodes[at] != nil {
 			if n := z.nodes["*."+at]; n != nil {
-				out := z.own(n, q)
-				out.wild = true
+				out := z.answerStatic(n, q)
+				out.wildcard = true
 				return out
 			}
 			break
 		}
-		// An encloser that only the Answerer knows has no wildcard below it:
-		// static names bring nodes for all their ancestors.
+		// An encloser known only to the Answerer has no wildcard below it, because a static name
+		// creates nodes for all its ancestors.
 		if _, _, result := h.answerer.Lookup(at, client); result == Found || result == Empty {
 			break
 		}
@@ -117,10 +114,9 @@ func (h *handler) wild(z *zone, q *query, client Client) outcome {
 	return outcome{rcode: dns.RcodeNameError}
 }
 
-// owned returns a set of the zone under the name as it was asked: the same
-// records where that is how they are stored, copies otherwise (wildcards and
-// queries in mixed case).
-func owned(set []dns.RR, q *query) []dns.RR {
+// withQueryName returns set with the query name as its owner. It copies the records only if the owner
+// differs, as it does for wildcards and mixed-case queries.
+func withQueryName(set []dns.RR, q *query) []dns.RR {
 	if len(set) == 0 || set[0].Header().Name == q.name {
 		return set
 	}

@@ -35,7 +35,7 @@ type Server struct {
 
 	conns    connTable
 	tcpSlots chan struct{} // bounds TCP queries being answered
-	updating chan struct{} // bounds updates by UDP that are being made
+	updating chan struct{} // bounds concurrent UDP updates
 	updates  sync.WaitGroup
 	scratch  sync.Pool // *[]byte for TCP replies
 	proxies  atomic.Pointer[[]netip.Prefix]
@@ -43,9 +43,9 @@ type Server struct {
 	killed   chan struct{}
 
 	mu      sync.Mutex
-	sockets []socket // bound ones, under mu
-	running bool     // Run was called, under mu
-	dead    bool     // Kill was called, under mu
+	sockets []socket // guarded by mu
+	running bool     // Run was called; guarded by mu
+	dead    bool     // Kill was called; guarded by mu
 }
 
 // socket is one address, served over both transports.
@@ -84,7 +84,7 @@ func New(opts Options) (*Server, error) {
 	s := &Server{
 		opts: opts, limits: opts.Limits, metrics: m, log: log,
 		tcpSlots: make(chan struct{}, opts.Limits.TCPWorkers),
-		updating: make(chan struct{}, atOnce),
+		updating: make(chan struct{}, maxConcurrentUpdates),
 		killed:   make(chan struct{}),
 		handler: &handler{
 			answerer: opts.Answerer, limiter: rrl.New(opts.Rate, now()), now: now, signer: dnssec.New(m.signatures),
@@ -92,22 +92,22 @@ func New(opts Options) (*Server, error) {
 		},
 	}
 	if opts.Tap != "" {
-		if s.handler.tap, err = tap.New(opts.Tap, opts.NSID, log, m.untapped.Inc); err != nil {
+		if s.handler.tap, err = tap.New(opts.Tap, opts.NSID, log, m.tapDropped.Inc); err != nil {
 			return nil, fmt.Errorf("DNS server: dnstap: %w", err)
 		}
 	}
 	s.scratch.New = func() any { b := make([]byte, replyScratch); return &b }
-	// Replies hang on the Answerer's answers, which another server may give as well.
+	// Start at a random epoch, because templates are cached in Answers that servers may share.
 	s.handler.epoch.Store(rand.Uint64() >> 1)
 	secrets := cookie.Random()
 	s.handler.cookies.Store(&secrets)
-	s.set(z, &opts)
+	s.applyOptions(z, &opts)
 	return s, nil
 }
 
-// checkOptions refuses what can't work; newZone does so for the zone.
+// checkOptions validates everything except the zone's records, which newZone validates.
 func checkOptions(opts Options) error {
-	const longestNSID = 128 // header, the longest question and all options fit into 512 octets with it
+	const longestNSID = 128 // leaves room for the header, longest question and other options in 512 octets
 	limits := opts.Limits
 	if err := opts.Rate.Check(); err != nil {
 		return err
@@ -133,8 +133,8 @@ func checkOptions(opts Options) error {
 	return nil
 }
 
-// Reload replaces the zone's own data, the cookies' secrets and the rates at once, for
-// all queries from now on; other options stay. On an error nothing changes.
+// Reload applies Zone, Cookies, Rate, Updates and Proxies to subsequent queries and ignores the
+// other options. On error, nothing changes.
 func (s *Server) Reload(opts Options) error {
 	z, err := newZone(opts.Zone)
 	if err == nil {
@@ -143,26 +143,25 @@ func (s *Server) Reload(opts Options) error {
 	if err != nil {
 		return fmt.Errorf("reload DNS zone (keeping the previous one): %w", err)
 	}
-	s.set(z, &opts)
+	s.applyOptions(z, &opts)
 	return nil
 }
 
-// set puts in force what can change while the server runs.
-func (s *Server) set(z *zone, opts *Options) {
+// applyOptions installs the reloadable options and invalidates reply templates.
+func (s *Server) applyOptions(z *zone, opts *Options) {
 	s.handler.zone.Store(z)
 	s.handler.limiter.Set(opts.Rate)
 	s.handler.updates.Store(&opts.Updates)
 	s.proxies.Store(&opts.Proxies)
-	if len(opts.Cookies) > 0 { // else those of before are as good
+	if len(opts.Cookies) > 0 { // otherwise keep the current secrets
 		s.handler.cookies.Store(&opts.Cookies)
 	}
 	s.handler.renewal.Store(0)
 	s.handler.epoch.Add(1)
 }
 
-// Bind opens the sockets, all or none. Run does so itself if they are not
-// open, so call Bind to know the addresses, or of a failure, beforehand.
-// Until Run, clients wait in the kernel's queues.
+// Bind opens all sockets, or none on error. Run calls it if necessary; call it first to learn the
+// addresses or detect errors early. The kernel queues queries until Run starts.
 func (s *Server) Bind(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -190,10 +189,10 @@ func (s *Server) Bind(ctx context.Context) error {
 	return nil
 }
 
-// bindBoth opens one address over UDP and TCP. A free port of the one can be
-// taken for the other, so with port 0 it tries some.
+// bindBoth opens one address over UDP and TCP. With port 0 it retries, because a free UDP port may
+// be in use for TCP.
 func (s *Server) bindBoth(ctx context.Context, address string) (socket, error) {
-	const attempts = 32 // the chance that each finds its port taken is nil on any host that has ports left
+	const attempts = 32 // ample unless the host is out of ports
 	want, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return socket{}, fmt.Errorf("listen address %q: %w", address, err)
@@ -252,9 +251,9 @@ func (s *Server) Addrs() []netip.AddrPort {
 	return addrs
 }
 
-// Run serves until ctx ends, answers what it has read by then, and returns nil
-// when all its goroutines have ended. It returns an error if the sockets can't
-// be opened, and ErrKilled after Kill. It can be called once.
+// Run serves until ctx is canceled, answers the queries already read, and waits for its goroutines.
+// It returns an error if the sockets cannot be opened, and ErrKilled after Kill. It may be called
+// only once.
 func (s *Server) Run(ctx context.Context) error {
 	if err := s.Bind(ctx); err != nil {
 		return err
@@ -296,16 +295,15 @@ func (s *Server) Run(ctx context.Context) error {
 	return err
 }
 
-// Answer answers a query that came by other ways than the server's own, which is HTTPS (RFC 8484).
-// It is nil if there is no answer.
+// Answer returns the reply to a query received over HTTPS (RFC 8484), or nil if it is dropped.
 func (s *Server) Answer(query []byte, client netip.Addr) []byte {
 	start := time.Now()
 	reply := s.handler.handle(nil, query, client, overHTTPS)
-	s.metrics.took(overHTTPS, start, 1)
+	s.metrics.observeDuration(overHTTPS, start, 1)
 	return reply
 }
 
-// proxied reports whether an address is that of a proxy, who says for whom it asks.
+// proxied reports whether addr is in Options.Proxies.
 func (s *Server) proxied(addr netip.Addr) bool {
 	proxies := *s.proxies.Load()
 	return len(proxies) > 0 && slices.ContainsFunc(proxies, func(p netip.Prefix) bool { return p.Contains(addr.Unmap()) })
@@ -332,8 +330,7 @@ func (s *Server) stop(sockets []socket) {
 
 func (s *Server) stopped() bool { return s.stopping.Load() }
 
-// Kill closes every socket at once, as the end of the process would: nothing
-// more is answered. Run then returns ErrKilled.
+// Kill closes every socket immediately, simulating a crash. Run then returns ErrKilled.
 func (s *Server) Kill() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,23 +10,23 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 )
 
-// sign returns an authoritative reply with the signatures of its record sets, and for a denial
-// with its proof (RFC 9824). Where a signature can't be had, the reply is SERVFAIL: without it a
-// resolver would take the answer for forged. Other replies stay as they are.
+// sign adds signatures to an outcome that needs them, and an NSEC proof to a negative one (RFC
+// 9824). If signing fails it returns SERVFAIL, because resolvers would treat an unsigned answer as
+// forged.
 func (h *handler) sign(q *query, out outcome) outcome {
-	z := out.signs
+	z := out.signingZone
 	if z == nil {
 		return out
 	}
 	reply := h.signer.Reply(z.keys, h.now())
 	missing := out.rcode == dns.RcodeNameError
-	passing := missing || out.wild // anybody can think of more such names
+	transient := missing || out.wildcard // clients can invent any number of such names
 	prove := func() []dns.RR {
-		return reply.Sign([]dns.RR{dnssec.Deny(q.name, z.types(&out), q.qtype, z.denial(q.name).Hdr.Ttl)}, passing)
+		return reply.Sign([]dns.RR{dnssec.Deny(q.name, z.types(&out), q.qtype, z.negativeSOA(q.name).Hdr.Ttl)}, transient)
 	}
 	switch {
 	case q.qtype == dns.TypeNSEC || q.qtype == dns.TypeRRSIG:
-		// Every proof says that the name has both. Of signatures one is enough (RFC 8482 section 7).
+		// Every NSEC bitmap lists both types. One RRSIG is enough (RFC 8482 section 7).
 		out.answer = prove()
 		out.rcode, out.ns, out.extra = dns.RcodeSuccess, nil, nil
 		if q.qtype == dns.TypeRRSIG && len(out.answer) > 0 {
@@ -34,44 +34,44 @@ func (h *handler) sign(q *query, out outcome) outcome {
 		}
 	case len(out.answer) == 0:
 		out.ns = append(reply.Sign(out.ns, false), prove()...)
-		if out.extras.co = missing && q.edns.co; !out.extras.co {
-			out.rcode = dns.RcodeSuccess // what the proof says
+		if out.options.co = missing && q.edns.co; !out.options.co {
+			out.rcode = dns.RcodeSuccess // the NSEC record claims that the name exists
 		}
 	default:
-		// Additional records, which nobody needs, would double the reply with their signatures:
-		// somebody else may have to receive it.
-		// What nobody may keep is made for who asks, and anybody can ask for ever new clients.
-		passing = passing || out.answer[0].Header().Ttl == 0
-		out.answer, out.extra = reply.Sign(out.answer, passing), nil
+		// Omit additional records: their signatures would double the reply and aid amplification
+		// attacks. Answers with TTL 0 are specific to the client subnet, which a sender can vary
+		// without limit, so they count as transient.
+		transient = transient || out.answer[0].Header().Ttl == 0
+		out.answer, out.extra = reply.Sign(out.answer, transient), nil
 	}
 	var err error
 	if out.until, err = reply.Done(); err != nil {
 		if errors.Is(err, dnssec.ErrClock) {
-			h.unsigned.Do(func() { h.log.Error("cannot sign answers; correct the system clock", "error", err, "now", h.now()) })
+			h.clockWarning.Do(func() { h.log.Error("cannot sign answers; correct the system clock", "error", err, "now", h.now()) })
 		}
-		failed := extras{cookie: out.extras.cookie, ecs: out.extras.ecs, hasEDE: true, ede: dns.ExtendedErrorCodeNotReady}
-		return outcome{rcode: dns.RcodeServerFailure, extras: failed}
+		failed := replyOptions{cookie: out.options.cookie, ecs: out.options.ecs, hasEDE: true, ede: dns.ExtendedErrorCodeNotReady}
+		return outcome{rcode: dns.RcodeServerFailure, options: failed}
 	}
 	return out
 }
 
-// routedTypes are all that the Answerer's names can have, now or later, here or for a client
-// elsewhere. A proof that one type is missing leaves out none of the others.
+// routedTypes lists every type that the Answerer can serve, at any time and to any client. An NSEC
+// record that denies one of them must list the others.
 var routedTypes = []uint16{dns.TypeA, dns.TypeTXT, dns.TypeAAAA, dns.TypeSRV, dns.TypeSVCB, dns.TypeHTTPS}
 
-// types are all that the name of a reply can ever have.
+// types returns every type that the queried name can have, for the NSEC bitmap.
 func (z *zone) types(out *outcome) []uint16 {
 	if out.rcode == dns.RcodeNameError {
 		return []uint16{dns.TypeNXNAME}
 	}
 	var types []uint16
-	if out.own != nil {
-		types = slices.AppendSeq(types, maps.Keys(out.own.sets))
+	if out.static != nil {
+		types = slices.AppendSeq(types, maps.Keys(out.static.sets))
 	}
 	if out.routed {
 		types = append(types, routedTypes...)
 	}
-	if out.own == z.nodes[z.name] {
+	if out.static == z.nodes[z.name] {
 		types = append(types, dns.TypeDNSKEY, dns.TypeCDS, dns.TypeCDNSKEY)
 	}
 	return types

@@ -279,10 +279,10 @@ func TestCopiesFollowKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	own, copies := newLocals(1), 0
+	worker, copies := newWorkerState(1), 0
 	for ; now.Before(noon.Add(10 * 24 * time.Hour)); now = now.Add(90 * time.Minute) {
 		for range 4 {
-			msg := unpack(t, s.handler.handleWith(own, scratch(), raw{name: "llama.example.test.", qtype: dns.TypeA, opt: optRecord(1232, 0, doBit)}.wire(), somewhere, overUDP))
+			msg := unpack(t, s.handler.handleWith(worker, scratch(), raw{name: "llama.example.test.", qtype: dns.TypeA, opt: optRecord(1232, 0, doBit)}.wire(), somewhere, overUDP))
 			sig, want := msg.Answer[1].(*dns.RRSIG), all[0]
 			if !now.Before(change) {
 				want = all[1]
@@ -291,7 +291,7 @@ func TestCopiesFollowKeys(t *testing.T) {
 				t.Fatalf("%v: %v, %v", now, sig, err)
 			}
 		}
-		if _, made := answerUS.packed.Find(s.handler.epoch.Load(), "llama.example.test.", template.KindOf(dns.TypeA, true, true, false, false)); made {
+		if _, made := answerUS.templates.Find(s.handler.epoch.Load(), "llama.example.test.", template.KindOf(dns.TypeA, true, true, false, false)); made {
 			copies++
 		}
 	}
@@ -312,12 +312,12 @@ func TestCopiedKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	own := newLocals(1)
+	worker := newWorkerState(1)
 	for i, want := range []int{1, 1, 1, 2, 2} {
 		if i == 3 {
 			now = change
 		}
-		msg := unpack(t, s.handler.handleWith(own, scratch(), raw{name: "example.test.", qtype: dns.TypeDNSKEY}.wire(), somewhere, overUDP))
+		msg := unpack(t, s.handler.handleWith(worker, scratch(), raw{name: "example.test.", qtype: dns.TypeDNSKEY}.wire(), somewhere, overUDP))
 		if len(msg.Answer) != want {
 			t.Errorf("query %d: %d keys, want %d", i, len(msg.Answer), want)
 		}
@@ -331,9 +331,9 @@ func TestFloodOfNames(t *testing.T) {
 	ask := func(name string, qtype uint16) *dns.Msg {
 		return unpack(t, h.handle(scratch(), raw{name: name, qtype: qtype, opt: optRecord(1232, 0, doBit)}.wire(), somewhere, overTCP))
 	}
-	const most = 5000
+	const maximum = 5000
 	signed, refused := 0, 0
-	for i := range most {
+	for i := range maximum {
 		name := fmt.Sprintf("r%d.example.test.", i)
 		if i%2 == 0 {
 			name = fmt.Sprintf("r%d.wild.example.test.", i)
@@ -347,7 +347,7 @@ func TestFloodOfNames(t *testing.T) {
 			t.Fatalf("an unsigned reply:\n%v", msg)
 		}
 	}
-	if signed < most/2 || refused < most/10 || signed+refused != most {
+	if signed < maximum/2 || refused < maximum/10 || signed+refused != maximum {
 		t.Errorf("%d signed, %d refused", signed, refused)
 	}
 	made := h.metrics.signatures.Collectors()[0].(*prometheus.CounterVec).WithLabelValues("zone")

@@ -18,13 +18,12 @@ import (
 )
 
 const (
-	// tcpReadBuffer takes in several pipelined queries with one system call.
+	// tcpReadBuffer is large enough to read several pipelined queries in one system call.
 	tcpReadBuffer = 2048
-	// tcpQuery is the longest query that is read over TCP, several times what any needs: a
-	// longer one is an attempt to use memory, and ends the connection.
-	tcpQuery = 4096
-	// idleShrink is the share of TCPIdle that is left when the table of
-	// connections is full.
+	// maxTCPQuery is several times the size of any legitimate query. A longer message closes the
+	// connection, which bounds memory use.
+	maxTCPQuery = 4096
+	// idleShrink is the factor by which TCPIdle is divided when the connection table is full.
 	idleShrink = 10
 )
 
@@ -48,18 +47,18 @@ func (s *Server) serveTCP(ctx context.Context, listener net.Listener, via transp
 		client := datagram.AddrPort(conn.RemoteAddr()).Addr()
 		source, limits, proxied := sourceOf(client), s.limits, via == overTCP && s.proxied(client)
 		if proxied {
-			limits.TCPConnsPerSource = limits.TCPConns // it speaks for many, and keeps its own limits
+			limits.TCPConnsPerSource = limits.TCPConns // a proxy serves many clients and limits them itself
 		}
 		c := &tcpConn{server: s, conn: conn, via: via, client: client, proxied: proxied, slots: make(chan struct{}, s.limits.TCPPipeline)}
 		c.since.Store(time.Now().UnixNano())
-		instead, refusal := s.conns.add(c, source, limits)
+		evicted, refusal := s.conns.add(c, source, limits)
 		if refusal != "" {
 			s.metrics.closed.WithLabelValues(refusal).Inc()
 			_ = conn.Close()
 			continue
 		}
-		if instead != nil {
-			instead.end(closedTotal)
+		if evicted != nil {
+			evicted.end(closedTotal)
 		}
 		s.metrics.conns.Inc()
 		conns.Go(func() {
@@ -71,49 +70,47 @@ func (s *Server) serveTCP(ctx context.Context, listener net.Listener, via transp
 	}
 }
 
-// ServeTLS answers on a listener that gives TLS connections (RFC 7858), as Run does over TCP and
-// under the same limits, until ctx ends. Run must be running.
+// ServeTLS serves DNS over TLS (RFC 7858) on a TLS listener until ctx is canceled. It shares the
+// TCP limits and requires Run to be running.
 func (s *Server) ServeTLS(ctx context.Context, listener net.Listener) {
 	defer context.AfterFunc(ctx, func() { _ = listener.Close() })()
 	s.serveTCP(ctx, listener, overTLS)
 }
 
-// tcpConn is one connection: a reader, a goroutine for each query that is being
-// answered, and one of these at a time that sends the replies as they become
-// ready, in any order (RFC 7766 section 6.2.1.1).
+// tcpConn is a client connection, served by one reader and one goroutine per query. One query
+// goroutine at a time writes the pending replies, in any order (RFC 7766 section 6.2.1.1).
 type tcpConn struct {
 	server *Server
 	conn   net.Conn
 	via    transport
 	client netip.Addr
-	// proxied is set for a connection on which a proxy says first for whom it is.
+	// proxied is set if the connection must start with a PROXY header.
 	proxied bool
-	slots   chan struct{} // one held from reading a query to having sent its reply
-	since   atomic.Int64  // when it began to wait for a query, in Unix nanoseconds
+	slots   chan struct{} // semaphore, held from reading a query until its reply is sent
+	since   atomic.Int64  // start of the wait for the next query, in Unix nanoseconds
 
 	mu      sync.Mutex
-	pending [][]byte // replies to send, under mu
-	sending bool     // some goroutine sends them, under mu
-	reason  string   // why the connection was ended from this side, under mu
+	pending [][]byte // replies to send; guarded by mu
+	sending bool     // a goroutine is writing pending; guarded by mu
+	reason  string   // why the server closed the connection; guarded by mu
 }
 
-// serve answers until the client is done, idle, too slow, or the server
-// stops; queries that were read are answered even after the client has closed
-// its half. It returns why the connection ended.
+// serve answers queries until the client disconnects or times out or the server stops, and returns
+// the close reason. Queries already read are answered even after a half-close.
 func (c *tcpConn) serve() string {
 	var replies sync.WaitGroup
 	reader := bufio.NewReaderSize(c.conn, tcpReadBuffer)
 	reason := ""
 	if c.proxied {
-		reason = c.introduce(reader)
+		reason = c.readProxyHeader(reader)
 	}
 	for reason == "" {
 		var query []byte
-		if query, reason = c.next(reader); reason != "" {
+		if query, reason = c.readQuery(reader); reason != "" {
 			break
 		}
-		// Both slots come back by themselves: this connection's after its
-		// write deadline at the latest, the server's after computing.
+		// Neither send blocks forever: a connection slot is released by the write deadline, and a
+		// server slot as soon as the reply is built.
 		c.slots <- struct{}{}
 		c.server.tcpSlots <- struct{}{}
 		replies.Go(func() { c.answer(query) })
@@ -128,21 +125,21 @@ func (c *tcpConn) serve() string {
 	return reason
 }
 
-// introduce reads for whom a proxy has opened the connection.
-func (c *tcpConn) introduce(reader *bufio.Reader) (reason string) {
+// readProxyHeader sets c.client from the PROXY header. It returns a close reason on failure.
+func (c *tcpConn) readProxyHeader(reader *bufio.Reader) (reason string) {
 	if err := c.readUntil(time.Now().Add(c.server.limits.TCPMessage)); err != nil {
 		return closedDone
 	}
 	header, err := reader.Peek(proxy.HeadSize)
 	if err != nil {
-		return c.why(err, closedSlow)
+		return c.closeReason(err, closedSlow)
 	}
 	size, err := proxy.Size(header)
 	if err != nil {
 		return closedProxy
 	}
 	if header, err = reader.Peek(size); err != nil {
-		return c.why(err, closedSlow)
+		return c.closeReason(err, closedSlow)
 	}
 	client, _, err := proxy.Read(header)
 	if err != nil {
@@ -151,45 +148,46 @@ func (c *tcpConn) introduce(reader *bufio.Reader) (reason string) {
 	if client.IsValid() {
 		c.client = client
 	}
-	_, _ = reader.Discard(size) // it was there a moment ago
+	_, _ = reader.Discard(size) // cannot fail after Peek
 	return ""
 }
 
-// next reads one query: the first octet within the idle time, the rest within
-// the message time, however slowly they trickle in.
-func (c *tcpConn) next(reader *bufio.Reader) (query []byte, reason string) {
+// readQuery reads one query. The first octet must arrive within the idle timeout and all the rest within
+// TCPMessage.
+func (c *tcpConn) readQuery(reader *bufio.Reader) (query []byte, reason string) {
 	s, now := c.server, time.Now()
 	c.since.Store(now.UnixNano())
 	if err := c.readUntil(now.Add(idleFor(s.conns.count(), s.limits))); err != nil {
 		return nil, closedDone
 	}
 	if _, err := reader.Peek(1); err != nil {
-		return nil, c.why(err, closedIdle)
+		return nil, c.closeReason(err, closedIdle)
 	}
 	if err := c.readUntil(time.Now().Add(s.limits.TCPMessage)); err != nil {
 		return nil, closedDone
 	}
 	var size [2]byte
 	if _, err := io.ReadFull(reader, size[:]); err != nil {
-		return nil, c.why(err, closedSlow)
+		return nil, c.closeReason(err, closedSlow)
 	}
 	length := int(binary.BigEndian.Uint16(size[:]))
 	if length < headerSize {
 		s.metrics.drop(c.via, dropShort)
 		return nil, closedDone
 	}
-	if length > tcpQuery {
+	if length > maxTCPQuery {
 		s.metrics.drop(c.via, dropLong)
 		return nil, closedDone
 	}
 	query = make([]byte, length)
 	if _, err := io.ReadFull(reader, query); err != nil {
-		return nil, c.why(err, closedSlow)
+		return nil, c.closeReason(err, closedSlow)
 	}
 	return query, ""
 }
 
-// readUntil sets the read deadline, but not over that of a stopping server.
+// readUntil sets the read deadline. It fails if the server is stopping, because it may have
+// overwritten the shutdown deadline.
 func (c *tcpConn) readUntil(deadline time.Time) error {
 	if err := c.conn.SetReadDeadline(deadline); err != nil {
 		return err
@@ -200,23 +198,22 @@ func (c *tcpConn) readUntil(deadline time.Time) error {
 	return nil
 }
 
-// why names the end of a connection by a read error.
-func (c *tcpConn) why(err error, late string) string {
+// closeReason maps a read error to a close reason, returning late for a timeout.
+func (c *tcpConn) closeReason(err error, late string) string {
 	if errors.Is(err, os.ErrDeadlineExceeded) && !c.server.stopped() {
 		return late
 	}
 	return closedDone
 }
 
-// answer handles one query and sees to it that its reply is sent. It holds a
-// slot of the server while it computes, but not while it sends: a client that
-// does not read stops no other.
+// answer handles one query and sends the reply. It releases its server slot before sending, so a
+// client that stops reading cannot block others.
 func (c *tcpConn) answer(query []byte) {
 	s := c.server
 	scratch, _ := s.scratch.Get().(*[]byte)
 	start := time.Now()
 	reply := s.handler.handle(*scratch, query, c.client, c.via)
-	s.metrics.took(c.via, start, 1)
+	s.metrics.observeDuration(c.via, start, 1)
 	var frame []byte
 	if reply != nil {
 		// Length and message go out with one write (RFC 7766 section 8).
@@ -230,15 +227,15 @@ func (c *tcpConn) answer(query []byte) {
 		c.send(frame)
 		return
 	case !isResponse(query):
-		// Dropped for want of data: over TCP the client would wait for it, so
-		// it gets the connection closed and asks the next name server.
+		// The Answerer is not ready. Close the connection so that the client tries another name
+		// server instead of waiting.
 		c.end(closedUnready)
 	}
 	<-c.slots
 }
 
-// send sends the reply, or leaves it to the goroutine that sends another: of
-// all that wait for a slow client, one has a goroutine.
+// send queues a reply and writes the queue unless another goroutine is already doing so. A slow
+// client therefore blocks only one writer goroutine.
 func (c *tcpConn) send(frame []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -284,7 +281,7 @@ func (c *tcpConn) failedLocked(err error) {
 	_ = c.conn.Close() // wakes the reader
 }
 
-// end closes the connection before its time.
+// end closes the connection and records the reason.
 func (c *tcpConn) end(reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -294,6 +291,5 @@ func (c *tcpConn) end(reason string) {
 	_ = c.conn.Close()
 }
 
-// isResponse reports whether a message of at least a header is one that is
-// never answered.
+// isResponse reports whether the QR bit is set. wire must contain a full header.
 func isResponse(wire []byte) bool { return binary.BigEndian.Uint16(wire[2:])&bitQR != 0 }

@@ -87,7 +87,7 @@ type slowly struct {
 func (s *slowly) Lookup(name string, client Client) (*Answer, uint8, Result) {
 	if name == "slow.example.test." {
 		now := s.running.Add(1)
-		for most := s.most.Load(); now > most && !s.most.CompareAndSwap(most, now); most = s.most.Load() {
+		for maximum := s.most.Load(); now > maximum && !s.most.CompareAndSwap(maximum, now); maximum = s.most.Load() {
 		}
 		<-s.release
 		s.running.Add(-1)
@@ -143,8 +143,8 @@ func TestTCPOutOfOrder(t *testing.T) {
 			t.Errorf("reply %d, want a slow one", id)
 		}
 	}
-	if most := answerer.most.Load(); most != 4 {
-		t.Errorf("%d queries of one connection at a time, want 4", most)
+	if maximum := answerer.most.Load(); maximum != 4 {
+		t.Errorf("%d queries of one connection at a time, want 4", maximum)
 	}
 }
 
@@ -175,8 +175,8 @@ func TestTCPWorkers(t *testing.T) {
 			receive(t, conn)
 		}
 	}
-	if most := answerer.most.Load(); most > 3 {
-		t.Errorf("%d queries at a time, want 3", most)
+	if maximum := answerer.most.Load(); maximum > 3 {
+		t.Errorf("%d queries at a time, want 3", maximum)
 	}
 }
 
@@ -294,14 +294,14 @@ func TestTCPConnectionLimits(t *testing.T) {
 // TestTCPManyIdle: idle connections cost a goroutine each, no more, and hold
 // up no query, not even where there are more than there may be.
 func TestTCPManyIdle(t *testing.T) {
-	const idle, most = 300, 200
-	s, addr := serve(t, func(o *Options) { o.Limits.TCPConns, o.Limits.TCPConnsPerSource = most, 2*idle })
+	const idle, maximum = 300, 200
+	s, addr := serve(t, func(o *Options) { o.Limits.TCPConns, o.Limits.TCPConnsPerSource = maximum, 2*idle })
 	before := runtime.NumGoroutine()
 	for range idle {
 		dial(t, addr)
 	}
 	regionstest.Eventually(t, patience, func() bool {
-		return s.conns.count() == most && runtime.NumGoroutine()-before <= most+serverGoroutines
+		return s.conns.count() == maximum && runtime.NumGoroutine()-before <= maximum+serverGoroutines
 	}, "as many connections open as may be, with a goroutine each")
 	for _, tcp := range []bool{false, true} {
 		if got := ask(t, dnstest.Query{Server: addr, TCP: tcp, Name: "llama.example.test"}); len(got.Addrs) != 1 {

@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	// replyScratch is the buffer that replies are packed in over TCP; the library
-	// takes new memory for the few that are longer before compression.
+	// replyScratch is the size of the buffer for packing TCP replies. The DNS library allocates for
+	// the few replies that are larger before compression.
 	replyScratch = 4096
-	// errorPause is how long a worker or acceptor rests after a socket error,
-	// so that a lasting one (no memory, no descriptors) does not take a core.
+	// errorPause is the backoff after a socket error, so that a persistent error (out of memory or
+	// file descriptors) does not cause a busy loop.
 	errorPause = 20 * time.Millisecond
-	// lateAfter is how long a query may have waited when its turn comes. Resolvers ask another
-	// server after 200 to 400 ms: an answer to who has given up costs those who still wait.
-	lateAfter = 200 * time.Millisecond
+	// maxQueueDelay is how long a query may be queued before it is dropped. Resolvers try another
+	// server after 200 to 400 ms, so a later answer only delays other queries.
+	maxQueueDelay = 200 * time.Millisecond
 )
 
-// listenUDP opens the sockets of one address: one for each worker, where the system can divide
-// clients among them.
+// listenUDP opens the sockets for one address: one per worker if the kernel can balance between
+// them.
 func (s *Server) listenUDP(ctx context.Context, want netip.AddrPort) ([]*datagram.Socket, error) {
 	if s.opts.ListenPacket == nil {
 		return datagram.Listen(ctx, want, s.limits.UDPWorkers)
@@ -39,19 +39,18 @@ func (s *Server) listenUDP(ctx context.Context, want netip.AddrPort) ([]*datagra
 	return []*datagram.Socket{datagram.Of(conn, want.Addr())}, nil
 }
 
-// serveUDP runs the workers of one address until the server stops. A worker
-// reads, answers and sends by itself: there is no queue to grow, and under
-// overload the kernel drops what the workers can't take.
+// serveUDP runs the workers for one address until the server stops. Each worker reads, answers and
+// sends without a user-space queue, so under overload the kernel drops the excess.
 func (s *Server) serveUDP(ctx context.Context, sockets []*datagram.Socket) {
 	var workers sync.WaitGroup
-	for lane := range s.limits.UDPWorkers {
-		workers.Go(func() { s.udpWorker(ctx, sockets[lane%len(sockets)], lane) })
+	for shard := range s.limits.UDPWorkers {
+		workers.Go(func() { s.udpWorker(ctx, sockets[shard%len(sockets)], shard) })
 	}
 	workers.Wait()
 }
 
-func (s *Server) udpWorker(ctx context.Context, socket *datagram.Socket, lane int) {
-	batch, own := socket.Batch(), newLocals(lane)
+func (s *Server) udpWorker(ctx context.Context, socket *datagram.Socket, shard int) {
+	batch, worker := socket.Batch(), newWorkerState(shard)
 	for {
 		messages, err := batch.Read()
 		if err != nil {
@@ -65,28 +64,28 @@ func (s *Server) udpWorker(ctx context.Context, socket *datagram.Socket, lane in
 			continue
 		}
 		start := time.Now()
-		own.now = s.handler.now()
+		worker.now = s.handler.now()
 		for i := range messages {
 			m := &messages[i]
-			client, behind := m.From.Addr(), false
+			client, proxied := m.From.Addr(), false
 			if s.proxied(client) {
-				client, behind = s.client(m)
+				client, proxied = s.stripProxyHeader(m)
 			}
 			switch {
 			case m.From.Port() == 0:
 				s.metrics.drop(overUDP, dropSource)
-			case behind && m.Data == nil:
+			case proxied && m.Data == nil:
 				s.metrics.drop(overUDP, dropProxy)
-			case m.Waited > lateAfter:
+			case m.Waited > maxQueueDelay:
 				s.metrics.drop(overUDP, dropLate)
 			case s.isUpdate(m.Data):
-				s.update(m, batch.Later(i))
+				s.startUpdate(m, batch.Later(i))
 			default:
-				m.Reply = s.handler.handleWith(own, m.Buffer, m.Data, client, overUDP)
+				m.Reply = s.handler.handleWith(worker, m.Buffer, m.Data, client, overUDP)
 			}
 		}
-		own.flush()
-		s.metrics.took(overUDP, start, len(messages))
+		worker.flush()
+		s.metrics.observeDuration(overUDP, start, len(messages))
 		for range batch.Send(messages) {
 			if !s.stopped() {
 				s.metrics.drop(overUDP, dropSend)
@@ -95,9 +94,9 @@ func (s *Server) udpWorker(ctx context.Context, socket *datagram.Socket, lane in
 	}
 }
 
-// client is for whom a proxy has passed a message on, which is left without the proxy's header;
-// nothing of it is left if there is none.
-func (s *Server) client(m *datagram.Message) (client netip.Addr, behind bool) {
+// stripProxyHeader strips the PROXY header from m.Data and returns the client's address. It sets m.Data to
+// nil if the header is missing or invalid.
+func (s *Server) stripProxyHeader(m *datagram.Message) (client netip.Addr, proxied bool) {
 	client, rest, err := proxy.Read(m.Data)
 	if err != nil {
 		rest = nil
@@ -108,7 +107,7 @@ func (s *Server) client(m *datagram.Message) (client netip.Addr, behind bool) {
 	return client, true
 }
 
-// pause waits and reports whether to go on.
+// pause sleeps for d. It returns false if ctx is canceled first.
 func pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -10,7 +10,7 @@ import (
 // TestCopiesCostNothing asks again and again for what was packed before: no memory is asked
 // for, whatever the spelling.
 func TestCopiesCostNothing(t *testing.T) {
-	h, buf, own := offline(t), scratch(), newLocals(1)
+	h, buf, worker := offline(t), scratch(), newWorkerState(1)
 	subnet := option(dns.EDNS0SUBNET, 0, 1, 24, 0, 81, 2, 69)
 	for what, query := range map[string]raw{
 		"plain":      {name: "llama.example.test.", qtype: dns.TypeA},
@@ -20,9 +20,9 @@ func TestCopiesCostNothing(t *testing.T) {
 	} {
 		wire := query.wire()
 		for range 1000 { // the test's Answerer notes the first
-			h.handleWith(own, buf, wire, somewhere, overUDP)
+			h.handleWith(worker, buf, wire, somewhere, overUDP)
 		}
-		if n := testing.AllocsPerRun(100, func() { h.handleWith(own, buf, wire, somewhere, overUDP) }); n != 0 {
+		if n := testing.AllocsPerRun(100, func() { h.handleWith(worker, buf, wire, somewhere, overUDP) }); n != 0 {
 			t.Errorf("%s: %v allocations for a reply", what, n)
 		}
 	}
@@ -32,14 +32,14 @@ func TestCopiesCostNothing(t *testing.T) {
 // answers and all of their types.
 func TestSignedCopies(t *testing.T) {
 	h, _ := signedOffline(t)
-	own := newLocals(1)
+	worker := newWorkerState(1)
 	for _, name := range []string{"example.test.", "llama.example.test.", "eu.region.example.test."} {
 		for qtype := dns.TypeA; qtype <= dns.TypeHTTPS; qtype++ {
 			query := raw{name: name, qtype: qtype, opt: optRecord(1232, 0, doBit, option(dns.EDNS0COOKIE, 1, 2, 3, 4, 5, 6, 7, 8))}
 			wire := query.wire()
 			want := bytes.Clone(h.handle(scratch(), wire, somewhere, overUDP))
 			for i := range 3 {
-				if got := h.handleWith(own, scratch(), wire, somewhere, overUDP); !bytes.Equal(got, want) {
+				if got := h.handleWith(worker, scratch(), wire, somewhere, overUDP); !bytes.Equal(got, want) {
 					t.Fatalf("%s %s, reply %d is\n%x, packed it is\n%x", name, dns.Type(qtype), i, got, want)
 				}
 			}

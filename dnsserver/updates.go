@@ -12,17 +12,17 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 )
 
-// atOnce is how many updates by UDP are made at one time: a handful of clients, who ask again.
-const atOnce = 16
+// maxConcurrentUpdates limits concurrent UDP updates. Update clients are few, and they retry.
+const maxConcurrentUpdates = 16
 
-// isUpdate reports whether a message is an update that somebody may make.
+// isUpdate reports whether wire is a dynamic update and updates are enabled.
 func (s *Server) isUpdate(wire []byte) bool {
 	return len(wire) >= headerSize && !isResponse(wire) && opcode(binary.BigEndian.Uint16(wire[2:])) == dns.OpcodeUpdate && len(s.handler.updates.Load().Keys) > 0
 }
 
-// update takes an update that came by UDP off its worker's hands: it may have to wait for other
-// machines.
-func (s *Server) update(m *datagram.Message, send func(reply []byte) error) {
+// startUpdate handles a UDP update in a new goroutine, so that waiting for other servers does not block
+// the worker.
+func (s *Server) startUpdate(m *datagram.Message, send func(reply []byte) error) {
 	select {
 	case s.updating <- struct{}{}:
 	default:
@@ -38,9 +38,9 @@ func (s *Server) update(m *datagram.Message, send func(reply []byte) error) {
 	})
 }
 
-// update makes the changes of an update, and returns nil if it is not signed by a key that is
-// known, so that it is refused like any other.
-func (h *handler) update(wire []byte) []byte {
+// applyUpdate applies a dynamic update and returns the reply. It returns nil if updates are disabled or
+// the message is unsigned or malformed; the caller then replies REFUSED.
+func (h *handler) applyUpdate(wire []byte) []byte {
 	allowed := h.updates.Load()
 	if len(allowed.Keys) == 0 {
 		return nil
@@ -49,17 +49,17 @@ func (h *handler) update(wire []byte) []byte {
 	h.metrics.updates.WithLabelValues(result).Inc()
 	switch {
 	case reply == nil:
-		h.log.Debug("update refused", "error", err) // anybody can send these
+		h.log.Debug("update refused", "error", err) // unauthenticated senders must not flood the log
 	case err != nil:
 		h.log.Warn("failed to apply dynamic update", "result", result, "error", err)
 	}
 	return reply
 }
 
-// keyed packs the reply to a query that its sender has signed, and signs it, too, if the key is one for
-// updates: their clients ask so for the zone of a name, and believe no other reply.
-func (h *handler) keyed(buf, wire []byte, q *query, source netip.Addr, via transport) []byte {
-	reply := h.packed(buf, wire, q, nil, source, via)
+// replyWithTSIG answers a TSIG-signed query and signs the reply with the same key. Update clients send such
+// queries to find a name's zone, and reject unsigned replies.
+func (h *handler) replyWithTSIG(buf, wire []byte, q *query, source netip.Addr, via transport) []byte {
+	reply := h.replySlowPath(buf, wire, q, nil, source, via)
 	if reply == nil {
 		return nil
 	}

@@ -12,8 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 )
 
-// zone is the zone's own data, immutable once built: one pointer is swapped
-// on a reload.
+// zone holds the static zone data. It is immutable; a reload replaces it atomically.
 type zone struct {
 	name     string // absolute, lower case
 	nodes    map[string]*node
@@ -22,13 +21,12 @@ type zone struct {
 	keys     *dnssec.Keys // nil: unsigned
 }
 
-// node is a name that exists by the zone's own data. One without record sets
-// is an empty non-terminal, or the Answerer's.
+// node is a name in the static zone data. A node without record sets is an empty non-terminal or is
+// served by the Answerer.
 type node struct {
 	sets map[uint16][]dns.RR
-	// closed names hold all that they will ever have: the name servers', and
-	// those with a CNAME. The Answerer is not asked for them.
-	closed bool
+	// staticOnly is set for name servers and CNAME owners, for which the Answerer is never consulted.
+	staticOnly bool
 }
 
 // newZone checks a zone's options and builds it. An error names the record or
@@ -81,8 +79,8 @@ func zoneName(s string) (string, error) {
 	return name, nil
 }
 
-// plain reports whether a name has only letters, digits, hyphens, underscores
-// and dots, so that its text and its octets are the same.
+// plain reports whether name contains only lower-case letters, digits, hyphens, underscores and
+// dots, and so needs no escaping.
 func plain(name string) bool {
 	return strings.IndexFunc(name, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '-' && r != '_' && r != '.'
@@ -104,8 +102,7 @@ func (z *zone) absolute(name string) string {
 // contains reports whether a canonical name is the apex or below it.
 func (z *zone) contains(name string) bool { return within(z.name, name) }
 
-// within reports whether name is parent or below it, by labels: an escaped dot
-// does not end one.
+// within reports whether name is parent or a subdomain of it. Escaped dots do not separate labels.
 func within(parent, name string) bool {
 	if !strings.HasSuffix(name, parent) {
 		return false
@@ -182,13 +179,12 @@ func (z *zone) addGlue(name string, addrs []netip.Addr, ttl uint32) error {
 	if n == nil || len(n.sets) == 0 {
 		return fmt.Errorf("zone %s: name server %s has no address; add its public IP addresses", z.name, name)
 	}
-	n.closed = true
+	n.staticOnly = true
 	return nil
 }
 
-// CheckStatic says what is wrong with the form of one of a zone's static records, whose place in
-// the zone only the whole of it shows. It returns the record in the one spelling that all equal
-// ones have.
+// CheckStatic validates the syntax of a static record and returns its canonical form. Conflicts
+// with other records are detected only when the zone is built.
 func CheckStatic(zone, line string) (string, error) {
 	rr, err := parseStatic(dns.CanonicalName(zone), line, 0)
 	switch {
@@ -230,7 +226,7 @@ func parseStatic(zone, line string, ttl uint32) (dns.RR, error) {
 	return rr, nil
 }
 
-// target is the name to which a record leads, empty if it leads to none.
+// target returns the target name of a CNAME, MX or SRV record, or "" for other types.
 func target(rr dns.RR) string {
 	switch rr := rr.(type) {
 	case *dns.CNAME:
@@ -261,7 +257,7 @@ func (z *zone) addStatic(line string, opts Zone) error {
 	return nil
 }
 
-// checkStatic refuses what a static record may not be or own.
+// checkStatic rejects classes, types and owner names that static records may not use.
 func (z *zone) checkStatic(header *dns.RR_Header, opts Zone) error {
 	name := header.Name
 	switch {
@@ -288,7 +284,7 @@ func (z *zone) checkStatic(header *dns.RR_Header, opts Zone) error {
 			return fmt.Errorf("type %s at the zone apex is answered per client and cannot be static", dns.Type(header.Rrtype))
 		}
 	}
-	if n := z.nodes[name]; n != nil && n.closed && n.sets[dns.TypeCNAME] == nil {
+	if n := z.nodes[name]; n != nil && n.staticOnly && n.sets[dns.TypeCNAME] == nil {
 		return fmt.Errorf("%s is a name server and cannot have static records; set its addresses in the name server list", name)
 	}
 	for _, reserved := range opts.Reserved {
@@ -308,11 +304,11 @@ func (z *zone) add(rr dns.RR) {
 	}
 	n.sets[header.Rrtype] = append(n.sets[header.Rrtype], rr)
 	if header.Rrtype == dns.TypeCNAME {
-		n.closed = true
+		n.staticOnly = true
 	}
 }
 
-// addUnique adds a record unless it is there.
+// addUnique adds a record and returns true, or returns false for a duplicate.
 func (z *zone) addUnique(rr dns.RR) bool {
 	if n := z.nodes[rr.Header().Name]; n != nil {
 		for _, other := range n.sets[rr.Header().Rrtype] {
@@ -325,7 +321,7 @@ func (z *zone) addUnique(rr dns.RR) bool {
 	return true
 }
 
-// node returns the name's node, made with all its ancestors if need be.
+// node returns the node for name, creating it and its ancestors if necessary.
 func (z *zone) node(name string) *node {
 	for at := name; z.nodes[at] == nil; at = parent(at) {
 		z.nodes[at] = &node{}
@@ -342,8 +338,8 @@ func parent(name string) string {
 	return name[at:]
 }
 
-// finish checks what only the whole zone shows, and makes TTLs equal within
-// each record set (RFC 2181 section 5.2): the lowest counts.
+// finish checks for CNAME conflicts and gives each record set its lowest TTL (RFC 2181 section
+// 5.2).
 func (z *zone) finish() error {
 	for name, n := range z.nodes {
 		if cnames := n.sets[dns.TypeCNAME]; len(cnames) > 1 || (len(cnames) == 1 && len(n.sets) > 1) {
@@ -359,24 +355,22 @@ func (z *zone) finish() error {
 	return nil
 }
 
-// denial returns the SOA record for a negative reply: its TTL is how long the
-// denial may be kept (RFC 2308 section 3). Its owner, and the names in it that
-// lie in the zone, are written as the query wrote the zone's name, so that
-// they compress to pointers into the question.
-func (z *zone) denial(qname string) *dns.SOA {
+// negativeSOA returns the SOA record for a negative reply, with the negative caching TTL (RFC 2308
+// section 3). Its in-zone names use the query's letter case so that they compress to pointers into
+// the question.
+func (z *zone) negativeSOA(qname string) *dns.SOA {
 	soa := z.soa
 	soa.Hdr.Ttl = min(soa.Hdr.Ttl, soa.Minttl)
 	if asked := qname[len(qname)-len(z.name):]; asked != z.name {
 		soa.Hdr.Name = asked
-		soa.Ns = respell(soa.Ns, z.name, asked)
-		soa.Mbox = respell(soa.Mbox, z.name, asked)
+		soa.Ns = matchZoneCase(soa.Ns, z.name, asked)
+		soa.Mbox = matchZoneCase(soa.Mbox, z.name, asked)
 	}
 	return &soa
 }
 
-// respell replaces the zone's name at the end of a name in it by its spelling
-// in the query.
-func respell(name, zone, asked string) string {
+// matchZoneCase rewrites the zone suffix of name in the query's letter case.
+func matchZoneCase(name, zone, asked string) string {
 	if !within(zone, name) {
 		return name
 	}

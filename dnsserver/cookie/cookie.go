@@ -1,7 +1,6 @@
-// Package cookie makes and checks DNS server cookies, by which a client shows
-// that it receives what is sent to its address (RFC 7873). They are those of RFC
-// 9018, so that all servers with one secret accept each other's, whoever wrote
-// them.
+// Package cookie issues and verifies DNS server cookies, which prove that a client can receive
+// packets at its source address (RFC 7873). It uses the RFC 9018 format, so any server
+// implementations that share a secret accept each other's cookies.
 package cookie
 
 import (
@@ -18,40 +17,37 @@ import (
 	"github.com/dchest/siphash"
 )
 
-// Sizes in octets: of what a client chooses, and of what a server adds to it
-// (RFC 9018 section 4).
+// Sizes of client and server cookies in octets (RFC 9018 section 4).
 const (
 	ClientSize = 8
 	ServerSize = 16
 )
 
-// The least and most octets of a server cookie, whoever made it (RFC 7873
-// section 4).
+// Size limits for a server cookie from any implementation (RFC 7873 section 4).
 const (
 	minServer = 8
 	maxServer = 32
 )
 
-// How long a server cookie is good, and by how much another server's clock may
-// be ahead (RFC 9018 section 4.3).
+// Validity period of a server cookie and tolerated clock skew (RFC 9018 section 4.3).
 const (
 	lifetime = time.Hour
-	ahead    = 5 * time.Minute
+	maxSkew  = 5 * time.Minute
 )
 
-// Secret is what servers share that accept each other's cookies.
+// Secret is the key shared by servers that accept each other's cookies.
 type Secret [16]byte
 
-// MaxSecrets is how many are held at once: the one that makes cookies, and while
-// it is being replaced another one, whose cookies are accepted (RFC 9018 section 5).
+// MaxSecrets is the maximum number of secrets: one that issues cookies and one that is also
+// accepted during rotation (RFC 9018 section 5).
 const MaxSecrets = 2
 
-// Secrets are those in force: the first makes cookies, all check them.
+// Secrets lists the active secrets. The first issues cookies; all are used to verify them.
 type Secrets []Secret
 
-// Parse reads secrets as other name servers write them in their files: 32
-// hexadecimal digits a line, the one that makes cookies first. Empty lines and those
-// that begin with # don't count. An error names the line and never its content.
+// Parse reads one secret of 32 hexadecimal digits per line, as other name servers do, with the
+// issuing secret first. It skips empty lines and # comments. Errors give the line number but never
+// its content.
 func Parse(text string) (Secrets, error) {
 	var all Secrets
 	number := 0
@@ -76,23 +72,23 @@ func Parse(text string) (Secrets, error) {
 	return all, nil
 }
 
-// Random returns a new secret, for a server that shares none.
+// Random generates a secret for a server that has no shared one.
 func Random() Secrets {
 	var s Secret
 	_, _ = rand.Read(s[:]) // it never fails
 	return Secrets{s}
 }
 
-// State is what a query's cookie says of its sender.
+// State is the result of verifying a query's cookie.
 type State uint8
 
-// What a cookie can say.
+// Cookie states.
 const (
 	// None: the query has no cookie.
 	None State = iota
-	// Unproven: it has no server cookie, or one that is not ours or too old.
+	// Unproven: the server cookie is missing, invalid or expired.
 	Unproven
-	// Proven: the sender got a reply at its address before.
+	// Proven: the sender has previously received a reply at its source address.
 	Proven
 )
 
@@ -103,15 +99,15 @@ func Valid(option []byte) bool {
 	return server == 0 || (server >= minServer && server <= maxServer)
 }
 
-// Check looks at an option's data, of which [Valid] is true, from a client.
+// Check verifies a client's cookie option, which must satisfy [Valid].
 func (all Secrets) Check(option []byte, client netip.Addr, now time.Time) State {
 	server := option[ClientSize:]
 	if len(server) != ServerSize || server[0] != 1 {
 		return Unproven
 	}
-	// The time wraps around in 2106, so that only differences count (RFC 1982).
+	// The timestamp wraps in 2106, so use serial number arithmetic (RFC 1982).
 	age := time.Duration(int32(uint32(now.Unix())-binary.BigEndian.Uint32(server[4:]))) * time.Second
-	if age > lifetime || age < -ahead {
+	if age > lifetime || age < -maxSkew {
 		return Unproven
 	}
 	state := Unproven
@@ -124,9 +120,8 @@ func (all Secrets) Check(option []byte, client netip.Addr, now time.Time) State 
 	return state
 }
 
-// Append appends the data of the option for a reply: the client's cookie, of
-// which only the first [ClientSize] octets count, and a new server cookie. Each
-// reply has a new one, which costs less than to know when a client needs it.
+// Append appends a reply's cookie option data: the first [ClientSize] octets of option, then a new
+// server cookie. Issuing one for every reply is cheaper than deciding when it is needed.
 func (all Secrets) Append(to, option []byte, client netip.Addr, now time.Time) []byte {
 	at := len(to)
 	to = append(to, option[:ClientSize]...)
@@ -136,8 +131,8 @@ func (all Secrets) Append(to, option []byte, client netip.Addr, now time.Time) [
 	return append(to, sum[:]...)
 }
 
-// hash is that of RFC 9018 section 4.4: of the client's cookie, version, reserved
-// octets and time, which head has, and of the client's address.
+// hash computes the RFC 9018 section 4.4 hash over head (client cookie, version, reserved octets
+// and timestamp) and the client's address.
 func (s *Secret) hash(head []byte, client netip.Addr) (sum [8]byte) {
 	var text [ClientSize + 8 + 16]byte
 	size := copy(text[:], head)

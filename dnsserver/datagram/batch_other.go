@@ -4,11 +4,11 @@ package datagram
 
 import "errors"
 
-// canShare says whether the kernel divides clients among sockets of one address. Systems that let
-// sockets share one without, as macOS does, give all to the last.
+// canShare reports whether the kernel balances traffic between sockets on one address. Systems such
+// as macOS allow sharing but deliver everything to the last socket.
 const canShare = false
 
 func reusePort(int) error { return errors.ErrUnsupported }
 
-// Batch makes a batch for one goroutine.
+// Batch returns a new Batch for use by one goroutine.
 func (s *Socket) Batch() Batch { return &single{socket: s} }

@@ -31,7 +31,7 @@ func TestWaiting(t *testing.T) {
 			}
 		}
 	}
-	b := s.Batch().(*many)
+	b := s.Batch().(*mmsgBatch)
 	read := func(want int) (least time.Duration) {
 		t.Helper()
 		messages, err := b.Read()
@@ -44,12 +44,12 @@ func TestWaiting(t *testing.T) {
 		}
 		return least
 	}
-	send(2 * most)
-	if waited := read(most); waited != 0 || b.stamped {
+	send(2 * batchSize)
+	if waited := read(batchSize); waited != 0 || b.stamped {
 		t.Errorf("%v of waiting at the first look", waited)
 	}
-	b.empty = b.empty.Add(-2 * behindAfter) // it was long ago
-	read(most)
+	b.empty = b.empty.Add(-2 * backlogThreshold) // it was long ago
+	read(batchSize)
 	if !b.stamped {
 		t.Fatal("who is behind does not know for how long")
 	}
@@ -57,11 +57,11 @@ func TestWaiting(t *testing.T) {
 	const wait = 10 * time.Millisecond
 	waited := time.Duration(0)
 	for begun := time.Now(); waited < wait && time.Since(begun) < patience; {
-		send(most)
+		send(batchSize)
 		timer, cancel := context.WithTimeout(t.Context(), wait)
 		<-timer.Done()
 		cancel()
-		waited = read(most)
+		waited = read(batchSize)
 	}
 	if waited < wait || waited > patience {
 		t.Errorf("messages that waited for %v say %v", wait, waited)

@@ -1,5 +1,5 @@
-// Package datagram reads and sends UDP messages, many with one call where the system has that and
-// one by one elsewhere. Replies go out from the address that was asked, and are never fragmented.
+// Package datagram reads and sends UDP messages, in batches where the operating system supports it.
+// Replies are sent from the query's destination address and are never fragmented.
 package datagram
 
 import (
@@ -18,55 +18,55 @@ import (
 )
 
 const (
-	// queryRoom holds the longest query and its padding. A longer message is cut.
-	queryRoom = 1024
-	// replyRoom holds what is sent to strangers (1232 octets, RFC 9715). Who makes longer replies
-	// takes room elsewhere.
-	replyRoom = 1280
-	// receiveBuffer is asked of the kernel for each socket, which takes twice as much for its own
-	// books: some 5,000 queries, which a core answers in 50 ms. It gives less where
-	// net.core.rmem_max says so.
+	// queryBufferSize fits the longest query with padding. Longer messages are truncated.
+	queryBufferSize = 1024
+	// replyBufferSize fits the recommended maximum reply of 1232 octets (RFC 9715). Callers supply their
+	// own buffer for longer replies.
+	replyBufferSize = 1280
+	// receiveBuffer is the requested SO_RCVBUF, which the kernel caps at net.core.rmem_max and
+	// doubles for bookkeeping. It holds about 5,000 queries, or 50 ms of work for one core.
 	receiveBuffer = 2 << 20
 )
 
 // Message is a message that was read, and its reply.
 type Message struct {
 	Data []byte
-	// From is who sent it; the zero value if that is no IP address.
+	// From is the sender, or the zero value if it is not an IP address.
 	From netip.AddrPort
-	// Waited is for how long it was in the kernel's queue, where that is long; 0 if not, or if it
-	// is not known.
+	// Waited is the time spent in the kernel's queue. It is measured only during a backlog and is
+	// otherwise 0.
 	Waited time.Duration
-	// Buffer is room to make the reply in, and Reply what is to be sent, there or elsewhere; nil
-	// is nothing.
+	// Buffer is scratch space for the reply. Reply is the data to send, which may alias Buffer; nil
+	// sends nothing.
 	Buffer, Reply []byte
 }
 
-// Batch reads and sends for one goroutine.
+// Batch reads and sends messages on a socket. It is not safe for concurrent use.
 type Batch interface {
-	// Read waits for messages, at least one. They are the caller's until the next call.
+	// Read blocks until at least one message arrives. The messages are valid until the next Read.
 	Read() ([]Message, error)
-	// Send sends the replies to what Read gave, and returns how many could not be sent.
+	// Send sends the replies to the messages from Read and returns the number of failures.
 	Send(messages []Message) (unsent int)
-	// Later gives what sends the reply to a message after that.
+	// Later returns a function that replies to the message at the given index. The function remains
+	// valid after the next Read.
 	Later(message int) func(reply []byte) error
 }
 
-// Socket is a UDP socket. A closed one ends its batches' waiting.
+// Socket is a UDP socket. Closing it unblocks its batches.
 type Socket struct {
 	net.PacketConn
-	udp      *net.UDPConn // nil for one that is not real
+	udp      *net.UDPConn // nil for a simulated socket
 	is6      bool
 	wildcard bool // bound to all addresses
 }
 
-// Of takes a socket that somebody else has opened, of any kind.
+// Of wraps an existing packet connection bound to address.
 func Of(conn net.PacketConn, address netip.Addr) *Socket {
 	s := &Socket{PacketConn: conn, is6: address.Is6(), wildcard: address.IsUnspecified()}
 	if s.udp, _ = conn.(*net.UDPConn); s.udp == nil {
 		return s
 	}
-	// All three are improvements that one can do without.
+	// These socket options are best effort.
 	_ = s.udp.SetReadBuffer(receiveBuffer)
 	neverFragment(s.udp, s.is6)
 	if s.wildcard && s.is6 {
@@ -77,18 +77,18 @@ func Of(conn net.PacketConn, address netip.Addr) *Socket {
 	return s
 }
 
-// Port is the port that it is bound to.
+// Port returns the local port.
 func (s *Socket) Port() uint16 { return AddrPort(s.LocalAddr()).Port() }
 
-// Listen opens sockets that share an address, among which the kernel divides the clients: as many
-// as there are to be readers, where it can, else one. It fails if anybody else has the address,
-// who may well let others share it.
+// Listen opens one socket per reader if the kernel can balance between them (SO_REUSEPORT), and
+// otherwise a single socket. It fails if the address is in use, even by a socket that allows
+// sharing.
 func Listen(ctx context.Context, address netip.AddrPort, readers int) ([]*Socket, error) {
 	network := "udp4"
 	if address.Addr().Is6() {
 		network = "udp6"
 	}
-	// The first does not share while it binds, so that it is refused what others have.
+	// Bind the first socket without SO_REUSEPORT to detect other users of the address.
 	var config net.ListenConfig
 	first, err := config.ListenPacket(ctx, network, address.String())
 	if err != nil {
@@ -123,17 +123,16 @@ func share(conn *net.UDPConn) error {
 	return shareRaw(raw)
 }
 
-// shareRaw lets other sockets of the same user have the same address.
+// shareRaw lets other sockets of the same user bind the same address.
 func shareRaw(raw syscall.RawConn) error {
 	var failed error
 	err := raw.Control(func(fd uintptr) { failed = reusePort(int(fd)) })
 	return errors.Join(err, os.NewSyscallError("setsockopt", failed))
 }
 
-// neverFragment makes the kernel send with the interface's MTU whatever it
-// has learnt of the path: a forged "fragmentation needed" can then not make
-// replies fragment, which is what fragment-spoofing attacks begin with. Linux
-// only; elsewhere replies of 1232 octets are small enough by themselves.
+// neverFragment makes Linux use the interface MTU and ignore the path MTU. Otherwise a forged ICMP
+// "fragmentation needed" could force fragmentation and enable fragment spoofing. Other systems rely
+// on the 1232-octet reply limit.
 func neverFragment(conn *net.UDPConn, is6 bool) {
 	// From Linux's in.h and in6.h; package syscall lacks the last two.
 	const (

@@ -8,14 +8,14 @@ import (
 	"golang.org/x/net/ipv6"
 )
 
-// single is a batch of one message, for any socket on any system.
+// single is the portable Batch, which handles one message at a time.
 type single struct {
 	socket  *Socket
 	message [1]Message
-	data    [queryRoom]byte
-	buffer  [replyRoom]byte
+	data    [queryBufferSize]byte
+	buffer  [replyBufferSize]byte
 	control [128]byte
-	raw     net.Addr // who sent it, for sockets that are not real ones
+	raw     net.Addr // sender, for simulated sockets
 	source  []byte   // control message that sets the reply's source address
 }
 
@@ -72,8 +72,8 @@ func (b *single) Later(int) func(reply []byte) error {
 	}
 }
 
-// replyFrom turns the control message of a query, which says what address it
-// was sent to, into one that makes the reply come from there.
+// replyFrom returns a control message that sets the reply's source address to the destination
+// address in the query's control message.
 func replyFrom(control []byte, is6 bool) []byte {
 	if is6 {
 		var cm ipv6.ControlMessage
@@ -81,7 +81,7 @@ func replyFrom(control []byte, is6 bool) []byte {
 			return nil
 		}
 		reply := ipv6.ControlMessage{Src: cm.Dst}
-		if cm.Dst.IsLinkLocalUnicast() { // which means nothing without its interface
+		if cm.Dst.IsLinkLocalUnicast() { // link-local addresses are scoped to an interface
 			reply.IfIndex = cm.IfIndex
 		}
 		return reply.Marshal()
@@ -94,7 +94,7 @@ func replyFrom(control []byte, is6 bool) []byte {
 	return reply.Marshal()
 }
 
-// AddrPort reads a net.Addr of any kind; the zero value if it is no address.
+// AddrPort converts a net.Addr. It returns the zero value if addr is not an IP address and port.
 func AddrPort(addr net.Addr) netip.AddrPort {
 	switch a := addr.(type) {
 	case *net.UDPAddr:

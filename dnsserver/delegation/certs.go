@@ -22,17 +22,17 @@ type Region struct {
 	URLs []string
 }
 
-// region is what its certificate says at one address.
+// region is the result of inspecting a region's certificate at one address.
 type region struct {
-	name, at string
-	err      error // it could not be looked at
-	missing  []string
-	expires  time.Time
-	doubt    error // why this machine does not trust it
+	name, at  string
+	err       error // the certificate could not be fetched
+	missing   []string
+	expires   time.Time
+	verifyErr error // chain verification error
 }
 
-// gatherRegions looks at the certificate of each region, where it is served by HTTPS.
-func (a *asker) gatherRegions(ctx context.Context, o *Options, h *heard) []region {
+// gatherRegions inspects the certificate at each HTTPS URL of each region.
+func (cl *dnsClient) gatherRegions(ctx context.Context, o *Options, obs *observations) []region {
 	var out []region
 	for _, r := range o.Regions {
 		for _, text := range r.URLs {
@@ -43,14 +43,14 @@ func (a *asker) gatherRegions(ctx context.Context, o *Options, h *heard) []regio
 	}
 	var all sync.WaitGroup
 	for i := range out {
-		all.Go(func() { a.look(ctx, o, h, &out[i]) })
+		all.Go(func() { cl.inspectCert(ctx, o, obs, &out[i]) })
 	}
 	all.Wait()
 	return out
 }
 
-// look makes a connection as a client does that was sent to the region by name.
-func (a *asker) look(ctx context.Context, o *Options, h *heard, r *region) {
+// inspectCert resolves the region's name through the zone's servers and fetches its certificate.
+func (cl *dnsClient) inspectCert(ctx context.Context, o *Options, obs *observations, r *region) {
 	port, _ := strconv.ParseUint(r.at, 10, 16)
 	if port == 0 {
 		port = 443
@@ -58,11 +58,11 @@ func (a *asker) look(ctx context.Context, o *Options, h *heard, r *region) {
 	name := r.name + ".region." + o.Zone
 	r.at = name
 	var at netip.AddrPort
-	for i := 0; i < len(h.children) && !at.IsValid(); i++ {
-		if h.children[i].err != nil {
+	for i := 0; i < len(obs.children) && !at.IsValid(); i++ {
+		if obs.children[i].err != nil {
 			continue
 		}
-		reply, err := a.ask(ctx, netip.AddrPortFrom(h.children[i].addr, dnsPort), question{name: name, qtype: dns.TypeA})
+		reply, err := cl.query(ctx, netip.AddrPortFrom(obs.children[i].addr, dnsPort), question{name: name, qtype: dns.TypeA})
 		if err == nil && len(addrsOf(reply.Answer)) > 0 {
 			at = netip.AddrPortFrom(addrsOf(reply.Answer)[0], uint16(port))
 		}
@@ -72,24 +72,24 @@ func (a *asker) look(ctx context.Context, o *Options, h *heard, r *region) {
 		return
 	}
 	r.at = at.String()
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 	defer cancel()
-	conn, err := a.dial(ctx, "tcp", r.at)
+	conn, err := cl.dial(ctx, "tcp", r.at)
 	if err != nil {
 		r.err = err
 		return
 	}
 	defer func() { _ = conn.Close() }()
 	zone := strings.TrimSuffix(o.Zone, ".")
-	// Whatever is wrong with the certificate is to be told, so it is judged here rather than refused.
+	// Verify after the handshake instead, so that every problem can be reported.
 	client := tls.Client(conn, &tls.Config{ServerName: zone, InsecureSkipVerify: true, MinVersion: tls.VersionTLS12})
 	if r.err = client.HandshakeContext(ctx); r.err == nil {
-		r.judge(zone, client.ConnectionState().PeerCertificates, o.Now())
+		r.verifyCert(zone, client.ConnectionState().PeerCertificates, o.Now())
 	}
 }
 
-// judge holds a certificate against all names by which clients come to the region.
-func (r *region) judge(zone string, chain []*x509.Certificate, now time.Time) {
+// verifyCert verifies the chain and checks that it covers all names that clients use for the region.
+func (r *region) verifyCert(zone string, chain []*x509.Certificate, now time.Time) {
 	leaf := chain[0]
 	r.expires = leaf.NotAfter
 	for _, wanted := range []string{"", "*.", "*.region.", "*.route."} {
@@ -97,36 +97,36 @@ func (r *region) judge(zone string, chain []*x509.Certificate, now time.Time) {
 			r.missing = append(r.missing, wanted+zone)
 		}
 	}
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, c := range chain[1:] {
-		between.AddCert(c)
+		intermediates.AddCert(c)
 	}
-	_, r.doubt = leaf.Verify(x509.VerifyOptions{Intermediates: between, CurrentTime: now})
+	_, r.verifyErr = leaf.Verify(x509.VerifyOptions{Intermediates: intermediates, CurrentTime: now})
 }
 
-// soon is how long before its end a certificate is worth a warning.
-const soon = 14 * 24 * time.Hour
+// expiryWarning is how long before a certificate expires that a warning is reported.
+const expiryWarning = 14 * 24 * time.Hour
 
 func (r *region) findings(now time.Time) (out []Finding) {
-	who := fmt.Sprintf("the certificate of region %s (%s)", r.name, r.at)
+	subject := fmt.Sprintf("the certificate of region %s (%s)", r.name, r.at)
 	if r.err != nil {
-		return []Finding{{Grade: Warning, What: fmt.Sprintf("%s could not be checked: %v", who, r.err)}}
+		return []Finding{{Grade: Warning, What: fmt.Sprintf("%s could not be checked: %v", subject, r.err)}}
 	}
 	const renew = "replace the files at agent.tls.cert_file and key_file; the running agent reloads them"
 	ends := r.expires.UTC().Format(time.DateOnly)
 	if len(r.missing) > 0 {
-		out = append(out, Finding{Grade: Wrong, What: who + " does not cover " + strings.Join(r.missing, ", "), Do: "issue a certificate for all four names, because clients use each of them, then " + renew})
+		out = append(out, Finding{Grade: Wrong, What: subject + " does not cover " + strings.Join(r.missing, ", "), Do: "issue a certificate for all four names, because clients use each of them, then " + renew})
 	}
 	switch {
 	case now.After(r.expires):
-		out = append(out, Finding{Grade: Wrong, What: who + " expired on " + ends, Do: renew})
-	case r.expires.Sub(now) < soon:
-		out = append(out, Finding{Grade: Warning, What: who + " expires on " + ends, Do: renew})
-	case r.doubt != nil:
-		out = append(out, Finding{Grade: Warning, What: fmt.Sprintf("%s is not trusted by this machine: %v", who, r.doubt), Do: "use a CA that your clients trust, and include the chain in the certificate file"})
+		out = append(out, Finding{Grade: Wrong, What: subject + " expired on " + ends, Do: renew})
+	case r.expires.Sub(now) < expiryWarning:
+		out = append(out, Finding{Grade: Warning, What: subject + " expires on " + ends, Do: renew})
+	case r.verifyErr != nil:
+		out = append(out, Finding{Grade: Warning, What: fmt.Sprintf("%s is not trusted by this machine: %v", subject, r.verifyErr), Do: "use a CA that your clients trust, and include the chain in the certificate file"})
 	}
 	if len(out) == 0 {
-		out = append(out, Finding{Grade: OK, What: who + " covers all names and is valid until " + ends})
+		out = append(out, Finding{Grade: OK, What: subject + " covers all names and is valid until " + ends})
 	}
 	return out
 }

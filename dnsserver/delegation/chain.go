@@ -8,23 +8,23 @@ import (
 	"github.com/miekg/dns"
 )
 
-// chain looks whether the parent vouches for the keys that the zone is signed by.
-func (h *heard) chain(f *findings) {
-	good := h.good()
-	at := slices.IndexFunc(h.parents, func(p parent) bool { return p.err == nil && len(p.found) > 0 })
+// checkChain checks the DNSSEC chain of trust from the parent's DS records to the zone's keys.
+func (obs *observations) checkChain(f *findings) {
+	good := obs.authoritative()
+	at := slices.IndexFunc(obs.parents, func(p parent) bool { return p.err == nil && len(p.found) > 0 })
 	if len(good) == 0 || at < 0 {
 		return
 	}
-	for _, p := range h.parents[at:] {
-		if p.err == nil && len(p.found) > 0 && !sameDS(p.ds, h.parents[at].ds) {
-			f.add(Warning, fmt.Sprintf("the parent's servers %s and %s have different DS records", h.parents[at].who, p.who), "wait for the change to propagate, then check again")
+	for _, p := range obs.parents[at:] {
+		if p.err == nil && len(p.found) > 0 && !sameDS(p.ds, obs.parents[at].ds) {
+			f.add(Warning, fmt.Sprintf("the parent's servers %s and %s have different DS records", obs.parents[at].server, p.server), "wait for the change to propagate, then check again")
 			return
 		}
 	}
-	ds, k := h.parents[at].ds, good[0].keys
+	ds, k := obs.parents[at].ds, good[0].keys
 	switch {
 	case len(k.all) == 0 && len(ds) == 0:
-		f.ok("%s is not signed, and the parent has no DS record", bare(h.zone))
+		f.ok("%s is not signed, and the parent has no DS record", bare(obs.zone))
 	case len(k.all) == 0:
 		f.add(Wrong, "the parent has DS records, but the zone is not signed: validating resolvers reject all its answers", "remove at the parent immediately", linesOf(ds)...)
 	case k.remove && len(ds) == 0:
@@ -32,13 +32,13 @@ func (h *heard) chain(f *findings) {
 	case k.remove:
 		f.add(Wrong, "the zone asks the parent to remove its DS records (zone.dnssec.withdraw)", "remove at the parent", linesOf(ds)...)
 	default:
-		k.vouched(f, ds)
+		k.checkDS(f, ds)
 	}
 }
 
-// vouched compares the DS records with the keys.
-func (k *keys) vouched(f *findings, ds []*dns.DS) {
-	var missing, useless []*dns.DS
+// checkDS compares the DS records with the keys.
+func (k *keys) checkDS(f *findings, ds []*dns.DS) {
+	var missing, stale []*dns.DS
 	for _, want := range k.wanted {
 		if !slices.ContainsFunc(ds, func(have *dns.DS) bool { return sameKey(have, want) }) {
 			missing = append(missing, want)
@@ -52,7 +52,7 @@ func (k *keys) vouched(f *findings, ds []*dns.DS) {
 		}
 		holds = holds || slices.ContainsFunc(k.signed, of)
 		if !slices.ContainsFunc(k.all, of) {
-			useless = append(useless, have)
+			stale = append(stale, have)
 		}
 	}
 	switch {
@@ -66,12 +66,13 @@ func (k *keys) vouched(f *findings, ds []*dns.DS) {
 	default:
 		f.ok("the parent's DS records match the zone's signing keys: %v", tags(k.signed))
 	}
-	if len(useless) > 0 {
-		f.add(Warning, "the parent has DS records for keys that the zone does not publish", "remove at the parent", linesOf(useless)...)
+	if len(stale) > 0 {
+		f.add(Warning, "the parent has DS records for keys that the zone does not publish", "remove at the parent", linesOf(stale)...)
 	}
 }
 
-// sameKey reports whether two records are of one key, by digests that can be compared.
+// sameKey reports whether two DS records refer to the same key. Digests are compared only if they
+// have the same type.
 func sameKey(a, b *dns.DS) bool {
 	return a.KeyTag == b.KeyTag && a.Algorithm == b.Algorithm && (a.DigestType != b.DigestType || strings.EqualFold(a.Digest, b.Digest))
 }

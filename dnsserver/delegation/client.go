@@ -12,20 +12,19 @@ import (
 )
 
 const (
-	// patience is how long one question may take, and tries how often it is asked: a packet
-	// that is lost is no finding, one of three is.
-	patience = 2 * time.Second
-	tries    = 3
-	dnsPort  = 53
+	// Timeout per attempt and number of attempts. Retrying keeps a lost packet from being reported
+	// as a failure.
+	queryTimeout = 2 * time.Second
+	tries        = 3
+	dnsPort      = 53
 )
 
-// asker asks name servers.
-type asker struct {
+// dnsClient queries authoritative servers and the recursive resolver.
+type dnsClient struct {
 	dial     func(ctx context.Context, network, address string) (net.Conn, error)
 	resolver netip.AddrPort
 }
 
-// question is what is asked.
 type question struct {
 	name    string
 	qtype   uint16
@@ -33,11 +32,11 @@ type question struct {
 	tcp     bool
 }
 
-// ask asks one server, again over TCP if the reply was cut. All questions are asked with the DO bit.
-func (a *asker) ask(ctx context.Context, server netip.AddrPort, q question) (reply *dns.Msg, err error) {
+// query queries one server with the DO bit set, retrying over TCP if the reply is truncated.
+func (cl *dnsClient) query(ctx context.Context, server netip.AddrPort, q question) (reply *dns.Msg, err error) {
 	for range tries {
-		try, cancel := context.WithTimeout(ctx, patience)
-		reply, err = a.once(try, server, q)
+		try, cancel := context.WithTimeout(ctx, queryTimeout)
+		reply, err = cl.exchange(try, server, q)
 		cancel()
 		if err == nil || ctx.Err() != nil || q.tcp {
 			break
@@ -45,17 +44,17 @@ func (a *asker) ask(ctx context.Context, server netip.AddrPort, q question) (rep
 	}
 	if err == nil && reply.Truncated && !q.tcp {
 		q.tcp = true
-		return a.ask(ctx, server, q)
+		return cl.query(ctx, server, q)
 	}
 	return reply, err
 }
 
-func (a *asker) once(ctx context.Context, server netip.AddrPort, q question) (*dns.Msg, error) {
+func (cl *dnsClient) exchange(ctx context.Context, server netip.AddrPort, q question) (*dns.Msg, error) {
 	network := "udp"
 	if q.tcp {
 		network = "tcp"
 	}
-	conn, err := a.dial(ctx, network, server.String())
+	conn, err := cl.dial(ctx, network, server.String())
 	if err != nil {
 		return nil, err
 	}
@@ -66,15 +65,15 @@ func (a *asker) once(ctx context.Context, server netip.AddrPort, q question) (*d
 	msg.RecursionDesired = q.recurse
 	const payload = 1232
 	msg.SetEdns0(payload, true)
-	both := dns.Conn{Conn: conn, UDPSize: payload}
-	if err := both.WriteMsg(&msg); err != nil {
+	dnsConn := dns.Conn{Conn: conn, UDPSize: payload}
+	if err := dnsConn.WriteMsg(&msg); err != nil {
 		return nil, err
 	}
 	for {
-		reply, err := both.ReadMsg()
+		reply, err := dnsConn.ReadMsg()
 		switch {
 		case ctx.Err() != nil:
-			return nil, fmt.Errorf("no answer in %v", patience)
+			return nil, fmt.Errorf("no answer in %v", queryTimeout)
 		case err != nil:
 			return nil, err
 		case reply.Id == msg.Id && reply.Response:
@@ -83,22 +82,22 @@ func (a *asker) once(ctx context.Context, server netip.AddrPort, q question) (*d
 	}
 }
 
-// find asks the resolver.
-func (a *asker) find(ctx context.Context, name string, qtype uint16) ([]dns.RR, error) {
-	reply, err := a.ask(ctx, a.resolver, question{name: name, qtype: qtype, recurse: true})
+// resolve looks up records through the recursive resolver.
+func (cl *dnsClient) resolve(ctx context.Context, name string, qtype uint16) ([]dns.RR, error) {
+	reply, err := cl.query(ctx, cl.resolver, question{name: name, qtype: qtype, recurse: true})
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("resolver %s: %w", a.resolver, err)
+		return nil, fmt.Errorf("resolver %s: %w", cl.resolver, err)
 	case reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError:
-		return nil, fmt.Errorf("resolver %s returned %s for %s", a.resolver, dns.RcodeToString[reply.Rcode], name)
+		return nil, fmt.Errorf("resolver %s returned %s for %s", cl.resolver, dns.RcodeToString[reply.Rcode], name)
 	}
 	return pick(reply.Answer, qtype), nil
 }
 
 // addresses finds a host's addresses.
-func (a *asker) addresses(ctx context.Context, host string) (out []netip.Addr, err error) {
+func (cl *dnsClient) addresses(ctx context.Context, host string) (out []netip.Addr, err error) {
 	for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA} {
-		set, failed := a.find(ctx, host, qtype)
+		set, failed := cl.resolve(ctx, host, qtype)
 		err = errors.Join(err, failed)
 		out = append(out, addrsOf(set)...)
 	}
@@ -108,15 +107,15 @@ func (a *asker) addresses(ctx context.Context, host string) (out []netip.Addr, e
 	return nil, err
 }
 
-// parents finds the names of the name servers of the zone above: the nearest name that has some.
-func (a *asker) parents(ctx context.Context, zone string) (name string, servers []string, err error) {
+// parents returns the closest ancestor of zone that has NS records, and its name servers.
+func (cl *dnsClient) parents(ctx context.Context, zone string) (name string, servers []string, err error) {
 	for name = zone; name != "."; {
 		if next, end := dns.NextLabel(name, 0); end {
 			name = "."
 		} else {
 			name = name[next:]
 		}
-		set, err := a.find(ctx, name, dns.TypeNS)
+		set, err := cl.resolve(ctx, name, dns.TypeNS)
 		if err != nil {
 			return "", nil, err
 		}
@@ -127,7 +126,7 @@ func (a *asker) parents(ctx context.Context, zone string) (name string, servers 
 			return name, servers, nil
 		}
 	}
-	return "", nil, fmt.Errorf("resolver %s found no name server for any parent of %s", a.resolver, zone)
+	return "", nil, fmt.Errorf("resolver %s found no name server for any parent of %s", cl.resolver, zone)
 }
 
 // pick returns the records of a type.

@@ -1,6 +1,6 @@
-// Package delegation finds out whether the world reaches a zone: it asks the parent zone's name servers
-// and each of the zone's own, and says what is missing or wrong and what to do. What it hears is
-// gathered first; what that means is decided without asking.
+// Package delegation checks that a zone is correctly delegated and reachable. It first queries the
+// name servers of the zone and its parent, then evaluates the responses without further I/O and
+// reports each problem with a remedy.
 package delegation
 
 import (
@@ -14,57 +14,56 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Options say what is checked, and from where.
+// Options configures Check.
 type Options struct {
 	// Zone is the domain that is delegated.
 	Zone string
-	// Servers are the zone's name servers as its configuration has them. Without, those are
-	// believed that the zone itself names.
+	// Servers are the zone's configured name servers. If empty, the zone's own NS records are used.
 	Servers []Server
-	// Parents are the parent zone's name servers; without, they are asked for.
+	// Parents are the parent zone's name servers. If empty, they are looked up.
 	Parents []netip.AddrPort
-	// Resolver is who is asked for what lies elsewhere.
+	// Resolver is the recursive resolver for names outside the zone.
 	Resolver netip.AddrPort
-	// Regions are the zone's regions, whose certificates are looked at.
+	// Regions are the regions whose TLS certificates are checked.
 	Regions []Region
-	// Dial opens connections; nil opens real ones.
+	// Dial opens connections. Nil uses net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Now is the clock that others are held against; nil is the system's.
+	// Now is the reference clock for skew and expiry checks. Nil means time.Now.
 	Now func() time.Time
 }
 
-// Server is a name server by its absolute name.
+// Server is a name server. Name is absolute.
 type Server struct {
 	Name  string
 	Addrs []netip.Addr
 }
 
-// Grade says how bad a finding is.
+// Grade is the severity of a finding.
 type Grade string
 
-// The grades. A warning is what works and can be better, or what could not be looked at.
+// Severities. A warning means that something works but could be improved, or could not be checked.
 const (
 	OK      Grade = "ok"
 	Warning Grade = "warning"
 	Wrong   Grade = "error"
 )
 
-// Finding is one thing that was found out.
+// Finding is the result of one check: What describes it and Do gives the remedy.
 type Finding struct {
 	Grade Grade  `json:"grade"`
 	What  string `json:"what"`
 	Do    string `json:"do,omitempty"`
-	// Records are to be entered or removed at the parent, as Do says.
+	// Records are the records to add or remove at the parent, as described by Do.
 	Records []string `json:"records,omitempty"`
 }
 
-// Report is all that was found out of a zone.
+// Report lists the findings for a zone.
 type Report struct {
 	Zone     string    `json:"zone"`
 	Findings []Finding `json:"findings"`
 }
 
-// Errors counts what is wrong.
+// Errors returns the number of findings with grade Wrong.
 func (r *Report) Errors() (n int) {
 	for _, f := range r.Findings {
 		if f.Grade == Wrong {
@@ -74,7 +73,7 @@ func (r *Report) Errors() (n int) {
 	return n
 }
 
-// String is a line for each finding, and below it what to do.
+// String formats each finding on one line, followed by its remedy.
 func (r *Report) String() string {
 	var b strings.Builder
 	for _, f := range r.Findings {
@@ -89,7 +88,7 @@ func (r *Report) String() string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// Check asks all there is to ask and judges it. Its error is one of the options, or the end of ctx.
+// Check runs all checks. It returns an error only if the options are invalid or ctx is canceled.
 func Check(ctx context.Context, o Options) (*Report, error) {
 	if _, ok := dns.IsDomainName(o.Zone); !ok || strings.Trim(o.Zone, ".") == "" {
 		return nil, fmt.Errorf("%q is not a valid zone name; use a domain such as inference.example.com", o.Zone)
@@ -101,10 +100,10 @@ func Check(ctx context.Context, o Options) (*Report, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	a := &asker{dial: o.Dial, resolver: o.Resolver}
-	heard := a.gather(ctx, &o)
+	cl := &dnsClient{dial: o.Dial, resolver: o.Resolver}
+	observed := cl.gather(ctx, &o)
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	return &Report{Zone: strings.TrimSuffix(o.Zone, "."), Findings: heard.judge(o.Now())}, nil
+	return &Report{Zone: strings.TrimSuffix(o.Zone, "."), Findings: observed.evaluate(o.Now())}, nil
 }

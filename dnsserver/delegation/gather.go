@@ -22,143 +22,143 @@ type hosts map[string][]netip.Addr
 
 func (h hosts) names() []string { return slices.Sorted(maps.Keys(h)) }
 
-// add notes an address once.
+// add adds addresses to a host, keeping them sorted and unique.
 func (h hosts) add(name string, addrs ...netip.Addr) {
 	h[name] = append(h[name], addrs...)
 	slices.SortFunc(h[name], netip.Addr.Compare)
 	h[name] = slices.Compact(h[name])
 }
 
-// heard is all that was heard.
-type heard struct {
+// observations holds the responses collected from all servers.
+type observations struct {
 	zone      string
-	parent    string // the zone above
-	parentErr error  // why its servers were not found
+	parent    string // name of the parent zone
+	parentErr error  // error from looking up the parent's servers
 	parents   []parent
-	expected  hosts // by the configuration; nil without one
+	expected  hosts // configured name servers, or nil
 	children  []child
 	regions   []region
 }
 
-// parent is what a name server of the zone above says of the zone.
+// parent holds the responses of one of the parent zone's name servers.
 type parent struct {
-	who   string
-	err   error
-	rcode int
-	found hosts // the delegation; empty for none
-	other []string
-	ds    []*dns.DS
-}
-
-// child is what one of the zone's own name servers says.
-type child struct {
-	name   string
-	addr   netip.Addr
-	err    error // over UDP
-	tcpErr error
-	away   bool // this machine has no way to such addresses
+	server string
+	err    error
 	rcode  int
-	auth   bool
-	serial uint32
-	found  hosts
-	keys   keys
+	found  hosts // the delegation; empty for none
+	other  []string
+	ds     []*dns.DS
 }
 
-// keys are the zone's keys as one of its servers has them.
+// child holds the responses of one of the zone's own name servers.
+type child struct {
+	name    string
+	addr    netip.Addr
+	err     error // over UDP
+	tcpErr  error
+	noRoute bool // this machine has no IPv6 route to addr
+	rcode   int
+	auth    bool
+	serial  uint32
+	found   hosts
+	keys    keys
+}
+
+// keys is the DNSSEC state observed on one server.
 type keys struct {
 	all    []*dns.DNSKEY
-	signed []*dns.DNSKEY // those by which the set of them is signed now
-	wanted []*dns.DS     // that the zone asks the parent for
-	remove bool          // it asks for none
-	now    time.Time     // by the server's clock
-	err    error         // of its signatures
+	signed []*dns.DNSKEY // keys that currently sign the DNSKEY set
+	wanted []*dns.DS     // DS records that the parent should have
+	remove bool          // the CDS record requests removal of all DS records
+	now    time.Time     // the server's clock
+	err    error         // set if no valid NSEC proof was returned
 }
 
-// gather asks everybody, side by side.
-func (a *asker) gather(ctx context.Context, o *Options) *heard {
-	h := &heard{zone: o.Zone}
+// gather queries the parent's servers, the zone's servers and the regions, each group concurrently.
+func (cl *dnsClient) gather(ctx context.Context, o *Options) *observations {
+	obs := &observations{zone: o.Zone}
 	if len(o.Servers) > 0 {
-		h.expected = hosts{}
+		obs.expected = hosts{}
 		for _, s := range o.Servers {
-			h.expected.add(dns.CanonicalName(s.Name), s.Addrs...)
+			obs.expected.add(dns.CanonicalName(s.Name), s.Addrs...)
 		}
 	}
-	a.gatherParents(ctx, o, h)
-	ask := hosts{}
-	for name, addrs := range h.expected {
-		ask.add(name, addrs...)
+	cl.gatherParents(ctx, o, obs)
+	targets := hosts{}
+	for name, addrs := range obs.expected {
+		targets.add(name, addrs...)
 	}
-	for i := range h.parents {
-		for name, addrs := range h.parents[i].found {
-			ask.add(name, addrs...)
+	for i := range obs.parents {
+		for name, addrs := range obs.parents[i].found {
+			targets.add(name, addrs...)
 		}
 	}
 	var all sync.WaitGroup
 	var mu sync.Mutex
-	for _, name := range ask.names() {
-		if len(ask[name]) == 0 && !dns.IsSubDomain(o.Zone, name) {
-			ask[name], _ = a.addresses(ctx, name) // none is a finding
+	for _, name := range targets.names() {
+		if len(targets[name]) == 0 && !dns.IsSubDomain(o.Zone, name) {
+			targets[name], _ = cl.addresses(ctx, name) // a server that does not resolve is not queried
 		}
-		for _, addr := range ask[name] {
+		for _, addr := range targets[name] {
 			all.Go(func() {
-				c := a.child(ctx, o.Zone, name, addr)
+				c := cl.queryChild(ctx, o.Zone, name, addr)
 				mu.Lock()
 				defer mu.Unlock()
-				h.children = append(h.children, c)
+				obs.children = append(obs.children, c)
 			})
 		}
 	}
 	all.Wait()
-	slices.SortFunc(h.children, func(x, y child) int {
+	slices.SortFunc(obs.children, func(x, y child) int {
 		if x.name != y.name {
 			return strings.Compare(x.name, y.name)
 		}
 		return x.addr.Compare(y.addr)
 	})
-	h.regions = a.gatherRegions(ctx, o, h)
-	return h
+	obs.regions = cl.gatherRegions(ctx, o, obs)
+	return obs
 }
 
-// gatherParents asks the parent's servers, each at one address. One whose name leads nowhere keeps
-// nobody from asking the others.
-func (a *asker) gatherParents(ctx context.Context, o *Options, h *heard) {
+// gatherParents queries each parent server at one address. Failing to resolve one does not affect
+// the others.
+func (cl *dnsClient) gatherParents(ctx context.Context, o *Options, obs *observations) {
 	var all sync.WaitGroup
 	if len(o.Parents) > 0 {
-		h.parents = make([]parent, len(o.Parents))
+		obs.parents = make([]parent, len(o.Parents))
 		for i, at := range o.Parents {
-			all.Go(func() { h.parents[i] = a.parentAt(ctx, o.Zone, at.String(), at) })
+			all.Go(func() { obs.parents[i] = cl.queryParent(ctx, o.Zone, at.String(), at) })
 		}
 		all.Wait()
 		return
 	}
 	var names []string
-	h.parent, names, h.parentErr = a.parents(ctx, o.Zone)
-	h.parents = make([]parent, len(names))
+	obs.parent, names, obs.parentErr = cl.parents(ctx, o.Zone)
+	obs.parents = make([]parent, len(names))
 	for i, name := range names {
 		all.Go(func() {
-			addrs, err := a.addresses(ctx, name)
+			addrs, err := cl.addresses(ctx, name)
 			switch {
 			case len(addrs) > 0:
-				h.parents[i] = a.parentAt(ctx, o.Zone, bare(name), netip.AddrPortFrom(addrs[0], dnsPort))
+				obs.parents[i] = cl.queryParent(ctx, o.Zone, bare(name), netip.AddrPortFrom(addrs[0], dnsPort))
 				return
 			case err == nil:
 				err = errors.New("host name has no address")
 			}
-			h.parents[i] = parent{who: bare(name), err: err, found: hosts{}}
+			obs.parents[i] = parent{server: bare(name), err: err, found: hosts{}}
 		})
 	}
 	all.Wait()
 }
 
-func (a *asker) parentAt(ctx context.Context, zone, who string, at netip.AddrPort) parent {
-	p := parent{who: who, found: hosts{}}
-	reply, err := a.ask(ctx, at, question{name: zone, qtype: dns.TypeNS})
+func (cl *dnsClient) queryParent(ctx context.Context, zone, subject string, at netip.AddrPort) parent {
+	p := parent{server: subject, found: hosts{}}
+	reply, err := cl.query(ctx, at, question{name: zone, qtype: dns.TypeNS})
 	if err != nil {
 		p.err = err
 		return p
 	}
 	p.rcode, p.found = reply.Rcode, delegated(zone, reply)
-	if ds, err := a.ask(ctx, at, question{name: zone, qtype: dns.TypeDS}); err == nil {
+	if ds, err := cl.query(ctx, at, question{name: zone, qtype: dns.TypeDS}); err == nil {
 		for _, rr := range pick(ds.Answer, dns.TypeDS) {
 			p.ds = append(p.ds, rr.(*dns.DS))
 		}
@@ -167,7 +167,7 @@ func (a *asker) parentAt(ctx context.Context, zone, who string, at netip.AddrPor
 	}
 	if len(p.found) == 0 && p.err == nil {
 		for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA, dns.TypeCNAME} {
-			if reply, err := a.ask(ctx, at, question{name: zone, qtype: qtype}); err == nil && len(reply.Answer) > 0 {
+			if reply, err := cl.query(ctx, at, question{name: zone, qtype: qtype}); err == nil && len(reply.Answer) > 0 {
 				p.other = append(p.other, line(reply.Answer[0]))
 			}
 		}
@@ -175,7 +175,7 @@ func (a *asker) parentAt(ctx context.Context, zone, who string, at netip.AddrPor
 	return p
 }
 
-// delegated are the name servers that a reply gives for a zone, with the addresses beside them.
+// delegated extracts a zone's name servers and their glue addresses from a reply.
 func delegated(zone string, reply *dns.Msg) hosts {
 	out := hosts{}
 	for _, rr := range pick(slices.Concat(reply.Answer, reply.Ns), dns.TypeNS) {
@@ -191,13 +191,13 @@ func delegated(zone string, reply *dns.Msg) hosts {
 	return out
 }
 
-// child asks one of the zone's servers at one address.
-func (a *asker) child(ctx context.Context, zone, name string, addr netip.Addr) child {
+// queryChild queries one of the zone's servers at one address.
+func (cl *dnsClient) queryChild(ctx context.Context, zone, name string, addr netip.Addr) child {
 	c, at := child{name: name, addr: addr}, netip.AddrPortFrom(addr, dnsPort)
-	reply, err := a.ask(ctx, at, question{name: zone, qtype: dns.TypeSOA})
-	_, c.tcpErr = a.ask(ctx, at, question{name: zone, qtype: dns.TypeSOA, tcp: true})
+	reply, err := cl.query(ctx, at, question{name: zone, qtype: dns.TypeSOA})
+	_, c.tcpErr = cl.query(ctx, at, question{name: zone, qtype: dns.TypeSOA, tcp: true})
 	if c.err = err; err != nil {
-		c.away = addr.Is6() && (errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EHOSTUNREACH))
+		c.noRoute = addr.Is6() && (errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EHOSTUNREACH))
 		return c
 	}
 	c.rcode, c.auth = reply.Rcode, reply.Authoritative
@@ -207,15 +207,15 @@ func (a *asker) child(ctx context.Context, zone, name string, addr netip.Addr) c
 	if !c.auth || c.rcode != dns.RcodeSuccess {
 		return c
 	}
-	if c.found, c.err = a.servers(ctx, zone, at); c.err == nil {
-		c.keys, c.err = a.keys(ctx, zone, at)
+	if c.found, c.err = cl.fetchNameServers(ctx, zone, at); c.err == nil {
+		c.keys, c.err = cl.fetchKeys(ctx, zone, at)
 	}
 	return c
 }
 
-// servers asks one of the zone's servers for all of them, and for the addresses of those in the zone.
-func (a *asker) servers(ctx context.Context, zone string, at netip.AddrPort) (hosts, error) {
-	reply, err := a.ask(ctx, at, question{name: zone, qtype: dns.TypeNS})
+// fetchNameServers fetches the NS set and the addresses of in-zone name servers from one server.
+func (cl *dnsClient) fetchNameServers(ctx context.Context, zone string, at netip.AddrPort) (hosts, error) {
+	reply, err := cl.query(ctx, at, question{name: zone, qtype: dns.TypeNS})
 	if err != nil {
 		return nil, err
 	}
@@ -225,7 +225,7 @@ func (a *asker) servers(ctx context.Context, zone string, at netip.AddrPort) (ho
 			if !dns.IsSubDomain(zone, name) {
 				continue
 			}
-			if reply, err = a.ask(ctx, at, question{name: name, qtype: qtype}); err != nil {
+			if reply, err = cl.query(ctx, at, question{name: name, qtype: qtype}); err != nil {
 				return nil, err
 			}
 			found.add(name, addrsOf(reply.Answer)...)
@@ -234,10 +234,10 @@ func (a *asker) servers(ctx context.Context, zone string, at netip.AddrPort) (ho
 	return found, nil
 }
 
-// keys asks for the zone's keys, and for a proof that was never asked for: it is signed now, which
-// tells the server's time.
-func (a *asker) keys(ctx context.Context, zone string, at netip.AddrPort) (k keys, err error) {
-	reply, err := a.ask(ctx, at, question{name: zone, qtype: dns.TypeDNSKEY})
+// fetchKeys fetches the zone's keys and the NSEC proof for a random name. That proof must be freshly
+// signed, which reveals the server's clock.
+func (cl *dnsClient) fetchKeys(ctx context.Context, zone string, at netip.AddrPort) (k keys, err error) {
+	reply, err := cl.query(ctx, at, question{name: zone, qtype: dns.TypeDNSKEY})
 	if err != nil {
 		return k, err
 	}
@@ -253,7 +253,7 @@ func (a *asker) keys(ctx context.Context, zone string, at netip.AddrPort) (k key
 			k.signed = append(k.signed, key)
 		}
 	}
-	if reply, err = a.ask(ctx, at, question{name: zone, qtype: dns.TypeCDS}); err != nil {
+	if reply, err = cl.query(ctx, at, question{name: zone, qtype: dns.TypeCDS}); err != nil {
 		return k, err
 	}
 	for _, rr := range pick(reply.Answer, dns.TypeCDS) {
@@ -261,11 +261,11 @@ func (a *asker) keys(ctx context.Context, zone string, at netip.AddrPort) (k key
 		ds.Hdr.Rrtype = dns.TypeDS
 		k.wanted, k.remove = append(k.wanted, &ds), k.remove || ds.Algorithm == 0
 	}
-	reply, err = a.ask(ctx, at, question{name: strings.ToLower(rand.Text()) + "." + zone, qtype: dns.TypeA})
+	reply, err = cl.query(ctx, at, question{name: strings.ToLower(rand.Text()) + "." + zone, qtype: dns.TypeA})
 	if err != nil {
 		return k, err
 	}
-	if len(k.wanted) == 0 { // the zone does not say
+	if len(k.wanted) == 0 { // no CDS records
 		for _, key := range k.signed {
 			k.wanted = append(k.wanted, key.ToDS(dns.SHA256))
 		}
@@ -283,5 +283,5 @@ func (a *asker) keys(ctx context.Context, zone string, at netip.AddrPort) (k key
 	return k, nil
 }
 
-// line is a record with single spaces.
+// line formats a record with single spaces between fields.
 func line(rr dns.RR) string { return strings.Join(strings.Fields(rr.String()), " ") }

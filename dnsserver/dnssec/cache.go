@@ -10,10 +10,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// store keeps signatures by what they are of, those that are used. They lie in two maps: what is
-// found in the old one is put into the young one, and once that has half of the size, it becomes
-// the old one, and what that had is forgotten.
-type store struct {
+// cache caches signatures by record set content, approximating LRU with two generations. A hit in
+// old is promoted to young. When young reaches half of size, it replaces old.
+type cache struct {
 	size int
 
 	mu         sync.RWMutex
@@ -23,35 +22,34 @@ type store struct {
 
 // job is one record set to be signed.
 type job struct {
-	signer  *Signer
-	by      *signers
-	owner   string // in lower case
-	set     []dns.RR
-	now     time.Time
-	passing bool
+	signer    *Signer
+	by        *signers
+	owner     string // in lower case
+	set       []dns.RR
+	now       time.Time
+	transient bool
 }
 
-func (j *job) store() *store {
-	if j.passing {
-		return &j.signer.passing
+func (j *job) cache() *cache {
+	if j.transient {
+		return &j.signer.transient
 	}
-	return &j.signer.lasting
+	return &j.signer.stable
 }
 
-// find returns the signatures of the set, and makes them if there are none: once, however many
-// ask at the same time. Those that are due are made anew by whoever comes first, and until that
-// is done all others get the earlier ones.
+// find returns the set's signatures, generating them once on a miss even with concurrent callers.
+// The first caller to find them due renews them, while others keep using the old ones.
 func (j *job) find() (*signatures, error) {
-	room := j.signer.rooms.Get().(*room)
-	defer j.signer.rooms.Put(room)
-	s, key := j.store(), room.describe(j.by.mark, j.owner, j.set)
-	const tries = 3 // the second one fails only if others have another clock
+	buf := j.signer.buffers.Get().(*keyBuffer)
+	defer j.signer.buffers.Put(buf)
+	s, key := j.cache(), buf.cacheKey(j.by.id, j.owner, j.set)
+	const tries = 3 // a second attempt fails only if callers disagree on the time
 	for range tries {
 		found := s.get(key, j.now)
 		if found == nil {
 			break
 		}
-		found.once.Do(func() { j.make(found) })
+		found.once.Do(func() { j.generate(found) })
 		switch {
 		case found.err != nil:
 			return nil, found.err
@@ -66,34 +64,34 @@ func (j *job) find() (*signatures, error) {
 			return found, nil
 		}
 		next := new(signatures)
-		next.once.Do(func() { j.make(next) })
+		next.once.Do(func() { j.generate(next) })
 		s.put(string(key), next)
 		return next, next.err
 	}
 	return nil, ErrBusy
 }
 
-// make makes the signatures, and remembers them as the latest of their owner and type.
-func (j *job) make(sigs *signatures) {
-	sigs.make(j.by, j.set, j.now)
-	j.signer.metrics.signed(j.passing, len(j.by.keys))
-	if !j.passing && sigs.err == nil {
-		j.store().put(j.latest(), sigs)
+// generate signs the set and records it as the latest for its owner and type.
+func (j *job) generate(sigs *signatures) {
+	sigs.generate(j.by, j.set, j.now)
+	j.signer.metrics.signed(j.transient, len(j.by.keys))
+	if !j.transient && sigs.err == nil {
+		j.cache().put(j.latestKey(), sigs)
 	}
 }
 
-// latest names the last set of the owner and type that was signed.
-func (j *job) latest() string {
-	return string(binary.BigEndian.AppendUint16([]byte("latest "+j.by.mark), j.set[0].Header().Rrtype)) + j.owner
+// latestKey returns the cache key of the most recently signed set for this owner and type.
+func (j *job) latestKey() string {
+	return string(binary.BigEndian.AppendUint16([]byte("latest "+j.by.id), j.set[0].Header().Rrtype)) + j.owner
 }
 
-// earlier returns the last set of the owner and type that was signed, nil if there is none that
-// can take this one's place.
-func (j *job) earlier() *signatures {
-	if j.passing || j.set[0].Header().Rrtype == dns.TypeNSEC { // that one denies what others asked for
+// fallback returns the most recently signed set for this owner and type, or nil if none can
+// substitute for the current one.
+func (j *job) fallback() *signatures {
+	if j.transient || j.set[0].Header().Rrtype == dns.TypeNSEC { // an earlier NSEC record may deny a different type
 		return nil
 	}
-	s, key := j.store(), j.latest()
+	s, key := j.cache(), j.latestKey()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	found := s.young[key]
@@ -106,8 +104,9 @@ func (j *job) earlier() *signatures {
 	return found
 }
 
-// get returns what is there, or room for what is to be made; nil if it may not be made now.
-func (s *store) get(key []byte, now time.Time) *signatures {
+// get returns the cached entry, inserting an empty one on a miss. It returns nil on a miss if the
+// signing budget is exhausted.
+func (s *cache) get(key []byte, now time.Time) *signatures {
 	s.mu.RLock()
 	found := s.young[string(key)]
 	s.mu.RUnlock()
@@ -131,29 +130,29 @@ func (s *store) get(key []byte, now time.Time) *signatures {
 	return found
 }
 
-// allows reports whether one more may be made.
-func (s *store) allows(now time.Time) bool {
+// allows takes one token from the signing budget and reports whether it was available.
+func (s *cache) allows(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.budget.take(now)
 }
 
-func (s *store) put(key string, sigs *signatures) {
+func (s *cache) put(key string, sigs *signatures) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.add(key, sigs)
 }
 
-// add puts one into the young map, under mu.
-func (s *store) add(key string, sigs *signatures) {
+// add inserts into the young generation. The caller must hold mu.
+func (s *cache) add(key string, sigs *signatures) {
 	if len(s.young) >= s.size/2 || s.young == nil {
 		s.young, s.old = make(map[string]*signatures), s.young
 	}
 	s.young[key] = sigs
 }
 
-// forget drops signatures that can't be used any more, unless others have replaced them.
-func (s *store) forget(key []byte, sigs *signatures) {
+// forget removes unusable signatures unless another goroutine has replaced them.
+func (s *cache) forget(key []byte, sigs *signatures) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range []map[string]*signatures{s.young, s.old} {
@@ -163,20 +162,19 @@ func (s *store) forget(key []byte, sigs *signatures) {
 	}
 }
 
-// room is memory in which sets are described, to be used again.
-type room struct{ key, wire []byte }
+// keyBuffer is reusable scratch space for building cache keys.
+type keyBuffer struct{ key, wire []byte }
 
-func newRoom() any { return &room{make([]byte, 0, 512), make([]byte, 2048)} }
+func newKeyBuffer() any { return &keyBuffer{make([]byte, 0, 512), make([]byte, 2048)} }
 
-// describe returns all that a signature depends on, so that equal sets have equal descriptions,
-// until the room is used again. Records keep their order, which is the same each time. How
-// letters are written in a question plays no part.
-func (r *room) describe(mark, owner string, set []dns.RR) []byte {
+// cacheKey returns a cache key that covers every input of the signature and is valid until r is
+// reused. The key depends on record order, which is stable, but not on the query's letter case.
+func (r *keyBuffer) cacheKey(signerID, owner string, set []dns.RR) []byte {
 	header := set[0].Header()
 	to := r.key[:0]
-	to = append(to, mark...)
+	to = append(to, signerID...)
 	to = binary.BigEndian.AppendUint16(to, header.Rrtype)
-	to = binary.BigEndian.AppendUint32(to, max(leastTTL, header.Ttl))
+	to = binary.BigEndian.AppendUint32(to, max(minOriginalTTL, header.Ttl))
 	to = append(append(to, owner...), ' ')
 	switch header.Rrtype {
 	case dns.TypeA, dns.TypeAAAA:
@@ -187,7 +185,7 @@ func (r *room) describe(mark, owner string, set []dns.RR) []byte {
 				to = append(to, rr.(*dns.AAAA).AAAA...)
 			}
 		}
-	case dns.TypeSOA: // its names are spelt as the question spells the zone
+	case dns.TypeSOA: // the SOA's names follow the query's letter case
 		soa := set[0].(*dns.SOA)
 		to = append(append(to, strings.ToLower(soa.Ns+" "+soa.Mbox)...), 0)
 		for _, n := range []uint32{soa.Serial, soa.Refresh, soa.Retry, soa.Expire, soa.Minttl} {
@@ -200,9 +198,9 @@ func (r *room) describe(mark, owner string, set []dns.RR) []byte {
 	return to
 }
 
-// append appends the length and data of records as they are on the wire. They are packed as a
-// message, since the library writes to records that it packs by themselves, and these are shared.
-func (r *room) append(to []byte, set []dns.RR) []byte {
+// append appends each record's RDLENGTH and RDATA. It packs a whole message because dns.PackRR
+// modifies the record, and these records are shared.
+func (r *keyBuffer) append(to []byte, set []dns.RR) []byte {
 	msg := dns.Msg{Answer: set}
 	wire, err := msg.PackBuffer(r.wire)
 	if err != nil {
@@ -220,14 +218,14 @@ func (r *room) append(to []byte, set []dns.RR) []byte {
 	return to
 }
 
-// budget bounds what is made: burst at once, and rate a second in the long run.
+// budget is a token bucket that holds burst tokens and refills at rate per second.
 type budget struct {
 	burst, rate float64
 	spent       float64
 	at          time.Time
 }
 
-// take reports whether there is one left, and takes it.
+// take consumes a token and reports whether one was available.
 func (b *budget) take(now time.Time) bool {
 	if past := now.Sub(b.at); past > 0 {
 		b.spent = max(0, b.spent-past.Seconds()*b.rate)

@@ -31,7 +31,7 @@ func FuzzAfter(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		next := after(name)
+		next := successor(name)
 		end := make([]byte, maxName+1)
 		n, err := dns.PackDomainName(next, end, 0, nil, false)
 		if err != nil || n > maxName {

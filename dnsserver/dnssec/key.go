@@ -17,37 +17,38 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Key is a key of a zone: the DNSKEY record, what signs, and when it is used.
+// Key is a DNSSEC key pair and its schedule.
 type Key struct {
 	DNSKEY *dns.DNSKEY
 	Times  Times
 	signer crypto.Signer
 }
 
-// Times say when a key is used. Their names are those of BIND's key files and of
-// dnssec-settime(8). A zero time is one that is not set.
+// Times is a key's schedule, with the field names of BIND key files and dnssec-settime(8). A zero
+// time means unset.
 type Times struct {
 	Created time.Time
-	// Publish is from when on the key is in the DNSKEY set, until Delete.
+	// Publish is when the key enters the DNSKEY set. It stays there until Delete.
 	Publish time.Time
-	// Activate is from when on it signs, until Inactive.
+	// Activate and Inactive bound the period in which the key signs.
 	Activate, Inactive time.Time
 	Delete             time.Time
-	// SyncPublish is from when on the parent is asked for a DS record of the key, until
-	// SyncDelete. Without them it is asked as long as the key signs and every resolver knows it.
+	// SyncPublish and SyncDelete bound the period in which CDS and CDNSKEY records are published
+	// for the key. By default they are published while it is active and has propagated to all
+	// resolvers.
 	SyncPublish, SyncDelete time.Time
 }
 
-// stamp is how key files write a time, in UTC.
-const stamp = "20060102150405"
+// timeLayout is the time format of key files, in UTC.
+const timeLayout = "20060102150405"
 
-// field is a time by its name in a key file.
+// field is a named timestamp in a key file.
 type field struct {
 	name string
 	at   *time.Time
 }
 
-// fields are all of them, in the order in which files have them.
+// fields returns the timestamps in key file order.
 func (t *Times) fields() []field {
 	return []field{
 		{"Created", &t.Created}, {"Publish", &t.Publish}, {"Activate", &t.Activate}, {"Inactive", &t.Inactive},
@@ -55,19 +56,19 @@ func (t *Times) fields() []field {
 	}
 }
 
-// during reports whether now lies between two times, of which the latter may be unset.
+// during reports whether now is in [from, until). A zero until means no end.
 func during(now, from, until time.Time) bool {
 	return !now.Before(from) && (until.IsZero() || now.Before(until))
 }
 
-// scheduled reports whether a key is meant to be used at some time. One without any times
-// comes from a tool that writes none, and is always used; BIND's has at least Created.
+// scheduled reports whether the key is ever to be used. A key without timestamps comes from a tool
+// that writes none and is always used; BIND always writes Created.
 func (t *Times) scheduled() bool {
 	return t.Created.IsZero() || !t.Publish.IsZero() || !t.Activate.IsZero()
 }
 
-// appears is when the key is first published, no time if it always was.
-func (t *Times) appears() time.Time {
+// publishTime returns when the key is first published, or the zero time if it always has been.
+func (t *Times) publishTime() time.Time {
 	if t.Publish.IsZero() {
 		return t.Activate
 	}
@@ -75,59 +76,59 @@ func (t *Times) appears() time.Time {
 }
 
 func (k *Key) published(now time.Time) bool {
-	return k.Times.scheduled() && during(now, k.Times.appears(), k.Times.Delete)
+	return k.Times.scheduled() && during(now, k.Times.publishTime(), k.Times.Delete)
 }
 
-// settling is how long after its publication a key is known everywhere: an hour for its file to
-// reach all servers, and one in which resolvers keep a set of keys without it.
-const settling = 2 * time.Hour
+// propagationDelay is how long a published key takes to reach all resolvers: one hour to distribute its
+// file and one for cached DNSKEY sets to expire.
+const propagationDelay = 2 * time.Hour
 
-func (k *Key) settled(now time.Time) bool {
-	at := k.Times.appears()
-	return at.IsZero() || !now.Before(at.Add(settling))
+func (k *Key) propagated(now time.Time) bool {
+	at := k.Times.publishTime()
+	return at.IsZero() || !now.Before(at.Add(propagationDelay))
 }
 
 func (k *Key) active(now time.Time) bool {
 	return k.published(now) && (k.Times.Created.IsZero() || !k.Times.Activate.IsZero()) && during(now, k.Times.Activate, k.Times.Inactive)
 }
 
-// wanted reports whether the parent is to have a DS record of it.
-func (k *Key) wanted(now time.Time) bool {
+// needsDS reports whether the parent should have a DS record for the key.
+func (k *Key) needsDS(now time.Time) bool {
 	switch {
-	case !k.entry():
+	case !k.isKSK():
 		return false
 	case k.Times.SyncPublish.IsZero():
-		return k.active(now) && k.settled(now) && during(now, time.Time{}, k.Times.SyncDelete)
+		return k.active(now) && k.propagated(now) && during(now, time.Time{}, k.Times.SyncDelete)
 	}
 	return k.published(now) && during(now, k.Times.SyncPublish, k.Times.SyncDelete)
 }
 
-// entry reports whether the key is a secure entry point (RFC 4034 section 2.1.1): one whose
-// digest the parent has.
-func (k *Key) entry() bool { return k.DNSKEY.Flags&dns.SEP != 0 }
+// isKSK reports whether the key is a key-signing key: a secure entry point (RFC 4034 section 2.1.1)
+// that a DS record can refer to.
+func (k *Key) isKSK() bool { return k.DNSKEY.Flags&dns.SEP != 0 }
 
-// Name is what BIND calls the key's files, without their endings.
+// Name returns the key's BIND file name without an extension.
 func (k *Key) Name() string {
 	return fmt.Sprintf("K%s+%03d+%05d", k.DNSKEY.Hdr.Name, k.DNSKEY.Algorithm, k.DNSKEY.KeyTag())
 }
 
-// DS is the record that the parent needs, by SHA-256 (RFC 8624 section 3.3). It may be kept for
-// an hour, which is how long a mistake lasts.
+// DS returns the key's SHA-256 DS record (RFC 8624 section 3.3). Its TTL is one hour, which limits
+// how long a mistake stays cached.
 func (k *Key) DS() *dns.DS {
 	ds := k.DNSKEY.ToDS(dns.SHA256)
 	ds.Hdr.Ttl = 3600
 	return ds
 }
 
-// Algorithms are those that keys can have, by the names that dnssec-keygen(8) knows. Their
-// signatures are short and quickly made, and RFC 8624 section 3.1 recommends both.
+// Algorithms maps dnssec-keygen(8) names to the supported algorithms. Both sign quickly, have short
+// signatures and are recommended by RFC 8624 section 3.1.
 var Algorithms = map[string]uint8{"ecdsap256sha256": dns.ECDSAP256SHA256, "ed25519": dns.ED25519}
 
-// plain is a name that can be a file's.
+// plain matches zone names that are safe to use in file names.
 var plain = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 
-// Generate makes a new key. One that is a secure entry point signs the DNSKEY set, and all
-// else too where no other key does.
+// Generate creates a key. If entry is set it is a key-signing key, which signs the DNSKEY set and,
+// in the absence of a zone-signing key, all other records.
 func Generate(zone string, algorithm uint8, entry bool, times Times) (*Key, error) {
 	if _, ok := dns.IsDomainName(zone); !ok || !plain.MatchString(zone) {
 		return nil, fmt.Errorf("%q is not a valid zone name; use a domain such as inference.example.com", zone)
@@ -140,7 +141,7 @@ func Generate(zone string, algorithm uint8, entry bool, times Times) (*Key, erro
 		Hdr:   dns.RR_Header{Name: dns.CanonicalName(zone), Rrtype: dns.TypeDNSKEY, Class: dns.ClassINET},
 		Flags: flags, Protocol: 3, Algorithm: algorithm,
 	}}
-	const bits = 256 // of both algorithms
+	const bits = 256 // key size of both algorithms
 	private, err := k.DNSKEY.Generate(bits)
 	if err != nil {
 		return nil, fmt.Errorf("generate a key for %s: %w", zone, err)
@@ -149,12 +150,12 @@ func Generate(zone string, algorithm uint8, entry bool, times Times) (*Key, erro
 	return k, nil
 }
 
-// Texts are the contents of the key's two files, .key and .private.
+// Texts returns the contents of the .key and .private files.
 func (k *Key) Texts() (public, private []byte) {
 	var times strings.Builder
 	for _, f := range k.Times.fields() {
 		if !f.at.IsZero() {
-			fmt.Fprintf(&times, "%s: %s\n", f.name, f.at.UTC().Format(stamp))
+			fmt.Fprintf(&times, "%s: %s\n", f.name, f.at.UTC().Format(timeLayout))
 		}
 	}
 	comments := "; " + strings.ReplaceAll(strings.TrimSpace(times.String()), "\n", "\n; ")
@@ -180,18 +181,18 @@ func Parse(public, private []byte) (*Key, error) {
 	}
 	secret, err := record.NewPrivateKey(string(private))
 	if err != nil {
-		return nil, errors.New("the .private file contains no private key in BIND format") // the library's errors may quote it
+		return nil, errors.New("the .private file contains no private key in BIND format") // the library's error may quote the secret
 	}
 	k.signer, ok = secret.(crypto.Signer)
-	if !ok || !k.fits() {
+	if !ok || !k.pairMatches() {
 		return nil, errors.New("the .private file does not match the .key file")
 	}
 	return k, k.Times.parse(private)
 }
 
-// fits reports whether the private key belongs to the record: the library does not look, nor
-// whether there is one in the file.
-func (k *Key) fits() bool {
+// pairMatches reports whether the private key is present and matches the DNSKEY record. The DNS library
+// checks neither.
+func (k *Key) pairMatches() bool {
 	if private, ok := k.signer.(ed25519.PrivateKey); ok && len(private) != ed25519.PrivateKeySize {
 		return false
 	}
@@ -200,7 +201,7 @@ func (k *Key) fits() bool {
 	return sig.Sign(k.signer, set) == nil && sig.Verify(k.DNSKEY, set) == nil
 }
 
-// signature is a signature to be made.
+// signature returns an unsigned RRSIG that identifies the key.
 func (k *Key) signature() *dns.RRSIG {
 	return &dns.RRSIG{KeyTag: k.DNSKEY.KeyTag(), SignerName: k.DNSKEY.Hdr.Name, Algorithm: k.DNSKEY.Algorithm}
 }
@@ -217,9 +218,9 @@ func (t *Times) parse(private []byte) error {
 			if f.name != name {
 				continue
 			}
-			at, err := time.Parse(stamp, strings.TrimSpace(value))
+			at, err := time.Parse(timeLayout, strings.TrimSpace(value))
 			if err != nil {
-				return fmt.Errorf("time %s must have the format %s: %w", name, stamp, err)
+				return fmt.Errorf("time %s must have the format %s: %w", name, timeLayout, err)
 			}
 			*f.at = at
 		}
@@ -227,8 +228,8 @@ func (t *Times) parse(private []byte) error {
 	return lines.Err()
 }
 
-// Load reads all keys of a zone from a folder: K<zone>.+<algorithm>+<tag>.private, each with
-// its .key beside it. Files of other zones are left alone.
+// Load reads a zone's K<zone>.+<algorithm>+<tag>.private files and the matching .key files from
+// dir. It ignores files of other zones.
 func Load(dir, zone string) ([]*Key, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -10,42 +10,43 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Keys are all keys of a zone, immutable. Which of them do what depends on the time alone, so
-// that all servers with the same files change over together and with no other word.
+// Keys is the immutable key set of a zone. Key roles depend only on the time, so servers with the
+// same files roll over together without coordination.
 type Keys struct {
 	all      []*Key
 	ttl      uint32
 	withdraw bool
-	now      atomic.Pointer[state] // as of the last question
+	now      atomic.Pointer[state] // cached by current
 }
 
-// state is what holds between two changes of the keys.
+// state holds the key roles between two scheduled events.
 type state struct {
 	from, until time.Time
-	// sets are the records at the zone's apex that keys bring: DNSKEY, CDS and CDNSKEY.
+	// sets holds the apex DNSKEY, CDS and CDNSKEY records.
 	sets map[uint16][]dns.RR
-	// entry sign those sets, and zone all others.
+	// entry signs the records in sets, and zone signs all others.
 	entry, zone signers
-	overdue     bool // no key is meant to sign, and one does all the same
-	unborn      bool // some key was made later than this, by so much that the clock is wrong
+	overdue     bool // no key-signing key is active, so a fallback key signs
+	clockBehind bool // a key's creation time is more than a day in the future
 }
 
-// signers sign a set together, each once. Their mark tells them from others.
+// signers is a group of keys that each sign a record set. id identifies the group in cache keys.
 type signers struct {
 	keys []*Key
-	mark string
+	id   string
 }
 
-// NewKeys returns a zone's keys; ttl is that of their records. With withdraw the parent is asked
-// to remove its DS records (RFC 8078 section 4), after which the zone can become unsigned.
+// NewKeys returns a key set whose records have the given TTL. If withdraw is set, the zone asks the
+// parent to remove its DS records (RFC 8078 section 4) so that signing can be turned off.
 func NewKeys(keys []*Key, ttl time.Duration, withdraw bool) (*Keys, error) {
-	if !slices.ContainsFunc(keys, (*Key).entry) {
+	if !slices.ContainsFunc(keys, (*Key).isKSK) {
 		return nil, errors.New("no key-signing key (flags 257) for the parent's DS record; generate one with: rhumb keygen dnssec")
 	}
 	return &Keys{all: keys, ttl: uint32(ttl / time.Second), withdraw: withdraw}, nil
 }
 
-// Ends returns from when on no key is meant to sign, now if none is, or no time.
+// Ends returns the first time, starting at now, when no key-signing key is scheduled to be active.
+// It returns the zero time if one always is.
 func (k *Keys) Ends(now time.Time) time.Time {
 	for at := now; ; {
 		s := k.at(at)
@@ -59,13 +60,13 @@ func (k *Keys) Ends(now time.Time) time.Time {
 	}
 }
 
-// Set returns the records of a type that the keys bring to the zone's apex, nil if none.
+// Set returns the apex DNSKEY, CDS or CDNSKEY records, or nil if there are none of type rtype.
 func (k *Keys) Set(now time.Time, rtype uint16) []dns.RR { return k.current(now).sets[rtype] }
 
-// Changes returns when keys next begin or cease to do something, or no time.
+// Changes returns the time of the next scheduled key event, or the zero time if there is none.
 func (k *Keys) Changes(now time.Time) time.Time { return k.current(now).until }
 
-// current is what holds now, worked out anew after a change only.
+// current returns the state at now, recomputing it only when a key event has been crossed.
 func (k *Keys) current(now time.Time) *state {
 	s := k.now.Load()
 	if s == nil || !during(now, s.from, s.until) {
@@ -75,26 +76,26 @@ func (k *Keys) current(now time.Time) *state {
 	return s
 }
 
-// at works out what holds at a time.
+// at computes the state at the given time.
 func (k *Keys) at(now time.Time) *state {
 	s := &state{sets: map[uint16][]dns.RR{}}
-	active, heir := k.active(now)
-	s.overdue = heir != nil
+	active, fallback := k.active(now)
+	s.overdue = fallback != nil
 	for _, key := range k.all {
-		if known := key.Times.Created.Add(-before); !key.Times.Created.IsZero() {
-			s.unborn = s.unborn || now.Before(known)
+		if known := key.Times.Created.Add(-backdate); !key.Times.Created.IsZero() {
+			s.clockBehind = s.clockBehind || now.Before(known)
 			s.bound(known, now)
 		}
 		for _, f := range key.Times.fields() {
 			s.bound(*f.at, now)
 		}
-		if at := key.Times.appears(); !at.IsZero() {
-			s.bound(at.Add(settling), now)
+		if at := key.Times.publishTime(); !at.IsZero() {
+			s.bound(at.Add(propagationDelay), now)
 		}
-		if key.published(now) || key == heir {
+		if key.published(now) || key == fallback {
 			s.add(dns.Copy(key.DNSKEY), k.ttl)
 		}
-		if key.wanted(now) && !k.withdraw {
+		if key.needsDS(now) && !k.withdraw {
 			s.add(key.DS().ToCDS(), k.ttl)
 			s.add(key.DNSKEY.ToCDNSKEY(), k.ttl)
 		}
@@ -110,28 +111,28 @@ func (k *Keys) at(now time.Time) *state {
 	return s
 }
 
-// active are the keys that sign. Were there no entry point among them, every validating resolver
-// would refuse the zone, because of a date that somebody forgot or a clock that was set back: so
-// the heir signs as well, which is the last that was to sign, or else the first that will.
-func (k *Keys) active(now time.Time) (active []*Key, heir *Key) {
+// active returns the signing keys. If a forgotten date or a wrong clock leaves no key-signing key
+// active, validating resolvers would reject the whole zone. A fallback key is then added: the most
+// recently activated one, or else the next to be activated.
+func (k *Keys) active(now time.Time) (active []*Key, fallback *Key) {
 	for _, key := range k.all {
 		if key.active(now) {
 			active = append(active, key)
 		}
 	}
-	if slices.ContainsFunc(active, (*Key).entry) {
+	if slices.ContainsFunc(active, (*Key).isKSK) {
 		return active, nil
 	}
 	for _, key := range k.all {
-		if key.entry() && (heir == nil || key.inherits(heir, now)) {
-			heir = key
+		if key.isKSK() && (fallback == nil || key.betterFallback(fallback, now)) {
+			fallback = key
 		}
 	}
-	return append(active, heir), heir
+	return append(active, fallback), fallback
 }
 
-// inherits reports whether a key rather than another signs when none is to.
-func (k *Key) inherits(other *Key, now time.Time) bool {
+// betterFallback reports whether k is preferable to other as the fallback key.
+func (k *Key) betterFallback(other *Key, now time.Time) bool {
 	begun, late := !k.Times.Activate.After(now), k.Times.Activate.After(other.Times.Activate)
 	if begun != !other.Times.Activate.After(now) {
 		return begun
@@ -139,7 +140,8 @@ func (k *Key) inherits(other *Key, now time.Time) bool {
 	return begun == late
 }
 
-// bound notes a time at which something changes.
+// bound narrows the state's validity interval around now so that it does not span the event time
+// at.
 func (s *state) bound(at, now time.Time) {
 	switch {
 	case at.IsZero():
@@ -158,13 +160,13 @@ func (s *state) add(rr dns.RR, ttl uint32) {
 	s.sets[header.Rrtype] = append(s.sets[header.Rrtype], rr)
 }
 
-// choose says who signs. The sets of keys are signed by every active entry point, so that the
-// chain holds whichever of them the parent vouches for. All else is signed once for each
+// choose assigns the signing roles. Every active key-signing key signs the key records, so the
+// chain of trust holds whichever DS record the parent has. Other records are signed once per
 // algorithm (RFC 4035 section 2.2), by the best active key.
 func (s *state) choose(active []*Key, now time.Time) {
 	best := map[uint8]*Key{}
 	for _, k := range active {
-		if k.entry() {
+		if k.isKSK() {
 			s.entry.keys = append(s.entry.keys, k)
 		}
 		if was := best[k.DNSKEY.Algorithm]; was == nil || k.better(was, now) {
@@ -175,37 +177,37 @@ func (s *state) choose(active []*Key, now time.Time) {
 		s.zone.keys = append(s.zone.keys, k)
 	}
 	slices.SortFunc(s.zone.keys, func(a, b *Key) int { return int(a.DNSKEY.Algorithm) - int(b.DNSKEY.Algorithm) })
-	s.entry.label()
-	s.zone.label()
+	s.entry.computeID()
+	s.zone.computeID()
 }
 
-// better reports whether the zone's data are to be signed by this key rather than by another: by
-// one that every resolver knows, else most do, which is there for the data alone, and which became
-// active last.
+// better reports whether k is preferable to other for signing zone data. It prefers, in order, a
+// fully propagated key (or else the one published first), a zone-signing key, and the most recently
+// activated key.
 func (k *Key) better(other *Key, now time.Time) bool {
-	known := k.settled(now)
-	if known != other.settled(now) {
+	known := k.propagated(now)
+	if known != other.propagated(now) {
 		return known
 	}
-	if first, next := k.Times.appears(), other.Times.appears(); !known && !first.Equal(next) {
+	if first, next := k.Times.publishTime(), other.Times.publishTime(); !known && !first.Equal(next) {
 		return first.Before(next)
 	}
-	if k.entry() != other.entry() {
-		return !k.entry()
+	if k.isKSK() != other.isKSK() {
+		return !k.isKSK()
 	}
 	return k.Times.Activate.After(other.Times.Activate)
 }
 
-// label sets the mark: a digest of the public keys, since their tags can collide.
-func (s *signers) label() {
+// computeID sets id to a digest of the public keys, because key tags can collide.
+func (s *signers) computeID() {
 	h := sha256.New()
 	for _, k := range s.keys {
 		h.Write([]byte(k.DNSKEY.PublicKey + "\n"))
 	}
-	s.mark = string(h.Sum(nil)[:8])
+	s.id = string(h.Sum(nil)[:8])
 }
 
-// signers returns who signs a set of a type.
+// signers returns the keys that sign record sets of type rtype.
 func (s *state) signers(rtype uint16) *signers {
 	if s.sets[rtype] != nil {
 		return &s.entry

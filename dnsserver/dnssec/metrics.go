@@ -23,16 +23,16 @@ func NewMetrics() *Metrics {
 	return m
 }
 
-// Collectors are what to register.
+// Collectors returns the collectors to register.
 func (m *Metrics) Collectors() []prometheus.Collector { return m.vecs }
 
-func index(passing bool) int {
-	if passing {
+func index(transient bool) int {
+	if transient {
 		return 1
 	}
 	return 0
 }
 
-func (m *Metrics) signed(passing bool, n int) { m.made[index(passing)].Add(float64(n)) }
+func (m *Metrics) signed(transient bool, n int) { m.made[index(transient)].Add(float64(n)) }
 
-func (m *Metrics) refused(passing bool) { m.missed[index(passing)].Inc() }
+func (m *Metrics) refused(transient bool) { m.missed[index(transient)].Inc() }

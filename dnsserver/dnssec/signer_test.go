@@ -36,10 +36,10 @@ func newRig(t *testing.T) *rig {
 }
 
 // sign signs one set, checks the signature at that time, and returns both.
-func (r *rig) sign(now time.Time, set []dns.RR, passing bool) (dns.RR, *dns.RRSIG, time.Time, error) {
+func (r *rig) sign(now time.Time, set []dns.RR, transient bool) (dns.RR, *dns.RRSIG, time.Time, error) {
 	r.Helper()
 	reply := r.signer.Reply(r.keys, now)
-	out := reply.Sign(set, passing)
+	out := reply.Sign(set, transient)
 	until, err := reply.Done()
 	if err != nil {
 		return nil, nil, until, err
@@ -168,8 +168,8 @@ func TestClock(t *testing.T) {
 // be signed yet.
 func TestFloods(t *testing.T) {
 	r := newRig(t)
-	r.signer.passing.budget, r.signer.passing.size = budget{burst: 50, rate: 10}, 40
-	r.signer.lasting.budget = budget{burst: 3, rate: 1}
+	r.signer.transient.budget, r.signer.transient.size = budget{burst: 50, rate: 10}, 40
+	r.signer.stable.budget = budget{burst: 3, rate: 1}
 	known := address("llama.example.test.", "192.0.2.1", 20)
 	r.must(noon, known)
 	random, refused := 0, 0
@@ -192,7 +192,7 @@ func TestFloods(t *testing.T) {
 	if refused != 50+90 || testutil.ToFloat64(r.signer.metrics.missed[1]) != 140 {
 		t.Errorf("%d of 200 refused", refused)
 	}
-	if n := len(r.signer.passing.young) + len(r.signer.passing.old); n > 40 {
+	if n := len(r.signer.transient.young) + len(r.signer.transient.old); n > 40 {
 		t.Errorf("%d are kept", n)
 	}
 	r.must(noon.Add(time.Second), known)
@@ -205,7 +205,7 @@ func TestFloods(t *testing.T) {
 		a, sig, until, err := r.sign(now, address("llama.example.test.", fmt.Sprintf("192.0.2.%d", i), 20), false)
 		want, ttl := fmt.Sprintf("192.0.2.%d", min(i, 4)), uint32(20)
 		if i > 4 {
-			ttl = earlierTTL
+			ttl = fallbackTTL
 		}
 		if err != nil || a.(*dns.A).A.String() != want || a.Header().Ttl != ttl || sig.Hdr.Ttl != ttl || (i > 4) != until.Equal(now) {
 			t.Errorf("%v until %v, %v; want %s", a, until, err, want)
@@ -237,11 +237,11 @@ func TestAfter(t *testing.T) {
 		{long("abc", 254), long("abd", 254)},
 		{long("ab@", 255), long("ab[", 255)},
 	} {
-		if got := after(test.name); got != test.want {
+		if got := successor(test.name); got != test.want {
 			t.Errorf("after %s comes %s, want %s", test.name, got, test.want)
 		}
-		if _, ok := dns.IsDomainName(after(test.name)); !ok {
-			t.Errorf("%s is no name", after(test.name))
+		if _, ok := dns.IsDomainName(successor(test.name)); !ok {
+			t.Errorf("%s is no name", successor(test.name))
 		}
 	}
 }

@@ -1,6 +1,5 @@
-// Package dnstest asks DNS servers questions the way tests and drills need to:
-// to one server, over a chosen transport, as a chosen client subnet, and with
-// everything that came back at hand. It retries nothing and caches nothing.
+// Package dnstest is a DNS client for tests and drills. It queries one server with a chosen
+// transport and client subnet and exposes the whole reply. It does not retry or cache.
 package dnstest
 
 import (
@@ -18,9 +17,9 @@ import (
 
 // Query is one question to one server.
 type Query struct {
-	// Server is whom to ask.
+	// Server is the address to query.
 	Server netip.AddrPort
-	// TCP asks over TCP instead of UDP.
+	// TCP selects TCP instead of UDP.
 	TCP bool
 	// Name is the name, made absolute if it lacks the final dot.
 	Name string
@@ -30,16 +29,16 @@ type Query struct {
 	Subnet netip.Prefix
 	// NSID asks for the server's identity.
 	NSID bool
-	// Recurse asks a resolver to find the answer elsewhere.
+	// Recurse sets the RD (recursion desired) bit.
 	Recurse bool
-	// Payload is the UDP size to advertise. 0 is 1232 with Subnet or NSID
-	// and sends no EDNS without.
+	// Payload is the UDP size to advertise. If 0, it is 1232 when Subnet or NSID is set, and
+	// otherwise the query has no EDNS.
 	Payload uint16
-	// Dial connects to the server, from wherever the asker is; nil dials from here.
+	// Dial connects to the server. Nil uses net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Reply is what came back.
+// Reply is a decoded DNS response.
 type Reply struct {
 	// Rcode is the response code's mnemonic: "NOERROR", "NXDOMAIN".
 	Rcode string
@@ -50,15 +49,14 @@ type Reply struct {
 	// TXT are the strings of the TXT records of the answer, in zone-file
 	// form (a backslash is doubled).
 	TXT []string
-	// TTL is the lowest of the answer's records, 0 without any.
+	// TTL is the lowest TTL in the answer section, or 0 if the section is empty.
 	TTL time.Duration
-	// Answer, Authority and Additional are the records in zone-file form, but
-	// for OPT.
+	// Answer, Authority and Additional hold the records in zone-file syntax, excluding OPT.
 	Answer, Authority, Additional []string
-	// EDNS says that the reply has an OPT record.
+	// EDNS reports whether the reply has an OPT record.
 	EDNS bool
-	// HasSubnet says that it has a client-subnet option, and Scope is that
-	// option's SCOPE PREFIX-LENGTH.
+	// HasSubnet reports whether the reply has a client-subnet option. Scope is that option's SCOPE
+	// PREFIX-LENGTH.
 	HasSubnet bool
 	Scope     uint8
 	// NSID is the server's identity, if it was given.
@@ -85,10 +83,10 @@ func Ask(ctx context.Context, q Query) (Reply, error) {
 	if err := msg.Unpack(raw); err != nil {
 		return Reply{}, fmt.Errorf("query %s for %s %s: malformed reply: %w", q.Server, q.Name, q.Type, err)
 	}
-	return read(&msg), nil
+	return decodeReply(&msg), nil
 }
 
-// pack makes the query's message.
+// pack encodes the query in wire format.
 func (q Query) pack() ([]byte, error) {
 	mnemonic := q.Type
 	if mnemonic == "" {
@@ -129,8 +127,7 @@ func (q Query) pack() ([]byte, error) {
 	return wire, nil
 }
 
-// read takes the reply apart.
-func read(msg *dns.Msg) Reply {
+func decodeReply(msg *dns.Msg) Reply {
 	r := Reply{Rcode: dns.RcodeToString[msg.Rcode], AA: msg.Authoritative, TC: msg.Truncated}
 	if msg.Rcode == dns.RcodeBadVers {
 		r.Rcode = "BADVERS" // the library prints the TSIG meaning of 16
@@ -161,13 +158,12 @@ func read(msg *dns.Msg) Reply {
 	}
 	if opt := msg.IsEdns0(); opt != nil {
 		r.EDNS = true
-		r.options(opt)
+		r.decodeOptions(opt)
 	}
 	return r
 }
 
-// options takes in the reply's EDNS options.
-func (r *Reply) options(opt *dns.OPT) {
+func (r *Reply) decodeOptions(opt *dns.OPT) {
 	for _, option := range opt.Option {
 		switch option := option.(type) {
 		case *dns.EDNS0_SUBNET:
@@ -181,8 +177,8 @@ func (r *Reply) options(opt *dns.OPT) {
 	}
 }
 
-// Exchange sends raw octets as one message and returns the next message that
-// the server sends, whatever it is, until ctx ends.
+// Exchange sends wire as one message and returns the server's next message without validating it.
+// It gives up when ctx is canceled.
 func Exchange(ctx context.Context, server netip.AddrPort, tcp bool, wire []byte) ([]byte, error) {
 	return exchange(ctx, new(net.Dialer).DialContext, server, tcp, wire)
 }
@@ -218,7 +214,7 @@ func exchange(ctx context.Context, dial dialer, server netip.AddrPort, tcp bool,
 	return reply[:n], nil
 }
 
-// ReadFrame reads one message with its length from a TCP connection.
+// ReadFrame reads one length-prefixed message from a TCP connection.
 func ReadFrame(r io.Reader) ([]byte, error) {
 	var size [2]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {

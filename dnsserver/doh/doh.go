@@ -1,4 +1,4 @@
-// Package doh takes DNS queries over HTTPS (RFC 8484).
+// Package doh serves DNS over HTTPS (RFC 8484).
 package doh
 
 import (
@@ -8,18 +8,19 @@ import (
 	"net/http"
 )
 
-// Path is where queries are taken. Clients need the whole URL, and expect this one.
+// Path is the conventional URL path for queries.
 const Path = "/dns-query"
 
 const (
 	mediaType = "application/dns-message"
-	// longest is above every query, as over other transports.
-	longest = 4096
+	// maxQuerySize matches the query size limit for TCP.
+	maxQuerySize = 4096
 )
 
-// Serve answers a request by what answer makes of the query in it; nil is no answer.
+// Serve passes the request's DNS query to answer and writes the reply. A nil reply produces status
+// 503.
 func Serve(w http.ResponseWriter, r *http.Request, answer func(query []byte) []byte) {
-	query, status, err := read(w, r)
+	query, status, err := readQuery(w, r)
 	if err != nil {
 		http.Error(w, err.Error(), status)
 		return
@@ -30,17 +31,18 @@ func Serve(w http.ResponseWriter, r *http.Request, answer func(query []byte) []b
 		return
 	}
 	w.Header().Set("Content-Type", mediaType)
-	// It may be for this client alone. Who keeps it goes by the TTL in it.
+	// The reply may be specific to this client, so HTTP caches must not store it. DNS caches use
+	// its TTL.
 	w.Header().Set("Cache-Control", "no-store")
-	_, _ = w.Write(reply) // who has gone does not need it
+	_, _ = w.Write(reply) // fails only if the client has disconnected
 }
 
-func read(w http.ResponseWriter, r *http.Request) (query []byte, status int, err error) {
+func readQuery(w http.ResponseWriter, r *http.Request) (query []byte, status int, err error) {
 	switch r.Method {
 	case http.MethodGet:
 		text := r.URL.Query().Get("dns")
 		query, err = base64.RawURLEncoding.DecodeString(text)
-		if err != nil || text == "" || len(query) > longest {
+		if err != nil || text == "" || len(query) > maxQuerySize {
 			return nil, http.StatusBadRequest, errors.New("the dns parameter must be a base64url-encoded query")
 		}
 		return query, 0, nil
@@ -48,7 +50,7 @@ func read(w http.ResponseWriter, r *http.Request) (query []byte, status int, err
 		if r.Header.Get("Content-Type") != mediaType {
 			return nil, http.StatusUnsupportedMediaType, errors.New("the Content-Type must be " + mediaType)
 		}
-		query, err = io.ReadAll(http.MaxBytesReader(w, r.Body, longest))
+		query, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxQuerySize))
 		if errors.As(err, new(*http.MaxBytesError)) {
 			return nil, http.StatusRequestEntityTooLarge, errors.New("query must not exceed 4096 bytes")
 		}

@@ -29,9 +29,9 @@ func TestServe(t *testing.T) {
 		{"POST", "", mediaType, "silence", 503, ""},
 		{"GET", "", "", "", 400, ""},
 		{"GET", "?dns=a+b", "", "", 400, ""},
-		{"GET", "?dns=" + in(make([]byte, longest+1)), "", "", 400, ""},
+		{"GET", "?dns=" + in(make([]byte, maxQuerySize+1)), "", "", 400, ""},
 		{"POST", "", "text/plain", "query", 415, ""},
-		{"POST", "", mediaType, strings.Repeat("x", longest+1), 413, ""},
+		{"POST", "", mediaType, strings.Repeat("x", maxQuerySize+1), 413, ""},
 		{"PUT", "", mediaType, "query", 405, ""},
 	}
 	for _, test := range tests {

@@ -1,5 +1,5 @@
-// Package proxy reads for whom a proxy speaks: the header of the PROXY protocol, version 2, that
-// dnsdist and load balancers put before what they pass on.
+// Package proxy parses PROXY protocol v2 headers, which dnsdist and load balancers use to pass on
+// the client's address.
 package proxy
 
 import (
@@ -8,25 +8,25 @@ import (
 	"net/netip"
 )
 
-// The parts of a header: a signature that begins no other protocol, version and command,
-// family and transport, and the length of what follows.
+// A header starts with a signature, version and command, family and transport, and the length of
+// the remainder.
 const (
 	signature = "\r\n\r\n\x00\r\nQUIT\n"
-	// HeadSize is the length of all headers' common part, which says how long they are.
+	// HeadSize is the length of the fixed part of a header.
 	HeadSize = len(signature) + 4
 )
 
-// Most is the longest header that is taken: the addresses and as many extensions as any proxy
-// sends. It fits a datagram together with a query.
+// Most is the maximum accepted header length. It allows for the extensions that proxies send and
+// fits in a datagram together with a query.
 const Most = 512
 
-// The errors of headers.
+// Errors returned for invalid headers.
 var (
 	ErrNone = errors.New("missing or invalid PROXY protocol v2 header")
 	ErrLong = errors.New("the PROXY header is too long")
 )
 
-// Size is the length of the whole header of which head has at least [HeadSize] octets.
+// Size returns the full length of a header, given at least its first [HeadSize] octets.
 func Size(head []byte) (int, error) {
 	if len(head) < HeadSize || string(head[:len(signature)]) != signature || head[len(signature)]>>4 != 2 {
 		return 0, ErrNone
@@ -38,8 +38,8 @@ func Size(head []byte) (int, error) {
 	return size, nil
 }
 
-// Read gives the client that a message's header names, and what follows the header. The client is
-// the zero value if the proxy speaks for itself, as it does to see that somebody answers.
+// Read returns the client address from a message's header, and the payload. The address is the zero
+// value for the proxy's own traffic, such as health checks.
 func Read(message []byte) (client netip.Addr, rest []byte, err error) {
 	size, err := Size(message)
 	if err != nil {

@@ -1,6 +1,5 @@
-// Package rrl limits the rate of replies to a source, so that a DNS server can't be
-// used to flood whoever's address a sender forges (response-rate limiting). It
-// decides by source, kind of reply and time, in memory of a fixed size.
+// Package rrl implements response rate limiting, which keeps a DNS server from being used to flood
+// a spoofed source address. Limits apply per source and kind of reply, in fixed memory.
 package rrl
 
 import (
@@ -12,47 +11,44 @@ import (
 	"time"
 )
 
-// Kind is a kind of reply. Each has a limit of its own, so that a flood of the one
-// does not cost a client the other.
+// Kind classifies replies. Each kind has its own limit, so a flood of one does not block the other.
 type Kind uint8
 
 // Kinds of replies.
 const (
 	Data  Kind = iota // with records in the answer
-	Other             // denials and errors: few for an honest client, who keeps them
+	Other             // negative answers and errors, which legitimate clients cache and rarely need
 	kinds
 )
 
 // Options are the limits. The zero value limits nothing.
 type Options struct {
-	// Data and Other are the replies a second to one address: an IPv4 address or an
-	// IPv6 /64. 0 does not limit that kind.
+	// Data and Other are the replies allowed per second to one IPv4 address or IPv6 /64. 0 means
+	// unlimited.
 	Data, Other int
-	// Slip is how often a reply over the limit is sent all the same, without its
-	// content, so that a client whose address it is comes by TCP or with a cookie:
-	// 1 each time, 2 every second time, 0 never.
+	// Slip is how often a rate-limited reply is sent without records instead of being dropped, so
+	// that a real client can retry over TCP or with a cookie: 1 always, 2 every second time, 0
+	// never.
 	Slip int
 }
 
-// DefaultOptions are limits that an honest resolver does not meet, and if it does,
-// it gets its answer by TCP or with a cookie.
+// DefaultOptions returns limits that legitimate resolvers should not reach. One that does can still
+// get answers over TCP or with a cookie.
 //
-// One address of a large public resolver speaks for some thousand client networks,
-// each of which it asks for once a TTL of 20 s and name: 500 a second are 10,000 of
-// them. A forged address gets no more than 500 × 170 octets, 0.7 Mbit/s, of that.
-// Denials are kept for all clients together: 100 a second leave room for a hundred
-// names that somebody mistypes, and make a flood of random names cheap.
+// One address of a large public resolver serves thousands of client networks and queries once per
+// network, name and 20 s TTL, so 500 per second covers 10,000 networks. A spoofed address receives
+// at most 500 × 170 octets per second, or 0.7 Mbit/s. Negative answers are cached for all clients,
+// so 100 per second is ample for mistyped names and keeps random-name floods cheap.
 //
-// Slip 1 sends no more octets than came, so that nothing is gained by forging, and no
-// client waits in vain. A slip above 1 would also let a forger of replies have more
-// time to guess (CVE-2013-5661).
+// Slip 1 does not amplify traffic and leaves no client waiting. A higher value would give cache
+// poisoning attacks more time to guess (CVE-2013-5661).
 func DefaultOptions() Options { return Options{Data: 500, Other: 100, Slip: 1} }
 
-// Most is the highest limit: replies are counted in microseconds, of which one to a
-// network still takes one.
-const Most = int(time.Second/time.Microsecond) / network
+// Most is the maximum rate. Time is tracked in microseconds, and a reply must cost at least one
+// microsecond at the per-network rate.
+const Most = int(time.Second/time.Microsecond) / networkFactor
 
-// Check returns an error for limits that can't be.
+// Check returns an error if an option is out of range.
 func (o Options) Check() error {
 	if min(o.Data, o.Other, o.Slip) < 0 || max(o.Data, o.Other) > Most {
 		return fmt.Errorf("response rate limits must be between 0 (unlimited) and %d per second, and slip must not be negative", Most)
@@ -61,34 +57,32 @@ func (o Options) Check() error {
 }
 
 const (
-	// network is how many times the limit of an address its whole network has, an
-	// IPv4 /24 or an IPv6 /48: a flood spread over all of a victim's addresses is
-	// limited as well, and a provider's 32 busy resolvers are not.
-	network = 32
-	// burst is for how long a source may have its limit at once, in microseconds:
-	// resolvers ask for many names together after a restart.
+	// networkFactor is the limit for an IPv4 /24 or IPv6 /48 as a multiple of the per-address limit. It
+	// bounds floods spread across a victim's network while allowing 32 busy resolvers in one
+	// network.
+	networkFactor = 32
+	// burst is how much of its rate a source may use at once, in microseconds. Resolvers query many
+	// names together after a restart.
 	burst = uint64(time.Second / time.Microsecond)
-	// ways are the places that a source can have in the table: one cache line.
+	// ways is the table's associativity; one set fills a cache line.
 	ways = 8
-	// sets × ways × 8 octets are 512 KiB. A source is in the table for as long as its
-	// last replies take at its rate, 10 ms for one denial, so that a flood of a million
-	// a second from forged addresses fills a sixth of it.
+	// sets × ways × 8 octets is 512 KiB. A source occupies an entry for 1/rate per reply (10 ms for
+	// a negative answer), so a million spoofed queries per second fill a sixth of the table.
 	sets = 1 << 13
-	// timeBits are those of a place that hold a time in microseconds. They wrap around
-	// after 12 days: a source that sent then may be limited for a second. The other
-	// bits tell sources apart.
+	// timeBits is the width of an entry's timestamp in microseconds; the other bits identify the
+	// source. The timestamp wraps after 12 days, which can wrongly limit a source for one second.
 	timeBits = 40
 	timeMask = 1<<timeBits - 1
 )
 
-// Limiter counts replies. Its methods are safe for concurrent use.
+// Limiter enforces the rate limits. It is safe for concurrent use.
 type Limiter struct {
 	seed   maphash.Seed
 	begin  time.Time
 	limits atomic.Pointer[Options]
 	over   atomic.Uint32 // replies over a limit
-	// table holds, per source, until when its replies so far take at its rate: a source
-	// whose time has passed is the same as one never seen.
+	// table holds the time at which each source regains its full allowance, as in the generic cell
+	// rate algorithm. An entry whose time has passed is equivalent to an empty one.
 	table [sets * ways]atomic.Uint64
 }
 
@@ -108,11 +102,11 @@ type Verdict uint8
 // Verdicts.
 const (
 	Send Verdict = iota
-	Slip         // send it without its content
+	Slip         // send a reply without records
 	Drop
 )
 
-// Judge counts a reply to source at now, and says what to do with it.
+// Judge charges a reply to source and returns whether to send, slip or drop it.
 func (l *Limiter) Judge(source netip.Addr, kind Kind, now time.Time) Verdict {
 	o := l.limits.Load()
 	rate := o.Data
@@ -123,22 +117,22 @@ func (l *Limiter) Judge(source netip.Addr, kind Kind, now time.Time) Verdict {
 		return Send
 	}
 	source = source.Unmap()
-	at, each := uint64(now.Sub(l.begin)/time.Microsecond)&timeMask, burst/uint64(rate)
-	// The address of 16 octets, of which a source has the first ones, and the kind.
+	at, cost := uint64(now.Sub(l.begin)/time.Microsecond)&timeMask, burst/uint64(rate)
+	// The key is the source prefix, padded to 16 octets, followed by the kind.
 	key := [17]byte{16: byte(kind)}
-	size, whole := 8, 6
+	size, networkSize := 8, 6
 	if source.Is4() {
 		addr := source.As4()
 		copy(key[:], addr[:])
-		size, whole = 4, 3
+		size, networkSize = 4, 3
 	} else {
 		addr := source.As16()
 		copy(key[:size], addr[:])
 	}
-	one := l.take(maphash.Bytes(l.seed, key[:]), at, each)
-	clear(key[whole:size])
-	key[15] = byte(whole) // an address of zeros at its end is not its network
-	if one && l.take(maphash.Bytes(l.seed, key[:]), at, each/network) {
+	one := l.take(maphash.Bytes(l.seed, key[:]), at, cost)
+	clear(key[networkSize:size])
+	key[15] = byte(networkSize) // distinguishes a network from an address ending in zeros
+	if one && l.take(maphash.Bytes(l.seed, key[:]), at, cost/networkFactor) {
 		return Send
 	}
 	if o.Slip > 0 && l.over.Add(1)%uint32(o.Slip) == 0 {
@@ -147,27 +141,26 @@ func (l *Limiter) Judge(source netip.Addr, kind Kind, now time.Time) Verdict {
 	return Drop
 }
 
-// take counts a reply, which takes each at its rate, for the source with a hash, and
-// reports whether it is within the limit. One that is not is not counted: a source has its
-// limit however much more it asks.
-func (l *Limiter) take(hash, at, each uint64) bool {
+// take charges cost microseconds to the source with the given hash and reports whether the reply is
+// within the limit. Rejected replies are not charged, so a source always gets its full rate.
+func (l *Limiter) take(hash, at, cost uint64) bool {
 	tag := hash >> timeBits
 	set := l.table[hash%sets*ways:][:ways]
-	// Others may write at the same time. Who loses three times lets one reply through.
+	// Under contention, allow the reply after three failed compare-and-swaps.
 	for range 3 {
-		place, before, left := 0, uint64(0), uint64(math.MaxUint64)
+		slot, before, left := 0, uint64(0), uint64(math.MaxUint64)
 		for i := range set {
 			entry := set[i].Load()
 			ahead := (entry - at) & timeMask
-			if ahead > 2*burst { // passed: no source gets as far ahead
+			if ahead > 2*burst { // wrapped around: the entry has expired
 				ahead = 0
 			}
 			if entry>>timeBits == tag {
-				place, before, left = i, entry, ahead
+				slot, before, left = i, entry, ahead
 				break
 			}
-			if ahead < left { // of strangers, who needs it least gives up its place
-				place, before, left = i, entry, ahead
+			if ahead < left { // evict the entry closest to expiry
+				slot, before, left = i, entry, ahead
 			}
 		}
 		if before>>timeBits != tag {
@@ -176,7 +169,7 @@ func (l *Limiter) take(hash, at, each uint64) bool {
 		if left > burst {
 			return false
 		}
-		if set[place].CompareAndSwap(before, tag<<timeBits|(at+left+each)&timeMask) {
+		if set[slot].CompareAndSwap(before, tag<<timeBits|(at+left+cost)&timeMask) {
 			return true
 		}
 	}

@@ -50,8 +50,8 @@ func TestLimits(t *testing.T) {
 		{"one address", 5000, addresses("192.0.2.1", 1), 1100, 1101},
 		{"one IPv6 subnet", 5000, addresses("2001:db8::1", 1000), 1100, 1101},
 		{"two addresses", 5000, addresses("192.0.2.1", 2), 2200, 2202},
-		{"a network", 50_000, spread, 11 * rate * network, 11*rate*network + 1100},
-		{"an IPv6 network", 50_000, subnets, 11 * rate * network, 11*rate*network + 1100},
+		{"a network", 50_000, spread, 11 * rate * networkFactor, 11*rate*networkFactor + 1100},
+		{"an IPv6 network", 50_000, subnets, 11 * rate * networkFactor, 11*rate*networkFactor + 1100},
 		{"everywhere", 100_000, everywhere, 1_000_000, 1_000_000},
 	}
 	for _, test := range tests {

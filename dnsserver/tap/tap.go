@@ -1,5 +1,5 @@
-// Package tap tells a collector what was asked and answered: dnstap messages in Frame Streams
-// (https://dnstap.info). It never makes anybody wait.
+// Package tap sends queries and replies to a dnstap collector over Frame Streams
+// (https://dnstap.info). It drops messages rather than block the server.
 package tap
 
 import (
@@ -17,18 +17,17 @@ import (
 )
 
 const (
-	// waiting is how many messages wait for the collector: 20 ms of a busy server, in which it may
-	// be descheduled, in at most 5 MB.
-	waiting = 4096
-	// flushEvery is how old a message may be when the collector has it.
+	// queueSize covers a 20 ms collector stall on a busy server, using at most 5 MB.
+	queueSize = 4096
+	// flushEvery bounds how long a message stays buffered.
 	flushEvery = time.Second
-	// retryEvery is how often a collector is looked for that is not there.
+	// retryEvery is the delay between connection attempts.
 	retryEvery = 5 * time.Second
-	// patience bounds what the collector has to say when a stream begins and ends.
-	patience = 5 * time.Second
+	// handshakeTimeout bounds the wait for the collector when a stream opens or closes.
+	handshakeTimeout = 5 * time.Second
 )
 
-// Tap sends messages to one collector. Make it with [New], then [Tap.Run] it.
+// Tap sends messages to one collector. Create it with [New], then call [Tap.Run].
 type Tap struct {
 	network, address string
 	identity         []byte
@@ -46,17 +45,17 @@ func Address(text string) (network, address string, err error) {
 	return network, address, nil
 }
 
-// New makes a tap to a collector's address, by which a server calls itself identity. It calls lost
-// for each message that no collector gets.
+// New returns a Tap for the collector address. identity names this server in each message, and lost
+// is called for each dropped message.
 func New(collector, identity string, log *slog.Logger, lost func()) (*Tap, error) {
 	network, address, err := Address(collector)
 	if err != nil {
 		return nil, err
 	}
-	return &Tap{network: network, address: address, identity: []byte(identity), log: log, lost: lost, queue: make(chan []byte, waiting)}, nil
+	return &Tap{network: network, address: address, identity: []byte(identity), log: log, lost: lost, queue: make(chan []byte, queueSize)}, nil
 }
 
-// Transport is how a query came.
+// Transport is the protocol on which a query arrived.
 type Transport = dnstap.SocketProtocol
 
 // The transports.
@@ -67,7 +66,7 @@ const (
 	HTTPS = dnstap.SocketProtocol_DOH
 )
 
-// Say tells of a query and its reply, nil if there was none. It keeps neither.
+// Say queues dnstap messages for a query and its reply, which may be nil. It retains neither slice.
 func (t *Tap) Say(at time.Time, via Transport, client netip.Addr, query, reply []byte) {
 	client = client.Unmap()
 	family := dnstap.SocketFamily_INET
@@ -100,18 +99,18 @@ func (t *Tap) send(m *dnstap.Message) {
 	}
 }
 
-// Run sends what is said until ctx ends, to whoever is at the address then.
+// Run sends queued messages until ctx is canceled, reconnecting as needed.
 func (t *Tap) Run(ctx context.Context) {
-	away := false
+	warned := false
 	for ctx.Err() == nil {
-		took, err := t.stream(ctx)
+		connected, err := t.stream(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if took || !away {
+		if connected || !warned {
 			t.log.Warn("dnstap collector is unavailable; retrying", "address", t.address, "error", err)
 		}
-		away = true
+		warned = true
 		select {
 		case <-ctx.Done():
 		case <-time.After(retryEvery):
@@ -119,14 +118,15 @@ func (t *Tap) Run(ctx context.Context) {
 	}
 }
 
-// stream sends on one connection until that or ctx ends, and reports whether somebody took it.
-func (t *Tap) stream(ctx context.Context) (took bool, err error) {
+// stream sends messages on one connection until it fails or ctx is canceled. It reports whether the
+// handshake succeeded.
+func (t *Tap) stream(ctx context.Context) (connected bool, err error) {
 	conn, err := new(net.Dialer).DialContext(ctx, t.network, t.address)
 	if err != nil {
 		return false, err
 	}
 	defer func() { _ = conn.Close() }()
-	w, err := framestream.NewWriter(conn, &framestream.WriterOptions{ContentTypes: [][]byte{dnstap.FSContentType}, Bidirectional: true, Timeout: patience})
+	w, err := framestream.NewWriter(conn, &framestream.WriterOptions{ContentTypes: [][]byte{dnstap.FSContentType}, Bidirectional: true, Timeout: handshakeTimeout})
 	if err != nil {
 		return false, err
 	}

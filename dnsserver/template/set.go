@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 )
 
-// Kind is what of a query, beside its name, decides on what its reply says.
+// Kind encodes the properties of a query, other than its name, that determine the reply.
 type Kind uint32
 
-// KindOf is the kind of a query for a type: with or without EDNS, its DO bit, a client subnet and
-// a cookie.
+// KindOf returns the Kind for a query type and the presence of EDNS, the DO bit, a client subnet
+// and a cookie.
 func KindOf(qtype uint16, edns, do, subnet, cookie bool) Kind {
 	k := Kind(qtype)
 	for i, flag := range [...]bool{edns, do, subnet, cookie} {
@@ -22,7 +22,7 @@ func KindOf(qtype uint16, edns, do, subnet, cookie bool) Kind {
 	return k
 }
 
-// Type is the type that is asked for.
+// Type returns the query type.
 func (k Kind) Type() uint16 { return uint16(k) }
 
 func (k Kind) edns() bool   { return k&(1<<16) != 0 }
@@ -30,73 +30,73 @@ func (k Kind) do() bool     { return k&(1<<17) != 0 }
 func (k Kind) subnet() bool { return k&(1<<18) != 0 }
 func (k Kind) cookie() bool { return k&(1<<19) != 0 }
 
-// most is how many templates a set holds: those of one name for three types, each without EDNS,
-// with it, with DO and with a client subnet. Who thinks of more kinds is answered without, so that
-// nobody from outside can fill the memory.
-const most = 16
+// maxTemplates caps the size of a Set so that clients cannot exhaust memory. It covers three types of one
+// name, each plain, with EDNS, with DO and with a client subnet. Further kinds use the slow path.
+const maxTemplates = 16
 
-// onceIn is how often a kind that finds no room is packed until it takes that of another, whichever
-// that is. So kinds that are asked for most have room nearly always, whoever came first, and making
-// templates, which takes two replies each, stays a few percent of the work.
-const onceIn = 64
+// missesPerEviction is the mean number of misses on a full Set per random eviction. Frequent kinds are
+// therefore nearly always cached, while building templates (two packed replies each) stays at a few
+// percent of the work.
+const missesPerEviction = 64
 
 // Set holds the templates of one answer. Its zero value is empty; it is safe for concurrent
 // use.
 type Set struct {
 	first atomic.Pointer[entry]
-	asked atomic.Bool
+	used  atomic.Bool
 }
 
 type entry struct {
-	next  *entry
-	count int // of entries from here on
-	epoch uint64
-	kind  Kind
-	name  string
-	made  *Template // nil if replies of this kind are none to be copied
+	next     *entry
+	count    int // length of the list starting at this entry
+	epoch    uint64
+	kind     Kind
+	name     string
+	template *Template // nil if this kind of reply cannot use a template
 }
 
-// Find gives the template for a name, in lower case, and a kind of query. It is known, if nil,
-// that there is none. Templates of another epoch count as unknown.
+// Find returns the template for a lower-case name and kind of query. A nil template with known set
+// means that none can be built. Entries from other epochs are ignored.
 func (s *Set) Find(epoch uint64, name string, kind Kind) (t *Template, known bool) {
 	for e := s.first.Load(); e != nil && e.epoch == epoch; e = e.next {
 		if e.kind == kind && e.name == name {
-			return e.made, true
+			return e.template, true
 		}
 	}
 	return nil, false
 }
 
-// Make makes and keeps the template for a name and a kind of query, by the replies that reply
-// gives to two samples that differ in all that templates patch: if the one can't be made from
-// the other there is none. Nor is there for the first who asks: an answer that is asked for
-// once is not worth it.
+// Make builds and caches the template for a name and kind of query. It packs replies to two sample
+// queries that differ in every patched field, and returns nil unless the first can be patched into
+// the second. The first call on a Set also returns nil, because a template does not pay off for an
+// answer used once.
 //
-// reply gives the whole reply, whatever its length, if scope was looked up; nil if there is
-// none. Its memory may be used again by the next call.
+// reply must return the untruncated reply for a query and scope, or nil. It may reuse its buffer
+// between calls.
 func (s *Set) Make(epoch uint64, name string, kind Kind, question []byte, reply func(wire []byte, scope uint8) []byte) *Template {
-	if !s.asked.Swap(true) {
+	if !s.used.Swap(true) {
 		return nil
 	}
 	old := s.first.Load()
 	if old != nil && old.epoch != epoch {
 		old = nil
 	}
-	if old != nil && old.count >= most {
-		if rand.IntN(onceIn) != 0 {
+	if old != nil && old.count >= maxTemplates {
+		if rand.IntN(missesPerEviction) != 0 {
 			return nil
 		}
-		old = old.without(rand.IntN(most))
+		old = old.without(rand.IntN(maxTemplates))
 	}
-	e := &entry{next: old, count: 1, epoch: epoch, kind: kind, name: name, made: prove(kind, question, reply)}
+	e := &entry{next: old, count: 1, epoch: epoch, kind: kind, name: name, template: buildVerified(kind, question, reply)}
 	if old != nil {
 		e.count += old.count
 	}
-	s.first.Store(e) // of two who make one at once, one is made again
-	return e.made
+	s.first.Store(e) // a concurrent insert may be lost; it is rebuilt on the next miss
+	return e.template
 }
 
-// without copies all entries but one: others may be reading them.
+// without returns a copy of the list that omits one index. The original may have concurrent
+// readers.
 func (e *entry) without(left int) (kept *entry) {
 	for i := 0; e != nil; e, i = e.next, i+1 {
 		if i == left {
@@ -112,17 +112,17 @@ func (e *entry) without(left int) (kept *entry) {
 	return kept
 }
 
-// prove makes a template by one sample and holds it against another.
-func prove(kind Kind, question []byte, reply func(wire []byte, scope uint8) []byte) *Template {
+// buildVerified builds a template from one sample query and verifies it against another.
+func buildVerified(kind Kind, question []byte, reply func(wire []byte, scope uint8) []byte) *Template {
 	one, other := sample(kind, question, false), sample(kind, question, true)
-	t, ok := cut(&one, reply(one.Wire, one.Scope))
+	t, ok := fromReply(&one, reply(one.Wire, one.Scope))
 	if !ok {
 		return nil
 	}
 	want := reply(other.Wire, other.Scope)
-	if kind.cookie() { // which nobody but the server can make
+	if kind.cookie() { // only the server can issue a cookie, so take it from the expected reply
 		start := min(len(want), headerSize+len(question))
-		_, _, at, ok := options(want[start:])
+		_, _, at, ok := findOptions(want[start:])
 		if !ok || at == 0 {
 			return nil
 		}
@@ -136,20 +136,20 @@ func prove(kind Kind, question []byte, reply func(wire []byte, scope uint8) []by
 	return t
 }
 
-// sample is a query of a kind. The other one differs in everything that a reply copies.
+// sample builds a query of the given kind. Setting other changes every field that a reply echoes.
 func sample(kind Kind, question []byte, other bool) Query {
 	wire := make([]byte, headerSize, 128)
 	wire[5] = 1
 	subnet, scope := []byte{0, 1, 16, 0, 198, 51}, uint8(13)
 	if other {
 		const ad = 1 << 5 // a flag that no reply copies
-		wire[0], wire[1], wire[2], wire[3] = 0xa5, 0x5a, copied>>8, copied&0xff|ad
+		wire[0], wire[1], wire[2], wire[3] = 0xa5, 0x5a, echoedFlags>>8, echoedFlags&0xff|ad
 		subnet, scope = []byte{0, 2, 48, 0, 0x20, 1, 0x0d, 0xb8, 0, 1}, 29
 	}
 	wire = append(wire, question...)
 	asked := wire[headerSize:]
 	for i, c := range asked[:len(asked)-questionRest] {
-		switch { // a label's length is below all letters
+		switch { // length octets are at most 63, below 'A'
 		case other && 'a' <= c && c <= 'z':
 			asked[i] = c - 'a' + 'A'
 		case !other && 'A' <= c && c <= 'Z':
@@ -165,7 +165,7 @@ func sample(kind Kind, question []byte, other bool) Query {
 		}
 		wire = append(wire, 0, 0, typeOPT, 4, 0xd0, 0, 0, flags, 0, 0, 0)
 	}
-	size := len(wire) - 1 // of OPT's data
+	size := len(wire) - 1 // offset of the low octet of OPT's RDLENGTH
 	if kind.subnet() {
 		wire[size] += byte(4 + len(subnet))
 		wire = append(wire, 0, optionSubnet, 0, byte(len(subnet)))

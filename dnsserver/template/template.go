@@ -1,12 +1,11 @@
-// Package template makes replies out of one that was packed before: it copies it and
-// patches what differs from query to query, which is the ID, the flags that are copied, the
-// question's spelling, the client subnet with its scope (RFC 7871), and the cookie (RFC 7873). What
-// a reply says is none of its business, so that records of any type and their signatures come along.
+// Package template builds DNS replies by copying a packed reply and patching the fields that vary
+// per query: the ID, echoed flags, the question's letter case, the client subnet and scope (RFC
+// 7871), and the cookie (RFC 7873). Records are opaque, so any type and its signatures work.
 package template
 
 import "encoding/binary"
 
-// Octets of a header, of what follows a question's name, and of what follows a record's.
+// Sizes of the header and of the fixed fields after the name in a question and in a record.
 const (
 	headerSize   = 12
 	questionRest = 4
@@ -14,46 +13,45 @@ const (
 )
 
 // The flags that a reply copies from its query: RD, and CD (RFC 4035 section 3.1.6).
-const copied = 1<<8 | 1<<4
+const echoedFlags = 1<<8 | 1<<4
 
-// The numbers that OPT and its options have.
+// The OPT record type and EDNS option codes.
 const (
 	typeOPT      = 41
 	optionSubnet = 8
 	optionCookie = 10
 )
 
-// subnetHead is FAMILY, SOURCE and SCOPE of a client subnet; its address follows. The scope
-// is the last octet.
+// subnetHead is the size of the FAMILY, SOURCE and SCOPE fields that precede a client subnet's
+// address. SCOPE is the last octet.
 const subnetHead = 4
 
 // Template is a packed reply. It is immutable.
 type Template struct {
 	head [headerSize]byte // without ID and copied flags
-	tail []byte           // what follows the question
+	tail []byte           // everything after the question
 
-	// Where things stand in tail: the length of OPT's data, and the data of its client subnet and
-	// of its cookie, 0 if it has none.
+	// Offsets in tail of OPT's RDLENGTH, the client subnet data and the cookie data; 0 if absent.
 	size, subnet, cookie int
-	// scoped is set if the reply gives the scope that was looked up, and not one of its own.
+	// scoped is set if the reply uses Query.Scope rather than a fixed scope.
 	scoped bool
 }
 
-// Query is what of a query goes into its reply.
+// Query holds the per-query values that are patched into a reply.
 type Query struct {
-	Wire     []byte // all of it
-	Question []byte // its only question
-	// Subnet is the data of its client-subnet option, and Scope what the reply says of it.
-	// Replies to queries without one have no subnet.
+	Wire     []byte // the whole message
+	Question []byte // the question section
+	// Subnet is the query's client-subnet option data, or nil. Scope is the scope to return with
+	// it.
 	Subnet []byte
 	Scope  uint8
 	// Cookie is the data of the reply's cookie option, nil if it has none.
 	Cookie []byte
 }
 
-// cut makes a template of a query's reply, which must have the query's question. It is false
-// if the reply is none to be copied.
-func cut(q *Query, reply []byte) (*Template, bool) {
+// fromReply builds a template from the reply to q, which must contain q's question. It returns false if
+// the reply is unsuitable.
+func fromReply(q *Query, reply []byte) (*Template, bool) {
 	start := headerSize + len(q.Question)
 	if len(reply) < start || binary.BigEndian.Uint16(reply[4:]) != 1 {
 		return nil, false
@@ -61,16 +59,16 @@ func cut(q *Query, reply []byte) (*Template, bool) {
 	t := &Template{}
 	copy(t.head[:], reply)
 	t.head[0], t.head[1] = 0, 0
-	binary.BigEndian.PutUint16(t.head[2:], binary.BigEndian.Uint16(reply[2:])&^copied)
+	binary.BigEndian.PutUint16(t.head[2:], binary.BigEndian.Uint16(reply[2:])&^echoedFlags)
 	t.tail = append([]byte(nil), reply[start:]...)
 	if q.Subnet == nil && q.Cookie == nil {
 		return t, true
 	}
 	var ok bool
-	if t.size, t.subnet, t.cookie, ok = options(t.tail); !ok || (t.subnet > 0) != (q.Subnet != nil) || (t.cookie > 0) != (q.Cookie != nil) {
+	if t.size, t.subnet, t.cookie, ok = findOptions(t.tail); !ok || (t.subnet > 0) != (q.Subnet != nil) || (t.cookie > 0) != (q.Cookie != nil) {
 		return nil, false
 	}
-	if t.subnet > 0 { // the address is left out: queries bring their own, of any length
+	if t.subnet > 0 { // remove the address, whose length varies per query
 		address := len(q.Subnet) - subnetHead
 		if len(t.tail) < t.subnet+len(q.Subnet) {
 			return nil, false
@@ -84,14 +82,14 @@ func cut(q *Query, reply []byte) (*Template, bool) {
 	return t, true
 }
 
-// lengthen adds to the lengths of OPT's data and of the client subnet in a tail.
+// lengthen adjusts the length fields of the OPT record and its client-subnet option in tail.
 func (t *Template) lengthen(tail []byte, by int) {
 	for _, at := range [...]int{t.size, t.subnet - 2} {
 		binary.BigEndian.PutUint16(tail[at:], uint16(int(binary.BigEndian.Uint16(tail[at:]))+by))
 	}
 }
 
-// Size is the length of the reply to a query.
+// Size returns the length of the reply to q.
 func (t *Template) Size(q *Query) int {
 	n := headerSize + len(q.Question) + len(t.tail)
 	if t.subnet > 0 {
@@ -106,8 +104,8 @@ func (t *Template) Append(buf []byte, q *Query) []byte {
 	at := len(buf)
 	buf = append(buf, t.head[:]...)
 	buf[at], buf[at+1] = q.Wire[0], q.Wire[1]
-	buf[at+2] |= q.Wire[2] & (copied >> 8)
-	buf[at+3] |= q.Wire[3] & (copied & 0xff)
+	buf[at+2] |= q.Wire[2] & (echoedFlags >> 8)
+	buf[at+3] |= q.Wire[3] & (echoedFlags & 0xff)
 	buf = append(buf, q.Question...)
 	start, cookie := len(buf), t.cookie
 	if t.subnet == 0 {
@@ -133,9 +131,9 @@ func (t *Template) Append(buf []byte, q *Query) []byte {
 	return buf
 }
 
-// options finds, among a reply's records, the length of OPT's data, and the data of the options
-// that are patched; 0 for those that are not there.
-func options(records []byte) (size, subnet, cookie int, ok bool) {
+// findOptions returns the offsets in records of OPT's RDLENGTH and of the client subnet and cookie
+// data. An absent option has offset 0.
+func findOptions(records []byte) (size, subnet, cookie int, ok bool) {
 	for at := 0; ; {
 		at = skipName(records, at)
 		if at+recordRest > len(records) {
@@ -162,7 +160,7 @@ func options(records []byte) (size, subnet, cookie int, ok bool) {
 	}
 }
 
-// skipName is where a name that a packer wrote ends.
+// skipName returns the offset after a name, which must be well formed.
 func skipName(wire []byte, at int) int {
 	for at < len(wire) {
 		switch size := int(wire[at]); {

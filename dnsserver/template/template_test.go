@@ -18,7 +18,7 @@ func replier(fault string) func([]byte, uint8) []byte {
 		reply := append([]byte(nil), wire[:headerSize+len(question)]...)
 		bits := binary.BigEndian.Uint16(wire[2:])
 		if fault != "flags" {
-			bits &= copied
+			bits &= echoedFlags
 		}
 		binary.BigEndian.PutUint16(reply[2:], bits|1<<15|1<<10)
 		reply[7] = 1
@@ -33,13 +33,13 @@ func replier(fault string) func([]byte, uint8) []byte {
 		reply = append(reply, opt...)
 		reply[len(reply)-len(opt)+3], reply[len(reply)-len(opt)+4] = 4, 0xd0
 		records := reply[headerSize+len(question):]
-		if _, subnet, _, _ := options(records); subnet > 0 {
+		if _, subnet, _, _ := findOptions(records); subnet > 0 {
 			if fault == "scope" {
 				scope = wire[1]
 			}
 			records[subnet+subnetHead-1] = scope
 		}
-		if _, _, cookie, _ := options(records); cookie > 0 { // the client's, and ours
+		if _, _, cookie, _ := findOptions(records); cookie > 0 { // the client's, and ours
 			at := len(reply) - 8
 			reply[at-1] = 24
 			size := reply[len(reply)-len(opt)+9:]
@@ -106,7 +106,7 @@ func TestWhatCanNotBeCopied(t *testing.T) {
 		}
 	}
 	var set Set
-	set.asked.Store(true)
+	set.used.Store(true)
 	for _, reply := range [][]byte{nil, make([]byte, headerSize), append(make([]byte, headerSize), question...), sample(kind, question, false).Wire[:50]} {
 		if set.Make(1, "llama.test.", kind, question, func([]byte, uint8) []byte { return reply }) != nil {
 			t.Errorf("%x became a template", reply)
@@ -119,17 +119,17 @@ func TestSet(t *testing.T) {
 	var set Set
 	pack := replier("")
 	set.Make(1, "a.", 1, question, pack)
-	for i := range 3 * most {
+	for i := range 3 * maxTemplates {
 		set.Make(1, "a.", KindOf(uint16(i), false, false, false, false), question, pack)
 	}
-	if n := set.first.Load().count; n != most {
-		t.Errorf("%d templates, at most %d are kept", n, most)
+	if n := set.first.Load().count; n != maxTemplates {
+		t.Errorf("%d templates, at most %d are kept", n, maxTemplates)
 	}
 	late, admitted := KindOf(1, true, false, false, false), false
-	for i := 0; i < 100*onceIn && !admitted; i++ {
+	for i := 0; i < 100*missesPerEviction && !admitted; i++ {
 		admitted = set.Make(1, "a.", late, question, pack) != nil
 	}
-	if _, known := set.Find(1, "a.", late); !known || set.first.Load().count != most {
+	if _, known := set.Find(1, "a.", late); !known || set.first.Load().count != maxTemplates {
 		t.Errorf("who comes late has no template (%t), or there are %d", known, set.first.Load().count)
 	}
 	if made, known := set.Find(1, "b.", 1); known || made != nil {

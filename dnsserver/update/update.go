@@ -1,6 +1,5 @@
-// Package update reads signed updates of a zone (RFC 2136, RFC 8945), as clients send them that
-// prove to a certificate authority that the zone is theirs. What they may change their receiver
-// decides.
+// Package update authenticates and parses dynamic updates (RFC 2136, RFC 8945), as sent by ACME
+// clients for DNS-01 challenges. The caller decides which changes are allowed.
 package update
 
 import (
@@ -16,21 +15,21 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Key is one by which updates are signed.
+// Key is a TSIG key.
 type Key struct {
 	Name      string // canonical
 	algorithm string
 	secret    string // base64
 }
 
-// algorithms are those that are taken. MD5 and SHA-1 are not needed by any client of today.
+// algorithms lists the supported TSIG algorithms. No current client needs MD5 or SHA-1.
 var algorithms = map[string]string{
 	"hmac-sha224": dns.HmacSHA224, "hmac-sha256": dns.HmacSHA256, "hmac-sha384": dns.HmacSHA384, "hmac-sha512": dns.HmacSHA512,
 }
 
-// leastSecret is the least length of a secret: RFC 8945 section 6 wants that of the hash's output,
-// of which SHA-224 has the shortest, and 128 bits are beyond guessing.
-const leastSecret = 16
+// minSecretSize is the minimum secret length in octets. RFC 8945 section 6 recommends the hash's
+// output size, but 128 bits already resist guessing.
+const minSecretSize = 16
 
 var (
 	comment = regexp.MustCompile(`(?m)^\s*(//|#).*$`)
@@ -52,8 +51,8 @@ func ParseKeys(text string) ([]Key, error) {
 		switch {
 		case algorithm == "":
 			return nil, fmt.Errorf("key %s: algorithm %s is not supported; use hmac-sha256", name, found[2])
-		case err != nil || len(secret) < leastSecret:
-			return nil, fmt.Errorf("key %s: secret must be at least %d octets, encoded in base64", name, leastSecret)
+		case err != nil || len(secret) < minSecretSize:
+			return nil, fmt.Errorf("key %s: secret must be at least %d octets, encoded in base64", name, minSecretSize)
 		}
 		keys = append(keys, Key{name, algorithm, found[3]})
 		rest = rest[len(found[0]):]
@@ -64,30 +63,30 @@ func ParseKeys(text string) ([]Key, error) {
 	return keys, nil
 }
 
-// Change is one that an update wants, of TXT records.
+// Change adds or removes a TXT record.
 type Change struct {
 	Name   string // canonical
-	Value  string // empty with Remove: all of the name
+	Value  string // if empty, Remove deletes all TXT records of Name
 	Remove bool
 }
 
-// Apply makes changes, all or none. [ErrRefused] is an error for those that are not allowed.
+// Apply applies changes atomically. It returns [ErrRefused] if they are not allowed.
 type Apply func(ctx context.Context, changes []Change) error
 
-// ErrRefused is the error of changes that nobody may make.
+// ErrRefused indicates that a change is not allowed.
 var ErrRefused = errors.New("not allowed")
 
 // Results of updates, for metrics.
 const (
 	Done     = "done"
-	Refused  = "refused"  // not signed by a key that is known, or not allowed
-	Failed   = "failed"   // to be sent again
-	Unusable = "unusable" // not for this zone, or not understood
+	Refused  = "refused"  // not signed by a known key, or not allowed
+	Failed   = "failed"   // the client should retry
+	Unusable = "unusable" // for another zone, malformed or unsupported
 )
 
-// Answer makes the changes of an update to a zone, and returns the signed reply with what has
-// come of it. The reply is nil to what is not signed at all: that is refused as it would be
-// without any keys.
+// Answer authenticates and applies an update, and returns the reply and a result label. The reply
+// is nil for an unsigned or unparsable message, which the caller refuses as if updates were
+// disabled.
 func Answer(ctx context.Context, keys []Key, zone string, wire []byte, apply Apply) (reply []byte, result string, err error) {
 	var m dns.Msg
 	if err := m.Unpack(wire); err != nil {
@@ -98,7 +97,7 @@ func Answer(ctx context.Context, keys []Key, zone string, wire []byte, apply App
 		return refusal(&m, key, fault), Refused, err
 	}
 	rcode, result := dns.RcodeSuccess, Done
-	changes, err := read(&m, zone, &rcode)
+	changes, err := parseChanges(&m, zone, &rcode)
 	if err == nil {
 		err = apply(ctx, changes)
 	}
@@ -118,41 +117,41 @@ func Answer(ctx context.Context, keys []Key, zone string, wire []byte, apply App
 	return reply, result, errors.Join(err, signed)
 }
 
-// Room is how many octets longer [Sign] makes a reply: the names of key and algorithm, the longest sum,
-// and 26 octets of fixed form (RFC 8945 section 4.2). Keys have names of up to a hundred octets.
+// Room is the maximum number of octets that [Sign] adds to a reply: a key name of up to 100 octets,
+// the algorithm name, the longest MAC and 26 fixed octets (RFC 8945 section 4.2).
 const Room = 203
 
-// Sign returns the reply to a query, signed as the query is (RFC 8945 section 5.3). Who signed it
-// by no key of these, or wrongly, gets to know that instead.
+// Sign signs reply with the key that signed query (RFC 8945 section 5.3). If the key is unknown or
+// the signature is invalid, it returns a TSIG error reply instead.
 func Sign(keys []Key, query, reply []byte) []byte {
-	var asked, m dns.Msg
-	if asked.Unpack(query) != nil {
+	var request, m dns.Msg
+	if request.Unpack(query) != nil {
 		return reply
 	}
-	key, fault, err := verify(&asked, query, keys)
+	key, fault, err := verify(&request, query, keys)
 	if err != nil {
-		if refused := refusal(&asked, key, fault); refused != nil {
+		if refused := refusal(&request, key, fault); refused != nil {
 			return refused
 		}
-		return reply // to what has a signature, and not where one belongs
+		return reply // the query's TSIG record is misplaced
 	}
 	if m.Unpack(reply) != nil {
 		return reply
 	}
 	m.Compress = true
 	m.SetTsig(key.Name, key.algorithm, fudge, time.Now().Unix())
-	signed, _, err := dns.TsigGenerate(&m, key.secret, asked.IsTsig().MAC, false)
+	signed, _, err := dns.TsigGenerate(&m, key.secret, request.IsTsig().MAC, false)
 	if err != nil {
 		return reply
 	}
 	return signed
 }
 
-// fudge is by how many seconds clocks may differ (RFC 8945 section 10).
+// fudge is the tolerated clock skew in seconds (RFC 8945 section 10).
 const fudge = 300
 
-// verify finds the key that signed a message. With an error comes what TSIG calls it (RFC 8945
-// section 3), zero if the message is not signed, and the key if it is known.
+// verify checks a message's signature and returns its key, if known. On failure it also returns the
+// TSIG error code (RFC 8945 section 3), which is zero for an unsigned message.
 func verify(m *dns.Msg, wire []byte, keys []Key) (key *Key, fault uint16, err error) {
 	t := m.IsTsig()
 	if t == nil {
@@ -174,9 +173,9 @@ func verify(m *dns.Msg, wire []byte, keys []Key) (key *Key, fault uint16, err er
 	return nil, dns.RcodeBadKey, errors.New("update: unknown TSIG key")
 }
 
-// refusal is the reply to who signed wrongly, and says how. It is signed only if the fault is the
-// time, which it tells (RFC 8945 sections 5.2 and 5.3.2), and no longer than the question. It is
-// nil if nobody signed.
+// refusal builds the TSIG error reply, or returns nil if m is unsigned. Only BADTIME replies are
+// signed, and they include the server's time (RFC 8945 sections 5.2 and 5.3.2). The others are no
+// longer than the request.
 func refusal(m *dns.Msg, key *Key, fault uint16) []byte {
 	t := m.IsTsig()
 	if t == nil {
@@ -186,17 +185,17 @@ func refusal(m *dns.Msg, key *Key, fault uint16) []byte {
 	out := new(dns.Msg)
 	out.SetRcode(m, dns.RcodeNotAuth)
 	out.SetTsig(t.Hdr.Name, t.Algorithm, fudge, now)
-	said := out.IsTsig()
-	said.Error = fault
+	tsig := out.IsTsig()
+	tsig.Error = fault
 	if fault != dns.RcodeBadTime {
-		// Not by the library, which leaves the time out: clients would blame their clock.
+		// TsigGenerate would omit the time, making clients report clock skew instead.
 		reply, err := out.Pack()
 		if err != nil {
 			return nil
 		}
 		return reply
 	}
-	said.TimeSigned, said.OtherLen, said.OtherData = t.TimeSigned, 6, fmt.Sprintf("%012x", now)
+	tsig.TimeSigned, tsig.OtherLen, tsig.OtherData = t.TimeSigned, 6, fmt.Sprintf("%012x", now)
 	reply, _, err := dns.TsigGenerate(out, key.secret, t.MAC, false)
 	if err != nil {
 		return nil
@@ -204,8 +203,8 @@ func refusal(m *dns.Msg, key *Key, fault uint16) []byte {
 	return reply
 }
 
-// read takes the changes out of an update, or sets the rcode that says what is wrong with it.
-func read(m *dns.Msg, zone string, rcode *int) ([]Change, error) {
+// parseChanges extracts the changes from an update. It sets *rcode if the update is invalid.
+func parseChanges(m *dns.Msg, zone string, rcode *int) ([]Change, error) {
 	if len(m.Question) != 1 || m.Question[0].Qtype != dns.TypeSOA || m.Question[0].Qclass != dns.ClassINET {
 		*rcode = dns.RcodeFormatError
 		return nil, errors.New("update: zone section must contain exactly one IN SOA entry")

@@ -121,10 +121,10 @@ func TestAnswer(t *testing.T) {
 				t.Fatalf("reply %v %v, want rcode %d", &m, err, test.rcode)
 			}
 			// Only who knows the key gets anything signed (RFC 8945 section 5.3.2).
-			if said := m.IsTsig(); said.Error != test.fault || (said.MAC == "") != (test.fault == dns.RcodeBadKey || test.fault == dns.RcodeBadSig) {
-				t.Errorf("reply says %v, want fault %d", said, test.fault)
-			} else if said.TimeSigned == 0 || int(said.OrigId) != int(m.Id) {
-				t.Errorf("reply says %v, which clients take for a wrong clock or for another's", said)
+			if tsig := m.IsTsig(); tsig.Error != test.fault || (tsig.MAC == "") != (test.fault == dns.RcodeBadKey || test.fault == dns.RcodeBadSig) {
+				t.Errorf("reply says %v, want fault %d", tsig, test.fault)
+			} else if tsig.TimeSigned == 0 || int(tsig.OrigId) != int(m.Id) {
+				t.Errorf("reply says %v, which clients take for a wrong clock or for another's", tsig)
 			}
 			// The library takes this code for word that the signature was wrong.
 			if err := dns.TsigVerify(reply, secret, mac, false); err != nil && test.rcode != dns.RcodeNotAuth {
