@@ -1,10 +1,10 @@
-# An image with the rhumb binary, from the repository's top folder:
+# Builds the rhumb image. Run from the repository root:
 #
 #   CGO_ENABLED=0 make build
 #   docker build -f deploy/Dockerfile -t REGISTRY/rhumb:VERSION .
 #
-# The base has root certificates, which spilling to other regions' https endpoints
-# needs, and nothing to log in with.
+# The base image has no shell. It includes the root certificates needed for spillover to other
+# regions' HTTPS endpoints.
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY bin/rhumb /usr/local/bin/rhumb
 USER 65532:65532

@@ -307,7 +307,7 @@ func TestManifestsDecode(t *testing.T) {
 		{"agent.yaml", "cpu: 500m", "cpu: 500 m", "quantities must match"},
 		{"triton.yaml", "name: triton-llama\n  namespace: inference\nspec:\n  clusterIP", "name: triton-llama\nspec:\n  clusterIP", `is in the namespace ""`},
 		{"service-nodeport.yaml", "triton-inference-nodeport", "triton-inference", "is not the only one"},
-		{"hpa.yaml", "# How many Triton pods", "", "does not say"},
+		{"hpa.yaml", "# Scales the Triton pods", "", "does not say"},
 		{"hpa.yaml", "spec:", "spec: }", "document 1"},
 	} {
 		if _, found := decode(s.spoil(t, w).files); !strings.Contains(strings.Join(found, "\n"), s.want) {

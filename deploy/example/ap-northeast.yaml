@@ -1,5 +1,5 @@
-# The agent of ap-northeast (Japan), one of three regions of a world on one machine.
-# Relative paths start from this file's folder.
+# The agent of ap-northeast (Japan), one of three regions in a single-machine fleet.
+# Paths are relative to this file.
 admin:
   listen: 127.0.3.1:8088
 
@@ -14,7 +14,7 @@ fleet:
   cert_file: ap-northeast.pem
   key_file: ap-northeast.key
 
-# Loopback is believed, so that a client elsewhere can be played from here.
+# Trust X-Forwarded-For from loopback, so that remote clients can be simulated.
 trusted_proxies: [127.0.0.0/8, "::1/128"]
 
 agent:
@@ -23,6 +23,8 @@ agent:
   location: {lat: 35.68, lon: 139.69}
   endpoints:
     - {url: "http://127.0.3.1:8080", addresses: [127.0.3.1]}
+  # With Triton and the vllm profile, streams resume only if config.pbtxt names the weights in a
+  # "model" parameter, or with "resume: on". See "Weights" in docs/engines.md.
   models:
     - {name: llama, slots: 8, profile: vllm}
   discovery:
@@ -32,7 +34,7 @@ agent:
         - {name: ap-northeast-1, http: "127.0.3.12:8000", metrics: "127.0.3.12:8002"}
         - {name: ap-northeast-2, http: "127.0.3.13:8000", metrics: "127.0.3.13:8002"}
   listen: ["127.0.3.1:8080"]
-  # Nobody keeps a DNS answer for long here, so a stopping agent need not wait.
+  # Local clients do not cache DNS answers for long, so shutdown can be quick.
   linger: 1s
   limits:
     drain_timeout: 30s

@@ -1,11 +1,11 @@
-// Package example holds the configuration of a whole world on one machine, as
-// separate daemons: two directors and the agents of three regions, on loopback
-// addresses. Its pods are run by rhumb pod; keys are made by rhumb keygen.
+// Package example embeds the configuration of a single-machine fleet: two directors and the agents
+// of three regions, on loopback addresses. Run its pods with rhumb pod and generate its keys with
+// rhumb keygen.
 package example
 
 import "embed"
 
-// Files are NAME.yaml for each daemon.
+// Files contains one NAME.yaml per daemon.
 //
 //go:embed *.yaml
 var Files embed.FS

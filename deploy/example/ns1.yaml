@@ -1,5 +1,5 @@
-# Director ns1, one of two of a world on one machine. Regions are in no file: they
-# appear when their agents start. Relative paths start from this file's folder.
+# Director ns1, one of two in a single-machine fleet. Regions are not configured; they
+# appear when their agents start. Paths are relative to this file.
 admin:
   listen: 127.0.0.1:8088
 
@@ -14,7 +14,7 @@ fleet:
   cert_file: ns1.pem
   key_file: ns1.key
 
-# Loopback is believed, so that a client elsewhere can be played from here.
+# Trust X-Forwarded-For from loopback, so that remote clients can be simulated.
 trusted_proxies: [127.0.0.0/8, "::1/128"]
 
 zone:
@@ -34,5 +34,5 @@ director:
     listen: ["127.0.0.1:8080"]
     location: endpoint
   state_file: ns1.state
-  journal: {path: ns1.journal}              # what rhumb explain --replay and --at need
-  hold: 2s                                  # instead of 15s: regions are lost for play here
+  journal: {path: ns1.journal}              # required by rhumb explain --replay and --at
+  hold: 2s                                  # default 15s; shortened for failover demos

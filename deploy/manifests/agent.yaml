@@ -1,20 +1,17 @@
-# The agent of a region: two of them, so that one can go while the other serves.
-# They find the Triton pods by the Service of triton.yaml, whose EndpointSlices they
-# watch.
+# A region's agents. There are two so that one can restart while the other serves. They discover
+# pods by watching the EndpointSlices of the Service in triton.yaml.
 #
-# The addresses of gossip are the pods' own: directors must be able to reach them
-# on port 7946, UDP and TCP, as pod networks that are routed between clusters
-# allow.
+# Gossip uses pod IPs, so directors must be able to reach the pods on UDP and TCP port 7946, for
+# example over a pod network routed between clusters.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: rhumb-agent
   namespace: inference
-automountServiceAccountToken: false   # only to the pods that ask for it
+automountServiceAccountToken: false   # pods must opt in
 ---
-# All that the agents may ask of Kubernetes: where the pods of this namespace's
-# Services are. With discovery of type dns they ask nothing: leave out Role and
-# RoleBinding then, and give the pods below no token.
+# The agents' only Kubernetes permission. With discovery of type dns, remove the Role and
+# RoleBinding and do not mount a token in the pods below.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -34,8 +31,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rhumb-agent}
 subjects:
   - {kind: ServiceAccount, name: rhumb-agent, namespace: inference}
 ---
-# Mounted as a folder, so that a change arrives in the running agents; those
-# settings that can change without a restart then do.
+# Mounted as a directory so that running agents see changes and apply the reloadable settings.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -46,8 +42,8 @@ data:
     log:
       format: json
 
-    # Prometheus and the kubelet ask from elsewhere, so it has a token and TLS.
-    # /healthz needs no token, and the kubelet trusts any certificate.
+    # Prometheus and the kubelet connect remotely, which requires a token and TLS. /healthz needs
+    # no token, and the kubelet does not verify certificates.
     admin:
       listen: ":8088"
       token_file: /etc/rhumb/admin/token
@@ -67,15 +63,15 @@ data:
       cert_file: /etc/rhumb/fleet/eu-west.pem
       key_file: /etc/rhumb/fleet/eu-west.key
 
-    # The pods' network, in which the Ingress controller runs that says who the
-    # client is. Without an Ingress: none.
+    # The pod network, where the Ingress controller sets X-Forwarded-For. Leave this empty without
+    # an Ingress.
     trusted_proxies: [10.244.0.0/16]
 
     # agent.name comes from the environment: the pod's name.
     agent:
       region: eu-west
       location: {lat: 53.35, lon: -6.26}
-      # Where the Ingress or the load balancer is.
+      # The public address of the Ingress or load balancer.
       endpoints:
         - url: https://eu-west.region.inference.example.com
           addresses: [192.0.2.10]
@@ -88,8 +84,8 @@ data:
           name: triton-llama
           namespace: inference
           models: [llama]
-        # Or by DNS, which tells of a change within seconds and not of pods that are
-        # about to end:
+        # Alternatively use DNS, which takes seconds to show changes and does not report
+        # terminating pods:
         # - type: dns
         #   name: triton-llama.inference.svc.cluster.local.
         #   http_port: 8000
@@ -97,7 +93,7 @@ data:
         #   metrics_port: 8002
         #   models: [llama]
       listen: [":8000"]
-      # Together less than the terminationGracePeriodSeconds below.
+      # linger plus drain_timeout must be less than terminationGracePeriodSeconds below.
       linger: 25s
       limits:
         body: 100MiB
@@ -115,7 +111,7 @@ spec:
   replicas: 2
   strategy:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
-  # By then a new agent has found and probed the pods and joined the fleet.
+  # Gives a new agent time to discover and probe the pods and join the fleet.
   minReadySeconds: 10
   selector:
     matchLabels: {app.kubernetes.io/name: rhumb-agent}
@@ -126,15 +122,14 @@ spec:
       serviceAccountName: rhumb-agent
       automountServiceAccountToken: true   # for discovery of type kubernetes
       enableServiceLinks: false
-      # SIGTERM drains the agent by itself: it says that it stops, serves on for
-      # agent.linger, then finishes its streams for up to drain_timeout. A preStop
-      # hook would only come before that.
+      # On SIGTERM the agent announces its shutdown, keeps serving for agent.linger, then waits up
+      # to drain_timeout for open streams. No preStop hook is needed.
       terminationGracePeriodSeconds: 660
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
-        fsGroup: 65532   # may read the Secrets
+        fsGroup: 65532   # grants read access to the Secrets
         seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - maxSkew: 1
@@ -144,7 +139,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: rhumb-agent}
       containers:
         - name: rhumb
-          image: ghcr.io/rhumb-lb/rhumb:latest   # yours, built from deploy/Dockerfile
+          image: ghcr.io/rhumb-lb/rhumb:latest   # replace with your build of deploy/Dockerfile
           args: ["agent", "--config", "/etc/rhumb/config/agent.yaml"]
           env:
             - name: POD_IP
@@ -160,11 +155,9 @@ spec:
             - {name: admin, containerPort: 8088}
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
-          # Not /v2/health/ready, which is the region's: it fails while no pod is
-          # ready or an operator drains the region. Requests that come then are sent on
-          # to another region; a Service without agents would refuse them. /healthz
-          # fails only when this agent stops. An agent finds its pods and its fleet
-          # within its first seconds; until then the other one serves.
+          # Do not use /v2/health/ready: it fails when the region has no ready pod or is drained,
+          # but the agent must stay in the Service to forward requests to other regions. /healthz
+          # fails only during shutdown. The initial delay covers discovery and joining the fleet.
           readinessProbe:
             httpGet: {path: /healthz, port: admin, scheme: HTTPS}
             initialDelaySeconds: 5

@@ -1,8 +1,7 @@
-# One request for one token to each region for each of its models, every five minutes, the
-# whole way that clients go: name, connection, TLS, key. It is for where a director runs, and
-# nothing else needs it. The results go to Prometheus' Pushgateway, by which the rules in
-# deploy/alerts/check.yaml alarm; without one take --metrics out, and a request that fails shows
-# as a failed Job.
+# Optional end-to-end check, deployed next to a director. Every five minutes it requests one token
+# from every model in every region, exercising DNS, TLS and authentication. Results go to a
+# Prometheus Pushgateway for deploy/alerts/check.yaml. Without a Pushgateway, remove --metrics; a
+# failed request then shows as a failed Job.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -16,8 +15,8 @@ spec:
   failedJobsHistoryLimit: 3
   jobTemplate:
     spec:
-      backoffLimit: 0              # a request that fails is a result
-      activeDeadlineSeconds: 280   # less than the time to the next
+      backoffLimit: 0              # report failures instead of retrying
+      activeDeadlineSeconds: 280   # ends before the next run
       template:
         metadata:
           labels: {app.kubernetes.io/name: rhumb-check}
@@ -29,20 +28,21 @@ spec:
             runAsNonRoot: true
             runAsUser: 65532
             runAsGroup: 65532
-            fsGroup: 65532   # may read the Secrets
+            fsGroup: 65532   # grants read access to the Secrets
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: rhumb
-              image: ghcr.io/rhumb-lb/rhumb:latest   # yours, built from deploy/Dockerfile
+              image: ghcr.io/rhumb-lb/rhumb:latest   # replace with your build of deploy/Dockerfile
               args:
                 - check
                 - regions
                 - inference.example.com
-                # Which regions there are the director says.
+                # The director supplies the list of regions.
                 - --admin=https://rhumb-ns1-admin.inference.svc:8088
                 - --ca-file=/etc/rhumb/admin/tls.crt
                 - --token-file=/etc/rhumb/admin/token
-                # An API key of its own, with a small rate: gateways that want none ignore it.
+                # A dedicated API key with a low rate limit. Gateways without authentication ignore
+                # it.
                 - --key-file=/etc/rhumb/check/key
                 - --metrics=http://pushgateway.monitoring.svc:9091
               resources:
@@ -60,11 +60,11 @@ spec:
               secret:
                 secretName: rhumb-admin
                 defaultMode: 0440
-                items: [{key: token, path: token}, {key: tls.crt, path: tls.crt}]   # not the director's own key
+                items: [{key: token, path: token}, {key: tls.crt, path: tls.crt}]   # omits the TLS private key
             - name: key
               secret: {secretName: rhumb-check, defaultMode: 0440}
 ---
-# The director's admin API, within the cluster alone.
+# Exposes the director's admin API inside the cluster only.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,6 +1,5 @@
-# A director: the name server ns1 of the zone. Each director has an address, a
-# certificate and a state of its own, so that ns2 is this file once more, with its
-# own values and best in another cluster.
+# The director ns1. Each director has its own address, certificate and state. For ns2, copy this
+# file and change those values, preferably for another cluster.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -55,8 +54,8 @@ data:
           cert_file: /etc/rhumb/redirect/tls.crt
           key_file: /etc/rhumb/redirect/tls.key
       state_file: /var/lib/rhumb/director.state
-      # What was decided, and from what: rhumb explain --replay and --at read it. It holds the
-      # networks of who asked, and takes half of the volume at most.
+      # Records decisions and their inputs for rhumb explain --replay and --at. It contains client
+      # networks and uses at most half of the volume.
       journal:
         path: /var/lib/rhumb/director.journal
         size: 512MiB
@@ -84,11 +83,11 @@ spec:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
-        fsGroup: 65532   # may read the Secrets and write the state
+        fsGroup: 65532   # grants access to the Secrets and the state volume
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: rhumb
-          image: ghcr.io/rhumb-lb/rhumb:latest   # yours, built from deploy/Dockerfile
+          image: ghcr.io/rhumb-lb/rhumb:latest   # replace with your build of deploy/Dockerfile
           args: ["director", "--config", "/etc/rhumb/config/director.yaml"]
           ports:
             - {name: dns, containerPort: 5300}
@@ -97,9 +96,8 @@ spec:
             - {name: admin, containerPort: 8088}
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
-          # Not /healthz, which fails until the director has heard of a region: agents
-          # come to it by the Service's gossip port, which has no pod behind it while
-          # the director is not ready. So neither would ever come.
+          # Do not use /healthz: it fails until a region has joined, and agents join through the
+          # Service, which routes only to ready pods. Startup would deadlock.
           readinessProbe:
             tcpSocket: {port: dns}
             periodSeconds: 2
@@ -134,8 +132,7 @@ spec:
           secret: {secretName: rhumb-admin, defaultMode: 0440}
         - name: redirect
           secret: {secretName: rhumb-redirect, defaultMode: 0440}
-  # The last good state outlives the pod, so that a restart answers at once, and so does the
-  # journal.
+  # Persists the journal and the last good state, so that a restarted director answers immediately.
   volumeClaimTemplates:
     - metadata:
         name: state
@@ -144,9 +141,8 @@ spec:
         resources:
           requests: {storage: 1Gi}
 ---
-# What the parent zone delegates to, and where agents and other directors join.
-# The address is 192.0.2.1 in the configuration above: let your cloud give the
-# Service a fixed one. DNS is both UDP and TCP, on one address.
+# The target of the parent zone's delegation and the gossip seed address. Give it a static IP
+# (192.0.2.1 in the configuration above) that serves both UDP and TCP.
 apiVersion: v1
 kind: Service
 metadata:
@@ -154,8 +150,8 @@ metadata:
   namespace: inference
 spec:
   type: LoadBalancer
-  # The director sees who asks. Behind another node's address all resolvers that
-  # send no client subnet would be in one place.
+  # Preserves source addresses. Otherwise all resolvers that send no client subnet would appear to
+  # be in one location.
   externalTrafficPolicy: Local
   selector: {app.kubernetes.io/name: rhumb-director, app.kubernetes.io/instance: ns1}
   ports:

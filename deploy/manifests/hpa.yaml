@@ -1,15 +1,14 @@
-# How many Triton pods, by three numbers of which the highest counts: two
-# autoscalers for one Deployment would undo each other.
+# Scales the Triton pods on the highest of three metrics. Separate autoscalers for one Deployment
+# would conflict.
 #
-#  - CPU, from the metrics server, for what is done before and after the GPU.
-#  - GPU, from Triton's own metrics. It says that a GPU is busy, not how long the
-#    queue is: a pod with one sequence may show it as high as one with eight.
-#  - Demand, from the agents: slots that the region's own clients use or wait for,
-#    also those that were sent to other regions for want of pods here. It is
-#    absolute, and AverageValue divides it by the slots of a pod (agent.models[].slots);
-#    less than these leaves headroom for the minutes that a model takes to load.
-#    While an agent does not know, there is to be no value, and nothing is scaled
-#    down: the query in deploy/README.md sees to that.
+#  - CPU, from the metrics server, covers pre- and postprocessing.
+#  - GPU utilization, from Triton, does not reflect queue length: one sequence can
+#    keep a GPU as busy as eight.
+#  - Demand, from the agents, is the number of slots that the region's clients use or
+#    wait for, including clients sent elsewhere for lack of capacity. Set averageValue
+#    to a pod's slots (agent.models[].slots), or lower to leave headroom while new pods
+#    load the model. The query in deploy/README.md returns no value while any agent's
+#    demand is unknown, which prevents scaling down.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
@@ -20,7 +19,7 @@ spec:
     apiVersion: apps/v1
     kind: Deployment
     name: triton-llama
-  minReplicas: 2   # one can be lost
+  minReplicas: 2   # tolerates the loss of one pod
   maxReplicas: 16
   metrics:
     - type: Resource
@@ -39,15 +38,15 @@ spec:
             matchLabels: {model: llama}
         target: {type: AverageValue, averageValue: "8"}
   behavior:
-    # Clients wait now, and a pod takes minutes to load its model.
+    # Scale up immediately, because a pod takes minutes to load its model.
     scaleUp:
       stabilizationWindowSeconds: 0
       selectPolicy: Max
       policies:
         - {type: Percent, value: 100, periodSeconds: 60}
         - {type: Pods, value: 4, periodSeconds: 60}
-    # A pod that goes too early costs those minutes again, and its streams take up
-    # to ten to end: only what was not needed for a quarter of an hour, one by one.
+    # Scale down one pod at a time after 15 minutes of low demand. Replacing a pod is slow, and its
+    # streams take up to ten minutes to finish.
     scaleDown:
       stabilizationWindowSeconds: 900
       selectPolicy: Min

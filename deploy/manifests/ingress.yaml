@@ -1,10 +1,8 @@
-# By host and path, with TLS, by ingress-nginx. It takes all that DNS and
-# redirects send to this region: the zone itself and each model's name, the
-# region's own names, and requests that other regions send on.
+# An ingress-nginx Ingress that terminates TLS for all traffic to this region: the zone apex, model
+# names, the region's own names and spillover from other regions.
 #
-# upstream-hash-by keeps a URI at one agent; which pod it goes to is the agent's
-# choice (agent.balance: uri-hash keeps it at one pod). The body and the timeouts
-# are those of agent.limits: what is less here cuts off what is allowed there.
+# upstream-hash-by pins a URI to one agent; set agent.balance to uri-hash to pin it to one pod too.
+# Keep the body size and timeouts equal to agent.limits, because the lower value applies.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
@@ -15,7 +13,7 @@ metadata:
     nginx.ingress.kubernetes.io/proxy-body-size: "100m"
     nginx.ingress.kubernetes.io/proxy-read-timeout: "600"
     nginx.ingress.kubernetes.io/proxy-send-timeout: "30"
-    nginx.ingress.kubernetes.io/proxy-buffering: "off"   # each token as it comes
+    nginx.ingress.kubernetes.io/proxy-buffering: "off"   # stream tokens without delay
 spec:
   ingressClassName: nginx
   tls:

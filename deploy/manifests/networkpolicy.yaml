@@ -1,6 +1,5 @@
-# Who may connect to whom. Triton has no keys and no limits of its own, and lets
-# anybody unload its models: only the agents may come to it, so that no client
-# goes around them.
+# Allows only agents to send requests to Triton. Triton itself has no authentication or rate
+# limits, and any client could unload its models.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -18,14 +17,14 @@ spec:
         - {port: http}
         - {port: grpc}
         - {port: metrics}
-    - from:   # Prometheus, wherever it runs
+    - from:   # adjust to the namespace of your Prometheus
         - namespaceSelector:
             matchLabels: {kubernetes.io/metadata.name: monitoring}
       ports:
         - {port: metrics}
 ---
-# The gateway and gossip are for everybody (both check who comes), the admin API
-# for Prometheus; operators use kubectl port-forward.
+# The gateway and gossip ports are open and rely on their own authentication. The admin API is
+# limited to Prometheus; operators use kubectl port-forward.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,10 +1,9 @@
-# Within the cluster: http://triton-inference:8000 speaks what Triton speaks, by
-# the agents' gateway. Clients that used a Service of this name over the Triton
-# pods need no change: the selector below is all that is different, and putting
-# the Triton pods' labels back takes Rhumb out again.
+# Exposes the gateway inside the cluster at http://triton-inference:8000, with Triton's API.
+# Clients of an existing Triton Service with this name need no change. To bypass Rhumb again, point
+# the selector back at the Triton pods.
 #
-# kube-proxy spreads connections, not requests, which does not matter here: every
-# agent knows all pods and chooses the freest for each request.
+# kube-proxy balances connections rather than requests. That is sufficient, because every agent
+# balances each request across all pods.
 apiVersion: v1
 kind: Service
 metadata:

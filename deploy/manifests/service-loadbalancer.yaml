@@ -1,14 +1,14 @@
-# On an address of the cloud's, for production without an Ingress. It passes
-# connections through, so that TLS is the gateway's. In agent.yaml:
+# Exposes the gateway through a cloud load balancer, for production without an Ingress. The gateway
+# terminates TLS. In agent.yaml:
 #
 #  - set agent.tls to a certificate for the zone's hosts, from a Secret that is
 #    mounted like the others, and agent.endpoints to this address;
-#  - give the livenessProbe scheme: HTTPS, or the kubelet takes the gateway's refusal
-#    of plain HTTP for a failure and restarts it;
+#  - set scheme: HTTPS on the livenessProbe, or the probe fails and the kubelet
+#    restarts the agent;
 #  - leave trusted_proxies empty: the source address is the client's own.
 #
-# The port then speaks TLS to everybody: the ClusterIP, the NodePort and the Ingress,
-# which speak plain HTTP to it, are not for use beside this one.
+# The gateway port then requires TLS, so do not combine this with the ClusterIP Service, NodePort
+# Service or Ingress, which use plain HTTP.
 apiVersion: v1
 kind: Service
 metadata:
@@ -16,7 +16,7 @@ metadata:
   namespace: inference
 spec:
   type: LoadBalancer
-  externalTrafficPolicy: Local   # the gateway sees who asks
+  externalTrafficPolicy: Local   # preserves the client's address
   selector: {app.kubernetes.io/name: rhumb-agent}
   ports:
     - {name: https, port: 443, targetPort: gateway}

@@ -1,4 +1,4 @@
-# On every node's own address, for development: http://NODE:30800.
+# Exposes the gateway on every node at http://NODE:30800, for development.
 apiVersion: v1
 kind: Service
 metadata:

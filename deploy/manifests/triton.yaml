@@ -1,16 +1,14 @@
-# Triton with one model, as an example, and the headless Service by which the
-# agents find its pods, be it by EndpointSlices or by DNS. Nothing of it is Rhumb's: a Triton that you run already
-# needs only such a Service.
+# An example Triton deployment with one model, and the headless Service through which agents
+# discover its pods. An existing Triton deployment needs only the Service.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: triton-models
   namespace: inference
 spec:
-  # A volume that exists, filled with a model repository that has llama, such as a
-  # file share: most provisioners that make volumes on demand make none that many
-  # nodes can mount, and nothing here fills one. Name it as spec.volumeName, or put
-  # the models where you have them (--model-repository also takes s3:// and gs://).
+  # Set spec.volumeName to an existing volume, such as a file share, that holds a model repository
+  # with llama. Most dynamic provisioners do not support ReadOnlyMany, and these manifests do not
+  # populate the volume. --model-repository also accepts s3:// and gs:// URLs.
   accessModes: [ReadOnlyMany]
   resources:
     requests: {storage: 100Gi}
@@ -22,8 +20,7 @@ metadata:
   namespace: inference
   labels: {app.kubernetes.io/name: triton, inference.example.com/model: llama}
 spec:
-  # No number of replicas: that is the autoscaler's to set (hpa.yaml), and each
-  # apply would set it back.
+  # replicas is omitted because every apply would reset the autoscaler's value (hpa.yaml).
   selector:
     matchLabels: {app.kubernetes.io/name: triton, inference.example.com/model: llama}
   strategy:
@@ -34,7 +31,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Longer than --exit-timeout-secs: Triton ends its streams by itself.
+      # Longer than --exit-timeout-secs, so that Triton can finish its streams.
       terminationGracePeriodSeconds: 630
       securityContext:
         runAsNonRoot: true
@@ -48,15 +45,15 @@ spec:
           args:
             - tritonserver
             - --model-repository=/models
-            # At SIGTERM no more connections are taken and streams go on for so long.
+            # After SIGTERM, Triton refuses new connections and lets streams run for this long.
             - --exit-timeout-secs=600
             - --metrics-interval-ms=2000
           ports:
             - {name: http, containerPort: 8000}
             - {name: grpc, containerPort: 8001}
             - {name: metrics, containerPort: 8002}
-          # The model's own readiness: that of the server is 200 with no model at all.
-          # Never port 8002, which answers any path with 200.
+          # Probe the model, because the server reports ready even with no model loaded. Do not
+          # probe port 8002, which returns 200 for any path.
           startupProbe:
             httpGet: {path: /v2/models/llama/ready, port: http}
             periodSeconds: 10
@@ -82,10 +79,10 @@ spec:
       volumes:
         - name: models
           persistentVolumeClaim: {claimName: triton-models, readOnly: true}
-        - name: shm   # between the server and its backends
+        - name: shm   # shared by the server and its backends
           emptyDir: {medium: Memory, sizeLimit: 8Gi}
 ---
-# A name with the address of every pod.
+# A headless Service that resolves to every pod's address.
 apiVersion: v1
 kind: Service
 metadata:
@@ -93,11 +90,10 @@ metadata:
   namespace: inference
 spec:
   clusterIP: None
-  # Ready or not: the agents probe the model of each pod themselves, every half a
-  # second. So a pod counts as soon as it has loaded, one that drains stays known
-  # until it is gone, and a kubelet that fails to probe does not empty the pool.
+  # Agents probe each pod's models themselves, twice a second. A pod is therefore used as soon as
+  # it has loaded, a draining pod stays visible, and failing kubelet probes cannot empty the pool.
   publishNotReadyAddresses: true
-  # By DNS, with both families, each pod would have two addresses and count twice.
+  # DNS discovery would count a dual-stack pod twice.
   ipFamilyPolicy: SingleStack
   selector: {app.kubernetes.io/name: triton, inference.example.com/model: llama}
   ports:
