@@ -430,7 +430,7 @@ func TestPanic(t *testing.T) {
 	if n := testutil.ToFloat64(s.metrics.panics); n != 12 {
 		t.Errorf("%v panics counted, want 12", n)
 	}
-	lines := strings.Count(logged.String(), "panicked")
+	lines := strings.Count(logged.String(), "recovered from a panic")
 	if lines != 2 || strings.Contains(logged.String(), "secret") || !strings.Contains(logged.String(), "index out of range") || !strings.Contains(logged.String(), "Lookup:") {
 		t.Errorf("logged %d times:\n%s", lines, logged.String())
 	}

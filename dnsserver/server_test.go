@@ -292,9 +292,9 @@ func TestNewRefuses(t *testing.T) {
 		{"all addresses by omission", func(o *Options) { o.Listen = []string{":53"} }, "0.0.0.0:53 and [::]:53"},
 		{"long nsid", func(o *Options) { o.NSID = strings.Repeat("n", 129) }, "NSID"},
 		{"small payload", func(o *Options) { o.Limits.UDPPayload = 511 }, "512"},
-		{"no workers", func(o *Options) { o.Limits.UDPWorkers = 0 }, "limit"},
-		{"no idle time", func(o *Options) { o.Limits.TCPIdle = 0 }, "limit"},
-		{"no ttl", func(o *Options) { o.Zone.TTL = 0 }, "time of the zone"},
+		{"no workers", func(o *Options) { o.Limits.UDPWorkers = 0 }, "Limits"},
+		{"no idle time", func(o *Options) { o.Limits.TCPIdle = 0 }, "Limits"},
+		{"no ttl", func(o *Options) { o.Zone.TTL = 0 }, "at least 1 s"},
 		{"no zone", func(o *Options) { o.Zone.Name = "" }, "zone name is empty"},
 		{"no name server", func(o *Options) { o.Zone.NS = nil }, "no name server"},
 	}

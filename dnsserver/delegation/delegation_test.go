@@ -186,7 +186,7 @@ func TestMistakes(t *testing.T) {
 		{"no delegation", func(r *rig) {
 			r.records = r.records[:2]
 			r.options.Servers = []Server{{"ns1." + zone, []netip.Addr{netip.MustParseAddr("192.0.2.1")}}, {"ns2." + zone, []netip.Addr{netip.MustParseAddr("192.0.2.2")}}}
-		}, []string{"error    inference.example.com is not delegated by ns.example.com", "→ enter at the parent", "inference.example.com. 3600 IN NS ns1.inference.example.com.", "ns2.inference.example.com. 3600 IN A 192.0.2.2"}},
+		}, []string{"error    inference.example.com is not delegated by ns.example.com", "→ add at the parent", "inference.example.com. 3600 IN NS ns1.inference.example.com.", "ns2.inference.example.com. 3600 IN A 192.0.2.2"}},
 		{"one name server lacks", drop("NS ns2."), []string{"error    the delegation lacks records at ns.example.com", "inference.example.com. 3600 IN NS ns2."}},
 		{"glue lacks", drop("ns2." + zone + " A"), []string{"error    the delegation lacks records", "ns2.inference.example.com. 3600 IN A 192.0.2.2"}},
 		{"glue is old", func(r *rig) { r.records = append(r.records, "ns1."+zone+" A 192.0.2.77") }, []string{
@@ -194,32 +194,32 @@ func TestMistakes(t *testing.T) {
 		{"a plain record", func(r *rig) {
 			r.records = append(r.records[:2], zone+" A 192.0.2.80")
 			r.options.Servers = []Server{{"ns1." + zone, []netip.Addr{netip.MustParseAddr("192.0.2.1")}}}
-		}, []string{"error    the parent's server ns.example.com has plain records", "inference.example.com. 3600 IN A 192.0.2.80"}},
-		{"no DS", drop("\tDS\t"), []string{"warning  the zone is signed, but the parent has no DS record", "enter at the parent, an hour after", "inference.example.com. 3600 IN DS "}},
+		}, []string{"error    the parent's server ns.example.com has address or CNAME records", "inference.example.com. 3600 IN A 192.0.2.80"}},
+		{"no DS", drop("\tDS\t"), []string{"warning  the zone is signed, but the parent has no DS record", "add at the parent, one hour after", "inference.example.com. 3600 IN DS "}},
 		{"DS of another key", func(r *rig) {
 			drop("\tDS\t")(r)
 			r.records = append(r.records, zone+" DS 4711 13 2 "+strings.Repeat("AB", 32))
-		}, []string{"error    no DS record of the parent is of a key that signs", "enter at the parent, at once", "remove at the parent", "DS 4711 13 2 ABAB"}},
+		}, []string{"error    no DS record at the parent matches a key that signs", "add at the parent immediately", "remove at the parent", "DS 4711 13 2 ABAB"}},
 		{"DS, and not signed", func(r *rig) {
 			for _, addr := range []string{"192.0.2.1", "192.0.2.2"} {
 				r.director(addr, func(o *dnsserver.Options) { o.Zone.Keys = nil })
 			}
-		}, []string{"error    the parent has DS records, but the zone is not signed", "remove at the parent, at once"}},
+		}, []string{"error    the parent has DS records, but the zone is not signed", "remove at the parent immediately"}},
 		{"a lame server", func(r *rig) { r.director("192.0.2.2", func(o *dnsserver.Options) { o.Zone.Name = "example.org" }) }, []string{
-			"error    ns2.inference.example.com (192.0.2.2) is lame: it answers REFUSED", "set zone.name there to inference.example.com"}},
+			"error    ns2.inference.example.com (192.0.2.2) is lame: it answers REFUSED", "set its zone.name to inference.example.com"}},
 		{"no TCP", func(r *rig) { delete(r.at, "tcp192.0.2.1:53") }, []string{"error    ns1.inference.example.com (192.0.2.1) does not answer over TCP", "open TCP port 53"}},
 		{"no server", func(r *rig) { delete(r.at, "tcp192.0.2.1:53"); delete(r.at, "udp192.0.2.1:53") }, []string{"error    ns1.inference.example.com (192.0.2.1) does not answer: connection refused"}},
 		{"another serial", func(r *rig) { r.director("192.0.2.2", func(o *dnsserver.Options) { o.Zone.Serial = 6 }) }, []string{
-			"error    ns2.inference.example.com (192.0.2.2) has serial 6 where ns1.inference.example.com (192.0.2.1) has 7"}},
-		{"other keys", func(r *rig) { r.director("192.0.2.2", func(o *dnsserver.Options) { o.Zone.Keys = nil }) }, []string{"copy the same files into zone.dnssec.key_dir of all directors"}},
+			"error    ns2.inference.example.com (192.0.2.2) has serial 6 but ns1.inference.example.com (192.0.2.1) has 7"}},
+		{"other keys", func(r *rig) { r.director("192.0.2.2", func(o *dnsserver.Options) { o.Zone.Keys = nil }) }, []string{"copy the same files into zone.dnssec.key_dir on all directors"}},
 		{"a clock", func(r *rig) {
 			r.director("192.0.2.2", func(o *dnsserver.Options) { o.Now = func() time.Time { return time.Now().Add(20 * time.Minute) } })
 		}, []string{"error    the clock of ns2.inference.example.com (192.0.2.2) differs from this machine's by ", "run NTP"}},
 		{"one of the parent's names leads nowhere", func(r *rig) { r.records = append(r.records, "example.com. NS gone.example.com.") }, []string{
-			"warning  the parent's server gone.example.com does not answer: its name has no address", "ok       inference.example.com is delegated to ns1.inference.example.com, ns2.inference.example.com by ns.example.com"}},
+			"warning  the parent's server gone.example.com does not answer: host name has no address", "ok       inference.example.com is delegated to ns1.inference.example.com, ns2.inference.example.com by ns.example.com"}},
 		{"one of the parent's names can't be looked up", func(r *rig) { r.records = append(r.records, "example.com. NS broken.example.com.") }, []string{
-			"warning  the parent's server broken.example.com does not answer: the resolver 192.0.2.99:53 answers SERVFAIL", "ok       inference.example.com is delegated"}},
-		{"all of the parent's names lead nowhere", drop("ns.example.com. A"), []string{"error    none of the parent's name servers answers", "--parent"}},
+			"warning  the parent's server broken.example.com does not answer: resolver 192.0.2.99:53 returned SERVFAIL", "ok       inference.example.com is delegated"}},
+		{"all of the parent's names lead nowhere", drop("ns.example.com. A"), []string{"error    cannot check the delegation: none of the parent's name servers answers", "--parent"}},
 		{"no parent", func(r *rig) { r.records = nil }, []string{"error    the parent's name servers were not found", "--parent"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -240,7 +240,7 @@ func TestMistakes(t *testing.T) {
 func TestNobodyAnswers(t *testing.T) {
 	r := newRig(t)
 	clear(r.at)
-	if got := r.check(); !strings.Contains(got, "can't be held against anything") || strings.Contains(got, "remove at the parent") {
+	if got := r.check(); !strings.Contains(got, "cannot be checked") || strings.Contains(got, "remove at the parent") {
 		t.Error(got)
 	}
 }
@@ -255,10 +255,10 @@ func TestCertificates(t *testing.T) {
 		life  time.Duration
 		want  []string
 	}{
-		{all, 90 * 24 * time.Hour, []string{"warning  the certificate of region eu (203.0.113.1:8443) is not trusted here", "warning  the certificate of region us (us.region.inference.example.com.) could not be looked at"}},
+		{all, 90 * 24 * time.Hour, []string{"warning  the certificate of region eu (203.0.113.1:8443) is not trusted by this machine", "warning  the certificate of region us (us.region.inference.example.com.) could not be checked"}},
 		{all, 24 * time.Hour, []string{"warning  the certificate of region eu (203.0.113.1:8443) expires on"}},
-		{all, -time.Hour, []string{"error    the certificate of region eu (203.0.113.1:8443) has expired on"}},
-		{all[:2], 24 * time.Hour, []string{"does not have *.region.inference.example.com, *.route.inference.example.com"}},
+		{all, -time.Hour, []string{"error    the certificate of region eu (203.0.113.1:8443) expired on"}},
+		{all[:2], 24 * time.Hour, []string{"does not cover *.region.inference.example.com, *.route.inference.example.com"}},
 	} {
 		listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{certificate(t, test.names, test.life)}})
 		if err != nil {

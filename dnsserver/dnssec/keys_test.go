@@ -223,14 +223,14 @@ func TestBrokenFiles(t *testing.T) {
 	public, private := one.Texts()
 	_, foreign := two.Texts()
 	for _, test := range []struct{ what, public, private, want string }{
-		{"no record", "; nothing\n", string(private), "holds no DNSKEY"},
-		{"another record", "example.test. IN A 192.0.2.1\n", string(private), "holds no DNSKEY"},
-		{"no private key", string(public), "hello", "holds no private key"},
-		{"a piece of one", string(public), string(private[:len(private)/3]), "holds no private key"},
-		{"that of another", string(public), string(foreign), "is not that of the .key file"},
-		{"RSA", strings.Replace(string(public), "257 3 15", "257 3 8", 1), string(private), "its algorithm is RSASHA256"},
-		{"a host's key", strings.Replace(string(public), "257 3 15", "1 3 15", 1), string(private), "its flags are 1"},
-		{"a time that is none", string(public), string(private) + "Delete: tomorrow\n", "its time Delete is not like"},
+		{"no record", "; nothing\n", string(private), "contains no DNSKEY"},
+		{"another record", "example.test. IN A 192.0.2.1\n", string(private), "contains no DNSKEY"},
+		{"no private key", string(public), "hello", "contains no private key"},
+		{"a piece of one", string(public), string(private[:len(private)/3]), "contains no private key"},
+		{"that of another", string(public), string(foreign), "does not match the .key file"},
+		{"RSA", strings.Replace(string(public), "257 3 15", "257 3 8", 1), string(private), "algorithm RSASHA256 is not supported"},
+		{"a host's key", strings.Replace(string(public), "257 3 15", "1 3 15", 1), string(private), "key flags are 1"},
+		{"a time that is none", string(public), string(private) + "Delete: tomorrow\n", "time Delete must have the format"},
 		{"a revoked one", string(public), string(private) + "Revoke: 20260101000000\n", "RFC 5011"},
 	} {
 		_, err := Parse([]byte(test.public), []byte(test.private))

@@ -23,12 +23,12 @@ func TestParseKeys(t *testing.T) {
 		"":                                       "no key",
 		"# " + one:                               "no key",
 		secret:                                   "after",
-		one + "key x {}":                         "what follows key 1",
+		one + "key x {}":                         "after 1 valid keys",
 		strings.Replace(one, "sha256", "md5", 1): "hmac-md5",
 		strings.Replace(one, secret, "c2hvcnQ=", 1): "at least 16 octets",
 	} {
 		if want == "after" {
-			want = "what follows key 0"
+			want = "after 0 valid keys"
 		}
 		if _, err := ParseKeys(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[:8]) {
 			t.Errorf("%q: %v, want %q", text, err, want)
