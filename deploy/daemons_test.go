@@ -22,12 +22,14 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
+
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // TestDaemons: what the manifests say of the daemons is so.
 func TestDaemons(t *testing.T) {
 	w := load(t)
-	w.rhumb = rhumb(t)
+	w.rhumb = regionstest.Binary(t)
 	var found problems
 	if w.objects, found = decode(w.files); len(found) > 0 {
 		t.Fatal(found)
@@ -117,27 +119,6 @@ func TestDaemons(t *testing.T) {
 		c.run(t, w)
 	}
 }
-
-// rhumb builds the binary, once for all tests.
-func rhumb(t *testing.T) string {
-	t.Helper()
-	file, err := build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
-
-var build = sync.OnceValues(func() (string, error) {
-	file := filepath.Join(folder, "rhumb")
-	cmd := exec.Command("go", "build", "-o", file, "./cmd/rhumb")
-	cmd.Dir = ".."
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("%s: %w: %s", cmd, err, out)
-	}
-	return file, nil
-})
 
 // folder holds what the tests share; it is removed after them.
 var folder string

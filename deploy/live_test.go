@@ -278,7 +278,7 @@ func (c *cluster) checkRegions(at string) {
 // Triton is scaled are there.
 func TestLive(t *testing.T) {
 	w := load(t)
-	w.rhumb = rhumb(t)
+	w.rhumb = regionstest.Binary(t)
 	var found problems
 	if w.objects, found = decode(w.files); len(found) > 0 {
 		t.Fatal(found)

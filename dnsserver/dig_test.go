@@ -10,6 +10,7 @@ import (
 
 // TestDig asks with the tool that everybody will ask with first.
 func TestDig(t *testing.T) {
+	t.Parallel()
 	dig, err := exec.LookPath("dig")
 	if err != nil {
 		t.Skip("dig is not installed (Debian: bind9-dnsutils)")

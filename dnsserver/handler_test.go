@@ -245,6 +245,7 @@ func TestMalformed(t *testing.T) {
 // TestTypes asks for all 65,536 types at a name that exists: those without
 // data are NODATA with SOA, never an error.
 func TestTypes(t *testing.T) {
+	t.Parallel()
 	h, buf := offline(t), scratch()
 	for qtype := range 1 << 16 {
 		msg := unpack(t, h.handle(buf, raw{name: "llama.example.test.", qtype: uint16(qtype)}.wire(), somewhere, overUDP))

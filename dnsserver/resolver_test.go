@@ -126,6 +126,7 @@ func (s stub) address(name, subnet string) string {
 // TestValidatingResolver has unbound find the zone through a signed delegation, with nothing to
 // trust but the parent's key.
 func TestValidatingResolver(t *testing.T) {
+	t.Parallel()
 	directors := two(t)
 	keys, key := signing(t, dns.ECDSAP256SHA256)
 	answers := &failing{}

@@ -239,6 +239,7 @@ func TestTruncatedSignatures(t *testing.T) {
 
 // TestDelv validates with BIND's own tool and the zone's key as the only thing that it trusts.
 func TestDelv(t *testing.T) {
+	t.Parallel()
 	delv, err := exec.LookPath("delv")
 	if err != nil {
 		t.Skip("delv is not installed (Debian: bind9-dnsutils)")

@@ -14,6 +14,7 @@ import (
 
 // TestTap has the collector of dnstap's own library listen to what a server is asked.
 func TestTap(t *testing.T) {
+	t.Parallel()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "unix", filepath.Join(t.TempDir(), "tap"))
 	if err != nil {
 		t.Fatal(err)

@@ -216,6 +216,7 @@ func resolver(t *testing.T, v *validator, p *parentZone) stub {
 // The servers' clock advances by one step per query, so neither the rollover nor the rate seen by the
 // signer's flood limit depends on the speed of the machine.
 func TestValidators(t *testing.T) {
+	t.Parallel()
 	const (
 		questions = 3400 // per resolver
 		phase     = questions / 4
