@@ -10,14 +10,14 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 )
 
-// TestAccess: who asks Kubernetes may, and may do no more; nobody else may anything.
+// TestAccess checks that workloads have exactly the Kubernetes permissions that they need.
 func TestAccess(t *testing.T) {
 	w := load(t)
 	var found problems
 	if w.objects, found = decode(w.files); len(found) > 0 {
 		t.Fatal(found)
 	}
-	check{"access", checkAccess, []spoilt{
+	check{"access", checkAccess, []mutation{
 		{"agent.yaml", "verbs: [get, list, watch]", "verbs: [get, list]", "may not watch endpointslices"},
 		{"agent.yaml", "verbs: [get, list, watch]", "verbs: [get, list, watch, update]", "may update endpointslices"},
 		{"agent.yaml", "resources: [endpointslices]", "resources: [endpointslices, secrets]", "may get secrets"},
@@ -33,10 +33,10 @@ func TestAccess(t *testing.T) {
 	}}.run(t, w)
 }
 
-// asking are the workloads that ask Kubernetes, by how they are named in problems.
-func (w *world) asking() map[string]bool {
+// apiClients returns the names of the workloads that use the Kubernetes API.
+func (w *fixture) apiClients() map[string]bool {
 	out := map[string]bool{}
-	all, _ := w.daemons() // problems are told elsewhere
+	all, _ := w.daemons() // other checks report these problems
 	for _, d := range all {
 		if d.Agent == nil {
 			continue
@@ -48,11 +48,10 @@ func (w *world) asking() map[string]bool {
 	return out
 }
 
-// needed is what discovery of type kubernetes does.
+// needed lists the permissions that Kubernetes discovery requires.
 var needed = []string{"get endpointslices", "list endpointslices", "watch endpointslices"}
 
-// allowed are the verbs and resources of a Role; those of other groups than
-// discovery's have the group with them.
+// allowed returns a Role's verbs and resources, qualified by API group unless it is discovery's.
 func allowed(r *rbacv1.Role) (out []string) {
 	for _, rule := range r.Rules {
 		for _, group := range rule.APIGroups {
@@ -69,11 +68,11 @@ func allowed(r *rbacv1.Role) (out []string) {
 	return out
 }
 
-func checkAccess(w *world) (found problems) {
+func checkAccess(w *fixture) (found problems) {
 	roles, accounts := get[*rbacv1.Role](w), get[*corev1.ServiceAccount](w)
 	may := map[string][]string{} // by ServiceAccount
 	askedFor := map[string]bool{}
-	asks := w.asking()
+	asks := w.apiClients()
 	for _, x := range w.workloads() {
 		if asks[x.String()] {
 			askedFor[x.pod.Spec.ServiceAccountName] = true
@@ -96,7 +95,7 @@ func checkAccess(w *world) (found problems) {
 			}
 			may[s.Name] = append(may[s.Name], allowed(role)...)
 			if !askedFor[s.Name] {
-				found.add(place("Role "+role.Name), "is for nobody who asks")
+				found.add(location("Role "+role.Name), "is for nobody who asks")
 			}
 		}
 	}

@@ -58,11 +58,11 @@ agent:
     - url: https://eu-west.example.com
       addresses: [192.0.2.10, 2001:db8::10]
 
-  # What the region serves, by the engine's names. Without this list, it serves what
-  # the pods list. The DNS label is the name in lower case with other characters as
-  # hyphens, unless host: gives another. slots is how many sequences a pod runs at
-  # once; a number that the pod reports takes precedence, and without either it is
-  # learned. Resuming streams on Triton's KServe ports needs a profile: docs/resume.md.
+  # The models to serve, named as in the engine. If omitted, all models that the pods list
+  # are served. The DNS label is the lower-case name with other characters replaced by
+  # hyphens, unless host is set. slots is the number of concurrent sequences per pod. A
+  # value reported by the pod takes precedence; without either, the agent learns it.
+  # Resuming streams on Triton's KServe ports requires a profile (docs/resume.md).
   models:
     - name: llama
       slots: 8

@@ -26,7 +26,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestDaemons: what the manifests say of the daemons is so.
+// TestDaemons checks the manifests against the rhumb binary.
 func TestDaemons(t *testing.T) {
 	w := load(t)
 	w.rhumb = regionstest.Binary(t)
@@ -35,7 +35,7 @@ func TestDaemons(t *testing.T) {
 		t.Fatal(found)
 	}
 	for _, c := range []check{
-		{"configurations", checkConfigs, []spoilt{
+		{"configurations", checkConfigs, []mutation{
 			{"agent.yaml", "region: eu-west\n", "regoin: eu-west\n", "agent.regoin: no such key"},
 			{"agent.yaml", "RHUMB_AGENT_NAME", "RHUMB_AGENT_NAMES", "agent.name"},
 			{"agent.yaml", "$(POD_IP):7946", "$(POD_IP)", "gossip.bind"},
@@ -45,19 +45,19 @@ func TestDaemons(t *testing.T) {
 			{"director.yaml", "config/director.yaml\"", "config/directors.yaml\"", "has no key directors.yaml"},
 			{"agent.yaml", `"--config", "/etc/rhumb/config/agent.yaml"`, "", "names no configuration"},
 		}},
-		{"files", checkFiles, []spoilt{
+		{"files", checkFiles, []mutation{
 			{"agent.yaml", "fleet/eu-west.pem", "fleet/eu-north.pem", "/etc/rhumb/fleet/eu-north.pem: the Secret rhumb-region has no such key"},
 			{"README.md", "--from-file=token=admin.token", "--from-file=admin.token", "/etc/rhumb/admin/token: the Secret rhumb-admin has no such key"},
 			{"agent.yaml", "mountPath: /etc/rhumb/admin,", "mountPath: /etc/rhumb/adm,", "/etc/rhumb/admin/token: nothing is mounted there"},
 			{"director.yaml", "mountPath: /var/lib/rhumb}", "mountPath: /var/lib/rhumb, readOnly: true}", "can't be written"},
 			{"director.yaml", "director.state", "state/director.state", "its folder is not there"},
 		}},
-		{"journals", checkJournals, []spoilt{
+		{"journals", checkJournals, []mutation{
 			{"director.yaml", "path: /var/lib/rhumb/director.journal", "", "keeps no journal"},
 			{"director.yaml", "size: 512MiB", "size: 1GiB", "the journal of 1GiB leaves no room for the state"},
 			{"director.yaml", "{storage: 1Gi}", "{storage: 500Mi}", "the journal of 512MiB leaves no room"},
 		}},
-		{"flags", checkFlags, []spoilt{
+		{"flags", checkFlags, []mutation{
 			{"agent.yaml", `"--config"`, `"--conf"`, "rhumb agent has no flag --conf"},
 			{"director.yaml", `"director", "--config"`, `"director", "--verbose", "--config"`, "rhumb director has no flag --verbose"},
 			{"director.yaml", `"director", "--config"`, `"run", "--config"`, "rhumb has no command run"},
@@ -66,13 +66,13 @@ func TestDaemons(t *testing.T) {
 			{"check.yaml", "--key-file", "--key", "rhumb check regions has no flag --key"},
 			{"README.md", "--skip-files", "--skip", "rhumb check config has no flag --skip"},
 		}},
-		{"ports", checkPorts, []spoilt{
+		{"ports", checkPorts, []mutation{
 			{"agent.yaml", "containerPort: 8000", "containerPort: 8001", "nothing listens on TCP 8001"},
 			{"agent.yaml", `listen: [":8000"]`, `listen: [":8001"]`, "TCP 8001 of the configuration is no port"},
 			{"director.yaml", "- {name: dns-udp, containerPort: 5300, protocol: UDP}", "", "UDP 5300 of the configuration is no port"},
 			{"director.yaml", `listen: [":5300"]`, `listen: ["127.0.0.1:5300"]`, "listens on 127.0.0.1:5300, which nobody else can reach"},
 		}},
-		{"probes", checkProbes, []spoilt{
+		{"probes", checkProbes, []mutation{
 			{"agent.yaml", ", scheme: HTTPS", "", "asks admin by HTTP, which is served by HTTPS"},
 			{"agent.yaml", "port: gateway}\n            initial", "port: gateway, scheme: HTTPS}\n            initial", "asks gateway by HTTPS, which is served by HTTP"},
 			{"agent.yaml", "port: admin, scheme", "port: adm, scheme", "has no TCP port adm"},
@@ -81,14 +81,14 @@ func TestDaemons(t *testing.T) {
 			{"director.yaml", "          livenessProbe:\n            tcpSocket: {port: dns}\n            periodSeconds: 10\n            timeoutSeconds: 5\n            failureThreshold: 6\n", "", "lacks a probe"},
 			{"director.yaml", "tcpSocket: {port: dns}", "tcpSocket: {port: dnss}", "has no TCP port dnss"},
 		}},
-		{"times", checkTimes, []spoilt{
+		{"times", checkTimes, []mutation{
 			{"agent.yaml", "terminationGracePeriodSeconds: 660", "terminationGracePeriodSeconds: 600", "is killed after 600 s, before its 625 s"},
 			{"agent.yaml", "drain_timeout: 600s", "drain_timeout: 3600s", "before its 3625 s"},
 			{"triton.yaml", "terminationGracePeriodSeconds: 630", "", "is killed after 30 s, before its 600 s"},
 			{"ingress.yaml", `proxy-read-timeout: "600"`, `proxy-read-timeout: "60"`, "proxy-read-timeout is 60, read_timeout 600"},
 			{"agent.yaml", "body: 100MiB", "body: 200MiB", "proxy-body-size is 100m, body 200MiB"},
 		}},
-		{"discovery", checkDiscovery, []spoilt{
+		{"discovery", checkDiscovery, []mutation{
 			{"agent.yaml", "- type: kubernetes\n          name: triton-llama", "- type: kubernetes\n          name: triton", "there is no Service triton in inference"},
 			{"agent.yaml", "          namespace: inference\n", "          namespace: default\n", "there is no Service triton-llama in default"},
 			{"triton.yaml", "{name: http, port: 8000", "{name: web, port: 8000", "triton-llama has no port http"},
@@ -102,7 +102,7 @@ func TestDaemons(t *testing.T) {
 			{"triton.yaml", "publishNotReadyAddresses: true", "", "leaves out pods that are not ready"},
 			{"triton.yaml", "ipFamilyPolicy: SingleStack", "ipFamilyPolicy: PreferDualStack", "may have two addresses for a pod"},
 		}},
-		{"jobs", checkJobs, []spoilt{
+		{"jobs", checkJobs, []mutation{
 			{"check.yaml", "- inference.example.com", "- example.com", "asks for the zone example.com, which no director has"},
 			{"check.yaml", "https://rhumb-ns1-admin.", "https://rhumb-ns1.", "the Service rhumb-ns1 has no port 8088"},
 			{"check.yaml", "https://rhumb-ns1-admin.", "https://rhumb-ns2.", "there is no Service rhumb-ns2"},
@@ -111,7 +111,7 @@ func TestDaemons(t *testing.T) {
 			{"check.yaml", "--key-file=/etc/rhumb/check/key", "--key-file=/etc/rhumb/check/token", "/etc/rhumb/check/token: the Secret rhumb-check"},
 			{"README.md", "DNS:rhumb-ns1-admin.inference.svc", "DNS:rhumb-ns1", "the admin API's certificate is not for rhumb-ns1-admin.inference.svc"},
 		}},
-		{"triton", checkTriton, []spoilt{
+		{"triton", checkTriton, []mutation{
 			{"triton.yaml", "--exit-timeout-secs", "--exit-timeout", "Triton has no flag --exit-timeout"},
 			{"triton.yaml", "--model-repository=/models", "--model-repository=/model", "/model is no mount"},
 		}},
@@ -120,7 +120,7 @@ func TestDaemons(t *testing.T) {
 	}
 }
 
-// folder holds what the tests share; it is removed after them.
+// folder holds files shared between tests. TestMain removes it.
 var folder string
 
 func TestMain(m *testing.M) {
@@ -133,7 +133,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// settings are those of a configuration that the manifests must agree with.
+// settings holds the configuration fields that the manifests must agree with.
 type settings struct {
 	Admin struct {
 		Listen string
@@ -173,7 +173,7 @@ type settings struct {
 	}
 }
 
-// daemon is a container with our binary.
+// daemon is a container that runs rhumb.
 type daemon struct {
 	workload
 	c    *corev1.Container
@@ -182,9 +182,8 @@ type daemon struct {
 	env []string
 }
 
-// daemons are all containers with our binary. What keeps one from having a
-// configuration is a problem.
-func (w *world) daemons() (all []daemon, found problems) {
+// daemons returns the containers that run rhumb, and reports those without a usable configuration.
+func (w *fixture) daemons() (all []daemon, found problems) {
 	for _, x := range w.workloads() {
 		for i := range x.pod.Spec.Containers {
 			c := &x.pod.Spec.Containers[i]
@@ -215,8 +214,8 @@ func (w *world) daemons() (all []daemon, found problems) {
 	return all, found
 }
 
-// mounted finds the volume that a path is in, and the path in it. A claim of a
-// StatefulSet's own has no volume.
+// mounted returns the volume containing a path, and the path within it. The volume is nil for a
+// StatefulSet's claim template.
 func (x *workload) mounted(c *corev1.Container, path string) (v *corev1.Volume, in string, m *corev1.VolumeMount) {
 	for i := range c.VolumeMounts {
 		if rest, ok := strings.CutPrefix(path, c.VolumeMounts[i].MountPath+"/"); ok {
@@ -231,7 +230,7 @@ func (x *workload) mounted(c *corev1.Container, path string) (v *corev1.Volume, 
 	return v, in, m
 }
 
-// environment is a container's, as in a pod of an address and name.
+// environment returns a container's environment for a given pod address and name.
 func environment(c *corev1.Container, address, name string) []string {
 	var env []string
 	known := map[string]string{}
@@ -249,14 +248,13 @@ func environment(c *corev1.Container, address, name string) []string {
 	return env
 }
 
-// listener is an address of a configuration.
+// listener is a configured listen address.
 type listener struct {
 	address  string
 	protocol corev1.Protocol
 	tls      bool
 }
 
-// listeners are all of a daemon's.
 func (d *daemon) listeners() []listener {
 	bind := d.Gossip.Bind
 	for _, e := range d.env {
@@ -288,7 +286,7 @@ func (d *daemon) listeners() []listener {
 // port is the number after the last colon.
 func (l listener) port() string { return l.address[strings.LastIndexByte(l.address, ':')+1:] }
 
-func checkConfigs(w *world) problems {
+func checkConfigs(w *fixture) problems {
 	all, found := w.daemons()
 	for _, d := range all {
 		file := filepath.Join(folder, "check.yaml")
@@ -313,10 +311,10 @@ func checkConfigs(w *world) problems {
 	return found
 }
 
-// named is a file in a configuration.
+// named matches file paths in a configuration.
 var named = regexp.MustCompile(`: (/[\w./-]+)`)
 
-func checkFiles(w *world) problems {
+func checkFiles(w *fixture) problems {
 	all, found := w.daemons()
 	for _, d := range all {
 		for _, m := range named.FindAllStringSubmatch(d.text, -1) {
@@ -339,8 +337,8 @@ func checkFiles(w *world) problems {
 	return found
 }
 
-// checkJournals wants a journal of directors that their volume has room for, beside the state.
-func checkJournals(w *world) problems {
+// checkJournals checks that each director has a journal that fits on its state volume.
+func checkJournals(w *fixture) problems {
 	all, found := w.daemons()
 	for _, d := range all {
 		if d.Director == nil {
@@ -366,20 +364,20 @@ func checkJournals(w *world) problems {
 	return found
 }
 
-// helps are the help texts of our binary's commands.
+// helps caches the help text of each rhumb command.
 var helps sync.Map
 
-func (w *world) help(command []string) string {
+func (w *fixture) help(command []string) string {
 	key := strings.Join(command, " ")
 	if text, ok := helps.Load(key); ok {
 		return text.(string)
 	}
-	out, _ := exec.Command(w.rhumb, append(slices.Clone(command), "--help")...).Output() // no help shows
+	out, _ := exec.Command(w.rhumb, append(slices.Clone(command), "--help")...).Output() // a failure shows up as missing help text
 	helps.Store(key, string(out))
 	return string(out)
 }
 
-func checkFlags(w *world) problems {
+func checkFlags(w *fixture) problems {
 	all, found := w.daemons()
 	for _, d := range all {
 		found.command(w, d, d.c.Args)
@@ -394,14 +392,14 @@ func checkFlags(w *world) problems {
 	for line := range strings.Lines(w.readme) {
 		words := strings.Fields(line)
 		if len(words) > 1 && (words[0] == "rhumb" || words[0] == "bin/rhumb") {
-			found.command(w, place("README.md"), words[1:])
+			found.command(w, location("README.md"), words[1:])
 		}
 	}
 	return found
 }
 
 // command checks the words after "rhumb": commands, then arguments and flags.
-func (p *problems) command(w *world, at fmt.Stringer, words []string) {
+func (p *problems) command(w *fixture, at fmt.Stringer, words []string) {
 	var command []string
 	more := true
 	for _, word := range words {
@@ -425,7 +423,7 @@ func (p *problems) command(w *world, at fmt.Stringer, words []string) {
 	}
 }
 
-func checkPorts(w *world) problems {
+func checkPorts(w *fixture) problems {
 	all, found := w.daemons()
 	for _, d := range all {
 		listens := map[string]bool{}
@@ -450,7 +448,6 @@ func checkPorts(w *world) problems {
 	return found
 }
 
-// probes are a container's.
 func probes(c *corev1.Container) (all []*corev1.Probe) {
 	for _, p := range []*corev1.Probe{c.StartupProbe, c.ReadinessProbe, c.LivenessProbe} {
 		if p != nil {
@@ -460,10 +457,10 @@ func probes(c *corev1.Container) (all []*corev1.Probe) {
 	return all
 }
 
-// modelReady is the path by which a pod says whether it has a model.
+// modelReady matches the path of a model readiness probe.
 var modelReady = regexp.MustCompile(`^/v2/models/([^/]+)/ready$`)
 
-func checkProbes(w *world) problems {
+func checkProbes(w *fixture) problems {
 	all, found := w.daemons()
 	models := map[string]bool{}
 	for _, d := range all {
@@ -532,10 +529,10 @@ func seconds(text string) int64 {
 	return int64(d / time.Second)
 }
 
-// exitTimeout is how long Triton is told to take for its end.
+// exitTimeout matches Triton's shutdown timeout flag.
 var exitTimeout = regexp.MustCompile(`^--exit-timeout-secs=(\d+)$`)
 
-func checkTimes(w *world) problems {
+func checkTimes(w *fixture) problems {
 	all, found := w.daemons()
 	grace := func(x workload, needs int64) {
 		has := int64(30) // Kubernetes's default
@@ -577,24 +574,22 @@ func checkTimes(w *world) problems {
 	return found
 }
 
-// slicesSource is the source of pods in the manifest, and dnsSource the other that a
-// comment there offers.
+// slicesSource is the manifest's discovery source, and dnsSource its commented-out alternative.
 const slicesSource = "- type: kubernetes\n          name: triton-llama\n          namespace: inference\n          models: [llama]\n"
 
 func dnsSource(name string, http, metrics int) string {
 	return fmt.Sprintf("- {type: dns, name: %s, http_port: %d, metrics_port: %d, models: [llama]}\n", name, http, metrics)
 }
 
-// checkDiscovery wants the Service that a source is for, whatever the source's type,
-// so that either can be chosen.
-func checkDiscovery(w *world) problems {
+// checkDiscovery checks that each discovery source has a Service suitable for either source type.
+func checkDiscovery(w *fixture) problems {
 	all, found := w.daemons()
 	for _, d := range all {
 		if d.Agent == nil {
 			continue
 		}
 		for _, src := range d.Agent.Discovery {
-			at := place(d.String() + ": " + src.Name)
+			at := location(d.String() + ": " + src.Name)
 			if src.Type == "kubernetes" {
 				checkSlices(w, at, src.Name, src.Namespace, &found)
 				src.Name += "." + src.Namespace + ".svc.cluster.local."
@@ -632,8 +627,8 @@ func checkDiscovery(w *world) problems {
 	return found
 }
 
-// checkSlices wants a Service with ports that are named for what the pods have there.
-func checkSlices(w *world, at place, name, namespace string, found *problems) {
+// checkSlices checks that the Service's port names match the pods' ports.
+func checkSlices(w *fixture, at location, name, namespace string, found *problems) {
 	s := get[*corev1.Service](w)[name]
 	if s == nil || s.Namespace != namespace {
 		found.add(at, "there is no Service %s in %s", name, namespace)
@@ -661,7 +656,7 @@ var tritonFlags = []string{
 	"--rate-limit", "--strict-readiness",
 }
 
-func checkTriton(w *world) (found problems) {
+func checkTriton(w *fixture) (found problems) {
 	servers := 0
 	for _, x := range w.workloads() {
 		c := &x.pod.Spec.Containers[0]
@@ -680,16 +675,16 @@ func checkTriton(w *world) (found problems) {
 		}
 	}
 	if servers == 0 {
-		found.add(place("manifests"), "there is no Triton")
+		found.add(location("manifests"), "there is no Triton")
 	}
 	return found
 }
 
-// word is a metric's name as the manifests and the README have it.
-var word = regexp.MustCompile(`\b(rhumb|nv)_\w+`)
+// metricName matches metric names in the manifests and the README.
+var metricName = regexp.MustCompile(`\b(rhumb|nv)_\w+`)
 
 // checkScaling compares the autoscalers with the metrics of running daemons.
-func checkScaling(w *world) problems {
+func checkScaling(w *fixture) problems {
 	all, found := w.daemons()
 	has := func(at fmt.Stringer, name string, labels *metav1.LabelSelector) {
 		want := "^" + name + `(\{| )`
@@ -702,8 +697,8 @@ func checkScaling(w *world) problems {
 			found.add(at, "no daemon has the metric %s of %v", name, labels)
 		}
 	}
-	for _, name := range word.FindAllString(w.readme, -1) {
-		has(place("README.md"), name, nil)
+	for _, name := range metricName.FindAllString(w.readme, -1) {
+		has(location("README.md"), name, nil)
 	}
 	for _, o := range w.objects {
 		h, ok := o.Object.(*autoscalingv2.HorizontalPodAutoscaler)
@@ -739,7 +734,7 @@ func checkScaling(w *world) problems {
 	return found
 }
 
-// slots wants the demand to be divided by what a pod of the model runs at once.
+// slots checks that the autoscaler's demand target matches the model's slots per pod.
 func (p *problems) slots(at fmt.Stringer, m *autoscalingv2.ExternalMetricSource, all []daemon) {
 	for _, d := range all {
 		if d.Agent == nil {

@@ -9,10 +9,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// checkJobs: what our binary is told to do once, and then ends, it can do: its files are there, and whom it
-// asks is served where it asks.
-func checkJobs(w *world) (found problems) {
-	all, _ := w.daemons() // problems are told elsewhere
+// checkJobs checks that the files and Services used by rhumb jobs exist.
+func checkJobs(w *fixture) (found problems) {
+	all, _ := w.daemons() // other checks report these problems
 	for _, x := range w.workloads() {
 		if x.selector != nil {
 			continue
@@ -37,7 +36,7 @@ func checkJobs(w *world) (found problems) {
 }
 
 // secret looks for a file in what a container mounts.
-func (p *problems) secret(w *world, x *workload, c *corev1.Container, file string) {
+func (p *problems) secret(w *fixture, x *workload, c *corev1.Container, file string) {
 	v, in, _ := x.mounted(c, file)
 	if v == nil || v.Secret == nil {
 		p.add(x, "%s: no Secret is mounted there", file)
@@ -52,8 +51,8 @@ func (p *problems) secret(w *world, x *workload, c *corev1.Container, file strin
 	}
 }
 
-// asked looks for who answers at a URL within the cluster.
-func (p *problems) asked(w *world, x workload, all []daemon, u *url.URL) {
+// asked checks that an in-cluster URL is served.
+func (p *problems) asked(w *fixture, x workload, all []daemon, u *url.URL) {
 	name, _, _ := strings.Cut(u.Hostname(), ".")
 	s := get[*corev1.Service](w)[name]
 	if s == nil {

@@ -30,22 +30,21 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// patience bounds waiting on a loaded machine.
-const patience = 30 * time.Second
+// testTimeout bounds waiting on a loaded machine.
+const testTimeout = 30 * time.Second
 
-// cluster runs the manifests' daemons as processes: with their arguments,
-// environment and configurations, the keys that the README makes, and each pod
-// at a loopback address of its own instead of a pod network.
+// cluster runs the manifests' daemons as local processes, with their arguments, environment and
+// configuration and the keys from the README. Each pod gets its own loopback address.
 type cluster struct {
-	*world
+	*fixture
 	t     *testing.T
-	root  string // holds what is mounted, below it each path as in the container
+	root  string // root directory for the containers' mounts
 	keys  string // where the README's commands ran
 	token string
 	http  *http.Client
 }
 
-// address is a loopback address that nobody else is likely to have.
+// address returns a loopback address that is unlikely to be in use.
 func address(t *testing.T) string {
 	t.Helper()
 	a := fmt.Sprintf("127.%d.%d.%d", 1+mrand.IntN(250), mrand.IntN(256), 1+mrand.IntN(254))
@@ -67,8 +66,7 @@ func (c *cluster) command(dir string, words ...string) {
 	}
 }
 
-// makeKeys runs the README's rhumb commands that make keys, and makes what it
-// has other tools make, for an admin API at an address.
+// makeKeys runs the README's keygen commands and substitutes for its openssl commands.
 func (c *cluster) makeKeys(admin string) {
 	c.t.Helper()
 	made := 0
@@ -100,7 +98,7 @@ func (c *cluster) write(file, text string) {
 	}
 }
 
-// certificate is one of an address that nobody trusts by itself.
+// certificate generates a self-signed certificate for an address.
 func certificate(t *testing.T, address string) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -144,8 +142,7 @@ func (c *cluster) mount(d *daemon) string {
 	return root
 }
 
-// start runs a daemon at an address, after changes to its configuration that
-// the place asks for: addresses of its own, and whoever it is told to look for.
+// start runs a daemon after rewriting the addresses in its configuration for the test.
 func (c *cluster) start(d *daemon, at string, change func(map[string]any)) {
 	c.t.Helper()
 	root := c.mount(d)
@@ -188,7 +185,7 @@ func (c *cluster) process(env []string, args ...string) {
 	})
 }
 
-// ask is the answer of a URL, with the admin token if asked for.
+// ask fetches a URL, optionally with the admin token.
 func (c *cluster) ask(url, token string) (status int, body string) {
 	req, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, url, http.NoBody)
 	if err != nil {
@@ -209,13 +206,13 @@ func (c *cluster) ask(url, token string) (status int, body string) {
 	return res.StatusCode, string(b)
 }
 
-// probed waits until a probe succeeds, as the kubelet makes it: without a token,
-// trusting any certificate.
+// probed waits until a probe succeeds. Like the kubelet, it sends no token and skips certificate
+// verification.
 func (c *cluster) probed(d *daemon, p *corev1.Probe, at string) {
 	c.t.Helper()
 	if p.TCPSocket != nil {
 		port, _ := d.port(p.TCPSocket.Port.String(), corev1.ProtocolTCP)
-		regionstest.Eventually(c.t, patience, func() bool {
+		regionstest.Eventually(c.t, testTimeout, func() bool {
 			conn, err := new(net.Dialer).DialContext(c.t.Context(), "tcp", fmt.Sprintf("%s:%d", at, port.ContainerPort))
 			if err == nil {
 				_ = conn.Close()
@@ -230,14 +227,14 @@ func (c *cluster) probed(d *daemon, p *corev1.Probe, at string) {
 		scheme = "https"
 	}
 	url := fmt.Sprintf("%s://%s:%d%s", scheme, at, port.ContainerPort, p.HTTPGet.Path)
-	regionstest.Eventually(c.t, patience, func() bool {
+	regionstest.Eventually(c.t, testTimeout, func() bool {
 		status, _ := c.ask(url, "")
 		return status == http.StatusOK
 	}, fmt.Sprintf("%s answers its probe %s", d.GetName(), p.HTTPGet.Path))
 }
 
-// checkRegions runs the job that asks regions, once, by a director's admin API at an address. No name leads
-// to the region here, which is a result, too.
+// checkRegions runs the region check job once against a director's admin API. The region's name
+// does not resolve here, which the job must report as a result.
 func (c *cluster) checkRegions(at string) {
 	c.t.Helper()
 	var told atomic.Pointer[string]
@@ -273,9 +270,8 @@ func (c *cluster) checkRegions(at string) {
 	}
 }
 
-// TestLive starts the daemons with the manifests' configurations and looks
-// whether their probes answer, they find each other, and the metrics by which
-// Triton is scaled are there.
+// TestLive starts the daemons from the manifests and checks their probes, gossip membership and
+// autoscaling metrics.
 func TestLive(t *testing.T) {
 	w := load(t)
 	w.rhumb = regionstest.Binary(t)
@@ -285,8 +281,8 @@ func TestLive(t *testing.T) {
 	}
 	dir := t.TempDir()
 	c := &cluster{
-		world: w, t: t, root: filepath.Join(dir, "root"), keys: filepath.Join(dir, "keys"), token: "the admin token",
-		http: &http.Client{Timeout: patience, Transport: &http.Transport{
+		fixture: w, t: t, root: filepath.Join(dir, "root"), keys: filepath.Join(dir, "keys"), token: "the admin token",
+		http: &http.Client{Timeout: testTimeout, Transport: &http.Transport{
 			DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, // as the kubelet does
 		}},
 	}
@@ -309,7 +305,8 @@ func TestLive(t *testing.T) {
 			g := s["gossip"].(map[string]any)
 			g["bind"], g["advertise"], g["seeds"] = director+":7946", director+":7946", []string{}
 		})
-		// Its probes do not wait for a region: that comes by way of it.
+		// The director's probes must pass before any region joins, because agents join through its
+		// Service.
 		for _, p := range probes(d.c) {
 			c.probed(d, p, director)
 		}
@@ -333,7 +330,7 @@ func TestLive(t *testing.T) {
 	ok := func(what, url, token, want string) string {
 		t.Helper()
 		var last string
-		regionstest.Eventually(t, patience, func() bool {
+		regionstest.Eventually(t, testTimeout, func() bool {
 			status, body := c.ask(url, token)
 			last = body
 			return status == http.StatusOK && strings.Contains(body, want)
@@ -342,7 +339,7 @@ func TestLive(t *testing.T) {
 	}
 	ok("the region is ready", "http://"+agent+":8000/v2/health/ready", "", "")
 	ok("the director has heard of it", "https://"+director+":8088/api/v1/regions", c.token, `"state":"ready"`)
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		at := time.Now().UTC().Format(time.RFC3339Nano)
 		status, _ := c.ask("https://"+director+":8088/api/v1/explain?client=192.0.2.1&model=llama&at="+at, c.token)
 		return status == http.StatusOK
@@ -354,7 +351,7 @@ func TestLive(t *testing.T) {
 
 	w.series = ok("the agent has a demand", "https://"+agent+":8088/metrics", c.token, "rhumb_scale_demand_slots{") +
 		ok("the pod has metrics", "http://"+pod+":8002/metrics", "", "nv_")
-	check{"scaling", checkScaling, []spoilt{
+	check{"scaling", checkScaling, []mutation{
 		{"hpa.yaml", "name: rhumb_scale_demand_slots", "name: rhumb_scale_demand", "no daemon has the metric rhumb_scale_demand "},
 		{"hpa.yaml", "nv_gpu_utilization", "nv_gpu_util", "no daemon has the metric nv_gpu_util "},
 		{"hpa.yaml", "model: llama", "model: mistral", "no daemon has the metric rhumb_scale_demand_slots of"},

@@ -20,10 +20,10 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// The manifests are checked by functions that return problems, each of which is
-// also given spoilt manifests, so that it is known to find something.
+// Each check returns a list of problems. It also runs on mutated manifests to prove that it detects
+// mistakes.
 
-// kinds are what the manifests may hold.
+// kinds lists the resource types allowed in the manifests.
 var kinds = map[string]func() metav1.Object{
 	"v1/ConfigMap":                             func() metav1.Object { return new(corev1.ConfigMap) },
 	"v1/PersistentVolumeClaim":                 func() metav1.Object { return new(corev1.PersistentVolumeClaim) },
@@ -50,20 +50,20 @@ type object struct {
 // String names the document in problems.
 func (o object) String() string { return fmt.Sprintf("%s: %s %s", o.file, o.kind, o.GetName()) }
 
-// problems are what a check found.
+// problems collects the findings of a check.
 type problems []string
 
 func (p *problems) add(at fmt.Stringer, format string, args ...any) {
 	*p = append(*p, at.String()+": "+fmt.Sprintf(format, args...))
 }
 
-// place names a file or part of one in problems.
-type place string
+// location names a file or part of one in problems.
+type location string
 
-func (p place) String() string { return string(p) }
+func (p location) String() string { return string(p) }
 
-// world is what the checks look at.
-type world struct {
+// fixture holds the inputs of the checks.
+type fixture struct {
 	files   map[string]string
 	objects []object
 	readme  string
@@ -77,10 +77,10 @@ func decode(files map[string]string) (objects []object, found problems) {
 	seen := map[string]bool{}
 	for _, file := range slices.Sorted(maps.Keys(files)) {
 		if !strings.HasPrefix(files[file], "# ") {
-			found.add(place(file), "does not say at its top what it is for")
+			found.add(location(file), "does not say at its top what it is for")
 		}
 		for i, text := range strings.Split(files[file], "\n---\n") {
-			at := place(fmt.Sprintf("%s: document %d", file, i+1))
+			at := location(fmt.Sprintf("%s: document %d", file, i+1))
 			var t metav1.TypeMeta
 			if err := yaml.Unmarshal([]byte(text), &t); err != nil {
 				found.add(at, "%v", err)
@@ -111,7 +111,7 @@ func decode(files map[string]string) (objects []object, found problems) {
 }
 
 // get finds the documents of a type.
-func get[T metav1.Object](w *world) map[string]T {
+func get[T metav1.Object](w *fixture) map[string]T {
 	out := map[string]T{}
 	for _, o := range w.objects {
 		if t, ok := o.Object.(T); ok {
@@ -121,16 +121,15 @@ func get[T metav1.Object](w *world) map[string]T {
 	return out
 }
 
-// workload is what makes pods.
+// workload is a resource that creates pods.
 type workload struct {
 	object
-	selector *metav1.LabelSelector // nil of a job, which ends by itself
+	selector *metav1.LabelSelector // nil for a job
 	pod      corev1.PodTemplateSpec
-	claims   []string // volumes of its own
+	claims   []string // volume claim templates
 }
 
-// workloads are those of all documents.
-func (w *world) workloads() []workload {
+func (w *fixture) workloads() []workload {
 	var out []workload
 	for _, o := range w.objects {
 		switch t := o.Object.(type) {
@@ -167,8 +166,8 @@ func (x *workload) port(want string, protocol corev1.Protocol) (corev1.Container
 // runsRhumb reports whether a container runs our binary.
 func runsRhumb(c *corev1.Container) bool { return strings.Contains(c.Image, "/rhumb:") }
 
-// secretsOf reads which Secrets a text makes by kubectl, with which keys from
-// which files.
+// secretsOf returns the Secrets that a text's kubectl commands create, with their keys and source
+// files.
 func secretsOf(text string) map[string]map[string]string {
 	out := map[string]map[string]string{}
 	for line := range strings.Lines(text) {
@@ -197,9 +196,9 @@ func secretsOf(text string) map[string]map[string]string {
 }
 
 // load reads the manifests and the README.
-func load(t *testing.T) *world {
+func load(t *testing.T) *fixture {
 	t.Helper()
-	w := &world{files: map[string]string{}}
+	w := &fixture{files: map[string]string{}}
 	names, err := filepath.Glob("manifests/*")
 	if err != nil || len(names) < 8 {
 		t.Fatalf("manifests: %v, %v", names, err)
@@ -224,11 +223,11 @@ func read(t *testing.T, name string) string {
 	return string(b)
 }
 
-// spoilt is a world with one mistake.
-type spoilt struct{ file, old, with, want string }
+// mutation is a deliberate mistake and the problem that it must cause.
+type mutation struct{ file, old, with, want string }
 
-// spoil makes the mistake.
-func (s spoilt) spoil(t *testing.T, w *world) *world {
+// apply applies a mutation.
+func (s mutation) apply(t *testing.T, w *fixture) *fixture {
 	t.Helper()
 	bad := *w
 	text := w.files[s.file]
@@ -236,7 +235,7 @@ func (s spoilt) spoil(t *testing.T, w *world) *world {
 		text = w.readme
 	}
 	if !strings.Contains(text, s.old) {
-		t.Fatalf("%s has no %q to spoil", s.file, s.old)
+		t.Fatalf("%s has no %q to replace", s.file, s.old)
 	}
 	text = strings.ReplaceAll(text, s.old, s.with)
 	if s.file == "README.md" {
@@ -251,19 +250,19 @@ func (s spoilt) spoil(t *testing.T, w *world) *world {
 // check is one of the checks with the mistakes that it must find.
 type check struct {
 	name     string
-	find     func(*world) problems
-	mistakes []spoilt
+	find     func(*fixture) problems
+	mistakes []mutation
 }
 
-// run runs the check on the manifests as they are, then on the spoilt ones.
-func (c check) run(t *testing.T, w *world) {
+// run runs the check on the original manifests, then on each mutation.
+func (c check) run(t *testing.T, w *fixture) {
 	t.Helper()
 	t.Run(c.name, func(t *testing.T) {
 		for _, p := range c.find(w) {
 			t.Error(p)
 		}
 		for _, s := range c.mistakes {
-			bad := s.spoil(t, w)
+			bad := s.apply(t, w)
 			var found problems
 			if bad.objects, found = decode(bad.files); len(found) > 0 {
 				t.Errorf("%s: with %q it does not decode: %v", s.file, s.with, found)
@@ -297,7 +296,7 @@ func TestManifestsDecode(t *testing.T) {
 			t.Errorf("there is no %s", kind)
 		}
 	}
-	for _, s := range []spoilt{
+	for _, s := range []mutation{
 		{"agent.yaml", "minReadySeconds: 10", "minReadySecond: 10", `unknown field "minReadySecond"`},
 		{"agent.yaml", "replicas: 2\n", "replicas: 2\n  replicas: 3\n", `key "replicas" already set`},
 		{"agent.yaml", "replicas: 2", `replicas: "2"`, "cannot unmarshal string"},
@@ -310,7 +309,7 @@ func TestManifestsDecode(t *testing.T) {
 		{"hpa.yaml", "# Scales the Triton pods", "", "does not say"},
 		{"hpa.yaml", "spec:", "spec: }", "document 1"},
 	} {
-		if _, found := decode(s.spoil(t, w).files); !strings.Contains(strings.Join(found, "\n"), s.want) {
+		if _, found := decode(s.apply(t, w).files); !strings.Contains(strings.Join(found, "\n"), s.want) {
 			t.Errorf("%s: with %q instead of %q: %q, want %q", s.file, s.with, s.old, found, s.want)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 )
 
-// TestReferences: whatever a document names is there.
+// TestReferences checks that every reference between manifests resolves.
 func TestReferences(t *testing.T) {
 	w := load(t)
 	var found problems
@@ -25,7 +25,7 @@ func TestReferences(t *testing.T) {
 		t.Fatal(found)
 	}
 	for _, c := range []check{
-		{"services", checkServices, []spoilt{
+		{"services", checkServices, []mutation{
 			{"service-clusterip.yaml", "rhumb-agent}", "rhumb-agnet}", "selects no workload"},
 			{"service-clusterip.yaml", "selector: {app.kubernetes.io/name: rhumb-agent}", "", "has no selector"},
 			{"service-clusterip.yaml", "targetPort: gateway", "targetPort: gatewy", "has no TCP port gatewy"},
@@ -35,7 +35,7 @@ func TestReferences(t *testing.T) {
 			{"service-nodeport.yaml", "30800", "8000", "out of the range"},
 			{"triton.yaml", "clusterIP: None", "clusterIP: None\n  type: NodePort", "is headless and a NodePort"},
 		}},
-		{"selectors", checkSelectors, []spoilt{
+		{"selectors", checkSelectors, []mutation{
 			{"agent.yaml", "  selector:\n    matchLabels: {app.kubernetes.io/name: rhumb-agent}\n  template", "  selector:\n    matchLabels: {app.kubernetes.io/name: other}\n  template", "does not select its own pods"},
 			{"triton.yaml", "  maxUnavailable: 1\n  selector:\n    matchLabels: {app.kubernetes.io/name: triton,", "  maxUnavailable: 1\n  selector:\n    matchLabels: {app.kubernetes.io/name: tritom,", "PodDisruptionBudget triton-llama: selects no workload"},
 			{"networkpolicy.yaml", "podSelector:\n            matchLabels: {app.kubernetes.io/name: rhumb-agent}", "podSelector:\n            matchLabels: {app.kubernetes.io/name: rhumb}", "NetworkPolicy triton: a peer selects no workload"},
@@ -43,7 +43,7 @@ func TestReferences(t *testing.T) {
 			{"networkpolicy.yaml", "port: gossip-udp, protocol: UDP", "port: gossip-udp", "has no TCP port gossip-udp"},
 			{"agent.yaml", "labelSelector:\n            matchLabels: {app.kubernetes.io/name: rhumb-agent}", "labelSelector:\n            matchLabels: {app: rhumb-agent}", "spreads over pods that are not its own"},
 		}},
-		{"backends", checkBackends, []spoilt{
+		{"backends", checkBackends, []mutation{
 			{"ingress.yaml", "name: triton-inference\n", "name: triton-infer\n", "there is no Service triton-infer"},
 			{"ingress.yaml", "number: 8000", "number: 8080", "has no port 8080"},
 			{"ingress.yaml", "secretName: inference-tls", "secretName: tls", "README makes no Secret tls"},
@@ -52,7 +52,7 @@ func TestReferences(t *testing.T) {
 			{"hpa.yaml", "kind: Deployment", "kind: StatefulSet", "there is no StatefulSet triton-llama"},
 			{"director.yaml", "serviceName: rhumb-ns1", "serviceName: rhumb", "there is no Service rhumb"},
 		}},
-		{"volumes", checkVolumes, []spoilt{
+		{"volumes", checkVolumes, []mutation{
 			{"agent.yaml", "configMap: {name: rhumb-agent}", "configMap: {name: rhumb-agents}", "there is no ConfigMap rhumb-agents"},
 			{"agent.yaml", "secretName: rhumb-region", "secretName: rhumb-fleet", "README makes no Secret rhumb-fleet"},
 			{"triton.yaml", "claimName: triton-models", "claimName: models", "there is no PersistentVolumeClaim models"},
@@ -63,7 +63,7 @@ func TestReferences(t *testing.T) {
 			{"director.yaml", "        name: state\n", "        name: states\n", "the volume states is mounted nowhere"},
 			{"agent.yaml", "serviceAccountName: rhumb-agent", "serviceAccountName: rhumb", "there is no ServiceAccount rhumb"},
 		}},
-		{"safety", checkSafety, []spoilt{
+		{"safety", checkSafety, []mutation{
 			{"director.yaml", "      automountServiceAccountToken: false", "", "mounts a token"},
 			{"triton.yaml", "      automountServiceAccountToken: false", "      automountServiceAccountToken: true", "mounts a token"},
 			{"agent.yaml", "readOnlyRootFilesystem: true", "readOnlyRootFilesystem: false", "can write its root"},
@@ -79,7 +79,7 @@ func TestReferences(t *testing.T) {
 }
 
 // selects finds the workloads whose pods a selector matches.
-func (w *world) selects(s *metav1.LabelSelector) []workload {
+func (w *fixture) selects(s *metav1.LabelSelector) []workload {
 	selector, err := metav1.LabelSelectorAsSelector(s)
 	if err != nil || selector.Empty() {
 		return nil
@@ -99,7 +99,7 @@ func ports(found *problems, at fmt.Stringer, to []workload, port string, protoco
 	}
 }
 
-func checkServices(w *world) (found problems) {
+func checkServices(w *fixture) (found problems) {
 	for _, o := range w.objects {
 		s, ok := o.Object.(*corev1.Service)
 		if !ok {
@@ -130,7 +130,7 @@ func checkServices(w *world) (found problems) {
 	return found
 }
 
-func checkSelectors(w *world) (found problems) {
+func checkSelectors(w *fixture) (found problems) {
 	for _, x := range w.workloads() {
 		own := func(s *metav1.LabelSelector) bool {
 			return slices.ContainsFunc(w.selects(s), func(y workload) bool { return y.object == x.object })
@@ -174,7 +174,7 @@ func checkSelectors(w *world) (found problems) {
 	return found
 }
 
-func checkBackends(w *world) (found problems) {
+func checkBackends(w *fixture) (found problems) {
 	services := get[*corev1.Service](w)
 	for _, o := range w.objects {
 		switch t := o.Object.(type) {
@@ -218,7 +218,7 @@ func checkBackends(w *world) (found problems) {
 	return found
 }
 
-func checkVolumes(w *world) (found problems) {
+func checkVolumes(w *fixture) (found problems) {
 	for _, x := range w.workloads() {
 		spec := &x.pod.Spec
 		if _, ok := get[*corev1.ServiceAccount](w)[spec.ServiceAccountName]; !ok && spec.ServiceAccountName != "" {
@@ -274,11 +274,11 @@ func checkVolumes(w *world) (found problems) {
 	return found
 }
 
-// checkSafety wants what Kubernetes calls the restricted profile, and more of
-// our own containers.
-func checkSafety(w *world) (found problems) {
+// checkSafety enforces the restricted Pod Security Standard, and a read-only root for rhumb
+// containers.
+func checkSafety(w *fixture) (found problems) {
 	is := func(b *bool, want bool) bool { return b != nil && *b == want }
-	asks := w.asking()
+	asks := w.apiClients()
 	for _, x := range w.workloads() {
 		spec := &x.pod.Spec
 		if !is(spec.AutomountServiceAccountToken, false) && !asks[x.String()] {

@@ -16,8 +16,8 @@ import (
 
 var rewrite = flag.Bool("update", false, "write the table of CONFORMANCE.md")
 
-// behaviour is a row of the table in CONFORMANCE.md: what the server does, the RFC and section that
-// want it, and the test that shows it on the wire.
+// behaviour is a row of CONFORMANCE.md: a description, its RFC sections and the test that covers
+// it.
 type behaviour struct {
 	what, rfc string
 	test      func(*testing.T)
@@ -66,7 +66,8 @@ func behaviours() []behaviour {
 	}
 }
 
-// TestTable holds the table in CONFORMANCE.md against the tests. Write it anew with -update.
+// TestTable checks that CONFORMANCE.md matches the tests. Run it with -update to regenerate the
+// table.
 func TestTable(t *testing.T) {
 	const path, begin, end = "CONFORMANCE.md", "<!-- behaviours -->\n", "<!-- end of behaviours -->"
 	var table strings.Builder
@@ -92,21 +93,21 @@ func TestTable(t *testing.T) {
 	}
 	from, to := bytes.Index(page, []byte(begin))+len(begin), bytes.Index(page, []byte(end))
 	if from < len(begin) || to < from {
-		t.Fatalf("%s has no place for the table", path)
+		t.Fatalf("%s has no table markers", path)
 	}
 	if string(page[from:to]) == table.String() {
 		return
 	}
 	if !*rewrite {
-		t.Fatalf("the table in %s is not that of the tests: go test ./dnsserver -run TestTable -update", path)
+		t.Fatalf("the table in %s is stale; run go test ./dnsserver -run TestTable -update", path)
 	}
 	if err := os.WriteFile(path, bytes.Join([][]byte{page[:from], []byte(table.String()), page[to:]}, nil), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// senders are the tests of this package that send messages to the server or its handler, by
-// themselves or by a function that does.
+// senders returns the tests that send messages to the server or its handler, directly or
+// indirectly.
 func senders(t *testing.T) map[string]bool {
 	t.Helper()
 	files, err := os.ReadDir(".")
@@ -142,7 +143,7 @@ func senders(t *testing.T) map[string]bool {
 			calls[f.Name.Name] = called
 		}
 	}
-	// Each of these puts octets on a wire, or where the wire ends.
+	// These functions pass wire-format messages to a socket or the handler.
 	sends := map[string]bool{"handle": true, "handleWith": true, "Exchange": true, "dial": true, "Ask": true, "CommandContext": true}
 	for grown := true; grown; {
 		grown = false

@@ -36,8 +36,8 @@ func BenchmarkHandle(b *testing.B) {
 	}
 }
 
-// BenchmarkSigned is the same question with DO to a zone with and without keys, packed each time
-// and copied where that can be.
+// BenchmarkSigned measures a DO query against signed and unsigned zones, on the slow and fast
+// paths.
 func BenchmarkSigned(b *testing.B) {
 	subnet := option(dns.EDNS0SUBNET, 0, 1, 24, 0, 81, 2, 69)
 	signed, _ := signedOffline(b)

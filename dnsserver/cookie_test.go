@@ -64,9 +64,9 @@ func TestCookies(t *testing.T) {
 				t.Errorf("%v, want rcode %d and a cookie", msg, want)
 			}
 		}
-		// A bad one is no reason to refuse an answer (section 5.2.3).
+		// An invalid cookie does not prevent an answer (section 5.2.3).
 		if msg := unpack(t, exchange(t, stranger, tcp, withCookie("llama.example.test.", got...).wire())); msg.Rcode != dns.RcodeSuccess || len(msg.Answer) != 1 {
-			t.Errorf("with a stranger's cookie: %v", msg)
+			t.Errorf("with another server's cookie: %v", msg)
 		}
 	}
 	for size, want := range map[int]int{0: 1, 7: 1, 8: 0, 9: 1, 15: 1, 16: 0, 40: 0, 41: 1} {
@@ -77,8 +77,8 @@ func TestCookies(t *testing.T) {
 	}
 }
 
-// TestSecretRolls replaces the secret as RFC 9018 section 5 says, on one server after the
-// other: at no time is a cookie refused.
+// TestSecretRolls rotates the secret one server at a time (RFC 9018 section 5) and checks that no
+// cookie is rejected.
 func TestSecretRolls(t *testing.T) {
 	old, next := cookie.Random()[0], cookie.Random()[0]
 	opts := testOptions()
@@ -105,7 +105,7 @@ func TestSecretRolls(t *testing.T) {
 	}
 }
 
-// TestRate asks more often than a client may, at one moment.
+// TestRate exceeds the rate limit with the clock frozen.
 func TestRate(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	s, _ := serve(t, func(o *Options) {
@@ -135,7 +135,7 @@ func TestRate(t *testing.T) {
 	if msg := unpack(t, exchange(t, s, false, absent.wire())); !msg.Truncated {
 		t.Errorf("a denial over the limit: %v", msg)
 	}
-	// Who knows of cookies gets one, and with it all answers.
+	// A client that supports cookies gets one, which exempts it from the limit.
 	msg := unpack(t, exchange(t, s, false, withCookie("llama.example.test.", []byte("8 octets")...).wire()))
 	known := cookieOf(t, msg)
 	if msg.Rcode != dns.RcodeBadCookie || msg.Truncated || len(known) != 24 {

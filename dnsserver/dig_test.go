@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestDig asks with the tool that everybody will ask with first.
+// TestDig checks interoperability with dig.
 func TestDig(t *testing.T) {
 	t.Parallel()
 	dig, err := exec.LookPath("dig")
@@ -42,7 +42,7 @@ func TestDig(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.args, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			args := append([]string{"-r", "@" + addr.Addr().String(), "-p", strconv.Itoa(int(addr.Port()))}, strings.Fields(test.args)...)
 			out, err := exec.CommandContext(ctx, dig, args...).CombinedOutput()
@@ -52,7 +52,7 @@ func TestDig(t *testing.T) {
 			for _, want := range test.want {
 				if want == "NSID_ABSENT" {
 					if strings.Contains(string(out), "NSID") {
-						t.Errorf("identity without being asked:\n%s", out)
+						t.Errorf("unrequested NSID:\n%s", out)
 					}
 					continue
 				}

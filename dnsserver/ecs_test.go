@@ -9,8 +9,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// subnetOf returns the data of the client-subnet option in a reply, nil for
-// none, from the raw octets: the library would mend them.
+// subnetOf returns a reply's raw client-subnet option data, or nil. The DNS library would normalize
+// it.
 func subnetOf(t testing.TB, wire []byte) []byte {
 	t.Helper()
 	opt := unpack(t, wire).IsEdns0()
@@ -89,7 +89,7 @@ func TestClientSubnet(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			w := &world{}
+			w := &fakeAnswerer{}
 			h := offline(t)
 			h.answerer = w
 			query := raw{name: "llama.example.test.", qtype: dns.TypeA, opt: optRecord(1232, 0, 0)}
@@ -151,7 +151,7 @@ func TestSourceAddressIsTheClient(t *testing.T) {
 		{"fe80::1%eth0", "fe80::1/128"},
 	}
 	for _, test := range tests {
-		w := &world{}
+		w := &fakeAnswerer{}
 		h := offline(t)
 		h.answerer = w
 		h.handle(make([]byte, replyScratch), raw{name: "llama.example.test.", qtype: dns.TypeA}.wire(), netip.MustParseAddr(test.source), overUDP)

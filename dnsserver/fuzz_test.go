@@ -13,9 +13,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// FuzzHandle sends any octets to the handler of an unsigned and of a signed zone. Whatever they are: no panic,
-// silence for what is no query, and a reply that the library reads, of the
-// same id, opcode and question, within the limit.
+// FuzzHandle sends arbitrary input to signed and unsigned zones. The handler must not panic, must
+// drop non-queries, and otherwise must return a valid reply within the size limit that echoes the
+// ID, opcode and question.
 func FuzzHandle(f *testing.F) {
 	subnet := option(dns.EDNS0SUBNET, 0, 1, 24, 0, 81, 2, 69)
 	for _, seed := range []raw{
@@ -45,14 +45,14 @@ func FuzzHandle(f *testing.F) {
 			before := panicked(h)
 			got := h.handle(buf, wire, source, via)
 			if !bytes.Equal(wire, sent) {
-				t.Fatal("the query was written to")
+				t.Fatal("the handler modified the query")
 			}
 			if panicked(h) != before && !meantToPanic(wire) {
 				t.Fatal("panic")
 			}
 			if len(wire) < headerSize || wire[2]&0x80 != 0 {
 				if got != nil {
-					t.Fatalf("reply %x to no query", got)
+					t.Fatalf("reply %x to a non-query", got)
 				}
 				continue
 			}
@@ -63,8 +63,8 @@ func FuzzHandle(f *testing.F) {
 	})
 }
 
-// FuzzCopies sends any octets as often as it takes until replies are copied, by a plain zone and by
-// a signed one: each is what packing gives.
+// FuzzCopies checks that the fast and slow paths give identical replies, for signed and unsigned
+// zones.
 func FuzzCopies(f *testing.F) {
 	subnet, cookie := option(dns.EDNS0SUBNET, 0, 1, 24, 0, 81, 2, 69), option(dns.EDNS0COOKIE, 1, 2, 3, 4, 5, 6, 7, 8)
 	for _, seed := range []raw{
@@ -82,7 +82,7 @@ func FuzzCopies(f *testing.F) {
 	} {
 		f.Add(seed.wire())
 	}
-	keys, _ := signing(f, dns.ED25519) // whose signatures are the same each time
+	keys, _ := signing(f, dns.ED25519) // deterministic signatures
 	opts := testOptions()
 	opts.Zone.Keys = keys
 	signed, err := New(opts)
@@ -95,9 +95,9 @@ func FuzzCopies(f *testing.F) {
 	f.Fuzz(func(t *testing.T, wire []byte) {
 		for _, h := range handlers {
 			want := h.handle(buf, wire, source, overUDP)
-			for i := range 3 { // looked at, packed, copied
+			for i := range 3 { // first use, template built, template reused
 				if got := h.handleWith(worker, copied, wire, source, overUDP); !bytes.Equal(got, want) {
-					t.Fatalf("reply %d to %x is\n%x, packed it is\n%x", i, wire, got, want)
+					t.Fatalf("reply %d to %x is\n%x, the slow path gives\n%x", i, wire, got, want)
 				}
 			}
 		}
@@ -117,7 +117,7 @@ func meantToPanic(wire []byte) bool {
 	return bytes.Contains(lower, []byte("panic")) || bytes.Contains(lower, []byte("index"))
 }
 
-// checkReply checks what holds for every reply.
+// checkReply checks the invariants of every reply.
 func checkReply(t *testing.T, h *handler, wire, got []byte, via transport) {
 	t.Helper()
 	var q query
@@ -161,7 +161,7 @@ func checkReply(t *testing.T, h *handler, wire, got []byte, via transport) {
 		t.Fatalf("client subnet %x for %x", subnet, q.edns.ecs.raw)
 	}
 	if parsed == nil {
-		// What the strict parser took, the library reads as the same name.
+		// The DNS library must decode the same name as the strict parser.
 		name, end, err := dns.UnpackDomainName(wire, headerSize)
 		if err != nil || name != q.name || end != headerSize+len(q.question)-4 {
 			t.Fatalf("name %q, the library says %q, %v", q.name, name, err)
@@ -169,8 +169,7 @@ func checkReply(t *testing.T, h *handler, wire, got []byte, via transport) {
 	}
 }
 
-// FuzzECS reads any option data and checks it against RFC 7871's rules said
-// another way: what is accepted packs to the same octets.
+// FuzzECS checks that any accepted client-subnet option re-encodes to the same octets.
 func FuzzECS(f *testing.F) {
 	f.Add([]byte{0, 1, 24, 0, 81, 2, 69})
 	f.Add([]byte{0, 2, 56, 0, 0x20, 1, 0x0d, 0xb8, 0, 0x0e, 0})
@@ -199,9 +198,9 @@ func FuzzECS(f *testing.F) {
 	})
 }
 
-// said is a connection whose client sends fixed octets, a few at a time, closes
-// its half, and keeps what it is sent.
-type said struct {
+// scriptedConn is a connection that delivers fixed input in small chunks, half-closes, and records the
+// output.
+type scriptedConn struct {
 	net.Conn
 	in    io.Reader
 	piece int
@@ -211,7 +210,7 @@ type said struct {
 	closed bool   // under mu
 }
 
-func (c *said) Read(p []byte) (int, error) {
+func (c *scriptedConn) Read(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -220,7 +219,7 @@ func (c *said) Read(p []byte) (int, error) {
 	return c.in.Read(p[:min(len(p), c.piece)])
 }
 
-func (c *said) Write(p []byte) (int, error) {
+func (c *scriptedConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -230,19 +229,18 @@ func (c *said) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (c *said) Close() error {
+func (c *scriptedConn) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
 	return nil
 }
 
-func (c *said) SetReadDeadline(time.Time) error  { return nil }
-func (c *said) SetWriteDeadline(time.Time) error { return nil }
+func (c *scriptedConn) SetReadDeadline(time.Time) error  { return nil }
+func (c *scriptedConn) SetWriteDeadline(time.Time) error { return nil }
 
-// FuzzStream sends any octets to a TCP connection, in pieces of any size. Each
-// query that is whole gets the reply that the handler gives to it, and no other,
-// until one that is none ends the connection; nothing is left behind.
+// FuzzStream sends an arbitrarily chunked TCP stream. Every complete query before the first invalid
+// frame must get exactly the handler's reply, and no slots may leak.
 func FuzzStream(f *testing.F) {
 	soa, big := raw{id: 1, qtype: dns.TypeSOA}.wire(), raw{id: 2, name: "big.example.test.", qtype: dns.TypeTXT}.wire()
 	response := bytes.Clone(soa)
@@ -270,7 +268,7 @@ func FuzzStream(f *testing.F) {
 			}
 			quiet = quiet || reply == nil && !isResponse(q)
 		}
-		conn := &said{in: bytes.NewReader(stream), piece: 1 + int(piece)}
+		conn := &scriptedConn{in: bytes.NewReader(stream), piece: 1 + int(piece)}
 		c := &tcpConn{server: s, conn: conn, via: overTCP, client: source, slots: make(chan struct{}, s.limits.TCPPipeline)}
 		reason := c.serve()
 		if len(c.slots) != 0 || len(s.tcpSlots) != 0 || len(c.pending) != 0 || c.sending || !conn.closed {
@@ -291,8 +289,8 @@ func FuzzStream(f *testing.F) {
 	})
 }
 
-// framesOf cuts a stream into messages as RFC 1035 section 4.2.2 says, up to one
-// that is not whole, too short for a header or too long.
+// framesOf splits a stream into messages (RFC 1035 section 4.2.2), stopping at the first
+// incomplete, short or oversized one.
 func framesOf(stream []byte, longest int) (messages [][]byte) {
 	for len(stream) >= 2 {
 		n := int(binary.BigEndian.Uint16(stream))

@@ -153,7 +153,7 @@ func TestRecords(t *testing.T) {
 			if !slices.Equal(ede, test.ede) {
 				t.Errorf("extended errors %v, want %v", ede, test.ede)
 			}
-			// Without EDNS, nothing of it comes back.
+			// A query without EDNS gets a reply without EDNS.
 			query.opt = nil
 			if msg := unpack(t, h.handle(scratch(), query.wire(), somewhere, overTCP)); msg.IsEdns0() != nil {
 				t.Errorf("OPT without one in the query")
@@ -162,8 +162,7 @@ func TestRecords(t *testing.T) {
 	}
 }
 
-// TestMalformed sends what is not a well-formed query. Silence is a reply of
-// no octets.
+// TestMalformed sends malformed queries. An empty reply means that the query was dropped.
 func TestMalformed(t *testing.T) {
 	opt := optRecord(1232, 0, 0)
 	named := func(owner ...byte) []byte { return append(owner, opt[1:]...) }
@@ -175,7 +174,7 @@ func TestMalformed(t *testing.T) {
 		name  string
 		wire  []byte
 		rcode int
-		ends  bool // the reply ends after the header: nothing to repeat
+		ends  bool // the reply is a bare header
 	}{
 		{"empty", nil, silence, false},
 		{"11 octets", make([]byte, 11), silence, false},
@@ -342,8 +341,7 @@ func TestTruncation(t *testing.T) {
 	}
 }
 
-// TestGlueIsLeftOutFirst: addresses of name servers are no reason to ask
-// again over TCP, and a set of them is there whole or not at all.
+// TestGlueIsLeftOutFirst checks that glue is omitted in whole record sets and without setting TC.
 func TestGlueIsLeftOutFirst(t *testing.T) {
 	opts := testOptions()
 	opts.Zone.NS[0].Addrs = manyAddrs(30)
@@ -385,7 +383,7 @@ func TestNSID(t *testing.T) {
 		t.Errorf("identity %q", got.NSID)
 	}
 	if got := ask(t, dnstest.Query{Server: addr, Name: "llama.example.test", Payload: 1232}); got.NSID != "" || !got.EDNS {
-		t.Errorf("identity without being asked: %+v", got)
+		t.Errorf("unrequested NSID: %+v", got)
 	}
 	_, addr = serve(t, func(o *Options) { o.NSID = "" })
 	msg := unpack(t, exchangeAt(t, addr, raw{qtype: dns.TypeSOA, opt: optRecord(1232, 0, 0, option(3))}.wire()))
@@ -403,8 +401,8 @@ func exchangeAt(t testing.TB, addr netip.AddrPort, wire []byte) []byte {
 	return reply
 }
 
-// TestPanic: one query that panics gets SERVFAIL, is counted, and is logged
-// once per place without what it held.
+// TestPanic checks that a panic produces SERVFAIL, is counted, and is logged once per location
+// without its value.
 func TestPanic(t *testing.T) {
 	var logged bytes.Buffer
 	opts := testOptions()

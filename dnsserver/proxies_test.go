@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 )
 
-// TestProxies asks as a proxy does, for somebody in Europe, whose answer another is.
+// TestProxies checks that the answer depends on the client in the PROXY header.
 func TestProxies(t *testing.T) {
 	header := append([]byte("\r\n\r\n\x00\r\nQUIT\n\x21\x12\x00\x0c"), 81, 2, 69, 7, 127, 0, 0, 1, 200, 1, 0, 53)
 	query := raw{id: 7, name: "llama.example.test.", qtype: dns.TypeA}.wire()
@@ -44,7 +44,7 @@ func TestProxies(t *testing.T) {
 			want("TCP", reply)
 		}
 	}
-	// Without a header nobody is answered.
+	// Queries without a header are dropped.
 	bare := dial(t, addr)
 	send(t, bare, frame(query))
 	wantClosed(t, bare)
@@ -62,17 +62,17 @@ func TestProxies(t *testing.T) {
 	}
 }
 
-// TestDnsdist has the proxy between that most name servers have.
+// TestDnsdist checks interoperability with dnsdist.
 func TestDnsdist(t *testing.T) {
 	dnsdist, err := exec.LookPath("dnsdist")
 	if err != nil {
 		t.Skip("dnsdist is not installed (Debian: dnsdist)")
 	}
-	w := &world{}
+	w := &fakeAnswerer{}
 	_, addr := serve(t, func(o *Options) {
 		o.Answerer, o.Proxies = w, []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 	})
-	// All of 127.0.0.0/8 is this machine's on Linux, and nobody else is likely to have this one.
+	// Linux routes all of 127.0.0.0/8 to loopback, and this address is unlikely to be in use.
 	host := rand.Uint32()
 	front := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, byte(host>>16) | 1, byte(host >> 8), byte(host) | 1}), 5300)
 	config := filepath.Join(t.TempDir(), "dnsdist.conf")
@@ -94,7 +94,7 @@ func TestDnsdist(t *testing.T) {
 			reply, err := dnstest.Ask(ctx, dnstest.Query{Server: front, TCP: tcp, Name: "llama.example.test"})
 			return err == nil && len(reply.Addrs) == 1
 		}
-		for deadline := time.Now().Add(patience); !asked(); {
+		for deadline := time.Now().Add(testTimeout); !asked(); {
 			if time.Now().After(deadline) {
 				cancel()
 				_ = c.Wait()

@@ -14,8 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 )
 
-// parentZone is a signed root zone that delegates example.test. to two directors, with
-// everything that a validating resolver wants to see of it.
+// parentZone is a signed root zone that delegates example.test. to two directors.
 type parentZone struct {
 	own         netip.Addr
 	keys, child *dnssec.Key
@@ -67,12 +66,12 @@ func (p *parentZone) reply(q *dns.Msg) *dns.Msg {
 
 // failing is an Answerer whose region in the United States can be lost.
 type failing struct {
-	world
+	fakeAnswerer
 	lost atomic.Bool
 }
 
 func (f *failing) Lookup(name string, client Client) (*Answer, uint8, Result) {
-	answer, scope, result := f.world.Lookup(name, client)
+	answer, scope, result := f.fakeAnswerer.Lookup(name, client)
 	if answer == nil {
 		return answer, scope, result
 	}
@@ -98,7 +97,7 @@ func (s stub) ask(name, qtype, subnet string) *dns.Msg {
 		m.IsEdns0().Option = append(m.IsEdns0().Option, &dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 1, SourceNetmask: 24, Address: net.ParseIP(subnet)})
 	}
 	const tries = 4 // as the resolver of the C library does
-	client := dns.Client{Timeout: patience / tries}
+	client := dns.Client{Timeout: testTimeout / tries}
 	reply, _, err := client.ExchangeContext(s.Context(), m, s.at.String())
 	for n := 1; err != nil && n < tries; n++ {
 		reply, _, err = client.ExchangeContext(s.Context(), m, s.at.String())
@@ -123,25 +122,25 @@ func (s stub) address(name, subnet string) string {
 	return "none"
 }
 
-// TestValidatingResolver has unbound find the zone through a signed delegation, with nothing to
-// trust but the parent's key.
+// TestValidatingResolver resolves the zone with Unbound, using the parent's key as the only trust
+// anchor.
 func TestValidatingResolver(t *testing.T) {
 	t.Parallel()
-	directors := two(t)
+	directors := directorAddrs(t)
 	keys, key := signing(t, dns.ECDSAP256SHA256)
 	answers := &failing{}
 	servers := delegated(t, directors, keys, answers, time.Now)
 	resolver(t, &unbound, &parentZone{child: key, at: directors}).hideNothing()
 	s := resolver(t, &unboundByClient, &parentZone{child: key, at: directors})
 
-	// What the cache has of one client is given to its neighbours and to nobody else.
+	// A cached answer applies only to clients within its scope.
 	if eu, us := s.address("llama.example.test.", "81.2.69.7"), s.address("llama.example.test.", "8.8.8.8"); eu != "198.51.100.2" || us != "198.51.100.1" {
 		t.Errorf("clients are sent to %s and %s", eu, us)
 	}
 
 	// A region is lost, then a director.
 	answers.lost.Store(true)
-	for end := time.Now().Add(patience); s.address("llama.example.test.", "8.8.8.8") != "198.51.100.2"; {
+	for end := time.Now().Add(testTimeout); s.address("llama.example.test.", "8.8.8.8") != "198.51.100.2"; {
 		if time.Now().After(end) || !pause(t.Context(), 50*time.Millisecond) {
 			t.Fatal("clients are still sent to the region that was lost")
 		}
@@ -152,12 +151,12 @@ func TestValidatingResolver(t *testing.T) {
 	}
 }
 
-// hideNothing asks for each name what it has not first: what it has must still be found.
+// hideNothing queries missing types first, then checks that existing types still resolve.
 func (s stub) hideNothing() {
 	s.Helper()
 	for _, name := range everyName {
 		if name == "www" {
-			continue // its alias leads to where nobody answers
+			continue // the CNAME target is not served
 		}
 		name = (&zone{name: "example.test."}).absolute(name)
 		for _, qtype := range []string{"MX", "SRV", "HTTPS", "SPF"} {

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 )
 
-// The header's flags, as they stand in its second word.
+// Header flags.
 const (
 	qr = 1 << 15
 	aa = 1 << 10
@@ -26,7 +26,7 @@ const (
 // exchange sends raw octets and returns the reply, over one transport.
 func exchange(t testing.TB, s *Server, tcp bool, wire []byte) []byte {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	reply, err := dnstest.Exchange(ctx, s.Addrs()[0], tcp, wire)
 	if err != nil {
@@ -53,8 +53,7 @@ func optOptions(opt *dns.OPT) []uint16 {
 	return codes
 }
 
-// compliance is a query of RFC 8906 section 8 or of the checks it comes from, what its reply shows,
-// and the section that wants it.
+// compliance is an RFC 8906 test query with its expected reply and section number.
 type compliance struct {
 	name, section, what string
 	query               raw
@@ -62,7 +61,7 @@ type compliance struct {
 }
 
 type compliant struct {
-	bits    uint16 // the whole second word
+	bits    uint16 // expected header flags and rcode
 	answers int
 	opt     int // TTL field of the OPT record, noOpt for none
 	options []uint16
@@ -116,7 +115,7 @@ func compliances() []compliance {
 		{"ednscookie", "3.2.3", "a client cookie gets a server cookie", raw{qtype: soa, opt: opt(0, 0, cookie)}, want{bits: qr | aa, answers: 1, opt: plain, options: []uint16{10}}},
 		{"ednsexpire", "3.2.3", "EXPIRE is ignored", raw{qtype: soa, opt: opt(0, 0, expire)}, edns},
 		{"ednssubnet", "3.2.3", "a client subnet is echoed", raw{qtype: soa, opt: opt(0, 0, subnet)}, want{bits: qr | aa, answers: 1, opt: plain, options: []uint16{8}}},
-		// Options of another version are not looked at, identity included.
+		// Options of unknown EDNS versions are ignored, including NSID.
 		{"edns1nsid", "8.2.6", "BADVERS gives no NSID", raw{qtype: soa, opt: opt(1, 0, nsid)}, version},
 		{"edns1cookie", "8.2.6", "BADVERS gives no cookie", raw{qtype: soa, opt: opt(1, 0, cookie)}, version},
 		{"edns1expire", "8.2.6", "BADVERS ignores EXPIRE", raw{qtype: soa, opt: opt(1, 0, expire)}, version},

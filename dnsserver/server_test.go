@@ -21,23 +21,22 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience bounds a hang; nothing here is expected to take as long.
-const patience = 20 * time.Second
+// testTimeout bounds a hang; nothing here is expected to take as long.
+const testTimeout = 20 * time.Second
 
-// world is an Answerer with two places: clients of 81.2.69.0/24 and
-// 2001:db8:e::/48 are in eu, all others in us.
-type world struct {
+// fakeAnswerer routes 81.2.69.0/24 and 2001:db8:e::/48 to eu and all other clients to us.
+type fakeAnswerer struct {
 	mu    sync.Mutex
 	asked []netip.Prefix
 }
 
-func (w *world) clients() []netip.Prefix {
+func (w *fakeAnswerer) clients() []netip.Prefix {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.asked)
 }
 
-func (w *world) Generation() uint64 { return 1 }
+func (w *fakeAnswerer) Generation() uint64 { return 1 }
 
 var (
 	eu4, eu6 = netip.MustParsePrefix("81.2.69.0/24"), netip.MustParsePrefix("2001:db8:e::/48")
@@ -75,7 +74,7 @@ func manyAddrs(n int) (addrs []netip.Addr) {
 	return addrs
 }
 
-func (w *world) Lookup(name string, client Client) (*Answer, uint8, Result) {
+func (w *fakeAnswerer) Lookup(name string, client Client) (*Answer, uint8, Result) {
 	w.mu.Lock()
 	if len(w.asked) < 1000 {
 		w.asked = append(w.asked, client.Prefix)
@@ -99,7 +98,7 @@ func (w *world) Lookup(name string, client Client) (*Answer, uint8, Result) {
 		return answerStale, 24, Found
 	case "_why.":
 		return answerWhy, 24, Found
-	case "counted.": // whose counters are this server's
+	case "counted.": // a new Answer, so that it uses this server's counters
 		return &Answer{Place: "eu", Targets: answerRanked.Targets}, 24, Found
 	case "ranked.":
 		return answerRanked, 24, Found
@@ -112,7 +111,7 @@ func (w *world) Lookup(name string, client Client) (*Answer, uint8, Result) {
 	case "huge.":
 		return answerHuge, 24, Found
 	case "wide.":
-		return answerV4, 255, Found // more than either family has
+		return answerV4, 255, Found // longer than any address
 	case "region.":
 		return nil, 0, Empty
 	case "eu.region.":
@@ -133,7 +132,7 @@ func (w *world) Lookup(name string, client Client) (*Answer, uint8, Result) {
 	return nil, 0, NotFound
 }
 
-// testOptions are those of the server that all tests ask.
+// testOptions returns the default options for test servers.
 func testOptions() Options {
 	opts := DefaultOptions()
 	opts.Zone.Name = "example.test"
@@ -158,9 +157,9 @@ func testOptions() Options {
 	opts.Zone.Reserved = []string{"_why", "region"}
 	opts.Listen = []string{"127.0.0.1:0"}
 	opts.NSID = "director-1"
-	opts.Answerer = &world{}
+	opts.Answerer = &fakeAnswerer{}
 	opts.Registry = prometheus.NewRegistry()
-	opts.Rate = rrl.Options{} // the tests ask more often than anybody
+	opts.Rate = rrl.Options{} // tests would exceed the default limits
 	now := time.Now()
 	opts.Now = func() time.Time { return now } // so that replies are the same each time
 	return opts
@@ -195,7 +194,7 @@ func serve(t testing.TB, change func(*Options)) (*Server, netip.AddrPort) {
 
 func ask(t testing.TB, q dnstest.Query) dnstest.Reply {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	reply, err := dnstest.Ask(ctx, q)
 	if err != nil {
@@ -214,7 +213,7 @@ func offline(t testing.TB) *handler {
 	return s.handler
 }
 
-// raw is a query message in the making.
+// raw builds a wire-format query.
 type raw struct {
 	id     uint16
 	bits   uint16
@@ -351,8 +350,8 @@ func TestAddressesAndFamilies(t *testing.T) {
 			t.Errorf("%s has no port", addr)
 		}
 		if addr.Addr().IsUnspecified() {
-			// 127.0.0.2 shows that the reply comes from the address asked:
-			// the connected socket takes no other.
+			// The connected socket accepts only replies from 127.0.0.2, which verifies their source
+			// address.
 			host := netip.MustParseAddr("127.0.0.2")
 			if addr.Addr().Is6() {
 				host = netip.IPv6Loopback()
@@ -390,7 +389,7 @@ func TestKill(t *testing.T) {
 		t.Errorf("Bind after Kill: %v", err)
 	}
 	if _, err := dnstest.Exchange(t.Context(), addr, true, raw{}.wire()); err == nil {
-		t.Error("a killed server took a connection")
+		t.Error("a killed server accepted a connection")
 	}
 }
 
@@ -402,7 +401,7 @@ func TestReload(t *testing.T) {
 	bad := next
 	bad.Zone.NS = nil
 	if err := s.Reload(bad); err == nil {
-		t.Error("a zone without a name server was taken")
+		t.Error("a zone without a name server was accepted")
 	}
 	if got := ask(t, dnstest.Query{Server: addr, Name: "mail.example.test"}); len(got.Addrs) != 1 {
 		t.Errorf("after a refused reload: %+v", got)

@@ -20,16 +20,16 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/template"
 )
 
-// signing gives the zone of the tests a key.
+// signing generates a key for the test zone.
 func signing(t testing.TB, algorithm uint8) (*dnssec.Keys, *dnssec.Key) {
 	t.Helper()
 	began := time.Now().Add(-24 * time.Hour) // long enough for the parent to be asked for a DS record
-	keys, all := ring(t, algorithm, 1, dnssec.Times{Created: began, Publish: began, Activate: began})
+	keys, all := generateKeys(t, algorithm, 1, dnssec.Times{Created: began, Publish: began, Activate: began})
 	return keys, all[0]
 }
 
-// ring are keys of the zone of the tests with such times, the first so many of them entry points.
-func ring(t testing.TB, algorithm uint8, entries int, times ...dnssec.Times) (*dnssec.Keys, []*dnssec.Key) {
+// generateKeys generates keys with the given schedules. The first ones are key-signing keys.
+func generateKeys(t testing.TB, algorithm uint8, entries int, times ...dnssec.Times) (*dnssec.Keys, []*dnssec.Key) {
 	t.Helper()
 	var all []*dnssec.Key
 	for i := range times {
@@ -46,7 +46,7 @@ func ring(t testing.TB, algorithm uint8, entries int, times ...dnssec.Times) (*d
 	return keys, all
 }
 
-// signedOffline is a handler of the tests' zone, signed.
+// signedOffline returns a handler for the signed test zone.
 func signedOffline(t testing.TB) (*handler, *dnssec.Key) {
 	t.Helper()
 	keys, key := signing(t, dns.ECDSAP256SHA256)
@@ -67,9 +67,8 @@ var everyName = []string{
 
 var everyType = []string{"A", "AAAA", "TXT", "MX", "NS", "SOA", "CNAME", "DS", "HTTPS", "SRV", "DNSKEY", "CDS", "CDNSKEY", "NSEC", "RRSIG", "ANY", "TYPE65000"}
 
-// TestSigned asks for every kind of name and type with and without DO. Without, the reply is
-// that of the unsigned zone. With, it says the same, every record set has a signature that holds,
-// and what is denied has its proof.
+// TestSigned queries every kind of name and type. Without DO, replies match the unsigned zone. With
+// DO, they also carry valid signatures and denial proofs.
 func TestSigned(t *testing.T) {
 	plain := offline(t)
 	signed, key := signedOffline(t)
@@ -130,16 +129,16 @@ func verify(t *testing.T, what string, msg *dns.Msg, key *dns.DNSKEY) {
 			set := sets[id]
 			if set == nil {
 				if msg.Question[0].Qtype != dns.TypeRRSIG {
-					t.Errorf("%s: a signature of nothing: %v", what, sig)
+					t.Errorf("%s: signature without a record set: %v", what, sig)
 				}
 				continue
 			}
 			delete(sets, id)
 			if err := sig.Verify(key, set); err != nil || !sig.ValidityPeriod(time.Now()) || sig.Hdr.Ttl != set[0].Header().Ttl || sig.OrigTtl < sig.Hdr.Ttl {
-				t.Errorf("%s: %v does not hold for %v: %v", what, sig, set, err)
+				t.Errorf("%s: %v is invalid for %v: %v", what, sig, set, err)
 			}
 			if int(sig.Labels) != dns.CountLabel(sig.Hdr.Name) && !strings.HasPrefix(sig.Hdr.Name, "*.") {
-				t.Errorf("%s: %v is a wildcard's", what, sig)
+				t.Errorf("%s: %v is a wildcard signature", what, sig)
 			}
 		}
 		for _, set := range sets {
@@ -162,12 +161,12 @@ func denied(t *testing.T, what string, msg *dns.Msg, qtype uint16, missing bool)
 		t.Errorf("%s: %v", what, proof)
 	}
 	if has(qtype) || has(dns.TypeCNAME) || !has(dns.TypeNSEC) || !has(dns.TypeRRSIG) || has(dns.TypeNXNAME) != missing || has(dns.TypeNS) != has(dns.TypeSOA) && qtype != dns.TypeNS && qtype != dns.TypeSOA {
-		t.Errorf("%s: %v denies wrongly", what, proof)
+		t.Errorf("%s: incorrect denial %v", what, proof)
 	}
 }
 
-// TestProofsHideNothing: whatever is asked first, no proof denies a type that the name has for
-// somebody else (RFC 8198 caches would).
+// TestProofsHideNothing checks that no NSEC record denies a type that the name has for any client
+// (RFC 8198).
 func TestProofsHideNothing(t *testing.T) {
 	h, _ := signedOffline(t)
 	for _, name := range everyName {
@@ -198,7 +197,7 @@ func TestProofsHideNothing(t *testing.T) {
 	}
 }
 
-// TestCompactAnswers: whoever sets CO gets NXDOMAIN and CO back.
+// TestCompactAnswers checks that a query with CO gets NXDOMAIN and CO.
 func TestCompactAnswers(t *testing.T) {
 	h, _ := signedOffline(t)
 	for _, test := range []struct {
@@ -237,14 +236,14 @@ func TestTruncatedSignatures(t *testing.T) {
 	}
 }
 
-// TestDelv validates with BIND's own tool and the zone's key as the only thing that it trusts.
+// TestDelv validates replies with delv, using the zone's key as the only trust anchor.
 func TestDelv(t *testing.T) {
 	t.Parallel()
 	delv, err := exec.LookPath("delv")
 	if err != nil {
 		t.Skip("delv is not installed (Debian: bind9-dnsutils)")
 	}
-	types := []string{"A", "TXT", "HTTPS"} // the tool takes a while to start: each name is asked for one
+	types := []string{"A", "TXT", "HTTPS"} // delv starts slowly, so query one type per name
 	for algorithm, every := range map[uint8]int{dns.ECDSAP256SHA256: 1, dns.ED25519: 8} {
 		keys, key := signing(t, algorithm)
 		_, addr := serve(t, func(o *Options) { o.Zone.Keys = keys })
@@ -255,7 +254,7 @@ func TestDelv(t *testing.T) {
 		}
 		for i := 0; i < len(everyName); i += every {
 			name := (&zone{name: "example.test."}).absolute(everyName[i])
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			out, err := exec.CommandContext(ctx, delv, "@"+addr.Addr().String(), "-p", strconv.Itoa(int(addr.Port())), "-a", anchors, "+root=example.test", name, types[i%len(types)]).CombinedOutput()
 			cancel()
 			if err != nil || !strings.Contains(string(out), "fully validated") {
@@ -265,13 +264,13 @@ func TestDelv(t *testing.T) {
 	}
 }
 
-// TestCopiesFollowKeys: replies that are copied from packed ones have signatures by the keys of the
-// time, also in the second in which these change, and none that is due for long.
+// TestCopiesFollowKeys checks that fast-path replies follow key changes immediately and renew their
+// signatures.
 func TestCopiesFollowKeys(t *testing.T) {
 	noon := time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 	change := noon.Add(90 * time.Minute)
 	long := noon.Add(-24 * time.Hour)
-	keys, all := ring(t, dns.ED25519, 2,
+	keys, all := generateKeys(t, dns.ED25519, 2,
 		dnssec.Times{Created: long, Publish: long, Activate: long, Inactive: change, Delete: change.Add(time.Hour)}, dnssec.Times{Created: long, Publish: long, Activate: change})
 	now := noon
 	opts := testOptions()
@@ -301,12 +300,11 @@ func TestCopiesFollowKeys(t *testing.T) {
 	}
 }
 
-// TestCopiedKeys: the zone's keys are those of the time for who asks without DO, too, though nobody
-// else has asked since they changed.
+// TestCopiedKeys checks that queries without DO also see key changes.
 func TestCopiedKeys(t *testing.T) {
 	noon := time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 	long, change := noon.Add(-24*time.Hour), noon.Add(time.Minute)
-	keys, _ := ring(t, dns.ED25519, 2, dnssec.Times{Created: long, Publish: long, Activate: long}, dnssec.Times{Created: long, Publish: change, Activate: change})
+	keys, _ := generateKeys(t, dns.ED25519, 2, dnssec.Times{Created: long, Publish: long, Activate: long}, dnssec.Times{Created: long, Publish: change, Activate: change})
 	now, opts := noon, testOptions()
 	opts.Zone.Keys, opts.Now = keys, func() time.Time { return now }
 	s, err := New(opts)
@@ -325,8 +323,8 @@ func TestCopiedKeys(t *testing.T) {
 	}
 }
 
-// TestFloodOfNames: who asks for ever new names gets their denials signed for a while, and then
-// SERVFAIL, but never an unsigned one. The names of the zone are signed all the same.
+// TestFloodOfNames checks that a random-name flood gets signed denials and then SERVFAIL, while
+// existing names are still signed.
 func TestFloodOfNames(t *testing.T) {
 	h, key := signedOffline(t)
 	ask := func(name string, qtype uint16) *dns.Msg {
@@ -353,9 +351,9 @@ func TestFloodOfNames(t *testing.T) {
 	}
 	made := h.metrics.signatures.Collectors()[0].(*prometheus.CounterVec).WithLabelValues("zone")
 	before := testutil.ToFloat64(made)
-	ask("counted.example.test.", dns.TypeA) // has no TTL: it is made for who asks
+	ask("counted.example.test.", dns.TypeA) // TTL 0 marks a per-client answer
 	if n := testutil.ToFloat64(made); n != before {
-		t.Errorf("an answer that nobody may keep took %v signatures from those of the zone", n-before)
+		t.Errorf("an uncacheable answer used %v signatures of the zone's budget", n-before)
 	}
 	for _, name := range []string{"llama.example.test.", "mail.example.test."} {
 		if msg := ask(name, dns.TypeA); len(msg.Answer) != 2 {

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// TestTap has the collector of dnstap's own library listen to what a server is asked.
+// TestTap checks that the dnstap library's collector receives queries and replies.
 func TestTap(t *testing.T) {
 	t.Parallel()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "unix", filepath.Join(t.TempDir(), "tap"))
@@ -42,8 +42,8 @@ func TestTap(t *testing.T) {
 				if err := proto.Unmarshal(frame, &got); err != nil {
 					t.Fatal(err)
 				}
-			case <-time.After(patience):
-				t.Fatal("the collector hears nothing")
+			case <-time.After(testTimeout):
+				t.Fatal("the collector received no message")
 			}
 			m := got.GetMessage()
 			if !bytes.Equal(append(m.GetQueryMessage(), m.GetResponseMessage()...), want) || string(got.GetIdentity()) != "director-1" ||
@@ -53,6 +53,6 @@ func TestTap(t *testing.T) {
 		}
 	}
 	if _, err := New(func() Options { o := testOptions(); o.Tap = "/run/tap"; return o }()); err == nil {
-		t.Error("an address without a network is taken")
+		t.Error("an address without a network was accepted")
 	}
 }

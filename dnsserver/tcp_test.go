@@ -23,7 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// serverGoroutines is more than a server with one address has without clients.
+// serverGoroutines is an upper bound for an idle server with one address.
 const serverGoroutines = 12
 
 // frame is a message with its length before it.
@@ -40,7 +40,7 @@ func dial(t testing.TB, addr netip.AddrPort) *net.TCPConn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	return conn.(*net.TCPConn)
@@ -76,15 +76,15 @@ func closedFor(s *Server, reason string) func() bool {
 	return func() bool { return testutil.ToFloat64(s.metrics.closed.WithLabelValues(reason)) > 0 }
 }
 
-// slowly is an Answerer whose "slow" waits until it is let go.
-type slowly struct {
-	world
+// blockingAnswerer blocks lookups of the name "slow" until released.
+type blockingAnswerer struct {
+	fakeAnswerer
 	release chan struct{}
 	running atomic.Int32
 	most    atomic.Int32
 }
 
-func (s *slowly) Lookup(name string, client Client) (*Answer, uint8, Result) {
+func (s *blockingAnswerer) Lookup(name string, client Client) (*Answer, uint8, Result) {
 	if name == "slow.example.test." {
 		now := s.running.Add(1)
 		for maximum := s.most.Load(); now > maximum && !s.most.CompareAndSwap(maximum, now); maximum = s.most.Load() {
@@ -93,7 +93,7 @@ func (s *slowly) Lookup(name string, client Client) (*Answer, uint8, Result) {
 		s.running.Add(-1)
 		return answerUS, 0, Found
 	}
-	return s.world.Lookup(name, client)
+	return s.fakeAnswerer.Lookup(name, client)
 }
 
 func TestTCPPipelining(t *testing.T) {
@@ -119,10 +119,10 @@ func TestTCPPipelining(t *testing.T) {
 	wantClosed(t, conn)
 }
 
-// TestTCPOutOfOrder: a slow answer holds up no later one of its connection,
-// and no more than TCPPipeline queries are taken in meanwhile.
+// TestTCPOutOfOrder checks that a slow answer does not block later ones and that TCPPipeline is
+// enforced.
 func TestTCPOutOfOrder(t *testing.T) {
-	answerer := &slowly{release: make(chan struct{})}
+	answerer := &blockingAnswerer{release: make(chan struct{})}
 	_, addr := serve(t, func(o *Options) {
 		o.Answerer = answerer
 		o.Limits.TCPPipeline = 4
@@ -136,7 +136,7 @@ func TestTCPOutOfOrder(t *testing.T) {
 		t.Errorf("first reply is %d, want the fast one", id)
 	}
 	send(t, conn, bytes.Repeat(slow, 40))
-	regionstest.Eventually(t, patience, func() bool { return answerer.running.Load() == 4 }, "4 queries being answered")
+	regionstest.Eventually(t, testTimeout, func() bool { return answerer.running.Load() == 4 }, "4 queries being answered")
 	close(answerer.release)
 	for range 41 {
 		if id := receive(t, conn); id != 1 {
@@ -151,7 +151,7 @@ func TestTCPOutOfOrder(t *testing.T) {
 // TestTCPWorkers: all connections together have no more than TCPWorkers
 // queries being answered.
 func TestTCPWorkers(t *testing.T) {
-	answerer := &slowly{release: make(chan struct{})}
+	answerer := &blockingAnswerer{release: make(chan struct{})}
 	_, addr := serve(t, func(o *Options) {
 		o.Answerer = answerer
 		o.Limits.TCPWorkers = 3
@@ -163,9 +163,8 @@ func TestTCPWorkers(t *testing.T) {
 		conns[i] = dial(t, addr)
 		send(t, conns[i], bytes.Repeat(slow, 10))
 	}
-	regionstest.Eventually(t, patience, func() bool { return answerer.running.Load() == 3 }, "3 queries being answered")
-	// A reader for each connection, the workers, and the server's own, which
-	// may not have begun before.
+	regionstest.Eventually(t, testTimeout, func() bool { return answerer.running.Load() == 3 }, "3 queries being answered")
+	// Allow for one reader per connection, the workers, and server goroutines that started late.
 	if now := runtime.NumGoroutine() - before; now > len(conns)+3+serverGoroutines {
 		t.Errorf("%d more goroutines for %d connections", now, len(conns))
 	}
@@ -196,8 +195,7 @@ func TestTCPOctetByOctet(t *testing.T) {
 	}
 }
 
-// TestTCPSlowSender: a query that trickles in ends with the message time,
-// though an octet comes again and again, and though the idle time is long.
+// TestTCPSlowSender checks that TCPMessage expires even while octets keep arriving.
 func TestTCPSlowSender(t *testing.T) {
 	s, addr := serve(t, func(o *Options) {
 		o.Limits.TCPIdle = time.Hour
@@ -206,7 +204,7 @@ func TestTCPSlowSender(t *testing.T) {
 	conn := dial(t, addr)
 	query := frame(raw{qtype: dns.TypeSOA}.wire())
 	at := 0
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		if at < len(query)-1 && !closedFor(s, closedSlow)() {
 			if at%8 == 0 {
 				_, _ = conn.Write(query[at/8 : at/8+1])
@@ -223,7 +221,7 @@ func TestTCPIdle(t *testing.T) {
 	send(t, conn, frame(raw{qtype: dns.TypeSOA}.wire()))
 	receive(t, conn)
 	wantClosed(t, conn)
-	regionstest.Eventually(t, patience, closedFor(s, closedIdle), "the idle connection's end")
+	regionstest.Eventually(t, testTimeout, closedFor(s, closedIdle), "the idle connection's end")
 }
 
 // TestTCPDeafReader: a client that sends and never reads loses its connection
@@ -253,7 +251,7 @@ func TestTCPDeafReader(t *testing.T) {
 		}
 	}
 	<-done
-	regionstest.Eventually(t, patience, closedFor(s, closedWrite), "the deaf client's end")
+	regionstest.Eventually(t, testTimeout, closedFor(s, closedWrite), "the deaf client's end")
 }
 
 func TestTCPConnectionLimits(t *testing.T) {
@@ -271,11 +269,11 @@ func TestTCPConnectionLimits(t *testing.T) {
 		receive(t, conn)
 		open = append(open, conn)
 	}
-	wantClosed(t, dial(t, v4)) // the source has its share
+	wantClosed(t, dial(t, v4)) // per-source limit reached
 	other := dial(t, v6)
 	send(t, other, query)
 	receive(t, other)
-	late := dial(t, v6) // the table is full: who has waited longest for nothing makes room
+	late := dial(t, v6) // the table is full, so the longest-idle connection is evicted
 	send(t, late, query)
 	receive(t, late)
 	wantClosed(t, open[0])
@@ -285,14 +283,14 @@ func TestTCPConnectionLimits(t *testing.T) {
 		}
 	}
 	_ = open[1].Close()
-	regionstest.Eventually(t, patience, func() bool { return s.conns.count() == 3 }, "a free place")
+	regionstest.Eventually(t, testTimeout, func() bool { return s.conns.count() == 3 }, "a free place")
 	again := dial(t, v4)
 	send(t, again, query)
 	receive(t, again)
 }
 
-// TestTCPManyIdle: idle connections cost a goroutine each, no more, and hold
-// up no query, not even where there are more than there may be.
+// TestTCPManyIdle checks that idle connections use one goroutine each and block no queries, even at
+// the limit.
 func TestTCPManyIdle(t *testing.T) {
 	const idle, maximum = 300, 200
 	s, addr := serve(t, func(o *Options) { o.Limits.TCPConns, o.Limits.TCPConnsPerSource = maximum, 2*idle })
@@ -300,7 +298,7 @@ func TestTCPManyIdle(t *testing.T) {
 	for range idle {
 		dial(t, addr)
 	}
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		return s.conns.count() == maximum && runtime.NumGoroutine()-before <= maximum+serverGoroutines
 	}, "as many connections open as may be, with a goroutine each")
 	for _, tcp := range []bool{false, true} {
@@ -313,7 +311,7 @@ func TestTCPManyIdle(t *testing.T) {
 func TestTCPNotAnswered(t *testing.T) {
 	s, addr := serve(t, nil)
 	conn := dial(t, addr)
-	// A response is passed over, the connection stays.
+	// A response is ignored and the connection stays open.
 	send(t, conn, frame(raw{id: 1, bits: qr, qtype: dns.TypeSOA}.wire()))
 	send(t, conn, frame(raw{id: 2, qtype: dns.TypeSOA}.wire()))
 	if id := receive(t, conn); id != 2 {
@@ -326,12 +324,12 @@ func TestTCPNotAnswered(t *testing.T) {
 		send(t, conn, data)
 		wantClosed(t, conn)
 	}
-	regionstest.Eventually(t, patience, closedFor(s, closedUnready), "the unready query's end")
+	regionstest.Eventually(t, testTimeout, closedFor(s, closedUnready), "the unready query's end")
 }
 
-// TestTCPStop: what was read before the server stops is answered.
+// TestTCPStop checks that queries read before shutdown are answered.
 func TestTCPStop(t *testing.T) {
-	answerer := &slowly{release: make(chan struct{})}
+	answerer := &blockingAnswerer{release: make(chan struct{})}
 	opts := testOptions()
 	opts.Answerer = answerer
 	s, err := New(opts)
@@ -348,7 +346,7 @@ func TestTCPStop(t *testing.T) {
 	conn := dial(t, s.Addrs()[0])
 	send(t, conn, frame(raw{id: 5, name: "slow.example.test.", qtype: dns.TypeA}.wire()))
 	idle := dial(t, s.Addrs()[0])
-	regionstest.Eventually(t, patience, func() bool { return answerer.running.Load() == 1 && s.conns.count() == 2 }, "a query being answered")
+	regionstest.Eventually(t, testTimeout, func() bool { return answerer.running.Load() == 1 && s.conns.count() == 2 }, "a query being answered")
 	cancel()
 	wantClosed(t, idle)
 	close(answerer.release)

@@ -12,8 +12,8 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 )
 
-// TestUpdates sends a signed update by UDP and TCP, to a server whose changes take as long as the
-// test wants: others are answered meanwhile.
+// TestUpdates sends signed updates over UDP and TCP and checks that a blocked update does not delay
+// queries.
 func TestUpdates(t *testing.T) {
 	const secret = "c2VjcmV0IHNlY3JldCBzZWNyZXQgc2VjcmV0IHNlY3I="
 	keys, err := update.ParseKeys(`key "one" { algorithm hmac-sha256; secret "` + secret + `"; };`)
@@ -30,7 +30,7 @@ func TestUpdates(t *testing.T) {
 		}}
 	})
 	for _, network := range []string{"udp", "tcp"} {
-		client := &dns.Client{Net: network, Timeout: patience, TsigSecret: map[string]string{"one.": secret}}
+		client := &dns.Client{Net: network, Timeout: testTimeout, TsigSecret: map[string]string{"one.": secret}}
 		// As nsupdate does first, to find the zone of a name.
 		where := new(dns.Msg).SetQuestion("_Acme-challenge.example.test.", dns.TypeSOA)
 		where.SetTsig("one.", dns.HmacSHA256, 300, time.Now().Unix())
@@ -72,13 +72,13 @@ func TestUpdates(t *testing.T) {
 		} {
 			rcode, fault := refused(t, addr, network, m.Copy(), wrong.key, wrong.secret, wrong.off)
 			if rcode != wrong.rcode || fault != wrong.fault {
-				t.Errorf("%s: %+v is told %d, %d", network, wrong, rcode, fault)
+				t.Errorf("%s: %+v got %d, %d", network, wrong, rcode, fault)
 			}
 		}
 	}
 }
 
-// refused sends an update signed by another key, or at another time, and returns what it is told.
+// refused sends an update with a wrong key or time and returns the error codes.
 func refused(t *testing.T, addr netip.AddrPort, network string, m *dns.Msg, key, secret string, off time.Duration) (rcode int, fault uint16) {
 	t.Helper()
 	m.Extra = nil
@@ -90,7 +90,7 @@ func refused(t *testing.T, addr netip.AddrPort, network string, m *dns.Msg, key,
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	reply, err := dnstest.Exchange(ctx, addr, network == "tcp", wire)
 	if err != nil {

@@ -21,14 +21,14 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 )
 
-// validator is a resolver that others make, and how to have it believe in a root zone of ours.
+// validator describes how to run a third-party validating resolver against the test root zone.
 type validator struct {
 	program, debian string
-	args            []string // in which DIR is the folder of its files
+	args            []string // DIR is replaced by the configuration directory
 	files           map[string]string
 }
 
-// hints are where the root is, for who reads that from a file.
+// hints is the root hints file.
 const hints = ". 3600 NS ns.root.\nns.root. 3600 A {{.Root}}\n"
 
 const unboundText = `server:
@@ -51,8 +51,8 @@ const unboundText = `server:
 `
 
 var (
-	// unbound denies by what it has proofs of (RFC 8198); unboundByClient keeps answers by client
-	// subnet. It does not do both for one zone.
+	// unbound uses aggressive NSEC caching (RFC 8198), and unboundByClient caches by client subnet.
+	// Unbound cannot do both for one zone.
 	unbound         = validator{"unbound", "unbound", []string{"-d", "-p", "-c", "DIR/conf"}, map[string]string{"hints": hints, "conf": unboundText + "remote-control:\n  control-enable: no\n"}}
 	unboundByClient = validator{"unbound", "unbound", []string{"-d", "-p", "-c", "DIR/conf"}, map[string]string{"hints": hints, "conf": unboundText + `  module-config: "subnetcache validator iterator"
   client-subnet-zone: "example.test"
@@ -84,28 +84,28 @@ lua-config-file={{.Dir}}/trust.lua
 `, "trust.lua": "clearTA()\naddTA('.', '{{.Digest}}')\n"}}
 )
 
-// taken counts what this run of the tests has for itself.
+// taken counts the addresses and ports allocated by this process.
 var taken atomic.Uint32
 
-func own() uint32 { return uint32(os.Getpid())<<5 + taken.Add(1) }
+func uniqueID() uint32 { return uint32(os.Getpid())<<5 + taken.Add(1) }
 
-// ownAddr is an address for one test: a delegation names no ports.
+// ownAddr returns a unique loopback address, because a delegation cannot specify a port.
 func ownAddr() netip.Addr {
-	n := own()
+	n := uniqueID()
 	return netip.AddrFrom4([4]byte{127, 64 | byte(n>>16)&63, byte(n >> 8), byte(n)})
 }
 
-// ownPort is a port for one test, below those that the kernel gives to whoever asks for any: one of
-// these that is free now can be another's when a resolver has started.
-func ownPort() uint16 { return uint16(5000 + own()%10000) }
+// ownPort returns a port below the ephemeral range, so the kernel cannot assign it before the
+// resolver starts.
+func ownPort() uint16 { return uint16(5000 + uniqueID()%10000) }
 
-// two are addresses for directors at port 53. The test is left out where nobody can have that.
-func two(t *testing.T) []netip.Addr {
+// directorAddrs returns addresses for two directors. It skips the test if port 53 cannot be bound.
+func directorAddrs(t *testing.T) []netip.Addr {
 	t.Helper()
 	out := []netip.Addr{ownAddr(), ownAddr()}
 	probe, err := net.ListenPacket("udp", netip.AddrPortFrom(out[0], 53).String())
 	if err != nil {
-		t.Skipf("name servers can't have port 53 here: %v", err)
+		t.Skipf("cannot bind port 53: %v", err)
 	}
 	_ = probe.Close()
 	return out
@@ -169,7 +169,7 @@ func resolver(t *testing.T, v *validator, p *parentZone) stub {
 		t.Skipf("%s is not installed (Debian: %s)", v.program, v.debian)
 	}
 	p.serve(t)
-	at := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), ownPort()) // BIND has no other address of the loopback
+	at := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), ownPort()) // BIND listens on no other loopback address
 	ds, dir := p.keys.DS(), t.TempDir()
 	digest := fmt.Sprintf("%d %d %d ", ds.KeyTag, ds.Algorithm, ds.DigestType)
 	if v.program == "named" {
@@ -201,7 +201,7 @@ func resolver(t *testing.T, v *validator, p *parentZone) stub {
 			t.Logf("%s: %v\n%s", v.program, err, log.String())
 		}
 	})
-	for end := time.Now().Add(patience); ; {
+	for end := time.Now().Add(testTimeout); ; {
 		if _, err := dns.ExchangeContext(t.Context(), new(dns.Msg).SetQuestion("localhost.", dns.TypeA), at.String()); err == nil {
 			return stub{t, at}
 		} else if time.Now().After(end) || !pause(t.Context(), 10*time.Millisecond) {
@@ -222,12 +222,12 @@ func TestValidators(t *testing.T) {
 		phase     = questions / 4
 		step      = 10 * time.Millisecond
 	)
-	directors := two(t)
+	directors := directorAddrs(t)
 	start := time.Now().Truncate(time.Second)
 	began, roll := start.Add(-24*time.Hour), start.Add(questions/2*step)
 	var steps atomic.Int64
 	now := func() time.Time { return start.Add(time.Duration(steps.Load()) * step) }
-	keys, all := ring(t, dns.ECDSAP256SHA256, 1,
+	keys, all := generateKeys(t, dns.ECDSAP256SHA256, 1,
 		dnssec.Times{Created: began, Publish: began, Activate: began}, dnssec.Times{Created: began, Publish: began, Activate: began, Inactive: roll}, dnssec.Times{Created: began, Publish: began, Activate: roll})
 	answers := &failing{}
 	delegated(t, directors, keys, answers, now)
@@ -284,7 +284,7 @@ func TestValidators(t *testing.T) {
 // awaitAddress waits until the resolver's cached answer expires and name resolves to want.
 func (s stub) awaitAddress(name, want string) {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), testTimeout)
 	defer cancel()
 	for got := s.address(name, ""); got != want; got = s.address(name, "") {
 		if s.Failed() || !pause(ctx, 10*time.Millisecond) {

@@ -17,13 +17,12 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-// TestVectors checks the cookies of RFC 9018's appendix A, which other servers give
-// and accept.
+// TestVectors checks the test vectors of RFC 9018 appendix A.
 func TestVectors(t *testing.T) {
 	const first, old, later = "e5e973e5a6b2a43f48e7dc849e37bfcf", "dd3bdf9344b678b185a6f5cb60fca715", "445536bcd2513298075a5d379663c962"
 	tests := []struct {
 		name, secrets, client, cookie string
-		accepted                      bool // and not made so: reserved octets are not zero, or the secret is the earlier one
+		accepted                      bool // accepted but never issued: nonzero reserved octets, or the previous secret
 	}{
 		{name: "a1 new", secrets: first, client: "198.51.100.100", cookie: "2464c4abcf10c957010000005cf79f111f8130c3eee29480"},
 		{name: "a2 renewed", secrets: first, client: "198.51.100.100", cookie: "2464c4abcf10c957010000005cf7a871d4a564a1442aca77"},
@@ -49,7 +48,7 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-// TestCheck turns each part of a good cookie into a bad one.
+// TestCheck corrupts each field of a valid cookie in turn.
 func TestCheck(t *testing.T) {
 	secrets := Random()
 	client, now := netip.MustParseAddr("192.0.2.1"), time.Unix(1<<32-60, 0) // its time wraps around soon

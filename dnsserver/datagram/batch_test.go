@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// TestWaiting has messages wait for a reader that does not keep up: they say for how long, until it
-// has caught up.
+// TestWaiting checks that messages report their queueing delay only during a backlog.
 func TestWaiting(t *testing.T) {
 	sockets, err := Listen(t.Context(), netip.MustParseAddrPort("127.0.0.1:0"), 1)
 	if err != nil {
@@ -46,28 +45,28 @@ func TestWaiting(t *testing.T) {
 	}
 	send(2 * batchSize)
 	if waited := read(batchSize); waited != 0 || b.stamped {
-		t.Errorf("%v of waiting at the first look", waited)
+		t.Errorf("first read reported a delay of %v", waited)
 	}
-	b.empty = b.empty.Add(-2 * backlogThreshold) // it was long ago
+	b.empty = b.empty.Add(-2 * backlogThreshold) // simulate a long backlog
 	read(batchSize)
 	if !b.stamped {
-		t.Fatal("who is behind does not know for how long")
+		t.Fatal("timestamps are not enabled during a backlog")
 	}
-	// The kernel begins to look at the clock a moment later.
+	// The kernel enables timestamps asynchronously.
 	const wait = 10 * time.Millisecond
 	waited := time.Duration(0)
-	for begun := time.Now(); waited < wait && time.Since(begun) < patience; {
+	for begun := time.Now(); waited < wait && time.Since(begun) < testTimeout; {
 		send(batchSize)
 		timer, cancel := context.WithTimeout(t.Context(), wait)
 		<-timer.Done()
 		cancel()
 		waited = read(batchSize)
 	}
-	if waited < wait || waited > patience {
-		t.Errorf("messages that waited for %v say %v", wait, waited)
+	if waited < wait || waited > testTimeout {
+		t.Errorf("messages queued for %v report %v", wait, waited)
 	}
 	send(1)
 	if read(1); b.stamped {
-		t.Error("who has caught up still wants to know")
+		t.Error("timestamps are still enabled after the backlog cleared")
 	}
 }

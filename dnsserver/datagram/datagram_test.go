@@ -16,10 +16,10 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience bounds a hang; nothing here is expected to take as long.
-const patience = 20 * time.Second
+// testTimeout bounds a hang; nothing here is expected to take as long.
+const testTimeout = 20 * time.Second
 
-// echo replies to all messages with what they say and, for each, which socket had it.
+// echo replies to each message with its content and the receiving socket's index.
 func echo(t *testing.T, sockets []*Socket) (ended func()) {
 	t.Helper()
 	var readers sync.WaitGroup
@@ -58,7 +58,7 @@ func echo(t *testing.T, sockets []*Socket) (ended func()) {
 	}
 }
 
-// ask sends a message from a socket of its own, which takes replies from that address alone.
+// ask sends a message from a new connected socket, which accepts replies only from that address.
 func ask(t *testing.T, to netip.AddrPort, message string) string {
 	t.Helper()
 	conn, err := new(net.Dialer).DialContext(t.Context(), "udp", to.String())
@@ -66,7 +66,7 @@ func ask(t *testing.T, to netip.AddrPort, message string) string {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(testTimeout))
 	if _, err := conn.Write([]byte(message)); err != nil {
 		t.Fatal(err)
 	}
@@ -78,8 +78,8 @@ func ask(t *testing.T, to netip.AddrPort, message string) string {
 	return string(reply[:n])
 }
 
-// TestRepliesComeFromWhereWasAsked asks sockets of each kind at all their addresses.
-func TestRepliesComeFromWhereWasAsked(t *testing.T) {
+// TestReplySourceAddress checks that a reply's source is the query's destination.
+func TestReplySourceAddress(t *testing.T) {
 	for _, test := range []struct {
 		bind string
 		ask  []string
@@ -105,8 +105,8 @@ func TestRepliesComeFromWhereWasAsked(t *testing.T) {
 	}
 }
 
-// TestManyAtOnce sends more than one call takes, of which some get no reply, and looks that each
-// gets its own.
+// TestManyAtOnce sends more than one batch, leaves some messages unanswered, and checks that
+// replies are not mixed up.
 func TestManyAtOnce(t *testing.T) {
 	sockets, err := Listen(t.Context(), netip.MustParseAddrPort("127.0.0.1:0"), 1)
 	if err != nil {
@@ -133,7 +133,7 @@ func TestManyAtOnce(t *testing.T) {
 		if i%3 == 0 {
 			continue
 		}
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(testTimeout))
 		reply := make([]byte, 100)
 		n, err := conn.Read(reply)
 		if want := fmt.Sprint("0 I am ", i); err != nil || string(reply[:n]) != want {
@@ -142,7 +142,7 @@ func TestManyAtOnce(t *testing.T) {
 	}
 }
 
-// TestAnAddressIsNotShared: who has an address has all of its clients, also if both would share.
+// TestAnAddressIsNotShared checks that a second Listen fails even if both use SO_REUSEPORT.
 func TestAnAddressIsNotShared(t *testing.T) {
 	for _, readers := range []int{1, 2} {
 		sockets, err := Listen(t.Context(), netip.MustParseAddrPort("127.0.0.1:0"), readers)
@@ -150,7 +150,7 @@ func TestAnAddressIsNotShared(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Listen(t.Context(), netip.MustParseAddrPort(sockets[0].LocalAddr().String()), 2); !errors.Is(err, syscall.EADDRINUSE) {
-			t.Errorf("%d readers: another one has their address, too, %v", readers, err)
+			t.Errorf("%d readers: second Listen on the same address: %v", readers, err)
 		}
 		for _, s := range sockets {
 			_ = s.Close()
@@ -177,7 +177,7 @@ func TestAllSocketsHaveClients(t *testing.T) {
 	}
 }
 
-// TestAnySocket reads and sends by a socket of which only the interface is known.
+// TestAnySocket uses a net.PacketConn that is not a *net.UDPConn.
 func TestAnySocket(t *testing.T) {
 	conn, err := new(net.ListenConfig).ListenPacket(t.Context(), "udp4", "127.0.0.1:0")
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 
 const zone = "inference.example.com."
 
-// everywhere has two regions.
+// everywhere is an Answerer with two regions.
 type everywhere struct{}
 
 func (everywhere) Generation() uint64 { return 1 }
@@ -35,16 +35,16 @@ func (everywhere) Lookup(name string, _ dnsserver.Client) (*dnsserver.Answer, ui
 	return &dnsserver.Answer{TTL: 20 * time.Second, Targets: []dnsserver.Target{{Addrs: []netip.Addr{netip.MustParseAddr("203.0.113.1")}}}}, 0, dnsserver.Found
 }
 
-// rig is a world in which every address is one of this machine's ports.
+// rig is a test network that maps every address to a local port.
 type rig struct {
 	*testing.T
-	at      map[string]string // network and address → where it is
+	at      map[string]string // network and address to local address
 	records []string          // of the parent and the resolver, in zone-file form
 	options Options
 	key     *dnssec.Key
 }
 
-// newRig is a zone with two directors that is signed and rightly delegated.
+// newRig returns a signed, correctly delegated zone with two directors.
 func newRig(t *testing.T) *rig {
 	t.Helper()
 	now := time.Now()
@@ -100,7 +100,7 @@ func (r *rig) director(addr string, change func(o *dnsserver.Options)) {
 	r.at["udp"+addr+":53"], r.at["tcp"+addr+":53"] = s.Addrs()[0].String(), s.Addrs()[0].String()
 }
 
-// serveParent answers from the records: those of the zone and below as a delegation.
+// serveParent serves the rig's records, returning those at or below the zone as a referral.
 func (r *rig) serveParent(address string) {
 	r.Helper()
 	conn, err := net.ListenPacket("udp", "127.0.0.1:0")
@@ -156,8 +156,8 @@ func (r *rig) check() string {
 	return report.String()
 }
 
-// TestAllIsWell has nothing to complain of.
-func TestAllIsWell(t *testing.T) {
+// TestValidDelegation checks that a correct delegation has no warnings or errors.
+func TestValidDelegation(t *testing.T) {
 	r := newRig(t)
 	got := r.check()
 	if strings.Contains(got, "warning") || strings.Contains(got, "error") || strings.Count(got, "ok ") != 4 {
@@ -165,7 +165,7 @@ func TestAllIsWell(t *testing.T) {
 	}
 }
 
-// TestMistakes makes one at a time. Each is named, with what to do.
+// TestMistakes checks that each misconfiguration is reported with its remedy.
 func TestMistakes(t *testing.T) {
 	drop := func(part string) func(r *rig) {
 		return func(r *rig) {
@@ -236,8 +236,9 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-// TestNobodyAnswers: while all directors are down, nobody is told to remove their delegation.
-func TestNobodyAnswers(t *testing.T) {
+// TestAllServersDown checks that an outage of all directors does not produce advice to remove the
+// delegation.
+func TestAllServersDown(t *testing.T) {
 	r := newRig(t)
 	clear(r.at)
 	if got := r.check(); !strings.Contains(got, "cannot be checked") || strings.Contains(got, "remove at the parent") {
@@ -245,7 +246,7 @@ func TestNobodyAnswers(t *testing.T) {
 	}
 }
 
-// TestCertificates looks at a region's: all four names, and how long it holds.
+// TestCertificates checks the findings for a certificate's names and expiry.
 func TestCertificates(t *testing.T) {
 	r := newRig(t)
 	all := []string{"inference.example.com", "*.inference.example.com", "*.region.inference.example.com", "*.route.inference.example.com"}

@@ -7,8 +7,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// FuzzAfter: the name that a proof ends at is one, and sorts behind that which it is for (RFC 4034
-// section 6.1).
+// FuzzAfter checks that an NSEC next name is valid and sorts after the owner (RFC 4034 section
+// 6.1).
 func FuzzAfter(f *testing.F) {
 	for _, seed := range []string{"a", "\x00", "Z", "@", "\xff", string(bytes.Repeat([]byte{0xff}, 63))} {
 		f.Add([]byte(seed), uint8(0))
@@ -19,7 +19,7 @@ func FuzzAfter(f *testing.F) {
 			return
 		}
 		wire := append([]byte{byte(len(label))}, lower(label)...)
-		for left := int(more); left > 1; { // further labels, of as many octets in all
+		for left := int(more); left > 1; { // append labels totalling this many octets
 			n := min(63, left-1)
 			wire = append(append(wire, byte(n)), bytes.Repeat([]byte{'x'}, n)...)
 			left -= n + 1
@@ -43,7 +43,7 @@ func FuzzAfter(f *testing.F) {
 	})
 }
 
-// lower has the letters A to Z in lower case, and all other octets as they are.
+// lower converts only ASCII letters to lower case.
 func lower(label []byte) []byte {
 	out := bytes.Clone(label)
 	for i, c := range out {
@@ -54,7 +54,7 @@ func lower(label []byte) []byte {
 	return out
 }
 
-// compare says which of two names on the wire sorts first: by their labels from the last one on.
+// compare orders wire-format names canonically, starting from the last label.
 func compare(a, b []byte) int {
 	x, y := labels(a), labels(b)
 	for i := 1; i <= min(len(x), len(y)); i++ {
@@ -73,7 +73,7 @@ func labels(wire []byte) (out [][]byte) {
 	return out
 }
 
-// FuzzParse reads any two files. What is taken as a key signs, and is written as it was read.
+// FuzzParse checks that any accepted key can sign and survives a round trip.
 func FuzzParse(f *testing.F) {
 	for _, algorithm := range Algorithms {
 		k, err := Generate("example.test", algorithm, true, Times{Created: noon, Activate: noon})

@@ -34,8 +34,8 @@ func timed(t testing.TB, entry bool, hours ...int) *Key {
 	return k
 }
 
-// TestRollover steps through time and says which keys are published, sign the keys, sign the
-// zone, and are to have a DS record.
+// TestRollover checks over time which keys are published, sign the DNSKEY set, sign the zone and
+// need a DS record.
 func TestRollover(t *testing.T) {
 	for _, test := range []struct {
 		name  string
@@ -47,9 +47,9 @@ func TestRollover(t *testing.T) {
 			timed(t, true, 1, 1),
 		}, map[int]string{
 			0: "published 0, keys by 0, zone by 0, wanted 0",
-			// The new key is active at once, and neither the data nor the parent rely on it before
-			// every resolver has it. The data have one signature all the time, and the keys two
-			// while the parent may vouch for either.
+			// The new key is active immediately, but is not used for zone data or DS records until
+			// it has propagated. Data always has one signature; the DNSKEY set has two during the
+			// overlap.
 			1:  "published 01, keys by 01, zone by 0, wanted 0",
 			4:  "published 01, keys by 01, zone by 1, wanted 01",
 			48: "published 01, keys by 1, zone by 1, wanted 1",
@@ -101,7 +101,7 @@ func TestRollover(t *testing.T) {
 	}
 }
 
-// seen says what keys do, by their numbers.
+// seen describes the role of each key, by index.
 func seen(all []*Key, s *state) string {
 	numbers := func(does func(k *Key) bool) (out string) {
 		for i, k := range all {
@@ -123,7 +123,7 @@ func seen(all []*Key, s *state) string {
 	return fmt.Sprintf("published %s, keys by %s, zone by %s, wanted %s", numbers(published), numbers(by(s.entry)), numbers(by(s.zone)), numbers(wanted))
 }
 
-// TestWithdraw: the parent is asked to remove what it has (RFC 8078 section 4).
+// TestWithdraw checks the records that request DS removal (RFC 8078 section 4).
 func TestWithdraw(t *testing.T) {
 	keys, err := NewKeys([]*Key{timed(t, true, -1, -1)}, hour, true)
 	if err != nil {
@@ -145,8 +145,7 @@ func TestWithdraw(t *testing.T) {
 	}
 }
 
-// TestForgottenKeys: a zone whose keys were to end goes on with the last one, and so does one whose
-// clock is set to before they began.
+// TestForgottenKeys checks that a fallback key signs when all keys are retired or not yet active.
 func TestForgottenKeys(t *testing.T) {
 	all := []*Key{timed(t, true, 1, 1, 20, 20), timed(t, true, 10, 10, 30, 31), timed(t, false, 10, 10, 25, 25)}
 	keys, err := NewKeys(all, hour, false)
@@ -217,7 +216,7 @@ func save(t *testing.T, dir string, k *Key) {
 	}
 }
 
-// TestBrokenFiles are refused with what is wrong, and nothing of a secret is told.
+// TestBrokenFiles checks that errors describe the problem without revealing the secret.
 func TestBrokenFiles(t *testing.T) {
 	one, two := timed(t, true, -1, -1), timed(t, true, -1, -1)
 	public, private := one.Texts()

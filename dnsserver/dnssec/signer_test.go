@@ -17,7 +17,7 @@ func address(owner, addr string, ttl uint32) []dns.RR {
 	return []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: owner, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: ttl}, A: net.ParseIP(addr)}}
 }
 
-// rig signs by one key.
+// rig is a signer with one key.
 type rig struct {
 	*testing.T
 	signer *Signer
@@ -51,7 +51,7 @@ func (r *rig) sign(now time.Time, set []dns.RR, transient bool) (dns.RR, *dns.RR
 	return out[0], sig, until, nil
 }
 
-// must signs a set of the zone, whatever it says.
+// must signs a record set of the zone and fails the test on error.
 func (r *rig) must(now time.Time, set []dns.RR) {
 	r.Helper()
 	if _, _, _, err := r.sign(now, set, false); err != nil {
@@ -63,8 +63,7 @@ func (r *rig) made() int {
 	return int(testutil.ToFloat64(r.signer.metrics.made[0]) + testutil.ToFloat64(r.signer.metrics.made[1]))
 }
 
-// TestSignedOnce: a set has one signature, whoever asks, however it is spelt and whatever
-// TTL it has today.
+// TestSignedOnce checks that a signature is reused across clients, letter case and TTLs.
 func TestSignedOnce(t *testing.T) {
 	r := newRig(t)
 	for _, set := range [][]dns.RR{
@@ -88,7 +87,7 @@ func TestSignedOnce(t *testing.T) {
 	}
 }
 
-// TestDuplicatesMerge: a set that many ask for at once is signed once.
+// TestDuplicatesMerge checks that concurrent requests for a set sign it once.
 func TestDuplicatesMerge(t *testing.T) {
 	r := newRig(t)
 	var all sync.WaitGroup
@@ -109,8 +108,8 @@ func TestDuplicatesMerge(t *testing.T) {
 	}
 }
 
-// TestRenewal asks each hour for two weeks: a signature always has more than a day left, is renewed
-// every other day, and no two sets are renewed together for long.
+// TestRenewal queries hourly for two weeks. Signatures must always have over a day left, be renewed
+// about every two days, and not stay synchronized.
 func TestRenewal(t *testing.T) {
 	r := newRig(t)
 	const sets, fortnight = 4, 14 * 24
@@ -139,7 +138,7 @@ func TestRenewal(t *testing.T) {
 	if len(renewed) < r.made()/2 {
 		t.Errorf("renewed together: %v", renewed)
 	}
-	// After a week without a question, and when the clock is set back: new ones at once.
+	// A week of disuse or a clock set back forces new signatures.
 	for _, now := range []time.Time{noon.Add((fortnight + 7*24) * hour), noon} {
 		if _, sig, _, err := r.sign(now, address("n0.example.test.", "192.0.2.1", 20), false); err != nil || sig.Signature == last[0] {
 			t.Errorf("%v: %v, %v", now, sig, err)
@@ -147,8 +146,7 @@ func TestRenewal(t *testing.T) {
 	}
 }
 
-// TestClock signs by clocks that are a day off, as resolvers then believe, and not by one that begins
-// in 1970.
+// TestClock checks that signing tolerates a day of clock skew but fails in 1970.
 func TestClock(t *testing.T) {
 	r := newRig(t)
 	set := address("llama.example.test.", "192.0.2.1", 20)
@@ -163,9 +161,8 @@ func TestClock(t *testing.T) {
 	}
 }
 
-// TestFloods: what anybody can think of is signed so often and no oftener, stays in its bounds,
-// and takes nothing from the names of the zone. Of those the last answer takes the place of one that can't
-// be signed yet.
+// TestFloods checks that transient names have their own signing budget and cache bound, and that
+// existing names fall back to their last signed answer.
 func TestFloods(t *testing.T) {
 	r := newRig(t)
 	r.signer.transient.budget, r.signer.transient.size = budget{burst: 50, rate: 10}, 40
@@ -216,13 +213,13 @@ func TestFloods(t *testing.T) {
 	}
 }
 
-// TestAfter: no name lies between one and what its proof names as the next.
+// TestAfter checks that no name sorts between a name and its successor.
 func TestAfter(t *testing.T) {
 	long := func(first string, octets int) string { // a name of so many octets on the wire
 		name := "example.test."
 		for rest := octets - 14 - len(first) - 1; rest > 0; {
 			n := min(63, rest-1)
-			if rest-1-n == 1 { // would leave a label of nothing
+			if rest-1-n == 1 { // would leave an empty label
 				n--
 			}
 			name = repeat('x', n) + "." + name
@@ -241,7 +238,7 @@ func TestAfter(t *testing.T) {
 			t.Errorf("after %s comes %s, want %s", test.name, got, test.want)
 		}
 		if _, ok := dns.IsDomainName(successor(test.name)); !ok {
-			t.Errorf("%s is no name", successor(test.name))
+			t.Errorf("%s is not a valid name", successor(test.name))
 		}
 	}
 }

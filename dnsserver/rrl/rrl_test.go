@@ -10,8 +10,7 @@ import (
 
 var start = time.Unix(1e9, 0)
 
-// flood asks rate times a second for some seconds, from the i-th of sources each time, and
-// counts the verdicts.
+// flood sends rate queries per second from the given sources and counts the verdicts.
 func flood(l *Limiter, kind Kind, begin time.Time, rate, seconds int, sources ...netip.Addr) (got [3]int) {
 	for i := range rate * seconds {
 		now := begin.Add(time.Duration(i) * time.Second / time.Duration(rate))
@@ -68,7 +67,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// TestBystanders have their limits while others are flooded, and get them back.
+// TestBystanders checks that a flood does not affect other sources and that limits recover.
 func TestBystanders(t *testing.T) {
 	l := New(Options{Data: 100, Other: 10, Slip: 1}, start)
 	victim, other := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
@@ -91,7 +90,7 @@ func TestBystanders(t *testing.T) {
 	}
 }
 
-// TestCrowd has forged addresses take all places: who is limited stays limited.
+// TestCrowd checks that a limited source stays limited while spoofed sources fill the table.
 func TestCrowd(t *testing.T) {
 	l := New(Options{Data: 1, Slip: 1}, start) // a reply takes a second: the table is full at once
 	victim := netip.MustParseAddr("192.0.2.1")
@@ -108,7 +107,7 @@ func TestCrowd(t *testing.T) {
 	}
 }
 
-// TestWrap goes over the end of the table's time.
+// TestWrap crosses the timestamp wraparound.
 func TestWrap(t *testing.T) {
 	l := New(Options{Data: 100, Slip: 1}, start)
 	from := netip.MustParseAddr("192.0.2.1")
@@ -133,7 +132,7 @@ func TestConcurrent(t *testing.T) {
 		})
 	}
 	all.Wait()
-	// Three lost races at one reply are rare, and let it through.
+	// A reply is occasionally allowed after three failed compare-and-swaps.
 	if n := sent.Load(); n < 100 || n > 300 {
 		t.Errorf("%d sent at one moment, want the burst of 100", n)
 	}

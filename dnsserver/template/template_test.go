@@ -12,7 +12,7 @@ var (
 	record   = []byte{0xC0, headerSize, 0, 1, 0, 1, 0, 0, 0, 20, 0, 4, 192, 0, 2, 1}
 )
 
-// replier packs replies as a name server does, with a fault if there is one to be tried.
+// replier packs replies like a name server, with an optional injected fault.
 func replier(fault string) func([]byte, uint8) []byte {
 	return func(wire []byte, scope uint8) []byte {
 		reply := append([]byte(nil), wire[:headerSize+len(question)]...)
@@ -39,7 +39,7 @@ func replier(fault string) func([]byte, uint8) []byte {
 			}
 			records[subnet+subnetHead-1] = scope
 		}
-		if _, _, cookie, _ := findOptions(records); cookie > 0 { // the client's, and ours
+		if _, _, cookie, _ := findOptions(records); cookie > 0 { // client and server cookie
 			at := len(reply) - 8
 			reply[at-1] = 24
 			size := reply[len(reply)-len(opt)+9:]
@@ -47,7 +47,7 @@ func replier(fault string) func([]byte, uint8) []byte {
 			reply = append(reply, bytes.Repeat(reply[at:at+8], 2)...)
 			opt = append(opt[:len(opt):len(opt)], make([]byte, 16)...)
 		}
-		if fault != "no error" { // an option of the server's own, behind the client's
+		if fault != "no error" { // append a server option after the client's
 			size := reply[len(reply)-len(opt)+9:]
 			binary.BigEndian.PutUint16(size, binary.BigEndian.Uint16(size)+6)
 			reply = append(reply, 0, 15, 0, 2, 0, 3)
@@ -56,7 +56,7 @@ func replier(fault string) func([]byte, uint8) []byte {
 	}
 }
 
-// TestCopies compares copies with what is packed, for all kinds of queries.
+// TestCopies compares template output with packed replies for every kind of query.
 func TestCopies(t *testing.T) {
 	for _, kind := range []Kind{
 		KindOf(1, false, false, false, false), KindOf(1, true, false, false, false), KindOf(1, true, true, false, false),
@@ -66,7 +66,7 @@ func TestCopies(t *testing.T) {
 		var set Set
 		pack := replier("")
 		if set.Make(1, "llama.test.", kind, question, pack) != nil {
-			t.Fatalf("kind %x: a template for the first who asks", kind)
+			t.Fatalf("kind %x: template built on first use", kind)
 		}
 		made := set.Make(1, "llama.test.", kind, question, pack)
 		if made == nil {
@@ -86,23 +86,23 @@ func TestCopies(t *testing.T) {
 			}
 			got, want := made.Append([]byte("before"), &q), pack(q.Wire, q.Scope)
 			if !bytes.Equal(got[len("before"):], want) || made.Size(&q) != len(want) {
-				t.Errorf("kind %x, other %t: %x, of %d octets, packed it is\n%x", kind, other, got, made.Size(&q), want)
+				t.Errorf("kind %x, other %t: got %x (%d octets), want\n%x", kind, other, got, made.Size(&q), want)
 			}
 		}
 	}
 }
 
-// TestWhatCanNotBeCopied has replies that depend on what templates do not know.
+// TestWhatCanNotBeCopied checks that replies which vary in unpatched fields get no template.
 func TestWhatCanNotBeCopied(t *testing.T) {
 	kind := KindOf(1, true, false, true, false)
 	for _, fault := range []string{"flags", "case", "scope"} {
 		var set Set
 		set.Make(1, "llama.test.", kind, question, replier(fault))
 		if set.Make(1, "llama.test.", kind, question, replier(fault)) != nil {
-			t.Errorf("%s: copied all the same", fault)
+			t.Errorf("%s: unexpected template", fault)
 		}
 		if made, known := set.Find(1, "llama.test.", kind); made != nil || !known {
-			t.Errorf("%s: it is not known that there is none", fault)
+			t.Errorf("%s: the failure was not cached", fault)
 		}
 	}
 	var set Set
@@ -114,7 +114,7 @@ func TestWhatCanNotBeCopied(t *testing.T) {
 	}
 }
 
-// TestSet has templates by name, kind and epoch, and no more than it should.
+// TestSet checks lookup by name, kind and epoch, and the size limit.
 func TestSet(t *testing.T) {
 	var set Set
 	pack := replier("")
@@ -130,10 +130,10 @@ func TestSet(t *testing.T) {
 		admitted = set.Make(1, "a.", late, question, pack) != nil
 	}
 	if _, known := set.Find(1, "a.", late); !known || set.first.Load().count != maxTemplates {
-		t.Errorf("who comes late has no template (%t), or there are %d", known, set.first.Load().count)
+		t.Errorf("eviction failed: template check %t, %d entries", known, set.first.Load().count)
 	}
 	if made, known := set.Find(1, "b.", 1); known || made != nil {
-		t.Error("a template is for another name, too")
+		t.Error("template matched another name")
 	}
 	if _, known := set.Find(2, "a.", 1); known {
 		t.Error("a template outlives its epoch")

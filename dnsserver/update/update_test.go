@@ -74,7 +74,7 @@ func TestAnswer(t *testing.T) {
 		off    time.Duration
 		apply  error
 		rcode  int
-		fault  uint16 // what the reply says of the signature
+		fault  uint16 // expected TSIG error code
 		result string
 		want   []Change
 	}{
@@ -120,13 +120,13 @@ func TestAnswer(t *testing.T) {
 			if err := m.Unpack(reply); err != nil || m.Rcode != test.rcode || m.Opcode != dns.OpcodeUpdate || !m.Response || len(reply) > len(wire) {
 				t.Fatalf("reply %v %v, want rcode %d", &m, err, test.rcode)
 			}
-			// Only who knows the key gets anything signed (RFC 8945 section 5.3.2).
+			// Only clients that know the key get a signed reply (RFC 8945 section 5.3.2).
 			if tsig := m.IsTsig(); tsig.Error != test.fault || (tsig.MAC == "") != (test.fault == dns.RcodeBadKey || test.fault == dns.RcodeBadSig) {
 				t.Errorf("reply says %v, want fault %d", tsig, test.fault)
 			} else if tsig.TimeSigned == 0 || int(tsig.OrigId) != int(m.Id) {
-				t.Errorf("reply says %v, which clients take for a wrong clock or for another's", tsig)
+				t.Errorf("unexpected TSIG record in reply: %v", tsig)
 			}
-			// The library takes this code for word that the signature was wrong.
+			// The DNS library treats this rcode as a signature failure.
 			if err := dns.TsigVerify(reply, secret, mac, false); err != nil && test.rcode != dns.RcodeNotAuth {
 				t.Errorf("the reply's signature: %v", err)
 			}
@@ -134,8 +134,8 @@ func TestAnswer(t *testing.T) {
 	}
 }
 
-// TestSignatureInTheWrongPlace: a query whose signature is not its last record gets the reply that it
-// would get without, and not silence.
+// TestSignatureInTheWrongPlace checks that a query whose TSIG record is not last is answered as if
+// unsigned.
 func TestSignatureInTheWrongPlace(t *testing.T) {
 	keys, err := ParseKeys(`key "one" { algorithm hmac-sha256; secret "` + secret + `"; };`)
 	if err != nil {
@@ -165,7 +165,7 @@ func FuzzAnswer(f *testing.F) {
 		_, result, _ := Answer(t.Context(), keys, "inference.test.", wire, func(context.Context, []Change) error { return nil })
 		var m dns.Msg
 		if result == Done && (m.Unpack(wire) != nil || m.IsTsig() == nil) {
-			t.Fatalf("%x is taken", wire)
+			t.Fatalf("%x was accepted", wire)
 		}
 	})
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// TestCopiesCostNothing asks again and again for what was packed before: no memory is asked
-// for, whatever the spelling.
-func TestCopiesCostNothing(t *testing.T) {
+// TestFastPathDoesNotAllocate checks that the fast path does not allocate, whatever the query's letter
+// case.
+func TestFastPathDoesNotAllocate(t *testing.T) {
 	h, buf, worker := offline(t), scratch(), newWorkerState(1)
 	subnet := option(dns.EDNS0SUBNET, 0, 1, 24, 0, 81, 2, 69)
 	for what, query := range map[string]raw{
@@ -19,7 +19,7 @@ func TestCopiesCostNothing(t *testing.T) {
 		"no data":    {name: "v4only.example.test.", qtype: dns.TypeAAAA, opt: optRecord(1232, 0, 0, subnet)},
 	} {
 		wire := query.wire()
-		for range 1000 { // the test's Answerer notes the first
+		for range 1000 { // fill the test Answerer's log, which allocates
 			h.handleWith(worker, buf, wire, somewhere, overUDP)
 		}
 		if n := testing.AllocsPerRun(100, func() { h.handleWith(worker, buf, wire, somewhere, overUDP) }); n != 0 {
@@ -28,8 +28,7 @@ func TestCopiesCostNothing(t *testing.T) {
 	}
 }
 
-// TestSignedCopies compares copies of signed replies with what packing gives, for names that have
-// answers and all of their types.
+// TestSignedCopies compares signed fast-path and slow-path replies.
 func TestSignedCopies(t *testing.T) {
 	h, _ := signedOffline(t)
 	worker := newWorkerState(1)
@@ -40,7 +39,7 @@ func TestSignedCopies(t *testing.T) {
 			want := bytes.Clone(h.handle(scratch(), wire, somewhere, overUDP))
 			for i := range 3 {
 				if got := h.handleWith(worker, scratch(), wire, somewhere, overUDP); !bytes.Equal(got, want) {
-					t.Fatalf("%s %s, reply %d is\n%x, packed it is\n%x", name, dns.Type(qtype), i, got, want)
+					t.Fatalf("%s %s, reply %d is\n%x, the slow path gives\n%x", name, dns.Type(qtype), i, got, want)
 				}
 			}
 		}
