@@ -2,19 +2,13 @@ package config
 
 import (
 	"fmt"
-	"iter"
-	"math"
 	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/director/node"
-	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -93,18 +87,6 @@ func (c *checker) keysOfZone(z *Zone) {
 	case end.Sub(c.now) < soon:
 		c.warn(path, fmt.Sprintf("no key is meant to sign from %s on", end.UTC().Format("2006-01-02 15:04 MST")), "make the next one: rhumb keygen dnssec "+z.Name)
 	}
-}
-
-// keys are those that sign the zone, nil if there is no folder of them.
-func (z *Zone) keys() (*dnssec.Keys, error) {
-	if z.DNSSEC.KeyDir == "" {
-		return nil, nil
-	}
-	all, err := dnssec.Load(z.DNSSEC.KeyDir, z.Name)
-	if err != nil {
-		return nil, err
-	}
-	return dnssec.NewKeys(all, dnsserver.DefaultOptions().Zone.TTL, z.DNSSEC.Withdraw)
 }
 
 func (c *checker) nameServers(z *Zone) {
@@ -230,148 +212,4 @@ func (c *checker) recordValue(path string, z *Zone, r Record) string {
 		return value
 	}
 	return ""
-}
-
-// rules checks what a name says of where its clients go.
-func (c *checker) rules(at string, z *Zone, n *ServiceName) {
-	for i, id := range n.Only {
-		if err := regions.ID(id).Validate(); err != nil {
-			c.fail(index(at+".only", i), err.Error(), "write the region's name as its certificate has it")
-		}
-	}
-	if n.Answers != 0 || c.doc.Has(at+".answers") {
-		between(c, at+".answers", n.Answers, 1, node.MostPlaces)
-	}
-	if n.Policy == "" {
-		return
-	}
-	if n.Answers > 1 {
-		c.fail(at+".answers", fmt.Sprintf("has clients begin with any of %d regions, whatever the policy %q says", n.Answers, n.Policy), "remove it, or the policy")
-	}
-	if err := policy.Check(z.policies(), n.Policy); err != nil {
-		c.fail(at+".policy", err.Error(), "mend zone.policies, or name another one")
-	}
-}
-
-// policies checks each by itself; whether they lead anywhere shows where one is used.
-func (c *checker) policies(z *Zone) {
-	names := map[string]int{}
-	for i, p := range z.Policies {
-		at := index("zone.policies", i)
-		if first, twice := names[p.Name]; twice {
-			c.fail(at+".name", fmt.Sprintf("%q is already the name of %s", p.Name, index("zone.policies", first)), "keep one")
-		}
-		names[p.Name] = i
-		if !labelShape.MatchString(p.Name) {
-			c.fail(at+".name", fmt.Sprintf("%q is no name", p.Name), "use at most 63 of a-z, 0-9 and inner hyphens")
-		}
-		kinds := make([]string, len(policy.Kinds))
-		for j, k := range policy.Kinds {
-			kinds[j] = string(k)
-		}
-		c.oneOf(at+".kind", p.Kind, kinds...)
-		own := p.policy()
-		if err := own.Check(); err != nil {
-			c.fail(at+".standby", err.Error(), "see docs/policies.md")
-		}
-		c.some(at+".to", len(p.To), "list regions, or other policies: - {region: eu-west}")
-		for j, to := range p.To {
-			c.choice(index(at+".to", j), p.Kind, to)
-		}
-	}
-}
-
-func (c *checker) choice(at, kind string, to Choice) {
-	x := to.choice()
-	if err := x.Check(policy.Kind(kind)); err != nil {
-		c.fail(at, err.Error(), "see docs/policies.md")
-	}
-	if to.Region != "" {
-		if err := x.Region.Validate(); err != nil {
-			c.fail(at+".region", err.Error(), "write the region's name as its certificate has it")
-		}
-	}
-	for i, place := range to.Places {
-		if err := policy.Place(place, c.ownCell); err != nil {
-			c.fail(index(at+".places", i), err.Error(), "write one of those")
-		} else if countryShape.MatchString(place) && !geo.HasCountry(place) {
-			c.fail(index(at+".places", i), fmt.Sprintf("addresses in %s count as unknown, so nobody would be found there", place), "remove it, or give its networks a place in director.geo.overrides and name them here")
-		}
-	}
-}
-
-// places are those that policies name, by the path of each.
-func (z *Zone) places() iter.Seq2[string, string] {
-	return func(yield func(path, place string) bool) {
-		for i, p := range z.Policies {
-			for j, to := range p.To {
-				for k, place := range to.Places {
-					if !yield(index(index(index("zone.policies", i)+".to", j)+".places", k), place) {
-						return
-					}
-				}
-			}
-		}
-	}
-}
-
-// stateShape is a part of a country by a code of ISO 3166-2, or by the name that a database has for it.
-var stateShape = regexp.MustCompile(`^[A-Z]{2}-.`)
-
-// states are the parts of countries that policies name.
-func (z *Zone) states() (out []regions.CellID) {
-	for _, place := range z.places() {
-		if stateShape.MatchString(place) {
-			out = append(out, regions.CellID(place))
-		}
-	}
-	return out
-}
-
-// told refuses states that a database does not tell: their clients would silently go elsewhere. Parts are those
-// that it does.
-func (c *checker) told(database string, parts []regions.CellID) {
-	for at, place := range c.cfg.Zone.places() {
-		if !stateShape.MatchString(place) || slices.Contains(parts, regions.CellID(place)) {
-			continue
-		}
-		var its []string
-		for _, part := range parts {
-			if strings.HasPrefix(string(part), place[:3]) {
-				its = append(its, string(part))
-			}
-		}
-		if len(its) == 0 {
-			c.fail(at, fmt.Sprintf("%s does not tell where in %s somebody is, so nobody would be found in %s", database, place[:2], place), "name a City database in director.geo.file, or write the country")
-			continue
-		}
-		c.fail(at, fmt.Sprintf("%s knows nobody in %s", database, place), "write a part of the country that it knows, like "+strings.Join(its[:min(3, len(its))], ", "))
-	}
-}
-
-// ownCell reports whether a network of the operator's is a cell by itself.
-func (c *checker) ownCell(place string) bool {
-	p, err := netip.ParsePrefix(place)
-	return err == nil && c.cfg.Director != nil && slices.ContainsFunc(c.cfg.Director.Geo.Overrides, func(o Override) bool { return o.CIDR == p && o.Country == "" })
-}
-
-func (to Choice) choice() policy.Choice {
-	return policy.Choice{Region: regions.ID(to.Region), Policy: to.Policy, Weight: to.Weight, Bias: to.Bias, Price: regions.Micros(to.Price.Microseconds()), Places: to.Places}
-}
-
-// policies are the zone's.
-func (z *Zone) policies() []policy.Policy {
-	out := make([]policy.Policy, len(z.Policies))
-	for i, p := range z.Policies {
-		out[i] = p.policy()
-	}
-	return out
-}
-
-func (p *Policy) policy() policy.Policy {
-	out := policy.Policy{Name: p.Name, Kind: policy.Kind(p.Kind), Standby: int64(math.Round(p.Standby * 1e6))}
-	for _, to := range p.To {
-		out.To = append(out.To, to.choice())
-	}
-	return out
 }

@@ -2,7 +2,6 @@ package config
 
 import (
 	"crypto/tls"
-	"encoding/base64"
 	"fmt"
 	"net/netip"
 	"os"
@@ -10,17 +9,11 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/dnsserver/cookie"
-	"github.com/rhumb-lb/rhumb/dnsserver/update"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/regions/admin"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
-
-// maxSecret bounds the small files: keys and tokens are one line.
-const maxSecret = 4 << 10
 
 // identity reads who this daemon is.
 func (c *Config) identity(now time.Time) (*fleet.Identity, *fleet.Roots, error) {
@@ -102,69 +95,4 @@ func serverTLS(path string, t TLS) (*tls.Config, error) {
 		return nil, fmt.Errorf("%s.cert_file: %w", path, err)
 	}
 	return &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}, nil
-}
-
-// readLine reads a file of one line.
-func readLine(file string) (string, error) {
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return "", err
-	}
-	line := strings.TrimSpace(string(b))
-	if line == "" || len(b) > maxSecret || strings.ContainsAny(line, "\r\n") {
-		return "", fmt.Errorf("%s does not hold exactly one line", file)
-	}
-	return line, nil
-}
-
-// readRing reads a file of gossip keys.
-func readRing(file string) (ring.Ring, error) {
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return nil, err
-	}
-	if len(b) > maxSecret {
-		return nil, fmt.Errorf("%s is longer than %d bytes, which no keys are", file, maxSecret)
-	}
-	r, err := ring.Parse(string(b))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	return r, nil
-}
-
-// readCookies reads a file of secrets for DNS cookies, and readUpdateKeys one of keys for updates
-// of the zone.
-func readCookies(file string) (cookie.Secrets, error) { return readParsed(file, cookie.Parse) }
-
-func readUpdateKeys(file string) ([]update.Key, error) { return readParsed(file, update.ParseKeys) }
-
-func readParsed[T any](file string, parse func(text string) (T, error)) (parsed T, err error) {
-	b, err := os.ReadFile(file)
-	if err == nil && len(b) > maxSecret {
-		err = fmt.Errorf("it is longer than %d bytes", maxSecret)
-	}
-	if err == nil {
-		parsed, err = parse(string(b))
-	}
-	if err != nil {
-		return parsed, fmt.Errorf("%s: %w", file, err)
-	}
-	return parsed, nil
-}
-
-// ReadPepper reads the file that agent.auth.pepper_file names.
-func ReadPepper(file string) ([]byte, error) { return readKey(file, keyring.HashSize) }
-
-// readKey reads random bytes that stand in a file as one line of base64.
-func readKey(file string, size int) ([]byte, error) {
-	line, err := readLine(file)
-	if err != nil {
-		return nil, err
-	}
-	key, err := base64.StdEncoding.DecodeString(line)
-	if err != nil || len(key) != size {
-		return nil, fmt.Errorf("%s does not hold %d bytes as one line of base64", file, size)
-	}
-	return key, nil
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"math"
 	"net/netip"
 	"strings"
 	"time"
@@ -12,41 +13,11 @@ import (
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/dnsserver/rrl"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
 )
-
-// DNS is the authoritative name server, UDP and TCP on each address.
-type DNS struct {
-	Listen []string `mapstructure:"listen"`
-	// TLS are addresses for DNS over TLS (port 853), with the redirector's certificate, and HTTPS
-	// has the redirector answer queries at /dns-query.
-	TLS   []string `mapstructure:"tls"`
-	HTTPS bool     `mapstructure:"https" default:"false"`
-	// Why serves _why.<zone> TXT, which tells an asker how it is routed.
-	Why bool `mapstructure:"why" default:"false" reload:"live"`
-	// CookieFile holds the secret by which all directors know resolvers again, and while
-	// it is replaced a second one; without it each director has its own.
-	CookieFile string `mapstructure:"cookie_file" reload:"live"`
-	// UpdateKeysFile holds the keys of clients that set records for certificates (RFC 2136).
-	UpdateKeysFile string `mapstructure:"update_keys_file" reload:"live"`
-	// Tap is a collector of dnstap, unix:/path or tcp:host:port, that is told of all queries.
-	Tap string `mapstructure:"tap"`
-	// Proxies are networks whose queries begin with a PROXY header of version 2, as dnsdist
-	// sends it.
-	Proxies []netip.Prefix `mapstructure:"proxies" reload:"live"`
-	Rate    Rate           `mapstructure:"rate" reload:"live"`
-}
-
-// Rate is how many replies a second one resolver gets over UDP until it shows by TCP or a
-// cookie that its address is its own; 0 has no limit.
-type Rate struct {
-	Answers int `mapstructure:"answers" default:"500"`
-	Denials int `mapstructure:"denials" default:"100"` // and errors
-	// Slip: each how many-th reply over it says to ask by TCP, while the others are not sent.
-	Slip int `mapstructure:"slip" default:"1"`
-}
 
 func (r Rate) options() rrl.Options {
 	return rrl.Options{Data: r.Answers, Other: r.Denials, Slip: r.Slip}
@@ -156,24 +127,6 @@ func (d DNS) apply(o *node.Options) (err error) {
 	return nil
 }
 
-// Shadow has a director answer nobody, and compare itself with what DNS answers today for Name.
-type Shadow struct {
-	Name    string   `mapstructure:"name"`
-	Servers []string `mapstructure:"servers"` // ADDRESS:PORT of name servers or resolvers to ask
-	// Host is the host of the zone that is to take the place of Name.
-	Host string `mapstructure:"host" default:"@"`
-	// Every is how long it takes to ask for all clients once.
-	Every time.Duration `mapstructure:"every" default:"5m"`
-	// Regions have other addresses today than their agents say.
-	Regions []Reached `mapstructure:"regions"`
-}
-
-// Reached is by which addresses a region is reached today.
-type Reached struct {
-	Name      string       `mapstructure:"name"`
-	Addresses []netip.Addr `mapstructure:"addresses"`
-}
-
 // options are what a director compares itself with; nothing without a name.
 func (s Shadow) options() today.Options {
 	if s.Name == "" {
@@ -221,4 +174,47 @@ func (g Geo) load(states []regions.CellID) (*geo.Map, error) {
 		return nil, fmt.Errorf("director.geo.overrides: %w", err)
 	}
 	return m, nil
+}
+
+// keys are those that sign the zone, nil if there is no folder of them.
+func (z *Zone) keys() (*dnssec.Keys, error) {
+	if z.DNSSEC.KeyDir == "" {
+		return nil, nil
+	}
+	all, err := dnssec.Load(z.DNSSEC.KeyDir, z.Name)
+	if err != nil {
+		return nil, err
+	}
+	return dnssec.NewKeys(all, dnsserver.DefaultOptions().Zone.TTL, z.DNSSEC.Withdraw)
+}
+
+// states are the parts of countries that policies name.
+func (z *Zone) states() (out []regions.CellID) {
+	for _, place := range z.places() {
+		if stateShape.MatchString(place) {
+			out = append(out, regions.CellID(place))
+		}
+	}
+	return out
+}
+
+// policies are the zone's.
+func (z *Zone) policies() []policy.Policy {
+	out := make([]policy.Policy, len(z.Policies))
+	for i, p := range z.Policies {
+		out[i] = p.policy()
+	}
+	return out
+}
+
+func (p *Policy) policy() policy.Policy {
+	out := policy.Policy{Name: p.Name, Kind: policy.Kind(p.Kind), Standby: int64(math.Round(p.Standby * 1e6))}
+	for _, to := range p.To {
+		out.To = append(out.To, to.choice())
+	}
+	return out
+}
+
+func (to Choice) choice() policy.Choice {
+	return policy.Choice{Region: regions.ID(to.Region), Policy: to.Policy, Weight: to.Weight, Bias: to.Bias, Price: regions.Micros(to.Price.Microseconds()), Places: to.Places}
 }

@@ -13,27 +13,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
-// Upstream holds the credential and TLS settings for pods.
-type Upstream struct {
-	// CredentialFile holds the pods' API key as its only line.
-	CredentialFile string `mapstructure:"credential_file" reload:"live"`
-	// Header carries the key. Empty sends it as a bearer token in Authorization.
-	Header string      `mapstructure:"header" reload:"live"`
-	TLS    UpstreamTLS `mapstructure:"tls"`
-}
-
-// UpstreamTLS configures TLS to pods.
-type UpstreamTLS struct {
-	Enabled    bool   `mapstructure:"enabled" default:"false"`
-	CAFile     string `mapstructure:"ca_file" reload:"live"`     // empty: the system's roots
-	ServerName string `mapstructure:"server_name" reload:"live"` // empty: the pod's IP address
-	// CertFile and KeyFile are an optional client certificate.
-	CertFile string `mapstructure:"cert_file" reload:"live"`
-	KeyFile  string `mapstructure:"key_file" reload:"live"`
-	// Ports limits TLS to some of http, grpc, openai and metrics.
-	Ports []string `mapstructure:"ports"`
-}
-
 var (
 	headerName = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 	// protocolHeaders cannot carry a credential.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/prometheus/client_golang/prometheus/push"
 )
 
@@ -27,11 +28,12 @@ func (all Trials) Leave(ctx context.Context, to string) error {
 }
 
 func (all Trials) metrics(now time.Time) *prometheus.Registry {
-	ok := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+	r := prometheus.NewRegistry()
+	ok := promauto.With(r).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_check_ok", Help: "Whether the last request to a region for a model was answered."}, []string{"region", "model"})
-	took := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+	took := promauto.With(r).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_check_seconds", Help: "How long it took to its end."}, []string{"region", "model"})
-	at := prometheus.NewGauge(prometheus.GaugeOpts{
+	at := promauto.With(r).NewGauge(prometheus.GaugeOpts{
 		Name: "rhumb_check_timestamp_seconds", Help: "When the regions were asked last, in seconds since 1970."})
 	at.Set(float64(now.Unix()))
 	for _, t := range all {
@@ -42,7 +44,5 @@ func (all Trials) metrics(now time.Time) *prometheus.Registry {
 		}
 		ok.WithLabelValues(t.Region, t.Model).Set(answered)
 	}
-	r := prometheus.NewRegistry()
-	r.MustRegister(ok, took, at)
 	return r
 }

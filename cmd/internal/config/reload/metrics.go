@@ -1,6 +1,11 @@
 package reload
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"cmp"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
 
 // metrics of the configuration.
 type metrics struct {
@@ -9,16 +14,14 @@ type metrics struct {
 }
 
 func newMetrics(r *prometheus.Registry) *metrics {
+	factory := promauto.With(cmp.Or(r, prometheus.NewRegistry()))
 	m := &metrics{
-		reloads: prometheus.NewCounterVec(prometheus.CounterOpts{
+		reloads: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_config_reloads_total", Help: "Reloads of the configuration, taken or refused."}, []string{"result"}),
-		good: prometheus.NewGauge(prometheus.GaugeOpts{
+		good: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "rhumb_config_last_reload_successful", Help: "1 while the files are what the daemon runs with, 0 since they were refused."}),
 	}
 	m.good.Set(1)
-	if r != nil {
-		r.MustRegister(m.reloads, m.good)
-	}
 	return m
 }
 
