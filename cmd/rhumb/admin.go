@@ -16,9 +16,9 @@ import (
 // askFlags are the flags of commands that ask a running daemon.
 func askFlags(cmd *cobra.Command) *adminclient.Options {
 	o := &adminclient.Options{}
-	cmd.PersistentFlags().StringVar(&o.Address, "admin", "127.0.0.1:8088", "a director's admin `address`: IP:port here, https://HOST:PORT elsewhere")
-	cmd.PersistentFlags().StringVar(&o.TokenFile, "token-file", "", "`file` with its admin token")
-	cmd.PersistentFlags().StringVar(&o.CAFile, "ca-file", "", "certificate `file` of who signed its certificate; else the system's are trusted")
+	cmd.PersistentFlags().StringVar(&o.Address, "admin", "127.0.0.1:8088", "`address` of a director's admin API: IP:PORT on this host, or https://HOST:PORT")
+	cmd.PersistentFlags().StringVar(&o.TokenFile, "token-file", "", "`file` containing the admin token")
+	cmd.PersistentFlags().StringVar(&o.CAFile, "ca-file", "", "CA certificate `file` for the admin API (default: system roots)")
 	return o
 }
 
@@ -95,11 +95,11 @@ func regionOf(ctx context.Context, c *adminclient.Client, region string) (*regio
 			continue
 		}
 		if age := time.Duration(r.Age * float64(time.Millisecond)); age > silent {
-			return r, fmt.Errorf("%s has been silent for %s", region, age.Round(time.Second))
+			return r, fmt.Errorf("%s has sent no status for %s", region, age.Round(time.Second))
 		}
 		return r, nil
 	}
-	return nil, fmt.Errorf("no region %s", region)
+	return nil, fmt.Errorf("unknown region %s", region)
 }
 
 // ends says when the last of its requests is expected to end, empty if that is not known.
@@ -107,5 +107,5 @@ func (r *regionSaid) ends(now time.Time) string {
 	if r.Empty == nil || *r.Empty == 0 {
 		return ""
 	}
-	return "; the last is expected to end at about " + now.Add(time.Duration(*r.Empty*float64(time.Millisecond))).Format(time.TimeOnly)
+	return "; expected to finish at about " + now.Add(time.Duration(*r.Empty*float64(time.Millisecond))).Format(time.TimeOnly)
 }

@@ -18,19 +18,20 @@ import (
 )
 
 func newCheck() *cobra.Command {
-	return newGroup("check", "Find mistakes before they are live", newCheckConfig(), newCheckAnswers(), newCheckDelegation(), newCheckRegions())
+	return newGroup("check", "Check configuration, DNS and regions", newCheckConfig(), newCheckAnswers(), newCheckDelegation(), newCheckRegions())
 }
 
 func newCheckConfig() *cobra.Command {
 	src := config.Source{Environ: os.Environ()}
 	cmd := &cobra.Command{
 		Use:   "config FILE",
-		Short: "Check a configuration file as the daemon would read it",
-		Long: `Check a configuration file as the daemon would read it, with the RHUMB_
-variables of this environment, and the files that it names: certificates, keys,
-databases. Prints "FILE: ok (agent)", or every mistake with its line and what to
-do, and exits with 2. Of what will be wrong soon, such as a certificate that
-expires within 14 days, it warns.`,
+		Short: "Validate a configuration file",
+		Long: `Validate a configuration file as a daemon would load it, including RHUMB_
+environment variables and the certificates, keys and databases it references.
+
+Prints "FILE: ok (agent)" on success. Otherwise prints every error with its line
+and a remedy, and exits with 2. Warns of upcoming problems, such as a
+certificate that expires within 14 days.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v := verdict{File: args[0]}
@@ -43,8 +44,8 @@ expires within 14 days, it warns.`,
 			return show(cmd, v)
 		},
 	}
-	cmd.Flags().StringArrayVar(&src.Set, "set", nil, "set one `path=value` over the file; can be repeated")
-	cmd.Flags().BoolVar(&src.SkipFiles, "skip-files", false, "don't look at the files that the configuration names")
+	cmd.Flags().StringArrayVar(&src.Set, "set", nil, "override a setting with `path=value`; can be repeated")
+	cmd.Flags().BoolVar(&src.SkipFiles, "skip-files", false, "do not read the files that the configuration references")
 	return cmd
 }
 
@@ -88,21 +89,23 @@ func newCheckAnswers() *cobra.Command {
 	var resolver netip.AddrPort
 	cmd := &cobra.Command{
 		Use: "answers [NAME]", Args: cobra.MaximumNArgs(1),
-		Short: "Compare what DNS answers for a name today with what a director would",
-		Long: `Compare what DNS answers for a name today with what a director would, for clients in
-each country: before the name is delegated to it, or to see what has changed. Who the
-clients are the resolver is told by EDNS client subnet; one that does not pass that on
-is answered alike for all. Without NAME it shows what a director that only compares
-(director.shadow) has found last.`,
+		Short: "Compare an existing DNS name's answers with a director's",
+		Long: `Compare the current DNS answers for NAME with a director's, for clients in each
+country. Use it before delegating the name, or to see what has changed. The
+resolver must forward EDNS Client Subnet; otherwise all countries get the same
+answer.
+
+Without NAME, print the latest comparison from a director in shadow mode
+(director.shadow).`,
 	}
 	daemon := askFlags(cmd)
-	cmd.Flags().StringVar(&host, "host", "", "`label` in the director's zone that is to take the place of NAME; the zone itself without it")
-	cmd.Flags().TextVar(&resolver, "resolver", netip.MustParseAddrPort("8.8.8.8:53"), "`ADDRESS:PORT` of whom to ask")
+	cmd.Flags().StringVar(&host, "host", "", "`label` in the director's zone that will replace NAME (default: the zone apex)")
+	cmd.Flags().TextVar(&resolver, "resolver", netip.MustParseAddrPort("8.8.8.8:53"), "`ADDRESS:PORT` of the resolver to query")
 	cmd.RunE = asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 		var would today.Answers
 		if len(args) == 0 {
 			if cmd.Flags().Changed("host") || cmd.Flags().Changed("resolver") {
-				return badInput{errors.New("--host and --resolver are for a NAME; a shadow has its own in its configuration")}
+				return badInput{errors.New("--host and --resolver require NAME; in shadow mode they are set in director.shadow")}
 			}
 			if err := c.Get(cmd.Context(), "/api/v1/shadow", &would); err != nil {
 				return err
@@ -113,7 +116,7 @@ is answered alike for all. Without NAME it shows what a director that only compa
 			return err
 		}
 		bar := newBar(cmd.ErrOrStderr())
-		bar.say(fmt.Sprintf("asking %s for clients in %d places", resolver, len(would.Cells)))
+		bar.say(fmt.Sprintf("querying %s for %d client locations", resolver, len(would.Cells)))
 		err := would.Ask(cmd.Context(), today.Question{Name: args[0], Servers: []netip.AddrPort{resolver}})
 		bar.clear()
 		if err != nil {
@@ -129,17 +132,19 @@ func newCheckDelegation() *cobra.Command {
 	var o delegation.Options
 	cmd := &cobra.Command{
 		Use: "delegation [ZONE]", Args: cobra.MaximumNArgs(1),
-		Short: "Find out whether the world reaches the zone, and what to enter at its parent",
-		Long: `Find out whether the world reaches the zone, and what to enter at its parent: asks the
-parent zone's name servers and every director, by UDP and TCP, and compares name servers, glue,
-serials, DNSSEC keys with DS records, and clocks. Name the zone, or by --config a director's file,
-whose name servers then are what the parent must have. If a director's admin API is reached, the
-regions' certificates are looked at, too. Exits with 1 if something is wrong.`,
+		Short: "Verify the zone's delegation and print the records its parent needs",
+		Long: `Query the parent zone's name servers and every director over UDP and TCP, and
+compare NS records, glue, serials, DNSSEC keys, DS records and clocks. Exits
+with 1 on any error.
+
+Give either ZONE or --config. With --config, the parent must list the name
+servers in that file. If a director's admin API is reachable, the regions' TLS
+certificates are checked too.`,
 	}
 	daemon := askFlags(cmd)
 	cmd.Flags().StringVar(&file, "config", "", "a director's configuration `file`")
-	cmd.Flags().StringVar(&parent, "parent", "", "`ADDRESS:PORT` of a name server of the parent zone; else they are asked for")
-	cmd.Flags().TextVar(&o.Resolver, "resolver", netip.MustParseAddrPort("8.8.8.8:53"), "`ADDRESS:PORT` of whom to ask for them")
+	cmd.Flags().StringVar(&parent, "parent", "", "`ADDRESS:PORT` of a parent zone name server (default: looked up)")
+	cmd.Flags().TextVar(&o.Resolver, "resolver", netip.MustParseAddrPort("8.8.8.8:53"), "`ADDRESS:PORT` of the resolver used to find the parent's name servers")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := delegated(&o, file, parent, args); err != nil {
 			return badInput{err}
@@ -150,7 +155,7 @@ regions' certificates are looked at, too. Exits with 1 if something is wrong.`,
 			return badInput{err}
 		}
 		if unseen != nil {
-			report.Findings = append(report.Findings, delegation.Finding{Grade: delegation.Warning, What: "the regions' certificates were not looked at: " + unseen.Error(), Do: "name a director's admin API by --admin"})
+			report.Findings = append(report.Findings, delegation.Finding{Grade: delegation.Warning, What: "skipped the regions' certificates: " + unseen.Error(), Do: "set --admin to a director's admin API"})
 		}
 		if err := show(cmd, report); err != nil || report.Errors() == 0 {
 			return err
@@ -165,12 +170,12 @@ func delegated(o *delegation.Options, file, parent string, args []string) (err e
 	if parent != "" {
 		at, err := netip.ParseAddrPort(parent)
 		if err != nil {
-			return fmt.Errorf("--parent %s: write ADDRESS:PORT, like 192.0.2.1:53", parent)
+			return fmt.Errorf("--parent %s: must be ADDRESS:PORT, such as 192.0.2.1:53", parent)
 		}
 		o.Parents = []netip.AddrPort{at}
 	}
 	if (file == "") == (len(args) == 0) {
-		return errors.New("name either the zone or a director's file by --config")
+		return errors.New("specify exactly one of ZONE and --config")
 	}
 	if file == "" {
 		o.Zone = args[0]
@@ -209,18 +214,20 @@ func newCheckRegions() *cobra.Command {
 	var key, metrics string
 	cmd := &cobra.Command{
 		Use: "regions ZONE", Args: cobra.ExactArgs(1),
-		Short: "Ask each region for one token of each of its models, the whole way that clients go",
-		Long: `Ask each region for one token of each of its models, one after the other, the whole way that
-clients go who are redirected to REGION.route.ZONE: name, connection, TLS, key, first token. What
-regions there are, and which models each has, a director says. Exits with 1 if one fails,
-so that it can run every few minutes and alarm; -o json has how long each step took.`,
+		Short: "Send a one-token test request to every model in every region",
+		Long: `Request one token from each model in each region known to a director, one at a
+time. Requests go to REGION.route.ZONE like those of redirected clients, so they
+test DNS, the connection, TLS, the API key and generation.
+
+Exits with 1 if any request fails, which suits periodic monitoring. The output
+includes the timing of each step.`,
 	}
 	daemon := askFlags(cmd)
-	cmd.Flags().StringVar(&o.Scheme, "scheme", "https", "how the gateways listen: http or https")
-	cmd.Flags().Uint16Var(&o.Port, "port", 0, "their `port`; else the scheme's own")
+	cmd.Flags().StringVar(&o.Scheme, "scheme", "https", "scheme of the gateways: http or https")
+	cmd.Flags().Uint16Var(&o.Port, "port", 0, "`port` of the gateways (default: 80 or 443, by scheme)")
 	cmd.Flags().StringVar(&key, "key-file", "", "`file` with an API key")
-	cmd.Flags().StringVar(&metrics, "metrics", "", "leave the results for Prometheus, too: in a `file` that its node exporter reads, or at the URL of a Pushgateway")
-	cmd.Flags().TextVar(&o.Resolver, "resolver", netip.AddrPort{}, "`ADDRESS:PORT` of whom to ask for names; else the system's")
+	cmd.Flags().StringVar(&metrics, "metrics", "", "also export Prometheus metrics to a node exporter text `file` or a Pushgateway URL")
+	cmd.Flags().TextVar(&o.Resolver, "resolver", netip.AddrPort{}, "`ADDRESS:PORT` of the DNS resolver (default: system resolver)")
 	cmd.RunE = asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 		if o.Zone = args[0]; key != "" {
 			text, err := os.ReadFile(key)
@@ -240,7 +247,7 @@ so that it can run every few minutes and alarm; -o json has how long each step t
 			}
 		}
 		if len(all) == 0 {
-			return errors.New("nothing was asked: the director knows no region with a model")
+			return errors.New("nothing to check: the director knows no region with a model")
 		}
 		var left error
 		if metrics != "" {

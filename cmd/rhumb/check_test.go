@@ -35,7 +35,7 @@ func TestCheckConfigFiles(t *testing.T) {
 	f.Region("eu-west", "eu-west", f.Now.Add(-40*configtest.Day), 30*configtest.Day, at)
 	expired := f.Now.Add(-10 * configtest.Day).UTC().Format("2006-01-02 15:04 UTC")
 	code, _, stderr = rhumb(t, "check", "config", file)
-	if want := file + ":2: fleet.cert_file: the certificate in " + f.Path("eu-west.pem") + " expired on " + expired + "; make a new one"; code != exitUsage || !strings.Contains(stderr, "\n"+want) || !strings.HasPrefix(stderr, "warning: ") {
+	if want := file + ":2: fleet.cert_file: the certificate in " + f.Path("eu-west.pem") + " expired on " + expired + "; issue a new one"; code != exitUsage || !strings.Contains(stderr, "\n"+want) || !strings.HasPrefix(stderr, "warning: ") {
 		t.Errorf("exit %d, %q; want %q", code, stderr, want)
 	}
 	if code, stdout, _ := rhumb(t, "check", "config", file, "--skip-files"); code != exitOK || stdout != file+": ok (agent)\n" {
@@ -52,9 +52,9 @@ func TestCheckDelegation(t *testing.T) {
 		code int
 		want string
 	}{
-		{nil, exitUsage, "name either the zone or a director's file"},
-		{[]string{"example.com", "--config", "x.yaml"}, exitUsage, "name either the zone or a director's file"},
-		{[]string{"example.com", "--parent", "ns1"}, exitUsage, "write ADDRESS:PORT"},
+		{nil, exitUsage, "exactly one of ZONE and --config"},
+		{[]string{"example.com", "--config", "x.yaml"}, exitUsage, "exactly one of ZONE and --config"},
+		{[]string{"example.com", "--parent", "ns1"}, exitUsage, "must be ADDRESS:PORT"},
 		{[]string{"bad..name", "--parent", nobody, "--admin", nobody}, exitUsage, "is not a zone's name"},
 		{[]string{"example.com", "--parent", nobody, "--admin", nobody}, exitFailed, "no name server of example.com is known"},
 	} {

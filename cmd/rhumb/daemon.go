@@ -24,9 +24,11 @@ import (
 func newAgent() *cobra.Command {
 	return role[agent.Options]{
 		name: "agent", short: "Run the agent of a region",
-		long: `Run the agent of a region: it finds and probes the Triton pods, takes the
-clients' requests and tells the directors how the region does. SIGTERM drains it;
-a second one ends it at once. SIGHUP, or a changed file, reloads its configuration.`,
+		long: `Run the agent of a region. It discovers and probes inference pods, proxies
+client requests to them and reports the region's status to the directors.
+
+SIGTERM drains the agent; a second SIGTERM stops it immediately. SIGHUP or a
+file change reloads the configuration.`,
 		options: func(cfg *config.Config, k *kit) (agent.Options, error) {
 			o, err := cfg.AgentOptions(time.Now())
 			o.Logger, o.Registry, o.Version = k.log, k.registry, k.build.Version
@@ -38,9 +40,11 @@ a second one ends it at once. SIGHUP, or a changed file, reloads its configurati
 
 func newDirector() *cobra.Command {
 	return role[node.Options]{
-		name: "director", short: "Run a director: DNS, redirects and the mind behind them",
-		long: `Run a director: it hears the regions, plans, and answers clients by DNS and by
-redirect. SIGTERM ends it. SIGHUP, or a changed file, reloads its configuration.`,
+		name: "director", short: "Run a director, which routes clients by DNS and HTTP redirect",
+		long: `Run a director. It receives region status, plans traffic and routes clients by
+DNS and HTTP redirect.
+
+SIGTERM stops the director. SIGHUP or a file change reloads the configuration.`,
 		options: func(cfg *config.Config, k *kit) (node.Options, error) {
 			o, err := cfg.DirectorOptions(time.Now())
 			o.Logger, o.Registry = k.log, k.registry
@@ -53,14 +57,14 @@ redirect. SIGTERM ends it. SIGHUP, or a changed file, reloads its configuration.
 // settingsHelp ends the help of a daemon.
 const settingsHelp = `
 
-Its settings are in a YAML file; the commented deploy/agent.yaml and
-deploy/director.yaml show all of them, and rhumb check config FILE checks one. Any
-single value can also be set without the file, in rising order, by
-  the environment: RHUMB_SECTION_KEY=VALUE, as RHUMB_ZONE_TTL=30s for zone.ttl
-  a flag:          --set section.key=VALUE, as --set zone.ttl=30s
-A list is its items with commas between them. A misspelt RHUMB_ variable is an
-error that names the one that was probably meant. Values that are set like this
-stay over reloads.`
+Settings come from a YAML file; see docs/reference/config.md and the examples
+deploy/agent.yaml and deploy/director.yaml. Validate it with rhumb check config.
+These override the file, in increasing precedence and also across reloads:
+
+  RHUMB_SECTION_KEY=VALUE    such as RHUMB_ZONE_TTL=30s
+  --set section.key=VALUE    such as --set zone.ttl=30s
+
+Separate list items with commas. A misspelled RHUMB_ variable is an error.`
 
 // daemon is an agent or a director with options O.
 type daemon[O any] interface {
@@ -92,7 +96,7 @@ func (r role[O]) command() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return r.run(cmd, file, src) },
 	}
 	cmd.Flags().StringVarP(&file, "config", "c", "", "configuration `file`")
-	cmd.Flags().StringArrayVar(&src.Set, "set", nil, "set one `path=value` over the file; can be repeated")
+	cmd.Flags().StringArrayVar(&src.Set, "set", nil, "override a setting with `path=value`; can be repeated")
 	_ = cmd.MarkFlagRequired("config") // it exists
 	return cmd
 }
@@ -134,7 +138,7 @@ func (r role[O]) load(cmd *cobra.Command, file string, src config.Source) (*conf
 		return nil, nil, err
 	}
 	if !slices.Contains(cfg.Roles(), r.name) {
-		return nil, nil, fmt.Errorf("%s has no section %q; it is for: rhumb %s", file, r.name, cfg.Roles()[0])
+		return nil, nil, fmt.Errorf("%s has no section %q; use it with rhumb %s", file, r.name, cfg.Roles()[0])
 	}
 	k := &kit{level: new(slog.LevelVar), build: telemetry.ReadBuild()}
 	k.registry = telemetry.NewRegistry(k.build)

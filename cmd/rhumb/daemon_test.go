@@ -92,7 +92,7 @@ func newStation(t *testing.T) *station {
 	t.Cleanup(func() {
 		stop()
 		if code := <-done; code != exitOK {
-			t.Errorf("the agent ended with %d:\n%s", code, s.log)
+			t.Errorf("the agent exited with %d:\n%s", code, s.log)
 		}
 	})
 	regionstest.Eventually(t, patience, func() bool {
@@ -130,7 +130,7 @@ func (s *station) hangup(what string) {
 	if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {
 		s.t.Fatal(err)
 	}
-	regionstest.Eventually(s.t, patience, func() bool { return s.log.count(what) > before }, "the log says "+what)
+	regionstest.Eventually(s.t, patience, func() bool { return s.log.count(what) > before }, "the log contains "+what)
 }
 
 const (
@@ -220,7 +220,7 @@ func TestAgentReloads(t *testing.T) {
 		}, fmt.Sprintf("a body of %d bytes is answered with %d, by the environment's limit of 2 KiB", size, want))
 	}
 	if s.log.count("zzz: no such key") == 0 || s.log.count("level=DEBUG") > 0 {
-		t.Errorf("the log does not say what was wrong, or says too much:\n%s", s.log)
+		t.Errorf("want the error and no debug lines in the log:\n%s", s.log)
 	}
 	s.Write("agent.yaml", good+"log: {level: debug}\n")
 	s.hangup(taken)

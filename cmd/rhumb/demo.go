@@ -32,26 +32,26 @@ func newDemo() *cobra.Command {
 	d := &demo{layout: layout.Default()}
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Run a whole world on this machine: three regions, two directors",
-		Long: `Run a whole world on this machine, in one process, without root, files or
-internet: three regions of simulated Triton pods, each with its agent, and two
-directors. It prints what to try, then what it sees. Its subcommands play with
-the one that runs.
+		Short: "Run a local demo cluster with three regions and two directors",
+		Long: `Run a demo cluster in one process: two directors and three regions, each with an
+agent and simulated Triton pods. It needs no root, files or internet access. It
+prints commands to try, then events as they happen. The subcommands inject
+faults into a running demo.
 
-With --processes the same world runs as people run it: every pod, agent and
-director a process of its own, with keys and configuration in a temporary folder.`,
+With --processes, every pod, agent and director is a separate process, as in
+production, with keys and configuration in a temporary directory.`,
 		Args:    cobra.NoArgs,
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return d.verify(cmd.Flags().Changed("failover")) },
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return d.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
-	cmd.PersistentFlags().TextVar(&d.layout.Net, "net", d.layout.Net, "the `/16` of loopback to run in")
-	cmd.PersistentFlags().Uint16Var(&d.layout.Port, "port", d.layout.Port, "`port` of the gateways and redirectors; all other ports move with it")
-	cmd.Flags().BoolVar(&d.check, "check", false, "run the tour that checks itself, and end")
-	cmd.Flags().IntVar(&d.failover, "failover", 0, "lose a region this many `times` and print how long it took")
-	cmd.Flags().BoolVar(&d.processes, "processes", false, "run every pod, agent and director as a process of its own")
-	cmd.Flags().StringVar(&d.level, "log", "", "show the daemons' own logs from this `level` on: debug, info, warn or error")
+	cmd.PersistentFlags().TextVar(&d.layout.Net, "net", d.layout.Net, "loopback `/16` network to listen on")
+	cmd.PersistentFlags().Uint16Var(&d.layout.Port, "port", d.layout.Port, "`port` of the gateways and redirectors; all other ports shift with it")
+	cmd.Flags().BoolVar(&d.check, "check", false, "run a smoke test and exit")
+	cmd.Flags().IntVar(&d.failover, "failover", 0, "fail a region this many `times` and print the failover times")
+	cmd.Flags().BoolVar(&d.processes, "processes", false, "run every pod, agent and director as a separate process")
+	cmd.Flags().StringVar(&d.level, "log", "", "print daemon logs at this `level` or above: debug, info, warn or error")
 	cmd.AddCommand(demoOrders(&d.layout)...)
 	return cmd
 }
@@ -60,16 +60,16 @@ director a process of its own, with keys and configuration in a temporary folder
 func (d *demo) verify(times bool) error {
 	err := d.layout.Check()
 	if d.check && times {
-		err = errors.Join(err, errors.New("--check and --failover are two ways to run: give one"))
+		err = errors.Join(err, errors.New("--check and --failover are mutually exclusive"))
 	}
 	if times && d.failover < 1 {
-		err = errors.Join(err, fmt.Errorf("--failover %d: want at least 1", d.failover))
+		err = errors.Join(err, fmt.Errorf("--failover %d: must be at least 1", d.failover))
 	}
 	if d.processes && d.layout.Port != layout.Default().Port {
-		err = errors.Join(err, fmt.Errorf("--port %d: a world of processes has the ports of its configuration files; move it with --net", d.layout.Port))
+		err = errors.Join(err, fmt.Errorf("--port %d: ports are fixed with --processes; use --net to avoid a conflict", d.layout.Port))
 	}
 	if d.processes && d.level != "" {
-		err = errors.Join(err, errors.New("--log: processes log to files, whose folder is printed"))
+		err = errors.Join(err, errors.New("--log: not supported with --processes, which logs to files in the directory it prints"))
 	}
 	if err != nil {
 		return badInput{err}
@@ -120,15 +120,15 @@ func demoLog(to io.Writer, level string) (*slog.Logger, error) {
 
 // demoOrders are the commands that play with the running demo.
 func demoOrders(at *layout.Layout) []*cobra.Command {
-	crash := demoOrder(at, "crash", "Crash a pod of a region (the first, unless another is named)")
+	crash := demoOrder(at, "crash", "Crash a pod of a region (by default the first)")
 	crash.Use, crash.Args = "crash REGION [POD]", cobra.RangeArgs(1, 2)
 	return []*cobra.Command{
 		crash,
-		demoOrder(at, "lose", "Kill a region: agent and pods at once, nobody is told"),
-		demoOrder(at, "darken", "Make a region a black hole: nothing is refused, nothing answers"),
-		demoOrder(at, "mute", "Cut a region off from gossip: it serves on, and directors ask it how it does"),
+		demoOrder(at, "lose", "Kill a region's agent and pods without warning"),
+		demoOrder(at, "darken", "Black-hole a region, so that connections to it hang"),
+		demoOrder(at, "mute", "Partition a region from gossip; it keeps serving and directors probe it"),
 		demoOrder(at, "heal", "Undo every fault and drain of a region"),
-		demoOrder(at, "drain", "Drain a region: what it has ends there, the rest goes elsewhere"),
+		demoOrder(at, "drain", "Drain a region: running requests finish and new ones go elsewhere"),
 		demoOrder(at, "undrain", "End a region's drain"),
 		demoWeather(at),
 	}
@@ -168,10 +168,10 @@ func demoWeather(at *layout.Layout) *cobra.Command {
 	o := world.Order{Do: "weather"}
 	var percent int
 	cmd := &cobra.Command{
-		Use: "weather", Short: "Delay and lose what the members say to each other", Args: cobra.NoArgs,
+		Use: "weather", Short: "Add delay and packet loss to gossip", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if percent < 0 || percent > 100 {
-				return badInput{fmt.Errorf("--loss %d: want 0 to 100 percent", percent)}
+				return badInput{fmt.Errorf("--loss %d: must be 0 to 100 percent", percent)}
 			}
 			o.Loss = regions.Permille(percent * 10)
 			return send(cmd, *at, o)

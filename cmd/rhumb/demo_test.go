@@ -20,12 +20,12 @@ func TestDemoTakesOrders(t *testing.T) {
 	regionstest.Eventually(t, 30*time.Second, func() bool {
 		code, _, _ := rhumb(t, append(at, "weather", "--delay", "1ms", "--loss", "1")...)
 		return code == exitOK
-	}, "the demo takes orders")
+	}, "the demo accepts commands")
 	if code, _, stderr := rhumb(t, append(at, "lose", "mars")...); code != exitUsage || !strings.Contains(stderr, "there are [us-east eu-west ap-northeast]") {
 		t.Errorf("lose mars: exit %d, %s", code, stderr)
 	}
 	if code, _, stderr := rhumb(t, at...); code != exitUsage || !strings.Contains(stderr, "address in use") || !strings.Contains(stderr, "--net") {
-		t.Errorf("a second demo at the same place: exit %d, %s", code, stderr)
+		t.Errorf("second demo on the same addresses: exit %d, %s", code, stderr)
 	}
 	stop()
 	if code := <-done; code != exitOK || errs.String() != "" {
@@ -41,11 +41,11 @@ func TestDemoBadPlace(t *testing.T) {
 		"demo --net 10.0.0.0/16":            "want a /16 of loopback",
 		"demo --net fish":                   "fish",
 		"demo --port 80":                    "want 3804 to",
-		"demo --check --failover 3":         "give one",
+		"demo --check --failover 3":         "mutually exclusive",
 		"demo --check --log chatty":         "chatty",
 		"demo --port 28081 heal eu-west":    "no demo answers",
 		"demo --port 28081 crash eu-west x": "want its number or name",
-		"demo --failover 0":                 "want at least 1",
+		"demo --failover 0":                 "must be at least 1",
 		"demo weather --loss 200":           "0 to 100 percent",
 	} {
 		code, _, stderr := rhumb(t, strings.Fields(args)...)

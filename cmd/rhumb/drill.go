@@ -20,20 +20,20 @@ import (
 )
 
 func newDrill() *cobra.Command {
-	return newGroup("drill", "Prove a failover before it is needed, in virtual time",
+	return newGroup("drill", "Rehearse failures in simulation, on local processes or on a real fleet",
 		newDrillRun(), newDrillFuzz(), newDrillList(), newDrillShow(), newDrillCheck(), newDrillPolicies(), newDrillFailover())
 }
 
 func newDrillList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the drills that the binary carries", Args: cobra.NoArgs,
+		Use: "list", Short: "List the built-in drills", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return show(cmd, lines(drills.Names())) },
 	}
 }
 
 func newDrillShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "Print a drill's file, to begin an own one with", Args: cobra.ExactArgs(1),
+		Use: "show NAME", Short: "Print a built-in drill, for use as a template", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			source, err := drills.Source(args[0])
 			if err != nil {
@@ -47,7 +47,7 @@ func newDrillShow() *cobra.Command {
 
 func newDrillCheck() *cobra.Command {
 	return &cobra.Command{
-		Use: "check FILE...", Short: "Say what is wrong with drill files, or that nothing is", Args: cobra.MinimumNArgs(1),
+		Use: "check FILE...", Short: "Validate drill files", Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			_, err := loadDrills(args)
 			return err
@@ -81,30 +81,28 @@ func loadDrill(arg string) (*simulations.Drill, error) {
 func newDrillFuzz() *cobra.Command {
 	o := hunt.Options{}
 	cmd := &cobra.Command{
-		Use: "fuzz", Short: "Search for trouble: drills drawn by seed, as many as there is time for", Args: cobra.NoArgs,
-		Long: `Search for trouble: draw worlds and timelines of faults, run them in virtual time,
-and hold what must hold in every one (docs/drills.md). What fails is made small
-and written to --keep as a drill, which rhumb drill fuzz --again runs.
-
-It ends with 1 if something was found.`,
+		Use: "fuzz", Short: "Run randomly generated drills and check invariants", Args: cobra.NoArgs,
+		Long: `Generate random fleets and fault timelines, run them in virtual time and check
+the invariants in docs/drills.md. Failing drills are minimized and written to
+--keep; rerun them with --again. Exits with 1 if an invariant is violated.`,
 		Example: "  rhumb drill fuzz --for 1h --keep found",
 	}
 	f := cmd.Flags()
-	f.DurationVar(&o.For, "for", 10*time.Minute, "for how long; 0 for no end but --drills")
-	f.IntVar(&o.Drills, "drills", 0, "how many drills at most; 0 for no end but --for")
-	f.Uint64Var(&o.Seed, "seed", uint64(time.Now().Unix()), "the first drill's `seed`; the next ones follow")
-	f.IntVar(&o.Workers, "workers", 0, "how many run side by side; 0 for one to a processor")
-	f.StringVar(&o.Keep, "keep", "", "write what fails to this `directory`")
-	again := f.StringSlice("again", nil, "hold these drill `files` instead of new ones")
-	except := f.StringSlice("except", nil, "`invariants` that are not held, such as one that is known to fail")
-	f.Lookup("seed").DefValue = "the time"
+	f.DurationVar(&o.For, "for", 10*time.Minute, "time limit; 0 for none")
+	f.IntVar(&o.Drills, "drills", 0, "maximum number of drills; 0 for no limit")
+	f.Uint64Var(&o.Seed, "seed", uint64(time.Now().Unix()), "`seed` of the first drill; later drills use consecutive seeds")
+	f.IntVar(&o.Workers, "workers", 0, "number of parallel runs; 0 for one per CPU")
+	f.StringVar(&o.Keep, "keep", "", "write failing drills to this `directory`")
+	again := f.StringSlice("again", nil, "check these drill `files` instead of generating drills")
+	except := f.StringSlice("except", nil, "`invariants` to skip")
+	f.Lookup("seed").DefValue = "current time"
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.For < 0 || o.Drills < 0 || o.Workers < 0 || o.For == 0 && o.Drills == 0 {
-			return badInput{errors.New("--for, --drills and --workers are not negative, and one of --for and --drills is not 0")}
+			return badInput{errors.New("--for, --drills and --workers must not be negative, and --for or --drills must be positive")}
 		}
 		for _, name := range *except {
 			if !slices.Contains(hunt.Invariants(), hunt.Invariant(name)) {
-				return badInput{fmt.Errorf("--except %s: the invariants are %v", name, hunt.Invariants())}
+				return badInput{fmt.Errorf("--except %s: unknown invariant; choose from %v", name, hunt.Invariants())}
 			}
 			o.Except = append(o.Except, hunt.Invariant(name))
 		}
@@ -121,7 +119,7 @@ It ends with 1 if something was found.`,
 		if err := show(cmd, report); err != nil || len(report.Failed) == 0 {
 			return err
 		}
-		return fmt.Errorf("something was found in %d drills", report.Drills)
+		return fmt.Errorf("found invariant violations after running %d drills", report.Drills)
 	}
 	return cmd
 }
@@ -139,40 +137,40 @@ func fuzzAgain(cmd *cobra.Command, files []string) error {
 	if err := show(cmd, report); err != nil || len(report.Failed) == 0 {
 		return err
 	}
-	return errors.New("something does not hold")
+	return errors.New("found invariant violations")
 }
 
 func newDrillFailover() *cobra.Command {
 	o, x := stage.DefaultOptions(), stage.Times{TTL: 20 * time.Second, Runs: 20}
 	cmd := &cobra.Command{
-		Use: "failover", Short: "Time on live processes how long clients notice a fault", Args: cobra.NoArgs,
-		Long: `Strike a small world of live processes again and again: a pod, all pods of a
-model, a region, the ways between directors and a region, a director. It prints
-for how long clients noticed, by how they find a region.`,
+		Use: "failover", Short: "Measure how long faults affect clients, on local processes", Args: cobra.NoArgs,
+		Long: `Repeatedly inject faults into a small cluster of local processes: the loss of a
+pod, all pods of a model, a region, the links between directors and a region, or
+a director. Prints how long clients were affected, for each routing method.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if x.Runs < 1 {
-				return badInput{fmt.Errorf("--runs %d: want at least 1", x.Runs)}
+				return badInput{fmt.Errorf("--runs %d: must be at least 1", x.Runs)}
 			}
 			return stage.FailoverTimes(cmd.Context(), o, x, cmd.OutOrStdout())
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Net, "net", o.Net, "what live processes stand on: `loopback`, wan (Linux, root) or auto")
-	f.DurationVar(&x.TTL, "ttl", x.TTL, "of the directors' answers, 5s to 60s")
-	f.IntVar(&x.Runs, "runs", x.Runs, "how often each fault strikes")
-	f.StringVar(&x.Only, "only", "", "only faults whose name has this `text`")
+	f.StringVar(&o.Net, "net", o.Net, "network `backend` for live runs: loopback, wan (Linux, root) or auto")
+	f.DurationVar(&x.TTL, "ttl", x.TTL, "TTL of DNS answers, 5s to 60s")
+	f.IntVar(&x.Runs, "runs", x.Runs, "number of runs per fault")
+	f.StringVar(&x.Only, "only", "", "run only faults whose name contains this `text`")
 	return cmd
 }
 
 func newDrillPolicies() *cobra.Command {
 	return &cobra.Command{
-		Use: "policies", Short: "List who can direct a drill's clients: Rhumb, and what it is compared with", Args: cobra.NoArgs,
+		Use: "policies", Short: "List the routing policies available to --compare", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out := lines{"rhumb"}
 			for _, name := range baseline.Names() {
 				out = append(out, fmt.Sprintf("%-14s %s", name, baseline.About(name)))
 			}
-			out = append(out, fmt.Sprintf("%-14s only live: Rhumb, whose answers hold for %v", brief, briefTTL))
+			out = append(out, fmt.Sprintf("%-14s only live: Rhumb with a TTL of %v", brief, briefTTL))
 			for _, r := range rival.All() {
 				out = append(out, fmt.Sprintf("%-14s only live: %s", r, r.About()))
 			}

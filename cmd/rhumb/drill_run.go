@@ -43,23 +43,19 @@ type drillRun struct {
 func newDrillRun() *cobra.Command {
 	d := &drillRun{stage: stage.DefaultOptions()}
 	cmd := &cobra.Command{
-		Use: "run [NAME|FILE...]", Short: "Run drills in virtual time, or live, and say what held",
-		Long: `Run drills in virtual time and say what held. A name is of a drill that the
-binary carries (rhumb drill list), anything with a dot or a slash is a file.
+		Use: "run [NAME|FILE...]", Short: "Run drills and report their checks",
+		Long: `Run drills in virtual time. An argument containing a dot or slash is a file; any
+other names a built-in drill (rhumb drill list). Exits with 1 if a check fails.
+--compare repeats the drills with other routing policies, whose results do not
+affect the exit code.
 
-It ends with 1 if something that was to hold did not. With --compare others
-direct the same clients in the same worlds, which is for comparison and fails
-nothing.
+--live runs each drill in real time on local processes and compares it with the
+simulation or, with --compare, with third-party servers (docs/comparison.md).
 
-With --live each runs on processes of this binary, in as much time as it lasts,
-and is compared with the same in virtual time, or, with --compare, with others'
-servers in the places of Rhumb's (docs/comparison.md).
-
-With --target a drill of drains and weights, and nothing else, is run against a
-real fleet, while requests of its own tell what clients see. Without --yes it only
-says what it would do. When it is interrupted, when too many requests fail, when an
-order has no effect or somebody else ends one, it puts all back; what it orders ends
-by itself, too.`,
+--target runs a drill of only drains and weights against a real fleet, while
+canary requests measure client impact. Without --yes it is a dry run. It removes
+its overrides if it is interrupted, too many requests fail, or an override has
+no effect or is removed by someone else. The overrides also expire on their own.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return d.run(cmd, args) },
 	}
 	d.flags(cmd.Flags())
@@ -93,31 +89,31 @@ func (d *drillRun) run(cmd *cobra.Command, args []string) error {
 
 // flags are the command's.
 func (d *drillRun) flags(f *pflag.FlagSet) {
-	f.BoolVar(&d.all, "all", false, "run all drills that the binary carries")
-	f.StringSliceVar(&d.compare, "compare", nil, "run them by these `policies`, too (rhumb drill policies; \"all\" for all)")
-	f.Uint64Var(&d.seed, "seed", 0, "use this `seed` instead of the drills' own")
-	f.IntVar(&d.Seeds, "seeds", 1, "run each with as many seeds, from its own on")
+	f.BoolVar(&d.all, "all", false, "run all built-in drills")
+	f.StringSliceVar(&d.compare, "compare", nil, "also run with these `policies`, or \"all\"; see rhumb drill policies")
+	f.Uint64Var(&d.seed, "seed", 0, "override each drill's `seed`")
+	f.IntVar(&d.Seeds, "seeds", 1, "number of consecutive seeds to run per drill")
 	f.IntVar(&d.Workers, "workers", 0, "how many runs side by side; 0 for one to a processor")
-	f.StringVar(&d.html, "html", "", "write a page for the browser to this `file`")
+	f.StringVar(&d.html, "html", "", "write an HTML report to this `file`")
 	f.StringVar(&d.json, "record", "", "write the results as JSON to this `file`")
 	f.StringVar(&d.xml, "junit", "", "write the checks as JUnit XML to this `file`")
-	f.BoolVar(&d.isLive, "live", false, "run them on live processes, one after another")
-	f.StringVar(&d.stage.Net, "net", d.stage.Net, "what live processes stand on: `loopback`, wan (Linux, root) or auto")
-	f.StringVar(&d.stage.Resolvers, "resolvers", d.stage.Resolvers, "whom live clients ask: resolvers that are `played` as in virtual time, or unbound")
-	f.StringVar(&d.stage.Triton, "triton", "", "have live pods be real Triton servers from this `folder`, which make test-triton makes")
-	f.Float64Var(&d.stage.Scale, "scale", 0, "play only this `part` of the drills' slots, clients and load; without it all in virtual time, and live what two cores afford")
-	f.StringVar(&d.table, "table", "", "write a table in Markdown to this `file`: of policies, or of model and reality")
-	f.StringVar(&d.trace, "trace", "", "replay this `file` of requests instead of loads that are constant")
-	f.StringVar(&d.matrix, "matrix", "", "take round trips between cloud regions from this `file`")
+	f.BoolVar(&d.isLive, "live", false, "run on local processes in real time, one drill at a time")
+	f.StringVar(&d.stage.Net, "net", d.stage.Net, "network `backend` for live runs: loopback, wan (Linux, root) or auto")
+	f.StringVar(&d.stage.Resolvers, "resolvers", d.stage.Resolvers, "resolver `type` for live clients: played (simulated) or unbound")
+	f.StringVar(&d.stage.Triton, "triton", "", "run real Triton servers as live pods, from the `directory` that make test-triton creates")
+	f.Float64Var(&d.stage.Scale, "scale", 0, "scale slots, clients and load by this `factor` (default: 1, or sized for two cores with --live)")
+	f.StringVar(&d.table, "table", "", "write a Markdown table comparing policies, or simulated and live results, to this `file`")
+	f.StringVar(&d.trace, "trace", "", "replace constant loads with the request trace in this `file`")
+	f.StringVar(&d.matrix, "matrix", "", "read RTTs between cloud regions from this `file`")
 }
 
 // complete makes options of flags and arguments.
 func (d *drillRun) complete(cmd *cobra.Command, args []string) (err error) {
 	switch {
 	case d.all == (len(args) > 0):
-		return badInput{errors.New("give the drills to run, or --all; rhumb drill list shows them")}
+		return badInput{errors.New("specify either drills to run or --all; see rhumb drill list")}
 	case d.Seeds < 1 || d.Workers < 0:
-		return badInput{fmt.Errorf("--seeds %d, --workers %d: want at least 1 seed, and no negative number", d.Seeds, d.Workers)}
+		return badInput{fmt.Errorf("--seeds %d, --workers %d: seeds must be at least 1 and workers must not be negative", d.Seeds, d.Workers)}
 	case d.all:
 		args = drills.Names()
 	}
@@ -174,7 +170,7 @@ func installed(cmd *cobra.Command) []string {
 	out := []string{brief}
 	for _, r := range rival.All() {
 		if missing := r.Missing(); len(missing) > 0 {
-			cmd.PrintErrf("left out: %s, since %s is not installed\n", r, strings.Join(missing, " and "))
+			cmd.PrintErrf("skipping %s: %s is not installed\n", r, strings.Join(missing, " and "))
 			continue
 		}
 		out = append(out, r.String())
@@ -213,7 +209,7 @@ func (d *drillRun) live(cmd *cobra.Command) error {
 		return d.beside(cmd)
 	}
 	if d.Seeds > 1 {
-		return badInput{errors.New("--live goes with --seeds only where there is something to --compare")}
+		return badInput{errors.New("--seeds with --live requires --compare")}
 	}
 	for _, x := range d.Drills { // before anything starts
 		if err := stage.Check(d.stage, x); err != nil {

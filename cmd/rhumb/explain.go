@@ -15,20 +15,23 @@ import (
 
 func newExplain() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "explain [CLIENT [MODEL]]", Short: "Say where a client goes, and why", Args: cobra.MaximumNArgs(2),
-		Long: `Say where a client goes, by its address or its /24 or /48, and why: for a model, or for the zone itself.
-With --resolver the address is that of a resolver that does not say for whom it asks. Where
-the clients of its place are divided, such a one is told the regions in turn.
-With --at it is where it went at that time, and with --replay a decision is made again that
-was told by its ID: in the field Rhumb-Decision, by /v1/route, by _why or by this command. Both
-need the director's journal.`,
+		Use: "explain [CLIENT [MODEL]]", Short: "Show where a client is routed, and why", Args: cobra.MaximumNArgs(2),
+		Long: `Show where a client is routed for a model or the zone apex, and why. CLIENT is
+an IP address, a /24 or a /48.
+
+With --resolver, CLIENT is a resolver that sends no EDNS Client Subnet. If
+traffic from its location is split, its answers rotate between the regions.
+
+--at shows the routing at a past time. --replay recomputes a decision from its
+ID, found in the Rhumb-Decision header, /v1/route, the _why record or this
+command's output. Both require director.journal.`,
 	}
 	var host, at, replay string
 	var resolver bool
 	cmd.RunE = asking(askFlags(cmd), func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 		var e explanation
 		if (replay == "") == (len(args) == 0) {
-			return badInput{errors.New("rhumb explain: want a client's address, or --replay ID")}
+			return badInput{errors.New("rhumb explain: specify either a client address or --replay ID")}
 		}
 		if replay != "" {
 			if err := c.Get(cmd.Context(), "/api/v1/decisions/"+url.PathEscape(replay), &e); err != nil {
@@ -54,10 +57,10 @@ need the director's journal.`,
 		}
 		return show(cmd, &e)
 	})
-	cmd.Flags().StringVar(&host, "host", "", "`name` in the zone that the client asks, such as chat")
-	cmd.Flags().BoolVar(&resolver, "resolver", false, "the client is a resolver that does not say for whom it asks")
+	cmd.Flags().StringVar(&host, "host", "", "host `name` in the zone that the client looks up, such as chat")
+	cmd.Flags().BoolVar(&resolver, "resolver", false, "treat CLIENT as a resolver without EDNS Client Subnet")
 	cmd.Flags().StringVar(&at, "at", "", "`time` in the past, like 2026-01-02T15:04:05Z")
-	cmd.Flags().StringVar(&replay, "replay", "", "make the decision `ID` again")
+	cmd.Flags().StringVar(&replay, "replay", "", "recompute the decision with this `ID`")
 	return cmd
 }
 
@@ -94,20 +97,20 @@ func (e *explanation) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "clients of %s (%s), decision %s\n", e.Client, e.Cell, e.ID)
 	if e.Found != "" {
-		fmt.Fprintf(&b, "placed by %s\n", e.Found)
+		fmt.Fprintf(&b, "located by %s\n", e.Found)
 	}
 	if !e.Told.IsZero() {
-		fmt.Fprintf(&b, "told at %s, by the plan of %s; made again it is the same\n", e.Told.Local().Format(moment), e.Planned.Local().Format(moment))
+		fmt.Fprintf(&b, "answered at %s from the plan of %s; the replay matches\n", e.Told.Local().Format(moment), e.Planned.Local().Format(moment))
 	}
 	if e.Turn != nil {
-		fmt.Fprintf(&b, "a resolver that stands for many clients: from %s to %s it is told of %s, and of each region as often as its SHARE says\n",
+		fmt.Fprintf(&b, "shared resolver: from %s to %s it is sent to %s; answers rotate in proportion to SHARE\n",
 			e.Turn.From.Local().Format(time.TimeOnly), e.Turn.Until.Local().Format(time.TimeOnly), strings.Join(e.Turn.Regions, " and "))
 	}
 	if len(e.Shares) > 1 && e.Turn == nil {
-		fmt.Fprintf(&b, "the clients of their place are divided, by a draw of 256: theirs is %d\n", e.Bucket)
+		fmt.Fprintf(&b, "traffic from this location is split into 256 buckets; this client is in bucket %d\n", e.Bucket)
 	}
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "REGION\tSTATE\tAWAY\tBY\tWAIT\tREQUESTS\tSLOTS\tSHARE\tWHY")
+	fmt.Fprintln(w, "REGION\tSTATE\tRTT\tSOURCE\tWAIT\tREQUESTS\tSLOTS\tSHARE\tREASON")
 	for _, c := range e.Candidates {
 		share := 100 * float64(e.Shares[c.Region]) / 256 // of the clients of their place
 		fmt.Fprintf(w, "%s\t%s\t%.0f ms\t%s\t%.0f ms\t%.0f\t%.0f\t%.0f %%\t%s\n", c.Region, c.State, c.RTT, c.By, c.Wait, c.Load, c.Slots, share, c.Reason)
@@ -115,14 +118,14 @@ func (e *explanation) String() string {
 	_ = w.Flush() // into memory
 	if len(e.Candidates) > 1 {
 		first, next := e.Candidates[0], e.Candidates[1]
-		when := fmt.Sprintf(", and the first of them from %.0f requests there on", first.Target)
+		when := fmt.Sprintf("; traffic starts to shift at %.0f concurrent requests", first.Target)
 		switch {
 		case first.Target == 0: // pinned or frozen
-			when = "; load moves nobody"
+			when = "; load does not shift traffic"
 		case first.Load >= first.Target: // by chance, or because of others whom no answer moves
-			when = ", and the first of them when more requests come there than now"
+			when = "; traffic starts to shift if load rises further"
 		}
-		fmt.Fprintf(&b, "who goes to %s goes to %s if it is lost or drained%s\n", first.Region, next.Region, when)
+		fmt.Fprintf(&b, "if %s is lost or drained, clients fail over to %s%s\n", first.Region, next.Region, when)
 	}
 	return strings.TrimRight(b.String(), "\n")
 }

@@ -34,20 +34,20 @@ type realRun struct {
 func (r *realRun) flags(cmd *cobra.Command) {
 	r.op.daemon = &adminclient.Options{}
 	f := cmd.Flags()
-	f.StringVar(&r.op.daemon.Address, "target", "", "run a drill of drains and weights against the real fleet of the director whose admin API is at this `address`: https://HOST:PORT, or IP:port here")
+	f.StringVar(&r.op.daemon.Address, "target", "", "run against the real fleet whose director has this admin `address`: https://HOST:PORT, or IP:PORT on this host")
 	f.StringVar(&r.op.daemon.TokenFile, "token-file", "", "`file` with the target's admin token")
-	f.StringVar(&r.op.daemon.CAFile, "ca-file", "", "certificate `file` of who signed the target's certificate; else the system's are trusted")
+	f.StringVar(&r.op.daemon.CAFile, "ca-file", "", "CA certificate `file` for the target (default: system roots)")
 	r.op.signs(cmd)
 	r.ask.flags(cmd)
-	f.DurationVar(&r.day.Every, "every", 200*time.Millisecond, "`time` between two requests to the target's clients' URL")
-	f.Float64Var(&r.day.Abort, "abort", 0.2, "`share` of the last 20 requests that may fail before all is put back")
-	f.BoolVar(&r.goes, "yes", false, "do it to the target; without it is only said what would be done")
+	f.DurationVar(&r.day.Every, "every", 200*time.Millisecond, "`interval` between canary requests")
+	f.Float64Var(&r.day.Abort, "abort", 0.2, "roll back if more than this `fraction` of the last 20 canary requests fail")
+	f.BoolVar(&r.goes, "yes", false, "apply the drill to the target instead of doing a dry run")
 }
 
 // run runs the only drill of d, or says what it would do.
 func (r *realRun) run(cmd *cobra.Command, d *drillRun) error {
 	if len(d.Drills) != 1 || d.isLive || len(d.compare) > 0 || d.Seeds > 1 || d.stage.Scale > 0 {
-		return badInput{errors.New("--target takes one drill, as its file has it")}
+		return badInput{errors.New("--target takes one drill and cannot be combined with --live, --compare, --seeds or --scale")}
 	}
 	c, err := adminclient.New(*r.op.daemon)
 	if err != nil {
@@ -62,7 +62,7 @@ func (r *realRun) run(cmd *cobra.Command, d *drillRun) error {
 		return foretell(cmd, c, o.Drill)
 	}
 	if o.Every <= 0 {
-		return badInput{fmt.Errorf("--every %s: want more than nothing", o.Every)}
+		return badInput{fmt.Errorf("--every %s: must be positive", o.Every)}
 	}
 	if o.Ask, err = r.ask.asker(); err != nil {
 		return badInput{err}
@@ -95,10 +95,10 @@ func foretell(cmd *cobra.Command, c *adminclient.Client, d *simulations.Drill) e
 		}
 		out = append(out, fmt.Sprintf("%s: %s", f.At, &f))
 		for _, s := range would.Strains {
-			out = append(out, "  refused as things are: "+s)
+			out = append(out, "  would be rejected at current load: "+s)
 		}
 	}
-	return show(cmd, append(out, "nothing was done; --yes does it"))
+	return show(cmd, append(out, "dry run: nothing was changed; add --yes to run the drill"))
 }
 
 // realFleet is a fleet as an operator orders it by a director.
@@ -120,7 +120,7 @@ func (f *realFleet) Order(ctx context.Context, o gameday.Order, ends time.Durati
 	case err != nil:
 		return err
 	case old != nil:
-		return fmt.Errorf("there is one already: %s, %s", old, old.By())
+		return fmt.Errorf("an override already exists: %s, %s", old, old.By())
 	}
 	f.op.reason, f.op.hold = f.day, ends
 	_, err = f.op.say(f.cmd, f.c, override.Override{Do: override.Do(o.Do), Region: o.Region, Weight: o.Share})
@@ -191,9 +191,9 @@ func (f *realFleet) Look(ctx context.Context) (gameday.Sight, error) {
 type canary struct{ url, body, key string }
 
 func (x *canary) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&x.url, "ask", "", "`URL` to ask, by the name that clients use")
-	cmd.Flags().StringVar(&x.body, "body", "", "`file` with JSON to POST there; GET without it")
-	cmd.Flags().StringVar(&x.key, "key-file", "", "`file` with an API key for it")
+	cmd.Flags().StringVar(&x.url, "ask", "", "`URL` for canary requests, with the host name that clients use")
+	cmd.Flags().StringVar(&x.body, "body", "", "`file` with a JSON body to POST in canary requests (default: GET)")
+	cmd.Flags().StringVar(&x.key, "key-file", "", "`file` with an API key for canary requests")
 }
 
 // canaryPatience is for a whole answer: those of a canary are short.
@@ -202,7 +202,7 @@ const canaryPatience = 30 * time.Second
 // asker makes requests, each with a connection and a lookup of its own.
 func (x *canary) asker() (func(context.Context) gameday.Answer, error) {
 	if x.url == "" {
-		return nil, errors.New("--ask URL: want what clients ask for, such as https://chat.example.com/v1/models")
+		return nil, errors.New("--ask URL is required, for example https://chat.example.com/v1/models")
 	}
 	method, body, err := http.MethodGet, []byte(nil), error(nil)
 	if x.body != "" {
@@ -239,7 +239,7 @@ func (x *canary) asker() (func(context.Context) gameday.Answer, error) {
 			a.Cut = err != nil
 		}
 		if res.StatusCode >= http.StatusBadRequest {
-			err = errors.Join(err, fmt.Errorf("answered %s", res.Status))
+			err = errors.Join(err, fmt.Errorf("unexpected status %s", res.Status))
 		}
 		a.Err = err
 		return a

@@ -36,8 +36,8 @@ func TestOthersOrders(t *testing.T) {
 	}
 	f := newRealFleet(&issuer{}, newDrillRun(), c)
 	for o, want := range map[gameday.Order]string{
-		{Do: simulations.Drain, Region: "eu"}:              "there is one already: drain eu, by bob: new GPUs",
-		{Do: simulations.Weight, Region: "eu", Share: 500}: "there is one already: weight eu 10%, by eve: a test",
+		{Do: simulations.Drain, Region: "eu"}:              "an override already exists: drain eu, by bob: new GPUs",
+		{Do: simulations.Weight, Region: "eu", Share: 500}: "an override already exists: weight eu 10%, by eve: a test",
 	} {
 		if err := f.Order(t.Context(), o, time.Minute); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", o, err, want)
@@ -47,8 +47,8 @@ func TestOthersOrders(t *testing.T) {
 		}
 	}
 	s.Close()
-	if err := f.Order(t.Context(), gameday.Order{Do: simulations.Drain, Region: "eu"}, time.Minute); err == nil || !strings.Contains(err.Error(), "no daemon answers") {
-		t.Errorf("nobody there: %v", err)
+	if err := f.Order(t.Context(), gameday.Order{Do: simulations.Drain, Region: "eu"}, time.Minute); err == nil || !strings.Contains(err.Error(), "cannot reach the admin API") {
+		t.Errorf("unreachable director: %v", err)
 	}
 }
 
@@ -56,7 +56,7 @@ func TestOthersOrders(t *testing.T) {
 func TestTarget(t *testing.T) {
 	for want, args := range map[string][]string{
 		"--target takes one drill":               {"region-loss", "drain-under-load"},
-		"as its file has it":                     {"region-loss", "--live"},
+		"cannot be combined with --live":         {"region-loss", "--live"},
 		"lose-region would strike real clients:": {"region-loss"},
 	} {
 		code, stdout, stderr := rhumb(t, append([]string{"drill", "run", "--target", "127.0.0.1:1"}, args...)...)

@@ -15,7 +15,7 @@ import (
 )
 
 func newGossip() *cobra.Command {
-	group := newGroup("gossip", "See and change whom and what the fleet's gossip trusts")
+	group := newGroup("gossip", "Manage gossip keys and certificate revocation")
 	daemon := askFlags(group)
 	group.AddCommand(newGossipKey(daemon), newGossipRevoke(daemon), newGossipRevoked(daemon))
 	return group
@@ -24,10 +24,10 @@ func newGossip() *cobra.Command {
 func newGossipRevoke(daemon *adminclient.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke FILE",
-		Short: "Put out who has a revoked certificate, everywhere",
-		Long: `Give a director the list of revoked certificates that rhumb keygen revoke made. It
-tells all other members. What revoked certificates have signed is forgotten, and
-their holders are no members any more.`,
+		Short: "Distribute a revocation list and evict the revoked members",
+		Long: `Send a revocation list from rhumb keygen revoke to a director, which gossips it
+to all members. They evict the holders of revoked certificates and discard the
+records those certificates signed.`,
 		Args: cobra.ExactArgs(1),
 		RunE: asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 			list, err := os.ReadFile(args[0])
@@ -50,7 +50,7 @@ type revoked struct{ operator.Revoked }
 
 // String says what has become of the list.
 func (r revoked) String() string {
-	s := "The list is taken, and goes from member to member."
+	s := "Revocation list accepted; it is being distributed to all members."
 	for _, o := range r.Ends {
 		s += fmt.Sprintf("\nends: %s, since %s, %s", o.String(), o.At.Time().Local().Format(moment), o.By())
 	}
@@ -61,8 +61,8 @@ func newGossipRevoked(daemon *adminclient.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoked",
 		Short: "Print the fleet's list of revoked certificates",
-		Long: `Print the fleet's list of revoked certificates as a daemon knows it: the file that
-rhumb keygen revoke adds to, for whom has lost it.`,
+		Long: `Print the daemon's copy of the revocation list. Use it to restore the file that
+rhumb keygen revoke extends.`,
 		Args: cobra.NoArgs,
 		RunE: asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			var out operator.Revocation
@@ -70,7 +70,7 @@ rhumb keygen revoke adds to, for whom has lost it.`,
 				return err
 			}
 			if out.List == "" {
-				return errors.New("no certificate of the fleet was ever revoked")
+				return errors.New("the fleet has no revocation list")
 			}
 			_, err := fmt.Fprint(cmd.OutOrStdout(), out.List)
 			return err
@@ -89,15 +89,15 @@ func newGossipKey(daemon *adminclient.Options) *cobra.Command {
 			}
 			return show(cmd, keys)
 		})}
-	add := &cobra.Command{Use: "add [FILE]", Short: "Give all members a new key, to receive with", Args: cobra.MaximumNArgs(1),
-		Long: `Give all members a new gossip key, to receive with. The director makes it, or takes
-that of a FILE, which rhumb keygen gossip made: for members whose key files can't be
-written by themselves. It is sealed for each member's certificate, so that who has
-stolen the old key does not learn the new one.`,
+	add := &cobra.Command{Use: "add [FILE]", Short: "Install a new gossip key on all members, for decryption only", Args: cobra.MaximumNArgs(1),
+		Long: `Install a new gossip key on all members, for decryption only. The director
+generates the key unless FILE (from rhumb keygen gossip) is given; use FILE when
+members cannot write their own key files. The key is encrypted to each member's
+certificate, so a stolen old key does not reveal it.`,
 		RunE: asking(daemon, addGossipKey)}
-	return newGroup("key", "Change the key that all members share, while they run", list, add,
-		changeGossipKey(daemon, "use", "Have all members send with a key that all of them hold"),
-		changeGossipKey(daemon, "remove", "Have all members forget a key with which none sends"), newGossipRotate(daemon))
+	return newGroup("key", "Manage the shared gossip key of a running fleet", list, add,
+		changeGossipKey(daemon, "use", "Make an installed key the encryption key on all members"),
+		changeGossipKey(daemon, "remove", "Remove an unused key from all members"), newGossipRotate(daemon))
 }
 
 func addGossipKey(cmd *cobra.Command, c *adminclient.Client, args []string) error {
@@ -131,8 +131,8 @@ func changeGossipKey(daemon *adminclient.Options, what, short string) *cobra.Com
 		}
 		return show(cmd, out)
 	})
-	cmd.Flags().BoolVar(&force, "force", false, "do it although members are cut off by it")
-	cmd.Flags().DurationVar(&wait, "wait", 10*time.Second, "`time` to wait until no member is cut off by it")
+	cmd.Flags().BoolVar(&force, "force", false, "proceed even if members would be cut off")
+	cmd.Flags().DurationVar(&wait, "wait", 10*time.Second, "maximum `time` to wait until the change is safe for all members")
 	return cmd
 }
 
@@ -146,10 +146,10 @@ func (k changedKey) String() string { return fmt.Sprintf("key  %s", k.ID) }
 
 func newGossipRotate(daemon *adminclient.Options) *cobra.Command {
 	var wait time.Duration
-	cmd := &cobra.Command{Use: "rotate", Short: "Replace the key that all members share: add, use, and remove the others", Args: cobra.NoArgs,
-		Long: `Replace the key that all members share: add a new one, use it once all hold it, and
-remove the others once nobody sends with them. It ends before a step that would cut a
-member off, and can be run again.`}
+	cmd := &cobra.Command{Use: "rotate", Short: "Rotate the gossip key: add a new key, use it and remove the others", Args: cobra.NoArgs,
+		Long: `Add a new gossip key, switch to it once all members have it, and remove the
+other keys once they are unused. Stops before any step that would cut off a
+member, and is safe to rerun.`}
 	cmd.RunE = asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		var old gossipKeys
 		if err := c.Get(cmd.Context(), keysPath, &old); err != nil {
@@ -174,7 +174,7 @@ member off, and can be run again.`}
 		}
 		return show(cmd, added)
 	})
-	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "`time` to wait before each step until no member is cut off by it")
+	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "maximum `time` to wait until each step is safe for all members")
 	return cmd
 }
 
@@ -185,7 +185,7 @@ type gossipKeys []operator.Key
 func (k gossipKeys) String() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "KEY\tSENT WITH BY\tHELD BY\tLACKED BY")
+	fmt.Fprintln(w, "KEY\tPRIMARY ON\tINSTALLED ON\tMISSING ON")
 	for _, x := range k {
 		fmt.Fprintf(w, "%s\t%d of %d\t%d of %d\t%s\n", x.ID, x.Sends, x.Members, x.Members-len(x.Lacks), x.Members, strings.Join(x.Lacks, ", "))
 	}

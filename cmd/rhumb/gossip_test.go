@@ -47,7 +47,7 @@ func TestGossipKey(t *testing.T) {
 		said     string
 		asked    string
 	}{
-		{"list", 0, exitOK, "00000003  0 of 3        1 of 3   eu-west/a, ns2\n", "GET "},
+		{"list", 0, exitOK, "00000003  0 of 3      1 of 3        eu-west/a, ns2\n", "GET "},
 		{"add", 0, exitOK, "key  00000002", "POST "},
 		{"use 00000002", 1, exitOK, "key  00000002", "POST /00000002/use"},
 		{"use 00000002 --wait 0s", 1, exitFailed, "not held by eu-west/a", ""},

@@ -29,13 +29,13 @@ import (
 func lifetime(days int) (time.Duration, error) {
 	const day, most = 24 * time.Hour, 36500 // a century
 	if days < 1 || days > most {
-		return 0, fmt.Errorf("--days %d: want 1 to %d", days, most)
+		return 0, fmt.Errorf("--days %d: must be 1 to %d", days, most)
 	}
 	return time.Duration(days) * day, nil
 }
 
 func newKeygen() *cobra.Command {
-	return newGroup("keygen", "Make the keys of a fleet and its zone, and API keys of a gateway",
+	return newGroup("keygen", "Generate fleet certificates, gossip keys, DNSSEC keys and API keys",
 		keygenFleet(), keygenMember(fleet.RoleRegion), keygenMember(fleet.RoleDirector), keygenMember(fleet.RoleOperator),
 		keygenRevoke(), keygenGossip(), keygenPepper(), keygenKey(), keygenDNSSEC())
 }
@@ -89,10 +89,10 @@ func keygenFleet() *cobra.Command {
 	var days int
 	cmd := &cobra.Command{
 		Use:   "fleet",
-		Short: "Make a fleet: its certificate, which every member trusts, and its key",
-		Long: `Make a fleet: fleet.pem, the certificate that every member trusts (fleet.ca_file),
-and fleet.key, which signs the certificates of regions and directors. Keep the
-key offline: who has it can be any region.`,
+		Short: "Generate the fleet's CA certificate and key",
+		Long: `Generate fleet.pem, the CA certificate that every member trusts (fleet.ca_file),
+and fleet.key, which signs member certificates. Keep the key offline: anyone who
+has it can impersonate any region.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			life, err := lifetime(days)
@@ -110,18 +110,18 @@ key offline: who has it can be any region.`,
 			return show(cmd, k)
 		},
 	}
-	cmd.Flags().StringVar(&name, "name", "rhumb", "the fleet's `name`, for people")
-	cmd.Flags().StringVar(&dir, "out", ".", "`folder` for the two files")
-	cmd.Flags().IntVar(&days, "days", 3650, "`days` until it expires, and all certificates with it")
+	cmd.Flags().StringVar(&name, "name", "rhumb", "display `name` of the fleet")
+	cmd.Flags().StringVar(&dir, "out", ".", "output `directory`")
+	cmd.Flags().IntVar(&days, "days", 3650, "validity in `days`; member certificates expire with the CA")
 	return cmd
 }
 
 // useOf says what to do with the files of a new certificate.
 func useOf(role fleet.Role) string {
 	if role == fleet.RoleOperator {
-		return "Keep both with the person or the program that gives orders: they sign them. No daemon needs them."
+		return "Give both files to the person or program that signs overrides. No daemon needs them."
 	}
-	return fmt.Sprintf("Name them in the %s's configuration as fleet.cert_file and fleet.key_file.", role)
+	return fmt.Sprintf("Set fleet.cert_file and fleet.key_file to these files in the %s's configuration.", role)
 }
 
 // keygenMember makes the command that certifies a region, a director or an operator.
@@ -133,7 +133,7 @@ func keygenMember(role fleet.Role) *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   string(role) + " NAME",
-		Short: fmt.Sprintf("Make the key and certificate of one %s, signed by the fleet's key", role),
+		Short: fmt.Sprintf("Generate a key and a fleet-signed certificate for one %s", role),
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request, err := memberRequest(role, args[0], endpoints, slots, days)
@@ -142,7 +142,7 @@ func keygenMember(role fleet.Role) *cobra.Command {
 			}
 			authority, err := fleet.LoadAuthority(caFile, keyFile)
 			if err != nil {
-				return badInput{fmt.Errorf("%w (make a fleet with rhumb keygen fleet)", err)}
+				return badInput{fmt.Errorf("%w (create the CA with rhumb keygen fleet)", err)}
 			}
 			id, err := authority.Issue(request, time.Now())
 			if err != nil {
@@ -157,11 +157,11 @@ func keygenMember(role fleet.Role) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&caFile, "fleet", "fleet.pem", "the fleet's certificate `file`")
 	cmd.Flags().StringVar(&keyFile, "fleet-key", "fleet.key", "the fleet's key `file`")
-	cmd.Flags().StringVar(&dir, "out", ".", "`folder` for the two files")
-	cmd.Flags().IntVar(&days, "days", 365, "`days` until it expires")
+	cmd.Flags().StringVar(&dir, "out", ".", "output `directory`")
+	cmd.Flags().IntVar(&days, "days", 365, "validity in `days`")
 	if role == fleet.RoleRegion {
 		cmd.Flags().StringArrayVar(&endpoints, "endpoint", nil, "an endpoint that the region may publish, `URL[=ADDRESS,...]`; can be repeated")
-		cmd.Flags().IntVar(&slots, "max-slots", 0, "the most `slots` that it may claim for a model; 0 is no limit")
+		cmd.Flags().IntVar(&slots, "max-slots", 0, "maximum `slots` that the region may report per model; 0 for no limit")
 	}
 	return cmd
 }
@@ -195,10 +195,10 @@ func keygenRevoke() *cobra.Command {
 	var caFile, keyFile, file string
 	cmd := &cobra.Command{
 		Use:   "revoke CERTIFICATE...",
-		Short: "Revoke certificates, by a list that the fleet's key signs",
-		Long: `Revoke certificates (their .pem files): add them to the fleet's list of revoked ones,
-which is made if it is not there. Members learn of it by rhumb gossip revoke, or by
-fleet.revoked_file in the configuration of any of them.`,
+		Short: "Add certificates to the fleet's signed revocation list",
+		Long: `Add certificates (.pem files) to the revocation list, creating it if needed.
+Distribute the list with rhumb gossip revoke, or set fleet.revoked_file on any
+one member.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			authority, err := fleet.LoadAuthority(caFile, keyFile)
@@ -214,7 +214,7 @@ fleet.revoked_file in the configuration of any of them.`,
 	}
 	cmd.Flags().StringVar(&caFile, "fleet", "fleet.pem", "the fleet's certificate `file`")
 	cmd.Flags().StringVar(&keyFile, "fleet-key", "fleet.key", "the fleet's key `file`")
-	cmd.Flags().StringVar(&file, "list", "revoked.pem", "`file` of the list")
+	cmd.Flags().StringVar(&file, "list", "revoked.pem", "revocation list `file`")
 	return cmd
 }
 
@@ -249,9 +249,9 @@ func keygenGossip() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "gossip",
-		Short: "Make the key that all members of a fleet share for their gossip",
-		Long: `Make the key that all members of a fleet share for their gossip
-(gossip.key_file): 32 random bytes as one line of base64.`,
+		Short: "Generate the shared gossip encryption key",
+		Long: `Generate the gossip encryption key that all members share (gossip.key_file): 32
+random bytes as one line of base64.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := saveSecret(file, gossip.KeySize); err != nil {
@@ -288,10 +288,9 @@ func keygenPepper() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "pepper",
-		Short: "Make the secret under which a gateway's API keys are hashed",
-		Long: `Make the secret under which a gateway's API keys are hashed
-(agent.auth.pepper_file): 32 random bytes as one line of base64. With another
-pepper all keys are worthless, so keep it as long as the keys.`,
+		Short: "Generate the secret used to hash API keys",
+		Long: `Generate the secret used to hash API keys (agent.auth.pepper_file): 32 random
+bytes as one line of base64. Changing the pepper invalidates every key.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := saveSecret(file, keyring.HashSize); err != nil {
@@ -311,7 +310,7 @@ type pepper struct {
 
 // String is what a person needs to know of it.
 func (p pepper) String() string {
-	return "pepper  " + p.File + "\nGive it to the gateways that know the keys, and to nobody else. Make keys with rhumb keygen key."
+	return "pepper  " + p.File + "\nCopy it only to the gateways that accept the keys. Create keys with rhumb keygen key."
 }
 
 func keygenKey() *cobra.Command {
@@ -320,11 +319,11 @@ func keygenKey() *cobra.Command {
 	var models, within []string
 	cmd := &cobra.Command{
 		Use:   "key ID",
-		Short: "Make an API key of a gateway: a token for who holds it, an entry for the keys file",
-		Long: `Make an API key of a gateway: the token, which is printed once and kept nowhere,
-and the entry for the keys file (agent.auth.keys_file), which holds its hash. With
---keys the entry is added to the file, which is made if it is not there; a gateway
-that runs takes it over by itself. ID names the key in logs and metrics.`,
+		Short: "Generate an API key and its entry for the keys file",
+		Long: `Generate an API key. The token is printed once and never stored; the entry for
+agent.auth.keys_file contains only its hash. With --keys, the entry is appended
+to that file, which is created if needed and which running agents reload
+automatically. ID identifies the key in logs and metrics.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			k.ID = args[0]
@@ -340,13 +339,13 @@ that runs takes it over by itself. ID names the key in logs and metrics.`,
 			return show(cmd, key)
 		},
 	}
-	cmd.Flags().StringVar(&pepperFile, "pepper", "pepper", "`file` that rhumb keygen pepper made")
+	cmd.Flags().StringVar(&pepperFile, "pepper", "pepper", "pepper `file` from rhumb keygen pepper")
 	cmd.Flags().StringVar(&keysFile, "keys", "", "keys `file` to add the entry to")
-	cmd.Flags().StringArrayVar(&models, "model", nil, "a `model` that the key is for; can be repeated; all without it")
-	cmd.Flags().StringArrayVar(&within, "region", nil, "a `region` that may serve its requests; can be repeated; all without it")
-	cmd.Flags().Float64Var(&k.Rate, "rate", 0, "how many `requests` a second it may send in the long run; 0 is no limit")
-	cmd.Flags().IntVar(&k.Burst, "burst", 0, "how many `requests` it may send at once; 0 is a second's worth")
-	cmd.Flags().StringVar(&priority, "priority", regions.ClassNormal.String(), "the highest `class` that its requests may have, and have by themselves: high, normal or low")
+	cmd.Flags().StringArrayVar(&models, "model", nil, "restrict the key to this `model`; can be repeated (default: all)")
+	cmd.Flags().StringArrayVar(&within, "region", nil, "restrict the key to this `region`; can be repeated (default: all)")
+	cmd.Flags().Float64Var(&k.Rate, "rate", 0, "sustained limit in `requests` per second; 0 for no limit")
+	cmd.Flags().IntVar(&k.Burst, "burst", 0, "burst size in `requests`; 0 for one second at --rate")
+	cmd.Flags().StringVar(&priority, "priority", regions.ClassNormal.String(), "default and highest priority `class` of the key's requests: high, normal or low")
 	return cmd
 }
 
@@ -362,7 +361,7 @@ type apiKey struct {
 func makeKey(k keyring.Key, pepperFile, keysFile string) (apiKey, error) {
 	pepper, err := config.ReadPepper(pepperFile)
 	if err != nil {
-		return apiKey{}, fmt.Errorf("--pepper: %w; make one with rhumb keygen pepper", err)
+		return apiKey{}, fmt.Errorf("--pepper: %w; create one with rhumb keygen pepper", err)
 	}
 	token, k, err := keyring.Make(pepper, k)
 	if err == nil && keysFile != "" {
@@ -373,7 +372,7 @@ func makeKey(k keyring.Key, pepperFile, keysFile string) (apiKey, error) {
 
 // String is what a person needs to know of it.
 func (k apiKey) String() string {
-	text := fmt.Sprintf("token  %s\nGive it to who holds the key. It is kept nowhere and can't be printed again.\n", k.Token)
+	text := fmt.Sprintf("token  %s\nGive this token to the client. It is not stored and cannot be shown again.\n", k.Token)
 	if k.File != "" {
 		return text + "added to " + k.File
 	}
@@ -386,11 +385,13 @@ func keygenDNSSEC() *cobra.Command {
 	names := strings.Join(slices.Sorted(maps.Keys(dnssec.Algorithms)), " or ")
 	cmd := &cobra.Command{
 		Use:   "dnssec ZONE",
-		Short: "Make a key that signs the zone",
-		Long: `Make a key that signs the zone, in the two files that BIND's dnssec-keygen makes, for
-the folder zone.dnssec.key_dir of every director, and print the DS record that the parent zone
-needs. To replace a key, make the next: it signs the data two hours later, when every
-resolver knows it (docs/dnssec.md).`,
+		Short: "Generate a DNSSEC signing key",
+		Long: `Generate a DNSSEC key pair in BIND's dnssec-keygen format and print the DS
+record for the parent zone. Copy both files to zone.dnssec.key_dir on every
+director.
+
+To roll a key, generate its successor. It starts signing two hours later, once
+every resolver can have learned it (docs/dnssec.md).`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			number, ok := dnssec.Algorithms[strings.ToLower(algorithm)]
@@ -416,9 +417,9 @@ resolver knows it (docs/dnssec.md).`,
 			return show(cmd, made)
 		},
 	}
-	cmd.Flags().StringVar(&dir, "out", ".", "`folder` for the two files")
+	cmd.Flags().StringVar(&dir, "out", ".", "output `directory`")
 	cmd.Flags().StringVar(&algorithm, "algorithm", "ecdsap256sha256", "`name` of the algorithm: "+names)
-	cmd.Flags().BoolVar(&zoneOnly, "zsk", false, "a key for the zone's data alone, beside one that signs the keys")
+	cmd.Flags().BoolVar(&zoneOnly, "zsk", false, "generate a zone-signing key, for use with a separate key-signing key")
 	return cmd
 }
 
@@ -432,7 +433,7 @@ type zoneKey struct {
 func (k zoneKey) String() string {
 	text := fmt.Sprintf("key  %s.key and .private\nCopy both files to zone.dnssec.key_dir of every director within an hour.", k.File)
 	if k.DS != "" {
-		text += "\nWhen all of them sign (rhumb check delegation), enter at the parent zone:\n" + strings.ReplaceAll(k.DS, "\t", " ")
+		text += "\nOnce all directors sign (rhumb check delegation), add this record to the parent zone:\n" + strings.ReplaceAll(k.DS, "\t", " ")
 	}
 	return text
 }

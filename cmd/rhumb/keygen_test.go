@@ -72,7 +72,7 @@ func TestKeygen(t *testing.T) {
 		{"keygen revoke " + key + " --fleet " + ca + " --fleet-key " + key + " --list " + list, "not a certificate of this fleet"},
 		{"keygen revoke " + ca + " --fleet " + ca + " --fleet-key " + key + " --list " + shared, "not a list"},
 		{"keygen fleet --out " + dir, "it exists"},
-		{"keygen fleet --days 0 --out " + t.TempDir(), "--days 0: want 1"},
+		{"keygen fleet --days 0 --out " + t.TempDir(), "--days 0: must be 1"},
 		{"keygen region us --fleet " + dir + "/none --fleet-key " + key + " --endpoint http://192.0.2.1 --out " + dir, "rhumb keygen fleet"},
 		{"keygen region us --fleet " + ca + " --fleet-key " + key + " --out " + dir, "endpoint"},
 		{"keygen region US --fleet " + ca + " --fleet-key " + key + " --endpoint http://192.0.2.1 --out " + dir, "label"},
@@ -155,7 +155,7 @@ func TestKeygenKey(t *testing.T) {
 	_, entry, found := strings.Cut(said, "\n\n")
 	f.Write("keys.yaml", "keys:\n"+entry)
 	if k, ok := ring(t, f).Check(token); !found || !ok || k.ID != "team-c" || k.Rate != 5 {
-		t.Errorf("the token of team-c is %+v, %v; said was:\n%s", k, ok, said)
+		t.Errorf("the token of team-c is %+v, %v; output:\n%s", k, ok, said)
 	}
 	for _, file := range []string{pepper, keys} {
 		if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
@@ -178,15 +178,15 @@ func TestKeygenKeyRefuses(t *testing.T) {
 	}
 	for _, tt := range []struct{ args, want string }{
 		{"keygen pepper --out " + pepper, "it exists"},
-		{"keygen key team-a --pepper " + pepper + " --keys " + keys, `has a key "team-a" already`},
+		{"keygen key team-a --pepper " + pepper + " --keys " + keys, `already has a key "team-a"`},
 		{"keygen key Team-A --pepper " + pepper + " --keys " + keys, "write at most 32 of a-z"},
 		{"keygen key team-b --burst 5 --pepper " + pepper + " --keys " + keys, "a burst without a rate"},
 		{"keygen key team-b --priority top --pepper " + pepper + " --keys " + keys, "--priority top: want high, normal or low"},
 		{"keygen key team-b --rate -1 --pepper " + pepper + " --keys " + keys, "out of range"},
-		{"keygen key team-b --pepper " + short + " --keys " + keys, "32 bytes as one line of base64; make one with rhumb keygen pepper"},
-		{"keygen key team-b --pepper " + dir + "/none --keys " + keys, "make one with rhumb keygen pepper"},
+		{"keygen key team-b --pepper " + short + " --keys " + keys, "32 bytes as one line of base64; create one with rhumb keygen pepper"},
+		{"keygen key team-b --pepper " + dir + "/none --keys " + keys, "create one with rhumb keygen pepper"},
 		{"keygen key team-b --pepper " + pepper + " --keys " + pepper, "pepper"},
-		{"keygen key team-b --pepper " + pepper + " --keys " + dir, "is not a file"},
+		{"keygen key team-b --pepper " + pepper + " --keys " + dir, "must be a regular file"},
 		{"keygen key", "want rhumb keygen key ID, got"},
 	} {
 		code, stdout, stderr := rhumb(t, strings.Fields(tt.args)...)

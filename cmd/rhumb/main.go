@@ -77,7 +77,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "rhumb",
-		Short:         "Direct inference traffic to the region that answers first",
+		Short:         "Route inference traffic to the region that responds fastest",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
@@ -110,7 +110,7 @@ func newGroup(use, short string, commands ...*cobra.Command) *cobra.Command {
 		Use: use, Short: short,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return badInput{fmt.Errorf("%s: say which command; see %s --help", cmd.CommandPath(), cmd.CommandPath())}
+				return badInput{fmt.Errorf("%s: missing subcommand; see %s --help", cmd.CommandPath(), cmd.CommandPath())}
 			}
 			return badInput{fmt.Errorf("%s: no such command %q; see %s --help", cmd.CommandPath(), args[0], cmd.CommandPath())}
 		},
@@ -122,7 +122,7 @@ func newGroup(use, short string, commands ...*cobra.Command) *cobra.Command {
 func newVersion() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "Say which build this is",
+		Short: "Print version and build information",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd, telemetry.ReadBuild())

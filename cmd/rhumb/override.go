@@ -51,26 +51,26 @@ func newOrder(use, short, long string, args cobra.PositionalArgs, read func([]st
 		return show(cmd, said)
 	})
 	op.signs(cmd)
-	cmd.Flags().StringVar(&op.reason, "reason", "", "`text` that says why, for all who wonder; needed, but to end something")
+	cmd.Flags().StringVar(&op.reason, "reason", "", "`text` explaining the override (required unless removing one)")
 	return cmd, op
 }
 
 // signs adds the flags that say whose word it is.
 func (op *issuer) signs(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&op.as, "as", "", "who says it: `NAME` of NAME.pem and NAME.key, as rhumb keygen operator writes them")
+	cmd.Flags().StringVar(&op.as, "as", "", "sign as operator `NAME`, using NAME.pem and NAME.key from rhumb keygen operator")
 	cmd.Flags().StringVar(&op.fleet, "fleet", "", "the fleet's certificate `file` (default fleet.pem beside NAME.pem)")
 }
 
 // holds adds the flag of words that hold for a time.
 func (op *issuer) holds(cmd *cobra.Command) {
-	cmd.Flags().DurationVar(&op.hold, "for", 24*time.Hour, "`time` after which it ends by itself, at most 744h")
-	cmd.Flags().BoolVar(&op.force, "force", false, "although regions would have more than they can do")
+	cmd.Flags().DurationVar(&op.hold, "for", 24*time.Hour, "`duration` until the override expires, at most 744h")
+	cmd.Flags().BoolVar(&op.force, "force", false, "apply even if regions would be overloaded")
 }
 
 // say signs the word as an answer to all that the director knows, and hands it in.
 func (op *issuer) say(cmd *cobra.Command, c *adminclient.Client, o override.Override) (*said, error) {
 	if op.as == "" {
-		return nil, badInput{fmt.Errorf("rhumb %s: say by --as NAME who orders it, of NAME.pem and NAME.key; rhumb keygen operator NAME makes them", cmd.Name())}
+		return nil, badInput{fmt.Errorf("rhumb %s: --as NAME is required; create NAME.pem and NAME.key with rhumb keygen operator NAME", cmd.Name())}
 	}
 	id, err := op.identity()
 	if err != nil {
@@ -85,7 +85,7 @@ func (op *issuer) say(cmd *cobra.Command, c *adminclient.Client, o override.Over
 	o, ends := standing.Answer(o, time.Now())
 	out.Ends = append(out.Ends, ends...)
 	if o.Lifts && o.Seen == 0 {
-		return nil, badInput{fmt.Errorf("rhumb %s: there is nothing to end; rhumb overrides lists what holds", cmd.Name())}
+		return nil, badInput{fmt.Errorf("rhumb %s: no matching override to remove; see rhumb overrides", cmd.Name())}
 	}
 	if !o.Lifts {
 		o.Expires = o.At.Time().Add(op.hold)
@@ -117,11 +117,11 @@ func (op *issuer) identity() (*fleet.Identity, error) {
 	}
 	roots, err := fleet.LoadRoots(op.fleet)
 	if err != nil {
-		return nil, fmt.Errorf("%w (name it by --fleet)", err)
+		return nil, fmt.Errorf("%w (set the CA certificate with --fleet)", err)
 	}
 	id, err := fleet.LoadIdentity(name+".pem", name+".key", roots, time.Now())
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w; rhumb keygen operator makes the two files", err)
+		err = fmt.Errorf("%w; create the certificate and key with rhumb keygen operator", err)
 	}
 	return id, err
 }
@@ -155,17 +155,17 @@ func (s *said) String() string {
 
 func newDrain() *cobra.Command {
 	var over time.Duration
-	cmd, op := newOrder("drain REGION", "Send a region no new clients; what it has ends there",
-		`Send a region no new clients. Those that still come by an old answer are served, and
-streams end by themselves. With --over it gets fewer and fewer first. With --wait it
-returns when the last has ended, or fails after --timeout; the region stays drained
-either way.`, cobra.ExactArgs(1), func(args []string) (override.Override, error) {
+	cmd, op := newOrder("drain REGION", "Stop routing new clients to a region",
+		`Stop routing new clients to a region. Running requests finish, and clients with
+cached DNS answers are still served. --over reduces traffic gradually. --wait
+blocks until the region is idle, or fails after --timeout; the region stays
+drained either way.`, cobra.ExactArgs(1), func(args []string) (override.Override, error) {
 			return ofRegion(override.Override{Do: override.Drain, Over: over})(args)
 		})
 	op.holds(cmd)
-	cmd.Flags().DurationVar(&over, "over", 0, "`time` until it gets none any more, such as 10m; fewer and fewer until then")
-	wait := cmd.Flags().Bool("wait", false, "return when the region has nothing left to do")
-	timeout := cmd.Flags().Duration("timeout", 10*time.Minute, "`time` to wait at most")
+	cmd.Flags().DurationVar(&over, "over", 0, "reduce traffic to zero over this `duration`, such as 10m")
+	wait := cmd.Flags().Bool("wait", false, "wait until the region is idle")
+	timeout := cmd.Flags().Duration("timeout", 10*time.Minute, "maximum `time` for --wait")
 	say := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := say(cmd, args); err != nil || !*wait {
@@ -216,7 +216,7 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, 
 		if begins := standing.Weighed(regions.ID(region)); err == nil && begins != nil && begins.Do == override.Drain { // --over
 			expired = time.Now().Add(time.Duration(plan.TTL * float64(time.Millisecond)))
 		} else if err == nil && standing.Drained(regions.ID(region)) == nil {
-			return fmt.Errorf("%s is not drained any more: it was ended before the region was empty", region)
+			return fmt.Errorf("%s is no longer drained: the drain was removed before the region was empty", region)
 		}
 		if err == nil && left == 0 && time.Now().After(expired) {
 			return nil
@@ -226,17 +226,17 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, 
 		}
 		more := ""
 		if time.Now().Before(expired) {
-			more = ", and new ones until " + expired.Format(time.TimeOnly)
+			more = ", new ones may arrive until " + expired.Format(time.TimeOnly)
 		}
 		progress.say(fmt.Sprintf("%s: %d requests left%s%s", region, left, more, ends))
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			if unsure != nil {
-				return fmt.Errorf("%s is drained; whether it is empty is not known: %w", region, unsure)
+				return fmt.Errorf("%s is drained, but its remaining load is unknown: %w", region, unsure)
 			}
 			if left == 0 {
-				return fmt.Errorf("%s is drained and has no request left, but clients may still come by answers of before, until %s", region, expired.Format(time.TimeOnly))
+				return fmt.Errorf("%s is drained and idle, but clients with cached DNS answers may arrive until %s", region, expired.Format(time.TimeOnly))
 			}
 			return fmt.Errorf("%s is drained, but not empty: %d requests left%s; rhumb status shows when they are done", region, left, ends)
 		}
@@ -252,16 +252,17 @@ func ofRegion(o override.Override) func([]string) (override.Override, error) {
 }
 
 func newWeight() *cobra.Command {
-	cmd, op := newOrder("weight REGION PERCENT", "Give a region a share of what the plan would give it",
-		`Give a region a share of what the plan would give it, such as 50%. At 0% it gets
-clients only when no other region can have them. 100% ends it.`, cobra.ExactArgs(2),
+	cmd, op := newOrder("weight REGION PERCENT", "Reduce a region's traffic to a percentage of its planned share",
+		`Reduce a region's traffic to a percentage of its planned share, such as 50%. At
+0% it receives clients only when no other region can take them. 100% removes the
+override.`, cobra.ExactArgs(2),
 		func(args []string) (override.Override, error) {
 			percent, err := strconv.ParseFloat(strings.TrimSuffix(args[1], "%"), 64)
 			if err != nil || !(percent >= 0 && percent <= 100) {
 				return override.Override{}, fmt.Errorf("weight %q: want 0%% to 100%%", args[1])
 			}
 			if percent > 0 && percent < 1 && !strings.HasSuffix(args[1], "%") {
-				return override.Override{}, fmt.Errorf("weight %s: is that %s%% or %g%%? Write it with its sign", args[1], args[1], percent*100)
+				return override.Override{}, fmt.Errorf("weight %s is ambiguous: write %s%% or %g%%", args[1], args[1], percent*100)
 			}
 			o := override.Override{Do: override.Weight, Weight: regions.Permille(percent*10 + 0.5)}
 			if o.Weight == regions.Whole {
@@ -274,11 +275,11 @@ clients only when no other region can have them. 100% ends it.`, cobra.ExactArgs
 }
 
 func newFreeze(lifts bool) *cobra.Command {
-	use, short, long := "freeze", "Keep the plan as it is, but for failover",
-		`Keep the plan as it is: load moves nobody any more. Regions that fail, drain or come
-back still change it.`
+	use, short, long := "freeze", "Freeze the traffic plan, except for failover",
+		`Freeze the traffic plan, so that load no longer shifts clients. The plan still
+changes when a region fails, drains or recovers.`
 	if lifts {
-		use, short, long = "unfreeze", "Let the plan follow the load again", ""
+		use, short, long = "unfreeze", "Resume load-based planning", ""
 	}
 	cmd, op := newOrder(use, short, long, cobra.NoArgs, func([]string) (override.Override, error) {
 		return override.Override{Do: override.Freeze, Lifts: lifts}, nil
@@ -303,16 +304,17 @@ func pinned(name string) override.Override {
 }
 
 func newPin() *cobra.Command {
-	cmd, op := newOrder("pin CLIENTS|MODEL REGION", "Send a network's clients, or a model's, to one region",
-		`Send a network's clients (203.0.113.0/24), or a model's (llama), to one region for as
-long as it is as fit as any other. Where both are pinned, the network counts.`, cobra.ExactArgs(2),
+	cmd, op := newOrder("pin CLIENTS|MODEL REGION", "Pin a client network or a model to one region",
+		`Route a client network (203.0.113.0/24) or a model (llama) to one region, as
+long as no other region is healthier. A network pin takes precedence over a
+model pin.`, cobra.ExactArgs(2),
 		func(args []string) (override.Override, error) { return ofRegion(pinned(args[0]))(args[1:]) })
 	op.holds(cmd)
 	return cmd
 }
 
 func newUnpin() *cobra.Command {
-	cmd, _ := newOrder("unpin CLIENTS|MODEL", "End a pin", "", cobra.ExactArgs(1), func(args []string) (override.Override, error) {
+	cmd, _ := newOrder("unpin CLIENTS|MODEL", "Remove a pin", "", cobra.ExactArgs(1), func(args []string) (override.Override, error) {
 		o := pinned(args[0])
 		o.Lifts = true
 		return o, nil
@@ -322,7 +324,7 @@ func newUnpin() *cobra.Command {
 
 func newOverrides() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "overrides", Short: "List what operators have ordered, and what of it lost against what", Args: cobra.NoArgs,
+		Use: "overrides", Short: "List active and superseded overrides", Args: cobra.NoArgs,
 	}
 	cmd.RunE = asking(askFlags(cmd), func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		var s standing
@@ -340,16 +342,16 @@ type standing struct{ override.Standing }
 // String is a table of what holds, and one of what lost.
 func (s standing) String() string {
 	if len(s.Holds)+len(s.Lost) == 0 {
-		return "no operator's word holds"
+		return "no active overrides"
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "HOLDS\tBY\tSINCE\tUNTIL\tREASON")
+	fmt.Fprintln(w, "ACTIVE\tBY\tSINCE\tUNTIL\tREASON")
 	for _, o := range s.Holds {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", o.String(), o.Owner, o.At.Time().Local().Format(moment), o.Expires.Local().Format(moment), o.Reason)
 	}
 	if len(s.Lost) > 0 {
-		fmt.Fprintln(w, "\t\t\t\t\nLOST\tBY\tSINCE\tAGAINST\tWHY")
+		fmt.Fprintln(w, "\t\t\t\t\nSUPERSEDED\tBY\tSINCE\tWINNER\tREASON")
 	}
 	for _, l := range s.Lost {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s by %s\t%s\n", l.Override.String(), l.Owner, l.At.Time().Local().Format(moment), l.To.String(), l.To.Owner, l.Why)

@@ -46,7 +46,7 @@ func startDirector(t *testing.T, f *configtest.Files, at netip.Addr) (end func()
 		ended = true
 		stop()
 		if code := <-done; code != exitOK {
-			t.Errorf("the director ended with %d:\n%s", code, log)
+			t.Errorf("the director exited with %d:\n%s", code, log)
 		}
 	}
 	t.Cleanup(end)
@@ -71,13 +71,13 @@ func TestOverrideCommands(t *testing.T) {
 		code int
 		want string // in the output or the errors
 	}{
-		{"overrides", exitOK, "no operator's word holds"},
+		{"overrides", exitOK, "no active overrides"},
 		{"freeze", exitUsage, "rhumb keygen operator"},
-		{"freeze --as carol", exitUsage, "carol.pem: no such file or directory; rhumb keygen operator"},
+		{"freeze --as carol", exitUsage, "carol.pem: no such file or directory; create the certificate and key with rhumb keygen operator"},
 		{"freeze --as ns1 --reason audit", exitUsage, "only an operator's can sign"},
 		{"freeze --as alice", exitUsage, "needs a reason"},
 		{"freeze --as alice --reason audit --for 800h", exitUsage, "at most 31 days"},
-		{"unfreeze --as alice", exitUsage, "nothing to end"},
+		{"unfreeze --as alice", exitUsage, "no matching override"},
 		{"freeze --as alice --reason audit", exitOK, "freeze, until "},
 		{"freeze --as bob --reason holiday", exitOK, "by alice: audit"},
 		{"drain eu-west --as alice --reason gpus", exitUsage, `no region "eu-west"`},
@@ -85,7 +85,7 @@ func TestOverrideCommands(t *testing.T) {
 		{"weight eu-west 150 --as alice", exitUsage, "0% to 100%"},
 		{"weight eu-west 0.5 --as alice", exitUsage, "0.5% or 50%"},
 		{"pin 192.0.2.7 eu-west --as alice --reason x", exitUsage, `no region "eu-west"`},
-		{"unpin 192.0.2.7 --as alice", exitUsage, "nothing to end"},
+		{"unpin 192.0.2.7 --as alice", exitUsage, "no matching override"},
 		{"explain 192.0.2.7", exitFailed, "no region has ever had"},
 		{"explain here", exitUsage, "want an IP address"},
 		{"overrides", exitOK, "holiday"},
@@ -97,7 +97,7 @@ func TestOverrideCommands(t *testing.T) {
 		}
 	}
 	end()
-	if code, _, errs := command(t, f, at, "overrides"); code != exitFailed || !strings.Contains(errs, "no daemon answers") {
+	if code, _, errs := command(t, f, at, "overrides"); code != exitFailed || !strings.Contains(errs, "cannot reach the admin API") {
 		t.Errorf("without a director: %d %s", code, errs)
 	}
 	startDirector(t, f, at)
@@ -130,7 +130,7 @@ func TestAwaitEmpty(t *testing.T) {
 		want   string // in the error; none if empty
 	}{
 		{"it becomes empty", []string{drained, drained}, []int{1, 0}, ""},
-		{"the drain is ended", []string{drained, `{"holds":[]}`}, []int{1, 0}, "not drained any more"},
+		{"the drain is ended", []string{drained, `{"holds":[]}`}, []int{1, 0}, "no longer drained"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -156,7 +156,7 @@ func TestAwaitEmpty(t *testing.T) {
 				t.Errorf("%v, want %q", err, c.want)
 			}
 			if looks != len(c.left) {
-				t.Errorf("%d looks, want %d", looks, len(c.left))
+				t.Errorf("%d polls, want %d", looks, len(c.left))
 			}
 		})
 	}
@@ -183,7 +183,7 @@ func TestAwaitEmptySaysWhen(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = awaitEmpty(ctx, &cobra.Command{}, director, "eu-west")
-	if err == nil || !strings.Contains(err.Error(), "3 requests left; the last is expected to end at about ") {
+	if err == nil || !strings.Contains(err.Error(), "3 requests left; expected to finish at about ") {
 		t.Error(err)
 	}
 }

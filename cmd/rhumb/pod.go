@@ -22,9 +22,8 @@ func newPod() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pod",
 		Short: "Run a simulated Triton server, to try Rhumb without GPUs",
-		Long: `Run a simulated Triton server, to try Rhumb without GPUs: it answers on the wire
-as Triton does, and takes as long as a model would. SIGTERM drains it as Triton
-drains.`,
+		Long: `Run a simulated Triton server, to try Rhumb without GPUs. It implements Triton's
+protocols with realistic model latency and, like Triton, drains on SIGTERM.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, name := range models {
@@ -43,18 +42,18 @@ drains.`,
 	f := cmd.Flags()
 	f.StringVar(&o.Name, "name", "pod", "the pod's `name` in its log")
 	f.StringVar(&o.Addr, "listen", "127.0.0.1:8000", "`address` of the HTTP frontend")
-	f.StringVar(&o.GRPCAddr, "grpc", "", "`address` of the gRPC frontend, as 127.0.0.1:8001; empty for none")
-	f.StringVar(&o.OpenAIAddr, "openai", "", "`address` of the OpenAI frontend, as 127.0.0.1:9000; empty for none")
-	f.StringVar(&o.MetricsAddr, "metrics-listen", "127.0.0.1:8002", "`address` of the metrics; empty for none")
+	f.StringVar(&o.GRPCAddr, "grpc", "", "`address` of the gRPC frontend, such as 127.0.0.1:8001; empty to disable")
+	f.StringVar(&o.OpenAIAddr, "openai", "", "`address` of the OpenAI frontend, such as 127.0.0.1:9000; empty to disable")
+	f.StringVar(&o.MetricsAddr, "metrics-listen", "127.0.0.1:8002", "`address` of the metrics endpoint; empty to disable")
 	f.StringArrayVar(&models, "model", []string{"llama"}, "`name` of a model to serve; can be repeated")
-	f.IntVar(&shape.Slots, "slots", shape.Slots, "sequences that a model runs at a time")
+	f.IntVar(&shape.Slots, "slots", shape.Slots, "concurrent sequences per model")
 	f.DurationVar(&shape.InterToken, "inter-token", shape.InterToken, "`time` between two tokens")
-	f.DurationVar(&shape.PrefillPerToken, "prefill", shape.PrefillPerToken, "`time` for each token of a prompt")
-	f.IntVar(&shape.BatchPenalty, "batch-penalty", shape.BatchPenalty, "`permille` by which a token takes longer with all slots busy than alone")
-	f.BoolVar(&shape.Continuous, "continuous", false, "read prompts one after the other, and answers more slowly while one is read")
+	f.DurationVar(&shape.PrefillPerToken, "prefill", shape.PrefillPerToken, "prefill `time` per prompt token")
+	f.IntVar(&shape.BatchPenalty, "batch-penalty", shape.BatchPenalty, "per-token slowdown with all slots busy, in `permille`")
+	f.BoolVar(&shape.Continuous, "continuous", false, "simulate continuous batching: prefills run one at a time and slow down decoding")
 	f.DurationVar(&shape.LoadDelay, "load-delay", 0, "`time` that a model takes to load")
-	f.StringVar(&control, "control", "", "`address` at which drills make the pod slow or failing; empty for none")
-	f.DurationVar(&o.ExitTimeout, "exit-timeout", 30*time.Second, "`time` that a drain may take")
+	f.StringVar(&control, "control", "", "`address` of the fault injection API; empty to disable")
+	f.DurationVar(&o.ExitTimeout, "exit-timeout", 30*time.Second, "maximum `time` to drain on shutdown")
 	return cmd
 }
 

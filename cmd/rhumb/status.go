@@ -15,12 +15,12 @@ import (
 
 func newStatus() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "status", Short: "List the regions as a director sees them: how they do, and how it hears of them", Args: cobra.NoArgs,
-		Long: `List the regions as a director sees them: how they do, and how it hears of them.
+		Use: "status", Short: "Show the health and load of each region", Args: cobra.NoArgs,
+		Long: `Show the health and load of each region, as seen by a director.
 
-HEARD is gossip, or link where the region's agent has opened a stream to the director. It is
-probe where neither comes through and the region tells the director only what it is asked, and
-not where nothing was heard for two seconds.`,
+HEARD is the source of the status: "gossip"; "link" for a stream opened by the
+agent; "probe" if neither works and the director polls the region; or "not" if
+nothing has arrived for two seconds.`,
 	}
 	daemon := askFlags(cmd)
 	cmd.AddCommand(newStatusMembers(daemon), newStatusDistances(daemon))
@@ -54,7 +54,7 @@ type regionList []struct {
 // String is a table, with a line for each model of a region.
 func (all regionList) String() string {
 	if len(all) == 0 {
-		return "no region was heard of yet"
+		return "no region has reported yet"
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
@@ -83,10 +83,10 @@ func (all regionList) String() string {
 
 func newStatusMembers(daemon *adminclient.Options) *cobra.Command {
 	return &cobra.Command{
-		Use: "members", Short: "List the members, and what each knows of the others", Args: cobra.NoArgs,
-		Long: `List the members of the fleet as a director sees them, and what each of them knows of
-the others, which the director asks every 15 seconds: until then everybody differs who has
-not said yet that it knows of a change. With -o json it is all there.`,
+		Use: "members", Short: "List the gossip members and compare their views", Args: cobra.NoArgs,
+		Long: `List the gossip members and summarize each one's view of the others. The
+director collects views every 15 seconds, so a member can appear to differ for
+that long after a change. -o json prints the full views.`,
 		RunE: asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			var s fleetStatus
 			if err := c.Get(cmd.Context(), "/api/v1/members", &s.Members); err != nil {
@@ -120,7 +120,7 @@ func (s *fleetStatus) String() string {
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "MEMBER\tROLE\tSTATE\tSINCE\tADDRESS\tACCORD\tKNOWS")
+	fmt.Fprintln(w, "MEMBER\tROLE\tSTATE\tSINCE\tADDRESS\tVIEW\tSUMMARY")
 	for _, m := range s.Members {
 		v, asked := views[m.Name]
 		if !asked {
@@ -150,7 +150,7 @@ func known(v operator.View) string {
 		parts = append(parts, fmt.Sprintf("status of %s %.1f s old", oldest.Member, *oldest.Age/1000))
 	}
 	if v.Accord == gossip.Differs {
-		parts = append(parts, fmt.Sprintf("said %.0f s ago", v.Age/1000))
+		parts = append(parts, fmt.Sprintf("reported %.0f s ago", v.Age/1000))
 	}
 	if len(v.Knows) == 0 {
 		return ""
@@ -160,7 +160,7 @@ func known(v operator.View) string {
 
 func newStatusDistances(daemon *adminclient.Options) *cobra.Command {
 	return &cobra.Command{
-		Use: "distances", Short: "List how far regions are from each other, as their agents measure", Args: cobra.NoArgs,
+		Use: "distances", Short: "List the measured round-trip times between regions", Args: cobra.NoArgs,
 		RunE: asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			var all distances
 			if err := c.Get(cmd.Context(), "/api/v1/distances", &all); err != nil {
@@ -177,11 +177,11 @@ type distances []operator.Distance
 // String is a table with a line for each pair.
 func (d distances) String() string {
 	if len(d) == 0 {
-		return "nothing is measured between regions yet"
+		return "no RTTs have been measured between regions yet"
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "REGION\tREGION\tROUND TRIP\tWRONG BY UP TO")
+	fmt.Fprintln(w, "REGION\tREGION\tROUND TRIP\tMAX ERROR")
 	for _, x := range d {
 		fmt.Fprintf(w, "%s\t%s\t%.1f ms\t%.0f %%\n", x.A, x.B, x.RTT, 100*x.Error)
 	}

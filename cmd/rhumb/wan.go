@@ -17,17 +17,17 @@ import (
 
 func newWAN() *cobra.Command {
 	var c wan.Client
-	group := newGroup("wan", "Run a wide-area network on this machine (Linux, root)",
-		wanUp(&c), wanList(&c), wanOrder(&c, "cut SITE [SITE]", "Cut the links between two sites, or of one to all others", cobra.RangeArgs(1, 2)),
-		wanShape(&c), wanOrder(&c, "heal [SITE [SITE]]", "Let links be again as when the network was opened", cobra.MaximumNArgs(2)), wanExec(&c))
-	group.PersistentFlags().StringVar(&c.Socket, "socket", wan.DefaultSocket, "`path` of the socket at which the network takes orders")
+	group := newGroup("wan", "Emulate a wide-area network on this machine (Linux, root)",
+		wanUp(&c), wanList(&c), wanOrder(&c, "cut SITE [SITE]", "Cut the links between two sites, or isolate one site", cobra.RangeArgs(1, 2)),
+		wanShape(&c), wanOrder(&c, "heal [SITE [SITE]]", "Restore links to their initial settings", cobra.MaximumNArgs(2)), wanExec(&c))
+	group.PersistentFlags().StringVar(&c.Socket, "socket", wan.DefaultSocket, "`path` of the control socket")
 	return group
 }
 
 func wanUp(c *wan.Client) *cobra.Command {
 	var level string
 	cmd := &cobra.Command{
-		Use: "up FILE", Short: "Open the network that a file describes, until interrupted", Args: cobra.ExactArgs(1),
+		Use: "up FILE", Short: "Run the network described in a file until interrupted", Args: cobra.ExactArgs(1),
 		Example: "  rhumb wan up wan.yaml &\n  rhumb wan exec us-east -- ping -c 3 198.18.2.1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o, err := wanFile(args[0])
@@ -40,7 +40,7 @@ func wanUp(c *wan.Client) *cobra.Command {
 			return wan.Up(cmd.Context(), o, c.Socket, func(s wan.State) error { return show(cmd, s) })
 		},
 	}
-	cmd.Flags().StringVar(&level, "log", "", "log what changes from this `level` on: debug, info, warn or error")
+	cmd.Flags().StringVar(&level, "log", "", "log changes at this `level` or above: debug, info, warn or error")
 	return cmd
 }
 
@@ -69,7 +69,7 @@ func wanRefused(err error) error {
 
 func wanList(c *wan.Client) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "Show the sites, and what the links do and have done", Args: cobra.NoArgs,
+		Use: "list", Short: "List the sites and the links' settings and counters", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := c.State(cmd.Context())
 			if err != nil {
@@ -100,7 +100,7 @@ func wanOrderOf(c *wan.Client, o *wan.Order, use, short string, args cobra.Posit
 			return show(cmd, done)
 		},
 	}
-	cmd.Flags().BoolVar(&o.OneWay, "one-way", false, "only what goes from the first site to the second")
+	cmd.Flags().BoolVar(&o.OneWay, "one-way", false, "affect only traffic from the first site to the second")
 	return cmd
 }
 
@@ -124,29 +124,29 @@ func wanExec(c *wan.Client) *cobra.Command {
 		},
 	}
 	cmd.Flags().SetInterspersed(false) // what follows the site is the command's
-	cmd.Flags().StringVar(&resolver, "resolver", "", "`address` of the name server that the command asks")
+	cmd.Flags().StringVar(&resolver, "resolver", "", "`address` of the DNS resolver for the command")
 	return cmd
 }
 
 func wanShape(c *wan.Client) *cobra.Command {
 	o := &wan.Order{Do: "shape"}
-	cmd := wanOrderOf(c, o, "shape [SITE [SITE]]", "Change links between two sites, of one, or all; what no flag names stays", cobra.MaximumNArgs(2))
+	cmd := wanOrderOf(c, o, "shape [SITE [SITE]]", "Change the given properties of one link, one site's links or all links", cobra.MaximumNArgs(2))
 	var s link.Shape
 	f := cmd.Flags()
-	f.DurationVar(&s.Delay, "delay", 0, "one-way `time`")
-	f.DurationVar(&s.Jitter, "jitter", 0, "`time` by less than which each packet is later")
-	f.TextVar(&s.Loss, "loss", s.Loss, "`share` of packets that vanish, like 0.5%")
-	f.TextVar(&s.Duplicate, "duplicate", s.Duplicate, "`share` of packets that arrive twice")
-	f.TextVar(&s.Reorder, "reorder", s.Reorder, "`share` of packets that later ones overtake")
-	f.TextVar(&s.Rate, "rate", s.Rate, "`rate` of the line, like 100Mbit; 0bit for no limit")
-	f.DurationVar(&s.Queue, "queue", 0, "longest `time` to wait for the line")
+	f.DurationVar(&s.Delay, "delay", 0, "one-way `delay`")
+	f.DurationVar(&s.Jitter, "jitter", 0, "upper bound of the random extra `delay` per packet")
+	f.TextVar(&s.Loss, "loss", s.Loss, "`share` of packets to drop, such as 0.5%")
+	f.TextVar(&s.Duplicate, "duplicate", s.Duplicate, "`share` of packets to duplicate")
+	f.TextVar(&s.Reorder, "reorder", s.Reorder, "`share` of packets to reorder")
+	f.TextVar(&s.Rate, "rate", s.Rate, "`bandwidth` limit, such as 100Mbit; 0bit for none")
+	f.DurationVar(&s.Queue, "queue", 0, "maximum queueing `delay`")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		o.Change = link.Change{
 			Delay: given(cmd, "delay", &s.Delay), Jitter: given(cmd, "jitter", &s.Jitter), Queue: given(cmd, "queue", &s.Queue), Rate: given(cmd, "rate", &s.Rate),
 			Loss: given(cmd, "loss", &s.Loss), Duplicate: given(cmd, "duplicate", &s.Duplicate), Reorder: given(cmd, "reorder", &s.Reorder),
 		}
 		if o.Change == (link.Change{}) {
-			return badInput{errors.New("rhumb wan shape: give a flag that says what becomes different, like --delay 40ms")}
+			return badInput{errors.New("rhumb wan shape: specify a property to change, such as --delay 40ms")}
 		}
 		return nil
 	}

@@ -50,21 +50,21 @@ func New(o Options) (*Client, error) {
 	if o.TokenFile != "" {
 		b, err := os.ReadFile(o.TokenFile)
 		if err != nil {
-			return nil, fmt.Errorf("the daemon's token: %w", err)
+			return nil, fmt.Errorf("read admin token: %w", err)
 		}
 		c.token = strings.TrimSpace(string(b))
 	}
 	if c.token != "" && !private(c.base) {
-		return nil, fmt.Errorf("a token would go to %s for all to read; write https://", c.base)
+		return nil, fmt.Errorf("refusing to send the admin token to %s in plain text; use https://", c.base)
 	}
 	if o.CAFile != "" {
 		b, err := os.ReadFile(o.CAFile)
 		pool := x509.NewCertPool()
 		if err == nil && !pool.AppendCertsFromPEM(b) {
-			err = fmt.Errorf("%s holds no certificate", o.CAFile)
+			err = fmt.Errorf("%s contains no certificate", o.CAFile)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("who signed the daemon's certificate: %w", err)
+			return nil, fmt.Errorf("read CA file: %w", err)
 		}
 		c.http.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}}
 	}
@@ -114,13 +114,13 @@ func (c *Client) Post(ctx context.Context, path string, in, out any) error {
 func (c *Client) remark(path string, status int, text []byte) string {
 	switch {
 	case status == http.StatusUnauthorized:
-		return c.base + " wants its admin token; name the file with it by --token-file"
+		return c.base + " requires an admin token; pass it with --token-file"
 	case status == http.StatusNotFound:
-		return fmt.Sprintf("%s knows nothing of %s; is it a director's admin API?", c.base, path)
+		return fmt.Sprintf("%s does not serve %s; is it a director's admin API?", c.base, path)
 	case status == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")): // net/http's words
-		return fmt.Sprintf("%s speaks TLS; write --admin https://%s", c.base, strings.TrimPrefix(c.base, "http://"))
+		return fmt.Sprintf("%s requires TLS; use --admin https://%s", c.base, strings.TrimPrefix(c.base, "http://"))
 	default:
-		return fmt.Sprintf("%s answers %d %s: %s", c.base, status, http.StatusText(status), bytes.TrimSpace(text))
+		return fmt.Sprintf("%s returned %d %s: %s", c.base, status, http.StatusText(status), bytes.TrimSpace(text))
 	}
 }
 
@@ -136,14 +136,14 @@ func (c *Client) call(ctx context.Context, method, path string, body []byte, out
 	resp, err := c.http.Do(req)
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return fmt.Errorf("%w; name a file with who signed it by --ca-file", err)
+		return fmt.Errorf("%w; pass the CA certificate with --ca-file", err)
 	case err != nil:
-		return fmt.Errorf("no daemon answers: %w", err)
+		return fmt.Errorf("cannot reach the admin API: %w", err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err != nil {
-		return fmt.Errorf("the daemon's answer: %w", err)
+		return fmt.Errorf("read admin API response: %w", err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		var said struct {
@@ -155,7 +155,7 @@ func (c *Client) call(ctx context.Context, method, path string, body []byte, out
 		return &Refused{resp.StatusCode, said.Error}
 	}
 	if err := json.Unmarshal(text, out); err != nil {
-		return fmt.Errorf("%s is no daemon of this kind: %w", c.base, err)
+		return fmt.Errorf("unexpected response from %s; is it a Rhumb admin API? %w", c.base, err)
 	}
 	return nil
 }

@@ -51,10 +51,10 @@ func TestCalls(t *testing.T) {
 	if err := c.Post(t.Context(), "/ok", 7, &out); err != nil || out.Method != http.MethodPost {
 		t.Errorf("post: %+v, %v", out, err)
 	}
-	for path, want := range map[string]string{"/busy": "not yet", "/page": "no daemon of this kind", "/none": "is it a director's admin API?"} {
+	for path, want := range map[string]string{"/busy": "not yet", "/page": "is it a Rhumb admin API?", "/none": "is it a director's admin API?"} {
 		err := c.Get(t.Context(), path, &out)
 		if err == nil || !strings.Contains(err.Error(), want) || Passing(err) != (path == "/busy") {
-			t.Errorf("%s: %v, passing %v", path, err, Passing(err))
+			t.Errorf("%s: %v, retryable %v", path, err, Passing(err))
 		}
 	}
 	c.token = ""
@@ -71,7 +71,7 @@ func TestCalls(t *testing.T) {
 		}
 	}
 	s.Close()
-	if err := c.Get(t.Context(), "/ok", &out); err == nil || !strings.Contains(err.Error(), "no daemon answers") {
+	if err := c.Get(t.Context(), "/ok", &out); err == nil || !strings.Contains(err.Error(), "cannot reach the admin API") {
 		t.Errorf("without a daemon: %v", err)
 	}
 }

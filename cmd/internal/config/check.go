@@ -37,7 +37,7 @@ type checker struct {
 // all checks everything.
 func (c *checker) all() {
 	if c.cfg.Agent == nil && c.cfg.Director == nil {
-		c.fail("", "neither an agent nor a director section", "add the one for the daemon that shall run")
+		c.fail("", "neither an agent nor a director section", "add the section for the daemon to run")
 	}
 	c.common()
 	c.zone(&c.cfg.Zone)
@@ -109,9 +109,9 @@ func (c *checker) gossip(g *Gossip) {
 	told, err := netip.ParseAddrPort(g.Advertise)
 	switch {
 	case g.Advertise != "" && (err != nil || told.Addr().IsUnspecified() || told.Addr().IsMulticast() || told.Port() == 0):
-		c.fail("gossip.advertise", fmt.Sprintf("%q is not an address that others can connect to", g.Advertise), "write this machine's IP address and the port, like 192.0.2.1:7946")
+		c.fail("gossip.advertise", fmt.Sprintf("%q is not an address that other members can connect to", g.Advertise), "write this machine's IP address and the port, like 192.0.2.1:7946")
 	case g.Advertise == "" && bindErr == nil && bound.Addr().IsUnspecified():
-		c.fail("gossip.advertise", fmt.Sprintf("is missing, and gossip.bind (%s) does not say at which address others reach this member", g.Bind),
+		c.fail("gossip.advertise", fmt.Sprintf("is required because gossip.bind (%s) is a wildcard address", g.Bind),
 			"write this machine's IP address and the port, like 192.0.2.1:7946, here or as gossip.bind")
 	}
 	for i, seed := range g.Seeds {
@@ -121,15 +121,15 @@ func (c *checker) gossip(g *Gossip) {
 	for i, director := range g.Links {
 		c.address(index("gossip.links", i), director)
 		if slices.Contains(g.Seeds, director) {
-			c.fail(index("gossip.links", i), fmt.Sprintf("%q is among gossip.seeds too", director), "keep it in seeds if it can connect to this agent, else in links")
+			c.fail(index("gossip.links", i), fmt.Sprintf("%q is also in gossip.seeds", director), "keep it in seeds if it can connect to this agent, else in links")
 		}
 	}
 	c.distinct("gossip.links", g.Links)
 	switch {
 	case len(g.Links) > 0 && c.cfg.Agent == nil:
-		c.fail("gossip.links", "is for agents", "directors have to reach each other: list them in gossip.seeds")
+		c.fail("gossip.links", "applies only to agents", "directors have to reach each other: list them in gossip.seeds")
 	case len(g.Links) == 1:
-		c.warn("gossip.links", "names one director, without which the others hear of this region by its endpoint alone", "list a second one")
+		c.warn("gossip.links", "lists only one director; if it fails, the others can only probe this region's endpoint", "list a second one")
 	}
 	c.file("gossip.key_file", &g.KeyFile, "rhumb keygen gossip")
 	for i, p := range g.Allow {
@@ -140,7 +140,7 @@ func (c *checker) gossip(g *Gossip) {
 	}
 	own := told.Addr().Unmap()
 	if len(g.Allow) > 0 && own.IsValid() && !own.IsUnspecified() && !slices.ContainsFunc(g.Allow, func(p netip.Prefix) bool { return p.Contains(own) }) {
-		c.fail("gossip.allow", fmt.Sprintf("does not hold this member's own address, %s", own), "list the networks of all members, this one among them")
+		c.fail("gossip.allow", fmt.Sprintf("does not include this member's address, %s", own), "list the networks of all members, including this one")
 	}
 }
 
@@ -159,7 +159,7 @@ func (c *checker) admin(a *Admin) {
 
 func (c *checker) oneOf(path, value string, allowed ...string) {
 	if !slices.Contains(allowed, value) {
-		c.fail(path, fmt.Sprintf("%q is not one of %s", value, strings.Join(allowed, ", ")), "write one of them")
+		c.fail(path, fmt.Sprintf("%q is not one of %s", value, strings.Join(allowed, ", ")), "choose one of these values")
 	}
 }
 
@@ -191,7 +191,7 @@ func (c *checker) listen(path, addr string) bool {
 		_, err = netip.ParseAddrPort(addr)
 	}
 	if err != nil || !isPort(port) {
-		c.fail(path, fmt.Sprintf("%q is not an address to listen on", addr), "write IP and port, like 127.0.0.1:8080, [::1]:8080 or :8080")
+		c.fail(path, fmt.Sprintf("%q is not a valid listen address", addr), "write IP and port, like 127.0.0.1:8080, [::1]:8080 or :8080")
 		return false
 	}
 	return true
@@ -227,7 +227,7 @@ func (c *checker) serve(path, addr string) {
 	s := server{netip.MustParseAddrPort(full), path}
 	for _, other := range c.servers {
 		if s.clashes(other) {
-			c.fail(path, fmt.Sprintf("%s is taken by %s", addr, other.path), "give each server an address of its own")
+			c.fail(path, fmt.Sprintf("%s is already used by %s", addr, other.path), "use a different address or port")
 			return
 		}
 	}
@@ -289,9 +289,9 @@ func (c *checker) network(path string, p netip.Prefix) bool {
 	case !p.IsValid():
 		c.fail(path, "is missing", "write a network, like 192.0.2.0/24")
 	case p.Addr().Is4In6():
-		c.fail(path, fmt.Sprintf("%v is IPv4 in IPv6", p), "write it as IPv4")
+		c.fail(path, fmt.Sprintf("%v is an IPv4-mapped IPv6 prefix", p), "write it as IPv4")
 	case p != p.Masked():
-		c.fail(path, fmt.Sprintf("%v has bits beyond its prefix", p), fmt.Sprintf("write %v", p.Masked()))
+		c.fail(path, fmt.Sprintf("%v has host bits set", p), fmt.Sprintf("write %v", p.Masked()))
 	default:
 		return true
 	}
@@ -304,9 +304,9 @@ func (c *checker) addresses(path string, addrs []netip.Addr) {
 	for i, a := range addrs {
 		switch {
 		case a.Zone() != "" || a.Is4In6():
-			c.fail(index(path, i), fmt.Sprintf("%v can't stand in DNS", a), "write a plain IPv4 or IPv6 address")
+			c.fail(index(path, i), fmt.Sprintf("%v cannot be used in a DNS record", a), "write a plain IPv4 or IPv6 address")
 		case a.IsUnspecified() || a.IsMulticast():
-			c.fail(index(path, i), fmt.Sprintf("%v is no host's address", a), "write the address that clients connect to")
+			c.fail(index(path, i), fmt.Sprintf("%v is not a unicast address", a), "write the address that clients connect to")
 		case seen[a]:
 			c.fail(index(path, i), fmt.Sprintf("%v is listed twice", a), "remove one")
 		}
@@ -322,7 +322,7 @@ const optional = ""
 func (c *checker) file(path string, name *string, maker string) {
 	if *name == "" {
 		if maker != optional {
-			c.fail(path, "is missing", "name the file that "+maker+" makes")
+			c.fail(path, "is missing", "set it to the file that "+maker+" creates")
 		}
 		return
 	}
@@ -338,11 +338,11 @@ func (c *checker) file(path string, name *string, maker string) {
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		c.fail(path, fmt.Sprintf("there is no file %s", *name), remedy)
+		c.fail(path, fmt.Sprintf("file %s does not exist", *name), remedy)
 	case errors.Is(err, fs.ErrPermission):
-		c.fail(path, fmt.Sprintf("this user may not read %s", *name), "run as the file's owner, or change its mode or owner")
+		c.fail(path, fmt.Sprintf("no permission to read %s", *name), "run as the file's owner, or change its mode or owner")
 	case err != nil:
-		c.fail(path, err.Error(), "name a file that this user can read")
+		c.fail(path, err.Error(), "use a file that this user can read")
 	}
 }
 
@@ -359,9 +359,9 @@ func (c *checker) tls(path string, t *TLS) {
 	c.file(path+".key_file", &t.KeyFile, optional)
 	switch {
 	case t.CertFile != "" && t.KeyFile == "":
-		c.fail(path+".key_file", "is missing beside cert_file", "name the certificate's key")
+		c.fail(path+".key_file", "is required with cert_file", "set it to the certificate's private key")
 	case t.CertFile == "" && t.KeyFile != "":
-		c.fail(path+".cert_file", "is missing beside key_file", "name the key's certificate")
+		c.fail(path+".cert_file", "is required with key_file", "set it to the matching certificate")
 	}
 }
 

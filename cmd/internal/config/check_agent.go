@@ -14,13 +14,13 @@ import (
 
 func (c *checker) agent(a *Agent) {
 	if a.Name == "" || len(a.Name) > 63 || strings.ContainsFunc(a.Name, notInName) {
-		c.fail("agent.name", fmt.Sprintf("%q is not an agent's name", a.Name), "write at most 63 of a-z, A-Z, 0-9, '.', '_' and '-', unique in the region")
+		c.fail("agent.name", fmt.Sprintf("%q is not a valid agent name", a.Name), "use at most 63 characters from a-z, A-Z, 0-9, '.', '_' and '-', unique in the region")
 	}
 	if err := regions.ID(a.Region).Validate(); err != nil {
-		c.fail("agent.region", fmt.Sprintf("%q is not a region's name", a.Region), "write a lower-case DNS label, like eu-west")
+		c.fail("agent.region", fmt.Sprintf("%q is not a valid region name", a.Region), "write a lower-case DNS label, like eu-west")
 	}
 	if !c.doc.Has("agent.location") {
-		c.fail("agent.location", "is missing", "write where the region is, like aws/us-east-1 or {lat: 50.11, lon: 8.68}")
+		c.fail("agent.location", "is missing", "set the region's location, like aws/us-east-1 or {lat: 50.11, lon: 8.68}")
 	} else {
 		c.location("agent.location", a.Location.Lat, a.Location.Lon)
 	}
@@ -61,9 +61,9 @@ func (c *checker) endpoints(list []Endpoint) {
 		parsed, err := regions.ParseEndpoint(e.URL, e.Addresses...)
 		switch {
 		case err != nil || !isHost(parsed.Host):
-			c.fail(at+".url", fmt.Sprintf("%q is not a URL of scheme, host and port", e.URL), "write http or https, the host and perhaps a port, like https://eu-west.example.com:8443")
+			c.fail(at+".url", fmt.Sprintf("%q is not a valid endpoint URL", e.URL), "use http or https, a host and an optional port, like https://eu-west.example.com:8443")
 		case len(parsed.Addrs) == 0:
-			c.fail(at+".addresses", "is missing", "list the addresses of "+parsed.Host+" for DNS to answer")
+			c.fail(at+".addresses", "is missing", "list the addresses of "+parsed.Host+" to serve in DNS answers")
 		}
 		c.addresses(at+".addresses", e.Addresses)
 		urls = append(urls, e.URL)
@@ -74,7 +74,7 @@ func (c *checker) endpoints(list []Endpoint) {
 // modelName checks a model's name.
 func (c *checker) modelName(path, name string) bool {
 	if !regions.ModelName(name).Valid() {
-		c.fail(path, fmt.Sprintf("%q is not a model's name", name), "write at most 255 of a-z, A-Z, 0-9 and . _ - : / @ +")
+		c.fail(path, fmt.Sprintf("%q is not a valid model name", name), "use at most 255 characters from a-z, A-Z, 0-9 and . _ - : / @ +")
 		return false
 	}
 	return true
@@ -121,7 +121,7 @@ func (c *checker) models(a *Agent) {
 			continue
 		}
 		if first, twice := labels[label]; twice {
-			c.fail(path, fmt.Sprintf("the DNS label %q is already that of model %q", label, list[first].Name), "set host: to another label")
+			c.fail(path, fmt.Sprintf("the DNS label %q is already used by model %q", label, list[first].Name), "set host: to another label")
 			continue
 		}
 		labels[label] = i
@@ -154,11 +154,11 @@ func (c *checker) balance(at string, m *Model, all string) {
 	_, err := regions.ParseAffinity(m.Affinity)
 	switch {
 	case err != nil:
-		c.fail(at+".affinity", err.Error(), "write one of them, like header:X-Session")
+		c.fail(at+".affinity", err.Error(), "for example, use header:X-Session")
 	case m.Affinity != "" && name != "hash":
-		c.fail(at+".affinity", "has no effect without balance: hash", "write balance: hash beside it, or remove it")
+		c.fail(at+".affinity", "has no effect without balance: hash", "add balance: hash, or remove it")
 	case m.Affinity == "" && name == "hash":
-		c.fail(at+".affinity", "is missing, and balance is hash", "write what to hash: header:X-Session, cookie:NAME, key, uri, client or prompt")
+		c.fail(at+".affinity", "is required with balance: hash", "set the hash key: header:X-Session, cookie:NAME, key, uri, client or prompt")
 	}
 }
 
@@ -168,14 +168,14 @@ func (c *checker) modelLabel(path, label string, m Model) bool {
 		return c.hostLabel(path, label)
 	}
 	if use := regions.ReservedLabel(label); use != "" || label == "" || len(m.Name) > 63 {
-		why := fmt.Sprintf("makes the DNS label %q, which is reserved for %s", label, use)
+		why := fmt.Sprintf("maps to the DNS label %q, which is reserved for %s", label, use)
 		switch {
 		case len(m.Name) > 63:
 			why = "is too long for a DNS label"
 		case label == "":
 			why = "has no letter or digit for a DNS label"
 		}
-		c.fail(path, fmt.Sprintf("%q %s", m.Name, why), "set host: to a label of your own")
+		c.fail(path, fmt.Sprintf("%q %s", m.Name, why), "set host: to an explicit label")
 		return false
 	}
 	return true
@@ -193,12 +193,12 @@ const (
 func (c *checker) probe(p Probe) {
 	every, err := p.every()
 	if err != nil {
-		c.fail("agent.probe.canary", err.Error(), "write off, or how often, like 30s")
+		c.fail("agent.probe.canary", err.Error(), "use off or an interval, like 30s")
 	} else if every != 0 {
 		between(c, "agent.probe.canary", every, canaryLeast, canaryMost)
 	}
 	if p.CanaryText == "" || len(p.CanaryText) > maxCanaryText {
-		c.fail("agent.probe.canary_text", fmt.Sprintf("has %d bytes", len(p.CanaryText)), fmt.Sprintf("write a text of 1 to %d bytes", maxCanaryText))
+		c.fail("agent.probe.canary_text", fmt.Sprintf("has %d bytes", len(p.CanaryText)), fmt.Sprintf("use a prompt of 1 to %d bytes", maxCanaryText))
 	}
 }
 

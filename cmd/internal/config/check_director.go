@@ -24,13 +24,13 @@ func (c *checker) director(d *Director) {
 	c.serveAll("director.dns.listen", d.DNS.Listen)
 	c.serveAll("director.dns.tls", d.DNS.TLS)
 	if len(d.DNS.TLS) > 0 && d.Redirect.TLS.CertFile == "" {
-		c.fail("director.dns.tls", "needs a certificate", "name one in director.redirect.tls")
+		c.fail("director.dns.tls", "needs a certificate", "set director.redirect.tls")
 	}
 	if d.DNS.HTTPS && len(d.Redirect.Listen) == 0 {
 		c.fail("director.dns.https", "needs the redirector", "list its addresses in director.redirect.listen")
 	}
 	if _, _, err := tap.Address(d.DNS.Tap); d.DNS.Tap != "" && err != nil {
-		c.fail("director.dns.tap", err.Error(), "write where the collector listens")
+		c.fail("director.dns.tap", err.Error(), "set it to the dnstap collector's address")
 	}
 	for i, p := range d.DNS.Proxies {
 		c.network(index("director.dns.proxies", i), p)
@@ -74,12 +74,12 @@ func (c *checker) shadow(d *Director) bool {
 	}
 	s.Name = strings.ToLower(strings.TrimSuffix(s.Name, "."))
 	if !isName(s.Name) {
-		c.fail("director.shadow.name", fmt.Sprintf("%q is not a domain name", s.Name), "write what clients ask DNS for today, like chat.example.com")
+		c.fail("director.shadow.name", fmt.Sprintf("%q is not a domain name", s.Name), "use the name that clients currently look up, like chat.example.com")
 	}
-	c.some("director.shadow.servers", len(s.Servers), "list who answers that today, or a resolver that passes client subnets on, like 8.8.8.8:53")
+	c.some("director.shadow.servers", len(s.Servers), "list the name's current servers, or a resolver that forwards EDNS Client Subnet, like 8.8.8.8:53")
 	for i, at := range s.Servers {
 		if to, err := netip.ParseAddrPort(at); err != nil || to.Port() == 0 {
-			c.fail(index("director.shadow.servers", i), fmt.Sprintf("%q is not an address and a port", at), "write it like 192.0.2.53:53")
+			c.fail(index("director.shadow.servers", i), fmt.Sprintf("%q is not IP:port", at), "write it like 192.0.2.53:53")
 		}
 	}
 	if s.Host != "@" {
@@ -89,12 +89,12 @@ func (c *checker) shadow(d *Director) bool {
 	for i, r := range s.Regions {
 		at := index("director.shadow.regions", i)
 		c.hostLabel(at+".name", r.Name)
-		c.some(at+".addresses", len(r.Addresses), "list what DNS answers for the region today")
+		c.some(at+".addresses", len(r.Addresses), "list the region's addresses in the existing DNS service")
 		c.addresses(at+".addresses", r.Addresses)
 	}
 	for path, listen := range map[string][]string{"director.dns.listen": d.DNS.Listen, "director.dns.tls": d.DNS.TLS, "director.redirect.listen": d.Redirect.Listen} {
 		if len(listen) > 0 {
-			c.fail(path, "is set beside director.shadow, by which the director answers nobody", "remove one of them")
+			c.fail(path, "cannot be combined with director.shadow, which serves no clients", "remove one of them")
 		}
 	}
 	return true
@@ -122,12 +122,12 @@ func (c *checker) written(path string, name *string) {
 	folder := filepath.Dir(*name)
 	switch err := openFile(folder, true); {
 	case errors.Is(err, fs.ErrNotExist):
-		c.fail(path, fmt.Sprintf("there is no folder %s to keep it in", folder), "create the folder or mend the path")
+		c.fail(path, fmt.Sprintf("directory %s does not exist", folder), "create the directory or correct the path")
 	case err != nil:
-		c.fail(path, "can't be kept there: "+err.Error(), "name a file in a folder that this user can write to")
+		c.fail(path, "cannot use the directory: "+err.Error(), "use a directory that this user can write to")
 	}
 	if info, err := os.Stat(*name); err == nil && !info.Mode().IsRegular() {
-		c.fail(path, fmt.Sprintf("%s is no regular file", *name), "name a file, such as one in that folder")
+		c.fail(path, fmt.Sprintf("%s is not a regular file", *name), "use the path of a file")
 	}
 }
 
@@ -155,7 +155,7 @@ func (c *checker) overrides(list []Override) {
 			longest = maxBits4
 		}
 		if o.CIDR.Bits() > longest {
-			c.fail(at+".cidr", fmt.Sprintf("%v is longer than /%d", o.CIDR, longest), fmt.Sprintf("write the /%d: clients are told apart no finer", longest))
+			c.fail(at+".cidr", fmt.Sprintf("%v is longer than /%d", o.CIDR, longest), fmt.Sprintf("use the enclosing /%d, the granularity at which clients are located", longest))
 			continue
 		}
 		sorted = append(sorted, placed{o.CIDR, at + ".cidr"})
@@ -190,9 +190,9 @@ func (c *checker) place(at string, o Override) {
 	}
 	switch {
 	case given > 1:
-		c.fail(at, "has more than one place", "keep one of country, location, and lat and lon")
+		c.fail(at, "has more than one location", "keep one of country, location, and lat and lon")
 	case given == 0:
-		c.fail(at, "has no place", "give it a country, a location like aws/us-east-1, or lat and lon")
+		c.fail(at, "has no location", "give it a country, a location like aws/us-east-1, or lat and lon")
 	case o.Country != "" && !countryShape.MatchString(o.Country):
 		c.fail(at+".country", fmt.Sprintf("%q is not a country code", o.Country), "write two capital letters, like DE")
 	case o.Location != "":

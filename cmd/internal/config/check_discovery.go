@@ -22,7 +22,7 @@ var sourceKeys = map[string][]string{
 }
 
 func (c *checker) discovery(a *Agent) {
-	c.some("agent.discovery", len(a.Discovery), "say where the pods are: - {type: static, pods: [{name: pod-1, http: 10.0.0.1:8000}]}")
+	c.some("agent.discovery", len(a.Discovery), "add a source of pods: - {type: static, pods: [{name: pod-1, http: 10.0.0.1:8000}]}")
 	known := map[string]bool{}
 	for _, m := range a.Models {
 		known[m.Name] = true
@@ -51,12 +51,12 @@ func (c *checker) discovery(a *Agent) {
 // with the other files' contents.
 func (c *checker) podFile(path string, d *Discovery, names map[string]string) {
 	if d.File == "" {
-		c.fail(path, "is missing", "name a file that lists pods")
+		c.fail(path, "is missing", "set it to a file that lists pods")
 		return
 	}
 	c.file(path, &d.File, optional)
 	if first, twice := names["file "+d.File]; twice {
-		c.fail(path, fmt.Sprintf("%s is already named by %s", d.File, first), "name it once")
+		c.fail(path, fmt.Sprintf("%s is already used by %s", d.File, first), "list it once")
 		c.unreadable[path] = true // it was looked at
 		return
 	}
@@ -100,7 +100,7 @@ func (c *checker) staticSource(at string, d *Discovery, known map[string]bool, n
 
 func (c *checker) pod(at string, p Pod, known map[string]bool) {
 	if p.Name == "" || len(p.Name) > 253 || strings.ContainsFunc(p.Name, notInName) {
-		c.fail(at+".name", fmt.Sprintf("%q is not a pod's name", p.Name), "write at most 253 of a-z, A-Z, 0-9, '.', '_' and '-'")
+		c.fail(at+".name", fmt.Sprintf("%q is not a valid pod name", p.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_' and '-'")
 	}
 	by := map[string]string{}
 	for _, x := range [...]struct{ key, address string }{{"http", p.HTTP}, {"grpc", p.GRPC}, {"openai", p.OpenAI}, {"metrics", p.Metrics}} {
@@ -109,7 +109,7 @@ func (c *checker) pod(at string, p Pod, known map[string]bool) {
 		}
 		c.podAddress(strict.Join(at, x.key), x.address)
 		if other, twice := by[x.address]; twice && (x.address != p.OpenAI || x.address == p.GRPC) {
-			c.fail(strict.Join(at, x.key), fmt.Sprintf("%s is the address for %s too", x.address, other), "write the address of each; "+tritonPorts)
+			c.fail(strict.Join(at, x.key), fmt.Sprintf("%s is also the %s address", x.address, other), "use a separate address for each protocol; "+tritonPorts)
 		}
 		by[x.address] = x.key
 	}
@@ -120,7 +120,7 @@ func (c *checker) pod(at string, p Pod, known map[string]bool) {
 // podAddress checks an address of a pod, which is given by number.
 func (c *checker) podAddress(path, addr string) {
 	if at, err := netip.ParseAddrPort(addr); err != nil || at.Port() == 0 {
-		c.fail(path, fmt.Sprintf("%q is not IP:port", addr), "write it like 192.0.2.1:8000 or [2001:db8::1]:8000; pods behind a name are found by type: dns")
+		c.fail(path, fmt.Sprintf("%q is not IP:port", addr), "write it like 192.0.2.1:8000 or [2001:db8::1]:8000; for host names, use type: dns")
 	}
 }
 
@@ -136,9 +136,9 @@ func (c *checker) dnsName(at string, d *Discovery, names map[string]string) {
 	case err == nil:
 		c.fail(at+".name", fmt.Sprintf("%q is an address, not a name", d.Name), "list it as a pod under type static")
 	case !isServiceName(name):
-		c.fail(at+".name", fmt.Sprintf("%q is not a name to look up", d.Name), "write the name of a headless Service with a dot at its end, like triton-llama.inference.svc.cluster.local.")
+		c.fail(at+".name", fmt.Sprintf("%q is not a valid DNS name", d.Name), "use a fully qualified name with a trailing dot, like triton-llama.inference.svc.cluster.local.")
 	case twice:
-		c.fail(at+".name", fmt.Sprintf("%q is already looked up by %s", d.Name, first), "name it once, with all of its models")
+		c.fail(at+".name", fmt.Sprintf("%q is already looked up by %s", d.Name, first), "list it once, with all of its models")
 	default:
 		names[name] = at
 	}
@@ -146,7 +146,7 @@ func (c *checker) dnsName(at string, d *Discovery, names map[string]string) {
 		c.fail(at+".srv", fmt.Sprintf("%s can only have SRV records", d.Name), "remove it, or write the name without its first two labels")
 	}
 	if d.asksSRV() && c.doc.Has(at+".http_port") {
-		c.fail(at+".http_port", "has no effect with SRV records, which have the port", "remove it")
+		c.fail(at+".http_port", "has no effect with SRV records, which include the port", "remove it")
 	}
 }
 
@@ -164,9 +164,9 @@ func (c *checker) service(at string, d *Discovery, names map[string]string) {
 	name := "service " + d.Namespace + "/" + d.Name
 	switch first, twice := names[name]; {
 	case !labelShape.MatchString(d.Name):
-		c.fail(at+".name", fmt.Sprintf("%q is not a Service's name", d.Name), "write it as in Kubernetes, without the namespace, like triton-llama")
+		c.fail(at+".name", fmt.Sprintf("%q is not a valid Service name", d.Name), "write it as in Kubernetes, without the namespace, like triton-llama")
 	case twice:
-		c.fail(at+".name", fmt.Sprintf("%q is already found by %s", d.Name, first), "name it once, with all of its models")
+		c.fail(at+".name", fmt.Sprintf("%q is already watched by %s", d.Name, first), "list it once, with all of its models")
 	default:
 		names[name] = at
 	}
@@ -183,9 +183,9 @@ func (c *checker) service(at string, d *Discovery, names map[string]string) {
 		path := strict.Join(at+".port_names", x.key)
 		switch {
 		case x.name != "" && !labelShape.MatchString(x.name):
-			c.fail(path, fmt.Sprintf("%q is not a port's name", x.name), "write it as the Service does, like "+x.key)
+			c.fail(path, fmt.Sprintf("%q is not a valid port name", x.name), "use the name from the Service, like "+x.key)
 		case x.name != "" && x.port != 0:
-			c.fail(path, "has no effect beside "+x.key+"_port", "keep one of them")
+			c.fail(path, "has no effect together with "+x.key+"_port", "keep one of them")
 		}
 	}
 }
@@ -203,7 +203,7 @@ func (c *checker) found(at string, d *Discovery, known map[string]bool) {
 	}{{"http_port", d.HTTPPort, d.httpPort()}, {"grpc_port", d.GRPCPort, d.GRPCPort}, {"openai_port", d.OpenAIPort, d.OpenAIPort}, {"metrics_port", d.MetricsPort, d.MetricsPort}} {
 		between(c, strict.Join(at, p.key), p.port, 0, maxPort)
 		if other, twice := ports[p.is]; twice && (p.is != d.OpenAIPort || p.is == d.GRPCPort) {
-			c.fail(strict.Join(at, p.key), fmt.Sprintf("%d is the %s too", p.is, other), "write the port of each; "+tritonPorts)
+			c.fail(strict.Join(at, p.key), fmt.Sprintf("%d is also the %s", p.is, other), "use a separate port for each protocol; "+tritonPorts)
 		}
 		if p.is != 0 {
 			ports[p.is] = p.key
@@ -250,7 +250,7 @@ func (c *checker) podFiles(a *Agent) {
 				tell(p)
 			}
 		case err != nil:
-			tell(c.at(path, err.Error(), "name a file that this user can read"))
+			tell(c.at(path, err.Error(), "use a file that this user can read"))
 		}
 	}
 }

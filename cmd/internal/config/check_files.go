@@ -23,7 +23,7 @@ func (c *checker) contents() {
 	c.identity()
 	if path := "gossip.key_file"; c.readable(path, c.cfg.Gossip.KeyFile) {
 		if _, err := readRing(c.cfg.Gossip.KeyFile); err != nil {
-			c.fail(path, err.Error(), "copy the right file here, or make a new one with rhumb keygen gossip")
+			c.fail(path, err.Error(), "copy the fleet's key file here, or create one with rhumb keygen gossip")
 		}
 	}
 	if path := "admin.token_file"; c.readable(path, c.cfg.Admin.TokenFile) {
@@ -37,18 +37,18 @@ func (c *checker) contents() {
 		c.keysOfZone(&c.cfg.Zone)
 		if path := "director.dns.cookie_file"; c.readable(path, d.DNS.CookieFile) {
 			if _, err := readCookies(d.DNS.CookieFile); err != nil {
-				c.fail(path, err.Error(), "copy the other directors' file here, or make one for all with openssl rand -hex 16")
+				c.fail(path, err.Error(), "copy the file from another director, or create a shared one with openssl rand -hex 16")
 			}
 		}
 		if path := "director.dns.update_keys_file"; c.readable(path, d.DNS.UpdateKeysFile) {
 			if _, err := readUpdateKeys(d.DNS.UpdateKeysFile); err != nil {
-				c.fail(path, err.Error(), "make one with tsig-keygen NAME")
+				c.fail(path, err.Error(), "create one with tsig-keygen NAME")
 			}
 		}
 		if path := "director.geo.file"; c.readable(path, d.Geo.File) {
 			earth, err := geo.Load(d.Geo.File)
 			if err != nil {
-				c.fail(path, err.Error(), "name a City or Country database in MaxMind's format, or remove the line to use the built-in one")
+				c.fail(path, err.Error(), "use a City or Country database in MaxMind format, or remove the setting to use the built-in one")
 			} else {
 				c.told(path, earth.Parts())
 			}
@@ -73,7 +73,7 @@ func (c *checker) secret(path, file string, size int, maker string) []byte {
 	}
 	key, err := readKey(file, size)
 	if err != nil {
-		c.fail(path, err.Error(), "copy the right file here, or make a new one with "+maker)
+		c.fail(path, err.Error(), "restore the file, or create a new one with "+maker)
 	}
 	return key
 }
@@ -82,7 +82,7 @@ func (c *checker) secret(path, file string, size int, maker string) []byte {
 func (c *checker) identity() {
 	f := c.cfg.Fleet
 	roots := c.roots(f.CAFile)
-	remake := "make a new one with the fleet's key: " + c.keygen()
+	remake := "issue a new one: " + c.keygen()
 	text, x := c.certificate("fleet.cert_file", f.CertFile)
 	c.revoked(roots)
 	if roots == nil || x == nil || !c.valid("fleet.cert_file", f.CertFile, x, remake, c.fail) {
@@ -91,10 +91,10 @@ func (c *checker) identity() {
 	cert, err := roots.Verify(x.Raw, c.now)
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		c.fail("fleet.cert_file", fmt.Sprintf("the certificate in %s is of another fleet than %s", f.CertFile, f.CAFile), "name one that this fleet's key signed, or "+remake)
+		c.fail("fleet.cert_file", fmt.Sprintf("the certificate in %s was not signed by the CA in %s", f.CertFile, f.CAFile), "use a certificate from this fleet, or "+remake)
 		return
 	case err != nil:
-		c.fail("fleet.cert_file", fmt.Sprintf("%s can't be used: %s", f.CertFile, reason(err)), remake)
+		c.fail("fleet.cert_file", fmt.Sprintf("cannot use %s: %s", f.CertFile, reason(err)), remake)
 		return
 	}
 	if !c.isFor(cert) {
@@ -102,7 +102,7 @@ func (c *checker) identity() {
 		if c.cfg.Agent != nil {
 			whose = fmt.Sprintf("the agent of region %q", c.cfg.Agent.Region)
 		}
-		c.fail("fleet.cert_file", fmt.Sprintf("%s is the certificate of the %s %q, but this file is for %s", f.CertFile, cert.Role, cert.Name, whose), "name the right certificate, or "+remake)
+		c.fail("fleet.cert_file", fmt.Sprintf("%s is the certificate of the %s %q, but this file is for %s", f.CertFile, cert.Role, cert.Name, whose), "use the matching certificate, or "+remake)
 		return
 	}
 	if c.readable("fleet.key_file", f.KeyFile) {
@@ -111,7 +111,7 @@ func (c *checker) identity() {
 			_, err = fleet.ParseIdentity(text, key, roots, c.now)
 		}
 		if err != nil {
-			c.fail("fleet.key_file", fmt.Sprintf("%s is not the private key of the certificate in %s", f.KeyFile, f.CertFile), "name the two files that rhumb keygen made together")
+			c.fail("fleet.key_file", fmt.Sprintf("%s is not the private key of the certificate in %s", f.KeyFile, f.CertFile), "use a certificate and key from the same run of rhumb keygen")
 		}
 	}
 	if c.cfg.Agent != nil && cert.Role == fleet.RoleRegion {
@@ -133,7 +133,7 @@ func (c *checker) revoked(roots *fleet.Roots) {
 			return
 		}
 	}
-	c.fail(path, fmt.Sprintf("%s can't be used: %s", file, reason(err)), "name the file that rhumb keygen revoke makes")
+	c.fail(path, fmt.Sprintf("cannot use %s: %s", file, reason(err)), "use a list created by rhumb keygen revoke")
 }
 
 // keygen is the command that makes the certificate which the daemon needs.
@@ -178,7 +178,7 @@ func (c *checker) roots(file string) *fleet.Roots {
 	}
 	roots, err := fleet.ParseRoots(text)
 	if err != nil {
-		c.fail(path, fmt.Sprintf("%s is not the certificate of a fleet: %s", file, reason(err)), "copy fleet.pem, which rhumb keygen fleet made")
+		c.fail(path, fmt.Sprintf("%s is not a fleet CA certificate: %s", file, reason(err)), "use the fleet.pem created by rhumb keygen fleet")
 		return nil
 	}
 	last := first
@@ -187,7 +187,7 @@ func (c *checker) roots(file string) *fleet.Roots {
 			last = x
 		}
 	}
-	if !c.valid(path, file, last, "make a new fleet with rhumb keygen fleet, and certificates of it for all members", c.fail) {
+	if !c.valid(path, file, last, "create a new CA with rhumb keygen fleet and reissue all member certificates", c.fail) {
 		return nil
 	}
 	return roots
@@ -203,7 +203,7 @@ func (c *checker) granted(grant *fleet.Grant) {
 			continue // reported
 		}
 		if err := grant.AllowsEndpoint(parsed); err != nil {
-			c.fail(at+".url", fmt.Sprintf("the certificate in %s %s", c.cfg.Fleet.CertFile, strings.TrimPrefix(reason(err), "the certificate ")), "make one that does: "+c.keygen())
+			c.fail(at+".url", fmt.Sprintf("the certificate in %s %s", c.cfg.Fleet.CertFile, strings.TrimPrefix(reason(err), "the certificate ")), "issue a certificate that allows it: "+c.keygen())
 		}
 	}
 }
@@ -221,7 +221,7 @@ func (c *checker) pair(path string, t TLS) {
 	if c.serving {
 		tell = c.warn
 	}
-	c.valid(certPath, t.CertFile, x, "put a new certificate and its key in place of the two files", tell)
+	c.valid(certPath, t.CertFile, x, "replace the certificate and its key", tell)
 	if !c.readable(keyPath, t.KeyFile) {
 		return
 	}
@@ -230,7 +230,7 @@ func (c *checker) pair(path string, t TLS) {
 		_, err = tls.X509KeyPair(text, key)
 	}
 	if err != nil {
-		c.fail(keyPath, fmt.Sprintf("%s is not the private key of the certificate in %s", t.KeyFile, t.CertFile), "name the key that belongs to the certificate, as PEM")
+		c.fail(keyPath, fmt.Sprintf("%s is not the private key of the certificate in %s", t.KeyFile, t.CertFile), "use the certificate's private key, in PEM format")
 	}
 }
 
@@ -252,7 +252,7 @@ func (c *checker) certificate(path, file string) (text []byte, x *x509.Certifica
 			return text, x
 		}
 	}
-	c.fail(path, fmt.Sprintf("%s holds no certificate: %s", file, reason(err)), "name a file that begins with -----BEGIN CERTIFICATE-----")
+	c.fail(path, fmt.Sprintf("%s contains no certificate: %s", file, reason(err)), "use a file that begins with -----BEGIN CERTIFICATE-----")
 	return nil, nil
 }
 
@@ -269,7 +269,7 @@ func (c *checker) valid(path, file string, x *x509.Certificate, renew string, te
 		tell(path, fmt.Sprintf("the certificate in %s expired on %s", file, until), renew)
 		return false
 	case c.now.Before(x.NotBefore):
-		tell(path, fmt.Sprintf("the certificate in %s is not valid before %s", file, from), fmt.Sprintf("wait until then, or set this machine's clock, which says %s", c.now.UTC().Format(form)))
+		tell(path, fmt.Sprintf("the certificate in %s is not valid before %s", file, from), fmt.Sprintf("wait until then, or correct this machine's clock, which reads %s", c.now.UTC().Format(form)))
 		return false
 	case x.NotAfter.Sub(c.now) < soon:
 		c.warn(path, fmt.Sprintf("the certificate in %s expires on %s", file, until), renew)
@@ -296,16 +296,16 @@ func (c *checker) keys(a Auth) {
 		}
 		return
 	case err != nil:
-		c.fail(path, err.Error(), "name the file that rhumb keygen key --keys extends")
+		c.fail(path, err.Error(), "use a file written by rhumb keygen key --keys")
 		return
 	case len(keys) == 0:
-		c.warn(path, fmt.Sprintf("%s has no key, so that nobody can use the gateway", a.KeysFile), "add one with rhumb keygen key ID --keys "+a.KeysFile)
+		c.warn(path, fmt.Sprintf("%s has no keys, so the gateway rejects all clients", a.KeysFile), "add one with rhumb keygen key ID --keys "+a.KeysFile)
 	}
 	if pepper == nil {
 		return
 	}
 	if _, err := keyring.New(pepper, keys); err != nil {
-		c.fail(path, fmt.Sprintf("%s: %v", a.KeysFile, err), "remove what is too much")
+		c.fail(path, fmt.Sprintf("%s: %v", a.KeysFile, err), "remove the excess keys")
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 func (c *checker) rules(at string, z *Zone, n *ServiceName) {
 	for i, id := range n.Only {
 		if err := regions.ID(id).Validate(); err != nil {
-			c.fail(index(at+".only", i), err.Error(), "write the region's name as its certificate has it")
+			c.fail(index(at+".only", i), err.Error(), "use the region name from its certificate")
 		}
 	}
 	if n.Answers != 0 || c.doc.Has(at+".answers") {
@@ -28,10 +28,10 @@ func (c *checker) rules(at string, z *Zone, n *ServiceName) {
 		return
 	}
 	if n.Answers > 1 {
-		c.fail(at+".answers", fmt.Sprintf("has clients begin with any of %d regions, whatever the policy %q says", n.Answers, n.Policy), "remove it, or the policy")
+		c.fail(at+".answers", fmt.Sprintf("lets clients pick any of %d regions, which defeats the policy %q", n.Answers, n.Policy), "remove it, or the policy")
 	}
 	if err := policy.Check(z.policies(), n.Policy); err != nil {
-		c.fail(at+".policy", err.Error(), "mend zone.policies, or name another one")
+		c.fail(at+".policy", err.Error(), "fix zone.policies, or use another policy")
 	}
 }
 
@@ -45,7 +45,7 @@ func (c *checker) policies(z *Zone) {
 		}
 		names[p.Name] = i
 		if !labelShape.MatchString(p.Name) {
-			c.fail(at+".name", fmt.Sprintf("%q is no name", p.Name), "use at most 63 of a-z, 0-9 and inner hyphens")
+			c.fail(at+".name", fmt.Sprintf("%q is not a valid policy name", p.Name), "use at most 63 characters from a-z, 0-9 and inner hyphens")
 		}
 		kinds := make([]string, len(policy.Kinds))
 		for j, k := range policy.Kinds {
@@ -70,14 +70,14 @@ func (c *checker) choice(at, kind string, to Choice) {
 	}
 	if to.Region != "" {
 		if err := x.Region.Validate(); err != nil {
-			c.fail(at+".region", err.Error(), "write the region's name as its certificate has it")
+			c.fail(at+".region", err.Error(), "use the region name from its certificate")
 		}
 	}
 	for i, place := range to.Places {
 		if err := policy.Place(place, c.ownCell); err != nil {
-			c.fail(index(at+".places", i), err.Error(), "write one of those")
+			c.fail(index(at+".places", i), err.Error(), "use one of these forms")
 		} else if countryShape.MatchString(place) && !geo.HasCountry(place) {
-			c.fail(index(at+".places", i), fmt.Sprintf("addresses in %s count as unknown, so nobody would be found there", place), "remove it, or give its networks a place in director.geo.overrides and name them here")
+			c.fail(index(at+".places", i), fmt.Sprintf("addresses in %s have no known location, so no client would match", place), "remove it, or locate its networks in director.geo.overrides and list them here")
 		}
 	}
 }
@@ -114,10 +114,10 @@ func (c *checker) told(database string, parts []regions.CellID) {
 			}
 		}
 		if len(its) == 0 {
-			c.fail(at, fmt.Sprintf("%s does not tell where in %s somebody is, so nobody would be found in %s", database, place[:2], place), "name a City database in director.geo.file, or write the country")
+			c.fail(at, fmt.Sprintf("%s has no subdivisions for %s, so no client would match %s", database, place[:2], place), "set director.geo.file to a City database, or list the whole country")
 			continue
 		}
-		c.fail(at, fmt.Sprintf("%s knows nobody in %s", database, place), "write a part of the country that it knows, like "+strings.Join(its[:min(3, len(its))], ", "))
+		c.fail(at, fmt.Sprintf("%s has no networks in %s", database, place), "use a subdivision from the database, like "+strings.Join(its[:min(3, len(its))], ", "))
 	}
 }
 

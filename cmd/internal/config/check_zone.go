@@ -24,7 +24,7 @@ const (
 // hostLabel checks a label under the zone that a user chose.
 func (c *checker) hostLabel(path, label string) bool {
 	if !labelShape.MatchString(label) {
-		c.fail(path, fmt.Sprintf("%q is not a lower-case DNS label", label), "use at most 63 of a-z, 0-9 and inner hyphens")
+		c.fail(path, fmt.Sprintf("%q is not a lower-case DNS label", label), "use at most 63 characters from a-z, 0-9 and inner hyphens")
 		return false
 	}
 	if use := regions.ReservedLabel(label); use != "" {
@@ -51,7 +51,7 @@ func (c *checker) zone(z *Zone) {
 		return
 	}
 	if z.Serial == 0 {
-		c.fail("zone.serial", "is missing", "start with 1 and raise it with every change of the zone, on all directors alike")
+		c.fail("zone.serial", "is missing", "start at 1 and increase it with every zone change, using the same value on all directors")
 	}
 	c.nameServers(z)
 	c.policies(z)
@@ -61,7 +61,7 @@ func (c *checker) zone(z *Zone) {
 	case d.KeyDir != "":
 		d.KeyDir = c.full(d.KeyDir)
 	case d.Withdraw:
-		c.fail("zone.dnssec.withdraw", "is set, but the zone has no keys", "name their folder as zone.dnssec.key_dir until the parent has removed its DS records")
+		c.fail("zone.dnssec.withdraw", "is set, but the zone has no keys", "keep zone.dnssec.key_dir set until the parent has removed its DS records")
 	}
 }
 
@@ -75,7 +75,7 @@ func (c *checker) keysOfZone(z *Zone) {
 	if err != nil {
 		what, remedy, ok := strings.Cut(err.Error(), "; ")
 		if !ok {
-			remedy = "name a folder that this user can read, with the zone's keys: rhumb keygen dnssec " + z.Name
+			remedy = "use a readable directory with keys from rhumb keygen dnssec " + z.Name
 		}
 		c.fail(path, what, remedy)
 		return
@@ -83,9 +83,9 @@ func (c *checker) keysOfZone(z *Zone) {
 	switch end := keys.Ends(c.now); {
 	case end.IsZero():
 	case end.Equal(c.now):
-		c.warn(path, "no key is meant to sign now, by the times in their files; one signs all the same", "make the next one: rhumb keygen dnssec "+z.Name)
+		c.warn(path, "no key is active according to its timing metadata, so an inactive key is signing", "create a successor: rhumb keygen dnssec "+z.Name)
 	case end.Sub(c.now) < soon:
-		c.warn(path, fmt.Sprintf("no key is meant to sign from %s on", end.UTC().Format("2006-01-02 15:04 MST")), "make the next one: rhumb keygen dnssec "+z.Name)
+		c.warn(path, fmt.Sprintf("no key will be active after %s", end.UTC().Format("2006-01-02 15:04 MST")), "create a successor: rhumb keygen dnssec "+z.Name)
 	}
 }
 
@@ -95,7 +95,7 @@ func (c *checker) nameServers(z *Zone) {
 	for i, ns := range z.NS {
 		at := index("zone.ns", i)
 		if !regions.NameServerLabel(ns.Name) {
-			c.fail(at+".name", fmt.Sprintf("%q is not a name server's name", ns.Name), "number them ns1, ns2, …")
+			c.fail(at+".name", fmt.Sprintf("%q is not a valid name server label", ns.Name), "number them ns1, ns2, …")
 		} else if first, twice := seen[ns.Name]; twice {
 			c.fail(at+".name", fmt.Sprintf("%q is already the name of %s", ns.Name, index("zone.ns", first)), "number them ns1, ns2, …")
 		}
@@ -172,19 +172,19 @@ func (c *checker) recordName(path string, r Record, names map[string]string) {
 	switch taken, isTaken := names[r.Name]; {
 	case r.Name == "@":
 		if routed {
-			c.fail(path, "the zone itself is routed and has no static "+r.Type, "choose a name below the zone")
+			c.fail(path, "the zone apex is routed and cannot have a static "+r.Type, "choose a name below the zone")
 		}
 		return
 	case regions.ReservedLabel(top) != "":
 		c.fail(path, fmt.Sprintf("%q is reserved for %s", top, regions.ReservedLabel(top)), "choose another name")
 		return
 	case isTaken && routed:
-		c.fail(path, fmt.Sprintf("%q is routed by %s", r.Name, taken), "choose another name or remove that")
+		c.fail(path, fmt.Sprintf("%q is routed by %s", r.Name, taken), "choose another name or remove that entry")
 		return
 	}
 	for i, label := range labels {
 		if !recordLabel.MatchString(label) && (i > 0 || label != "*") {
-			c.fail(path, fmt.Sprintf("%q is not a name below the zone", r.Name), "write lower-case labels with dots between them, a first one of \"*\" for all names that don't exist, or \"@\" for the zone itself")
+			c.fail(path, fmt.Sprintf("%q is not a name below the zone", r.Name), "use dot-separated lower-case labels, with a leading \"*\" for a wildcard, or \"@\" for the zone apex")
 			return
 		}
 	}
@@ -207,7 +207,7 @@ func (c *checker) recordValue(path string, z *Zone, r Record) string {
 		// The name has a check of its own.
 		value, err := dnsserver.CheckStatic(z.Name, Record{Name: "@", Type: r.Type, Value: r.Value}.line())
 		if err != nil {
-			c.fail(path, fmt.Sprintf("%q is no value of type %s: %v", r.Value, r.Type, err), "write it as in a zone file")
+			c.fail(path, fmt.Sprintf("%q is not a valid %s value: %v", r.Value, r.Type, err), "write it as in a zone file")
 		}
 		return value
 	}

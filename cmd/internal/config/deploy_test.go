@@ -78,7 +78,7 @@ func TestDeployedExamples(t *testing.T) {
 				if err := os.Rename(f.Path(named), kept); err != nil {
 					t.Fatal(err)
 				}
-				if _, err := Load(path, Source{Now: atNoon}); err == nil || !strings.Contains(err.Error(), "there is no file "+f.Path(named)) {
+				if _, err := Load(path, Source{Now: atNoon}); err == nil || !strings.Contains(err.Error(), f.Path(named)+" does not exist") {
 					t.Errorf("without %s: %v", named, err)
 				}
 				if err := os.Rename(kept, f.Path(named)); err != nil {

@@ -142,6 +142,6 @@ func TestDNSDiscoveryLooksNothingUp(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := Parse("rhumb.yaml", []byte(strings.Replace(file, "dns", "dsn", 1)), Source{SkipFiles: true}); err == nil {
-		t.Error("a type that there is not is accepted")
+		t.Error("an unknown type was accepted")
 	}
 }

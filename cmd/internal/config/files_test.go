@@ -37,13 +37,13 @@ func TestWarnings(t *testing.T) {
 	}{
 		{what: "all is well", fleet: "eu-west", gateway: "gateway", keys: "good.yaml"},
 		{what: "fleet soon", fleet: "soon", gateway: "gateway", keys: "good.yaml",
-			warns: "rhumb.yaml:2: fleet.cert_file: the certificate in soon.pem expires on 2026-06-14 12:00 UTC; make a new one with the fleet's key: rhumb keygen region eu-west"},
+			warns: "rhumb.yaml:2: fleet.cert_file: the certificate in soon.pem expires on 2026-06-14 12:00 UTC; issue a new one: rhumb keygen region eu-west"},
 		{what: "gateway soon", fleet: "eu-west", gateway: "gateway-soon", keys: "good.yaml",
-			warns: "rhumb.yaml:11: agent.tls.cert_file: the certificate in gateway-soon.pem expires on 2026-06-02 12:00 UTC; put a new"},
+			warns: "rhumb.yaml:11: agent.tls.cert_file: the certificate in gateway-soon.pem expires on 2026-06-02 12:00 UTC; replace the certificate"},
 		{what: "no keys", fleet: "eu-west", gateway: "gateway", keys: "none.yaml",
-			warns: "rhumb.yaml:12: agent.auth.keys_file: none.yaml has no key, so that nobody can use the gateway; add one with rhumb keygen key"},
+			warns: "rhumb.yaml:12: agent.auth.keys_file: none.yaml has no keys, so the gateway rejects all clients; add one with rhumb keygen key"},
 		{what: "a link to one director", fleet: "eu-west", gateway: "gateway", keys: "good.yaml", links: `links: ["192.0.2.1:7946"], `,
-			warns: "rhumb.yaml:1: gossip.links: names one director"},
+			warns: "rhumb.yaml:1: gossip.links: lists only one director"},
 		{what: "gateway expired, when checked", fleet: "eu-west", gateway: "gateway-expired", keys: "good.yaml",
 			fails: "agent.tls.cert_file: the certificate in gateway-expired.pem expired on 2026-06-01 11:59 UTC"},
 		{what: "gateway expired, when served", fleet: "eu-west", gateway: "gateway-expired", keys: "good.yaml", serving: true,
@@ -87,7 +87,7 @@ func TestTwoFleetCertificates(t *testing.T) {
 	}
 	f.Write("fleet.pem", read(t, old.Path("fleet.pem")))
 	if _, err := Load(path, Source{Now: atNoon}); err == nil || !strings.Contains(err.Error(), "fleet.pem expired on") {
-		t.Errorf("a fleet that is over: %v", err)
+		t.Errorf("expired CA: %v", err)
 	}
 }
 
@@ -133,10 +133,10 @@ func TestStatesOfPolicies(t *testing.T) {
 	for _, c := range []struct{ places, geo, fails string }{
 		{"DE-BY, US-CA, europe, FR", "{file: city.mmdb}", ""},
 		{"europe, FR", "{}", ""},
-		{"US-CA", "{}", "rhumb.yaml:7: zone.policies[0].to[0].places[0]: the built-in database does not tell where in US somebody is, so nobody would be found in US-CA; name a City database in director.geo.file, or write the country"},
-		{"US-ZZQQ", "{file: city.mmdb}", "places[0]: director.geo.file knows nobody in US-ZZQQ; write a part of the country that it knows, like US-CA"},
-		{"FR, FR-75", "{file: city.mmdb}", "places[1]: director.geo.file does not tell where in FR"},
-		{"IO", "{file: city.mmdb}", "places[0]: addresses in IO count as unknown"},
+		{"US-CA", "{}", "rhumb.yaml:7: zone.policies[0].to[0].places[0]: the built-in database has no subdivisions for US, so no client would match US-CA; set director.geo.file to a City database, or list the whole country"},
+		{"US-ZZQQ", "{file: city.mmdb}", "places[0]: director.geo.file has no networks in US-ZZQQ; use a subdivision from the database, like US-CA"},
+		{"FR, FR-75", "{file: city.mmdb}", "places[1]: director.geo.file has no subdivisions for FR"},
+		{"IO", "{file: city.mmdb}", "places[0]: addresses in IO have no known location"},
 	} {
 		path := f.Write("rhumb.yaml", fmt.Sprintf(`gossip: {key_file: gossip.key, advertise: "192.0.2.1:7946"}
 fleet: {ca_file: fleet.pem, cert_file: ns1.pem, key_file: ns1.key}

@@ -49,10 +49,10 @@ const maxFile = 4 << 20
 func Load(path string, src Source) (*Config, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return nil, fmt.Errorf("read configuration: %w; name a file that exists", err)
+		return nil, fmt.Errorf("read configuration: %w; check the path", err)
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxFile {
-		return nil, fmt.Errorf("read configuration %s: it is not a file of at most %v; name a configuration file", path, Size(maxFile))
+		return nil, fmt.Errorf("read configuration %s: must be a regular file of at most %v; check the path", path, Size(maxFile))
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -69,7 +69,7 @@ func Parse(name string, data []byte, src Source) (*Config, error) {
 	v := viper.NewWithOptions(viper.WithDecoderRegistry(only{doc}))
 	v.SetConfigType("yaml")
 	if err := v.ReadConfig(bytes.NewReader(data)); err != nil {
-		doc.Fail(1, "", err.Error(), "mend the file")
+		doc.Fail(1, "", err.Error(), "fix the file")
 	}
 	origins := applySettings(v, doc, src)
 	setDefaults(v, doc)
@@ -77,7 +77,7 @@ func Parse(name string, data []byte, src Source) (*Config, error) {
 	if err := v.UnmarshalExact(cfg, strict.Exactly); err != nil {
 		// The document and the settings were compared with the schema, so this
 		// is a gap between the two readings; refuse rather than guess.
-		doc.Fail(1, "", err.Error(), "mend the file")
+		doc.Fail(1, "", err.Error(), "fix the file")
 		return nil, doc.Err()
 	}
 	c := &checker{
@@ -129,7 +129,7 @@ func openFile(path string, folder bool) error {
 	case err != nil:
 		return err
 	case folder && !info.IsDir():
-		return fmt.Errorf("%s is not a folder", path)
+		return fmt.Errorf("%s is not a directory", path)
 	case !folder && !info.Mode().IsRegular():
 		return fmt.Errorf("%s is not a regular file", path)
 	}

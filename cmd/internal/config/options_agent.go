@@ -35,7 +35,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		return o, err
 	}
 	if id.Cert.Role != fleet.RoleRegion || id.Cert.Name != a.Region {
-		return o, fmt.Errorf("fleet.cert_file: the certificate is of the %s %q, and this is the agent of region %q; make one with rhumb keygen region %s",
+		return o, fmt.Errorf("fleet.cert_file: the certificate belongs to the %s %q, not region %q; issue one with rhumb keygen region %s",
 			id.Cert.Role, id.Cert.Name, a.Region, a.Region)
 	}
 	if o.Gossip, err = c.gossipOptions(id, roots); err != nil {
@@ -151,7 +151,7 @@ func cloudRegion(code string) (at regions.Location, what, remedy string) {
 	if near := spelling.Nearest(code, codes); near != "" {
 		remedy = "did you mean " + near + "? If not, write lat and lon"
 	}
-	return at, fmt.Sprintf("%q is no cloud region that is known", code), remedy
+	return at, fmt.Sprintf("unknown cloud region %q", code), remedy
 }
 
 // microdegrees is a place in the unit of the wire.
@@ -169,7 +169,7 @@ func (a *Agent) endpoints(cert *fleet.Cert) ([]regions.Endpoint, error) {
 			return nil, fmt.Errorf("%s: %w", at, err)
 		}
 		if err := cert.Grant.AllowsEndpoint(parsed); err != nil {
-			return nil, fmt.Errorf("%s: the fleet's certificate of this region does not allow it: %w; make a new one with rhumb keygen region %s --endpoint %s", at, err, a.Region, e.URL)
+			return nil, fmt.Errorf("%s: not allowed by the region's certificate: %w; issue a new one with rhumb keygen region %s --endpoint %s", at, err, a.Region, e.URL)
 		}
 		out = append(out, parsed)
 	}
@@ -234,7 +234,7 @@ func (d Discovery) source(a *Agent) (discovery.Source, error) {
 			}
 			at, err := netip.ParseAddrPort(x.text)
 			if err != nil {
-				return nil, fmt.Errorf("%s.%s: %q is not IP:port; names are for discovery of type dns", index("pods", i), x.key, x.text)
+				return nil, fmt.Errorf("%s.%s: %q is not IP:port; for host names, use type: dns", index("pods", i), x.key, x.text)
 			}
 			*x.into = at
 		}

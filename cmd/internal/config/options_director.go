@@ -33,7 +33,7 @@ func (c *Config) DirectorOptions(now time.Time) (node.Options, error) {
 		return o, err
 	}
 	if id.Cert.Role != fleet.RoleDirector {
-		return o, fmt.Errorf("fleet.cert_file: the certificate is of the %s %q, and this is a director; make one with rhumb keygen director NAME", id.Cert.Role, id.Cert.Name)
+		return o, fmt.Errorf("fleet.cert_file: the certificate belongs to the %s %q, not a director; issue one with rhumb keygen director NAME", id.Cert.Role, id.Cert.Name)
 	}
 	if o.Gossip, err = c.gossipOptions(id, roots); err != nil {
 		return o, err

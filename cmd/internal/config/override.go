@@ -63,7 +63,7 @@ func applySettings(v *viper.Viper, doc *strict.Document, src Source) map[string]
 		case !found:
 			doc.Report(Problem{Source: "flag --set", What: "no \"=\" in " + strict.Quote(entry), Remedy: "write --set zone.ttl=30s"})
 		case !known:
-			doc.Report(Problem{Source: "flag --set", Path: strict.Quote(path), What: "no such setting", Remedy: "use the path of a key of the file, like zone.ttl"})
+			doc.Report(Problem{Source: "flag --set", Path: strict.Quote(path), What: "no such setting", Remedy: "use the full path of a setting, like zone.ttl"})
 		default:
 			apply(v, doc, origins, "flag --set", path, text)
 		}
@@ -98,7 +98,7 @@ func apply(v *viper.Viper, doc *strict.Document, origins map[string]string, sour
 	default:
 		items, err := parseList(s.Type.Elem(), text)
 		if err != nil {
-			fail(err.Error(), "write "+strict.Sample(s.Type.Elem())+", with commas between several")
+			fail(err.Error(), "write "+strict.Sample(s.Type.Elem())+", separated by commas")
 			return
 		}
 		value = items
@@ -149,5 +149,5 @@ func envRemedy(name string, known []string) string {
 	if best := spelling.Nearest(name, known); best != "" {
 		return "did you mean " + best + "?"
 	}
-	return "unset it, or name a key as RHUMB_SECTION_KEY"
+	return "unset it, or use the form RHUMB_SECTION_KEY"
 }

@@ -23,7 +23,7 @@ func readLine(file string) (string, error) {
 	}
 	line := strings.TrimSpace(string(b))
 	if line == "" || len(b) > maxSecret || strings.ContainsAny(line, "\r\n") {
-		return "", fmt.Errorf("%s does not hold exactly one line", file)
+		return "", fmt.Errorf("%s must contain exactly one line", file)
 	}
 	return line, nil
 }
@@ -35,7 +35,7 @@ func readRing(file string) (ring.Ring, error) {
 		return nil, err
 	}
 	if len(b) > maxSecret {
-		return nil, fmt.Errorf("%s is longer than %d bytes, which no keys are", file, maxSecret)
+		return nil, fmt.Errorf("%s exceeds the key file limit of %d bytes", file, maxSecret)
 	}
 	r, err := ring.Parse(string(b))
 	if err != nil {
@@ -53,7 +53,7 @@ func readUpdateKeys(file string) ([]update.Key, error) { return readParsed(file,
 func readParsed[T any](file string, parse func(text string) (T, error)) (parsed T, err error) {
 	b, err := os.ReadFile(file)
 	if err == nil && len(b) > maxSecret {
-		err = fmt.Errorf("it is longer than %d bytes", maxSecret)
+		err = fmt.Errorf("file exceeds %d bytes", maxSecret)
 	}
 	if err == nil {
 		parsed, err = parse(string(b))
@@ -75,7 +75,7 @@ func readKey(file string, size int) ([]byte, error) {
 	}
 	key, err := base64.StdEncoding.DecodeString(line)
 	if err != nil || len(key) != size {
-		return nil, fmt.Errorf("%s does not hold %d bytes as one line of base64", file, size)
+		return nil, fmt.Errorf("%s must contain %d bytes as one line of base64", file, size)
 	}
 	return key, nil
 }

@@ -83,7 +83,7 @@ func CheckDocs(packages []Package) []string {
 	var found []string
 	for _, p := range packages {
 		if p.Doc == "" && len(p.GoFiles) > 0 {
-			found = append(found, violate(p.Path(), "has no package comment; say in a sentence what it is"))
+			found = append(found, violate(p.Path(), "has no package comment; add one"))
 		}
 	}
 	return found

@@ -77,7 +77,7 @@ func TestCheckGoroutines(t *testing.T) {
 		parse(t, "director/a_test.go", leak),
 		parse(t, "regions/a.go", "package a\n\nfunc f() { f() }\n"),
 	}
-	wants(t, CheckGoroutines(sources), "gossip/a.go:3:12: starts a goroutine, but", "director/a.go:3:12: starts a goroutine in a package that only decides")
+	wants(t, CheckGoroutines(sources), "gossip/a.go:3:12: starts a goroutine, but", "director/a.go:3:12: starts a goroutine in a pure package")
 }
 
 func TestCheckMetrics(t *testing.T) {

@@ -52,7 +52,7 @@ func CheckGoroutines(sources []Source) []string {
 	}
 	for dir, at := range starts {
 		if slices.Contains(pure, dir) {
-			found = append(found, violate(at, "starts a goroutine in a package that only decides; let the caller do it"))
+			found = append(found, violate(at, "starts a goroutine in a pure package; move it to the caller"))
 		}
 		if !checked[dir] {
 			found = append(found, violate(at, "starts a goroutine, but the package's tests have no TestMain with goleak.VerifyTestMain; add it"))

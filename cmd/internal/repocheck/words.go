@@ -17,11 +17,11 @@ type word struct {
 var words = []word{
 	{
 		regexp.MustCompile(`(^|[\s"'` + "`" + `(=:,])/(wo` + `rk|ro` + `ot|ho` + `me|t` + `mp|Use` + `rs)/`),
-		"a path of somebody's machine; use a relative one, or a folder that the test makes",
+		"a machine-specific path; use a relative path or a temporary directory",
 	},
 	{
 		regexp.MustCompile(`(proxy|sum)\.golang\.` + `org|registry\.npmjs\.` + `org|pypi\.` + `org|deb\.debian\.` + `org|index\.crates\.` + `io|docker\.` + `io/`),
-		"the host of a registry; everybody has their own, leave it to the tool's settings",
+		"a registry host; leave it to the tool's configuration",
 	},
 	{
 		regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X|HA` + `CK)\b`),
@@ -29,11 +29,11 @@ var words = []word{
 	},
 	{
 		regexp.MustCompile(`(?i)\bissue ` + `#?\d+\b`),
-		"a reference that only we can follow; say the fact itself (or owner/repo#n for another project)",
+		"a private tracker reference; state the fact itself (or owner/repo#n for another project)",
 	},
 	{
 		regexp.MustCompile(`(?i)\bdesign\.` + `md\b|house-style\.` + `md|\bshared/(des` + `ign|ref` + `erence)|\bas an ` + `AI\b|\b(AI|LLM)-gener` + `ated|\bcla` + `ude\b|(\b(made|written|generated) (by|with) |@)anth` + `ropic([^-\w]|$)|\bchat` + `gpt\b|\bco` + `pilot\b|co-authored` + `-by:`),
-		"speaks of how this was made; say what it is",
+		"about the development process; describe the product instead",
 	},
 }
 

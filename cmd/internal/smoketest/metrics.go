@@ -22,7 +22,7 @@ func (all Trials) Leave(ctx context.Context, to string) error {
 		err = prometheus.WriteToTextfile(to, r)
 	}
 	if err != nil {
-		return fmt.Errorf("leave the results for Prometheus: %w", err)
+		return fmt.Errorf("export results to Prometheus: %w", err)
 	}
 	return nil
 }
@@ -30,11 +30,11 @@ func (all Trials) Leave(ctx context.Context, to string) error {
 func (all Trials) metrics(now time.Time) *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	ok := promauto.With(r).NewGaugeVec(prometheus.GaugeOpts{
-		Name: "rhumb_check_ok", Help: "Whether the last request to a region for a model was answered."}, []string{"region", "model"})
+		Name: "rhumb_check_ok", Help: "Whether the last test request from rhumb check regions succeeded."}, []string{"region", "model"})
 	took := promauto.With(r).NewGaugeVec(prometheus.GaugeOpts{
-		Name: "rhumb_check_seconds", Help: "How long it took to its end."}, []string{"region", "model"})
+		Name: "rhumb_check_seconds", Help: "Duration of the last test request from rhumb check regions."}, []string{"region", "model"})
 	at := promauto.With(r).NewGauge(prometheus.GaugeOpts{
-		Name: "rhumb_check_timestamp_seconds", Help: "When the regions were asked last, in seconds since 1970."})
+		Name: "rhumb_check_timestamp_seconds", Help: "Unix time of the last run of rhumb check regions."})
 	at.Set(float64(now.Unix()))
 	for _, t := range all {
 		took.WithLabelValues(t.Region, t.Model).Set(t.All / 1000)

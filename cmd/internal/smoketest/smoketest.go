@@ -62,7 +62,7 @@ func (all Trials) Failed() (n int) {
 func (all Trials) String() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "REGION\tMODEL\tNAME\tCONNECTED\tFIRST BYTE\tALL\tRESULT")
+	fmt.Fprintln(w, "REGION\tMODEL\tDNS\tCONNECTED\tFIRST BYTE\tTOTAL\tRESULT")
 	ms := func(v float64) string {
 		if v == 0 {
 			return "-"

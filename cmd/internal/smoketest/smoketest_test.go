@@ -101,14 +101,14 @@ func TestLeave(t *testing.T) {
 	}
 	for _, want := range []string{`rhumb_check_ok{model="llama",region="eu"} 0` + "\n", `rhumb_check_seconds{model="llama",region="eu"} 1.5` + "\n", "\nrhumb_check_timestamp_seconds "} {
 		if !strings.Contains(string(text), want) || strings.Contains(string(text), `"us"`) {
-			t.Errorf("%q is missing, or something is left, in\n%s", want, text)
+			t.Errorf("want %q and no stale series in\n%s", want, text)
 		}
 	}
 	// That replaces what was there under the same job.
 	if said := *pushed.Load(); !strings.HasPrefix(said, "PUT /metrics/job/rhumb_check\n") || !strings.Contains(said, "rhumb_check_ok") {
-		t.Errorf("the Pushgateway is told %q", said)
+		t.Errorf("the Pushgateway received %q", said)
 	}
-	if err := (Trials{}).Leave(t.Context(), filepath.Join(file, "below")); err == nil || !strings.Contains(err.Error(), "leave the results") {
+	if err := (Trials{}).Leave(t.Context(), filepath.Join(file, "below")); err == nil || !strings.Contains(err.Error(), "export results") {
 		t.Errorf("%v", err)
 	}
 }

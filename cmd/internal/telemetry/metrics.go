@@ -10,7 +10,7 @@ import (
 func NewRegistry(b Build) *prometheus.Registry {
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name:        "rhumb_build_info",
-		Help:        "Always 1; the labels say which build this is.",
+		Help:        "Always 1, labeled with the build's version, revision and Go version.",
 		ConstLabels: prometheus.Labels{"version": b.Version, "revision": b.Revision, "goversion": b.Go},
 	})
 	info.Set(1)

@@ -78,7 +78,7 @@ func TestBuild(t *testing.T) {
 
 func TestNewRegistry(t *testing.T) {
 	registry := NewRegistry(Build{Version: "v1", Revision: "abc", Go: "go1"})
-	want := `# HELP rhumb_build_info Always 1; the labels say which build this is.
+	want := `# HELP rhumb_build_info Always 1, labeled with the build's version, revision and Go version.
 # TYPE rhumb_build_info gauge
 rhumb_build_info{goversion="go1",revision="abc",version="v1"} 1
 `

@@ -81,7 +81,7 @@ func Append(path string, k keyring.Key) error {
 	}
 	for _, have := range keys {
 		if have.ID == k.ID {
-			return fmt.Errorf("%s has a key %q already; choose another id, or remove that entry first", path, k.ID)
+			return fmt.Errorf("%s already has a key %q; choose another id, or remove that entry first", path, k.ID)
 		}
 	}
 	data, err = extend(data, Entry(k))
@@ -91,7 +91,7 @@ func Append(path string, k keyring.Key) error {
 	// What was written is read back, so that a gap between the two is no loss.
 	again, err := parse(path, data)
 	if err != nil || len(again) != len(keys)+1 {
-		return errors.Join(fmt.Errorf("%s can't be extended; add the entry by hand", path), err)
+		return errors.Join(fmt.Errorf("cannot append to %s; add the entry by hand", path), err)
 	}
 	return replace(path, data, old)
 }

@@ -44,7 +44,7 @@ func Load(path string) ([]keyring.Key, error) {
 		return nil, err
 	}
 	if len(data) == 0 { // as a file is that is about to be written
-		return nil, fmt.Errorf("%s is empty; write \"keys: []\" if nobody is to use the gateway", path)
+		return nil, fmt.Errorf("%s is empty; write \"keys: []\" to reject all clients", path)
 	}
 	return parse(path, data)
 }
@@ -55,7 +55,7 @@ func read(path string) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxSize {
-		return nil, fmt.Errorf("%s is not a file of at most %v", path, strict.Size(maxSize))
+		return nil, fmt.Errorf("%s must be a regular file of at most %v", path, strict.Size(maxSize))
 	}
 	return os.ReadFile(path)
 }

@@ -107,9 +107,9 @@ func TestAppendThroughLink(t *testing.T) {
 func TestAppendLeavesAlone(t *testing.T) {
 	for want, before := range map[string]string{
 		"has no value":                   "keys:\n",
-		`has a key "a" already`:          "keys:\n" + Entry(key("a")),
+		`already has a key "a"`:          "keys:\n" + Entry(key("a")),
 		"no such key; did you mean keys": "key: []\n",
-		"not YAML":                       "keys: [\n",
+		"invalid YAML":                   "keys: [\n",
 		"is not a hash of 64":            "keys: [{id: b, hash: abc}]\n",
 	} {
 		path := filepath.Join(t.TempDir(), "keys.yaml")
@@ -191,7 +191,7 @@ func FuzzParse(f *testing.F) {
 		}
 		for _, k := range keys {
 			if _, err := k.Validate(); err != nil {
-				t.Errorf("taken: %+v, %v", k, err)
+				t.Errorf("accepted an invalid key: %+v, %v", k, err)
 			}
 		}
 	})

@@ -86,7 +86,7 @@ func (c *checked) fail(key, what, remedy string) {
 
 func (c *checked) pod(e entry, r Rules) regions.Pod {
 	if !isName(e.Name) {
-		c.fail("name", fmt.Sprintf("%q is not a pod's name", e.Name), "write at most 253 of a-z, A-Z, 0-9, '.', '_', '/' and '-'")
+		c.fail("name", fmt.Sprintf("%q is not a valid pod name", e.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_', '/' and '-'")
 	}
 	p := regions.Pod{ID: regions.PodID(e.Name), Terminating: e.Terminating}
 	by := map[netip.AddrPort]string{}
@@ -100,9 +100,9 @@ func (c *checked) pod(e entry, r Rules) regions.Pod {
 		at, err := netip.ParseAddrPort(x.text)
 		switch other, twice := by[at]; {
 		case err != nil || at.Port() == 0 || at.Addr().IsUnspecified():
-			c.fail(x.key, fmt.Sprintf("%q is not the IP and port of a pod", x.text), "write it like 10.0.0.1:8000 or [fd00::1]:8000; names are for discovery of type dns")
+			c.fail(x.key, fmt.Sprintf("%q is not the IP and port of a pod", x.text), "write it like 10.0.0.1:8000 or [fd00::1]:8000; for host names, use discovery type dns")
 		case twice && (x.text != e.OpenAI || x.text == e.GRPC):
-			c.fail(x.key, fmt.Sprintf("%s is the address for %s too", at, other), "write the address of each; Triton's ports are 8000, 8001 for gRPC, 8002 for metrics and 9000 for OpenAI")
+			c.fail(x.key, fmt.Sprintf("%s is also the %s address", at, other), "use a separate address for each protocol; Triton's ports are 8000, 8001 for gRPC, 8002 for metrics and 9000 for OpenAI")
 		default:
 			*x.into, by[at] = at, x.key
 		}

@@ -53,5 +53,5 @@ func diff(old, renewed reflect.Value, prefix string, live bool, found func(path 
 // needRestart is the error of a configuration that can't be taken over.
 func needRestart(paths []string) error {
 	slices.Sort(paths)
-	return fmt.Errorf("only a restart can change %s; nothing was changed", strings.Join(paths, ", "))
+	return fmt.Errorf("a restart is required to change %s; nothing was changed", strings.Join(paths, ", "))
 }

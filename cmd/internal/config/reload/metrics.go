@@ -17,9 +17,9 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	factory := promauto.With(cmp.Or(r, prometheus.NewRegistry()))
 	m := &metrics{
 		reloads: factory.NewCounterVec(prometheus.CounterOpts{
-			Name: "rhumb_config_reloads_total", Help: "Reloads of the configuration, taken or refused."}, []string{"result"}),
+			Name: "rhumb_config_reloads_total", Help: "Configuration reloads by result: taken (applied) or refused."}, []string{"result"}),
 		good: factory.NewGauge(prometheus.GaugeOpts{
-			Name: "rhumb_config_last_reload_successful", Help: "1 while the files are what the daemon runs with, 0 since they were refused."}),
+			Name: "rhumb_config_last_reload_successful", Help: "Whether the last configuration reload succeeded (1) or was rejected or rolled back (0)."}),
 	}
 	m.good.Set(1)
 	return m

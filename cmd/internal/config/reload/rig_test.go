@@ -161,7 +161,7 @@ func (r *rig) took(taken, refused int) {
 	r.t.Helper()
 	complaints := strings.Count(r.log.String(), "not reloaded")
 	if len(r.applied) != taken || complaints != refused {
-		r.t.Fatalf("taken %d times, want %d; complained %d times, want %d:\n%s", len(r.applied), taken, complaints, refused, r.log.String())
+		r.t.Fatalf("applied %d, want %d; rejected %d, want %d:\n%s", len(r.applied), taken, complaints, refused, r.log.String())
 	}
 	if got := r.metric("taken"); got != float64(taken) {
 		r.t.Errorf("%v reloads counted as taken, want %d", got, taken)
@@ -197,7 +197,7 @@ func (r *rig) last() string {
 	return lines[len(lines)-1]
 }
 
-var errApply = errors.New("the daemon says no")
+var errApply = errors.New("rejected by the daemon")
 
 // waits is the error of a daemon whose turn comes later.
 type waits struct{ time.Duration }

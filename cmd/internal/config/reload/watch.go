@@ -89,12 +89,12 @@ func (w *Watcher) Run(ctx context.Context) error {
 		var later interface{ After() time.Duration }
 		if errors.As(err, &later) {
 			w.due = time.Now().Add(later.After())
-			w.Log.Info("configuration waits for its turn", "file", w.path, "for", later.After().Round(time.Second), "why", err)
+			w.Log.Info("configuration reload deferred", "file", w.path, "for", later.After().Round(time.Second), "why", err)
 			continue
 		}
 		m.tried(err == nil)
 		if err != nil {
-			w.Log.Error("configuration not reloaded, the old one stays", "file", w.path, "error", err)
+			w.Log.Error("configuration not reloaded; keeping the previous one", "file", w.path, "error", err)
 			continue
 		}
 		w.Log.Info("configuration reloaded", "file", w.path, "changed", live)
@@ -108,7 +108,7 @@ func (w *Watcher) review(m *metrics) {
 	}
 	if err := w.Review(); err != nil {
 		m.tried(false)
-		w.Log.Error("configuration taken back", "file", w.path, "error", err)
+		w.Log.Error("configuration rolled back", "file", w.path, "error", err)
 	}
 }
 

@@ -82,7 +82,7 @@ func TestTaken(t *testing.T) {
 					t.Errorf("logged %s, want %s", r.last(), c.logged)
 				}
 				if r.metric("") != 1 {
-					t.Error("the gauge says that it was refused")
+					t.Error("last reload gauge = 0, want 1")
 				}
 			})
 		})
@@ -109,20 +109,20 @@ func TestRefused(t *testing.T) {
 		change, mend func(r *rig)
 		logged       string
 	}{
-		"syntax":      {agentFile, func(r *rig) { r.Write("rhumb.yaml", "agent: [") }, nil, "rhumb.yaml:1: not YAML"},
+		"syntax":      {agentFile, func(r *rig) { r.Write("rhumb.yaml", "agent: [") }, nil, "rhumb.yaml:1: invalid YAML"},
 		"no file":     {agentFile, func(r *rig) { r.Remove("rhumb.yaml") }, nil, "read configuration"},
 		"unknown key": {agentFile, func(r *rig) { r.edit("linger: 25s", "lingre: 25s") }, nil, "rhumb.yaml:14: agent.lingre: no such key"},
 		"a restart": {agentFile, func(r *rig) { r.edit(`listen: [":8080"]`, `listen: [":8081"]`) }, nil,
-			"only a restart can change agent.listen; nothing was changed"},
+			"a restart is required to change agent.listen; nothing was changed"},
 		"both": {agentFile, func(r *rig) { r.edit("name: agent-1", "name: agent-2\n  balance: weighted\n  limits: {body: 1MiB}") }, nil,
-			"only a restart can change agent.balance, agent.name; nothing was changed"},
-		"other role":  {directorFile, func(r *rig) { r.Write("rhumb.yaml", agentFile) }, nil, "only a restart can change agent, director"},
+			"a restart is required to change agent.balance, agent.name; nothing was changed"},
+		"other role":  {directorFile, func(r *rig) { r.Write("rhumb.yaml", agentFile) }, nil, "a restart is required to change agent, director"},
 		"broken keys": {agentFile, func(r *rig) { r.Write("keys.yaml", "keys: 7\n") }, func(r *rig) { r.Write("keys.yaml", strings.Replace(keysOf, "NAME", "new", 1)) }, "keys.yaml:1: keys: is not a list"},
-		"no keys":     {agentFile, func(r *rig) { r.Remove("keys.yaml") }, func(r *rig) { r.Write("keys.yaml", "keys: []") }, "rhumb.yaml:15: agent.auth.keys_file: there is no file"},
+		"no keys":     {agentFile, func(r *rig) { r.Remove("keys.yaml") }, func(r *rig) { r.Write("keys.yaml", "keys: []") }, "keys.yaml does not exist"},
 		"half a pair": {agentFile, func(r *rig) { r.Write("gateway.key", "") }, func(r *rig) { r.Server("gateway", 8, noon, noon.Add(99*configtest.Day)) }, "gateway.key is not the private key"},
 		"a geography cut short": {mappedFile, func(r *rig) { r.Write("world.mmdb", string(geography(r.t)[:5000])) }, func(r *rig) { r.Write("world.mmdb", string(geography(r.t))) },
 			"rhumb.yaml:10: director.geo.file: load the GeoIP database"},
-		"another fleet":      {agentFile, another, nil, "eu-west.pem is of another fleet than"},
+		"another fleet":      {agentFile, another, nil, "eu-west.pem was not signed by the CA in"},
 		"no gossip key":      {agentFile, func(r *rig) { r.Write("gossip.key", "short") }, func(r *rig) { r.Write("gossip.key", configtest.Secret("other")) }, "gossip.key: line 1 does not hold 32 bytes"},
 		"the daemon refuses": {agentFile, func(r *rig) { r.refuse = errApply; r.edit("linger: 25s", "linger: 5s") }, func(r *rig) { r.refuse = nil; r.edit("linger: 25s", "linger: 6s") }, errApply.Error()},
 	} {
@@ -145,7 +145,7 @@ func TestRefused(t *testing.T) {
 					t.Errorf("logged %s\nwant %s", r.last(), c.logged)
 				}
 				if r.metric("") != 0 {
-					t.Error("the gauge says that all is well")
+					t.Error("last reload gauge = 1, want 0")
 				}
 				r.later()
 				r.took(0, 1)
@@ -162,7 +162,7 @@ func TestRefused(t *testing.T) {
 				r.later()
 				r.took(1, 2)
 				if r.metric("") != 1 {
-					t.Error("the gauge still says that it was refused")
+					t.Error("last reload gauge = 0 after the fix, want 1")
 				}
 			})
 		})
@@ -208,7 +208,7 @@ func TestHalfWritten(t *testing.T) {
 		r.later()
 		r.took(1, 0)
 		if got := r.applied[0].Agent.Auth.Mode; got != "keys" {
-			t.Errorf("auth.mode %q was taken over", got)
+			t.Errorf("applied auth.mode %q", got)
 		}
 		r.Write("rhumb.yaml", half) // and stays
 		r.later()
@@ -227,7 +227,7 @@ func TestItsTurn(t *testing.T) {
 		r.later()
 		r.later()
 		r.took(0, 0)
-		if got := r.last(); !strings.Contains(got, "another one is first") || strings.Count(r.log.String(), "waits") != 1 {
+		if got := r.last(); !strings.Contains(got, "another one is first") || strings.Count(r.log.String(), "deferred") != 1 {
 			t.Errorf("logged %s", r.log.String())
 		}
 		r.refuse = nil
@@ -237,7 +237,7 @@ func TestItsTurn(t *testing.T) {
 		r.took(1, 0)
 		r.doubt = errApply
 		r.later()
-		if got := r.last(); !strings.Contains(got, "taken back") || r.metric("") != 0 {
+		if got := r.last(); !strings.Contains(got, "rolled back") || r.metric("") != 0 {
 			t.Errorf("logged %s, and the last reload counts as %v", got, r.metric(""))
 		}
 	})

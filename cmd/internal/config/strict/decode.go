@@ -23,7 +23,7 @@ func Read(name string, data []byte, into any) *Document {
 	if err != nil {
 		// The document was compared with the type, so this is a gap between the two
 		// readings; refuse rather than guess.
-		d.Fail(1, "", err.Error(), "mend the file")
+		d.Fail(1, "", err.Error(), "fix the file")
 	}
 	return d
 }

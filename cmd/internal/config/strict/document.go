@@ -84,12 +84,12 @@ func (d *Document) syntax(err error) {
 		what = strings.TrimPrefix(what, m[0])
 	}
 	d.Taint("") // nothing was read, so nothing can be said to be missing
-	remedy := "mend the syntax at or just above this line"
+	remedy := "fix the syntax at or just above this line"
 	if strings.Contains(what, "did not find expected key") {
 		// The line is where the block begins of which a later line is out of place.
-		remedy = "in the lines from here on, look for one that is indented unlike its neighbours, or a missing quote or colon"
+		remedy = "check this and the following lines for wrong indentation or a missing quote or colon"
 	}
-	d.Fail(line, "", "not YAML: "+what, remedy)
+	d.Fail(line, "", "invalid YAML: "+what, remedy)
 }
 
 // Err is everything that is wrong, as [Problems]; nil if nothing is.
@@ -149,13 +149,13 @@ func (d *Document) node(n *yaml.Node, t reflect.Type, path string) bool {
 		*n = yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: n.Line}
 		return true
 	case n.Tag == "!!null":
-		return d.cut(n.Line, path, "has no value", "give it "+Sample(t)+", or remove the line")
+		return d.cut(n.Line, path, "has no value", "set it to "+Sample(t)+", or remove the line")
 	case IsMapping(t):
 		if name, can := reflect.Zero(t).Interface().(Named); can && n.Kind == yaml.ScalarNode {
 			return d.named(n, t, path, name)
 		}
 		if n.Kind != yaml.MappingNode {
-			return d.cut(n.Line, path, "is not a mapping", "give it "+Sample(t))
+			return d.cut(n.Line, path, "is not a mapping", "set it to "+Sample(t))
 		}
 		return d.mapping(n, t, path)
 	case t.Kind() == reflect.Slice:
@@ -164,7 +164,7 @@ func (d *Document) node(n *yaml.Node, t reflect.Type, path string) bool {
 		}
 		return d.sequence(n, t.Elem(), path)
 	case n.Kind != yaml.ScalarNode:
-		return d.cut(n.Line, path, "is not a single value", "give it "+Sample(t))
+		return d.cut(n.Line, path, "is not a single value", "set it to "+Sample(t))
 	default:
 		return d.scalar(n, t, path)
 	}
@@ -262,9 +262,9 @@ func (d *Document) scalar(n *yaml.Node, t reflect.Type, path string) bool {
 	_, err := ParseScalar(t, n.Value)
 	switch fits := strings.Contains(tagsOf(t), n.Tag); {
 	case !fits && t.Kind() == reflect.String:
-		return d.cut(n.Line, path, fmt.Sprintf("YAML reads %s as %s, not as a text", n.Value, kindOf(n.Tag)), fmt.Sprintf("put it in quotes: %q", n.Value))
+		return d.cut(n.Line, path, fmt.Sprintf("YAML reads %s as %s, not as a string", n.Value, kindOf(n.Tag)), fmt.Sprintf("put it in quotes: %q", n.Value))
 	case !fits && n.Tag == "!!str" && err == nil:
-		return d.cut(n.Line, path, fmt.Sprintf("%q is a text, because of its quotes", n.Value), "write it without quotes: "+n.Value)
+		return d.cut(n.Line, path, fmt.Sprintf("%q is a string because it is quoted", n.Value), "write it without quotes: "+n.Value)
 	case !fits:
 		return d.cut(n.Line, path, fmt.Sprintf("%q is not %s", n.Value, noun(t)), "write "+Sample(t))
 	case err != nil:

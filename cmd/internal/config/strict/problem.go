@@ -75,7 +75,7 @@ func (ps Problems) sorted(file string) Problems {
 	})
 	if more := len(ps) - maxProblems; more > 0 {
 		ps = append(ps[:maxProblems:maxProblems], Problem{
-			Source: file, What: fmt.Sprintf("%d more problems", more), Remedy: "mend those above first",
+			Source: file, What: fmt.Sprintf("%d more problems", more), Remedy: "fix the ones above first",
 		})
 	}
 	return ps

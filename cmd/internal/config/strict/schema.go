@@ -102,7 +102,7 @@ func Sample(t reflect.Type) string {
 	case reflect.Float64:
 		return "a number, like 0.5"
 	case reflect.String:
-		return "a text"
+		return "a string"
 	case reflect.Slice:
 		return "a list"
 	default:
@@ -151,7 +151,7 @@ func ParseScalar(t reflect.Type, text string) (any, error) {
 	case reflect.Float64:
 		v, err = strconv.ParseFloat(text, 64)
 	default:
-		err = fmt.Errorf("the schema has a %v, which no text can be", t)
+		err = fmt.Errorf("unsupported schema type %v", t)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%q is not %s", text, noun(t))

@@ -12,5 +12,5 @@ func didYouMean(name string, known []string) string {
 	if best := spelling.Nearest(name, known); best != "" {
 		return "did you mean " + best + "?"
 	}
-	return "the keys here are " + strings.Join(known, ", ")
+	return "valid keys are " + strings.Join(known, ", ")
 }
