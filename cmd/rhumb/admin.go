@@ -13,8 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// askFlags are the flags of commands that ask a running daemon.
-func askFlags(cmd *cobra.Command) *adminclient.Options {
+// addAdminFlags adds the flags for connecting to a daemon's admin API.
+func addAdminFlags(cmd *cobra.Command) *adminclient.Options {
 	o := &adminclient.Options{}
 	cmd.PersistentFlags().StringVar(&o.Address, "admin", "127.0.0.1:8088", "`address` of a director's admin API: IP:PORT on this host, or https://HOST:PORT")
 	cmd.PersistentFlags().StringVar(&o.TokenFile, "token-file", "", "`file` containing the admin token")
@@ -22,29 +22,29 @@ func askFlags(cmd *cobra.Command) *adminclient.Options {
 	return o
 }
 
-// asking makes a command's business out of what it does with a client. A call that the
-// daemon finds wrong was the caller's mistake.
-func asking(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclient.Client, args []string) error) func(*cobra.Command, []string) error {
+// withClient adapts a function that needs an admin client to cobra's RunE. HTTP 400 from the daemon
+// becomes a usage error.
+func withClient(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclient.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		c, err := adminclient.New(*o)
 		if err != nil {
 			return badInput{err}
 		}
 		err = do(cmd, c, args)
-		if r, ok := errors.AsType[*adminclient.Refused](err); ok && r.Status == http.StatusBadRequest {
+		if r, ok := errors.AsType[*adminclient.StatusError](err); ok && r.Status == http.StatusBadRequest {
 			return badInput{fmt.Errorf("%s: %w", cmd.CommandPath(), err)}
 		}
 		return err
 	}
 }
 
-// patiently tries again what the daemon refuses for now, until the time is over.
-func patiently(ctx context.Context, wait time.Duration, try func() error) error {
+// retryConflicts calls try until it stops failing with a retryable error or wait elapses.
+func retryConflicts(ctx context.Context, wait time.Duration, try func() error) error {
 	const pause = 500 * time.Millisecond
 	end := time.Now().Add(wait)
 	for {
 		err := try()
-		if !adminclient.Passing(err) || time.Now().Add(pause).After(end) {
+		if !adminclient.IsRetryable(err) || time.Now().Add(pause).After(end) {
 			return err
 		}
 		select {
@@ -55,8 +55,8 @@ func patiently(ctx context.Context, wait time.Duration, try func() error) error 
 	}
 }
 
-// silent is the age from which on a region's last word says nothing of what it does now.
-const silent = 5 * time.Second
+// maxStatusAge is the age beyond which a region's status no longer reflects its load.
+const maxStatusAge = 5 * time.Second
 
 // regionSaid is what a director knows of a region by the region's last word.
 type regionSaid struct {
@@ -70,7 +70,7 @@ type regionSaid struct {
 	} `json:"models"`
 }
 
-// load is how many requests it has, running and waiting, and its slots.
+// regionLoad returns a region's running plus queued requests, and its slots.
 func (r *regionSaid) load() (requests int, slots float64) {
 	for _, m := range r.Models {
 		requests, slots = requests+m.InFlight+m.Queued, slots+m.Slots
@@ -83,8 +83,8 @@ func allRegions(ctx context.Context, c *adminclient.Client) (all []regionSaid, e
 	return all, err
 }
 
-// regionOf is what a region has said last. It fails if that is long ago.
-func regionOf(ctx context.Context, c *adminclient.Client, region string) (*regionSaid, error) {
+// fetchRegion returns the latest status of a region. It fails if the status is stale.
+func fetchRegion(ctx context.Context, c *adminclient.Client, region string) (*regionSaid, error) {
 	all, err := allRegions(ctx, c)
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func regionOf(ctx context.Context, c *adminclient.Client, region string) (*regio
 		if string(r.ID) != region {
 			continue
 		}
-		if age := time.Duration(r.Age * float64(time.Millisecond)); age > silent {
+		if age := time.Duration(r.Age * float64(time.Millisecond)); age > maxStatusAge {
 			return r, fmt.Errorf("%s has sent no status for %s", region, age.Round(time.Second))
 		}
 		return r, nil
@@ -102,7 +102,7 @@ func regionOf(ctx context.Context, c *adminclient.Client, region string) (*regio
 	return nil, fmt.Errorf("unknown region %s", region)
 }
 
-// ends says when the last of its requests is expected to end, empty if that is not known.
+// drainEstimate formats when the region's last request should finish, or returns "" if unknown.
 func (r *regionSaid) ends(now time.Time) string {
 	if r.Empty == nil || *r.Empty == 0 {
 		return ""

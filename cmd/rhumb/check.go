@@ -34,11 +34,11 @@ and a remedy, and exits with 2. Warns of upcoming problems, such as a
 certificate that expires within 14 days.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			v := verdict{File: args[0]}
+			v := checkResult{File: args[0]}
 			src.Warn = func(p config.Problem) { v.Warnings = append(v.Warnings, p) }
 			cfg, err := config.Load(v.File, src)
 			if err != nil {
-				return v.refuse(cmd, err)
+				return v.reportErrors(cmd, err)
 			}
 			v.OK, v.Roles = true, cfg.Roles()
 			return show(cmd, v)
@@ -49,8 +49,8 @@ certificate that expires within 14 days.`,
 	return cmd
 }
 
-// verdict is what a check found.
-type verdict struct {
+// checkResult is the output of rhumb check config.
+type checkResult struct {
 	File     string           `json:"file"`
 	OK       bool             `json:"ok"`
 	Roles    []string         `json:"roles,omitempty"`
@@ -58,8 +58,8 @@ type verdict struct {
 	Warnings []config.Problem `json:"warnings,omitempty"`
 }
 
-// String is the line for a file without mistakes, with the warnings before it.
-func (v verdict) String() string {
+// String formats the result for a valid file, with any warnings first.
+func (v checkResult) String() string {
 	var b strings.Builder
 	for _, p := range v.Warnings {
 		fmt.Fprintf(&b, "warning: %v\n", p)
@@ -68,9 +68,9 @@ func (v verdict) String() string {
 	return b.String()
 }
 
-// refuse reports a file's mistakes: as JSON on the output if asked for, always
-// as text beside the exit code.
-func (v verdict) refuse(cmd *cobra.Command, err error) error {
+// reportErrors prints the warnings and, with -o json, the problems. It returns err as a usage
+// error, so the problems always appear on stderr too.
+func (v checkResult) reportErrors(cmd *cobra.Command, err error) error {
 	for _, p := range v.Warnings {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %v\n", p)
 	}
@@ -98,31 +98,31 @@ answer.
 Without NAME, print the latest comparison from a director in shadow mode
 (director.shadow).`,
 	}
-	daemon := askFlags(cmd)
+	daemon := addAdminFlags(cmd)
 	cmd.Flags().StringVar(&host, "host", "", "`label` in the director's zone that will replace NAME (default: the zone apex)")
 	cmd.Flags().TextVar(&resolver, "resolver", netip.MustParseAddrPort("8.8.8.8:53"), "`ADDRESS:PORT` of the resolver to query")
-	cmd.RunE = asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
-		var would today.Answers
+	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
+		var predicted today.Answers
 		if len(args) == 0 {
 			if cmd.Flags().Changed("host") || cmd.Flags().Changed("resolver") {
 				return badInput{errors.New("--host and --resolver require NAME; in shadow mode they are set in director.shadow")}
 			}
-			if err := c.Get(cmd.Context(), "/api/v1/shadow", &would); err != nil {
+			if err := c.Get(cmd.Context(), "/api/v1/shadow", &predicted); err != nil {
 				return err
 			}
-			return show(cmd, &would)
+			return show(cmd, &predicted)
 		}
-		if err := c.Get(cmd.Context(), "/api/v1/answers?host="+url.QueryEscape(host), &would); err != nil {
+		if err := c.Get(cmd.Context(), "/api/v1/answers?host="+url.QueryEscape(host), &predicted); err != nil {
 			return err
 		}
 		bar := newBar(cmd.ErrOrStderr())
-		bar.say(fmt.Sprintf("querying %s for %d client locations", resolver, len(would.Cells)))
-		err := would.Ask(cmd.Context(), today.Question{Name: args[0], Servers: []netip.AddrPort{resolver}})
+		bar.setLine(fmt.Sprintf("querying %s for %d client locations", resolver, len(predicted.Cells)))
+		err := predicted.Ask(cmd.Context(), today.Question{Name: args[0], Servers: []netip.AddrPort{resolver}})
 		bar.clear()
 		if err != nil {
 			return err
 		}
-		return show(cmd, &would)
+		return show(cmd, &predicted)
 	})
 	return cmd
 }
@@ -141,21 +141,21 @@ Give either ZONE or --config. With --config, the parent must list the name
 servers in that file. If a director's admin API is reachable, the regions' TLS
 certificates are checked too.`,
 	}
-	daemon := askFlags(cmd)
+	daemon := addAdminFlags(cmd)
 	cmd.Flags().StringVar(&file, "config", "", "a director's configuration `file`")
 	cmd.Flags().StringVar(&parent, "parent", "", "`ADDRESS:PORT` of a parent zone name server (default: looked up)")
 	cmd.Flags().TextVar(&o.Resolver, "resolver", netip.MustParseAddrPort("8.8.8.8:53"), "`ADDRESS:PORT` of the resolver used to find the parent's name servers")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := delegated(&o, file, parent, args); err != nil {
+		if err := setDelegationTarget(&o, file, parent, args); err != nil {
 			return badInput{err}
 		}
-		unseen := regionsOf(cmd, &o, daemon)
+		regionsErr := addDelegationRegions(cmd, &o, daemon)
 		report, err := delegation.Check(cmd.Context(), o)
 		if err != nil {
 			return badInput{err}
 		}
-		if unseen != nil {
-			report.Findings = append(report.Findings, delegation.Finding{Grade: delegation.Warning, What: "skipped the regions' certificates: " + unseen.Error(), Do: "set --admin to a director's admin API"})
+		if regionsErr != nil {
+			report.Findings = append(report.Findings, delegation.Finding{Grade: delegation.Warning, What: "skipped the regions' certificates: " + regionsErr.Error(), Do: "set --admin to a director's admin API"})
 		}
 		if err := show(cmd, report); err != nil || report.Errors() == 0 {
 			return err
@@ -165,8 +165,8 @@ certificates are checked too.`,
 	return cmd
 }
 
-// delegated fills in what the command line says of the zone.
-func delegated(o *delegation.Options, file, parent string, args []string) (err error) {
+// setDelegationTarget sets the zone, its name servers and its parent from the command line.
+func setDelegationTarget(o *delegation.Options, file, parent string, args []string) (err error) {
 	if parent != "" {
 		at, err := netip.ParseAddrPort(parent)
 		if err != nil {
@@ -192,8 +192,8 @@ func delegated(o *delegation.Options, file, parent string, args []string) (err e
 	return nil
 }
 
-// regionsOf asks a director for the regions.
-func regionsOf(cmd *cobra.Command, o *delegation.Options, daemon *adminclient.Options) error {
+// addDelegationRegions fetches the regions' endpoints from a director and adds them to o.
+func addDelegationRegions(cmd *cobra.Command, o *delegation.Options, daemon *adminclient.Options) error {
 	c, err := adminclient.New(*daemon)
 	if err != nil {
 		return err
@@ -222,13 +222,13 @@ test DNS, the connection, TLS, the API key and generation.
 Exits with 1 if any request fails, which suits periodic monitoring. The output
 includes the timing of each step.`,
 	}
-	daemon := askFlags(cmd)
+	daemon := addAdminFlags(cmd)
 	cmd.Flags().StringVar(&o.Scheme, "scheme", "https", "scheme of the gateways: http or https")
 	cmd.Flags().Uint16Var(&o.Port, "port", 0, "`port` of the gateways (default: 80 or 443, by scheme)")
 	cmd.Flags().StringVar(&key, "key-file", "", "`file` with an API key")
 	cmd.Flags().StringVar(&metrics, "metrics", "", "also export Prometheus metrics to a node exporter text `file` or a Pushgateway URL")
 	cmd.Flags().TextVar(&o.Resolver, "resolver", netip.AddrPort{}, "`ADDRESS:PORT` of the DNS resolver (default: system resolver)")
-	cmd.RunE = asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
+	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 		if o.Zone = args[0]; key != "" {
 			text, err := os.ReadFile(key)
 			if err != nil {
@@ -240,23 +240,23 @@ includes the timing of each step.`,
 		if err := c.Get(cmd.Context(), "/api/v1/regions", &known); err != nil {
 			return err
 		}
-		all := smoketest.Trials{}
+		all := smoketest.Results{}
 		for _, r := range known {
 			for _, m := range r.Models {
-				all = append(all, o.Make(cmd.Context(), r.ID, m.Name))
+				all = append(all, o.Check(cmd.Context(), r.ID, m.Name))
 			}
 		}
 		if len(all) == 0 {
 			return errors.New("nothing to check: the director knows no region with a model")
 		}
-		var left error
+		var exportErr error
 		if metrics != "" {
-			left = all.Leave(cmd.Context(), metrics)
+			exportErr = all.Export(cmd.Context(), metrics)
 		}
 		if err := show(cmd, all); err != nil || all.Failed() == 0 {
-			return errors.Join(left, err)
+			return errors.Join(exportErr, err)
 		}
-		return errors.Join(left, fmt.Errorf("%d of %d failed", all.Failed(), len(all)))
+		return errors.Join(exportErr, fmt.Errorf("%d of %d failed", all.Failed(), len(all)))
 	})
 	return cmd
 }

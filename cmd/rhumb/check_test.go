@@ -12,14 +12,14 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 )
 
-// TestCheckConfigFiles: a check looks into the files that are named, unless it is
-// told not to, and warns of what will be wrong soon without failing.
+// TestCheckConfigFiles verifies that referenced files are checked unless --skip-files is set, and
+// that warnings do not fail the check.
 func TestCheckConfigFiles(t *testing.T) {
 	f := configtest.New(t, time.Now())
 	at := configtest.Endpoint(t, "http://127.0.0.1:8080")
 	f.Region("eu-west", "eu-west", f.Now, 30*configtest.Day, at)
 	f.Write("keys.yaml", "keys: []\n")
-	file := f.Write("agent.yaml", strings.Replace(guarded, "127.0.0.1:0", "127.0.0.1:7946", 1))
+	file := f.Write("agent.yaml", strings.Replace(keyedAgentConfig, "127.0.0.1:0", "127.0.0.1:7946", 1))
 
 	code, stdout, stderr := rhumb(t, "check", "config", file)
 	want := "warning: " + file + ":11: agent.auth.keys_file: "
@@ -27,7 +27,7 @@ func TestCheckConfigFiles(t *testing.T) {
 		t.Errorf("exit %d, %q, %q; want a warning and ok", code, stdout, stderr)
 	}
 	code, stdout, _ = rhumb(t, "check", "config", file, "-o", "json")
-	var v verdict
+	var v checkResult
 	if err := json.Unmarshal([]byte(stdout), &v); err != nil || code != exitOK || !v.OK || len(v.Warnings) != 1 || v.Warnings[0].Path != "agent.auth.keys_file" {
 		t.Errorf("exit %d, %+v, %v", code, v, err)
 	}
@@ -43,8 +43,7 @@ func TestCheckConfigFiles(t *testing.T) {
 	}
 }
 
-// TestCheckDelegation: what is asked for has to be clear, and a zone that nobody serves is an error
-// with what to do.
+// TestCheckDelegation covers invalid arguments and a zone without name servers.
 func TestCheckDelegation(t *testing.T) {
 	const nobody = "127.0.0.1:1"
 	for _, test := range []struct {
@@ -65,8 +64,8 @@ func TestCheckDelegation(t *testing.T) {
 	}
 }
 
-// TestCheckRegionsOfNobody: where there is nothing to ask, or no pod is left, that is no success.
-func TestCheckRegionsOfNobody(t *testing.T) {
+// The check must fail if there are no regions, or a model has no pods.
+func TestCheckRegionsWithoutPods(t *testing.T) {
 	for known, want := range map[string]string{
 		`[]`: "no region with a model",
 		`[{"id":"eu","state":"ready","models":[{"name":"llama","pods_taking":0}]}]`: "1 of 1 failed",

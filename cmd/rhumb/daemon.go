@@ -29,7 +29,7 @@ client requests to them and reports the region's status to the directors.
 
 SIGTERM drains the agent; a second SIGTERM stops it immediately. SIGHUP or a
 file change reloads the configuration.`,
-		options: func(cfg *config.Config, k *kit) (agent.Options, error) {
+		options: func(cfg *config.Config, k *daemonEnv) (agent.Options, error) {
 			o, err := cfg.AgentOptions(time.Now())
 			o.Logger, o.Registry, o.Version = k.log, k.registry, k.build.Version
 			return o, err
@@ -45,7 +45,7 @@ func newDirector() *cobra.Command {
 DNS and HTTP redirect.
 
 SIGTERM stops the director. SIGHUP or a file change reloads the configuration.`,
-		options: func(cfg *config.Config, k *kit) (node.Options, error) {
+		options: func(cfg *config.Config, k *daemonEnv) (node.Options, error) {
 			o, err := cfg.DirectorOptions(time.Now())
 			o.Logger, o.Registry = k.log, k.registry
 			return o, err
@@ -54,7 +54,7 @@ SIGTERM stops the director. SIGHUP or a file change reloads the configuration.`,
 	}.command()
 }
 
-// settingsHelp ends the help of a daemon.
+// settingsHelp is appended to the help of both daemons.
 const settingsHelp = `
 
 Settings come from a YAML file; see docs/reference/config.md and the examples
@@ -72,22 +72,21 @@ type daemon[O any] interface {
 	Reload(o O) error
 }
 
-// kit is what every daemon is given besides its configuration.
-type kit struct {
+// daemonEnv holds a daemon's logger, metrics registry and build information.
+type daemonEnv struct {
 	level    *slog.LevelVar
 	log      *slog.Logger
 	registry *prometheus.Registry
 	build    telemetry.Build
 }
 
-// role says how to run one kind of daemon.
+// role describes how to run one kind of daemon.
 type role[O any] struct {
 	name, short, long string
-	options           func(*config.Config, *kit) (O, error)
+	options           func(*config.Config, *daemonEnv) (O, error)
 	start             func(O) (daemon[O], error)
 }
 
-// command is the daemon's command.
 func (r role[O]) command() *cobra.Command {
 	var file string
 	src := config.Source{Environ: os.Environ()}
@@ -97,13 +96,13 @@ func (r role[O]) command() *cobra.Command {
 	}
 	cmd.Flags().StringVarP(&file, "config", "c", "", "configuration `file`")
 	cmd.Flags().StringArrayVar(&src.Set, "set", nil, "override a setting with `path=value`; can be repeated")
-	_ = cmd.MarkFlagRequired("config") // it exists
+	_ = cmd.MarkFlagRequired("config") // fails only for an unknown flag
 	return cmd
 }
 
 func (r role[O]) run(cmd *cobra.Command, file string, src config.Source) error {
 	hangup := make(chan os.Signal, 1)
-	signal.Notify(hangup, syscall.SIGHUP) // which would end the process, from its first moment on
+	signal.Notify(hangup, syscall.SIGHUP) // register first: by default SIGHUP kills the process
 	defer signal.Stop(hangup)
 	cfg, k, err := r.load(cmd, file, src)
 	if err != nil {
@@ -129,8 +128,8 @@ func (r role[O]) run(cmd *cobra.Command, file string, src config.Source) error {
 	return g.Wait()
 }
 
-// load reads the configuration of a daemon of this role, and makes its kit.
-func (r role[O]) load(cmd *cobra.Command, file string, src config.Source) (*config.Config, *kit, error) {
+// load reads the configuration and sets up logging and metrics.
+func (r role[O]) load(cmd *cobra.Command, file string, src config.Source) (*config.Config, *daemonEnv, error) {
 	var warnings config.Problems
 	src.Serving, src.Warn = true, func(p config.Problem) { warnings = append(warnings, p) }
 	cfg, err := config.Load(file, src)
@@ -140,7 +139,7 @@ func (r role[O]) load(cmd *cobra.Command, file string, src config.Source) (*conf
 	if !slices.Contains(cfg.Roles(), r.name) {
 		return nil, nil, fmt.Errorf("%s has no section %q; use it with rhumb %s", file, r.name, cfg.Roles()[0])
 	}
-	k := &kit{level: new(slog.LevelVar), build: telemetry.ReadBuild()}
+	k := &daemonEnv{level: new(slog.LevelVar), build: telemetry.ReadBuild()}
 	k.registry = telemetry.NewRegistry(k.build)
 	level, err := telemetry.ParseLevel(cfg.Log.Level)
 	if err != nil {
@@ -157,24 +156,24 @@ func (r role[O]) load(cmd *cobra.Command, file string, src config.Source) (*conf
 	return cfg, k, nil
 }
 
-func (k *kit) warn(p config.Problem) { k.log.Warn("configuration", "warning", p.String()) }
+func (k *daemonEnv) warn(p config.Problem) { k.log.Warn("configuration", "warning", p.String()) }
 
-// watcher begins to watch the configuration that was just loaded.
-func (r role[O]) watcher(cfg *config.Config, k *kit, file string, src config.Source) *reload.Watcher {
+// watcher returns a watcher whose baseline is the configuration just loaded.
+func (r role[O]) watcher(cfg *config.Config, k *daemonEnv, file string, src config.Source) *reload.Watcher {
 	src.Serving, src.Warn = true, k.warn
 	w := reload.New(file, src, cfg)
 	w.Log, w.Registry = k.log, k.registry
 	return w
 }
 
-// watch takes changes of the configuration over until ctx is done.
-func (r role[O]) watch(ctx context.Context, w *reload.Watcher, d daemon[O], k *kit) error {
-	w.Apply = func(renewed *config.Config) error {
-		level, err := telemetry.ParseLevel(renewed.Log.Level)
+// watch applies configuration changes to d until ctx is canceled.
+func (r role[O]) watch(ctx context.Context, w *reload.Watcher, d daemon[O], k *daemonEnv) error {
+	w.Apply = func(updated *config.Config) error {
+		level, err := telemetry.ParseLevel(updated.Log.Level)
 		if err != nil {
 			return err
 		}
-		o, err := r.options(renewed, k)
+		o, err := r.options(updated, k)
 		if err != nil {
 			return err
 		}

@@ -23,46 +23,46 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// patience bounds waiting on a loaded machine.
-const patience = 30 * time.Second
+// waitTimeout is generous enough for a loaded machine.
+const waitTimeout = 30 * time.Second
 
-// journal is what a daemon logs.
-type journal struct {
+// logBuffer collects a daemon's log. It is safe for concurrent use.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
 // Write implements io.Writer.
-func (j *journal) Write(p []byte) (int, error) {
+func (j *logBuffer) Write(p []byte) (int, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.text.Write(p)
 }
 
-// count is how often the log says something.
-func (j *journal) count(what string) int {
+// count returns the number of occurrences of a substring.
+func (j *logBuffer) count(what string) int {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return strings.Count(j.text.String(), what)
 }
 
-func (j *journal) String() string {
+func (j *logBuffer) String() string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.text.String()
 }
 
-// station is an agent as people run it: a command line and files.
-type station struct {
+// testAgent is an agent started from a command line and configuration files.
+type testAgent struct {
 	*configtest.Files
 	t    *testing.T
 	at   netip.Addr
 	path string
-	log  *journal
+	log  *logBuffer
 }
 
-// newStation starts a pod, and an agent in front of it that asks for keys.
-func newStation(t *testing.T) *station {
+// startAgent starts a pod and an agent that requires API keys.
+func startAgent(t *testing.T) *testAgent {
 	t.Helper()
 	a := layout.Random().Net.Addr().As4()
 	at := netip.AddrFrom4([4]byte{a[0], a[1], 7, 1})
@@ -77,12 +77,12 @@ func newStation(t *testing.T) *station {
 	}
 	t.Cleanup(pod.Close)
 
-	s := &station{Files: configtest.New(t, time.Now()), t: t, at: at, log: &journal{}}
+	s := &testAgent{Files: configtest.New(t, time.Now()), t: t, at: at, log: &logBuffer{}}
 	s.Region("eu-west", "eu-west", s.Now, 90*configtest.Day, configtest.Endpoint(t, "http://"+at.String()+":8080"))
 	s.Write("keys.yaml", "keys: []\n")
 	s.path = s.Write("agent.yaml", strings.NewReplacer(
 		"127.0.0.1:0", at.String()+":7946", "127.0.0.1:1", pod.Addr(), "127.0.0.1:8080", at.String()+":8080",
-	).Replace(guarded)+"  linger: 0s\nadmin: {listen: \""+at.String()+":8088\"}\n")
+	).Replace(keyedAgentConfig)+"  linger: 0s\nadmin: {listen: \""+at.String()+":8088\"}\n")
 
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan int, 1)
@@ -95,15 +95,15 @@ func newStation(t *testing.T) *station {
 			t.Errorf("the agent exited with %d:\n%s", code, s.log)
 		}
 	})
-	regionstest.Eventually(t, patience, func() bool {
-		status, err := s.ask("", "/v2/health/ready", "")
+	regionstest.Eventually(t, waitTimeout, func() bool {
+		status, err := s.request("", "/v2/health/ready", "")
 		return err == nil && status == http.StatusOK
 	}, "the agent is ready")
 	return s
 }
 
-// ask sends a request with a token, by POST if there is a body.
-func (s *station) ask(token, path, body string) (int, error) {
+// request sends a GET, or a POST if body is set, and returns the status.
+func (s *testAgent) request(token, path, body string) (int, error) {
 	method := http.MethodGet
 	if body != "" {
 		method = http.MethodPost
@@ -123,34 +123,32 @@ func (s *station) ask(token, path, body string) (int, error) {
 	return res.StatusCode, errors.Join(err, res.Body.Close())
 }
 
-// hangup sends a SIGHUP and waits until the log says what came of it.
-func (s *station) hangup(what string) {
+// hangup sends SIGHUP and waits for a new log line containing what.
+func (s *testAgent) hangup(what string) {
 	s.t.Helper()
 	before := s.log.count(what)
 	if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {
 		s.t.Fatal(err)
 	}
-	regionstest.Eventually(s.t, patience, func() bool { return s.log.count(what) > before }, "the log contains "+what)
+	regionstest.Eventually(s.t, waitTimeout, func() bool { return s.log.count(what) > before }, "the log contains "+what)
 }
 
 const (
 	taken   = "msg=\"configuration reloaded\""
 	refused = "msg=\"configuration not reloaded"
 
-	// server is answered by the gateway itself, so that it rests on the key alone and
-	// not on a pod, which a machine that is too slow for its probes takes away.
+	// server is served by the gateway itself, so the result depends only on the key and not on a pod,
+	// which slow probes could eject.
 	server   = "/v2"
 	generate = "/v2/models/llama/generate"
 )
 
-// TestAgentReloads runs an agent as people do, and changes its files a hundred times
-// under load: keys come and go by rhumb keygen and SIGHUP, no request fails whose
-// key stays, and a file that is broken changes nothing, not even the log's level. What came by the environment and by
-// flags stays as it was.
+// TestAgentReloads reloads the keys file 100 times under load. Requests with a valid key must never
+// fail, an invalid file must change nothing, and environment and flag overrides must persist.
 func TestAgentReloads(t *testing.T) {
 	t.Setenv("RHUMB_AGENT_LIMITS_BODY", "2KiB")
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	s := newStation(t)
+	s := startAgent(t)
 	token := func(id string) string {
 		t.Helper()
 		k, err := makeKey(keyring.Key{ID: id}, s.Path("pepper"), s.Path("keys.yaml"))
@@ -173,7 +171,7 @@ func TestAgentReloads(t *testing.T) {
 					return
 				default:
 				}
-				if status, err := s.ask(lasting, server, ""); err != nil || status != http.StatusOK {
+				if status, err := s.request(lasting, server, ""); err != nil || status != http.StatusOK {
 					failed.Add(1)
 					t.Errorf("a request under load: %d, %v", status, err)
 					return
@@ -187,12 +185,12 @@ func TestAgentReloads(t *testing.T) {
 		before := done.Load()
 		last = token(fmt.Sprintf("key-%d", n))
 		s.hangup(taken)
-		regionstest.Eventually(t, patience, func() bool { return done.Load() >= before+3 || failed.Load() > 0 }, "requests go on")
+		regionstest.Eventually(t, waitTimeout, func() bool { return done.Load() >= before+3 || failed.Load() > 0 }, "requests go on")
 	}
 	good := s.text()
 	s.Write("agent.yaml", good+"log: {level: debug}\nzzz: 1\n")
 	s.hangup(refused)
-	if status, err := s.ask(last, server, ""); err != nil || status != http.StatusOK {
+	if status, err := s.request(last, server, ""); err != nil || status != http.StatusOK {
 		t.Errorf("the last key before the broken file: %d, %v", status, err)
 	}
 	close(stop)
@@ -207,15 +205,15 @@ func TestAgentReloads(t *testing.T) {
 		token string
 		want  int
 	}{"no key": {"", 401}, "a key that is gone": {lasting, 401}} {
-		if status, err := s.ask(c.token, server, ""); err != nil || status != c.want {
+		if status, err := s.request(c.token, server, ""); err != nil || status != c.want {
 			t.Errorf("%s: %d, %v; want %d", what, status, err, c.want)
 		}
 	}
 	after := token("after")
 	s.hangup(taken)
 	for size, want := range map[int]int{1: http.StatusOK, 3 << 10: http.StatusRequestEntityTooLarge} {
-		regionstest.Eventually(t, patience, func() bool {
-			status, err := s.ask(after, generate, fmt.Sprintf(`{"text_input":%q}`, strings.Repeat("x", size)))
+		regionstest.Eventually(t, waitTimeout, func() bool {
+			status, err := s.request(after, generate, fmt.Sprintf(`{"text_input":%q}`, strings.Repeat("x", size)))
 			return err == nil && status == want
 		}, fmt.Sprintf("a body of %d bytes is answered with %d, by the environment's limit of 2 KiB", size, want))
 	}
@@ -224,14 +222,14 @@ func TestAgentReloads(t *testing.T) {
 	}
 	s.Write("agent.yaml", good+"log: {level: debug}\n")
 	s.hangup(taken)
-	if status, err := s.ask("", "/v2/health/live", ""); err != nil || status != http.StatusOK {
+	if status, err := s.request("", "/v2/health/live", ""); err != nil || status != http.StatusOK {
 		t.Errorf("health: %d, %v", status, err)
 	}
-	regionstest.Eventually(t, patience, func() bool { return s.log.count("level=DEBUG") > 0 }, "the log's level has changed")
+	regionstest.Eventually(t, waitTimeout, func() bool { return s.log.count("level=DEBUG") > 0 }, "the log's level has changed")
 }
 
-// text is the configuration as it is on disk.
-func (s *station) text() string {
+// text reads the configuration file.
+func (s *testAgent) text() string {
 	s.t.Helper()
 	b, err := os.ReadFile(s.path)
 	if err != nil {
@@ -240,7 +238,7 @@ func (s *station) text() string {
 	return string(b)
 }
 
-// TestHelpExplainsSettings: a newcomer finds how to set a value without the file.
+// The daemons' help must explain how to override a setting.
 func TestHelpExplainsSettings(t *testing.T) {
 	for _, daemon := range []string{"agent", "director"} {
 		_, stdout, _ := rhumb(t, daemon, "--help")

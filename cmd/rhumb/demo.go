@@ -19,7 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/world"
 )
 
-// demo is the command's flags.
+// demo holds the flags of rhumb demo.
 type demo struct {
 	layout    layout.Layout
 	check     bool
@@ -52,17 +52,17 @@ production, with keys and configuration in a temporary directory.`,
 	cmd.Flags().IntVar(&d.failover, "failover", 0, "fail a region this many `times` and print the failover times")
 	cmd.Flags().BoolVar(&d.processes, "processes", false, "run every pod, agent and director as a separate process")
 	cmd.Flags().StringVar(&d.level, "log", "", "print daemon logs at this `level` or above: debug, info, warn or error")
-	cmd.AddCommand(demoOrders(&d.layout)...)
+	cmd.AddCommand(demoActions(&d.layout)...)
 	return cmd
 }
 
-// verify refuses flags that make no sense, alone or together.
-func (d *demo) verify(times bool) error {
+// verify rejects invalid flag values and combinations.
+func (d *demo) verify(hasFailover bool) error {
 	err := d.layout.Check()
-	if d.check && times {
+	if d.check && hasFailover {
 		err = errors.Join(err, errors.New("--check and --failover are mutually exclusive"))
 	}
-	if times && d.failover < 1 {
+	if hasFailover && d.failover < 1 {
 		err = errors.Join(err, fmt.Errorf("--failover %d: must be at least 1", d.failover))
 	}
 	if d.processes && d.layout.Port != layout.Default().Port {
@@ -77,7 +77,6 @@ func (d *demo) verify(times bool) error {
 	return nil
 }
 
-// run runs the world, in this process or as many.
 func (d *demo) run(ctx context.Context, out, errs io.Writer) error {
 	var err error
 	if d.processes {
@@ -106,7 +105,7 @@ func (d *demo) inProcess(ctx context.Context, out, errs io.Writer) error {
 	}, d.check, out)
 }
 
-// demoLog is silent unless a level was asked for.
+// demoLog returns a logger for level, or one that discards everything if level is empty.
 func demoLog(to io.Writer, level string) (*slog.Logger, error) {
 	if level == "" {
 		return slog.New(slog.DiscardHandler), nil
@@ -118,23 +117,23 @@ func demoLog(to io.Writer, level string) (*slog.Logger, error) {
 	return telemetry.NewLogger(to, lowest, "text")
 }
 
-// demoOrders are the commands that play with the running demo.
-func demoOrders(at *layout.Layout) []*cobra.Command {
-	crash := demoOrder(at, "crash", "Crash a pod of a region (by default the first)")
+// demoActions returns the subcommands that control a running demo.
+func demoActions(at *layout.Layout) []*cobra.Command {
+	crash := demoAction(at, "crash", "Crash a pod of a region (by default the first)")
 	crash.Use, crash.Args = "crash REGION [POD]", cobra.RangeArgs(1, 2)
 	return []*cobra.Command{
 		crash,
-		demoOrder(at, "lose", "Kill a region's agent and pods without warning"),
-		demoOrder(at, "darken", "Black-hole a region, so that connections to it hang"),
-		demoOrder(at, "mute", "Partition a region from gossip; it keeps serving and directors probe it"),
-		demoOrder(at, "heal", "Undo every fault and drain of a region"),
-		demoOrder(at, "drain", "Drain a region: running requests finish and new ones go elsewhere"),
-		demoOrder(at, "undrain", "End a region's drain"),
+		demoAction(at, "lose", "Kill a region's agent and pods without warning"),
+		demoAction(at, "darken", "Black-hole a region, so that connections to it hang"),
+		demoAction(at, "mute", "Partition a region from gossip; it keeps serving and directors probe it"),
+		demoAction(at, "heal", "Undo every fault and drain of a region"),
+		demoAction(at, "drain", "Drain a region: running requests finish and new ones go elsewhere"),
+		demoAction(at, "undrain", "End a region's drain"),
 		demoWeather(at),
 	}
 }
 
-func demoOrder(at *layout.Layout, do, short string) *cobra.Command {
+func demoAction(at *layout.Layout, do, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: do + " REGION", Short: short, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -147,13 +146,13 @@ func demoOrder(at *layout.Layout, do, short string) *cobra.Command {
 				}
 				o.Pod = pod
 			}
-			return send(cmd, *at, o)
+			return sendDemoAction(cmd, *at, o)
 		},
 	}
 }
 
-// send gives the order; one that is refused was the caller's mistake.
-func send(cmd *cobra.Command, l layout.Layout, o world.Order) error {
+// sendDemoAction sends an action to the running demo. A rejection is a usage error.
+func sendDemoAction(cmd *cobra.Command, l layout.Layout, o world.Order) error {
 	err := world.Send(cmd.Context(), l, o)
 	if errors.Is(err, world.ErrRefused) {
 		return badInput{fmt.Errorf("rhumb demo %s: %w", o.Do, err)}
@@ -174,7 +173,7 @@ func demoWeather(at *layout.Layout) *cobra.Command {
 				return badInput{fmt.Errorf("--loss %d: must be 0 to 100 percent", percent)}
 			}
 			o.Loss = regions.Permille(percent * 10)
-			return send(cmd, *at, o)
+			return sendDemoAction(cmd, *at, o)
 		},
 	}
 	cmd.Flags().DurationVar(&o.Delay, "delay", 0, "one-way `delay`, at most 1s")

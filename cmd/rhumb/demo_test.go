@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-func TestDemoTakesOrders(t *testing.T) {
+func TestDemoCommands(t *testing.T) {
 	at := []string{"demo", "--net", layout.Random().Net.String(), "--port", "28080"}
 	ctx, stop := context.WithCancel(context.Background())
 	var out, errs strings.Builder
@@ -36,7 +36,7 @@ func TestDemoTakesOrders(t *testing.T) {
 	}
 }
 
-func TestDemoBadPlace(t *testing.T) {
+func TestDemoInvalidFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"demo --net 10.0.0.0/16":            "want a /16 of loopback",
 		"demo --net fish":                   "fish",

@@ -55,14 +55,14 @@ func newDrillCheck() *cobra.Command {
 	}
 }
 
-// loadDrills finds drills by their names, or reads their files.
-func loadDrills(args []string) (out []*simulations.Drill, wrong error) {
+// loadDrills loads each argument as a built-in drill or a file and reports all errors together.
+func loadDrills(args []string) (out []*simulations.Drill, errs error) {
 	for _, arg := range args {
 		d, err := loadDrill(arg)
-		out, wrong = append(out, d), errors.Join(wrong, err)
+		out, errs = append(out, d), errors.Join(errs, err)
 	}
-	if wrong != nil {
-		return nil, badInput{wrong}
+	if errs != nil {
+		return nil, badInput{errs}
 	}
 	return out, nil
 }
@@ -110,7 +110,7 @@ the invariants in docs/drills.md. Failing drills are minimized and written to
 			return fuzzAgain(cmd, *again)
 		}
 		bar := newBar(cmd.ErrOrStderr())
-		o.Progress = func(r hunt.Report) { bar.say(r.Line()) }
+		o.Progress = func(r hunt.Report) { bar.setLine(r.Line()) }
 		report, err := hunt.Run(cmd.Context(), o)
 		bar.clear()
 		if err != nil {
@@ -124,7 +124,7 @@ the invariants in docs/drills.md. Failing drills are minimized and written to
 	return cmd
 }
 
-// fuzzAgain holds drills that are there.
+// fuzzAgain checks the invariants on existing drill files.
 func fuzzAgain(cmd *cobra.Command, files []string) error {
 	drills, err := loadDrills(files)
 	if err != nil {
@@ -170,7 +170,7 @@ func newDrillPolicies() *cobra.Command {
 			for _, name := range baseline.Names() {
 				out = append(out, fmt.Sprintf("%-14s %s", name, baseline.About(name)))
 			}
-			out = append(out, fmt.Sprintf("%-14s only live: Rhumb with a TTL of %v", brief, briefTTL))
+			out = append(out, fmt.Sprintf("%-14s only live: Rhumb with a TTL of %v", shortTTLPolicy, shortTTL))
 			for _, r := range rival.All() {
 				out = append(out, fmt.Sprintf("%-14s only live: %s", r, r.About()))
 			}

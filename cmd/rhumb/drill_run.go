@@ -23,7 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/stage"
 )
 
-// drillRun is the command's flags.
+// drillRun holds the flags of rhumb drill run.
 type drillRun struct {
 	campaign.Options
 
@@ -37,7 +37,7 @@ type drillRun struct {
 	isLive bool
 	stage  stage.Options
 
-	target realRun
+	target targetRun
 }
 
 func newDrillRun() *cobra.Command {
@@ -87,7 +87,6 @@ func (d *drillRun) run(cmd *cobra.Command, args []string) error {
 	return failures(runs)
 }
 
-// flags are the command's.
 func (d *drillRun) flags(f *pflag.FlagSet) {
 	f.BoolVar(&d.all, "all", false, "run all built-in drills")
 	f.StringSliceVar(&d.compare, "compare", nil, "also run with these `policies`, or \"all\"; see rhumb drill policies")
@@ -107,7 +106,7 @@ func (d *drillRun) flags(f *pflag.FlagSet) {
 	f.StringVar(&d.matrix, "matrix", "", "read RTTs between cloud regions from this `file`")
 }
 
-// complete makes options of flags and arguments.
+// complete validates the flags and arguments and fills in the campaign options.
 func (d *drillRun) complete(cmd *cobra.Command, args []string) (err error) {
 	switch {
 	case d.all == (len(args) > 0):
@@ -124,15 +123,15 @@ func (d *drillRun) complete(cmd *cobra.Command, args []string) (err error) {
 		if cmd.Flags().Changed("seed") {
 			x.Seed = d.seed
 		}
-		d.real(x)
+		d.applyDataFiles(x)
 	}
 	if err := d.scale(); err != nil {
 		return badInput{err}
 	}
-	return d.choose(cmd)
+	return d.selectPolicies(cmd)
 }
 
-// scale makes the drills of virtual time smaller, as live ones are made when they are run.
+// scale applies --scale to virtual-time drills. The live runner scales its own.
 func (d *drillRun) scale() (err error) {
 	if d.isLive || d.stage.Scale == 0 {
 		return nil
@@ -145,8 +144,8 @@ func (d *drillRun) scale() (err error) {
 	return nil
 }
 
-// real gives a drill the loads and distances that the flags name.
-func (d *drillRun) real(x *simulations.Drill) {
+// applyDataFiles applies --matrix and --trace to a drill.
+func (d *drillRun) applyDataFiles(x *simulations.Drill) {
 	if d.matrix != "" {
 		x.World.Network.Matrix = d.matrix
 	}
@@ -157,17 +156,17 @@ func (d *drillRun) real(x *simulations.Drill) {
 	}
 }
 
-// brief is Rhumb with answers that live as short as its rivals', so that a table tells what
-// comes of that.
+// shortTTLPolicy is Rhumb with the same short TTL as the third-party servers, so that a comparison
+// isolates the effect of the TTL.
 const (
-	brief    = "rhumb-ttl5"
-	briefTTL = 5 * time.Second
+	shortTTLPolicy = "rhumb-ttl5"
+	shortTTL       = 5 * time.Second
 )
 
-// installed are the rivals whose programs are there, after Rhumb's own with short answers;
-// it says which are left out.
-func installed(cmd *cobra.Command) []string {
-	out := []string{brief}
+// installedPolicies returns shortTTLPolicy and the installed third-party servers. It prints a note
+// for each server it skips.
+func installedPolicies(cmd *cobra.Command) []string {
+	out := []string{shortTTLPolicy}
 	for _, r := range rival.All() {
 		if missing := r.Missing(); len(missing) > 0 {
 			cmd.PrintErrf("skipping %s: %s is not installed\n", r, strings.Join(missing, " and "))
@@ -178,8 +177,8 @@ func installed(cmd *cobra.Command) []string {
 	return out
 }
 
-// choose finds who directs: Rhumb, and those that it is compared with.
-func (d *drillRun) choose(cmd *cobra.Command) error {
+// selectPolicies sets d.Policies to Rhumb followed by the policies in --compare.
+func (d *drillRun) selectPolicies(cmd *cobra.Command) error {
 	d.Policies = append(d.Policies, report.Rhumb)
 	isKnown := func(name string) error { _, err := baseline.ByName(name); return err }
 	if d.isLive {
@@ -187,14 +186,14 @@ func (d *drillRun) choose(cmd *cobra.Command) error {
 	}
 	if slices.Equal(d.compare, []string{"all"}) {
 		if d.compare = baseline.Names(); d.isLive {
-			d.compare = installed(cmd)
+			d.compare = installedPolicies(cmd)
 		}
 	}
 	for _, name := range d.compare {
 		if slices.Contains(d.Policies, name) {
 			continue
 		}
-		if err := isKnown(name); err != nil && (!d.isLive || name != brief) {
+		if err := isKnown(name); err != nil && (!d.isLive || name != shortTTLPolicy) {
 			return badInput{err}
 		}
 		d.Policies = append(d.Policies, name)
@@ -202,16 +201,15 @@ func (d *drillRun) choose(cmd *cobra.Command) error {
 	return nil
 }
 
-// live runs drills on processes, one after another, and each in virtual time as it was
-// played.
+// live runs each drill on local processes, then in virtual time at the same scale.
 func (d *drillRun) live(cmd *cobra.Command) error {
 	if len(d.Policies) > 1 {
-		return d.beside(cmd)
+		return d.compareLive(cmd)
 	}
 	if d.Seeds > 1 {
 		return badInput{errors.New("--seeds with --live requires --compare")}
 	}
-	for _, x := range d.Drills { // before anything starts
+	for _, x := range d.Drills { // fail before starting any process
 		if err := stage.Check(d.stage, x); err != nil {
 			return badInput{fmt.Errorf("drill %s: %w", x.Name, err)}
 		}
@@ -219,7 +217,7 @@ func (d *drillRun) live(cmd *cobra.Command) error {
 	var runs []report.Run
 	var pairs []report.Pair
 	for _, x := range d.Drills {
-		p, err := d.pair(cmd, x)
+		p, err := d.runPair(cmd, x)
 		if err != nil {
 			return err
 		}
@@ -238,9 +236,9 @@ func (d *drillRun) live(cmd *cobra.Command) error {
 	return failures(runs)
 }
 
-// pair runs a drill both ways.
-func (d *drillRun) pair(cmd *cobra.Command, x *simulations.Drill) (report.Pair, error) {
-	r, err := onStage(cmd, d.stage, x)
+// runPair runs a drill live and in virtual time.
+func (d *drillRun) runPair(cmd *cobra.Command, x *simulations.Drill) (report.Pair, error) {
+	r, err := runOnProcesses(cmd, d.stage, x)
 	if err != nil {
 		return report.Pair{}, err
 	}
@@ -248,8 +246,8 @@ func (d *drillRun) pair(cmd *cobra.Command, x *simulations.Drill) (report.Pair, 
 	return report.Pair{Drill: r.Drill, Virtual: virtual, Live: r.Result}, err
 }
 
-// onStage runs a drill on live processes, and tells how far it is.
-func onStage(cmd *cobra.Command, o stage.Options, x *simulations.Drill) (report.Run, error) {
+// runOnProcesses runs a drill on local processes with a progress bar.
+func runOnProcesses(cmd *cobra.Command, o stage.Options, x *simulations.Drill) (report.Run, error) {
 	bar := newBar(cmd.ErrOrStderr())
 	defer bar.clear()
 	o.Progress = func(at time.Duration) {
@@ -259,9 +257,9 @@ func onStage(cmd *cobra.Command, o stage.Options, x *simulations.Drill) (report.
 	return report.Run{Drill: played, Result: live}, err
 }
 
-// beside runs each drill live by Rhumb and by its rivals, in turn: what else the machine
-// does at some time strikes all of them.
-func (d *drillRun) beside(cmd *cobra.Command) error {
+// compareLive runs each drill live with every policy. Policies are interleaved so that background
+// load on the machine affects them equally.
+func (d *drillRun) compareLive(cmd *cobra.Command) error {
 	type job struct {
 		drill  simulations.Drill
 		policy string
@@ -273,12 +271,12 @@ func (d *drillRun) beside(cmd *cobra.Command) error {
 			for _, name := range d.Policies {
 				j := job{drill: *x, policy: name, stage: d.stage}
 				j.drill.Seed += uint64(i)
-				if name == brief {
-					j.drill.World.TTL = briefTTL
+				if name == shortTTLPolicy {
+					j.drill.World.TTL = shortTTL
 				} else if name != report.Rhumb {
-					j.stage.Rival, _ = rival.ByName(name) // it was checked
+					j.stage.Rival, _ = rival.ByName(name) // validated by selectPolicies
 				}
-				if err := stage.Check(j.stage, x); err != nil { // before anything starts
+				if err := stage.Check(j.stage, x); err != nil { // fail before starting any process
 					return badInput{fmt.Errorf("drill %s: %w", x.Name, err)}
 				}
 				jobs = append(jobs, j)
@@ -287,9 +285,9 @@ func (d *drillRun) beside(cmd *cobra.Command) error {
 	}
 	var runs []report.Run
 	for _, j := range jobs {
-		r, err := onStage(cmd, j.stage, &j.drill)
+		r, err := runOnProcesses(cmd, j.stage, &j.drill)
 		if err != nil {
-			return errors.Join(err, d.files(runs, report.Compare))
+			return errors.Join(err, d.writeFiles(runs, report.Compare))
 		}
 		r.Result.Policy = j.policy
 		runs = append(runs, r)
@@ -302,17 +300,17 @@ func (d *drillRun) beside(cmd *cobra.Command) error {
 	return errors.Join(d.writeLive(cmd, runs, report.Compare), failures(runs))
 }
 
-// write writes all that is asked for.
+// write prints the results and writes the requested report files.
 func (d *drillRun) write(cmd *cobra.Command, runs []report.Run) error {
 	as := report.Text
 	if cmd.Flag("output").Value.String() == "json" {
 		as = report.JSON
 	}
-	return errors.Join(as(cmd.OutOrStdout(), runs), d.files(runs, report.Compare))
+	return errors.Join(as(cmd.OutOrStdout(), runs), d.writeFiles(runs, report.Compare))
 }
 
-// files writes the files that are asked for, the table as it is in this case.
-func (d *drillRun) files(runs []report.Run, table func(io.Writer, []report.Run) error) (err error) {
+// writeFiles writes the requested report files, using table to render --table.
+func (d *drillRun) writeFiles(runs []report.Run, table func(io.Writer, []report.Run) error) (err error) {
 	for _, f := range []struct {
 		path string
 		as   func(io.Writer, []report.Run) error
@@ -332,16 +330,17 @@ func writeTo(path string, write func(io.Writer) error) error {
 	return errors.Join(write(f), f.Close())
 }
 
-// writeLive writes what is to be written when all drills are over.
+// writeLive writes the JSON output and report files after all live runs. Text output has already
+// been printed run by run.
 func (d *drillRun) writeLive(cmd *cobra.Command, runs []report.Run, table func(io.Writer, []report.Run) error) error {
 	var err error
 	if cmd.Flag("output").Value.String() == "json" {
 		err = report.JSON(cmd.OutOrStdout(), runs)
 	}
-	return errors.Join(err, d.files(runs, table))
+	return errors.Join(err, d.writeFiles(runs, table))
 }
 
-// failures names the runs that did not pass.
+// failures returns an error listing the failed runs, or nil.
 func failures(runs []report.Run) error {
 	var failed []string
 	for _, r := range runs {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestDrillRunAsJSON: programs can read it, since nothing else is written there.
+// With -o json, stdout must contain nothing but JSON.
 func TestDrillRunAsJSON(t *testing.T) {
 	code, stdout, stderr := rhumb(t, "drill", "run", "director-loss", "-o", "json")
 	var runs []struct {
@@ -21,21 +21,21 @@ func TestDrillRunAsJSON(t *testing.T) {
 	}
 }
 
-// TestDrillBeside: who can be compared with live is listed, and others are refused before
-// anything starts.
-func TestDrillBeside(t *testing.T) {
+// Third-party servers are listed as policies, and invalid comparisons fail before any process
+// starts.
+func TestDrillLiveComparison(t *testing.T) {
 	if code, stdout, _ := rhumb(t, "drill", "policies"); code != exitOK || !strings.Contains(stdout, "\ngdnsd+haproxy ") {
 		t.Errorf("exit %d with %q", code, stdout)
 	}
-	for args, say := range map[string]string{
+	for args, want := range map[string]string{
 		"--compare route53 region-loss":    "gdnsd, pdns, knot, alone or with one of haproxy, nginx",
 		"--compare gdnsd+knot region-loss": "no rival is called",
 		"--compare gdnsd rollout":          "Rhumb's own daemons",
 		"--seeds 2 region-loss":            "--compare",
 	} {
 		code, _, stderr := rhumb(t, strings.Fields("drill run --live --net loopback "+args)...)
-		if code != exitUsage || !strings.Contains(stderr, say) {
-			t.Errorf("%s: exit %d with %q, want %q", args, code, stderr, say)
+		if code != exitUsage || !strings.Contains(stderr, want) {
+			t.Errorf("%s: exit %d with %q, want %q", args, code, stderr, want)
 		}
 	}
 }

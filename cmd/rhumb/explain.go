@@ -28,7 +28,7 @@ command's output. Both require director.journal.`,
 	}
 	var host, at, replay string
 	var resolver bool
-	cmd.RunE = asking(askFlags(cmd), func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
+	cmd.RunE = withClient(addAdminFlags(cmd), func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 		var e explanation
 		if (replay == "") == (len(args) == 0) {
 			return badInput{errors.New("rhumb explain: specify either a client address or --replay ID")}
@@ -92,7 +92,7 @@ type explanation struct {
 	} `json:"candidates"`
 }
 
-// String is a table of the regions in the order to try them.
+// String formats the decision with a table of regions in order of preference.
 func (e *explanation) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "clients of %s (%s), decision %s\n", e.Client, e.Cell, e.ID)
@@ -100,7 +100,7 @@ func (e *explanation) String() string {
 		fmt.Fprintf(&b, "located by %s\n", e.Found)
 	}
 	if !e.Told.IsZero() {
-		fmt.Fprintf(&b, "answered at %s from the plan of %s; the replay matches\n", e.Told.Local().Format(moment), e.Planned.Local().Format(moment))
+		fmt.Fprintf(&b, "answered at %s from the plan of %s; the replay matches\n", e.Told.Local().Format(timeLayout), e.Planned.Local().Format(timeLayout))
 	}
 	if e.Turn != nil {
 		fmt.Fprintf(&b, "shared resolver: from %s to %s it is sent to %s; answers rotate in proportion to SHARE\n",
@@ -112,17 +112,17 @@ func (e *explanation) String() string {
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "REGION\tSTATE\tRTT\tSOURCE\tWAIT\tREQUESTS\tSLOTS\tSHARE\tREASON")
 	for _, c := range e.Candidates {
-		share := 100 * float64(e.Shares[c.Region]) / 256 // of the clients of their place
+		share := 100 * float64(e.Shares[c.Region]) / 256 // of the clients in this cell
 		fmt.Fprintf(w, "%s\t%s\t%.0f ms\t%s\t%.0f ms\t%.0f\t%.0f\t%.0f %%\t%s\n", c.Region, c.State, c.RTT, c.By, c.Wait, c.Load, c.Slots, share, c.Reason)
 	}
-	_ = w.Flush() // into memory
+	_ = w.Flush() // a strings.Builder cannot fail
 	if len(e.Candidates) > 1 {
 		first, next := e.Candidates[0], e.Candidates[1]
 		when := fmt.Sprintf("; traffic starts to shift at %.0f concurrent requests", first.Target)
 		switch {
 		case first.Target == 0: // pinned or frozen
 			when = "; load does not shift traffic"
-		case first.Load >= first.Target: // by chance, or because of others whom no answer moves
+		case first.Load >= first.Target: // from random variation, or clients that cannot be rerouted
 			when = "; traffic starts to shift if load rises further"
 		}
 		fmt.Fprintf(&b, "if %s is lost or drained, clients fail over to %s%s\n", first.Region, next.Region, when)

@@ -23,29 +23,29 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
 
-// realRun is how a drill is run against a real fleet.
-type realRun struct {
-	op   issuer
-	ask  canary
-	day  gameday.Options
-	goes bool
+// targetRun holds the flags for running a drill against a real fleet (a game day).
+type targetRun struct {
+	op        issuer
+	canary    canary
+	options   gameday.Options
+	confirmed bool
 }
 
-func (r *realRun) flags(cmd *cobra.Command) {
+func (r *targetRun) flags(cmd *cobra.Command) {
 	r.op.daemon = &adminclient.Options{}
 	f := cmd.Flags()
 	f.StringVar(&r.op.daemon.Address, "target", "", "run against the real fleet whose director has this admin `address`: https://HOST:PORT, or IP:PORT on this host")
 	f.StringVar(&r.op.daemon.TokenFile, "token-file", "", "`file` with the target's admin token")
 	f.StringVar(&r.op.daemon.CAFile, "ca-file", "", "CA certificate `file` for the target (default: system roots)")
-	r.op.signs(cmd)
-	r.ask.flags(cmd)
-	f.DurationVar(&r.day.Every, "every", 200*time.Millisecond, "`interval` between canary requests")
-	f.Float64Var(&r.day.Abort, "abort", 0.2, "roll back if more than this `fraction` of the last 20 canary requests fail")
-	f.BoolVar(&r.goes, "yes", false, "apply the drill to the target instead of doing a dry run")
+	r.op.addIdentityFlags(cmd)
+	r.canary.flags(cmd)
+	f.DurationVar(&r.options.Every, "every", 200*time.Millisecond, "`interval` between canary requests")
+	f.Float64Var(&r.options.Abort, "abort", 0.2, "roll back if more than this `fraction` of the last 20 canary requests fail")
+	f.BoolVar(&r.confirmed, "yes", false, "apply the drill to the target instead of doing a dry run")
 }
 
-// run runs the only drill of d, or says what it would do.
-func (r *realRun) run(cmd *cobra.Command, d *drillRun) error {
+// run runs d's single drill against the target, or does a dry run without --yes.
+func (r *targetRun) run(cmd *cobra.Command, d *drillRun) error {
 	if len(d.Drills) != 1 || d.isLive || len(d.compare) > 0 || d.Seeds > 1 || d.stage.Scale > 0 {
 		return badInput{errors.New("--target takes one drill and cannot be combined with --live, --compare, --seeds or --scale")}
 	}
@@ -53,18 +53,18 @@ func (r *realRun) run(cmd *cobra.Command, d *drillRun) error {
 	if err != nil {
 		return badInput{err}
 	}
-	o := r.day
+	o := r.options
 	o.Drill, o.Fleet, o.Say = d.Drills[0], newRealFleet(&r.op, cmd, c), func(s string) { cmd.PrintErrln(s) }
 	if err := gameday.Can(o.Drill); err != nil {
 		return badInput{err}
 	}
-	if !r.goes {
-		return foretell(cmd, c, o.Drill)
+	if !r.confirmed {
+		return dryRun(cmd, c, o.Drill)
 	}
 	if o.Every <= 0 {
 		return badInput{fmt.Errorf("--every %s: must be positive", o.Every)}
 	}
-	if o.Ask, err = r.ask.asker(); err != nil {
+	if o.Ask, err = r.canary.newSender(); err != nil {
 		return badInput{err}
 	}
 	result, err := gameday.Run(cmd.Context(), o)
@@ -75,12 +75,12 @@ func (r *realRun) run(cmd *cobra.Command, d *drillRun) error {
 	return errors.Join(err, d.write(cmd, runs), failures(runs))
 }
 
-// foretell says what a drill would do.
-func foretell(cmd *cobra.Command, c *adminclient.Client, d *simulations.Drill) error {
+// dryRun prints each step of a drill and any overload that the director predicts for it.
+func dryRun(cmd *cobra.Command, c *adminclient.Client, d *simulations.Drill) error {
 	out := lines{}
 	for _, f := range d.Timeline {
 		q := url.Values{}
-		for _, g := range d.Timeline { // what holds by then
+		for _, g := range d.Timeline { // collect the steps active at f.At
 			switch {
 			case g.At > f.At || g.For > 0 && f.At >= g.At+g.For:
 			case g.Do == simulations.Weight:
@@ -89,24 +89,24 @@ func foretell(cmd *cobra.Command, c *adminclient.Client, d *simulations.Drill) e
 				q.Add("drain", string(g.Region))
 			}
 		}
-		var would struct{ Strains []string }
-		if err := c.Get(cmd.Context(), "/api/v1/preflight?"+q.Encode(), &would); err != nil {
+		var predicted struct{ Strains []string }
+		if err := c.Get(cmd.Context(), "/api/v1/preflight?"+q.Encode(), &predicted); err != nil {
 			return err
 		}
 		out = append(out, fmt.Sprintf("%s: %s", f.At, &f))
-		for _, s := range would.Strains {
+		for _, s := range predicted.Strains {
 			out = append(out, "  would be rejected at current load: "+s)
 		}
 	}
 	return show(cmd, append(out, "dry run: nothing was changed; add --yes to run the drill"))
 }
 
-// realFleet is a fleet as an operator orders it by a director.
+// realFleet implements gameday.Fleet through a director's admin API.
 type realFleet struct {
-	op  *issuer
-	cmd *cobra.Command
-	c   *adminclient.Client
-	day string // the reason of its orders, by which it knows them from others'
+	op     *issuer
+	cmd    *cobra.Command
+	c      *adminclient.Client
+	reason string // reason text that identifies this run's overrides
 }
 
 func newRealFleet(op *issuer, cmd *cobra.Command, c *adminclient.Client) *realFleet {
@@ -114,33 +114,33 @@ func newRealFleet(op *issuer, cmd *cobra.Command, c *adminclient.Client) *realFl
 }
 
 // Order implements gameday.Fleet.
-func (f *realFleet) Order(ctx context.Context, o gameday.Order, ends time.Duration) error {
-	old, err := f.standing(ctx, o)
+func (f *realFleet) Order(ctx context.Context, o gameday.Order, expiry time.Duration) error {
+	old, err := f.findOverride(ctx, o)
 	switch {
 	case err != nil:
 		return err
 	case old != nil:
 		return fmt.Errorf("an override already exists: %s, %s", old, old.By())
 	}
-	f.op.reason, f.op.hold = f.day, ends
-	_, err = f.op.say(f.cmd, f.c, override.Override{Do: override.Do(o.Do), Region: o.Region, Weight: o.Share})
+	f.op.reason, f.op.expiry = f.reason, expiry
+	_, err = f.op.submit(f.cmd, f.c, override.Override{Do: override.Do(o.Do), Region: o.Region, Weight: o.Share})
 	return err
 }
 
-// Lift implements gameday.Fleet. What others have ordered stays.
+// Lift implements gameday.Fleet. It removes only overrides created by this run.
 func (f *realFleet) Lift(ctx context.Context, o gameday.Order) error {
-	old, err := f.standing(ctx, o)
-	if err != nil || old == nil || old.Reason != f.day {
+	old, err := f.findOverride(ctx, o)
+	if err != nil || old == nil || old.Reason != f.reason {
 		return err
 	}
-	f.cmd.SetContext(ctx) // the command's own may be over
-	_, err = f.op.say(f.cmd, f.c, override.Override{Do: override.Do(o.Do), Region: o.Region, Lifts: true})
+	f.cmd.SetContext(ctx) // the command's context may already be canceled
+	_, err = f.op.submit(f.cmd, f.c, override.Override{Do: override.Do(o.Do), Region: o.Region, Lifts: true})
 	return err
 }
 
-// standing is the word of an order's kind that is said of its region, whoever said it, nil if none is. One
-// that has no effect, as a weight while the region is drained, is one, too.
-func (f *realFleet) standing(ctx context.Context, o gameday.Order) (*override.Override, error) {
+// findOverride returns any operator's override with o's kind and region, or nil. It includes
+// superseded overrides, such as a weight on a drained region.
+func (f *realFleet) findOverride(ctx context.Context, o gameday.Order) (*override.Override, error) {
 	var s override.Standing
 	err := f.c.Get(ctx, overridesPath, &s)
 	all := s.Holds
@@ -168,26 +168,26 @@ func (f *realFleet) Look(ctx context.Context) (gameday.Sight, error) {
 		err = f.c.Get(ctx, overridesPath, &s)
 	}
 	for _, lost := range s.Lost {
-		if lost.To.Reason == f.day { // to another of the day
+		if lost.To.Reason == f.reason { // superseded by another override of this run
 			s.Holds = append(s.Holds, lost.Override)
 		}
 	}
 	for _, o := range s.Holds {
-		if o.Reason == f.day {
+		if o.Reason == f.reason {
 			out.Holds = append(out.Holds, gameday.Order{Do: simulations.Do(o.Do), Region: o.Region, Share: o.Weight})
 		}
 	}
-	var would today.Answers
+	var predicted today.Answers
 	if err == nil {
-		err = f.c.Get(ctx, "/api/v1/answers", &would)
+		err = f.c.Get(ctx, "/api/v1/answers", &predicted)
 	}
-	for id, part := range would.Sent() {
+	for id, part := range predicted.Sent() {
 		out.Sent[regions.ID(id)] = part
 	}
 	return out, err
 }
 
-// canary is a request that tells how clients fare.
+// canary describes the request that measures client impact during a game day.
 type canary struct{ url, body, key string }
 
 func (x *canary) flags(cmd *cobra.Command) {
@@ -196,11 +196,12 @@ func (x *canary) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&x.key, "key-file", "", "`file` with an API key for canary requests")
 }
 
-// canaryPatience is for a whole answer: those of a canary are short.
-const canaryPatience = 30 * time.Second
+// canaryTimeout bounds a whole canary request; responses are expected to be short.
+const canaryTimeout = 30 * time.Second
 
-// asker makes requests, each with a connection and a lookup of its own.
-func (x *canary) asker() (func(context.Context) gameday.Answer, error) {
+// newSender returns a function that sends one canary request with a fresh DNS lookup and
+// connection.
+func (x *canary) newSender() (func(context.Context) gameday.Answer, error) {
 	if x.url == "" {
 		return nil, errors.New("--ask URL is required, for example https://chat.example.com/v1/models")
 	}
@@ -216,10 +217,10 @@ func (x *canary) asker() (func(context.Context) gameday.Answer, error) {
 	if _, bad := url.ParseRequestURI(x.url); err != nil || bad != nil {
 		return nil, errors.Join(err, bad)
 	}
-	c := &http.Client{Timeout: canaryPatience, Transport: &http.Transport{DisableKeepAlives: true}}
+	c := &http.Client{Timeout: canaryTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	return func(ctx context.Context) (a gameday.Answer) {
-		began := time.Now()
-		req, _ := http.NewRequestWithContext(ctx, method, x.url, bytes.NewReader(body)) // as one was made before
+		start := time.Now()
+		req, _ := http.NewRequestWithContext(ctx, method, x.url, bytes.NewReader(body)) // the URL was validated above
 		req.Header.Set("Content-Type", "application/json")
 		if key != nil {
 			req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(key)))
@@ -232,9 +233,9 @@ func (x *canary) asker() (func(context.Context) gameday.Answer, error) {
 		a.Region = regions.ID(res.Header.Get("Rhumb-Region"))
 		n, err := io.ReadFull(res.Body, make([]byte, 1))
 		if errors.Is(err, io.EOF) {
-			err = nil // an answer without a body
+			err = nil // empty body
 		}
-		if a.First = time.Since(began); n > 0 {
+		if a.First = time.Since(start); n > 0 {
 			_, err = io.Copy(io.Discard, res.Body)
 			a.Cut = err != nil
 		}

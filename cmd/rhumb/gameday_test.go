@@ -14,9 +14,9 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 )
 
-// TestOthersOrders: a game day neither takes over what another operator has ordered nor ends it, and
-// says so if no director answers.
-func TestOthersOrders(t *testing.T) {
+// A game day must not replace or remove other operators' overrides, and must report an unreachable
+// director.
+func TestGameDayKeepsOtherOverrides(t *testing.T) {
 	theirs := override.Standing{
 		Holds: []override.Override{{Do: override.Drain, Region: "eu", Owner: "bob", Reason: "new GPUs", At: 1}},
 		Lost:  []override.Lost{{Override: override.Override{Do: override.Weight, Region: "eu", Weight: 100, Owner: "eve", Reason: "a test", At: 1}}},
@@ -52,7 +52,7 @@ func TestOthersOrders(t *testing.T) {
 	}
 }
 
-// TestTarget: a real fleet gets one drill, of nothing that strikes clients.
+// TestTarget verifies that --target accepts only one drill, without destructive faults.
 func TestTarget(t *testing.T) {
 	for want, args := range map[string][]string{
 		"--target takes one drill":               {"region-loss", "drain-under-load"},

@@ -16,7 +16,7 @@ import (
 
 func newGossip() *cobra.Command {
 	group := newGroup("gossip", "Manage gossip keys and certificate revocation")
-	daemon := askFlags(group)
+	daemon := addAdminFlags(group)
 	group.AddCommand(newGossipKey(daemon), newGossipRevoke(daemon), newGossipRevoked(daemon))
 	return group
 }
@@ -29,7 +29,7 @@ func newGossipRevoke(daemon *adminclient.Options) *cobra.Command {
 to all members. They evict the holders of revoked certificates and discard the
 records those certificates signed.`,
 		Args: cobra.ExactArgs(1),
-		RunE: asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
+		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 			list, err := os.ReadFile(args[0])
 			if err != nil {
 				return badInput{err}
@@ -45,14 +45,14 @@ records those certificates signed.`,
 
 const revokedPath = "/api/v1/revoked"
 
-// revoked is what a revocation has ended, for people.
+// revoked is the output of rhumb gossip revoke.
 type revoked struct{ operator.Revoked }
 
-// String says what has become of the list.
+// String confirms the revocation and lists the overrides that it removed.
 func (r revoked) String() string {
 	s := "Revocation list accepted; it is being distributed to all members."
 	for _, o := range r.Ends {
-		s += fmt.Sprintf("\nends: %s, since %s, %s", o.String(), o.At.Time().Local().Format(moment), o.By())
+		s += fmt.Sprintf("\nends: %s, since %s, %s", o.String(), o.At.Time().Local().Format(timeLayout), o.By())
 	}
 	return s
 }
@@ -64,7 +64,7 @@ func newGossipRevoked(daemon *adminclient.Options) *cobra.Command {
 		Long: `Print the daemon's copy of the revocation list. Use it to restore the file that
 rhumb keygen revoke extends.`,
 		Args: cobra.NoArgs,
-		RunE: asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			var out operator.Revocation
 			if err := c.Get(cmd.Context(), revokedPath, &out); err != nil {
 				return err
@@ -82,7 +82,7 @@ const keysPath = "/api/v1/gossip/keys"
 
 func newGossipKey(daemon *adminclient.Options) *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "List the gossip keys, and which members hold them", Args: cobra.NoArgs,
-		RunE: asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			var keys gossipKeys
 			if err := c.Get(cmd.Context(), keysPath, &keys); err != nil {
 				return err
@@ -94,7 +94,7 @@ func newGossipKey(daemon *adminclient.Options) *cobra.Command {
 generates the key unless FILE (from rhumb keygen gossip) is given; use FILE when
 members cannot write their own key files. The key is encrypted to each member's
 certificate, so a stolen old key does not reveal it.`,
-		RunE: asking(daemon, addGossipKey)}
+		RunE: withClient(daemon, addGossipKey)}
 	return newGroup("key", "Manage the shared gossip key of a running fleet", list, add,
 		changeGossipKey(daemon, "use", "Make an installed key the encryption key on all members"),
 		changeGossipKey(daemon, "remove", "Remove an unused key from all members"), newGossipRotate(daemon))
@@ -116,14 +116,14 @@ func addGossipKey(cmd *cobra.Command, c *adminclient.Client, args []string) erro
 	return show(cmd, out)
 }
 
-// changeGossipKey makes the command that uses or removes a key.
+// changeGossipKey returns the "use" or "remove" subcommand.
 func changeGossipKey(daemon *adminclient.Options, what, short string) *cobra.Command {
 	var force bool
 	var wait time.Duration
 	cmd := &cobra.Command{Use: what + " KEY", Short: short, Args: cobra.ExactArgs(1)}
-	cmd.RunE = asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
+	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 		var out changedKey
-		err := patiently(cmd.Context(), wait, func() error {
+		err := retryConflicts(cmd.Context(), wait, func() error {
 			return c.Post(cmd.Context(), keysPath+"/"+args[0]+"/"+what, operator.Change{Force: force}, &out)
 		})
 		if err != nil {
@@ -141,7 +141,7 @@ type changedKey struct {
 	ID string `json:"id"`
 }
 
-// String names the key.
+// String returns the key's ID with a label.
 func (k changedKey) String() string { return fmt.Sprintf("key  %s", k.ID) }
 
 func newGossipRotate(daemon *adminclient.Options) *cobra.Command {
@@ -150,7 +150,7 @@ func newGossipRotate(daemon *adminclient.Options) *cobra.Command {
 		Long: `Add a new gossip key, switch to it once all members have it, and remove the
 other keys once they are unused. Stops before any step that would cut off a
 member, and is safe to rerun.`}
-	cmd.RunE = asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		var old gossipKeys
 		if err := c.Get(cmd.Context(), keysPath, &old); err != nil {
 			return err
@@ -160,7 +160,7 @@ member, and is safe to rerun.`}
 			return err
 		}
 		change := func(id, what string) error {
-			return patiently(cmd.Context(), wait, func() error {
+			return retryConflicts(cmd.Context(), wait, func() error {
 				return c.Post(cmd.Context(), keysPath+"/"+id+"/"+what, operator.Change{}, &changedKey{})
 			})
 		}
@@ -178,10 +178,10 @@ member, and is safe to rerun.`}
 	return cmd
 }
 
-// gossipKeys are the keys that members hold.
+// gossipKeys is the output of rhumb gossip key list.
 type gossipKeys []operator.Key
 
-// String is the table of them.
+// String formats the keys as a table.
 func (k gossipKeys) String() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
@@ -189,7 +189,7 @@ func (k gossipKeys) String() string {
 	for _, x := range k {
 		fmt.Fprintf(w, "%s\t%d of %d\t%d of %d\t%s\n", x.ID, x.Sends, x.Members, x.Members-len(x.Lacks), x.Members, strings.Join(x.Lacks, ", "))
 	}
-	_ = w.Flush() // into memory
+	_ = w.Flush() // a strings.Builder cannot fail
 	lines := strings.Split(b.String(), "\n")
 	for i := range lines {
 		lines[i] = strings.TrimRight(lines[i], " ")

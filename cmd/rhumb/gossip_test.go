@@ -10,9 +10,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 )
 
-// TestGossipKey asks a director that has members who are slow to take a key.
+// TestGossipKey uses a fake director whose members are slow to install a key.
 func TestGossipKey(t *testing.T) {
-	var asked []string
+	var calls []string
 	refusals := 1
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var in operator.Change
@@ -32,7 +32,7 @@ func TestGossipKey(t *testing.T) {
 			_, _ = w.Write([]byte(`{"error":"there is no gossip key 00000009"}`))
 			return
 		}
-		asked = append(asked, call)
+		calls = append(calls, call)
 		if r.Method == http.MethodGet {
 			_, _ = w.Write([]byte(`[{"id":"00000001","members":3,"sends":3,"lacks":[]},{"id":"00000003","members":3,"sends":0,"lacks":["eu-west/a","ns2"]}]`))
 			return
@@ -44,8 +44,8 @@ func TestGossipKey(t *testing.T) {
 		args     string
 		refusals int
 		code     int
-		said     string
-		asked    string
+		output   string
+		calls    string
 	}{
 		{"list", 0, exitOK, "00000003  0 of 3      1 of 3        eu-west/a, ns2\n", "GET "},
 		{"add", 0, exitOK, "key  00000002", "POST "},
@@ -56,10 +56,10 @@ func TestGossipKey(t *testing.T) {
 		{"rotate", 1, exitOK, "key  00000002", "GET , POST , POST /00000002/use, POST /00000001/remove, POST /00000003/remove"},
 		{"add /none", 0, exitUsage, "/none", ""},
 	} {
-		asked, refusals = nil, tt.refusals
+		calls, refusals = nil, tt.refusals
 		code, stdout, stderr := rhumb(t, append([]string{"gossip", "key", "--admin", strings.TrimPrefix(s.URL, "http://")}, strings.Fields(tt.args)...)...)
-		if code != tt.code || !strings.Contains(stdout+stderr, tt.said) || strings.Join(asked, ", ") != tt.asked {
-			t.Errorf("%s: exit %d, %q, %q, asked %q", tt.args, code, stdout, stderr, asked)
+		if code != tt.code || !strings.Contains(stdout+stderr, tt.output) || strings.Join(calls, ", ") != tt.calls {
+			t.Errorf("%s: exit %d, %q, %q, asked %q", tt.args, code, stdout, stderr, calls)
 		}
 	}
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// lifetime is a certificate's, of some days.
+// lifetime validates --days and converts it to a duration.
 func lifetime(days int) (time.Duration, error) {
 	const day, most = 24 * time.Hour, 36500 // a century
 	if days < 1 || days > most {
@@ -40,7 +40,7 @@ func newKeygen() *cobra.Command {
 		keygenRevoke(), keygenGossip(), keygenPepper(), keygenKey(), keygenDNSSEC())
 }
 
-// memberRequest is what the fleet's key is to certify.
+// memberRequest builds a certificate request from the flags.
 func memberRequest(role fleet.Role, name string, endpoints []string, slots, days int) (fleet.Request, error) {
 	grant, err := parseGrant(endpoints, slots)
 	if err != nil {
@@ -50,7 +50,7 @@ func memberRequest(role fleet.Role, name string, endpoints []string, slots, days
 	return fleet.Request{Role: role, Name: name, Grant: grant, Lifetime: life}, err
 }
 
-// keyFiles are the two files that a keygen command wrote.
+// keyFiles describes a generated certificate and key.
 type keyFiles struct {
 	Cert    string    `json:"cert_file"`
 	Key     string    `json:"key_file"`
@@ -58,12 +58,12 @@ type keyFiles struct {
 	Note    string    `json:"note"`
 }
 
-// String is what a person needs to know of them.
+// String lists the files, the expiry date and the next step.
 func (k keyFiles) String() string {
 	return fmt.Sprintf("certificate  %s\nkey          %s\nexpires      %s\n%s", k.Cert, k.Key, k.Expires.Format(time.DateOnly), k.Note)
 }
 
-// save writes a pair as NAME.pem and NAME.key into a folder.
+// save writes NAME.pem and NAME.key to dir.
 func (k *keyFiles) save(p fleet.PEMs, dir, name string) error {
 	k.Cert, k.Key = filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key")
 	if err := fleet.Save(p, k.Cert, k.Key); err != nil {
@@ -72,14 +72,14 @@ func (k *keyFiles) save(p fleet.PEMs, dir, name string) error {
 	return nil
 }
 
-// revokedList is the list that was written.
+// revokedList is the output of rhumb keygen revoke.
 type revokedList struct {
 	File         string `json:"list_file"`
 	Number       uint64 `json:"number"`
 	Certificates int    `json:"certificates"`
 }
 
-// String is what a person needs to know of it.
+// String describes the result and the next step.
 func (l revokedList) String() string {
 	return fmt.Sprintf("list          %s\nnumber        %d\ncertificates  %d\nGive it to a director: rhumb gossip revoke %s", l.File, l.Number, l.Certificates, l.File)
 }
@@ -116,15 +116,15 @@ has it can impersonate any region.`,
 	return cmd
 }
 
-// useOf says what to do with the files of a new certificate.
-func useOf(role fleet.Role) string {
+// usageNote returns the instructions printed with a new certificate.
+func usageNote(role fleet.Role) string {
 	if role == fleet.RoleOperator {
 		return "Give both files to the person or program that signs overrides. No daemon needs them."
 	}
 	return fmt.Sprintf("Set fleet.cert_file and fleet.key_file to these files in the %s's configuration.", role)
 }
 
-// keygenMember makes the command that certifies a region, a director or an operator.
+// keygenMember returns the command that issues a region, director or operator certificate.
 func keygenMember(role fleet.Role) *cobra.Command {
 	var (
 		caFile, keyFile, dir string
@@ -148,7 +148,7 @@ func keygenMember(role fleet.Role) *cobra.Command {
 			if err != nil {
 				return badInput{err}
 			}
-			k := keyFiles{Expires: id.Cert.NotAfter, Note: useOf(role)}
+			k := keyFiles{Expires: id.Cert.NotAfter, Note: usageNote(role)}
 			if err := k.save(id, dir, args[0]); err != nil {
 				return err
 			}
@@ -166,7 +166,7 @@ func keygenMember(role fleet.Role) *cobra.Command {
 	return cmd
 }
 
-// parseGrant reads what a region may claim.
+// parseGrant parses the endpoints and capacity that a region's certificate will allow.
 func parseGrant(endpoints []string, slots int) (fleet.Grant, error) {
 	g := fleet.Grant{MaxSlots: slots}
 	for _, s := range endpoints {
@@ -218,7 +218,7 @@ one member.`,
 	return cmd
 }
 
-// revoke adds the certificates of files to a list, which is in order at any time.
+// revoke adds the named certificate files to the revocation list and replaces it atomically.
 func revoke(authority *fleet.Authority, file string, names []string) (list *fleet.Revoked, err error) {
 	old, err := os.ReadFile(file)
 	made := errors.Is(err, fs.ErrNotExist)
@@ -264,12 +264,12 @@ random bytes as one line of base64.`,
 	return cmd
 }
 
-// gossipKey is what was made.
+// gossipKey is the output of rhumb keygen gossip.
 type gossipKey struct {
 	File string `json:"key_file"`
 }
 
-// String is what a person needs to know of it.
+// String describes the result and the next step.
 func (k gossipKey) String() string {
 	return fmt.Sprintf("key  %s\nGive the same file to all members.", k.File)
 }
@@ -303,12 +303,12 @@ bytes as one line of base64. Changing the pepper invalidates every key.`,
 	return cmd
 }
 
-// pepper is what was made.
+// pepper is the output of rhumb keygen pepper.
 type pepper struct {
 	File string `json:"pepper_file"`
 }
 
-// String is what a person needs to know of it.
+// String describes the result and the next step.
 func (p pepper) String() string {
 	return "pepper  " + p.File + "\nCopy it only to the gateways that accept the keys. Create keys with rhumb keygen key."
 }
@@ -349,15 +349,15 @@ automatically. ID identifies the key in logs and metrics.`,
 	return cmd
 }
 
-// apiKey is what was made.
+// apiKey is the output of rhumb keygen key.
 type apiKey struct {
 	ID    string `json:"id"`
 	Token string `json:"token"`
 	Entry string `json:"entry"`               // for the keys file
-	File  string `json:"keys_file,omitempty"` // it was added to
+	File  string `json:"keys_file,omitempty"` // set if the entry was appended
 }
 
-// makeKey makes a key and adds it to the keys file, if one is named.
+// makeKey generates a key and appends it to keysFile, if that is set.
 func makeKey(k keyring.Key, pepperFile, keysFile string) (apiKey, error) {
 	pepper, err := config.ReadPepper(pepperFile)
 	if err != nil {
@@ -370,7 +370,7 @@ func makeKey(k keyring.Key, pepperFile, keysFile string) (apiKey, error) {
 	return apiKey{ID: k.ID, Token: token, Entry: keysfile.Entry(k), File: keysFile}, err
 }
 
-// String is what a person needs to know of it.
+// String describes the result and the next step.
 func (k apiKey) String() string {
 	text := fmt.Sprintf("token  %s\nGive this token to the client. It is not stored and cannot be shown again.\n", k.Token)
 	if k.File != "" {
@@ -423,13 +423,13 @@ every resolver can have learned it (docs/dnssec.md).`,
 	return cmd
 }
 
-// zoneKey is a key that was made.
+// zoneKey is the output of rhumb keygen dnssec.
 type zoneKey struct {
 	File string `json:"file"`
 	DS   string `json:"ds,omitempty"`
 }
 
-// String is what a person needs to know of it.
+// String describes the result and the next step.
 func (k zoneKey) String() string {
 	text := fmt.Sprintf("key  %s.key and .private\nCopy both files to zone.dnssec.key_dir of every director within an hour.", k.File)
 	if k.DS != "" {
@@ -438,7 +438,7 @@ func (k zoneKey) String() string {
 	return text
 }
 
-// namesOf are names as they were typed.
+// namesOf converts flag values to a named string type.
 func namesOf[T ~string](typed []string) (out []T) {
 	for _, n := range typed {
 		out = append(out, T(n))

@@ -88,8 +88,8 @@ func TestKeygen(t *testing.T) {
 	}
 }
 
-// guarded is an agent that asks for API keys.
-const guarded = `gossip: {key_file: gossip.key, bind: "127.0.0.1:0"}
+// keyedAgentConfig configures an agent that requires API keys.
+const keyedAgentConfig = `gossip: {key_file: gossip.key, bind: "127.0.0.1:0"}
 fleet: {ca_file: fleet.pem, cert_file: eu-west.pem, key_file: eu-west.key}
 agent:
   name: agent-1
@@ -102,10 +102,10 @@ agent:
   auth: {mode: keys, keys_file: keys.yaml, pepper_file: pepper}
 `
 
-// ring is the API keys as an agent has them that starts in the folder.
+// ring loads the API keys as an agent would.
 func ring(t *testing.T, f *configtest.Files) *keyring.Ring {
 	t.Helper()
-	cfg, err := config.Load(f.Write("agent.yaml", strings.Replace(guarded, "127.0.0.1:0", "127.0.0.1:7946", 1)), config.Source{})
+	cfg, err := config.Load(f.Write("agent.yaml", strings.Replace(keyedAgentConfig, "127.0.0.1:0", "127.0.0.1:7946", 1)), config.Source{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,8 +130,8 @@ func TestKeygenKey(t *testing.T) {
 		return stdout
 	}
 	must("keygen", "pepper", "--out", pepper)
-	said := must("keygen", "key", "team-a", "--pepper", pepper, "--keys", keys, "--model", "llama", "--rate", "0.5", "--burst", "10", "--priority", "high")
-	first, _, _ := strings.Cut(strings.TrimPrefix(said, "token  "), "\n")
+	output := must("keygen", "key", "team-a", "--pepper", pepper, "--keys", keys, "--model", "llama", "--rate", "0.5", "--burst", "10", "--priority", "high")
+	first, _, _ := strings.Cut(strings.TrimPrefix(output, "token  "), "\n")
 	var second apiKey
 	if err := json.Unmarshal([]byte(must("keygen", "key", "team-b", "--pepper", pepper, "--keys", keys, "-o", "json")), &second); err != nil {
 		t.Fatal(err)
@@ -150,12 +150,12 @@ func TestKeygenKey(t *testing.T) {
 	}
 
 	// Without --keys the entry is printed, to be added by hand.
-	said = must("keygen", "key", "team-c", "--pepper", pepper, "--rate", "5")
-	token, _, _ := strings.Cut(strings.TrimPrefix(said, "token  "), "\n")
-	_, entry, found := strings.Cut(said, "\n\n")
+	output = must("keygen", "key", "team-c", "--pepper", pepper, "--rate", "5")
+	token, _, _ := strings.Cut(strings.TrimPrefix(output, "token  "), "\n")
+	_, entry, found := strings.Cut(output, "\n\n")
 	f.Write("keys.yaml", "keys:\n"+entry)
 	if k, ok := ring(t, f).Check(token); !found || !ok || k.ID != "team-c" || k.Rate != 5 {
-		t.Errorf("the token of team-c is %+v, %v; output:\n%s", k, ok, said)
+		t.Errorf("the token of team-c is %+v, %v; output:\n%s", k, ok, output)
 	}
 	for _, file := range []string{pepper, keys} {
 		if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
@@ -200,8 +200,8 @@ func TestKeygenKeyRefuses(t *testing.T) {
 	}
 }
 
-// TestKeygenDNSSEC: the files are keys of the zone, and the DS record is that of the one that signs
-// the keys.
+// TestKeygenDNSSEC verifies that the generated keys load and that the DS record matches the
+// key-signing key.
 func TestKeygenDNSSEC(t *testing.T) {
 	dir := t.TempDir()
 	code, stdout, stderr := rhumb(t, "keygen", "dnssec", "inference.example.com", "--out", dir, "-o", "json")

@@ -1,8 +1,7 @@
-// Command rhumb directs inference traffic across the world: it is the agent of
-// a region, a director of the fleet, and the tools to run and try both.
+// Command rhumb routes inference traffic across regions. It contains the agent and director daemons
+// and the tools to operate and test them.
 //
-// It exits with 0 when all is well, 1 when something failed, and 2 when it was
-// called wrongly or given a bad file.
+// It exits with 0 on success, 1 on failure, and 2 on invalid usage or input.
 package main
 
 import (
@@ -21,8 +20,8 @@ import (
 )
 
 func main() {
-	// The first signal ends the context, so that the daemons drain; a second one
-	// kills, because stop gives the signals back.
+	// The first signal cancels the context, which drains the daemons. stop then restores default
+	// signal handling, so a second signal kills the process.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
@@ -32,19 +31,19 @@ func main() {
 const (
 	exitOK     = 0
 	exitFailed = 1
-	exitUsage  = 2 // called wrongly, or given bad input
+	exitUsage  = 2 // invalid usage or input
 )
 
-// badInput is an error for which the caller is to blame.
+// badInput marks an error as a usage error, which exits with exitUsage.
 type badInput struct{ error }
 
-// Unwrap returns the error itself.
+// Unwrap returns the underlying error.
 func (e badInput) Unwrap() error { return e.error }
 
 // run executes one command line and returns its exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root := newRoot()
-	// What fails before a command's own code runs was a mistake on the command line.
+	// Any error before the command itself starts is a usage error.
 	started := false
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		if err := checkOutput(cmd); err != nil {
@@ -73,7 +72,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 }
 
-// newRoot is the whole tree of commands.
+// newRoot builds the command tree.
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "rhumb",
@@ -84,12 +83,13 @@ func newRoot() *cobra.Command {
 	root.PersistentFlags().StringP("output", "o", "text", "`format` of the output: text or json")
 	root.AddCommand(newAgent(), newCheck(), newDemo(), newDirector(), newDrill(), newGossip(), newKeygen(), newPod(), newServe(), newVersion(), newWAN(),
 		newDrain(), newUndrain(), newWeight(), newPin(), newUnpin(), newFreeze(false), newFreeze(true), newOverrides(), newExplain(), newStatus())
-	usage(root)
+	wrapArgErrors(root)
 	return root
 }
 
-// usage has all commands say what they want when they are given too much or too little.
-func usage(cmd *cobra.Command) {
+// wrapArgErrors makes cmd and its subcommands show their usage line when the argument count is
+// wrong.
+func wrapArgErrors(cmd *cobra.Command) {
 	if check := cmd.Args; check != nil {
 		cmd.Args = func(cmd *cobra.Command, args []string) error {
 			if check(cmd, args) == nil {
@@ -100,11 +100,11 @@ func usage(cmd *cobra.Command) {
 		}
 	}
 	for _, sub := range cmd.Commands() {
-		usage(sub)
+		wrapArgErrors(sub)
 	}
 }
 
-// newGroup is a command that only holds others; by itself it is a mistake.
+// newGroup returns a parent command. Running it without a subcommand is a usage error.
 func newGroup(use, short string, commands ...*cobra.Command) *cobra.Command {
 	group := &cobra.Command{
 		Use: use, Short: short,

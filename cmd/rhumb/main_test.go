@@ -30,7 +30,7 @@ func TestExitCodes(t *testing.T) {
 	tests := []struct {
 		args           string
 		code           int
-		stdout, stderr string // parts
+		stdout, stderr string // substrings
 	}{
 		{"version", exitOK, "rhumb ", ""},
 		{"version -o json", exitOK, `"platform":`, ""},
@@ -65,7 +65,7 @@ func TestExitCodes(t *testing.T) {
 
 func TestCheckConfigJSON(t *testing.T) {
 	code, stdout, _ := rhumb(t, "check", "config", "-o", "json", "--skip-files", "--set", "zone.serial=x", "../../deploy/director.yaml")
-	var v verdict
+	var v checkResult
 	if err := json.Unmarshal([]byte(stdout), &v); err != nil {
 		t.Fatalf("%v: %s", err, stdout)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/campaign"
 )
 
-// checkOutput refuses an output format that does not exist.
+// checkOutput validates the --output flag.
 func checkOutput(cmd *cobra.Command) error {
 	if f := cmd.Flag("output").Value.String(); f != "text" && f != "json" {
 		return fmt.Errorf("output format %q: use text or json", f)
@@ -21,7 +21,7 @@ func checkOutput(cmd *cobra.Command) error {
 	return nil
 }
 
-// show writes v as the -o flag says: its text, or the value as JSON.
+// show prints v as text or JSON, according to --output.
 func show(cmd *cobra.Command, v fmt.Stringer) error {
 	if cmd.Flag("output").Value.String() == "json" {
 		return json.NewEncoder(cmd.OutOrStdout()).Encode(v)
@@ -30,11 +30,11 @@ func show(cmd *cobra.Command, v fmt.Stringer) error {
 	return err
 }
 
-// bar shows progress on a terminal, and nothing elsewhere.
+// bar is a progress bar. It prints nothing unless the output is a terminal.
 type bar struct {
-	w     io.Writer // nil for none
-	began time.Time
-	said  time.Time
+	w       io.Writer // nil if disabled
+	start   time.Time
+	drawnAt time.Time
 }
 
 func newBar(w io.Writer) *bar {
@@ -45,11 +45,11 @@ func newBar(w io.Writer) *bar {
 	if info, err := f.Stat(); err != nil || info.Mode()&os.ModeCharDevice == 0 {
 		return &bar{}
 	}
-	return &bar{w: w, began: time.Now()}
+	return &bar{w: w, start: time.Now()}
 }
 
-// barEvery is how often the bar is drawn: as often as eyes tell.
-const barEvery = 100 * time.Millisecond
+// redrawInterval limits how often the bar is redrawn.
+const redrawInterval = 100 * time.Millisecond
 
 func (b *bar) show(p campaign.Progress) {
 	if p.Done == 0 {
@@ -57,18 +57,18 @@ func (b *bar) show(p campaign.Progress) {
 	}
 	const width = 30
 	full := int(p.Done * width)
-	left := time.Duration(float64(time.Since(b.began)) * (1 - p.Done) / p.Done).Round(time.Second)
-	b.say(fmt.Sprintf("%s%s %d of %d, %s at %v, %v left",
+	left := time.Duration(float64(time.Since(b.start)) * (1 - p.Done) / p.Done).Round(time.Second)
+	b.setLine(fmt.Sprintf("%s%s %d of %d, %s at %v, %v left",
 		strings.Repeat("█", full), strings.Repeat("░", width-full), p.Ended, p.Runs, p.Now, p.Virtual, left))
 }
 
-// say shows a line in the place of the last one.
-func (b *bar) say(line string) {
+// setLine replaces the displayed line.
+func (b *bar) setLine(line string) {
 	now := time.Now()
-	if b.w == nil || now.Sub(b.said) < barEvery {
+	if b.w == nil || now.Sub(b.drawnAt) < redrawInterval {
 		return
 	}
-	b.said = now
+	b.drawnAt = now
 	_, _ = fmt.Fprint(b.w, "\r\033[K", line)
 }
 
@@ -78,11 +78,11 @@ func (b *bar) clear() {
 	}
 }
 
-// lines are printed one below the other, and as a list in JSON.
+// lines prints as one item per line, or as a JSON array.
 type lines []string
 
 // String implements fmt.Stringer.
 func (l lines) String() string { return strings.Join(l, "\n") }
 
-// moment is how times are shown to people.
-const moment = "2006-01-02 15:04:05 MST"
+// timeLayout is the format of timestamps in text output.
+const timeLayout = "2006-01-02 15:04:05 MST"

@@ -23,52 +23,53 @@ import (
 
 const overridesPath = "/api/v1/overrides"
 
-// issuer is who gives the fleet an order, and how.
+// issuer signs and submits overrides on behalf of an operator.
 type issuer struct {
 	daemon    *adminclient.Options
 	as, fleet string
 	reason    string
-	hold      time.Duration
+	expiry    time.Duration
 	force     bool
 }
 
-// newOrder makes a command that says one thing. read makes it of the arguments.
-func newOrder(use, short, long string, args cobra.PositionalArgs, read func([]string) (override.Override, error)) (*cobra.Command, *issuer) {
+// newOverrideCommand returns a command that submits the override that read parses from its
+// arguments.
+func newOverrideCommand(use, short, long string, args cobra.PositionalArgs, read func([]string) (override.Override, error)) (*cobra.Command, *issuer) {
 	op := &issuer{}
 	cmd := &cobra.Command{
 		Use: use, Short: short, Long: long, Args: args,
 	}
-	op.daemon = askFlags(cmd)
-	cmd.RunE = asking(op.daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
+	op.daemon = addAdminFlags(cmd)
+	cmd.RunE = withClient(op.daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 		o, err := read(args)
 		if err != nil {
 			return badInput{fmt.Errorf("rhumb %s: %w", cmd.Name(), err)}
 		}
-		said, err := op.say(cmd, c, o)
+		result, err := op.submit(cmd, c, o)
 		if err != nil {
 			return err
 		}
-		return show(cmd, said)
+		return show(cmd, result)
 	})
-	op.signs(cmd)
+	op.addIdentityFlags(cmd)
 	cmd.Flags().StringVar(&op.reason, "reason", "", "`text` explaining the override (required unless removing one)")
 	return cmd, op
 }
 
-// signs adds the flags that say whose word it is.
-func (op *issuer) signs(cmd *cobra.Command) {
+// addIdentityFlags adds the flags that select the operator's certificate.
+func (op *issuer) addIdentityFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&op.as, "as", "", "sign as operator `NAME`, using NAME.pem and NAME.key from rhumb keygen operator")
 	cmd.Flags().StringVar(&op.fleet, "fleet", "", "the fleet's certificate `file` (default fleet.pem beside NAME.pem)")
 }
 
-// holds adds the flag of words that hold for a time.
-func (op *issuer) holds(cmd *cobra.Command) {
-	cmd.Flags().DurationVar(&op.hold, "for", 24*time.Hour, "`duration` until the override expires, at most 744h")
+// addCreateFlags adds the flags that apply when creating an override but not when removing one.
+func (op *issuer) addCreateFlags(cmd *cobra.Command) {
+	cmd.Flags().DurationVar(&op.expiry, "for", 24*time.Hour, "`duration` until the override expires, at most 744h")
 	cmd.Flags().BoolVar(&op.force, "force", false, "apply even if regions would be overloaded")
 }
 
-// say signs the word as an answer to all that the director knows, and hands it in.
-func (op *issuer) say(cmd *cobra.Command, c *adminclient.Client, o override.Override) (*said, error) {
+// submit signs o as the successor of the overrides known to the director, and posts it.
+func (op *issuer) submit(cmd *cobra.Command, c *adminclient.Client, o override.Override) (*overrideResult, error) {
 	if op.as == "" {
 		return nil, badInput{fmt.Errorf("rhumb %s: --as NAME is required; create NAME.pem and NAME.key with rhumb keygen operator NAME", cmd.Name())}
 	}
@@ -76,19 +77,19 @@ func (op *issuer) say(cmd *cobra.Command, c *adminclient.Client, o override.Over
 	if err != nil {
 		return nil, badInput{fmt.Errorf("--as %s: %w", op.as, err)}
 	}
-	var standing override.Standing
-	if err := c.Get(cmd.Context(), overridesPath, &standing); err != nil {
+	var active override.Standing
+	if err := c.Get(cmd.Context(), overridesPath, &active); err != nil {
 		return nil, err
 	}
 	o.Owner, o.Reason = id.Cert.Name, op.reason
-	out := &said{Ends: []override.Override{}}
-	o, ends := standing.Answer(o, time.Now())
+	out := &overrideResult{Ends: []override.Override{}}
+	o, ends := active.Answer(o, time.Now())
 	out.Ends = append(out.Ends, ends...)
 	if o.Lifts && o.Seen == 0 {
 		return nil, badInput{fmt.Errorf("rhumb %s: no matching override to remove; see rhumb overrides", cmd.Name())}
 	}
 	if !o.Lifts {
-		o.Expires = o.At.Time().Add(op.hold)
+		o.Expires = o.At.Time().Add(op.expiry)
 	}
 	if err := o.Validate(); err != nil {
 		return nil, badInput{fmt.Errorf("rhumb %s: %w", cmd.Name(), err)}
@@ -101,10 +102,10 @@ func (op *issuer) say(cmd *cobra.Command, c *adminclient.Client, o override.Over
 	if err := c.Post(cmd.Context(), overridesPath, in, &out.Override); err != nil {
 		return nil, err
 	}
-	err = c.Get(cmd.Context(), overridesPath, &standing)
-	for i, l := range standing.Lost {
+	err = c.Get(cmd.Context(), overridesPath, &active)
+	for i, l := range active.Lost {
 		if l.Owner == o.Owner && l.At == o.At {
-			out.Lost = &standing.Lost[i]
+			out.Lost = &active.Lost[i]
 		}
 	}
 	return out, err
@@ -126,54 +127,54 @@ func (op *issuer) identity() (*fleet.Identity, error) {
 	return id, err
 }
 
-// said is a word that the fleet has taken, what ended with it, and what still goes
-// before it.
-type said struct {
+// overrideResult is an accepted override, the overrides it replaced, and the one that takes
+// precedence over it, if any.
+type overrideResult struct {
 	override.Override
 	Ends []override.Override `json:"ends"`
 	Lost *override.Lost      `json:"lost,omitempty"`
 }
 
-// String tells a person what holds now.
-func (s *said) String() string {
+// String describes the override and its effect.
+func (s *overrideResult) String() string {
 	var b strings.Builder
 	if s.Lifts {
 		fmt.Fprintf(&b, "done: %s", s.Override.String())
 	} else {
-		fmt.Fprintf(&b, "%s, until %s", s.Override.String(), s.Expires.Local().Format(moment))
+		fmt.Fprintf(&b, "%s, until %s", s.Override.String(), s.Expires.Local().Format(timeLayout))
 	}
 	for _, o := range s.Ends {
 		if !o.Lifts {
-			fmt.Fprintf(&b, "\nends: %s, since %s, %s", o.String(), o.At.Time().Local().Format(moment), o.By())
+			fmt.Fprintf(&b, "\nends: %s, since %s, %s", o.String(), o.At.Time().Local().Format(timeLayout), o.By())
 		}
 	}
 	if s.Lost != nil {
-		fmt.Fprintf(&b, "\nbut it has no effect: %s, since %s, %s (%s)", s.Lost.To.String(), s.Lost.To.At.Time().Local().Format(moment), s.Lost.To.By(), s.Lost.Why)
+		fmt.Fprintf(&b, "\nbut it has no effect: %s, since %s, %s (%s)", s.Lost.To.String(), s.Lost.To.At.Time().Local().Format(timeLayout), s.Lost.To.By(), s.Lost.Why)
 	}
 	return b.String()
 }
 
 func newDrain() *cobra.Command {
 	var over time.Duration
-	cmd, op := newOrder("drain REGION", "Stop routing new clients to a region",
+	cmd, op := newOverrideCommand("drain REGION", "Stop routing new clients to a region",
 		`Stop routing new clients to a region. Running requests finish, and clients with
 cached DNS answers are still served. --over reduces traffic gradually. --wait
 blocks until the region is idle, or fails after --timeout; the region stays
 drained either way.`, cobra.ExactArgs(1), func(args []string) (override.Override, error) {
 			return ofRegion(override.Override{Do: override.Drain, Over: over})(args)
 		})
-	op.holds(cmd)
+	op.addCreateFlags(cmd)
 	cmd.Flags().DurationVar(&over, "over", 0, "reduce traffic to zero over this `duration`, such as 10m")
 	wait := cmd.Flags().Bool("wait", false, "wait until the region is idle")
 	timeout := cmd.Flags().Duration("timeout", 10*time.Minute, "maximum `time` for --wait")
-	say := cmd.RunE
+	submit := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := say(cmd, args); err != nil || !*wait {
+		if err := submit(cmd, args); err != nil || !*wait {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), *timeout)
 		defer cancel()
-		return asking(op.daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+		return withClient(op.daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			return awaitEmpty(ctx, cmd, c, args[0])
 		})(cmd, args)
 	}
@@ -181,16 +182,16 @@ drained either way.`, cobra.ExactArgs(1), func(args []string) (override.Override
 }
 
 func newUndrain() *cobra.Command {
-	cmd, _ := newOrder("undrain REGION", "End a region's drain", "", cobra.ExactArgs(1),
+	cmd, _ := newOverrideCommand("undrain REGION", "End a region's drain", "", cobra.ExactArgs(1),
 		ofRegion(override.Override{Do: override.Drain, Lifts: true}))
 	return cmd
 }
 
-// lookEvery is how often a region is looked at while it empties: as often as it speaks.
-const lookEvery = 500 * time.Millisecond
+// drainPollInterval matches the interval at which regions publish their status.
+const drainPollInterval = 500 * time.Millisecond
 
-// awaitEmpty waits until a drained region has neither requests nor clients who can still
-// come by an answer of before the drain. It fails as soon as the drain has ended.
+// awaitEmpty waits until a drained region has no requests and DNS answers from before the drain
+// have expired. It fails if the drain is removed.
 func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, region string) error {
 	var plan struct {
 		TTL float64 `json:"ttl_ms"`
@@ -201,39 +202,39 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, 
 	expired := time.Now().Add(time.Duration(plan.TTL * float64(time.Millisecond)))
 	progress := newBar(cmd.ErrOrStderr())
 	defer progress.clear()
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(drainPollInterval)
 	defer tick.Stop()
-	var unsure error // why it is not known what the region has left, if it is not
+	var pollErr error // error of the last completed poll
 	left, ends := 0, ""
 	for {
-		var standing override.Standing
-		said, err := regionOf(ctx, c, region)
+		var active override.Standing
+		result, err := fetchRegion(ctx, c, region)
 		if err == nil {
-			left, _ = said.load()
-			ends = said.ends(time.Now())
-			err = c.Get(ctx, overridesPath, &standing)
+			left, _ = result.load()
+			ends = result.ends(time.Now())
+			err = c.Get(ctx, overridesPath, &active)
 		}
-		if begins := standing.Weighed(regions.ID(region)); err == nil && begins != nil && begins.Do == override.Drain { // --over
+		if ramp := active.Weighed(regions.ID(region)); err == nil && ramp != nil && ramp.Do == override.Drain { // still ramping down (--over)
 			expired = time.Now().Add(time.Duration(plan.TTL * float64(time.Millisecond)))
-		} else if err == nil && standing.Drained(regions.ID(region)) == nil {
+		} else if err == nil && active.Drained(regions.ID(region)) == nil {
 			return fmt.Errorf("%s is no longer drained: the drain was removed before the region was empty", region)
 		}
 		if err == nil && left == 0 && time.Now().After(expired) {
 			return nil
 		}
 		if ctx.Err() == nil {
-			unsure = err
+			pollErr = err
 		}
 		more := ""
 		if time.Now().Before(expired) {
 			more = ", new ones may arrive until " + expired.Format(time.TimeOnly)
 		}
-		progress.say(fmt.Sprintf("%s: %d requests left%s%s", region, left, more, ends))
+		progress.setLine(fmt.Sprintf("%s: %d requests left%s%s", region, left, more, ends))
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			if unsure != nil {
-				return fmt.Errorf("%s is drained, but its remaining load is unknown: %w", region, unsure)
+			if pollErr != nil {
+				return fmt.Errorf("%s is drained, but its remaining load is unknown: %w", region, pollErr)
 			}
 			if left == 0 {
 				return fmt.Errorf("%s is drained and idle, but clients with cached DNS answers may arrive until %s", region, expired.Format(time.TimeOnly))
@@ -243,7 +244,7 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, 
 	}
 }
 
-// ofRegion reads a word on the region that is named.
+// ofRegion returns a parser that sets o.Region from the first argument.
 func ofRegion(o override.Override) func([]string) (override.Override, error) {
 	return func(args []string) (override.Override, error) {
 		o.Region = regions.ID(args[0])
@@ -252,7 +253,7 @@ func ofRegion(o override.Override) func([]string) (override.Override, error) {
 }
 
 func newWeight() *cobra.Command {
-	cmd, op := newOrder("weight REGION PERCENT", "Reduce a region's traffic to a percentage of its planned share",
+	cmd, op := newOverrideCommand("weight REGION PERCENT", "Reduce a region's traffic to a percentage of its planned share",
 		`Reduce a region's traffic to a percentage of its planned share, such as 50%. At
 0% it receives clients only when no other region can take them. 100% removes the
 override.`, cobra.ExactArgs(2),
@@ -270,28 +271,28 @@ override.`, cobra.ExactArgs(2),
 			}
 			return ofRegion(o)(args)
 		})
-	op.holds(cmd)
+	op.addCreateFlags(cmd)
 	return cmd
 }
 
-func newFreeze(lifts bool) *cobra.Command {
+func newFreeze(remove bool) *cobra.Command {
 	use, short, long := "freeze", "Freeze the traffic plan, except for failover",
 		`Freeze the traffic plan, so that load no longer shifts clients. The plan still
 changes when a region fails, drains or recovers.`
-	if lifts {
+	if remove {
 		use, short, long = "unfreeze", "Resume load-based planning", ""
 	}
-	cmd, op := newOrder(use, short, long, cobra.NoArgs, func([]string) (override.Override, error) {
-		return override.Override{Do: override.Freeze, Lifts: lifts}, nil
+	cmd, op := newOverrideCommand(use, short, long, cobra.NoArgs, func([]string) (override.Override, error) {
+		return override.Override{Do: override.Freeze, Lifts: remove}, nil
 	})
-	if !lifts {
-		op.holds(cmd)
+	if !remove {
+		op.addCreateFlags(cmd)
 	}
 	return cmd
 }
 
-// pinned reads what is pinned: clients by an address or block, else a model.
-func pinned(name string) override.Override {
+// parsePinTarget interprets name as a client prefix or address, or else as a model name.
+func parsePinTarget(name string) override.Override {
 	o := override.Override{Do: override.Pin}
 	if p, err := netip.ParsePrefix(name); err == nil {
 		o.Clients = p.Masked()
@@ -304,18 +305,18 @@ func pinned(name string) override.Override {
 }
 
 func newPin() *cobra.Command {
-	cmd, op := newOrder("pin CLIENTS|MODEL REGION", "Pin a client network or a model to one region",
+	cmd, op := newOverrideCommand("pin CLIENTS|MODEL REGION", "Pin a client network or a model to one region",
 		`Route a client network (203.0.113.0/24) or a model (llama) to one region, as
 long as no other region is healthier. A network pin takes precedence over a
 model pin.`, cobra.ExactArgs(2),
-		func(args []string) (override.Override, error) { return ofRegion(pinned(args[0]))(args[1:]) })
-	op.holds(cmd)
+		func(args []string) (override.Override, error) { return ofRegion(parsePinTarget(args[0]))(args[1:]) })
+	op.addCreateFlags(cmd)
 	return cmd
 }
 
 func newUnpin() *cobra.Command {
-	cmd, _ := newOrder("unpin CLIENTS|MODEL", "Remove a pin", "", cobra.ExactArgs(1), func(args []string) (override.Override, error) {
-		o := pinned(args[0])
+	cmd, _ := newOverrideCommand("unpin CLIENTS|MODEL", "Remove a pin", "", cobra.ExactArgs(1), func(args []string) (override.Override, error) {
+		o := parsePinTarget(args[0])
 		o.Lifts = true
 		return o, nil
 	})
@@ -326,8 +327,8 @@ func newOverrides() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "overrides", Short: "List active and superseded overrides", Args: cobra.NoArgs,
 	}
-	cmd.RunE = asking(askFlags(cmd), func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
-		var s standing
+	cmd.RunE = withClient(addAdminFlags(cmd), func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+		var s overrideList
 		if err := c.Get(cmd.Context(), overridesPath, &s); err != nil {
 			return err
 		}
@@ -336,11 +337,11 @@ func newOverrides() *cobra.Command {
 	return cmd
 }
 
-// standing is what holds, for people.
-type standing struct{ override.Standing }
+// overrideList is the output of rhumb overrides.
+type overrideList struct{ override.Standing }
 
-// String is a table of what holds, and one of what lost.
-func (s standing) String() string {
+// String formats the active and the superseded overrides as tables.
+func (s overrideList) String() string {
 	if len(s.Holds)+len(s.Lost) == 0 {
 		return "no active overrides"
 	}
@@ -348,14 +349,14 @@ func (s standing) String() string {
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ACTIVE\tBY\tSINCE\tUNTIL\tREASON")
 	for _, o := range s.Holds {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", o.String(), o.Owner, o.At.Time().Local().Format(moment), o.Expires.Local().Format(moment), o.Reason)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", o.String(), o.Owner, o.At.Time().Local().Format(timeLayout), o.Expires.Local().Format(timeLayout), o.Reason)
 	}
 	if len(s.Lost) > 0 {
 		fmt.Fprintln(w, "\t\t\t\t\nSUPERSEDED\tBY\tSINCE\tWINNER\tREASON")
 	}
 	for _, l := range s.Lost {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s by %s\t%s\n", l.Override.String(), l.Owner, l.At.Time().Local().Format(moment), l.To.String(), l.To.Owner, l.Why)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s by %s\t%s\n", l.Override.String(), l.Owner, l.At.Time().Local().Format(timeLayout), l.To.String(), l.To.Owner, l.Why)
 	}
-	_ = w.Flush() // into memory
+	_ = w.Flush() // a strings.Builder cannot fail
 	return strings.TrimRight(b.String(), "\n")
 }

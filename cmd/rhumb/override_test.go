@@ -21,8 +21,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// lonely is the configuration of a director that hears of no region.
-const lonely = `
+// directorConfig configures a director with no regions.
+const directorConfig = `
 admin: {listen: "ADDR:8088"}
 gossip: {bind: "ADDR:7946", key_file: gossip.key}
 fleet: {ca_file: fleet.pem, cert_file: ns1.pem, key_file: ns1.key}
@@ -30,13 +30,13 @@ zone: {name: inference.test, serial: 1, ns: [{name: ns1, addresses: [ADDR]}]}
 director: {dns: {listen: ["ADDR:5300"]}, state_file: ns1.state}
 `
 
-// startDirector runs a director until the test ends, or its end is called.
+// startDirector runs a director until the test finishes or end is called.
 func startDirector(t *testing.T, f *configtest.Files, at netip.Addr) (end func()) {
 	t.Helper()
-	path := f.Write("ns1.yaml", strings.ReplaceAll(lonely, "ADDR", at.String()))
+	path := f.Write("ns1.yaml", strings.ReplaceAll(directorConfig, "ADDR", at.String()))
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan int, 1)
-	log := &journal{}
+	log := &logBuffer{}
 	go func() { done <- run(ctx, []string{"director", "-c", path}, io.Discard, log) }()
 	var ended bool
 	end = func() {
@@ -50,11 +50,11 @@ func startDirector(t *testing.T, f *configtest.Files, at netip.Addr) (end func()
 		}
 	}
 	t.Cleanup(end)
-	regionstest.Eventually(t, patience, func() bool { return log.count("director runs") > 0 }, "the director runs")
+	regionstest.Eventually(t, waitTimeout, func() bool { return log.count("director runs") > 0 }, "the director runs")
 	return end
 }
 
-// TestOverrideCommands gives orders to a director by the command line.
+// TestOverrideCommands runs the override commands against a real director.
 func TestOverrideCommands(t *testing.T) {
 	f := configtest.New(t, time.Now())
 	f.Director("ns1", "ns1")
@@ -67,9 +67,9 @@ func TestOverrideCommands(t *testing.T) {
 		}
 	}
 	steps := []struct {
-		args string // of which --as is filled in, and --admin added
+		args string // command resolves --as and adds --admin
 		code int
-		want string // in the output or the errors
+		want string // substring of stdout or stderr
 	}{
 		{"overrides", exitOK, "no active overrides"},
 		{"freeze", exitUsage, "rhumb keygen operator"},
@@ -119,13 +119,12 @@ func command(t *testing.T, f *configtest.Files, at netip.Addr, line string) (cod
 	return rhumb(t, args...)
 }
 
-// TestAwaitEmpty: who waits for a region to be empty is not told so while it has requests, nor
-// once somebody else has ended the drain.
+// awaitEmpty must not succeed while requests remain or after the drain was removed.
 func TestAwaitEmpty(t *testing.T) {
 	const drained = `{"holds":[{"do":"drain","region":"eu-west","owner":"alice"}]}`
 	for _, c := range []struct {
 		name   string
-		orders []string // from one look to the next
+		orders []string // one response per poll
 		left   []int
 		want   string // in the error; none if empty
 	}{
@@ -134,15 +133,15 @@ func TestAwaitEmpty(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			looks := 0
+			polls := 0
 			srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				answer := `{"ttl_ms":0}`
-				switch now := min(looks, len(c.left)-1); r.URL.Path {
+				switch now := min(polls, len(c.left)-1); r.URL.Path {
 				case "/api/v1/regions":
 					answer = fmt.Sprintf(`[{"id":"eu-west","models":[{"in_flight":%d}]}]`, c.left[now])
 				case overridesPath:
 					answer = c.orders[now]
-					looks++
+					polls++
 				}
 				_, _ = fmt.Fprint(w, answer)
 			}))
@@ -155,15 +154,15 @@ func TestAwaitEmpty(t *testing.T) {
 			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%v, want %q", err, c.want)
 			}
-			if looks != len(c.left) {
-				t.Errorf("%d polls, want %d", looks, len(c.left))
+			if polls != len(c.left) {
+				t.Errorf("%d polls, want %d", polls, len(c.left))
 			}
 		})
 	}
 }
 
-// TestAwaitEmptySaysWhen: whose time to wait is over learns when the last request is expected to end.
-func TestAwaitEmptySaysWhen(t *testing.T) {
+// On timeout, the error includes the expected completion time.
+func TestAwaitEmptyEstimate(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -57,7 +57,7 @@ protocols with realistic model latency and, like Triton, drains on SIGTERM.`,
 	return cmd
 }
 
-// runPod runs a pod until ctx ends, and its control beside it.
+// runPod runs a pod and its optional fault injection API until ctx is canceled.
 func runPod(ctx context.Context, p *tritontest.Pod, control string) error {
 	g, ctx := errgroup.WithContext(ctx)
 	if control != "" {

@@ -22,9 +22,9 @@ HEARD is the source of the status: "gossip"; "link" for a stream opened by the
 agent; "probe" if neither works and the director polls the region; or "not" if
 nothing has arrived for two seconds.`,
 	}
-	daemon := askFlags(cmd)
+	daemon := addAdminFlags(cmd)
 	cmd.AddCommand(newStatusMembers(daemon), newStatusDistances(daemon))
-	cmd.RunE = asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		s := regionList{}
 		if err := c.Get(cmd.Context(), "/api/v1/regions", &s); err != nil {
 			return err
@@ -34,7 +34,7 @@ nothing has arrived for two seconds.`,
 	return cmd
 }
 
-// regionList are regions as the admin API has them.
+// regionList is the output of rhumb status.
 type regionList []struct {
 	ID     string  `json:"id"`
 	State  string  `json:"state"`
@@ -51,7 +51,7 @@ type regionList []struct {
 	} `json:"models"`
 }
 
-// String is a table, with a line for each model of a region.
+// String formats a table with one row per region and model.
 func (all regionList) String() string {
 	if len(all) == 0 {
 		return "no region has reported yet"
@@ -72,7 +72,7 @@ func (all regionList) String() string {
 			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%g\t%s\n", head, m.Name, m.Pods, m.InFlight+m.Queued, m.Slots, r.Reason)
 		}
 	}
-	_ = w.Flush() // into memory
+	_ = w.Flush() // a strings.Builder cannot fail
 	for _, r := range all {
 		if r.Doubt != "" {
 			fmt.Fprintf(&b, "\n%s: %s.\n", r.ID, r.Doubt)
@@ -87,7 +87,7 @@ func newStatusMembers(daemon *adminclient.Options) *cobra.Command {
 		Long: `List the gossip members and summarize each one's view of the others. The
 director collects views every 15 seconds, so a member can appear to differ for
 that long after a change. -o json prints the full views.`,
-		RunE: asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			var s fleetStatus
 			if err := c.Get(cmd.Context(), "/api/v1/members", &s.Members); err != nil {
 				return err
@@ -100,7 +100,7 @@ that long after a change. -o json prints the full views.`,
 	}
 }
 
-// fleetStatus is who is there, and what they know.
+// fleetStatus is the output of rhumb status members.
 type fleetStatus struct {
 	Members []struct {
 		Name  string    `json:"name"`
@@ -112,7 +112,7 @@ type fleetStatus struct {
 	Views []operator.View `json:"views"`
 }
 
-// String is a table with a line for each member.
+// String formats a table with one row per member.
 func (s *fleetStatus) String() string {
 	views := map[string]operator.View{}
 	for _, v := range s.Views {
@@ -122,19 +122,19 @@ func (s *fleetStatus) String() string {
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "MEMBER\tROLE\tSTATE\tSINCE\tADDRESS\tVIEW\tSUMMARY")
 	for _, m := range s.Members {
-		v, asked := views[m.Name]
-		if !asked {
+		v, hasView := views[m.Name]
+		if !hasView {
 			v.Accord = "-"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, m.Role, m.State, m.Since.Local().Format(moment), m.Addr, v.Accord, known(v))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, m.Role, m.State, m.Since.Local().Format(timeLayout), m.Addr, v.Accord, summarizeView(v))
 	}
-	_ = w.Flush() // into memory
+	_ = w.Flush() // a strings.Builder cannot fail
 	return strings.TrimRight(b.String(), "\n")
 }
 
-// known sums up what a member knows: how many are alive, who is not, and the oldest status;
-// and when it said so, if that differs from what is known here.
-func known(v operator.View) string {
+// summarizeView returns the number of live members in a view, the other members' states and the
+// oldest status. If the view differs from the director's, it adds the view's age.
+func summarizeView(v operator.View) string {
 	alive, oldest, parts := 0, operator.Known{}, []string{}
 	for _, k := range v.Knows {
 		if k.State == string(gossip.MemberAlive) {
@@ -161,7 +161,7 @@ func known(v operator.View) string {
 func newStatusDistances(daemon *adminclient.Options) *cobra.Command {
 	return &cobra.Command{
 		Use: "distances", Short: "List the measured round-trip times between regions", Args: cobra.NoArgs,
-		RunE: asking(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			var all distances
 			if err := c.Get(cmd.Context(), "/api/v1/distances", &all); err != nil {
 				return err
@@ -171,10 +171,10 @@ func newStatusDistances(daemon *adminclient.Options) *cobra.Command {
 	}
 }
 
-// distances are those between all regions.
+// distances is the output of rhumb status distances.
 type distances []operator.Distance
 
-// String is a table with a line for each pair.
+// String formats a table with one row per pair of regions.
 func (d distances) String() string {
 	if len(d) == 0 {
 		return "no RTTs have been measured between regions yet"
@@ -185,6 +185,6 @@ func (d distances) String() string {
 	for _, x := range d {
 		fmt.Fprintf(w, "%s\t%s\t%.1f ms\t%.0f %%\n", x.A, x.B, x.RTT, 100*x.Error)
 	}
-	_ = w.Flush() // into memory
+	_ = w.Flush() // a strings.Builder cannot fail
 	return strings.TrimRight(b.String(), "\n")
 }

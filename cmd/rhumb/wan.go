@@ -18,8 +18,8 @@ import (
 func newWAN() *cobra.Command {
 	var c wan.Client
 	group := newGroup("wan", "Emulate a wide-area network on this machine (Linux, root)",
-		wanUp(&c), wanList(&c), wanOrder(&c, "cut SITE [SITE]", "Cut the links between two sites, or isolate one site", cobra.RangeArgs(1, 2)),
-		wanShape(&c), wanOrder(&c, "heal [SITE [SITE]]", "Restore links to their initial settings", cobra.MaximumNArgs(2)), wanExec(&c))
+		wanUp(&c), wanList(&c), wanAction(&c, "cut SITE [SITE]", "Cut the links between two sites, or isolate one site", cobra.RangeArgs(1, 2)),
+		wanShape(&c), wanAction(&c, "heal [SITE [SITE]]", "Restore links to their initial settings", cobra.MaximumNArgs(2)), wanExec(&c))
 	group.PersistentFlags().StringVar(&c.Socket, "socket", wan.DefaultSocket, "`path` of the control socket")
 	return group
 }
@@ -44,7 +44,7 @@ func wanUp(c *wan.Client) *cobra.Command {
 	return cmd
 }
 
-// wanFile reads the file of a network, strictly.
+// wanFile loads and validates a network description.
 func wanFile(path string) (wan.Options, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -52,14 +52,14 @@ func wanFile(path string) (wan.Options, error) {
 	}
 	var f wan.File
 	doc := strict.Read(path, text, &f)
-	if doc.Err() != nil { // what follows from it is not worth saying
+	if doc.Err() != nil { // further checks would only report follow-on errors
 		return wan.Options{}, doc.Err()
 	}
 	o := f.Options(filepath.Dir(path), func(key, what, remedy string) { doc.Fail(doc.Line(key), key, what, remedy) })
 	return o, doc.Err()
 }
 
-// wanRefused blames the caller for an order that the network refused.
+// wanRefused converts a rejected request into a usage error.
 func wanRefused(err error) error {
 	if errors.Is(err, wan.ErrRefused) {
 		return badInput{fmt.Errorf("rhumb wan: %w", err)}
@@ -80,17 +80,17 @@ func wanList(c *wan.Client) *cobra.Command {
 	}
 }
 
-// wanOrder is a command that gives an order about the links of the sites it is given.
-func wanOrder(c *wan.Client, use, short string, args cobra.PositionalArgs) *cobra.Command {
+// wanAction returns a command that applies an action to the links of the given sites.
+func wanAction(c *wan.Client, use, short string, args cobra.PositionalArgs) *cobra.Command {
 	do, _, _ := strings.Cut(use, " ")
-	return wanOrderOf(c, &wan.Order{Do: do}, use, short, args)
+	return wanActionWith(c, &wan.Order{Do: do}, use, short, args)
 }
 
-func wanOrderOf(c *wan.Client, o *wan.Order, use, short string, args cobra.PositionalArgs) *cobra.Command {
+func wanActionWith(c *wan.Client, o *wan.Order, use, short string, args cobra.PositionalArgs) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: args,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			sites := [2]string{} // none is all
+			sites := [2]string{} // an empty name matches all sites
 			copy(sites[:], args)
 			o.From, o.To = sites[0], sites[1]
 			done, err := c.Do(cmd.Context(), *o)
@@ -123,14 +123,14 @@ func wanExec(c *wan.Client) *cobra.Command {
 			return wan.Enter(site, addr, args[1:])
 		},
 	}
-	cmd.Flags().SetInterspersed(false) // what follows the site is the command's
+	cmd.Flags().SetInterspersed(false) // flags after SITE belong to COMMAND
 	cmd.Flags().StringVar(&resolver, "resolver", "", "`address` of the DNS resolver for the command")
 	return cmd
 }
 
 func wanShape(c *wan.Client) *cobra.Command {
 	o := &wan.Order{Do: "shape"}
-	cmd := wanOrderOf(c, o, "shape [SITE [SITE]]", "Change the given properties of one link, one site's links or all links", cobra.MaximumNArgs(2))
+	cmd := wanActionWith(c, o, "shape [SITE [SITE]]", "Change the given properties of one link, one site's links or all links", cobra.MaximumNArgs(2))
 	var s link.Shape
 	f := cmd.Flags()
 	f.DurationVar(&s.Delay, "delay", 0, "one-way `delay`")
@@ -142,8 +142,8 @@ func wanShape(c *wan.Client) *cobra.Command {
 	f.DurationVar(&s.Queue, "queue", 0, "maximum queueing `delay`")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		o.Change = link.Change{
-			Delay: given(cmd, "delay", &s.Delay), Jitter: given(cmd, "jitter", &s.Jitter), Queue: given(cmd, "queue", &s.Queue), Rate: given(cmd, "rate", &s.Rate),
-			Loss: given(cmd, "loss", &s.Loss), Duplicate: given(cmd, "duplicate", &s.Duplicate), Reorder: given(cmd, "reorder", &s.Reorder),
+			Delay: ifChanged(cmd, "delay", &s.Delay), Jitter: ifChanged(cmd, "jitter", &s.Jitter), Queue: ifChanged(cmd, "queue", &s.Queue), Rate: ifChanged(cmd, "rate", &s.Rate),
+			Loss: ifChanged(cmd, "loss", &s.Loss), Duplicate: ifChanged(cmd, "duplicate", &s.Duplicate), Reorder: ifChanged(cmd, "reorder", &s.Reorder),
 		}
 		if o.Change == (link.Change{}) {
 			return badInput{errors.New("rhumb wan shape: specify a property to change, such as --delay 40ms")}
@@ -153,8 +153,8 @@ func wanShape(c *wan.Client) *cobra.Command {
 	return cmd
 }
 
-// given is a flag's value, nil unless it was given.
-func given[T any](cmd *cobra.Command, name string, v *T) *T {
+// ifChanged returns v if the named flag was set, and nil otherwise.
+func ifChanged[T any](cmd *cobra.Command, name string, v *T) *T {
 	if cmd.Flags().Changed(name) {
 		return v
 	}

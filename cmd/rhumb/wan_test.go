@@ -42,7 +42,7 @@ func TestWANRefuses(t *testing.T) {
 	}
 }
 
-// TestWANFile reads files with a mistake: it is named with its line and a remedy.
+// TestWANFile verifies that errors include the line and a remedy.
 func TestWANFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("rtt.csv", []byte("from,to,rtt_ms\nsouth,north,80.5\n"), 0o600); err != nil {

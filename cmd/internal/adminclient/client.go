@@ -1,4 +1,4 @@
-// Package adminclient asks the admin API of a daemon.
+// Package adminclient is a client for the admin API of agents and directors.
 package adminclient
 
 import (
@@ -19,29 +19,29 @@ import (
 )
 
 const (
-	// timeout bounds one call: the daemon answers from memory.
+	// timeout bounds one call. Daemons respond from memory.
 	timeout = 15 * time.Second
-	// maxAnswer bounds what is read of an answer in bytes: a plan of 100 regions is 1 MB.
-	maxAnswer = 16 << 20
+	// maxResponse bounds a response body in bytes. A plan for 100 regions is 1 MB.
+	maxResponse = 16 << 20
 )
 
-// Options say which daemon is asked, and how.
+// Options configures a Client.
 type Options struct {
-	// Address is IP:port, or an URL that begins with https:// for another machine.
+	// Address is IP:port, or an https:// URL for a remote daemon.
 	Address string
-	// TokenFile holds the daemon's token (admin.token_file); empty is none.
+	// TokenFile optionally contains the daemon's token (admin.token_file).
 	TokenFile string
-	// CAFile holds who signed its certificate; empty is the system's.
+	// CAFile contains the CA of the daemon's certificate. Empty uses the system roots.
 	CAFile string
 }
 
-// Client asks one daemon.
+// Client calls the admin API of one daemon.
 type Client struct {
 	base, token string
 	http        *http.Client
 }
 
-// New makes a client. It asks nothing yet.
+// New returns a client. It does not connect yet.
 func New(o Options) (*Client, error) {
 	c := &Client{base: strings.TrimSuffix(o.Address, "/"), http: &http.Client{Timeout: timeout}}
 	if !strings.Contains(c.base, "://") {
@@ -54,7 +54,7 @@ func New(o Options) (*Client, error) {
 		}
 		c.token = strings.TrimSpace(string(b))
 	}
-	if c.token != "" && !private(c.base) {
+	if c.token != "" && !isConfidential(c.base) {
 		return nil, fmt.Errorf("refusing to send the admin token to %s in plain text; use https://", c.base)
 	}
 	if o.CAFile != "" {
@@ -71,8 +71,8 @@ func New(o Options) (*Client, error) {
 	return c, nil
 }
 
-// private reports whether what is sent to an URL can be read only there.
-func private(base string) bool {
+// isConfidential reports whether a URL uses TLS or a loopback address.
+func isConfidential(base string) bool {
 	u, err := url.Parse(base)
 	if err != nil {
 		return false
@@ -81,27 +81,27 @@ func private(base string) bool {
 	return u.Scheme == "https" || err == nil && ip.IsLoopback()
 }
 
-// Refused is the daemon's answer to a call that it did not do.
-type Refused struct {
-	Status int // of HTTP
-	Why    string
+// StatusError is a response with a status other than 200.
+type StatusError struct {
+	Status  int // HTTP status code
+	Message string
 }
 
-// Error is the daemon's own words.
-func (r *Refused) Error() string { return r.Why }
+// Error returns the daemon's error message.
+func (r *StatusError) Error() string { return r.Message }
 
-// Passing reports whether the same call may succeed later.
-func Passing(err error) bool {
-	r, ok := errors.AsType[*Refused](err)
+// IsRetryable reports whether the failed call may succeed later.
+func IsRetryable(err error) bool {
+	r, ok := errors.AsType[*StatusError](err)
 	return ok && r.Status == http.StatusConflict
 }
 
-// Get asks for a value.
+// Get fetches path and decodes the JSON response into out.
 func (c *Client) Get(ctx context.Context, path string, out any) error {
 	return c.call(ctx, http.MethodGet, path, nil, out)
 }
 
-// Post has the daemon do something; in is what, out the answer.
+// Post sends in as JSON and decodes the response into out.
 func (c *Client) Post(ctx context.Context, path string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
@@ -110,14 +110,14 @@ func (c *Client) Post(ctx context.Context, path string, in, out any) error {
 	return c.call(ctx, http.MethodPost, path, body, out)
 }
 
-// remark says what an answer means that is not in the daemon's own words.
-func (c *Client) remark(path string, status int, text []byte) string {
+// describeStatus returns a message for an error response that carries no JSON error.
+func (c *Client) describeStatus(path string, status int, text []byte) string {
 	switch {
 	case status == http.StatusUnauthorized:
 		return c.base + " requires an admin token; pass it with --token-file"
 	case status == http.StatusNotFound:
 		return fmt.Sprintf("%s does not serve %s; is it a director's admin API?", c.base, path)
-	case status == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")): // net/http's words
+	case status == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")): // matches the message of net/http
 		return fmt.Sprintf("%s requires TLS; use --admin https://%s", c.base, strings.TrimPrefix(c.base, "http://"))
 	default:
 		return fmt.Sprintf("%s returned %d %s: %s", c.base, status, http.StatusText(status), bytes.TrimSpace(text))
@@ -141,18 +141,18 @@ func (c *Client) call(ctx context.Context, method, path string, body []byte, out
 		return fmt.Errorf("cannot reach the admin API: %w", err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
 		return fmt.Errorf("read admin API response: %w", err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		var said struct {
+		var reply struct {
 			Error string `json:"error"`
 		}
-		if json.Unmarshal(text, &said) != nil || said.Error == "" {
-			said.Error = c.remark(path, resp.StatusCode, text)
+		if json.Unmarshal(text, &reply) != nil || reply.Error == "" {
+			reply.Error = c.describeStatus(path, resp.StatusCode, text)
 		}
-		return &Refused{resp.StatusCode, said.Error}
+		return &StatusError{resp.StatusCode, reply.Error}
 	}
 	if err := json.Unmarshal(text, out); err != nil {
 		return fmt.Errorf("unexpected response from %s; is it a Rhumb admin API? %w", c.base, err)

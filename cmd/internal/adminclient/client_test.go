@@ -19,7 +19,7 @@ func write(t *testing.T, name string, b []byte) string {
 	return file
 }
 
-// daemon answers as an admin API does.
+// daemon is a fake admin API.
 func daemon(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Header.Get("Authorization") != "Bearer secret":
@@ -53,8 +53,8 @@ func TestCalls(t *testing.T) {
 	}
 	for path, want := range map[string]string{"/busy": "not yet", "/page": "is it a Rhumb admin API?", "/none": "is it a director's admin API?"} {
 		err := c.Get(t.Context(), path, &out)
-		if err == nil || !strings.Contains(err.Error(), want) || Passing(err) != (path == "/busy") {
-			t.Errorf("%s: %v, retryable %v", path, err, Passing(err))
+		if err == nil || !strings.Contains(err.Error(), want) || IsRetryable(err) != (path == "/busy") {
+			t.Errorf("%s: %v, retryable %v", path, err, IsRetryable(err))
 		}
 	}
 	c.token = ""
@@ -76,8 +76,8 @@ func TestCalls(t *testing.T) {
 	}
 }
 
-// TestTokensStayHere: no token goes over a network in the clear.
-func TestTokensStayHere(t *testing.T) {
+// The token must never cross a network in plain text.
+func TestTokenRequiresTLS(t *testing.T) {
 	token := write(t, "token", []byte("secret"))
 	for address, ok := range map[string]bool{
 		"127.0.0.1:8088": true, "[::1]:8088": true, "https://ns1.example.com:8088": true, "192.0.2.1:8088": false, "http://ns1.example.com": false, "http://127.evil.example": false,

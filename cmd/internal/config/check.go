@@ -16,25 +16,23 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 )
 
-// checker looks for what the types can't say: values that are impossible, clash
-// with each other or are missing. It also brings values into their one form
-// (full paths, lower-case names).
+// checker finds invalid, conflicting and missing values in a decoded configuration. It also
+// normalizes values: it resolves file paths and lower-cases names.
 type checker struct {
-	name    string // of the file
+	name    string // configuration file name
 	cfg     *Config
 	doc     *strict.Document
-	origins map[string]string // what set a path, where it was not the file
-	dir     string            // relative paths start here
-	servers []server          // that listen, to find two on one port
+	origins map[string]string // variable or flag that set each overridden path
+	dir     string            // base of relative paths
+	servers []server          // listeners seen so far, to detect port conflicts
 
-	skip       bool            // leaves files alone
-	now        time.Time       // at which certificates must be valid
-	serving    bool            // for a daemon; see Source
-	tell       func(Problem)   // takes warnings
-	unreadable map[string]bool // paths of files that can't be read
+	skip       bool            // do not read referenced files
+	now        time.Time       // time at which certificates must be valid
+	serving    bool            // see Source.Serving
+	onWarning  func(Problem)   // receives warnings
+	unreadable map[string]bool // settings whose file cannot be read
 }
 
-// all checks everything.
 func (c *checker) all() {
 	if c.cfg.Agent == nil && c.cfg.Director == nil {
 		c.fail("", "neither an agent nor a director section", "add the section for the daemon to run")
@@ -52,22 +50,21 @@ func (c *checker) all() {
 	}
 }
 
-// fail reports a problem where the path's value came from, unless its value was
-// wrong to begin with and has been reported.
+// fail reports an error for path, unless decoding already rejected its value.
 func (c *checker) fail(path, what, remedy string) {
 	if !c.doc.Tainted(path) {
 		c.doc.Report(c.at(path, what, remedy))
 	}
 }
 
-// warn tells of what is not wrong yet.
+// warn is like fail for problems that do not prevent startup.
 func (c *checker) warn(path, what, remedy string) {
 	if !c.doc.Tainted(path) {
-		c.tell(c.at(path, what, remedy))
+		c.onWarning(c.at(path, what, remedy))
 	}
 }
 
-// at is a problem where the path's value came from.
+// at returns a problem attributed to the line, variable or flag that set path.
 func (c *checker) at(path, what, remedy string) Problem {
 	if origin, ok := c.origin(path); ok {
 		return Problem{Source: origin, Path: path, What: what, Remedy: remedy}
@@ -75,8 +72,7 @@ func (c *checker) at(path, what, remedy string) Problem {
 	return Problem{Source: c.name, Line: c.doc.Line(path), Path: path, What: what, Remedy: remedy}
 }
 
-// origin is what set the path or what it is a part of, where it was not the
-// file.
+// origin returns the variable or flag that set path or one of its parents, if any.
 func (c *checker) origin(path string) (string, bool) {
 	origin, ok := c.origins[path]
 	for outer := range strict.Parents(path) {
@@ -104,11 +100,11 @@ func (c *checker) common() {
 }
 
 func (c *checker) gossip(g *Gossip) {
-	c.serve("gossip.bind", g.Bind)
+	c.listener("gossip.bind", g.Bind)
 	bound, bindErr := bindAddress(g.Bind)
-	told, err := netip.ParseAddrPort(g.Advertise)
+	advertised, err := netip.ParseAddrPort(g.Advertise)
 	switch {
-	case g.Advertise != "" && (err != nil || told.Addr().IsUnspecified() || told.Addr().IsMulticast() || told.Port() == 0):
+	case g.Advertise != "" && (err != nil || advertised.Addr().IsUnspecified() || advertised.Addr().IsMulticast() || advertised.Port() == 0):
 		c.fail("gossip.advertise", fmt.Sprintf("%q is not an address that other members can connect to", g.Advertise), "write this machine's IP address and the port, like 192.0.2.1:7946")
 	case g.Advertise == "" && bindErr == nil && bound.Addr().IsUnspecified():
 		c.fail("gossip.advertise", fmt.Sprintf("is required because gossip.bind (%s) is a wildcard address", g.Bind),
@@ -135,17 +131,17 @@ func (c *checker) gossip(g *Gossip) {
 	for i, p := range g.Allow {
 		c.network(index("gossip.allow", i), p)
 	}
-	if !told.IsValid() {
-		told = bound
+	if !advertised.IsValid() {
+		advertised = bound
 	}
-	own := told.Addr().Unmap()
+	own := advertised.Addr().Unmap()
 	if len(g.Allow) > 0 && own.IsValid() && !own.IsUnspecified() && !slices.ContainsFunc(g.Allow, func(p netip.Prefix) bool { return p.Contains(own) }) {
 		c.fail("gossip.allow", fmt.Sprintf("does not include this member's address, %s", own), "list the networks of all members, including this one")
 	}
 }
 
 func (c *checker) admin(a *Admin) {
-	c.serve("admin.listen", a.Listen)
+	c.listener("admin.listen", a.Listen)
 	c.file("admin.token_file", &a.TokenFile, optional)
 	c.tls("admin.tls", &a.TLS)
 	host, _, err := net.SplitHostPort(a.Listen)
@@ -170,7 +166,7 @@ func between[T int | float64 | uint32 | Size | time.Duration](c *checker, path s
 	}
 }
 
-// short is a value as people write it: 2m, not 2m0s.
+// short formats a value, omitting zero units from durations: 2m instead of 2m0s.
 func short(v any) string {
 	text := fmt.Sprint(v)
 	if _, ok := v.(time.Duration); ok {
@@ -183,8 +179,7 @@ func short(v any) string {
 	return text
 }
 
-// listen checks an address to listen on: an IP address, or nothing for all, and
-// a port.
+// listen checks a listen address: an optional IP address and a port.
 func (c *checker) listen(path, addr string) bool {
 	host, port, err := net.SplitHostPort(addr)
 	if err == nil && host != "" {
@@ -197,13 +192,13 @@ func (c *checker) listen(path, addr string) bool {
 	return true
 }
 
-// server is an address that a part of the daemon listens on, with TCP at least.
+// server is a TCP listener and the setting that configures it.
 type server struct {
-	addr netip.AddrPort // :: means all, both families
+	addr netip.AddrPort // :: covers both address families
 	path string
 }
 
-// clashes reports whether two servers can't both listen.
+// clashes reports whether two listeners would conflict.
 func (s server) clashes(o server) bool {
 	if s.addr.Port() != o.addr.Port() {
 		return false
@@ -215,8 +210,8 @@ func (s server) clashes(o server) bool {
 	return a == b || covers(a, b) || covers(b, a)
 }
 
-// serve checks an address to listen on, which no other server may have.
-func (c *checker) serve(path, addr string) {
+// listener checks a listen address and that it conflicts with no other listener.
+func (c *checker) listener(path, addr string) {
 	if !c.listen(path, addr) {
 		return
 	}
@@ -234,17 +229,16 @@ func (c *checker) serve(path, addr string) {
 	c.servers = append(c.servers, s)
 }
 
-// maxListen is more addresses than a machine's server needs; the comparison of
-// each with each stays small.
+// maxListen bounds the quadratic conflict check. No server needs more addresses.
 const maxListen = 64
 
-func (c *checker) serveAll(path string, addrs []string) {
+func (c *checker) listeners(path string, addrs []string) {
 	if len(addrs) > maxListen {
 		c.fail(path, fmt.Sprintf("has %d addresses", len(addrs)), fmt.Sprintf("list at most %d, or listen on all with :8080", maxListen))
 		return
 	}
 	for i, addr := range addrs {
-		c.serve(index(path, i), addr)
+		c.listener(index(path, i), addr)
 	}
 }
 
@@ -261,7 +255,7 @@ func isPort(s string) bool {
 	return err == nil && n > 0
 }
 
-// labelShape is a DNS label as hosts have it, RFC 1123 section 2.1, lower-case.
+// labelShape matches a lower-case host name label (RFC 1123 section 2.1).
 var labelShape = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // isName reports whether s is a host name: labels with dots between, at most
@@ -283,7 +277,7 @@ func isHost(s string) bool {
 	return err == nil || isName(strings.ToLower(s))
 }
 
-// network checks that a network is written as its first address.
+// network checks that p is a valid prefix without host bits.
 func (c *checker) network(path string, p netip.Prefix) bool {
 	switch {
 	case !p.IsValid():
@@ -298,7 +292,7 @@ func (c *checker) network(path string, p netip.Prefix) bool {
 	return false
 }
 
-// addresses checks a list of IP addresses that DNS shall answer.
+// addresses checks IP addresses that will be served in DNS answers.
 func (c *checker) addresses(path string, addrs []netip.Addr) {
 	seen := map[netip.Addr]bool{}
 	for i, a := range addrs {
@@ -314,11 +308,11 @@ func (c *checker) addresses(path string, addrs []netip.Addr) {
 	}
 }
 
-// optional is for files that need not be named.
+// optional is the maker argument of checker.file for a file that is not required.
 const optional = ""
 
-// file makes a path full and checks that the file can be read. Maker is the command
-// that makes a file that must be named.
+// file resolves *name and checks that the file is readable. For a required file, maker is the
+// command that creates it.
 func (c *checker) file(path string, name *string, maker string) {
 	if *name == "" {
 		if maker != optional {
@@ -326,7 +320,7 @@ func (c *checker) file(path string, name *string, maker string) {
 		}
 		return
 	}
-	*name = c.full(*name)
+	*name = c.resolvePath(*name)
 	if c.skip {
 		return
 	}
@@ -346,8 +340,8 @@ func (c *checker) file(path string, name *string, maker string) {
 	}
 }
 
-// full makes a path of the file one that works from any folder.
-func (c *checker) full(name string) string {
+// resolvePath resolves name against the directory of the configuration file.
+func (c *checker) resolvePath(name string) string {
 	if filepath.IsAbs(name) {
 		return name
 	}
@@ -365,18 +359,18 @@ func (c *checker) tls(path string, t *TLS) {
 	}
 }
 
-// some checks that a list has at least one item.
-func (c *checker) some(path string, n int, remedy string) {
+// nonEmpty checks that a list has at least one item.
+func (c *checker) nonEmpty(path string, n int, remedy string) {
 	if n == 0 {
 		c.fail(path, "is missing", remedy)
 	}
 }
 
-// distinct checks that no value of a list is there twice.
+// distinct checks that a list has no duplicates.
 func (c *checker) distinct(path string, values []string) {
 	first := map[string]int{}
 	for i, v := range values {
-		if j, twice := first[v]; twice {
+		if j, duplicate := first[v]; duplicate {
 			c.fail(index(path, i), fmt.Sprintf("%q is already listed as %s", v, index(path, j)), "remove one")
 			continue
 		}
@@ -384,5 +378,5 @@ func (c *checker) distinct(path string, values []string) {
 	}
 }
 
-// index is the path of a list's item.
+// index returns the path of a list item.
 func index(path string, i int) string { return fmt.Sprintf("%s[%d]", path, i) }

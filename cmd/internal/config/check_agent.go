@@ -27,8 +27,8 @@ func (c *checker) agent(a *Agent) {
 	c.endpoints(a.Endpoints)
 	c.models(a)
 	c.discovery(a)
-	c.some("agent.listen", len(a.Listen), "list the gateway's addresses, like :8080")
-	c.serveAll("agent.listen", a.Listen)
+	c.nonEmpty("agent.listen", len(a.Listen), "list the gateway's addresses, like :8080")
+	c.listeners("agent.listen", a.Listen)
 	c.tls("agent.tls", &a.TLS)
 	c.oneOf("agent.balance", a.Balance, balance.Names()...)
 	c.probe(a.Probe)
@@ -54,7 +54,7 @@ func notInName(r rune) bool {
 }
 
 func (c *checker) endpoints(list []Endpoint) {
-	c.some("agent.endpoints", len(list), "list the region's public address: - {url: https://eu-west.example.com, addresses: [192.0.2.10]}")
+	c.nonEmpty("agent.endpoints", len(list), "list the region's public address: - {url: https://eu-west.example.com, addresses: [192.0.2.10]}")
 	var urls []string
 	for i, e := range list {
 		at := index("agent.endpoints", i)
@@ -71,7 +71,6 @@ func (c *checker) endpoints(list []Endpoint) {
 	c.distinct("agent.endpoints", urls)
 }
 
-// modelName checks a model's name.
 func (c *checker) modelName(path, name string) bool {
 	if !regions.ModelName(name).Valid() {
 		c.fail(path, fmt.Sprintf("%q is not a valid model name", name), "use at most 255 characters from a-z, A-Z, 0-9 and . _ - : / @ +")
@@ -90,7 +89,7 @@ func (c *checker) adapter(at string, m *Model, all []Model) {
 	}
 }
 
-// maxSlots is far above what any server batches; more is a slip of the finger.
+// maxSlots is far above any real batch size; a larger value is a typo.
 const maxSlots = 65536
 
 func (c *checker) models(a *Agent) {
@@ -108,7 +107,7 @@ func (c *checker) models(a *Agent) {
 		if !c.modelName(at+".name", m.Name) {
 			continue
 		}
-		if first, twice := names[m.Name]; twice {
+		if first, duplicate := names[m.Name]; duplicate {
 			c.fail(at+".name", fmt.Sprintf("%q is already the name of %s", m.Name, index("agent.models", first)), "remove one")
 			continue
 		}
@@ -120,7 +119,7 @@ func (c *checker) models(a *Agent) {
 		if !c.modelLabel(path, label, m) {
 			continue
 		}
-		if first, twice := labels[label]; twice {
+		if first, duplicate := labels[label]; duplicate {
 			c.fail(path, fmt.Sprintf("the DNS label %q is already used by model %q", label, list[first].Name), "set host: to another label")
 			continue
 		}
@@ -128,7 +127,7 @@ func (c *checker) models(a *Agent) {
 	}
 }
 
-// generation checks what is done when a pod is lost.
+// generation checks a model's retry, resume and queueing settings.
 func (c *checker) generation(at string, m *Model) {
 	if m.Profile != "" {
 		c.oneOf(at+".profile", m.Profile, resume.Names()...)
@@ -143,8 +142,8 @@ func (c *checker) generation(at string, m *Model) {
 	}
 }
 
-// balance checks how pods are chosen for a model of its own. An affinity that
-// nothing hashes would look as if it kept sessions together.
+// balance checks a model's load balancing settings. An affinity without hashing is rejected because
+// it would wrongly suggest sticky sessions.
 func (c *checker) balance(at string, m *Model, all string) {
 	name := all
 	if m.Balance != "" {
@@ -162,7 +161,7 @@ func (c *checker) balance(at string, m *Model, all string) {
 	}
 }
 
-// modelLabel checks the label that a model has, given or derived.
+// modelLabel checks a model's explicit or derived DNS label.
 func (c *checker) modelLabel(path, label string, m Model) bool {
 	if m.Host != "" {
 		return c.hostLabel(path, label)
@@ -181,28 +180,28 @@ func (c *checker) modelLabel(path, label string, m Model) bool {
 	return true
 }
 
-// A canary costs a slot for a moment. Every 10 s is a thousandth of a busy pod's
-// work, and one in an hour finds nobody in time.
+// Bounds of the synthetic inference probe. One probe every 10 s costs about 0.1% of a busy pod's
+// capacity; at more than an hour apart, probes find failures too late.
 const (
-	canaryLeast = 10 * time.Second
-	canaryMost  = time.Hour
-	// maxCanaryText is a few sentences; a longer prompt would be work.
+	minCanaryInterval = 10 * time.Second
+	maxCanaryInterval = time.Hour
+	// maxCanaryText allows a few sentences, which keeps the probe cheap.
 	maxCanaryText = 1024
 )
 
 func (c *checker) probe(p Probe) {
-	every, err := p.every()
+	every, err := p.interval()
 	if err != nil {
 		c.fail("agent.probe.canary", err.Error(), "use off or an interval, like 30s")
 	} else if every != 0 {
-		between(c, "agent.probe.canary", every, canaryLeast, canaryMost)
+		between(c, "agent.probe.canary", every, minCanaryInterval, maxCanaryInterval)
 	}
 	if p.CanaryText == "" || len(p.CanaryText) > maxCanaryText {
 		c.fail("agent.probe.canary_text", fmt.Sprintf("has %d bytes", len(p.CanaryText)), fmt.Sprintf("use a prompt of 1 to %d bytes", maxCanaryText))
 	}
 }
 
-// limits refuses bounds that no request could meet, or that bound nothing.
+// limits rejects limits too low for any request to meet or too high to have an effect.
 func (c *checker) limits(l Limits) {
 	const kib, mib, gib = Size(1 << 10), Size(1 << 20), Size(1 << 30)
 	between(c, "agent.limits.body", l.Body, kib, 16*gib)
@@ -228,8 +227,8 @@ func (c *checker) limits(l Limits) {
 	}
 }
 
-// auth checks who may use the gateway. A file of keys without the mode would look
-// as if it guarded something.
+// auth checks gateway authentication. A keys file with mode none is rejected because the gateway
+// would look protected.
 func (c *checker) auth(a *Auth) {
 	c.oneOf("agent.auth.mode", a.Mode, "none", "keys")
 	if a.Mode == "none" {

@@ -19,10 +19,10 @@ import (
 
 func (c *checker) director(d *Director) {
 	if !c.shadow(d) {
-		c.some("director.dns.listen", len(d.DNS.Listen), "list the addresses for DNS, like 192.0.2.1:53")
+		c.nonEmpty("director.dns.listen", len(d.DNS.Listen), "list the addresses for DNS, like 192.0.2.1:53")
 	}
-	c.serveAll("director.dns.listen", d.DNS.Listen)
-	c.serveAll("director.dns.tls", d.DNS.TLS)
+	c.listeners("director.dns.listen", d.DNS.Listen)
+	c.listeners("director.dns.tls", d.DNS.TLS)
 	if len(d.DNS.TLS) > 0 && d.Redirect.TLS.CertFile == "" {
 		c.fail("director.dns.tls", "needs a certificate", "set director.redirect.tls")
 	}
@@ -40,14 +40,14 @@ func (c *checker) director(d *Director) {
 	if err := d.DNS.Rate.options().Check(); err != nil {
 		c.fail("director.dns.rate", err.Error(), "leave it out for the defaults")
 	}
-	c.serveAll("director.redirect.listen", d.Redirect.Listen)
+	c.listeners("director.redirect.listen", d.Redirect.Listen)
 	c.oneOf("director.redirect.location", d.Redirect.Location, "name", "endpoint")
 	c.oneOf("director.redirect.scheme", d.Redirect.Scheme, "http", "https")
 	between(c, "director.redirect.port", d.Redirect.Port, 0, math.MaxUint16)
 	c.addresses("director.redirect.addresses", d.Redirect.Addresses)
 	c.tls("director.redirect.tls", &d.Redirect.TLS)
-	c.written("director.state_file", &d.StateFile)
-	c.written("director.journal.path", &d.Journal.Path)
+	c.outputFile("director.state_file", &d.StateFile)
+	c.outputFile("director.journal.path", &d.Journal.Path)
 	between(c, "director.journal.size", d.Journal.Size, minJournal, maxJournal)
 	between(c, "director.hold", d.Hold, 0, maxHold)
 	between(c, "director.moves", d.Moves, 0, 1)
@@ -55,18 +55,18 @@ func (c *checker) director(d *Director) {
 	c.file("director.geo.file", &d.Geo.File, optional)
 	c.overrides(d.Geo.Overrides)
 	if d.Geo.File == "" {
-		c.told("the built-in database", nil) // of countries
+		c.subdivisions("the built-in database", nil) // resolves countries only
 	}
 }
 
-// The bounds of director.shadow.every. Within two minutes its 600 questions are five a second, which no
-// name server minds, and what is a day old is no comparison with today.
+// Bounds of director.shadow.every. A round of 600 queries in two minutes is a harmless five per
+// second; results older than a day are stale.
 const (
 	minShadow = 2 * time.Minute
 	maxShadow = 24 * time.Hour
 )
 
-// shadow checks whether the director answers nobody, and says so.
+// shadow checks the shadow mode settings and reports whether shadow mode is enabled.
 func (c *checker) shadow(d *Director) bool {
 	s := &d.Shadow
 	if s.Name == "" && !c.doc.Has("director.shadow") {
@@ -76,7 +76,7 @@ func (c *checker) shadow(d *Director) bool {
 	if !isName(s.Name) {
 		c.fail("director.shadow.name", fmt.Sprintf("%q is not a domain name", s.Name), "use the name that clients currently look up, like chat.example.com")
 	}
-	c.some("director.shadow.servers", len(s.Servers), "list the name's current servers, or a resolver that forwards EDNS Client Subnet, like 8.8.8.8:53")
+	c.nonEmpty("director.shadow.servers", len(s.Servers), "list the name's current servers, or a resolver that forwards EDNS Client Subnet, like 8.8.8.8:53")
 	for i, at := range s.Servers {
 		if to, err := netip.ParseAddrPort(at); err != nil || to.Port() == 0 {
 			c.fail(index("director.shadow.servers", i), fmt.Sprintf("%q is not IP:port", at), "write it like 192.0.2.53:53")
@@ -89,7 +89,7 @@ func (c *checker) shadow(d *Director) bool {
 	for i, r := range s.Regions {
 		at := index("director.shadow.regions", i)
 		c.hostLabel(at+".name", r.Name)
-		c.some(at+".addresses", len(r.Addresses), "list the region's addresses in the existing DNS service")
+		c.nonEmpty(at+".addresses", len(r.Addresses), "list the region's addresses in the existing DNS service")
 		c.addresses(at+".addresses", r.Addresses)
 	}
 	for path, listen := range map[string][]string{"director.dns.listen": d.DNS.Listen, "director.dns.tls": d.DNS.TLS, "director.redirect.listen": d.Redirect.Listen} {
@@ -100,29 +100,28 @@ func (c *checker) shadow(d *Director) bool {
 	return true
 }
 
-// maxHold is the longest time for which a region that was lost is held.
+// maxHold is the longest hold-down of a recovered region.
 const maxHold = 10 * time.Minute
 
-// The least journal holds a few plans of the largest fleet, and the most what a disk is bought for.
+// Bounds of the journal size: from a few plans of the largest fleet to a whole disk.
 const (
 	minJournal = strict.Size(1 << 20)
 	maxJournal = strict.Size(1 << 40)
 )
 
-// written makes the path full of a file that the daemon makes, so that only its folder must be
-// there.
-func (c *checker) written(path string, name *string) {
+// outputFile resolves the path of a file that the daemon creates. Only its directory must exist.
+func (c *checker) outputFile(path string, name *string) {
 	if *name == "" {
 		return
 	}
-	*name = c.full(*name)
+	*name = c.resolvePath(*name)
 	if c.skip {
 		return
 	}
-	folder := filepath.Dir(*name)
-	switch err := openFile(folder, true); {
+	dir := filepath.Dir(*name)
+	switch err := openFile(dir, true); {
 	case errors.Is(err, fs.ErrNotExist):
-		c.fail(path, fmt.Sprintf("directory %s does not exist", folder), "create the directory or correct the path")
+		c.fail(path, fmt.Sprintf("directory %s does not exist", dir), "create the directory or correct the path")
 	case err != nil:
 		c.fail(path, "cannot use the directory: "+err.Error(), "use a directory that this user can write to")
 	}
@@ -131,8 +130,8 @@ func (c *checker) written(path string, name *string) {
 	}
 }
 
-// Longest prefixes of an override. A client is known by its /24 or /48 and no
-// finer, so that a longer override would apply to clients beside it or not at all.
+// Longest prefixes of a location override. Clients are identified by their /24 or /48, so a longer
+// prefix would also match neighbors or not match at all.
 const (
 	maxBits4 = 24
 	maxBits6 = 48
@@ -146,7 +145,7 @@ func (c *checker) overrides(list []Override) {
 	var sorted []placed
 	for i, o := range list {
 		at := index("director.geo.overrides", i)
-		c.place(at, o)
+		c.overrideLocation(at, o)
 		if !c.network(at+".cidr", o.CIDR) {
 			continue
 		}
@@ -166,8 +165,8 @@ func (c *checker) overrides(list []Override) {
 		}
 		return a.cidr.Bits() - b.cidr.Bits()
 	})
-	// Networks are nested or apart, so one that overlaps any before it overlaps
-	// the last that did not.
+	// Prefixes are either nested or disjoint, so in sorted order it is enough to compare each with the
+	// last accepted one.
 	var last placed
 	for _, p := range sorted {
 		if last.cidr.IsValid() && last.cidr.Overlaps(p.cidr) {
@@ -181,7 +180,7 @@ func (c *checker) overrides(list []Override) {
 // countryShape is ISO 3166-1 alpha-2.
 var countryShape = regexp.MustCompile(`^[A-Z]{2}$`)
 
-func (c *checker) place(at string, o Override) {
+func (c *checker) overrideLocation(at string, o Override) {
 	atPoint, given := c.doc.Has(at+".lat") || c.doc.Has(at+".lon"), 0
 	for _, is := range []bool{atPoint, o.Country != "", o.Location != ""} {
 		if is {
@@ -213,7 +212,7 @@ func (c *checker) location(at string, lat, lon float64) {
 		switch {
 		case !c.doc.Has(path):
 			c.fail(path, "is missing", "write it in degrees, like 50.11")
-		case !(v.value >= -v.bound && v.value <= v.bound): // also refuses NaN
+		case !(v.value >= -v.bound && v.value <= v.bound): // also rejects NaN
 			c.fail(path, fmt.Sprintf("%v is out of range", v.value), fmt.Sprintf("write degrees from -%v to %v", v.bound, v.bound))
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 )
 
-// sourceKeys are the keys of a source of pods that have an effect with each type.
+// sourceKeys lists the keys that apply to each discovery type.
 var sourceKeys = map[string][]string{
 	"static":     {"pods"},
 	"file":       {"file"},
@@ -22,7 +22,7 @@ var sourceKeys = map[string][]string{
 }
 
 func (c *checker) discovery(a *Agent) {
-	c.some("agent.discovery", len(a.Discovery), "add a source of pods: - {type: static, pods: [{name: pod-1, http: 10.0.0.1:8000}]}")
+	c.nonEmpty("agent.discovery", len(a.Discovery), "add a source of pods: - {type: static, pods: [{name: pod-1, http: 10.0.0.1:8000}]}")
 	known := map[string]bool{}
 	for _, m := range a.Models {
 		known[m.Name] = true
@@ -31,41 +31,39 @@ func (c *checker) discovery(a *Agent) {
 	for i := range a.Discovery {
 		d, at := &a.Discovery[i], index("agent.discovery", i)
 		c.oneOf(at+".type", d.Type, "static", "file", "dns", "kubernetes")
-		c.useless(at, d.Type)
+		c.inapplicableKeys(at, d.Type)
 		switch d.Type {
 		case "file":
 			c.podFile(at+".file", d, names)
 		case "dns":
 			c.dnsName(at, d, names)
-			c.found(at, d, known)
+			c.podTemplate(at, d, known)
 		case "kubernetes":
 			c.service(at, d, names)
-			c.found(at, d, known)
+			c.podTemplate(at, d, known)
 		default:
 			c.staticSource(at, d, known, names)
 		}
 	}
 }
 
-// podFile checks that a file that lists pods is there. What it says is looked at
-// with the other files' contents.
+// podFile checks that a pods file exists. podFiles checks its contents.
 func (c *checker) podFile(path string, d *Discovery, names map[string]string) {
 	if d.File == "" {
 		c.fail(path, "is missing", "set it to a file that lists pods")
 		return
 	}
 	c.file(path, &d.File, optional)
-	if first, twice := names["file "+d.File]; twice {
+	if first, duplicate := names["file "+d.File]; duplicate {
 		c.fail(path, fmt.Sprintf("%s is already used by %s", d.File, first), "list it once")
-		c.unreadable[path] = true // it was looked at
+		c.unreadable[path] = true // avoid reporting its contents twice
 		return
 	}
 	names["file "+d.File] = path
 }
 
-// useless refuses keys of another type of discovery: who writes them expects
-// something of them.
-func (c *checker) useless(at, typ string) {
+// inapplicableKeys rejects keys of other discovery types, which would be silently ignored.
+func (c *checker) inapplicableKeys(at, typ string) {
 	own, ok := sourceKeys[typ]
 	if !ok {
 		return
@@ -78,11 +76,11 @@ func (c *checker) useless(at, typ string) {
 }
 
 func (c *checker) staticSource(at string, d *Discovery, known map[string]bool, names map[string]string) {
-	c.some(at+".pods", len(d.Pods), "list the pods: - {name: pod-1, http: 10.0.0.1:8000}")
+	c.nonEmpty(at+".pods", len(d.Pods), "list the pods: - {name: pod-1, http: 10.0.0.1:8000}")
 	for j, p := range d.Pods {
 		path := index(at+".pods", j)
 		c.pod(path, p, known)
-		if first, twice := names[p.Name]; twice {
+		if first, duplicate := names[p.Name]; duplicate {
 			c.fail(path+".name", fmt.Sprintf("%q is already the name of %s", p.Name, first), "name each pod differently")
 			continue
 		}
@@ -91,7 +89,7 @@ func (c *checker) staticSource(at string, d *Discovery, known map[string]bool, n
 		if address == "" {
 			key, address = ".openai", p.OpenAI
 		}
-		if first, twice := names["at "+address]; twice && address != "" {
+		if first, duplicate := names["at "+address]; duplicate && address != "" {
 			c.fail(path+key, fmt.Sprintf("%s is already the address of %s", address, first), "list each server once, with all of its models")
 		}
 		names["at "+address] = path
@@ -108,7 +106,7 @@ func (c *checker) pod(at string, p Pod, known map[string]bool) {
 			continue
 		}
 		c.podAddress(strict.Join(at, x.key), x.address)
-		if other, twice := by[x.address]; twice && (x.address != p.OpenAI || x.address == p.GRPC) {
+		if other, duplicate := by[x.address]; duplicate && (x.address != p.OpenAI || x.address == p.GRPC) {
 			c.fail(strict.Join(at, x.key), fmt.Sprintf("%s is also the %s address", x.address, other), "use a separate address for each protocol; "+tritonPorts)
 		}
 		by[x.address] = x.key
@@ -117,27 +115,27 @@ func (c *checker) pod(at string, p Pod, known map[string]bool) {
 	between(c, at+".slots", p.Slots, 0, maxSlots)
 }
 
-// podAddress checks an address of a pod, which is given by number.
+// podAddress checks that addr is IP:port.
 func (c *checker) podAddress(path, addr string) {
 	if at, err := netip.ParseAddrPort(addr); err != nil || at.Port() == 0 {
 		c.fail(path, fmt.Sprintf("%q is not IP:port", addr), "write it like 192.0.2.1:8000 or [2001:db8::1]:8000; for host names, use type: dns")
 	}
 }
 
-// tritonPorts helps who has mixed them up.
+// tritonPorts is a hint for errors about mixed-up ports.
 const tritonPorts = "Triton's ports are 8000, 8001 for gRPC, 8002 for metrics and 9000 for OpenAI"
 
-// dnsName checks the name of a source by DNS. Nothing is looked up: a name may
-// well have no address where the file is checked.
+// dnsName checks the name of a DNS source. It does no lookup, since the name may not resolve on the
+// machine that checks the file.
 func (c *checker) dnsName(at string, d *Discovery, names map[string]string) {
 	name := strings.ToLower(strings.TrimSuffix(d.Name, "."))
 	_, err := netip.ParseAddr(name)
-	switch first, twice := names[name]; {
+	switch first, duplicate := names[name]; {
 	case err == nil:
 		c.fail(at+".name", fmt.Sprintf("%q is an address, not a name", d.Name), "list it as a pod under type static")
 	case !isServiceName(name):
 		c.fail(at+".name", fmt.Sprintf("%q is not a valid DNS name", d.Name), "use a fully qualified name with a trailing dot, like triton-llama.inference.svc.cluster.local.")
-	case twice:
+	case duplicate:
 		c.fail(at+".name", fmt.Sprintf("%q is already looked up by %s", d.Name, first), "list it once, with all of its models")
 	default:
 		names[name] = at
@@ -145,12 +143,12 @@ func (c *checker) dnsName(at string, d *Discovery, names map[string]string) {
 	if strings.HasPrefix(d.Name, "_") && c.doc.Has(at+".srv") && !d.SRV {
 		c.fail(at+".srv", fmt.Sprintf("%s can only have SRV records", d.Name), "remove it, or write the name without its first two labels")
 	}
-	if d.asksSRV() && c.doc.Has(at+".http_port") {
+	if d.usesSRV() && c.doc.Has(at+".http_port") {
 		c.fail(at+".http_port", "has no effect with SRV records, which include the port", "remove it")
 	}
 }
 
-// isServiceName allows the underscores of SRV's names (RFC 2782).
+// isServiceName is like isName but allows the leading underscores of SRV names (RFC 2782).
 func isServiceName(name string) bool {
 	labels := strings.Split(name, ".")
 	for i, l := range labels {
@@ -159,13 +157,13 @@ func isServiceName(name string) bool {
 	return isName(strings.Join(labels, "."))
 }
 
-// service checks which Service a source of type kubernetes is for.
+// service checks the Service, namespace and port names of a Kubernetes source.
 func (c *checker) service(at string, d *Discovery, names map[string]string) {
 	name := "service " + d.Namespace + "/" + d.Name
-	switch first, twice := names[name]; {
+	switch first, duplicate := names[name]; {
 	case !labelShape.MatchString(d.Name):
 		c.fail(at+".name", fmt.Sprintf("%q is not a valid Service name", d.Name), "write it as in Kubernetes, without the namespace, like triton-llama")
-	case twice:
+	case duplicate:
 		c.fail(at+".name", fmt.Sprintf("%q is already watched by %s", d.Name, first), "list it once, with all of its models")
 	default:
 		names[name] = at
@@ -190,8 +188,8 @@ func (c *checker) service(at string, d *Discovery, names map[string]string) {
 	}
 }
 
-// found checks what the pods offer that a source finds by their addresses.
-func (c *checker) found(at string, d *Discovery, known map[string]bool) {
+// podTemplate checks the settings that a DNS or Kubernetes source applies to every pod.
+func (c *checker) podTemplate(at string, d *Discovery, known map[string]bool) {
 	if d.Family != "" {
 		c.oneOf(at+".family", d.Family, "ipv4", "ipv6")
 	}
@@ -199,10 +197,10 @@ func (c *checker) found(at string, d *Discovery, known map[string]bool) {
 	for _, p := range []struct {
 		key  string
 		port int
-		is   int // the port that it then is
+		is   int // effective port, after defaults
 	}{{"http_port", d.HTTPPort, d.httpPort()}, {"grpc_port", d.GRPCPort, d.GRPCPort}, {"openai_port", d.OpenAIPort, d.OpenAIPort}, {"metrics_port", d.MetricsPort, d.MetricsPort}} {
 		between(c, strict.Join(at, p.key), p.port, 0, maxPort)
-		if other, twice := ports[p.is]; twice && (p.is != d.OpenAIPort || p.is == d.GRPCPort) {
+		if other, duplicate := ports[p.is]; duplicate && (p.is != d.OpenAIPort || p.is == d.GRPCPort) {
 			c.fail(strict.Join(at, p.key), fmt.Sprintf("%d is also the %s", p.is, other), "use a separate port for each protocol; "+tritonPorts)
 		}
 		if p.is != 0 {
@@ -213,10 +211,9 @@ func (c *checker) found(at string, d *Discovery, known map[string]bool) {
 	between(c, at+".slots", d.Slots, 0, maxSlots)
 }
 
-// maxPort is the highest port that there is.
 const maxPort = 65535
 
-// podModels checks which of the agent's models a pod may serve.
+// podModels checks that a pod's models are distinct and listed in agent.models.
 func (c *checker) podModels(at string, models []string, known map[string]bool) {
 	for i, m := range models {
 		if !known[m] {
@@ -226,9 +223,9 @@ func (c *checker) podModels(at string, models []string, known map[string]bool) {
 	c.distinct(at+".models", models)
 }
 
-// podFiles checks what is in the files that list pods. A daemon starts with one that
-// is broken, and waits for it to be mended: other regions serve meanwhile, and a
-// restart must not be worse than the change that went wrong.
+// podFiles checks the contents of pods files. For a daemon an invalid file is only a warning: it
+// starts and waits for a fix while other regions serve, so a restart does not make a bad edit
+// worse.
 func (c *checker) podFiles(a *Agent) {
 	for i, d := range a.Discovery {
 		path := index("agent.discovery", i) + ".file"
@@ -239,24 +236,24 @@ func (c *checker) podFiles(a *Agent) {
 		if err == nil {
 			_, err = a.podRules().Decode(d.File, text)
 		}
-		tell := c.doc.Report
+		report := c.doc.Report
 		if c.serving {
-			tell = c.tell
+			report = c.onWarning
 		}
 		var problems Problems
 		switch {
 		case errors.As(err, &problems):
 			for _, p := range problems {
-				tell(p)
+				report(p)
 			}
 		case err != nil:
-			tell(c.at(path, err.Error(), "use a file that this user can read"))
+			report(c.at(path, err.Error(), "use a file that this user can read"))
 		}
 	}
 }
 
-// podRules are what a file that lists pods must keep to.
+// podRules returns the constraints on a pods file.
 func (a *Agent) podRules() podsfile.Rules {
 	slots, names := a.slots()
-	return podsfile.Rules{Models: names, Slots: slots, Most: maxSlots}
+	return podsfile.Rules{Models: names, Slots: slots, MaxSlots: maxSlots}
 }

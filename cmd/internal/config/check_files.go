@@ -17,8 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// contents checks what is in the files, as the daemon will read them. Files that
-// are not there have been reported.
+// contents parses the referenced files as the daemon will. Missing files were already reported.
 func (c *checker) contents() {
 	c.identity()
 	if path := "gossip.key_file"; c.readable(path, c.cfg.Gossip.KeyFile) {
@@ -31,10 +30,10 @@ func (c *checker) contents() {
 			c.fail(path, err.Error(), "write the token as the file's only line")
 		}
 	}
-	c.pair("admin.tls", c.cfg.Admin.TLS)
+	c.keyPair("admin.tls", c.cfg.Admin.TLS)
 	if d := c.cfg.Director; d != nil {
-		c.pair("director.redirect.tls", d.Redirect.TLS)
-		c.keysOfZone(&c.cfg.Zone)
+		c.keyPair("director.redirect.tls", d.Redirect.TLS)
+		c.dnssecKeys(&c.cfg.Zone)
 		if path := "director.dns.cookie_file"; c.readable(path, d.DNS.CookieFile) {
 			if _, err := readCookies(d.DNS.CookieFile); err != nil {
 				c.fail(path, err.Error(), "copy the file from another director, or create a shared one with openssl rand -hex 16")
@@ -46,16 +45,16 @@ func (c *checker) contents() {
 			}
 		}
 		if path := "director.geo.file"; c.readable(path, d.Geo.File) {
-			earth, err := geo.Load(d.Geo.File)
+			database, err := geo.Load(d.Geo.File)
 			if err != nil {
 				c.fail(path, err.Error(), "use a City or Country database in MaxMind format, or remove the setting to use the built-in one")
 			} else {
-				c.told(path, earth.Parts())
+				c.subdivisions(path, database.Parts())
 			}
 		}
 	}
 	if a := c.cfg.Agent; a != nil {
-		c.pair("agent.tls", a.TLS)
+		c.keyPair("agent.tls", a.TLS)
 		c.keys(a.Auth)
 		c.upstreamFiles(a.Upstream)
 		c.podFiles(a)
@@ -65,8 +64,7 @@ func (c *checker) contents() {
 // readable reports whether a setting names a file that can be read.
 func (c *checker) readable(path, file string) bool { return file != "" && !c.unreadable[path] }
 
-// secret checks a file of random bytes in base64; maker is the command for a new
-// one.
+// secret reads and checks a base64 secret. maker is the command that creates one.
 func (c *checker) secret(path, file string, size int, maker string) []byte {
 	if !c.readable(path, file) {
 		return nil
@@ -78,7 +76,7 @@ func (c *checker) secret(path, file string, size int, maker string) []byte {
 	return key
 }
 
-// identity checks who this daemon is.
+// identity checks the daemon's fleet certificate and key.
 func (c *checker) identity() {
 	f := c.cfg.Fleet
 	roots := c.roots(f.CAFile)
@@ -97,7 +95,7 @@ func (c *checker) identity() {
 		c.fail("fleet.cert_file", fmt.Sprintf("cannot use %s: %s", f.CertFile, reason(err)), remake)
 		return
 	}
-	if !c.isFor(cert) {
+	if !c.matchesRole(cert) {
 		whose := "a director"
 		if c.cfg.Agent != nil {
 			whose = fmt.Sprintf("the agent of region %q", c.cfg.Agent.Region)
@@ -136,7 +134,7 @@ func (c *checker) revoked(roots *fleet.Roots) {
 	c.fail(path, fmt.Sprintf("cannot use %s: %s", file, reason(err)), "use a list created by rhumb keygen revoke")
 }
 
-// keygen is the command that makes the certificate which the daemon needs.
+// keygen returns the command line that issues this daemon's certificate.
 func (c *checker) keygen() string {
 	if c.cfg.Agent == nil {
 		return "rhumb keygen director NAME"
@@ -155,9 +153,9 @@ func (c *checker) keygen() string {
 	return command
 }
 
-// isFor reports whether a certificate is of whom the file configures: the region,
-// or a director. A file for both daemons may name that of either.
-func (c *checker) isFor(cert *fleet.Cert) bool {
+// matchesRole reports whether cert belongs to the configured region or to a director. A file that
+// configures both daemons may use either.
+func (c *checker) matchesRole(cert *fleet.Cert) bool {
 	if cert.Role == fleet.RoleDirector {
 		return c.cfg.Director != nil
 	}
@@ -165,11 +163,11 @@ func (c *checker) isFor(cert *fleet.Cert) bool {
 		return false
 	}
 	region := c.cfg.Agent.Region
-	return cert.Name == region || regions.ID(region).Validate() != nil // reported
+	return cert.Name == region || regions.ID(region).Validate() != nil // already reported
 }
 
-// roots reads the fleet's certificates, of which one must be valid: there are two
-// while the fleet's key is being replaced.
+// roots reads the fleet's CA certificates. There are two during a CA rotation, and one must be
+// valid.
 func (c *checker) roots(file string) *fleet.Roots {
 	const path = "fleet.ca_file"
 	text, first := c.certificate(path, file)
@@ -193,14 +191,14 @@ func (c *checker) roots(file string) *fleet.Roots {
 	return roots
 }
 
-// granted checks that the region's certificate allows what the agent will say.
+// granted checks that the region's certificate allows the configured endpoints.
 func (c *checker) granted(grant *fleet.Grant) {
 	a := c.cfg.Agent
 	for i, e := range a.Endpoints {
 		at := index("agent.endpoints", i)
 		parsed, err := regions.ParseEndpoint(e.URL, e.Addresses...)
 		if err != nil || len(parsed.Addrs) == 0 {
-			continue // reported
+			continue // already reported
 		}
 		if err := grant.AllowsEndpoint(parsed); err != nil {
 			c.fail(at+".url", fmt.Sprintf("the certificate in %s %s", c.cfg.Fleet.CertFile, strings.TrimPrefix(reason(err), "the certificate ")), "issue a certificate that allows it: "+c.keygen())
@@ -208,20 +206,19 @@ func (c *checker) granted(grant *fleet.Grant) {
 	}
 }
 
-// pair checks a server's certificate and key. That one has expired does not keep
-// a daemon from running: a region that is away is worse than one that some clients
-// refuse.
-func (c *checker) pair(path string, t TLS) {
+// keyPair checks a TLS certificate and key. For a daemon, expiry is only a warning: a region that
+// is down is worse than one that some clients reject.
+func (c *checker) keyPair(path string, t TLS) {
 	certPath, keyPath := path+".cert_file", path+".key_file"
 	text, x := c.certificate(certPath, t.CertFile)
 	if x == nil {
 		return
 	}
-	tell := c.fail
+	report := c.fail
 	if c.serving {
-		tell = c.warn
+		report = c.warn
 	}
-	c.valid(certPath, t.CertFile, x, "replace the certificate and its key", tell)
+	c.valid(certPath, t.CertFile, x, "replace the certificate and its key", report)
 	if !c.readable(keyPath, t.KeyFile) {
 		return
 	}
@@ -234,8 +231,8 @@ func (c *checker) pair(path string, t TLS) {
 	}
 }
 
-// certificate reads a file's first certificate, nil if there is none: reported
-// here, unless it was before.
+// certificate returns a file's contents and first certificate. On failure it returns nil and
+// reports the problem, unless the file was already reported as unreadable.
 func (c *checker) certificate(path, file string) (text []byte, x *x509.Certificate) {
 	if !c.readable(path, file) {
 		return nil, nil
@@ -243,7 +240,7 @@ func (c *checker) certificate(path, file string) (text []byte, x *x509.Certifica
 	text, err := os.ReadFile(file)
 	if err == nil {
 		block, rest := pem.Decode(text)
-		for block != nil && block.Type != "CERTIFICATE" { // some keep the key in the same file
+		for block != nil && block.Type != "CERTIFICATE" { // the file may also contain the key
 			block, rest = pem.Decode(rest)
 		}
 		if block == nil {
@@ -256,28 +253,28 @@ func (c *checker) certificate(path, file string) (text []byte, x *x509.Certifica
 	return nil, nil
 }
 
-// soon is how long before its end a certificate is worth a warning: two weeks hold
-// a holiday and the way to who keeps the fleet's key.
-const soon = 14 * 24 * time.Hour
+// expiryWarning is how long before expiry a warning is issued. Two weeks allow for a holiday and
+// for reaching the holder of the fleet's key.
+const expiryWarning = 14 * 24 * time.Hour
 
-// valid checks when a certificate may be used, and tells if that is not now.
-func (c *checker) valid(path, file string, x *x509.Certificate, renew string, tell func(path, what, remedy string)) bool {
+// valid reports whether x is within its validity period, and calls report if it is not.
+func (c *checker) valid(path, file string, x *x509.Certificate, renew string, report func(path, what, remedy string)) bool {
 	const form = "2006-01-02 15:04 MST"
 	from, until := x.NotBefore.UTC().Format(form), x.NotAfter.UTC().Format(form)
 	switch {
 	case c.now.After(x.NotAfter):
-		tell(path, fmt.Sprintf("the certificate in %s expired on %s", file, until), renew)
+		report(path, fmt.Sprintf("the certificate in %s expired on %s", file, until), renew)
 		return false
 	case c.now.Before(x.NotBefore):
-		tell(path, fmt.Sprintf("the certificate in %s is not valid before %s", file, from), fmt.Sprintf("wait until then, or correct this machine's clock, which reads %s", c.now.UTC().Format(form)))
+		report(path, fmt.Sprintf("the certificate in %s is not valid before %s", file, from), fmt.Sprintf("wait until then, or correct this machine's clock, which reads %s", c.now.UTC().Format(form)))
 		return false
-	case x.NotAfter.Sub(c.now) < soon:
+	case x.NotAfter.Sub(c.now) < expiryWarning:
 		c.warn(path, fmt.Sprintf("the certificate in %s expires on %s", file, until), renew)
 	}
 	return true
 }
 
-// keys checks the files of API keys as the gateway will read them.
+// keys checks the API keys file and the pepper.
 func (c *checker) keys(a Auth) {
 	const path = "agent.auth.keys_file"
 	if a.Mode != "keys" {
@@ -309,7 +306,7 @@ func (c *checker) keys(a Auth) {
 	}
 }
 
-// reason is an error without what says only where it was found.
+// reason returns the message of an error from package fleet without its context prefixes.
 func reason(err error) string {
 	text := err.Error()
 	for _, prefix := range []string{"read fleet certificates: ", "read identity: ", fleet.ErrRefused.Error() + ": "} {

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// rules checks what a name says of where its clients go.
+// rules checks the routing settings of a name.
 func (c *checker) rules(at string, z *Zone, n *ServiceName) {
 	for i, id := range n.Only {
 		if err := regions.ID(id).Validate(); err != nil {
@@ -35,12 +35,12 @@ func (c *checker) rules(at string, z *Zone, n *ServiceName) {
 	}
 }
 
-// policies checks each by itself; whether they lead anywhere shows where one is used.
+// policies checks each policy in isolation. References between policies are checked by rules.
 func (c *checker) policies(z *Zone) {
 	names := map[string]int{}
 	for i, p := range z.Policies {
 		at := index("zone.policies", i)
-		if first, twice := names[p.Name]; twice {
+		if first, duplicate := names[p.Name]; duplicate {
 			c.fail(at+".name", fmt.Sprintf("%q is already the name of %s", p.Name, index("zone.policies", first)), "keep one")
 		}
 		names[p.Name] = i
@@ -56,7 +56,7 @@ func (c *checker) policies(z *Zone) {
 		if err := own.Check(); err != nil {
 			c.fail(at+".standby", err.Error(), "see docs/policies.md")
 		}
-		c.some(at+".to", len(p.To), "list regions, or other policies: - {region: eu-west}")
+		c.nonEmpty(at+".to", len(p.To), "list regions, or other policies: - {region: eu-west}")
 		for j, to := range p.To {
 			c.choice(index(at+".to", j), p.Kind, to)
 		}
@@ -82,7 +82,7 @@ func (c *checker) choice(at, kind string, to Choice) {
 	}
 }
 
-// places are those that policies name, by the path of each.
+// places yields the path and value of every location that a policy lists.
 func (z *Zone) places() iter.Seq2[string, string] {
 	return func(yield func(path, place string) bool) {
 		for i, p := range z.Policies {
@@ -97,31 +97,31 @@ func (z *Zone) places() iter.Seq2[string, string] {
 	}
 }
 
-// stateShape is a part of a country by a code of ISO 3166-2, or by the name that a database has for it.
+// stateShape matches a country subdivision, given as an ISO 3166-2 code or by its database name.
 var stateShape = regexp.MustCompile(`^[A-Z]{2}-.`)
 
-// told refuses states that a database does not tell: their clients would silently go elsewhere. Parts are those
-// that it does.
-func (c *checker) told(database string, parts []regions.CellID) {
+// subdivisions rejects subdivisions that are not in parts, the ones that the GeoIP database
+// resolves. Their clients would silently be routed elsewhere.
+func (c *checker) subdivisions(database string, parts []regions.CellID) {
 	for at, place := range c.cfg.Zone.places() {
 		if !stateShape.MatchString(place) || slices.Contains(parts, regions.CellID(place)) {
 			continue
 		}
-		var its []string
+		var available []string
 		for _, part := range parts {
 			if strings.HasPrefix(string(part), place[:3]) {
-				its = append(its, string(part))
+				available = append(available, string(part))
 			}
 		}
-		if len(its) == 0 {
+		if len(available) == 0 {
 			c.fail(at, fmt.Sprintf("%s has no subdivisions for %s, so no client would match %s", database, place[:2], place), "set director.geo.file to a City database, or list the whole country")
 			continue
 		}
-		c.fail(at, fmt.Sprintf("%s has no networks in %s", database, place), "use a subdivision from the database, like "+strings.Join(its[:min(3, len(its))], ", "))
+		c.fail(at, fmt.Sprintf("%s has no networks in %s", database, place), "use a subdivision from the database, like "+strings.Join(available[:min(3, len(available))], ", "))
 	}
 }
 
-// ownCell reports whether a network of the operator's is a cell by itself.
+// ownCell reports whether place is a network that director.geo.overrides makes a separate cell.
 func (c *checker) ownCell(place string) bool {
 	p, err := netip.ParsePrefix(place)
 	return err == nil && c.cfg.Director != nil && slices.ContainsFunc(c.cfg.Director.Geo.Overrides, func(o Override) bool { return o.CIDR == p && o.Country == "" })

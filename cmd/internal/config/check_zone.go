@@ -12,16 +12,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Bounds of the TTL of routed answers. Below 5 s resolvers ask more than they
-// answer, and many round up; above 60 s a failover waits for caches.
+// Bounds of the TTL of routed answers. Below 5 s caching is ineffective and many resolvers round
+// up; above 60 s cached answers delay failover.
 const (
 	minTTL = 5 * time.Second
 	maxTTL = 60 * time.Second
-	// maxStaticTTL is a day: longer hides a mistake longer than it saves queries.
+	// maxStaticTTL is a day. A longer TTL saves few queries and prolongs mistakes.
 	maxStaticTTL = 24 * time.Hour
 )
 
-// hostLabel checks a label under the zone that a user chose.
+// hostLabel checks a user-defined label in the zone.
 func (c *checker) hostLabel(path, label string) bool {
 	if !labelShape.MatchString(label) {
 		c.fail(path, fmt.Sprintf("%q is not a lower-case DNS label", label), "use at most 63 characters from a-z, 0-9 and inner hyphens")
@@ -34,7 +34,7 @@ func (c *checker) hostLabel(path, label string) bool {
 	return true
 }
 
-// zone checks the zone. An agent's file needs none.
+// zone checks the zone section, which is optional for agents.
 func (c *checker) zone(z *Zone) {
 	if c.cfg.Director == nil && !c.doc.Has("zone") {
 		return
@@ -59,14 +59,14 @@ func (c *checker) zone(z *Zone) {
 	c.static(z, names)
 	switch d := &z.DNSSEC; {
 	case d.KeyDir != "":
-		d.KeyDir = c.full(d.KeyDir)
+		d.KeyDir = c.resolvePath(d.KeyDir)
 	case d.Withdraw:
 		c.fail("zone.dnssec.withdraw", "is set, but the zone has no keys", "keep zone.dnssec.key_dir set until the parent has removed its DS records")
 	}
 }
 
-// keysOfZone checks the keys that sign the zone as the daemon will read them.
-func (c *checker) keysOfZone(z *Zone) {
+// dnssecKeys loads the zone's signing keys and warns if they are about to become inactive.
+func (c *checker) dnssecKeys(z *Zone) {
 	const path = "zone.dnssec.key_dir"
 	if z.DNSSEC.KeyDir == "" || !isName(z.Name) {
 		return
@@ -84,23 +84,23 @@ func (c *checker) keysOfZone(z *Zone) {
 	case end.IsZero():
 	case end.Equal(c.now):
 		c.warn(path, "no key is active according to its timing metadata, so an inactive key is signing", "create a successor: rhumb keygen dnssec "+z.Name)
-	case end.Sub(c.now) < soon:
+	case end.Sub(c.now) < expiryWarning:
 		c.warn(path, fmt.Sprintf("no key will be active after %s", end.UTC().Format("2006-01-02 15:04 MST")), "create a successor: rhumb keygen dnssec "+z.Name)
 	}
 }
 
 func (c *checker) nameServers(z *Zone) {
-	c.some("zone.ns", len(z.NS), "list the zone's name servers: - {name: ns1, addresses: [192.0.2.1]}")
+	c.nonEmpty("zone.ns", len(z.NS), "list the zone's name servers: - {name: ns1, addresses: [192.0.2.1]}")
 	seen := map[string]int{}
 	for i, ns := range z.NS {
 		at := index("zone.ns", i)
 		if !regions.NameServerLabel(ns.Name) {
 			c.fail(at+".name", fmt.Sprintf("%q is not a valid name server label", ns.Name), "number them ns1, ns2, …")
-		} else if first, twice := seen[ns.Name]; twice {
+		} else if first, duplicate := seen[ns.Name]; duplicate {
 			c.fail(at+".name", fmt.Sprintf("%q is already the name of %s", ns.Name, index("zone.ns", first)), "number them ns1, ns2, …")
 		}
 		seen[ns.Name] = i
-		c.some(at+".addresses", len(ns.Addresses), "list the addresses at which this director answers")
+		c.nonEmpty(at+".addresses", len(ns.Addresses), "list the addresses at which this director answers")
 		c.addresses(at+".addresses", ns.Addresses)
 	}
 }
@@ -114,7 +114,7 @@ func (c *checker) serviceNames(z *Zone) map[string]string {
 		if n.Name != "@" && !c.hostLabel(at+".name", n.Name) {
 			continue
 		}
-		if first, twice := paths[n.Name]; twice {
+		if first, duplicate := paths[n.Name]; duplicate {
 			c.fail(at+".name", fmt.Sprintf("%q is already the name of %s", n.Name, first), "keep one")
 			continue
 		}
@@ -126,13 +126,12 @@ func (c *checker) serviceNames(z *Zone) map[string]string {
 	return paths
 }
 
-// staticTypes are the types that a static record may have; the others are the
-// zone's own business.
+// staticTypes lists the types allowed in static records. The server manages the others.
 var staticTypes = []string{"A", "AAAA", "CAA", "CNAME", "MX", "SRV", "TXT"}
 
 // static checks the static records; names are the routed hosts.
 func (c *checker) static(z *Zone, names map[string]string) {
-	first := map[string]int{} // by name
+	first := map[string]int{} // index of the first record with each name
 	type record struct{ owner, value string }
 	seen := map[record]int{}
 	for i, r := range z.Static {
@@ -143,7 +142,7 @@ func (c *checker) static(z *Zone, names map[string]string) {
 		if r.TTL != 0 || c.doc.Has(at+".ttl") {
 			between(c, at+".ttl", r.TTL, minTTL, maxStaticTTL)
 		}
-		if j, twice := seen[key]; twice && key.value != "" {
+		if j, duplicate := seen[key]; duplicate && key.value != "" {
 			c.fail(at, "is the same record as "+index("zone.static", j), "remove one")
 			continue
 		}
@@ -190,8 +189,8 @@ func (c *checker) recordName(path string, r Record, names map[string]string) {
 	}
 }
 
-// recordValue checks a record's value, and returns it with its type in the one spelling that
-// equal ones have, empty if it is wrong.
+// recordValue checks a record's value. It returns the type and value in canonical form, or "" if
+// the value is invalid.
 func (c *checker) recordValue(path string, z *Zone, r Record) string {
 	ip, err := netip.ParseAddr(r.Value)
 	switch {
@@ -204,7 +203,7 @@ func (c *checker) recordValue(path string, z *Zone, r Record) string {
 	case r.Type == "AAAA" && (err != nil || !ip.Is6() || ip.Is4In6() || ip.Zone() != ""):
 		c.fail(path, fmt.Sprintf("%q is not an IPv6 address", r.Value), "write one like 2001:db8::1")
 	case isName(z.Name) && slices.Contains(staticTypes, r.Type):
-		// The name has a check of its own.
+		// recordName checks the name.
 		value, err := dnsserver.CheckStatic(z.Name, Record{Name: "@", Type: r.Type, Value: r.Value}.line())
 		if err != nil {
 			c.fail(path, fmt.Sprintf("%q is not a valid %s value: %v", r.Value, r.Type, err), "write it as in a zone file")

@@ -1,88 +1,99 @@
-// Package config reads the one YAML file that configures an agent or a
-// director. It is strict: an unknown key, a wrong unit, a duplicate or an
-// impossible value is a [Problem] that names file, line and key and says what
-// to do, and all problems of a file are reported at once.
+// Package config loads and validates the YAML configuration of agents and directors. An unknown
+// key, wrong unit, duplicate or invalid value is a [Problem] with a file, line, key and remedy. All
+// problems are reported together.
 //
-// A setting's value comes from, in rising order: its default (the tag beside
-// the field below), the file, the environment variable RHUMB_SECTION_KEY, the
-// flag --set section.key=value. A field with the tag reload:"live" can change while
-// a daemon runs, all others by a restart. Names that a user chooses (models, regions,
-// hosts) are values of list items, never map keys. This is the only package that
-// uses viper; package strict below it reads the YAML.
+// In increasing precedence, a value comes from the field's default tag, the file, the variable
+// RHUMB_SECTION_KEY and the flag --set section.key=value. Fields tagged reload:"live" can change at
+// run time; the others need a restart. User-defined names (models, regions, hosts) are values in
+// list items, never map keys.
+//
+// The schema is in config.go and config_*.go, whose field comments become docs/reference/config.md.
+// load.go and override.go read it, check*.go validate it, and options*.go convert it to daemon
+// options. Only this package uses viper; package strict parses the YAML.
 package config
 
 import (
 	"net/netip"
 )
 
-// Config is one file's settings, checked and with defaults filled in. It is
-// plain data.
+// Config is a validated configuration with defaults applied.
 type Config struct {
-	Log    Log    `mapstructure:"log"`
-	Admin  Admin  `mapstructure:"admin"`
+	// Logging to standard error.
+	Log Log `mapstructure:"log"`
+	// The admin API, `/metrics` and `/healthz`.
+	Admin Admin `mapstructure:"admin"`
+	// Fleet membership, by SWIM gossip.
 	Gossip Gossip `mapstructure:"gossip"`
-	Fleet  Fleet  `mapstructure:"fleet"`
-	Zone   Zone   `mapstructure:"zone"`
-	// TrustedProxies are the networks whose X-Forwarded-For is believed. Empty
-	// believes nobody: a client could otherwise choose its own place.
+	// This member's identity. Create the files with `rhumb keygen`.
+	Fleet Fleet `mapstructure:"fleet"`
+	// The DNS zone, identical on all directors. Optional for agents.
+	Zone Zone `mapstructure:"zone"`
+	// Networks whose X-Forwarded-For header is trusted. Empty trusts none, so that clients cannot
+	// choose their own location.
 	TrustedProxies []netip.Prefix `mapstructure:"trusted_proxies" reload:"live"`
-	// Director is nil unless the file has a director section.
+	// Present only if the file configures a director.
 	Director *Director `mapstructure:"director"`
-	// Agent is nil unless the file has an agent section.
+	// Present only if the file configures an agent.
 	Agent *Agent `mapstructure:"agent"`
 }
 
-// Log says how a daemon logs; it always writes to standard error.
+// Log configures logging, which always goes to standard error.
 type Log struct {
-	Level  string `mapstructure:"level" default:"info" reload:"live"` // debug, info, warn or error
-	Format string `mapstructure:"format" default:"text"`              // text or json
+	// One of debug, info, warn or error.
+	Level string `mapstructure:"level" default:"info" reload:"live"`
+	// Either text or json.
+	Format string `mapstructure:"format" default:"text"`
 }
 
-// TLS names a certificate and its key, both PEM. Both empty means no TLS.
+// TLS is a PEM certificate and key. If both are empty, TLS is off.
 type TLS struct {
+	// PEM certificate.
 	CertFile string `mapstructure:"cert_file"`
-	KeyFile  string `mapstructure:"key_file"`
+	// PEM private key.
+	KeyFile string `mapstructure:"key_file"`
 }
 
-// Admin is the daemon's own API with /metrics and /healthz. Beyond loopback it
-// needs both a token and TLS.
+// Admin configures the admin API.
 type Admin struct {
-	Listen    string `mapstructure:"listen" default:"127.0.0.1:8088"`
+	// Listen address. Any but loopback requires a token and TLS.
+	Listen string `mapstructure:"listen" default:"127.0.0.1:8088"`
+	// File containing the bearer token.
 	TokenFile string `mapstructure:"token_file" reload:"live"`
-	TLS       TLS    `mapstructure:"tls" reload:"live"`
+	// Enables HTTPS.
+	TLS TLS `mapstructure:"tls" reload:"live"`
 }
 
-// Gossip is the daemon's place in the fleet's gossip.
+// Gossip configures fleet membership.
 type Gossip struct {
-	Bind string `mapstructure:"bind" default:"0.0.0.0:7946"` // UDP and TCP
-	// Advertise is the IP:port that others are told; empty is Bind, which then must
-	// name an address.
-	Advertise string   `mapstructure:"advertise"`
-	Seeds     []string `mapstructure:"seeds"` // host:port of members to join by
-	// Links are directors that can't reach this agent, host:port of their gossip: it opens a TLS
-	// stream to each.
+	// Listen address for UDP and TCP.
+	Bind string `mapstructure:"bind" default:"0.0.0.0:7946"`
+	// IP:port that other members connect to. Required if `bind` is a wildcard.
+	Advertise string `mapstructure:"advertise"`
+	// Members to join, as host:port.
+	Seeds []string `mapstructure:"seeds"`
+	// Gossip addresses of directors that cannot reach this agent. It opens a TLS stream to each.
 	Links []string `mapstructure:"links"`
-	// KeyFile holds the fleet's gossip keys, one a line; the first encrypts. The daemon
-	// writes it when directors change the keys.
+	// Gossip keys, one per line; the first encrypts. Rewritten on key rotation.
 	KeyFile string `mapstructure:"key_file" reload:"live"`
-	Label   string `mapstructure:"label" default:"rhumb"` // keeps fleets apart that share a network
-	// Allow are the networks in which members are; empty is any. All others are dropped
-	// unread.
+	// Separates fleets that share a network.
+	Label string `mapstructure:"label" default:"rhumb"`
+	// Networks from which gossip is accepted. Empty allows all.
 	Allow []netip.Prefix `mapstructure:"allow"`
 }
 
-// Fleet is the daemon's identity: the fleet's public certificate and a
-// certificate and key of its own.
+// Fleet configures the daemon's identity.
 type Fleet struct {
-	CAFile   string `mapstructure:"ca_file"`
+	// The fleet's CA certificate.
+	CAFile string `mapstructure:"ca_file"`
+	// This member's certificate.
 	CertFile string `mapstructure:"cert_file" reload:"live"`
-	KeyFile  string `mapstructure:"key_file" reload:"live"`
-	// RevokedFile lists certificates that are not believed any more. One member that has it is
-	// enough: it tells the others.
+	// This member's private key.
+	KeyFile string `mapstructure:"key_file" reload:"live"`
+	// Revocation list. One member is enough: it distributes the list.
 	RevokedFile string `mapstructure:"revoked_file" reload:"live"`
 }
 
-// Roles names the daemons that the file configures: agent, director or both.
+// Roles returns the daemons that the file configures: agent, director or both.
 func (c *Config) Roles() []string {
 	var roles []string
 	if c.Agent != nil {

@@ -5,111 +5,131 @@ import (
 	"time"
 )
 
-// Director is what only a director needs.
+// Director holds the settings specific to directors.
 type Director struct {
-	DNS      DNS      `mapstructure:"dns"`
+	// The authoritative name server.
+	DNS DNS `mapstructure:"dns"`
+	// The HTTP redirector.
 	Redirect Redirect `mapstructure:"redirect"`
-	// StateFile keeps the last good state over a restart; empty keeps none.
+	// Optional file that preserves the last good state across restarts.
 	StateFile string `mapstructure:"state_file"`
-	// Journal keeps what plans were made from, so that decisions can be made again.
+	// Log of plan inputs and decisions, for `rhumb explain --at` and `--replay`.
 	Journal Journal `mapstructure:"journal"`
-	// Hold is how long a region that was lost gets no new clients after its return, while
-	// others have room; it doubles with each further loss within ten minutes.
+	// Hold-down: how long a recovered region gets no new clients while others have capacity. Doubles
+	// with each further loss within ten minutes.
 	Hold time.Duration `mapstructure:"hold" default:"15s" reload:"live"`
-	// Moves is which part of all people a reload may answer otherwise, by any name of the zone.
+	// Largest fraction of clients that a reload may reroute for any name.
 	Moves float64 `mapstructure:"moves" default:"0.25" reload:"live"`
-	// Rollout is for how long one director answers by a changed configuration before the others do.
+	// How long one director tries a new configuration before the others apply it.
 	Rollout time.Duration `mapstructure:"rollout" default:"30s" reload:"live"`
-	Geo     Geo           `mapstructure:"geo" reload:"live"`
-	Shadow  Shadow        `mapstructure:"shadow"`
+	// Client geolocation.
+	Geo Geo `mapstructure:"geo" reload:"live"`
+	// Shadow mode: compare answers with an existing DNS service and serve no clients.
+	Shadow Shadow `mapstructure:"shadow"`
 }
 
-// DNS is the authoritative name server, UDP and TCP on each address.
+// DNS configures the authoritative name server.
 type DNS struct {
+	// Listen addresses for UDP and TCP.
 	Listen []string `mapstructure:"listen"`
-	// TLS are addresses for DNS over TLS (port 853), with the redirector's certificate, and HTTPS
-	// has the redirector answer queries at /dns-query.
-	TLS   []string `mapstructure:"tls"`
-	HTTPS bool     `mapstructure:"https" default:"false"`
-	// Why serves _why.<zone> TXT, which tells an asker how it is routed.
+	// Listen addresses for DNS over TLS (port 853), using the redirector's certificate.
+	TLS []string `mapstructure:"tls"`
+	// Serves DNS over HTTPS at the redirector's `/dns-query`.
+	HTTPS bool `mapstructure:"https" default:"false"`
+	// Serves `_why.<zone>` TXT, which explains the client's routing.
 	Why bool `mapstructure:"why" default:"false" reload:"live"`
-	// CookieFile holds the secret by which all directors know resolvers again, and while
-	// it is replaced a second one; without it each director has its own.
+	// DNS cookie secret shared by all directors, plus a second during rotation. By default each has
+	// its own.
 	CookieFile string `mapstructure:"cookie_file" reload:"live"`
-	// UpdateKeysFile holds the keys of clients that set records for certificates (RFC 2136).
+	// TSIG keys for ACME challenge updates (RFC 2136).
 	UpdateKeysFile string `mapstructure:"update_keys_file" reload:"live"`
-	// Tap is a collector of dnstap, unix:/path or tcp:host:port, that is told of all queries.
+	// Collector for dnstap query logs: `unix:/path` or `tcp:host:port`.
 	Tap string `mapstructure:"tap"`
-	// Proxies are networks whose queries begin with a PROXY header of version 2, as dnsdist
-	// sends it.
+	// Networks whose queries carry a PROXY v2 header, as dnsdist sends.
 	Proxies []netip.Prefix `mapstructure:"proxies" reload:"live"`
-	Rate    Rate           `mapstructure:"rate" reload:"live"`
+	// UDP response rate limits per resolver, unless TCP or a cookie verifies its address.
+	Rate Rate `mapstructure:"rate" reload:"live"`
 }
 
-// Rate is how many replies a second one resolver gets over UDP until it shows by TCP or a
-// cookie that its address is its own; 0 has no limit.
+// Rate configures DNS response rate limiting.
 type Rate struct {
+	// Positive answers per second; 0 for no limit.
 	Answers int `mapstructure:"answers" default:"500"`
-	Denials int `mapstructure:"denials" default:"100"` // and errors
-	// Slip: each how many-th reply over it says to ask by TCP, while the others are not sent.
+	// Negative answers and errors per second; 0 for no limit.
+	Denials int `mapstructure:"denials" default:"100"`
+	// Every Nth excess response is truncated to force TCP; the rest are dropped.
 	Slip int `mapstructure:"slip" default:"1"`
 }
 
-// Redirect is the HTTP redirector; without an address there is none.
+// Redirect configures the HTTP redirector.
 type Redirect struct {
+	// Listen addresses. Empty disables the redirector.
 	Listen []string `mapstructure:"listen"`
-	// Location is "name" for <region>.route.<zone>, or "endpoint" for the
-	// region's own address.
+	// Redirect target: `name` for `<region>.route.<zone>`, or `endpoint` for the region's own URL.
 	Location string `mapstructure:"location" default:"name" reload:"live"`
-	// Tickets carries Bearer keys across redirects, on which most clients drop them.
+	// Carries bearer keys across redirects, on which most clients drop them.
 	Tickets bool `mapstructure:"tickets" default:"true" reload:"live"`
-	// Scheme and Port are those of the regions' gateways in <region>.route.<zone>;
-	// port 0 is the scheme's own.
+	// The gateways' scheme, for location `name`.
 	Scheme string `mapstructure:"scheme" default:"https" reload:"live"`
-	Port   int    `mapstructure:"port" reload:"live"`
-	// Addresses are those of all directors' redirectors, for route.<zone>. Empty
-	// means those of the zone's name servers.
+	// The gateways' port, for location `name`. Defaults to the scheme's.
+	Port int `mapstructure:"port" reload:"live"`
+	// All redirectors' addresses, for `route.<zone>`. Defaults to the name servers'.
 	Addresses []netip.Addr `mapstructure:"addresses" reload:"live"`
-	TLS       TLS          `mapstructure:"tls" reload:"live"`
+	// Enables HTTPS.
+	TLS TLS `mapstructure:"tls" reload:"live"`
 }
 
-// Journal is where a director keeps what its plans were made from; nowhere without a path.
+// Journal configures the log of plan inputs and decisions.
 type Journal struct {
+	// File to write. Empty disables the journal.
 	Path string `mapstructure:"path"`
-	Size Size   `mapstructure:"size" default:"256MiB"`
+	// Maximum size.
+	Size Size `mapstructure:"size" default:"256MiB"`
 }
 
-// Geo says where clients are: by the built-in table without a File, and if Correct by round trips, too.
+// Geo configures how clients are located.
 type Geo struct {
-	File      string     `mapstructure:"file"`
+	// GeoIP database in MaxMind format. Defaults to the built-in country table.
+	File string `mapstructure:"file"`
+	// Locations of known networks, each by country, cloud region or coordinates.
 	Overrides []Override `mapstructure:"overrides"`
-	Correct   bool       `mapstructure:"correct" default:"true"`
+	// Corrects locations using the RTTs that agents measure.
+	Correct bool `mapstructure:"correct" default:"true"`
 }
 
-// Override places a client network: in a country, where a cloud provider has a region, or at Lat
-// and Lon (degrees).
+// Override sets the location of a client network.
 type Override struct {
-	CIDR     netip.Prefix `mapstructure:"cidr"`
-	Country  string       `mapstructure:"country"`  // ISO 3166-1 alpha-2
-	Location string       `mapstructure:"location"` // like aws/us-east-1
-	Lat      float64      `mapstructure:"lat"`
-	Lon      float64      `mapstructure:"lon"`
+	// Client network, no longer than /24 or /48. Networks must not overlap.
+	CIDR netip.Prefix `mapstructure:"cidr"`
+	// ISO 3166-1 alpha-2 code.
+	Country string `mapstructure:"country"`
+	// Cloud region, such as aws/us-east-1.
+	Location string `mapstructure:"location"`
+	// Degrees north.
+	Lat float64 `mapstructure:"lat"`
+	// Degrees east.
+	Lon float64 `mapstructure:"lon"`
 }
 
-// Shadow has a director answer nobody, and compare itself with what DNS answers today for Name.
+// Shadow configures shadow mode, in which a director only compares its answers with an existing DNS
+// service.
 type Shadow struct {
-	Name    string   `mapstructure:"name"`
-	Servers []string `mapstructure:"servers"` // ADDRESS:PORT of name servers or resolvers to ask
-	// Host is the host of the zone that is to take the place of Name.
+	// The name that clients currently look up.
+	Name string `mapstructure:"name"`
+	// Name servers or resolvers to query, as IP:port.
+	Servers []string `mapstructure:"servers"`
+	// Label in the zone that will replace `name`.
 	Host string `mapstructure:"host" default:"@"`
-	// Every is how long it takes to ask for all clients once.
+	// Duration of one round of queries, 2m to 24h.
 	Every time.Duration `mapstructure:"every" default:"5m"`
-	// Regions have other addresses today than their agents say.
-	Regions []Reached `mapstructure:"regions"`
+	// Regions whose current addresses differ from their agents' endpoints.
+	Regions []ShadowRegion `mapstructure:"regions"`
 }
 
-// Reached is by which addresses a region is reached today.
-type Reached struct {
-	Name      string       `mapstructure:"name"`
+// ShadowRegion lists a region's addresses in the existing DNS service.
+type ShadowRegion struct {
+	// Region name.
+	Name string `mapstructure:"name"`
+	// The region's addresses in the existing service.
 	Addresses []netip.Addr `mapstructure:"addresses"`
 }

@@ -31,7 +31,7 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// minimal is the shortest file of a director, with room for one more key.
+// minimal is a small valid director configuration.
 const minimal = `gossip: {key_file: g, advertise: "192.0.2.1:7946"}
 fleet: {ca_file: a, cert_file: b, key_file: c}
 zone: {name: Inference.Example.com., serial: 7, ns: [{name: ns1, addresses: [192.0.2.1]}]}
@@ -72,7 +72,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// TestShadow: a director that only compares needs no address to answer at, in whichever way it is said.
+// Shadow mode needs no listen address, whether the file or the environment enables it.
 func TestShadow(t *testing.T) {
 	text := strings.Replace(minimal, `dns: {listen: ["127.0.0.1:53"]}`, `shadow: {name: Chat.example.com., servers: ["192.0.2.53:53"], regions: [{name: eu, addresses: [203.0.113.7]}]}`, 1)
 	cfg, err := Parse("rhumb.yaml", []byte(text), Source{SkipFiles: true})
@@ -168,12 +168,11 @@ func TestSchema(t *testing.T) {
 	seen := map[string]string{}
 	for _, s := range settings {
 		name := envName(s.Path)
-		if other, twice := seen[name]; twice {
+		if other, duplicate := seen[name]; duplicate {
 			t.Errorf("%s and %s are both %s", other, s.Path, name)
 		}
 		seen[name] = s.Path
-		// Of the variables of Kubernetes only those with a link as value are told apart
-		// from ours.
+		// Only *_PORT variables can be distinguished from Kubernetes' by their value.
 		if serviceLink.MatchString(name) && !strings.HasSuffix(name, "_PORT") {
 			t.Errorf("%s looks like a variable of Kubernetes", name)
 		}
@@ -212,8 +211,7 @@ func TestReportIsBounded(t *testing.T) {
 	}
 }
 
-// TestLargeFiles: a long file that is wrong in each of its lines
-// is refused, and soon: nothing is compared with everything before it.
+// Large invalid files must be rejected without quadratic work.
 func TestLargeFiles(t *testing.T) {
 	head := strings.Replace(minimal, "director: {", "director: {geo: {overrides: *}, ", 1)
 	const items = 10000
@@ -232,7 +230,7 @@ func TestLargeFiles(t *testing.T) {
 	}
 }
 
-// TestListenOnAll: the name server is told of both families where all addresses are meant.
+// A wildcard DNS listen address expands to both address families.
 func TestListenOnAll(t *testing.T) {
 	got := eachFamily([]string{":53", "[::]:54", "0.0.0.0:55", "192.0.2.1:53", "[2001:db8::1]:53"})
 	want := []string{"0.0.0.0:53", "[::]:53", "0.0.0.0:54", "[::]:54", "0.0.0.0:55", "192.0.2.1:53", "[2001:db8::1]:53"}
@@ -241,7 +239,7 @@ func TestListenOnAll(t *testing.T) {
 	}
 }
 
-// TestCloudRegions: a cloud provider's region stands for where it is, for a region and for networks of clients.
+// A cloud region code is accepted as the location of an agent or a client network.
 func TestCloudRegions(t *testing.T) {
 	const regional = `gossip: {key_file: g, advertise: "192.0.2.1:7946"}
 fleet: {ca_file: a, cert_file: b, key_file: c}
@@ -280,11 +278,11 @@ agent:
 	if err != nil {
 		t.Fatal(err)
 	}
-	earth, err := c.Director.Geo.load(nil)
+	database, err := c.Director.Geo.load(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cells := earth.Cells()
+	cells := database.Cells()
 	i := slices.IndexFunc(cells, func(c regions.Cell) bool { return c.ID == "203.0.113.0/24" })
 	if i < 0 || cells[i].Location != (regions.Location{Lat: 35_676_200, Lon: 139_650_000}) {
 		t.Errorf("the network is not in Tokyo: %d", i)

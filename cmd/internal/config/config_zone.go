@@ -5,70 +5,93 @@ import (
 	"time"
 )
 
-// Zone is the DNS zone that the directors serve. Name is lower-case and without
-// the trailing dot.
+// Zone is the DNS zone that directors serve. Name is normalized to lower case without a trailing
+// dot.
 type Zone struct {
-	Name   string        `mapstructure:"name"`
-	Serial uint32        `mapstructure:"serial" reload:"live"` // of the SOA; raise it with every change, the same on all directors
-	NS     []NameServer  `mapstructure:"ns" reload:"live"`
-	Names  []ServiceName `mapstructure:"names" reload:"live"`
-	// Policies are what names can send their clients by.
-	Policies []Policy      `mapstructure:"policies" reload:"live"`
-	TTL      time.Duration `mapstructure:"ttl" default:"20s" reload:"live"` // of routed answers at most, 5 s to 60 s
-	Static   []Record      `mapstructure:"static" reload:"live"`
-	DNSSEC   DNSSEC        `mapstructure:"dnssec" reload:"live"`
+	// Domain delegated to the directors.
+	Name string `mapstructure:"name"`
+	// SOA serial. Increase it with every zone change.
+	Serial uint32 `mapstructure:"serial" reload:"live"`
+	// The zone's name servers.
+	NS []NameServer `mapstructure:"ns" reload:"live"`
+	// Routed hosts, besides the apex and one per model.
+	Names []ServiceName `mapstructure:"names" reload:"live"`
+	// Routing policies for `names`.
+	Policies []Policy `mapstructure:"policies" reload:"live"`
+	// Maximum TTL of routed answers, 5s to 60s.
+	TTL time.Duration `mapstructure:"ttl" default:"20s" reload:"live"`
+	// Records that are not routed.
+	Static []Record `mapstructure:"static" reload:"live"`
+	// Zone signing.
+	DNSSEC DNSSEC `mapstructure:"dnssec" reload:"live"`
 }
 
-// DNSSEC signs the zone if there is a folder of keys.
+// DNSSEC configures zone signing.
 type DNSSEC struct {
-	KeyDir string `mapstructure:"key_dir"` // with all keys of the zone, in BIND's form
-	// Withdraw asks the parent to remove its DS records, before the zone is left unsigned.
+	// Directory with all of the zone's keys in BIND format. Enables signing.
+	KeyDir string `mapstructure:"key_dir"`
+	// Asks the parent to remove its DS records, before signing is turned off.
 	Withdraw bool `mapstructure:"withdraw" default:"false"`
 }
 
 // NameServer is one of the zone's name servers, <name>.<zone>.
 type NameServer struct {
-	Name      string       `mapstructure:"name"` // ns1, ns2, …
+	// Label: ns1, ns2 and so on.
+	Name string `mapstructure:"name"`
+	// The director's public addresses.
 	Addresses []netip.Addr `mapstructure:"addresses"`
 }
 
-// ServiceName is a host of the zone that is routed: for one model, or for the
-// fleet's mix of models when Model is empty.
+// ServiceName is a routed host in the zone.
 type ServiceName struct {
-	Name  string `mapstructure:"name"` // "@" for the zone itself
+	// Label, or `@` for the apex.
+	Name string `mapstructure:"name"`
+	// The model to route for. Empty uses the fleet's mix of models.
 	Model string `mapstructure:"model"`
-	// Policy says where clients go while there is room; by distance without one.
+	// Routing policy, followed while regions have capacity. Empty routes by latency.
 	Policy string `mapstructure:"policy"`
-	// Only lists the regions that clients are ever sent to; none listed: all.
-	Only    []string `mapstructure:"only"`
-	Answers int      `mapstructure:"answers"` // how many regions A and AAAA records name, 1 to 4; 0 is one
+	// The only regions that clients may be sent to. Empty allows all.
+	Only []string `mapstructure:"only"`
+	// Regions per A or AAAA answer, 1 (the default) to 4.
+	Answers int `mapstructure:"answers"`
 }
 
-// Policy is a way to choose between regions and other policies.
+// Policy is a rule for choosing among regions and other policies.
 type Policy struct {
-	Name string   `mapstructure:"name"`
-	Kind string   `mapstructure:"kind"` // latency, geoproximity, geo, weighted or failover
-	To   []Choice `mapstructure:"to"`
-	// Standby is which part of the clients each choice of a failover gets that waits for others.
+	// Unique name.
+	Name string `mapstructure:"name"`
+	// One of latency, geoproximity, geo, weighted or failover.
+	Kind string `mapstructure:"kind"`
+	// Targets, each a region or a policy.
+	To []Choice `mapstructure:"to"`
+	// For failover: fraction of clients sent to each standby target.
 	Standby float64 `mapstructure:"standby"`
 }
 
-// Choice is one of a policy's: a region, or another policy.
+// Choice is a target of a policy: a region or another policy.
 type Choice struct {
-	Region string   `mapstructure:"region"`
-	Policy string   `mapstructure:"policy"`
-	Weight int      `mapstructure:"weight"` // of the kind weighted
-	Bias   int      `mapstructure:"bias"`   // of geoproximity, in percent
-	Places []string `mapstructure:"places"` // of geo; none listed: everywhere else
-	// Price is how much further away it counts as, of latency and geoproximity.
+	// Target region.
+	Region string `mapstructure:"region"`
+	// Target policy.
+	Policy string `mapstructure:"policy"`
+	// For weighted: relative share.
+	Weight int `mapstructure:"weight"`
+	// For geoproximity: bias in percent.
+	Bias int `mapstructure:"bias"`
+	// For geo: client locations. Empty matches all others.
+	Places []string `mapstructure:"places"`
+	// For latency and geoproximity: penalty added to the RTT.
 	Price time.Duration `mapstructure:"price"`
 }
 
-// Record is a static record of the zone. Name is relative to the zone, "@" is
-// the zone itself. TTL 0 means the record has none of its own.
+// Record is a static DNS record.
 type Record struct {
-	Name  string        `mapstructure:"name"`
-	Type  string        `mapstructure:"type"` // A, AAAA, CAA, CNAME, MX, SRV or TXT
-	Value string        `mapstructure:"value"`
-	TTL   time.Duration `mapstructure:"ttl"`
+	// Relative to the zone, or `@` for the apex.
+	Name string `mapstructure:"name"`
+	// One of A, AAAA, CAA, CNAME, MX, SRV or TXT.
+	Type string `mapstructure:"type"`
+	// Data in zone file syntax.
+	Value string `mapstructure:"value"`
+	// Optional TTL, 5s to 24h.
+	TTL time.Duration `mapstructure:"ttl"`
 }

@@ -12,15 +12,14 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 )
 
-// deployed are the example files and the daemon that each is for.
+// deployed maps each example file to its daemon.
 var deployed = map[string]string{"agent.yaml": "agent", "director.yaml": "director"}
 
-// absolute is a file name in an example.
+// absolute matches the absolute paths in an example.
 var absolute = regexp.MustCompile(`/(etc|var)/[\w./-]+`)
 
-// furnish makes the files that an example names, in a folder of the test, and
-// gives the example with their paths.
-func furnish(t *testing.T, f *configtest.Files, data string) string {
+// createExampleFiles creates the files that an example references and returns it with their paths.
+func createExampleFiles(t *testing.T, f *configtest.Files, data string) string {
 	t.Helper()
 	const year = 365 * configtest.Day
 	f.Region("etc/rhumb/eu-west", "eu-west", noon, year, configtest.Endpoint(t, "https://eu-west.example.com", "192.0.2.10", "2001:db8::10"))
@@ -37,13 +36,12 @@ func furnish(t *testing.T, f *configtest.Files, data string) string {
 	return absolute.ReplaceAllString(data, f.Dir+"$0")
 }
 
-// goodKeys is a file of API keys in order.
+// goodKeys is a valid keys file.
 const goodKeys = `keys:
   - {id: team-a, hash: 000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f, models: [llama], rate: 5, burst: 10}
 `
 
-// TestDeployedExamples loads each example as an operator would: with the files
-// that it names in place, here in a folder of the test.
+// TestDeployedExamples loads each example with its referenced files, then with each one missing.
 func TestDeployedExamples(t *testing.T) {
 	for name, role := range deployed {
 		t.Run(name, func(t *testing.T) {
@@ -53,7 +51,7 @@ func TestDeployedExamples(t *testing.T) {
 				t.Fatalf("the example names only %v", names)
 			}
 			f := configtest.New(t, noon)
-			path := f.Write(name, furnish(t, f, data))
+			path := f.Write(name, createExampleFiles(t, f, data))
 			cfg, err := Load(path, Source{Now: atNoon})
 			if err != nil {
 				t.Fatal(err)
@@ -72,7 +70,7 @@ func TestDeployedExamples(t *testing.T) {
 			}
 			for _, named := range names {
 				if strings.HasSuffix(named, ".state") || strings.HasSuffix(named, ".journal") {
-					continue // the daemon makes it
+					continue // created by the daemon
 				}
 				kept := f.Path(named) + ".kept"
 				if err := os.Rename(f.Path(named), kept); err != nil {
@@ -92,8 +90,7 @@ func TestDeployedExamples(t *testing.T) {
 // commented is a key with its default in an example, without "(for example)".
 var commented = regexp.MustCompile(`(?m)^(\s*)# (\w+): ([^\s#]+)\s*(#.*)?$`)
 
-// TestDeployedComments: the defaults that the examples show as comments are the
-// defaults, and every setting is in an example.
+// The examples' commented defaults must be correct, and every setting must appear in an example.
 func TestDeployedComments(t *testing.T) {
 	var all string
 	for name := range deployed {

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
 
-// regional is a file of an agent that ends where its sources of pods are listed.
+// regional is an agent configuration to which discovery sources can be appended.
 const regional = `gossip: {bind: "127.0.0.1:7946", key_file: g}
 fleet: {ca_file: a, cert_file: b, key_file: c}
 agent:
@@ -27,7 +27,7 @@ agent:
   discovery:
 `
 
-// sourceOf makes the source of an item.
+// sourceOf builds the discovery source for a YAML list item.
 func sourceOf(t *testing.T, item string) discovery.Source {
 	t.Helper()
 	cfg, err := Parse("rhumb.yaml", []byte(regional+"    - "+item+"\n"), Source{SkipFiles: true})
@@ -41,8 +41,7 @@ func sourceOf(t *testing.T, item string) discovery.Source {
 	return sources[0]
 }
 
-// TestDNSDiscovery runs the source that each item makes, on the one name that
-// every machine knows.
+// TestDNSDiscovery uses localhost, which resolves on every machine.
 func TestDNSDiscovery(t *testing.T) {
 	both := []regions.PodModel{{Name: "llama", Slots: 4}, {Name: "mistral"}}
 	for item, want := range map[string]regions.Pod{
@@ -70,8 +69,7 @@ func TestDNSDiscovery(t *testing.T) {
 	}
 }
 
-// TestFileDiscovery: a file's pods have the agent's models and slots where they say
-// nothing else.
+// Pods from a file default to the agent's models and slots.
 func TestFileDiscovery(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pods.yaml")
 	const pods = `pods: [{name: a, http: "10.0.0.1:8000", openai: "10.0.0.1:9000"}, {name: b, http: "10.0.0.2:8000", models: [llama], slots: 16}]`
@@ -95,10 +93,9 @@ func TestFileDiscovery(t *testing.T) {
 	}
 }
 
-// TestFileDiscoveryServing: a file of pods that is broken is an error to who checks
-// it, and a daemon starts all the same.
+// An invalid pods file fails a check but does not stop a daemon from starting.
 func TestFileDiscoveryServing(t *testing.T) {
-	f := surroundings(t)
+	f := fixtureFiles(t)
 	text := strings.NewReplacer(`{type: static, pods: [{name: pod-0, http: "10.0.0.1:8000"}]}`, "{type: file, file: pods.yaml}",
 		"FLEET", "eu-west", "GATEWAY", "gateway", "KEYS", "good.yaml").Replace(served)
 	f.Write("good.yaml", goodKeys)
@@ -120,7 +117,7 @@ func TestFileDiscoveryServing(t *testing.T) {
 	}
 }
 
-// TestKubernetesDiscovery: outside of a cluster there is a source, which says so.
+// Outside a cluster, the source can be built but fails when run.
 func TestKubernetesDiscovery(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
 	for _, item := range []string{
@@ -134,8 +131,7 @@ func TestKubernetesDiscovery(t *testing.T) {
 	}
 }
 
-// TestDNSDiscoveryLooksNothingUp: a file is right or wrong whatever a resolver
-// says, so that it can be checked where the name is not known.
+// Validation must not depend on whether a name resolves.
 func TestDNSDiscoveryLooksNothingUp(t *testing.T) {
 	file := regional + "    - {type: dns, name: no-such-service.inference.invalid.}\n"
 	if _, err := Parse("rhumb.yaml", []byte(file), Source{SkipFiles: true}); err != nil {

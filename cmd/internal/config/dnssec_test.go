@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 )
 
-// signed is a director whose zone is signed by the keys of a folder.
+// signed is a director configuration with a DNSSEC placeholder.
 const signed = `gossip: {key_file: gossip.key, advertise: "192.0.2.1:7946"}
 fleet: {ca_file: fleet.pem, cert_file: ns1.pem, key_file: ns1.key}
 zone:
@@ -33,9 +33,9 @@ func zoneKey(t *testing.T, f *configtest.Files, dir, zone string, times dnssec.T
 	f.Write(dir+"/"+k.Name()+".private", string(private))
 }
 
-// TestZoneKeys: what is wrong with the keys is told before they are needed.
+// TestZoneKeys covers errors and warnings about DNSSEC keys.
 func TestZoneKeys(t *testing.T) {
-	f := surroundings(t)
+	f := fixtureFiles(t)
 	const zone, day = "inference.example.com", configtest.Day
 	zoneKey(t, f, "good", zone, dnssec.Times{Publish: noon, Activate: noon})
 	zoneKey(t, f, "ends", zone, dnssec.Times{Publish: noon, Activate: noon, Inactive: noon.Add(10 * day)})

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// served is an agent whose certificates are named by the test.
+// served is an agent configuration with placeholders for its certificates and keys file.
 const served = `gossip: {key_file: gossip.key, advertise: "192.0.2.10:7946"}
 fleet: {ca_file: fleet.pem, cert_file: FLEET.pem, key_file: FLEET.key}
 agent:
@@ -26,14 +26,14 @@ agent:
   auth: {mode: keys, keys_file: KEYS, pepper_file: pepper}
 `
 
-// TestWarnings: what will be wrong soon is told and is no error. A daemon goes on
-// with a server's certificate that is over, but not with one of the fleet.
+// Upcoming problems are warnings. A daemon tolerates an expired TLS certificate, but not an expired
+// fleet certificate.
 func TestWarnings(t *testing.T) {
 	for _, c := range []struct {
 		what, fleet, gateway, keys string
 		links                      string
 		serving                    bool
-		warns, fails               string // parts; empty: none
+		warns, fails               string // substrings; empty if none is expected
 	}{
 		{what: "all is well", fleet: "eu-west", gateway: "gateway", keys: "good.yaml"},
 		{what: "fleet soon", fleet: "soon", gateway: "gateway", keys: "good.yaml",
@@ -56,7 +56,7 @@ func TestWarnings(t *testing.T) {
 			fails: `us-east.pem is the certificate of the region "us-east", but this file is for the agent of region "eu-west"`},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			f := surroundings(t)
+			f := fixtureFiles(t)
 			f.Write("good.yaml", goodKeys)
 			f.Write("none.yaml", "keys: []\n")
 			path := f.Write("rhumb.yaml", strings.NewReplacer("FLEET", c.fleet, "GATEWAY", c.gateway, "KEYS", c.keys, "gossip: {", "gossip: {"+c.links).Replace(served))
@@ -73,10 +73,9 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-// TestTwoFleetCertificates: while a fleet's key is being replaced, one certificate of
-// the two that is valid is enough.
+// During a CA rotation, one valid CA certificate is enough.
 func TestTwoFleetCertificates(t *testing.T) {
-	f := surroundings(t)
+	f := fixtureFiles(t)
 	old := configtest.New(t, noon.Add(-2500*configtest.Day))
 	both := read(t, old.Path("fleet.pem")) + read(t, f.Path("fleet.pem"))
 	f.Write("fleet.pem", both)
@@ -91,9 +90,9 @@ func TestTwoFleetCertificates(t *testing.T) {
 	}
 }
 
-// TestBothDaemons: a file for both may name the certificate of either.
+// A file that configures both daemons may use either one's certificate.
 func TestBothDaemons(t *testing.T) {
-	f := surroundings(t)
+	f := fixtureFiles(t)
 	f.Write("good.yaml", goodKeys)
 	const director = `zone: {name: inference.example.com, serial: 1, ns: [{name: ns1, addresses: [192.0.2.1]}]}
 director: {dns: {listen: ["127.0.0.1:53"]}}
@@ -106,9 +105,9 @@ director: {dns: {listen: ["127.0.0.1:53"]}}
 	}
 }
 
-// TestOneFileForKeyAndCertificate: a server's may be in one file, in any order.
+// A TLS certificate and key may share a file, in any order.
 func TestOneFileForKeyAndCertificate(t *testing.T) {
-	f := surroundings(t)
+	f := fixtureFiles(t)
 	f.Write("good.yaml", goodKeys)
 	f.Write("both.pem", read(t, f.Path("gateway.key"))+read(t, f.Path("gateway.pem")))
 	text := strings.NewReplacer("FLEET", "eu-west", "GATEWAY.pem", "both.pem", "GATEWAY.key", "both.pem", "KEYS", "good.yaml").Replace(served)
@@ -121,10 +120,9 @@ func TestOneFileForKeyAndCertificate(t *testing.T) {
 	}
 }
 
-// TestStatesOfPolicies: clients in a state that a policy names are found there, if the database can tell them; if it
-// can't, the configuration is refused.
+// A policy may list a country subdivision only if the GeoIP database resolves it.
 func TestStatesOfPolicies(t *testing.T) {
-	f := surroundings(t)
+	f := fixtureFiles(t)
 	data, err := geotest.States(map[string]string{"11.0.0.0/16": "DE-BY", "11.1.0.0/16": "DE-HE", "12.0.0.0/16": "US-CA"})
 	if err != nil {
 		t.Fatal(err)

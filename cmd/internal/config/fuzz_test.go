@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// FuzzParse: whatever the file says, Parse returns a configuration or problems
-// that each say what is wrong and name the file.
+// FuzzParse checks that Parse returns either a configuration or complete problems.
 func FuzzParse(f *testing.F) {
 	files, err := filepath.Glob("testdata/broken/*.yaml")
 	if err != nil {

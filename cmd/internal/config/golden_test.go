@@ -14,13 +14,13 @@ import (
 
 var rewrite = flag.Bool("update", false, "write the golden files of testdata/broken")
 
-// noon is when the tests' certificates are looked at.
+// noon is the fixed time at which certificates are validated.
 var noon = time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 
 func atNoon() time.Time { return noon }
 
-// surroundings are the files that the broken configurations name.
-func surroundings(t *testing.T) *configtest.Files {
+// fixtureFiles creates the files that the invalid configurations reference.
+func fixtureFiles(t *testing.T) *configtest.Files {
 	t.Helper()
 	const day = configtest.Day
 	f := configtest.New(t, noon)
@@ -65,15 +65,14 @@ const brokenKeys = `keys:
   - {id: team-h, hash: 000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f, priority: urgent}
 `
 
-// brokenPods has one of each kind of mistake; the package that reads it has the
-// others.
+// brokenPods has a sample of errors; package podsfile tests the rest.
 const brokenPods = `pods:
   - {name: p0, http: "10.0.0.1:8000", metrik: "10.0.0.1:8002"}
   - {name: p1, http: triton-1:8000}
   - {name: p1, http: "10.0.0.2:8000", models: [mistral]}
 `
 
-// mistakes are those that a file of its own must show.
+// mistakes lists the cases that must have a file in testdata/broken.
 var mistakes = []string{
 	"unknown-key", "wrong-unit", "duplicate", "bad-address", "colliding-labels", "reserved-names",
 	"missing-certificate", "expired-certificate", "overlapping-overrides", "impossible-limits",
@@ -100,7 +99,7 @@ func TestBroken(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			f := surroundings(t)
+			f := fixtureFiles(t)
 			_, err = Load(f.Write("rhumb.yaml", string(data)), Source{Now: atNoon})
 			var problems Problems
 			if !errors.As(err, &problems) {
@@ -124,7 +123,7 @@ func TestBroken(t *testing.T) {
 	}
 }
 
-// plain is a report without the test's folder.
+// plain strips the temporary directory from a report.
 func plain(f *configtest.Files, report string) string {
 	return strings.NewReplacer(f.Dir+string(filepath.Separator), "", f.Dir, ".").Replace(report)
 }

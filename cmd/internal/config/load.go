@@ -13,39 +13,36 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 )
 
-// Problem is one thing that is wrong with a configuration.
+// Problem is one configuration error or warning.
 type Problem = strict.Problem
 
-// Problems is the error of [Load] and [Parse]: everything that is wrong.
+// Problems is the list of errors returned by [Load] and [Parse].
 type Problems = strict.Problems
 
 // Size is a number of bytes. It is written with its unit, as in "64KiB".
 type Size = strict.Size
 
-// Source is what configures a daemon besides its file.
+// Source holds the inputs to loading other than the file itself.
 type Source struct {
-	// Environ is the environment as os.Environ gives it; the RHUMB_ part is read.
+	// Environ is in the format of os.Environ. Only RHUMB_ variables are read.
 	Environ []string
 	// Set are "path=value" settings of the --set flag; the last one wins.
 	Set []string
-	// SkipFiles leaves the files that the configuration names unlooked at, to
-	// check it on another machine than the one that it is for.
+	// SkipFiles skips reading referenced files, for checking a configuration on another machine.
 	SkipFiles bool
-	// Serving is set by daemons, which go on with a server's certificate that has
-	// expired; for others that is an error.
+	// Serving is set by daemons. It downgrades an expired TLS certificate or an invalid pods file to a
+	// warning.
 	Serving bool
-	// Warn is told of what will be wrong soon; nil is nobody.
+	// Warn, if set, receives warnings.
 	Warn func(Problem)
-	// Now is the clock by which certificates are valid; nil is time.Now.
+	// Now is the clock for certificate validity. It defaults to time.Now.
 	Now func() time.Time
 }
 
-// maxFile bounds a configuration file. 4 MiB hold some 60,000 client networks;
-// more is a wrong file.
+// maxFile bounds the file size. 4 MiB is enough for about 60,000 client networks.
 const maxFile = 4 << 20
 
-// Load reads and checks a configuration file. An error is either [Problems] or
-// says why the file could not be read.
+// Load reads and validates a configuration file. The error is [Problems] or an I/O error.
 func Load(path string, src Source) (*Config, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -61,12 +58,11 @@ func Load(path string, src Source) (*Config, error) {
 	return Parse(path, data, src)
 }
 
-// Parse checks the contents of a configuration file. The name is used in
-// messages, and relative paths in the file start from its folder. An error is
-// [Problems].
+// Parse validates the contents of a configuration file. name appears in messages, and its directory
+// is the base of relative paths. The error is [Problems].
 func Parse(name string, data []byte, src Source) (*Config, error) {
 	doc := strict.New(name, reflect.TypeFor[Config]())
-	v := viper.NewWithOptions(viper.WithDecoderRegistry(only{doc}))
+	v := viper.NewWithOptions(viper.WithDecoderRegistry(strictRegistry{doc}))
 	v.SetConfigType("yaml")
 	if err := v.ReadConfig(bytes.NewReader(data)); err != nil {
 		doc.Fail(1, "", err.Error(), "fix the file")
@@ -75,20 +71,20 @@ func Parse(name string, data []byte, src Source) (*Config, error) {
 	setDefaults(v, doc)
 	cfg := new(Config)
 	if err := v.UnmarshalExact(cfg, strict.Exactly); err != nil {
-		// The document and the settings were compared with the schema, so this
-		// is a gap between the two readings; refuse rather than guess.
+		// All values already passed the schema check, so the two decoders disagree. Fail instead of
+		// guessing.
 		doc.Fail(1, "", err.Error(), "fix the file")
 		return nil, doc.Err()
 	}
 	c := &checker{
 		name: name, cfg: cfg, doc: doc, origins: origins, dir: filepath.Dir(name), skip: src.SkipFiles,
-		now: time.Now(), serving: src.Serving, tell: src.Warn, unreadable: map[string]bool{},
+		now: time.Now(), serving: src.Serving, onWarning: src.Warn, unreadable: map[string]bool{},
 	}
 	if src.Now != nil {
 		c.now = src.Now()
 	}
-	if c.tell == nil {
-		c.tell = func(Problem) {}
+	if c.onWarning == nil {
+		c.onWarning = func(Problem) {}
 	}
 	c.all()
 	if err := doc.Err(); err != nil {
@@ -97,15 +93,14 @@ func Parse(name string, data []byte, src Source) (*Config, error) {
 	return cfg, nil
 }
 
-// only is viper's registry of decoders with the document as the only one, so that
-// nothing reaches viper unchecked.
-type only struct{ doc *strict.Document }
+// strictRegistry makes the document viper's only decoder, so that no value bypasses validation.
+type strictRegistry struct{ doc *strict.Document }
 
 // Decoder implements viper.DecoderRegistry.
-func (o only) Decoder(string) (viper.Decoder, error) { return o.doc, nil }
+func (o strictRegistry) Decoder(string) (viper.Decoder, error) { return o.doc, nil }
 
-// setDefaults gives viper the defaults of the sections that every daemon has
-// and of the roles that the file has; a default alone must not make a role.
+// setDefaults registers the defaults. It skips absent agent and director sections, because a
+// default would otherwise enable that role.
 func setDefaults(v *viper.Viper, doc *strict.Document) {
 	for _, s := range settings {
 		role := section(s.Path)
@@ -121,16 +116,15 @@ func setDefaults(v *viper.Viper, doc *strict.Document) {
 	}
 }
 
-// openFile reports why a file, or folder, that the configuration names can't be
-// used by this user.
-func openFile(path string, folder bool) error {
+// openFile checks that path is a readable regular file or, if isDir is set, directory.
+func openFile(path string, isDir bool) error {
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
 		return err
-	case folder && !info.IsDir():
+	case isDir && !info.IsDir():
 		return fmt.Errorf("%s is not a directory", path)
-	case !folder && !info.Mode().IsRegular():
+	case !isDir && !info.Mode().IsRegular():
 		return fmt.Errorf("%s is not a regular file", path)
 	}
 	f, err := os.Open(path)

@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
-// identity reads who this daemon is.
+// identity loads the daemon's certificate and key and the fleet's CA.
 func (c *Config) identity(now time.Time) (*fleet.Identity, *fleet.Roots, error) {
 	roots, err := fleet.LoadRoots(c.Fleet.CAFile)
 	if err != nil {
@@ -28,7 +28,7 @@ func (c *Config) identity(now time.Time) (*fleet.Identity, *fleet.Roots, error) 
 	return id, roots, nil
 }
 
-// gossipOptions are the daemon's place in the fleet, but for its name.
+// gossipOptions returns the gossip options. The caller sets the member name.
 func (c *Config) gossipOptions(id *fleet.Identity, roots *fleet.Roots) (gossip.Options, error) {
 	o := gossip.DefaultOptions()
 	o.Identity, o.Roots, o.Label = id, roots, c.Gossip.Label
@@ -63,7 +63,7 @@ func (c *Config) gossipOptions(id *fleet.Identity, roots *fleet.Roots) (gossip.O
 	return o, nil
 }
 
-// bindAddress reads an address to listen on; one without a host is all.
+// bindAddress parses a listen address. An empty host means all interfaces.
 func bindAddress(s string) (netip.AddrPort, error) {
 	if strings.HasPrefix(s, ":") {
 		s = "[::]" + s
@@ -71,7 +71,6 @@ func bindAddress(s string) (netip.AddrPort, error) {
 	return netip.ParseAddrPort(s)
 }
 
-// adminOptions are the admin API's.
 func (c *Config) adminOptions() (admin.Options, error) {
 	o := admin.Options{Listen: c.Admin.Listen}
 	var err error
@@ -84,8 +83,8 @@ func (c *Config) adminOptions() (admin.Options, error) {
 	return o, err
 }
 
-// serverTLS reads a server's certificate, nil if there is none. TLS 1.2 is the
-// least that any client of today needs (RFC 8996 retired what was before).
+// serverTLS loads a server certificate, or returns nil if none is set. It requires TLS 1.2, since
+// RFC 8996 deprecates earlier versions.
 func serverTLS(path string, t TLS) (*tls.Config, error) {
 	if t.CertFile == "" {
 		return nil, nil //nolint:nilnil // no TLS is a choice

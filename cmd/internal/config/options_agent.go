@@ -25,9 +25,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
 
-// AgentOptions reads what the configuration names and makes an agent's options
-// of it, but for logger, registry and version. The configuration must have an
-// agent section.
+// AgentOptions reads the referenced files and returns the agent's options. The caller sets the
+// logger, registry and version. c.Agent must not be nil.
 func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	a, o := c.Agent, agent.DefaultOptions()
 	id, roots, err := c.identity(now)
@@ -84,7 +83,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		return o, err
 	}
 	o.Balance = a.Balance
-	if o.Canary.Every, err = a.Probe.every(); err != nil {
+	if o.Canary.Every, err = a.Probe.interval(); err != nil {
 		return o, fmt.Errorf("agent.probe.canary: %w", err)
 	}
 	o.Canary.Text, o.FixedSlots = a.Probe.CanaryText, !a.LearnSlots
@@ -95,8 +94,8 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	return o, nil
 }
 
-// every is how often a canary is made, 0 for never.
-func (p Probe) every() (time.Duration, error) {
+// interval returns the canary interval, or 0 if canaries are off.
+func (p Probe) interval() (time.Duration, error) {
 	if p.Canary == "off" {
 		return 0, nil
 	}
@@ -123,7 +122,7 @@ func (l Limits) apply(o *agent.Options) {
 	}
 }
 
-// Named implements strict.Named: a region of a cloud provider is where it says that it is.
+// Named implements strict.Named by resolving a cloud region code to coordinates.
 func (Location) Named(code string) (values map[string]string, what, remedy string) {
 	at, what, remedy := cloudRegion(code)
 	if what != "" {
@@ -133,8 +132,7 @@ func (Location) Named(code string) (values map[string]string, what, remedy strin
 	return map[string]string{"lat": degrees(at.Lat), "lon": degrees(at.Lon)}, "", ""
 }
 
-// cloudRegion finds where a cloud provider's region is by its code, or says what is wrong with that and
-// what to do.
+// cloudRegion returns the location of a cloud region, or a problem and its remedy.
 func cloudRegion(code string) (at regions.Location, what, remedy string) {
 	all, err := places.Clouds()
 	if err != nil {
@@ -154,12 +152,12 @@ func cloudRegion(code string) (at regions.Location, what, remedy string) {
 	return at, fmt.Sprintf("unknown cloud region %q", code), remedy
 }
 
-// microdegrees is a place in the unit of the wire.
+// microdegrees converts degrees to the unit of the wire format.
 func microdegrees(lat, lon float64) regions.Location {
 	return regions.Location{Lat: int32(math.Round(lat * 1e6)), Lon: int32(math.Round(lon * 1e6))}
 }
 
-// endpoints are the region's, as far as its certificate allows them.
+// endpoints parses the region's endpoints and checks that cert allows them.
 func (a *Agent) endpoints(cert *fleet.Cert) ([]regions.Endpoint, error) {
 	var out []regions.Endpoint
 	for i, e := range a.Endpoints {
@@ -176,7 +174,7 @@ func (a *Agent) endpoints(cert *fleet.Cert) ([]regions.Endpoint, error) {
 	return out, nil
 }
 
-// sources are where the pods are found.
+// sources builds the pod discovery sources.
 func (a *Agent) sources() ([]discovery.Source, error) {
 	var out []discovery.Source
 	for i, d := range a.Discovery {
@@ -189,8 +187,8 @@ func (a *Agent) sources() ([]discovery.Source, error) {
 	return out, nil
 }
 
-// slots is a function that gives a pod's models with their slots: those it may
-// serve, or all, and its own slots, or the models'. names are all models.
+// slots returns the names of all models and a function that lists a pod's models with their slots.
+// An empty only selects every model, and a nonzero own overrides each model's slots.
 func (a *Agent) slots() (of func(only []string, own int) []regions.PodModel, names []string) {
 	slots := map[string]int{}
 	for _, m := range a.Models {
@@ -211,7 +209,7 @@ func (a *Agent) slots() (of func(only []string, own int) []regions.PodModel, nam
 	}, names
 }
 
-// source makes one source of pods. Nothing is asked before it runs.
+// source builds a discovery source, which sends no queries until it runs.
 func (d Discovery) source(a *Agent) (discovery.Source, error) {
 	models, _ := a.slots()
 	switch d.Type {
@@ -243,16 +241,14 @@ func (d Discovery) source(a *Agent) (discovery.Source, error) {
 	return discovery.NewStatic(pods)
 }
 
-// dns makes a source of the pods behind a name.
 func (d Discovery) dns(models []regions.PodModel) (discovery.Source, error) {
 	o := discovery.DefaultDNSOptions(d.Name)
-	o.SRV, o.HTTPPort = d.asksSRV(), uint16(d.httpPort())
+	o.SRV, o.HTTPPort = d.usesSRV(), uint16(d.httpPort())
 	o.GRPCPort, o.OpenAIPort, o.MetricsPort = uint16(d.GRPCPort), uint16(d.OpenAIPort), uint16(d.MetricsPort)
 	o.Family, o.Models = d.family(), models
 	return discovery.NewDNS(o)
 }
 
-// kubernetes makes a source of the pods behind a Service.
 func (d Discovery) kubernetes(models []regions.PodModel) (discovery.Source, error) {
 	o := kube.DefaultOptions(d.Name)
 	o.Namespace, o.Family, o.Models = d.Namespace, d.family(), models
@@ -269,21 +265,21 @@ func (d Discovery) kubernetes(models []regions.PodModel) (discovery.Source, erro
 	return kube.New(o)
 }
 
-// family is the family in discovery's words.
+// family converts ipv4 and ipv6 to the ip4 and ip6 that package discovery expects.
 func (d Discovery) family() string { return strings.Replace(d.Family, "ipv", "ip", 1) }
 
-// asksSRV reports whether a source by DNS asks for SRV records.
-func (d Discovery) asksSRV() bool { return d.SRV || discovery.DefaultDNSOptions(d.Name).SRV }
+// usesSRV reports whether a DNS source queries SRV records.
+func (d Discovery) usesSRV() bool { return d.SRV || discovery.DefaultDNSOptions(d.Name).SRV }
 
-// httpPort is Triton's own unless another is given or found.
+// httpPort returns the HTTP port. DNS sources without SRV records default to Triton's.
 func (d Discovery) httpPort() int {
-	if d.HTTPPort == 0 && d.Type == "dns" && !d.asksSRV() {
+	if d.HTTPPort == 0 && d.Type == "dns" && !d.usesSRV() {
 		return int(discovery.DefaultDNSOptions("").HTTPPort)
 	}
 	return d.HTTPPort
 }
 
-// keys are who may use the gateway, nil if everybody may.
+// keys loads the API keys. It returns nil if authentication is off.
 func (a Auth) keys() (*keyring.Ring, error) {
 	if a.Mode != "keys" {
 		return nil, nil //nolint:nilnil // no keys is a choice

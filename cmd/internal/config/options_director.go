@@ -23,9 +23,8 @@ func (r Rate) options() rrl.Options {
 	return rrl.Options{Data: r.Answers, Other: r.Denials, Slip: r.Slip}
 }
 
-// DirectorOptions reads what the configuration names and makes a director's
-// options of it, but for logger, registry and version. The configuration must
-// have a director section.
+// DirectorOptions reads the referenced files and returns the director's options. The caller sets
+// the logger and registry. c.Director must not be nil.
 func (c *Config) DirectorOptions(now time.Time) (node.Options, error) {
 	d, o := c.Director, node.DefaultOptions()
 	id, roots, err := c.identity(now)
@@ -61,7 +60,7 @@ func (c *Config) DirectorOptions(now time.Time) (node.Options, error) {
 	}
 	d.Redirect.apply(&o)
 	if len(d.Redirect.Addresses) == 0 && len(d.Redirect.Listen) > 0 {
-		for _, ns := range c.Zone.NS { // the redirectors run where the name servers do
+		for _, ns := range c.Zone.NS { // by default, redirectors share the name servers' addresses
 			o.RouteAddrs = append(o.RouteAddrs, ns.Addresses...)
 		}
 	}
@@ -80,7 +79,7 @@ func (z Zone) apply(o *node.Options) {
 			h.Only = append(h.Only, regions.ID(id))
 		}
 		if n.Policy != "" {
-			h.Policy, _ = policy.Build(z.policies(), n.Policy) // checked before
+			h.Policy, _ = policy.Build(z.policies(), n.Policy) // already validated
 		}
 		o.Hosts = append(o.Hosts, h)
 	}
@@ -89,7 +88,7 @@ func (z Zone) apply(o *node.Options) {
 	}
 }
 
-// line is the record in zone-file form.
+// line returns the record in zone file syntax.
 func (r Record) line() string {
 	if r.TTL == 0 {
 		return fmt.Sprintf("%s IN %s %s", r.Name, r.Type, r.Value)
@@ -97,8 +96,8 @@ func (r Record) line() string {
 	return fmt.Sprintf("%s %d IN %s %s", r.Name, int(r.TTL/time.Second), r.Type, r.Value)
 }
 
-// eachFamily writes out what means all addresses of the machine: the name server's sockets have one
-// family each.
+// eachFamily expands wildcard addresses to one for IPv4 and one for IPv6, because each DNS socket
+// serves a single family.
 func eachFamily(listen []string) (out []string) {
 	for _, at := range listen {
 		if port, all := strings.CutPrefix(strings.TrimPrefix(at, "[::]"), ":"); all {
@@ -127,14 +126,14 @@ func (d DNS) apply(o *node.Options) (err error) {
 	return nil
 }
 
-// options are what a director compares itself with; nothing without a name.
+// options returns the shadow mode options, which are zero if it is off.
 func (s Shadow) options() today.Options {
 	if s.Name == "" {
 		return today.Options{}
 	}
 	o := today.Options{Name: s.Name, Host: s.Host, Every: s.Every, Regions: map[string][]netip.Addr{}}
 	for _, at := range s.Servers {
-		o.Servers = append(o.Servers, netip.MustParseAddrPort(at)) // checked before
+		o.Servers = append(o.Servers, netip.MustParseAddrPort(at)) // already validated
 	}
 	for _, r := range s.Regions {
 		o.Regions[r.Name] = append(o.Regions[r.Name], r.Addresses...)
@@ -149,8 +148,8 @@ func (r Redirect) apply(o *node.Options) {
 	o.Scheme, o.Port, o.RouteAddrs = r.Scheme, uint16(r.Port), r.Addresses
 }
 
-// load reads the database, or the one that is built in, with the overrides. States that somebody has rules
-// for are told apart.
+// load opens the configured or built-in GeoIP database and applies the overrides. Each subdivision
+// in states becomes a separate cell.
 func (g Geo) load(states []regions.CellID) (*geo.Map, error) {
 	m, err := geo.Default()
 	if g.File != "" {
@@ -164,7 +163,7 @@ func (g Geo) load(states []regions.CellID) (*geo.Map, error) {
 		x := geo.Override{Prefix: o.CIDR, Country: o.Country}
 		switch {
 		case o.Location != "":
-			x.Location, _, _ = cloudRegion(o.Location) // checked before
+			x.Location, _, _ = cloudRegion(o.Location) // already validated
 		case o.Country == "":
 			x.Location = microdegrees(o.Lat, o.Lon)
 		}
@@ -176,7 +175,7 @@ func (g Geo) load(states []regions.CellID) (*geo.Map, error) {
 	return m, nil
 }
 
-// keys are those that sign the zone, nil if there is no folder of them.
+// keys loads the zone's signing keys. It returns nil if DNSSEC is disabled.
 func (z *Zone) keys() (*dnssec.Keys, error) {
 	if z.DNSSEC.KeyDir == "" {
 		return nil, nil
@@ -188,7 +187,7 @@ func (z *Zone) keys() (*dnssec.Keys, error) {
 	return dnssec.NewKeys(all, dnsserver.DefaultOptions().Zone.TTL, z.DNSSEC.Withdraw)
 }
 
-// states are the parts of countries that policies name.
+// states returns the country subdivisions that policies list.
 func (z *Zone) states() (out []regions.CellID) {
 	for _, place := range z.places() {
 		if stateShape.MatchString(place) {
@@ -198,7 +197,6 @@ func (z *Zone) states() (out []regions.CellID) {
 	return out
 }
 
-// policies are the zone's.
 func (z *Zone) policies() []policy.Policy {
 	out := make([]policy.Policy, len(z.Policies))
 	for i, p := range z.Policies {

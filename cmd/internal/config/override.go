@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
 
-// settings of the whole schema.
+// settings lists every setting in the schema.
 var settings = strict.SettingsOf(reflect.TypeFor[Config]())
 
 // settingAt finds a setting by its path.
@@ -25,22 +25,22 @@ func settingAt(path string) (strict.Setting, bool) {
 	return settings[i], true
 }
 
-// envName is the environment variable of the path: RHUMB_SECTION_KEY.
+// envName returns the environment variable for a path: RHUMB_SECTION_KEY.
 func envName(path string) string {
 	return "RHUMB_" + strings.ToUpper(strings.ReplaceAll(path, ".", "_"))
 }
 
-// section is the top-level key that a path is under.
+// section returns the top-level key of a path.
 func section(path string) string {
 	name, _, _ := strings.Cut(path, ".")
 	return name
 }
 
-// applySettings puts the values of the environment and then of the flags over
-// those of the file. It returns where each came from, by path.
+// applySettings overrides the file with environment variables, then with flags. It returns the
+// origin of each overridden path.
 func applySettings(v *viper.Viper, doc *strict.Document, src Source) map[string]string {
 	origins := map[string]string{}
-	paths := map[string]string{} // by name of the variable
+	paths := map[string]string{} // keyed by variable name
 	for _, s := range settings {
 		paths[envName(s.Path)] = s.Path
 	}
@@ -49,10 +49,10 @@ func applySettings(v *viper.Viper, doc *strict.Document, src Source) map[string]
 		name, text, _ := strings.Cut(entry, "=")
 		path, known := paths[name]
 		switch {
-		case link.MatchString(text): // RHUMB_DIRECTOR_REDIRECT_PORT of a Service rhumb-director-redirect
+		case link.MatchString(text): // set by Kubernetes, such as RHUMB_DIRECTOR_REDIRECT_PORT for a Service rhumb-director-redirect
 		case known:
 			apply(v, doc, origins, "env "+name, path, text)
-		case isOurs(name, names):
+		case looksLikeSetting(name, names):
 			doc.Report(Problem{Source: "env " + name, What: "no such setting", Remedy: envRemedy(name, names)})
 		}
 	}
@@ -71,8 +71,7 @@ func applySettings(v *viper.Viper, doc *strict.Document, src Source) map[string]
 	return origins
 }
 
-// apply gives one setting the value that text says. A list is its items with
-// commas between them.
+// apply parses text and assigns it to one setting. List items are comma-separated.
 func apply(v *viper.Viper, doc *strict.Document, origins map[string]string, source, path, text string) {
 	s, _ := settingAt(path)
 	fail := func(what, remedy string) {
@@ -103,12 +102,12 @@ func apply(v *viper.Viper, doc *strict.Document, origins map[string]string, sour
 		}
 		value = items
 	}
-	doc.Mend(path) // a good value from here stands in for a bad one in the file
+	doc.Untaint(path) // a valid override replaces an invalid value in the file
 	origins[path] = source
 	v.Set(path, value)
 }
 
-// parseList reads items with commas between them; an empty text has none.
+// parseList parses a comma-separated list, which may be empty.
 func parseList(item reflect.Type, text string) ([]any, error) {
 	items := []any{}
 	if text == "" {
@@ -124,18 +123,16 @@ func parseList(item reflect.Type, text string) ([]any, error) {
 	return items, nil
 }
 
-// serviceLink matches the variables that Kubernetes sets for a Service that is
-// called rhumb-something: they are nobody's mistake.
+// serviceLink matches the variables that Kubernetes injects for a Service named rhumb-*. They are
+// ignored.
 var serviceLink = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP)(_\w+)?)?)$`)
 
-// link matches the value of such a variable that is called …_PORT, as a setting of
-// ours may be.
+// link matches the value of an injected *_PORT variable, whose name can collide with a setting.
 var link = regexp.MustCompile(`^(tcp|udp|sctp)://[\d.:\[\]a-fA-F]+$`)
 
-// isOurs reports whether an unknown variable was meant as a setting: it begins like
-// one of the sections, or is spelt almost like one of the known. Others, such as
-// RHUMB_VERSION, may be anybody's.
-func isOurs(name string, known []string) bool {
+// looksLikeSetting reports whether an unknown variable starts with a section name or resembles a
+// known variable. Others, such as RHUMB_VERSION, are ignored.
+func looksLikeSetting(name string, known []string) bool {
 	if !strings.HasPrefix(name, "RHUMB_") || serviceLink.MatchString(name) {
 		return false
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// maxSecret bounds the small files: keys and tokens are one line.
+// maxSecret bounds the size of key and token files.
 const maxSecret = 4 << 10
 
-// readLine reads a file of one line.
+// readLine reads a file that must contain exactly one line.
 func readLine(file string) (string, error) {
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -44,8 +44,6 @@ func readRing(file string) (ring.Ring, error) {
 	return r, nil
 }
 
-// readCookies reads a file of secrets for DNS cookies, and readUpdateKeys one of keys for updates
-// of the zone.
 func readCookies(file string) (cookie.Secrets, error) { return readParsed(file, cookie.Parse) }
 
 func readUpdateKeys(file string) ([]update.Key, error) { return readParsed(file, update.ParseKeys) }
@@ -67,7 +65,7 @@ func readParsed[T any](file string, parse func(text string) (T, error)) (parsed 
 // ReadPepper reads the file that agent.auth.pepper_file names.
 func ReadPepper(file string) ([]byte, error) { return readKey(file, keyring.HashSize) }
 
-// readKey reads random bytes that stand in a file as one line of base64.
+// readKey reads a secret of size bytes, stored as one line of base64.
 func readKey(file string, size int) ([]byte, error) {
 	line, err := readLine(file)
 	if err != nil {

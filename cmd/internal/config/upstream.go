@@ -57,7 +57,7 @@ func (c *checker) upstreamFiles(u Upstream) {
 			c.fail(path, err.Error(), "name the certificate of the CA that signed the pods' certificates")
 		}
 	}
-	c.pair("agent.upstream.tls", TLS{u.TLS.CertFile, u.TLS.KeyFile})
+	c.keyPair("agent.upstream.tls", TLS{u.TLS.CertFile, u.TLS.KeyFile})
 }
 
 // ReadCredential reads a file whose only line is an upstream API key.

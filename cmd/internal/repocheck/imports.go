@@ -78,7 +78,7 @@ func within(path, tree string) bool {
 	return path == tree || strings.HasPrefix(path, tree+"/")
 }
 
-// CheckDocs wants a comment that says what each package is.
+// CheckDocs reports packages without a package comment.
 func CheckDocs(packages []Package) []string {
 	var found []string
 	for _, p := range packages {

@@ -22,11 +22,12 @@ type Metric struct {
 	Help string
 }
 
-// ownDir is this package, which makes metrics of others' names to lint them.
+// ownDir is exempt from the metric checks because it recreates other packages' metrics to lint
+// them.
 const ownDir = "cmd/internal/repocheck"
 
-// CheckMetrics wants every metric in a file metrics.go, with a name and help in
-// the source, "rhumb_" in front, and named as Prometheus's own linter likes it.
+// CheckMetrics requires every metric to be declared in a metrics.go with a literal name and help
+// text, to start with "rhumb_" and to pass promlint.
 func CheckMetrics(sources []Source) []string {
 	var found []string
 	for _, s := range sources {
@@ -48,8 +49,8 @@ func CheckMetrics(sources []Source) []string {
 // metricName finds metrics in alerts and dashboards.
 var metricName = regexp.MustCompile(`rhumb_[a-z0-9_]+`)
 
-// CheckMentions wants every metric that a file names to be one that the source declares,
-// histograms and summaries with the endings of their series.
+// CheckMentions reports metric names in text that no source declares. It accepts the series
+// suffixes of histograms and summaries.
 func CheckMentions(file string, text []byte, sources []Source) []string {
 	exist := map[string]bool{}
 	for _, s := range sources {
@@ -143,8 +144,8 @@ func optsLiteral(n *ast.CompositeLit) (declaration, bool) {
 	return d, d.name != nil
 }
 
-// helper is a function of the file that makes metrics: which of its parameters
-// are the name and the help.
+// helper describes a function that constructs metrics, with the positions of its name and help
+// parameters.
 type helper struct {
 	kind       string
 	name, help int
@@ -242,8 +243,7 @@ func isIdent(e ast.Expr, name string) bool {
 	return ok && id.Name == name
 }
 
-// text is the value of a string literal, or of literals that are added; empty
-// for anything else.
+// text returns the value of a string literal or a concatenation of literals, and "" otherwise.
 func text(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.BasicLit:
@@ -257,7 +257,7 @@ func text(e ast.Expr) string {
 	return ""
 }
 
-// problems lints one metric, by making it and asking Prometheus's linter.
+// problems instantiates the metric and runs promlint on it.
 func (m Metric) problems() []string {
 	var found []string
 	if !strings.HasPrefix(m.Name, "rhumb_") {
@@ -280,7 +280,7 @@ func (m Metric) problems() []string {
 	return found
 }
 
-// collector makes a metric of the declared kind, with a value.
+// collector returns an instance of the metric.
 func (m Metric) collector() prometheus.Collector {
 	switch kind := m.Kind; {
 	case kind == "HistogramOpts":
@@ -294,5 +294,5 @@ func (m Metric) collector() prometheus.Collector {
 	}
 }
 
-// String is "rhumb_x (GaugeOpts)".
+// String returns the name and kind, as in "rhumb_x (GaugeOpts)".
 func (m Metric) String() string { return fmt.Sprintf("%s (%s)", m.Name, m.Kind) }

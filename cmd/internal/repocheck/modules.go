@@ -27,7 +27,7 @@ var licences = []struct{ name, phrase string }{
 	{"MIT", "permission is hereby granted, free of charge"},
 }
 
-// Classify names the licence of a licence text, "" for none that it knows.
+// Classify identifies a licence from its text. It returns "" if the licence is unknown.
 func Classify(text string) string {
 	flat := strings.ToLower(strings.Join(strings.Fields(text), " "))
 	for _, l := range licences {
@@ -38,8 +38,8 @@ func Classify(text string) string {
 	return ""
 }
 
-// CheckLicences wants each module to have licence texts, all of them allowed.
-// Texts are by module and file name.
+// CheckLicences reports modules with a missing or disallowed licence. texts is keyed by module and
+// file name.
 func CheckLicences(texts map[string]map[string]string) []string {
 	var found []string
 	for module, files := range texts {
@@ -85,9 +85,8 @@ func ReadLicences(packages []Package) (map[string]map[string]string, error) {
 	return texts, nil
 }
 
-// AtLeast reports whether a version (v1.2.3) is a minimum or newer. A
-// pre-release counts as older than every release, because what it lacks is not
-// known.
+// AtLeast reports whether version is a release no older than minimum. Pre-releases never qualify,
+// because they may lack any fix.
 func AtLeast(version, minimum string) (bool, error) {
 	v, err := numbers(version)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 // Module is the path of this module.
 const Module = "github.com/rhumb-lb/rhumb"
 
-// Package is what the go command says of one package.
+// Package is the output of go list for one package.
 type Package struct {
 	ImportPath   string
 	Name         string
@@ -28,20 +28,20 @@ type Package struct {
 	GoFiles      []string
 	TestGoFiles  []string
 	XTestGoFiles []string
-	Imports      []string // of the files that are not tests
+	Imports      []string // excluding tests
 	Standard     bool
 	Module       *ModuleInfo
 }
 
-// ModuleInfo is what the go command says of one module.
+// ModuleInfo is the output of go list for one module.
 type ModuleInfo struct {
 	Path    string
 	Version string
-	Dir     string // of its source
+	Dir     string // source directory
 	Main    bool
 }
 
-// Path is the package's path below the module, "." for its root.
+// Path returns the import path relative to the module, or "." for its root.
 func (p Package) Path() string {
 	if p.ImportPath == Module {
 		return "."
@@ -49,8 +49,7 @@ func (p Package) Path() string {
 	return strings.TrimPrefix(p.ImportPath, Module+"/")
 }
 
-// ListPackages asks the go command about packages. Packages that do not build
-// are listed too: the build itself complains better.
+// ListPackages runs go list. It includes broken packages, since the compiler reports those better.
 func ListPackages(ctx context.Context, dir string, args ...string) ([]Package, error) {
 	out, err := run(ctx, dir, "go", append([]string{"list", "-e", "-json"}, args...)...)
 	if err != nil {
@@ -70,8 +69,7 @@ func ListPackages(ctx context.Context, dir string, args ...string) ([]Package, e
 	}
 }
 
-// ListFiles asks git for the files of the working tree that are, or would be,
-// in the repository.
+// ListFiles returns the tracked and the untracked, non-ignored files of the working tree.
 func ListFiles(ctx context.Context, dir string) ([]string, error) {
 	out, err := run(ctx, dir, "git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--deduplicate")
 	if err != nil {
@@ -93,7 +91,7 @@ func run(ctx context.Context, dir, tool string, args ...string) ([]byte, error) 
 	return out, nil
 }
 
-// violate formats a violation: where, what, and what to do.
+// violate formats a violation, prefixed with its location.
 func violate(where, format string, args ...any) string {
 	return where + ": " + fmt.Sprintf(format, args...)
 }

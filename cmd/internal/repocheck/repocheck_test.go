@@ -87,7 +87,7 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// TestMentions: alerts and dashboards are of metrics that exist.
+// Alerts and dashboards may use only metrics that exist.
 func TestMentions(t *testing.T) {
 	sources, count := ourSources(t), 0
 	for name, data := range ourFiles(t) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// wants compares violations with parts that they must have, in any order.
+// wants checks that there is one violation per substring, in any order.
 func wants(t *testing.T, got []string, parts ...string) {
 	t.Helper()
 	if len(got) != len(parts) {

@@ -11,7 +11,7 @@ import (
 
 // Source is one parsed Go file.
 type Source struct {
-	Path      string // below the module, with slashes
+	Path      string // relative to the module, with slashes
 	Fset      *token.FileSet
 	File      *ast.File
 	Generated bool
@@ -30,14 +30,14 @@ func ParseSource(name string, text []byte) (Source, error) {
 // IsTest reports whether the file is compiled for tests only.
 func (s Source) IsTest() bool { return strings.HasSuffix(s.Path, "_test.go") }
 
-// Dir is the folder of the file's package, below the module.
+// Dir returns the file's directory relative to the module.
 func (s Source) Dir() string { return path.Dir(s.Path) }
 
-// at names a place in the file.
+// at returns the position of n as file:line:column.
 func (s Source) at(n ast.Node) string { return s.Fset.Position(n.Pos()).String() }
 
-// CheckGoroutines wants a leak check in each package that starts a goroutine,
-// and no goroutine at all in the packages that only decide or describe.
+// CheckGoroutines requires a leak check in every package that starts a goroutine, and forbids
+// goroutines in pure packages.
 func CheckGoroutines(sources []Source) []string {
 	var found []string
 	starts, checked := map[string]string{}, map[string]bool{}

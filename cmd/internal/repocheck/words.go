@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// word is something that has no place in the repository. The expressions are
-// put together from pieces so that they do not find themselves.
+// word is a pattern that must not appear in the repository. Patterns are split into pieces so that
+// this file does not match them.
 type word struct {
 	shape *regexp.Regexp
 	why   string
@@ -37,10 +37,10 @@ var words = []word{
 	},
 }
 
-// checksums are files of hashes, in which any word can stand by chance.
+// checksums lists files of hashes, which can match a pattern by chance.
 var checksums = []string{"go.sum"}
 
-// CheckWords looks for words that have no place in a file.
+// CheckWords reports forbidden patterns in a text file.
 func CheckWords(name string, text []byte) []string {
 	if bytes.IndexByte(text, 0) >= 0 {
 		return nil // not text

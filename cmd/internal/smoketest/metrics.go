@@ -11,9 +11,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/push"
 )
 
-// Leave leaves the results for Prometheus: at the URL of a Pushgateway, or in a file from which its node
-// exporter reads. They take the place of the last ones, whole.
-func (all Trials) Leave(ctx context.Context, to string) error {
+// Export publishes the results as Prometheus metrics to a Pushgateway URL or a node exporter text
+// file, replacing all earlier results.
+func (all Results) Export(ctx context.Context, to string) error {
 	var err error
 	r := all.metrics(time.Now())
 	if strings.HasPrefix(to, "http://") || strings.HasPrefix(to, "https://") {
@@ -27,7 +27,7 @@ func (all Trials) Leave(ctx context.Context, to string) error {
 	return nil
 }
 
-func (all Trials) metrics(now time.Time) *prometheus.Registry {
+func (all Results) metrics(now time.Time) *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	ok := promauto.With(r).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_check_ok", Help: "Whether the last test request from rhumb check regions succeeded."}, []string{"region", "model"})

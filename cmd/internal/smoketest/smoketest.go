@@ -1,5 +1,5 @@
-// Package smoketest makes one short request to each region for each model, the whole way that a client
-// goes: name, connection, TLS, key, and the first token.
+// Package smoketest sends one-token requests along a client's full path to a region: DNS,
+// connection, TLS, API key and generation.
 package smoketest
 
 import (
@@ -19,37 +19,37 @@ import (
 	"time"
 )
 
-// patience is for a whole answer of one token: a model that is loaded gives it in a second, and one
-// behind a queue is worth knowing.
-const patience = 30 * time.Second
+// timeout bounds a request. A loaded model responds within a second, and a long queue is worth
+// reporting.
+const timeout = 30 * time.Second
 
-// Options say how regions are reached. Zone is required.
+// Options configures how regions are reached. Zone is required.
 type Options struct {
 	Zone   string
 	Scheme string // https or http
-	Port   uint16 // 0 is the scheme's own
+	Port   uint16 // 0 uses the scheme's default
 	Key    string // an API key; empty sends none
-	// Resolver is whom to ask for the regions' names; zero is the system's.
+	// Resolver is the DNS server to query. The zero value uses the system resolver.
 	Resolver netip.AddrPort
 	Roots    *tls.Config // nil trusts the system's roots
 }
 
-// Trial is one request, with the time from its beginning to the end of each step, in milliseconds.
-type Trial struct {
+// Result is the outcome of one request. Times are in milliseconds since its start.
+type Result struct {
 	Region string  `json:"region"`
 	Model  string  `json:"model"`
-	Name   float64 `json:"name_ms"`  // the region's addresses are known
-	Ready  float64 `json:"ready_ms"` // the connection is there, with TLS
-	First  float64 `json:"first_ms"` // the answer begins
-	All    float64 `json:"all_ms"`   // it has ended
+	Name   float64 `json:"name_ms"`  // DNS lookup done
+	Ready  float64 `json:"ready_ms"` // connected, including TLS
+	First  float64 `json:"first_ms"` // first response byte
+	All    float64 `json:"all_ms"`   // response complete
 	Failed string  `json:"failed,omitempty"`
 }
 
-// Trials are those of all regions.
-type Trials []Trial
+// Results holds one Result per region and model.
+type Results []Result
 
-// Failed is how many of them did.
-func (all Trials) Failed() (n int) {
+// Failed returns the number of failed requests.
+func (all Results) Failed() (n int) {
 	for _, t := range all {
 		if t.Failed != "" {
 			n++
@@ -58,8 +58,8 @@ func (all Trials) Failed() (n int) {
 	return n
 }
 
-// String is a table.
-func (all Trials) String() string {
+// String formats the results as a table.
+func (all Results) String() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "REGION\tMODEL\tDNS\tCONNECTED\tFIRST BYTE\tTOTAL\tRESULT")
@@ -76,30 +76,30 @@ func (all Trials) String() string {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.Region, t.Model, ms(t.Name), ms(t.Ready), ms(t.First), ms(t.All), result)
 	}
-	_ = w.Flush() // into memory
+	_ = w.Flush() // a strings.Builder cannot fail
 	return strings.TrimRight(b.String(), "\n")
 }
 
-// Make makes the request for a model to a region, on a connection of its own, for a single token.
-func (o *Options) Make(ctx context.Context, region, model string) Trial {
-	t := Trial{Region: region, Model: model}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// Check requests one token from a model in a region, over a new connection.
+func (o *Options) Check(ctx context.Context, region, model string) Result {
+	t := Result{Region: region, Model: model}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	began := time.Now()
-	since := func() float64 { return float64(time.Since(began).Microseconds()) / 1000 }
+	start := time.Now()
+	since := func() float64 { return float64(time.Since(start).Microseconds()) / 1000 }
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		DNSDone:              func(httptrace.DNSDoneInfo) { t.Name = since() },
 		GotConn:              func(httptrace.GotConnInfo) { t.Ready = since() },
 		GotFirstResponseByte: func() { t.First = since() },
 	})
-	if err := o.ask(ctx, region, model); err != nil {
+	if err := o.send(ctx, region, model); err != nil {
 		t.Failed = err.Error()
 	}
 	t.All = since()
 	return t
 }
 
-func (o *Options) ask(ctx context.Context, region, model string) error {
+func (o *Options) send(ctx context.Context, region, model string) error {
 	host := region + ".route." + strings.TrimSuffix(o.Zone, ".")
 	if o.Port != 0 {
 		host = net.JoinHostPort(host, strconv.Itoa(int(o.Port)))
@@ -126,14 +126,14 @@ func (o *Options) ask(ctx context.Context, region, model string) error {
 	res, err := c.Do(req)
 	if err != nil {
 		if inner := (*url.Error)(nil); errors.As(err, &inner) {
-			err = inner.Err // the URL is the region's
+			err = inner.Err // omit the URL; the result already names the region
 		}
 		return err
 	}
 	defer func() { _ = res.Body.Close() }()
-	said, err := io.ReadAll(io.LimitReader(res.Body, 1<<20))
+	body, err := io.ReadAll(io.LimitReader(res.Body, 1<<20))
 	if res.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", res.Status, strings.TrimSpace(string(said[:min(len(said), 200)])))
+		return fmt.Errorf("%s: %s", res.Status, strings.TrimSpace(string(body[:min(len(body), 200)])))
 	}
 	return err
 }

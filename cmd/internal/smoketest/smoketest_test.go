@@ -16,8 +16,8 @@ import (
 	"testing"
 )
 
-// names answers every question for an address with 127.0.0.1, and any other with nothing.
-func names(t *testing.T) netip.AddrPort {
+// startResolver serves 127.0.0.1 for every A query and an empty answer otherwise.
+func startResolver(t *testing.T) netip.AddrPort {
 	c, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func names(t *testing.T) netip.AddrPort {
 	return c.LocalAddr().(*net.UDPAddr).AddrPort()
 }
 
-func TestMake(t *testing.T) {
+func TestCheck(t *testing.T) {
 	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		switch {
@@ -60,14 +60,14 @@ func TestMake(t *testing.T) {
 	roots.AddCert(s.Certificate())
 	port := s.Listener.Addr().(*net.TCPAddr).AddrPort().Port()
 	// The server's certificate is for example.com and what is below it.
-	o := Options{Zone: "example.com", Scheme: "https", Port: port, Key: "secret", Resolver: names(t), Roots: &tls.Config{RootCAs: roots, ServerName: "example.com"}}
-	good := o.Make(t.Context(), "eu", "llama")
+	o := Options{Zone: "example.com", Scheme: "https", Port: port, Key: "secret", Resolver: startResolver(t), Roots: &tls.Config{RootCAs: roots, ServerName: "example.com"}}
+	good := o.Check(t.Context(), "eu", "llama")
 	if good.Failed != "" || good.Name <= 0 || good.Ready < good.Name || good.First < good.Ready || good.All < good.First {
 		t.Errorf("%+v", good)
 	}
 	stranger, untrusting := o, o
 	stranger.Key, untrusting.Roots = "", nil
-	all := Trials{good, o.Make(t.Context(), "eu", "other"), stranger.Make(t.Context(), "eu", "llama"), untrusting.Make(t.Context(), "eu", "llama")}
+	all := Results{good, o.Check(t.Context(), "eu", "other"), stranger.Check(t.Context(), "eu", "llama"), untrusting.Check(t.Context(), "eu", "llama")}
 	if all.Failed() != 3 {
 		t.Errorf("%d failed:\n%v", all.Failed(), all)
 	}
@@ -78,19 +78,19 @@ func TestMake(t *testing.T) {
 	}
 }
 
-// TestLeave: a file and a Pushgateway have the last results, and no others.
-func TestLeave(t *testing.T) {
+// An export must replace all earlier results.
+func TestExport(t *testing.T) {
 	var pushed atomic.Pointer[string]
 	gateway := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		text, _ := io.ReadAll(r.Body)
-		said := r.Method + " " + r.URL.Path + "\n" + string(text)
-		pushed.Store(&said)
+		body := r.Method + " " + r.URL.Path + "\n" + string(text)
+		pushed.Store(&body)
 	}))
 	defer gateway.Close()
 	file := filepath.Join(t.TempDir(), "rhumb.prom")
-	for _, all := range []Trials{{{Region: "us", Model: "llama"}}, {{Region: "eu", Model: "llama", All: 1500, Failed: "nobody is there"}}} {
+	for _, all := range []Results{{{Region: "us", Model: "llama"}}, {{Region: "eu", Model: "llama", All: 1500, Failed: "nobody is there"}}} {
 		for _, to := range []string{file, gateway.URL} {
-			if err := all.Leave(t.Context(), to); err != nil {
+			if err := all.Export(t.Context(), to); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -104,11 +104,11 @@ func TestLeave(t *testing.T) {
 			t.Errorf("want %q and no stale series in\n%s", want, text)
 		}
 	}
-	// That replaces what was there under the same job.
-	if said := *pushed.Load(); !strings.HasPrefix(said, "PUT /metrics/job/rhumb_check\n") || !strings.Contains(said, "rhumb_check_ok") {
-		t.Errorf("the Pushgateway received %q", said)
+	// PUT replaces all metrics of the job.
+	if body := *pushed.Load(); !strings.HasPrefix(body, "PUT /metrics/job/rhumb_check\n") || !strings.Contains(body, "rhumb_check_ok") {
+		t.Errorf("the Pushgateway received %q", body)
 	}
-	if err := (Trials{}).Leave(t.Context(), filepath.Join(file, "below")); err == nil || !strings.Contains(err.Error(), "export results") {
+	if err := (Results{}).Export(t.Context(), filepath.Join(file, "below")); err == nil || !strings.Contains(err.Error(), "export results") {
 		t.Errorf("%v", err)
 	}
 }

@@ -1,5 +1,4 @@
-// Package telemetry makes what a command hands to the daemons to be observed
-// by: the logger, the metrics registry and the build's identity.
+// Package telemetry creates the daemons' logger and metrics registry and reads build information.
 package telemetry
 
 import (
@@ -19,8 +18,8 @@ func ParseLevel(level string) (slog.Level, error) {
 	return l, nil
 }
 
-// NewLogger returns a logger that writes to w what is of a level or above; a
-// [slog.LevelVar] can be changed while it logs. Format is text or json.
+// NewLogger returns a logger that writes text or json to w. Pass a [slog.LevelVar] to change the
+// level at run time.
 func NewLogger(w io.Writer, level slog.Leveler, format string) (*slog.Logger, error) {
 	options := &slog.HandlerOptions{Level: level}
 	switch format {
@@ -36,8 +35,8 @@ func NewLogger(w io.Writer, level slog.Leveler, format string) (*slog.Logger, er
 // Build identifies the running binary. Fields that the build did not record are
 // "unknown".
 type Build struct {
-	Version  string `json:"version"`  // of the module, "(devel)" when built from a checkout
-	Revision string `json:"revision"` // of version control, with "+dirty" if the tree was changed
+	Version  string `json:"version"`  // module version; "(devel)" when built from a checkout
+	Revision string `json:"revision"` // VCS revision, with "+dirty" for a modified tree
 	Go       string `json:"go"`       // the toolchain, as in go1.26.0
 	Platform string `json:"platform"` // as in linux/amd64
 }
@@ -69,7 +68,7 @@ func buildOf(info *debug.BuildInfo) Build {
 	return b
 }
 
-// String is the build on one line.
+// String formats the build information on one line.
 func (b Build) String() string {
 	return fmt.Sprintf("rhumb %s (revision %s, %s, %s)", b.Version, b.Revision, b.Go, b.Platform)
 }

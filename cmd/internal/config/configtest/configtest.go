@@ -1,5 +1,4 @@
-// Package configtest makes, in a folder of a test, the files that a configuration
-// names: a fleet and its certificates, servers' certificates, keys.
+// Package configtest creates the certificates and keys that test configurations reference.
 package configtest
 
 import (
@@ -21,20 +20,20 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Day is the unit in which certificates live.
+// Day is the unit of certificate lifetimes.
 const Day = 24 * time.Hour
 
-// Files are those of one fleet, in one folder.
+// Files is a temporary directory with the files of one fleet.
 type Files struct {
 	Dir string
-	// Now is when certificates are made, unless it is said otherwise.
+	// Now is the default issue time of certificates.
 	Now time.Time
 
 	tb    testing.TB
 	fleet *fleet.Authority
 }
 
-// New makes a folder with fleet.pem, fleet.key, gossip.key and pepper.
+// New creates a directory with fleet.pem, fleet.key, gossip.key and pepper.
 func New(tb testing.TB, now time.Time) *Files {
 	tb.Helper()
 	a, err := fleet.NewAuthority("test", now.Add(-1000*Day), 3000*Day)
@@ -49,17 +48,17 @@ func New(tb testing.TB, now time.Time) *Files {
 	return f
 }
 
-// Secret is 32 bytes as a line of base64, always the same for a name.
+// Secret returns 32 bytes derived from name, as a line of base64.
 func Secret(name string) string {
 	key := make([]byte, 32)
 	copy(key, name)
 	return base64.StdEncoding.EncodeToString(key) + "\n"
 }
 
-// Path is where a file is.
+// Path returns the full path of a file.
 func (f *Files) Path(name string) string { return filepath.Join(f.Dir, name) }
 
-// Write writes a file, over what was there, and gives its path.
+// Write creates or overwrites a file and returns its path.
 func (f *Files) Write(name, text string) string {
 	f.tb.Helper()
 	path := f.Path(name)
@@ -80,14 +79,13 @@ func (f *Files) Remove(name string) {
 	}
 }
 
-// Region makes FILE.pem and FILE.key for a region that may publish the endpoints,
-// at their addresses. The certificate is made at a time and lives for so long.
+// Region writes FILE.pem and FILE.key for a region that may publish the given endpoints.
 func (f *Files) Region(file, name string, at time.Time, lifetime time.Duration, endpoints ...regions.Endpoint) {
 	f.tb.Helper()
 	f.member(file, fleet.Request{Role: fleet.RoleRegion, Name: name, Lifetime: lifetime, Grant: fleet.Grant{Endpoints: endpoints}}, at)
 }
 
-// Director makes FILE.pem and FILE.key for a director.
+// Director writes FILE.pem and FILE.key for a director.
 func (f *Files) Director(file, name string) {
 	f.tb.Helper()
 	f.member(file, fleet.Request{Role: fleet.RoleDirector, Name: name, Lifetime: 365 * Day}, f.Now)
@@ -112,8 +110,8 @@ func (f *Files) save(p fleet.PEMs, name string) {
 	f.Write(name+".key", string(key))
 }
 
-// Server makes FILE.pem and FILE.key: a server's self-signed certificate for
-// 127.0.0.1 and a name, with a serial number by which a test knows it.
+// Server writes FILE.pem and FILE.key, self-signed for 127.0.0.1 and gateway.test. Tests identify
+// the certificate by serial.
 func (f *Files) Server(file string, serial int64, from, until time.Time) {
 	f.tb.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -136,7 +134,7 @@ func (f *Files) Server(file string, serial int64, from, until time.Time) {
 	f.Write(file+".key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8})))
 }
 
-// Endpoint is an endpoint at addresses.
+// Endpoint parses an endpoint or fails the test.
 func Endpoint(tb testing.TB, url string, addrs ...string) regions.Endpoint {
 	tb.Helper()
 	var parsed []netip.Addr

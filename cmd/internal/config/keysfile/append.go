@@ -18,8 +18,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// Entry is a key as it stands in the file, an item of the list "keys". Texts are
-// quoted: a hash of digits only would be a number.
+// Entry formats k as an item of the "keys" list. Strings are quoted because YAML would read an
+// all-digit hash as a number.
 func Entry(k keyring.Key) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "- id: %q\n  hash: %q\n", k.ID, hex.EncodeToString(k.Hash[:]))
@@ -49,12 +49,10 @@ func list[T ~string](b *strings.Builder, key string, names []T) {
 	fmt.Fprintf(b, "  %s: [%s]\n", key, strings.Join(quoted, ", "))
 }
 
-// Append adds a key to a file of API keys, which is made if it is not there. Who
-// reads the file meanwhile finds it whole, with the key or without; who appends at
-// the same time waits. A file that is not in order, or that has a key of that id, is
-// left as it is.
+// Append atomically adds a key to a keys file, creating the file if needed. Concurrent calls are
+// serialized. If the file is invalid or already has the ID, it is left unchanged.
 func Append(path string, k keyring.Key) error {
-	// What a link leads to is replaced, not the link.
+	// Replace the target of a symbolic link, not the link.
 	if to, err := filepath.EvalSymlinks(path); err == nil {
 		path = to
 	}
@@ -88,7 +86,7 @@ func Append(path string, k keyring.Key) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	// What was written is read back, so that a gap between the two is no loss.
+	// Parse the result first, so that an encoding bug cannot lose keys.
 	again, err := parse(path, data)
 	if err != nil || len(again) != len(keys)+1 {
 		return errors.Join(fmt.Errorf("cannot append to %s; add the entry by hand", path), err)
@@ -96,8 +94,8 @@ func Append(path string, k keyring.Key) error {
 	return replace(path, data, old)
 }
 
-// Replace swaps a file of secrets for one with other contents. Whoever reads it meanwhile,
-// or after a crash, finds the old one or the new one.
+// Replace atomically replaces an existing file. Readers see either the old or the new contents,
+// even after a crash.
 func Replace(path string, data []byte) error {
 	if to, err := filepath.EvalSymlinks(path); err == nil {
 		path = to
@@ -109,15 +107,15 @@ func Replace(path string, data []byte) error {
 	return replace(path, data, old)
 }
 
-// lock keeps others from appending to a file of the folder. The file itself can't
-// be locked: it is replaced.
-func lock(folder string) (unlock func(), err error) {
-	d, err := os.Open(folder)
+// lock takes an exclusive lock on a directory. The file itself cannot be locked because it is
+// replaced.
+func lock(dir string) (unlock func(), err error) {
+	d, err := os.Open(dir)
 	if err != nil {
 		return nil, err
 	}
 	if err := syscall.Flock(int(d.Fd()), syscall.LOCK_EX); err != nil {
-		return nil, errors.Join(fmt.Errorf("lock %s: %w", folder, err), d.Close())
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), d.Close())
 	}
 	return func() { _ = d.Close() }, nil // closing unlocks
 }
@@ -139,7 +137,7 @@ func extend(data []byte, entry string) ([]byte, error) {
 		root.Kind, root.Tag, root.Style, root.Value = yaml.MappingNode, "!!map", 0, ""
 		root.Content = []*yaml.Node{{Kind: yaml.ScalarNode, Value: "keys"}, {Kind: yaml.SequenceNode}}
 	}
-	list := root.Content[1] // the only key that a file in order can have
+	list := root.Content[1] // "keys" is the only key of a valid file
 	list.Style = 0
 	list.Content = append(list.Content, item.Content[0].Content...)
 	var out bytes.Buffer
@@ -151,9 +149,8 @@ func extend(data []byte, entry string) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// replace swaps a file for a new one with other contents, on disk before it
-// returns, with the mode and the owner of the old one, if there is one: who could
-// read the file still can.
+// replace writes data to a temporary file, syncs it and renames it to path. It preserves the mode
+// and owner of old, if set, so that readers keep their access.
 func replace(path string, data []byte, old fs.FileInfo) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
 	if err != nil {

@@ -1,5 +1,4 @@
-// Package keysfile reads and extends the file of a gateway's API keys. It holds
-// hashes, never secrets.
+// Package keysfile reads and appends to the gateway's API keys file, which contains only hashes.
 package keysfile
 
 import (
@@ -14,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// file is what the file holds.
+// file is the YAML schema.
 type file struct {
 	Keys []entry `mapstructure:"keys"`
 }
@@ -24,26 +23,24 @@ type entry struct {
 	ID     string   `mapstructure:"id"`
 	Hash   string   `mapstructure:"hash"` // hex
 	Models []string `mapstructure:"models"`
-	// Regions are those that may serve its requests; none listed: all.
+	// Regions restricts the key to these regions. Empty allows all.
 	Regions []string `mapstructure:"regions"`
 	Rate    float64  `mapstructure:"rate"` // requests per second; 0 is no limit
 	Burst   int      `mapstructure:"burst"`
-	// Priority is the highest that its requests may have: high, normal or low. Empty is
-	// normal.
+	// Priority is the key's highest class: high, normal (the default) or low.
 	Priority string `mapstructure:"priority"`
 }
 
-// maxSize bounds the file: 4 MiB hold more keys than a ring does.
+// maxSize bounds the file size. 4 MiB is enough for a full keyring.
 const maxSize = 4 << 20
 
-// Load reads a file of API keys as strictly as the configuration itself. An error
-// is either [strict.Problems] or says why the file could not be read.
+// Load reads and validates a keys file. The error is [strict.Problems] or an I/O error.
 func Load(path string) ([]keyring.Key, error) {
 	data, err := read(path)
 	if err != nil {
 		return nil, err
 	}
-	if len(data) == 0 { // as a file is that is about to be written
+	if len(data) == 0 { // possibly truncated by a writer
 		return nil, fmt.Errorf("%s is empty; write \"keys: []\" to reject all clients", path)
 	}
 	return parse(path, data)
@@ -69,11 +66,11 @@ func parse(path string, data []byte) ([]keyring.Key, error) {
 	for i, e := range f.Keys {
 		at := fmt.Sprintf("keys[%d]", i)
 		fail := func(key, what, remedy string) {
-			if path := strict.Join(at, key); !doc.Tainted(path) { // else it was reported
+			if path := strict.Join(at, key); !doc.Tainted(path) { // tainted paths were already reported
 				doc.Fail(doc.Line(path), path, what, remedy)
 			}
 		}
-		if j, twice := first[e.ID]; twice {
+		if j, duplicate := first[e.ID]; duplicate {
 			fail("id", fmt.Sprintf("%q is already the id of keys[%d]", e.ID, j), "remove one, or make a key with another id")
 			continue
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// key is a key in order.
+// key returns a valid key.
 func key(id string) keyring.Key {
 	return keyring.Key{ID: id, Hash: [keyring.HashSize]byte{1, 2, 3}, Models: []regions.ModelName{"llama", "a:b"}, Rate: 2.5, Burst: 4, Class: regions.ClassHigh}
 }
@@ -79,8 +79,7 @@ func TestAppend(t *testing.T) {
 	}
 }
 
-// TestAppendThroughLink: what a link leads to is replaced, and nothing is left
-// beside it.
+// Append replaces the target of a symbolic link and leaves no temporary file.
 func TestAppendThroughLink(t *testing.T) {
 	dir, away := t.TempDir(), t.TempDir()
 	link, file := filepath.Join(dir, "keys.yaml"), filepath.Join(away, "real.yaml")
@@ -123,12 +122,12 @@ func TestAppendLeavesAlone(t *testing.T) {
 	}
 }
 
-// TestAppendKeepsTheOwner: who could read the file still can.
+// Append preserves the owner, group and mode.
 func TestAppendKeepsTheOwner(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys.yaml")
 	write(t, path, "keys: []\n", 0o640)
 	owner, group := os.Getuid(), os.Getgid()
-	if owner == 0 { // else nobody else's file can be made
+	if owner == 0 { // only root can change the owner
 		owner, group = 65534, 65533
 	}
 	if err := os.Chown(path, owner, group); err != nil {
@@ -147,8 +146,8 @@ func TestAppendKeepsTheOwner(t *testing.T) {
 	}
 }
 
-// TestEmptyIsNoFile: a file that is about to be written takes nobody's key away.
-func TestEmptyIsNoFile(t *testing.T) {
+// A file truncated by a writer must not revoke all keys.
+func TestEmptyFileIsRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys.yaml")
 	write(t, path, "", 0o600)
 	if keys, err := Load(path); err == nil || !strings.Contains(err.Error(), "is empty") {
@@ -162,8 +161,8 @@ func TestEmptyIsNoFile(t *testing.T) {
 	}
 }
 
-// TestAppendTogether: keys that are made at the same moment are all there.
-func TestAppendTogether(t *testing.T) {
+// Concurrent appends must not lose keys.
+func TestConcurrentAppend(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys.yaml")
 	const n = 20
 	var g sync.WaitGroup
@@ -180,7 +179,7 @@ func TestAppendTogether(t *testing.T) {
 	}
 }
 
-// FuzzParse: whatever a file says, it is keys in order or problems that name it.
+// FuzzParse checks that parse returns either valid keys or problems that name the file.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("keys:\n" + Entry(key("a")) + Entry(key("b"))))
 	f.Add([]byte("keys: [{id: a, hash: 0, rate: .inf, burst: -1, models: [1]}]"))

@@ -11,37 +11,37 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// file is what the file holds.
+// file is the YAML schema.
 type file struct {
 	Pods []entry `mapstructure:"pods"`
 }
 
-// entry is one pod. Addresses are IP:port; one that is empty is not offered.
+// entry is one pod. Addresses are IP:port, or empty for an unsupported protocol.
 type entry struct {
 	Name    string `mapstructure:"name"`
 	HTTP    string `mapstructure:"http"`
 	GRPC    string `mapstructure:"grpc"`
 	OpenAI  string `mapstructure:"openai"`
 	Metrics string `mapstructure:"metrics"`
-	// Models are empty for every model of the agent, and Slots 0 for the model's.
+	// Models defaults to all of the agent's models, and Slots to each model's slots.
 	Models []string `mapstructure:"models"`
 	Slots  int      `mapstructure:"slots"`
-	// Terminating pods finish what they have.
+	// Terminating drains the pod.
 	Terminating bool `mapstructure:"terminating"`
 }
 
-// Rules are what the agent's configuration says of pods.
+// Rules holds the constraints that the agent's configuration puts on pods.
 type Rules struct {
-	// Models are those that a pod may name.
+	// Models lists the model names that a pod may use.
 	Models []string
-	// Slots are those of a pod for models, of none for all, with slots of its own or 0.
+	// Slots returns a pod's models with their slots. Empty models selects all, and a nonzero own
+	// overrides each model's slots.
 	Slots func(models []string, own int) []regions.PodModel
-	// Most is how many slots a pod may have.
-	Most int
+	// MaxSlots is the highest slot count allowed.
+	MaxSlots int
 }
 
-// Decode reads a file's text: YAML, of which JSON is a part. The error is
-// [strict.Problems].
+// Decode parses a pods file in YAML or JSON. The error is [strict.Problems].
 func (r Rules) Decode(path string, text []byte) ([]regions.Pod, error) {
 	var f file
 	doc := strict.Read(path, text, &f)
@@ -51,12 +51,12 @@ func (r Rules) Decode(path string, text []byte) ([]regions.Pod, error) {
 	out := make([]regions.Pod, 0, len(f.Pods))
 	names, addresses := map[string]int{}, map[netip.AddrPort]int{}
 	for i, e := range f.Pods {
-		c := &checked{doc: doc, at: fmt.Sprintf("pods[%d]", i)}
+		c := &entryChecker{doc: doc, at: fmt.Sprintf("pods[%d]", i)}
 		p := c.pod(e, r)
-		if first, twice := names[e.Name]; twice {
+		if first, duplicate := names[e.Name]; duplicate {
 			c.fail("name", fmt.Sprintf("%q is already the name of pods[%d]", e.Name, first), "name each pod differently")
 		}
-		if first, twice := addresses[p.Addr()]; twice && p.Addr().IsValid() {
+		if first, duplicate := addresses[p.Addr()]; duplicate && p.Addr().IsValid() {
 			key := "http"
 			if e.HTTP == "" {
 				key = "openai"
@@ -72,19 +72,19 @@ func (r Rules) Decode(path string, text []byte) ([]regions.Pod, error) {
 	return out, nil
 }
 
-// checked is one entry while it is read.
-type checked struct {
+// entryChecker validates one entry.
+type entryChecker struct {
 	doc *strict.Document
 	at  string
 }
 
-func (c *checked) fail(key, what, remedy string) {
-	if path := strict.Join(c.at, key); !c.doc.Tainted(path) { // else it was reported
+func (c *entryChecker) fail(key, what, remedy string) {
+	if path := strict.Join(c.at, key); !c.doc.Tainted(path) { // tainted paths were already reported
 		c.doc.Fail(c.doc.Line(path), path, what, remedy)
 	}
 }
 
-func (c *checked) pod(e entry, r Rules) regions.Pod {
+func (c *entryChecker) pod(e entry, r Rules) regions.Pod {
 	if !isName(e.Name) {
 		c.fail("name", fmt.Sprintf("%q is not a valid pod name", e.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_', '/' and '-'")
 	}
@@ -98,10 +98,10 @@ func (c *checked) pod(e entry, r Rules) regions.Pod {
 			continue
 		}
 		at, err := netip.ParseAddrPort(x.text)
-		switch other, twice := by[at]; {
+		switch other, duplicate := by[at]; {
 		case err != nil || at.Port() == 0 || at.Addr().IsUnspecified():
 			c.fail(x.key, fmt.Sprintf("%q is not the IP and port of a pod", x.text), "write it like 10.0.0.1:8000 or [fd00::1]:8000; for host names, use discovery type dns")
-		case twice && (x.text != e.OpenAI || x.text == e.GRPC):
+		case duplicate && (x.text != e.OpenAI || x.text == e.GRPC):
 			c.fail(x.key, fmt.Sprintf("%s is also the %s address", at, other), "use a separate address for each protocol; Triton's ports are 8000, 8001 for gRPC, 8002 for metrics and 9000 for OpenAI")
 		default:
 			*x.into, by[at] = at, x.key
@@ -120,14 +120,14 @@ func (c *checked) pod(e entry, r Rules) regions.Pod {
 		}
 		seen[m] = true
 	}
-	if e.Slots < 0 || e.Slots > r.Most {
-		c.fail("slots", fmt.Sprintf("%d is out of range", e.Slots), fmt.Sprintf("write a value from 0 to %d", r.Most))
+	if e.Slots < 0 || e.Slots > r.MaxSlots {
+		c.fail("slots", fmt.Sprintf("%d is out of range", e.Slots), fmt.Sprintf("write a value from 0 to %d", r.MaxSlots))
 	}
 	p.Models = r.Slots(e.Models, e.Slots)
 	return p
 }
 
-// isName allows the slash of a namespace beside what other pods' names have.
+// isName reports whether name is a valid pod name. It allows a slash, as in namespace/name.
 func isName(name string) bool {
 	return name != "" && len(name) <= 253 && !strings.ContainsFunc(name, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("._-/", r)

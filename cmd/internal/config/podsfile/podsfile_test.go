@@ -12,7 +12,7 @@ import (
 
 // rules are those of an agent with two models.
 func rules() Rules {
-	return Rules{Models: []string{"llama", "mistral"}, Most: 100, Slots: func(models []string, own int) (out []regions.PodModel) {
+	return Rules{Models: []string{"llama", "mistral"}, MaxSlots: 100, Slots: func(models []string, own int) (out []regions.PodModel) {
 		if len(models) == 0 {
 			models = []string{"llama", "mistral"}
 		}
@@ -80,8 +80,7 @@ func TestDecodeBroken(t *testing.T) {
 	}
 }
 
-// FuzzDecode: whatever a file holds, it is refused or makes a valid set; and what is
-// cut off in the middle of it is no more than it.
+// FuzzDecode checks that accepted files yield valid pods, and that truncation never adds pods.
 func FuzzDecode(f *testing.F) {
 	f.Add("pods:\n  - {name: a, http: \"10.0.0.1:8000\", models: [llama], slots: 4}\n", 30)
 	f.Add(`{"pods": [{"name": "a", "http": "[::1]:8000", "terminating": true}]}`, 9)

@@ -11,8 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 )
 
-// live are the settings that a running daemon takes over. All others need a
-// restart.
+// live lists the reloadable settings. All others need a restart.
 var live = []string{
 	"log.level", "admin.token_file", "admin.tls.cert_file", "admin.tls.key_file", "trusted_proxies",
 	"gossip.key_file", "fleet.cert_file", "fleet.key_file", "fleet.revoked_file",
@@ -34,17 +33,17 @@ func both() *config.Config {
 	return &config.Config{Agent: &config.Agent{}, Director: &config.Director{}}
 }
 
-// TestDiff changes each setting by itself: exactly it is found, as what it is.
+// TestDiff changes one setting at a time and checks how it is classified.
 func TestDiff(t *testing.T) {
 	seen := map[string]bool{}
 	for _, s := range strict.SettingsOf(reflect.TypeFor[config.Config]()) {
 		seen[s.Path] = true
-		old, renewed := both(), both()
-		change(t, fieldAt(t, reflect.ValueOf(renewed).Elem(), s.Path))
-		taken, restart := Diff(old, renewed)
-		found := slices.Concat(taken, restart)
-		if len(found) != 1 || found[0] != s.Path || (len(taken) == 1) != slices.Contains(live, s.Path) {
-			t.Errorf("%s changed: live %v, restart %v", s.Path, taken, restart)
+		old, updated := both(), both()
+		change(t, fieldAt(t, reflect.ValueOf(updated).Elem(), s.Path))
+		applied, restart := Diff(old, updated)
+		found := slices.Concat(applied, restart)
+		if len(found) != 1 || found[0] != s.Path || (len(applied) == 1) != slices.Contains(live, s.Path) {
+			t.Errorf("%s changed: live %v, restart %v", s.Path, applied, restart)
 		}
 	}
 	for _, path := range live {
@@ -52,11 +51,11 @@ func TestDiff(t *testing.T) {
 			t.Errorf("%s is no setting", path)
 		}
 	}
-	if taken, restart := Diff(both(), both()); taken != nil || restart != nil {
-		t.Errorf("nothing changed: live %v, restart %v", taken, restart)
+	if applied, restart := Diff(both(), both()); applied != nil || restart != nil {
+		t.Errorf("nothing changed: live %v, restart %v", applied, restart)
 	}
-	if taken, restart := Diff(both(), &config.Config{Agent: &config.Agent{}}); taken != nil || !slices.Equal(restart, []string{"director"}) {
-		t.Errorf("a role less: live %v, restart %v", taken, restart)
+	if applied, restart := Diff(both(), &config.Config{Agent: &config.Agent{}}); applied != nil || !slices.Equal(restart, []string{"director"}) {
+		t.Errorf("a role less: live %v, restart %v", applied, restart)
 	}
 }
 
@@ -86,7 +85,7 @@ func fieldAt(t *testing.T, v reflect.Value, path string) reflect.Value {
 	return found
 }
 
-// change gives a field another value than its zero one.
+// change sets a field to a nonzero value.
 func change(t *testing.T, v reflect.Value) {
 	t.Helper()
 	switch v.Interface().(type) {
@@ -112,7 +111,7 @@ func change(t *testing.T, v reflect.Value) {
 	case reflect.Float64:
 		v.SetFloat(7)
 	case reflect.Slice:
-		// One item more, in which the first field differs from zero.
+		// Append an item whose first field is nonzero.
 		item := reflect.New(v.Type().Elem()).Elem()
 		if strict.IsMapping(item.Type()) {
 			change(t, item.Field(0))
@@ -125,8 +124,7 @@ func change(t *testing.T, v reflect.Value) {
 	}
 }
 
-// TestFiles: what a configuration names is found, what the daemon itself makes is
-// not, and each knows whether its content may change.
+// files must list every input file with its reloadability, and no output file.
 func TestFiles(t *testing.T) {
 	c := both()
 	for _, s := range strict.SettingsOf(reflect.TypeFor[config.Config]()) {

@@ -14,20 +14,19 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 )
 
-// named are the files that a configuration names, and the digest of its own file.
-type named struct {
+// references caches the files referenced by the configuration file with a given digest.
+type references struct {
 	by    digest
 	files []file
 }
 
-// file is a file that a configuration names, or a folder of files.
+// file is a referenced file or directory.
 type file struct {
 	setting, path string
-	live          bool // its content can change while a daemon runs
+	live          bool // its contents are reloadable
 }
 
-// files lists the files that a configuration names and that are there before the
-// daemon makes them: their content is part of the configuration.
+// files returns the input files that c references. It omits the state file, which is an output.
 func files(c *config.Config) []file {
 	out := []file{}
 	collect(reflect.ValueOf(c).Elem(), "", false, &out)
@@ -55,7 +54,6 @@ func collect(v reflect.Value, prefix string, live bool, out *[]file) {
 	}
 }
 
-// digest tells contents apart.
 type digest [sha256.Size]byte
 
 func sum(parts []digest) digest {
@@ -66,27 +64,27 @@ func sum(parts []digest) digest {
 	return digest(h.Sum(nil))
 }
 
-// marks remembers the digests of large files, by path.
-type marks map[string]mark
+// digestCache caches file digests by path.
+type digestCache map[string]cacheEntry
 
-// mark is a file's digest and what the file system said of it then.
-type mark struct {
+// cacheEntry is a file's digest and its metadata when it was read.
+type cacheEntry struct {
 	info os.FileInfo
 	sum  digest
 }
 
 const (
-	// small files are read at each look: a coarse clock hides nothing then. Larger ones,
-	// geographies of 100 MB, would cost a tenth of a core; they are read again when
-	// size, time or the file itself has changed.
+	// Files up to this size are read on every poll, so coarse timestamps cannot hide a change.
+	// Rereading a 100 MB GeoIP database would cost a tenth of a core, so larger files are reread only
+	// when their size, modification time or inode changes.
 	small = 1 << 20
 
-	// maxWatched bounds what is read of one file: above the largest geography.
+	// maxWatched bounds the size of a watched file. It exceeds the largest GeoIP database.
 	maxWatched = 1 << 30
 )
 
-// folder is the digest of the files in a folder, with their names.
-func (m marks) folder(path string) digest {
+// ofDir returns a digest of the names and contents of the files in a directory.
+func (m digestCache) ofDir(path string) digest {
 	entries, err := os.ReadDir(path)
 	if err != nil {
 		return sha256.Sum256([]byte(err.Error()))
@@ -94,18 +92,18 @@ func (m marks) folder(path string) digest {
 	var parts []digest
 	for _, e := range entries {
 		file := filepath.Join(path, e.Name())
-		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() { // Secrets of Kubernetes are links
+		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() { // follow links, which Kubernetes Secrets use
 			parts = append(parts, sha256.Sum256([]byte(e.Name())), m.of(file))
 		}
 	}
 	return sum(parts)
 }
 
-// of is the digest of what a file or a folder holds, or of why it can't be read.
-func (m marks) of(path string) digest {
+// of returns the digest of a file or directory, or of the error if it cannot be read.
+func (m digestCache) of(path string) digest {
 	info, err := os.Stat(path)
 	if err == nil && info.IsDir() {
-		return m.folder(path)
+		return m.ofDir(path)
 	}
 	if err == nil && (!info.Mode().IsRegular() || info.Size() > maxWatched) {
 		err = errors.New("not a file to watch")
@@ -121,14 +119,12 @@ func (m marks) of(path string) digest {
 	if err != nil {
 		text = []byte(err.Error())
 	}
-	m[path] = mark{info, sha256.Sum256(text)}
+	m[path] = cacheEntry{info, sha256.Sum256(text)}
 	return m[path].sum
 }
 
-// contents are the digests of the files that a configuration names, by setting:
-// those whose content a running daemon can take over, or those for which it must be
-// started again.
-func (m marks) contents(c *config.Config, live bool) map[string]digest {
+// contents returns the digests of c's reloadable or non-reloadable files, keyed by setting.
+func (m digestCache) contents(c *config.Config, live bool) map[string]digest {
 	out := map[string]digest{}
 	for _, f := range files(c) {
 		if f.live == live {
@@ -138,7 +134,7 @@ func (m marks) contents(c *config.Config, live bool) map[string]digest {
 	return out
 }
 
-// changed names the settings whose files have another content now.
+// changed describes the settings whose file contents differ.
 func changed(was, is map[string]digest) (settings []string) {
 	for _, setting := range slices.Sorted(maps.Keys(is)) {
 		if old, ok := was[setting]; ok && old != is[setting] {

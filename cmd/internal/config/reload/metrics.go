@@ -7,7 +7,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// metrics of the configuration.
 type metrics struct {
 	reloads *prometheus.CounterVec
 	good    prometheus.Gauge
@@ -25,9 +24,9 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	return m
 }
 
-// tried counts a reload.
-func (m *metrics) tried(taken bool) {
-	if taken {
+// record counts a reload attempt.
+func (m *metrics) record(applied bool) {
+	if applied {
 		m.reloads.WithLabelValues("taken").Inc()
 		m.good.Set(1)
 		return

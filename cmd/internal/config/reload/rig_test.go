@@ -21,10 +21,10 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// noon is by which certificates are valid.
+// noon is the fixed time at which certificates are validated.
 var noon = time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 
-// The configurations name every kind of file between them.
+// Together, these configurations reference every kind of file.
 const (
 	agentFile = `log: {level: info}
 admin: {token_file: admin.token, tls: {cert_file: admin.pem, key_file: admin.key}}
@@ -57,24 +57,24 @@ director:
 `
 )
 
-// rig is a watcher in virtual time, over files in a folder of the test.
+// rig runs a watcher in virtual time on a temporary directory.
 type rig struct {
 	*configtest.Files
 	t      *testing.T
-	text   string // of the configuration
+	text   string // initial configuration
 	path   string
 	source config.Source
 	hangup chan os.Signal
 	log    bytes.Buffer
 	reg    *prometheus.Registry
 
-	applied []*config.Config
-	refuse  error        // of Apply
-	doubt   error        // of the next Review
-	looks   atomic.Int64 // that the test has waited for
+	applied   []*config.Config
+	applyErr  error        // returned by Apply
+	reviewErr error        // returned by the next Review
+	polls     atomic.Int64 // orders the test's writes before the watcher's reads
 }
 
-// newRig makes the files. It is to be made and used within a bubble.
+// newRig creates the files. It must be used inside a synctest bubble.
 func newRig(t *testing.T, text string) *rig {
 	t.Helper()
 	f := configtest.New(t, noon)
@@ -86,7 +86,7 @@ func newRig(t *testing.T, text string) *rig {
 	f.Write("admin.token", "secret\n")
 	f.Write("keys.yaml", strings.Replace(keysOf, "NAME", "one", 1))
 	if text == mappedFile {
-		f.Write("world.mmdb", string(geography(t)))
+		f.Write("world.mmdb", string(geoDatabase(t)))
 	}
 	return &rig{
 		Files: f, t: t, text: text, path: f.Write("rhumb.yaml", text),
@@ -95,8 +95,7 @@ func newRig(t *testing.T, text string) *rig {
 	}
 }
 
-// watch makes the watcher and runs it until the test ends. What happens between is
-// before its first look.
+// watch runs the watcher until the test ends. The between functions run before its first poll.
 func (r *rig) watch(between ...func()) {
 	r.t.Helper()
 	cfg, err := config.Load(r.path, r.source)
@@ -107,15 +106,15 @@ func (r *rig) watch(between ...func()) {
 	w.Hangup, w.Registry = r.hangup, r.reg
 	w.Log = slog.New(slog.NewTextHandler(&r.log, &slog.HandlerOptions{}))
 	w.Apply = func(c *config.Config) error {
-		if r.refuse != nil {
-			return r.refuse
+		if r.applyErr != nil {
+			return r.applyErr
 		}
 		r.applied = append(r.applied, c)
 		return nil
 	}
 	w.Review = func() (err error) {
-		r.looks.Load()
-		err, r.doubt = r.doubt, nil
+		r.polls.Load()
+		err, r.reviewErr = r.reviewErr, nil
 		return err
 	}
 	for _, f := range between {
@@ -133,20 +132,20 @@ func (r *rig) watch(between ...func()) {
 	synctest.Wait()
 }
 
-// edit changes the configuration's text, from what it was at the start.
-func (r *rig) edit(old, renewed string) {
+// edit writes the initial configuration with one replacement.
+func (r *rig) edit(old, updated string) {
 	r.t.Helper()
 	if !strings.Contains(r.text, old) {
 		r.t.Fatalf("there is no %q to edit", old)
 	}
-	r.Write("rhumb.yaml", strings.Replace(r.text, old, renewed, 1))
+	r.Write("rhumb.yaml", strings.Replace(r.text, old, updated, 1))
 }
 
-// later lets some looks pass, each of which begins with a Review: so all that the test did until now
-// comes before them.
-func (r *rig) later() {
-	r.looks.Add(1)
-	<-time.After(3 * watchEvery) // in virtual time
+// advance waits for three polls. Each starts with Review, which synchronizes with the test's
+// earlier writes.
+func (r *rig) advance() {
+	r.polls.Add(1)
+	<-time.After(3 * pollInterval) // in virtual time
 	synctest.Wait()
 }
 
@@ -156,15 +155,15 @@ func (r *rig) sighup() {
 	synctest.Wait()
 }
 
-// took fails unless so many reloads were taken and refused so far.
-func (r *rig) took(taken, refused int) {
+// wantReloads checks the total numbers of applied and rejected reloads.
+func (r *rig) wantReloads(applied, refused int) {
 	r.t.Helper()
 	complaints := strings.Count(r.log.String(), "not reloaded")
-	if len(r.applied) != taken || complaints != refused {
-		r.t.Fatalf("applied %d, want %d; rejected %d, want %d:\n%s", len(r.applied), taken, complaints, refused, r.log.String())
+	if len(r.applied) != applied || complaints != refused {
+		r.t.Fatalf("applied %d, want %d; rejected %d, want %d:\n%s", len(r.applied), applied, complaints, refused, r.log.String())
 	}
-	if got := r.metric("taken"); got != float64(taken) {
-		r.t.Errorf("%v reloads counted as taken, want %d", got, taken)
+	if got := r.metric("taken"); got != float64(applied) {
+		r.t.Errorf("%v reloads counted as taken, want %d", got, applied)
 	}
 	if got := r.metric("refused"); got != float64(refused) {
 		r.t.Errorf("%v reloads counted as refused, want %d", got, refused)
@@ -191,7 +190,7 @@ func (r *rig) metric(result string) float64 {
 	return 0
 }
 
-// last is the end of the log.
+// last returns the last log line.
 func (r *rig) last() string {
 	lines := strings.Split(strings.TrimSpace(r.log.String()), "\n")
 	return lines[len(lines)-1]
@@ -199,8 +198,8 @@ func (r *rig) last() string {
 
 var errApply = errors.New("rejected by the daemon")
 
-// waits is the error of a daemon whose turn comes later.
-type waits struct{ time.Duration }
+// deferredError asks the watcher to retry later.
+type deferredError struct{ time.Duration }
 
-func (w waits) After() time.Duration { return w.Duration }
-func (w waits) Error() string        { return "another one is first" }
+func (w deferredError) After() time.Duration { return w.Duration }
+func (w deferredError) Error() string        { return "another one is first" }

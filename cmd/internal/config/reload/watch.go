@@ -1,5 +1,4 @@
-// Package reload takes changes of a configuration over while a daemon runs: all of
-// what changed, or nothing.
+// Package reload watches a daemon's configuration files and applies changes atomically.
 package reload
 
 import (
@@ -14,74 +13,70 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 )
 
-// watchEvery is how often files are looked at for changes. Looking beats
-// notifications here: Kubernetes swaps a symbolic link two folders up, editors
-// rename, and network file systems tell nothing.
-const watchEvery = 2 * time.Second
+// pollInterval is how often files are checked. Polling is more reliable than notifications:
+// Kubernetes swaps a symbolic link two directories up, editors rename files, and network file
+// systems send no events.
+const pollInterval = 2 * time.Second
 
-// Watcher takes over changes of a configuration while a daemon runs. Make it with
-// [New] and set the exported fields before [Watcher.Run].
+// Watcher reloads the configuration of a running daemon. Create it with [New] and set the exported
+// fields before calling [Watcher.Run].
 type Watcher struct {
-	// Apply takes a new configuration over as a whole, or fails and changes nothing.
-	// Where its time has not come, the error has a method After that says how long to wait.
+	// Apply applies a configuration completely or not at all. To defer the reload, it returns an error
+	// with a method After() time.Duration.
 	Apply func(*config.Config) error
-	// Review goes back from what was taken over last if that has turned out wrong, and says why; nil
-	// never does.
+	// Review, if set, is called on every poll. It returns an error if it rolled back the last reload.
 	Review func() error
-	// Hangup has a value for each SIGHUP; nil if there are none.
+	// Hangup, if set, delivers SIGHUP.
 	Hangup <-chan os.Signal
 	Log    *slog.Logger
-	// Registry takes the metrics; nil keeps them to itself.
+	// Registry, if set, receives the reload metrics.
 	Registry *prometheus.Registry
 
-	path    string
-	source  config.Source
-	running *config.Config
-	marks   marks
-	named   named
-	seen    digest            // of all files, when they were last tried
-	found   digest            // of all files, at the last look
-	fixed   map[string]digest // of what only a restart can change, as it was at the start
-	live    map[string]digest // of what was taken over last
-	due     time.Time         // when to try again what is to wait; zero if nothing is
+	path        string
+	source      config.Source
+	running     *config.Config
+	digestCache digestCache
+	references  references
+	seen        digest            // all files at the last reload attempt
+	found       digest            // all files at the last poll
+	fixed       map[string]digest // non-reloadable files at startup
+	live        map[string]digest // reloadable files at the last successful reload
+	due         time.Time         // time to retry a deferred reload, or zero
 }
 
-// New watches the file at path and those that it names. Running is what was just
-// loaded from it with that source, and what the daemon is made from: what changes
-// from here on is noticed.
+// New returns a watcher for path and the files it references. running is the configuration just
+// loaded from path and source; later changes trigger a reload.
 func New(path string, source config.Source, running *config.Config) *Watcher {
-	w := &Watcher{path: path, source: source, running: running, marks: marks{}}
-	w.seen = w.look()
+	w := &Watcher{path: path, source: source, running: running, digestCache: digestCache{}}
+	w.seen = w.poll()
 	w.found = w.seen
-	w.fixed, w.live = w.marks.contents(running, false), w.marks.contents(running, true)
+	w.fixed, w.live = w.digestCache.contents(running, false), w.digestCache.contents(running, true)
 	return w
 }
 
-// Run looks for changes until ctx is done. Each content of the files is tried
-// once, so that a broken one is complained about once, and only when two looks found
-// it: half of a file that is being written can be a configuration too, such as one
-// without its last lines that ask for keys. SIGHUP tries at once, and again.
+// Run polls for changes until ctx is canceled. It tries each version of the files once, so an error
+// is logged once. It waits until two polls agree, because a half-written file can be valid yet
+// lack, for example, the auth section. SIGHUP forces an immediate attempt.
 func (w *Watcher) Run(ctx context.Context) error {
 	m := newMetrics(w.Registry)
-	tick := time.NewTicker(watchEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		var asked bool
+		var forced bool
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-w.Hangup:
-			asked = true
+			forced = true
 		case <-tick.C:
 			w.review(m)
-			asked = !w.due.IsZero() && !time.Now().Before(w.due)
+			forced = !w.due.IsZero() && !time.Now().Before(w.due)
 		}
-		// What is looked at first and read then may be newer than what was seen, never
-		// older: a change meanwhile is found by the next look.
-		now := w.look()
+		// Take the digest before loading, so that the next poll detects a change in between.
+		now := w.poll()
 		settled := now == w.found
 		w.found = now
-		if (now == w.seen || !settled) && !asked {
+		if (now == w.seen || !settled) && !forced {
 			continue
 		}
 		w.seen, w.due = now, time.Time{}
@@ -92,7 +87,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 			w.Log.Info("configuration reload deferred", "file", w.path, "for", later.After().Round(time.Second), "why", err)
 			continue
 		}
-		m.tried(err == nil)
+		m.record(err == nil)
 		if err != nil {
 			w.Log.Error("configuration not reloaded; keeping the previous one", "file", w.path, "error", err)
 			continue
@@ -101,53 +96,53 @@ func (w *Watcher) Run(ctx context.Context) error {
 	}
 }
 
-// review looks at what was taken over last.
+// review calls Review and records a rollback.
 func (w *Watcher) review(m *metrics) {
 	if w.Review == nil {
 		return
 	}
 	if err := w.Review(); err != nil {
-		m.tried(false)
+		m.record(false)
 		w.Log.Error("configuration rolled back", "file", w.path, "error", err)
 	}
 }
 
-// reload loads and takes over the configuration as it is on disk now.
+// reload loads and applies the configuration on disk, and returns the changed settings.
 func (w *Watcher) reload() (live []string, err error) {
-	renewed, err := config.Load(w.path, w.source)
+	updated, err := config.Load(w.path, w.source)
 	if err != nil {
 		return nil, err
 	}
-	live, restart := Diff(w.running, renewed)
-	if restart = append(restart, changed(w.fixed, w.marks.contents(renewed, false))...); len(restart) > 0 {
+	live, restart := Diff(w.running, updated)
+	if restart = append(restart, changed(w.fixed, w.digestCache.contents(updated, false))...); len(restart) > 0 {
 		return nil, needRestart(restart)
 	}
-	contents := w.marks.contents(renewed, true)
+	contents := w.digestCache.contents(updated, true)
 	live = append(live, changed(w.live, contents)...)
-	if err := w.Apply(renewed); err != nil {
+	if err := w.Apply(updated); err != nil {
 		return nil, err
 	}
-	w.running, w.live = renewed, contents
+	w.running, w.live = updated, contents
 	return live, nil
 }
 
-// look is a digest of what is on disk now: the configuration and the files that it
-// names. While it can't be read, those that the running one names stand in.
-func (w *Watcher) look() digest {
-	file := w.marks.of(w.path)
-	if w.named.by != file || w.named.files == nil {
-		// Files apart it may be in order, and the one that is not may be named there only.
+// poll returns a digest of the configuration file and the files it references. If the file is
+// invalid, it uses the references of the running configuration.
+func (w *Watcher) poll() digest {
+	file := w.digestCache.of(w.path)
+	if w.references.by != file || w.references.files == nil {
+		// Skip file checks: a newly referenced file must be watched even while it is invalid.
 		bare := w.source
 		bare.SkipFiles, bare.Warn = true, nil
 		c, err := config.Load(w.path, bare)
 		if err != nil {
 			c = w.running
 		}
-		w.named = named{by: file, files: files(c)}
+		w.references = references{by: file, files: files(c)}
 	}
 	all := []digest{file}
-	for _, f := range w.named.files {
-		all = append(all, w.marks.of(f.path))
+	for _, f := range w.references.files {
+		all = append(all, w.digestCache.of(f.path))
 	}
 	return sum(all)
 }

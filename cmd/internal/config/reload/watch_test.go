@@ -13,8 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 )
 
-// geography is a database in MaxMind's format.
-func geography(t *testing.T) []byte {
+// geoDatabase returns the built-in GeoIP database.
+func geoDatabase(t *testing.T) []byte {
 	t.Helper()
 	f, err := os.Open("../../../../director/geo/data/country.mmdb.gz")
 	if err != nil {
@@ -32,8 +32,8 @@ func geography(t *testing.T) []byte {
 	return b
 }
 
-// younger is the database with another time at which it was made.
-func younger(t *testing.T, db []byte) []byte {
+// withNewBuildTime returns a copy of db with a different build timestamp.
+func withNewBuildTime(t *testing.T, db []byte) []byte {
 	t.Helper()
 	const key = "build_epoch"
 	at := bytes.LastIndex(db, []byte(key))
@@ -41,12 +41,12 @@ func younger(t *testing.T, db []byte) []byte {
 		t.Fatal("not a database")
 	}
 	db = bytes.Clone(db)
-	db[at+len(key)+3]++ // behind two bytes of type and size
+	db[at+len(key)+3]++ // skip two bytes of type and size
 	return db
 }
 
-// TestTaken: what a running daemon can take over is taken over by itself, once.
-func TestTaken(t *testing.T) {
+// Each reloadable change is applied automatically, exactly once.
+func TestApplied(t *testing.T) {
 	for what, c := range map[string]struct {
 		file   string
 		change func(r *rig)
@@ -67,17 +67,17 @@ func TestTaken(t *testing.T) {
 		"the gateway's certificate": {agentFile, func(r *rig) { r.Server("gateway", 7, noon, noon.Add(300*configtest.Day)) }, "the content of agent.tls.cert_file the content of agent.tls.key_file"},
 		"the admin certificate":     {agentFile, func(r *rig) { r.Server("admin", 7, noon, noon.Add(300*configtest.Day)) }, "the content of admin.tls.cert_file"},
 		"the redirector's":          {directorFile, func(r *rig) { r.Server("gateway", 7, noon, noon.Add(300*configtest.Day)) }, "the content of director.redirect.tls.cert_file"},
-		"the geography":             {mappedFile, func(r *rig) { r.Write("world.mmdb", string(younger(r.t, geography(r.t)))) }, "the content of director.geo.file"},
+		"the geography":             {mappedFile, func(r *rig) { r.Write("world.mmdb", string(withNewBuildTime(r.t, geoDatabase(r.t)))) }, "the content of director.geo.file"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, c.file)
 				r.watch()
-				r.later()
-				r.took(0, 0)
+				r.advance()
+				r.wantReloads(0, 0)
 				c.change(r)
-				r.later()
-				r.took(1, 0)
+				r.advance()
+				r.wantReloads(1, 0)
 				if !strings.Contains(r.last(), c.logged) {
 					t.Errorf("logged %s, want %s", r.last(), c.logged)
 				}
@@ -89,9 +89,8 @@ func TestTaken(t *testing.T) {
 	}
 }
 
-// TestRefused: what is wrong or needs a restart changes nothing, not even what
-// could change; it is complained about once for each content, and again if asked.
-// As it was before, or mended, it is taken.
+// An invalid or restart-only change rejects the whole reload. It is logged once per version and
+// again on SIGHUP. Reverting or fixing it triggers a successful reload.
 func TestRefused(t *testing.T) {
 	another := func(r *rig) {
 		elsewhere := configtest.New(r.t, noon)
@@ -105,9 +104,9 @@ func TestRefused(t *testing.T) {
 		}
 	}
 	for what, c := range map[string]struct {
-		file         string
-		change, mend func(r *rig)
-		logged       string
+		file        string
+		change, fix func(r *rig)
+		logged      string
 	}{
 		"syntax":      {agentFile, func(r *rig) { r.Write("rhumb.yaml", "agent: [") }, nil, "rhumb.yaml:1: invalid YAML"},
 		"no file":     {agentFile, func(r *rig) { r.Remove("rhumb.yaml") }, nil, "read configuration"},
@@ -120,11 +119,11 @@ func TestRefused(t *testing.T) {
 		"broken keys": {agentFile, func(r *rig) { r.Write("keys.yaml", "keys: 7\n") }, func(r *rig) { r.Write("keys.yaml", strings.Replace(keysOf, "NAME", "new", 1)) }, "keys.yaml:1: keys: is not a list"},
 		"no keys":     {agentFile, func(r *rig) { r.Remove("keys.yaml") }, func(r *rig) { r.Write("keys.yaml", "keys: []") }, "keys.yaml does not exist"},
 		"half a pair": {agentFile, func(r *rig) { r.Write("gateway.key", "") }, func(r *rig) { r.Server("gateway", 8, noon, noon.Add(99*configtest.Day)) }, "gateway.key is not the private key"},
-		"a geography cut short": {mappedFile, func(r *rig) { r.Write("world.mmdb", string(geography(r.t)[:5000])) }, func(r *rig) { r.Write("world.mmdb", string(geography(r.t))) },
+		"a geography cut short": {mappedFile, func(r *rig) { r.Write("world.mmdb", string(geoDatabase(r.t)[:5000])) }, func(r *rig) { r.Write("world.mmdb", string(geoDatabase(r.t))) },
 			"rhumb.yaml:10: director.geo.file: load the GeoIP database"},
 		"another fleet":      {agentFile, another, nil, "eu-west.pem was not signed by the CA in"},
 		"no gossip key":      {agentFile, func(r *rig) { r.Write("gossip.key", "short") }, func(r *rig) { r.Write("gossip.key", configtest.Secret("other")) }, "gossip.key: line 1 does not hold 32 bytes"},
-		"the daemon refuses": {agentFile, func(r *rig) { r.refuse = errApply; r.edit("linger: 25s", "linger: 5s") }, func(r *rig) { r.refuse = nil; r.edit("linger: 25s", "linger: 6s") }, errApply.Error()},
+		"the daemon refuses": {agentFile, func(r *rig) { r.applyErr = errApply; r.edit("linger: 25s", "linger: 5s") }, func(r *rig) { r.applyErr = nil; r.edit("linger: 25s", "linger: 6s") }, errApply.Error()},
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -139,28 +138,28 @@ func TestRefused(t *testing.T) {
 				}
 				r.watch()
 				c.change(r)
-				r.later()
-				r.took(0, 1)
+				r.advance()
+				r.wantReloads(0, 1)
 				if !strings.Contains(r.last(), strings.ReplaceAll(c.logged, `"`, `\"`)) {
 					t.Errorf("logged %s\nwant %s", r.last(), c.logged)
 				}
 				if r.metric("") != 0 {
 					t.Error("last reload gauge = 1, want 0")
 				}
-				r.later()
-				r.took(0, 1)
+				r.advance()
+				r.wantReloads(0, 1)
 				r.sighup()
-				r.took(0, 2)
-				if c.mend != nil {
-					c.mend(r)
+				r.wantReloads(0, 2)
+				if c.fix != nil {
+					c.fix(r)
 				} else {
 					r.Write("rhumb.yaml", c.file)
 					for name, text := range pair {
 						r.Write(name, text)
 					}
 				}
-				r.later()
-				r.took(1, 2)
+				r.advance()
+				r.wantReloads(1, 2)
 				if r.metric("") != 1 {
 					t.Error("last reload gauge = 0 after the fix, want 1")
 				}
@@ -169,8 +168,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestChangesSinceTheLast: what is logged as changed is so since the last reload, not
-// since the start.
+// Logged changes are relative to the previous reload, not to startup.
 func TestChangesSinceTheLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
@@ -181,8 +179,8 @@ func TestChangesSinceTheLast(t *testing.T) {
 			{"linger: 25s\n  limits: {body: 1MiB}", "changed=[agent.linger]"},
 		} {
 			r.edit("linger: 25s", step.linger)
-			r.later()
-			r.took(n+1, 0)
+			r.advance()
+			r.wantReloads(n+1, 0)
 			if !strings.Contains(r.last(), step.changed) {
 				t.Errorf("logged %s, want %s", r.last(), step.changed)
 			}
@@ -190,8 +188,8 @@ func TestChangesSinceTheLast(t *testing.T) {
 	})
 }
 
-// TestHalfWritten: half of a file is not taken over, though it is in order, if the
-// rest comes before the next look. Here it is without its keys.
+// A half-written but valid file, here without its auth section, is not applied if it is completed
+// before the next poll.
 func TestHalfWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
@@ -201,59 +199,58 @@ func TestHalfWritten(t *testing.T) {
 			t.Fatal("the file has no auth at its end")
 		}
 		r.Write("rhumb.yaml", half)
-		<-time.After(watchEvery)
+		<-time.After(pollInterval)
 		synctest.Wait()
-		r.took(0, 0)
+		r.wantReloads(0, 0)
 		r.edit("level: info", "level: debug")
-		r.later()
-		r.took(1, 0)
+		r.advance()
+		r.wantReloads(1, 0)
 		if got := r.applied[0].Agent.Auth.Mode; got != "keys" {
 			t.Errorf("applied auth.mode %q", got)
 		}
-		r.Write("rhumb.yaml", half) // and stays
-		r.later()
-		r.took(2, 0)
+		r.Write("rhumb.yaml", half) // permanently this time
+		r.advance()
+		r.wantReloads(2, 0)
 	})
 }
 
-// TestItsTurn: what has to wait is tried again by itself, as it is by then, and what was taken over
-// can turn out wrong.
-func TestItsTurn(t *testing.T) {
+// A deferred reload is retried automatically, and an applied one can be rolled back.
+func TestDeferralAndRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.watch()
-		r.refuse = waits{30 * time.Second}
+		r.applyErr = deferredError{30 * time.Second}
 		r.edit("linger: 25s", "linger: 5s")
-		r.later()
-		r.later()
-		r.took(0, 0)
+		r.advance()
+		r.advance()
+		r.wantReloads(0, 0)
 		if got := r.last(); !strings.Contains(got, "another one is first") || strings.Count(r.log.String(), "deferred") != 1 {
 			t.Errorf("logged %s", r.log.String())
 		}
-		r.refuse = nil
+		r.applyErr = nil
 		for range 5 { // half a minute
-			r.later()
+			r.advance()
 		}
-		r.took(1, 0)
-		r.doubt = errApply
-		r.later()
+		r.wantReloads(1, 0)
+		r.reviewErr = errApply
+		r.advance()
 		if got := r.last(); !strings.Contains(got, "rolled back") || r.metric("") != 0 {
 			t.Errorf("logged %s, and the last reload counts as %v", got, r.metric(""))
 		}
 	})
 }
 
-// TestSighup asks for a reload of what did not change.
+// SIGHUP reloads even if nothing changed.
 func TestSighup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.watch()
 		for n := range 3 {
 			r.sighup()
-			r.took(n+1, 0)
+			r.wantReloads(n+1, 0)
 		}
-		r.later()
-		r.took(3, 0)
+		r.advance()
+		r.wantReloads(3, 0)
 	})
 }
 
@@ -273,25 +270,25 @@ func TestReplaced(t *testing.T) {
 		must(os.Symlink("..1", r.Path("..data")))
 		must(os.Symlink("..data/keys.yaml", r.Path("keys.yaml")))
 		r.watch()
-		r.later()
-		r.took(0, 0)
+		r.advance()
+		r.wantReloads(0, 0)
 
 		r.Write("..2/keys.yaml", strings.Replace(keysOf, "NAME", "two", 1))
 		must(os.Symlink("..2", r.Path("..data_tmp")))
 		must(os.Rename(r.Path("..data_tmp"), r.Path("..data")))
 		must(os.RemoveAll(r.Path("..1")))
-		r.later()
-		r.took(1, 0)
+		r.advance()
+		r.wantReloads(1, 0)
 
 		// As editors write: a new file, renamed over the old one; of the same size and
 		// with the same time.
 		info, err := os.Stat(r.path)
 		must(err)
-		renewed := r.Write(".rhumb.yaml.swp", strings.Replace(agentFile, "linger: 25s", "linger: 35s", 1))
-		must(os.Chtimes(renewed, info.ModTime(), info.ModTime()))
-		must(os.Rename(renewed, r.path))
-		r.later()
-		r.took(2, 0)
+		updated := r.Write(".rhumb.yaml.swp", strings.Replace(agentFile, "linger: 25s", "linger: 35s", 1))
+		must(os.Chtimes(updated, info.ModTime(), info.ModTime()))
+		must(os.Rename(updated, r.path))
+		r.advance()
+		r.wantReloads(2, 0)
 		if got := r.applied[1].Agent.Linger; got != 35*time.Second {
 			t.Errorf("linger is %v", got)
 		}
@@ -301,43 +298,41 @@ func TestReplaced(t *testing.T) {
 		must(err)
 		r.edit("linger: 25s", "linger: 45s")
 		must(os.Chtimes(r.path, info.ModTime(), info.ModTime()))
-		r.later()
-		r.took(3, 0)
+		r.advance()
+		r.wantReloads(3, 0)
 	})
 }
 
-// TestChangedBeforeTheFirstLook: what changes while the daemon starts is no
-// different from what changes later.
-func TestChangedBeforeTheFirstLook(t *testing.T) {
+// A change made while the daemon starts must not be missed.
+func TestChangedBeforeFirstPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.watch(func() { r.edit("linger: 25s", "linger: 5s") })
-		r.later()
-		r.took(1, 0)
+		r.advance()
+		r.wantReloads(1, 0)
 	})
 }
 
-// TestNewFile: a file that only the new configuration names is watched from the
-// time that it is named, also while it is what is wrong.
+// A newly referenced file is watched even while it is missing or invalid.
 func TestNewFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.watch()
 		r.edit("keys_file: keys.yaml", "keys_file: more.yaml")
-		r.later()
-		r.took(0, 1)
+		r.advance()
+		r.wantReloads(0, 1)
 		r.Write("more.yaml", "keys: 7\n")
-		r.later()
-		r.took(0, 2)
+		r.advance()
+		r.wantReloads(0, 2)
 		r.Write("more.yaml", strings.Replace(keysOf, "NAME", "more", 1))
-		r.later()
-		r.took(1, 2)
+		r.advance()
+		r.wantReloads(1, 2)
 		r.Write("more.yaml", strings.Replace(keysOf, "NAME", "less", 1))
-		r.later()
-		r.took(2, 2)
+		r.advance()
+		r.wantReloads(2, 2)
 		r.Write("keys.yaml", "which nobody reads any more")
-		r.later()
-		r.took(2, 2)
+		r.advance()
+		r.wantReloads(2, 2)
 	})
 }
 
@@ -349,8 +344,8 @@ func TestEnvironmentAndFlagsStay(t *testing.T) {
 		r.source.Set = []string{"agent.linger=7s"}
 		r.watch()
 		r.edit("linger: 25s", "linger: 5s\n  limits: {read_timeout: 30s}")
-		r.later()
-		r.took(1, 0)
+		r.advance()
+		r.wantReloads(1, 0)
 		if !strings.Contains(r.last(), "changed=[agent.limits.read_timeout]") {
 			t.Errorf("logged %s", r.last())
 		}

@@ -8,8 +8,7 @@ import (
 	"github.com/go-viper/mapstructure/v2"
 )
 
-// Read reads a file's text into a struct, exactly. What is wrong is in the
-// document.
+// Read decodes YAML into the struct that into points to. The returned document holds any problems.
 func Read(name string, data []byte, into any) *Document {
 	d := New(name, reflect.TypeOf(into).Elem())
 	tree := map[string]any{}
@@ -21,15 +20,15 @@ func Read(name string, data []byte, into any) *Document {
 		err = decoder.Decode(tree)
 	}
 	if err != nil {
-		// The document was compared with the type, so this is a gap between the two
-		// readings; refuse rather than guess.
+		// The document already passed the schema check, so the two decoders disagree. Fail instead of
+		// guessing.
 		d.Fail(1, "", err.Error(), "fix the file")
 	}
 	return d
 }
 
-// Exactly makes mapstructure's decoding exact: no text for numbers, no numbers for
-// booleans, and durations and text types from text only.
+// Exactly disables mapstructure's implicit conversions. Durations and TextUnmarshalers decode only
+// from strings.
 func Exactly(c *mapstructure.DecoderConfig) {
 	c.WeaklyTypedInput = false
 	c.DecodeHook = mapstructure.ComposeDecodeHookFunc(

@@ -1,6 +1,5 @@
-// Package strict reads YAML that must have the shape of a Go type, to the letter:
-// an unknown key, a wrong unit or a duplicate is a [Problem] that names file, line
-// and key and says what to do, and all problems of a file are found at once.
+// Package strict validates YAML against a Go type. An unknown key, wrong unit or duplicate is a
+// [Problem] with a file, line, key and remedy. All problems are found in one pass.
 package strict
 
 import (
@@ -17,25 +16,23 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Document is a file as YAML nodes, compared with a Go type: where each key
-// stands, what is wrong, and, once the wrong parts are cut out, a tree that
-// decodes cleanly.
+// Document checks a YAML file against a Go type. It records each key's line and all problems, and
+// drops invalid values so that the rest can be decoded.
 type Document struct {
 	name     string
 	shape    reflect.Type
 	lines    map[string]int  // line of each key and list item, by path
-	bad      map[string]bool // paths whose value was cut out
-	above    map[string]bool // paths above those
+	bad      map[string]bool // paths whose value was dropped
+	above    map[string]bool // ancestors of bad paths
 	problems Problems
 }
 
-// New makes the document of a file that is to have the shape of a struct type.
+// New returns an empty document for the named file and struct type.
 func New(name string, shape reflect.Type) *Document {
 	return &Document{name: name, shape: shape, lines: map[string]int{}, bad: map[string]bool{}, above: map[string]bool{}}
 }
 
-// Decode reads YAML into a map. It never fails: what is wrong is a problem of the
-// document, what is right is in the map.
+// Decode stores the valid values in into and records problems in d. It always returns nil.
 func (d *Document) Decode(data []byte, into map[string]any) error {
 	root, ok := d.parse(data)
 	if !ok {
@@ -56,14 +53,14 @@ func (d *Document) parse(data []byte) (*yaml.Node, bool) {
 	var doc, next yaml.Node
 	switch err := decoder.Decode(&doc); {
 	case errors.Is(err, io.EOF):
-		return nil, false // empty: nothing is wrong here, the roles will be missing
+		return nil, false // an empty file is valid here; the caller reports missing keys
 	case err != nil:
 		d.syntax(err)
 		return nil, false
 	}
 	switch err := decoder.Decode(&next); {
 	case err == nil:
-		d.cut(next.Line, "", "a second YAML document", "keep one document per file")
+		d.reject(next.Line, "", "a second YAML document", "keep one document per file")
 	case !errors.Is(err, io.EOF):
 		d.syntax(err)
 	}
@@ -80,19 +77,19 @@ func (d *Document) syntax(err error) {
 	what := strings.TrimPrefix(err.Error(), "yaml: ")
 	line := 1
 	if m := yamlLine.FindStringSubmatch(what); len(m) == 2 {
-		line, _ = strconv.Atoi(m[1]) // digits by the expression; 0 on overflow is harmless
+		line, _ = strconv.Atoi(m[1]) // the pattern matches only digits; overflow is harmless
 		what = strings.TrimPrefix(what, m[0])
 	}
-	d.Taint("") // nothing was read, so nothing can be said to be missing
+	d.Taint("") // nothing was parsed, so suppress errors about missing keys
 	remedy := "fix the syntax at or just above this line"
 	if strings.Contains(what, "did not find expected key") {
-		// The line is where the block begins of which a later line is out of place.
+		// The parser reports the start of the block, not the offending line.
 		remedy = "check this and the following lines for wrong indentation or a missing quote or colon"
 	}
 	d.Fail(line, "", "invalid YAML: "+what, remedy)
 }
 
-// Err is everything that is wrong, as [Problems]; nil if nothing is.
+// Err returns the recorded [Problems], or nil.
 func (d *Document) Err() error {
 	if len(d.problems) == 0 {
 		return nil
@@ -100,22 +97,22 @@ func (d *Document) Err() error {
 	return d.problems.sorted(d.name)
 }
 
-// Report adds a problem that is in no line of the file.
+// Report records a problem that carries its own source.
 func (d *Document) Report(p Problem) { d.problems = append(d.problems, p) }
 
-// Fail adds a problem of a line of the file.
+// Fail records a problem at a line of the file.
 func (d *Document) Fail(line int, path, what, remedy string) {
 	d.problems = append(d.problems, Problem{Source: d.name, Line: max(line, 1), Path: path, What: what, Remedy: remedy})
 }
 
-// cut marks the value at path as wrong and reports it.
-func (d *Document) cut(line int, path, what, remedy string) bool {
+// reject taints path, records a problem and returns false.
+func (d *Document) reject(line int, path, what, remedy string) bool {
 	d.Taint(path)
 	d.Fail(line, path, what, remedy)
 	return false
 }
 
-// Taint remembers that the value at path is not what the file says.
+// Taint marks the value at path as invalid, which suppresses follow-on errors.
 func (d *Document) Taint(path string) {
 	d.bad[path] = true
 	for outer := range Parents(path) {
@@ -123,11 +120,10 @@ func (d *Document) Taint(path string) {
 	}
 }
 
-// Mend forgets that a value was wrong: a good one from elsewhere stands in for it.
-func (d *Document) Mend(path string) { delete(d.bad, path) }
+// Untaint clears the mark on path after a valid value has replaced the invalid one.
+func (d *Document) Untaint(path string) { delete(d.bad, path) }
 
-// Parents yields the paths above a path, the nearest first; the last is "", the
-// file.
+// Parents yields the ancestors of path, nearest first, ending with the root "".
 func Parents(path string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for path != "" {
@@ -143,63 +139,63 @@ func Parents(path string) iter.Seq[string] {
 func (d *Document) node(n *yaml.Node, t reflect.Type, path string) bool {
 	switch {
 	case n.Kind == yaml.AliasNode || n.Anchor != "":
-		return d.cut(n.Line, path, "YAML anchors and aliases are not supported", "write the value out")
+		return d.reject(n.Line, path, "YAML anchors and aliases are not supported", "write the value out")
 	case n.Tag == "!!null" && IsMapping(t):
-		// A section whose keys are all commented out: it is there, and empty.
+		// A section whose keys are all commented out is present but empty.
 		*n = yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: n.Line}
 		return true
 	case n.Tag == "!!null":
-		return d.cut(n.Line, path, "has no value", "set it to "+Sample(t)+", or remove the line")
+		return d.reject(n.Line, path, "has no value", "set it to "+Sample(t)+", or remove the line")
 	case IsMapping(t):
 		if name, can := reflect.Zero(t).Interface().(Named); can && n.Kind == yaml.ScalarNode {
 			return d.named(n, t, path, name)
 		}
 		if n.Kind != yaml.MappingNode {
-			return d.cut(n.Line, path, "is not a mapping", "set it to "+Sample(t))
+			return d.reject(n.Line, path, "is not a mapping", "set it to "+Sample(t))
 		}
 		return d.mapping(n, t, path)
 	case t.Kind() == reflect.Slice:
 		if n.Kind != yaml.SequenceNode {
-			return d.cut(n.Line, path, "is not a list", "write each value on a line of its own after \"- \"")
+			return d.reject(n.Line, path, "is not a list", "write each value on a line of its own after \"- \"")
 		}
 		return d.sequence(n, t.Elem(), path)
 	case n.Kind != yaml.ScalarNode:
-		return d.cut(n.Line, path, "is not a single value", "set it to "+Sample(t))
+		return d.reject(n.Line, path, "is not a single value", "set it to "+Sample(t))
 	default:
 		return d.scalar(n, t, path)
 	}
 }
 
-// Named is a mapping that a name can stand for.
+// Named is implemented by mapping types that can be abbreviated to a name.
 type Named interface {
-	// Named is what a name stands for, by key; nil if it is none, with what is wrong and what to do.
+	// Named expands name to keys and values. For an unknown name it returns nil, a problem and a
+	// remedy.
 	Named(name string) (values map[string]string, what, remedy string)
 }
 
-// named puts a mapping in the place of a name that stands for it.
+// named replaces the scalar n with the mapping that it abbreviates.
 func (d *Document) named(n *yaml.Node, t reflect.Type, path string, by Named) bool {
 	values, what, remedy := by.Named(n.Value)
 	if values == nil {
-		return d.cut(n.Line, path, what, remedy)
+		return d.reject(n.Line, path, what, remedy)
 	}
 	*n = yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: n.Line}
 	for _, f := range fieldsOf(t) {
 		value := yaml.Node{Kind: yaml.ScalarNode, Value: values[f.key], Line: n.Line}
-		value.Tag = value.ShortTag() // as if it stood in the file without quotes
+		value.Tag = value.ShortTag() // resolve the tag as for an unquoted scalar
 		n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: f.key, Line: n.Line}, &value)
 	}
 	return d.mapping(n, t, path)
 }
 
-// mapping checks the keys of a mapping and cuts out those that are wrong, so
-// the mapping itself can always be decoded.
+// mapping checks a mapping and drops its invalid entries, so that it can always be decoded.
 func (d *Document) mapping(n *yaml.Node, t reflect.Type, path string) bool {
 	fields := fieldsOf(t)
 	seen := map[string]int{}
 	kept := n.Content[:0:0]
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
-		if first, twice := seen[key.Value]; twice {
+		if first, duplicate := seen[key.Value]; duplicate {
 			d.Fail(key.Line, Join(path, Quote(key.Value)), fmt.Sprintf("is already set on line %d", first), "keep one of the two")
 			continue
 		}
@@ -228,8 +224,8 @@ func typeOf(fields []field, key *yaml.Node) (reflect.Type, bool) {
 	return nil, false
 }
 
-// sequence checks the items of a list. One wrong item cuts out the whole list:
-// without it the others would have other indexes.
+// sequence checks a list. One invalid item drops the whole list, since removing only that item
+// would shift the indexes in later messages.
 func (d *Document) sequence(n *yaml.Node, item reflect.Type, path string) bool {
 	ok := true
 	for i, value := range n.Content {
@@ -243,8 +239,8 @@ func (d *Document) sequence(n *yaml.Node, item reflect.Type, path string) bool {
 	return ok
 }
 
-// tagsOf lists the YAML tags that a scalar of the type may have. Numbers and
-// booleans are not taken for text, nor text for them.
+// tagsOf returns the YAML tags allowed for a scalar of type t. Strings are never converted to or
+// from numbers and booleans.
 func tagsOf(t reflect.Type) string {
 	switch {
 	case t == durationType, t.Kind() == reflect.String, reflect.PointerTo(t).Implements(textType):
@@ -262,18 +258,18 @@ func (d *Document) scalar(n *yaml.Node, t reflect.Type, path string) bool {
 	_, err := ParseScalar(t, n.Value)
 	switch fits := strings.Contains(tagsOf(t), n.Tag); {
 	case !fits && t.Kind() == reflect.String:
-		return d.cut(n.Line, path, fmt.Sprintf("YAML reads %s as %s, not as a string", n.Value, kindOf(n.Tag)), fmt.Sprintf("put it in quotes: %q", n.Value))
+		return d.reject(n.Line, path, fmt.Sprintf("YAML reads %s as %s, not as a string", n.Value, kindOf(n.Tag)), fmt.Sprintf("put it in quotes: %q", n.Value))
 	case !fits && n.Tag == "!!str" && err == nil:
-		return d.cut(n.Line, path, fmt.Sprintf("%q is a string because it is quoted", n.Value), "write it without quotes: "+n.Value)
+		return d.reject(n.Line, path, fmt.Sprintf("%q is a string because it is quoted", n.Value), "write it without quotes: "+n.Value)
 	case !fits:
-		return d.cut(n.Line, path, fmt.Sprintf("%q is not %s", n.Value, noun(t)), "write "+Sample(t))
+		return d.reject(n.Line, path, fmt.Sprintf("%q is not %s", n.Value, noun(t)), "write "+Sample(t))
 	case err != nil:
-		return d.cut(n.Line, path, err.Error(), "write "+Sample(t))
+		return d.reject(n.Line, path, err.Error(), "write "+Sample(t))
 	}
 	return true
 }
 
-// kindOf is what YAML takes a scalar for, in words.
+// kindOf describes a YAML tag for error messages.
 func kindOf(tag string) string {
 	switch tag {
 	case "!!int", "!!float":
@@ -287,7 +283,7 @@ func kindOf(tag string) string {
 	}
 }
 
-// Line is where the path stands, or the nearest of its parents.
+// Line returns the line of path, or of its nearest ancestor in the file.
 func (d *Document) Line(path string) int {
 	if line, ok := d.lines[path]; ok {
 		return line
@@ -300,11 +296,11 @@ func (d *Document) Line(path string) int {
 	return 1
 }
 
-// Has reports whether the file gives the path.
+// Has reports whether the file sets path.
 func (d *Document) Has(path string) bool { return d.lines[path] > 0 }
 
-// Tainted reports whether the path's value, or a part of it, or what it is a
-// part of, was cut out: then what is read there says nothing.
+// Tainted reports whether path, an ancestor or a descendant was dropped, in which case the decoded
+// value is meaningless.
 func (d *Document) Tainted(path string) bool {
 	if d.bad[path] || d.above[path] {
 		return true
@@ -317,10 +313,10 @@ func (d *Document) Tainted(path string) bool {
 	return false
 }
 
-// plainKey is a key that can stand in a path as it is.
+// plainKey matches keys that need no quoting.
 var plainKey = regexp.MustCompile(`^[\w-]{1,64}$`)
 
-// Quote makes a key that somebody wrote fit to print in a path.
+// Quote quotes and truncates a user-supplied key, if needed, for use in a message.
 func Quote(key string) string {
 	if plainKey.MatchString(key) {
 		return key

@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// Problem is one thing that is wrong with a configuration.
+// Problem is one configuration error or warning.
 type Problem struct {
 	Source string `json:"source"`         // the file, "env RHUMB_X" or "flag --set"
-	Line   int    `json:"line,omitempty"` // in the file, from 1; 0 elsewhere
+	Line   int    `json:"line,omitempty"` // 1-based; 0 for a variable or flag
 	Path   string `json:"path,omitempty"` // the key, as in zone.ns[0].name; empty for the file as a whole
-	What   string `json:"what"`           // is wrong
-	Remedy string `json:"remedy"`         // what to do
+	What   string `json:"what"`           // description of the problem
+	Remedy string `json:"remedy"`         // how to fix it
 }
 
-// String is "FILE:LINE: path: what is wrong; what to do".
+// String returns "FILE:LINE: path: problem; remedy".
 func (p Problem) String() string {
 	var b strings.Builder
 	b.WriteString(p.Source)
@@ -34,11 +34,11 @@ func (p Problem) String() string {
 	return b.String()
 }
 
-// Problems is everything that is wrong: the file's problems by line, then those of
-// the files that it names, then the environment's and the flags'.
+// Problems is an ordered list: the main file's problems by line, then those of referenced files,
+// then those of variables and flags.
 type Problems []Problem
 
-// Error has one problem per line.
+// Error returns one problem per line.
 func (ps Problems) Error() string {
 	lines := make([]string, len(ps))
 	for i, p := range ps {
@@ -47,12 +47,10 @@ func (ps Problems) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// maxProblems bounds a report: a file of another kind altogether would fill
-// screens with lines that say the same.
+// maxProblems keeps the report short when an unrelated file is loaded by mistake.
 const maxProblems = 50
 
-// sorted orders the problems of a file for a reader and cuts the list at
-// maxProblems.
+// sorted orders the problems and truncates the list to maxProblems.
 func (ps Problems) sorted(file string) Problems {
 	rank := func(p Problem) int {
 		switch {

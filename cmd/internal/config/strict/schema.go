@@ -41,7 +41,7 @@ func IsMapping(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && !reflect.PointerTo(t).Implements(textType)
 }
 
-// Setting is a value that has a path of its own: everything but list items.
+// Setting is a value addressable by a dotted path. List items are not settings.
 type Setting struct {
 	Path    string
 	Key     string // the path's last part
@@ -66,7 +66,7 @@ func settingsOf(t reflect.Type, prefix string) []Setting {
 	return all
 }
 
-// Join is the path of a key under another.
+// Join appends key to a dotted path.
 func Join(prefix, key string) string {
 	if prefix == "" {
 		return key
@@ -74,10 +74,10 @@ func Join(prefix, key string) string {
 	return prefix + "." + key
 }
 
-// Sampler is a type that says itself what its values look like.
+// Sampler is implemented by types that describe their own syntax for error messages.
 type Sampler interface{ Sample() string }
 
-// Sample says what a value of the type looks like, for remedies.
+// Sample describes the syntax of type t, for use in remedies.
 func Sample(t reflect.Type) string {
 	if s, ok := reflect.Zero(t).Interface().(Sampler); ok {
 		return s.Sample()
@@ -118,8 +118,8 @@ func keysOf(t reflect.Type) []string {
 	return keys
 }
 
-// ParseScalar reads a scalar of the type from text, strictly. Text types stay
-// text: the decoding reads them again.
+// ParseScalar parses text as type t. Durations and TextUnmarshalers are validated but returned as
+// strings, because mapstructure decodes them later.
 func ParseScalar(t reflect.Type, text string) (any, error) {
 	switch {
 	case t == durationType:

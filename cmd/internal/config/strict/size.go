@@ -16,11 +16,10 @@ var units = []struct {
 	bytes  int64
 }{{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"B", 1}}
 
-// errSize tells a reader how to write a size; the caller knows where.
+// errSize has no position; the caller adds it.
 var errSize = errors.New("not a size with a unit")
 
-// UnmarshalText reads "100MiB". A number without unit is refused: the reader of
-// a file should not have to know which one was meant.
+// UnmarshalText parses a size such as "100MiB". A number without a unit is ambiguous and rejected.
 func (s *Size) UnmarshalText(text []byte) error {
 	for _, u := range units {
 		digits, found := strings.CutSuffix(string(text), u.suffix)

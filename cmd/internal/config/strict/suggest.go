@@ -6,8 +6,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
 
-// didYouMean is the remedy for an unknown name: the known one that is nearest
-// in spelling, else all of them.
+// didYouMean returns the remedy for an unknown key: the closest known key, or a list of all.
 func didYouMean(name string, known []string) string {
 	if best := spelling.Nearest(name, known); best != "" {
 		return "did you mean " + best + "?"
