@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
 // addAdminFlags adds the flags for connecting to a daemon's admin API.
@@ -58,43 +58,26 @@ func retryConflicts(ctx context.Context, wait time.Duration, try func() error) e
 // maxStatusAge is the age beyond which a region's status no longer reflects its load.
 const maxStatusAge = 5 * time.Second
 
-// regionSaid is what a director knows of a region by the region's last word.
-type regionSaid struct {
-	ID     regions.ID `json:"id"`
-	Age    float64    `json:"status_age_ms"`
-	Empty  *float64   `json:"empty_in_ms"` // expected, of one that is drained
-	Models []struct {
-		Slots    float64 `json:"slots"`
-		InFlight int     `json:"in_flight"`
-		Queued   int     `json:"queued"`
-	} `json:"models"`
-}
-
 // regionLoad returns a region's running plus queued requests, and its slots.
-func (r *regionSaid) load() (requests int, slots float64) {
+func regionLoad(r *adminapi.Region) (requests int, slots float64) {
 	for _, m := range r.Models {
-		requests, slots = requests+m.InFlight+m.Queued, slots+m.Slots
+		requests, slots = requests+int(m.InFlight)+int(m.Queued), slots+m.Slots
 	}
 	return requests, slots
 }
 
-func allRegions(ctx context.Context, c *adminclient.Client) (all []regionSaid, err error) {
-	err = c.Get(ctx, "/api/v1/regions", &all)
-	return all, err
-}
-
 // fetchRegion returns the latest status of a region. It fails if the status is stale.
-func fetchRegion(ctx context.Context, c *adminclient.Client, region string) (*regionSaid, error) {
-	all, err := allRegions(ctx, c)
+func fetchRegion(ctx context.Context, c *adminclient.Client, region string) (*adminapi.Region, error) {
+	all, err := c.Regions(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for i := range all {
 		r := &all[i]
-		if string(r.ID) != region {
+		if r.ID != region {
 			continue
 		}
-		if age := time.Duration(r.Age * float64(time.Millisecond)); age > maxStatusAge {
+		if age := time.Duration(r.StatusAge * float64(time.Millisecond)); age > maxStatusAge {
 			return r, fmt.Errorf("%s has sent no status for %s", region, age.Round(time.Second))
 		}
 		return r, nil
@@ -103,7 +86,7 @@ func fetchRegion(ctx context.Context, c *adminclient.Client, region string) (*re
 }
 
 // drainEstimate formats when the region's last request should finish, or returns "" if unknown.
-func (r *regionSaid) ends(now time.Time) string {
+func drainEstimate(r *adminapi.Region, now time.Time) string {
 	if r.Empty == nil || *r.Empty == 0 {
 		return ""
 	}

@@ -198,11 +198,7 @@ func addDelegationRegions(cmd *cobra.Command, o *delegation.Options, daemon *adm
 	if err != nil {
 		return err
 	}
-	var all []struct {
-		ID        string   `json:"id"`
-		Endpoints []string `json:"endpoints"`
-	}
-	err = c.Get(cmd.Context(), "/api/v1/regions", &all)
+	all, err := c.Regions(cmd.Context())
 	for _, r := range all {
 		o.Regions = append(o.Regions, delegation.Region{Name: r.ID, URLs: r.Endpoints})
 	}
@@ -236,8 +232,8 @@ includes the timing of each step.`,
 			}
 			o.Key = strings.TrimSpace(string(text))
 		}
-		var known regionList
-		if err := c.Get(cmd.Context(), "/api/v1/regions", &known); err != nil {
+		known, err := c.Regions(cmd.Context())
+		if err != nil {
 			return err
 		}
 		all := smoketest.Results{}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
 func newExplain() *cobra.Command {
@@ -66,36 +67,21 @@ command's output. Both require director.journal.`,
 
 // explanation is a director's decision for one client.
 type explanation struct {
-	ID      string         `json:"decision"`
-	Client  string         `json:"client"`
-	Cell    string         `json:"cell"`
-	Found   string         `json:"found,omitempty"`
-	Planned time.Time      `json:"planned"`
-	Told    time.Time      `json:"told,omitzero"`
-	Bucket  int            `json:"bucket"`
-	Shares  map[string]int `json:"shares_of_256"`
-	Turn    *struct {
-		From    time.Time `json:"from"`
-		Until   time.Time `json:"until"`
-		Regions []string  `json:"regions"`
-	} `json:"turn,omitempty"`
-	Candidates []struct {
-		Region string  `json:"region"`
-		State  string  `json:"state"`
-		RTT    float64 `json:"rtt_ms"`
-		By     string  `json:"rtt_by"`
-		Wait   float64 `json:"wait_ms"`
-		Load   float64 `json:"load"`
-		Slots  float64 `json:"capacity"`
-		Target float64 `json:"target"`
-		Reason string  `json:"reason"`
-	} `json:"candidates"`
+	adminapi.Explanation
+	Candidates []candidate `json:"candidates"`
+}
+
+// candidate shadows the API's last two fields, because -o json includes a zero target, before reason.
+type candidate struct {
+	adminapi.Candidate
+	Target float64 `json:"target"`
+	Reason string  `json:"reason"`
 }
 
 // String formats the decision with a table of regions in order of preference.
 func (e *explanation) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "clients of %s (%s), decision %s\n", e.Client, e.Cell, e.ID)
+	fmt.Fprintf(&b, "clients of %s (%s), decision %s\n", e.Unit, e.Cell, e.ID)
 	if e.Found != "" {
 		fmt.Fprintf(&b, "located by %s\n", e.Found)
 	}

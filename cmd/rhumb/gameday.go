@@ -158,10 +158,10 @@ func (f *realFleet) findOverride(ctx context.Context, o gameday.Order) (*overrid
 // Look implements gameday.Fleet.
 func (f *realFleet) Look(ctx context.Context) (gameday.Sight, error) {
 	out := gameday.Sight{Loads: map[regions.ID]gameday.Load{}, Sent: map[regions.ID]float64{}}
-	all, err := allRegions(ctx, f.c)
+	all, err := f.c.Regions(ctx)
 	for _, r := range all {
-		requests, slots := r.load()
-		out.Loads[r.ID] = gameday.Load{Load: float64(requests), Slots: slots}
+		requests, slots := regionLoad(&r)
+		out.Loads[regions.ID(r.ID)] = gameday.Load{Load: float64(requests), Slots: slots}
 	}
 	var s override.Standing
 	if err == nil {

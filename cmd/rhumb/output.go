@@ -86,3 +86,15 @@ func (l lines) String() string { return strings.Join(l, "\n") }
 
 // timeLayout is the format of timestamps in text output.
 const timeLayout = "2006-01-02 15:04:05 MST"
+
+// mapSlice converts each element. It preserves nil, which JSON distinguishes from an empty slice.
+func mapSlice[T, U any](in []T, convert func(T) U) []U {
+	if in == nil {
+		return nil
+	}
+	out := make([]U, len(in))
+	for i, v := range in {
+		out[i] = convert(v)
+	}
+	return out
+}

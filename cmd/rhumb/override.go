@@ -193,10 +193,8 @@ const drainPollInterval = 500 * time.Millisecond
 // awaitEmpty waits until a drained region has no requests and DNS answers from before the drain
 // have expired. It fails if the drain is removed.
 func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, region string) error {
-	var plan struct {
-		TTL float64 `json:"ttl_ms"`
-	}
-	if err := c.Get(ctx, "/api/v1/plan", &plan); err != nil {
+	plan, err := c.Plan(ctx)
+	if err != nil {
 		return err
 	}
 	expired := time.Now().Add(time.Duration(plan.TTL * float64(time.Millisecond)))
@@ -208,10 +206,10 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, 
 	left, ends := 0, ""
 	for {
 		var active override.Standing
-		result, err := fetchRegion(ctx, c, region)
+		status, err := fetchRegion(ctx, c, region)
 		if err == nil {
-			left, _ = result.load()
-			ends = result.ends(time.Now())
+			left, _ = regionLoad(status)
+			ends = drainEstimate(status, time.Now())
 			err = c.Get(ctx, overridesPath, &active)
 		}
 		if ramp := active.Weighed(regions.ID(region)); err == nil && ramp != nil && ramp.Do == override.Drain { // still ramping down (--over)

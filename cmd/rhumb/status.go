@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"text/tabwriter"
@@ -9,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 )
@@ -25,30 +27,40 @@ nothing has arrived for two seconds.`,
 	daemon := addAdminFlags(cmd)
 	cmd.AddCommand(newStatusMembers(daemon), newStatusDistances(daemon))
 	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
-		s := regionList{}
-		if err := c.Get(cmd.Context(), "/api/v1/regions", &s); err != nil {
+		all, err := c.Regions(cmd.Context())
+		if err != nil {
 			return err
 		}
-		return show(cmd, s)
+		return show(cmd, regionList(all))
 	})
 	return cmd
 }
 
 // regionList is the output of rhumb status.
-type regionList []struct {
-	ID     string  `json:"id"`
-	State  string  `json:"state"`
-	Reason string  `json:"reason"`
-	Heard  string  `json:"heard"`
-	Doubt  string  `json:"doubt"`
-	Age    float64 `json:"status_age_ms"`
-	Models []struct {
+type regionList []adminapi.Region
+
+// MarshalJSON writes the subset of the API's fields that -o json promises, including empty ones.
+func (all regionList) MarshalJSON() ([]byte, error) {
+	type model struct {
 		Name     string  `json:"name"`
 		Pods     int     `json:"pods_taking"`
 		Slots    float64 `json:"slots"`
-		InFlight int     `json:"in_flight"`
-		Queued   int     `json:"queued"`
-	} `json:"models"`
+		InFlight uint32  `json:"in_flight"`
+		Queued   uint32  `json:"queued"`
+	}
+	type region struct {
+		ID     string  `json:"id"`
+		State  string  `json:"state"`
+		Reason string  `json:"reason"`
+		Heard  string  `json:"heard"`
+		Doubt  string  `json:"doubt"`
+		Age    float64 `json:"status_age_ms"`
+		Models []model `json:"models"`
+	}
+	return json.Marshal(mapSlice(all, func(r adminapi.Region) region {
+		models := mapSlice(r.Models, func(m adminapi.Model) model { return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued} })
+		return region{r.ID, r.State, r.Reason, r.Heard, r.Doubt, r.StatusAge, models}
+	}))
 }
 
 // String formats a table with one row per region and model.
@@ -60,7 +72,7 @@ func (all regionList) String() string {
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "REGION\tSTATE\tHEARD\tAGO\tMODEL\tPODS\tREQUESTS\tSLOTS\tREASON")
 	for _, r := range all {
-		ago := time.Duration(r.Age * float64(time.Millisecond)).Round(100 * time.Millisecond)
+		ago := time.Duration(r.StatusAge * float64(time.Millisecond)).Round(100 * time.Millisecond)
 		head := fmt.Sprintf("%s\t%s\t%s\t%s", r.ID, r.State, r.Heard, ago)
 		if len(r.Models) == 0 {
 			fmt.Fprintf(w, "%s\t\t\t\t\t%s\n", head, r.Reason)
@@ -69,7 +81,7 @@ func (all regionList) String() string {
 			if i > 0 {
 				head, r.Reason = "\t\t\t", ""
 			}
-			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%g\t%s\n", head, m.Name, m.Pods, m.InFlight+m.Queued, m.Slots, r.Reason)
+			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%g\t%s\n", head, m.Name, m.Pods, int(m.InFlight)+int(m.Queued), m.Slots, r.Reason)
 		}
 	}
 	_ = w.Flush() // a strings.Builder cannot fail

@@ -16,6 +16,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
 const (
@@ -94,6 +96,18 @@ func (r *StatusError) Error() string { return r.Message }
 func IsRetryable(err error) bool {
 	r, ok := errors.AsType[*StatusError](err)
 	return ok && r.Status == http.StatusConflict
+}
+
+// Regions returns the regions known to a director.
+func (c *Client) Regions(ctx context.Context) (all []adminapi.Region, err error) {
+	err = c.Get(ctx, "/api/v1/regions", &all)
+	return all, err
+}
+
+// Plan returns a director's current plan.
+func (c *Client) Plan(ctx context.Context) (plan adminapi.Plan, err error) {
+	err = c.Get(ctx, "/api/v1/plan", &plan)
+	return plan, err
 }
 
 // Get fetches path and decodes the JSON response into out.
