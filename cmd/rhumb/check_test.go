@@ -45,7 +45,7 @@ func TestCheckConfigFiles(t *testing.T) {
 
 // TestCheckDelegation covers invalid arguments and a zone without name servers.
 func TestCheckDelegation(t *testing.T) {
-	const nobody = "127.0.0.1:1"
+	closed := closedAddr(t)
 	for _, test := range []struct {
 		args []string
 		code int
@@ -54,10 +54,10 @@ func TestCheckDelegation(t *testing.T) {
 		{nil, exitUsage, "exactly one of ZONE and --config"},
 		{[]string{"example.com", "--config", "x.yaml"}, exitUsage, "exactly one of ZONE and --config"},
 		{[]string{"example.com", "--parent", "ns1"}, exitUsage, "must be ADDRESS:PORT"},
-		{[]string{"bad..name", "--parent", nobody, "--admin", nobody}, exitUsage, "is not a zone's name"},
-		{[]string{"example.com", "--parent", nobody, "--admin", nobody}, exitFailed, "no name server of example.com is known"},
+		{[]string{"bad..name", "--parent", closed, "--admin", closed}, exitUsage, "is not a zone's name"},
+		{[]string{"example.com", "--parent", closed, "--admin", closed}, exitFailed, "no name server of example.com is known"},
 	} {
-		code, stdout, stderr := rhumb(t, append([]string{"check", "delegation"}, test.args...)...)
+		code, stdout, stderr := rhumb(t, append([]string{"check", "delegation", "--resolver", closed}, test.args...)...)
 		if code != test.code || !strings.Contains(stdout+stderr, test.want) {
 			t.Errorf("%q: exit %d, %q, %q; want %d and %q", test.args, code, stdout, stderr, test.code, test.want)
 		}
@@ -71,10 +71,18 @@ func TestCheckRegionsWithoutPods(t *testing.T) {
 		`[{"id":"eu","state":"ready","models":[{"name":"llama","pods_taking":0}]}]`: "1 of 1 failed",
 	} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, known) }))
-		code, stdout, stderr := rhumb(t, "check", "regions", "example.invalid", "--admin", strings.TrimPrefix(s.URL, "http://"))
+		code, stdout, stderr := rhumb(t, "check", "regions", "example.invalid", "--resolver", closedAddr(t), "--admin", strings.TrimPrefix(s.URL, "http://"))
 		s.Close()
 		if code != exitFailed || !strings.Contains(stderr, want) {
 			t.Errorf("%s: exit %d, %q, %q", known, code, stdout, stderr)
 		}
 	}
+}
+
+// closedAddr returns the address of a stopped local server, which keeps lookups off the network.
+func closedAddr(t *testing.T) string {
+	t.Helper()
+	s := httptest.NewServer(http.NotFoundHandler())
+	s.Close()
+	return s.Listener.Addr().String()
 }
