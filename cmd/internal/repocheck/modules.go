@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"golang.org/x/mod/semver"
 )
 
 // Allowed are the licences of modules that may be linked into the product.
@@ -88,21 +90,10 @@ func ReadLicences(packages []Package) (map[string]map[string]string, error) {
 // AtLeast reports whether version is a release no older than minimum. Pre-releases never qualify,
 // because they may lack any fix.
 func AtLeast(version, minimum string) (bool, error) {
-	v, err := numbers(version)
-	if err != nil {
-		return false, err
+	for _, v := range []string{version, minimum} {
+		if !semver.IsValid(v) {
+			return false, fmt.Errorf("version %q is not a semantic version such as v1.2.3", v)
+		}
 	}
-	low, err := numbers(minimum)
-	if err != nil {
-		return false, err
-	}
-	return !strings.Contains(version, "-") && slices.Compare(v, low) >= 0, nil
-}
-
-func numbers(version string) ([]int, error) {
-	var major, minor, patch int
-	if _, err := fmt.Sscanf(version, "v%d.%d.%d", &major, &minor, &patch); err != nil {
-		return nil, fmt.Errorf("version %q is not like v1.2.3", version)
-	}
-	return []int{major, minor, patch}, nil
+	return semver.Prerelease(version) == "" && semver.Compare(version, minimum) >= 0, nil
 }

@@ -51,7 +51,9 @@ func (p Package) Path() string {
 
 // ListPackages runs go list. It includes broken packages, since the compiler reports those better.
 func ListPackages(ctx context.Context, dir string, args ...string) ([]Package, error) {
-	out, err := run(ctx, dir, "go", append([]string{"list", "-e", "-json"}, args...)...)
+	// Naming the fields spares go list from hashing every file to compute staleness.
+	const fields = "ImportPath,Name,Doc,Dir,GoFiles,TestGoFiles,XTestGoFiles,Imports,Standard,Module"
+	out, err := run(ctx, dir, "go", append([]string{"list", "-e", "-json=" + fields}, args...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package repocheck
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -18,7 +19,26 @@ func none(t *testing.T, violations []string) {
 	}
 }
 
-func ourPackages(t *testing.T) []Package {
+// The repository is read once for all tests.
+var (
+	ourPackages = cached(loadPackages)
+	ourFiles    = cached(loadFiles)
+	ourSources  = cached(loadSources)
+)
+
+// cached memoizes the first successful call of load. It is not safe for parallel tests.
+func cached[T any](load func(*testing.T) T) func(*testing.T) T {
+	var value *T
+	return func(t *testing.T) T {
+		t.Helper()
+		if value == nil {
+			value = new(load(t))
+		}
+		return *value
+	}
+}
+
+func loadPackages(t *testing.T) []Package {
 	t.Helper()
 	packages, err := ListPackages(t.Context(), root, "./...")
 	if err != nil {
@@ -30,7 +50,7 @@ func ourPackages(t *testing.T) []Package {
 	return packages
 }
 
-func ourFiles(t *testing.T) map[string][]byte {
+func loadFiles(t *testing.T) map[string][]byte {
 	t.Helper()
 	names, err := ListFiles(t.Context(), root)
 	if err != nil {
@@ -53,7 +73,7 @@ func ourFiles(t *testing.T) map[string][]byte {
 	return files
 }
 
-func ourSources(t *testing.T) []Source {
+func loadSources(t *testing.T) []Source {
 	t.Helper()
 	var sources []Source
 	for name, data := range ourFiles(t) {
@@ -89,7 +109,9 @@ func TestMetrics(t *testing.T) {
 
 // Alerts and dashboards may use only metrics that exist.
 func TestMentions(t *testing.T) {
-	sources, count := ourSources(t), 0
+	// TestMetrics ensures that no other file declares metrics.
+	sources := slices.DeleteFunc(slices.Clone(ourSources(t)), func(s Source) bool { return filepath.Base(s.Path) != "metrics.go" })
+	count := 0
 	for name, data := range ourFiles(t) {
 		if strings.HasPrefix(name, "deploy/alerts/") || strings.HasPrefix(name, "deploy/dashboards/") {
 			none(t, CheckMentions(name, data, sources))

@@ -131,6 +131,8 @@ func TestCheckWords(t *testing.T) {
 		"see /wo" + "rk/main/x.go", "open \"/t" + "mp/x\"", "(/ho" + "me/joe/rhumb)",
 		"GOPROXY=https://proxy.golang." + "org", "from pypi." + "org",
 		"// TO" + "DO: later", "// XX" + "X", "fixes iss" + "ue #12", "as the Iss" + "ue 2 says",
+		"/ro" + "ot/x", "/Use" + "rs/x", "docker." + "io/x", "FIX" + "ME", "HA" + "CK", "shared/des" + "ign",
+		"As an " + "AI", "made by Anth" + "ropic", "Chat" + "GPT", "Co" + "pilot",
 		"see design." + "md", "written by Cla" + "ude", "Co-Authored" + "-By: x", "this is AI-gener" + "ated",
 	}
 	for _, line := range bad {
