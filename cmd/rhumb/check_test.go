@@ -54,7 +54,7 @@ func TestCheckDelegation(t *testing.T) {
 		{nil, exitUsage, "exactly one of ZONE and --config"},
 		{[]string{"example.com", "--config", "x.yaml"}, exitUsage, "exactly one of ZONE and --config"},
 		{[]string{"example.com", "--parent", "ns1"}, exitUsage, "must be ADDRESS:PORT"},
-		{[]string{"bad..name", "--parent", closed, "--admin", closed}, exitUsage, "is not a zone's name"},
+		{[]string{"bad..name", "--parent", closed, "--admin", closed}, exitUsage, "is not a valid zone name"},
 		{[]string{"example.com", "--parent", closed, "--admin", closed}, exitFailed, "no name server of example.com is known"},
 	} {
 		code, stdout, stderr := rhumb(t, append([]string{"check", "delegation", "--resolver", closed}, test.args...)...)

@@ -22,7 +22,7 @@ func TestWANRefuses(t *testing.T) {
 		{"shape a b c", "want rhumb wan shape [SITE [SITE]], got", exitUsage},
 		{"shape a b --loss 5", "not a share from 0% to 100%", exitUsage},
 		{"shape a b --rate 5", "like 100Mbit", exitUsage},
-		{"shape a b", "like --delay 40ms", exitUsage},
+		{"shape a b", "such as --delay 40ms", exitUsage},
 		{"heal", "no WAN answers", exitFailed},
 		{"exec a", "want rhumb wan exec SITE -- COMMAND", exitUsage},
 		{"exec a --", "rhumb wan exec", exitUsage},

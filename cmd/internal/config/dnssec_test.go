@@ -48,7 +48,7 @@ func TestZoneKeys(t *testing.T) {
 		{dnssec: "{key_dir: good, withdraw: true}"},
 		{dnssec: "{key_dir: ends}", warns: "rhumb.yaml:7: zone.dnssec.key_dir: no key will be active after 2026-06-11 12:00 UTC; create a successor: rhumb keygen dnssec inference.example.com"},
 		{dnssec: "{key_dir: later}", warns: "rhumb.yaml:7: zone.dnssec.key_dir: no key is active"},
-		{dnssec: "{key_dir: other}", fails: "zone.dnssec.key_dir: other has no key of inference.example.com; make one with: rhumb keygen dnssec"},
+		{dnssec: "{key_dir: other}", fails: "zone.dnssec.key_dir: other has no key for inference.example.com; generate one with: rhumb keygen dnssec"},
 		{dnssec: "{key_dir: absent}", fails: "zone.dnssec.key_dir: open absent: no such file or directory; use a readable directory"},
 		{dnssec: "{key_dir: half}", fails: "zone.dnssec.key_dir: half/Kinference.example.com.+015+00001.private: open half/Kinference.example.com.+015+00001.key: no such file"},
 		{dnssec: "{withdraw: true}", fails: "zone.dnssec.withdraw: is set, but the zone has no keys; keep zone.dnssec.key_dir set"},

@@ -16,10 +16,23 @@ import (
 
 // Metric is a metric as the source declares it.
 type Metric struct {
-	At   string
-	Kind string // CounterOpts, GaugeOpts, HistogramOpts, SummaryOpts or Desc
-	Name string
-	Help string
+	At     string
+	Kind   string // CounterOpts, GaugeOpts, HistogramOpts, SummaryOpts or Desc
+	Name   string
+	Help   string
+	Labels []string // variable label names
+}
+
+// Type returns the Prometheus type. A Desc does not record one, so its name decides.
+func (m Metric) Type() string {
+	switch {
+	case m.Kind != "Desc":
+		return strings.ToLower(strings.TrimSuffix(m.Kind, "Opts"))
+	case strings.HasSuffix(m.Name, "_total"):
+		return "counter"
+	default:
+		return "gauge"
+	}
 }
 
 // ownDir is exempt from the metric checks because it recreates other packages' metrics to lint
@@ -91,6 +104,7 @@ func (s Source) metrics() (metrics []Metric, unread []string) {
 		}
 		return true
 	})
+	nextArgs := map[ast.Expr][]ast.Expr{} // by first argument: labels follow the options in NewCounterVec
 	ast.Inspect(s.File, func(n ast.Node) bool {
 		m, ok := Metric{}, false
 		switch n := n.(type) {
@@ -100,10 +114,13 @@ func (s Source) metrics() (metrics []Metric, unread []string) {
 				if id, isIdent := fields.name.(*ast.Ident); isIdent && isHelperParam(helpers, id.Name) {
 					return true
 				}
-				m = Metric{s.at(n), fields.kind, text(fields.name), text(fields.help)}
+				m = Metric{s.at(n), fields.kind, text(fields.name), text(fields.help), s.labelNames(nextArgs[n])}
 			}
 		case *ast.CallExpr:
-			m, ok = metricCall(n, helpers)
+			if len(n.Args) > 1 {
+				nextArgs[n.Args[0]] = n.Args[1:]
+			}
+			m, ok = s.metricCall(n, helpers)
 			m.At = s.at(n)
 		}
 		if ok && m.Name == "" {
@@ -218,7 +235,7 @@ func isHelperParam(helpers map[string]helper, name string) bool {
 
 // metricCall reads a call that declares a metric: of a helper, or of
 // prometheus.NewDesc(name, help, …).
-func metricCall(n *ast.CallExpr, helpers map[string]helper) (Metric, bool) {
+func (s Source) metricCall(n *ast.CallExpr, helpers map[string]helper) (Metric, bool) {
 	switch fn := n.Fun.(type) {
 	case *ast.Ident:
 		h, ok := helpers[fn.Name]
@@ -227,15 +244,47 @@ func metricCall(n *ast.CallExpr, helpers map[string]helper) (Metric, bool) {
 		}
 		m := Metric{Kind: h.kind, Name: text(n.Args[h.name]), Help: "given by the helper"}
 		if h.help >= 0 && h.help < len(n.Args) {
-			m.Help = text(n.Args[h.help])
+			m.Help, m.Labels = text(n.Args[h.help]), s.labelNames(n.Args[max(h.name, h.help)+1:])
 		}
 		return m, true
 	case *ast.SelectorExpr:
 		if isIdent(fn.X, "prometheus") && fn.Sel.Name == "NewDesc" && len(n.Args) >= 2 {
-			return Metric{Kind: "Desc", Name: text(n.Args[0]), Help: text(n.Args[1])}, true
+			return Metric{Kind: "Desc", Name: text(n.Args[0]), Help: text(n.Args[1]), Labels: s.labelNames(n.Args[2:])}, true
 		}
 	}
 	return Metric{}, false
+}
+
+// labelNames returns the strings in args, which may be literals, slice literals or variables
+// initialized with one.
+func (s Source) labelNames(args []ast.Expr) (names []string) {
+	for _, arg := range args {
+		switch arg := arg.(type) {
+		case *ast.CompositeLit:
+			names = append(names, s.labelNames(arg.Elts)...)
+		case *ast.Ident:
+			names = append(names, s.labelNames(s.sliceElements(arg.Name))...)
+		default:
+			if name := text(arg); name != "" {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+// sliceElements returns the elements of the first composite literal assigned to a variable.
+func (s Source) sliceElements(variable string) []ast.Expr {
+	for n := range ast.Preorder(s.File) {
+		if assign, ok := n.(*ast.AssignStmt); ok {
+			for i, value := range assign.Rhs {
+				if literal, ok := value.(*ast.CompositeLit); ok && isIdent(assign.Lhs[i], variable) {
+					return literal.Elts
+				}
+			}
+		}
+	}
+	return nil
 }
 
 func isIdent(e ast.Expr, name string) bool {
@@ -282,12 +331,12 @@ func (m Metric) problems() []string {
 
 // collector returns an instance of the metric.
 func (m Metric) collector() prometheus.Collector {
-	switch kind := m.Kind; {
-	case kind == "HistogramOpts":
+	switch m.Type() {
+	case "histogram":
 		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: m.Name, Help: m.Help})
-	case kind == "SummaryOpts":
+	case "summary":
 		return prometheus.NewSummary(prometheus.SummaryOpts{Name: m.Name, Help: m.Help})
-	case kind == "CounterOpts", kind == "Desc" && strings.HasSuffix(m.Name, "_total"):
+	case "counter":
 		return prometheus.NewCounter(prometheus.CounterOpts{Name: m.Name, Help: m.Help})
 	default:
 		return prometheus.NewGauge(prometheus.GaugeOpts{Name: m.Name, Help: m.Help})

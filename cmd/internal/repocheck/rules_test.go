@@ -118,6 +118,22 @@ func TestCheckMetrics(t *testing.T) {
 	}
 }
 
+func TestMetricLabels(t *testing.T) {
+	source := parse(t, "a/metrics.go", `package a
+func vec(name, help string, labels ...string) { New(prometheus.CounterOpts{Name: name, Help: help}, labels) }
+func f() {
+	shared := []string{"pod", "model"}
+	vec("a_total", "A.", "result")
+	factory.NewHistogramVec(prometheus.HistogramOpts{Name: "b"}, []string{"region"})
+	prometheus.NewDesc("c", "C.", shared, nil)
+}`)
+	var got []string
+	for _, m := range source.Metrics() {
+		got = append(got, m.Type()+" "+strings.Join(m.Labels, ","))
+	}
+	wants(t, got, "counter result", "histogram region", "gauge pod,model")
+}
+
 func TestCheckMentions(t *testing.T) {
 	sources := []Source{parse(t, "a/metrics.go", `package a
 		var x = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "rhumb_wait_seconds", Help: "Good."})
