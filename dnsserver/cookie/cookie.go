@@ -65,7 +65,7 @@ func Parse(text string) (Secrets, error) {
 	}
 	switch {
 	case len(all) == 0:
-		return nil, errors.New("no secret found; add a line of 32 hexadecimal digits")
+		return nil, errors.New("no secret found")
 	case len(all) > MaxSecrets:
 		return nil, fmt.Errorf("found %d secrets; at most two are allowed, one to issue cookies and one to accept during rotation", len(all))
 	}

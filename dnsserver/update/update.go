@@ -58,7 +58,7 @@ func ParseKeys(text string) ([]Key, error) {
 		rest = rest[len(found[0]):]
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("no key found; generate one with tsig-keygen")
+		return nil, errors.New("no key found")
 	}
 	return keys, nil
 }
