@@ -255,5 +255,5 @@ func (c *checker) podFiles(a *Agent) {
 // podRules returns the constraints on a pods file.
 func (a *Agent) podRules() podsfile.Rules {
 	slots, names := a.slots()
-	return podsfile.Rules{Models: names, Slots: slots, MaxSlots: maxSlots}
+	return podsfile.Rules{Models: names, Slots: slots, Most: maxSlots}
 }

@@ -37,8 +37,8 @@ type Rules struct {
 	// Slots returns a pod's models with their slots. Empty models selects all, and a nonzero own
 	// overrides each model's slots.
 	Slots func(models []string, own int) []regions.PodModel
-	// MaxSlots is the highest slot count allowed.
-	MaxSlots int
+	// Most is the highest slot count allowed.
+	Most int
 }
 
 // Decode parses a pods file in YAML or JSON. The error is [strict.Problems].
@@ -120,8 +120,8 @@ func (c *entryChecker) pod(e entry, r Rules) regions.Pod {
 		}
 		seen[m] = true
 	}
-	if e.Slots < 0 || e.Slots > r.MaxSlots {
-		c.fail("slots", fmt.Sprintf("%d is out of range", e.Slots), fmt.Sprintf("write a value from 0 to %d", r.MaxSlots))
+	if e.Slots < 0 || e.Slots > r.Most {
+		c.fail("slots", fmt.Sprintf("%d is out of range", e.Slots), fmt.Sprintf("write a value from 0 to %d", r.Most))
 	}
 	p.Models = r.Slots(e.Models, e.Slots)
 	return p

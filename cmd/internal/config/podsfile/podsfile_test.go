@@ -12,7 +12,7 @@ import (
 
 // rules are those of an agent with two models.
 func rules() Rules {
-	return Rules{Models: []string{"llama", "mistral"}, MaxSlots: 100, Slots: func(models []string, own int) (out []regions.PodModel) {
+	return Rules{Models: []string{"llama", "mistral"}, Most: 100, Slots: func(models []string, own int) (out []regions.PodModel) {
 		if len(models) == 0 {
 			models = []string{"llama", "mistral"}
 		}
