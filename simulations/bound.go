@@ -118,3 +118,9 @@ func parsePermille(text string, _ reflect.StructTag) (any, error) {
 func formatPermille(value any, _ reflect.StructTag) string {
 	return strconv.FormatFloat(float64(value.(regions.Permille))/1000, 'f', -1, 64)
 }
+
+// Bound is what a number must be: "<1.5s", "<=0.01", "0", ">=0.3". Empty asks nothing.
+type Bound struct {
+	Op    string // "<", "<=", "=", ">=", ">"; empty asks nothing
+	Value float64
+}

@@ -1,7 +1,3 @@
-// Package simulations is the vocabulary of drills: a world, its clients and their
-// load, a timeline of faults, and what must hold. The same [Drill] runs in virtual
-// time (simulations/engine) and on live processes (simulations/live), and what either
-// measured is a [Result].
 package simulations
 
 import (

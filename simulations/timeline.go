@@ -62,36 +62,3 @@ type Fault struct {
 	Every    time.Duration    `yaml:"every"`
 	Grace    time.Duration    `yaml:"grace"`
 }
-
-// Expectation is what must hold of the requests and regions of a span of a drill. Every
-// field that is set must hold. [Recorder] defines each measure exactly.
-type Expectation struct {
-	From time.Duration `yaml:"from"` // by the arrival of a request
-	To   time.Duration `yaml:"to"`   // 0 is the end
-	// Region makes Overshoot, Served and Turns speak of one region.
-	Region regions.ID `yaml:"region"`
-
-	TTFTp50 Bound `yaml:"ttft_p50" unit:"seconds"` // seconds, with what a client waits before (DNS, connecting, retries)
-	TTFTp99 Bound `yaml:"ttft_p99" unit:"seconds"`
-	Errors  Bound `yaml:"errors" unit:"count"`      // requests that their client saw fail
-	Share   Bound `yaml:"error_share" unit:"share"` // of all
-	Cut     Bound `yaml:"cut_streams" unit:"count"` // streams that ended before their end
-	// Overshoot is the highest load over slots of any region, of five-second means.
-	Overshoot Bound `yaml:"overshoot" unit:"share"`
-	// Recovered is when, after From, a second begins from which on no request fails and
-	// TTFT p99 is within twice that of before From; in seconds.
-	Recovered Bound `yaml:"recovered_within" unit:"seconds"`
-	// Served is the share of the requests that a region answers; of Region.
-	Served Bound `yaml:"served" unit:"share"`
-	// Turns is how often a region's share of the requests changes its direction by more
-	// than a tenth of all within the span: oscillation.
-	Turns Bound `yaml:"turns" unit:"count"`
-	// Repeated is requests that were sent to pods over requests that came.
-	Repeated Bound `yaml:"repeated" unit:"share"`
-}
-
-// Bound is what a number must be: "<1.5s", "<=0.01", "0", ">=0.3". Empty asks nothing.
-type Bound struct {
-	Op    string // "<", "<=", "=", ">=", ">"; empty asks nothing
-	Value float64
-}

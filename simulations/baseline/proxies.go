@@ -1,6 +1,7 @@
 package baseline
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
@@ -297,3 +298,11 @@ func (p *pushed) Endpoint() regions.Endpoint { return p.to.Endpoint }
 
 // Done implements place.SpillLease.
 func (*pushed) Done(time.Time, regions.Outcome) {}
+
+// nobody is what a policy answers that is not DNS's.
+type nobody struct{}
+
+// Answer implements engine.Policy.
+func (nobody) Answer(int, engine.Question) (engine.Answer, bool) {
+	return engine.Answer{Scope: netip.Prefix{}}, false
+}

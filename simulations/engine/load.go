@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director/credit"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
@@ -301,24 +300,4 @@ func (k *work) affinity() string {
 	default:
 		return ""
 	}
-}
-
-// past is what directors remember of the week before a drill: every region has had at work
-// the most pods that the drill gives it.
-func (w *World) past() []credit.Account {
-	var out []credit.Account
-	for _, r := range w.regions {
-		for _, m := range r.spec.Models {
-			pods := m.Pods
-			for i := range w.drill.Timeline {
-				f := &w.drill.Timeline[i]
-				if f.Do == simulations.Scale && (f.Region == "" || f.Region == r.spec.Name) && (f.Model == "" || f.Model == m.Name) {
-					to, _ := strconv.Atoi(f.To) // it was checked
-					pods = max(pods, to)
-				}
-			}
-			out = append(out, credit.Past(r.spec.Name, m.Name, regions.Slots(pods*m.Slots), w.clock.Time()))
-		}
-	}
-	return out
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -180,82 +179,4 @@ func (w *World) Models() []regions.ModelName {
 		}
 	}
 	return sorted(seen)
-}
-
-// Rhumb directs by Rhumb's own directors.
-type Rhumb struct {
-	// Alone has them direct by DNS alone: gateways send nothing on, and answers live for 5 s, as
-	// short as those of others who have no more than DNS.
-	Alone bool
-
-	w *World
-}
-
-// Name implements Policy.
-func (r *Rhumb) Name() string {
-	if r.Alone {
-		return "rhumb-dns"
-	}
-	return "rhumb"
-}
-
-// shortest is the least TTL that a zone can have.
-const shortest = 5 * time.Second
-
-// ttl is that of its answers in a drill.
-func (r *Rhumb) ttl(d *simulations.Drill) time.Duration {
-	if r.Alone {
-		return shortest
-	}
-	return d.World.TTL
-}
-
-// native marks it, and what is built around it.
-func (r *Rhumb) native() *Rhumb { return r }
-
-// Begin implements Policy.
-func (r *Rhumb) Begin(w *World) {
-	r.w = w
-	for _, d := range w.directors {
-		d.start(nil, director.Control{})
-		d.mind.Recall(w.past())
-	}
-}
-
-// Answer implements Policy, as a director's name server answers, and its redirector.
-func (r *Rhumb) Answer(ns int, q Question) (Answer, bool) {
-	d := r.w.directors[ns]
-	if d.table == nil {
-		return Answer{}, false
-	}
-	drawn, ok := director.Draw(d.table, q.Model, q.Client)
-	if !ok {
-		return Answer{}, false
-	}
-	d.mind.Decided(q.Model, drawn.Client.Cell, 1)
-	return Answer{Regions: d.ranked(q.Model, &drawn), Halved: drawn.Beside != "", TTL: drawn.TTL, Scope: drawn.Scope()}, true
-}
-
-// rankedKey is what clients have in common who get the same answer.
-type rankedKey struct {
-	model  regions.ModelName
-	cell   regions.CellID
-	first  regions.ID
-	beside regions.ID
-}
-
-// ranked are all regions of a decision. As a name server does, the director makes them once
-// for all clients of a cell that have drawn the same, while the table holds.
-func (d *site) ranked(m regions.ModelName, drawn *director.Drawn) []int {
-	key := rankedKey{m, drawn.Client.Cell, drawn.Region, drawn.Beside}
-	if out, ok := d.answers[key]; ok {
-		return out
-	}
-	decision, _ := director.Decide(d.table, m, drawn.Client)
-	out := make([]int, len(decision.Candidates))
-	for i := range decision.Candidates {
-		out[i] = d.w.byName[decision.Candidates[i].Region].index
-	}
-	d.answers[key] = out
-	return out
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/clients"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -210,35 +209,6 @@ func (p *people) Cell(addr netip.Addr) regions.CellID {
 	unit := uint32(b[0])<<16 | uint32(b[1])<<8 | uint32(b[2])
 	i := sort.Search(len(p.clients), func(i int) bool { return p.clients[i].unit >= unit })
 	return p.cells[p.clients[min(i, len(p.clients)-1)].cell].ID
-}
-
-// bend has a region say from now on that it is by times as far from everybody as it is.
-func (r *region) bend(by float64) {
-	r.bends = by
-	r.w.measure()
-}
-
-// bent is what the region says of a round trip; 0 if it knows none.
-func (r *region) bent(rtt regions.Micros) regions.Micros {
-	if r.bends == 1 || rtt == 0 {
-		return rtt
-	}
-	return max(1, regions.Micros(float64(rtt)*r.bends))
-}
-
-// claimed is of how many clients of each place a region speaks that lies about distances.
-const claimed = 100
-
-// madeUp are clients of all places of whom a region says how far they are, though they never came.
-func (r *region) madeUp() clients.Page {
-	p, all := clients.Page{Cursor: clients.Cursor{Epoch: 1, Version: 1}}, &r.w.people
-	for cell := range all.cells {
-		rtt := r.bent(r.w.net.Shortest(cell, r.index))
-		for _, c := range all.clients[all.first[cell]:min(all.first[cell]+claimed, all.first[cell+1])] {
-			p.Blocks = append(p.Blocks, clients.Block{Prefix: all.who(cell, c.unit).Unit, RTT: rtt})
-		}
-	}
-	return p
 }
 
 // Population is who a drill's clients are, for those who let them be played elsewhere.

@@ -2,16 +2,17 @@ package engine
 
 import (
 	"maps"
-	"slices"
+	"strconv"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/credit"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
+	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
-	"github.com/rhumb-lb/rhumb/simulations/globe"
 )
 
 // site is a director: its mind, what it hears and finds, and where it is.
@@ -44,16 +45,6 @@ func (d *site) now() time.Time { return d.w.clock.Time().Add(d.skew) }
 const (
 	// spillEvery is how often each region is sent its rows, beside urgent changes.
 	spillEvery = time.Second
-	// pushPull is how often a director exchanges all that it holds with a random other,
-	// and every agent with a random director.
-	pushPull = 20 * time.Second
-	// digests is with how many statuses an agent's digest goes round, every 10 s, beside those
-	// that tell at once of what can't wait.
-	digests = 20
-	// digestTakes is how long after a digest those have the status who missed it: a quarter of
-	// a second on its way, half a second in which the status may come by itself, and the
-	// asking. TestGossipIsAsReal holds it against real members.
-	digestTakes = time.Second
 )
 
 // restart ends the process and starts it again with what its state file has: what it had
@@ -237,148 +228,112 @@ func (a *agent) rows(rows []regions.SpillRow) {
 	}
 }
 
-// heard sends a status to every director, directly.
-func (w *World) heard(a *agent, s *regions.Status) {
-	if !w.native() {
-		return
+// account is what a region says of itself to a director that asks.
+func (r *region) account() []*regions.Status {
+	var out []*regions.Status
+	for _, a := range r.agents {
+		if !a.ended && !a.aside {
+			a.version++
+			out = append(out, a.status(r.w.clock.Time()))
+		}
 	}
-	r := a.region
+	return out
+}
+
+// Rhumb directs by Rhumb's own directors.
+type Rhumb struct {
+	// Alone has them direct by DNS alone: gateways send nothing on, and answers live for 5 s, as
+	// short as those of others who have no more than DNS.
+	Alone bool
+
+	w *World
+}
+
+// Name implements Policy.
+func (r *Rhumb) Name() string {
+	if r.Alone {
+		return "rhumb-dns"
+	}
+	return "rhumb"
+}
+
+// shortest is the least TTL that a zone can have.
+const shortest = 5 * time.Second
+
+// ttl is that of its answers in a drill.
+func (r *Rhumb) ttl(d *simulations.Drill) time.Duration {
+	if r.Alone {
+		return shortest
+	}
+	return d.World.TTL
+}
+
+// native marks it, and what is built around it.
+func (r *Rhumb) native() *Rhumb { return r }
+
+// Begin implements Policy.
+func (r *Rhumb) Begin(w *World) {
+	r.w = w
 	for _, d := range w.directors {
-		if d.down || d.deaf || !w.net.Hears(d.index, r.index) || w.net.Lost(r.index) {
-			continue
-		}
-		w.clock.After(w.net.Watcher(d.index, r.index)/2, func() { d.hear(regions.Report{Status: s, Heard: d.now()}) })
+		d.start(nil, director.Control{})
+		d.mind.Recall(w.past())
 	}
 }
 
-// hear takes a report, if it is news.
-func (d *site) hear(r regions.Report) {
-	if d.down {
-		return
+// Answer implements Policy, as a director's name server answers, and its redirector.
+func (r *Rhumb) Answer(ns int, q Question) (Answer, bool) {
+	d := r.w.directors[ns]
+	if d.table == nil {
+		return Answer{}, false
 	}
-	old, known := d.reports[r.Status.Agent]
-	if known && !r.Status.Newer(old.Status) {
-		return
+	drawn, ok := director.Draw(d.table, q.Model, q.Client)
+	if !ok {
+		return Answer{}, false
 	}
-	if old.Heard.After(r.Heard) {
-		r.Heard = old.Heard // what was written later is not older
-	}
-	d.reports[r.Status.Agent] = r
-	d.changed = true
+	d.mind.Decided(q.Model, drawn.Client.Cell, 1)
+	return Answer{Regions: d.ranked(q.Model, &drawn), Halved: drawn.Beside != "", TTL: drawn.TTL, Scope: drawn.Scope()}, true
 }
 
-// urgent is what of a status a digest tells at once.
-type urgent struct{ draining, serving bool }
+// rankedKey is what clients have in common who get the same answer.
+type rankedKey struct {
+	model  regions.ModelName
+	cell   regions.CellID
+	first  regions.ID
+	beside regions.ID
+}
 
-// digest has others ask for a status that they miss: directors that an agent can't reach,
-// and agents of other regions, to whom it is not sent.
-func (a *agent) digest(s *regions.Status) {
-	u := urgent{s.Draining, slices.ContainsFunc(s.Models, func(m regions.ModelStatus) bool { return m.Slots > 0 })}
-	changed := u != a.urgent
-	if a.urgent = u; !changed && (a.version+uint64(7*a.region.index))%digests != 0 {
-		return
+// ranked are all regions of a decision. As a name server does, the director makes them once
+// for all clients of a cell that have drawn the same, while the table holds.
+func (d *site) ranked(m regions.ModelName, drawn *director.Drawn) []int {
+	key := rankedKey{m, drawn.Client.Cell, drawn.Region, drawn.Beside}
+	if out, ok := d.answers[key]; ok {
+		return out
 	}
-	if sky := &a.w.net.Weather[a.region.index]; sky.Hidden || sky.Silent {
-		return
+	decision, _ := director.Decide(d.table, m, drawn.Client)
+	out := make([]int, len(decision.Candidates))
+	for i := range decision.Candidates {
+		out[i] = d.w.byName[decision.Candidates[i].Region].index
 	}
-	a.w.clock.After(digestTakes, func() {
-		for _, d := range a.w.directors {
-			for _, o := range d.others() {
-				if r, ok := o.reports[a.id]; ok && !d.deaf {
-					d.hear(regions.Report{Status: r.Status, Heard: r.Heard.Add(d.skew - o.skew)})
+	d.answers[key] = out
+	return out
+}
+
+// past is what directors remember of the week before a drill: every region has had at work
+// the most pods that the drill gives it.
+func (w *World) past() []credit.Account {
+	var out []credit.Account
+	for _, r := range w.regions {
+		for _, m := range r.spec.Models {
+			pods := m.Pods
+			for i := range w.drill.Timeline {
+				f := &w.drill.Timeline[i]
+				if f.Do == simulations.Scale && (f.Region == "" || f.Region == r.spec.Name) && (f.Model == "" || f.Model == m.Name) {
+					to, _ := strconv.Atoi(f.To) // it was checked
+					pods = max(pods, to)
 				}
 			}
-		}
-		a.learn()
-		for _, r := range a.w.regions {
-			for _, other := range r.agents {
-				if changed && other != a {
-					other.learn()
-				}
-			}
-		}
-	})
-}
-
-// learn has an agent know what the first director knows that it can reach.
-func (a *agent) learn() {
-	for _, d := range a.w.directors {
-		if !d.down && !d.deaf && a.w.net.Hears(d.index, a.region.index) {
-			a.told(d)
-			return
+			out = append(out, credit.Past(r.spec.Name, m.Name, regions.Slots(pods*m.Slots), w.clock.Time()))
 		}
 	}
-}
-
-// told has an agent know what a director knows. Ages are told, not times.
-func (a *agent) told(d *site) {
-	a.others = d.snapshot
-	if d.skew != 0 {
-		all := slices.Clone(d.snapshot.Reports)
-		for i := range all {
-			all[i].Heard = all[i].Heard.Add(-d.skew)
-		}
-		a.others = regions.NewSnapshot(all)
-	}
-}
-
-// exchange is a push/pull with another director, and brings the agents up to date that
-// come to this one.
-func (d *site) exchange() {
-	if d.deaf {
-		return
-	}
-	for _, r := range d.w.regions {
-		for _, a := range r.agents {
-			if a.ended || !d.w.net.Hears(d.index, r.index) || d.w.rng.IntN(len(d.w.directors)) != 0 {
-				continue
-			}
-			a.told(d)
-		}
-	}
-	others := d.others()
-	if len(others) == 0 {
-		return
-	}
-	o := others[d.w.rng.IntN(len(others))]
-	d.said = override.Merge(d.said, o.said)
-	o.said = d.said
-	d.learn(o)
-	o.learn(d)
-}
-
-// learn takes over what another director holds, none of it as fresh.
-func (d *site) learn(o *site) {
-	latest := d.now().Add(-regions.SecondHand)
-	for _, id := range sorted(o.reports) {
-		r := o.reports[id]
-		heard := r.Heard.Add(d.skew - o.skew)
-		if heard.After(latest) {
-			heard = latest
-		}
-		d.hear(regions.Report{Status: r.Status, Heard: heard})
-	}
-}
-
-// others are the directors with which one can speak.
-func (d *site) others() []*site {
-	return slices.DeleteFunc(slices.Clone(d.w.directors), func(o *site) bool {
-		return o == d || o.down || o.deaf || !d.w.net.Reaches(network.Director(d.index), network.Director(o.index))
-	})
-}
-
-// tell says to the other directors what the next plan is made from.
-func (d *site) tell() {
-	shared := d.mind.Control().Shared
-	if d.deaf || shared.Plan == 0 {
-		return
-	}
-	for _, o := range d.others() {
-		life := o.life
-		d.w.clock.After(d.late+globe.RTT(d.place, o.place)/2, func() {
-			if !o.down && o.life == life {
-				o.mind.Heard(o.now(), shared)
-			}
-		})
-	}
+	return out
 }

@@ -4,51 +4,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
-	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
-
-// ledger counts requests in and out.
-type ledger struct {
-	*watcher
-	open map[uint64]time.Duration // since when
-}
-
-func (l *ledger) begin(w *watcher) { l.watcher, l.open = w, map[uint64]time.Duration{} }
-
-func (l *ledger) began(id uint64) { l.open[id] = l.world.Now() }
-
-func (l *ledger) ended(id uint64, r simulations.Request) {
-	if _, ok := l.open[id]; !ok {
-		l.fail(Conserved, "request %d has ended twice, or had not begun", id)
-	}
-	delete(l.open, id)
-	// At a gateway: once, again after a loss, for a second opinion, for each rest of a
-	// stream, and for each place that could not even be asked.
-	limits := proxy.DefaultLimits()
-	most := (1 + l.drill.Clients.SDK.Retries) * (1 + limits.Replays + 1 + resume.DefaultLimits().Resumes + limits.Misses)
-	if r.Sent > most {
-		l.fail(Conserved, "request %d was sent to %d pods, more than %d", id, r.Sent, most)
-	}
-}
-
-func (l *ledger) end() {
-	if n := len(l.open); n > 0 {
-		var first uint64
-		for id := range l.open {
-			if first == 0 || id < first {
-				first = id
-			}
-		}
-		l.fail(Conserved, "%d requests have not ended, the first since %s", n, l.open[first])
-	}
-	for _, left := range l.world.Left() {
-		l.fail(Conserved, "when all has ended, %s", left)
-	}
-}
 
 // spills watches what gateways send on and send again.
 type spills struct {
