@@ -3,7 +3,6 @@ package crowd
 import (
 	"context"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
+	"github.com/rhumb-lb/rhumb/simulations/internal/workload"
 )
 
 // load is a stream of requests for one model, drawn as in virtual time: the same seed
@@ -37,17 +37,9 @@ type surge struct {
 
 func (c *Crowd) newLoad(i int) (*load, error) {
 	d := c.opts.Drill
-	l := &load{crowd: c, spec: &d.Load[i], rng: engine.LoadDraws(d, i), most: 1}
-	switch l.spec.Shape {
-	case "diurnal":
-		l.most = l.spec.Peak
-	case "trace":
+	l := &load{crowd: c, spec: &d.Load[i], rng: engine.LoadDraws(d, i), most: workload.MaxFactor(d, &d.Load[i])}
+	if l.spec.Shape == "trace" {
 		return nil, fmt.Errorf("load[%d].shape: traces can't be replayed live", i)
-	}
-	for _, f := range d.Timeline {
-		if f.Do == simulations.Surge && (f.Model == "" || f.Model == l.spec.Model) {
-			l.most *= max(1, f.By)
-		}
 	}
 	var err error
 	l.rate, err = engine.Rate(d, l.spec)
@@ -58,7 +50,7 @@ func (c *Crowd) newLoad(i int) (*load, error) {
 // ones.
 func (l *load) run(ctx context.Context) {
 	for at := time.Duration(0); l.rate > 0; {
-		at += time.Duration(l.rng.ExpFloat64() / (l.rate * l.most) * float64(time.Second))
+		at += workload.Gap(l.rng, l.rate*l.most)
 		if at >= l.crowd.opts.Drill.For {
 			return
 		}
@@ -83,17 +75,12 @@ const (
 )
 
 func (l *load) length(of simulations.Lengths, most int) int {
-	return min(most, max(1, int(of.Median*math.Exp(of.Sigma*l.rng.NormFloat64()))))
+	return min(most, workload.Length(l.rng, of))
 }
 
 // factor is a place's load over its mean, now.
 func (l *load) factor(p *place) float64 {
-	f := 1.0
-	if l.spec.Shape == "diurnal" {
-		day := l.crowd.since().Seconds() / l.spec.Day.Seconds()
-		local := day + float64(p.at.Lon)/360e6
-		f = max(0, 1+(l.spec.Peak-1)*math.Cos(2*math.Pi*(local-14.0/24)))
-	}
+	f := workload.Diurnal(l.spec, l.crowd.since(), p.at)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.surges {
@@ -103,9 +90,6 @@ func (l *load) factor(p *place) float64 {
 	}
 	return f
 }
-
-// nearby is how far from a place its surge reaches, in metres, as in virtual time.
-const nearby = 2_000_000
 
 // Surge begins a surge of a fault, and gives what ends it.
 func (c *Crowd) Surge(f *simulations.Fault) (func(), error) {
@@ -120,7 +104,7 @@ func (c *Crowd) Surge(f *simulations.Fault) (func(), error) {
 		if err != nil {
 			return nil, err
 		}
-		s.near[name] = latency.Distance(at, p.at) < nearby
+		s.near[name] = workload.InSurge(at, p.at)
 		if closest == nil || latency.Distance(at, p.at) < latency.Distance(at, closest.at) {
 			closest = p
 		}

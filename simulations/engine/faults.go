@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
+	"github.com/rhumb-lb/rhumb/simulations/internal/workload"
 )
 
 // strike lets a fault happen, and end when its time is over.
@@ -323,23 +324,19 @@ func (w *World) freeze(*simulations.Fault) func() {
 	return func() { w.say(override.Override{Do: override.Freeze, Lifts: true}) }
 }
 
-// near is how far from a place its load reaches, in metres: a large country, or several
-// small ones.
-const near = 2_000_000
-
 // surge makes the load of a place's people more.
 func (w *World) surge(f *simulations.Fault) func() {
 	cells := make([]bool, len(w.people.cells))
 	at, err := w.drill.Locate(f.Near)
 	for i, c := range w.people.cells {
-		cells[i] = f.Near == "" || err == nil && c.Known && distance(at, c.Location) < near
+		cells[i] = f.Near == "" || err == nil && c.Known && workload.InSurge(at, c.Location)
 	}
 	if f.Near != "" && err == nil {
 		cells[w.people.nearest(at)] = true
 	}
 	var undo []func()
 	for _, l := range w.loads {
-		if f.Model != "" && f.Model != l.spec.Model {
+		if !workload.Surges(f, l.spec) {
 			continue
 		}
 		l.surges = append(l.surges, surge{cells, f.By})

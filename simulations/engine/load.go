@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 	"github.com/rhumb-lb/rhumb/simulations/engine/trace"
+	"github.com/rhumb-lb/rhumb/simulations/internal/workload"
 )
 
 // load is a stream of requests for one model.
@@ -37,19 +37,9 @@ type surge struct {
 }
 
 func (w *World) newLoad(spec *simulations.Load, i int) (*load, error) {
-	l := &load{w: w, spec: spec, rng: LoadDraws(w.drill, i), most: 1}
+	l := &load{w: w, spec: spec, rng: LoadDraws(w.drill, i), most: workload.MaxFactor(w.drill, spec)}
 	l.name = slices.IndexFunc(w.drill.Load, func(x simulations.Load) bool { return x.Model == spec.Model })
-	if spec.Shape == "diurnal" {
-		l.most = spec.Peak
-	}
-	surge := 1.0
-	for _, f := range w.drill.Timeline {
-		if f.Do == simulations.Surge && (f.Model == "" || f.Model == spec.Model) {
-			surge = max(surge, 1) * max(1, f.By)
-		}
-	}
-	l.most *= surge
-	prompt, answer := mean(spec.Prompt), mean(spec.Answer)
+	prompt, answer := workload.Mean(spec.Prompt), workload.Mean(spec.Answer)
 	var err error
 	if spec.Shape == "trace" {
 		if l.trace, err = trace.Read(spec.Trace); err != nil {
@@ -76,7 +66,7 @@ func Rate(d *simulations.Drill, spec *simulations.Load) (float64, error) {
 	if spec.Rate != 0 {
 		return spec.Rate, nil
 	}
-	return fills(d, spec, mean(spec.Prompt), mean(spec.Answer))
+	return fills(d, spec, workload.Mean(spec.Prompt), workload.Mean(spec.Answer))
 }
 
 // fills is the rate at which a load of requests of so many tokens holds its share of all
@@ -116,11 +106,8 @@ func pace(m simulations.Model, taken, prompt, answer float64) (float64, error) {
 // Pace is how many requests of a load that is no trace a pod can answer in a second, with
 // all of its slots.
 func Pace(m simulations.Model, spec *simulations.Load) (float64, error) {
-	return pace(m, 1, mean(spec.Prompt), mean(spec.Answer))
+	return pace(m, 1, workload.Mean(spec.Prompt), workload.Mean(spec.Answer))
 }
-
-// mean is that of a lognormal.
-func mean(l simulations.Lengths) float64 { return l.Median * math.Exp(l.Sigma*l.Sigma/2) }
 
 // begin lets requests come until the end of the drill.
 func (l *load) begin() {
@@ -135,14 +122,14 @@ func (l *load) begin() {
 // next plans the next arrival of a Poisson process, of whose arrivals as many are left
 // out as the place of each has less than the most.
 func (l *load) next() {
-	after := time.Duration(l.rng.ExpFloat64() / (l.rate * l.most) * float64(time.Second))
+	after := workload.Gap(l.rng, l.rate*l.most)
 	if l.w.clock.Now()+after >= l.w.drill.For {
 		return
 	}
 	l.w.clock.After(after, func() {
 		c := &l.w.people.clients[l.rng.IntN(len(l.w.people.clients))]
 		if l.rng.Float64()*l.most < l.factor(int(c.cell)) {
-			l.one(c, l.length(l.spec.Prompt), l.length(l.spec.Answer))
+			l.one(c, workload.Length(l.rng, l.spec.Prompt), workload.Length(l.rng, l.spec.Answer))
 		}
 		l.next()
 	})
@@ -185,23 +172,13 @@ func (l *load) anybody() *client {
 
 // factor is a place's load over its mean, now.
 func (l *load) factor(cell int) float64 {
-	f := 1.0
-	if l.spec.Shape == "diurnal" {
-		// Busiest at two in the afternoon; at time 0 it is midnight in Greenwich.
-		day := l.w.clock.Now().Seconds() / l.spec.Day.Seconds()
-		local := day + float64(l.w.people.cells[cell].Location.Lon)/360e6
-		f = max(0, 1+(l.spec.Peak-1)*math.Cos(2*math.Pi*(local-14.0/24)))
-	}
+	f := workload.Diurnal(l.spec, l.w.clock.Now(), l.w.people.cells[cell].Location)
 	for _, s := range l.surges {
 		if s.cells[cell] {
 			f *= s.by
 		}
 	}
 	return f
-}
-
-func (l *load) length(of simulations.Lengths) int {
-	return max(1, int(of.Median*math.Exp(of.Sigma*l.rng.NormFloat64())))
 }
 
 // one is one client's request.

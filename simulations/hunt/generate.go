@@ -2,7 +2,6 @@ package hunt
 
 import (
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
+	"github.com/rhumb-lb/rhumb/simulations/internal/workload"
 )
 
 const (
@@ -196,11 +196,8 @@ func requests(d *simulations.Drill, l *simulations.Load) (float64, error) {
 				return 0, err
 			}
 			slots := float64(l.Fill) / float64(regions.Whole) * float64(m.Slots)
-			rate += float64(m.Pods) * slots / kind.Residence(mean(l.Prompt), mean(l.Answer), slots).Seconds()
+			rate += float64(m.Pods) * slots / kind.Residence(workload.Mean(l.Prompt), workload.Mean(l.Answer), slots).Seconds()
 		}
 	}
 	return rate * d.For.Seconds(), nil
 }
-
-// mean is that of a lognormal.
-func mean(l simulations.Lengths) float64 { return l.Median * math.Exp(l.Sigma*l.Sigma/2) }
