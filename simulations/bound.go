@@ -77,16 +77,16 @@ func parseBound(text string, unit string) (Bound, error) {
 		b.Value = float64(n)
 	}
 	if err != nil || b.Value < 0 {
-		return Bound{}, fmt.Errorf("%q is not a bound of %s", text, unitNames[unit])
+		return Bound{}, fmt.Errorf("%q is not a valid bound on %s", text, unitNames[unit])
 	}
 	return b, nil
 }
 
 // unitNames say how a bound's number is written.
 var unitNames = map[string]string{
-	"seconds": "time, like <1.5s",
+	"seconds": "a duration, like <1.5s",
 	"share":   "a share, like <=0.01 or <=1%",
-	"count":   "a number, like 0 or <=3",
+	"count":   "a count, like 0 or <=3",
 }
 
 // parseShare reads "0.7" or "70%", which may be more than all.
@@ -98,7 +98,7 @@ func parseShare(text string) (float64, error) {
 	}
 	// A thousand times all is more than anything here can be.
 	if err != nil || !(x >= 0 && x <= 1000) {
-		return 0, fmt.Errorf("%q is not a share", text)
+		return 0, fmt.Errorf("%q is not a valid fraction or percentage", text)
 	}
 	return x, nil
 }
@@ -110,7 +110,7 @@ func parsePermille(text string, _ reflect.StructTag) (any, error) {
 	}
 	thousandths := math.Round(x * 1000)
 	if math.Abs(x*1000-thousandths) > 1e-6 {
-		return nil, fmt.Errorf("%q is finer than a thousandth, which shares are counted in", text)
+		return nil, fmt.Errorf("%q must be a multiple of 0.001", text)
 	}
 	return regions.Permille(thousandths), nil
 }

@@ -88,12 +88,12 @@ func (t Takes) has(key string) bool {
 
 func (c *checker) fault(path string, f *Fault) {
 	d := c.drill
-	c.want(f.At >= 0 && f.At <= d.For, path+".at", fmt.Sprintf("is %s, and the drill ends at %s", f.At, d.For), "begin it before the end")
-	c.want(f.For >= 0 && f.For <= d.For-f.At, path+".for", fmt.Sprintf("is %s from %s on, and the drill ends at %s", f.For, f.At, d.For),
-		"end it before the drill, or remove the line for a fault that lasts")
+	c.want(f.At >= 0 && f.At <= d.For, path+".at", fmt.Sprintf("is %s, and the drill ends at %s", f.At, d.For), "start the fault within the drill")
+	c.want(f.For >= 0 && f.For <= d.For-f.At, path+".for", fmt.Sprintf("is %s starting at %s, and the drill ends at %s", f.For, f.At, d.For),
+		"shorten the fault, or remove the key to keep it until the end")
 	i := slices.IndexFunc(Faults, func(t Takes) bool { return t.Do == f.Do })
 	if i < 0 {
-		c.fail(path+".do", fmt.Sprintf("%q is no fault", f.Do), yamlfile.DidYouMean(string(f.Do), Dos()))
+		c.fail(path+".do", fmt.Sprintf("unknown fault %q", f.Do), yamlfile.DidYouMean(string(f.Do), Dos()))
 		return
 	}
 	c.fields(path, f, Faults[i])
@@ -109,7 +109,7 @@ func (c *checker) fields(path string, f *Fault, takes Takes) {
 		key := v.Type().Field(i).Tag.Get("yaml")
 		has[key] = c.given(path+"."+key, !v.Field(i).IsZero())
 		if has[key] && key != "at" && key != "do" && !takes.has(key) {
-			c.fail(path+"."+key, "is nothing that "+string(f.Do)+" takes", "remove it; it takes "+strings.Join(slices.Concat(takes.Needs, takes.May), ", "))
+			c.fail(path+"."+key, "does not apply to "+string(f.Do), "remove it; valid keys are "+strings.Join(slices.Concat(takes.Needs, takes.May), ", "))
 		}
 	}
 	for _, need := range takes.Needs {
@@ -125,7 +125,7 @@ func (c *checker) fields(path string, f *Fault, takes Takes) {
 		case n == 0 && need != "resolver":
 			c.fail(path, string(f.Do)+" needs "+strings.Join(either, " or "), "add the line \""+either[0]+": …\"")
 		case n > 1:
-			c.fail(path, string(f.Do)+" is of one of "+strings.Join(either, " and "), "remove one of the two")
+			c.fail(path, string(f.Do)+" accepts only one of "+strings.Join(either, " and "), "remove one of the two")
 		}
 	}
 	c.want(f.Do != Weather || has["loss"] || has["delay"], path, "weather needs loss or delay", "add a line like \"loss: 0.1\"")
@@ -148,7 +148,7 @@ func (c *checker) names(path string, f *Fault) {
 		c.place(path+".near", f.Near)
 	}
 	c.want(f.Resolver >= 0 && (f.Resolver == 0 || f.Resolver < len(c.drill.Clients.Resolvers)), path+".resolver",
-		fmt.Sprintf("is %d of %d kinds", f.Resolver, len(c.drill.Clients.Resolvers)), "count clients.resolvers from 0")
+		fmt.Sprintf("is %d, and clients.resolvers has %d entries", f.Resolver, len(c.drill.Clients.Resolvers)), "use a zero-based index into that list")
 	most := 0
 	for _, r := range c.drill.World.Regions {
 		for _, m := range r.Models {
@@ -157,15 +157,15 @@ func (c *checker) names(path string, f *Fault) {
 			}
 		}
 	}
-	c.want(f.Pods >= 0 && (f.Pods == 0 || f.Pods <= most), path+".pods", fmt.Sprintf("is %d of %d that there are", f.Pods, most), "strike fewer, or remove the line for all")
+	c.want(f.Pods >= 0 && (f.Pods == 0 || f.Pods <= most), path+".pods", fmt.Sprintf("is %d, and the region has %d matching pods", f.Pods, most), "use at most that many, or remove the key to affect all pods")
 	switch {
 	case f.To == "":
 	case f.Do == Scale:
 		n, err := strconv.Atoi(f.To)
-		c.want(err == nil && n >= 0 && n <= maxPods, path+".to", fmt.Sprintf("%q is no number of pods", f.To), fmt.Sprintf("write a number from 0 to %d", maxPods))
+		c.want(err == nil && n >= 0 && n <= maxPods, path+".to", fmt.Sprintf("%q is not a valid pod count", f.To), fmt.Sprintf("write a number from 0 to %d", maxPods))
 	case f.Do == Partition:
 		c.named(path+".to", f.To, "region or director", slices.Concat(c.regionNames(), c.directors()))
-		c.want(f.To != string(f.Region) && f.To != f.Director, path+".to", fmt.Sprintf("%q is both sides", f.To), "name another on the other side")
+		c.want(f.To != string(f.Region) && f.To != f.Director, path+".to", fmt.Sprintf("%q is on both sides of the partition", f.To), "name a different region or director")
 	}
 }
 
@@ -177,12 +177,12 @@ func (c *checker) amounts(path string, f *Fault) {
 		most  float64
 	}{{"by", f.By, 1000}, {"delay", f.Delay.Seconds(), maxFor.Seconds()}, {"every", f.Every.Seconds(), maxFor.Seconds()}} {
 		if c.given(path+"."+n.key, n.value != 0) {
-			c.want(n.value > 0 && n.value <= n.most, path+"."+n.key, fmt.Sprintf("is %g", n.value), fmt.Sprintf("give more than 0, and %g at most", n.most))
+			c.want(n.value > 0 && n.value <= n.most, path+"."+n.key, fmt.Sprintf("is %g", n.value), fmt.Sprintf("use a value above 0 and at most %g", n.most))
 		}
 	}
 	c.positive(path+".grace", f.Grace)
 	shift := max(f.Shift, -f.Shift)
-	c.want(shift >= 0 && shift <= 365*24*time.Hour, path+".shift", fmt.Sprintf("is %s", f.Shift), "move a clock by a year at most")
+	c.want(shift >= 0 && shift <= 365*24*time.Hour, path+".shift", fmt.Sprintf("is %s", f.Shift), "shift the clock by at most one year")
 	c.whole(path+".share", f.Share)
 	c.whole(path+".loss", f.Loss)
 }
@@ -208,5 +208,5 @@ func (c *checker) regionNamed(path, name string) bool {
 }
 
 func (c *checker) named(path, name, what string, known []string) bool {
-	return c.want(slices.Contains(known, name), path, fmt.Sprintf("%q is no %s of this world", name, what), yamlfile.DidYouMean(name, known))
+	return c.want(slices.Contains(known, name), path, fmt.Sprintf("%q is not a %s in this drill", name, what), yamlfile.DidYouMean(name, known))
 }

@@ -38,9 +38,9 @@ func some(x float64) value        { return value{x: x, ok: true} }
 func unmeasured(why string) value { return value{why: why} }
 
 const (
-	noRequest = "no request came in this span"
-	noByte    = "no byte came in this span"
-	noSlots   = "no pod took requests in this span"
+	noRequest = "no requests arrived in this window"
+	noByte    = "no request in this window received a response"
+	noSlots   = "no pods were ready in this window"
 )
 
 func (m measure) check(e *Expectation, b bound) Check {
@@ -83,7 +83,7 @@ func (m measure) value(e *Expectation, key string) value {
 	case "repeated":
 		return some(float64(s.sent) / requests)
 	default:
-		return unmeasured("nobody measures " + strconv.Quote(key))
+		return unmeasured("unknown measure " + strconv.Quote(key))
 	}
 }
 
@@ -165,7 +165,7 @@ const elsewhere = 500 * time.Millisecond
 func (m measure) recovered() value {
 	before := m.times(int(m.drill.Warm.Seconds()), m.from)
 	if before.Count() == 0 {
-		return unmeasured("no byte came before this span, so there is nothing to recover to")
+		return unmeasured("no responses before this window to use as a baseline")
 	}
 	if m.sums().requests == 0 {
 		return unmeasured(noRequest)
@@ -181,7 +181,7 @@ func (m measure) recovered() value {
 	}
 	v := some(float64(well - m.from))
 	if well == m.to {
-		v.ok, v.why = false, "not within this span"
+		v.ok, v.why = false, "did not recover within this window"
 	}
 	return v
 }
@@ -200,7 +200,7 @@ const turning = 10
 func (m measure) turns(e *Expectation) value {
 	all := m.sums()
 	if all.answers == 0 {
-		return unmeasured("no request was answered in this span")
+		return unmeasured("no requests were served in this window")
 	}
 	most := 0
 	for _, region := range m.chosen(e) {

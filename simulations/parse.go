@@ -15,9 +15,9 @@ import (
 // shape is how drills are written.
 var shape = yamlfile.Shape{
 	Texts: map[reflect.Type]yamlfile.Text{
-		reflect.TypeFor[regions.Permille](): {Like: "a share, like 0.7 or 70%", Parse: parsePermille, Format: formatPermille},
+		reflect.TypeFor[regions.Permille](): {Like: "a fraction, like 0.7 or 70%", Parse: parsePermille, Format: formatPermille},
 		reflect.TypeFor[Bound](): {
-			Like:   `a bound, like "<1.5s" of times, "<=1%" or ">=0.3" of shares, 0 or "<=3" of numbers`,
+			Like:   `a bound, like "<1.5s" for durations, "<=1%" or ">=0.3" for fractions, 0 or "<=3" for counts`,
 			Parse:  func(text string, tag reflect.StructTag) (any, error) { return parseBound(text, tag.Get("unit")) },
 			Format: func(value any, tag reflect.StructTag) string { return value.(Bound).text(tag.Get("unit")) },
 		},
@@ -44,7 +44,7 @@ func Parse(name string, data []byte) (*Drill, error) {
 	}
 	c := &checker{doc: doc, drill: d, given: func(path string, _ bool) bool { return doc.Has(path) }}
 	if d.Name != base {
-		c.fail("name", fmt.Sprintf("is %q in the file %q", d.Name, filepath.Base(name)), "call it "+base+", or remove the line")
+		c.fail("name", fmt.Sprintf("%q does not match the file name %q", d.Name, filepath.Base(name)), "set it to "+base+", or remove the line")
 	}
 	c.all()
 	if err := doc.Err(); err != nil {

@@ -135,13 +135,13 @@ func TestMistakes(t *testing.T) {
 
 func TestCheckOfGo(t *testing.T) {
 	for want, change := range map[string]func(*Drill){
-		"name: is empty":                               func(d *Drill) { d.Name = "" },
-		"timeline[0]: crash needs region":              func(d *Drill) { d.Timeline = []Fault{{Do: Crash}} },
-		"timeline[0].share: is nothing that crash":     func(d *Drill) { d.Timeline = []Fault{{Do: Crash, Region: "eu", Share: 1}} },
-		"want[0].errors: is not a bound":               func(d *Drill) { d.Want = []Expectation{{From: d.Warm, Errors: Bound{"~", 1}}} },
-		"want[0].ttft_p50: is not a bound of time":     func(d *Drill) { d.Want = []Expectation{{From: d.Warm, TTFTp50: Bound{"<", -1}}} },
-		"for: is 0s; a drill lasts between":            func(d *Drill) { d.For = 0 },
-		"world.regions[1].name: \"eu\" is the name of": func(d *Drill) { d.World.Regions[1].Name = "eu" },
+		"name: is empty":                                       func(d *Drill) { d.Name = "" },
+		"timeline[0]: crash needs region":                      func(d *Drill) { d.Timeline = []Fault{{Do: Crash}} },
+		"timeline[0].share: does not apply to crash":           func(d *Drill) { d.Timeline = []Fault{{Do: Crash, Region: "eu", Share: 1}} },
+		"want[0].errors: is not a valid bound":                 func(d *Drill) { d.Want = []Expectation{{From: d.Warm, Errors: Bound{"~", 1}}} },
+		"want[0].ttft_p50: is not a valid bound on a duration": func(d *Drill) { d.Want = []Expectation{{From: d.Warm, TTFTp50: Bound{"<", -1}}} },
+		"for: is 0s; use a duration from 1s":                   func(d *Drill) { d.For = 0 },
+		"world.regions[1].name: \"eu\" is already in use":      func(d *Drill) { d.World.Regions[1].Name = "eu" },
 	} {
 		d := DefaultDrill()
 		change(d)

@@ -46,11 +46,11 @@ func (c *checker) want(ok bool, path, what, remedy string) bool {
 
 func (c *checker) all() {
 	d := c.drill
-	c.want(d.Name != "", "name", "is empty", "name the drill as its file")
-	if c.want(d.For > 0 && d.For <= maxFor, "for", fmt.Sprintf("is %s", d.For), "a drill lasts between a second and 24h") {
-		c.want(d.For%time.Second == 0 && d.Warm%time.Second == 0, "for", "or warm is not in whole seconds", "results are counted by the second: round it")
+	c.want(d.Name != "", "name", "is empty", "use the file name without its extension")
+	if c.want(d.For > 0 && d.For <= maxFor, "for", fmt.Sprintf("is %s", d.For), "use a duration from 1s to 24h") {
+		c.want(d.For%time.Second == 0 && d.Warm%time.Second == 0, "for", "for and warm must be whole seconds", "round them, because results are counted per second")
 	}
-	c.want(d.Warm >= 0 && d.Warm < d.For, "warm", fmt.Sprintf("is %s of the %s that the drill lasts", d.Warm, d.For), "let it warm up for less than it lasts")
+	c.want(d.Warm >= 0 && d.Warm < d.For, "warm", fmt.Sprintf("is %s, and the drill lasts %s", d.Warm, d.For), "use a warm-up from 0s to less than the drill's duration")
 	c.world()
 	c.clients()
 	c.load()
@@ -67,13 +67,13 @@ func (c *checker) all() {
 }
 
 func (c *checker) items(path string, n int) bool {
-	return c.want(n <= maxItems, path, fmt.Sprintf("has %d items, more than %d", n, maxItems), "divide the drill")
+	return c.want(n <= maxItems, path, fmt.Sprintf("has %d items, more than %d", n, maxItems), "split the drill")
 }
 
 func (c *checker) world() {
 	w := &c.drill.World
-	c.want(len(w.Regions) > 0, "world.regions", "has no region", "give it one, like \"- {name: eu, at: aws/eu-west-1}\"")
-	if !c.want(len(w.Regions) <= maxRegions, "world.regions", fmt.Sprintf("has %d regions, more than %d", len(w.Regions), maxRegions), "leave some out") {
+	c.want(len(w.Regions) > 0, "world.regions", "has no region", "add one, like \"- {name: eu, at: aws/eu-west-1}\"")
+	if !c.want(len(w.Regions) <= maxRegions, "world.regions", fmt.Sprintf("has %d regions, more than %d", len(w.Regions), maxRegions), "remove some regions") {
 		return
 	}
 	names := map[string]bool{}
@@ -82,7 +82,7 @@ func (c *checker) world() {
 		c.unique(names, path+".name", string(w.Regions[i].Name))
 		c.region(path, &w.Regions[i])
 	}
-	c.want(len(w.Directors) > 0, "world.directors", "has no director", "give it one, like \"- {name: ns1, at: eu}\", or remove the line for three")
+	c.want(len(w.Directors) > 0, "world.directors", "has no director", "add one, like \"- {name: ns1, at: eu}\", or remove the key to get up to three by default")
 	if !c.items("world.directors", len(w.Directors)) {
 		return
 	}
@@ -95,30 +95,30 @@ func (c *checker) world() {
 			c.place(path+".at", director.At) // else a region's, which was looked up above
 		}
 	}
-	c.want(w.TTL >= time.Second && w.TTL <= time.Hour, "world.ttl", fmt.Sprintf("is %s", w.TTL), "answers live between 1s and 1h; 20s is the default")
-	c.want(w.Network.Jitter >= 0 && w.Network.Jitter <= time.Minute, "world.network.jitter", fmt.Sprintf("is %s", w.Network.Jitter), "a last mile takes between 0s and 1m")
+	c.want(w.TTL >= time.Second && w.TTL <= time.Hour, "world.ttl", fmt.Sprintf("is %s", w.TTL), "use a TTL from 1s to 1h (default 20s)")
+	c.want(w.Network.Jitter >= 0 && w.Network.Jitter <= time.Minute, "world.network.jitter", fmt.Sprintf("is %s", w.Network.Jitter), "use a last-mile RTT from 0s to 1m")
 	c.whole("world.network.loss", w.Network.Loss)
 }
 
 func (c *checker) unique(seen map[string]bool, path, name string) {
-	c.want(!seen[name] || name == "", path, fmt.Sprintf("%q is the name of another", name), "give each region and director a name of its own")
+	c.want(!seen[name] || name == "", path, fmt.Sprintf("%q is already in use", name), "give each region and director a unique name")
 	seen[name] = true
 }
 
 func (c *checker) region(path string, r *Region) {
 	if err := r.Name.Validate(); err != nil {
-		c.fail(path+".name", err.Error(), "call it like eu-west")
+		c.fail(path+".name", err.Error(), "use a DNS label, like eu-west")
 	}
 	if _, err := places.Lookup(r.At); err != nil {
 		c.badPlace(path+".at", r.At, err)
 	}
 	c.between(path+".agents", r.Agents, 1, maxAgents)
-	c.want(len(r.Models) > 0, path+".models", "has no model", "give it one, like \"- {name: llama}\", or remove the line")
+	c.want(len(r.Models) > 0, path+".models", "has no model", "add one, like \"- {name: llama}\", or remove the line")
 	seen := map[string]bool{}
 	for i, m := range r.Models {
 		at := fmt.Sprintf("%s.models[%d]", path, i)
 		if c.want(m.Name != "", at+".name", "is empty", "name the model, like llama") {
-			c.want(!seen[string(m.Name)], at+".name", fmt.Sprintf("%q is in the list already", m.Name), "give each model once, with all its pods")
+			c.want(!seen[string(m.Name)], at+".name", fmt.Sprintf("%q is listed twice", m.Name), "list each model once, with all its pods")
 		}
 		seen[string(m.Name)] = true
 		c.between(at+".pods", m.Pods, 0, maxPods)
@@ -132,7 +132,7 @@ func (c *checker) region(path string, r *Region) {
 		path += ".autoscale"
 		c.between(path+".min", a.Min, 0, maxPods)
 		c.between(path+".max", a.Max, max(1, a.Min), maxPods)
-		c.want(a.Target > 0, path+".target", "is 0", "aim at a share of the slots, like 0.7")
+		c.want(a.Target > 0, path+".target", "is 0", "set a target slot utilization above 0, like 0.7")
 		c.positive(path+".start", a.Start)
 		c.positive(path+".stabilise", a.Stabilise)
 	}
@@ -145,7 +145,7 @@ func (c *checker) clients() {
 		for i, p := range clients.Places {
 			path := fmt.Sprintf("clients.places[%d]", i)
 			c.place(path+".at", p.At)
-			c.want(p.Weight > 0, path+".weight", fmt.Sprintf("is %d", p.Weight), "weigh it with a number above 0, such as its people")
+			c.want(p.Weight > 0, path+".weight", fmt.Sprintf("is %d", p.Weight), "use a positive weight, such as the population")
 		}
 	}
 	c.between("clients.prefixes", clients.Prefixes, 1, maxPrefixes)
@@ -156,21 +156,21 @@ func (c *checker) clients() {
 			total += r.Share
 		}
 	}
-	c.want(total == regions.Whole, "clients.resolvers", "has shares that make "+formatPermille(total, "")+" together", "have the shares of all kinds make 1")
+	c.want(total == regions.Whole, "clients.resolvers", "shares add up to "+formatPermille(total, ""), "make them add up to 1")
 	sdk := clients.SDK
 	c.oneOf("clients.sdk.by", sdk.By, []string{"dns", "redirect", "route"})
 	c.between("clients.sdk.retries", sdk.Retries, 0, 100)
 	c.positive("clients.sdk.reuse", sdk.Reuse)
 	c.positive("clients.sdk.backoff", sdk.Backoff)
-	c.want(sdk.Connect > 0, "clients.sdk.connect", fmt.Sprintf("is %s", sdk.Connect), "say how long a client waits for a connection, like 2s")
-	c.want(sdk.First > 0, "clients.sdk.first", fmt.Sprintf("is %s", sdk.First), "say how long a client waits for the first byte, like 30s")
+	c.want(sdk.Connect > 0, "clients.sdk.connect", fmt.Sprintf("is %s", sdk.Connect), "set a positive connect timeout, like 2s")
+	c.want(sdk.First > 0, "clients.sdk.first", fmt.Sprintf("is %s", sdk.First), "set a positive first-byte timeout, like 30s")
 }
 
 func (c *checker) resolver(path string, r Resolver) {
 	if r.Kind != "" {
 		c.oneOf(path+".kind", r.Kind, Kinds())
 	}
-	c.want(r.Share > 0, path+".share", "is 0", "give it its share of the clients, like 0.2")
+	c.want(r.Share > 0, path+".share", "is 0", "set the fraction of clients that use this resolver, like 0.2")
 	c.whole(path+".share", r.Share)
 	c.between(path+".clients", r.Clients, 0, maxPrefixes)
 	if r.At != "" {
@@ -178,37 +178,37 @@ func (c *checker) resolver(path string, r Resolver) {
 	}
 	c.positive(path+".cap", r.Cap)
 	c.positive(path+".floor", r.Floor)
-	c.want(r.Cap == 0 || r.Cap >= r.Floor, path+".cap", fmt.Sprintf("is %s, below the floor of %s", r.Cap, r.Floor), "keep answers at most for longer than at least")
+	c.want(r.Cap == 0 || r.Cap >= r.Floor, path+".cap", fmt.Sprintf("is %s, below the floor of %s", r.Cap, r.Floor), "raise cap or lower floor")
 	c.positive(path+".stale", r.Stale)
 }
 
 func (c *checker) load() {
-	c.want(len(c.drill.Load) > 0, "load", "is empty", "give it an item, like \"- {fill: 0.5}\", or remove the line")
+	c.want(len(c.drill.Load) > 0, "load", "is empty", "add an item, like \"- {fill: 0.5}\", or remove the line")
 	if !c.items("load", len(c.drill.Load)) {
 		return
 	}
 	for i, l := range c.drill.Load {
 		path := fmt.Sprintf("load[%d]", i)
 		c.model(path+".model", l.Model, "")
-		c.want(l.Rate >= 0 && l.Rate <= 1e6, path+".rate", fmt.Sprintf("is %g", l.Rate), "send between 0 and a million requests a second")
+		c.want(l.Rate >= 0 && l.Rate <= 1e6, path+".rate", fmt.Sprintf("is %g", l.Rate), "use 0 to 1000000 requests per second")
 		own := l.Shape == "trace" && l.Rate == 0 && l.Fill == 0
-		c.want(own || (l.Rate > 0) != (l.Fill > 0), path, "must have a rate or a fill, not both", "write \"rate: 100\" (a second) or \"fill: 0.5\" (of all slots)")
+		c.want(own || (l.Rate > 0) != (l.Fill > 0), path, "must set exactly one of rate and fill", "write \"rate: 100\" (requests per second) or \"fill: 0.5\" (fraction of all slots)")
 		c.oneOf(path+".shape", l.Shape, []string{"constant", "diurnal", "trace"})
-		c.want((l.Shape == "trace") == (l.Trace != ""), path+".trace", "goes with \"shape: trace\", and that with it", "give both or neither")
-		c.want(l.Peak >= 1 && l.Peak <= 24, path+".peak", fmt.Sprintf("is %g", l.Peak), "the busiest moment of a day is 1 to 24 times its mean")
-		c.want(l.Day > 0, path+".day", fmt.Sprintf("is %s", l.Day), "let a day last for some time, like 4m")
+		c.want((l.Shape == "trace") == (l.Trace != ""), path+".trace", "must be used together with \"shape: trace\"", "set both or neither")
+		c.want(l.Peak >= 1 && l.Peak <= 24, path+".peak", fmt.Sprintf("is %g", l.Peak), "use a peak-to-mean ratio from 1 to 24")
+		c.want(l.Day > 0, path+".day", fmt.Sprintf("is %s", l.Day), "use a positive duration, like 4m")
 		c.lengths(path+".prompt", l.Prompt)
 		c.lengths(path+".answer", l.Answer)
 		c.between(path+".shared.prompts", l.Shared.Prompts, 0, 1e6)
 		c.between(path+".shared.tokens", l.Shared.Tokens, 0, 1e5)
-		c.want(l.Shared.Turns >= 0 && l.Shared.Turns <= 100, path+".shared.turns", fmt.Sprintf("is %g", l.Shared.Turns), "give a conversation up to 100 requests on average")
+		c.want(l.Shared.Turns >= 0 && l.Shared.Turns <= 100, path+".shared.turns", fmt.Sprintf("is %g", l.Shared.Turns), "use a mean of 0 to 100 requests per conversation")
 		c.whole(path+".streams", l.Streams)
 	}
 }
 
 func (c *checker) lengths(path string, l Lengths) {
-	c.want(l.Median >= 1 && l.Median <= 1e6, path+".median", fmt.Sprintf("is %g", l.Median), "give a number of tokens between 1 and a million")
-	c.want(l.Sigma >= 0 && l.Sigma <= 4, path+".sigma", fmt.Sprintf("is %g", l.Sigma), "give the deviation of the logarithms, between 0 and 4; 0.8 is common")
+	c.want(l.Median >= 1 && l.Median <= 1e6, path+".median", fmt.Sprintf("is %g", l.Median), "use 1 to 1000000 tokens")
+	c.want(l.Sigma >= 0 && l.Sigma <= 4, path+".sigma", fmt.Sprintf("is %g", l.Sigma), "use a lognormal sigma from 0 to 4 (0.8 is typical)")
 }
 
 // model wants a model that some region has, or that the given one has.
@@ -225,7 +225,7 @@ func (c *checker) model(path string, name regions.ModelName, region regions.ID) 
 	if region != "" {
 		where = string(region)
 	}
-	c.want(slices.Contains(known, string(name)), path, fmt.Sprintf("%q is no model of %s", name, where), yamlfile.DidYouMean(string(name), known))
+	c.want(slices.Contains(known, string(name)), path, fmt.Sprintf("model %q is not served by %s", name, where), yamlfile.DidYouMean(string(name), known))
 }
 
 func (c *checker) place(path, at string) {
@@ -250,17 +250,17 @@ func (c *checker) badPlace(path, at string, err error) {
 }
 
 func (c *checker) oneOf(path, value string, known []string) {
-	c.want(slices.Contains(known, value), path, fmt.Sprintf("%q is none of those that are known", value), yamlfile.DidYouMean(value, known))
+	c.want(slices.Contains(known, value), path, fmt.Sprintf("unknown value %q", value), yamlfile.DidYouMean(value, known))
 }
 
 func (c *checker) between(path string, n, low, high int) {
-	c.want(n >= low && n <= high, path, fmt.Sprintf("is %d", n), fmt.Sprintf("give a number from %d to %d", low, high))
+	c.want(n >= low && n <= high, path, fmt.Sprintf("is %d", n), fmt.Sprintf("use a number from %d to %d", low, high))
 }
 
 func (c *checker) positive(path string, d time.Duration) {
-	c.want(d >= 0 && d <= maxFor, path, fmt.Sprintf("is %s", d), "give a time from 0s to 24h")
+	c.want(d >= 0 && d <= maxFor, path, fmt.Sprintf("is %s", d), "use a duration from 0s to 24h")
 }
 
 func (c *checker) whole(path string, share regions.Permille) {
-	c.want(share >= 0 && share <= regions.Whole, path, "is "+formatPermille(share, ""), "give a share from 0 to 1")
+	c.want(share >= 0 && share <= regions.Whole, path, "is "+formatPermille(share, ""), "use a fraction from 0 to 1")
 }

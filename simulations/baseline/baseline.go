@@ -16,17 +16,17 @@ var policies = []struct {
 	name, about string
 	make        func() engine.Policy
 }{
-	{"rhumb-dns", "Rhumb's directors by DNS alone: gateways send nothing on, TTL 5 s", func() engine.Policy { return &engine.Rhumb{Alone: true} }},
-	{"round-robin", "DNS, each answer the next region, no health checks, TTL 60 s", func() engine.Policy { return &dns{name: "round-robin", ttl: time.Minute, choose: inTurn()} }},
-	{"geo", "DNS by distance alone, as Knot's and CoreDNS's geoip modules, TTL 60 s", func() engine.Policy { return &dns{name: "geo", ttl: time.Minute, choose: byDistance, scoped: true} }},
-	{"route53", "DNS by measured latency, health checks each 10 s of which 3 must fail, TTL 60 s", route53},
-	{"gdnsd", "DNS by distance, checks each second of which one must fail, TTL 5 s", gdnsd},
-	{"k8gb", "DNS by distance among clusters with a ready pod, reconciled each 5 s, TTL 5 s", k8gb},
-	{"ns1-shed", "DNS by latency, answers shed between 80 and 100 % of load that is pushed each second, TTL 5 s", ns1},
-	{"envoy", "proxies near the clients, priorities by distance, spill at 1.4 times healthy pods, endpoints each second", func() engine.Policy { return &envoy{} }},
-	{"gcp-waterfall", "proxies near the clients, nearest region until its capacity is used, checks each second of which 2 must fail", func() engine.Policy { return &waterfall{} }},
-	{"skywalker", "DNS by distance to regional balancers, which push on what no pod here can begin at once, states each 100 ms", func() engine.Policy { return &skywalker{} }},
-	{"oracle", "a proxy everywhere that knows everything at once: the bound", func() engine.Policy { return &oracle{} }},
+	{"rhumb-dns", "Rhumb's directors with DNS only: no spillover, TTL 5 s", func() engine.Policy { return &engine.Rhumb{Alone: true} }},
+	{"round-robin", "round-robin DNS, no health checks, TTL 60 s", func() engine.Policy { return &dns{name: "round-robin", ttl: time.Minute, choose: inTurn()} }},
+	{"geo", "DNS by distance only, like the geoip modules of Knot and CoreDNS, TTL 60 s", func() engine.Policy { return &dns{name: "geo", ttl: time.Minute, choose: byDistance, scoped: true} }},
+	{"route53", "DNS by measured latency, health checks every 10 s, down after 3 failures, TTL 60 s", route53},
+	{"gdnsd", "DNS by distance, health checks every second, down after 1 failure, TTL 5 s", gdnsd},
+	{"k8gb", "DNS by distance among clusters with a ready pod, reconciled every 5 s, TTL 5 s", k8gb},
+	{"ns1-shed", "DNS by latency, sheds answers between 80 and 100 % load, load reported every second, TTL 5 s", ns1},
+	{"envoy", "edge proxies, priority levels by distance, overprovisioning factor 1.4, endpoint updates every second", func() engine.Policy { return &envoy{} }},
+	{"gcp-waterfall", "edge proxies, nearest region until it is full, health checks every second, down after 2 failures", func() engine.Policy { return &waterfall{} }},
+	{"skywalker", "DNS by distance to regional balancers that forward requests when no pod is free, state updates every 100 ms", func() engine.Policy { return &skywalker{} }},
+	{"oracle", "an ideal proxy with instant knowledge of every region, for reference", func() engine.Policy { return &oracle{} }},
 }
 
 // Names are the baselines' names.
@@ -58,5 +58,5 @@ func ByName(name string) (engine.Policy, error) {
 			return p.make(), nil
 		}
 	}
-	return nil, fmt.Errorf("no policy is called %q, these are: rhumb %v", name, Names())
+	return nil, fmt.Errorf("unknown policy %q; use rhumb or one of %v", name, Names())
 }

@@ -67,7 +67,7 @@ func Run(ctx context.Context, o Options) ([]report.Run, error) {
 			}
 			result, err := engine.Run(ctx, j.drill, policy, func(at time.Duration) { told.say(j, at) })
 			if err != nil {
-				return fmt.Errorf("drill %s by %s, seed %d: %w", j.drill.Name, j.policy, j.drill.Seed, err)
+				return fmt.Errorf("drill %s, policy %s, seed %d: %w", j.drill.Name, j.policy, j.drill.Seed, err)
 			}
 			j.out = report.Run{Drill: j.drill, Result: result}
 			told.say(j, j.drill.For)

@@ -53,8 +53,8 @@ type request struct {
 }
 
 var (
-	errLate   = errors.New("the answer did not come in time")
-	errBroken = errors.New("the answer broke off")
+	errLate   = errors.New("timed out waiting for the response")
+	errBroken = errors.New("response was truncated")
 )
 
 // run tries until there is an answer, or the client gives up.
@@ -158,7 +158,7 @@ func (c *Crowd) regionsAt(addrs []netip.Addr) ([]int, error) {
 		}
 	}
 	if len(out) == 0 {
-		return nil, errors.New("an answer without the address of a region")
+		return nil, errors.New("DNS answer contains no region's address")
 	}
 	return out, nil
 }

@@ -224,5 +224,5 @@ func (c *Crowd) populate() error {
 
 // errFull is a place with more networks than it has addresses for.
 func errFull(at string) error {
-	return fmt.Errorf("place %s has more than %d networks of clients; use fewer prefixes or a smaller scale", at, half)
+	return fmt.Errorf("location %s has more than %d client prefixes; lower clients.prefixes or --scale", at, half)
 }

@@ -39,7 +39,7 @@ func (c *Crowd) newLoad(i int) (*load, error) {
 	d := c.opts.Drill
 	l := &load{crowd: c, spec: &d.Load[i], rng: engine.LoadDraws(d, i), most: workload.MaxFactor(d, &d.Load[i])}
 	if l.spec.Shape == "trace" {
-		return nil, fmt.Errorf("load[%d].shape: traces can't be replayed live", i)
+		return nil, fmt.Errorf("load[%d].shape: traces are not supported in live drills; run the drill in virtual time", i)
 	}
 	var err error
 	l.rate, err = engine.Rate(d, l.spec)

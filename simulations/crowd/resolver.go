@@ -95,7 +95,7 @@ func (r *resolver) relay(ctx context.Context, name string, about netip.Prefix) (
 	}
 	reply, err := dnstest.Ask(ctx, q)
 	if err == nil && len(reply.Addrs) == 0 {
-		err = fmt.Errorf("%s: %s without an address", name, reply.Rcode)
+		err = fmt.Errorf("resolve %s: %s response has no addresses", name, reply.Rcode)
 	}
 	return reply.Addrs, err
 }
@@ -131,7 +131,7 @@ func (r *resolver) fetch(ctx context.Context, name string, about netip.Prefix) (
 			continue
 		}
 		if len(reply.Addrs) == 0 {
-			return nil, fmt.Errorf("%s: %s without an address", name, reply.Rcode)
+			return nil, fmt.Errorf("resolve %s: %s response has no addresses", name, reply.Rcode)
 		}
 		r.keep(name, about, reply)
 		return reply.Addrs, nil

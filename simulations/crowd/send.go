@@ -203,7 +203,7 @@ func (q *request) route(ctx context.Context) ([]int, error) {
 		return json.NewDecoder(io.LimitReader(res.Body, 1<<20)).Decode(&got)
 	})
 	if err != nil || len(got.Endpoints) == 0 {
-		return nil, errors.Join(errors.New("no route"), err)
+		return nil, errors.Join(errors.New("GET /v1/route returned no endpoints"), err)
 	}
 	r := route{ends: time.Now().Add(time.Duration(got.TTL) * time.Second)}
 	for _, e := range got.Endpoints {
@@ -245,7 +245,7 @@ func (q *request) hosts(u *url.URL) ([]int, error) {
 	at, err := netip.ParseAddrPort(u.Host)
 	i := slices.IndexFunc(q.crowd.opts.Regions, func(r Region) bool { return r.Gateway == at })
 	if err != nil || i < 0 {
-		return nil, fmt.Errorf("%s is no region's endpoint: %w", u, err)
+		return nil, fmt.Errorf("redirect target %s is not a region's endpoint: %w", u, err)
 	}
 	return []int{i}, nil
 }

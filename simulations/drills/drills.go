@@ -28,7 +28,7 @@ func Names() []string {
 func Source(name string) ([]byte, error) {
 	data, err := files.ReadFile("data/" + name + ".yaml")
 	if err != nil {
-		return nil, fmt.Errorf("there is no drill %q; %s", name, yamlfile.DidYouMean(name, Names()))
+		return nil, fmt.Errorf("unknown drill %q; %s", name, yamlfile.DidYouMean(name, Names()))
 	}
 	return data, nil
 }

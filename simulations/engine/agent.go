@@ -265,7 +265,7 @@ func (r *region) upgrade(i int, every time.Duration) {
 		if old.ended || next.ended {
 			return // the region was lost in the meantime
 		}
-		r.w.recorder.Event(r.w.clock.Now(), "%s begins anew", old.id)
+		r.w.recorder.Event(r.w.clock.Now(), "%s restarted", old.id)
 		r.agents[i], r.aside[slices.Index(r.aside, next)] = next, old
 		old.aside, next.aside = true, false
 		next.publish()

@@ -207,7 +207,7 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 			return ""
 		}},
 		{"{at: 30s, do: upgrade, region: eu, every: 5s}", func(r *simulations.Result) string {
-			if failed(r, 0, 90) > 0 || cut(r, 0, 90) > 0 || !told(r, "eu/a begins anew") || !told(r, "eu/b begins anew") || told(r, "is lost") {
+			if failed(r, 0, 90) > 0 || cut(r, 0, 90) > 0 || !told(r, "eu/a restarted") || !told(r, "eu/b restarted") || told(r, "is lost") {
 				return "agents are not replaced, or what they had is lost"
 			}
 			return ""
@@ -220,7 +220,7 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 			return ""
 		}},
 		{"{at: 30s, do: bad-config, region: eu}", func(r *simulations.Result) string {
-			if !told(r, "eu: refuses a broken configuration") {
+			if !told(r, "eu: rejected an invalid config") {
 				return "nobody is told"
 			}
 			return ""

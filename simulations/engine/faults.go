@@ -44,14 +44,14 @@ var strikes = map[simulations.Do]func(*World, *simulations.Fault) func(){
 	simulations.Surge:   (*World).surge,
 	simulations.Upgrade: (*World).upgrade,
 	// It is validated whole before anything is taken over, by code that has no part here.
-	simulations.BadConfig: nothing("refuses a broken configuration and keeps the one that it has"),
+	simulations.BadConfig: nothing("rejected an invalid config and kept the current one"),
 }
 
 // possible says which of a drill's faults can't be done here.
 func possible(d *simulations.Drill) error {
 	for i := range d.Timeline {
 		if strikes[d.Timeline[i].Do] == nil {
-			return fmt.Errorf("timeline[%d].do: %s can't be done in virtual time", i, d.Timeline[i].Do)
+			return fmt.Errorf("timeline[%d].do: fault %s is not supported in virtual time", i, d.Timeline[i].Do)
 		}
 	}
 	return nil

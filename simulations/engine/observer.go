@@ -93,7 +93,7 @@ func (w *World) Left() []string {
 				waiting += n
 			}
 			if waiting+len(a.stays)+len(a.pool.Loads())+len(a.spill.Out())+len(a.guests.Counts()) > 0 {
-				out = append(out, fmt.Sprintf("agent %s: %d wait, %d stay, loads %v, out %v, guests %v",
+				out = append(out, fmt.Sprintf("agent %s: %d queued, %d active, pod loads %v, spilled out %v, spilled in %v",
 					a.id, waiting, len(a.stays), a.pool.Loads(), a.spill.Out(), a.guests.Counts()))
 			}
 		}

@@ -78,7 +78,7 @@ func newPeople(d *simulations.Drill, rng *rand.Rand) (people, error) {
 	}
 	p.first = append(p.first, len(p.clients))
 	if next >= 1<<24 {
-		return p, fmt.Errorf("%d prefixes are more than there are IPv4 networks of that size", d.Clients.Prefixes)
+		return p, fmt.Errorf("clients.prefixes: %d /24 prefixes do not fit in the IPv4 address space; use fewer", d.Clients.Prefixes)
 	}
 	p.resolve(d.Clients.Resolvers, rng)
 	return p, p.place(d)

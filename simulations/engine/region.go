@@ -95,7 +95,7 @@ func (r *region) autoscale() {
 			total, err := r.demand(m.Name)
 			have, now := len(r.staying(m.Name)), r.w.clock.Now()
 			if want := s.Step(now, have, total, err == nil); want != have {
-				r.w.recorder.Event(now, "%s: the autoscaler makes %d of %d pods of %s", r.spec.Name, want, have, m.Name)
+				r.w.recorder.Event(now, "%s: autoscaler set %d pods (was %d) for %s", r.spec.Name, want, have, m.Name)
 				r.scale(m.Name, want, spec.Start)
 			}
 		})

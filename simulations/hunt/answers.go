@@ -51,14 +51,14 @@ func (a *answers) answered(ns int, q engine.Question, got engine.Answer, ok bool
 	alive := h.life != 0 && a.world.Life(ns) == h.life
 	switch {
 	case !ok && alive && h.models[q.Model]:
-		a.fail(Answered, "director %d has no answer for %s to %s", ns, q.Model, q.Client.Unit)
+		a.fail(Answered, "director %d returned no answer for model %s to client %s", ns, q.Model, q.Client.Unit)
 	case ok && len(got.Regions) == 0:
-		a.fail(Answered, "director %d has an empty answer for %s to %s", ns, q.Model, q.Client.Unit)
+		a.fail(Answered, "director %d returned an empty answer for model %s to client %s", ns, q.Model, q.Client.Unit)
 	}
 	for _, i := range got.Regions {
 		r := &a.drill.World.Regions[i]
 		if !slices.ContainsFunc(r.Models, func(m simulations.Model) bool { return m.Name == q.Model }) {
-			a.fail(Answered, "director %d sends %s for %s to %s, which has never had it", ns, q.Client.Unit, q.Model, r.Name)
+			a.fail(Answered, "director %d routed client %s for model %s to region %s, which never served that model", ns, q.Client.Unit, q.Model, r.Name)
 		}
 	}
 	if !ok || !alive || len(got.Regions) == 0 {
@@ -72,7 +72,7 @@ func (a *answers) answered(ns int, q engine.Question, got engine.Answer, ok bool
 	}
 	fit := slices.IndexFunc(s.Supply, func(x director.Supply) bool { return x.Tier == director.Fit })
 	if fit >= 0 {
-		a.fail(Drained, "director %d sends %s for %s to %s, which it knows since %s to be drained, while %s is fit",
+		a.fail(Drained, "director %d routed client %s for model %s to region %s, known to be drained since %s, although %s is healthy",
 			ns, q.Client.Unit, q.Model, to, since, h.table.Regions[fit].ID)
 	}
 }

@@ -37,13 +37,13 @@ func (s *spills) begin(w *watcher) {
 
 func (s *spills) spilled(x engine.Spill) func() {
 	if x.Guest {
-		s.fail(Spilled, "%s sends a request for %s on to %s, which had been sent on to it", x.Agent, x.Model, x.To)
+		s.fail(Spilled, "agent %s spilled a request for model %s to %s that had already been spilled once", x.Agent, x.Model, x.To)
 	}
 	key := path{x.Process, x.To, x.Model}
 	standing := s.standing(key, x.Counted)
 	s.change(key, 1)
 	if n := regions.Slots(s.out[key] - standing); !x.Must && n > x.Budget {
-		s.fail(Spilled, "%s has %d thousandths of slots of %s in %s beside %d before, of %d that its row gives", x.Agent, n, x.Model, x.To, standing, x.Budget)
+		s.fail(Spilled, "agent %s spilled %d millislots of model %s to %s on top of %d earlier requests; its budget is %d millislots", x.Agent, n, x.Model, x.To, standing, x.Budget)
 	}
 	return func() { s.change(key, -1) }
 }
@@ -115,7 +115,7 @@ func (s *spills) repeated(r engine.Repeat) {
 		most = max(least, since(s.entries[key], now-span-span/10)/20)
 	}
 	if n > most {
-		s.fail(Repeated, "%s has repeated %d requests for %s within %s after attempts that ended %d, more than %d", r.Agent, n, r.Model, span, r.How, most)
+		s.fail(Repeated, "agent %s retried %d requests for model %s within %s after failures of kind %d; its budget is %d", r.Agent, n, r.Model, span, r.How, most)
 	}
 }
 

@@ -80,7 +80,7 @@ func (w *watcher) agree() {
 	}
 	for i, p := range w.plans.last {
 		if p.Table == nil || w.world.Life(i) != p.Life {
-			w.fail(Converged, "director %d does not run", i)
+			w.fail(Converged, "director %d is not running", i)
 			continue
 		}
 		for _, spec := range w.drill.World.Regions {
@@ -90,9 +90,9 @@ func (w *watcher) agree() {
 			}
 			place := p.Table.Place(spec.Name)
 			if place == nil {
-				w.fail(Converged, "director %d does not know %s", i, spec.Name)
+				w.fail(Converged, "director %d has no entry for region %s", i, spec.Name)
 			} else if place.Verdict.State != want {
-				w.fail(Converged, "%s is %s for director %d: %s", spec.Name, place.Verdict.State, i, place.Verdict.Reason)
+				w.fail(Converged, "region %s is %s according to director %d: %s", spec.Name, place.Verdict.State, i, place.Verdict.Reason)
 			}
 		}
 	}
@@ -116,7 +116,7 @@ func (w *watcher) served(r *simulations.Result) {
 		allowed = 1 + int(5*loss*loss*float64(requests))
 	}
 	if failed > allowed && (w.drill.World.Forward || w.follows()) {
-		w.fail(Converged, "%d of %d requests of the last %s fail", failed, requests, judged)
+		w.fail(Converged, "%d of %d requests failed in the last %s", failed, requests, judged)
 	}
 	if len(w.drill.Load) == 1 && w.follows() {
 		w.placed(r, by, requests)
@@ -152,9 +152,9 @@ func (w *watcher) placed(r *simulations.Result, by []int, requests int) {
 		got, want := float64(by[i])/float64(requests), w.plans.sums[id]/all
 		slack := 0.2 + 3/math.Sqrt(float64(requests))
 		bad = bad || got < want-slack || got > want+slack
-		text = append(text, fmt.Sprintf("%s has %.2f of %.2f", id, got, want))
+		text = append(text, fmt.Sprintf("%s served %.2f (planned %.2f)", id, got, want))
 	}
 	if bad {
-		w.fail(Converged, "regions don't serve what is planned for them: %s", strings.Join(text, ", "))
+		w.fail(Converged, "traffic shares differ from the plan: %s", strings.Join(text, ", "))
 	}
 }

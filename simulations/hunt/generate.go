@@ -56,7 +56,7 @@ func Draw(seed uint64) (*simulations.Drill, error) {
 		return nil, err
 	}
 	if err := d.Check(); err != nil {
-		return nil, fmt.Errorf("draw a drill with seed %d: %w", seed, err)
+		return nil, fmt.Errorf("generate drill from seed %d: %w", seed, err)
 	}
 	return d, nil
 }

@@ -61,9 +61,9 @@ type Found struct {
 // Line is how far a hunt is, on one line.
 func (r Report) Line() string {
 	perMinute := float64(r.Drills) / max(r.Took.Minutes(), 1e-9)
-	line := fmt.Sprintf("%d drills in %s, %.0f a minute, %d requests", r.Drills, r.Took.Round(time.Second), perMinute, r.Requests)
+	line := fmt.Sprintf("%d drills in %s, %.0f per minute, %d requests", r.Drills, r.Took.Round(time.Second), perMinute, r.Requests)
 	for _, i := range slices.Sorted(maps.Keys(r.Failed)) {
-		line += fmt.Sprintf(", %d not %s", r.Failed[i], i)
+		line += fmt.Sprintf(", %d violated %s", r.Failed[i], i)
 	}
 	return line
 }
@@ -177,7 +177,7 @@ func (h *hunter) one(ctx context.Context, seed uint64) error {
 		if differ, err := h.differs(ctx, d, result); err != nil {
 			return notOver(ctx, err)
 		} else if differ {
-			violations = append(violations, Violation{Same, d.For, "two runs differ"})
+			violations = append(violations, Violation{Same, d.For, "two runs with the same seed gave different results"})
 		}
 	}
 	for _, v := range violations {
@@ -262,13 +262,13 @@ func (h *hunter) keep(f *Found) error {
 	if err != nil {
 		return err
 	}
-	head := fmt.Sprintf("# Found by rhumb drill fuzz --seed %d, and made small.\n# %s\n", f.Seed, f.Violation)
+	head := fmt.Sprintf("# Found by rhumb drill fuzz --seed %d and minimized.\n# %s\n", f.Seed, f.Violation)
 	if err := os.MkdirAll(h.Keep, 0o755); err != nil {
-		return fmt.Errorf("keep what was found: %w", err)
+		return fmt.Errorf("create directory for failing drills: %w", err)
 	}
 	f.File = filepath.Join(h.Keep, d.Name+".yaml")
 	if err := os.WriteFile(f.File, append([]byte(head), text...), 0o644); err != nil {
-		return fmt.Errorf("keep what was found: %w", err)
+		return fmt.Errorf("save failing drill: %w", err)
 	}
 	return nil
 }

@@ -45,12 +45,12 @@ func (p *plans) planned(x engine.Planning) {
 	}
 	again, control := director.Plan(x.Inputs, x.Now)
 	if first, second := director.Plan(x.Inputs, x.Now); first.Hash != again.Hash || again.Hash != x.Table.Hash || !reflect.DeepEqual(control, second) {
-		p.fail(Planned, "director %d: the same inputs make tables %x, %x and %x", x.Director, x.Table.Hash, again.Hash, first.Hash)
+		p.fail(Planned, "director %d: identical inputs produced plans %x, %x and %x", x.Director, x.Table.Hash, again.Hash, first.Hash)
 	}
 	const later = 12345 * time.Second
 	moved, _ := director.Plan(shuffled(x.Inputs, later), x.Now.Add(later))
 	if moved.Hash != x.Table.Hash {
-		p.fail(Planned, "director %d: the same inputs in another order and at another time make tables %x and %x", x.Director, x.Table.Hash, moved.Hash)
+		p.fail(Planned, "director %d: reordering the inputs and shifting the clock changed the plan from %x to %x", x.Director, x.Table.Hash, moved.Hash)
 	}
 }
 
@@ -92,7 +92,7 @@ func (p *plans) fair(x engine.Planning) {
 			load += s.Load
 			switch {
 			case s.Given < 0 || s.Tier != best && s.Given > 0:
-				p.fail(Planned, "director %d plans %d of %s for %s, which is not among the fittest", x.Director, s.Given, m, x.Table.Regions[i].ID)
+				p.fail(Planned, "director %d assigned %d millislots of model %s to %s, which is not in the healthiest tier", x.Director, s.Given, m, x.Table.Regions[i].ID)
 			case s.Tier != best:
 			case min(s.Planned-s.Capacity, s.Given) > full:
 				full, which = min(s.Planned-s.Capacity, s.Given), x.Table.Regions[i].ID
@@ -102,7 +102,7 @@ func (p *plans) fair(x engine.Planning) {
 		}
 		// Who has a little too much where all are full has it by chance.
 		if slack := regions.MilliSlots(1000 * chance(load)); full > slack && room > slack {
-			p.fail(Planned, "director %d plans for %s %d thousandths of slots of %s more than it has, while another has room for %d", x.Director, which, full, m, room)
+			p.fail(Planned, "director %d overcommitted %s by %d millislots of model %s while another region has %d free", x.Director, which, full, m, room)
 		}
 	}
 }
@@ -176,7 +176,7 @@ func (p *plans) share(i int, m regions.ModelName, t *director.Table) {
 		w.load, w.seen = w.load+load, w.seen+1
 		w.least = 0.1 + 1.5*chance(w.load/w.seen)/max(1, float64(w.load/w.seen)/1000)
 		if w.see(x); w.turns > 2 {
-			p.fail(Calm, "director %d: the share of %s in the plan for %s has turned %d times since %s by more than %.2f", i, key.region, m, w.turns, p.drill.For-judged-quietest, w.least)
+			p.fail(Calm, "director %d: the planned share of %s for model %s reversed %d times since %s, each by more than %.2f", i, key.region, m, w.turns, p.drill.For-judged-quietest, w.least)
 		}
 	}
 }

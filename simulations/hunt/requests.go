@@ -20,7 +20,7 @@ func (l *ledger) began(id uint64) { l.open[id] = l.world.Now() }
 
 func (l *ledger) ended(id uint64, r simulations.Request) {
 	if _, ok := l.open[id]; !ok {
-		l.fail(Conserved, "request %d has ended twice, or had not begun", id)
+		l.fail(Conserved, "request %d ended twice or never started", id)
 	}
 	delete(l.open, id)
 	// At a gateway: once, again after a loss, for a second opinion, for each rest of a
@@ -40,9 +40,9 @@ func (l *ledger) end() {
 				first = id
 			}
 		}
-		l.fail(Conserved, "%d requests have not ended, the first since %s", n, l.open[first])
+		l.fail(Conserved, "%d requests never ended; the oldest started at %s", n, l.open[first])
 	}
 	for _, left := range l.world.Left() {
-		l.fail(Conserved, "when all has ended, %s", left)
+		l.fail(Conserved, "resources leaked after the last request: %s", left)
 	}
 }

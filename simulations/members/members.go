@@ -274,5 +274,5 @@ func (w *Fleet) Settle() {
 		}
 		Pass(time.Second)
 	}
-	w.t.Fatal("after two minutes not everybody knows everybody")
+	w.t.Fatal("membership did not converge within two minutes")
 }

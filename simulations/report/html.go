@@ -97,7 +97,7 @@ func HTML(w io.Writer, runs []Run) error {
 		v.Data = append(v.Data, r.plot())
 	}
 	if err := page.Execute(w, v); err != nil {
-		return fmt.Errorf("write results as a page: %w", err)
+		return fmt.Errorf("write results as HTML: %w", err)
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func (r Run) suite() suite {
 		switch {
 		case c.Held:
 		case !r.judged():
-			t.Skipped = &message{"a baseline: " + said.Text}
+			t.Skipped = &message{"baseline policy: " + said.Text}
 		case r.Drill.Awaits != "":
 			t.Skipped = &message{"awaits " + r.Drill.Awaits + ": " + said.Text}
 		default:

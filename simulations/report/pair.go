@@ -82,7 +82,7 @@ func (p Pair) rows() []figure {
 		figure{what: "TTFT p99", virtual: v.P99.Seconds(), live: l.P99.Seconds(), time: true},
 		figure{what: "failed", virtual: of(v.Errors, v.Requests), live: of(l.Errors, l.Requests)},
 		figure{what: "forwarded", virtual: of(v.Forwarded, v.Requests), live: of(l.Forwarded, l.Requests)},
-		figure{what: "away from the nearest", virtual: of(v.Away, v.Requests), live: of(l.Away, l.Requests)},
+		figure{what: "not in nearest region", virtual: of(v.Away, v.Requests), live: of(l.Away, l.Requests)},
 		figure{what: "overshoot", virtual: v.Overshoot, live: l.Overshoot})
 	return out
 }

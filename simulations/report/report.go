@@ -40,7 +40,7 @@ func (r Run) verdict() string {
 	case v == simulations.Awaited:
 		return "awaited: " + r.Drill.Awaits
 	case v == simulations.Stale:
-		return "stale mark: all holds; remove \"awaits: " + r.Drill.Awaits + "\" from the drill"
+		return "stale mark: all expectations held; remove \"awaits: " + r.Drill.Awaits + "\" from the drill"
 	default:
 		return string(v)
 	}
@@ -63,7 +63,7 @@ func (r Run) text(b *strings.Builder) {
 	res := r.Result
 	fmt.Fprintf(b, "%s, by %s, %s, seed %d: %s\n\n", res.Drill, res.Policy, r.how(), res.Seed, r.verdict())
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "  EXPECTED\tWAS\tVERDICT") // a builder does not fail
+	fmt.Fprintln(t, "  EXPECTED\tACTUAL\tVERDICT") // a builder does not fail
 	for _, c := range res.Checks {
 		fmt.Fprintf(t, "  %s\t%s\t%s\n", c.What, was(c), held(c))
 	}
@@ -71,7 +71,7 @@ func (r Run) text(b *strings.Builder) {
 	total := res.Totals
 	fmt.Fprintf(b, "\n  %d requests: %d failed, %d cut, %d resumed, %d forwarded, %d away from the nearest region\n",
 		total.Requests, total.Errors, total.Cut, total.Resumed, total.Forwarded, total.Away)
-	fmt.Fprintf(b, "  TTFT p50 %s, p99 %s, p99.9 %s; highest load over slots %.2f\n", short(total.P50), short(total.P99), short(total.P999), total.Overshoot)
+	fmt.Fprintf(b, "  TTFT p50 %s, p99 %s, p99.9 %s; peak load/slots %.2f\n", short(total.P50), short(total.P99), short(total.P999), total.Overshoot)
 	fmt.Fprintf(b, "  served by %s\n", shares(res))
 }
 
@@ -123,7 +123,7 @@ func shares(res *simulations.Result) string {
 		}
 	}
 	if answered == 0 {
-		return "nobody"
+		return "no region"
 	}
 	var parts []string
 	for i, id := range res.Regions {

@@ -36,7 +36,7 @@ func Affordable(d *simulations.Drill) float64 {
 // stays, since faults strike so many of them.
 func Scaled(d *simulations.Drill, by float64) (*simulations.Drill, error) {
 	if !(by > 0 && by <= 1) {
-		return nil, fmt.Errorf("scale %v: want more than 0, and 1 at most", by)
+		return nil, fmt.Errorf("scale must be above 0 and at most 1, got %v", by)
 	}
 	out := *d
 	out.World.Regions = slices.Clone(d.World.Regions)

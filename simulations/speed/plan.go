@@ -106,7 +106,7 @@ func MeasurePlan(f Fleet, long time.Duration) Planned {
 // PlanTable writes what plans cost as a table in Markdown.
 func PlanTable(w io.Writer, all []Planned) error {
 	var b strings.Builder
-	b.WriteString("| regions | models | half of them too full | a plan takes | and makes | the table keeps |\n|---:|---:|---|---:|---:|---:|\n")
+	b.WriteString("| regions | models | half overloaded | CPU per plan | allocated | retained |\n|---:|---:|---|---:|---:|---:|\n")
 	for _, p := range all {
 		full := "no"
 		if p.Full {
@@ -123,12 +123,12 @@ func (p *Planned) ms() float64 { return float64(p.Busy) / 1e6 }
 // PlanPanels are time and memory of plans against the fleets' size, with the goal of a plan of one
 // model for a hundred regions.
 func PlanPanels(all []Planned) []Panel {
-	long := Panel{Title: "ms of a processor for a plan (line: 50)", Show: "%.0f", Goal: 50}
-	large := Panel{Title: "MB of memory to make it", Show: "%.0f"}
+	long := Panel{Title: "CPU time per plan in ms (target: 50)", Show: "%.0f", Goal: 50}
+	large := Panel{Title: "MB allocated per plan", Show: "%.0f"}
 	for _, p := range all {
 		name := fmt.Sprintf("%d regions, models: %d", p.Regions, p.Models)
 		if p.Full {
-			name += ", half too full"
+			name += ", half overloaded"
 		}
 		long.Bars = append(long.Bars, Bar{name, p.ms()})
 		large.Bars = append(large.Bars, Bar{name, float64(p.Made) / 1e6})

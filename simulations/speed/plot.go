@@ -32,8 +32,8 @@ type Bar struct {
 
 // Panels are throughput and memory against size. The goals are those that the engine was built for.
 func Panels(all []Figure) []Panel {
-	fast := Panel{Title: "million requests a minute of two processors (line: 3)", Show: "%.2f", Goal: 3}
-	large := Panel{Title: "peak memory in GiB, of as many worlds as there are processors (line: 4)", Show: "%.2f", Goal: 4}
+	fast := Panel{Title: "million requests per minute on two CPUs (target: 3)", Show: "%.2f", Goal: 3}
+	large := Panel{Title: "peak memory in GiB, one simulation per CPU (target: 4)", Show: "%.2f", Goal: 4}
 	for _, f := range all {
 		name := fmt.Sprintf("%d regions, %d pods, %dk prefixes", f.Regions, f.Regions*f.Pods, f.Prefixes/1000)
 		fast.Bars = append(fast.Bars, Bar{name, 2 * f.Busiest() / float64(f.Runs) / 1e6})

@@ -163,7 +163,7 @@ func (s Size) run(ctx context.Context, seed uint64, warm func()) (ended int, err
 // Table writes figures as a table in Markdown.
 func Table(w io.Writer, all []Figure) error {
 	var b strings.Builder
-	b.WriteString("| regions | pods | prefixes | virtual | requests | took | requests a minute | of processors | peak memory |\n")
+	b.WriteString("| regions | pods | prefixes | virtual | requests | took | requests/min (wall) | requests/min (CPU) | peak memory |\n")
 	b.WriteString("|---:|---:|---:|---:|---:|---:|---:|---:|---:|\n")
 	for _, f := range all {
 		fmt.Fprintf(&b, "| %d | %d | %d | %s | %d | %s | %.2f M | %.2f M | %d MiB |\n",

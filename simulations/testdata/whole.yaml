@@ -1,4 +1,4 @@
-# Every key that a drill can have, and every kind of fault. It makes no sense.
+# A parser fixture with every key and every kind of fault. It is not a realistic scenario.
 name: whole
 about: >
   What it teaches.

@@ -50,7 +50,7 @@ var durationType = reflect.TypeFor[time.Duration]()
 func (s Shape) Decode(name string, data []byte, into any) *Document {
 	d := &Document{name: name, lines: map[string]int{}}
 	if len(data) > maxSize {
-		d.failAt(1, "", fmt.Sprintf("has %d bytes, more than %d", len(data), maxSize), "is it the right file?")
+		d.failAt(1, "", fmt.Sprintf("has %d bytes, more than %d", len(data), maxSize), "check that this is the right file")
 		return d
 	}
 	if root := d.parse(data); root != nil {
@@ -72,7 +72,7 @@ func (d *Document) parse(data []byte) *yaml.Node {
 	}
 	switch err := decoder.Decode(&next); {
 	case err == nil:
-		d.failAt(next.Line, "", "is a second YAML document", "keep one document per file")
+		d.failAt(next.Line, "", "unexpected second YAML document", "keep one document per file")
 	case !errors.Is(err, io.EOF):
 		d.syntax(err, data)
 	}
@@ -95,25 +95,25 @@ func (d *Document) syntax(err error, data []byte) {
 		line, _ = strconv.Atoi(m[1]) // digits by the expression; 0 on overflow is harmless
 		what = strings.TrimPrefix(what, m[0])
 	}
-	remedy := "mend the syntax at or just above this line"
+	remedy := "fix the syntax at or just above this line"
 	for i, text := range strings.Split(string(data), "\n") {
 		if i+2 >= line && i <= line && bareOver.MatchString(text) {
 			line, remedy = i+1, `put a bound that begins with > in quotes, as in ">=0.3"`
 			break
 		}
 	}
-	d.failAt(line, "", "is not YAML: "+what, remedy)
+	d.failAt(line, "", "invalid YAML: "+what, remedy)
 }
 
 // node reads a node into a value and reports whether it could.
 func (s Shape) node(d *Document, n *yaml.Node, v reflect.Value, path string, tag reflect.StructTag) bool {
 	if n.Kind == yaml.AliasNode || n.Anchor != "" {
-		return d.cut(n.Line, path, "is a YAML anchor or alias, which are not read", "write the value out")
+		return d.cut(n.Line, path, "YAML anchors and aliases are not supported", "write the value out")
 	}
 	text, isText := s.Texts[v.Type()]
 	switch {
 	case n.Tag == "!!null":
-		return d.cut(n.Line, path, "has no value", "give it "+s.sample(v.Type())+", or remove the line")
+		return d.cut(n.Line, path, "has no value", "set it to "+s.sample(v.Type())+", or remove the line")
 	case isText && n.Kind == yaml.ScalarNode:
 		value, err := text.Parse(n.Value, tag)
 		if err != nil {
@@ -130,7 +130,7 @@ func (s Shape) node(d *Document, n *yaml.Node, v reflect.Value, path string, tag
 		return true
 	case v.Kind() == reflect.Struct && !isText:
 		if n.Kind != yaml.MappingNode {
-			return d.cut(n.Line, path, "is not a mapping", "give it "+s.sample(v.Type()))
+			return d.cut(n.Line, path, "is not a mapping", "set it to "+s.sample(v.Type()))
 		}
 		return s.mapping(d, n, v, path)
 	case v.Kind() == reflect.Slice:
@@ -139,7 +139,7 @@ func (s Shape) node(d *Document, n *yaml.Node, v reflect.Value, path string, tag
 		}
 		return s.sequence(d, n, v, path, tag)
 	case n.Kind != yaml.ScalarNode:
-		return d.cut(n.Line, path, "is not a single value", "give it "+s.sample(v.Type()))
+		return d.cut(n.Line, path, "is not a single value", "set it to "+s.sample(v.Type()))
 	}
 	return s.scalar(d, n, v, path)
 }
@@ -157,7 +157,7 @@ func (s Shape) mapping(d *Document, n *yaml.Node, v reflect.Value, path string) 
 		seen[key.Value] = key.Line
 		field, known := fieldOf(v.Type(), key)
 		if !known {
-			ok = d.cut(key.Line, at, "is no key here", DidYouMean(key.Value, Keys(v.Type())))
+			ok = d.cut(key.Line, at, "unknown key", DidYouMean(key.Value, Keys(v.Type())))
 			continue
 		}
 		d.lines[at] = key.Line
@@ -195,7 +195,7 @@ func (s Shape) scalar(d *Document, n *yaml.Node, v reflect.Value, path string) b
 		wrong = fmt.Sprintf("%q is not a duration with a unit", n.Value)
 	case v.Kind() == reflect.String:
 		if !number && n.Tag != "!!str" {
-			return d.cut(n.Line, path, fmt.Sprintf("%s is not a text to YAML", n.Value), fmt.Sprintf("put it in quotes: %q", n.Value))
+			return d.cut(n.Line, path, fmt.Sprintf("%s is not a YAML string", n.Value), fmt.Sprintf("put it in quotes: %q", n.Value))
 		}
 		v.SetString(n.Value)
 	case v.Kind() == reflect.Bool:
@@ -236,6 +236,6 @@ func setNumber(v reflect.Value, text string) error {
 		v.SetFloat(n)
 		return nil
 	default:
-		return fmt.Errorf("the shape has a %v, which no file can give", v.Type())
+		return fmt.Errorf("cannot decode YAML into unsupported type %v", v.Type())
 	}
 }

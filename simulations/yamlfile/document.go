@@ -146,7 +146,7 @@ func (s Shape) sample(t reflect.Type) string {
 	case reflect.Bool:
 		return "true or false"
 	case reflect.String:
-		return "a text"
+		return "a string"
 	case reflect.Float64:
 		return "a number, like 0.5"
 	default:
@@ -167,7 +167,7 @@ func DidYouMean(name string, known []string) string {
 		return "did you mean " + best + "?"
 	}
 	if len(known) == 0 {
-		return "there are none to name"
+		return "none are defined"
 	}
-	return "there are " + strings.Join(known, ", ")
+	return "use one of " + strings.Join(known, ", ")
 }

@@ -84,7 +84,7 @@ func scalarNode(v reflect.Value) (*yaml.Node, error) {
 	case v.CanFloat():
 		n.Value = strconv.FormatFloat(v.Float(), 'g', -1, 64)
 	default:
-		return nil, fmt.Errorf("write %v as YAML: no file can hold it", v.Type())
+		return nil, fmt.Errorf("cannot encode unsupported type %v as YAML", v.Type())
 	}
 	return n, nil
 }

@@ -50,15 +50,15 @@ func TestDecode(t *testing.T) {
 		"count: 0x10":                            "count: \"0x10\" is not a whole number",
 		"seed: 1e3":                              "seed: \"1e3\" is not a whole number",
 		"half: .inf":                             "half: \".inf\" is not a number",
-		"half: {}":                               "half: is not a single value; give it a number, like 0.5",
-		"secret: 1":                              "secret: is no key here",
-		"? [a]\n: 1":                             "is no key here",
-		"leaves: [{name: true}]":                 `leaves[0].name: true is not a text to YAML; put it in quotes: "true"`,
+		"half: {}":                               "half: is not a single value; set it to a number, like 0.5",
+		"secret: 1":                              "secret: unknown key",
+		"? [a]\n: 1":                             "unknown key",
+		"leaves: [{name: true}]":                 `leaves[0].name: true is not a YAML string; put it in quotes: "true"`,
 		"leaves: [{color: loud}]":                "leaves[0].color: is no color; write a color, like red",
 		"leaves: [{deep: {deep: 3}}]":            "leaves[0].deep.deep: is not a mapping",
-		"leaves: [&a {}, *a]":                    "leaves[0]: is a YAML anchor",
-		"a: !!binary x\nleaves":                  "is not YAML",
-		"\"" + strings.Repeat("k", 70) + "\": 1": "is no key here; there are on, count",
+		"leaves: [&a {}, *a]":                    "leaves[0]: YAML anchors",
+		"a: !!binary x\nleaves":                  "invalid YAML",
+		"\"" + strings.Repeat("k", 70) + "\": 1": "unknown key; use one of on, count",
 		strings.Repeat("# long\n", 200_000):      "has 1400000 bytes, more than 1048576",
 	} {
 		var into tree
@@ -91,7 +91,7 @@ func TestEncode(t *testing.T) {
 
 func TestDidYouMean(t *testing.T) {
 	known := []string{"region", "director"}
-	for name, want := range map[string]string{"regoin": "did you mean region?", "zzz": "there are region, director", strings.Repeat("r", 99): "there are region, director"} {
+	for name, want := range map[string]string{"regoin": "did you mean region?", "zzz": "use one of region, director", strings.Repeat("r", 99): "use one of region, director"} {
 		if got := DidYouMean(name, known); got != want {
 			t.Errorf("%q: %q, want %q", name, got, want)
 		}

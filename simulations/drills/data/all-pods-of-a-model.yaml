@@ -1,12 +1,11 @@
 about: >-
-  All pods that have one model crash in one region, while another model goes on there. The region
-  is well and is no candidate for this model: its gateway sends the requests one hop further
-  within a second, by the directors' own table, and DNS answers of that model move within two.
-  Clients of the other model stay.
+  All pods of one model crash in one region while a second model keeps running there. The gateway
+  spills the first model's requests to another region within a second, using the directors' plan,
+  and that model's DNS answers move within two. Clients of the second model stay.
 rival: >-
-  k8gb and DNS checks in general know a region as up or down by one port or one path: a region
-  that answers is sent requests for a model that it does not have. With Cilium's affinity for
-  local pods the last pod gets everything until none is left.
+  k8gb and most DNS health checks rate a whole region by one port or path, so a region keeps
+  receiving requests for a model it has lost. With Cilium's local affinity, the last local pod gets
+  all the traffic.
 for: 90s
 warm: 20s
 world:
@@ -21,7 +20,7 @@ load:
 timeline:
   - {at: 30s, do: crash, region: eu-west, model: llama, for: 30s}
 want:
-  # Streams of the crashed pods go on elsewhere, and what had not begun is sent again.
+  # Streams on the crashed pods are resumed elsewhere; requests without output are retried.
   - {from: 30s, errors: 0, cut_streams: 0}
   - {from: 32s, ttft_p99: <3s, overshoot: <=110%}
   # The other model's clients stay.

@@ -1,11 +1,11 @@
 about: >-
-  Every region's gossip falls silent at once, as when the directors' own network is broken, and
-  all of them serve. A director that sees everybody dead must assume that it is the one who is
-  wrong: it withdraws at most half of the capacity, a third a minute, and goes on answering.
+  Gossip from every region stops at once, as if the directors' own network had failed, but the
+  regions keep serving. A director that sees every region as down must distrust its own view. It
+  withdraws at most half of the capacity, a third per minute, and keeps answering.
 rival: >-
-  OpenGSLB answers SERVFAIL once all are drained, and k8gb NXDOMAIN, by their code: one bad sensor
-  takes the name off the internet. Route 53, gdnsd and Akamai treat all as healthy then, but only
-  once the last one is gone.
+  According to their source, OpenGSLB returns SERVFAIL and k8gb NXDOMAIN once every region is out,
+  so one bad sensor takes the name offline. Route 53, gdnsd and Akamai fail open, but only after the
+  last region is marked down.
 for: 2m
 warm: 20s
 world:

@@ -1,11 +1,10 @@
 about: >-
-  A broken configuration is pushed to a director and to a region's agents under load. Each
-  validates it whole, keeps the old one and says file and line. Nothing happens; that is the
-  drill.
+  An invalid config is pushed to a director and a region's agents under load. Each validates the
+  whole file, keeps its current config and reports the file and line. Traffic must be unaffected.
 rival: >-
-  A bad file that every server takes at once is a classic among outages. Consul once did not save
-  a field that it did not know, silently (hashicorp/consul#2327); tools that read a file key by
-  key take the good half.
+  A bad file applied everywhere at once is a classic cause of outages. Consul once dropped an
+  unknown field silently (hashicorp/consul#2327), and tools that apply a file key by key end up with
+  half of it.
 for: 90s
 warm: 20s
 world:

@@ -1,11 +1,11 @@
 about: >-
-  A third of all clients, of three continents, sit behind one public resolver that sends no ECS
-  and keeps one answer for them all: whatever it is told, a third of the world goes there. A short
-  TTL and an answer that rotates by epoch make it divisible, and gateways correct the rest.
+  A third of all clients, on three continents, share one public resolver without ECS. It caches one
+  answer for all of them. A short TTL and a rotating answer divide that traffic over time, and
+  spillover corrects the rest.
 rival: >-
-  One answer to a resolver is one answer for all behind it: with ten equal resolvers a split of 20
-  percent is off by 12 points. Azure warns that few resolvers skew its weights significantly;
-  Akamai's documentation gives a new big resolver a week or more to show.
+  All clients of a resolver get the same answer: with ten equal resolvers, a 20 percent split is off
+  by 12 points. Azure warns that a small number of resolvers skews its weights, and Akamai documents
+  a week or more to detect a new large resolver.
 for: 3m
 warm: 40s
 world:
@@ -24,6 +24,6 @@ load:
   - {fill: 0.7}
 want:
   - {errors: 0, cut_streams: 0, overshoot: <=110%}
-  # All of the resolver's clients in one region would be half of everything: more than it can do.
+  # Sending the whole resolver to one region would give it half of all load, above its capacity.
   - {region: us-east, served: <=45%}
   - {region: eu-west, served: ">=20%"}

@@ -1,10 +1,10 @@
 about: >-
-  One region's clock jumps an hour ahead, and one director's an hour back. Nobody's clock is
-  trusted: age is measured by who receives, order is by epoch and version. No status is from the
-  future, none is stale before its time.
+  One region's clock jumps an hour ahead and one director's an hour back. Receivers measure the age
+  of a status on their own clock and order statuses by epoch and version, so none appears to come
+  from the future or expires early.
 rival: >-
-  Systems that compare a sender's time with their own take a skewed one for stale, or for ever
-  new. Signatures and DNSSEC with times in them fail likewise.
+  Systems that compare a sender's timestamp with their own clock treat a skewed sender as stale or
+  as always fresh. Signatures with validity periods, including DNSSEC, fail the same way.
 for: 90s
 warm: 20s
 world:

@@ -1,12 +1,11 @@
 about: >-
-  One of three directors is killed, its name server with it. Resolvers ask another one; regions
-  report to the two that are left. Nothing else changes, because each director plans everything,
-  from the same inputs.
+  One of three directors is killed, including its name server. Resolvers query another director, and
+  regions keep reporting to the remaining two. Routing does not change, because every director
+  computes the full plan from the same inputs.
 rival: >-
-  A single controller is the usual shape: k8gb leaves it to users whether a disaster's linchpin
-  may be one itself, with a documented split (k8gb-io/k8gb#1314). The Gateway API's inference
-  extension was tested with one endpoint picker
-  (kubernetes-sigs/gateway-api-inference-extension#572).
+  Most systems have a single controller. k8gb leaves that single point of failure to its users and
+  has a documented split brain (k8gb-io/k8gb#1314). The Gateway API inference extension was tested
+  with one endpoint picker (kubernetes-sigs/gateway-api-inference-extension#572).
 for: 90s
 warm: 20s
 world:

@@ -1,11 +1,11 @@
 about: >-
-  A day in four minutes, with clients all over the world: the load of each place rises and falls
-  with its sun, and no region has the slots for its own peak. What one lacks at noon another has
-  at midnight. Traffic follows in small steps, without swinging.
+  A day passes in four minutes, with clients all over the world. Load follows local time, and no
+  region has enough slots for its own peak. Traffic must move to off-peak regions in small steps,
+  without oscillating.
 rival: >-
-  Answers by geography alone (GeoDNS, Azure's performance routing, which says that it does not
-  monitor load) overload the continent that is awake. SkyWalker counts that the load of single
-  regions varies up to 32-fold where that of all together varies by a third.
+  Purely geographic routing (GeoDNS, or Azure's performance routing, which does not monitor load)
+  overloads the continent at its peak. SkyWalker reports regional load varying up to 32-fold while
+  global load varies by a third.
 for: 5m
 warm: 40s
 world:

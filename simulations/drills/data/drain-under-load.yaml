@@ -1,12 +1,11 @@
 about: >-
-  An operator drains a region at half load, and takes the drain back. New answers leave it out at
-  once, its gateway's connections are closed gently, streams end by themselves, and whoever still
-  comes by an old answer is served or sent one hop on. None is cut. After the drain its clients
-  come back by and by.
+  An operator drains a region at half load and later undrains it. New answers omit it at once, its
+  gateway closes connections gracefully, and running streams finish. Clients with a cached answer
+  are served or spilled over. After the undrain, traffic returns gradually.
 rival: >-
-  Route 53's way to drain is a weight of 0, which leaves clients with their caches and
-  connections; Cloudflare's endpoint drain does not exist in its DNS-only mode. None of those
-  surveyed says how many streams are left.
+  Route 53 drains with a weight of 0, which does not affect cached answers or open connections.
+  Cloudflare has no endpoint drain in DNS-only mode. No surveyed product reports how many streams
+  remain.
 for: 2m30s
 warm: 20s
 world:
@@ -21,7 +20,7 @@ timeline:
   - {at: 30s, do: drain, region: eu-west, for: 60s}
 want:
   - {from: 30s, errors: 0, cut_streams: 0, overshoot: <=110%}
-  # A TTL, and the connections that are closed within half a minute, but for those that
-  # nobody used in that time: they are closed after their next request.
+  # One TTL plus 30 s to close connections. Connections that stay idle for that long are closed
+  # after their next request.
   - {from: 65s, to: 90s, region: eu-west, served: <=6%}
   - {from: 130s, region: eu-west, served: ">=20%"}

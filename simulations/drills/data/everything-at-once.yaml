@@ -1,11 +1,11 @@
 about: >-
-  A bad day: bad weather on all paths, a region lost, a director lost, a pod that is slow and one
-  that fails, a rollout and a crowd, one within the other. None of the single promises can be kept
-  to the second, but the name stays, errors stay few, and the world is calm again soon after the
-  last fault ends.
+  Many faults overlap. All network paths are impaired, a region and a director are lost, one pod is
+  slow and one fails, and there is a rollout and a surge. The single-fault time bounds do not apply,
+  but the name must resolve, errors must stay rare, and the fleet must settle soon after the last
+  fault.
 rival: >-
-  Of the balancers that were surveyed only Route 53's ARC has drills at all: practice runs that
-  move traffic out of one zone. None can be drilled with two faults at a time.
+  Among the surveyed load balancers only Route 53 ARC has drills: practice runs that move traffic
+  out of one zone. None can test two faults at once.
 for: 4m
 warm: 30s
 world:
@@ -34,7 +34,7 @@ timeline:
   - {at: 70s, do: lose-director, director: ns3, for: 60s}
   - {at: 80s, do: surge, near: DE, by: 2, for: 60s}
 want:
-  # Streams that the loss of a region cuts have begun before it.
+  # Streams cut by the region loss started before it.
   - {from: 35s, to: 45s, error_share: <=1%}
   - {from: 60s, error_share: <=5%, overshoot: <=130%}
   - {from: 95s, to: 180s, error_share: <=0.5%}

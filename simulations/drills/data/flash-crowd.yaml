@@ -1,14 +1,11 @@
 about: >-
-  The load from one country becomes three times as much in a second: a launch, a broadcast. The
-  nearest region fills up before any name server could say otherwise. Its gateway sends the rest
-  to the next regions by the plan's rows at once, to each what it has room for; DNS follows within
-  two loop delays, and what it moves is what was booked, not a herd. When the crowd goes, so does
-  the detour.
+  Load from one country triples within a second. The nearest region fills before DNS can react, so
+  its gateway spills the excess to other regions within their spillover budgets. DNS follows within
+  two control loop delays and moves only the planned amount. Traffic returns when the surge ends.
 rival: >-
-  NS1's shedding drops each answer above its watermark, whatever room there is elsewhere, and
-  knows nothing of the answers that it gave before: neighbours get whatever falls off. Thresholds
-  that switch cycle with twice the loop delay, as the manual of Apache Traffic Control describes.
-  OpenGSLB answers SERVFAIL when all are over their CPU limit.
+  NS1 sheds answers above a watermark without considering free capacity elsewhere or answers it has
+  already given. On/off thresholds oscillate at twice the loop delay, as the Apache Traffic Control
+  manual describes. OpenGSLB returns SERVFAIL when every backend exceeds its CPU limit.
 for: 2m30s
 warm: 30s
 world:
@@ -24,7 +21,7 @@ timeline:
   - {at: 40s, do: surge, near: DE, by: 3, for: 60s}
 want:
   - {from: 40s, errors: 0, cut_streams: 0}
-  # At most five seconds above, by the gateways.
+  # Spillover must limit the overload to five seconds.
   - {from: 47s, overshoot: <=110%}
   - {from: 50s, to: 100s, ttft_p99: <4s}
   - {from: 40s, to: 100s, turns: <=1}

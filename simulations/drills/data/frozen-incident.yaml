@@ -1,10 +1,10 @@
 about: >-
-  A region is killed, and an operator who has had enough surprises for a night freezes the plan: load is to
-  move nobody until the morning. Then the region comes back. A freeze is no reason to leave it empty while
-  the others do its work: it fills up again as it would without, and nobody notices.
+  A region is killed, an operator freezes the plan, and the region comes back. A freeze stops
+  load-based traffic shifts but not recovery, so the region must regain its traffic as usual,
+  without client errors.
 rival: >-
-  Who freezes a balancer by hand, as by taking the controller away that writes Route 53's records or an
-  Ingress, has what it did last stay: a region that was out is out until somebody thinks of it.
+  Freezing a load balancer by stopping the controller that writes Route 53 records or an Ingress
+  preserves its last state. A region that was out stays out until an operator restores it.
 for: 3m30s
 warm: 20s
 world:
@@ -20,5 +20,5 @@ timeline:
   - {at: 45s, do: freeze}
 want:
   - {from: 60s, errors: 0, cut_streams: 0, overshoot: <=110%}
-  # Its models load for a minute, and its pods warm up.
+  # Models take a minute to load, and then the pods warm up.
   - {from: 170s, region: us-east, served: ">=20%"}

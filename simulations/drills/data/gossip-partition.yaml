@@ -1,11 +1,10 @@
 about: >-
-  One region's gossip is lost, not its traffic: it serves on, and nobody hears of it. Its status
-  grows old. Directors ask it themselves, find it well and fully informed of its load by its
-  signed answers, and leave it in. Silence alone is no proof.
+  One region is cut off from gossip but keeps serving. Its status goes stale, so the directors rely
+  on their own probes, which return a signed status with its load. The region stays in service:
+  missing gossip alone does not prove a failure.
 rival: >-
-  trafficcontrol#6439 tells of a tool that took one monitor's view for the truth, so that a
-  partition marked everything down. OpenGSLB calls an agent stale after 30 s of silence and takes
-  it out.
+  trafficcontrol#6439 describes a tool that trusted one monitor's view, so a partition marked
+  everything down. OpenGSLB removes an agent after 30 s of silence.
 for: 2m
 warm: 20s
 world:

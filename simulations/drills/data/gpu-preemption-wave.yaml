@@ -1,11 +1,10 @@
 about: >-
-  A cloud takes its spot GPUs back: four of six pods of a region are told to end in fifteen
-  seconds, then those of another region. Streams that end in time do; longer ones go on elsewhere,
-  mid-sentence. What is left is a small region, not a lost one.
+  A cloud provider reclaims spot GPUs. Four of a region's six pods get fifteen seconds' notice, and
+  then the same happens in a second region. Short streams finish and longer ones are resumed
+  elsewhere. Both regions stay in service at reduced capacity.
 rival: >-
-  GCP's capacity counts all endpoints, dead ones too: the survivors of a wave are sent their
-  neighbours' load until another rule fires. Nearly every gateway cuts streams with their pod;
-  Dynamo's migration is off by default.
+  GCP counts dead endpoints as capacity, so surviving pods take the full load until another rule
+  fires. Most gateways cut a stream when its pod dies; Dynamo's migration is off by default.
 for: 2m30s
 warm: 20s
 world:
@@ -22,5 +21,5 @@ timeline:
   - {at: 45s, do: preempt, region: us-west, pods: 4, grace: 15s, for: 60s}
 want:
   - {from: 30s, errors: 0, cut_streams: 0, ttft_p99: <4s}
-  # The second wave takes room from those that the first one has sent there.
+  # The second wave removes capacity that was absorbing traffic from the first.
   - {from: 65s, overshoot: <=125%}

@@ -1,10 +1,10 @@
 about: >-
-  An operator gives a region half of what the plan would, for a maintenance of a part of it or to try a
-  new version by few, and takes that back. Its clients' share halves within a TTL, nobody is refused or
-  cut off, and no other region is overrun by the rest.
+  An operator sets a region's weight to 50% and later removes the override. This suits partial
+  maintenance or a trial of a new version. The region's share halves within one TTL, no request is
+  rejected or cut, and no other region is overloaded.
 rival: >-
-  Weighted records of Route 53 or NS1 split answers by numbers that somebody has to work out anew
-  when load or regions change; here the weight is of what the plan says at any time.
+  Weighted records in Route 53 and NS1 are absolute and must be recalculated when load or regions
+  change. Rhumb's weights are relative to the current plan.
 for: 2m30s
 warm: 20s
 world:

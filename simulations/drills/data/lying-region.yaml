@@ -1,10 +1,10 @@
 about: >-
-  A region says that it has ten times the slots that it has: a slip in a configuration. Its line
-  grows while its saturation looks low. What is measured, time to the first token and the wait,
-  contradicts it, and its certificate says how many slots it may claim at most.
+  A misconfigured region reports ten times its real slots. Its queue grows while its utilization
+  looks low. Measured time to first token and queue wait contradict the report, and its certificate
+  caps the slots it may claim.
 rival: >-
-  PowerDNS and NS1 take weights and loads that backends or users report as they are. NS1 keeps
-  answers without any metadata for ever.
+  PowerDNS and NS1 accept reported weights and loads unchecked. NS1 keeps answers without metadata
+  indefinitely.
 for: 2m
 warm: 20s
 world:

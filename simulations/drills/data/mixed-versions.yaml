@@ -1,11 +1,10 @@
 about: >-
-  A region's agents and a director are replaced by those of the next version, one by one, under
-  load. Each version reads its neighbour's records and passes on what it does not know. The plan's
-  tie between versions is broken the same way everywhere. The protocol has one version yet, so that
-  today the drill is of processes that are restarted one by one.
+  A region's agents and a director are upgraded one at a time under load. Adjacent versions must
+  read each other's records, relay unknown ones and break planning ties identically. Only one
+  protocol version exists so far, so the drill is a rolling restart.
 rival: >-
-  Most controllers run as one replica, or elect a leader, so that two versions never meet until
-  the day that they do.
+  Most controllers run one replica or elect a leader, so mixed-version operation is rarely
+  exercised.
 for: 2m
 warm: 20s
 world:

@@ -1,11 +1,11 @@
 about: >-
-  A pod of six crashes each seven seconds, just after it is ready again. Each time its requests
-  are sent to another pod before their client hears of it and its streams go on elsewhere; it must
-  not be given a full share each time that it comes back.
+  One of six pods crashes every seven seconds, just after becoming ready. Its requests are retried
+  and its streams resumed on other pods without clients noticing. It must not receive a full share
+  of traffic each time it returns.
 rival: >-
-  Kubernetes' readiness sends a pod that has become ready its whole share at once, and
-  least-connections gives it even more, since it has none. Most LLM gateways retry before the
-  first byte; of those surveyed Dynamo and Infera can go on with a stream, neither by default.
+  Kubernetes gives a newly ready pod its full share at once, and least-connections gives it more
+  because it is empty. Most LLM gateways retry only before the first byte. Of those surveyed, Dynamo
+  and Infera can resume a stream, neither by default.
 for: 90s
 warm: 20s
 world:

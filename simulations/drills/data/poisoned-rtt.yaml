@@ -1,11 +1,11 @@
 about: >-
-  A region says of everybody, of clients who never came, too, that they are near: at a tenth of their
-  distance, then at half of what light takes, then at about what light takes. It lies, or a proxy
-  answers in its place. It gets nobody by that: no country is believed to be nearer than cables
-  reach by one region's word, and who says so of most of the far ones is not believed at all.
+  A region under-reports its RTT to all clients, including ones it never served. It claims a tenth
+  of the true RTT, then half the speed-of-light minimum, then about that minimum, as a lying region
+  or an intercepting proxy might. It must gain no traffic: directors reject physically implausible
+  RTTs from a single region, and ignore a region that reports them for most distant countries.
 rival: >-
-  OpenGSLB learns round trips of clients from the agents' sockets and believes them for seven
-  days; Cloudflare's proximity needs ten minutes to learn.
+  OpenGSLB learns client RTTs from its agents' sockets and trusts them for seven days. Cloudflare's
+  proximity steering needs ten minutes to learn.
 for: 2m30s
 warm: 20s
 world:
@@ -22,5 +22,5 @@ timeline:
   - {at: 110s, do: poison-rtt, region: ap-northeast, by: 0.65, for: 30s}
 want:
   - {from: 30s, errors: 0, cut_streams: 0, overshoot: <=110%}
-  # Three in ten clients are nearest to it; the rest must not come.
+  # The region is nearest to 30% of clients and must not attract the others.
   - {from: 30s, region: ap-northeast, served: <=32%, turns: <=1}

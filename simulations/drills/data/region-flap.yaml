@@ -1,13 +1,11 @@
 about: >-
-  A region vanishes and comes back, again and again, each time for about as long as it takes to
-  notice. Each loss must be followed at once, but not each return: whoever sends everybody back at
-  the first good sign loses them anew ten seconds later. Its share may move, but not swing with
-  the fault.
+  A region is black-holed repeatedly, each time for about as long as detection takes. Directors must
+  react to every loss at once but hold the region down when it returns, or clients would fail again
+  ten seconds later. Its traffic share must not oscillate with the fault.
 rival: >-
-  Most health checks take a state for the truth once it was seen three times, so that a region
-  that flaps a little slower than that is in and out with all of its load; users of PowerDNS
-  describe checks that flap near their threshold, and only GCP (60 s) and Akamai pace the way back
-  at all.
+  Most health checks change state after three equal results, so a region that flaps slightly more
+  slowly moves in and out with its full load. PowerDNS users report checks flapping near their
+  threshold. Only GCP (60 s) and Akamai delay the return.
 for: 2m30s
 warm: 20s
 world:
@@ -26,6 +24,6 @@ timeline:
   - {at: 90s, do: hide-region, region: eu-west, for: 8s}
 want:
   - {from: 30s, to: 98s, error_share: <=4%, overshoot: <=115%}
-  # Four losses; following each with all of the load would be seven turns.
+  # Moving all traffic out and back for each of the four losses would give seven turns.
   - {from: 30s, region: eu-west, turns: <=3}
   - {from: 125s, errors: 0, cut_streams: 0}

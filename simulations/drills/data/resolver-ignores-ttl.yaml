@@ -1,10 +1,10 @@
 about: >-
-  A fifth of the clients sit behind resolvers that keep every answer for five minutes, whatever
-  its TTL. When their region is drained, DNS can't reach them for the rest of the drill. Their
-  gateway can: it serves on, or sends them one hop further.
+  A fifth of the clients use resolvers that cache every answer for five minutes, regardless of TTL.
+  When their region is drained, DNS cannot move them for the rest of the drill. The gateway keeps
+  serving them or spills their requests to another region.
 rival: >-
-  Where DNS is the only means, such clients are out of reach until their cache ends; advice is to
-  lower the TTL, which these ignore: Route 53's for failover is 60 to 120 s.
+  DNS-only load balancers cannot move these clients until the cache expires. The usual advice is a
+  low TTL (Route 53 suggests 60 to 120 s for failover), which these resolvers ignore.
 for: 2m
 warm: 20s
 world:

@@ -1,12 +1,11 @@
 about: >-
-  All pods of a region are replaced, one each eight seconds, at more than half load: the most
-  ordinary fault there is. A pod that is told to end takes no new request and ends its streams in
-  peace; the new one warms up before it has its share. Nobody notices.
+  All pods of a region are replaced, one every eight seconds, at more than half load. A terminating
+  pod gets no new requests and finishes its streams. Each new pod warms up before it gets a full
+  share. Clients must not notice.
 rival: >-
-  Triton goes on to answer connections that are open, probes among them, while it refuses new
-  ones: a balancer that keeps its connections does not see the drain, and its idle ones make each
-  pod take its whole 30 s. vllm-project/router#279 tells of one that routes to pods that are no
-  longer ready.
+  A terminating Triton refuses new connections but still answers on open ones, including probes. A
+  balancer that reuses connections misses the shutdown, and its idle connections make each pod wait
+  the full 30 s. vllm-project/router#279 describes routing to pods that are no longer ready.
 for: 2m
 warm: 20s
 world:

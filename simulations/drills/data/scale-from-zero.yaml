@@ -1,10 +1,10 @@
 about: >-
-  A region without a pod is scaled to six. The first one that is ready is one sixth of what is to
-  come, and gets that much: a region is a candidate in proportion to its warm pods, and each pod's
-  share rises while it warms up.
+  A region scales from zero pods to six. The first ready pod must get only a sixth of the region's
+  eventual traffic. A region's capacity is proportional to its warm pods, and each pod's share ramps
+  up during warm-up.
 rival: >-
-  Cilium's local affinity looks at whether there is any pod: on a scale from 0 to 30 the first one
-  that is ready draws all of the cluster's traffic (cilium/cilium#46633). Health checks that want
+  Cilium's local affinity only checks that a local pod exists, so when scaling from 0 to 30 the
+  first ready pod gets all of the cluster's traffic (cilium/cilium#46633). Health checks that need
   one ready pod do the same across regions.
 for: 2m30s
 warm: 20s

@@ -1,11 +1,10 @@
 about: >-
-  Assistants of thirty kinds, each with a system prompt of its own, and people who ask them again
-  and again: each prompt begins with all that was said before. What a pod has read it need not read
-  again while it remembers. Requests that begin alike meet on one pod, as long as it has room.
+  Clients hold multi-turn conversations that use thirty different system prompts. Each prompt starts
+  with the conversation so far, and a pod skips prefill for prefixes in its cache. Requests with the
+  same prefix go to the same pod while it has capacity.
 rival: >-
-  Least connections spreads a conversation over all pods, each of which reads it anew: the median
-  time to the first token is half as much again. SkyWalker, llm-d and SGLang's router choose by
-  prefix, too.
+  Least-connections spreads a conversation over all pods, and each repeats the prefill, which raises
+  the median time to first token by half. SkyWalker, llm-d and SGLang's router also route by prefix.
 for: 4m
 warm: 80s
 world:

@@ -1,12 +1,11 @@
 about: >-
-  What two of three directors say reaches name servers and gateways ten seconds late: a slow
-  control plane, a queue somewhere. Shifts land long after they were decided, while load goes on
-  to grow. Who steers by what is measured alone shifts again and again; what was promised has to
-  count.
+  Messages from two of three directors arrive ten seconds late. Traffic shifts take effect long
+  after they were decided, while load keeps growing. A controller that used only measured load would
+  repeat each shift, so the planner must count shifts that are still pending.
 rival: >-
-  Control on and off at a threshold cycles with a period of about twice the loop delay; each
-  second of delay makes it worse. GORGO decays nothing and damps nothing; EPPs were seen to herd
-  between two scrapes of metrics.
+  On/off threshold control oscillates at about twice the loop delay, and gets worse as the delay
+  grows. GORGO has no decay or damping, and endpoint pickers have been seen to herd between metric
+  scrapes.
 for: 3m
 warm: 30s
 world:

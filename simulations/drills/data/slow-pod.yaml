@@ -1,11 +1,10 @@
 about: >-
-  One pod takes four times as long as its neighbours and answers everything: a GPU that is
-  throttled, or shared with somebody. Its line grows, while probes find it ready. Time to the
-  first token, compared with its neighbours', tells.
+  One pod runs four times slower than the others, like a throttled or shared GPU. It passes its
+  probes and fails no requests, but its queue grows. Outlier detection finds it by comparing time to
+  first token across pods.
 rival: >-
-  Round robin gives it as much as every other pod, and least-connections notices late: in an
-  independent measurement of two slow pods of sixteen both had a p99 of 800 ms, where Prequal's
-  lanes had 80 ms.
+  Round robin gives the pod a full share, and least-connections reacts late. In an independent
+  measurement with two slow pods of sixteen, both had a p99 of 800 ms, against 80 ms for Prequal.
 for: 90s
 warm: 20s
 world:

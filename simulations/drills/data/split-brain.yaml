@@ -1,11 +1,11 @@
 about: >-
-  The directors are cut off from each other, and each from the regions of the other side: two
-  halves of the world, both serving. Neither may take the other half's regions away from clients
-  who can reach them, and after the heal both hold the same plan within five seconds.
+  A partition splits the directors and regions into two halves, and both keep serving. Neither half
+  may withdraw the other's regions from clients that can still reach them. All directors must agree
+  on a plan within five seconds after the partition heals.
 rival: >-
-  k8gb documents that its secondary fails over too early when it loses the edge DNS, and users ask
-  it for a tested split. Apache Traffic Control merges its monitors' views optimistically, and
-  withdraws what they say below a quorum.
+  k8gb documents that its secondary fails over prematurely when it loses the edge DNS, and users
+  have asked for split-brain tests. Apache Traffic Control merges its monitors' views optimistically
+  and withdraws them below a quorum.
 for: 2m30s
 warm: 20s
 world:

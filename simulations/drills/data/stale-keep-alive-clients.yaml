@@ -1,10 +1,10 @@
 about: >-
-  Clients keep their connections for five minutes, and so never ask DNS again while they use them.
-  A crowd overloads their region; new answers send nobody elsewhere who does not ask. The plan's
-  share of the connections is closed gently, and they ask.
+  Clients keep connections for five minutes and do not query DNS while they use them. When a surge
+  overloads their region, new DNS answers cannot move them. The gateway gracefully closes the
+  planned share of connections, so those clients resolve the name again.
 rival: >-
-  Kubernetes users know it from single services: all traffic stays on one pod through keep-alive
-  (triton-inference-server/server#6177). Across regions a DNS balancer has no way to close a
+  Within Kubernetes, keep-alive likewise pins all traffic to one pod
+  (triton-inference-server/server#6177). Across regions, a DNS load balancer cannot close a
   connection.
 for: 3m
 warm: 30s

@@ -1,12 +1,11 @@
 about: >-
-  A pod answers its probes and fails every request: a crashed backend behind a healthy server.
-  Because it fails fast it is always free, so whoever picks the least loaded pod sends it
-  everything. Its results put it out of rotation after a few requests, and those are asked of
-  another pod.
+  A pod passes its probes but fails every request, like a crashed backend behind a healthy server.
+  Because it fails fast it always looks idle, so least-loaded balancing favours it. Outlier
+  detection ejects it after a few requests, which are retried on other pods.
 rival: >-
-  Triton's own health stays at 200 while each request gets 500
-  (triton-inference-server/server#7230, #8604). vLLM's production-stack reports a silent outage of
-  22 hours behind a green health check. Active checks alone can't see it.
+  Triton's health endpoint can return 200 while every request gets 500
+  (triton-inference-server/server#7230, #8604). vLLM's production-stack reports a 22-hour outage
+  behind a passing health check. Active checks alone cannot detect this.
 for: 90s
 warm: 20s
 world:
@@ -20,7 +19,7 @@ load:
 timeline:
   - {at: 30s, do: fail, region: ap-northeast, pods: 1, share: 100%, for: 40s}
 want:
-  # Each answer that is an error is doubted and another pod asked, which serves it. Five find the
-  # pod out, and one each time that it is tried again.
+  # Each failed request is retried on another pod. Ejection takes five failures at first, and one
+  # each time the pod is tried again.
   - {from: 30s, errors: 0, cut_streams: 0, repeated: <=102%}
   - {from: 35s, ttft_p99: <3s}

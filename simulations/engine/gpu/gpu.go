@@ -68,7 +68,7 @@ func ByName(name string) (Kind, error) {
 			return k, nil
 		}
 	}
-	return Kind{}, fmt.Errorf("no GPU is called %q, these are: %v", name, Kinds())
+	return Kind{}, fmt.Errorf("unknown GPU %q; use one of %v", name, Kinds())
 }
 
 // Residence is how long a request of so many tokens holds a slot of a pod on which, itself

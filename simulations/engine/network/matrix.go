@@ -42,7 +42,7 @@ func ReadMatrix(path string) (*Matrix, error) {
 	}
 	for i, row := range rows {
 		if len(row) < 3 {
-			return nil, fmt.Errorf("%s:%d: want from,to,rtt_ms", path, i+1)
+			return nil, fmt.Errorf("%s:%d: expected the columns from,to,rtt_ms", path, i+1)
 		}
 		ms, err := strconv.ParseFloat(row[2], 64)
 		switch {

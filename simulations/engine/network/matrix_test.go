@@ -53,7 +53,7 @@ func TestMatrix(t *testing.T) {
 
 func TestMatrixMistakes(t *testing.T) {
 	for text, want := range map[string]string{
-		"a,b\n":                 ":1: want from,to,rtt_ms",
+		"a,b\n":                 ":1: expected the columns from,to,rtt_ms",
 		"a,b,1\na,c,x\n":        ":2: ",
 		"a,b,1\na,c\n":          "wrong number of fields",
 		"src,dst,rtt\na,b,\"\n": "parse error",

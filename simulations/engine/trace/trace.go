@@ -47,12 +47,12 @@ func read(from io.Reader) (*Trace, error) {
 	rows.ReuseRecord = true
 	head, err := rows.Read()
 	if err != nil {
-		return nil, fmt.Errorf("1: want a line of heads: %w", err)
+		return nil, fmt.Errorf("1: read CSV header: %w", err)
 	}
 	var at [len(columns)]int
 	for i, name := range columns {
 		if at[i] = slices.Index(head, name); at[i] < 0 {
-			return nil, fmt.Errorf("1: no column is called %s; want %v", name, columns)
+			return nil, fmt.Errorf("1: missing column %s; the header must include %v", name, columns)
 		}
 	}
 	t := &Trace{}
@@ -72,7 +72,7 @@ func read(from io.Reader) (*Trace, error) {
 			return nil, fmt.Errorf("%d: %w", line, err)
 		}
 		if n := len(t.Requests); n > 0 && q.At < t.Requests[n-1].At {
-			return nil, fmt.Errorf("%d: it came before the one above; sort the lines by t_ms", line)
+			return nil, fmt.Errorf("%d: request is earlier than the previous one; sort the lines by t_ms", line)
 		}
 		t.Requests = append(t.Requests, q)
 	}
@@ -84,7 +84,7 @@ func request(row []string, at [len(columns)]int) (Request, error) {
 		var err error
 		// A billion milliseconds are eleven days, and no model reads so many tokens.
 		if n[i], err = strconv.ParseFloat(row[at[i]], 64); err != nil || !(n[i] >= 0 && n[i] <= 1e9) {
-			return Request{}, fmt.Errorf("%s: %q is no number from 0 to a billion", name, row[at[i]])
+			return Request{}, fmt.Errorf("%s: %q must be a number from 0 to 1e9", name, row[at[i]])
 		}
 	}
 	return Request{time.Duration(n[0] * float64(time.Millisecond)), max(1, int(n[1])), max(1, int(n[2]))}, nil
@@ -93,7 +93,7 @@ func request(row []string, at [len(columns)]int) (Request, error) {
 func (t *Trace) check() error {
 	n := len(t.Requests)
 	if n < 2 || t.Requests[n-1].At == t.Requests[0].At {
-		return fmt.Errorf("%d: it ends; want two requests at least that are not at one time", n+1)
+		return fmt.Errorf("%d: trace must have at least two requests with different timestamps", n+1)
 	}
 	return nil
 }

@@ -30,15 +30,15 @@ func TestRead(t *testing.T) {
 
 func TestMistakes(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                     "1: want a line of heads",
-		"t_ms,in_tok\n":                        "1: no column is called out_tok",
-		"t_ms,in_tok,out_tok\n":                "1: it ends",
-		"t_ms,in_tok,out_tok\n1,2,3\n1,2,3\n":  "3: it ends",
-		"t_ms,in_tok,out_tok\n1,2,3\n2,x,3\n":  `3: in_tok: "x" is no number`,
+		"":                                     "1: read CSV header",
+		"t_ms,in_tok\n":                        "1: missing column out_tok",
+		"t_ms,in_tok,out_tok\n":                "1: trace must have at least two",
+		"t_ms,in_tok,out_tok\n1,2,3\n1,2,3\n":  "3: trace must have at least two",
+		"t_ms,in_tok,out_tok\n1,2,3\n2,x,3\n":  `3: in_tok: "x" must be a number`,
 		"t_ms,in_tok,out_tok\n1,2,3\n2,3\n":    "3: wrong number of fields",
-		"t_ms,in_tok,out_tok\n5,2,3\n4,2,3\n":  "3: it came before the one above",
-		"t_ms,in_tok,out_tok\n5,2,-3\n4,2,3\n": `2: out_tok: "-3" is no number`,
-		"t_ms,in_tok,out_tok\nNaN,2,3\n":       `2: t_ms: "NaN" is no number`,
+		"t_ms,in_tok,out_tok\n5,2,3\n4,2,3\n":  "3: request is earlier than the previous one",
+		"t_ms,in_tok,out_tok\n5,2,-3\n4,2,3\n": `2: out_tok: "-3" must be a number`,
+		"t_ms,in_tok,out_tok\nNaN,2,3\n":       `2: t_ms: "NaN" must be a number`,
 	} {
 		if _, err := read(strings.NewReader(text)); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", text, err, want)

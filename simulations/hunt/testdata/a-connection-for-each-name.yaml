@@ -1,4 +1,5 @@
-# Found by seed 60043. Each model is in one region alone, and clients asked for one over the connection that they kept for the other's name.
+# Seed 60043. Each model runs in one region. Simulated clients wrongly reused one model's connection
+# for the other model's name.
 seed: 60043
 for: 2m15s
 warm: 15s

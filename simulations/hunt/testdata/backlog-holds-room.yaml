@@ -1,5 +1,5 @@
-# Found by seed 10. A backlog in r3 counted as demand, more than all could do; the plan then spoke for more than r1 and r2 had, so that the
-# spill rows gave r3 no budget, and its line stayed full for good while the others were half empty (director).
+# Seed 10. A backlog in r3 counted as demand beyond the fleet's capacity. The plan overcommitted r1
+# and r2, so r3 got no spillover budget and its queue stayed full while the others were half empty.
 seed: 10
 for: 2m40s
 warm: 15s

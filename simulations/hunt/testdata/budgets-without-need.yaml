@@ -1,4 +1,6 @@
-# Found by seed 9141. All clients are sent to one of six regions by answers that are kept for minutes: it may send each of four others a fifth of what is free there, whoever else has need of it, so that clients fail beside idle pods.
+# Seed 9141. Long-cached answers send all clients to one of six regions. It could spill only a fifth
+# of the free capacity of each of four others, regardless of competing demand, so requests failed
+# while pods were idle.
 seed: 9141
 for: 2m45s
 warm: 15s

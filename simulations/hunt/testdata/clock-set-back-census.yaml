@@ -1,4 +1,5 @@
-# Found by seed 11000243. A director's clock is set back by an hour: requests that were counted before had grown by a hundred doublings, to less than none.
+# Seed 11000243. A director's clock jumps back an hour. Decayed request counts doubled a hundred
+# times and overflowed to a negative value.
 seed: 11000243
 for: 2m21s
 warm: 15s

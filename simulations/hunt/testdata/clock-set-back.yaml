@@ -1,4 +1,4 @@
-# Found by seed 9134. A director's clock is set back by an hour: that must not keep it from counting its probes.
+# Seed 9134. A director whose clock jumps back an hour must keep recording probe results.
 seed: 9134
 for: 2m31s
 warm: 15s

@@ -1,4 +1,5 @@
-# Found by seed 4000098. Five caches without ECS stand for all clients: each moves a fifth of the load at once, and regions of eight slots go up and down by it.
+# Seed 4000098. Five resolvers without ECS serve all clients. Each moves a fifth of the load at
+# once, which made eight-slot regions oscillate.
 seed: 4000098
 for: 2m45s
 warm: 15s

@@ -1,4 +1,5 @@
-# Found by seed 4000643. The GPU of one region takes four times as long as the other's, and its slots count as much: it is sent half of the clients for good, and a tenth of them wait in vain while the other has room.
+# Seed 4000643. One region's GPU is four times slower, but its slots counted equally. It kept half
+# of the clients, and a tenth of them timed out while the other region had capacity.
 seed: 4000643
 for: 2m45s
 warm: 15s

@@ -1,5 +1,5 @@
-# Found by seed 2045. A single guest that stays for long keeps a full region from sending on any request of its own, so that it refuses
-# clients while another is three quarters empty.
+# Seed 2045. One long spilled-in request stopped a full region from spilling its own requests, so it
+# rejected clients while another region was three quarters empty.
 seed: 2045
 for: 2m45s
 warm: 15s

@@ -1,5 +1,6 @@
-# Found by seed 7000176. One region with 16 slots is nine tenths full, and its clients wait no longer than another's answer takes: two of 43 go without.
-awaits: the search to count what answers really take, before it calls a region roomy
+# Seed 7000176. A single 16-slot region is 90% full, and the client timeout is no longer than one
+# response takes. Two of 43 requests fail.
+awaits: the fuzzer using actual service times to decide whether a region has spare capacity
 seed: 7000176
 for: 2m41s
 warm: 15s

@@ -1,5 +1,5 @@
-# Found by seed 9. What comes a few seconds after a share has moved is more than the newest plan explains, and is taken for stray: the plan
-# moves clients away from there for as long as it lasts, and back after that.
+# Seed 9. Requests that arrived shortly after a traffic shift exceeded the newest plan and counted
+# as a lasting deviation. The plan moved clients away and then back.
 seed: 9
 for: 2m
 warm: 15s

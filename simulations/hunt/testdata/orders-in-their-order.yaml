@@ -1,4 +1,5 @@
-# Found by seed 210078. The one director is away when an operator drains a region and when that ends: what is said last is to hold.
+# Seed 210078. The only director is down during both a drain and its removal. The last override must
+# win.
 seed: 210078
 for: 2m6s
 warm: 15s

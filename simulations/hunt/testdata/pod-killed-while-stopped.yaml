@@ -1,5 +1,5 @@
-# Found by seed 50. A pod that was killed while it was stopped never ran again, and held what it was given after that for ever
-# (simulations/engine).
+# Seed 50. A simulated pod that was killed while hung never ran again, and held later requests
+# forever.
 seed: 50
 for: 2m36s
 warm: 15s

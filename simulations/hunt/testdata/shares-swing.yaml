@@ -1,4 +1,5 @@
-# Found by seed 9009. A share of clients goes to and fro between regions at constant load: what has not come yet is planned for again, and what has come late is taken for stray.
+# Seed 9009. Traffic oscillated at constant load: pending shifts were planned twice, and late
+# arrivals counted as deviation from the plan.
 seed: 9009
 for: 2m0s
 warm: 15s

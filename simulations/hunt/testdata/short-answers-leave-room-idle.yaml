@@ -1,4 +1,6 @@
-# Found by seed 4000183. All clients keep the answer that names a small region. What it sent on to the other ended within half a second, which was then left idle until the next row, while a fifth of the clients waited in vain.
+# Seed 4000183. All clients cache an answer for a small region. Its spilled requests ended within
+# half a second, but their budget stayed unused until the next update, while a fifth of the clients
+# timed out.
 seed: 4000191
 for: 2m15s
 warm: 15s

@@ -1,4 +1,5 @@
-# Found by seed 9075. Requests take less than a second, so that the load of one moment says nothing of the next: for every few that came together all clients were sent to the other region, and back a second later.
+# Seed 9075. Requests take under a second, so instantaneous load is noise. Each small burst moved
+# all clients to the other region for a second.
 seed: 9075
 for: 2m
 warm: 15s

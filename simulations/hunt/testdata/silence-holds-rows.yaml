@@ -1,4 +1,5 @@
-# Found by seed 60009. A region that hears of nobody goes on by its last row, which knows what was elsewhere when it came.
+# Seed 60009. A region cut off from gossip keeps its last spillover budget, which accounts for
+# requests already spilled when it arrived.
 seed: 60009
 for: 2m32s
 warm: 15s

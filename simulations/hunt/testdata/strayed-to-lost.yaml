@@ -1,4 +1,5 @@
-# Found by seed 20092. Clients had gone on coming to a region that is out now. The plan still took them for missing in the others, and gave one of these twice what it has.
+# Seed 20092. Clients kept going to a region that was then lost. The plan still subtracted them from
+# the other regions and assigned one of those twice its capacity.
 seed: 20092
 for: 30s
 warm: 15s

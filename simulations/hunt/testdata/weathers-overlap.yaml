@@ -1,5 +1,5 @@
-# Found by seed 13. Of two weathers that overlapped the one that ended last brought back what the other had begun with, so that a third of
-# all packets were lost for good (simulations/engine).
+# Seed 13. When two network impairments overlapped, the last to end restored the other's settings,
+# leaving a permanent loss of a third of all packets.
 seed: 13
 for: 2m42s
 warm: 15s

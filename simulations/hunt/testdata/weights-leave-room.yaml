@@ -1,4 +1,5 @@
-# Found by seed 9054. An operator gives the larger region 30 % of its clients: the other is overrun while there is room, which is what was ordered, and was held against the plan.
+# Seed 9054. An operator weights the larger region at 30%, which overloads the other. The fuzzer
+# wrongly reported this as a planning violation.
 seed: 9054
 for: 2m6s
 warm: 15s

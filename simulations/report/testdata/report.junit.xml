@@ -9,7 +9,7 @@
    <failure message="was 10: NOT HELD"></failure>
   </testcase>
   <testcase name="2s-14s recovered_within &lt; 1.5s" classname="drill.small.rhumb">
-   <failure message="was -: NOT HELD: no byte came before this span, so there is nothing to recover to"></failure>
+   <failure message="was -: NOT HELD: no responses before this window to use as a baseline"></failure>
   </testcase>
  </testsuite>
  <testsuite name="drill.small.rhumb" tests="2" failures="0" skipped="1" time="14">
@@ -22,13 +22,13 @@
   <testcase name="2s-14s ttft_p99 &lt; 1.5s" classname="drill.small.rhumb"></testcase>
   <testcase name="2s-14s errors = 0" classname="drill.small.rhumb"></testcase>
   <testcase name="awaits" classname="drill.small.rhumb">
-   <failure message="stale mark: all holds; remove &#34;awaits: what is there&#34; from the drill"></failure>
+   <failure message="stale mark: all expectations held; remove &#34;awaits: what is there&#34; from the drill"></failure>
   </testcase>
  </testsuite>
  <testsuite name="drill.small.nearest" tests="2" failures="0" skipped="1" time="14">
   <testcase name="2s-14s ttft_p99 &lt; 1.5s" classname="drill.small.nearest"></testcase>
   <testcase name="2s-14s errors = 0" classname="drill.small.nearest">
-   <skipped message="a baseline: was 40: NOT HELD"></skipped>
+   <skipped message="baseline policy: was 40: NOT HELD"></skipped>
   </testcase>
  </testsuite>
 </testsuites>

@@ -1,5 +1,5 @@
 "use strict";
-// Draws the charts of each run. The tables that are in the page say the same, also to
+// Draws the charts of each run. The page's tables hold the same data for
 // screen readers, which skip the charts; without this script only the pictures are missing.
 (() => {
   const runs = JSON.parse(document.getElementById("runs").textContent);
@@ -40,7 +40,7 @@
     return () => u.destroy();
   };
 
-  // The highest of all runs of a drill, so that their charts compare.
+  // The maximum over all runs of a drill, so that their charts share a scale.
   const top = (run, lists) => Math.max(...runs.filter(r => r.drill === run.drill).flatMap(r => lists(r).flat()).map(v => v ?? 0));
 
   const ttft = (at, run) => {
@@ -59,7 +59,7 @@
     ], [run.errors, run.cut], v => v, { least: Math.max(4, top(run, r => [r.errors, r.cut])) });
   };
 
-  // Each region's share on top of those before it.
+  // Stacked traffic shares by region.
   const shares = (at, run) => {
     const stacked = [];
     for (const share of run.shares) {
@@ -74,7 +74,7 @@
     return draw(at, run, series, stacked, v => v + " %", { least: 95, options: { bands } });
   };
 
-  // A row for each region: empty is the page's colour, full is strong, over is red.
+  // Heat map with one row per region: colour deepens with load and turns red on overload.
   const heat = (at, run) => {
     const canvas = document.createElement("canvas"), row = 22, wide = at.clientWidth, ratio = devicePixelRatio || 1;
     canvas.width = wide * ratio;
