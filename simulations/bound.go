@@ -12,10 +12,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// ops are what a bound can begin with, the longer ones first.
+// ops lists the comparison operators, longest first for prefix matching.
 var ops = []string{"<=", ">=", "<", ">", "="}
 
-// Holds reports whether a number is as the bound demands. An empty bound always holds.
+// Holds reports whether x satisfies the bound. An empty bound always holds.
 func (b Bound) Holds(x float64) bool {
 	switch b.Op {
 	case "<":
@@ -33,7 +33,7 @@ func (b Bound) Holds(x float64) bool {
 	}
 }
 
-// text writes the bound as a file has it.
+// text formats the bound in drill file syntax.
 func (b Bound) text(unit string) string {
 	if b.Op == "" {
 		return ""
@@ -50,8 +50,8 @@ func (b Bound) text(unit string) string {
 
 var errBound = errors.New("")
 
-// parseBound reads a bound of a unit: seconds have their unit, shares are fractions or
-// percent, and counts are whole.
+// parseBound parses a bound on a duration, a fraction or percentage, or an integer, according
+// to unit.
 func parseBound(text string, unit string) (Bound, error) {
 	b, number := Bound{Op: "="}, text
 	for _, op := range ops {
@@ -82,21 +82,21 @@ func parseBound(text string, unit string) (Bound, error) {
 	return b, nil
 }
 
-// unitNames say how a bound's number is written.
+// unitNames describes each unit for error messages.
 var unitNames = map[string]string{
 	"seconds": "a duration, like <1.5s",
 	"share":   "a share, like <=0.01 or <=1%",
 	"count":   "a count, like 0 or <=3",
 }
 
-// parseShare reads "0.7" or "70%", which may be more than all.
+// parseShare parses "0.7" or "70%". The value may exceed 1.
 func parseShare(text string) (float64, error) {
 	number, percent := strings.CutSuffix(text, "%")
 	x, err := strconv.ParseFloat(number, 64)
 	if percent {
 		x /= 100
 	}
-	// A thousand times all is more than anything here can be.
+	// No meaningful ratio exceeds 1000.
 	if err != nil || !(x >= 0 && x <= 1000) {
 		return 0, fmt.Errorf("%q is not a valid fraction or percentage", text)
 	}
@@ -119,8 +119,8 @@ func formatPermille(value any, _ reflect.StructTag) string {
 	return strconv.FormatFloat(float64(value.(regions.Permille))/1000, 'f', -1, 64)
 }
 
-// Bound is what a number must be: "<1.5s", "<=0.01", "0", ">=0.3". Empty asks nothing.
+// Bound is a constraint on a measure, such as "<1.5s", "<=0.01", "0" or ">=0.3".
 type Bound struct {
-	Op    string // "<", "<=", "=", ">=", ">"; empty asks nothing
+	Op    string // "<", "<=", "=", ">=" or ">"; empty means no constraint
 	Value float64
 }

@@ -10,50 +10,50 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
-// GPUs are what pods can run on.
+// GPUs lists the valid values of [Model.GPU].
 var GPUs = gpu.Kinds()
 
-// World says of [Clients.Places] that clients live wherever people do.
+// everywhere is the value of clients.places that selects all countries.
 const everywhere = "world"
 
-// DefaultDrill is a calm drill: three regions, clients all over the world, half of the
-// slots in use, nothing goes wrong and nothing is asked. A file changes what it names.
+// DefaultDrill returns the drill that an empty file describes: three regions, worldwide
+// clients, 50% load, no faults and no expectations.
 func DefaultDrill() *Drill {
 	world, _ := worldPlaces() // the table is embedded and tested
 	d := &Drill{
 		Name: "default",
 		Seed: 1,
-		// Two minutes are six TTLs. In the first twenty seconds the first answers of all
-		// caches end, and streams of a median length have come and gone.
+		// Two minutes is six TTLs. During the warm-up, the first cached answers expire and
+		// median-length streams complete.
 		For:  2 * time.Minute,
 		Warm: 20 * time.Second,
 		World: World{
-			// One for each of the three seas that most traffic crosses.
+			// Europe, North America and Asia.
 			Regions: []Region{{Name: "eu", At: "aws/eu-west-1"}, {Name: "us", At: "aws/us-east-1"}, {Name: "ap", At: "aws/ap-northeast-1"}},
-			// What directors say by default.
+			// The directors' default.
 			TTL: 20 * time.Second,
-			// The median of last miles, between fibre (3 ms) and mobile networks (30 ms).
+			// A median last mile, between fibre (3 ms) and mobile (30 ms).
 			Network: Network{Jitter: 10 * time.Millisecond},
 			Resume:  true,
 			Forward: true,
 		},
 		Clients: Clients{
 			Places: world,
-			// At ten requests a prefix and minute, as of an office, they make 50,000.
+			// 50,000 requests per minute at an office's rate of ten per prefix.
 			Prefixes:  5000,
 			Resolvers: defaultResolvers(),
 			SDK:       defaultSDK(),
 		},
 		Load: []Load{{}},
 	}
-	d.fill(nothing)
+	d.fill(noKeys)
 	return d
 }
 
-// defaultModel is the only model of a world that names none.
+// defaultModel is used by regions that list no models.
 const defaultModel regions.ModelName = "llama"
 
-// worldPlaces are all countries as places.
+// worldPlaces returns all countries, weighted by population.
 func worldPlaces() ([]Place, error) {
 	countries, err := places.World()
 	if err != nil {
@@ -66,54 +66,51 @@ func worldPlaces() ([]Place, error) {
 	return all, nil
 }
 
-// defaultResolvers is the mix of the wild: one query in five or fewer comes through a
-// public resolver, and of those eight in ten send ECS; the shares here have somewhat more
-// of both, in the middle of the 10 to 30 percent of clients that are told of.
+// defaultResolvers approximates the internet's mix. Up to 20% of queries use a public resolver,
+// and 80% of those send ECS. The shares here are somewhat higher, within the reported 10 to 30%
+// of clients.
 func defaultResolvers() []Resolver {
 	all := []Resolver{{Kind: "isp", Share: 700}, {Kind: "public-ecs", Share: 250}, {Kind: "public", Share: 50}}
 	for i := range all {
-		all[i].fill(nothing)
+		all[i].fill(noKeys)
 	}
 	return all
 }
 
-// defaultSDK is how the SDKs of model APIs behave: they keep connections while they use
-// them, ask once more, and give up on an address in a few seconds.
+// defaultSDK returns typical model API SDK behaviour: keep-alive, one retry and a short connect
+// timeout.
 func defaultSDK() SDK {
 	return SDK{
 		By: "dns",
-		// Idle connections end after a minute in most (nginx 75 s, envoy and ALB 60 s).
+		// A typical idle timeout (nginx 75 s, Envoy and ALB 60 s).
 		Reuse:   time.Minute,
 		Retries: 1,
 		Backoff: 200 * time.Millisecond,
-		// A SYN that is lost is sent again after 1 s (RFC 6298): one loss is survived.
+		// Survives one lost SYN, which is retransmitted after 1 s (RFC 6298).
 		Connect: 2 * time.Second,
-		// A long prompt in a short queue takes some seconds to its first token.
+		// A long prompt takes several seconds to its first token even with a short queue.
 		First: 30 * time.Second,
 	}
 }
 
-// kinds are resolvers as they are in the wild; a file changes any field of one.
+// kinds holds the resolver presets. A drill can override any field.
 var kinds = map[string]Resolver{
-	// An ISP's, in its country, without ECS: a town's networks share a cache.
+	// An ISP resolver without ECS, shared by the networks of one town.
 	"isp": {Clients: 50},
-	// A public one that sends its clients' /24 and keeps answers by their scope, so
-	// one cache of each site serves all.
+	// A public resolver that sends the client's /24 and caches by scope, so one cache serves
+	// all.
 	"public-ecs": {ECS: true},
-	// A public one that does not, for the sake of privacy. One cache of one site
-	// answers many towns alike.
+	// A public resolver that omits ECS for privacy. Many towns get the same answer.
 	"public": {Clients: 200},
-	// Asks more often than it must; some cap the TTL for agility.
+	// Caps the TTL, and so queries more often than required.
 	"capping": {Clients: 50, Cap: 5 * time.Second},
-	// Keeps every answer for five minutes, a common setting of cache-min-ttl "to
-	// spare upstreams".
+	// Caches for at least five minutes, a common cache-min-ttl setting.
 	"ignoring": {Clients: 50, Floor: 5 * time.Minute},
-	// Asks again before an answer ends, and serves what ended where nobody answers;
-	// RFC 8767 suggests hours to days.
+	// Prefetches, and serves stale answers during an outage (RFC 8767 suggests hours to days).
 	"prefetching": {Clients: 50, Prefetch: true, Stale: time.Hour},
 }
 
-// Kinds are the names that a resolver's kind can have.
+// Kinds returns the sorted names of the resolver presets.
 func Kinds() []string {
 	var names []string
 	for name := range kinds {
@@ -123,34 +120,33 @@ func Kinds() []string {
 	return names
 }
 
-// given tells whether a file gives a key of what is filled.
+// given reports whether the file sets a key.
 type given func(key string) bool
 
-// nothing is a file that gives no key.
-func nothing(string) bool { return false }
+// noKeys is the given function of an empty file.
+func noKeys(string) bool { return false }
 
-// below is what is given below a path.
+// below returns a given function for keys relative to a path.
 func (g given) below(format string, args ...any) given {
 	prefix := fmt.Sprintf(format, args...) + "."
 	return func(key string) bool { return g(prefix + key) }
 }
 
-// set gives a field its default unless the file gave it.
+// set assigns a default to a field unless the file sets its key.
 func set[T any](has given, key string, field *T, value T) {
 	if !has(key) {
 		*field = value
 	}
 }
 
-// fill gives what a file left out of lists' items its defaults; outside of lists they
-// were there before it was read.
+// fill applies defaults to list items. Other fields have their defaults before decoding.
 func (d *Drill) fill(has given) {
 	d.World.fill(has.below("world"))
 	for i := range d.Clients.Resolvers {
 		d.Clients.Resolvers[i].fill(has.below("clients.resolvers[%d]", i))
 	}
 	for i := range d.Clients.Places {
-		// Places that nobody weighed are alike.
+		// Locations have equal weight by default.
 		set(has.below("clients.places[%d]", i), "weight", &d.Clients.Places[i].Weight, max(1, d.Clients.Places[i].Weight))
 	}
 	model := defaultModel
@@ -174,7 +170,7 @@ func (w *World) fill(has given) {
 	if has("directors") {
 		return
 	}
-	// Three: a majority outlives the loss of any one.
+	// With three directors, a majority survives the loss of one.
 	w.Directors = nil
 	for i, r := range w.Regions[:min(3, len(w.Regions))] {
 		w.Directors = append(w.Directors, Director{Name: fmt.Sprintf("ns%d", i+1), At: string(r.Name)})
@@ -190,7 +186,7 @@ func (r *Region) fill(has given) {
 	for i := range r.Models {
 		m, has := &r.Models[i], has.below("models[%d]", i)
 		set(has, "pods", &m.Pods, 4)
-		// With as many answers at a time tokens still come at 30 a second.
+		// At this batch size each stream still gets 30 tokens per second.
 		set(has, "slots", &m.Slots, 32)
 		set(has, "gpu", &m.GPU, GPUs[0])
 		pods += m.Pods
@@ -199,9 +195,9 @@ func (r *Region) fill(has given) {
 		has := has.below("autoscale")
 		set(has, "min", &a.Min, 1)
 		set(has, "max", &a.Max, max(a.Min, 2*pods))
-		// Room for what comes while pods start.
+		// Leaves headroom while new pods start.
 		set(has, "target", &a.Target, 700)
-		// A node from a warm pool, an image that is there, and weights from a disk.
+		// Assumes a warm node, a cached image and weights on local disk.
 		set(has, "start", &a.Start, 90*time.Second)
 		// Kubernetes' own default.
 		set(has, "stabilise", &a.Stabilise, 5*time.Minute)
@@ -209,7 +205,7 @@ func (r *Region) fill(has given) {
 }
 
 func (r *Resolver) fill(has given) {
-	kind := kinds[r.Kind] // nothing for a kind of the file's own
+	kind := kinds[r.Kind] // zero for a custom resolver
 	set(has, "clients", &r.Clients, kind.Clients)
 	set(has, "ecs", &r.ECS, kind.ECS)
 	set(has, "cap", &r.Cap, kind.Cap)
@@ -219,19 +215,19 @@ func (r *Resolver) fill(has given) {
 }
 
 func (l *Load) fill(has given) {
-	if !has("rate") && l.Shape != "trace" { // which has a rate of its own
+	if !has("rate") && l.Shape != "trace" { // a trace has its own rate
 		set(has, "fill", &l.Fill, 500)
 	}
 	set(has, "shape", &l.Shape, "constant")
 	// The busiest hour is 1.2 to 2.2 times the mean, by service (ServeGen).
 	set(has, "peak", &l.Peak, 1.7)
 	set(has, "day", &l.Day, 24*time.Hour)
-	// Between Azure's trace of conversations (median 1,020 tokens, of logarithms 760 and
-	// a deviation of 0.99) and ServeGen's (601, without the prompts that only repeat).
+	// Between Azure's conversation trace (median 1,020 tokens, geometric mean 760, sigma 0.99)
+	// and ServeGen (601, excluding repeated prompts).
 	fillLengths(has.below("prompt"), &l.Prompt, Lengths{Median: 500, Sigma: 1})
-	// Azure's: median 129, of logarithms 151 and 0.86.
+	// Azure's trace has median 129, geometric mean 151 and sigma 0.86.
 	fillLengths(has.below("answer"), &l.Answer, Lengths{Median: 150, Sigma: 0.8})
-	// Instructions and tools of an assistant; a few pages.
+	// A few pages of instructions and tool definitions.
 	set(has, "shared.tokens", &l.Shared.Tokens, 2000)
 	set(has, "streams", &l.Streams, regions.Whole)
 }

@@ -64,24 +64,24 @@ func TestDocs(t *testing.T) {
 	want := paths(reflect.TypeFor[Drill](), "")
 	drill := reflect.ValueOf(*DefaultDrill())
 	for _, path := range want {
-		said, ok := rows[path]
+		documented, ok := rows[path]
 		if !ok {
 			t.Errorf("docs/drills.md has no row for %s", path)
 			continue
 		}
 		v, ok := defaultAt(drill, path)
-		if !ok || said == "" || strings.Contains(said, " ") || strings.HasPrefix(path, "clients.") && strings.Contains(path, "[]") || path == "name" {
+		if !ok || documented == "" || strings.Contains(documented, " ") || strings.HasPrefix(path, "clients.") && strings.Contains(path, "[]") || path == "name" {
 			continue // a default in words, or of an item that the default drill has none of
 		}
 		is := fmt.Sprint(v.Interface())
 		if text, ok := shape.Texts[v.Type()]; ok {
 			is = text.Format(v.Interface(), "")
 		}
-		if d, err := time.ParseDuration(said); err == nil && v.Type() == reflect.TypeFor[time.Duration]() {
-			said = d.String()
+		if d, err := time.ParseDuration(documented); err == nil && v.Type() == reflect.TypeFor[time.Duration]() {
+			documented = d.String()
 		}
-		if is != said {
-			t.Errorf("docs/drills.md has the default %q of %s, which is %s", said, path, is)
+		if is != documented {
+			t.Errorf("docs/drills.md has the default %q of %s, which is %s", documented, path, is)
 		}
 	}
 	for path := range rows {

@@ -6,16 +6,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Drill is one drill, complete: every field has its value, defaults included. Read one
-// with [Parse], or begin with [DefaultDrill].
+// Drill is a failure scenario with all defaults applied. Load one with [Parse], or start from
+// [DefaultDrill].
 type Drill struct {
-	// Name is the drill's file name without its ending.
+	// Name is the drill's file name without the extension.
 	Name string `yaml:"name"`
-	// About is a paragraph: what the drill teaches. Rival says what a rival does.
+	// About describes the scenario. Rival describes how other systems handle it.
 	About string `yaml:"about"`
 	Rival string `yaml:"rival"`
-	// Seed draws everything that is drawn. For is how long the drill runs, and Warm from
-	// when on requests count: what a world does while it fills up is nobody's claim.
+	// Seed seeds all randomness. For is the drill's duration, and Warm is the initial part that
+	// is excluded from totals and expectations.
 	Seed uint64        `yaml:"seed"`
 	For  time.Duration `yaml:"for"`
 	Warm time.Duration `yaml:"warm"`
@@ -25,39 +25,37 @@ type Drill struct {
 	Load     []Load        `yaml:"load"`
 	Timeline []Fault       `yaml:"timeline"`
 	Want     []Expectation `yaml:"want"`
-	// Awaits says what is missing for the drill to hold, empty if it is to hold today. A
-	// drill that holds although it awaits something fails the run: the mark is stale.
+	// Awaits marks the drill as an expected failure and names what is missing. A marked drill
+	// that passes fails the run, so that the mark gets removed.
 	Awaits string `yaml:"awaits"`
 }
 
-// World is what there is.
+// World describes the simulated fleet.
 type World struct {
 	Regions   []Region   `yaml:"regions"`
 	Directors []Director `yaml:"directors"`
-	// TTL is that of the directors' answers.
+	// TTL is the TTL of the directors' DNS answers.
 	TTL time.Duration `yaml:"ttl"`
-	// Network is between regions, directors and clients.
+	// Network connects regions, directors and clients.
 	Network Network `yaml:"network"`
-	// Resume goes on elsewhere with streams whose pod was lost.
+	// Resume enables resuming streams on another pod when theirs is lost.
 	Resume bool `yaml:"resume"`
-	// Forward sends requests on to other regions' gateways. It is off where a drill asks
-	// what DNS alone does.
+	// Forward enables spillover to other regions. Turn it off to test DNS alone.
 	Forward bool `yaml:"forward"`
 }
 
-// Region is one region.
+// Region describes a region's location, pods and agents.
 type Region struct {
 	Name regions.ID `yaml:"name"`
 	// At is a cloud region's code ("aws/eu-west-1"), a country's ("IE"), or
 	// "latitude,longitude" in degrees; see [Drill.Locate].
 	At     string  `yaml:"at"`
 	Models []Model `yaml:"models"`
-	// Agents share the pods, each with a pool and a line of its own.
+	// Agents is the number of agents. They share the pods but have separate pools and queues.
 	Agents int `yaml:"agents"`
-	// Autoscale is the Kubernetes autoscaler of the region's pods; without it their
-	// number stays.
+	// Autoscale enables a Kubernetes autoscaler for the region's pods. It may be nil.
 	Autoscale *Autoscale `yaml:"autoscale"`
-	// Drained regions begin in an operator's drain.
+	// Drained starts the region in the drained state.
 	Drained bool `yaml:"drained"`
 }
 
@@ -65,142 +63,137 @@ type Region struct {
 type Model struct {
 	Name regions.ModelName `yaml:"name"`
 	Pods int               `yaml:"pods"`
-	// Slots are the sequences that a pod runs at a time.
+	// Slots is the number of sequences that a pod runs concurrently.
 	Slots int `yaml:"slots"`
 	// GPU is what the pods run on, one of [GPUs].
 	GPU string `yaml:"gpu"`
-	// Balance is how agents choose one, as in their configuration; a hash is of how the
-	// prompt begins. Empty is what they do by default.
+	// Balance is the pod selection policy, as in the agent's configuration. "hash" hashes the
+	// prompt prefix. Empty selects the agent's default.
 	Balance string `yaml:"balance"`
 }
 
-// Autoscale is a HorizontalPodAutoscaler of one region's pods.
+// Autoscale configures a HorizontalPodAutoscaler for a region's pods.
 type Autoscale struct {
 	Min int `yaml:"min"`
 	Max int `yaml:"max"`
-	// Target is the demand in slots over all slots that it aims at, in thousandths.
+	// Target is the desired ratio of demand to slots, in thousandths.
 	Target regions.Permille `yaml:"target"`
-	// Start is from the decision until a pod serves: node, image, weights, warm-up.
+	// Start is the time from scale-up until a pod serves, covering node, image, weights and
+	// warm-up.
 	Start time.Duration `yaml:"start"`
-	// Stabilise is how long a lower number must be wanted before pods go.
+	// Stabilise is the scale-down stabilization window.
 	Stabilise time.Duration `yaml:"stabilise"`
 }
 
-// Director is one director.
+// Director describes a director's name and location.
 type Director struct {
 	Name string `yaml:"name"`
-	At   string `yaml:"at"` // as of a [Region]; a region's name is its place
+	At   string `yaml:"at"` // a region's name, or a location as in [Region.At]
 }
 
-// Network is how packets fare.
+// Network describes latency and packet loss without faults.
 type Network struct {
-	// Matrix names a file of measured round trips between cloud regions; without it, and
-	// for what it lacks, they are estimated by distance.
+	// Matrix names an optional file of measured RTTs between cloud regions. Missing pairs are
+	// estimated from distance.
 	Matrix string `yaml:"matrix"`
-	// Jitter is of the last mile: its median round trip.
+	// Jitter is the median last-mile RTT.
 	Jitter time.Duration `yaml:"jitter"`
-	// Loss is of datagrams, in thousandths.
+	// Loss is the packet loss rate, in thousandths.
 	Loss regions.Permille `yaml:"loss"`
 }
 
-// Clients are who asks.
+// Clients describes the client population.
 type Clients struct {
-	// Places is where they live: "world" by internet users per country, or a list of
-	// places.
+	// Places lists client locations. In a file, "world" selects all countries.
 	Places []Place `yaml:"places"`
-	// Prefixes is how many networks (/24) they are in.
+	// Prefixes is the number of client networks (/24).
 	Prefixes int `yaml:"prefixes"`
-	// Resolvers are whom they ask, with their shares.
+	// Resolvers is the mix of DNS resolvers that clients use.
 	Resolvers []Resolver `yaml:"resolvers"`
 	SDK       SDK        `yaml:"sdk"`
 }
 
-// Place is where a share of the clients is.
+// Place is a client location with a relative weight.
 type Place struct {
 	At     string `yaml:"at"`
 	Weight int64  `yaml:"weight"`
 }
 
-// Resolver is a kind of resolver.
+// Resolver describes a class of DNS resolvers.
 type Resolver struct {
-	// Kind is one of [Kinds], whose values the other fields have unless they are given;
-	// empty is a kind of the drill's own.
+	// Kind is a preset from [Kinds] that supplies defaults for the other fields. It may be
+	// empty.
 	Kind string `yaml:"kind"`
-	// Share of the clients, in thousandths.
+	// Share is the fraction of clients that use this class, in thousandths.
 	Share regions.Permille `yaml:"share"`
-	// Clients is how many clients' prefixes share one cache; all of the kind with 0.
+	// Clients is the number of prefixes per cache. Zero means one cache for all.
 	Clients int `yaml:"clients"`
-	// ECS resolvers send their clients' /24 and keep answers by their scope.
+	// ECS makes the resolver send the client's /24 and cache answers by scope.
 	ECS bool `yaml:"ecs"`
-	// At is where they are; empty is where their clients are.
+	// At is the resolver's location. Empty means the same as its clients.
 	At string `yaml:"at"`
-	// Cap is the longest, and Floor the shortest time for which they keep an answer,
-	// whatever its TTL says; 0 for none.
+	// Cap and Floor are the maximum and minimum cache times, overriding the TTL. Zero means no
+	// limit.
 	Cap   time.Duration `yaml:"cap"`
 	Floor time.Duration `yaml:"floor"`
-	// Prefetch resolvers ask again in the last tenth of an answer's life.
+	// Prefetch refreshes an answer in the last tenth of its lifetime.
 	Prefetch bool `yaml:"prefetch"`
-	// Stale is for how long they give an answer that has ended while no name server
-	// answers (RFC 8767).
+	// Stale is how long expired answers are served while no name server responds (RFC 8767).
 	Stale time.Duration `yaml:"stale"`
 }
 
-// SDK is how clients behave beyond the resolver.
+// SDK describes the clients' HTTP behaviour.
 type SDK struct {
-	// By is how they find a region: "dns", "redirect" or "route" (GET /v1/route).
+	// By is how clients find a region: "dns", "redirect" or "route" (GET /v1/route).
 	By string `yaml:"by"`
-	// Reuse is for how long a client goes on with a connection that it has, while it is
-	// used; 0 for none.
+	// Reuse is the idle timeout of keep-alive connections. Zero disables keep-alive.
 	Reuse time.Duration `yaml:"reuse"`
-	// Retries is how often it asks again after an error or a lost connection, and Backoff
-	// the first pause, which doubles.
+	// Retries is the number of retries after an error or a lost connection. Backoff is the
+	// first delay, which then doubles.
 	Retries int           `yaml:"retries"`
 	Backoff time.Duration `yaml:"backoff"`
-	// Connect is for how long it waits for a connection, and First for the first byte.
+	// Connect is the connect timeout, and First is the first-byte timeout.
 	Connect time.Duration `yaml:"connect"`
 	First   time.Duration `yaml:"first"`
-	// Fallback clients try an answer's further addresses (Happy Eyeballs, HTTPS records).
+	// Fallback makes clients try an answer's other addresses (Happy Eyeballs, HTTPS records).
 	Fallback bool `yaml:"fallback"`
 }
 
 // Load is a stream of requests for one model.
 type Load struct {
 	Model regions.ModelName `yaml:"model"`
-	// Rate is requests per second over all clients, and Fill another way to say it: the
-	// share of all regions' slots that the requests hold on average, in thousandths. A
-	// trace may have neither: then it is replayed as fast as it was.
+	// Rate is the total requests per second. Alternatively, Fill is the mean fraction of all
+	// slots in use, in thousandths. A trace with neither is replayed at its original speed.
 	Rate float64          `yaml:"rate"`
 	Fill regions.Permille `yaml:"fill"`
-	// Shape is "constant", "diurnal" (by each place's longitude, Peak over mean), or
-	// "trace", with the file that Trace names: comma-separated, with the columns t_ms,
-	// in_tok and out_tok, which give the requests' times and lengths.
+	// Shape is "constant", "diurnal" or "trace". A diurnal load follows local time, with a
+	// peak-to-mean ratio of Peak. Trace names a CSV file with the columns t_ms, in_tok and
+	// out_tok.
 	Shape string  `yaml:"shape"`
 	Trace string  `yaml:"trace"`
 	Peak  float64 `yaml:"peak"`
 	// Day is how long a day lasts in a diurnal load.
 	Day time.Duration `yaml:"day"`
-	// Prompt and Answer are lengths in tokens.
+	// Prompt and Answer are the input and output lengths in tokens.
 	Prompt Lengths `yaml:"prompt"`
 	Answer Lengths `yaml:"answer"`
-	// Shared is what prompts begin with that others do, too: pods that still have it need
-	// not read it again.
+	// Shared describes common prompt prefixes, which pods can cache.
 	Shared Shared `yaml:"shared"`
-	// Streams is the share of requests whose answer comes in parts, in thousandths.
+	// Streams is the fraction of requests with a streamed response, in thousandths.
 	Streams regions.Permille `yaml:"streams"`
 }
 
-// Shared is what prompts have in common, beside Prompt, which is each one's own.
+// Shared describes the prefixes that come before each request's own [Load.Prompt] tokens.
 type Shared struct {
-	// Prompts is how many system prompts there are, each as common as the others, and
-	// Tokens how long they are. 0 for none.
+	// Prompts is the number of equally likely system prompts, or 0. Tokens is their length.
 	Prompts int `yaml:"prompts"`
 	Tokens  int `yaml:"tokens"`
-	// Turns is how many requests a conversation has on average, each of which begins with
-	// all that was said before. Without it there are no conversations.
+	// Turns is the mean number of requests per conversation, or 0 for no conversations. Each
+	// prompt includes all earlier turns.
 	Turns float64 `yaml:"turns"`
 }
 
-// Lengths are lognormal.
+// Lengths is a lognormal distribution of token counts.
 type Lengths struct {
 	Median float64 `yaml:"median"`
 	Sigma  float64 `yaml:"sigma"`

@@ -12,15 +12,15 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
 )
 
-// Takes is which fields a kind of fault has beside at and do. A name like
-// "region|director" is one of the two, exactly.
+// Takes lists the required and optional fields of a kind of fault, besides at and do.
+// "region|director" means exactly one of the two.
 type Takes struct {
 	Do    Do
 	Needs []string
 	May   []string
 }
 
-// Faults are all kinds of faults with the fields that they take.
+// Faults lists every kind of fault with its fields.
 var Faults = []Takes{
 	{LoseRegion, []string{"region"}, []string{"for"}},
 	{HideRegion, []string{"region"}, []string{"for"}},
@@ -49,7 +49,7 @@ var Faults = []Takes{
 	{Upgrade, []string{"region|director"}, []string{"every"}},
 }
 
-// Dos are the names of all kinds of faults.
+// Dos returns the names of all kinds of fault.
 func Dos() []string {
 	names := make([]string, len(Faults))
 	for i, f := range Faults {
@@ -58,7 +58,7 @@ func Dos() []string {
 	return names
 }
 
-// String says what happens, for people: "slow region eu by 3 for 20s".
+// String describes the fault, like "slow region eu by 3 for 20s".
 func (f *Fault) String() string {
 	words := []string{string(f.Do)}
 	v := reflect.ValueOf(*f)
@@ -79,7 +79,7 @@ func (f *Fault) String() string {
 	return strings.Join(words, " ")
 }
 
-// has reports whether the kind takes a field at all.
+// has reports whether the kind of fault accepts the key.
 func (t Takes) has(key string) bool {
 	return slices.Contains(t.May, key) || slices.ContainsFunc(t.Needs, func(need string) bool {
 		return slices.Contains(strings.Split(need, "|"), key)
@@ -88,8 +88,8 @@ func (t Takes) has(key string) bool {
 
 func (c *checker) fault(path string, f *Fault) {
 	d := c.drill
-	c.want(f.At >= 0 && f.At <= d.For, path+".at", fmt.Sprintf("is %s, and the drill ends at %s", f.At, d.For), "start the fault within the drill")
-	c.want(f.For >= 0 && f.For <= d.For-f.At, path+".for", fmt.Sprintf("is %s starting at %s, and the drill ends at %s", f.For, f.At, d.For),
+	c.require(f.At >= 0 && f.At <= d.For, path+".at", fmt.Sprintf("is %s, and the drill ends at %s", f.At, d.For), "start the fault within the drill")
+	c.require(f.For >= 0 && f.For <= d.For-f.At, path+".for", fmt.Sprintf("is %s starting at %s, and the drill ends at %s", f.For, f.At, d.For),
 		"shorten the fault, or remove the key to keep it until the end")
 	i := slices.IndexFunc(Faults, func(t Takes) bool { return t.Do == f.Do })
 	if i < 0 {
@@ -97,11 +97,11 @@ func (c *checker) fault(path string, f *Fault) {
 		return
 	}
 	c.fields(path, f, Faults[i])
-	c.names(path, f)
-	c.amounts(path, f)
+	c.references(path, f)
+	c.ranges(path, f)
 }
 
-// fields compares what a fault has with what its kind takes.
+// fields checks for missing and inapplicable keys.
 func (c *checker) fields(path string, f *Fault, takes Takes) {
 	has := map[string]bool{}
 	v := reflect.ValueOf(*f)
@@ -121,21 +121,21 @@ func (c *checker) fields(path string, f *Fault, takes Takes) {
 			}
 		}
 		switch {
-		// The first kind of resolver is 0, which a drill made in Go can't tell from none.
+		// In a drill built in Go, resolver index 0 is indistinguishable from unset.
 		case n == 0 && need != "resolver":
 			c.fail(path, string(f.Do)+" needs "+strings.Join(either, " or "), "add the line \""+either[0]+": …\"")
 		case n > 1:
 			c.fail(path, string(f.Do)+" accepts only one of "+strings.Join(either, " and "), "remove one of the two")
 		}
 	}
-	c.want(f.Do != Weather || has["loss"] || has["delay"], path, "weather needs loss or delay", "add a line like \"loss: 0.1\"")
+	c.require(f.Do != Weather || has["loss"] || has["delay"], path, "weather needs loss or delay", "add a line like \"loss: 0.1\"")
 }
 
-// names looks up what a fault names.
-func (c *checker) names(path string, f *Fault) {
+// references checks that the regions, directors, models and pods in a fault exist.
+func (c *checker) references(path string, f *Fault) {
 	if f.Region != "" {
 		if !c.regionNamed(path+".region", string(f.Region)) {
-			return // of what else it names nothing can be said
+			return // the remaining checks depend on the region
 		}
 	}
 	if f.Director != "" {
@@ -147,7 +147,7 @@ func (c *checker) names(path string, f *Fault) {
 	if f.Near != "" {
 		c.place(path+".near", f.Near)
 	}
-	c.want(f.Resolver >= 0 && (f.Resolver == 0 || f.Resolver < len(c.drill.Clients.Resolvers)), path+".resolver",
+	c.require(f.Resolver >= 0 && (f.Resolver == 0 || f.Resolver < len(c.drill.Clients.Resolvers)), path+".resolver",
 		fmt.Sprintf("is %d, and clients.resolvers has %d entries", f.Resolver, len(c.drill.Clients.Resolvers)), "use a zero-based index into that list")
 	most := 0
 	for _, r := range c.drill.World.Regions {
@@ -157,34 +157,34 @@ func (c *checker) names(path string, f *Fault) {
 			}
 		}
 	}
-	c.want(f.Pods >= 0 && (f.Pods == 0 || f.Pods <= most), path+".pods", fmt.Sprintf("is %d, and the region has %d matching pods", f.Pods, most), "use at most that many, or remove the key to affect all pods")
+	c.require(f.Pods >= 0 && (f.Pods == 0 || f.Pods <= most), path+".pods", fmt.Sprintf("is %d, and the region has %d matching pods", f.Pods, most), "use at most that many, or remove the key to affect all pods")
 	switch {
 	case f.To == "":
 	case f.Do == Scale:
 		n, err := strconv.Atoi(f.To)
-		c.want(err == nil && n >= 0 && n <= maxPods, path+".to", fmt.Sprintf("%q is not a valid pod count", f.To), fmt.Sprintf("write a number from 0 to %d", maxPods))
+		c.require(err == nil && n >= 0 && n <= maxPods, path+".to", fmt.Sprintf("%q is not a valid pod count", f.To), fmt.Sprintf("write a number from 0 to %d", maxPods))
 	case f.Do == Partition:
 		c.named(path+".to", f.To, "region or director", slices.Concat(c.regionNames(), c.directors()))
-		c.want(f.To != string(f.Region) && f.To != f.Director, path+".to", fmt.Sprintf("%q is on both sides of the partition", f.To), "name a different region or director")
+		c.require(f.To != string(f.Region) && f.To != f.Director, path+".to", fmt.Sprintf("%q is on both sides of the partition", f.To), "name a different region or director")
 	}
 }
 
-// amounts bounds a fault's numbers.
-func (c *checker) amounts(path string, f *Fault) {
+// ranges checks the numeric fields of a fault.
+func (c *checker) ranges(path string, f *Fault) {
 	for _, n := range []struct {
 		key   string
 		value float64
 		most  float64
 	}{{"by", f.By, 1000}, {"delay", f.Delay.Seconds(), maxFor.Seconds()}, {"every", f.Every.Seconds(), maxFor.Seconds()}} {
 		if c.given(path+"."+n.key, n.value != 0) {
-			c.want(n.value > 0 && n.value <= n.most, path+"."+n.key, fmt.Sprintf("is %g", n.value), fmt.Sprintf("use a value above 0 and at most %g", n.most))
+			c.require(n.value > 0 && n.value <= n.most, path+"."+n.key, fmt.Sprintf("is %g", n.value), fmt.Sprintf("use a value above 0 and at most %g", n.most))
 		}
 	}
-	c.positive(path+".grace", f.Grace)
+	c.duration(path+".grace", f.Grace)
 	shift := max(f.Shift, -f.Shift)
-	c.want(shift >= 0 && shift <= 365*24*time.Hour, path+".shift", fmt.Sprintf("is %s", f.Shift), "shift the clock by at most one year")
-	c.whole(path+".share", f.Share)
-	c.whole(path+".loss", f.Loss)
+	c.require(shift >= 0 && shift <= 365*24*time.Hour, path+".shift", fmt.Sprintf("is %s", f.Shift), "shift the clock by at most one year")
+	c.fraction(path+".share", f.Share)
+	c.fraction(path+".loss", f.Loss)
 }
 
 func (c *checker) regionNames() []string {
@@ -208,5 +208,5 @@ func (c *checker) regionNamed(path, name string) bool {
 }
 
 func (c *checker) named(path, name, what string, known []string) bool {
-	return c.want(slices.Contains(known, name), path, fmt.Sprintf("%q is not a %s in this drill", name, what), yamlfile.DidYouMean(name, known))
+	return c.require(slices.Contains(known, name), path, fmt.Sprintf("%q is not a %s in this drill", name, what), yamlfile.DidYouMean(name, known))
 }

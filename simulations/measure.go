@@ -11,23 +11,21 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/histogram"
 )
 
-// row is how many seconds are taken together where one is too few to tell: five hold
-// hundreds of requests in all but the smallest drills, and half a loop delay at most. Of
-// those that hold fewer, spared slow ones say nothing of the others.
+// windowSeconds is the length of the sliding window for noisy measures. It holds hundreds of
+// requests in most drills and is at most half a control loop delay. In smaller samples, the
+// slowest outliersIgnored requests are discarded.
 const (
-	row    = 5
-	spared = 2
+	row             = 5
+	outliersIgnored = 2
 )
 
-// measure measures the seconds of a span, from one to before another. [Recorder] defines
-// what it measures.
+// measure computes the measures defined at [Recorder] over the seconds in [from, to).
 type measure struct {
 	*Recorder
 	from, to int
 }
 
-// value is what a measure gave; ok is false where there was nothing to measure, which why
-// then says.
+// value is a measurement. If there was no data, ok is false and why gives the reason.
 type value struct {
 	x   float64
 	ok  bool
@@ -87,7 +85,7 @@ func (m measure) value(e *Expectation, key string) value {
 	}
 }
 
-// sums adds up the span's counts.
+// sums adds up the counters over the window.
 func (m measure) sums() second {
 	sum := second{served: make([]int, len(m.ids))}
 	for _, s := range m.seconds[m.from:m.to] {
@@ -107,7 +105,7 @@ func (m measure) sums() second {
 	return sum
 }
 
-// times merges the TTFTs of some seconds.
+// times merges the TTFT histograms of the seconds in [from, to).
 func (m measure) times(from, to int) *histogram.Histogram {
 	var all histogram.Histogram
 	for _, h := range m.ttft[from:to] {
@@ -126,8 +124,8 @@ func (m measure) quantile(q float64) value {
 	return some(all.Quantile(q).Seconds())
 }
 
-// chosen are the indexes of the regions that an expectation speaks of.
-func (m measure) chosen(e *Expectation) []int {
+// regionIndexes returns the regions that an expectation applies to.
+func (m measure) regionIndexes(e *Expectation) []int {
 	var all []int
 	for i, id := range m.ids {
 		if e == nil || e.Region == "" || e.Region == id {
@@ -139,8 +137,8 @@ func (m measure) chosen(e *Expectation) []int {
 
 func (m measure) overshoot(e *Expectation) value {
 	highest, found := 0.0, false
-	for _, region := range m.chosen(e) {
-		var load, slots []float64 // of the seconds in which pods took requests
+	for _, region := range m.regionIndexes(e) {
+		var load, slots []float64 // only seconds with ready pods
 		for _, s := range m.seconds[m.from:m.to] {
 			if s.slots[region] > 0 {
 				load, slots = append(load, s.load[region]), append(slots, s.slots[region])
@@ -158,9 +156,9 @@ func (m measure) overshoot(e *Expectation) value {
 	return some(highest)
 }
 
-// elsewhere is what an answer from another continent takes longer at the most: three round
-// trips across an ocean.
-const elsewhere = 500 * time.Millisecond
+// remotePenalty is the extra TTFT allowed for a response from another continent: three
+// transoceanic round trips.
+const remotePenalty = 500 * time.Millisecond
 
 func (m measure) recovered() value {
 	before := m.times(int(m.drill.Warm.Seconds()), m.from)
@@ -170,32 +168,32 @@ func (m measure) recovered() value {
 	if m.sums().requests == 0 {
 		return unmeasured(noRequest)
 	}
-	usual := 2*before.Quantile(0.99) + elsewhere
-	well := m.to // the second from which on all are well
+	usual := 2*before.Quantile(0.99) + remotePenalty
+	healthyFrom := m.to // start of the final run of healthy seconds
 	for i := m.to - 1; i >= m.from; i-- {
 		s := &m.seconds[i]
-		if s.errors > 0 || s.cut > 0 || m.slowest(i) > usual {
+		if s.errors > 0 || s.cut > 0 || m.tailLatency(i) > usual {
 			break
 		}
-		well = i
+		healthyFrom = i
 	}
-	v := some(float64(well - m.from))
-	if well == m.to {
+	v := some(float64(healthyFrom - m.from))
+	if healthyFrom == m.to {
 		v.ok, v.why = false, "did not recover within this window"
 	}
 	return v
 }
 
-// slowest is the p99 of the TTFTs of a row that begins with a second, but for the two slowest
-// of all, and for a tenth at most: of fewer than two hundred these are the p99, which one long
-// prompt then makes.
-func (m measure) slowest(i int) time.Duration {
+// tailLatency returns the TTFT p99 of the sliding window that starts at second i. With under
+// 200 requests one long prompt would set the p99, so it drops the two slowest, but at most 10%.
+func (m measure) tailLatency(i int) time.Duration {
 	all := m.times(i, min(i+row, m.to))
-	return all.Quantile(min(0.99, max(0.9, 1-spared/float64(all.Count()))))
+	return all.Quantile(min(0.99, max(0.9, 1-outliersIgnored/float64(all.Count()))))
 }
 
-// turning is how many seconds make a share for turns.
-const turning = 10
+// turnWindow is the number of seconds over which traffic shares are computed when counting
+// turns.
+const turnWindow = 10
 
 func (m measure) turns(e *Expectation) value {
 	all := m.sums()
@@ -203,14 +201,14 @@ func (m measure) turns(e *Expectation) value {
 		return unmeasured("no requests were served in this window")
 	}
 	most := 0
-	for _, region := range m.chosen(e) {
+	for _, region := range m.regionIndexes(e) {
 		var shares []share
 		usual := float64(all.served[region]) / float64(all.answers)
 		for i := m.from; i < m.to; i++ {
-			if end := min(i+turning, m.to); i == m.from || end-i == turning {
+			if end := min(i+turnWindow, m.to); i == m.from || end-i == turnWindow {
 				part := measure{m.Recorder, i, end}.sums()
 				if part.answers > 0 {
-					shares = append(shares, share{float64(part.served[region]) / float64(part.answers), swing(usual, part.answers)})
+					shares = append(shares, share{float64(part.served[region]) / float64(part.answers), minSwing(usual, part.answers)})
 				}
 			}
 		}
@@ -219,14 +217,13 @@ func (m measure) turns(e *Expectation) value {
 	return some(float64(most))
 }
 
-// share is a region's of the requests of some seconds, and by how much it must be off
-// another to count as moved.
+// share is a region's traffic share in one window, with the smallest change that counts as a
+// move.
 type share struct{ of, swing float64 }
 
-// swing is how far a share must move to count as moving: a tenth of all requests, or where
-// they are few what two samples of so many differ by chance: by more than four of their
-// deviations once in 16,000.
-func swing(usual float64, answers int) float64 {
+// minSwing returns the smallest significant change in a share: 0.1 or, for small samples, four
+// standard deviations of the difference, which chance exceeds once in 16,000.
+func minSwing(usual float64, answers int) float64 {
 	return max(0.1, 4*math.Sqrt(2*usual*(1-usual)/float64(answers)))
 }
 
@@ -237,7 +234,7 @@ func turns(shares []share) int {
 	for _, s := range shares {
 		x := s.of
 		switch {
-		case direction == 0: // until it moves, from wherever it was farthest
+		case direction == 0: // no move yet: measure from the extremes so far
 			low, high = min(low, x), max(high, x)
 			if x-low > s.swing {
 				direction, extreme = 1, x
@@ -258,12 +255,12 @@ func (m measure) totals() Totals {
 	return Totals{
 		Requests: s.requests, Errors: s.errors, Cut: s.cut, Resumed: s.resumed, Forwarded: s.forwarded, Away: s.away, Late: s.late,
 		P50: times.Quantile(0.5), P99: times.Quantile(0.99), P999: times.Quantile(0.999),
-		Overshoot: m.overshoot(nil).x, Recovered: m.afterFault(), Turns: int(m.turns(nil).x),
+		Overshoot: m.overshoot(nil).x, Recovered: m.recoveryTime(), Turns: int(m.turns(nil).x),
 	}
 }
 
-// afterFault is how long it took to recover from the first fault after warming up.
-func (m measure) afterFault() time.Duration {
+// recoveryTime returns the time to recover from the first fault after the warm-up.
+func (m measure) recoveryTime() time.Duration {
 	first := m.drill.For
 	for _, f := range m.drill.Timeline {
 		if f.At > m.drill.Warm {

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
 )
 
-// shape is how drills are written.
+// shape defines the YAML encoding of drills.
 var shape = yamlfile.Shape{
 	Texts: map[reflect.Type]yamlfile.Text{
 		reflect.TypeFor[regions.Permille](): {Like: "a fraction, like 0.7 or 70%", Parse: parsePermille, Format: formatPermille},
@@ -26,16 +26,15 @@ var shape = yamlfile.Shape{
 	Terse: map[reflect.Type]bool{reflect.TypeFor[Fault](): true, reflect.TypeFor[Expectation](): true},
 }
 
-// Parse reads a drill. What the file leaves out is as in [DefaultDrill], and what its lists'
-// items leave out as docs/drills.md says. The error has a line for each thing that is
-// wrong, with file, line and remedy ([yamlfile.Problems]): first what can't be read at all,
-// and once all can, what makes no sense.
+// Parse decodes and validates a drill. Omitted keys get the defaults of [DefaultDrill] and
+// docs/drills.md. The error is a [yamlfile.Problems] that gives the file, line and remedy of
+// each problem. Validation runs only if decoding succeeds.
 func Parse(name string, data []byte) (*Drill, error) {
 	d := DefaultDrill()
 	d.Name = ""
 	doc := shape.Decode(name, data, d)
 	if err := doc.Err(); err != nil {
-		return nil, err // what could not be read would seem wrong in other ways, too
+		return nil, err // validation would only add follow-on errors
 	}
 	d.fill(doc.Has)
 	base := strings.TrimSuffix(filepath.Base(name), filepath.Ext(name))
@@ -53,18 +52,18 @@ func Parse(name string, data []byte) (*Drill, error) {
 	return d, nil
 }
 
-// Check says what is wrong with a drill that was made in Go, as [Parse] does of a file.
+// Check validates a drill built in Go by the same rules as [Parse].
 func (d *Drill) Check() error {
 	doc := &yamlfile.Document{}
 	(&checker{doc: doc, drill: d, given: func(_ string, set bool) bool { return set }}).all()
 	return doc.Err()
 }
 
-// YAML writes the drill as a file, with all its defaults: Parse of it is an equal drill.
+// YAML encodes the drill, including defaults. Parsing the output gives an equal drill.
 func (d *Drill) YAML() ([]byte, error) { return shape.Encode(*d) }
 
-// Locate says where a place of the drill is: a region of its world by its name, or
-// whatever [places.Lookup] knows.
+// Locate resolves the name of one of the drill's regions, or anything that [places.Lookup]
+// accepts.
 func (d *Drill) Locate(at string) (regions.Location, error) {
 	i := slices.IndexFunc(d.World.Regions, func(r Region) bool { return string(r.Name) == at })
 	if i >= 0 {

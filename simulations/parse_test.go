@@ -44,7 +44,7 @@ func TestParseWhole(t *testing.T) {
 	if err := d.Check(); err != nil {
 		t.Error(err)
 	}
-	again(t, d)
+	roundTrip(t, d)
 	for _, takes := range Faults {
 		if !strings.Contains(string(data), "do: "+string(takes.Do)) {
 			t.Errorf("%s has no %s", whole, takes.Do)
@@ -69,7 +69,7 @@ func TestParseWhole(t *testing.T) {
 }
 
 // again writes a drill and reads it back.
-func again(t *testing.T, d *Drill) {
+func roundTrip(t *testing.T, d *Drill) {
 	t.Helper()
 	data, err := d.YAML()
 	if err != nil {
@@ -95,7 +95,7 @@ func TestShortFile(t *testing.T) {
 	if at, err := d.Locate("a"); err != nil || at == (regions.Location{}) {
 		t.Errorf("a is at %v, %v", at, err)
 	}
-	again(t, d)
+	roundTrip(t, d)
 }
 
 var update = flag.Bool("update", false, "write testdata anew")
@@ -169,6 +169,6 @@ func FuzzParse(f *testing.F) {
 		if err := d.Check(); err != nil {
 			t.Fatalf("what was read is wrong: %v", err)
 		}
-		again(t, d)
+		roundTrip(t, d)
 	})
 }

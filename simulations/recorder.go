@@ -10,70 +10,62 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/histogram"
 )
 
-// Request is one request of a client, told when it is over, however often its client or
-// a gateway sent it.
+// Request is the final outcome of one client request, including all retries.
 type Request struct {
-	// Arrived is when its client began with it.
+	// Arrived is when the client started the request.
 	Arrived time.Duration
-	// First is from then until the first byte of the answer, with DNS, connecting and
-	// retries; 0 if none came.
+	// First is the time to first byte, including DNS, connecting and retries, or 0 if none
+	// arrived.
 	First time.Duration
 	// Region is the index of the region whose pod answered, -1 for none.
 	Region int
-	// Failed: the client has no answer, after all its retries.
+	// Failed means that the client got no complete response after all retries.
 	Failed bool
-	// Cut: the answer broke off after its first byte. Whoever lost one that way may have
-	// asked again and not have failed.
+	// Cut means that the response was truncated after its first byte. It does not imply Failed,
+	// because a client may retry.
 	Cut bool
-	// Resumed: a gateway went on with it on another pod.
+	// Resumed means that a gateway resumed the stream on another pod.
 	Resumed bool
-	// Forwarded: another region than the one that was asked answered.
+	// Forwarded means that the request spilled over to another region.
 	Forwarded bool
-	// Away: another region than the nearest answered.
+	// Away means that the request was not served in the client's nearest region.
 	Away bool
 	// Sent is how many pods it was sent to.
 	Sent int
 }
 
-// Recorder makes a [Result] of what happens in a run. It is for one goroutine: the virtual
-// engine has but one, and a live runner tells it of requests one after another.
+// Recorder collects the events of a run and produces a [Result]. It is not safe for concurrent
+// use.
 //
-// What it measures, for [Expectation], is of the seconds of a span, and of the requests
-// that arrived in them, whenever they ended:
+// An [Expectation] covers the requests that arrived in its window, whenever they ended:
 //
-//   - ttft_p50, ttft_p99: of [Request.First] of all requests to which a byte came, give or
-//     take 1.6 percent. Requests to which none came have failed, which errors tells.
-//   - errors: how many failed; error_share: of all, a share.
-//   - cut_streams: how many were cut.
-//   - overshoot: of a region's seconds in which pods took requests, any five in a row (all,
-//     if there are fewer): the sum of load over the sum of slots; the highest of all rows
-//     and regions, or of Region.
-//   - recovered_within: a second is well if no request of it failed or was cut, and the p99
-//     of the TTFTs of the five seconds that begin with it (less at the span's end), but for
-//     the two slowest, is at most twice that of all seconds from Warm to the span's beginning, and half a second
-//     for the three round trips to another continent. The value is from
-//     the span's beginning to the first second from which on all are well; the whole span,
-//     and not held, if its last second is not.
-//   - served: of all requests, those that Region answered, a share.
-//   - turns: a region's share of the answered requests, of each ten seconds in a row, moves
-//     up or down once it is more than a tenth of all, and more than chance, away from its
-//     last extreme; a turn is
-//     a move the other way than the last. The value is the most turns of any region, or
-//     those of Region.
-//   - repeated: attempts on pods over requests, a share; 1 is that each was sent once.
+//   - ttft_p50, ttft_p99: quantiles of [Request.First], accurate to 1.6%. Requests that
+//     received no byte count only as errors.
+//   - errors, error_share: the number and fraction of failed requests.
+//   - cut_streams: the number of truncated responses.
+//   - overshoot: the highest ratio of load to slots over five consecutive seconds with ready
+//     pods (or all such seconds, if fewer), in Region or in any region.
+//   - recovered_within: the time from the start of the window until all remaining seconds are
+//     healthy. A second is healthy if none of its requests failed or was cut, and the TTFT p99
+//     of the five seconds starting there, without the two slowest requests, is at most twice
+//     the baseline plus 0.5 s. The baseline is the p99 from Warm to the start of the window.
+//     The bound fails if the last second is unhealthy.
+//   - served: the fraction of requests served by Region.
+//   - turns: how often a region's share of responses, over a sliding ten seconds, reverses by
+//     more than 0.1 and more than sampling noise. It is the count for Region, or the highest.
+//   - repeated: pod attempts per request; 1 means no retries.
 //
-// Where nothing was measured (no request in the span; no byte; no region with slots;
-// nothing before it to recover to), no bound holds.
+// A bound fails if there is no data to measure it.
 type Recorder struct {
 	drill   *Drill
 	ids     []regions.ID
 	seconds []second
 	events  []Event
-	// ttft of each second, made when its first byte comes.
+	// ttft holds one lazily allocated histogram per second.
 	ttft []*histogram.Histogram
 }
 
-// second is what is counted of one second.
+// second holds the counters for one second of a run.
 type second struct {
 	requests, errors, cut, sent             int
 	resumed, forwarded, away, late, answers int
@@ -82,8 +74,7 @@ type second struct {
 	samples                                 []int
 }
 
-// NewRecorder makes a recorder of a run of a drill over regions, which requests and loads
-// name by their index.
+// NewRecorder returns a recorder for one run of d. Region indexes in later calls refer to ids.
 func NewRecorder(d *Drill, ids []regions.ID) *Recorder {
 	n := int((d.For + time.Second - 1) / time.Second)
 	r := &Recorder{drill: d, ids: slices.Clone(ids), seconds: make([]second, n), ttft: make([]*histogram.Histogram, n)}
@@ -97,7 +88,7 @@ func NewRecorder(d *Drill, ids []regions.ID) *Recorder {
 	return r
 }
 
-// Request counts a request. One that arrived when the drill was over is not counted.
+// Request records a finished request, unless it arrived after the end of the drill.
 func (r *Recorder) Request(q Request) {
 	i := int(q.Arrived / time.Second)
 	if q.Arrived < 0 || i >= len(r.seconds) {
@@ -126,16 +117,15 @@ func (r *Recorder) Request(q Request) {
 	}
 }
 
-// Again counts attempts on pods beyond those that requests tell of.
+// Again records n pod attempts in addition to those in [Request.Sent].
 func (r *Recorder) Again(at time.Duration, n int) {
 	if i := int(at / time.Second); at >= 0 && i < len(r.seconds) {
 		r.seconds[i].sent += n
 	}
 }
 
-// Load takes a sample of a region: the sequences that run or wait there, and the slots of
-// its pods that take requests. A second's value is the mean of its samples; a second
-// without one is as the last before it.
+// Load records a sample of a region's running and queued requests and its ready slots. Samples
+// are averaged per second, and a second without samples repeats the previous value.
 func (r *Recorder) Load(at time.Duration, region int, load, slots float64) {
 	i := int(at / time.Second)
 	if at < 0 || i >= len(r.seconds) {
@@ -147,16 +137,16 @@ func (r *Recorder) Load(at time.Duration, region int, load, slots float64) {
 	s.slots[region] += slots
 }
 
-// Event notes what happened, for people.
+// Event records a human-readable event.
 func (r *Recorder) Event(at time.Duration, format string, args ...any) {
 	r.events = append(r.events, Event{At: at, What: fmt.Sprintf(format, args...)})
 }
 
-// Result sums up what was recorded and evaluates what must hold. The recorder can't be
-// used afterwards.
+// Result summarizes the run and evaluates its expectations. The recorder must not be used
+// afterwards.
 func (r *Recorder) Result(policy string, live bool) *Result {
 	d := r.drill
-	r.means()
+	r.averageSamples()
 	result := &Result{Drill: d.Name, Policy: policy, Seed: d.Seed, Live: live, Regions: r.ids, Events: r.events}
 	slices.SortStableFunc(result.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 	for i, s := range r.seconds {
@@ -179,8 +169,8 @@ func (r *Recorder) Result(policy string, live bool) *Result {
 	return result
 }
 
-// means makes means of the sums of samples.
-func (r *Recorder) means() {
+// averageSamples converts the sums of load samples to means.
+func (r *Recorder) averageSamples() {
 	for i := range r.seconds {
 		s := &r.seconds[i]
 		for region, n := range s.samples {

@@ -5,22 +5,21 @@ import (
 	"time"
 )
 
-// How resolvers and those who ask them behave whatever their kind, in virtual time and
-// live.
+// Resolver behaviour common to all kinds, in both virtual and live runs.
 const (
-	// NextServer is how long a resolver waits for a name server before it asks another
-	// (BIND: 800 ms), and LastServer after how many it gives up.
+	// NextServer is the timeout before a resolver tries another name server (BIND: 800 ms).
+	// LastServer is the maximum number of servers tried.
 	NextServer = 800 * time.Millisecond
 	LastServer = 3
-	// StubTimeout is how long a client waits for a resolver that does not answer at all, as
-	// the C library does by default.
+	// StubTimeout is the client's timeout for an unresponsive resolver, the C library's
+	// default.
 	StubTimeout = 5 * time.Second
 
-	// prefetchAt is the part of an answer's life in which it is fetched again.
+	// Prefetching starts in the last 1/prefetchAt of an answer's lifetime.
 	prefetchAt = 10
 )
 
-// Keeps is for how long the resolver keeps an answer of a TTL.
+// Keeps returns how long the resolver caches an answer with the given TTL.
 func (r *Resolver) Keeps(ttl time.Duration) time.Duration {
 	if r.Cap > 0 {
 		ttl = min(ttl, r.Cap)
@@ -28,15 +27,15 @@ func (r *Resolver) Keeps(ttl time.Duration) time.Duration {
 	return max(ttl, r.Floor)
 }
 
-// Refreshes reports whether the resolver asks anew for an answer that holds for some time
-// yet, of its whole life.
+// Refreshes reports whether the resolver prefetches an answer, given its remaining and total
+// lifetime.
 func (r *Resolver) Refreshes(left, life time.Duration) bool {
 	return r.Prefetch && left < life/prefetchAt
 }
 
-// Servers are name servers in the order in which a resolver asks them: the nearest first,
-// as resolvers learn which that is, but one in ten times another to see whether it has
-// become better. Draw is a number below its argument at random.
+// Servers returns the order in which a resolver tries name servers. It is nearest first, but
+// one time in ten another server goes first, as real resolvers re-measure them. draw(n) must
+// return a random number in [0, n).
 func Servers(nearest []int, draw func(below int) int) []int {
 	if len(nearest) < 2 || draw(10) != 0 {
 		return nearest

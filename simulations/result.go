@@ -7,77 +7,75 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Result is what a run of a drill measured. Two virtual runs of one drill and policy
-// are equal to the byte.
+// Result holds the measurements of one run. Virtual runs of the same drill and policy are
+// byte-identical.
 type Result struct {
 	Drill  string `json:"drill"`
-	Policy string `json:"policy"` // who directed: "rhumb", or a baseline
+	Policy string `json:"policy"` // "rhumb" or a baseline
 	Seed   uint64 `json:"seed"`
 	Live   bool   `json:"live"`
 
 	Requests int `json:"requests"`
-	// Seconds are the drill's seconds, by the arrival of requests.
+	// Seconds holds per-second statistics, by request arrival time.
 	Seconds []Second `json:"seconds"`
-	// Regions are the names that Second's lists go by.
+	// Regions gives the order of the per-region slices in Seconds.
 	Regions []regions.ID `json:"regions"`
-	// Events is what happened when, faults and verdicts, for people.
+	// Events is a human-readable log of faults and health changes.
 	Events []Event `json:"events"`
-	// Checks is what became of the drill's expectations.
+	// Checks holds the outcome of each expectation.
 	Checks []Check `json:"checks"`
 	Totals Totals  `json:"totals"`
-	// Steps is how many things happened one after another in a virtual run. It says how
-	// much work the run was, and nothing of the drill.
+	// Steps is the number of simulation events. It measures the cost of a virtual run.
 	Steps int `json:"-"`
-	// Notes say what of a live run is otherwise than in virtual time by its making.
+	// Notes lists known ways in which a live run differs from a virtual one.
 	Notes []string `json:"notes,omitempty"`
 }
 
-// Second is one second of a drill.
+// Second holds statistics for the requests that arrived in one second.
 type Second struct {
-	Requests int `json:"requests"` // that arrived in it
-	Errors   int `json:"errors"`   // of these that failed in the end
-	Cut      int `json:"cut"`      // of these that broke off after their first byte
-	Sent     int `json:"sent"`     // attempts on pods
-	// TTFT of the requests that arrived in it, in milliseconds.
+	Requests int `json:"requests"`
+	Errors   int `json:"errors"` // failed after all retries
+	Cut      int `json:"cut"`    // truncated after the first byte
+	Sent     int `json:"sent"`   // attempts on pods
+	// P50 and P99 are TTFT quantiles in milliseconds.
 	P50 float64 `json:"p50"`
 	P99 float64 `json:"p99"`
-	// Served, by region: requests that arrived in it and were answered there.
+	// Served is the number of requests served by each region.
 	Served []int `json:"served"`
-	// Load and Slots, by region: the second's mean of sequences that run or wait, and the
-	// slots of pods that take requests.
+	// Load is each region's mean number of running and queued requests, and Slots its ready
+	// slots.
 	Load  []float64 `json:"load"`
 	Slots []float64 `json:"slots"`
 }
 
-// Event is one thing that happened.
+// Event is an entry in a run's event log.
 type Event struct {
 	At   time.Duration `json:"at"`
 	What string        `json:"what"`
 }
 
-// Check is what became of one expectation.
+// Check is the outcome of one bound of an expectation.
 type Check struct {
-	What  string  `json:"what"`  // as "30s-60s ttft_p99 < 1.5"
-	Value float64 `json:"value"` // what it was
+	What  string  `json:"what"`  // like "30s-60s ttft_p99 < 1.5s"
+	Value float64 `json:"value"` // measured value
 	Held  bool    `json:"held"`
-	// Note says why there is no value, as if nothing came in the span; else empty.
+	// Note explains a missing value, such as a window without requests.
 	Note string `json:"note,omitempty"`
 }
 
-// Verdict is what a result says of its drill.
+// Verdict is the overall outcome of a run.
 type Verdict string
 
-// What a result can say.
+// The possible verdicts.
 const (
-	// Held: all that was to hold did.
+	// Held means that all expectations were met.
 	Held Verdict = "held"
-	// Failed: something did not.
+	// Failed means that at least one expectation was not met.
 	Failed Verdict = "failed"
-	// Awaited: something did not, and the drill says what is missing for it. That is no
-	// failure; the numbers are today's.
+	// Awaited is an expected failure of a drill that sets [Drill.Awaits]. The run passes.
 	Awaited Verdict = "awaited"
-	// Stale: all held although the drill awaits something. That is a failure: remove the
-	// mark, so that the drill guards what it shows.
+	// Stale means that a drill met its expectations although it sets [Drill.Awaits]. The run
+	// fails until the mark is removed, so that the drill can catch regressions.
 	Stale Verdict = "stale mark"
 )
 
@@ -89,7 +87,7 @@ func (r *Result) Held() bool {
 	return !slices.ContainsFunc(r.Checks, func(c Check) bool { return !c.Held })
 }
 
-// Verdict compares the result with what its drill awaits.
+// Verdict returns the outcome of the run, taking d.Awaits into account.
 func (r *Result) Verdict(d *Drill) Verdict {
 	switch held := r.Held(); {
 	case held && d.Awaits == "":
@@ -103,29 +101,29 @@ func (r *Result) Verdict(d *Drill) Verdict {
 	}
 }
 
-// Totals sum a run up, from Warm on.
+// Totals summarizes a run, excluding the warm-up.
 type Totals struct {
 	Requests  int           `json:"requests"`
 	Errors    int           `json:"errors"`
 	Cut       int           `json:"cut"`
 	Resumed   int           `json:"resumed"`
-	Forwarded int           `json:"forwarded"` // served by another region than the one asked
-	Away      int           `json:"away"`      // served elsewhere than in the nearest region
+	Forwarded int           `json:"forwarded"` // spilled over to another region
+	Away      int           `json:"away"`      // not served in the nearest region
 	Late      int           `json:"late"`      // failed, or without a first byte within [InTime]
 	P50       time.Duration `json:"p50"`
 	P99       time.Duration `json:"p99"`
 	P999      time.Duration `json:"p999"`
 	Overshoot float64       `json:"overshoot"`
-	// Recovered is from the first fault after Warm until all was well for good, as
-	// recovered_within has it; 0 where there is no such fault, and [Never] if it was not.
+	// Recovered is the recovered_within measure for the first fault after the warm-up. It is 0
+	// without such a fault and [Never] if the run did not recover.
 	Recovered time.Duration `json:"recovered"`
-	// Turns is how often the share of the region that turns the most changes its direction.
+	// Turns is the highest number of reversals in any region's traffic share.
 	Turns int `json:"turns"`
 }
 
-// InTime is how long people wait for an answer to begin before their thoughts wander (Nielsen,
-// Usability Engineering, 1993, chapter 5).
+// InTime is the longest wait that keeps a user's flow of thought (Nielsen, Usability
+// Engineering, 1993, chapter 5).
 const InTime = time.Second
 
-// Never is a recovery that did not come before the drill's end.
+// Never is the recovery time of a run that had not recovered by its end.
 const Never time.Duration = -1

@@ -12,9 +12,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
 )
 
-// What a drill may ask for. A thousand pods in each of two hundred regions are twenty
-// times the fleet that is tested; beyond is a slip of the finger that would eat the
-// machine's memory.
+// Size limits. 200 regions of 1,000 pods is twenty times the largest tested fleet. Anything
+// larger is probably a typo and would exhaust memory.
 const (
 	maxFor      = 24 * time.Hour
 	maxRegions  = 200
@@ -22,22 +21,22 @@ const (
 	maxSlots    = 4096
 	maxAgents   = 100
 	maxPrefixes = 4_000_000
-	maxItems    = 1000 // of any other list
+	maxItems    = 1000 // for all other lists
 )
 
-// checker collects what is wrong with a drill.
+// checker collects a drill's validation errors.
 type checker struct {
 	doc   *yamlfile.Document
 	drill *Drill
-	// given reports whether the drill has a key, which a file tells by the key and a
-	// drill made in Go by its value, whether it is not zero.
+	// given reports whether a key is set: present in the file or, for a drill built in Go,
+	// non-zero.
 	given func(path string, set bool) bool
 }
 
 func (c *checker) fail(path, what, remedy string) { c.doc.Fail(path, what, remedy) }
 
-// want fails unless the condition holds.
-func (c *checker) want(ok bool, path, what, remedy string) bool {
+// require records an error unless ok, and returns ok.
+func (c *checker) require(ok bool, path, what, remedy string) bool {
 	if !ok {
 		c.fail(path, what, remedy)
 	}
@@ -46,11 +45,11 @@ func (c *checker) want(ok bool, path, what, remedy string) bool {
 
 func (c *checker) all() {
 	d := c.drill
-	c.want(d.Name != "", "name", "is empty", "use the file name without its extension")
-	if c.want(d.For > 0 && d.For <= maxFor, "for", fmt.Sprintf("is %s", d.For), "use a duration from 1s to 24h") {
-		c.want(d.For%time.Second == 0 && d.Warm%time.Second == 0, "for", "for and warm must be whole seconds", "round them, because results are counted per second")
+	c.require(d.Name != "", "name", "is empty", "use the file name without its extension")
+	if c.require(d.For > 0 && d.For <= maxFor, "for", fmt.Sprintf("is %s", d.For), "use a duration from 1s to 24h") {
+		c.require(d.For%time.Second == 0 && d.Warm%time.Second == 0, "for", "for and warm must be whole seconds", "round them, because results are counted per second")
 	}
-	c.want(d.Warm >= 0 && d.Warm < d.For, "warm", fmt.Sprintf("is %s, and the drill lasts %s", d.Warm, d.For), "use a warm-up from 0s to less than the drill's duration")
+	c.require(d.Warm >= 0 && d.Warm < d.For, "warm", fmt.Sprintf("is %s, and the drill lasts %s", d.Warm, d.For), "use a warm-up from 0s to less than the drill's duration")
 	c.world()
 	c.clients()
 	c.load()
@@ -67,13 +66,13 @@ func (c *checker) all() {
 }
 
 func (c *checker) items(path string, n int) bool {
-	return c.want(n <= maxItems, path, fmt.Sprintf("has %d items, more than %d", n, maxItems), "split the drill")
+	return c.require(n <= maxItems, path, fmt.Sprintf("has %d items, more than %d", n, maxItems), "split the drill")
 }
 
 func (c *checker) world() {
 	w := &c.drill.World
-	c.want(len(w.Regions) > 0, "world.regions", "has no region", "add one, like \"- {name: eu, at: aws/eu-west-1}\"")
-	if !c.want(len(w.Regions) <= maxRegions, "world.regions", fmt.Sprintf("has %d regions, more than %d", len(w.Regions), maxRegions), "remove some regions") {
+	c.require(len(w.Regions) > 0, "world.regions", "has no region", "add one, like \"- {name: eu, at: aws/eu-west-1}\"")
+	if !c.require(len(w.Regions) <= maxRegions, "world.regions", fmt.Sprintf("has %d regions, more than %d", len(w.Regions), maxRegions), "remove some regions") {
 		return
 	}
 	names := map[string]bool{}
@@ -82,26 +81,26 @@ func (c *checker) world() {
 		c.unique(names, path+".name", string(w.Regions[i].Name))
 		c.region(path, &w.Regions[i])
 	}
-	c.want(len(w.Directors) > 0, "world.directors", "has no director", "add one, like \"- {name: ns1, at: eu}\", or remove the key to get up to three by default")
+	c.require(len(w.Directors) > 0, "world.directors", "has no director", "add one, like \"- {name: ns1, at: eu}\", or remove the key to get up to three by default")
 	if !c.items("world.directors", len(w.Directors)) {
 		return
 	}
 	for i, director := range w.Directors {
 		path := fmt.Sprintf("world.directors[%d]", i)
-		// Regions' names count too: a partition has either on its other side.
+		// Regions and directors share a namespace, because a partition can name either.
 		c.unique(names, path+".name", director.Name)
-		c.want(director.Name != "", path+".name", "is empty", "name it, like ns1")
+		c.require(director.Name != "", path+".name", "is empty", "name it, like ns1")
 		if c.given("world.directors", true) {
-			c.place(path+".at", director.At) // else a region's, which was looked up above
+			c.place(path+".at", director.At) // defaults use region locations, checked above
 		}
 	}
-	c.want(w.TTL >= time.Second && w.TTL <= time.Hour, "world.ttl", fmt.Sprintf("is %s", w.TTL), "use a TTL from 1s to 1h (default 20s)")
-	c.want(w.Network.Jitter >= 0 && w.Network.Jitter <= time.Minute, "world.network.jitter", fmt.Sprintf("is %s", w.Network.Jitter), "use a last-mile RTT from 0s to 1m")
-	c.whole("world.network.loss", w.Network.Loss)
+	c.require(w.TTL >= time.Second && w.TTL <= time.Hour, "world.ttl", fmt.Sprintf("is %s", w.TTL), "use a TTL from 1s to 1h (default 20s)")
+	c.require(w.Network.Jitter >= 0 && w.Network.Jitter <= time.Minute, "world.network.jitter", fmt.Sprintf("is %s", w.Network.Jitter), "use a last-mile RTT from 0s to 1m")
+	c.fraction("world.network.loss", w.Network.Loss)
 }
 
 func (c *checker) unique(seen map[string]bool, path, name string) {
-	c.want(!seen[name] || name == "", path, fmt.Sprintf("%q is already in use", name), "give each region and director a unique name")
+	c.require(!seen[name] || name == "", path, fmt.Sprintf("%q is already in use", name), "give each region and director a unique name")
 	seen[name] = true
 }
 
@@ -113,12 +112,12 @@ func (c *checker) region(path string, r *Region) {
 		c.badPlace(path+".at", r.At, err)
 	}
 	c.between(path+".agents", r.Agents, 1, maxAgents)
-	c.want(len(r.Models) > 0, path+".models", "has no model", "add one, like \"- {name: llama}\", or remove the line")
+	c.require(len(r.Models) > 0, path+".models", "has no model", "add one, like \"- {name: llama}\", or remove the line")
 	seen := map[string]bool{}
 	for i, m := range r.Models {
 		at := fmt.Sprintf("%s.models[%d]", path, i)
-		if c.want(m.Name != "", at+".name", "is empty", "name the model, like llama") {
-			c.want(!seen[string(m.Name)], at+".name", fmt.Sprintf("%q is listed twice", m.Name), "list each model once, with all its pods")
+		if c.require(m.Name != "", at+".name", "is empty", "name the model, like llama") {
+			c.require(!seen[string(m.Name)], at+".name", fmt.Sprintf("%q is listed twice", m.Name), "list each model once, with all its pods")
 		}
 		seen[string(m.Name)] = true
 		c.between(at+".pods", m.Pods, 0, maxPods)
@@ -132,20 +131,20 @@ func (c *checker) region(path string, r *Region) {
 		path += ".autoscale"
 		c.between(path+".min", a.Min, 0, maxPods)
 		c.between(path+".max", a.Max, max(1, a.Min), maxPods)
-		c.want(a.Target > 0, path+".target", "is 0", "set a target slot utilization above 0, like 0.7")
-		c.positive(path+".start", a.Start)
-		c.positive(path+".stabilise", a.Stabilise)
+		c.require(a.Target > 0, path+".target", "is 0", "set a target slot utilization above 0, like 0.7")
+		c.duration(path+".start", a.Start)
+		c.duration(path+".stabilise", a.Stabilise)
 	}
 }
 
 func (c *checker) clients() {
 	clients := &c.drill.Clients
-	c.want(len(clients.Places) > 0, "clients.places", "is empty", "write \"places: world\", or a list like \"- {at: IE, weight: 5}\"")
+	c.require(len(clients.Places) > 0, "clients.places", "is empty", "write \"places: world\", or a list like \"- {at: IE, weight: 5}\"")
 	if c.items("clients.places", len(clients.Places)) {
 		for i, p := range clients.Places {
 			path := fmt.Sprintf("clients.places[%d]", i)
 			c.place(path+".at", p.At)
-			c.want(p.Weight > 0, path+".weight", fmt.Sprintf("is %d", p.Weight), "use a positive weight, such as the population")
+			c.require(p.Weight > 0, path+".weight", fmt.Sprintf("is %d", p.Weight), "use a positive weight, such as the population")
 		}
 	}
 	c.between("clients.prefixes", clients.Prefixes, 1, maxPrefixes)
@@ -156,62 +155,62 @@ func (c *checker) clients() {
 			total += r.Share
 		}
 	}
-	c.want(total == regions.Whole, "clients.resolvers", "shares add up to "+formatPermille(total, ""), "make them add up to 1")
+	c.require(total == regions.Whole, "clients.resolvers", "shares add up to "+formatPermille(total, ""), "make them add up to 1")
 	sdk := clients.SDK
 	c.oneOf("clients.sdk.by", sdk.By, []string{"dns", "redirect", "route"})
 	c.between("clients.sdk.retries", sdk.Retries, 0, 100)
-	c.positive("clients.sdk.reuse", sdk.Reuse)
-	c.positive("clients.sdk.backoff", sdk.Backoff)
-	c.want(sdk.Connect > 0, "clients.sdk.connect", fmt.Sprintf("is %s", sdk.Connect), "set a positive connect timeout, like 2s")
-	c.want(sdk.First > 0, "clients.sdk.first", fmt.Sprintf("is %s", sdk.First), "set a positive first-byte timeout, like 30s")
+	c.duration("clients.sdk.reuse", sdk.Reuse)
+	c.duration("clients.sdk.backoff", sdk.Backoff)
+	c.require(sdk.Connect > 0, "clients.sdk.connect", fmt.Sprintf("is %s", sdk.Connect), "set a positive connect timeout, like 2s")
+	c.require(sdk.First > 0, "clients.sdk.first", fmt.Sprintf("is %s", sdk.First), "set a positive first-byte timeout, like 30s")
 }
 
 func (c *checker) resolver(path string, r Resolver) {
 	if r.Kind != "" {
 		c.oneOf(path+".kind", r.Kind, Kinds())
 	}
-	c.want(r.Share > 0, path+".share", "is 0", "set the fraction of clients that use this resolver, like 0.2")
-	c.whole(path+".share", r.Share)
+	c.require(r.Share > 0, path+".share", "is 0", "set the fraction of clients that use this resolver, like 0.2")
+	c.fraction(path+".share", r.Share)
 	c.between(path+".clients", r.Clients, 0, maxPrefixes)
 	if r.At != "" {
 		c.place(path+".at", r.At)
 	}
-	c.positive(path+".cap", r.Cap)
-	c.positive(path+".floor", r.Floor)
-	c.want(r.Cap == 0 || r.Cap >= r.Floor, path+".cap", fmt.Sprintf("is %s, below the floor of %s", r.Cap, r.Floor), "raise cap or lower floor")
-	c.positive(path+".stale", r.Stale)
+	c.duration(path+".cap", r.Cap)
+	c.duration(path+".floor", r.Floor)
+	c.require(r.Cap == 0 || r.Cap >= r.Floor, path+".cap", fmt.Sprintf("is %s, below the floor of %s", r.Cap, r.Floor), "raise cap or lower floor")
+	c.duration(path+".stale", r.Stale)
 }
 
 func (c *checker) load() {
-	c.want(len(c.drill.Load) > 0, "load", "is empty", "add an item, like \"- {fill: 0.5}\", or remove the line")
+	c.require(len(c.drill.Load) > 0, "load", "is empty", "add an item, like \"- {fill: 0.5}\", or remove the line")
 	if !c.items("load", len(c.drill.Load)) {
 		return
 	}
 	for i, l := range c.drill.Load {
 		path := fmt.Sprintf("load[%d]", i)
 		c.model(path+".model", l.Model, "")
-		c.want(l.Rate >= 0 && l.Rate <= 1e6, path+".rate", fmt.Sprintf("is %g", l.Rate), "use 0 to 1000000 requests per second")
+		c.require(l.Rate >= 0 && l.Rate <= 1e6, path+".rate", fmt.Sprintf("is %g", l.Rate), "use 0 to 1000000 requests per second")
 		own := l.Shape == "trace" && l.Rate == 0 && l.Fill == 0
-		c.want(own || (l.Rate > 0) != (l.Fill > 0), path, "must set exactly one of rate and fill", "write \"rate: 100\" (requests per second) or \"fill: 0.5\" (fraction of all slots)")
+		c.require(own || (l.Rate > 0) != (l.Fill > 0), path, "must set exactly one of rate and fill", "write \"rate: 100\" (requests per second) or \"fill: 0.5\" (fraction of all slots)")
 		c.oneOf(path+".shape", l.Shape, []string{"constant", "diurnal", "trace"})
-		c.want((l.Shape == "trace") == (l.Trace != ""), path+".trace", "must be used together with \"shape: trace\"", "set both or neither")
-		c.want(l.Peak >= 1 && l.Peak <= 24, path+".peak", fmt.Sprintf("is %g", l.Peak), "use a peak-to-mean ratio from 1 to 24")
-		c.want(l.Day > 0, path+".day", fmt.Sprintf("is %s", l.Day), "use a positive duration, like 4m")
+		c.require((l.Shape == "trace") == (l.Trace != ""), path+".trace", "must be used together with \"shape: trace\"", "set both or neither")
+		c.require(l.Peak >= 1 && l.Peak <= 24, path+".peak", fmt.Sprintf("is %g", l.Peak), "use a peak-to-mean ratio from 1 to 24")
+		c.require(l.Day > 0, path+".day", fmt.Sprintf("is %s", l.Day), "use a positive duration, like 4m")
 		c.lengths(path+".prompt", l.Prompt)
 		c.lengths(path+".answer", l.Answer)
 		c.between(path+".shared.prompts", l.Shared.Prompts, 0, 1e6)
 		c.between(path+".shared.tokens", l.Shared.Tokens, 0, 1e5)
-		c.want(l.Shared.Turns >= 0 && l.Shared.Turns <= 100, path+".shared.turns", fmt.Sprintf("is %g", l.Shared.Turns), "use a mean of 0 to 100 requests per conversation")
-		c.whole(path+".streams", l.Streams)
+		c.require(l.Shared.Turns >= 0 && l.Shared.Turns <= 100, path+".shared.turns", fmt.Sprintf("is %g", l.Shared.Turns), "use a mean of 0 to 100 requests per conversation")
+		c.fraction(path+".streams", l.Streams)
 	}
 }
 
 func (c *checker) lengths(path string, l Lengths) {
-	c.want(l.Median >= 1 && l.Median <= 1e6, path+".median", fmt.Sprintf("is %g", l.Median), "use 1 to 1000000 tokens")
-	c.want(l.Sigma >= 0 && l.Sigma <= 4, path+".sigma", fmt.Sprintf("is %g", l.Sigma), "use a lognormal sigma from 0 to 4 (0.8 is typical)")
+	c.require(l.Median >= 1 && l.Median <= 1e6, path+".median", fmt.Sprintf("is %g", l.Median), "use 1 to 1000000 tokens")
+	c.require(l.Sigma >= 0 && l.Sigma <= 4, path+".sigma", fmt.Sprintf("is %g", l.Sigma), "use a lognormal sigma from 0 to 4 (0.8 is typical)")
 }
 
-// model wants a model that some region has, or that the given one has.
+// model checks that the region, or any region if it is empty, serves the model.
 func (c *checker) model(path string, name regions.ModelName, region regions.ID) {
 	var known []string
 	for _, r := range c.drill.World.Regions {
@@ -225,7 +224,7 @@ func (c *checker) model(path string, name regions.ModelName, region regions.ID) 
 	if region != "" {
 		where = string(region)
 	}
-	c.want(slices.Contains(known, string(name)), path, fmt.Sprintf("model %q is not served by %s", name, where), yamlfile.DidYouMean(string(name), known))
+	c.require(slices.Contains(known, string(name)), path, fmt.Sprintf("model %q is not served by %s", name, where), yamlfile.DidYouMean(string(name), known))
 }
 
 func (c *checker) place(path, at string) {
@@ -234,7 +233,7 @@ func (c *checker) place(path, at string) {
 	}
 }
 
-// badPlace says what is wrong and, of something like a code, which code is near.
+// badPlace records an invalid location and suggests a similar cloud region code.
 func (c *checker) badPlace(path, at string, err error) {
 	what, remedy, _ := strings.Cut(err.Error(), "; ")
 	if clouds, err := places.Clouds(); err == nil && strings.Contains(at, "/") {
@@ -250,17 +249,17 @@ func (c *checker) badPlace(path, at string, err error) {
 }
 
 func (c *checker) oneOf(path, value string, known []string) {
-	c.want(slices.Contains(known, value), path, fmt.Sprintf("unknown value %q", value), yamlfile.DidYouMean(value, known))
+	c.require(slices.Contains(known, value), path, fmt.Sprintf("unknown value %q", value), yamlfile.DidYouMean(value, known))
 }
 
 func (c *checker) between(path string, n, low, high int) {
-	c.want(n >= low && n <= high, path, fmt.Sprintf("is %d", n), fmt.Sprintf("use a number from %d to %d", low, high))
+	c.require(n >= low && n <= high, path, fmt.Sprintf("is %d", n), fmt.Sprintf("use a number from %d to %d", low, high))
 }
 
-func (c *checker) positive(path string, d time.Duration) {
-	c.want(d >= 0 && d <= maxFor, path, fmt.Sprintf("is %s", d), "use a duration from 0s to 24h")
+func (c *checker) duration(path string, d time.Duration) {
+	c.require(d >= 0 && d <= maxFor, path, fmt.Sprintf("is %s", d), "use a duration from 0s to 24h")
 }
 
-func (c *checker) whole(path string, share regions.Permille) {
-	c.want(share >= 0 && share <= regions.Whole, path, "is "+formatPermille(share, ""), "use a fraction from 0 to 1")
+func (c *checker) fraction(path string, share regions.Permille) {
+	c.require(share >= 0 && share <= regions.Whole, path, "is "+formatPermille(share, ""), "use a fraction from 0 to 1")
 }

@@ -1,6 +1,6 @@
-// Package balancing compares the ways to choose a pod: the agent's own pool and
-// selectors in virtual time, over pods and requests as they are with language
-// models, behind a line as the agent has one. The same seed gives the same run.
+// Package balancing compares pod selection policies. It runs the agent's real pool and
+// selectors in virtual time, with a request queue and LLM-like pods. Runs are deterministic for
+// a seed.
 package balancing
 
 import (
@@ -21,11 +21,11 @@ const model = regions.ModelName("llama")
 
 // Server is one simulated pod.
 type Server struct {
-	// Slots is how many requests it runs at a time; more wait inside of it.
+	// Slots is the pod's concurrency. Further requests queue inside the pod.
 	Slots int
-	// Slower is how many times longer everything takes than on an ordinary pod.
+	// Slower is the slowdown factor; 1 is normal.
 	Slower float64
-	// Up is when its probe finds it ready.
+	// Up is the time at which the pod becomes ready.
 	Up time.Duration
 
 	active int
@@ -33,37 +33,35 @@ type Server struct {
 	served int
 }
 
-// Scenario is a set of pods and what comes at them.
+// Scenario describes a set of pods and their load.
 type Scenario struct {
 	Name    string
 	Servers []Server
-	// Rate is requests per second, Poisson, and Burst how many more come within
-	// 100 ms at BurstAt.
+	// Rate is the Poisson arrival rate per second. Burst extra requests arrive within 100 ms of
+	// BurstAt.
 	Rate    float64
 	Burst   int
 	BurstAt time.Duration
-	// Agents share the pods, each with a pool and a line of its own, and tell each
-	// other twice a second what they have in flight.
+	// Agents is the number of agents that share the pods. Each has its own pool and queue, and
+	// they exchange in-flight counts twice a second.
 	Agents int
-	// Deaf agents don't hear of each other.
+	// Deaf disables the exchange of in-flight counts.
 	Deaf bool
 	// Requests that arrive before Warm are not measured; none arrive after Until.
 	Warm, Until time.Duration
 }
 
-// Result is what a run measured.
+// Result holds the measurements of one run.
 type Result struct {
-	TTFT   []time.Duration // of each measured request, from its arrival to its first byte
-	Slow   int             // of these that were served by a pod slower than ordinary
-	Most   []int           // per pod: requests on it at a time, at most
-	Peak   []int           // per pod: requests on it right after the burst
+	TTFT   []time.Duration // per measured request
+	Slow   int             // measured requests served by a slow pod
+	Most   []int           // maximum concurrent requests, per pod
+	Peak   []int           // concurrent requests right after the burst, per pod
 	Starve int             // requests that were still waiting at the end
 }
 
-// Lengths of requests: a lognormal of prompts around 500 tokens and of answers
-// around 150, both with a long tail, at speeds of a mid-size model on one GPU: 0.25
-// ms for a token of a prompt and 25 ms for one of an answer. Each other request
-// that runs makes all 3 % slower.
+// The request model: lognormal lengths, and the speed of a mid-size model on one GPU (0.25 ms
+// per input token, 25 ms per output token). Each concurrent request adds 3%.
 const (
 	promptMedian, promptSigma = 500, 1.0
 	answerMedian, answerSigma = 150, 0.8
@@ -74,16 +72,15 @@ const (
 	bytesPerToken             = 4
 )
 
-// Residence is how long a request holds a slot of an ordinary pod of 8 slots that
-// is full, on average, in seconds.
+// Residence returns the mean service time in seconds on a full, normal pod with 8 slots.
 func Residence() float64 {
 	prompt := promptMedian * math.Exp(promptSigma*promptSigma/2)
 	answer := answerMedian * math.Exp(answerSigma*answerSigma/2)
 	return (firstByte + promptToken*prompt + answerToken*answer) * (1 + 7*crowding)
 }
 
-// Capacity is the requests per second that servers can serve: nominal, if all of
-// them were ordinary, and actual.
+// Capacity returns the servers' throughput in requests per second, without and with their
+// slowdown factors.
 func Capacity(servers []Server) (nominal, actual float64) {
 	for _, s := range servers {
 		nominal += float64(s.Slots) / Residence()
@@ -92,7 +89,7 @@ func Capacity(servers []Server) (nominal, actual float64) {
 	return nominal, actual
 }
 
-// world is one run.
+// world is the state of one run.
 type world struct {
 	scenario Scenario
 	rng      *rand.Rand
@@ -101,24 +98,22 @@ type world struct {
 	result   Result
 }
 
-// agent is one agent: a pool, and a line in front of it.
+// agent is a pod pool with a request queue.
 type agent struct {
 	world *world
 	pool  *pool.Pool
-	line  []*request
-	busy  bool // the line is being looked at
+	queue []*request
+	busy  bool // dispatch is running
 	again bool
 }
 
-// request is one client's.
 type request struct {
 	regions.Request
 	arrived        time.Time
 	prompt, answer int // tokens
 }
 
-// Run runs a scenario with a way to choose a pod. Options are the pool's, but for
-// its selector and seed.
+// Run runs a scenario with the named selection policy. It overrides the selector and seed in o.
 func Run(s Scenario, name string, seed uint64, o pool.Options) (Result, error) {
 	w := &world{scenario: s, rng: rand.New(rand.NewPCG(seed, 7))}
 	w.scenario.Servers = slices.Clone(s.Servers)
@@ -132,19 +127,19 @@ func Run(s Scenario, name string, seed uint64, o pool.Options) (Result, error) {
 		}
 		o.Selector = func(regions.ModelName) balance.Selector { return choice }
 		o.Seed = rng.Uint64()
-		o.OnFree = func(regions.ModelName) { a.look() }
+		o.OnFree = func(regions.ModelName) { a.dispatch() }
 		a.pool = pool.New(o)
 		w.agents = append(w.agents, a)
 	}
 	w.begin()
 	w.clock.Run(w.scenario.end())
 	for _, a := range w.agents {
-		w.result.Starve += len(a.line)
+		w.result.Starve += len(a.queue)
 	}
 	return w.result, nil
 }
 
-// begin plans what does not depend on the run: pods, reports and arrivals.
+// begin registers the pods and schedules load reports and arrivals.
 func (w *world) begin() {
 	var set []regions.Pod
 	for i := range w.scenario.Servers {
@@ -169,10 +164,10 @@ func (w *world) begin() {
 			a.pool.Tick(w.clock.Time())
 		}
 	})
-	w.every(regions.StatusEvery, w.tell)
+	w.every(regions.StatusEvery, w.shareLoads)
 	w.arrive()
 	for range w.scenario.Burst {
-		w.clock.At(w.scenario.BurstAt+time.Duration(w.rng.Int64N(int64(100*time.Millisecond))), w.one)
+		w.clock.At(w.scenario.BurstAt+time.Duration(w.rng.Int64N(int64(100*time.Millisecond))), w.startRequest)
 	}
 	if w.scenario.Burst > 0 {
 		w.clock.At(w.scenario.BurstAt+100*time.Millisecond, func() {
@@ -186,8 +181,8 @@ func (w *world) begin() {
 
 func podID(i int) regions.PodID { return regions.PodID(fmt.Sprintf("pod-%02d", i)) }
 
-// tell tells each agent what the others have in flight.
-func (w *world) tell() {
+// shareLoads sends each agent the in-flight counts of the others.
+func (w *world) shareLoads() {
 	if w.scenario.Deaf {
 		return
 	}
@@ -200,20 +195,20 @@ func (w *world) tell() {
 	}
 }
 
-// arrive lets requests come one after the other.
+// arrive schedules the next Poisson arrival.
 func (w *world) arrive() {
 	next := w.clock.Now() + seconds(w.rng.ExpFloat64()/w.scenario.Rate)
 	if next > w.scenario.Until {
 		return
 	}
 	w.clock.At(next, func() {
-		w.one()
+		w.startRequest()
 		w.arrive()
 	})
 }
 
-// one is a client's request, at any of the agents.
-func (w *world) one() {
+// startRequest queues a new request at a random agent.
+func (w *world) startRequest() {
 	session := w.rng.IntN(400)
 	r := &request{
 		arrived: w.clock.Time(),
@@ -227,12 +222,12 @@ func (w *world) one() {
 	}
 	a := w.agents[w.rng.IntN(len(w.agents))]
 	a.pool.Arrive(model)
-	a.line = append(a.line, r)
-	a.look()
+	a.queue = append(a.queue, r)
+	a.dispatch()
 }
 
-// look gives pods to those that wait, in their order, while there are any.
-func (a *agent) look() {
+// dispatch assigns queued requests to free pods in FIFO order.
+func (a *agent) dispatch() {
 	if a.busy {
 		a.again = true
 		return
@@ -241,13 +236,13 @@ func (a *agent) look() {
 	defer func() { a.busy = false }()
 	for a.again = true; a.again; {
 		a.again = false
-		for len(a.line) > 0 {
-			lease, refusal := a.pool.Claim(a.world.clock.Time(), a.line[0].Request)
+		for len(a.queue) > 0 {
+			lease, refusal := a.pool.Claim(a.world.clock.Time(), a.queue[0].Request)
 			if refusal != pool.Claimed {
 				break
 			}
-			r := a.line[0]
-			a.line = a.line[1:]
+			r := a.queue[0]
+			a.queue = a.queue[1:]
 			a.world.serve(r, lease)
 		}
 	}
@@ -303,7 +298,7 @@ func (w *world) measure(r *request, s *Server) {
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// every plans something again and again, until some time after the last arrival.
+// every calls do periodically until the run ends.
 func (w *world) every(d time.Duration, do func()) {
 	w.clock.Every(d, d, func() bool {
 		do()
@@ -311,5 +306,5 @@ func (w *world) every(d time.Duration, do func()) {
 	})
 }
 
-// end is when a run ends: half as long again after the last arrival.
+// end returns the end of the run, which leaves time for queues to drain.
 func (s *Scenario) end() time.Duration { return s.Until + s.Until/2 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// pods are n ordinary pods of 8 slots, the last few of which are changed.
+// pods returns n pods with 8 slots, applying change to the last few.
 func pods(n, last int, change func(*Server)) []Server {
 	out := make([]Server, n)
 	for i := range out {
@@ -23,7 +23,7 @@ func pods(n, last int, change func(*Server)) []Server {
 	return out
 }
 
-// Scenarios are those that are compared, of some length.
+// Scenarios returns the standard scenarios for a given duration.
 func Scenarios(length time.Duration) []Scenario {
 	equal := pods(16, 0, nil)
 	slow := pods(16, 2, func(s *Server) { s.Slower = 16 })
@@ -46,8 +46,8 @@ func Scenarios(length time.Duration) []Scenario {
 	}
 }
 
-// FromZero is a region that scales from nothing to 30 pods, one of which is ready
-// well before the others, while requests for 15 of them come.
+// FromZero returns a scenario that scales from 0 to 30 pods under load for 15, with one pod
+// ready long before the others.
 func FromZero(length time.Duration) Scenario {
 	servers := pods(30, 30, func(*Server) {})
 	for i := range servers {
@@ -58,29 +58,29 @@ func FromZero(length time.Duration) Scenario {
 	return Scenario{Name: "from 0 to 30 pods, one ready 30 s before the others, load for 15", Servers: servers, Rate: all / 2, Agents: 1, Until: length / 4}
 }
 
-// Burst is a row of requests that come at two agents between two of their reports.
+// Burst returns a scenario in which a burst hits two agents between their load reports.
 func Burst() Scenario {
 	servers := pods(16, 16, func(s *Server) { s.Slots = 64 })
 	return Scenario{Name: "two agents, 500 requests in 100 ms", Servers: servers, Rate: 10, Agents: 2, Burst: 500, BurstAt: 20 * time.Second, Until: 21 * time.Second}
 }
 
-// Opinions are the pool's options with and without judging pods by their results.
+// Opinions returns pool options with and without outlier detection.
 func Opinions() (with, without pool.Options) {
 	with, without = pool.DefaultOptions(), pool.DefaultOptions()
 	without.Outlier.Slower, without.Outlier.Errors = 0, 0
 	return with, without
 }
 
-// Merged is what all seeds of a scenario measured.
+// Merged summarizes the runs of a scenario over all seeds.
 type Merged struct {
 	P50, P99, P999 time.Duration
 	SlowShare      float64
 	Requests       int
-	Most           int // on one pod
-	Starve         int // still waiting at the runs' ends
+	Most           int // maximum concurrent requests on one pod
+	Starve         int // requests still queued at the end
 }
 
-// Merge takes several runs for one.
+// Merge combines the results of several runs.
 func Merge(runs []Result) Merged {
 	var all []time.Duration
 	var out Merged
@@ -102,7 +102,7 @@ func Merge(runs []Result) Merged {
 	return out
 }
 
-// Compare runs a scenario by every way to choose a pod, seed by seed.
+// Compare runs a scenario with every selection policy and returns the merged results by policy.
 func Compare(s Scenario, seeds int, o pool.Options) (map[string]Merged, error) {
 	runs := map[string][]Result{}
 	for seed := range seeds {
@@ -121,7 +121,8 @@ func Compare(s Scenario, seeds int, o pool.Options) (map[string]Merged, error) {
 	return out, nil
 }
 
-// Table prints all scenarios.
+// Table writes a comparison for each scenario. The columns after "|" are without outlier
+// detection.
 func Table(w io.Writer, scenarios []Scenario, seeds int) error {
 	with, without := Opinions()
 	for _, s := range scenarios {

@@ -1,7 +1,6 @@
-// Package baseline is how others direct clients to regions, as policies of the engine: by
-// their documentation or papers, each with the best settings that are reasonable for it.
-// All of them have Rhumb's own gateways in the regions; what differs is who chooses the
-// region.
+// Package baseline models other traffic directors as engine policies, following their
+// documentation or papers with the best reasonable settings. All use Rhumb's gateways within
+// regions, so only the choice of region differs.
 package baseline
 
 import (
@@ -11,13 +10,13 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// policies makes each baseline, in the order in which tables show them.
+// policies lists the baselines in report order.
 var policies = []struct {
 	name, about string
 	make        func() engine.Policy
 }{
 	{"rhumb-dns", "Rhumb's directors with DNS only: no spillover, TTL 5 s", func() engine.Policy { return &engine.Rhumb{Alone: true} }},
-	{"round-robin", "round-robin DNS, no health checks, TTL 60 s", func() engine.Policy { return &dns{name: "round-robin", ttl: time.Minute, choose: inTurn()} }},
+	{"round-robin", "round-robin DNS, no health checks, TTL 60 s", func() engine.Policy { return &dns{name: "round-robin", ttl: time.Minute, choose: roundRobin()} }},
 	{"geo", "DNS by distance only, like the geoip modules of Knot and CoreDNS, TTL 60 s", func() engine.Policy { return &dns{name: "geo", ttl: time.Minute, choose: byDistance, scoped: true} }},
 	{"route53", "DNS by measured latency, health checks every 10 s, down after 3 failures, TTL 60 s", route53},
 	{"gdnsd", "DNS by distance, health checks every second, down after 1 failure, TTL 5 s", gdnsd},
@@ -29,7 +28,7 @@ var policies = []struct {
 	{"oracle", "an ideal proxy with instant knowledge of every region, for reference", func() engine.Policy { return &oracle{} }},
 }
 
-// Names are the baselines' names.
+// Names returns the names of all baselines.
 func Names() []string {
 	var out []string
 	for _, p := range policies {
@@ -38,7 +37,7 @@ func Names() []string {
 	return out
 }
 
-// About says in a line what a baseline does and how it is set.
+// About returns a one-line description of a baseline and its settings.
 func About(name string) string {
 	for _, p := range policies {
 		if p.name == name {
@@ -48,7 +47,7 @@ func About(name string) string {
 	return ""
 }
 
-// ByName makes a policy: Rhumb's own directors, or a baseline. Each run needs its own.
+// ByName returns a new instance of "rhumb" or of a baseline. An instance serves one run.
 func ByName(name string) (engine.Policy, error) {
 	if name == "rhumb" {
 		return &engine.Rhumb{}, nil

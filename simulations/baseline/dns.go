@@ -9,24 +9,23 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// dns answers the names of regions by a choice among those that its checks find well.
+// dns is a DNS load balancer that chooses among the regions that pass its health checks.
 type dns struct {
 	name string
 	ttl  time.Duration
-	// scoped answers hold for the client's network where a resolver tells it, others for
-	// everybody.
+	// scoped sets an ECS scope on answers. Otherwise they apply to all clients of a resolver.
 	scoped bool
 	// choose orders the candidates for a client, the best first.
 	choose func(d *dns, q engine.Question, among []int) []int
-	// watch, if not nil, begins what finds out who is well.
+	// watch starts health checking. It may be nil.
 	watch func(d *dns)
 
-	w      *engine.World
-	places []engine.Place
-	cells  map[regions.CellID]int
-	well   []bool
-	turn   int
-	shed   map[regions.ModelName][]float64 // share of answers that a region does not get
+	w       *engine.World
+	places  []engine.Place
+	cells   map[regions.CellID]int
+	healthy []bool
+	turn    int
+	shed    map[regions.ModelName][]float64 // probability of omitting each region from an answer
 }
 
 // Name implements engine.Policy.
@@ -38,25 +37,25 @@ func (d *dns) Begin(w *engine.World) {
 	for i, c := range w.Cells() {
 		d.cells[c.ID] = i
 	}
-	d.well = make([]bool, len(d.places))
-	for i := range d.well {
-		d.well[i] = true // Route 53 and Azure begin so
+	d.healthy = make([]bool, len(d.places))
+	for i := range d.healthy {
+		d.healthy[i] = true // initially healthy, as in Route 53 and Azure
 	}
 	if d.watch != nil {
 		d.watch(d)
 	}
 }
 
-// Answer implements engine.Policy. Where nobody is well all are taken to be.
+// Answer implements engine.Policy. It fails open when no region is healthy.
 func (d *dns) Answer(_ int, q engine.Question) (engine.Answer, bool) {
 	var among []int
-	for i, well := range d.well {
-		if well {
+	for i, healthy := range d.healthy {
+		if healthy {
 			among = append(among, i)
 		}
 	}
 	if len(among) == 0 {
-		for i := range d.well {
+		for i := range d.healthy {
 			among = append(among, i)
 		}
 	}
@@ -67,8 +66,8 @@ func (d *dns) Answer(_ int, q engine.Question) (engine.Answer, bool) {
 	return a, true
 }
 
-// inTurn gives the regions one after another.
-func inTurn() func(*dns, engine.Question, []int) []int {
+// roundRobin returns a chooser that rotates through the regions.
+func roundRobin() func(*dns, engine.Question, []int) []int {
 	return func(d *dns, _ engine.Question, among []int) []int {
 		d.turn++
 		k := d.turn % len(among)
@@ -101,38 +100,38 @@ func (d *dns) by(among []int, cost func(int) int64) []int {
 	return out
 }
 
-// checks finds out who is well by asking each region from the others' places, of which
-// most must agree: so many answers in a row for the better or the worse.
-func checks(every, timeout time.Duration, fall, rise int) func(*dns) {
+// healthChecks probes each region from the next one. A region goes down after fall consecutive
+// failures and up after rise consecutive successes.
+func healthChecks(every, timeout time.Duration, fall, rise int) func(*dns) {
 	return func(d *dns) {
 		rows := make([]streak, len(d.places))
 		for r := range d.places {
 			from := (r + 1) % len(d.places)
 			d.w.Every(every, func() {
-				d.w.Check(from, r, timeout, func(well bool) {
-					d.well[r] = rows[r].take(well, d.well[r], fall, rise)
+				d.w.Check(from, r, timeout, func(healthy bool) {
+					d.healthy[r] = rows[r].record(healthy, d.healthy[r], fall, rise)
 				})
 			})
 		}
 	}
 }
 
-// streak is how many answers in a row were alike.
+// streak counts consecutive equal check results.
 type streak struct {
-	well bool
-	n    int
+	healthy bool
+	n       int
 }
 
-// take takes an answer and gives who is well by then.
-func (s *streak) take(well, was bool, fall, rise int) bool {
-	if s.well != well {
-		s.well, s.n = well, 0
+// record adds a check result and returns the new health state.
+func (s *streak) record(healthy, was bool, fall, rise int) bool {
+	if s.healthy != healthy {
+		s.healthy, s.n = healthy, 0
 	}
 	s.n++
 	switch {
-	case !well && s.n >= fall:
+	case !healthy && s.n >= fall:
 		return false
-	case well && s.n >= rise:
+	case healthy && s.n >= rise:
 		return true
 	default:
 		return was
@@ -143,39 +142,39 @@ func (s *streak) take(well, was bool, fall, rise int) bool {
 // Amazon Route 53 chooses records": the best latency among the healthy, all if none is;
 // fast interval 10 s, threshold 3 by default; 60 s is the advised TTL).
 func route53() engine.Policy {
-	return &dns{name: "route53", ttl: time.Minute, scoped: true, choose: byLatency, watch: checks(10*time.Second, 4*time.Second, 3, 3)}
+	return &dns{name: "route53", ttl: time.Minute, scoped: true, choose: byLatency, watch: healthChecks(10*time.Second, 4*time.Second, 3, 3)}
 }
 
-// gdnsd is geoip with http_status checks at their fastest: interval 1, down and up after
-// one, and the TTL that follows from when a state can next flip, at least min_ttl 5.
+// gdnsd models the geoip plugin with the fastest http_status checks: a 1 s interval and
+// thresholds of 1. Its TTL is the time until the state could next change, but at least min_ttl
+// (5 s).
 func gdnsd() engine.Policy {
-	return &dns{name: "gdnsd", ttl: 5 * time.Second, scoped: true, choose: byDistance, watch: checks(time.Second, time.Second, 1, 1)}
+	return &dns{name: "gdnsd", ttl: 5 * time.Second, scoped: true, choose: byDistance, watch: healthChecks(time.Second, time.Second, 1, 1)}
 }
 
-// k8gb is the geoip strategy: clusters whose Kubernetes has a ready endpoint, learnt by
-// reconciling; its documentation advises a TTL of 5 s for disaster recovery, and it sets
-// no scope, so that one answer holds for a whole resolver.
+// k8gb models the geoip strategy over clusters that had a ready endpoint at the last reconcile.
+// Its documentation advises a 5 s TTL for disaster recovery. It sets no ECS scope.
 func k8gb() engine.Policy {
 	return &dns{name: "k8gb", ttl: 5 * time.Second, choose: byDistance, watch: func(d *dns) {
 		d.w.Every(5*time.Second, func() {
 			for r := range d.places {
-				d.well[r] = false
+				d.healthy[r] = false
 				for _, m := range d.w.Models() {
 					report, ok := d.w.Report(r, m)
-					d.well[r] = d.well[r] || ok && report.Ready > 0 && !report.Drained
+					d.healthy[r] = d.healthy[r] || ok && report.Ready > 0 && !report.Drained
 				}
 			}
 		})
 	}}
 }
 
-// ns1 is the shed_load filter before latency: of a region's answers a share is left out
-// that grows from none at the low to all at the high watermark (ns1.com, "shed load").
+// ns1 models the shed_load filter followed by latency routing. The chance of omitting a region
+// rises from 0 at the low watermark to 1 at the high one (ns1.com, "shed load").
 func ns1() engine.Policy {
 	const low, high = 0.8, 1.0
 	d := &dns{name: "ns1-shed", ttl: 5 * time.Second, scoped: true, shed: map[regions.ModelName][]float64{}}
 	d.watch = func(d *dns) {
-		checks(time.Second, time.Second, 2, 2)(d)
+		healthChecks(time.Second, time.Second, 2, 2)(d)
 		d.w.Every(time.Second, func() {
 			for _, m := range d.w.Models() {
 				shed := make([]float64, len(d.places))

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// nearFirst are the regions in the order of distance from each, itself first.
+// nearFirst returns, for each region, all regions sorted by RTT from it, itself first.
 func nearFirst(w *engine.World) [][]int {
 	n := len(w.Places())
 	out := make([][]int, n)
@@ -30,17 +30,17 @@ func nearFirst(w *engine.World) [][]int {
 	return out
 }
 
-// envoy is priority load balancing (envoyproxy.io, "priority levels"): a priority whose
-// share of healthy pods times 1.4 is below one spills the rest to the next; where all
-// together are below one they are scaled up. It knows nothing of load.
+// envoy models priority load balancing (envoyproxy.io, "priority levels"). A level takes 1.4
+// times its fraction of healthy pods and passes the remainder to the next. Totals below 1 are
+// normalized. Load is ignored.
 type envoy struct {
-	nobody
+	noDNS
 	w      *engine.World
 	order  [][]int
 	health map[regions.ModelName][]float64
 }
 
-// overprovisioning is Envoy's factor by default.
+// overprovisioning is Envoy's default overprovisioning factor.
 const overprovisioning = 1.4
 
 // Name implements engine.Policy.
@@ -49,10 +49,10 @@ func (*envoy) Name() string { return "envoy" }
 // Begin implements engine.Policy.
 func (e *envoy) Begin(w *engine.World) {
 	e.w, e.order, e.health = w, nearFirst(w), map[regions.ModelName][]float64{}
-	w.Every(time.Second, e.learn)
+	w.Every(time.Second, e.refresh)
 }
 
-func (e *envoy) learn() {
+func (e *envoy) refresh() {
 	for _, m := range e.w.Models() {
 		health := make([]float64, len(e.order))
 		for r := range health {
@@ -78,7 +78,7 @@ func (e *envoy) Route(front int, m regions.ModelName, tried []int) (int, bool) {
 		}
 	}
 	if total == 0 {
-		return order[0], true // panic: as if all were healthy
+		return order[0], true // panic mode: treat all as healthy
 	}
 	x, left := e.w.Random()*min(1, total), 1.0
 	for _, r := range order {
@@ -94,19 +94,18 @@ func (e *envoy) Route(front int, m regions.ModelName, tried []int) (int, bool) {
 // Ended implements engine.Router.
 func (*envoy) Ended(int, int, regions.ModelName) {}
 
-// waterfall is Google's WATERFALL_BY_REGION with IN_FLIGHT capacity
-// (cloud.google.com/load-balancing/docs/service-lb-policy): each front end fills the
-// nearest region to its capacity and then the next, by what it was told of all front
-// ends' requests a second ago and has itself sent since; capacity is of all pods, healthy
-// or not, and a region with less than a quarter of its pods healthy is drained.
+// waterfall models Google's WATERFALL_BY_REGION with IN_FLIGHT capacity
+// (cloud.google.com/load-balancing/docs/service-lb-policy). Each edge proxy fills regions in
+// order of distance, using load reported every second plus its own requests since. Capacity
+// includes unhealthy pods, and a region under 25% healthy is drained.
 type waterfall struct {
-	nobody
+	noDNS
 	w        *engine.World
 	order    [][]int
-	well     []bool
-	load     map[regions.ModelName][]float64 // as it was told
+	healthy  []bool
+	load     map[regions.ModelName][]float64 // as last reported
 	capacity map[regions.ModelName][]float64
-	sent     map[[2]int]float64 // since, by front end and region
+	sent     map[[2]int]float64 // requests since that report, by edge proxy and region
 }
 
 // Name implements engine.Policy.
@@ -118,12 +117,12 @@ func (g *waterfall) Begin(w *engine.World) {
 	g.load, g.capacity, g.sent = map[regions.ModelName][]float64{}, map[regions.ModelName][]float64{}, map[[2]int]float64{}
 	d := &dns{}
 	d.Begin(w)
-	checks(time.Second, time.Second, 2, 2)(d)
-	g.well = d.well
-	w.Every(time.Second, g.learn)
+	healthChecks(time.Second, time.Second, 2, 2)(d)
+	g.healthy = d.healthy
+	w.Every(time.Second, g.refresh)
 }
 
-func (g *waterfall) learn() {
+func (g *waterfall) refresh() {
 	clear(g.sent)
 	for _, m := range g.w.Models() {
 		load, capacity := make([]float64, len(g.order)), make([]float64, len(g.order))
@@ -145,7 +144,7 @@ func (g *waterfall) learn() {
 func (g *waterfall) Route(front int, m regions.ModelName, tried []int) (int, bool) {
 	best, least := -1, 0.0
 	for _, r := range g.order[front] {
-		if slices.Contains(tried, r) || !g.well[r] || g.capacity[m] == nil || g.capacity[m][r] == 0 {
+		if slices.Contains(tried, r) || !g.healthy[r] || g.capacity[m] == nil || g.capacity[m][r] == 0 {
 			continue
 		}
 		fill := (g.load[m][r] + g.sent[[2]int{front, r}]) / g.capacity[m][r]
@@ -153,7 +152,7 @@ func (g *waterfall) Route(front int, m regions.ModelName, tried []int) (int, boo
 			g.sent[[2]int{front, r}]++
 			return r, true
 		}
-		if best < 0 || fill < least { // all are full: where it is least
+		if best < 0 || fill < least { // if all are full, use the least loaded
 			best, least = r, fill
 		}
 	}
@@ -172,11 +171,11 @@ func (g *waterfall) Route(front int, m regions.ModelName, tried []int) (int, boo
 // Ended implements engine.Router.
 func (*waterfall) Ended(int, int, regions.ModelName) {}
 
-// oracle knows every region's state at the moment and sends each request where its first
-// byte is earliest, by distance, what waits and how fast that goes: no policy with delays
-// can do better but by knowing the future.
+// oracle has instant knowledge of every region and sends each request where its first byte is
+// expected soonest, given RTT and queueing. It is a reference for policies with delayed
+// information.
 type oracle struct {
-	nobody
+	noDNS
 	w      *engine.World
 	places []engine.Place
 }
@@ -187,9 +186,8 @@ func (*oracle) Name() string { return "oracle" }
 // Begin implements engine.Policy.
 func (o *oracle) Begin(w *engine.World) { o.w, o.places = w, w.Places() }
 
-// service is a guess at how long a request holds its slot, which only weighs a wait
-// against a distance.
-const service = 4 * time.Second
+// serviceTime is a rough time per request, used only to weigh queueing against RTT.
+const serviceTime = 4 * time.Second
 
 // Route implements engine.Router.
 func (o *oracle) Route(front int, m regions.ModelName, tried []int) (int, bool) {
@@ -205,9 +203,9 @@ func (o *oracle) Route(front int, m regions.ModelName, tried []int) (int, bool) 
 		}
 		load := float64(report.Running+report.Queued+1) / float64(report.Slots)
 		if load > 1 {
-			cost += time.Duration((load - 1) * float64(service))
+			cost += time.Duration((load - 1) * float64(serviceTime))
 		}
-		// Of two that have room the emptier reads a prompt sooner, if not by much.
+		// Among regions with free slots, a less loaded one prefills slightly sooner.
 		cost += time.Duration(min(load, 1) * float64(50*time.Millisecond))
 		if best < 0 || cost < least {
 			best, least = r, cost
@@ -219,33 +217,32 @@ func (o *oracle) Route(front int, m regions.ModelName, tried []int) (int, bool) 
 // Ended implements engine.Router.
 func (*oracle) Ended(int, int, regions.ModelName) {}
 
-// skywalker is two-layer routing with selective pushing (SkyWalker, EuroSys 2026): a
-// regional balancer gives a request to a pod that can begin it at once; while none here
-// can it pushes it on to a region whose balancer has said, at most 100 ms ago, that it
-// has such a pod and no queue to speak of; else it waits here. Clients come to the nearest
-// balancer by DNS, with the checks of gdnsd: the paper does not speak of a lost region.
+// skywalker models two-layer routing with selective pushing (SkyWalker, EuroSys 2026). If no
+// local pod is free, a regional balancer forwards the request to a region that reported a free
+// pod and a short queue within the last 100 ms, or else queues it. Clients reach the nearest
+// balancer by DNS with gdnsd's health checks, because the paper does not cover region loss.
 type skywalker struct {
 	dns
-	free  map[regions.ModelName][]int // slots, as told, less what was sent since
+	free  map[regions.ModelName][]int // reported free slots, less requests forwarded since
 	order [][]int
 }
 
 // Name implements engine.Policy.
 func (*skywalker) Name() string { return "skywalker" }
 
-// smallQueue is how many may wait at a balancer that others push to.
+// smallQueue is the longest queue at which a region still receives forwarded requests.
 const smallQueue = 2
 
 // Begin implements engine.Policy.
 func (s *skywalker) Begin(w *engine.World) {
-	s.dns = dns{ttl: 5 * time.Second, scoped: true, choose: byDistance, watch: checks(time.Second, time.Second, 1, 1)}
+	s.dns = dns{ttl: 5 * time.Second, scoped: true, choose: byDistance, watch: healthChecks(time.Second, time.Second, 1, 1)}
 	s.dns.Begin(w)
 	s.order = nearFirst(w)
 	w.Every(100*time.Millisecond, func() {
 		for _, m := range w.Models() {
 			free := make([]int, len(s.order))
 			for r := range free {
-				if report, ok := w.Report(r, m); ok && s.well[r] && report.Queued <= smallQueue {
+				if report, ok := w.Report(r, m); ok && s.healthy[r] && report.Queued <= smallQueue {
 					free[r] = max(0, report.Slots-report.Running)
 				}
 			}
@@ -254,7 +251,7 @@ func (s *skywalker) Begin(w *engine.World) {
 	})
 }
 
-// Forward implements engine.Forwarder: a line is too long as soon as somebody waits.
+// Forward implements engine.Forwarder. Requests spill as soon as they would have to queue.
 func (s *skywalker) Forward(region int, o admit.Options) (place.Spiller, admit.Options) {
 	o.OverflowAbove, o.OverflowBelow = 0, 0
 	if s.free == nil {
@@ -263,7 +260,7 @@ func (s *skywalker) Forward(region int, o admit.Options) (place.Spiller, admit.O
 	return &pusher{s, region}, o
 }
 
-// pusher pushes requests from one region on.
+// pusher is SkyWalker's spiller for one region.
 type pusher struct {
 	s    *skywalker
 	from int
@@ -287,7 +284,7 @@ func (p *pusher) Spill(_ time.Time, req regions.Request, _ bool) (place.SpillLea
 // Knows implements place.Spiller.
 func (*pusher) Knows(regions.ModelName) bool { return true }
 
-// pushed is a place in another region, which nobody counts.
+// pushed is a spillover lease with no accounting.
 type pushed struct{ to engine.Place }
 
 // Region implements place.SpillLease.
@@ -299,10 +296,10 @@ func (p *pushed) Endpoint() regions.Endpoint { return p.to.Endpoint }
 // Done implements place.SpillLease.
 func (*pushed) Done(time.Time, regions.Outcome) {}
 
-// nobody is what a policy answers that is not DNS's.
-type nobody struct{}
+// noDNS is embedded by policies that proxy requests and answer no queries.
+type noDNS struct{}
 
 // Answer implements engine.Policy.
-func (nobody) Answer(int, engine.Question) (engine.Answer, bool) {
+func (noDNS) Answer(int, engine.Question) (engine.Answer, bool) {
 	return engine.Answer{Scope: netip.Prefix{}}, false
 }

@@ -1,5 +1,4 @@
-// Package campaign runs many drills: each by several policies and with several seeds,
-// as many side by side as there are processors.
+// Package campaign runs combinations of drills, policies and seeds in parallel.
 package campaign
 
 import (
@@ -20,43 +19,43 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
 
-// Options say what is run. Drills are required.
+// Options selects the runs of a campaign. Drills is required.
 type Options struct {
 	Drills []*simulations.Drill
-	// Policies are who directs, as [baseline.ByName] knows them; Rhumb alone if empty.
+	// Policies holds names for [baseline.ByName]. The default is Rhumb only.
 	Policies []string
-	// Seeds is with how many seeds each is run, the drill's own and those after it; 1 if 0.
+	// Seeds is the number of consecutive seeds to run, starting at each drill's own. The
+	// default is 1.
 	Seeds int
-	// Workers is how many run side by side; as many as there are processors if 0.
+	// Workers is the number of parallel runs. The default is GOMAXPROCS.
 	Workers int
-	// Progress, if not nil, is told now and then how far all of it is. Calls don't overlap.
+	// Progress, if not nil, is called periodically. Calls are serialized.
 	Progress func(Progress)
 }
 
-// Progress is how far a campaign is.
+// Progress reports how far a campaign has advanced.
 type Progress struct {
-	Runs, Ended int           // all of them, and those that have ended
-	Now         string        // the drill that told last
-	Virtual     time.Duration // and how far that is
-	Done        float64       // of all virtual time, from 0 to 1
+	Runs, Ended int           // total and finished runs
+	Now         string        // drill that reported most recently
+	Virtual     time.Duration // virtual time reached by that drill
+	Done        float64       // fraction of all virtual time completed
 }
 
 // job is one run.
 type job struct {
 	drill  *simulations.Drill
 	policy string
-	at     time.Duration // how far it is
+	at     time.Duration // virtual time reached
 	out    report.Run
 }
 
-// Run runs all, in the order of drills, policies and seeds, and gives what came out in
-// that order.
+// Run runs the campaign and returns the results ordered by drill, policy and seed.
 func Run(ctx context.Context, o Options) ([]report.Run, error) {
 	jobs, err := o.jobs()
 	if err != nil {
 		return nil, err
 	}
-	told := telling{jobs: jobs, tell: o.Progress}
+	progress := progressReporter{jobs: jobs, callback: o.Progress}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(cmp.Or(o.Workers, runtime.GOMAXPROCS(0)))
 	for _, j := range jobs {
@@ -65,12 +64,12 @@ func Run(ctx context.Context, o Options) ([]report.Run, error) {
 			if err != nil {
 				return err
 			}
-			result, err := engine.Run(ctx, j.drill, policy, func(at time.Duration) { told.say(j, at) })
+			result, err := engine.Run(ctx, j.drill, policy, func(at time.Duration) { progress.update(j, at) })
 			if err != nil {
 				return fmt.Errorf("drill %s, policy %s, seed %d: %w", j.drill.Name, j.policy, j.drill.Seed, err)
 			}
 			j.out = report.Run{Drill: j.drill, Result: result}
-			told.say(j, j.drill.For)
+			progress.update(j, j.drill.For)
 			return nil
 		})
 	}
@@ -105,18 +104,18 @@ func (o *Options) jobs() ([]*job, error) {
 	return jobs, nil
 }
 
-// telling tells of progress, of one run at a time.
-type telling struct {
-	mu   sync.Mutex
-	jobs []*job
-	tell func(Progress)
+// progressReporter aggregates and serializes progress from parallel runs.
+type progressReporter struct {
+	mu       sync.Mutex
+	jobs     []*job
+	callback func(Progress)
 }
 
-func (t *telling) say(j *job, at time.Duration) {
+func (t *progressReporter) update(j *job, at time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	j.at = at
-	if t.tell == nil {
+	if t.callback == nil {
 		return
 	}
 	p := Progress{Runs: len(t.jobs), Now: j.drill.Name, Virtual: at}
@@ -129,13 +128,11 @@ func (t *telling) say(j *job, at time.Duration) {
 		}
 	}
 	p.Done = float64(done) / float64(all)
-	t.tell(p)
+	t.callback(p)
 }
 
-// Collect has the process collect its garbage four times less often than Go does by
-// itself, as long as its memory stays within limit bytes: worlds make much garbage, and a
-// fifth of the time would go into looking for it. GOGC and GOMEMLIMIT in the environment
-// have the last word.
+// Collect sets GOGC to 400 and the memory limit to limit bytes, unless the environment sets
+// them. With the defaults, simulations spend a fifth of their time in garbage collection.
 func Collect(limit int64) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400)

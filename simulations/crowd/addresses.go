@@ -8,17 +8,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Override is where a network is, as a director's configuration says it: in a country, or
-// at a location.
+// Override maps a network to a country or a location, as in a director's geo configuration.
 type Override struct {
 	CIDR     netip.Prefix
 	Country  string
 	Location regions.Location
 }
 
-// Places have a /10 each from 16.0.0.0 on, of which the first half of the /24s are clients'
-// and the rest resolvers' own. No packet has such an address: directors hear of them by ECS
-// and X-Forwarded-For.
+// Each location gets a /10, starting at 16.0.0.0. The first half of its /24s is for clients and
+// the second for resolvers. These addresses appear only in ECS and X-Forwarded-For, never in
+// packet headers.
 const (
 	firstNet  = 16 << 24
 	placeBits = 10
@@ -26,7 +25,7 @@ const (
 	maxPlaces = 1 << 8
 )
 
-// scopeBits is the length of the blocks in which geography speaks, as in virtual time.
+// scopeBits is the prefix length of geo entries, as in the engine.
 const scopeBits = 20
 
 type addresses struct {
@@ -34,14 +33,14 @@ type addresses struct {
 	blocks map[string]*block
 }
 
-// block is what of a place's addresses is taken.
+// block tracks the /24s allocated at one location.
 type block struct {
 	index int
 	at    regions.Location
 	taken [2]int
 }
 
-// next is a place's next /24, of clients or of resolvers.
+// next allocates a client or resolver /24 at a location.
 func (a *addresses) next(at string, resolver bool) (*place, netip.Prefix, error) {
 	p, err := a.crowd.placeOf(at)
 	if err != nil {
@@ -64,15 +63,15 @@ func (a *addresses) next(at string, resolver bool) (*place, netip.Prefix, error)
 	return p, b.net(n, regions.UnitBits4), nil
 }
 
-// net is the block's network of a length that has the nth /24.
+// net returns the prefix of the given length that contains the block's nth /24.
 func (b *block) net(n, bits int) netip.Prefix {
 	u := uint32(firstNet + b.index<<(32-placeBits) + n<<8)
 	addr := netip.AddrFrom4([4]byte{byte(u >> 24), byte(u >> 16), byte(u >> 8), 0})
 	return netip.PrefixFrom(addr, bits).Masked()
 }
 
-// overrides place what is taken: countries in blocks of the usual length, and others, each
-// of which is a cell of its own, as a whole.
+// overrides returns geo entries for the allocated addresses. Countries get /20s. Other
+// locations get one entry each, because every such entry becomes a cell.
 func (a *addresses) overrides() []Override {
 	var out []Override
 	for at, b := range a.blocks {

@@ -14,98 +14,97 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/client"
 )
 
-// person is a /24 that sends requests, and shares connections.
-type person struct {
+// clientNet is a /24 network whose requests share connections.
+type clientNet struct {
 	crowd    *Crowd
 	place    *place
-	unit     netip.Prefix
+	prefix   netip.Prefix
 	resolver *resolver
 
 	mu     sync.Mutex
-	http   *http.Transport // made at the first request
-	region int             // to which there is a connection, -1 for none
+	http   *http.Transport // created on first use
+	region int             // region of the keep-alive connection, or -1
 	used   time.Time
 	routes map[regions.ModelName]route
 }
 
-// route is what GET /v1/route has said.
+// route is a cached response of GET /v1/route.
 type route struct {
 	to   []int
 	ends time.Time
 }
 
-// request is one client's, from its first try to its last.
+// request is a client request, including its retries.
 type request struct {
-	*person
+	*clientNet
 	load           *load
 	arrived        time.Duration
 	prompt, answer int
 	streams        bool
 
-	fresh     bool // a kept connection has failed it: it makes one
-	begun     bool // a byte of an answer has come
+	fresh     bool // do not reuse a connection
+	begun     bool // the first response byte has arrived
 	first     time.Duration
-	region    int // that was asked
-	server    int // that answered
+	region    int // region the request was sent to
+	server    int // region that served it
 	sent      int
 	resumed   bool
 	forwarded bool
 }
 
 var (
-	errLate   = errors.New("timed out waiting for the response")
-	errBroken = errors.New("response was truncated")
+	errTimeout   = errors.New("timed out waiting for the response")
+	errTruncated = errors.New("response was truncated")
 )
 
-// run tries until there is an answer, or the client gives up.
+// run sends the request, retries as the SDK would, and records the outcome.
 func (q *request) run(ctx context.Context) {
 	sdk := &q.crowd.opts.Drill.Clients.SDK
 	q.server = -1
 	err := q.attempt(ctx)
 	for tries := 0; err != nil && !q.begun && tries < sdk.Retries; tries++ {
-		q.leave()
+		q.disconnect()
 		pause := sdk.Backoff << tries
 		client.Pause(ctx, pause+rand.N(pause/2+1))
 		q.fresh, q.forwarded = true, false
 		err = q.attempt(ctx)
 	}
 	if ctx.Err() != nil {
-		return // the drill was given up
+		return // the drill was canceled
 	}
 	out := simulations.Request{
 		Arrived: q.arrived, First: q.first, Region: q.server, Failed: err != nil, Cut: err != nil && q.begun,
 		Resumed: q.resumed, Forwarded: q.forwarded, Away: q.server != q.place.near, Sent: q.sent,
 	}
 	if err != nil {
-		q.leave()
+		q.disconnect()
 		out.Region = -1
 	}
 	q.crowd.record(out)
 }
 
-// attempt is a try whose error is counted.
+// attempt calls try and counts its error.
 func (q *request) attempt(ctx context.Context) error {
 	err := q.try(ctx)
 	if err != nil {
-		q.crowd.err(err)
+		q.crowd.countError(err)
 	}
 	return err
 }
 
-// try asks once: by a connection that is there, or by those that who directs names.
+// try sends the request once, on a keep-alive connection or after looking up a region.
 func (q *request) try(ctx context.Context) error {
-	if to, ok := q.kept(); ok && !q.fresh {
+	if to, ok := q.reusable(); ok && !q.fresh {
 		begun := time.Now()
 		err := q.send(ctx, to)
-		// One whose other end has gone is reset as soon as it is used, and the client
-		// makes another.
-		if err == nil || q.begun || q.sent > 0 || time.Since(begun) > stale {
+		// A dead connection is reset on first use, and the client then opens a new one.
+		if err == nil || q.begun || q.sent > 0 || time.Since(begun) > resetWithin {
 			return err
 		}
 		q.fresh = true
 	}
-	q.leave()
-	to, err := q.find(ctx)
+	q.disconnect()
+	to, err := q.lookup(ctx)
 	if err != nil {
 		return err
 	}
@@ -120,15 +119,15 @@ func (q *request) try(ctx context.Context) error {
 	return err
 }
 
-// stale is how soon a connection that has gone fails: a round trip of any length.
-const stale = 400 * time.Millisecond
+// resetWithin bounds the time a dead connection takes to fail: one worst-case RTT.
+const resetWithin = 400 * time.Millisecond
 
-// find asks who directs where to go.
-func (q *request) find(ctx context.Context) ([]int, error) {
+// lookup finds regions by DNS, redirect or the route API.
+func (q *request) lookup(ctx context.Context) ([]int, error) {
 	model := q.load.spec.Model
 	switch q.crowd.opts.Drill.Clients.SDK.By {
 	case "redirect":
-		return q.refer(ctx)
+		return q.queryRedirector(ctx)
 	case "route":
 		q.mu.Lock()
 		r, known := q.routes[model]
@@ -138,18 +137,18 @@ func (q *request) find(ctx context.Context) ([]int, error) {
 		}
 		to, err := q.route(ctx)
 		if err != nil && known {
-			return r.to, nil // what it was told before is better than nothing
+			return r.to, nil // fall back to the expired route
 		}
 		return to, err
 	}
-	addrs, err := q.resolver.resolve(ctx, q.unit, model)
+	addrs, err := q.resolver.resolve(ctx, q.prefix, model)
 	if err != nil {
 		return nil, err
 	}
 	return q.crowd.regionsAt(addrs)
 }
 
-// regionsAt are the regions with these addresses.
+// regionsAt maps gateway addresses to region indexes.
 func (c *Crowd) regionsAt(addrs []netip.Addr) ([]int, error) {
 	var out []int
 	for _, a := range addrs {
@@ -163,22 +162,22 @@ func (c *Crowd) regionsAt(addrs []netip.Addr) ([]int, error) {
 	return out, nil
 }
 
-// kept is the region to which there is a connection that may be used.
-func (p *person) kept() (int, bool) {
+// reusable returns the region of the keep-alive connection and whether it can still be used.
+func (p *clientNet) reusable() (int, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.region, p.region >= 0 && time.Since(p.used) < p.crowd.opts.Drill.Clients.SDK.Reuse
 }
 
-// keep remembers the region to which there is a connection, or that there is none.
-func (p *person) keep(region int) {
+// markUsed records that the connection to a region was just used.
+func (p *clientNet) markUsed(region int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.region, p.used = region, time.Now()
 }
 
-// leave closes what is idle, so that the next request makes a connection.
-func (p *person) leave() {
+// disconnect closes idle connections, so that the next request dials again.
+func (p *clientNet) disconnect() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.region = -1
@@ -187,4 +186,4 @@ func (p *person) leave() {
 	}
 }
 
-func (p *person) close() { p.leave() }
+func (p *clientNet) close() { p.disconnect() }

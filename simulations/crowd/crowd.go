@@ -1,7 +1,6 @@
-// Package crowd plays a drill's clients on a real network: they ask resolvers that cache,
-// which ask the directors' name servers, or directors' redirectors and route API; they keep
-// connections, wait, and try again as their SDK does. Who they are, when they come and how
-// much they ask for is drawn as in virtual time.
+// Package crowd is the load generator for live drills. Its clients find regions through caching
+// resolvers, redirects or the route API, and reuse connections, time out and retry like an SDK.
+// Clients, arrival times and request sizes match a virtual run with the same seed.
 package crowd
 
 import (
@@ -23,18 +22,18 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/globe"
 )
 
-// Options are what clients find where they are. All fields but Server are required.
+// Options configures a [Crowd]. All fields except Server are required.
 type Options struct {
 	Drill     *simulations.Drill
 	Zone      string
 	Regions   []Region   // in the drill's order
 	Directors []Director // in the drill's order
-	// Server says where a resolver of a kind listens that is a process, and that clients of a
-	// place share. Nil has the crowd play all resolvers.
+	// Server returns the address of a real resolver of the given kind for a location. If it is
+	// nil, resolvers are simulated.
 	Server func(kind *simulations.Resolver, place string) (netip.AddrPort, error)
-	// Dial connects from where a client of a place is.
+	// Dial opens a connection from the given client location.
 	Dial func(ctx context.Context, place, network, address string) (net.Conn, error)
-	// Record is told of each request when it is over, one after another.
+	// Record is called when a request ends. Calls are serialized.
 	Record func(simulations.Request)
 }
 
@@ -44,35 +43,35 @@ type Region struct{ Gateway netip.AddrPort }
 // Director is where a director's name server and redirector listen.
 type Director struct{ DNS, Redirect netip.AddrPort }
 
-// Crowd is the clients. Make one with [New].
+// Crowd generates a drill's client load. Create one with [New].
 type Crowd struct {
 	opts      Options
 	began     time.Time
-	people    []*person
+	clients   []*clientNet
 	kinds     [][]*resolver // by kind
 	places    map[string]*place
 	overrides []Override
 	regionAt  map[netip.Addr]int
 	loads     []*load
-	under     []atomic.Int64 // requests under way, by the region that was asked
+	inFlight  []atomic.Int64 // by region
 
-	asking sync.WaitGroup
-	mu     sync.Mutex // over Record and what is below
-	errors map[string]int
+	pending sync.WaitGroup
+	mu      sync.Mutex // guards errors and calls to Record
+	errors  map[string]int
 }
 
-// place is where some of the clients are.
+// place is a client location.
 type place struct {
 	name    string
 	at      regions.Location
-	near    int   // the region
+	near    int   // nearest region
 	servers []int // directors, the nearest first
 }
 
-// New makes the clients of a drill, who do nothing yet.
+// New creates a drill's clients and resolvers without starting them.
 func New(o Options) (*Crowd, error) {
 	c := &Crowd{opts: o, places: map[string]*place{}, regionAt: map[netip.Addr]int{}, kinds: make([][]*resolver, len(o.Drill.Clients.Resolvers)),
-		under: make([]atomic.Int64, len(o.Regions)), errors: map[string]int{},
+		inFlight: make([]atomic.Int64, len(o.Regions)), errors: map[string]int{},
 	}
 	for i, r := range o.Regions {
 		c.regionAt[r.Gateway.Addr()] = i
@@ -90,11 +89,11 @@ func New(o Options) (*Crowd, error) {
 	return c, nil
 }
 
-// Overrides are the geography that directors need to know where these clients are.
+// Overrides returns the geo entries that directors need to locate the clients.
 func (c *Crowd) Overrides() []Override { return c.overrides }
 
-// Run lets requests come from began on until the drill is over, and waits for all of them,
-// or until ctx ends.
+// Run generates load, timed from began, and returns when the drill is over and all requests
+// have ended, or ctx is canceled.
 func (c *Crowd) Run(ctx context.Context, began time.Time) {
 	c.began = began
 	var all sync.WaitGroup
@@ -102,15 +101,15 @@ func (c *Crowd) Run(ctx context.Context, began time.Time) {
 		all.Go(func() { l.run(ctx) })
 	}
 	all.Wait()
-	c.asking.Wait()
-	for _, p := range c.people {
+	c.pending.Wait()
+	for _, p := range c.clients {
 		p.close()
 	}
 }
 
-// Asking is how many requests clients have at a region, from the connection to the last
-// byte of the answer: that which they ask, until the answer says that it is another's.
-func (c *Crowd) Asking(region int) int { return int(c.under[region].Load()) }
+// Asking returns the number of requests in flight at a region, from connect to last byte. A
+// spilled request counts for the serving region once the response headers name it.
+func (c *Crowd) Asking(region int) int { return int(c.inFlight[region].Load()) }
 
 func (c *Crowd) since() time.Duration { return time.Since(c.began) }
 
@@ -120,18 +119,17 @@ func (c *Crowd) record(r simulations.Request) {
 	c.opts.Record(r)
 }
 
-// address is what is different in each error.
+// address matches IP addresses, which are masked so that similar errors group together.
 var address = regexp.MustCompile(`\d+\.\d+\.\d+\.\d+(:\d+)?`)
 
-// err counts an error of a try.
-func (c *Crowd) err(err error) {
+// countError records a failed attempt.
+func (c *Crowd) countError(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.errors[address.ReplaceAllString(err.Error(), "ADDRESS")]++
 }
 
-// Errors are what went wrong in clients' tries, without addresses, most often first, and
-// at most so many.
+// Errors returns the most frequent client errors with their counts, up to the given number.
 func (c *Crowd) Errors(most int) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -145,7 +143,7 @@ func (c *Crowd) Errors(most int) []string {
 	return out
 }
 
-// placeOf finds or makes a place of the drill.
+// placeOf returns the named location, creating it on first use.
 func (c *Crowd) placeOf(name string) (*place, error) {
 	if p := c.places[name]; p != nil {
 		return p, nil
@@ -158,7 +156,7 @@ func (c *Crowd) placeOf(name string) (*place, error) {
 	p := &place{name: name, at: at}
 	far := make([]regions.Micros, len(d.World.Regions))
 	for i := range d.World.Regions {
-		if far[i], err = c.far(at, d.World.Regions[i].At); err != nil {
+		if far[i], err = c.rtt(at, d.World.Regions[i].At); err != nil {
 			return nil, err
 		}
 		if far[i] < far[p.near] {
@@ -167,7 +165,7 @@ func (c *Crowd) placeOf(name string) (*place, error) {
 	}
 	to := make([]regions.Micros, len(d.World.Directors))
 	for i := range d.World.Directors {
-		if to[i], err = c.far(at, d.World.Directors[i].At); err != nil {
+		if to[i], err = c.rtt(at, d.World.Directors[i].At); err != nil {
 			return nil, err
 		}
 		p.servers = append(p.servers, i)
@@ -177,19 +175,19 @@ func (c *Crowd) placeOf(name string) (*place, error) {
 	return p, nil
 }
 
-func (c *Crowd) far(from regions.Location, to string) (regions.Micros, error) {
+func (c *Crowd) rtt(from regions.Location, to string) (regions.Micros, error) {
 	at, err := c.opts.Drill.Locate(to)
 	return regions.MicrosOf(globe.RTT(from, at)), err
 }
 
-// Lose lets all resolvers of a kind be out, or back.
+// Lose takes all resolvers of a kind down, or restores them.
 func (c *Crowd) Lose(kind int, out bool) {
 	for _, r := range c.kinds[kind] {
-		r.out.Store(out)
+		r.down.Store(out)
 	}
 }
 
-// populate makes people and resolvers with networks of their own.
+// populate creates the clients and resolvers, each with its own /24.
 func (c *Crowd) populate() error {
 	who, err := engine.PopulationOf(c.opts.Drill)
 	if err != nil {
@@ -216,13 +214,13 @@ func (c *Crowd) populate() error {
 		if err != nil {
 			return err
 		}
-		c.people = append(c.people, &person{crowd: c, place: p, unit: unit, resolver: caches[x.Cache], region: -1})
+		c.clients = append(c.clients, &clientNet{crowd: c, place: p, prefix: unit, resolver: caches[x.Cache], region: -1})
 	}
 	c.overrides = book.overrides()
 	return nil
 }
 
-// errFull is a place with more networks than it has addresses for.
+// errFull returns the error for a location that has run out of addresses.
 func errFull(at string) error {
 	return fmt.Errorf("location %s has more than %d client prefixes; lower clients.prefixes or --scale", at, half)
 }

@@ -59,8 +59,8 @@ func world(t *testing.T, sdk string, gateway http.HandlerFunc) (*Crowd, *[]simul
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range c.people { // as if each had asked
-		p.resolver.keep("llama.inference.test", p.unit, dnstest.Reply{Addrs: []netip.Addr{at.Addr()}, TTL: time.Minute})
+	for _, p := range c.clients { // as if each had asked
+		p.resolver.store("llama.inference.test", p.prefix, dnstest.Reply{Addrs: []netip.Addr{at.Addr()}, TTL: time.Minute})
 	}
 	return c, &seen
 }
@@ -133,9 +133,9 @@ func TestScopes(t *testing.T) {
 	c, _ := world(t, "", nil)
 	at := netip.MustParseAddr("192.0.2.1")
 	spec := simulations.Resolver{ECS: true, Cap: time.Second}
-	r := newResolver(c, &spec, c.people[0].place, netip.Prefix{})
-	about := netip.MustParsePrefix("16.0.1.0/24")
-	r.keep("x", about, dnstest.Reply{Addrs: []netip.Addr{at}, TTL: time.Minute, HasSubnet: true, Scope: scopeBits})
+	r := newResolver(c, &spec, c.clients[0].place, netip.Prefix{})
+	subnet := netip.MustParsePrefix("16.0.1.0/24")
+	r.store("x", subnet, dnstest.Reply{Addrs: []netip.Addr{at}, TTL: time.Minute, HasSubnet: true, Scope: scopeBits})
 	for client, want := range map[string]bool{"16.0.1.0/24": true, "16.0.15.0/24": true, "16.0.16.0/24": false} {
 		e := r.find("x", netip.MustParsePrefix(client))
 		if (e != nil) != want || e != nil && e.ends.Sub(e.got) != spec.Cap {
@@ -147,18 +147,18 @@ func TestScopes(t *testing.T) {
 // TestOverrides: geography is told of every client, and countries by blocks.
 func TestOverrides(t *testing.T) {
 	c, _ := world(t, "", nil)
-	for _, p := range c.people {
+	for _, p := range c.clients {
 		n := 0
 		for _, o := range c.Overrides() {
-			if o.CIDR.Overlaps(p.unit) {
+			if o.CIDR.Overlaps(p.prefix) {
 				n++
 				if (o.Country == p.place.name) == (o.Location != regions.Location{}) {
-					t.Errorf("%s is at %s, and has %+v", p.unit, p.place.name, o)
+					t.Errorf("%s is at %s, and has %+v", p.prefix, p.place.name, o)
 				}
 			}
 		}
 		if n != 1 {
-			t.Errorf("%s has %d overrides", p.unit, n)
+			t.Errorf("%s has %d overrides", p.prefix, n)
 		}
 	}
 }

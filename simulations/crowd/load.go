@@ -16,20 +16,20 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/internal/workload"
 )
 
-// load is a stream of requests for one model, drawn as in virtual time: the same seed
-// gives the same clients, moments and lengths.
+// load is a stream of requests for one model. It draws random numbers in the same order as the
+// engine, so that a seed gives the same clients, arrival times and lengths.
 type load struct {
-	crowd *Crowd
-	spec  *simulations.Load
-	rng   *rand.Rand
-	rate  float64
-	most  float64 // of any place's factor, at any time
+	crowd     *Crowd
+	spec      *simulations.Load
+	rng       *rand.Rand
+	rate      float64
+	maxFactor float64 // upper bound on factor
 
 	mu     sync.Mutex
 	surges []*surge
 }
 
-// surge is more load from some places for a while.
+// surge is a temporary load multiplier for a set of locations.
 type surge struct {
 	near map[string]bool
 	by   float64
@@ -37,7 +37,7 @@ type surge struct {
 
 func (c *Crowd) newLoad(i int) (*load, error) {
 	d := c.opts.Drill
-	l := &load{crowd: c, spec: &d.Load[i], rng: engine.LoadDraws(d, i), most: workload.MaxFactor(d, &d.Load[i])}
+	l := &load{crowd: c, spec: &d.Load[i], rng: engine.LoadDraws(d, i), maxFactor: workload.MaxFactor(d, &d.Load[i])}
 	if l.spec.Shape == "trace" {
 		return nil, fmt.Errorf("load[%d].shape: traces are not supported in live drills; run the drill in virtual time", i)
 	}
@@ -46,11 +46,10 @@ func (c *Crowd) newLoad(i int) (*load, error) {
 	return l, err
 }
 
-// run lets requests come at the moments that were drawn, whatever has become of earlier
-// ones.
+// run generates open-loop load: arrivals do not wait for earlier requests.
 func (l *load) run(ctx context.Context) {
 	for at := time.Duration(0); l.rate > 0; {
-		at += workload.Gap(l.rng, l.rate*l.most)
+		at += workload.Gap(l.rng, l.rate*l.maxFactor)
 		if at >= l.crowd.opts.Drill.For {
 			return
 		}
@@ -58,17 +57,17 @@ func (l *load) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		p := l.crowd.people[l.rng.IntN(len(l.crowd.people))]
-		if l.rng.Float64()*l.most >= l.factor(p.place) {
+		p := l.crowd.clients[l.rng.IntN(len(l.crowd.clients))]
+		if l.rng.Float64()*l.maxFactor >= l.factor(p.place) {
 			continue
 		}
-		q := &request{person: p, load: l, arrived: at, prompt: l.length(l.spec.Prompt, maxPrompt), answer: l.length(l.spec.Answer, maxAnswer)}
+		q := &request{clientNet: p, load: l, arrived: at, prompt: l.length(l.spec.Prompt, maxPrompt), answer: l.length(l.spec.Answer, maxAnswer)}
 		q.streams = regions.Permille(l.rng.IntN(int(regions.Whole))) < l.spec.Streams
-		l.crowd.asking.Go(func() { q.run(ctx) })
+		l.crowd.pending.Go(func() { q.run(ctx) })
 	}
 }
 
-// Together they fit into a simulated pod's context, of 32,768 tokens.
+// Length caps that keep a request within a simulated pod's 32,768-token context.
 const (
 	maxPrompt = 20_000
 	maxAnswer = 12_000
@@ -78,7 +77,7 @@ func (l *load) length(of simulations.Lengths, most int) int {
 	return min(most, workload.Length(l.rng, of))
 }
 
-// factor is a place's load over its mean, now.
+// factor returns the current ratio of a location's load to its mean.
 func (l *load) factor(p *place) float64 {
 	f := workload.Diurnal(l.spec, l.crowd.since(), p.at)
 	l.mu.Lock()
@@ -91,7 +90,7 @@ func (l *load) factor(p *place) float64 {
 	return f
 }
 
-// Surge begins a surge of a fault, and gives what ends it.
+// Surge starts the surge described by f and returns a function that ends it.
 func (c *Crowd) Surge(f *simulations.Fault) (func(), error) {
 	s := &surge{near: map[string]bool{}, by: f.By}
 	var closest *place

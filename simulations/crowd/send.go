@@ -21,13 +21,13 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// dialError is a connection that could not be made.
+// dialError marks a failure to connect.
 type dialError struct{ error }
 
 func (e dialError) Unwrap() error { return e.error }
 
-// transport is the client's, which keeps its connections.
-func (p *person) transport() *http.Transport {
+// transport returns the client's keep-alive HTTP transport.
+func (p *clientNet) transport() *http.Transport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.http == nil {
@@ -48,17 +48,17 @@ func (p *person) transport() *http.Transport {
 	return p.http
 }
 
-// send asks a region and reads its answer to the end.
+// send sends the request to a region and reads the whole response.
 func (q *request) send(ctx context.Context, region int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(q.crowd.opts.Drill.Clients.SDK.First, func() { cancel(errLate) })
+	late := time.AfterFunc(q.crowd.opts.Drill.Clients.SDK.First, func() { cancel(errTimeout) })
 	defer late.Stop()
 	q.region = region
-	has := region // the request, as far as the client knows
-	q.crowd.under[has].Add(1)
-	defer func() { q.crowd.under[has].Add(-1) }()
-	req, err := q.ask(ctx, "http://"+q.crowd.opts.Regions[region].Gateway.String())
+	has := region // region that the request is counted against
+	q.crowd.inFlight[has].Add(1)
+	defer func() { q.crowd.inFlight[has].Add(-1) }()
+	req, err := q.newCompletion(ctx, "http://"+q.crowd.opts.Regions[region].Gateway.String())
 	if err != nil {
 		return err
 	}
@@ -73,11 +73,11 @@ func (q *request) send(ctx context.Context, region int) error {
 		_, _ = io.Copy(io.Discard, io.LimitReader(res.Body, 1<<10))
 		return fmt.Errorf("%s (%s)", res.Status, res.Header.Get(proxy.ReasonHeader))
 	}
-	q.server = q.crowd.named(regions.ID(res.Header.Get(proxy.RegionHeader)), region)
+	q.server = q.crowd.regionIndex(regions.ID(res.Header.Get(proxy.RegionHeader)), region)
 	q.forwarded = q.server != region
-	q.crowd.under[has].Add(-1)
+	q.crowd.inFlight[has].Add(-1)
 	has = q.server
-	q.crowd.under[has].Add(1)
+	q.crowd.inFlight[has].Add(1)
 	if err := q.read(res.Body, late); err != nil {
 		return err
 	}
@@ -85,15 +85,15 @@ func (q *request) send(ctx context.Context, region int) error {
 		q.resumed, q.sent = true, q.sent+n
 	}
 	if res.Close {
-		q.leave() // the gateway asks to go
+		q.disconnect() // the gateway sent Connection: close
 	} else {
-		q.keep(region)
+		q.markUsed(region)
 	}
 	return nil
 }
 
-// named is the index of a region by its name, or else another.
-func (c *Crowd) named(id regions.ID, other int) int {
+// regionIndex returns the index of the named region, or other if it is unknown.
+func (c *Crowd) regionIndex(id regions.ID, other int) int {
 	for i := range c.opts.Drill.World.Regions {
 		if c.opts.Drill.World.Regions[i].Name == id {
 			return i
@@ -102,37 +102,37 @@ func (c *Crowd) named(id regions.ID, other int) int {
 	return other
 }
 
-// word is a token of a prompt: as many bytes as a token of English has.
-const word = "abc "
+// promptToken is one token of filler, the average length of an English token.
+const promptToken = "abc "
 
-// ask is the request for a completion at a base.
-func (q *request) ask(ctx context.Context, base string) (*http.Request, error) {
+// newCompletion builds the completion request for a base URL.
+func (q *request) newCompletion(ctx context.Context, base string) (*http.Request, error) {
 	verb := "generate"
 	if q.streams {
 		verb = "generate_stream"
 	}
 	body := fmt.Sprintf(`{"text_input":"%s","stream":%v,"exclude_input_in_output":true,"parameters":{"max_tokens":%d}}`,
-		strings.Repeat(word, q.prompt), q.streams, q.answer)
-	return q.with(ctx, http.MethodPost, fmt.Sprintf("%s/v2/models/%s/%s", base, q.load.spec.Model, verb), strings.NewReader(body))
+		strings.Repeat(promptToken, q.prompt), q.streams, q.answer)
+	return q.newHTTPRequest(ctx, http.MethodPost, fmt.Sprintf("%s/v2/models/%s/%s", base, q.load.spec.Model, verb), strings.NewReader(body))
 }
 
-// with is a request of this client.
-func (q *request) with(ctx context.Context, method, to string, body io.Reader) (*http.Request, error) {
+// newHTTPRequest builds a request that carries the client's address in X-Forwarded-For.
+func (q *request) newHTTPRequest(ctx context.Context, method, to string, body io.Reader) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, method, to, body)
 	if err == nil {
 		req.Header.Set("Content-Type", "application/json")
-		req.Header.Set("X-Forwarded-For", q.unit.Addr().Next().String())
+		req.Header.Set("X-Forwarded-For", q.prefix.Addr().Next().String())
 	}
 	return req, err
 }
 
-// stall is how long a client waits for the next token, as in virtual time.
-const stall = 30 * time.Second
+// stallTimeout is how long a client waits for the next token, as in the engine.
+const stallTimeout = 30 * time.Second
 
-// said is how a stream says that it was cut.
-var said = []byte(`"error"`)
+// errorMarker appears in the error event that ends a truncated stream.
+var errorMarker = []byte(`"error"`)
 
-// read reads an answer to its end.
+// read consumes a response, recording the first byte and detecting truncation.
 func (q *request) read(body io.Reader, late *time.Timer) error {
 	buf, kept := make([]byte, 16<<10), 0
 	for {
@@ -141,30 +141,30 @@ func (q *request) read(body io.Reader, late *time.Timer) error {
 			if !q.begun {
 				q.begun, q.first = true, q.crowd.since()-q.arrived
 			}
-			late.Reset(stall)
-			if bytes.Contains(buf[:kept+n], said) {
-				return errBroken
+			late.Reset(stallTimeout)
+			if bytes.Contains(buf[:kept+n], errorMarker) {
+				return errTruncated
 			}
-			// A word may come in two reads.
-			kept = copy(buf, buf[max(0, kept+n-len(said)+1):kept+n])
+			// The marker may span two reads.
+			kept = copy(buf, buf[max(0, kept+n-len(errorMarker)+1):kept+n])
 		}
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("%w: %w", errBroken, err)
+			return fmt.Errorf("%w: %w", errTruncated, err)
 		}
 	}
 }
 
-// refer asks the nearest redirector that is there.
-func (q *request) refer(ctx context.Context) (to []int, err error) {
-	err = q.direct(ctx, func(ctx context.Context, base string) error {
-		req, err := q.ask(ctx, base)
+// queryRedirector returns the region that the nearest available redirector points to.
+func (q *request) queryRedirector(ctx context.Context) (to []int, err error) {
+	err = q.tryDirectors(ctx, func(ctx context.Context, base string) error {
+		req, err := q.newCompletion(ctx, base)
 		if err != nil {
 			return err
 		}
-		res, err := q.director().RoundTrip(req)
+		res, err := q.directorTransport().RoundTrip(req)
 		if err != nil {
 			return err
 		}
@@ -176,13 +176,13 @@ func (q *request) refer(ctx context.Context) (to []int, err error) {
 		if err != nil {
 			return err
 		}
-		to, err = q.hosts(u)
+		to, err = q.regionOfURL(u)
 		return err
 	})
 	return to, err
 }
 
-// route asks GET /v1/route of the nearest director that is there.
+// route calls GET /v1/route on the nearest available director and caches the result.
 func (q *request) route(ctx context.Context) ([]int, error) {
 	var got struct {
 		TTL       int64 `json:"ttl"`
@@ -190,12 +190,12 @@ func (q *request) route(ctx context.Context) ([]int, error) {
 			Region regions.ID `json:"region"`
 		} `json:"endpoints"`
 	}
-	err := q.direct(ctx, func(ctx context.Context, base string) error {
-		req, err := q.with(ctx, http.MethodGet, base+"/v1/route?model="+url.QueryEscape(string(q.load.spec.Model)), http.NoBody)
+	err := q.tryDirectors(ctx, func(ctx context.Context, base string) error {
+		req, err := q.newHTTPRequest(ctx, http.MethodGet, base+"/v1/route?model="+url.QueryEscape(string(q.load.spec.Model)), http.NoBody)
 		if err != nil {
 			return err
 		}
-		res, err := q.director().RoundTrip(req)
+		res, err := q.directorTransport().RoundTrip(req)
 		if err != nil {
 			return err
 		}
@@ -207,7 +207,7 @@ func (q *request) route(ctx context.Context) ([]int, error) {
 	}
 	r := route{ends: time.Now().Add(time.Duration(got.TTL) * time.Second)}
 	for _, e := range got.Endpoints {
-		r.to = append(r.to, q.crowd.named(e.Region, 0))
+		r.to = append(r.to, q.crowd.regionIndex(e.Region, 0))
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -218,8 +218,8 @@ func (q *request) route(ctx context.Context) ([]int, error) {
 	return r.to, nil
 }
 
-// direct does something at one director after another until one answers.
-func (q *request) direct(ctx context.Context, do func(ctx context.Context, base string) error) error {
+// tryDirectors calls do for each director, nearest first, until it succeeds.
+func (q *request) tryDirectors(ctx context.Context, do func(ctx context.Context, base string) error) error {
 	var last error
 	for _, d := range q.place.servers[:min(simulations.LastServer, len(q.place.servers))] {
 		ctx, cancel := context.WithTimeout(ctx, q.crowd.opts.Drill.Clients.SDK.Connect)
@@ -232,16 +232,16 @@ func (q *request) direct(ctx context.Context, do func(ctx context.Context, base 
 	return last
 }
 
-// director is a way to directors, whose connections are not kept: what is asked of it is
-// that it answers, not how fast.
-func (q *request) director() *http.Transport {
+// directorTransport returns a transport without keep-alive. Drills test the directors'
+// availability, not their latency.
+func (q *request) directorTransport() *http.Transport {
 	return &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		return q.crowd.opts.Dial(ctx, q.place.name, network, address)
 	}}
 }
 
-// hosts is the region whose gateway a URL names.
-func (q *request) hosts(u *url.URL) ([]int, error) {
+// regionOfURL returns the region whose gateway u points to.
+func (q *request) regionOfURL(u *url.URL) ([]int, error) {
 	at, err := netip.ParseAddrPort(u.Host)
 	i := slices.IndexFunc(q.crowd.opts.Regions, func(r Region) bool { return r.Gateway == at })
 	if err != nil || i < 0 {

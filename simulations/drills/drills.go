@@ -1,5 +1,4 @@
-// Package drills are the drills that the binary carries: one small file for each fault
-// that a fleet will meet, with what must hold, and what others do.
+// Package drills embeds the built-in drills, one YAML file per failure scenario.
 package drills
 
 import (
@@ -14,9 +13,9 @@ import (
 //go:embed data/*.yaml
 var files embed.FS
 
-// Names are the names of all drills, sorted.
+// Names returns the sorted names of the built-in drills.
 func Names() []string {
-	entries, _ := files.ReadDir("data") // it is embedded
+	entries, _ := files.ReadDir("data") // embedded, so it cannot fail
 	names := make([]string, len(entries))
 	for i, e := range entries {
 		names[i] = strings.TrimSuffix(e.Name(), ".yaml")
@@ -24,7 +23,7 @@ func Names() []string {
 	return names
 }
 
-// Source is a drill's file, to read or to begin one's own with.
+// Source returns the YAML of a built-in drill.
 func Source(name string) ([]byte, error) {
 	data, err := files.ReadFile("data/" + name + ".yaml")
 	if err != nil {
@@ -33,7 +32,7 @@ func Source(name string) ([]byte, error) {
 	return data, nil
 }
 
-// Load reads a drill.
+// Load parses a built-in drill.
 func Load(name string) (*simulations.Drill, error) {
 	data, err := Source(name)
 	if err != nil {

@@ -17,37 +17,37 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/spill"
 )
 
-// agent is one agent of a region: the deciding parts of the real one, with the engine's
-// clock and network around them.
+// agent simulates one agent process. It runs the production pool, admission, spillover and
+// retry budget code on the engine's clock and network.
 type agent struct {
-	w       *World
-	region  *region
-	id      regions.AgentID
-	pool    *pool.Pool
-	lines   *admit.Lines
-	spill   *spill.Spiller
-	counted time.Duration // see [Spill]
-	places  place.Places
-	guests  place.Guests
-	budgets budget.Models
-	watch   map[*pod]*watch
-	admit   admit.Options
-	ended   bool
-	aside   bool                       // takes no requests from clients and says nothing: it begins, or ends
-	stays   []*stay                    // requests that are here
-	freed   map[regions.ModelName]bool // the line is to be looked at
+	w          *World
+	region     *region
+	id         regions.AgentID
+	pool       *pool.Pool
+	queues     *admit.Lines
+	spill      *spill.Spiller
+	budgetedAt time.Duration // see [Spill.Counted]
+	places     place.Places
+	guests     place.Guests
+	budgets    budget.Models
+	probers    map[*pod]*prober
+	admit      admit.Options
+	ended      bool
+	inactive   bool                       // starting or terminating: takes no new requests and publishes no status
+	exchanges  []*exchange                // active requests
+	freed      map[regions.ModelName]bool // models with a queue check already scheduled
 
-	clients        *clients.Table // of this process
+	clients        *clients.Table // client statistics of this process
 	epoch, version uint64
-	others         regions.Snapshot // what it has heard of the fleet
-	urgent         urgent           // what its last digest said
-	facts          *scale.Facts     // what an autoscaler is told, if there is one
+	view           regions.Snapshot // this agent's view of the fleet
+	urgent         urgent           // as of the last digest
+	facts          *scale.Facts     // autoscaler inputs; nil without an autoscaler
 }
 
 func newAgent(r *region, i int) *agent {
 	a := &agent{
 		w: r.w, region: r, id: regions.AgentID(fmt.Sprintf("%s/%c", r.spec.Name, 'a'+i)), epoch: 1,
-		watch: map[*pod]*watch{}, freed: map[regions.ModelName]bool{}, clients: clients.New(r.w.clock.Time()),
+		probers: map[*pod]*prober{}, freed: map[regions.ModelName]bool{}, clients: clients.New(r.w.clock.Time()),
 	}
 	o := pool.DefaultOptions()
 	for _, m := range r.spec.Models {
@@ -55,9 +55,9 @@ func newAgent(r *region, i int) *agent {
 	}
 	o.Seed = r.w.rng.Uint64()
 	o.OnFree = a.free
-	r.balances(&o)
+	r.setSelector(&o)
 	a.pool = pool.New(o)
-	a.spill = spill.New(spill.Options{Region: r.spec.Name, Agent: a.id, Snapshot: func() regions.Snapshot { return a.others }, Trips: func() []regions.Trip { return a.w.trips }})
+	a.spill = spill.New(spill.Options{Region: r.spec.Name, Agent: a.id, Snapshot: func() regions.Snapshot { return a.view }, Trips: func() []regions.Trip { return a.w.trips }})
 	a.places = place.Places{Pool: a.pool, Guests: &a.guests}
 	a.admit = admit.DefaultOptions()
 	switch f, own := r.w.policy.(Forwarder); {
@@ -67,11 +67,11 @@ func newAgent(r *region, i int) *agent {
 		a.places.Spill = overflow{a.spill, a}
 	}
 	a.admit.Rand = func(n time.Duration) time.Duration { return time.Duration(r.w.rng.Int64N(int64(n))) }
-	a.lines = admit.NewLines(a.admit)
+	a.queues = admit.NewLines(a.admit)
 	return a
 }
 
-// start begins what the agent does by itself.
+// start discovers pods and schedules the agent's periodic tasks.
 func (a *agent) start() {
 	a.discover()
 	now := a.w.clock.Now()
@@ -88,30 +88,30 @@ func (a *agent) start() {
 	a.w.clock.Every(phase(tickEvery), tickEvery, alive(a.tick))
 	a.w.clock.Every(phase(regions.StatusEvery), regions.StatusEvery, alive(a.publish))
 	if len(a.region.agents) > 1 {
-		a.w.clock.Every(phase(shareEvery), shareEvery, alive(a.share))
+		a.w.clock.Every(phase(shareEvery), shareEvery, alive(a.shareLoads))
 	}
 }
 
 const (
-	// tickEvery is how often the pool is told the time, as the real agent does.
+	// tickEvery is the interval between pool ticks, as in the real agent.
 	tickEvery = 100 * time.Millisecond
-	// shareEvery is how often agents of a region tell each other what they have on the
-	// pods while that changes, which it does all the time.
+	// shareEvery is the interval at which a region's agents exchange per-pod load. Real agents
+	// do so while load is changing, which in a drill is always.
 	shareEvery = 50 * time.Millisecond
 )
 
 // kill ends the process. Its clients' connections are reset.
 func (a *agent) kill() {
 	a.ended = true
-	for len(a.stays) > 0 {
-		s := a.stays[len(a.stays)-1]
-		s.count()
+	for len(a.exchanges) > 0 {
+		s := a.exchanges[len(a.exchanges)-1]
+		s.countTokens()
 		s.abandon(regions.EndClientGone)
 		s.end(broken)
 	}
 }
 
-// free has those looked at who wait for a model, after what goes on at the moment.
+// free schedules a check of the model's queue after the current event.
 func (a *agent) free(m regions.ModelName) {
 	if a.freed[m] {
 		return
@@ -120,52 +120,53 @@ func (a *agent) free(m regions.ModelName) {
 	a.w.clock.After(0, func() {
 		delete(a.freed, m)
 		if !a.ended {
-			a.lines.Free(a.w.clock.Time(), m)
+			a.queues.Free(a.w.clock.Time(), m)
 		}
 	})
 }
 
-// discover takes in which pods there are.
+// discover syncs the pool and the probers with the region's current pods.
 func (a *agent) discover() {
 	var set []regions.Pod
-	known := map[*pod]*watch{}
+	known := map[*pod]*prober{}
 	for _, p := range a.region.pods {
 		set = append(set, regions.Pod{
-			ID: p.id, HTTP: p.at, Models: []regions.PodModel{{Name: p.model.Name, Slots: p.model.Slots}}, Terminating: p.leaves,
+			ID: p.id, HTTP: p.at, Models: []regions.PodModel{{Name: p.model.Name, Slots: p.model.Slots}}, Terminating: p.deleted,
 		})
-		x := a.watch[p]
+		x := a.probers[p]
 		if x == nil {
-			x = &watch{agent: a, pod: p}
+			x = &prober{agent: a, pod: p}
 		}
 		known[p] = x
 	}
-	for p, x := range a.watch {
+	for p, x := range a.probers {
 		x.ended = known[p] == nil
 	}
-	a.watch = known
+	a.probers = known
 	a.pool.SetPods(a.w.clock.Time(), set)
-	for _, p := range a.region.pods { // in order, since probes draw
+	for _, p := range a.region.pods { // fixed order keeps the run deterministic
 		if x := known[p]; x.state == (probe.State{}) {
-			x.plan(0)
+			x.schedule(0)
 		}
 	}
 }
 
-// tick does what time alone brings.
+// tick advances the pool's timers and announces any resulting change.
 func (a *agent) tick() {
 	a.pool.Tick(a.w.clock.Time())
 	select {
 	case <-a.pool.Changed():
-		a.news()
+		a.announceChange()
 	default:
 	}
 }
 
-// changeAfter are when a change is said: at once, and again lest packets are lost.
+// changeAfter lists the delays at which a status change is published. Repeats cover packet
+// loss.
 var changeAfter = [...]time.Duration{0, 100 * time.Millisecond, 300 * time.Millisecond}
 
-// news says a change.
-func (a *agent) news() {
+// announceChange publishes the status ahead of the regular heartbeat.
+func (a *agent) announceChange() {
 	for _, d := range changeAfter {
 		a.w.clock.After(d, func() {
 			if !a.ended {
@@ -175,45 +176,45 @@ func (a *agent) news() {
 	}
 }
 
-// publish says how the region does, to whoever directs.
+// publish refreshes the spillover budgets and sends the agent's status to the directors.
 func (a *agent) publish() {
 	now := a.w.clock.Time()
 	a.spill.Divide(now)
 	a.spill.Replan(now)
-	if at := a.w.clock.Now(); at-a.counted >= director.SpillLifetime { // then it has planned by itself
-		a.counted = at
+	if at := a.w.clock.Now(); at-a.budgetedAt >= director.SpillLifetime { // the agent has replanned locally
+		a.budgetedAt = at
 	}
-	if a.aside {
+	if a.inactive {
 		return
 	}
 	a.version++
 	s := a.status(now)
-	a.w.heard(a, s)
+	a.w.sendStatus(a, s)
 	if a.w.native() {
 		a.digest(s)
 	}
 }
 
-// status is what the agent says of its region.
+// status builds the agent's status, including any false capacity from a lie fault.
 func (a *agent) status(now time.Time) *regions.Status {
-	models := a.pool.Models(now, a.lines.Waiting())
+	models := a.pool.Models(now, a.queues.Waiting())
 	if a.region.spec.Autoscale != nil {
-		a.facts = a.count(now, models)
+		a.facts = a.scaleFacts(now, models)
 	}
-	if a.region.lie != 1 {
+	if a.region.slotFactor != 1 {
 		for i := range models {
-			models[i].Slots = regions.MilliSlots(float64(models[i].Slots) * a.region.lie)
+			models[i].Slots = regions.MilliSlots(float64(models[i].Slots) * a.region.slotFactor)
 		}
 	}
 	return &regions.Status{
 		Agent: a.id, Region: a.region.spec.Name, Epoch: a.epoch, Version: a.version, Protocol: regions.ProtocolVersion,
-		Location: a.region.place, Endpoints: []regions.Endpoint{a.region.endpoint}, Models: models, Draining: a.region.drained,
+		Location: a.region.location, Endpoints: []regions.Endpoint{a.region.endpoint}, Models: models, Draining: a.region.drained,
 	}
 }
 
-// count gathers what the demand is made from, as the real agent does.
-func (a *agent) count(now time.Time, models []regions.ModelStatus) *scale.Facts {
-	in, out, refused := a.guests.Counts(), a.spill.Out(), a.lines.Refused(now)
+// scaleFacts collects the inputs of the autoscaling demand metric, as the real agent does.
+func (a *agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.Facts {
+	in, out, refused := a.guests.Counts(), a.spill.Out(), a.queues.Refused(now)
 	f := &scale.Facts{At: now, Complete: true}
 	for _, m := range models {
 		f.Models = append(f.Models, scale.Model{
@@ -224,17 +225,17 @@ func (a *agent) count(now time.Time, models []regions.ModelStatus) *scale.Facts 
 	return f
 }
 
-// share tells the other agents of the region what this one has on the pods.
-func (a *agent) share() {
-	for _, other := range a.region.all() {
+// shareLoads sends this agent's per-pod load to the region's other agents.
+func (a *agent) shareLoads() {
+	for _, other := range a.region.allAgents() {
 		if other != a && !other.ended {
-			other.pool.SetPeers(a.w.clock.Time(), a.peer(), a.pool.Loads())
+			other.pool.SetPeers(a.w.clock.Time(), a.peerName(), a.pool.Loads())
 		}
 	}
 }
 
-// peer is what the others call the agent's process: the next one is another.
-func (a *agent) peer() string {
+// peerName returns a name for this process that changes with every restart.
+func (a *agent) peerName() string {
 	if a.epoch == 1 {
 		return string(a.id)
 	}
@@ -242,52 +243,52 @@ func (a *agent) peer() string {
 }
 
 const (
-	// beginning is how long an agent's process takes until it is ready.
-	beginning = time.Second
-	// agentGrace is how long one that ends waits for its streams, as the real one does.
+	// agentStartup is the time an agent process takes to become ready.
+	agentStartup = time.Second
+	// agentGrace is how long a terminating agent waits for its streams, as in the real agent.
 	agentGrace = 10 * time.Minute
 )
 
-// upgrade replaces the agents from one on, one after another: each new process begins with
-// an empty memory beside the old one, which ends with its streams.
+// upgrade does a rolling restart of the agents from index i. Each new process starts with no
+// state while the old one finishes its streams.
 func (r *region) upgrade(i int, every time.Duration) {
 	if i == len(r.agents) || r.down {
 		return
 	}
 	old, next := r.agents[i], newAgent(r, i)
-	next.epoch, next.aside = old.epoch+1, true
-	r.aside = append(r.aside, next)
+	next.epoch, next.inactive = old.epoch+1, true
+	r.inactive = append(r.inactive, next)
 	next.start()
 	if len(r.agents) == 1 {
-		r.w.clock.Every(r.w.clock.Now(), shareEvery, func() bool { old.share(); return !old.ended })
+		r.w.clock.Every(r.w.clock.Now(), shareEvery, func() bool { old.shareLoads(); return !old.ended })
 	}
-	r.w.clock.After(beginning, func() {
+	r.w.clock.After(agentStartup, func() {
 		if old.ended || next.ended {
 			return // the region was lost in the meantime
 		}
 		r.w.recorder.Event(r.w.clock.Now(), "%s restarted", old.id)
-		r.agents[i], r.aside[slices.Index(r.aside, next)] = next, old
-		old.aside, next.aside = true, false
+		r.agents[i], r.inactive[slices.Index(r.inactive, next)] = next, old
+		old.inactive, next.inactive = true, false
 		next.publish()
 		old.retire()
 		r.w.clock.After(every, func() { r.upgrade(i+1, every) })
 	})
 }
 
-// retire ends an agent when its streams have, or when it has waited for long enough.
+// retire stops the agent once its requests have finished or agentGrace has passed.
 func (a *agent) retire() {
 	end := a.w.clock.Now() + agentGrace
 	a.w.clock.Every(a.w.clock.Now(), time.Second, func() bool {
 		switch {
 		case a.ended:
 			return false
-		case len(a.stays) > 0 && a.w.clock.Now() < end:
+		case len(a.exchanges) > 0 && a.w.clock.Now() < end:
 			return true
 		}
 		a.kill()
-		a.region.aside = slices.DeleteFunc(a.region.aside, func(x *agent) bool { return x == a })
+		a.region.inactive = slices.DeleteFunc(a.region.inactive, func(x *agent) bool { return x == a })
 		for _, other := range a.region.agents {
-			other.pool.ForgetPeer(a.peer())
+			other.pool.ForgetPeer(a.peerName())
 		}
 		return false
 	})

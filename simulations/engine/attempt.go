@@ -15,29 +15,29 @@ import (
 )
 
 // start sends the request to a pod.
-func (s *stay) start(lease *pool.Lease) {
+func (s *exchange) start(lease *pool.Lease) {
 	a := s.agent
 	s.lease, s.began, s.pod = lease, s.now(), a.region.pod(lease.Pod().ID)
 	if s.req.From != "" {
 		a.guests.Add(s.began, s.req.Model, s.req.From, 1)
 	}
 	p := s.pod
-	if p == nil || p.state == dead || p.state == loading || p.state == ending {
-		s.after(0, s.missed)
+	if p == nil || p.state == dead || p.state == loading || p.state == terminating {
+		s.after(0, s.onConnRefused)
 		return
 	}
-	p.stays = append(p.stays, s)
-	s.guest.told(news{sent: true})
+	p.exchanges = append(p.exchanges, s)
+	s.caller.notify(requestEvent{sent: true})
 	if a.w.net.Chance(p.fails) {
-		s.after(failing, func() { s.failed(lease) })
+		s.after(errorLatency, func() { s.failed(lease) })
 		return
 	}
 	seq := &gpu.Sequence{
-		Prompt: s.work.prompt + s.made, Answer: max(1, s.work.answer-s.made), Begins: s.work.begins, Talk: s.work.talk,
+		Prompt: s.work.prompt + s.delivered, Answer: max(1, s.work.answer-s.delivered), Begins: s.work.prefixes, Talk: s.work.conversation,
 	}
 	seq.First = func() {
 		if s.seq == seq {
-			s.wrote()
+			s.onFirstToken()
 		}
 	}
 	seq.Done = func() {
@@ -49,61 +49,63 @@ func (s *stay) start(lease *pool.Lease) {
 	p.gpu.Add(seq)
 }
 
-// failing is how long a pod takes to answer with an error.
-const failing = 5 * time.Millisecond
+// errorLatency is the time a pod takes to return an error.
+const errorLatency = 5 * time.Millisecond
 
-// wrote is the first byte of a pod's answer. One in one piece has it when all is made.
-func (s *stay) wrote() {
+// onFirstToken handles the pod's first token. Only a streamed response is sent on at this
+// point.
+func (s *exchange) onFirstToken() {
 	if s.work.streams {
 		s.lease.Began(s.now(), s.now().Sub(s.began), s.work.prompt*bytesPerToken)
-		s.show()
+		s.sendFirstByte()
 	}
 }
 
-func (s *stay) show() {
-	if s.doubted != nil {
-		s.convict()
+func (s *exchange) sendFirstByte() {
+	if s.suspect != nil {
+		s.blameSuspect()
 	}
-	if !s.shown {
-		s.shown = true
-		s.guest.first()
+	if !s.started {
+		s.started = true
+		s.caller.first()
 	}
 }
 
-// convict blames the pod whose error another has no reason for: it was not the request's own.
-func (s *stay) convict() {
-	s.doubted.Blame(s.now())
-	s.doubted = nil
+// blameSuspect records a failure against the suspect pod. The retry succeeded on another pod,
+// so the request itself was not at fault.
+func (s *exchange) blameSuspect() {
+	s.suspect.Blame(s.now())
+	s.suspect = nil
 	s.agent.budgets.Right(s.now(), s.req.Model)
-	if told := s.agent.w.watch.Repeated; told != nil {
-		told(Repeat{Process: s.agent.process(), Model: s.req.Model, How: budget.Failed, Right: true})
+	if notify := s.agent.w.observer.Repeated; notify != nil {
+		notify(Repeat{Process: s.agent.process(), Model: s.req.Model, How: budget.Failed, Right: true})
 	}
 }
 
-// finished is the end of a pod's answer.
-func (s *stay) finished() {
+// finished handles a complete response from the pod.
+func (s *exchange) finished() {
 	p := s.pod
 	s.release(regions.EndServed)
-	s.agent.saw(p, regions.SawServed)
-	s.show()
+	s.agent.observe(p, regions.SawServed)
+	s.sendFirstByte()
 	s.end(served)
 }
 
-// release gives the pod back.
-func (s *stay) release(how regions.End) {
+// release returns the pod's lease with the attempt's outcome.
+func (s *exchange) release(how regions.End) {
 	out := regions.Outcome{
-		End: how, Took: s.now().Sub(s.began), SawBytes: s.shown, Prompt: s.work.prompt * bytesPerToken,
+		End: how, Took: s.now().Sub(s.began), SawBytes: s.started, Prompt: s.work.prompt * bytesPerToken,
 		Answer: s.work.answer * bytesPerToken, Parts: s.work.streams,
 	}
 	if how == regions.EndServed {
-		out.TTFT = out.Took // where the answer came in parts the pool was told before
+		out.TTFT = out.Took // for streams, the pool already has the real TTFT
 	}
-	s.search.Ran(out.Took, s.shown && s.seq != nil)
+	s.search.Ran(out.Took, s.started && s.seq != nil)
 	lease, p := s.lease, s.pod
 	s.lease, s.seq, s.pod = nil, nil, nil
 	if p != nil {
-		if i := slices.Index(p.stays, s); i >= 0 {
-			p.stays = slices.Delete(p.stays, i, i+1)
+		if i := slices.Index(p.exchanges, s); i >= 0 {
+			p.exchanges = slices.Delete(p.exchanges, i, i+1)
 		}
 	}
 	lease.Done(s.now(), out)
@@ -112,60 +114,60 @@ func (s *stay) release(how regions.End) {
 	}
 }
 
-// missed is an attempt that could not be sent: the pod took no connection.
-func (s *stay) missed() {
+// onConnRefused handles an attempt that was never sent because the pod refused the connection.
+func (s *exchange) onConnRefused() {
 	if s.lease == nil {
 		return
 	}
 	p, id := s.pod, s.lease.Pod().ID
 	was := budget.Attempt{How: budget.Unwritten, Resendable: true}
 	sight := regions.SawRefused
-	if p != nil && p.state == ending {
+	if p != nil && p.state == terminating {
 		was.How, sight = budget.Draining, regions.SawClosed
 	}
 	s.release(regions.EndPodLost)
 	if p != nil {
-		s.agent.saw(p, sight)
+		s.agent.observe(p, sight)
 	}
 	s.search.Avoid(id, false)
-	s.again(was)
+	s.retry(was)
 }
 
-// again makes another attempt after one that ended so, if one may follow.
-func (s *stay) again(was budget.Attempt) {
-	was.Repeatable, was.Shown = s.tries.Repeatable(), s.shown
-	if s.repeats(was) {
-		s.seek()
+// retry starts another attempt if the budgets allow one, and otherwise rejects the request.
+func (s *exchange) retry(was budget.Attempt) {
+	was.Repeatable, was.Shown = s.tries.Repeatable(), s.started
+	if s.takeRetry(was) {
+		s.acquire()
 		return
 	}
-	s.refused()
+	s.reject()
 }
 
-// repeats asks the budgets for another attempt.
-func (s *stay) repeats(was budget.Attempt) bool {
+// takeRetry reports whether another attempt is allowed and charges it to the budgets.
+func (s *exchange) takeRetry(was budget.Attempt) bool {
 	ok := s.tries.Again(s.now(), was)
-	if told := s.agent.w.watch.Repeated; ok && told != nil {
+	if notify := s.agent.w.observer.Repeated; ok && notify != nil {
 		running := 0
-		for _, other := range s.agent.stays {
+		for _, other := range s.agent.exchanges {
 			if other.req.Model == s.req.Model {
 				running++
 			}
 		}
-		told(Repeat{Process: s.agent.process(), Model: s.req.Model, How: was.How, Running: running})
+		notify(Repeat{Process: s.agent.process(), Model: s.req.Model, How: was.How, Running: running})
 	}
 	return ok
 }
 
-// failed is an answer that is an error. One other pod is asked, so that the request's own
-// fault is told from the pod's.
-func (s *stay) failed(lease *pool.Lease) {
+// failed handles an error response. The request is retried on one other pod to tell a bad
+// request from a bad pod.
+func (s *exchange) failed(lease *pool.Lease) {
 	if s.lease != lease {
 		return
 	}
 	p := s.pod
 	s.release(regions.EndFailed)
-	was := budget.Attempt{How: budget.Failed, Repeatable: s.tries.Repeatable(), Doubted: s.doubted != nil}
-	if s.shown || !s.repeats(was) {
+	was := budget.Attempt{How: budget.Failed, Repeatable: s.tries.Repeatable(), Doubted: s.suspect != nil}
+	if s.started || !s.takeRetry(was) {
 		s.end(broken)
 		return
 	}
@@ -174,59 +176,60 @@ func (s *stay) failed(lease *pool.Lease) {
 		s.end(broken)
 		return
 	}
-	s.doubted = lease
+	s.suspect = lease
 	lease.Doubt()
 	s.start(to.Pod)
 }
 
-// lost is the loss of the pod, with all that was on it.
-func (s *stay) lost() {
+// onPodLost handles the death of the pod that was serving the request.
+func (s *exchange) onPodLost() {
 	p := s.pod
-	s.count()
+	s.countTokens()
 	s.release(regions.EndPodLost)
-	s.agent.saw(p, regions.SawLost)
-	s.onward(p)
+	s.agent.observe(p, regions.SawLost)
+	s.failOver(p)
 }
 
-// out moves what a silent pod has that is out: it would wait for as long as it may.
-func (a *agent) out(p *pod) {
+// evacuate moves requests off a hung pod that probes have marked as gone. They would otherwise
+// wait until they time out.
+func (a *agent) evacuate(p *pod) {
 	if p.state != hung {
 		return
 	}
-	for _, s := range slices.Clone(p.stays) {
+	for _, s := range slices.Clone(p.exchanges) {
 		if s.agent == a {
 			s.after(0, func() {
 				if s.pod == p {
-					s.count()
+					s.countTokens()
 					s.abandon(regions.EndPodLost)
-					s.onward(p)
+					s.failOver(p)
 				}
 			})
 		}
 	}
 }
 
-// count takes in what the pod has made of the answer.
-func (s *stay) count() {
-	if s.seq != nil && s.shown {
-		s.made += s.pod.gpu.Made(s.seq)
+// countTokens adds the tokens streamed by the current attempt to the delivered total.
+func (s *exchange) countTokens() {
+	if s.seq != nil && s.started {
+		s.delivered += s.pod.gpu.Made(s.seq)
 	}
 }
 
-// onward goes on without a pod: with a stream that has begun by the limits of resuming, with
-// any other request as its budget allows.
-func (s *stay) onward(p *pod) {
+// failOver continues after the loss of p. A started stream is resumed; any other request is
+// retried.
+func (s *exchange) failOver(p *pod) {
 	s.search.Avoid(p.id, false)
-	if !s.shown {
-		s.again(budget.Attempt{How: budget.Lost, Resendable: true})
+	if !s.started {
+		s.retry(budget.Attempt{How: budget.Lost, Resendable: true})
 		return
 	}
-	s.rest()
+	s.resumeStream()
 }
 
-// rest asks for the rest of a stream that has begun, as the limits of resuming allow.
-func (s *stay) rest() {
-	if !s.agent.w.drill.World.Resume || !s.shown {
+// resumeStream requests the remainder of a started stream, within the resume limits.
+func (s *exchange) resumeStream() {
+	if !s.agent.w.drill.World.Resume || !s.started {
 		s.end(broken)
 		return
 	}
@@ -234,105 +237,105 @@ func (s *stay) rest() {
 	early, soon := errors.AsType[*resume.EarlyError](err)
 	switch {
 	case err == nil:
-		s.guest.told(news{resumed: true})
-		s.seek()
+		s.caller.notify(requestEvent{resumed: true})
+		s.acquire()
 	case soon:
-		s.after(early.Until.Sub(s.now()), s.rest)
+		s.after(early.Until.Sub(s.now()), s.resumeStream)
 	default:
 		s.end(broken)
 	}
 }
 
-// send sends the request on to another region.
-func (s *stay) send(lease place.SpillLease) {
+// spillTo forwards the request to another region.
+func (s *exchange) spillTo(lease place.SpillLease) {
 	w := s.agent.w
-	s.place, s.began = lease, s.now()
+	s.spillLease, s.began = lease, s.now()
 	to := w.byName[lease.Region()]
 	s.after(w.net.Peer(s.agent.region.index, to.index)/2, func() {
-		if s.place == lease {
+		if s.spillLease == lease {
 			s.arrive(to)
 		}
 	})
 }
 
-// arrive is the request at the other region's door.
-func (s *stay) arrive(to *region) {
+// arrive delivers a spilled request to the other region's gateway.
+func (s *exchange) arrive(to *region) {
 	w, from := s.agent.w, s.agent.region
 	switch {
 	case w.net.Weather[to.index].Hidden || w.net.Weather[from.index].Hidden:
-		s.after(proxy.DefaultLimits().Dial, func() { s.returned(regions.EndPodLost) })
+		s.after(proxy.DefaultLimits().Dial, func() { s.spillFailed(regions.EndPodLost) })
 	case to.down:
-		s.after(w.net.Peer(from.index, to.index)/2, func() { s.returned(regions.EndPodLost) })
+		s.after(w.net.Peer(from.index, to.index)/2, func() { s.spillFailed(regions.EndPodLost) })
 	default:
-		s.guest.told(news{moved: true, region: to.index})
+		s.caller.notify(requestEvent{moved: true, region: to.index})
 		req := s.req
 		req.From, req.Tried = from.spec.Name, nil
 		rest := s.work
-		rest.prompt, rest.answer = rest.prompt+s.made, max(1, rest.answer-s.made)
-		h := &host{stay: s, at: to}
-		h.away = to.agent().enter(req, rest, h)
-		if !h.away.over {
-			s.away = h.away
+		rest.prompt, rest.answer = rest.prompt+s.delivered, max(1, rest.answer-s.delivered)
+		h := &spillCaller{origin: s, at: to}
+		h.remote = to.nextAgent().enter(req, rest, h)
+		if !h.remote.over {
+			s.remote = h.remote
 		}
 	}
 }
 
-// returned is the end of an attempt in another region that did not serve it.
-func (s *stay) returned(how regions.End) {
-	if s.place == nil {
+// spillFailed handles a spillover attempt that the other region did not start.
+func (s *exchange) spillFailed(how regions.End) {
+	if s.spillLease == nil {
 		return
 	}
-	lease := s.place
-	s.place, s.away = nil, nil
-	lease.Done(s.now(), regions.Outcome{End: how, SawBytes: s.shown})
+	lease := s.spillLease
+	s.spillLease, s.remote = nil, nil
+	lease.Done(s.now(), regions.Outcome{End: how, SawBytes: s.started})
 	was := budget.Attempt{How: budget.NoRoom, Resendable: true}
 	if how != regions.EndNotStarted {
 		was.How = budget.Unwritten
 	}
-	s.again(was)
+	s.retry(was)
 }
 
-// host is a stay as the guest of another region.
-type host struct {
-	stay *stay
-	at   *region
-	away *stay // there
+// spillCaller relays events of a spilled request back to the agent that forwarded it.
+type spillCaller struct {
+	origin *exchange
+	at     *region
+	remote *exchange // the request at the remote agent
 }
 
-// later is when a word has come from the other region.
-func (h *host) later(do func()) {
-	w := h.stay.agent.w
-	h.stay.after(w.net.Peer(h.stay.agent.region.index, h.at.index)/2, do)
+// later runs do after the one-way delay from the remote region.
+func (h *spillCaller) later(do func()) {
+	w := h.origin.agent.w
+	h.origin.after(w.net.Peer(h.origin.agent.region.index, h.at.index)/2, do)
 }
 
-func (h *host) first() { h.later(h.stay.show) }
+func (h *spillCaller) first() { h.later(h.origin.sendFirstByte) }
 
-func (h *host) ended(how end) {
+func (h *spillCaller) ended(how outcome) {
 	h.later(func() {
-		s := h.stay
-		if how == busy && !s.shown {
-			s.returned(regions.EndNotStarted)
+		s := h.origin
+		if how == busy && !s.started {
+			s.spillFailed(regions.EndNotStarted)
 			return
 		}
-		if s.place == nil {
+		if s.spillLease == nil {
 			return
 		}
-		out := regions.Outcome{End: regions.EndServed, SawBytes: s.shown}
+		out := regions.Outcome{End: regions.EndServed, SawBytes: s.started}
 		if how != served {
 			out.End = regions.EndPodLost
 		}
-		lease := s.place
-		s.place, s.away = nil, nil
+		lease := s.spillLease
+		s.spillLease, s.remote = nil, nil
 		lease.Done(s.now(), out)
 		if how == served {
-			s.show()
+			s.sendFirstByte()
 			s.end(served)
 			return
 		}
-		s.search.Ran(s.now().Sub(s.began), s.shown)
-		s.made += h.away.made
-		s.rest()
+		s.search.Ran(s.now().Sub(s.began), s.started)
+		s.delivered += h.remote.delivered
+		s.resumeStream()
 	})
 }
 
-func (h *host) told(n news) { h.stay.guest.told(n) }
+func (h *spillCaller) notify(n requestEvent) { h.origin.caller.notify(n) }

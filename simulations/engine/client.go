@@ -8,56 +8,55 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// request is one client's, from its first try to its last. Afterwards its memory is the
-// next one's, so that a world holds no more of them than are under way; what was still
-// planned of it knows so by its number of tries.
+// request is a client request, including its retries. Finished requests are reused, so memory
+// grows only with requests in flight. Stale events are recognized by their generation.
 type request struct {
 	w       *World
-	id      uint64 // counts them
+	id      uint64 // sequence number
 	load    *load
 	client  *client
-	kept    *kept
+	host    *hostState
 	model   regions.ModelName
 	work    work
 	arrived time.Duration
 
-	tries  int   // further ones, by the client's own word
-	fresh  bool  // a kept connection has failed it: it makes one
-	rest   []int // regions to try next, if the client does
-	front  int   // the front end between, -1 for none
-	region int   // that is asked
-	stay   *stay
-	asked  int // counts tries, and is never set back, so that what an earlier one planned does nothing
+	tries      int   // client retries so far
+	fresh      bool  // do not reuse a connection
+	fallbacks  []int // fallback regions, if the client uses them
+	front      int   // edge proxy in use, or -1
+	region     int   // region the request is sent to
+	exchange   *exchange
+	generation int // increases with every try and on reuse, invalidating pending events
 
-	over             func() // ends what the front end counts; nil for nothing
-	done, begun      bool
-	firstAt          time.Duration
-	server           int // the region whose pods answer
-	sent             int
-	forwarded, again bool
+	onEnd              func() // reports the end to the edge proxy; may be nil
+	done, begun        bool
+	firstAt            time.Duration
+	server             int // region whose pod serves the request
+	sent               int
+	forwarded, resumed bool
 }
 
-// route is what GET /v1/route has said.
+// route is a cached response of GET /v1/route.
 type route struct {
 	Answer
 	ends time.Duration
 }
 
-// begin finds a region and asks it.
+// begin starts a try: it picks a region and sends the request there.
 func (q *request) begin() {
-	q.asked++
+	q.generation++
 	if q.w.router != nil {
-		q.enter()
+		q.connectEdge()
 		return
 	}
-	c := &q.kept.conn
+	c := &q.host.conn
 	if c.region >= 0 && !q.fresh && q.w.clock.Now()-c.used < q.w.drill.Clients.SDK.Reuse {
 		q.region = int(c.region)
 		q.reuse()
 		return
 	}
 	c.region = -1
-	a, took, ok := q.find()
+	a, took, ok := q.lookup()
 	if !ok {
 		q.after(took, q.fail)
 		return
@@ -66,48 +65,48 @@ func (q *request) begin() {
 		a.Regions = slices.Clone(a.Regions)
 		a.Regions[0], a.Regions[1] = a.Regions[1], a.Regions[0]
 	}
-	q.rest = a.Regions[1:]
+	q.fallbacks = a.Regions[1:]
 	if !q.w.drill.Clients.SDK.Fallback {
-		q.rest = nil
+		q.fallbacks = nil
 	}
 	q.region = a.Regions[0]
 	q.after(took, q.connect)
 }
 
-// try is one of a request's tries.
+// try identifies one client attempt of a request.
 type try struct {
 	*request
 	number int
 }
 
-// void reports that the try has ended, and with it what was planned of it.
-func (t try) void() bool { return t.asked != t.number || t.done }
+// stale reports whether the try has ended, in which case its pending events are ignored.
+func (t try) stale() bool { return t.generation != t.number || t.done }
 
-// after plans something that is void once the try has ended.
+// after schedules do, unless the current try ends first.
 func (q *request) after(d time.Duration, do func()) {
-	now := try{q, q.asked}
+	now := try{q, q.generation}
 	q.w.clock.After(d, func() {
-		if !now.void() {
+		if !now.stale() {
 			do()
 		}
 	})
 }
 
-// find asks who directs where to go.
-func (q *request) find() (Answer, time.Duration, bool) {
+// lookup finds a region by DNS, redirect or the route API, and returns the time that took.
+func (q *request) lookup() (Answer, time.Duration, bool) {
 	switch q.w.drill.Clients.SDK.By {
 	case "redirect":
-		return q.w.refer(q.client, q.model)
+		return q.w.queryRedirector(q.client, q.model)
 	case "route":
 		now := q.w.clock.Now()
-		if r := q.kept.route; r != nil && now < r.ends {
+		if r := q.host.route; r != nil && now < r.ends {
 			return r.Answer, 0, true
 		}
-		a, took, ok := q.w.refer(q.client, q.model)
-		if r := q.kept.route; !ok && r != nil {
-			return r.Answer, took, true // what it was told before is better than nothing
+		a, took, ok := q.w.queryRedirector(q.client, q.model)
+		if r := q.host.route; !ok && r != nil {
+			return r.Answer, took, true // fall back to the expired route
 		} else if ok {
-			q.kept.route = &route{a, now + a.TTL}
+			q.host.route = &route{a, now + a.TTL}
 		}
 		return a, took, ok
 	default:
@@ -115,51 +114,51 @@ func (q *request) find() (Answer, time.Duration, bool) {
 	}
 }
 
-// connect makes a connection to the region, or finds that it can't.
+// connect opens a connection to the region, moving to the next address on failure.
 func (q *request) connect() {
 	w, r := q.w, q.w.regions[q.region]
 	sdk := &w.drill.Clients.SDK
-	rtt := q.trip()
+	rtt := q.rtt()
 	switch {
 	case w.net.Weather[q.region].Hidden:
-		q.after(sdk.Connect, q.elsewhere)
+		q.after(sdk.Connect, q.tryNextRegion)
 	case r.down:
-		q.after(rtt, q.elsewhere)
+		q.after(rtt, q.tryNextRegion)
 	default:
 		// TCP and TLS 1.3 are a round trip each.
 		took := 2*rtt + w.net.Resent(q.region, 4, true)
 		if took > sdk.Connect {
-			q.after(sdk.Connect, q.elsewhere)
+			q.after(sdk.Connect, q.tryNextRegion)
 			return
 		}
 		q.after(took, func() {
-			q.kept.conn = conn{region: int16(q.region), opened: w.clock.Now(), used: w.clock.Now()}
+			q.host.conn = conn{region: int16(q.region), opened: w.clock.Now(), used: w.clock.Now()}
 			q.send()
 		})
 	}
 }
 
-// elsewhere tries the next address of the answer.
-func (q *request) elsewhere() {
-	if len(q.rest) == 0 {
+// tryNextRegion connects to the next address in the DNS answer, or fails if there is none.
+func (q *request) tryNextRegion() {
+	if len(q.fallbacks) == 0 {
 		q.fail()
 		return
 	}
-	q.region, q.rest = q.rest[0], q.rest[1:]
+	q.region, q.fallbacks = q.fallbacks[0], q.fallbacks[1:]
 	q.connect()
 }
 
-// trip is one round trip between the client and the region that it asks.
-func (q *request) trip() time.Duration {
+// rtt samples the round-trip time between the client and its target region.
+func (q *request) rtt() time.Duration {
 	if q.front < 0 {
 		return q.w.net.Client(int(q.client.cell), q.region)
 	}
 	return q.w.net.Client(int(q.client.cell), q.front) + q.w.net.Peer(q.front, q.region)
 }
 
-// enter comes to the nearest front end, to which there is a connection while it is used.
-func (q *request) enter() {
-	w, c := q.w, &q.kept.conn
+// connectEdge connects to the nearest edge proxy, reusing a recent connection.
+func (q *request) connectEdge() {
+	w, c := q.w, &q.host.conn
 	q.front = w.nearest[q.client.cell]
 	now, took := w.clock.Now(), time.Duration(0)
 	if c.region < 0 || now-c.used >= w.drill.Clients.SDK.Reuse {
@@ -167,24 +166,24 @@ func (q *request) enter() {
 		c.opened = now
 	}
 	c.region, c.used = int16(q.front), now
-	q.after(took, func() { q.pass(nil) })
+	q.after(took, func() { q.routeAtEdge(nil) })
 }
 
-// passes is how many regions a front end tries for one request.
-const passes = 2
+// edgeAttempts is the number of regions an edge proxy tries per request.
+const edgeAttempts = 2
 
-// pass is a request at its front end, which sends it on.
-func (q *request) pass(tried []int) {
+// routeAtEdge forwards the request from the edge proxy to a region not yet tried.
+func (q *request) routeAtEdge(tried []int) {
 	w := q.w
 	to, ok := w.router.Route(q.front, q.model, tried)
-	if !ok || len(tried) == passes {
+	if !ok || len(tried) == edgeAttempts {
 		q.after(w.net.Client(int(q.client.cell), q.front), q.fail)
 		return
 	}
 	q.region = to
 	again := func() {
 		w.router.Ended(q.front, to, q.model)
-		q.pass(append(tried, to))
+		q.routeAtEdge(append(tried, to))
 	}
 	switch r := w.regions[to]; {
 	case w.net.Weather[to].Hidden:
@@ -192,21 +191,21 @@ func (q *request) pass(tried []int) {
 	case r.down:
 		q.after(w.net.Peer(q.front, to), again)
 	default:
-		q.over = func() { w.router.Ended(q.front, to, q.model) }
+		q.onEnd = func() { w.router.Ended(q.front, to, q.model) }
 		q.send()
 	}
 }
 
-// dialTimeout is how long a front end waits for a connection to a region.
+// dialTimeout is the edge proxy's timeout for connecting to a region.
 const dialTimeout = 2 * time.Second
 
-// reuse goes on with a connection that is there. One whose other end is gone is reset as
-// soon as it is used, and the client makes another.
+// reuse sends on a keep-alive connection. If the gateway has died or restarted, the connection
+// is reset on use and the client opens a new one.
 func (q *request) reuse() {
-	w, r, c := q.w, q.w.regions[q.region], &q.kept.conn
+	w, r, c := q.w, q.w.regions[q.region], &q.host.conn
 	if !w.net.Weather[q.region].Hidden && (r.down || r.since > c.opened) {
 		q.fresh, c.region = true, -1
-		q.after(q.trip(), q.begin)
+		q.after(q.rtt(), q.begin)
 		return
 	}
 	c.used = w.clock.Now()
@@ -216,18 +215,17 @@ func (q *request) reuse() {
 // send sends the request and waits for its first byte.
 func (q *request) send() {
 	w := q.w
-	w.patience.Add(try{q, q.asked})
-	q.after(q.trip()/2+w.net.Resent(q.region, 1, false), q.arrive)
+	w.firstByteTimeouts.Add(try{q, q.generation})
+	q.after(q.rtt()/2+w.net.Resent(q.region, 1, false), q.arrive)
 }
 
-// repeated is after how long TCP first sends again what nobody acknowledges: the least in
-// Linux, which most round trips are below (RFC 6298 has a second).
-const repeated = 200 * time.Millisecond
+// minRTO is TCP's first retransmission timeout. It is the Linux minimum, which exceeds most
+// RTTs (RFC 6298 specifies one second).
+const minRTO = 200 * time.Millisecond
 
-// vanished reports that packets to and from the region vanish, and has done later what came
-// over a connection just now: TCP sends it again, after a pause that doubles, until the
-// region is back or the client has given up.
-func (q *request) vanished(do func()) bool {
+// retransmitIfLost reports whether the region is black-holed. If so, it retries do with
+// exponential backoff, as TCP would, until the region is back or the client gives up.
+func (q *request) retransmitIfLost(do func()) bool {
 	if !q.w.net.Weather[q.region].Hidden {
 		return false
 	}
@@ -241,143 +239,144 @@ func (q *request) vanished(do func()) bool {
 			}
 		})
 	}
-	again(repeated)
+	again(minRTO)
 	return true
 }
 
-// arrive is the request at the region's door.
+// arrive delivers the request to the region's gateway.
 func (q *request) arrive() {
 	r := q.w.regions[q.region]
 	switch {
-	case q.vanished(q.arrive):
+	case q.retransmitIfLost(q.arrive):
 		return
 	case r.down:
-		q.after(q.trip()/2, q.fail)
+		q.after(q.rtt()/2, q.fail)
 		return
 	}
 	q.server = q.region
-	who := q.w.people.who(int(q.client.cell), q.client.unit)
-	a := r.agent()
+	who := q.w.population.identity(int(q.client.cell), q.client.prefix)
+	a := r.nextAgent()
 	a.clients.Arrived(q.w.clock.Time(), who.Unit.Addr(), q.model, q.w.net.Shortest(int(q.client.cell), q.region))
 	s := a.enter(regions.Request{
 		Model: q.model, Client: who.Unit.Addr(), Replayable: true, Streams: q.work.streams, Affinity: q.work.affinity(),
 	}, q.work, q)
 	if !s.over {
-		q.stay = s
+		q.exchange = s
 	}
 }
 
-// late is a first byte that did not come in time.
-func late(t try) {
-	if t.void() || t.begun {
+// onFirstByteTimeout fails a try that is still waiting for its first byte.
+func onFirstByteTimeout(t try) {
+	if t.stale() || t.begun {
 		return
 	}
 	t.drop()
 	t.fail()
 }
 
-// drop takes back what is under way.
+// drop closes the connection and cancels the request at the agent.
 func (q *request) drop() {
-	q.kept.conn.region = -1
-	if q.stay != nil {
-		q.stay.leave()
-		q.stay = nil
+	q.host.conn.region = -1
+	if q.exchange != nil {
+		q.exchange.cancel()
+		q.exchange = nil
 	}
 }
 
-// first implements guest: the first byte of the answer leaves the region.
-func (q *request) first() { q.after(q.trip()/2, q.read) }
+// first implements caller.
+func (q *request) first() { q.after(q.rtt()/2, q.read) }
 
-// read is the first byte at the client.
+// read records the arrival of the first byte at the client.
 func (q *request) read() {
-	if !q.begun && !q.vanished(q.read) {
+	if !q.begun && !q.retransmitIfLost(q.read) {
 		q.begun, q.firstAt = true, q.w.clock.Now()
 	}
 }
 
-// stall is how long a client waits for the next token of a stream that has begun.
-const stall = 30 * time.Second
+// stallTimeout is how long a client waits for the next token of a started stream.
+const stallTimeout = 30 * time.Second
 
-// ended implements guest: the answer is whole, or will not be.
-func (q *request) ended(how end) {
-	q.stay = nil
-	q.after(q.trip()/2, func() {
+// ended implements caller.
+func (q *request) ended(how outcome) {
+	q.exchange = nil
+	q.after(q.rtt()/2, func() {
 		if q.begun && q.w.net.Weather[q.region].Hidden {
-			q.after(stall, q.fail) // one that has not begun waits for its first byte as long as it does
+			q.after(stallTimeout, q.fail) // before the first byte, the first-byte timeout applies
 		}
 		q.close(how)
 	})
 }
 
-// close is the end of the answer at the client.
-func (q *request) close(how end) {
-	if q.vanished(func() { q.close(how) }) {
+// close handles the end of the response at the client.
+func (q *request) close(how outcome) {
+	if q.retransmitIfLost(func() { q.close(how) }) {
 		return
 	}
-	q.asks()
+	q.closeIfShed()
 	if how != served {
 		q.fail()
 		return
 	}
-	q.read() // nothing overtakes what came first
+	q.read() // the first byte cannot arrive after the last
 	q.finish(false)
 }
 
-// asks ends a connection that its gateway asks to go.
-func (q *request) asks() {
-	c := &q.kept.conn
+// closeIfShed marks the connection as used, and closes it if the gateway is shedding it.
+func (q *request) closeIfShed() {
+	c := &q.host.conn
 	if c.region < 0 || int(c.region) != q.region {
 		return
 	}
 	c.used = q.w.clock.Now()
-	if q.w.regions[q.region].leaves(q.model, q.client, c.used) {
+	if q.w.regions[q.region].sheds(q.model, q.client, c.used) {
 		c.region = -1
 	}
 }
 
-// told implements guest.
-func (q *request) told(n news) {
+// notify implements caller.
+func (q *request) notify(n requestEvent) {
 	switch {
 	case n.sent:
 		q.sent++
 	case n.resumed:
-		q.again = true
+		q.resumed = true
 	case n.moved:
 		q.server, q.forwarded = n.region, n.region != q.region
 	}
 }
 
-// fail ends a try. What has begun to be answered is not asked again.
+// fail ends the current try and retries with backoff, unless the response had started or no
+// retries remain.
 func (q *request) fail() {
-	q.settle()
+	q.releaseEdge()
 	sdk := &q.w.drill.Clients.SDK
-	q.kept.conn.region = -1
+	q.host.conn.region = -1
 	if q.begun || q.tries >= sdk.Retries {
 		q.finish(true)
 		return
 	}
 	q.tries++
-	q.asked++ // whatever is planned of this try
+	q.generation++ // invalidate this try's pending events
 	pause := sdk.Backoff << (q.tries - 1)
 	pause += time.Duration(q.w.rng.Int64N(int64(pause)/2 + 1))
 	q.fresh, q.forwarded = true, false
 	q.after(pause, q.begin)
 }
 
-// settle tells the front end that what it has sent on has ended.
-func (q *request) settle() {
-	if q.over != nil {
-		q.over()
-		q.over = nil
+// releaseEdge tells the edge proxy that the forwarded request has ended.
+func (q *request) releaseEdge() {
+	if q.onEnd != nil {
+		q.onEnd()
+		q.onEnd = nil
 	}
 }
 
-// finish records how it went.
+// finish records the outcome and recycles the request.
 func (q *request) finish(failed bool) {
-	q.settle()
+	q.releaseEdge()
 	q.done = true
 	out := simulations.Request{
-		Arrived: q.arrived, Region: q.server, Failed: failed, Cut: failed && q.begun, Resumed: q.again,
+		Arrived: q.arrived, Region: q.server, Failed: failed, Cut: failed && q.begun, Resumed: q.resumed,
 		Forwarded: q.forwarded, Away: q.server != q.w.nearest[q.client.cell], Sent: q.sent,
 	}
 	if q.begun {
@@ -386,11 +385,11 @@ func (q *request) finish(failed bool) {
 	if failed {
 		out.Region = -1
 	} else {
-		q.load.answered(q)
+		q.load.maybeContinue(q)
 	}
 	q.w.recorder.Request(out)
-	if told := q.w.watch.Ended; told != nil {
-		told(q.id, out)
+	if notify := q.w.observer.Ended; notify != nil {
+		notify(q.id, out)
 	}
 	q.w.open--
 	q.w.idle = append(q.w.idle, q)

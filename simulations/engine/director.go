@@ -15,72 +15,73 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
 )
 
-// site is a director: its mind, what it hears and finds, and where it is.
-type site struct {
+// directorNode simulates a director process around the production controller.
+type directorNode struct {
 	w        *World
 	index    int
 	name, at string
-	place    regions.Location
+	location regions.Location
 
-	down     bool
-	deaf     bool          // its gossip is lost
-	late     time.Duration // by which what it says arrives late
-	skew     time.Duration // its clock is ahead by
-	reports  map[regions.AgentID]regions.Report
-	changed  bool
-	snapshot regions.Snapshot
-	findings mind.Findings
-	mind     *mind.Mind
-	table    *director.Table
-	latency  director.Latency    // that it was planned by
-	answers  map[rankedKey][]int // by the table
-	said     []override.Override // by operators
-	life     int                 // how often it was started
-	census   *census.Census
+	down       bool
+	isolated   bool          // cut off from gossip
+	delay      time.Duration // extra delay on outgoing messages
+	skew       time.Duration // clock offset
+	reports    map[regions.AgentID]regions.Report
+	changed    bool
+	snapshot   regions.Snapshot
+	findings   mind.Findings
+	controller *mind.Mind
+	table      *director.Table
+	latency    director.Latency    // latencies behind the current plan
+	answers    map[rankedKey][]int // answer cache for the current plan
+	overrides  []override.Override
+	generation int // number of starts
+	census     *census.Census
 }
 
-// now is the time by its own clock.
-func (d *site) now() time.Time { return d.w.clock.Time().Add(d.skew) }
+// now returns the time on the director's possibly skewed clock.
+func (d *directorNode) now() time.Time { return d.w.clock.Time().Add(d.skew) }
 
 const (
-	// spillEvery is how often each region is sent its rows, beside urgent changes.
+	// spillEvery is the interval at which regions receive spillover budgets. Urgent changes are
+	// sent at once.
 	spillEvery = time.Second
 )
 
-// restart ends the process and starts it again with what its state file has: what it had
-// heard of the regions, and what the next plan is made from.
-func (d *site) restart() {
+// restart restarts the director with the contents of its state file: region reports, planner
+// state and trusted capacity.
+func (d *directorNode) restart() {
 	d.down = true
-	d.w.clock.After(restart, func() {
-		if d.mind == nil {
-			d.down = false // of a baseline, which keeps no state
+	d.w.clock.After(restartDelay, func() {
+		if d.controller == nil {
+			d.down = false // baselines have no state
 			return
 		}
-		accounts := d.mind.Accounts()
-		d.start(d.reports, d.mind.Control())
-		d.mind.Recall(accounts)
+		accounts := d.controller.Accounts()
+		d.start(d.reports, d.controller.Control())
+		d.controller.Recall(accounts)
 	})
 }
 
-// start starts the director with what it remembers.
-func (d *site) start(reports map[regions.AgentID]regions.Report, control director.Control) {
+// start starts the director from saved reports and planner state.
+func (d *directorNode) start(reports map[regions.AgentID]regions.Report, control director.Control) {
 	d.down = false
 	if !d.w.native() {
 		return
 	}
-	d.life++
+	d.generation++
 	d.reports, d.findings, d.table = map[regions.AgentID]regions.Report{}, mind.Findings{}, nil
 	d.snapshot, d.census = regions.Snapshot{}, census.New()
 	maps.Copy(d.reports, reports)
 	d.changed = len(reports) > 0
-	d.mind = mind.New(mind.Settings{Name: d.name, Cells: d.w.people.cells, TTL: d.w.rhumb().ttl(d.w.drill), Hold: director.DefaultHold}, control)
+	d.controller = mind.New(mind.Settings{Name: d.name, Cells: d.w.population.cells, TTL: d.w.rhumb().ttl(d.w.drill), Hold: director.DefaultHold}, control)
 	if d.changed {
 		d.step()
 	}
-	life, now := d.life, d.w.clock.Now()
+	life, now := d.generation, d.w.clock.Now()
 	while := func(do func()) func() bool {
 		return func() bool {
-			if d.down || d.life != life {
+			if d.down || d.generation != life {
 				return false
 			}
 			do()
@@ -90,14 +91,14 @@ func (d *site) start(reports map[regions.AgentID]regions.Report, control directo
 	phase := func(of time.Duration) time.Duration { return now + time.Duration(d.w.rng.Int64N(int64(of))) }
 	d.w.clock.Every(phase(mind.JudgeEvery), mind.JudgeEvery, while(d.step))
 	d.w.clock.Every(phase(mind.ProbeEvery), mind.ProbeEvery, while(d.probe))
-	d.w.clock.Every(phase(spillEvery), spillEvery, while(d.spill))
-	d.w.clock.Every(phase(census.Every), census.Every, while(d.read))
-	d.w.clock.Every(phase(pushPull), pushPull, while(d.exchange))
-	d.w.clock.After(time.Second, func() { while(d.exchange)() }) // it joins
+	d.w.clock.Every(phase(spillEvery), spillEvery, while(d.sendSpillRows))
+	d.w.clock.Every(phase(census.Every), census.Every, while(d.collectClientStats))
+	d.w.clock.Every(phase(pushPull), pushPull, while(d.syncState))
+	d.w.clock.After(time.Second, func() { while(d.syncState)() }) // initial sync on joining
 }
 
-// step judges, and plans if it is time.
-func (d *site) step() {
+// step evaluates region health and replans when due.
+func (d *directorNode) step() {
 	if d.changed {
 		all := make([]regions.Report, 0, len(d.reports))
 		for _, r := range d.reports {
@@ -105,16 +106,16 @@ func (d *site) step() {
 		}
 		d.snapshot, d.changed = regions.NewSnapshot(all), false
 	}
-	change, ok := d.mind.Step(d.now(), d.snapshot, d.findings.Probes(), d.said)
+	change, ok := d.controller.Step(d.now(), d.snapshot, d.findings.Probes(), d.overrides)
 	if !ok {
 		return
 	}
-	d.tell()
+	d.sharePlannerState()
 	if len(d.snapshot.Reports) > 0 {
 		d.table, d.latency, d.answers = change.Table, change.Inputs.Latency, map[rankedKey][]int{}
 	}
-	if told := d.w.watch.Planned; told != nil {
-		told(Planning{Director: d.index, Life: d.life, Now: d.now(), Change: change})
+	if notify := d.w.observer.Planned; notify != nil {
+		notify(Planning{Director: d.index, Life: d.generation, Now: d.now(), Change: change})
 	}
 	for _, v := range change.Verdicts {
 		if v.Before != 0 {
@@ -122,22 +123,22 @@ func (d *site) step() {
 		}
 	}
 	if change.Urgent {
-		d.spill()
+		d.sendSpillRows()
 	}
 }
 
-// probe asks every region that it has heard of.
-func (d *site) probe() {
+// probe probes every known region.
+func (d *directorNode) probe() {
 	all := d.snapshot.Regions()
 	d.findings.Keep(all)
 	for i := range all {
-		d.ask(d.w.byName[all[i].ID])
+		d.probeRegion(d.w.byName[all[i].ID])
 	}
 }
 
-// ask asks one region's endpoint on a fresh connection: three round trips.
-func (d *site) ask(r *region) {
-	began, life := d.w.clock.Time(), d.life // a clock that is set does not order probes
+// probeRegion probes one region over a new connection, which takes three round trips.
+func (d *directorNode) probeRegion(r *region) {
+	began, life := d.w.clock.Time(), d.generation // true time, so clock jumps cannot reorder probes
 	took := 3*d.w.net.Watcher(d.index, r.index) + d.w.net.Resent(r.index, 3, true)
 	answered := took < mind.ProbeTimeout
 	switch {
@@ -146,16 +147,16 @@ func (d *site) ask(r *region) {
 	case r.down:
 		took, answered = d.w.net.Watcher(d.index, r.index), false
 	}
-	var account []*regions.Status
-	if answered && !d.w.mute {
-		account = r.account()
+	var statuses []*regions.Status
+	if answered && !d.w.gossipOnly {
+		statuses = r.probeResponse()
 	}
 	d.w.clock.After(min(took, mind.ProbeTimeout), func() {
-		if d.life != life || d.down {
+		if d.generation != life || d.down {
 			return
 		}
-		for _, s := range account {
-			d.hear(regions.Report{Status: s, Heard: d.now()})
+		for _, s := range statuses {
+			d.receive(regions.Report{Status: s, Heard: d.now()})
 		}
 		if d.findings.Of(r.spec.Name).Record(began, answered) {
 			d.step()
@@ -163,8 +164,9 @@ func (d *site) ask(r *region) {
 	})
 }
 
-// read reads of each agent who its clients are, as a director's census does.
-func (d *site) read() {
+// collectClientStats reads client statistics from every reachable agent. Unlike the real
+// director, it does not use them to correct client locations (geo.correct).
+func (d *directorNode) collectClientStats() {
 	now, there := d.now(), []string{}
 	for _, r := range d.w.regions {
 		for _, a := range r.agents {
@@ -178,29 +180,29 @@ func (d *site) read() {
 			for more := true; more; {
 				p := a.clients.Since(d.w.clock.Time(), d.census.Cursor(string(a.id)))
 				for i := range p.Blocks {
-					p.Blocks[i].RTT = r.bent(p.Blocks[i].RTT)
+					p.Blocks[i].RTT = r.reportedRTT(p.Blocks[i].RTT)
 				}
 				d.census.Take(now, string(a.id), r.spec.Name, p)
 				more = p.More
 			}
 		}
-		if r.bends != 1 && !r.down {
+		if r.rttFactor != 1 && !r.down {
 			name := string(r.spec.Name) + "/made-up"
 			there = append(there, name)
-			d.census.Take(now, name, r.spec.Name, r.madeUp())
+			d.census.Take(now, name, r.spec.Name, r.fakeClients())
 		}
 	}
-	r := d.census.Sum(now, there, &d.w.people)
-	d.mind.Measured(mind.Measured{Trips: d.w.trips, Reaches: r.Reaches, Arrivals: r.Arrivals, Came: r.Came})
+	r := d.census.Sum(now, there, &d.w.population)
+	d.controller.Measured(mind.Measured{Trips: d.w.trips, Reaches: r.Reaches, Arrivals: r.Arrivals, Came: r.Came})
 }
 
-// spill sends each region its rows.
-func (d *site) spill() {
+// sendSpillRows sends each region its spillover budgets.
+func (d *directorNode) sendSpillRows() {
 	if d.table == nil {
 		return
 	}
 	for _, r := range d.w.regions {
-		if d.deaf || !d.w.net.Hears(d.index, r.index) {
+		if d.isolated || !d.w.net.Hears(d.index, r.index) {
 			continue
 		}
 		rows := director.SpillRows(d.table, d.latency, r.spec.Name)
@@ -211,28 +213,29 @@ func (d *site) spill() {
 			if d.w.net.Lost(r.index) {
 				continue
 			}
-			d.w.clock.After(d.late+d.w.net.Watcher(d.index, r.index)/2, func() { a.rows(rows) })
+			d.w.clock.After(d.delay+d.w.net.Watcher(d.index, r.index)/2, func() { a.applySpillRows(rows) })
 		}
 	}
 }
 
-// rows takes a director's rows.
-func (a *agent) rows(rows []regions.SpillRow) {
+// applySpillRows applies spillover budgets and connection shedding from a director.
+func (a *agent) applySpillRows(rows []regions.SpillRow) {
 	if a.ended {
 		return
 	}
-	a.counted = a.w.clock.Now()
+	a.budgetedAt = a.w.clock.Now()
 	for _, row := range rows {
 		a.spill.Heard(a.w.clock.Time(), row)
-		a.region.ask(row.Model, row.Leave)
+		a.region.setShedding(row.Model, row.Leave)
 	}
 }
 
-// account is what a region says of itself to a director that asks.
-func (r *region) account() []*regions.Status {
+// probeResponse returns the statuses that the region includes in its reply to a director's
+// probe.
+func (r *region) probeResponse() []*regions.Status {
 	var out []*regions.Status
 	for _, a := range r.agents {
-		if !a.ended && !a.aside {
+		if !a.ended && !a.inactive {
 			a.version++
 			out = append(out, a.status(r.w.clock.Time()))
 		}
@@ -240,10 +243,9 @@ func (r *region) account() []*regions.Status {
 	return out
 }
 
-// Rhumb directs by Rhumb's own directors.
+// Rhumb is the policy that runs Rhumb's directors.
 type Rhumb struct {
-	// Alone has them direct by DNS alone: gateways send nothing on, and answers live for 5 s, as
-	// short as those of others who have no more than DNS.
+	// Alone selects DNS-only mode: no spillover, and a 5 s TTL like the fastest DNS baselines.
 	Alone bool
 
 	w *World
@@ -257,18 +259,17 @@ func (r *Rhumb) Name() string {
 	return "rhumb"
 }
 
-// shortest is the least TTL that a zone can have.
-const shortest = 5 * time.Second
+// minTTL is the lowest TTL that a zone allows.
+const minTTL = 5 * time.Second
 
-// ttl is that of its answers in a drill.
 func (r *Rhumb) ttl(d *simulations.Drill) time.Duration {
 	if r.Alone {
-		return shortest
+		return minTTL
 	}
 	return d.World.TTL
 }
 
-// native marks it, and what is built around it.
+// native identifies Rhumb and policies that embed it.
 func (r *Rhumb) native() *Rhumb { return r }
 
 // Begin implements Policy.
@@ -276,11 +277,11 @@ func (r *Rhumb) Begin(w *World) {
 	r.w = w
 	for _, d := range w.directors {
 		d.start(nil, director.Control{})
-		d.mind.Recall(w.past())
+		d.controller.Recall(w.capacityHistory())
 	}
 }
 
-// Answer implements Policy, as a director's name server answers, and its redirector.
+// Answer implements Policy for both the name server and the redirector.
 func (r *Rhumb) Answer(ns int, q Question) (Answer, bool) {
 	d := r.w.directors[ns]
 	if d.table == nil {
@@ -290,11 +291,11 @@ func (r *Rhumb) Answer(ns int, q Question) (Answer, bool) {
 	if !ok {
 		return Answer{}, false
 	}
-	d.mind.Decided(q.Model, drawn.Client.Cell, 1)
+	d.controller.Decided(q.Model, drawn.Client.Cell, 1)
 	return Answer{Regions: d.ranked(q.Model, &drawn), Halved: drawn.Beside != "", TTL: drawn.TTL, Scope: drawn.Scope()}, true
 }
 
-// rankedKey is what clients have in common who get the same answer.
+// rankedKey identifies the clients that get the same answer.
 type rankedKey struct {
 	model  regions.ModelName
 	cell   regions.CellID
@@ -302,9 +303,9 @@ type rankedKey struct {
 	beside regions.ID
 }
 
-// ranked are all regions of a decision. As a name server does, the director makes them once
-// for all clients of a cell that have drawn the same, while the table holds.
-func (d *site) ranked(m regions.ModelName, drawn *director.Drawn) []int {
+// ranked returns a decision's regions, best first. Like the real name server, it caches the
+// result until the plan changes.
+func (d *directorNode) ranked(m regions.ModelName, drawn *director.Drawn) []int {
 	key := rankedKey{m, drawn.Client.Cell, drawn.Region, drawn.Beside}
 	if out, ok := d.answers[key]; ok {
 		return out
@@ -318,9 +319,9 @@ func (d *site) ranked(m regions.ModelName, drawn *director.Drawn) []int {
 	return out
 }
 
-// past is what directors remember of the week before a drill: every region has had at work
-// the most pods that the drill gives it.
-func (w *World) past() []credit.Account {
+// capacityHistory returns the trusted capacity that directors start with, as if in the past
+// week each region had run the most pods that the drill gives it.
+func (w *World) capacityHistory() []credit.Account {
 	var out []credit.Account
 	for _, r := range w.regions {
 		for _, m := range r.spec.Models {
@@ -328,7 +329,7 @@ func (w *World) past() []credit.Account {
 			for i := range w.drill.Timeline {
 				f := &w.drill.Timeline[i]
 				if f.Do == simulations.Scale && (f.Region == "" || f.Region == r.spec.Name) && (f.Model == "" || f.Model == m.Name) {
-					to, _ := strconv.Atoi(f.To) // it was checked
+					to, _ := strconv.Atoi(f.To) // already validated
 					pods = max(pods, to)
 				}
 			}

@@ -1,8 +1,12 @@
-// Package engine runs drills in virtual time. The deciding code is the one of
-// production: pools, lines, spillover, probes' and directors' judgement, plans, decisions
-// and their scopes. What is outside of it is modelled: the network, resolvers and
-// clients, pods with their batches, gossip, and the autoscaler of Kubernetes. The same
-// drill and policy give the same result to the byte.
+// Package engine runs drills in virtual time. The same drill and policy always give
+// byte-identical results.
+//
+// Decisions are made by production code: pod pools, admission queues, spillover, health
+// evaluation, planning and DNS answers. The network, resolvers, clients, GPU batching, gossip
+// and the Kubernetes autoscaler are modelled.
+//
+// A request passes through load.go, client.go, resolver.go, gateway.go, attempt.go and pod.go.
+// Health information passes through probe.go, agent.go, gossip.go and director.go.
 package engine
 
 import (
@@ -26,37 +30,37 @@ import (
 // clockEpoch is when virtual time begins.
 var clockEpoch = clock.Epoch
 
-// World is a drill's world while it runs.
+// World is the state of a running simulation.
 type World struct {
-	// mute has regions answer directors' probes without their status: what these know is by gossip
-	// alone then, to be held against members that do nothing else.
-	mute bool
+	// gossipOnly omits statuses from probe responses, so that tests can compare the gossip
+	// model alone with real gossip.
+	gossipOnly bool
 
-	drill     *simulations.Drill
-	policy    Policy
-	router    Router // the policy, if it is one
-	clock     clock.Clock
-	rng       *rand.Rand
-	net       *network.Network
-	people    people
-	regions   []*region
-	byName    map[regions.ID]*region
-	directors []*site
-	loads     []*load
-	recorder  *simulations.Recorder
-	order     [][]int             // by cell: name servers, the nearest first
-	nearest   []int               // by cell: the region
-	trips     []regions.Trip      // between regions, as their agents say
-	patience  *clock.Line[try]    // of clients, for the first byte
-	idle      []*request          // that have ended
-	open      int                 // requests under way
-	made      uint64              // requests so far
-	unsaid    []override.Override // by operators, for want of a director
-	watch     Observer
+	drill             *simulations.Drill
+	policy            Policy
+	router            Router // the policy, if it implements Router
+	clock             clock.Clock
+	rng               *rand.Rand
+	net               *network.Network
+	population        population
+	regions           []*region
+	byName            map[regions.ID]*region
+	directors         []*directorNode
+	loads             []*load
+	recorder          *simulations.Recorder
+	order             [][]int        // name servers by cell, nearest first
+	nearest           []int          // nearest region by cell
+	trips             []regions.Trip // region-to-region RTTs as reported by agents
+	firstByteTimeouts *clock.Line[try]
+	idle              []*request          // finished requests, for reuse
+	open              int                 // requests in flight
+	requestCount      uint64              // requests so far
+	pendingOverrides  []override.Override // operator overrides not yet delivered to a director
+	observer          Observer
 }
 
-// Run runs a drill with a policy, until ctx ends. Progress, if not nil, is told the
-// virtual time now and then.
+// Run runs a drill under a policy until it finishes or ctx is canceled. If progress is not nil,
+// it is called every virtual second.
 func Run(ctx context.Context, d *simulations.Drill, p Policy, progress func(time.Duration)) (*simulations.Result, error) {
 	return Watch(ctx, d, p, Observer{Second: func(w *World) {
 		if progress != nil {
@@ -65,21 +69,21 @@ func Run(ctx context.Context, d *simulations.Drill, p Policy, progress func(time
 	}})
 }
 
-// Watch is Run, of which an observer is told.
+// Watch is like [Run] but reports events to an observer.
 func Watch(ctx context.Context, d *simulations.Drill, p Policy, o Observer) (*simulations.Result, error) {
 	w, err := newWorld(d, p)
 	if err != nil {
 		return nil, err
 	}
-	if w.watch = o; o.Begin != nil {
+	if w.observer = o; o.Begin != nil {
 		o.Begin(w)
 	}
 	w.begin()
 	const step = time.Second
-	// What has arrived by the end is waited for: a request counts by its arrival.
+	// Requests count by arrival time, so run past the end until those in flight finish.
 	sdk := &d.Clients.SDK
-	patience := time.Duration(1+sdk.Retries) * (sdk.Connect + sdk.First)
-	for t := step; t <= d.For || w.open > 0 && t <= d.For+patience+afterwards; t += step {
+	clientTimeout := time.Duration(1+sdk.Retries) * (sdk.Connect + sdk.First)
+	for t := step; t <= d.For || w.open > 0 && t <= d.For+clientTimeout+maxResponseTime; t += step {
 		w.clock.Run(t)
 		if err := ctx.Err(); err != nil {
 			return nil, err
@@ -91,28 +95,28 @@ func Watch(ctx context.Context, d *simulations.Drill, p Policy, o Observer) (*si
 	result := w.recorder.Result(p.Name(), false)
 	result.Steps = w.clock.Done()
 	if o.End != nil {
-		w.clock.Run(w.clock.Now() + settled)
+		w.clock.Run(w.clock.Now() + settleTime)
 		o.End(w)
 	}
 	return result, nil
 }
 
-// settled is how long after the last request has ended nothing is on its way any more:
-// words between regions are there, and places that were given back are counted.
-const settled = 15 * time.Second
+// settleTime is the time after the last request by which all messages between regions have
+// arrived and all released leases are accounted for.
+const settleTime = 15 * time.Second
 
-// afterwards is for how long answers are waited for that begin as late as their clients have
-// patience: the longest are of some thousand tokens.
-const afterwards = 5 * time.Minute
+// maxResponseTime is the extra time allowed for a response that starts just before the client's
+// timeout. The longest responses have a few thousand tokens.
+const maxResponseTime = 5 * time.Minute
 
 func newWorld(d *simulations.Drill, p Policy) (*World, error) {
-	if err := possible(d); err != nil {
+	if err := checkFaults(d); err != nil {
 		return nil, err
 	}
 	w := &World{drill: d, policy: p, rng: rand.New(rand.NewPCG(d.Seed, 1)), byName: map[regions.ID]*region{}}
-	w.patience = clock.NewLine(&w.clock, d.Clients.SDK.First, late)
+	w.firstByteTimeouts = clock.NewLine(&w.clock, d.Clients.SDK.First, onFirstByteTimeout)
 	var err error
-	if w.people, err = newPeople(d, rand.New(rand.NewPCG(d.Seed, peopleStream))); err != nil {
+	if w.population, err = newPopulation(d, rand.New(rand.NewPCG(d.Seed, populationStream))); err != nil {
 		return nil, err
 	}
 	var ids []regions.ID
@@ -134,13 +138,13 @@ func newWorld(d *simulations.Drill, p Policy) (*World, error) {
 		if r := w.byName[regions.ID(code)]; r != nil {
 			code = r.spec.At
 		}
-		w.directors = append(w.directors, &site{w: w, index: i, name: spec.Name, at: code, place: at})
+		w.directors = append(w.directors, &directorNode{w: w, index: i, name: spec.Name, at: code, location: at})
 	}
-	if err := w.connect(); err != nil {
+	if err := w.buildNetwork(); err != nil {
 		return nil, err
 	}
 	w.recorder = simulations.NewRecorder(d, ids)
-	w.arrange()
+	w.rankByDistance()
 	for _, r := range w.regions {
 		if err := r.begin(); err != nil {
 			return nil, err
@@ -156,8 +160,8 @@ func newWorld(d *simulations.Drill, p Policy) (*World, error) {
 	return w, nil
 }
 
-// connect lays the network between all that there is.
-func (w *World) connect() error {
+// buildNetwork creates the network between clients, regions and directors.
+func (w *World) buildNetwork() error {
 	measured, err := network.ReadMatrix(w.drill.World.Network.Matrix)
 	if err != nil {
 		return fmt.Errorf("world.network.matrix: %w", err)
@@ -166,28 +170,28 @@ func (w *World) connect() error {
 		Measured: measured, Jitter: w.drill.World.Network.Jitter, Loss: share(w.drill.World.Network.Loss),
 		Rand: rand.New(rand.NewPCG(w.drill.Seed, 3)),
 	}
-	for _, c := range w.people.cells {
+	for _, c := range w.population.cells {
 		o.Cells = append(o.Cells, network.Spot{At: c.Location, Known: c.Known})
 	}
 	for _, r := range w.regions {
-		o.Regions = append(o.Regions, network.Spot{At: r.place, Known: true, Code: r.spec.At})
+		o.Regions = append(o.Regions, network.Spot{At: r.location, Known: true, Code: r.spec.At})
 	}
 	for _, d := range w.directors {
-		o.Directors = append(o.Directors, network.Spot{At: d.place, Known: true, Code: d.at})
+		o.Directors = append(o.Directors, network.Spot{At: d.location, Known: true, Code: d.at})
 	}
 	w.net = network.New(o)
 	return nil
 }
 
-// measure has the regions' agents say how far these are from each other.
-func (w *World) measure() {
+// measureRTTs recomputes the region-to-region RTTs that agents report.
+func (w *World) measureRTTs() {
 	all := make([]mesh.Said, len(w.regions))
 	for i, r := range w.regions {
 		c := &wire.Coord{}
 		for j, other := range w.regions {
 			if i != j {
 				c.Regions = append(c.Regions, wire.RegionHash(other.spec.Name))
-				c.Rtt = append(c.Rtt, uint32(r.bent(regions.MicrosOf(w.net.Peers[i][j]))))
+				c.Rtt = append(c.Rtt, uint32(r.reportedRTT(regions.MicrosOf(w.net.Peers[i][j]))))
 			}
 		}
 		all[i] = mesh.Said{Region: r.spec.Name, Coord: c}
@@ -195,13 +199,13 @@ func (w *World) measure() {
 	w.trips = mesh.Trips(all)
 }
 
-// share is thousandths as a number.
+// share converts thousandths to a fraction.
 func share(p regions.Permille) float64 { return float64(p) / float64(regions.Whole) }
 
-// native reports that Rhumb's own directors direct.
+// native reports whether the policy uses Rhumb's directors.
 func (w *World) native() bool { return w.rhumb() != nil }
 
-// rhumb is the policy if Rhumb's own directors direct, or nil.
+// rhumb returns the policy as a *Rhumb, or nil if it does not use Rhumb's directors.
 func (w *World) rhumb() *Rhumb {
 	if own, ok := w.policy.(interface{ native() *Rhumb }); ok {
 		return own.native()
@@ -209,9 +213,9 @@ func (w *World) rhumb() *Rhumb {
 	return nil
 }
 
-// arrange finds what is nearest to what.
-func (w *World) arrange() {
-	for cell := range w.people.cells {
+// rankByDistance computes each cell's name server order and nearest region.
+func (w *World) rankByDistance() {
+	for cell := range w.population.cells {
 		order := make([]int, len(w.directors))
 		for i := range order {
 			order[i] = i
@@ -228,9 +232,9 @@ func (w *World) arrange() {
 	}
 }
 
-// begin plans what the world does by itself.
+// begin starts the policy and schedules the load, the faults and load sampling.
 func (w *World) begin() {
-	w.measure()
+	w.measureRTTs()
 	w.policy.Begin(w)
 	w.router, _ = w.policy.(Router)
 	for _, l := range w.loads {
@@ -238,7 +242,7 @@ func (w *World) begin() {
 	}
 	for i := range w.drill.Timeline {
 		f := &w.drill.Timeline[i]
-		w.clock.At(f.At, func() { w.strike(f) })
+		w.clock.At(f.At, func() { w.inject(f) })
 	}
 	w.clock.Every(0, measureEvery, func() bool {
 		for i, r := range w.regions {
@@ -249,11 +253,11 @@ func (w *World) begin() {
 	})
 }
 
-// measureEvery is how often the regions' loads are looked at.
+// measureEvery is the interval between samples of region load.
 const measureEvery = 200 * time.Millisecond
 
-// askTime is how long a question to a name server takes.
-func (w *World) askTime(cell, ns int) time.Duration { return w.net.Asker(cell, ns) }
+// queryTime returns the RTT from a cell to a name server.
+func (w *World) queryTime(cell, ns int) time.Duration { return w.net.Asker(cell, ns) }
 
-// sorted are a map's keys in order, so that nothing depends on a map's own.
+// sorted returns the keys of m in order, to keep iteration deterministic.
 func sorted[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }

@@ -106,7 +106,7 @@ func TestNothingIsLeft(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.begin()
-		for end := d.For; w.open > 0 && end < d.For+afterwards || w.clock.Now() < d.For; end += time.Second {
+		for end := d.For; w.open > 0 && end < d.For+maxResponseTime || w.clock.Now() < d.For; end += time.Second {
 			w.clock.Run(end)
 		}
 		if w.open != 0 {
@@ -138,7 +138,7 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 				return "a lost region serves"
 			case cut(r, 20, 30) == 0:
 				return "its streams were not cut"
-			case !told(r, "eu is lost"):
+			case !hasEvent(r, "eu is lost"):
 				return "no director has seen it"
 			case failed(r, 50, 58) > failed(r, 30, 38):
 				return "clients don't find out"
@@ -146,7 +146,7 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 			return ""
 		}},
 		{"{at: 30s, do: hide-region, region: eu, for: 30s}", func(r *simulations.Result) string {
-			if cut(r, 20, 30) == 0 || !told(r, "eu is lost") || failed(r, 50, 58) > failed(r, 30, 38) {
+			if cut(r, 20, 30) == 0 || !hasEvent(r, "eu is lost") || failed(r, 50, 58) > failed(r, 30, 38) {
 				return "nothing is cut, the region is not lost, or clients don't find out"
 			}
 			return ""
@@ -158,13 +158,13 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 			return ""
 		}},
 		{"{at: 30s, do: silence, region: eu, for: 30s}", func(r *simulations.Result) string {
-			if told(r, "eu is lost") || failed(r, 0, 90) > 0 || servedBy(r, "eu", 40, 60) == 0 {
+			if hasEvent(r, "eu is lost") || failed(r, 0, 90) > 0 || servedBy(r, "eu", 40, 60) == 0 {
 				return "a region that is only silent is lost, or serves nobody"
 			}
 			return ""
 		}},
 		{"{at: 30s, do: drain, region: eu}", func(r *simulations.Result) string {
-			if !told(r, "eu is draining") || failed(r, 0, 90) > 0 || cut(r, 0, 90) > 0 || servedBy(r, "eu", 80, 90) > servedBy(r, "eu", 10, 20)/5 {
+			if !hasEvent(r, "eu is draining") || failed(r, 0, 90) > 0 || cut(r, 0, 90) > 0 || servedBy(r, "eu", 80, 90) > servedBy(r, "eu", 10, 20)/5 {
 				return "a drain is not heard, loses something, or empties nothing"
 			}
 			return ""
@@ -207,7 +207,7 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 			return ""
 		}},
 		{"{at: 30s, do: upgrade, region: eu, every: 5s}", func(r *simulations.Result) string {
-			if failed(r, 0, 90) > 0 || cut(r, 0, 90) > 0 || !told(r, "eu/a restarted") || !told(r, "eu/b restarted") || told(r, "is lost") {
+			if failed(r, 0, 90) > 0 || cut(r, 0, 90) > 0 || !hasEvent(r, "eu/a restarted") || !hasEvent(r, "eu/b restarted") || hasEvent(r, "is lost") {
 				return "agents are not replaced, or what they had is lost"
 			}
 			return ""
@@ -220,7 +220,7 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 			return ""
 		}},
 		{"{at: 30s, do: bad-config, region: eu}", func(r *simulations.Result) string {
-			if !told(r, "eu: rejected an invalid config") {
+			if !hasEvent(r, "eu: rejected an invalid config") {
 				return "nobody is told"
 			}
 			return ""
@@ -238,7 +238,7 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 // TestEveryFaultIsDone looks that no fault is passed over in silence.
 func TestEveryFaultIsDone(t *testing.T) {
 	for _, takes := range simulations.Faults {
-		if strikes[takes.Do] == nil {
+		if injectors[takes.Do] == nil {
 			t.Errorf("nothing happens at %s", takes.Do)
 		}
 	}
@@ -279,7 +279,7 @@ func cut(r *simulations.Result, from, to int) int {
 	return count(r, from, to, func(s simulations.Second) int { return s.Cut })
 }
 
-func told(r *simulations.Result, what string) bool {
+func hasEvent(r *simulations.Result, what string) bool {
 	for _, e := range r.Events {
 		if strings.Contains(e.What, what) {
 			return true

@@ -14,10 +14,10 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/internal/workload"
 )
 
-// strike lets a fault happen, and end when its time is over.
-func (w *World) strike(f *simulations.Fault) {
+// inject applies a fault and schedules its end.
+func (w *World) inject(f *simulations.Fault) {
 	w.recorder.Event(w.clock.Now(), "%s", f)
-	end := strikes[f.Do](w, f)
+	end := injectors[f.Do](w, f)
 	if f.For > 0 && end != nil {
 		w.clock.After(f.For, func() {
 			w.recorder.Event(w.clock.Now(), "end of %s", f)
@@ -26,47 +26,47 @@ func (w *World) strike(f *simulations.Fault) {
 	}
 }
 
-// strikes are what each fault does in virtual time: it happens at once, and what is given,
-// if anything, ends it.
-var strikes = map[simulations.Do]func(*World, *simulations.Fault) func(){
-	simulations.LoseRegion: (*World).strikeRegions, simulations.HideRegion: (*World).strikeRegions,
-	simulations.Drain: (*World).strikeRegions, simulations.Weather: (*World).strikeRegions, simulations.Lie: (*World).strikeRegions,
-	simulations.PoisonRTT: (*World).strikeRegions, simulations.Weight: (*World).strikeRegions,
-	simulations.Crash: (*World).strikePods, simulations.CrashLoop: (*World).strikePods, simulations.Hang: (*World).strikePods,
-	simulations.Slow: (*World).strikePods, simulations.Fail: (*World).strikePods, simulations.Preempt: (*World).strikePods,
-	simulations.Rollout: (*World).strikePods, simulations.Scale: (*World).strikePods,
-	simulations.LoseDirector: (*World).talk, simulations.Late: (*World).talk, simulations.Silence: (*World).talk,
-	simulations.Partition: (*World).talk, simulations.Skew: (*World).talk,
+// injectors maps each kind of fault to a function that applies it and returns an undo function,
+// or nil.
+var injectors = map[simulations.Do]func(*World, *simulations.Fault) func(){
+	simulations.LoseRegion: (*World).injectRegionFault, simulations.HideRegion: (*World).injectRegionFault,
+	simulations.Drain: (*World).injectRegionFault, simulations.Weather: (*World).injectRegionFault, simulations.Lie: (*World).injectRegionFault,
+	simulations.PoisonRTT: (*World).injectRegionFault, simulations.Weight: (*World).injectRegionFault,
+	simulations.Crash: (*World).injectPodFault, simulations.CrashLoop: (*World).injectPodFault, simulations.Hang: (*World).injectPodFault,
+	simulations.Slow: (*World).injectPodFault, simulations.Fail: (*World).injectPodFault, simulations.Preempt: (*World).injectPodFault,
+	simulations.Rollout: (*World).injectPodFault, simulations.Scale: (*World).injectPodFault,
+	simulations.LoseDirector: (*World).injectControlFault, simulations.Late: (*World).injectControlFault, simulations.Silence: (*World).injectControlFault,
+	simulations.Partition: (*World).injectControlFault, simulations.Skew: (*World).injectControlFault,
 	simulations.LoseResolver: func(w *World, f *simulations.Fault) func() {
-		return w.toggle(f, func(on bool) { w.resolvers(f, on) })
+		return w.toggle(f, func(on bool) { w.setResolversDown(f, on) })
 	},
 	simulations.Freeze:  (*World).freeze,
 	simulations.Surge:   (*World).surge,
 	simulations.Upgrade: (*World).upgrade,
-	// It is validated whole before anything is taken over, by code that has no part here.
-	simulations.BadConfig: nothing("rejected an invalid config and kept the current one"),
+	// Daemons validate a whole config before applying it. That code is not simulated.
+	simulations.BadConfig: noEffect("rejected an invalid config and kept the current one"),
 }
 
-// possible says which of a drill's faults can't be done here.
-func possible(d *simulations.Drill) error {
+// checkFaults returns an error if the drill uses a fault that the engine does not support.
+func checkFaults(d *simulations.Drill) error {
 	for i := range d.Timeline {
-		if strikes[d.Timeline[i].Do] == nil {
+		if injectors[d.Timeline[i].Do] == nil {
 			return fmt.Errorf("timeline[%d].do: fault %s is not supported in virtual time", i, d.Timeline[i].Do)
 		}
 	}
 	return nil
 }
 
-// nothing is a fault that changes nothing, and notes why.
-func nothing(why string) func(*World, *simulations.Fault) func() {
+// noEffect returns an injector that only records an explanatory event.
+func noEffect(why string) func(*World, *simulations.Fault) func() {
 	return func(w *World, f *simulations.Fault) func() {
 		w.recorder.Event(w.clock.Now(), "%s%s: %s", f.Region, f.Director, why)
 		return nil
 	}
 }
 
-// upgrade begins a director anew, or a region's agents one after another. All are of one
-// version of the protocol: there is no other yet.
+// upgrade restarts a director, or a region's agents one at a time. The protocol version does
+// not change, because only one exists.
 func (w *World) upgrade(f *simulations.Fault) func() {
 	for _, d := range w.directors {
 		if d.name == f.Director {
@@ -79,24 +79,24 @@ func (w *World) upgrade(f *simulations.Fault) func() {
 	return nil
 }
 
-// toggle does something now and undoes it at the end.
+// toggle calls do(true) and returns a function that calls do(false).
 func (w *World) toggle(_ *simulations.Fault, do func(on bool)) func() {
 	do(true)
 	return func() { do(false) }
 }
 
-// struck are the regions of a fault, all if it names none.
-func (w *World) struck(f *simulations.Fault) []*region {
+// targetRegions returns the region that f names, or all regions if it names none.
+func (w *World) targetRegions(f *simulations.Fault) []*region {
 	if f.Region == "" {
 		return w.regions
 	}
 	return []*region{w.byName[f.Region]}
 }
 
-// strikeRegions are the faults of whole regions.
-func (w *World) strikeRegions(f *simulations.Fault) func() {
+// injectRegionFault applies a fault that affects whole regions.
+func (w *World) injectRegionFault(f *simulations.Fault) func() {
 	var undo []func()
-	for _, r := range w.struck(f) {
+	for _, r := range w.targetRegions(f) {
 		weather := &w.net.Weather[r.index]
 		switch f.Do {
 		case simulations.LoseRegion:
@@ -108,29 +108,29 @@ func (w *World) strikeRegions(f *simulations.Fault) func() {
 			undo = append(undo, func() { r.hides--; weather.Hidden = r.hides > 0 })
 		case simulations.Drain:
 			r.drain(1)
-			w.say(override.Override{Do: override.Drain, Region: r.spec.Name})
+			w.submitOverride(override.Override{Do: override.Drain, Region: r.spec.Name})
 			undo = append(undo, func() {
 				r.drain(-1)
-				w.say(override.Override{Do: override.Drain, Region: r.spec.Name, Lifts: true})
+				w.submitOverride(override.Override{Do: override.Drain, Region: r.spec.Name, Lifts: true})
 			})
 		case simulations.Weight:
-			w.say(override.Override{Do: override.Weight, Region: r.spec.Name, Weight: f.Share})
-			undo = append(undo, func() { w.say(override.Override{Do: override.Weight, Region: r.spec.Name, Lifts: true}) })
+			w.submitOverride(override.Override{Do: override.Weight, Region: r.spec.Name, Weight: f.Share})
+			undo = append(undo, func() { w.submitOverride(override.Override{Do: override.Weight, Region: r.spec.Name, Lifts: true}) })
 		case simulations.Weather:
-			r.skies = append(r.skies, f)
-			r.suffer(weather)
+			r.impairments = append(r.impairments, f)
+			r.applyImpairment(weather)
 			undo = append(undo, func() {
-				r.skies = slices.DeleteFunc(r.skies, func(x *simulations.Fault) bool { return x == f })
-				r.suffer(weather)
+				r.impairments = slices.DeleteFunc(r.impairments, func(x *simulations.Fault) bool { return x == f })
+				r.applyImpairment(weather)
 			})
 		case simulations.Lie:
-			r.lie = f.By
-			undo = append(undo, func() { r.lie = 1 })
+			r.slotFactor = f.By
+			undo = append(undo, func() { r.slotFactor = 1 })
 		case simulations.PoisonRTT:
-			r.bend(f.By)
+			r.setRTTFactor(f.By)
 			undo = append(undo, func() {
-				if r.bends == f.By { // else the next has begun
-					r.bend(1)
+				if r.rttFactor == f.By { // otherwise a later fault has replaced this one
+					r.setRTTFactor(1)
 				}
 			})
 		}
@@ -146,28 +146,27 @@ func all(do []func()) func() {
 	}
 }
 
-// suffer makes a region's weather that of the newest fault that lasts.
-func (r *region) suffer(w *network.Weather) {
+// applyImpairment sets loss and delay from the most recent active weather fault.
+func (r *region) applyImpairment(w *network.Weather) {
 	w.Loss, w.Delay = 0, 0
-	if n := len(r.skies); n > 0 {
-		w.Loss, w.Delay = share(r.skies[n-1].Loss), r.skies[n-1].Delay
+	if n := len(r.impairments); n > 0 {
+		w.Loss, w.Delay = share(r.impairments[n-1].Loss), r.impairments[n-1].Delay
 	}
 }
 
-// drain is what the region's agents make of an operator's word, for one drain more or
-// less.
+// drain adjusts the number of active drains and has the agents announce the result.
 func (r *region) drain(by int) {
 	r.drains += by
 	r.drained = r.spec.Drained || r.drains > 0
 	for _, a := range r.agents {
-		a.news()
+		a.announceChange()
 	}
 }
 
-// pods are those that a fault strikes.
-func (w *World) pods(f *simulations.Fault) []*pod {
+// targetPods returns the pods that f affects.
+func (w *World) targetPods(f *simulations.Fault) []*pod {
 	var out []*pod
-	for _, r := range w.struck(f) {
+	for _, r := range w.targetRegions(f) {
 		n := 0
 		for _, p := range r.pods {
 			if (f.Model == "" || f.Model == p.model.Name) && (f.Pods == 0 || n < f.Pods) {
@@ -179,9 +178,9 @@ func (w *World) pods(f *simulations.Fault) []*pod {
 	return out
 }
 
-// strikePods are the faults of pods.
-func (w *World) strikePods(f *simulations.Fault) func() {
-	pods := w.pods(f)
+// injectPodFault applies a fault that affects pods.
+func (w *World) injectPodFault(f *simulations.Fault) func() {
+	pods := w.targetPods(f)
 	each := func(do func(*pod)) {
 		for _, p := range pods {
 			do(p)
@@ -190,9 +189,9 @@ func (w *World) strikePods(f *simulations.Fault) func() {
 	switch f.Do {
 	case simulations.Crash:
 		each((*pod).kill)
-		return func() { each((*pod).back) }
+		return func() { each((*pod).restore) }
 	case simulations.CrashLoop:
-		return w.loop(f, pods)
+		return w.crashLoop(f, pods)
 	case simulations.Hang:
 		each(func(p *pod) { p.hang(true) })
 		return func() { each(func(p *pod) { p.hang(false) }) }
@@ -203,22 +202,21 @@ func (w *World) strikePods(f *simulations.Fault) func() {
 		each(func(p *pod) { p.fails = share(f.Share) })
 		return func() { each(func(p *pod) { p.fails = 0 }) }
 	case simulations.Preempt:
-		each(func(p *pod) { p.end(f.Grace) })
+		each(func(p *pod) { p.terminate(f.Grace) })
 		return func() { w.replace(pods) }
 	case simulations.Rollout:
 		w.rollout(f, pods, 0)
 	case simulations.Scale:
-		to, _ := strconv.Atoi(f.To) // it was checked
-		for _, r := range w.struck(f) {
+		to, _ := strconv.Atoi(f.To) // already validated
+		for _, r := range w.targetRegions(f) {
 			r.scale(f.Model, to, 0)
 		}
 	}
 	return nil
 }
 
-// loop kills pods again and again; each time they are back at once, with their models to
-// load.
-func (w *World) loop(f *simulations.Fault, pods []*pod) func() {
+// crashLoop kills the pods every f.Every and brings them back after restartDelay.
+func (w *World) crashLoop(f *simulations.Fault, pods []*pod) func() {
 	ended := false
 	w.clock.Every(w.clock.Now(), f.Every, func() bool {
 		if ended {
@@ -226,26 +224,25 @@ func (w *World) loop(f *simulations.Fault, pods []*pod) func() {
 		}
 		for _, p := range pods {
 			p.kill()
-			w.clock.After(restart, p.back)
+			w.clock.After(restartDelay, p.restore)
 		}
 		return true
 	})
 	return func() { ended = true }
 }
 
-// restart is how long the kubelet takes to start a container again at first.
-const restart = time.Second
+// restartDelay is the time the kubelet takes for a container's first restart.
+const restartDelay = time.Second
 
-// replace puts new pods in the place of those that were taken away.
+// replace starts a new pod for each preempted one.
 func (w *World) replace(pods []*pod) {
 	for _, p := range pods {
 		p.region.newPod(p.model, p.kind).load()
-		p.region.found()
+		p.region.syncPods()
 	}
 }
 
-// rollout replaces pods one after another: the new one first, the old one when that is
-// ready.
+// rollout replaces pods one at a time, terminating each when its replacement is ready.
 func (w *World) rollout(f *simulations.Fault, pods []*pod, i int) {
 	if i == len(pods) {
 		return
@@ -253,16 +250,16 @@ func (w *World) rollout(f *simulations.Fault, pods []*pod, i int) {
 	old := pods[i]
 	r := old.region
 	r.newPod(old.model, old.kind).load()
-	r.found()
+	r.syncPods()
 	w.clock.After(old.kind.Load, func() {
-		old.end(max(f.Grace, time.Second))
+		old.terminate(max(f.Grace, time.Second))
 		w.clock.After(f.Every, func() { w.rollout(f, pods, i+1) })
 	})
 }
 
-// talk are the faults of directors and of what members say to each other.
-func (w *World) talk(f *simulations.Fault) func() {
-	var named []*site
+// injectControlFault applies a fault that affects directors or gossip.
+func (w *World) injectControlFault(f *simulations.Fault) func() {
+	var named []*directorNode
 	for _, d := range w.directors {
 		if d.name == f.Director || f.Director == "" && f.Region == "" {
 			named = append(named, d)
@@ -270,7 +267,7 @@ func (w *World) talk(f *simulations.Fault) func() {
 	}
 	return w.toggle(f, func(on bool) {
 		for _, d := range named {
-			d.suffer(f, on)
+			d.setFault(f, on)
 		}
 		switch {
 		case f.Do == simulations.Silence && f.Region != "":
@@ -281,19 +278,19 @@ func (w *World) talk(f *simulations.Fault) func() {
 	})
 }
 
-// suffer is what a director alone suffers.
-func (d *site) suffer(f *simulations.Fault, on bool) {
+// setFault turns a single-director fault on or off.
+func (d *directorNode) setFault(f *simulations.Fault, on bool) {
 	switch f.Do {
 	case simulations.LoseDirector:
 		if d.down = on; !on {
 			d.start(nil, director.Control{})
 		}
 	case simulations.Silence:
-		d.deaf = on
+		d.isolated = on
 	case simulations.Late:
-		d.late = when(on, f.Delay)
+		d.delay = when(on, f.Delay)
 	case simulations.Skew:
-		d.skew = when(on, f.Shift) // a region's moves nothing: what it says has no time in it
+		d.skew = when(on, f.Shift) // a region's skew has no effect: statuses carry no timestamps
 	}
 }
 
@@ -304,35 +301,35 @@ func when(on bool, d time.Duration) time.Duration {
 	return d
 }
 
-// node is a region or a director by its name.
+// node returns the network node of the named region or director.
 func (w *World) node(name string) network.Node {
 	if r := w.byName[regions.ID(name)]; r != nil {
 		return network.Region(r.index)
 	}
-	return network.Director(slices.IndexFunc(w.directors, func(d *site) bool { return d.name == name }))
+	return network.Director(slices.IndexFunc(w.directors, func(d *directorNode) bool { return d.name == name }))
 }
 
-func (w *World) resolvers(f *simulations.Fault, out bool) {
-	for _, i := range w.people.kinds[f.Resolver] {
-		w.people.caches[i].out = out
+func (w *World) setResolversDown(f *simulations.Fault, out bool) {
+	for _, i := range w.population.kinds[f.Resolver] {
+		w.population.caches[i].down = out
 	}
 }
 
-// freeze has an operator freeze the plan.
+// freeze submits a freeze override and returns a function that lifts it.
 func (w *World) freeze(*simulations.Fault) func() {
-	w.say(override.Override{Do: override.Freeze})
-	return func() { w.say(override.Override{Do: override.Freeze, Lifts: true}) }
+	w.submitOverride(override.Override{Do: override.Freeze})
+	return func() { w.submitOverride(override.Override{Do: override.Freeze, Lifts: true}) }
 }
 
-// surge makes the load of a place's people more.
+// surge multiplies the load from clients near f.Near, or from all clients.
 func (w *World) surge(f *simulations.Fault) func() {
-	cells := make([]bool, len(w.people.cells))
+	cells := make([]bool, len(w.population.cells))
 	at, err := w.drill.Locate(f.Near)
-	for i, c := range w.people.cells {
+	for i, c := range w.population.cells {
 		cells[i] = f.Near == "" || err == nil && c.Known && workload.InSurge(at, c.Location)
 	}
 	if f.Near != "" && err == nil {
-		cells[w.people.nearest(at)] = true
+		cells[w.population.nearest(at)] = true
 	}
 	var undo []func()
 	for _, l := range w.loads {

@@ -14,35 +14,35 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
-// end is what became of a request at a gateway.
-type end uint8
+// outcome is the result of a request at a gateway.
+type outcome uint8
 
 const (
-	served end = iota + 1
-	busy       // refused before it began: no pod, or no room
-	broken     // an error instead of an answer, or after the beginning of one
+	served outcome = iota + 1
+	busy           // rejected before starting: no pod or no capacity
+	broken         // an error response or a truncated stream
 )
 
-// guest is who waits for what a gateway makes of a request: a client, or the gateway of
-// the region that has sent it on.
-type guest interface {
-	first()        // the first byte of the answer leaves the gateway
-	ended(how end) // once, at the last
-	told(news)     // anything between
+// caller receives a gateway's response. It is a client, or the gateway that spilled the
+// request.
+type caller interface {
+	first()              // the first response byte leaves the gateway
+	ended(how outcome)   // called once, last
+	notify(requestEvent) // intermediate events
 }
 
-// news is what is told of a request for the record.
-type news struct {
-	sent    bool // to a pod
-	resumed bool // its stream goes on at another pod
-	moved   bool // to region works on it
+// requestEvent is a step in a request's progress, reported for statistics.
+type requestEvent struct {
+	sent    bool // sent to a pod
+	resumed bool // the stream was resumed on another pod
+	moved   bool // spilled over to region
 	region  int
 }
 
-// stay is a request's time at one agent.
-type stay struct {
+// exchange is the state of a request at one agent.
+type exchange struct {
 	agent   *agent
-	guest   guest
+	caller  caller
 	req     regions.Request
 	work    work
 	begun   time.Time
@@ -51,33 +51,33 @@ type stay struct {
 	resumes resume.Resumes
 	ticket  *admit.Ticket
 	over    bool
-	slot    int // among the agent's
+	slot    int // index in agent.exchanges
 
-	// Of the attempt that is under way: a pod, or another region.
-	lease *pool.Lease
-	pod   *pod
-	seq   *gpu.Sequence
-	place place.SpillLease
-	away  *stay
-	began time.Time
+	// The current attempt, on either a pod or another region.
+	lease      *pool.Lease
+	pod        *pod
+	seq        *gpu.Sequence
+	spillLease place.SpillLease
+	remote     *exchange
+	began      time.Time
 
-	shown   bool // the guest has got the first byte
-	made    int  // tokens of the answer that the guest has
-	doubted *pool.Lease
+	started   bool // the first byte was sent to the caller
+	delivered int  // output tokens delivered by earlier attempts
+	suspect   *pool.Lease
 }
 
-// work is what a request asks for.
+// work describes the size and content of a request.
 type work struct {
 	prompt, answer int // tokens
 	streams        bool
-	begins         []gpu.Prefix // what the prompt begins with that others do, too
-	talk           uint64       // the conversation that it is of, 0 for none
+	prefixes       []gpu.Prefix // prompt prefixes shared with other requests
+	conversation   uint64       // conversation ID, or 0
 }
 
-// bytesPerToken turns tokens into what gateways count.
+// bytesPerToken converts tokens to the bytes that gateways count.
 const bytesPerToken = 4
 
-// overflow gives out places in other regions, as the agent's adapter does.
+// overflow adapts spill.Spiller to place.Spiller and reports leases to the observer.
 type overflow struct {
 	*spill.Spiller
 	agent *agent
@@ -86,21 +86,21 @@ type overflow struct {
 // Spill implements place.Spiller.
 func (o overflow) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
 	lease, ok := o.Spiller.Spill(now, req, must)
-	told := o.agent.w.watch.Spilled
-	if !ok || told == nil {
+	notify := o.agent.w.observer.Spilled
+	if !ok || notify == nil {
 		return lease, ok
 	}
-	out := Spill{Process: o.agent.process(), Source: o.agent.region.spec.Name, To: lease.Region(), Model: req.Model, Guest: req.From != "", Must: must, Counted: o.agent.counted}
+	out := Spill{Process: o.agent.process(), Source: o.agent.region.spec.Name, To: lease.Region(), Model: req.Model, Guest: req.From != "", Must: must, Counted: o.agent.budgetedAt}
 	row, _ := o.Row(now, req.Model)
 	for _, t := range row.Targets {
 		if t.Region == out.To {
 			out.Budget = t.Budget
 		}
 	}
-	return &watchedLease{lease, told(out)}, true
+	return &watchedLease{lease, notify(out)}, true
 }
 
-// watchedLease tells when it ends.
+// watchedLease calls ended when the lease is released.
 type watchedLease struct {
 	place.SpillLease
 	ended func()
@@ -112,26 +112,26 @@ func (l *watchedLease) Done(now time.Time, out regions.Outcome) {
 	l.ended()
 }
 
-// enter begins a request at an agent. A guest of another region's has its From.
-func (a *agent) enter(req regions.Request, k work, g guest) *stay {
+// enter starts a request at the agent. req.From is set for a spilled request.
+func (a *agent) enter(req regions.Request, k work, g caller) *exchange {
 	limits := proxy.DefaultLimits()
-	s := &stay{agent: a, guest: g, req: req, work: k, begun: a.w.clock.Time(), slot: len(a.stays)}
+	s := &exchange{agent: a, caller: g, req: req, work: k, begun: a.w.clock.Time(), slot: len(a.exchanges)}
 	s.search = place.Search{Places: &a.places, Request: &s.req, Rest: limits.Rest}
 	s.tries = budget.Tries{Budgets: &a.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
-	a.stays = append(a.stays, s)
+	a.exchanges = append(a.exchanges, s)
 	a.pool.Arrive(req.Model)
 	a.budgets.Begin(s.begun, req.Model)
-	if told := a.w.watch.Entered; told != nil {
-		told(a.process(), req.Model)
+	if notify := a.w.observer.Entered; notify != nil {
+		notify(a.process(), req.Model)
 	}
-	s.seek()
+	s.acquire()
 	return s
 }
 
-func (s *stay) now() time.Time { return s.agent.w.clock.Time() }
+func (s *exchange) now() time.Time { return s.agent.w.clock.Time() }
 
-// after plans something for a while from now, unless the stay is over by then.
-func (s *stay) after(d time.Duration, do func()) {
+// after schedules do, unless the exchange ends first.
+func (s *exchange) after(d time.Duration, do func()) {
 	s.agent.w.clock.After(d, func() {
 		if !s.over {
 			do()
@@ -139,27 +139,27 @@ func (s *stay) after(d time.Duration, do func()) {
 	})
 }
 
-// leave ends the stay of a client that has gone.
-func (s *stay) leave() {
+// cancel ends the exchange because the caller has disconnected.
+func (s *exchange) cancel() {
 	if s.over {
 		return
 	}
 	if s.ticket != nil {
-		_ = s.agent.lines.Withdraw(s.now(), s.ticket, admit.Late)
+		_ = s.agent.queues.Withdraw(s.now(), s.ticket, admit.Late)
 	}
 	s.abandon(regions.EndClientGone)
 	s.close()
 }
 
-// abandon ends the attempt that is under way.
-func (s *stay) abandon(how regions.End) {
-	if s.away != nil {
-		s.away.leave()
-		s.away = nil
+// abandon aborts the current attempt and releases its lease.
+func (s *exchange) abandon(how regions.End) {
+	if s.remote != nil {
+		s.remote.cancel()
+		s.remote = nil
 	}
-	if s.place != nil {
-		s.place.Done(s.now(), regions.Outcome{End: how, SawBytes: s.shown})
-		s.place = nil
+	if s.spillLease != nil {
+		s.spillLease.Done(s.now(), regions.Outcome{End: how, SawBytes: s.started})
+		s.spillLease = nil
 	}
 	if s.lease != nil {
 		if s.seq != nil {
@@ -169,104 +169,104 @@ func (s *stay) abandon(how regions.End) {
 	}
 }
 
-// end ends the stay.
-func (s *stay) end(how end) {
+// end closes the exchange and reports the outcome to the caller.
+func (s *exchange) end(how outcome) {
 	if !s.over {
 		s.close()
-		s.guest.ended(how)
+		s.caller.ended(how)
 	}
 }
 
-func (s *stay) close() {
+func (s *exchange) close() {
 	a := s.agent
 	s.over, s.ticket = true, nil
-	if s.doubted != nil {
-		s.doubted.Trust()
+	if s.suspect != nil {
+		s.suspect.Trust()
 	}
-	last := len(a.stays) - 1
-	a.stays[s.slot], a.stays[last].slot = a.stays[last], s.slot
-	a.stays[last], a.stays = nil, a.stays[:last]
+	last := len(a.exchanges) - 1
+	a.exchanges[s.slot], a.exchanges[last].slot = a.exchanges[last], s.slot
+	a.exchanges[last], a.exchanges = nil, a.exchanges[:last]
 	a.budgets.End(s.req.Model)
 }
 
-// seek finds a place, waiting for one if need be.
-func (s *stay) seek() {
+// acquire finds a pod or another region for the request, queueing if necessary.
+func (s *exchange) acquire() {
 	now, a := s.now(), s.agent
 	s.search.Begin(now)
-	ticket, err := a.lines.Offer(now, s.search.Queued(now, a.admit.WaitLimit(s.req)), s.begun, s.search.Try, func(_ time.Time, err error) {
+	ticket, err := a.queues.Offer(now, s.search.Queued(now, a.admit.WaitLimit(s.req)), s.begun, s.search.Try, func(_ time.Time, err error) {
 		s.ticket = nil
-		s.after(0, func() { s.found(err) }) // not from within the lines
+		s.after(0, func() { s.dispatch(err) }) // do not re-enter the queue from its callback
 	})
 	if ticket == nil {
-		s.found(err)
+		s.dispatch(err)
 		return
 	}
 	s.ticket = ticket
 	if ticket.Polls() {
 		a.w.clock.Every(a.w.clock.Now()+a.admit.Poll, a.admit.Poll, func() bool {
-			return !a.ended && a.lines.Poll(a.w.clock.Time(), s.req.Model)
+			return !a.ended && a.queues.Poll(a.w.clock.Time(), s.req.Model)
 		})
 	}
 	a.w.clock.At(ticket.Due().Sub(clockEpoch), func() {
 		if s.ticket == ticket {
 			s.ticket = nil
-			s.found(a.lines.Withdraw(s.now(), ticket, admit.Late))
+			s.dispatch(a.queues.Withdraw(s.now(), ticket, admit.Late))
 		}
 	})
 }
 
-// found goes where a place was found, or ends the stay if there is none.
-func (s *stay) found(err error) {
+// dispatch sends the request to the destination found, or rejects it if there is none.
+func (s *exchange) dispatch(err error) {
 	to, _ := s.search.Found()
 	switch {
 	case err != nil || to.None():
-		s.refused()
+		s.reject()
 	case to.Pod != nil:
 		s.start(to.Pod)
 	default:
-		s.send(to.Region)
+		s.spillTo(to.Region)
 	}
 }
 
-// refused is the end of a request that finds no place.
-func (s *stay) refused() {
-	if s.shown {
+// reject ends a request for which there is no destination.
+func (s *exchange) reject() {
+	if s.started {
 		s.end(broken)
 		return
 	}
 	s.end(busy)
 }
 
-// leaveOver is the time in which the connections that a row asks to go do so, at a moment
-// of its own each, as at the real gateway.
+// leaveOver is the period over which a gateway spreads the closing of shed connections, as in
+// the real gateway.
 const leaveOver = 30 * time.Second
 
-// asking is a share of a model's connections that is asked to go.
-type asking struct {
+// shedding is the share of a model's connections that the plan wants closed.
+type shedding struct {
 	share regions.Permille
 	since time.Duration
 }
 
-// ask takes from a row what share of a model's connections is to go.
-func (r *region) ask(m regions.ModelName, share regions.Permille) {
-	old := r.asks[m]
+// setShedding updates the share of a model's connections to close.
+func (r *region) setShedding(m regions.ModelName, share regions.Permille) {
+	old := r.shedding[m]
 	switch {
 	case share == 0:
-		delete(r.asks, m)
+		delete(r.shedding, m)
 	case old.share == 0:
-		r.asks[m] = asking{share, r.w.clock.Now()}
+		r.shedding[m] = shedding{share, r.w.clock.Now()}
 	default:
-		r.asks[m] = asking{share, old.since}
+		r.shedding[m] = shedding{share, old.since}
 	}
 }
 
-// leaves reports that a client's connection is to go by now.
-func (r *region) leaves(m regions.ModelName, c *client, now time.Duration) bool {
-	ask, ok := r.asks[m]
-	if !ok || regions.Permille(c.draw) >= ask.share {
+// sheds reports whether the client's connection is due to be closed.
+func (r *region) sheds(m regions.ModelName, c *client, now time.Duration) bool {
+	ask, ok := r.shedding[m]
+	if !ok || regions.Permille(c.shedRank) >= ask.share {
 		return false
 	}
-	// Whoever is first by share is not first by time.
-	moment := leaveOver * time.Duration(c.unit*2654435761>>22) >> 10
+	// Hash the prefix so that the closing time is independent of the client's rank.
+	moment := leaveOver * time.Duration(c.prefix*2654435761>>22) >> 10
 	return now >= ask.since+moment
 }

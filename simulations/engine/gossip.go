@@ -11,34 +11,33 @@ import (
 )
 
 const (
-	// pushPull is how often a director exchanges all that it holds with a random other,
-	// and every agent with a random director.
+	// pushPull is the interval of full state syncs with a random director.
 	pushPull = 20 * time.Second
-	// digests is with how many statuses an agent's digest goes round, every 10 s, beside those
-	// that tell at once of what can't wait.
-	digests = 20
-	// digestTakes is how long after a digest those have the status who missed it: a quarter of
-	// a second on its way, half a second in which the status may come by itself, and the
-	// asking. TestGossipIsAsReal holds it against real members.
-	digestTakes = time.Second
+	// digestEvery is the number of statuses per periodic digest (10 s). Urgent changes trigger
+	// an extra digest.
+	digestEvery = 20
+	// digestDelay is the time from a digest until members that missed the status have it: 250
+	// ms to spread, a 500 ms wait for the status itself, and the fetch. TestGossipIsAsReal
+	// checks it against real gossip.
+	digestDelay = time.Second
 )
 
-// heard sends a status to every director, directly.
-func (w *World) heard(a *agent, s *regions.Status) {
+// sendStatus sends an agent's status directly to every director.
+func (w *World) sendStatus(a *agent, s *regions.Status) {
 	if !w.native() {
 		return
 	}
 	r := a.region
 	for _, d := range w.directors {
-		if d.down || d.deaf || !w.net.Hears(d.index, r.index) || w.net.Lost(r.index) {
+		if d.down || d.isolated || !w.net.Hears(d.index, r.index) || w.net.Lost(r.index) {
 			continue
 		}
-		w.clock.After(w.net.Watcher(d.index, r.index)/2, func() { d.hear(regions.Report{Status: s, Heard: d.now()}) })
+		w.clock.After(w.net.Watcher(d.index, r.index)/2, func() { d.receive(regions.Report{Status: s, Heard: d.now()}) })
 	}
 }
 
-// hear takes a report, if it is news.
-func (d *site) hear(r regions.Report) {
+// receive stores a report if it is newer than the one held.
+func (d *directorNode) receive(r regions.Report) {
 	if d.down {
 		return
 	}
@@ -47,71 +46,72 @@ func (d *site) hear(r regions.Report) {
 		return
 	}
 	if old.Heard.After(r.Heard) {
-		r.Heard = old.Heard // what was written later is not older
+		r.Heard = old.Heard // a newer status cannot have a greater age
 	}
 	d.reports[r.Status.Agent] = r
 	d.changed = true
 }
 
-// urgent is what of a status a digest tells at once.
+// urgent holds the status fields whose changes trigger an immediate digest.
 type urgent struct{ draining, serving bool }
 
-// digest has others ask for a status that they miss: directors that an agent can't reach,
-// and agents of other regions, to whom it is not sent.
+// digest models gossip repair. A digest prompts members to fetch a status they lack: directors
+// that the agent cannot reach, and other regions' agents, which never get it directly.
 func (a *agent) digest(s *regions.Status) {
 	u := urgent{s.Draining, slices.ContainsFunc(s.Models, func(m regions.ModelStatus) bool { return m.Slots > 0 })}
 	changed := u != a.urgent
-	if a.urgent = u; !changed && (a.version+uint64(7*a.region.index))%digests != 0 {
+	if a.urgent = u; !changed && (a.version+uint64(7*a.region.index))%digestEvery != 0 {
 		return
 	}
-	if sky := &a.w.net.Weather[a.region.index]; sky.Hidden || sky.Silent {
+	if impairment := &a.w.net.Weather[a.region.index]; impairment.Hidden || impairment.Silent {
 		return
 	}
-	a.w.clock.After(digestTakes, func() {
+	a.w.clock.After(digestDelay, func() {
 		for _, d := range a.w.directors {
-			for _, o := range d.others() {
-				if r, ok := o.reports[a.id]; ok && !d.deaf {
-					d.hear(regions.Report{Status: r.Status, Heard: r.Heard.Add(d.skew - o.skew)})
+			for _, o := range d.peers() {
+				if r, ok := o.reports[a.id]; ok && !d.isolated {
+					d.receive(regions.Report{Status: r.Status, Heard: r.Heard.Add(d.skew - o.skew)})
 				}
 			}
 		}
-		a.learn()
+		a.refreshView()
 		for _, r := range a.w.regions {
 			for _, other := range r.agents {
 				if changed && other != a {
-					other.learn()
+					other.refreshView()
 				}
 			}
 		}
 	})
 }
 
-// learn has an agent know what the first director knows that it can reach.
-func (a *agent) learn() {
+// refreshView copies the fleet view of the first reachable director.
+func (a *agent) refreshView() {
 	for _, d := range a.w.directors {
-		if !d.down && !d.deaf && a.w.net.Hears(d.index, a.region.index) {
-			a.told(d)
+		if !d.down && !d.isolated && a.w.net.Hears(d.index, a.region.index) {
+			a.copyView(d)
 			return
 		}
 	}
 }
 
-// told has an agent know what a director knows. Ages are told, not times.
-func (a *agent) told(d *site) {
-	a.others = d.snapshot
+// copyView copies a director's fleet view. It removes clock skew, because gossip carries ages
+// rather than timestamps.
+func (a *agent) copyView(d *directorNode) {
+	a.view = d.snapshot
 	if d.skew != 0 {
 		all := slices.Clone(d.snapshot.Reports)
 		for i := range all {
 			all[i].Heard = all[i].Heard.Add(-d.skew)
 		}
-		a.others = regions.NewSnapshot(all)
+		a.view = regions.NewSnapshot(all)
 	}
 }
 
-// exchange is a push/pull with another director, and brings the agents up to date that
-// come to this one.
-func (d *site) exchange() {
-	if d.deaf {
+// syncState runs a push/pull with a random peer director and with a random subset of the
+// agents.
+func (d *directorNode) syncState() {
+	if d.isolated {
 		return
 	}
 	for _, r := range d.w.regions {
@@ -119,22 +119,22 @@ func (d *site) exchange() {
 			if a.ended || !d.w.net.Hears(d.index, r.index) || d.w.rng.IntN(len(d.w.directors)) != 0 {
 				continue
 			}
-			a.told(d)
+			a.copyView(d)
 		}
 	}
-	others := d.others()
+	others := d.peers()
 	if len(others) == 0 {
 		return
 	}
 	o := others[d.w.rng.IntN(len(others))]
-	d.said = override.Merge(d.said, o.said)
-	o.said = d.said
-	d.learn(o)
-	o.learn(d)
+	d.overrides = override.Merge(d.overrides, o.overrides)
+	o.overrides = d.overrides
+	d.mergeReports(o)
+	o.mergeReports(d)
 }
 
-// learn takes over what another director holds, none of it as fresh.
-func (d *site) learn(o *site) {
+// mergeReports merges a peer's reports, backdated so that none counts as fresh.
+func (d *directorNode) mergeReports(o *directorNode) {
 	latest := d.now().Add(-regions.SecondHand)
 	for _, id := range sorted(o.reports) {
 		r := o.reports[id]
@@ -142,28 +142,28 @@ func (d *site) learn(o *site) {
 		if heard.After(latest) {
 			heard = latest
 		}
-		d.hear(regions.Report{Status: r.Status, Heard: heard})
+		d.receive(regions.Report{Status: r.Status, Heard: heard})
 	}
 }
 
-// others are the directors with which one can speak.
-func (d *site) others() []*site {
-	return slices.DeleteFunc(slices.Clone(d.w.directors), func(o *site) bool {
-		return o == d || o.down || o.deaf || !d.w.net.Reaches(network.Director(d.index), network.Director(o.index))
+// peers returns the other directors that d can reach.
+func (d *directorNode) peers() []*directorNode {
+	return slices.DeleteFunc(slices.Clone(d.w.directors), func(o *directorNode) bool {
+		return o == d || o.down || o.isolated || !d.w.net.Reaches(network.Director(d.index), network.Director(o.index))
 	})
 }
 
-// tell says to the other directors what the next plan is made from.
-func (d *site) tell() {
-	shared := d.mind.Control().Shared
-	if d.deaf || shared.Plan == 0 {
+// sharePlannerState sends the planner state to peer directors.
+func (d *directorNode) sharePlannerState() {
+	shared := d.controller.Control().Shared
+	if d.isolated || shared.Plan == 0 {
 		return
 	}
-	for _, o := range d.others() {
-		life := o.life
-		d.w.clock.After(d.late+globe.RTT(d.place, o.place)/2, func() {
-			if !o.down && o.life == life {
-				o.mind.Heard(o.now(), shared)
+	for _, o := range d.peers() {
+		life := o.generation
+		d.w.clock.After(d.delay+globe.RTT(d.location, o.location)/2, func() {
+			if !o.down && o.generation == life {
+				o.controller.Heard(o.now(), shared)
 			}
 		})
 	}

@@ -21,7 +21,7 @@ var (
 )
 
 // gossiping is a fleet whose gossip can be watched: the one of drills, or real members.
-type gossiping struct {
+type gossipFleet struct {
 	pass func(time.Duration)
 	lose func(regions.Permille)
 	// cut cuts the first director off from the first region.
@@ -35,7 +35,7 @@ type gossiping struct {
 }
 
 // modelled is the gossip of drills.
-func modelled(t *testing.T) gossiping {
+func modelled(t *testing.T) gossipFleet {
 	text := "for: 1h\nworld:\n  directors:\n"
 	for i, at := range fleetDirectors {
 		text += fmt.Sprintf("    - {name: ns%d, at: %s}\n", i+1, at)
@@ -48,9 +48,9 @@ func modelled(t *testing.T) gossiping {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.mute = true
+	w.gossipOnly = true
 	w.begin()
-	return gossiping{
+	return gossipFleet{
 		pass: func(d time.Duration) { w.clock.Run(w.clock.Now() + d) },
 		lose: func(p regions.Permille) {
 			for i := range w.net.Weather {
@@ -70,7 +70,7 @@ func modelled(t *testing.T) gossiping {
 			return r.Age(w.clock.Time()), r.Status != nil && r.Status.Draining
 		},
 		agentAge: func(agent, region int) time.Duration {
-			for _, r := range w.regions[agent].agents[0].others.Reports {
+			for _, r := range w.regions[agent].agents[0].view.Reports {
 				if r.Status.Region == w.regions[region].spec.Name {
 					return r.Age(w.clock.Time())
 				}
@@ -81,8 +81,8 @@ func modelled(t *testing.T) gossiping {
 }
 
 // realOnes are members on a network in memory.
-func realOnes(w *members.Fleet) gossiping {
-	return gossiping{
+func realGossip(w *members.Fleet) gossipFleet {
+	return gossipFleet{
 		pass: members.Pass, lose: w.Net.Loss,
 		cut: func() {
 			a, b := w.Directors[0].Addrs()[0], w.Agents[0].Addrs()[0]
@@ -107,7 +107,7 @@ func (f figures) add(what string, all []time.Duration) {
 }
 
 // look looks at something again and again.
-func look(g gossiping, over time.Duration, ages func() []time.Duration) (all []time.Duration) {
+func sampleRepeatedly(g gossipFleet, over time.Duration, ages func() []time.Duration) (all []time.Duration) {
 	const each = 210 * time.Millisecond // at other moments of each heartbeat
 	for range over / each {
 		g.pass(each)
@@ -117,7 +117,7 @@ func look(g gossiping, over time.Duration, ages func() []time.Duration) (all []t
 }
 
 // changes has a region drain, and stop that, and measures until a director knows.
-func changes(g gossiping, director, region, times int) (all []time.Duration) {
+func changes(g gossipFleet, director, region, times int) (all []time.Duration) {
 	for k := range times {
 		on := k%2 == 0
 		g.pass(2*time.Second + time.Duration(k)*37*time.Millisecond)
@@ -135,12 +135,12 @@ func changes(g gossiping, director, region, times int) (all []time.Duration) {
 
 // measure looks at all of a fleet's gossip that matters to drills, for minutes of some
 // seconds.
-func measure(g gossiping, minute time.Duration, losses ...regions.Permille) figures {
+func measure(g gossipFleet, minute time.Duration, losses ...regions.Permille) figures {
 	out := figures{}
 	g.pass(20 * time.Second)
 	for _, loss := range losses {
 		g.lose(loss)
-		out.add(fmt.Sprintf("direct, %d %% lost", loss/10), look(g, minute, func() (all []time.Duration) {
+		out.add(fmt.Sprintf("direct, %d %% lost", loss/10), sampleRepeatedly(g, minute, func() (all []time.Duration) {
 			for d := range fleetDirectors {
 				for r := range fleetRegions {
 					age, _ := g.age(d, r)
@@ -152,7 +152,7 @@ func measure(g gossiping, minute time.Duration, losses ...regions.Permille) figu
 	}
 	g.lose(0)
 	out.add("direct, a change", changes(g, 1, 0, 6))
-	out.add("passed on, to other regions", look(g, minute, func() (all []time.Duration) {
+	out.add("passed on, to other regions", sampleRepeatedly(g, minute, func() (all []time.Duration) {
 		for r := 1; r < len(fleetRegions); r++ {
 			all = append(all, g.agentAge(r, 0), g.agentAge(0, r))
 		}
@@ -161,7 +161,7 @@ func measure(g gossiping, minute time.Duration, losses ...regions.Permille) figu
 	g.cut()
 	out.add("passed on, a change", changes(g, 0, 0, 10))
 	if *whole {
-		out.add("passed on, past a cut", look(g, 2*minute, func() []time.Duration { age, _ := g.age(0, 0); return []time.Duration{age} }))
+		out.add("passed on, past a cut", sampleRepeatedly(g, 2*minute, func() []time.Duration { age, _ := g.age(0, 0); return []time.Duration{age} }))
 	}
 	return out
 }
@@ -182,7 +182,7 @@ func TestGossipIsAsReal(t *testing.T) {
 	model := measure(modelled(t), minute, losses...)
 	members.Run(t, members.Options{Regions: fleetRegions, Agents: len(fleetRegions), Directors: fleetDirectors, Seed: 1}, func(w *members.Fleet) {
 		w.Settle()
-		have := measure(realOnes(w), minute, losses...)
+		have := measure(realGossip(w), minute, losses...)
 		for _, what := range sorted(have) {
 			a, b, most := have[what], model[what], 1.33
 			if strings.HasPrefix(what, "passed on") {

@@ -10,37 +10,36 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// Observer is told what happens in a world as it happens; what is nil is not told. It may
-// look at the world, by what a [Policy] may and by Left and Life, and changes nothing:
-// a run is the same with it and without.
+// Observer holds optional callbacks for simulation events. Callbacks may inspect the [World]
+// but must not change it, so that observing a run does not affect its result.
 type Observer struct {
-	// Begin is called before anything happens, Second each second, and End when all has
-	// ended.
+	// Begin is called before the first event, Second every virtual second, and End last.
 	Begin, Second, End func(*World)
-	// Began and Ended are of a request, by a number of its own.
+	// Began and Ended are called for each client request, with a unique ID.
 	Began func(request uint64)
 	Ended func(request uint64, r simulations.Request)
-	// Answered is of a name server or redirector, whether or not it had an answer.
+	// Answered is called for each query to a name server or redirector, even if it fails.
 	Answered func(ns int, q Question, a Answer, ok bool)
-	// Planned is of a director of Rhumb.
+	// Planned is called when a Rhumb director computes a plan.
 	Planned func(Planning)
-	// Entered is of a request at a gateway, a guest or not.
+	// Entered is called when a request, spilled or not, reaches a gateway.
 	Entered func(at Process, m regions.ModelName)
-	// Repeated is of another attempt at a request that a gateway's budget allowed.
+	// Repeated is called when a gateway's budget allows a retry.
 	Repeated func(Repeat)
-	// Spilled is of a place in another region; ended is called when it is given back.
+	// Spilled is called when a spillover lease is granted. The returned function is called when
+	// the lease is released.
 	Spilled func(Spill) (ended func())
 }
 
-// Planning is a plan that a director has made.
+// Planning describes one plan computed by a director.
 type Planning struct {
 	Director int
-	Life     int       // how often the director was started
-	Now      time.Time // by its clock
+	Life     int       // number of times the director has started
+	Now      time.Time // on the director's clock
 	mind.Change
 }
 
-// Process is an agent's process.
+// Process identifies one run of an agent.
 type Process struct {
 	Agent regions.AgentID
 	Epoch uint64
@@ -48,53 +47,54 @@ type Process struct {
 
 func (a *agent) process() Process { return Process{a.id, a.epoch} }
 
-// Repeat is another attempt at a request, after one that ended How, at a gateway that has
-// so many requests of the model.
+// Repeat describes a retry by a gateway. How is the failure that caused it, and Running is the
+// number of active requests for the model at that gateway.
 type Repeat struct {
 	Process
 	Model   regions.ModelName
 	How     budget.How
 	Running int
-	// Right tells, later, that another pod has served what an attempt ended with a doubt of.
+	// Right marks a follow-up event: the retry succeeded on another pod and was refunded.
 	Right bool
 }
 
-// Spill is a place that an agent's row gave to a request.
+// Spill describes a spillover lease granted to a request.
 type Spill struct {
 	Process
 	Source, To regions.ID
 	Model      regions.ModelName
-	Guest      bool // the request came from another region already
-	Must       bool // there was no pod to wait for
+	Guest      bool // the request had already been spilled once
+	Must       bool // there was no local pod to wait for
 	Budget     regions.MilliSlots
-	Counted    time.Duration // when the gateway last heard what is free elsewhere, and counted what it had there
+	Counted    time.Duration // when the gateway last refreshed its spillover budgets
 }
 
-// Life is how often a director of Rhumb was started, 0 while it does not run.
+// Life returns the number of times a Rhumb director has started, or 0 while it is down.
 func (w *World) Life(director int) int {
 	if d := w.directors[director]; !d.down {
-		return d.life
+		return d.generation
 	}
 	return 0
 }
 
-// Left says what is held in the regions: sequences on pods, and what gateways count.
+// Left describes the requests and leases still held by pods and gateways. After a run, each
+// entry is a leak.
 func (w *World) Left() []string {
 	var out []string
 	for _, r := range w.regions {
 		for _, p := range r.pods {
-			if n := p.gpu.Running() + p.gpu.Waiting(); n+len(p.stays) > 0 {
-				out = append(out, fmt.Sprintf("pod %s has %d sequences and %d requests", p.id, n, len(p.stays)))
+			if n := p.gpu.Running() + p.gpu.Waiting(); n+len(p.exchanges) > 0 {
+				out = append(out, fmt.Sprintf("pod %s has %d sequences and %d requests", p.id, n, len(p.exchanges)))
 			}
 		}
-		for _, a := range r.all() {
+		for _, a := range r.allAgents() {
 			waiting := 0
-			for _, n := range a.lines.Waiting() {
+			for _, n := range a.queues.Waiting() {
 				waiting += n
 			}
-			if waiting+len(a.stays)+len(a.pool.Loads())+len(a.spill.Out())+len(a.guests.Counts()) > 0 {
+			if waiting+len(a.exchanges)+len(a.pool.Loads())+len(a.spill.Out())+len(a.guests.Counts()) > 0 {
 				out = append(out, fmt.Sprintf("agent %s: %d queued, %d active, pod loads %v, spilled out %v, spilled in %v",
-					a.id, waiting, len(a.stays), a.pool.Loads(), a.spill.Out(), a.guests.Counts()))
+					a.id, waiting, len(a.exchanges), a.pool.Loads(), a.spill.Out(), a.guests.Counts()))
 			}
 		}
 	}

@@ -9,76 +9,79 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// orderTakes is how long an operator's word takes to a director, and ordered how long it
-// holds if nobody ends it.
+// overrideDelay is the time an override takes to reach a director, and overrideTTL is its
+// lifetime unless lifted.
 const (
-	orderTakes = 100 * time.Millisecond
-	ordered    = 24 * time.Hour
+	orderTakes  = 100 * time.Millisecond
+	overrideTTL = 24 * time.Hour
 )
 
-// say has an operator say something, after all that was to be said before.
-func (w *World) say(o override.Override) {
-	if w.unsaid = append(w.unsaid, o); w.native() && len(w.unsaid) == 1 {
-		w.speak()
+// submitOverride queues an operator override behind any that are pending.
+func (w *World) submitOverride(o override.Override) {
+	if w.pendingOverrides = append(w.pendingOverrides, o); w.native() && len(w.pendingOverrides) == 1 {
+		w.flushOverrides()
 	}
 }
 
-// speak says what is unsaid, one thing after another: the next is for those who have heard this.
-func (w *World) speak() {
-	if !w.spread(w.unsaid[0]) { // the command says so, and the operator tries again
-		w.clock.After(time.Second, w.speak)
+// flushOverrides delivers pending overrides in order, waiting for each to arrive before sending
+// the next.
+func (w *World) flushOverrides() {
+	if !w.deliverOverride(w.pendingOverrides[0]) { // the CLI would fail and the operator retry
+		w.clock.After(time.Second, w.flushOverrides)
 		return
 	}
 	w.clock.After(orderTakes+time.Millisecond, func() {
-		if w.unsaid = w.unsaid[1:]; len(w.unsaid) > 0 {
-			w.speak()
+		if w.pendingOverrides = w.pendingOverrides[1:]; len(w.pendingOverrides) > 0 {
+			w.flushOverrides()
 		}
 	})
 }
 
-// spread says it to all directors that can hear it, if any, knowing what these know. Others hear it by push/pull.
-func (w *World) spread(o override.Override) bool {
+// deliverOverride sends o to every reachable director, superseding the overrides they hold, and
+// reports whether there was one. The others receive it by push/pull.
+func (w *World) deliverOverride(o override.Override) bool {
 	now := w.clock.Time()
 	if o.Owner, o.Reason = "operator", "a drill"; !o.Lifts {
-		o.Expires = now.Add(ordered)
+		o.Expires = now.Add(overrideTTL)
 	}
-	reached := slices.DeleteFunc(slices.Clone(w.directors), func(d *site) bool { return d.down || d.deaf })
+	reached := slices.DeleteFunc(slices.Clone(w.directors), func(d *directorNode) bool { return d.down || d.isolated })
 	var known []override.Override
 	for _, d := range reached {
-		known = override.Merge(known, d.said)
+		known = override.Merge(known, d.overrides)
 	}
 	standing := override.Stand(known, now)
 	o, _ = standing.Answer(o, now)
 	for _, d := range reached {
-		w.clock.After(orderTakes, func() { d.said = override.Merge(d.said, []override.Override{o}) })
+		w.clock.After(orderTakes, func() { d.overrides = override.Merge(d.overrides, []override.Override{o}) })
 	}
 	return len(reached) > 0
 }
 
-// bend has a region say from now on that it is by times as far from everybody as it is.
-func (r *region) bend(by float64) {
-	r.bends = by
-	r.w.measure()
+// setRTTFactor makes the region report all RTTs multiplied by the given factor.
+func (r *region) setRTTFactor(by float64) {
+	r.rttFactor = by
+	r.w.measureRTTs()
 }
 
-// bent is what the region says of a round trip; 0 if it knows none.
-func (r *region) bent(rtt regions.Micros) regions.Micros {
-	if r.bends == 1 || rtt == 0 {
+// reportedRTT returns the RTT that the region reports for a true one. Zero (unknown) is
+// preserved.
+func (r *region) reportedRTT(rtt regions.Micros) regions.Micros {
+	if r.rttFactor == 1 || rtt == 0 {
 		return rtt
 	}
-	return max(1, regions.Micros(float64(rtt)*r.bends))
+	return max(1, regions.Micros(float64(rtt)*r.rttFactor))
 }
 
-// claimed is of how many clients of each place a region speaks that lies about distances.
-const claimed = 100
+// fakeClientsPerCell is the number of clients per cell for which a lying region invents RTTs.
+const fakeClientsPerCell = 100
 
-// madeUp are clients of all places of whom a region says how far they are, though they never came.
-func (r *region) madeUp() clients.Page {
-	p, all := clients.Page{Cursor: clients.Cursor{Epoch: 1, Version: 1}}, &r.w.people
+// fakeClients returns invented RTT samples for clients in every cell.
+func (r *region) fakeClients() clients.Page {
+	p, all := clients.Page{Cursor: clients.Cursor{Epoch: 1, Version: 1}}, &r.w.population
 	for cell := range all.cells {
-		rtt := r.bent(r.w.net.Shortest(cell, r.index))
-		for _, c := range all.clients[all.first[cell]:min(all.first[cell]+claimed, all.first[cell+1])] {
-			p.Blocks = append(p.Blocks, clients.Block{Prefix: all.who(cell, c.unit).Unit, RTT: rtt})
+		rtt := r.reportedRTT(r.w.net.Shortest(cell, r.index))
+		for _, c := range all.clients[all.first[cell]:min(all.first[cell]+fakeClientsPerCell, all.first[cell+1])] {
+			p.Blocks = append(p.Blocks, clients.Block{Prefix: all.identity(cell, c.prefix).Unit, RTT: rtt})
 		}
 	}
 	return p

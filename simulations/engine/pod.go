@@ -11,30 +11,30 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
-// condition is what a pod's process is in.
-type condition uint8
+// podState is the state of a pod's process.
+type podState uint8
 
 const (
-	loading condition = iota + 1 // the model is not ready
+	loading podState = iota + 1 // the model is not ready
 	up
-	hung   // stopped: the kernel takes connections, nobody answers
-	dead   // nobody listens
-	ending // told to end: finishes what it has, and takes no new connection
+	hung        // stopped: the kernel accepts connections but nothing responds
+	dead        // not listening
+	terminating // terminating: finishes its requests and refuses new connections
 )
 
 // pod is one Triton server.
 type pod struct {
-	region *region
-	id     regions.PodID
-	at     netip.AddrPort
-	model  *simulations.Model
-	kind   gpu.Kind
-	gpu    *gpu.Pod
-	state  condition
-	fails  float64 // share of requests that it answers with an error
-	stays  []*stay // that are on it
-	leaves bool    // Kubernetes has said that it goes
-	born   int     // how often it was started
+	region    *region
+	id        regions.PodID
+	at        netip.AddrPort
+	model     *simulations.Model
+	kind      gpu.Kind
+	gpu       *gpu.Pod
+	state     podState
+	fails     float64     // fraction of requests that fail
+	exchanges []*exchange // active requests
+	deleted   bool        // marked for deletion by Kubernetes
+	starts    int
 }
 
 func (r *region) newPod(m *simulations.Model, kind gpu.Kind) *pod {
@@ -49,25 +49,25 @@ func (r *region) newPod(m *simulations.Model, kind gpu.Kind) *pod {
 	return p
 }
 
-// turn changes the pod's condition, which its probes find out in their time.
-func (p *pod) turn(to condition) {
+// setState changes the pod's state. Agents find out at their next probe.
+func (p *pod) setState(to podState) {
 	p.state = to
-	for _, a := range p.region.all() {
-		a.stir(p)
+	for _, a := range p.region.allAgents() {
+		a.wakeProber(p)
 	}
 }
 
-// kill ends the process. Whoever had something on it learns that at once: the kernel, or
-// the node's, resets its connections.
+// kill ends the process. Active requests fail at once, because the kernel resets their
+// connections.
 func (p *pod) kill() {
-	p.turn(dead)
+	p.setState(dead)
 	p.gpu.Kill()
-	for _, s := range slices.Clone(p.stays) {
-		s.lost()
+	for _, s := range slices.Clone(p.exchanges) {
+		s.onPodLost()
 	}
 }
 
-// unready is 1 of a pod that does not serve, else 0.
+// unready is a sort key: 0 for a serving pod and 1 otherwise.
 func (p *pod) unready() int {
 	if p.state == up {
 		return 0
@@ -75,51 +75,51 @@ func (p *pod) unready() int {
 	return 1
 }
 
-// load starts the process; the model is ready when it is loaded.
+// load starts the process with its GPU's model load time.
 func (p *pod) load() { p.start(p.kind.Load) }
 
-// start starts the process, whose model is ready after a while.
+// start starts the process and marks it ready after a delay.
 func (p *pod) start(after time.Duration) {
-	p.born++
-	born := p.born
-	p.turn(loading)
+	p.starts++
+	born := p.starts
+	p.setState(loading)
 	p.region.w.clock.After(after, func() {
-		if p.born == born && p.state == loading {
-			p.turn(up)
+		if p.starts == born && p.state == loading {
+			p.setState(up)
 		}
 	})
 }
 
-// back is the process as it was, at once: it had been restarted in the meantime.
-func (p *pod) back() {
-	if p.state == dead && !p.leaves {
-		p.born++
-		p.turn(up)
+// restore makes a dead pod ready at once, as if it had reloaded during the fault.
+func (p *pod) restore() {
+	if p.state == dead && !p.deleted {
+		p.starts++
+		p.setState(up)
 	}
 }
 
-// hang stops the process, or lets it go on.
+// hang suspends or continues the process.
 func (p *pod) hang(stopped bool) {
 	switch {
 	case stopped && p.state == up:
 		p.gpu.Hang(true)
-		p.turn(hung)
+		p.setState(hung)
 	case !stopped && p.state == hung:
 		p.gpu.Hang(false)
-		p.turn(up)
+		p.setState(up)
 	}
 }
 
-// end tells the pod to end, as Kubernetes does: endpoints say so at once, it finishes what
-// it has within grace, and is killed after that.
-func (p *pod) end(grace time.Duration) {
-	p.leaves = true
-	p.turn(ending)
-	p.region.found()
+// terminate shuts the pod down as Kubernetes does: discovery reports it at once, and it is
+// killed after the grace period.
+func (p *pod) terminate(grace time.Duration) {
+	p.deleted = true
+	p.setState(terminating)
+	p.region.syncPods()
 	p.region.w.clock.After(grace, p.remove)
 }
 
-// remove takes the pod out of the world, if need be with what it has.
+// remove kills the pod and deletes it from the region.
 func (p *pod) remove() {
 	i := slices.Index(p.region.pods, p)
 	if i < 0 {
@@ -127,11 +127,11 @@ func (p *pod) remove() {
 	}
 	p.kill()
 	p.region.pods = slices.Delete(p.region.pods, i, i+1)
-	p.region.found()
+	p.region.syncPods()
 }
 
-// sight is what a probe sees of the pod, and how long it takes to.
-func (p *pod) sight(timeout time.Duration) (regions.Sight, time.Duration) {
+// probeResult returns the result and latency of a health probe.
+func (p *pod) probeResult(timeout time.Duration) (regions.Sight, time.Duration) {
 	const near = time.Millisecond // within a cluster
 	switch p.state {
 	case up:
@@ -140,7 +140,7 @@ func (p *pod) sight(timeout time.Duration) (regions.Sight, time.Duration) {
 		return regions.SawNotReady, near
 	case hung:
 		return regions.SawTimeout, timeout
-	case ending:
+	case terminating:
 		return regions.SawClosed, near
 	default:
 		return regions.SawRefused, near

@@ -11,142 +11,137 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// Question is what a name server is asked.
+// Question is a query to a name server.
 type Question struct {
 	Model regions.ModelName
-	// Client is the network that asks, or the one for which a resolver asks if it says so.
+	// Client is the ECS subnet if the resolver sent one, and otherwise the sender's network.
 	Client regions.Client
 }
 
-// Answer is where a client is to go.
+// Answer tells a client which regions to use.
 type Answer struct {
-	// Regions are indices, the first is the answer. Clients that try further addresses
-	// try the others.
+	// Regions holds region indexes, best first. The rest are fallbacks.
 	Regions []int
-	// Halved is set where half of the clients who are told begin at the second: resolvers give
-	// addresses in turn or at random (BIND's rrset-order, Unbound's rrset-roundrobin).
+	// Halved means that half of the clients start with the second region, because resolvers
+	// rotate or shuffle addresses (BIND's rrset-order, Unbound's rrset-roundrobin).
 	Halved bool
 	TTL    time.Duration
-	// Scope is for whom it holds of those whose resolver tells their network; the zero
-	// value is everybody.
+	// Scope is the ECS scope of the answer. The zero value covers all clients.
 	Scope netip.Prefix
 }
 
-// Policy is who directs clients to regions: Rhumb's directors, or a baseline. It sees of
-// the world what its counterpart could, by the checks and reports that it plans in Begin.
+// Policy routes clients to regions. It is either Rhumb or a baseline. A policy should use only
+// the information that the real system would have, with the same delays, by scheduling checks
+// and reports in Begin.
 type Policy interface {
-	// Name is what results call it.
+	// Name identifies the policy in results.
 	Name() string
 	// Begin is called once, before anything happens.
 	Begin(w *World)
-	// Answer is what its name server number ns answers, if it does. There are as many as
-	// the world has directors, at their places.
+	// Answer returns the answer of name server ns, or false if it has none. There is one name
+	// server at each director's location.
 	Answer(ns int, q Question) (Answer, bool)
 }
 
-// answer is a name server's or redirector's, if its process is there, whosever it is. The
-// observer is told of it.
+// answer queries the policy if name server ns is up, and notifies the observer.
 func (w *World) answer(ns int, q Question) (a Answer, ok bool) {
 	if !w.directors[ns].down {
 		a, ok = w.policy.Answer(ns, q)
 	}
-	if told := w.watch.Answered; told != nil {
-		told(ns, q, a, ok)
+	if notify := w.observer.Answered; notify != nil {
+		notify(ns, q, a, ok)
 	}
 	return a, ok && len(a.Regions) > 0
 }
 
-// Here is what a policy can see of the world, by the means that its counterpart has: what
-// it measures takes its time, and what it is told is as old as the telling.
+// Router is a policy that proxies requests instead of answering DNS queries. Each region has an
+// edge proxy that never fails, and clients connect to the nearest one.
 
 // Router is a policy that stands in the way of requests instead of in DNS: clients come
 // to the front end that is nearest to them, one beside each region that never fails, and
 // it sends each request on.
 type Router interface {
-	// Route is the region for a request at a front end, of which those that were tried
-	// have just failed it; false if there is none.
+	// Route picks a region for a request at edge proxy front, excluding the regions already
+	// tried. It returns false if there is none.
 	Route(front int, m regions.ModelName, tried []int) (to int, ok bool)
-	// Ended says that a request which was routed has ended, or could not be sent.
+	// Ended reports that a routed request has finished or could not be sent.
 	Ended(front, to int, m regions.ModelName)
 }
 
-// Forwarder is a policy whose regions send requests on to others by rules of its own.
+// Forwarder is a policy with its own spillover rules.
 type Forwarder interface {
-	// Forward gives out other regions at a region's gateway, and says when its line is to
-	// be taken for too long.
+	// Forward returns the spiller and the admission options for a region's gateway.
 	Forward(region int, lines admit.Options) (place.Spiller, admit.Options)
 }
 
-// Places are the regions' names and places, in the order of their indices.
+// Places returns the name, location and endpoint of each region, by index.
 func (w *World) Places() []Place {
 	out := make([]Place, len(w.regions))
 	for i, r := range w.regions {
-		out[i] = Place{r.spec.Name, r.place, r.endpoint}
+		out[i] = Place{r.spec.Name, r.location, r.endpoint}
 	}
 	return out
 }
 
-// Place is where a region is.
+// Place describes a region's location and endpoint.
 type Place struct {
 	Name     regions.ID
 	At       regions.Location
 	Endpoint regions.Endpoint
 }
 
-// Index is a region's index by its name.
+// Index returns the index of the named region.
 func (w *World) Index(id regions.ID) int { return w.byName[id].index }
 
-// Cells are the clients' cells, and RTT is the round trip between one and a region as
-// somebody has measured it who measures often.
-func (w *World) Cells() []regions.Cell { return w.people.cells }
+// Cells returns the client cells.
+func (w *World) Cells() []regions.Cell { return w.population.cells }
 
-// RTT is the round trip between a cell's clients and a region.
+// RTT returns the true base round-trip time between a cell and a region.
 func (w *World) RTT(cell, region int) time.Duration { return w.net.Clients[cell][region] }
 
-// Between is the round trip between two regions.
+// Between returns the base round-trip time between two regions.
 func (w *World) Between(a, b int) time.Duration { return w.net.Peers[a][b] }
 
-// Now is the time since the beginning.
+// Now returns the elapsed virtual time.
 func (w *World) Now() time.Duration { return w.clock.Now() }
 
-// Random is a number in [0, 1).
+// Random returns a seeded random number in [0, 1).
 func (w *World) Random() float64 { return w.rng.Float64() }
 
-// Every does something again and again, first at a moment of its own within every.
+// Every calls do periodically, starting at a random offset within the first interval.
 func (w *World) Every(every time.Duration, do func()) {
 	w.clock.Every(w.clock.Now()+time.Duration(w.rng.Int64N(int64(every))), every, func() bool { do(); return true })
 }
 
-// Check asks a region's gateway for its health from beside another region, as a health
-// check of HTTP does, and says whether it was well in time: it answers, and has a pod that
-// takes requests.
-func (w *World) Check(from, region int, timeout time.Duration, said func(well bool)) {
+// Check simulates an HTTP health check from one region to another and passes the result to
+// done. A region is healthy if it responds in time, is not drained and has a ready pod.
+func (w *World) Check(from, region int, timeout time.Duration, done func(healthy bool)) {
 	r := w.regions[region]
 	took := 3*w.net.Peer(from, region) + w.net.Resent(region, 3, true)
-	well := took <= timeout && !r.down && !r.drained && r.ready()
+	healthy := took <= timeout && !r.down && !r.drained && r.ready()
 	if w.net.Weather[region].Hidden || took > timeout {
-		took, well = timeout, false
+		took, healthy = timeout, false
 	}
-	w.clock.After(took, func() { said(well) })
+	w.clock.After(took, func() { done(healthy) })
 }
 
-// ready is the gateway's own word on whether it is.
+// ready reports whether any running agent has a pod that accepts requests.
 func (r *region) ready() bool {
 	return slices.ContainsFunc(r.agents, func(a *agent) bool {
 		return !a.ended && slices.ContainsFunc(r.spec.Models, func(m simulations.Model) bool { return a.pool.Takes(m.Name) })
 	})
 }
 
-// Report is what a region's own tools say of it, such as Kubernetes and its gateway.
+// Report is a model's state in a region, as Kubernetes and the gateway would report it.
 type Report struct {
-	Ready, Pods     int // pods of the model that are ready, and all
-	Slots           int // of the ready ones
+	Ready, Pods     int // ready and total pods
+	Slots           int // slots of ready pods
 	Running, Queued int // requests on pods, and waiting at the gateway
 	Drained         bool
 }
 
-// Report is what there is to be told of a model in a region now. A region that is lost
-// tells nothing.
+// Report returns the current state of a model in a region. It returns false if the region is
+// down, black-holed or cut off from gossip.
 func (w *World) Report(region int, m regions.ModelName) (Report, bool) {
 	r := w.regions[region]
 	out := Report{Drained: r.drained}
@@ -154,7 +149,7 @@ func (w *World) Report(region int, m regions.ModelName) (Report, bool) {
 		return out, false
 	}
 	for _, p := range r.pods {
-		if p.model.Name != m || p.leaves {
+		if p.model.Name != m || p.deleted {
 			continue
 		}
 		out.Pods++
@@ -164,13 +159,13 @@ func (w *World) Report(region int, m regions.ModelName) (Report, bool) {
 		}
 		out.Running += p.gpu.Running() + p.gpu.Waiting()
 	}
-	for _, a := range r.all() {
-		out.Queued += a.lines.Waiting()[m]
+	for _, a := range r.allAgents() {
+		out.Queued += a.queues.Waiting()[m]
 	}
 	return out, true
 }
 
-// Models are the models of all regions, in order.
+// Models returns the sorted names of all models.
 func (w *World) Models() []regions.ModelName {
 	seen := map[regions.ModelName]bool{}
 	for _, r := range w.regions {

@@ -14,53 +14,52 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// people are the clients, where they are, and whom they ask.
-type people struct {
-	cells   []regions.Cell // in the order of a director's inputs
-	clients []client       // each cell's one after another
-	first   []int          // of each cell's clients; one more at the end
+// population holds the simulated clients, their locations and their resolvers.
+type population struct {
+	cells   []regions.Cell // sorted as in a director's inputs
+	clients []client       // grouped by cell
+	first   []int          // index of each cell's first client, then len(clients)
 	caches  []*cache
-	kinds   [][]int // caches of each kind of resolver
+	kinds   [][]int // indexes into caches, by resolver kind
 }
 
-// client is a /24 that sends requests: an office, or a street's worth of homes, that
-// shares connections.
+// client is a /24 network, such as an office, whose requests share connections.
 type client struct {
-	cell  uint16
-	cache uint32
-	unit  uint32 // as an IPv4 address without its last byte
-	draw  uint16 // which share of a gateway's connections goes before this one, in thousandths
-	kept  []kept // by the load's name: see [load.name]
+	cell     uint16
+	cache    uint32
+	prefix   uint32      // first three bytes of the IPv4 address
+	shedRank uint16      // 0-999; lower ranks are shed first
+	hosts    []hostState // indexed by load.name
 }
 
-// kept is what a client has of one name: each model has its own.
-type kept struct {
+// hostState is a client's state for one DNS name. Each model has its own name.
+type hostState struct {
 	conn  conn
-	route *route // what GET /v1/route said, if it asks that
+	route *route // cached response of GET /v1/route, if used
 }
 
-// conn is a connection to a region's gateway that is kept.
+// conn is a keep-alive connection to a region's gateway.
 type conn struct {
 	region int16 // -1 for none
 	opened time.Duration
 	used   time.Duration
 }
 
-// blockBits is the length of the blocks in which geography speaks of clients here: /20s,
-// in the middle of the sizes that databases have.
+// blockBits is the prefix length of simulated GeoIP entries. A /20 is typical of real
+// databases.
 const blockBits = 20
 
-// newPeople draws where the clients are, by weight, and gives them resolvers by share.
-func newPeople(d *simulations.Drill, rng *rand.Rand) (people, error) {
-	p := people{}
+// newPopulation assigns clients to locations by weight and to resolvers by share.
+func newPopulation(d *simulations.Drill, rng *rand.Rand) (population, error) {
+	p := population{}
 	var err error
 	if p.cells, err = cellsOf(d); err != nil {
 		return p, err
 	}
-	counts := p.draw(d, rng)
+	counts := p.drawCounts(d, rng)
 	p.clients = make([]client, 0, d.Clients.Prefixes)
 	names := len(d.Load)
-	all := make([]kept, names*d.Clients.Prefixes)
+	all := make([]hostState, names*d.Clients.Prefixes)
 	for i := range all {
 		all[i].conn.region = -1
 	}
@@ -70,21 +69,21 @@ func newPeople(d *simulations.Drill, rng *rand.Rand) (people, error) {
 		for i := range n {
 			at := len(p.clients) * names
 			p.clients = append(p.clients, client{
-				cell: uint16(cell), unit: next + uint32(i), draw: uint16(rng.IntN(int(regions.Whole))), kept: all[at : at+names : at+names],
+				cell: uint16(cell), prefix: next + uint32(i), shedRank: uint16(rng.IntN(int(regions.Whole))), hosts: all[at : at+names : at+names],
 			})
 		}
-		const provider = 1 << 8 // a /16 is in one country, as a rule
+		const provider = 1 << 8 // a /16 is usually within one country
 		next += uint32(n+provider-1) / provider * provider
 	}
 	p.first = append(p.first, len(p.clients))
 	if next >= 1<<24 {
 		return p, fmt.Errorf("clients.prefixes: %d /24 prefixes do not fit in the IPv4 address space; use fewer", d.Clients.Prefixes)
 	}
-	p.resolve(d.Clients.Resolvers, rng)
-	return p, p.place(d)
+	p.assignResolvers(d.Clients.Resolvers, rng)
+	return p, p.locateResolvers(d)
 }
 
-// cellsOf makes a cell of each place, as geography has one for each country.
+// cellsOf returns one cell per client location, plus the unknown cell.
 func cellsOf(d *simulations.Drill) ([]regions.Cell, error) {
 	earth, err := geo.Default()
 	if err != nil {
@@ -111,8 +110,8 @@ func cellsOf(d *simulations.Drill) ([]regions.Cell, error) {
 	return cells, nil
 }
 
-// draw says how many clients each cell has.
-func (p *people) draw(d *simulations.Drill, rng *rand.Rand) []int {
+// drawCounts returns a random number of clients for each cell, by weight.
+func (p *population) drawCounts(d *simulations.Drill, rng *rand.Rand) []int {
 	sums := make([]int64, len(p.cells))
 	var sum int64
 	for i, c := range p.cells {
@@ -129,15 +128,15 @@ func (p *people) draw(d *simulations.Drill, rng *rand.Rand) []int {
 	return counts
 }
 
-// resolve gives each client a resolver's cache.
-func (p *people) resolve(kinds []simulations.Resolver, rng *rand.Rand) {
+// assignResolvers assigns each client to a resolver cache.
+func (p *population) assignResolvers(kinds []simulations.Resolver, rng *rand.Rand) {
 	p.kinds = make([][]int, len(kinds))
-	open := make([]int, len(kinds)) // the cache that takes the next client of a kind
-	left := make([]int, len(kinds)) // and how many more
+	open := make([]int, len(kinds)) // cache being filled, by kind
+	left := make([]int, len(kinds)) // clients that cache can still take
 	for cell := range p.cells {
 		for k := range kinds {
 			if kinds[k].Clients > 0 {
-				left[k] = 0 // an ISP's cache is for one place
+				left[k] = 0 // a cache of limited size serves one location
 			}
 		}
 		for i := p.first[cell]; i < p.first[cell+1]; i++ {
@@ -166,8 +165,8 @@ func kindOf(kinds []simulations.Resolver, rng *rand.Rand) int {
 	return len(kinds) - 1
 }
 
-// place moves resolvers that are not where their clients are.
-func (p *people) place(d *simulations.Drill) error {
+// locateResolvers moves resolvers that have an explicit location to the nearest cell.
+func (p *population) locateResolvers(d *simulations.Drill) error {
 	for k := range d.Clients.Resolvers {
 		if d.Clients.Resolvers[k].At == "" {
 			continue
@@ -183,8 +182,8 @@ func (p *people) place(d *simulations.Drill) error {
 	return nil
 }
 
-// nearest is the cell whose people are nearest to a place.
-func (p *people) nearest(at regions.Location) int {
+// nearest returns the index of the cell nearest to a location.
+func (p *population) nearest(at regions.Location) int {
 	best, least := 0, math.MaxInt64
 	for i, c := range p.cells {
 		if d := int(distance(c.Location, at)); c.Known && d < least {
@@ -194,8 +193,8 @@ func (p *people) nearest(at regions.Location) int {
 	return best
 }
 
-// who is a client, or a resolver, as a director sees it.
-func (p *people) who(cell int, unit uint32) regions.Client {
+// identity returns a client's or resolver's network as a director sees it.
+func (p *population) identity(cell int, unit uint32) regions.Client {
 	addr := netip.AddrFrom4([4]byte{byte(unit >> 16), byte(unit >> 8), byte(unit)})
 	return regions.Client{
 		Unit: netip.PrefixFrom(addr, regions.UnitBits4), Cell: p.cells[cell].ID,
@@ -203,35 +202,35 @@ func (p *people) who(cell int, unit uint32) regions.Client {
 	}
 }
 
-// Cell is the cell of an address, as geography has it: of the nearest client from there on.
-func (p *people) Cell(addr netip.Addr) regions.CellID {
+// Cell is the simulated GeoIP lookup. It returns the cell of the first client at or above addr.
+func (p *population) Cell(addr netip.Addr) regions.CellID {
 	b := addr.As4()
 	unit := uint32(b[0])<<16 | uint32(b[1])<<8 | uint32(b[2])
-	i := sort.Search(len(p.clients), func(i int) bool { return p.clients[i].unit >= unit })
+	i := sort.Search(len(p.clients), func(i int) bool { return p.clients[i].prefix >= unit })
 	return p.cells[p.clients[min(i, len(p.clients)-1)].cell].ID
 }
 
-// Population is who a drill's clients are, for those who let them be played elsewhere.
+// Population lists a drill's clients and resolvers, for use by other runners.
 type Population struct {
-	Clients []Client // in the order in which a load draws them
+	Clients []Client // in the order that random draws index them
 	Caches  []Cache
 }
 
-// Client is a network of clients: where it is, and the index of the cache that it asks.
+// Client is a client network, with its location and the index of its resolver cache.
 type Client struct {
 	At    string
 	Cache int
 }
 
-// Cache is one resolver: the index of its kind, and where it is.
+// Cache is one resolver, with the index of its kind and its location.
 type Cache struct {
 	Kind int
 	At   string
 }
 
-// PopulationOf draws the clients of a drill as a run in virtual time does.
+// PopulationOf returns the same clients and resolvers that a virtual run of d uses.
 func PopulationOf(d *simulations.Drill) (Population, error) {
-	p, err := newPeople(d, rand.New(rand.NewPCG(d.Seed, peopleStream)))
+	p, err := newPopulation(d, rand.New(rand.NewPCG(d.Seed, populationStream)))
 	if err != nil {
 		return Population{}, err
 	}
@@ -246,13 +245,13 @@ func PopulationOf(d *simulations.Drill) (Population, error) {
 	return out, nil
 }
 
-// peopleStream and loadStream are which draws of a seed people and loads come from.
+// Random stream IDs, which keep the population and each load independent for one seed.
 const (
-	peopleStream = 2
-	loadStream   = 1000
+	populationStream = 2
+	loadStream       = 1000
 )
 
-// LoadDraws is what the arrivals of a drill's load are drawn from, by its index.
+// LoadDraws returns the random source for the arrivals of d.Load[i].
 func LoadDraws(d *simulations.Drill, i int) *rand.Rand {
 	return rand.New(rand.NewPCG(d.Seed, loadStream+uint64(i)))
 }

@@ -18,28 +18,28 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine/hpa"
 )
 
-// region is one region: its pods, and the agents before them.
+// region is a simulated region with its pods and agents.
 type region struct {
-	w        *World
-	index    int
-	spec     *simulations.Region
-	place    regions.Location
-	endpoint regions.Endpoint
-	pods     []*pod
-	agents   []*agent
-	aside    []*agent // processes that begin or end
-	turn     int      // which agent takes the next request
-	down     bool     // its processes are killed
-	losses   int      // faults that keep it down
-	hides    int      // faults that hide it
-	drains   int      // faults that drain it
-	skies    []*simulations.Fault
-	since    time.Duration // when they were started: what was connected before is not any more
-	drained  bool
-	lie      float64 // what its status says of its slots over the truth
-	bends    float64 // what it says of its distances over the truth
-	made     int     // pods so far
-	asks     map[regions.ModelName]asking
+	w           *World
+	index       int
+	spec        *simulations.Region
+	location    regions.Location
+	endpoint    regions.Endpoint
+	pods        []*pod
+	agents      []*agent
+	inactive    []*agent // agents that are starting or terminating
+	turn        int      // round-robin counter for agents
+	down        bool     // all processes are dead
+	losses      int      // active lose-region faults
+	hides       int      // active hide-region faults
+	drains      int      // active drain faults
+	impairments []*simulations.Fault
+	since       time.Duration // time of the last restart; older connections are dead
+	drained     bool
+	slotFactor  float64 // ratio of reported to true slots
+	rttFactor   float64 // ratio of reported to true RTTs
+	made        int     // pods created so far
+	shedding    map[regions.ModelName]shedding
 }
 
 func (w *World) newRegion(i int, spec *simulations.Region) (*region, error) {
@@ -49,12 +49,12 @@ func (w *World) newRegion(i int, spec *simulations.Region) (*region, error) {
 	}
 	addr := netip.AddrFrom4([4]byte{203, byte(i >> 8), byte(i), 1})
 	return &region{
-		w: w, index: i, spec: spec, place: at, drained: spec.Drained, lie: 1, bends: 1, asks: map[regions.ModelName]asking{},
+		w: w, index: i, spec: spec, location: at, drained: spec.Drained, slotFactor: 1, rttFactor: 1, shedding: map[regions.ModelName]shedding{},
 		endpoint: regions.Endpoint{Scheme: "https", Host: string(spec.Name) + ".example", Port: 443, Addrs: []netip.Addr{addr}},
 	}, nil
 }
 
-// begin makes the pods and agents.
+// begin creates the region's pods and starts its agents.
 func (r *region) begin() error {
 	for i := range r.spec.Models {
 		kind, err := gpu.ByName(r.spec.Models[i].GPU)
@@ -75,9 +75,8 @@ func (r *region) begin() error {
 	return nil
 }
 
-// autoscale has Kubernetes scale the pods of each model by what the agents say of demand,
-// as its HorizontalPodAutoscaler does. What it calls the deployment's replicas are here the
-// pods that nobody has told to end.
+// autoscale runs a HorizontalPodAutoscaler per model on the agents' demand metric. Pods that
+// are not terminating count as replicas.
 func (r *region) autoscale() {
 	spec := r.spec.Autoscale
 	if spec == nil {
@@ -90,10 +89,10 @@ func (r *region) autoscale() {
 		s.Target = share(spec.Target) * float64(m.Slots)
 		r.w.Every(hpa.SyncEvery, func() {
 			if r.down {
-				return // and its Kubernetes with it
+				return // the cluster's autoscaler is down too
 			}
 			total, err := r.demand(m.Name)
-			have, now := len(r.staying(m.Name)), r.w.clock.Now()
+			have, now := len(r.replicas(m.Name)), r.w.clock.Now()
 			if want := s.Step(now, have, total, err == nil); want != have {
 				r.w.recorder.Event(now, "%s: autoscaler set %d pods (was %d) for %s", r.spec.Name, want, have, m.Name)
 				r.scale(m.Name, want, spec.Start)
@@ -102,8 +101,8 @@ func (r *region) autoscale() {
 	}
 }
 
-// demand is what the agents of a region say of it together, in slots. It is not known if
-// one of them does not know.
+// demand returns the total demand in slots over the region's agents. It fails if any agent's
+// demand is unknown.
 func (r *region) demand(m regions.ModelName) (float64, error) {
 	total := 0.0
 	for _, a := range r.agents {
@@ -120,71 +119,71 @@ func (r *region) demand(m regions.ModelName) (float64, error) {
 	return total, nil
 }
 
-// staying are the pods of a model, or all, that nobody has told to end.
-func (r *region) staying(m regions.ModelName) []*pod {
+// replicas returns the non-terminating pods of model m, or of all models if m is empty.
+func (r *region) replicas(m regions.ModelName) []*pod {
 	var out []*pod
 	for _, p := range r.pods {
-		if (m == "" || p.model.Name == m) && !p.leaves {
+		if (m == "" || p.model.Name == m) && !p.deleted {
 			out = append(out, p)
 		}
 	}
 	return out
 }
 
-// scale makes the pods of a model as many as wanted. New ones serve after a while, which
-// is their kind's if none is given.
+// scale sets the number of pods of a model. New pods are ready after start or, if that is zero,
+// after their GPU's load time.
 func (r *region) scale(m regions.ModelName, to int, start time.Duration) {
-	have := r.staying(m)
-	// As Kubernetes does, those that don't serve yet go first, and then the newest.
+	have := r.replicas(m)
+	// Like Kubernetes, remove unready pods first, then the newest.
 	slices.SortStableFunc(have, func(a, b *pod) int { return cmp.Compare(a.unready(), b.unready()) })
 	for len(have) > to {
-		have[len(have)-1].end(podGrace)
+		have[len(have)-1].terminate(podGrace)
 		have = have[:len(have)-1]
 	}
 	i := slices.IndexFunc(r.spec.Models, func(x simulations.Model) bool { return m == "" || x.Name == m })
 	for n := len(have); n < to; n++ {
 		kind, err := gpu.ByName(r.spec.Models[i].GPU)
 		if err != nil {
-			return // it was checked when the world was made
+			return // already validated in begin
 		}
 		p := r.newPod(&r.spec.Models[i], kind)
 		r.w.clock.After(0, func() { p.start(cmp.Or(start, kind.Load)) })
 	}
-	r.found()
+	r.syncPods()
 }
 
-// podGrace is what the deployment's pods have to finish what they have.
+// podGrace is the termination grace period for pods removed by scaling.
 const podGrace = 10 * time.Minute
 
-// agent takes turns, as a load balancer before them does.
-func (r *region) agent() *agent {
+// nextAgent picks an agent round-robin, like a load balancer in front of the gateways.
+func (r *region) nextAgent() *agent {
 	r.turn++
 	return r.agents[r.turn%len(r.agents)]
 }
 
-// all are the agents' processes.
-func (r *region) all() []*agent {
-	if len(r.aside) == 0 {
+// allAgents returns every agent process, including those starting or terminating.
+func (r *region) allAgents() []*agent {
+	if len(r.inactive) == 0 {
 		return r.agents
 	}
-	return slices.Concat(r.agents, r.aside)
+	return slices.Concat(r.agents, r.inactive)
 }
 
-// kill ends all processes of the region; what they had is lost.
+// kill stops all of the region's processes, failing their requests.
 func (r *region) kill() {
 	r.losses++
 	r.down = true
-	for _, a := range r.all() { // first: nobody goes on with what the pods had
+	for _, a := range r.allAgents() { // agents first, so that they do not retry the pods' requests
 		a.kill()
 	}
-	r.aside = nil
+	r.inactive = nil
 	for _, p := range r.pods {
 		p.kill()
 	}
 }
 
-// revive starts them again, with models that take their time to load, once the last of the
-// faults that have killed them is over.
+// revive restarts the region when its last lose-region fault ends. Pods must reload their
+// models.
 func (r *region) revive() {
 	if r.losses--; r.losses > 0 {
 		return
@@ -196,7 +195,7 @@ func (r *region) revive() {
 		r.agents[i].epoch = epoch + 1
 	}
 	for _, p := range r.pods {
-		if !p.leaves {
+		if !p.deleted {
 			p.load()
 		}
 	}
@@ -205,14 +204,14 @@ func (r *region) revive() {
 	}
 }
 
-// found tells the agents which pods there are.
-func (r *region) found() {
-	for _, a := range r.all() {
+// syncPods runs pod discovery on every agent.
+func (r *region) syncPods() {
+	for _, a := range r.allAgents() {
 		a.discover()
 	}
 }
 
-// pod finds a pod by its name, nil if it is gone.
+// pod returns the pod with the given ID, or nil.
 func (r *region) pod(id regions.PodID) *pod {
 	for _, p := range r.pods {
 		if p.id == id {
@@ -222,37 +221,37 @@ func (r *region) pod(id regions.PodID) *pod {
 	return nil
 }
 
-// capacity is the slots of pods that serve, and load what runs or waits.
+// capacity returns the number of running and queued requests, and the slots of ready pods.
 func (r *region) capacity() (load, slots float64) {
 	if r.down {
 		return 0, 0
 	}
 	for _, p := range r.pods {
-		if p.leaves {
-			continue // what it still has is in nobody's way
+		if p.deleted {
+			continue // requests on a terminating pod do not compete for slots
 		}
 		load += float64(p.gpu.Running() + p.gpu.Waiting())
 		if p.state == up {
 			slots += float64(p.model.Slots)
 		}
 	}
-	for _, a := range r.all() {
-		for _, n := range a.lines.Waiting() {
+	for _, a := range r.allAgents() {
+		for _, n := range a.queues.Waiting() {
 			load += float64(n)
 		}
 	}
 	return load, slots
 }
 
-// balances has a pool choose pods as the drill wants it for each model.
-func (r *region) balances(o *pool.Options) {
+// setSelector configures the pool with each model's balancing policy.
+func (r *region) setSelector(o *pool.Options) {
 	rng := rand.New(rand.NewPCG(o.Seed, 1))
 	o.Selector = func(name regions.ModelName) balance.Selector {
 		i := slices.IndexFunc(r.spec.Models, func(m simulations.Model) bool { return m.Name == name && m.Balance != "" })
 		if i < 0 {
 			return balance.LeastConnections{}
 		}
-		chosen, _ := balance.ByName(r.spec.Models[i].Balance, rng) // the drill was checked
+		chosen, _ := balance.ByName(r.spec.Models[i].Balance, rng) // already validated
 		return chosen
 	}
 }

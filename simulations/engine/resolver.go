@@ -13,45 +13,44 @@ import (
 // distance is in metres.
 func distance(a, b regions.Location) int64 { return latency.Distance(a, b) }
 
-// cache is one resolver.
+// cache is one caching DNS resolver.
 type cache struct {
 	spec    *simulations.Resolver
 	kind    int
 	cell    int
-	unit    uint32 // its own network
-	out     bool   // of order
+	prefix  uint32 // the resolver's own /24
+	down    bool   // the resolver is unreachable
 	entries map[entryKey]*entry
 }
 
-// entryKey is a name and, of a resolver that sends its clients' networks, for whom the
-// answer holds.
+// entryKey identifies a cached answer by name and, for ECS resolvers, by scope.
 type entryKey struct {
 	model regions.ModelName
-	scope netip.Prefix // the zero value is everybody
+	scope netip.Prefix // the zero value covers all clients
 }
 
-// entry is an answer that is kept.
+// entry is a cached answer.
 type entry struct {
 	Answer
 	got, ends time.Duration
 }
 
-// resolverUnits are where the resolvers' own networks are: above all clients'.
+// resolverUnits is the first /24 used for resolvers, above all client prefixes.
 const resolverUnits = 224 << 16
 
 func newCache(spec *simulations.Resolver, kind, cell int, n uint32) *cache {
-	return &cache{spec: spec, kind: kind, cell: cell, unit: resolverUnits + n%(31<<16), entries: map[entryKey]*entry{}}
+	return &cache{spec: spec, kind: kind, cell: cell, prefix: resolverUnits + n%(31<<16), entries: map[entryKey]*entry{}}
 }
 
-// stub is from a client to its resolver and back: the same city, or the next site of a
-// public one.
-const stub = 10 * time.Millisecond
+// stubRTT is the RTT from a client to its resolver, in the same city or at a nearby anycast
+// site.
+const stubRTT = 10 * time.Millisecond
 
-// resolve asks a client's resolver for a model's name. It gives the answer and how long
-// that took, and false if there is none.
+// resolve looks up a model's name through the client's resolver. It returns the answer, the
+// time taken and whether the lookup succeeded.
 func (w *World) resolve(c *client, model regions.ModelName) (Answer, time.Duration, bool) {
-	r := w.people.caches[c.cache]
-	if r.out {
+	r := w.population.caches[c.cache]
+	if r.down {
 		return Answer{}, simulations.StubTimeout, false
 	}
 	now := w.clock.Now()
@@ -60,21 +59,21 @@ func (w *World) resolve(c *client, model regions.ModelName) (Answer, time.Durati
 		if r.spec.Refreshes(e.ends-now, e.ends-e.got) {
 			_, _, _ = w.fetch(r, c, model)
 		}
-		return e.Answer, stub, true
+		return e.Answer, stubRTT, true
 	}
 	a, took, ok := w.fetch(r, c, model)
 	if !ok && e != nil && now < e.ends+r.spec.Stale {
-		return e.Answer, stub + took, true
+		return e.Answer, stubRTT + took, true
 	}
-	return a, stub + took, ok
+	return a, stubRTT + took, ok
 }
 
-// find looks an answer up, from the narrowest scope to the widest.
+// find returns the cached answer with the narrowest matching scope, or nil.
 func (r *cache) find(w *World, c *client, model regions.ModelName) *entry {
 	if !r.spec.ECS {
 		return r.entries[entryKey{model: model}]
 	}
-	who := w.people.who(int(c.cell), c.unit)
+	who := w.population.identity(int(c.cell), c.prefix)
 	for _, scope := range []netip.Prefix{who.Unit, who.Scope, {}} {
 		if e := r.entries[entryKey{model, scope}]; e != nil {
 			return e
@@ -83,12 +82,12 @@ func (r *cache) find(w *World, c *client, model regions.ModelName) *entry {
 	return nil
 }
 
-// fetch asks the name servers, the one that answers fastest first, and keeps the answer.
+// fetch queries the name servers, usually nearest first, and caches the answer.
 func (w *World) fetch(r *cache, c *client, model regions.ModelName) (Answer, time.Duration, bool) {
-	q := Question{Model: model, Client: w.people.who(r.cell, r.unit)}
+	q := Question{Model: model, Client: w.population.identity(r.cell, r.prefix)}
 	q.Client.Turn = director.Turn(w.clock.Time())
 	if r.spec.ECS {
-		q.Client = w.people.who(int(c.cell), c.unit)
+		q.Client = w.population.identity(int(c.cell), c.prefix)
 	}
 	var took time.Duration
 	for i, ns := range simulations.Servers(w.order[r.cell], w.rng.IntN) {
@@ -100,15 +99,15 @@ func (w *World) fetch(r *cache, c *client, model regions.ModelName) (Answer, tim
 			took += simulations.NextServer
 			continue
 		}
-		took += w.askTime(r.cell, ns)
-		r.keep(w.clock.Now()+took, q, a)
+		took += w.queryTime(r.cell, ns)
+		r.store(w.clock.Now()+took, q, a)
 		return a, took, true
 	}
 	return Answer{}, took, false
 }
 
-// keep puts an answer into the cache, as long as its kind does.
-func (r *cache) keep(now time.Duration, q Question, a Answer) {
+// store caches an answer, applying the resolver's TTL limits.
+func (r *cache) store(now time.Duration, q Question, a Answer) {
 	key := entryKey{model: q.Model}
 	if r.spec.ECS {
 		key.scope = a.Scope
@@ -116,17 +115,17 @@ func (r *cache) keep(now time.Duration, q Question, a Answer) {
 	r.entries[key] = &entry{a, now, now + r.spec.Keeps(a.TTL)}
 }
 
-// refer asks the redirector of the nearest director that is there, on a connection that is
-// kept.
-func (w *World) refer(c *client, model regions.ModelName) (Answer, time.Duration, bool) {
-	q := Question{Model: model, Client: w.people.who(int(c.cell), c.unit)}
+// queryRedirector asks the nearest available director for a region over a keep-alive
+// connection.
+func (w *World) queryRedirector(c *client, model regions.ModelName) (Answer, time.Duration, bool) {
+	q := Question{Model: model, Client: w.population.identity(int(c.cell), c.prefix)}
 	var took time.Duration
 	for i, ns := range w.order[c.cell] {
 		if i == simulations.LastServer {
 			break
 		}
 		if a, ok := w.answer(ns, q); ok {
-			return a, took + w.askTime(int(c.cell), ns) + w.net.Mile(), true
+			return a, took + w.queryTime(int(c.cell), ns) + w.net.Mile(), true
 		}
 		took += w.drill.Clients.SDK.Connect
 	}

@@ -33,7 +33,7 @@ timeline:
 	if got := slots(r, 320, 355); got > 65 {
 		t.Errorf("after the window: %g slots, want those of 4 pods at most", got)
 	}
-	if cut(r, 0, 360) > 0 || !told(r, "autoscaler set") {
+	if cut(r, 0, 360) > 0 || !hasEvent(r, "autoscaler set") {
 		t.Errorf("streams were cut, or nobody was told: %v", r.Events)
 	}
 }

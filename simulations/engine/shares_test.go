@@ -89,7 +89,7 @@ func shareErrors(t *testing.T, d *simulations.Drill, weight regions.Permille) (m
 	_, err := Watch(context.Background(), d, &Rhumb{Alone: true}, Observer{
 		Second: func(w *World) {
 			if second == 0 && weight > 0 {
-				w.say(override.Override{Do: override.Weight, Region: "eu", Weight: weight})
+				w.submitOverride(override.Override{Do: override.Weight, Region: "eu", Weight: weight})
 			}
 			if second < length {
 				copy(wanted[second], last)

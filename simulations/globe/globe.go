@@ -1,4 +1,4 @@
-// Package globe says how far places are from each other in simulated worlds, where nobody has measured it.
+// Package globe estimates round-trip times from distance for simulations.
 package globe
 
 import (
@@ -8,18 +8,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// One line through the round trips of 5,045 pairs of regions of AWS, Google Cloud, Azure and IBM (early 2026).
-// It is not the directors' estimate on purpose: in a world made by that one they would never guess wrong, and
-// each better guess would be another world for all that Rhumb is compared with.
+// A linear fit to the RTTs of 5,045 region pairs in AWS, Google Cloud, Azure and IBM (early
+// 2026). It deliberately differs from the directors' estimator. Otherwise their estimates would
+// always be exact, and improving them would change every baseline's results.
 const (
 	base  = 23_400 * time.Microsecond
 	perKm = 14_800 * time.Nanosecond
 )
 
-// Anywhere is the round trip over the mean distance of two random places, a quarter of the way round.
+// Anywhere is the RTT at the mean distance between two random points, a quarter of the Earth's
+// circumference.
 const Anywhere = base + 10_008*perKm
 
-// RTT is the round trip between two places, in whole microseconds.
+// RTT returns the estimated round-trip time between two locations, rounded to microseconds.
 func RTT(a, b regions.Location) time.Duration {
 	return (base + time.Duration(latency.Distance(a, b))*perKm/1000).Round(time.Microsecond)
 }

@@ -1,6 +1,5 @@
-// Package histogram counts times in buckets that grow with them, so that a second of a
-// drill takes a few kilobytes, adding one costs nothing but an addition, and seconds can
-// be merged into spans.
+// Package histogram implements a log-linear latency histogram. It takes a few kilobytes,
+// records in constant time and can be merged.
 package histogram
 
 import (
@@ -9,35 +8,34 @@ import (
 )
 
 const (
-	// unit is the shortest time that is told apart, and the width of the first buckets.
+	// unit is the resolution, and the width of the first buckets.
 	unit = 16 * time.Microsecond
-	// Each doubling of the time has 32 buckets: a bucket is at most a thirty-second as
-	// wide as the times in it, so that its middle is at most 1.6 % off. Below 512 µs, which
-	// no answer takes, it is 8 µs.
+	// With 32 buckets per doubling, a bucket's midpoint is within 1.6% of its values. Below 512
+	// µs, faster than any response, the error is at most 8 µs.
 	perDoubling     = 1 << perDoublingBits
 	perDoublingBits = 5
-	// 21 doublings from 32 units on reach 2^26 units, 18 minutes. Nobody waits longer
-	// for a first byte; what does is counted as if it had been 18 minutes.
+	// 21 doublings from 32 units reach 2^26 units, or 18 minutes. Longer values are clamped.
 	doublings = 21
 	buckets   = perDoubling * (1 + doublings)
 	longest   = unit<<(perDoublingBits+doublings) - 1
 )
 
-// Histogram counts times. Its zero value is empty. HdrHistogram does the same with
-// decimal digits: of microseconds up to as many minutes two take 3,072 counters of 8 bytes,
-// eight times as much, and one is too coarse.
+// Histogram counts durations. The zero value is empty.
+//
+// HdrHistogram would need eight times the memory (3,072 8-byte counters) for this range at two
+// significant digits, and one digit is too coarse.
 type Histogram struct {
 	count  uint64
 	counts [buckets]uint32
 }
 
-// Add counts one time.
+// Add records a duration.
 func (h *Histogram) Add(d time.Duration) {
 	h.count++
 	h.counts[bucket(d)]++
 }
 
-// Merge adds all of another's times.
+// Merge adds the counts of other to h.
 func (h *Histogram) Merge(other *Histogram) {
 	h.count += other.count
 	for i, n := range &other.counts {
@@ -45,11 +43,11 @@ func (h *Histogram) Merge(other *Histogram) {
 	}
 }
 
-// Count is how many times were added.
+// Count returns the number of recorded durations.
 func (h *Histogram) Count() uint64 { return h.count }
 
-// Quantile is the time that a share q of all times does not exceed, give or take 1.6 %: the
-// middle of the bucket that has the time of rank ⌈q·n⌉. It is 0 if there are none.
+// Quantile returns the q-quantile to within 1.6%: the midpoint of the bucket that holds rank
+// ⌈q·n⌉. It returns 0 if the histogram is empty.
 func (h *Histogram) Quantile(q float64) time.Duration {
 	rank := uint64(q * float64(h.count))
 	if float64(rank) < q*float64(h.count) || rank == 0 {
@@ -69,12 +67,12 @@ func bucket(d time.Duration) int {
 	if n < perDoubling {
 		return int(n)
 	}
-	// The leading bit says which doubling, the five bits below it which of its buckets.
+	// The leading bit selects the doubling, and the next five bits the bucket within it.
 	shift := bits.Len64(n) - 1 - perDoublingBits
 	return perDoubling*(shift+1) + int(n>>shift) - perDoubling
 }
 
-// middle is the middle of a bucket's times.
+// middle returns the midpoint of bucket i.
 func middle(i int) time.Duration {
 	if i < perDoubling {
 		return time.Duration(i)*unit + unit/2

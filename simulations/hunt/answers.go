@@ -10,28 +10,28 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// answers watches what clients are told.
+// answers checks the Answered and Drained invariants.
 type answers struct {
 	*watcher
-	heard []heard // by director
+	views []directorView // by director
 }
 
-// heard is what a director has heard in one life.
-type heard struct {
+// directorView is the knowledge a director has gained since it last started.
+type directorView struct {
 	life   int
 	models map[regions.ModelName]bool
-	drains map[regions.ID]time.Duration // since when it plans with a region's drain
+	drains map[regions.ID]time.Duration // when each drain first appeared in a plan
 	table  *director.Table
 }
 
 func (a *answers) begin(w *watcher) {
-	a.watcher, a.heard = w, make([]heard, len(w.drill.World.Directors))
+	a.watcher, a.views = w, make([]directorView, len(w.drill.World.Directors))
 }
 
 func (a *answers) planned(p engine.Planning) {
-	h := &a.heard[p.Director]
+	h := &a.views[p.Director]
 	if h.life != p.Life {
-		*h = heard{life: p.Life, models: map[regions.ModelName]bool{}, drains: map[regions.ID]time.Duration{}}
+		*h = directorView{life: p.Life, models: map[regions.ModelName]bool{}, drains: map[regions.ID]time.Duration{}}
 	}
 	h.table = p.Table
 	for _, r := range p.Inputs.Snapshot.Regions() {
@@ -47,7 +47,7 @@ func (a *answers) planned(p engine.Planning) {
 }
 
 func (a *answers) answered(ns int, q engine.Question, got engine.Answer, ok bool) {
-	h := &a.heard[ns]
+	h := &a.views[ns]
 	alive := h.life != 0 && a.world.Life(ns) == h.life
 	switch {
 	case !ok && alive && h.models[q.Model]:

@@ -8,23 +8,23 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// spills watches what gateways send on and send again.
+// spills checks the spillover and retry budgets (the Spilled and Repeated invariants).
 type spills struct {
 	*watcher
 	out     map[path]int
-	levels  map[path][]level // of late
+	levels  map[path][]level // recent history of out
 	entries map[process][]time.Duration
 	again   map[process]map[budget.How][]time.Duration
 }
 
-// path is from an agent to a region.
+// path identifies one model's spillover from an agent to a region.
 type path struct {
 	from  engine.Process
 	to    regions.ID
 	model regions.ModelName
 }
 
-// process is a gateway, for one model.
+// process identifies an agent process and a model.
 type process struct {
 	engine.Process
 	model regions.ModelName
@@ -40,7 +40,7 @@ func (s *spills) spilled(x engine.Spill) func() {
 		s.fail(Spilled, "agent %s spilled a request for model %s to %s that had already been spilled once", x.Agent, x.Model, x.To)
 	}
 	key := path{x.Process, x.To, x.Model}
-	standing := s.standing(key, x.Counted)
+	standing := s.accountedFor(key, x.Counted)
 	s.change(key, 1)
 	if n := regions.Slots(s.out[key] - standing); !x.Must && n > x.Budget {
 		s.fail(Spilled, "agent %s spilled %d millislots of model %s to %s on top of %d earlier requests; its budget is %d millislots", x.Agent, n, x.Model, x.To, standing, x.Budget)
@@ -48,13 +48,14 @@ func (s *spills) spilled(x engine.Spill) func() {
 	return func() { s.change(key, -1) }
 }
 
-// Of what has been in another region a row knows, when it comes, the mean of some time between these ago.
+// A spillover budget accounts for spilled requests as they were between minLag and maxLag
+// before it arrived.
 const (
-	unseen = time.Second
-	seen   = 4 * time.Second
+	minLag = time.Second
+	maxLag = 4 * time.Second
 )
 
-// level is how many sequences there are on a path from a moment on.
+// level is the number of requests on a path starting at a given time.
 type level struct {
 	from time.Duration
 	n    int
@@ -65,16 +66,17 @@ func (s *spills) change(key path, by int) {
 	s.levels[key] = append(s.levels[key], level{s.world.Now(), s.out[key]})
 }
 
-// standing is the most that has been on a path of what a row may know that came then.
-func (s *spills) standing(key path, came time.Duration) int {
+// accountedFor returns the most requests on a path that a budget received at the given time may
+// already include.
+func (s *spills) accountedFor(key path, came time.Duration) int {
 	all := s.levels[key]
-	for len(all) > 1 && came-all[1].from >= seen {
+	for len(all) > 1 && came-all[1].from >= maxLag {
 		all = all[1:]
 	}
 	s.levels[key] = all
 	most := 0
 	for _, x := range all {
-		if came-x.from >= unseen {
+		if came-x.from >= minLag {
 			most = max(most, x.n)
 		}
 	}
@@ -87,39 +89,39 @@ func (s *spills) entered(at engine.Process, m regions.ModelName) {
 }
 
 const (
-	// span is that of gateways' budgets for repeating.
-	span = 10 * time.Second
-	// least is what any budget has.
-	least = 3
+	// budgetWindow is the period of the gateways' retry budgets.
+	budgetWindow = 10 * time.Second
+	// minBudget is the number of retries that is always allowed.
+	minBudget = 3
 )
 
-// repeated holds repeats against what may be repeated: three in ten of what runs after a
-// death, and one in twenty of what comes for a second opinion, without those that were right.
+// repeated checks a retry against its budget: 30% of active requests after pod loss, and 5% of
+// arrivals after error responses, not counting retries that succeeded.
 func (s *spills) repeated(r engine.Repeat) {
 	key, now := process{r.Process, r.Model}, s.world.Now()
 	if s.again[key] == nil {
 		s.again[key] = map[budget.How][]time.Duration{}
 	}
 	if all := s.again[key][r.How]; r.Right {
-		s.again[key][r.How] = all[:max(0, len(all)-1)] // it cost nothing
+		s.again[key][r.How] = all[:max(0, len(all)-1)] // refunded
 		return
 	}
 	s.again[key][r.How] = append(s.again[key][r.How], now)
-	n := since(s.again[key][r.How], now-span)
+	n := since(s.again[key][r.How], now-budgetWindow)
 	most := n
 	switch r.How {
 	case budget.Lost:
-		most = max(least, r.Running*3/10)
+		most = max(minBudget, r.Running*3/10)
 	case budget.Failed:
-		// A window of the budget's is up to a tenth longer.
-		most = max(least, since(s.entries[key], now-span-span/10)/20)
+		// The real budget's window can be up to 10% longer.
+		most = max(minBudget, since(s.entries[key], now-budgetWindow-budgetWindow/10)/20)
 	}
 	if n > most {
-		s.fail(Repeated, "agent %s retried %d requests for model %s within %s after failures of kind %d; its budget is %d", r.Agent, n, r.Model, span, r.How, most)
+		s.fail(Repeated, "agent %s retried %d requests for model %s within %s after failures of kind %d; its budget is %d", r.Agent, n, r.Model, budgetWindow, r.How, most)
 	}
 }
 
-// since counts times after one.
+// since counts the sorted times that are later than after.
 func since(times []time.Duration, after time.Duration) int {
 	n := 0
 	for i := len(times) - 1; i >= 0 && times[i] > after; i-- {

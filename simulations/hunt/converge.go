@@ -13,15 +13,14 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// settles reports that a drill's end is long enough after its last fault.
+// settles reports whether the drill runs long enough after its last fault to converge.
 func (w *watcher) settles() bool {
-	return w.drill.For >= calm(w.drill)+quiet(w.drill)+judged
+	return w.drill.For >= lastFaultEnd(w.drill)+convergeTime(w.drill)+finalWindow
 }
 
-// roomy reports that in the end the load of each model is below a share of what its
-// regions that are not drained can do. Slots don't say: of a slower GPU each request holds
-// one for longer.
-func (w *watcher) roomy(share float64) bool {
+// hasHeadroom reports whether each model's load is below the given fraction of the final
+// throughput of its undrained regions. Slot counts would mislead, because GPUs differ in speed.
+func (w *watcher) hasHeadroom(share float64) bool {
 	for i := range w.drill.Load {
 		l := &w.drill.Load[i]
 		comes, err := engine.Rate(w.drill, l)
@@ -38,7 +37,7 @@ func (w *watcher) roomy(share float64) bool {
 				if err != nil {
 					return false
 				}
-				left += float64(scaled(w.drill, r.Name, m)) * each
+				left += float64(finalPods(w.drill, r.Name, m)) * each
 			}
 		}
 		if comes >= share*left {
@@ -48,34 +47,34 @@ func (w *watcher) roomy(share float64) bool {
 	return true
 }
 
-// scaled is how many pods a region has in the end.
-func scaled(d *simulations.Drill, id regions.ID, m simulations.Model) int {
+// finalPods returns a model's pod count after all scale faults.
+func finalPods(d *simulations.Drill, id regions.ID, m simulations.Model) int {
 	n := m.Pods
 	for _, f := range d.Timeline {
 		if f.Do == simulations.Scale && f.Region == id && f.Model == m.Name {
-			n, _ = strconv.Atoi(f.To) // it was checked
+			n, _ = strconv.Atoi(f.To) // already validated
 		}
 	}
 	return n
 }
 
-// converged looks at a drill's end.
+// converged checks the Converged invariant at the end of a run.
 func (w *watcher) converged(r *simulations.Result) {
 	if !w.settles() {
 		return
 	}
-	w.agree()
-	if w.roomy(0.8) {
-		w.served(r)
+	w.checkHealthStates()
+	if w.hasHeadroom(0.8) {
+		w.checkServed(r)
 	}
 }
 
-// lossy is the share of lost datagrams from which on directors can't be sure.
-const lossy = 30
+// maxLoss is the packet loss, in thousandths, above which health states are not checked.
+const maxLoss = 30
 
-// agree wants all directors to judge all regions as they are.
-func (w *watcher) agree() {
-	if w.drill.World.Network.Loss > lossy {
+// checkHealthStates verifies that every director has the correct state for every region.
+func (w *watcher) checkHealthStates() {
+	if w.drill.World.Network.Loss > maxLoss {
 		return
 	}
 	for i, p := range w.plans.last {
@@ -98,35 +97,37 @@ func (w *watcher) agree() {
 	}
 }
 
-// served wants no errors in the end, and clients where the plan wants them. Where gateways
-// send nothing on and clients don't follow, a region may have more than it can do.
-func (w *watcher) served(r *simulations.Result) {
+// checkServed verifies that the final window has no errors and that traffic matches the plan.
+// Errors are tolerated if spillover is off and clients do not follow DNS, since a region can
+// then be overloaded.
+func (w *watcher) checkServed(r *simulations.Result) {
 	failed, requests := 0, 0
 	by := make([]int, len(r.Regions))
-	for _, s := range r.Seconds[int((w.drill.For-judged)/time.Second):] {
+	for _, s := range r.Seconds[int((w.drill.For-finalWindow)/time.Second):] {
 		failed += s.Errors
 		requests += s.Requests
 		for i, n := range s.Served {
 			by[i] += n
 		}
 	}
-	// Two SYNs that are lost in a row are longer than a client waits.
+	// Two consecutive lost SYNs exceed the connect timeout.
 	allowed := 0
 	if loss := float64(w.drill.World.Network.Loss) / float64(regions.Whole); loss > 0 {
 		allowed = 1 + int(5*loss*loss*float64(requests))
 	}
-	if failed > allowed && (w.drill.World.Forward || w.follows()) {
-		w.fail(Converged, "%d of %d requests failed in the last %s", failed, requests, judged)
+	if failed > allowed && (w.drill.World.Forward || w.clientsFollowPlan()) {
+		w.fail(Converged, "%d of %d requests failed in the last %s", failed, requests, finalWindow)
 	}
-	if len(w.drill.Load) == 1 && w.follows() {
-		w.placed(r, by, requests)
+	if len(w.drill.Load) == 1 && w.clientsFollowPlan() {
+		w.checkShares(r, by, requests)
 	}
 }
 
-// follows reports that clients ask often, and each for itself.
-func (w *watcher) follows() bool {
+// clientsFollowPlan reports whether clients look up regions often and individually enough to
+// track the plan.
+func (w *watcher) clientsFollowPlan() bool {
 	c := &w.drill.Clients
-	if c.SDK.Reuse > 10*time.Second || c.Prefixes < 1000 || w.drill.World.Network.Loss > lossy {
+	if c.SDK.Reuse > 10*time.Second || c.Prefixes < 1000 || w.drill.World.Network.Loss > maxLoss {
 		return false
 	}
 	for _, r := range c.Resolvers {
@@ -137,8 +138,8 @@ func (w *watcher) follows() bool {
 	return true
 }
 
-// placed compares the regions' part of the requests with their part in the plans.
-func (w *watcher) placed(r *simulations.Result, by []int, requests int) {
+// checkShares compares each region's actual traffic share with its planned share.
+func (w *watcher) checkShares(r *simulations.Result, by []int, requests int) {
 	all := 0.0
 	for _, x := range w.plans.sums {
 		all += x

@@ -13,31 +13,31 @@ import (
 )
 
 const (
-	// warm is from when on requests count and faults strike: first answers of caches
-	// have ended, and directors have planned with a measured load.
+	// warm is the warm-up before any fault. By its end the first cached answers have expired
+	// and directors have planned from measured load.
 	warm = 15 * time.Second
-	// trouble is how long faults begin and end.
-	trouble = 45 * time.Second
-	// judged is the end of a drill, in which all must be well.
-	judged = 30 * time.Second
-	// most is about how many requests a drill has: so many take half a second.
-	most = 5000
+	// faultWindow is the period in which faults start and end.
+	faultWindow = 45 * time.Second
+	// finalWindow is the last part of a drill, in which convergence is checked.
+	finalWindow = 30 * time.Second
+	// maxRequests is the approximate size limit of a drill, about half a second of CPU time.
+	maxRequests = 5000
 )
 
-// quiet is how long a world may take to converge once its last fault has ended: three
-// times the answers' TTL, and a minute in which pods load their models.
-func quiet(d *simulations.Drill) time.Duration { return 3*d.World.TTL + time.Minute }
+// convergeTime returns the time allowed for recovery after the last fault: three TTLs, plus a
+// minute for pods to load models.
+func convergeTime(d *simulations.Drill) time.Duration { return 3*d.World.TTL + time.Minute }
 
-// drawing draws one drill.
-type drawing struct {
+// generator builds one random drill.
+type generator struct {
 	*rand.Rand
 	d      *simulations.Drill
 	models []regions.ModelName
 }
 
-// Draw draws a drill. The same seed draws the same one.
+// Draw generates a random drill, determined by the seed.
 func Draw(seed uint64) (*simulations.Drill, error) {
-	g := &drawing{Rand: rand.New(rand.NewPCG(seed, 0x68756e74)), d: simulations.DefaultDrill(), models: []regions.ModelName{"llama"}}
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0x68756e74)), d: simulations.DefaultDrill(), models: []regions.ModelName{"llama"}}
 	d := g.d
 	d.Name = fmt.Sprintf("hunt-%d", seed)
 	d.Seed, d.Warm = seed, warm
@@ -50,7 +50,7 @@ func Draw(seed uint64) (*simulations.Drill, error) {
 	if err := g.timeline(); err != nil {
 		return nil, err
 	}
-	d.For = max(calm(d), warm) + quiet(d) + judged
+	d.For = max(lastFaultEnd(d), warm) + convergeTime(d) + finalWindow
 	d.For = (d.For + time.Second - 1).Truncate(time.Second)
 	if err := g.load(); err != nil {
 		return nil, err
@@ -61,18 +61,18 @@ func Draw(seed uint64) (*simulations.Drill, error) {
 	return d, nil
 }
 
-// one draws an item, each as likely.
-func one[T any](g *drawing, of ...T) T { return of[g.IntN(len(of))] }
+// pick returns a uniformly random element.
+func pick[T any](g *generator, of ...T) T { return of[g.IntN(len(of))] }
 
-// span draws a time in whole tenths of a second.
-func (g *drawing) span(from, to time.Duration) time.Duration {
+// duration returns a random duration in [from, to], in steps of 100 ms.
+func (g *generator) duration(from, to time.Duration) time.Duration {
 	const step = 100 * time.Millisecond
 	return from + time.Duration(g.Int64N(int64((to-from)/step)+1))*step
 }
 
-func (g *drawing) maybe(p float64) bool { return g.Float64() < p }
+func (g *generator) maybe(p float64) bool { return g.Float64() < p }
 
-func (g *drawing) world() error {
+func (g *generator) world() error {
 	w := &g.d.World
 	if g.maybe(0.3) {
 		g.models = append(g.models, "mistral")
@@ -82,15 +82,15 @@ func (g *drawing) world() error {
 		return err
 	}
 	w.Regions = nil
-	// Few more often than many: what two do is quicker to understand.
+	// Favour small fleets, which are easier to debug.
 	n := 1 + min(g.IntN(8), g.IntN(8))
 	for i, at := range g.Perm(len(clouds))[:n] {
-		r := simulations.Region{Name: regions.ID(fmt.Sprintf("r%d", i+1)), At: clouds[at].Code, Agents: one(g, 1, 1, 1, 2, 3)}
+		r := simulations.Region{Name: regions.ID(fmt.Sprintf("r%d", i+1)), At: clouds[at].Code, Agents: pick(g, 1, 1, 1, 2, 3)}
 		for k, m := range g.models {
 			if i > 0 && g.maybe(0.3) && (k > 0 || len(g.models) > 1) {
-				continue // the first has all
+				continue // only the first region must have every model
 			}
-			r.Models = append(r.Models, simulations.Model{Name: m, Pods: 1 + g.IntN(4), Slots: one(g, 4, 8, 16), GPU: one(g, "h100-8b", "h100-8b", "h100x2-70b")})
+			r.Models = append(r.Models, simulations.Model{Name: m, Pods: 1 + g.IntN(4), Slots: pick(g, 4, 8, 16), GPU: pick(g, "h100-8b", "h100-8b", "h100x2-70b")})
 		}
 		if len(r.Models) == 0 {
 			r.Models = []simulations.Model{{Name: g.models[0], Pods: 1 + g.IntN(4), Slots: 8, GPU: "h100-8b"}}
@@ -102,13 +102,13 @@ func (g *drawing) world() error {
 	for i := range 1 + g.IntN(5) {
 		w.Directors = append(w.Directors, simulations.Director{Name: fmt.Sprintf("ns%d", i+1), At: string(w.Regions[g.IntN(n)].Name)})
 	}
-	w.TTL = one(g, 5*time.Second, 10*time.Second, 20*time.Second)
-	w.Network = simulations.Network{Jitter: one(g, 0, 10*time.Millisecond, 30*time.Millisecond), Loss: one[regions.Permille](g, 0, 0, 0, 10, 50, 100)}
+	w.TTL = pick(g, 5*time.Second, 10*time.Second, 20*time.Second)
+	w.Network = simulations.Network{Jitter: pick(g, 0, 10*time.Millisecond, 30*time.Millisecond), Loss: pick[regions.Permille](g, 0, 0, 0, 10, 50, 100)}
 	w.Resume, w.Forward = g.maybe(0.85), g.maybe(0.85)
 	return nil
 }
 
-func (g *drawing) clients() error {
+func (g *generator) clients() error {
 	c := &g.d.Clients
 	world, err := places.World()
 	if err != nil {
@@ -118,64 +118,64 @@ func (g *drawing) clients() error {
 	for _, i := range g.Perm(len(world))[:1+g.IntN(12)] {
 		c.Places = append(c.Places, simulations.Place{At: world[i].Code, Weight: 1 + g.Int64N(100)})
 	}
-	c.Prefixes = one(g, 20, 200, 1000, 4000)
+	c.Prefixes = pick(g, 20, 200, 1000, 4000)
 	c.Resolvers = nil
 	left := regions.Whole
 	kinds := simulations.Kinds()
 	for left > 0 {
-		share := min(left, one[regions.Permille](g, 200, 500, 1000))
+		share := min(left, pick[regions.Permille](g, 200, 500, 1000))
 		c.Resolvers = append(c.Resolvers, g.resolver(kinds[g.IntN(len(kinds))], share))
 		left -= share
 	}
 	s := &c.SDK
-	s.By = one(g, "dns", "dns", "redirect", "route")
-	s.Reuse = one(g, 0, time.Second, 10*time.Second, time.Minute)
+	s.By = pick(g, "dns", "dns", "redirect", "route")
+	s.Reuse = pick(g, 0, time.Second, 10*time.Second, time.Minute)
 	s.Retries = g.IntN(4)
 	s.Fallback = g.maybe(0.4)
-	s.First = one(g, 10*time.Second, 30*time.Second)
+	s.First = pick(g, 10*time.Second, 30*time.Second)
 	return nil
 }
 
-// resolver is one of a kind, with that kind's values.
-func (g *drawing) resolver(kind string, share regions.Permille) simulations.Resolver {
+// resolver returns a resolver with the defaults of the given preset.
+func (g *generator) resolver(kind string, share regions.Permille) simulations.Resolver {
 	d, err := simulations.Parse("resolver", []byte("clients: {resolvers: [{kind: "+kind+", share: 1}]}"))
 	if err != nil {
-		return simulations.Resolver{Share: share} // never: each kind can be written
+		return simulations.Resolver{Share: share} // unreachable: every preset parses
 	}
 	r := d.Clients.Resolvers[0]
 	r.Share = share
 	return r
 }
 
-// load gives each model requests, a tenth to one and a half of what the fleet can do.
-func (g *drawing) load() error {
+// load gives each model a load of 10% to 150% of the fleet's capacity.
+func (g *generator) load() error {
 	d := g.d
 	usual := d.Load[0]
 	d.Load = nil
 	for _, m := range g.models {
 		l := usual
 		l.Model, l.Fill = m, regions.Permille(100+g.IntN(1401))
-		if g.maybe(0.6) { // most of what is promised is promised below four fifths
+		if g.maybe(0.6) { // most invariants apply only below 80% load
 			l.Fill = regions.Permille(100 + g.IntN(651))
 		}
-		l.Answer = simulations.Lengths{Median: one(g, 50.0, 150, 400), Sigma: one(g, 0, 0.8)}
-		l.Prompt = simulations.Lengths{Median: one(g, 100.0, 500, 2000), Sigma: one(g, 0, 1.0)}
-		l.Streams = one(g, 0, 500, regions.Whole, regions.Whole)
+		l.Answer = simulations.Lengths{Median: pick(g, 50.0, 150, 400), Sigma: pick(g, 0, 0.8)}
+		l.Prompt = simulations.Lengths{Median: pick(g, 100.0, 500, 2000), Sigma: pick(g, 0, 1.0)}
+		l.Streams = pick(g, 0, 500, regions.Whole, regions.Whole)
 		for range 10 {
 			n, err := requests(d, &l)
 			if err != nil {
 				return err
 			}
-			if n*float64(len(g.models)) <= most {
+			if n*float64(len(g.models)) <= maxRequests {
 				break
 			}
-			l.Answer.Median *= 2 // longer ones hold the same slots with fewer
+			l.Answer.Median *= 2 // longer responses fill the same slots with fewer requests
 		}
 		if l.Answer.Median > 400 {
-			l.Answer.Sigma = 0 // else some last for longer than a run waits for them
+			l.Answer.Sigma = 0 // the tail would outlast the run
 		}
 		if l.Streams < regions.Whole {
-			// The first byte of an answer in one piece is its last.
+			// A non-streamed response sends no byte until it is complete.
 			l.Answer.Sigma, d.Clients.SDK.First = 0, 5*time.Minute
 		}
 		d.Load = append(d.Load, l)
@@ -183,7 +183,7 @@ func (g *drawing) load() error {
 	return nil
 }
 
-// requests is about how many requests a load has.
+// requests estimates the number of requests that a load generates.
 func requests(d *simulations.Drill, l *simulations.Load) (float64, error) {
 	rate := 0.0
 	for _, r := range d.World.Regions {

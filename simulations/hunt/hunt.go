@@ -20,45 +20,46 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// Options say for how long, and where it is searched.
+// Options configures a fuzzing run.
 type Options struct {
-	// For is how long new drills are begun, and Drills how many at most; 0 for no end.
+	// For limits the time in which new drills start, and Drills their number. Zero means no
+	// limit.
 	For    time.Duration
 	Drills int
-	// Seed draws the first drill, and those after it the others.
+	// Seed is the first drill's seed. Later drills use consecutive seeds.
 	Seed uint64
-	// Workers is how many run side by side; as many as there are processors if 0.
+	// Workers is the number of parallel runs. The default is GOMAXPROCS.
 	Workers int
-	// Keep is a directory that drills which fail are written to, made small; empty for none.
+	// Keep, if set, is the directory to which minimized failing drills are written.
 	Keep string
-	// Except are invariants that are not held, as what is known to fail.
+	// Except lists invariants to ignore, such as known failures.
 	Except []Invariant
-	// Progress, if not nil, is told after each drill. Calls don't overlap.
+	// Progress, if not nil, is called after each drill. Calls are serialized.
 	Progress func(Report)
 
-	plant plant
+	bug injectedBug
 }
 
-// Report is what a hunt has found.
+// Report summarizes a fuzzing run.
 type Report struct {
 	Drills   int               `json:"drills"`
-	Requests int               `json:"requests"` // in all of them
-	Virtual  time.Duration     `json:"virtual"`  // how long they lasted, in their own time
+	Requests int               `json:"requests"` // total over all drills
+	Virtual  time.Duration     `json:"virtual"`  // total virtual time
 	Took     time.Duration     `json:"took"`
 	Failed   map[Invariant]int `json:"failed"`
 	Found    []Found           `json:"found"`
 }
 
-// Found is a drill that breaks an invariant, made as small as it could be.
+// Found is a minimized drill that violates an invariant.
 type Found struct {
 	Violation
 	Seed uint64 `json:"seed"`
-	// File is where it was written to, empty if it was not.
+	// File is the path of the saved drill, if any.
 	File  string             `json:"file,omitempty"`
 	Drill *simulations.Drill `json:"-"`
 }
 
-// Line is how far a hunt is, on one line.
+// Line returns a one-line summary.
 func (r Report) Line() string {
 	perMinute := float64(r.Drills) / max(r.Took.Minutes(), 1e-9)
 	line := fmt.Sprintf("%d drills in %s, %.0f per minute, %d requests", r.Drills, r.Took.Round(time.Second), perMinute, r.Requests)
@@ -80,12 +81,12 @@ func (r Report) String() string {
 	return strings.Join(lines, "\n")
 }
 
-// Again holds drills that are there, as they are.
+// Again checks the invariants on existing drills, without minimizing them.
 func Again(ctx context.Context, drills []*simulations.Drill) (Report, error) {
 	began := time.Now()
 	out := Report{Failed: map[Invariant]int{}}
 	for _, d := range drills {
-		result, violations, err := run(ctx, d, plant{})
+		result, violations, err := run(ctx, d, injectedBug{})
 		if err != nil {
 			return out, fmt.Errorf("drill %s: %w", d.Name, err)
 		}
@@ -100,17 +101,17 @@ func Again(ctx context.Context, drills []*simulations.Drill) (Report, error) {
 }
 
 const (
-	// twice is of how many drills one is run again, for the two to be compared.
-	twice = 50
-	// enough is how many drills of one invariant are made small. More say little new and
-	// take long.
-	enough = 3
-	// shrinking is how long after its time a hunt makes small what it has found.
-	shrinking = 2 * time.Minute
+	// rerunEvery selects the drills that run twice to check determinism: one in this many.
+	rerunEvery = 50
+	// maxFindings is the number of failures minimized per invariant. More would be slow and add
+	// little.
+	maxFindings = 3
+	// shrinkGrace is the time allowed after Options.For to finish minimizing.
+	shrinkGrace = 2 * time.Minute
 )
 
-// hunter is one hunt.
-type hunter struct {
+// fuzzer is the shared state of a fuzzing run.
+type fuzzer struct {
 	Options
 	began time.Time
 
@@ -119,11 +120,11 @@ type hunter struct {
 	out  Report
 }
 
-// Run hunts until its time is over or ctx ends, and reports what was found.
+// Run fuzzes until a limit in o is reached or ctx is canceled.
 func Run(ctx context.Context, o Options) (Report, error) {
-	h := &hunter{Options: o, began: time.Now(), next: o.Seed, out: Report{Failed: map[Invariant]int{}}}
-	if o.For > 0 { // and some, for what is found at the end to be made small
-		limited, cancel := context.WithTimeout(ctx, o.For+shrinking)
+	h := &fuzzer{Options: o, began: time.Now(), next: o.Seed, out: Report{Failed: map[Invariant]int{}}}
+	if o.For > 0 {
+		limited, cancel := context.WithTimeout(ctx, o.For+shrinkGrace)
 		defer cancel()
 		ctx = limited
 	}
@@ -131,11 +132,11 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	for range cmp.Or(o.Workers, runtime.GOMAXPROCS(0)) {
 		g.Go(func() error {
 			for inner.Err() == nil {
-				seed, ok := h.take()
+				seed, ok := h.nextSeed()
 				if !ok {
 					return nil
 				}
-				if err := h.one(inner, seed); err != nil {
+				if err := h.runSeed(inner, seed); err != nil {
 					return err
 				}
 			}
@@ -144,15 +145,15 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	}
 	err := g.Wait()
 	if ctx.Err() != nil {
-		err = nil // what was found until then is what there is
+		err = nil // return the partial report
 	}
 	slices.SortFunc(h.out.Found, func(a, b Found) int { return cmp.Compare(a.Seed, b.Seed) })
 	h.out.Took = time.Since(h.began)
 	return h.out, err
 }
 
-// take gives out the next seed, as long as there is time.
-func (h *hunter) take() (uint64, bool) {
+// nextSeed returns the next seed, or false once a limit is reached.
+func (h *fuzzer) nextSeed() (uint64, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	n := h.next - h.Seed
@@ -163,19 +164,19 @@ func (h *hunter) take() (uint64, bool) {
 	return h.next - 1, true
 }
 
-// one runs one drill, and makes it small if it fails.
-func (h *hunter) one(ctx context.Context, seed uint64) error {
+// runSeed generates and runs one drill, and minimizes it if it fails.
+func (h *fuzzer) runSeed(ctx context.Context, seed uint64) error {
 	d, err := Draw(seed)
 	if err != nil {
 		return err
 	}
-	result, violations, err := run(ctx, d, h.plant)
+	result, violations, err := run(ctx, d, h.bug)
 	if err != nil {
-		return notOver(ctx, err)
+		return unlessCanceled(ctx, err)
 	}
-	if seed%twice == 0 {
+	if seed%rerunEvery == 0 {
 		if differ, err := h.differs(ctx, d, result); err != nil {
-			return notOver(ctx, err)
+			return unlessCanceled(ctx, err)
 		} else if differ {
 			violations = append(violations, Violation{Same, d.For, "two runs with the same seed gave different results"})
 		}
@@ -184,7 +185,7 @@ func (h *hunter) one(ctx context.Context, seed uint64) error {
 		if slices.Contains(h.Except, v.Invariant) {
 			continue
 		}
-		if err := h.found(ctx, d, v); err != nil {
+		if err := h.recordFailure(ctx, d, v); err != nil {
 			return err
 		}
 	}
@@ -200,17 +201,17 @@ func (h *hunter) one(ctx context.Context, seed uint64) error {
 	return nil
 }
 
-// notOver is an error, but for that of a hunt that was ended.
-func notOver(ctx context.Context, err error) error {
+// unlessCanceled returns err, or nil if ctx is done.
+func unlessCanceled(ctx context.Context, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}
 	return nil
 }
 
-// differs runs a drill again.
-func (h *hunter) differs(ctx context.Context, d *simulations.Drill, first *simulations.Result) (bool, error) {
-	second, _, err := run(ctx, d, h.plant)
+// differs reruns a drill and reports whether the result changed.
+func (h *fuzzer) differs(ctx context.Context, d *simulations.Drill, first *simulations.Result) (bool, error) {
+	second, _, err := run(ctx, d, h.bug)
 	if err != nil {
 		return false, err
 	}
@@ -222,19 +223,19 @@ func (h *hunter) differs(ctx context.Context, d *simulations.Drill, first *simul
 	return !bytes.Equal(a, b), err
 }
 
-// found makes a drill that fails small and keeps it.
-func (h *hunter) found(ctx context.Context, d *simulations.Drill, v Violation) error {
+// recordFailure counts a violation, and minimizes and saves the drill up to maxFindings times.
+func (h *fuzzer) recordFailure(ctx context.Context, d *simulations.Drill, v Violation) error {
 	h.mu.Lock()
 	h.out.Failed[v.Invariant]++
 	n := h.out.Failed[v.Invariant]
 	h.mu.Unlock()
-	if n > enough {
+	if n > maxFindings {
 		return nil
 	}
 	found := Found{Seed: d.Seed, Drill: d, Violation: v}
 	if v.Invariant != Same {
-		found.Drill, found.Violation = shrink(ctx, d, v, shrinks, func(smaller *simulations.Drill) (Violation, bool) {
-			_, violations, err := run(ctx, smaller, h.plant)
+		found.Drill, found.Violation = shrink(ctx, d, v, maxShrinks, func(smaller *simulations.Drill) (Violation, bool) {
+			_, violations, err := run(ctx, smaller, h.bug)
 			i := slices.IndexFunc(violations, func(x Violation) bool { return x.Invariant == v.Invariant })
 			if err != nil || i < 0 {
 				return Violation{}, false
@@ -242,7 +243,7 @@ func (h *hunter) found(ctx context.Context, d *simulations.Drill, v Violation) e
 			return violations[i], true
 		})
 	}
-	if err := h.keep(&found); err != nil {
+	if err := h.save(&found); err != nil {
 		return err
 	}
 	h.mu.Lock()
@@ -251,8 +252,8 @@ func (h *hunter) found(ctx context.Context, d *simulations.Drill, v Violation) e
 	return nil
 }
 
-// keep writes a drill to the directory.
-func (h *hunter) keep(f *Found) error {
+// save writes a failing drill to the Keep directory.
+func (h *fuzzer) save(f *Found) error {
 	if h.Keep == "" {
 		return nil
 	}

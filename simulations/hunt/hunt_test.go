@@ -28,8 +28,8 @@ func TestDraw(t *testing.T) {
 		for _, f := range d.Timeline {
 			kinds[f.Do] = true
 		}
-		if d.For > 4*time.Minute || calm(d)+quiet(d)+judged > d.For {
-			t.Errorf("seed %d: %s, calm at %s", seed, d.For, calm(d))
+		if d.For > 4*time.Minute || lastFaultEnd(d)+convergeTime(d)+finalWindow > d.For {
+			t.Errorf("seed %d: %s, calm at %s", seed, d.For, lastFaultEnd(d))
 		}
 		text, err := d.YAML()
 		if err != nil {
@@ -55,17 +55,17 @@ func TestHunt(t *testing.T) {
 }
 
 // nobody is a director that has no answer while a region is drained.
-type nobody struct {
+type silentPolicy struct {
 	engine.Rhumb
 	w *engine.World
 }
 
-func (n *nobody) Begin(w *engine.World) {
+func (n *silentPolicy) Begin(w *engine.World) {
 	n.w = w
 	n.Rhumb.Begin(w)
 }
 
-func (n *nobody) Answer(ns int, q engine.Question) (engine.Answer, bool) {
+func (n *silentPolicy) Answer(ns int, q engine.Question) (engine.Answer, bool) {
 	for i := range n.w.Places() {
 		if r, ok := n.w.Report(i, q.Model); ok && r.Drained {
 			return engine.Answer{TTL: time.Second}, true
@@ -79,12 +79,12 @@ func TestPlantedBugs(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		seed uint64
-		bug  func() plant
+		bug  func() injectedBug
 		as   Invariant
 	}{
-		{"answers are empty while a region is drained", 486, func() plant { return plant{policy: &nobody{}} }, Answered},
-		{"a request is lost whose stream went on elsewhere", 482, func() plant {
-			return plant{tamper: func(o *engine.Observer) {
+		{"answers are empty while a region is drained", 486, func() injectedBug { return injectedBug{policy: &silentPolicy{}} }, Answered},
+		{"a request is lost whose stream went on elsewhere", 482, func() injectedBug {
+			return injectedBug{tamper: func(o *engine.Observer) {
 				ended := o.Ended
 				o.Ended = func(id uint64, r simulations.Request) {
 					if !r.Resumed {
@@ -96,7 +96,7 @@ func TestPlantedBugs(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			small, v := hunted(t, c.seed, c.bug, c.as)
+			small, v := findAndShrink(t, c.seed, c.bug, c.as)
 			if len(small.Timeline) > 3 || len(small.World.Regions) > 3 || v.Invariant != c.as {
 				text, _ := small.YAML()
 				t.Errorf("%s is shown by %d faults in %d regions:\n%s", v, len(small.Timeline), len(small.World.Regions), text)
@@ -106,7 +106,7 @@ func TestPlantedBugs(t *testing.T) {
 }
 
 // hunted draws a drill that shows a bug, and makes it small.
-func hunted(t *testing.T, seed uint64, bug func() plant, as Invariant) (*simulations.Drill, Violation) {
+func findAndShrink(t *testing.T, seed uint64, bug func() injectedBug, as Invariant) (*simulations.Drill, Violation) {
 	shows := func(d *simulations.Drill) (Violation, bool) {
 		_, all, err := run(context.Background(), d, bug())
 		if err != nil {

@@ -9,39 +9,38 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// Invariant is something that must hold in every drill, whatever happens in it.
+// Invariant names a property that must hold in every drill.
 type Invariant string
 
 // The invariants.
 const (
-	// Answered: a director that has heard of a region with a model always has an answer
-	// for it, which names only regions that have had the model.
+	// Answered requires a director that knows of a model to answer for it, and only with
+	// regions that have served it.
 	Answered Invariant = "answered"
-	// Conserved: each request ends once, its attempts are bounded, and at the end nothing
-	// is held any more.
+	// Conserved requires each request to end exactly once, after a bounded number of attempts,
+	// and to leak nothing.
 	Conserved Invariant = "conserved"
-	// Drained: a region of whose drain a director has heard gets no new clients from it
-	// while another is fit.
+	// Drained forbids routing new clients to a region known to be drained while another is
+	// healthy.
 	Drained Invariant = "drained"
-	// Spilled: no agent exceeds its row's budget for a region but with requests that have
-	// nowhere else to go, and what was sent on is not sent on again.
+	// Spilled requires agents to stay within their spillover budgets, except for requests with
+	// no local pod, and to spill a request at most once.
 	Spilled Invariant = "spilled"
-	// Planned: equal inputs make equal plans, in whatever order and whenever they are
-	// heard; no region is given more than it can do while another has room.
+	// Planned requires plans to be independent of input order and clock offset, and not to
+	// overload a region while another has capacity.
 	Planned Invariant = "planned"
-	// Calm: while nothing happens the regions' planned shares don't swing.
+	// Calm forbids planned shares from oscillating under steady conditions.
 	Calm Invariant = "calm"
-	// Converged: a while after the last fault, with room for all, no request fails, all
-	// pods and regions are back, all directors agree, and clients are where the plan wants
-	// them.
+	// Converged requires recovery after the last fault, given enough capacity: no errors,
+	// correct health states on all directors, and traffic that matches the plan.
 	Converged Invariant = "converged"
-	// Repeated: gateways repeat no more than their budgets allow.
+	// Repeated requires gateways to stay within their retry budgets.
 	Repeated Invariant = "repeated"
-	// Same: two runs are equal to the byte.
+	// Same requires two runs of a drill to be byte-identical.
 	Same Invariant = "same"
 )
 
-// Invariants are all of them.
+// Invariants returns all invariants.
 func Invariants() []Invariant {
 	return []Invariant{Answered, Conserved, Drained, Spilled, Planned, Calm, Converged, Repeated, Same}
 }
@@ -56,21 +55,21 @@ type Violation struct {
 // String implements fmt.Stringer.
 func (v Violation) String() string { return fmt.Sprintf("%s at %s: %s", v.Invariant, v.At, v.What) }
 
-// Check runs a drill by Rhumb's directors and says what did not hold, the first of each
-// invariant.
+// Check runs a drill under Rhumb and returns the first violation of each invariant.
 func Check(ctx context.Context, d *simulations.Drill) ([]Violation, error) {
-	_, v, err := run(ctx, d, plant{})
+	_, v, err := run(ctx, d, injectedBug{})
 	return v, err
 }
 
-// plant are faults of the engine and of directors, by which tests see that they are found.
-type plant struct {
+// injectedBug lets tests break the policy or the observed events to verify that violations are
+// detected.
+type injectedBug struct {
 	policy engine.Policy
 	tamper func(*engine.Observer)
 }
 
-// run runs a drill while it is watched.
-func run(ctx context.Context, d *simulations.Drill, p plant) (*simulations.Result, []Violation, error) {
+// run runs a drill with the invariant checkers attached.
+func run(ctx context.Context, d *simulations.Drill, p injectedBug) (*simulations.Result, []Violation, error) {
 	w := &watcher{drill: d, found: map[Invariant]bool{}}
 	w.answers.begin(w)
 	w.requests.begin(w)
@@ -103,7 +102,7 @@ func run(ctx context.Context, d *simulations.Drill, p plant) (*simulations.Resul
 	return result, w.violations, nil
 }
 
-// watcher watches one run.
+// watcher collects the violations of one run.
 type watcher struct {
 	drill      *simulations.Drill
 	world      *engine.World

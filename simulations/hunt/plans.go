@@ -12,13 +12,13 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// plans watches what directors plan.
+// plans checks the Planned and Calm invariants.
 type plans struct {
 	*watcher
 	last  []engine.Planning // by director
 	made  int
 	turns map[shareKey]*swing
-	sums  map[regions.ID]float64 // of the requests that regions were to have in the time that is judged
+	sums  map[regions.ID]float64 // planned request rates, summed over finalWindow
 }
 
 // shareKey is a region's share of a model in a director's plans.
@@ -33,14 +33,14 @@ func (p *plans) begin(w *watcher) {
 	p.turns, p.sums = map[shareKey]*swing{}, map[regions.ID]float64{}
 }
 
-// remade is which of the plans are made again: enough of them to find what differs, and
-// few enough not to take longer than all else.
-const remade = 10
+// replanEvery is the sampling interval for recomputing plans. It is enough to find differences
+// without dominating the run time.
+const replanEvery = 10
 
 func (p *plans) planned(x engine.Planning) {
 	p.last[x.Director] = x
-	p.fair(x)
-	if p.made++; p.made%remade != 0 {
+	p.checkOverload(x)
+	if p.made++; p.made%replanEvery != 0 {
 		return
 	}
 	again, control := director.Plan(x.Inputs, x.Now)
@@ -54,7 +54,7 @@ func (p *plans) planned(x engine.Planning) {
 	}
 }
 
-// shuffled are the same inputs, heard in another order and by a clock that is ahead.
+// shuffled returns equivalent inputs in reverse order and with the clock shifted.
 func shuffled(in director.Inputs, ahead time.Duration) director.Inputs {
 	reports := slices.Clone(in.Snapshot.Reports)
 	slices.Reverse(reports)
@@ -76,10 +76,10 @@ func shuffled(in director.Inputs, ahead time.Duration) director.Inputs {
 	return in
 }
 
-// fair wants no region to be given more than it can do while another has room, now as well as by the
-// plan: who is full now gets few new clients until that is worked off. The room of a region that an
-// operator weighs is not for others' clients.
-func (p *plans) fair(x engine.Planning) {
+// checkOverload verifies that no region is planned above capacity while another has room. Room
+// must exist both now and in the plan, because a full region gets few new clients until its
+// backlog clears. Regions with a weight override do not count as having room.
+func (p *plans) checkOverload(x engine.Planning) {
 	for _, m := range x.Table.Models() {
 		supply := x.Table.Services[m].Supply
 		best := director.Absent
@@ -100,28 +100,28 @@ func (p *plans) fair(x engine.Planning) {
 				room = max(room, s.Capacity-max(s.Planned, s.Load))
 			}
 		}
-		// Who has a little too much where all are full has it by chance.
-		if slack := regions.MilliSlots(1000 * chance(load)); full > slack && room > slack {
+		// Allow for random fluctuation in load.
+		if slack := regions.MilliSlots(1000 * noise(load)); full > slack && room > slack {
 			p.fail(Planned, "director %d overcommitted %s by %d millislots of model %s while another region has %d free", x.Director, which, full, m, room)
 		}
 	}
 }
 
-// chance is by how many requests a load may be off its mean: they come one by one, and of n
-// about the root of n come and go.
-func chance(load regions.MilliSlots) float64 { return 2 * math.Sqrt(max(1, float64(load)/1000)) }
+// noise returns the expected fluctuation of a load in requests: two standard deviations of a
+// Poisson count.
+func noise(load regions.MilliSlots) float64 { return 2 * math.Sqrt(max(1, float64(load)/1000)) }
 
-// swing counts how often a share turns.
+// swing counts reversals of a traffic share.
 type swing struct {
-	load, seen regions.MilliSlots // the sum of loads, and of how many
-	least      float64            // what a move must exceed
+	load, seen regions.MilliSlots // sum and count of load samples
+	least      float64            // threshold for a move
 	extreme    float64
 	up, moving bool
 	turns      int
 }
 
-// see takes in the next value of a share.
-func (s *swing) see(x float64) {
+// observe adds the next sample of the share.
+func (s *swing) observe(x float64) {
 	switch {
 	case !s.moving && math.Abs(x-s.extreme) > s.least:
 		s.moving, s.up, s.extreme = true, x > s.extreme, x
@@ -134,13 +134,13 @@ func (s *swing) see(x float64) {
 	}
 }
 
-// second takes samples in the quiet end.
+// second samples the plans during the fault-free end of a drill.
 func (p *plans) second() {
 	now := p.world.Now()
-	if now > p.drill.For-judged && now <= p.drill.For && len(p.drill.Load) == 1 {
+	if now > p.drill.For-finalWindow && now <= p.drill.For && len(p.drill.Load) == 1 {
 		p.sum(p.drill.Load[0].Model)
 	}
-	if now <= p.drill.For-judged-quietest || now > p.drill.For || !p.roomy(0.85) || !p.settles() {
+	if now <= p.drill.For-finalWindow-oscillationLead || now > p.drill.For || !p.hasHeadroom(0.85) || !p.settles() {
 		return
 	}
 	for i, x := range p.last {
@@ -153,8 +153,9 @@ func (p *plans) second() {
 	}
 }
 
-// quietest is how long before what is judged shares are looked at, too: with that a minute.
-const quietest = 30 * time.Second
+// oscillationLead extends finalWindow backward, so that oscillation is checked over a full
+// minute.
+const oscillationLead = 30 * time.Second
 
 func (p *plans) share(i int, m regions.ModelName, t *director.Table) {
 	var sum, load regions.MilliSlots
@@ -171,25 +172,25 @@ func (p *plans) share(i int, m regions.ModelName, t *director.Table) {
 			w = &swing{extreme: x}
 			p.turns[key] = w
 		}
-		// By the mean load so far: there may be a backlog at first. Three deviations, and not
-		// the two of chance: in thousands of minutes two are exceeded again and again.
+		// Use the mean load, because there may be an initial backlog. Allow three standard
+		// deviations, because a long fuzzing run often exceeds two.
 		w.load, w.seen = w.load+load, w.seen+1
-		w.least = 0.1 + 1.5*chance(w.load/w.seen)/max(1, float64(w.load/w.seen)/1000)
-		if w.see(x); w.turns > 2 {
-			p.fail(Calm, "director %d: the planned share of %s for model %s reversed %d times since %s, each by more than %.2f", i, key.region, m, w.turns, p.drill.For-judged-quietest, w.least)
+		w.least = 0.1 + 1.5*noise(w.load/w.seen)/max(1, float64(w.load/w.seen)/1000)
+		if w.observe(x); w.turns > 2 {
+			p.fail(Calm, "director %d: the planned share of %s for model %s reversed %d times since %s, each by more than %.2f", i, key.region, m, w.turns, p.drill.For-finalWindow-oscillationLead, w.least)
 		}
 	}
 }
 
-// sum adds up what directors plan in the time that is judged, in requests: those of a fast
-// GPU hold its slots for less time.
+// sum accumulates planned traffic as request rates rather than slots, because service time
+// differs between GPUs.
 func (p *plans) sum(m regions.ModelName) {
 	for i, x := range p.last {
 		if x.Table == nil || p.world.Life(i) != x.Life || x.Table.Services[m] == nil {
 			continue
 		}
 		supply := x.Table.Services[m].Supply
-		var usual regions.Micros // of those who have served none
+		var usual regions.Micros // fallback for regions with no measured service time
 		for _, s := range supply {
 			usual = max(usual, s.Residence)
 		}

@@ -8,10 +8,10 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// ledger counts requests in and out.
+// ledger tracks requests to check the Conserved invariant.
 type ledger struct {
 	*watcher
-	open map[uint64]time.Duration // since when
+	open map[uint64]time.Duration // start times of unfinished requests
 }
 
 func (l *ledger) begin(w *watcher) { l.watcher, l.open = w, map[uint64]time.Duration{} }
@@ -23,8 +23,8 @@ func (l *ledger) ended(id uint64, r simulations.Request) {
 		l.fail(Conserved, "request %d ended twice or never started", id)
 	}
 	delete(l.open, id)
-	// At a gateway: once, again after a loss, for a second opinion, for each rest of a
-	// stream, and for each place that could not even be asked.
+	// Per client try: the first attempt, retries after pod loss, one retry after an error,
+	// stream resumes, and attempts that were never sent.
 	limits := proxy.DefaultLimits()
 	most := (1 + l.drill.Clients.SDK.Retries) * (1 + limits.Replays + 1 + resume.DefaultLimits().Resumes + limits.Misses)
 	if r.Sent > most {

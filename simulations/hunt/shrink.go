@@ -9,16 +9,15 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// shrinks is how many smaller drills are tried for one that fails: of two hundred that
-// take half a second each a minute and a half.
-const shrinks = 200
+// maxShrinks limits the candidates tried per failure, to about 90 seconds of CPU time.
+const maxShrinks = 200
 
-// shrink makes a drill smaller for as long as it breaks the same invariant, in so many
-// tries at most.
+// shrink simplifies a drill while it still violates the same invariant, running at most tries
+// candidates.
 func shrink(ctx context.Context, d *simulations.Drill, v Violation, tries int, fails func(*simulations.Drill) (Violation, bool)) (*simulations.Drill, Violation) {
 	for again := true; again; {
 		again = false
-		// What is dropped early makes what is tried later quicker.
+		// Large reductions come first, to speed up later tries.
 		for _, step := range [...]func(*simulations.Drill) []*simulations.Drill{fewerFaults, fewerRegions, smallerWorld, simplerClients, simplerFaults} {
 			for i := 0; ; i++ {
 				smaller := step(d)
@@ -32,7 +31,7 @@ func shrink(ctx context.Context, d *simulations.Drill, v Violation, tries int, f
 					return d, v
 				}
 				if found, ok := fails(smaller[i]); ok {
-					// The next step is at the same place of a list that is shorter by one.
+					// The list has shrunk, so the next candidate has the same index.
 					d, v, again = smaller[i], found, true
 					i--
 				}
@@ -42,7 +41,7 @@ func shrink(ctx context.Context, d *simulations.Drill, v Violation, tries int, f
 	return d, v
 }
 
-// changed is a copy of a drill, of which a change touches only lists that are its own.
+// changed applies change to a copy of d with cloned slices.
 func changed(d *simulations.Drill, change func(*simulations.Drill)) *simulations.Drill {
 	c := *d
 	c.World.Regions = slices.Clone(c.World.Regions)
@@ -56,7 +55,8 @@ func changed(d *simulations.Drill, change func(*simulations.Drill)) *simulations
 	return &c
 }
 
-// fewerFaults leaves out all faults, half of them, and each.
+// fewerFaults returns candidates with runs of faults removed, halving the run from all faults
+// down to one.
 func fewerFaults(d *simulations.Drill) []*simulations.Drill {
 	var out []*simulations.Drill
 	n := len(d.Timeline)
@@ -70,16 +70,17 @@ func fewerFaults(d *simulations.Drill) []*simulations.Drill {
 	return out
 }
 
-// shorter ends a drill as soon as its faults allow.
+// shorter trims the drill to the time needed to converge after its last fault.
 func shorter(d *simulations.Drill) *simulations.Drill {
-	end := (max(calm(d), d.Warm) + quiet(d) + judged + time.Second - 1).Truncate(time.Second)
+	end := (max(lastFaultEnd(d), d.Warm) + convergeTime(d) + finalWindow + time.Second - 1).Truncate(time.Second)
 	if end < d.For {
 		d.For = end
 	}
 	return d
 }
 
-// fewerRegions leaves out regions, directors and models, with what names them.
+// fewerRegions returns candidates with one region, director or model removed, along with
+// references to it.
 func fewerRegions(d *simulations.Drill) []*simulations.Drill {
 	var out []*simulations.Drill
 	for i := range d.World.Regions {
@@ -111,13 +112,13 @@ func fewerRegions(d *simulations.Drill) []*simulations.Drill {
 		if len(d.Load) == 1 {
 			break
 		}
-		out = append(out, changed(d, func(c *simulations.Drill) { without(c, c.Load[i].Model) }))
+		out = append(out, changed(d, func(c *simulations.Drill) { removeModel(c, c.Load[i].Model) }))
 	}
 	return out
 }
 
-// without takes a model out of a drill.
-func without(d *simulations.Drill, m regions.ModelName) {
+// removeModel deletes a model and its load and faults from d.
+func removeModel(d *simulations.Drill, m regions.ModelName) {
 	d.Load = slices.DeleteFunc(d.Load, func(l simulations.Load) bool { return l.Model == m })
 	d.Timeline = slices.DeleteFunc(d.Timeline, func(f simulations.Fault) bool { return f.Model == m })
 	for i := range d.World.Regions {
@@ -129,8 +130,8 @@ func without(d *simulations.Drill, m regions.ModelName) {
 	}
 }
 
-// each collects copies of a drill that a change made another of.
-func each(d *simulations.Drill, changes ...func(*simulations.Drill) bool) []*simulations.Drill {
+// variants returns one copy of d for each change that has an effect.
+func variants(d *simulations.Drill, changes ...func(*simulations.Drill) bool) []*simulations.Drill {
 	var out []*simulations.Drill
 	for _, change := range changes {
 		differs := false
@@ -141,37 +142,37 @@ func each(d *simulations.Drill, changes ...func(*simulations.Drill) bool) []*sim
 	return out
 }
 
-// to gives a field another value and reports that it had not.
-func to[T comparable](field *T, value T) bool {
+// assign sets a field and reports whether its value changed.
+func assign[T comparable](field *T, value T) bool {
 	differs := *field != value
 	*field = value
 	return differs
 }
 
-// smallerWorld makes regions and the network plainer.
+// smallerWorld returns candidates with simpler regions or network settings.
 func smallerWorld(d *simulations.Drill) []*simulations.Drill {
 	var changes []func(*simulations.Drill) bool
 	for i, r := range d.World.Regions {
 		changes = append(changes,
-			func(c *simulations.Drill) bool { return to(&c.World.Regions[i].Agents, 1) },
-			func(c *simulations.Drill) bool { return to(&c.World.Regions[i].Drained, false) })
+			func(c *simulations.Drill) bool { return assign(&c.World.Regions[i].Agents, 1) },
+			func(c *simulations.Drill) bool { return assign(&c.World.Regions[i].Drained, false) })
 		for k := range r.Models {
 			changes = append(changes, func(c *simulations.Drill) bool {
 				m := &c.World.Regions[i].Models[k]
-				return to(&m.Pods, max(1, m.Pods/2))
-			}, func(c *simulations.Drill) bool { return to(&c.World.Regions[i].Models[k].Slots, 8) },
-				func(c *simulations.Drill) bool { return to(&c.World.Regions[i].Models[k].GPU, "h100-8b") })
+				return assign(&m.Pods, max(1, m.Pods/2))
+			}, func(c *simulations.Drill) bool { return assign(&c.World.Regions[i].Models[k].Slots, 8) },
+				func(c *simulations.Drill) bool { return assign(&c.World.Regions[i].Models[k].GPU, "h100-8b") })
 		}
 	}
-	return each(d, append(changes,
-		func(c *simulations.Drill) bool { return to(&c.World.Network.Loss, 0) },
-		func(c *simulations.Drill) bool { return to(&c.World.Network.Jitter, 0) },
-		func(c *simulations.Drill) bool { return to(&c.World.Resume, true) },
-		func(c *simulations.Drill) bool { return to(&c.World.Forward, true) },
-		func(c *simulations.Drill) bool { return to(&c.World.TTL, 5*time.Second) })...)
+	return variants(d, append(changes,
+		func(c *simulations.Drill) bool { return assign(&c.World.Network.Loss, 0) },
+		func(c *simulations.Drill) bool { return assign(&c.World.Network.Jitter, 0) },
+		func(c *simulations.Drill) bool { return assign(&c.World.Resume, true) },
+		func(c *simulations.Drill) bool { return assign(&c.World.Forward, true) },
+		func(c *simulations.Drill) bool { return assign(&c.World.TTL, 5*time.Second) })...)
 }
 
-// simplerClients makes clients and their load plainer.
+// simplerClients returns candidates with simpler clients or load.
 func simplerClients(d *simulations.Drill) []*simulations.Drill {
 	changes := []func(*simulations.Drill) bool{
 		func(c *simulations.Drill) bool {
@@ -185,11 +186,11 @@ func simplerClients(d *simulations.Drill) []*simulations.Drill {
 			c.Clients.Resolvers = []simulations.Resolver{{Kind: "public-ecs", Share: regions.Whole, ECS: true}}
 			return old.Kind != "public-ecs"
 		},
-		func(c *simulations.Drill) bool { return to(&c.Clients.SDK.By, "dns") },
-		func(c *simulations.Drill) bool { return to(&c.Clients.SDK.Reuse, 0) },
-		func(c *simulations.Drill) bool { return to(&c.Clients.SDK.Retries, 0) },
-		func(c *simulations.Drill) bool { return to(&c.Clients.SDK.Fallback, false) },
-		func(c *simulations.Drill) bool { return to(&c.Clients.Prefixes, 1000) },
+		func(c *simulations.Drill) bool { return assign(&c.Clients.SDK.By, "dns") },
+		func(c *simulations.Drill) bool { return assign(&c.Clients.SDK.Reuse, 0) },
+		func(c *simulations.Drill) bool { return assign(&c.Clients.SDK.Retries, 0) },
+		func(c *simulations.Drill) bool { return assign(&c.Clients.SDK.Fallback, false) },
+		func(c *simulations.Drill) bool { return assign(&c.Clients.Prefixes, 1000) },
 	}
 	for i := range d.Clients.Places {
 		if len(d.Clients.Places) > 1 {
@@ -203,37 +204,37 @@ func simplerClients(d *simulations.Drill) []*simulations.Drill {
 	}
 	for i, l := range d.Load {
 		changes = append(changes,
-			func(c *simulations.Drill) bool { return to(&c.Load[i].Streams, regions.Whole) },
-			func(c *simulations.Drill) bool { return to(&c.Load[i].Answer.Sigma, 0) },
-			func(c *simulations.Drill) bool { return to(&c.Load[i].Prompt.Sigma, 0) },
-			func(c *simulations.Drill) bool { return to(&c.Load[i].Prompt.Median, 100) },
-			func(c *simulations.Drill) bool { return to(&c.Load[i].Answer.Median, max(100, l.Answer.Median/2)) },
-			func(c *simulations.Drill) bool { return to(&c.Load[i].Fill, (l.Fill+99)/100*100) },
-			func(c *simulations.Drill) bool { return to(&c.Load[i].Fill, max(100, l.Fill*3/4/100*100)) })
+			func(c *simulations.Drill) bool { return assign(&c.Load[i].Streams, regions.Whole) },
+			func(c *simulations.Drill) bool { return assign(&c.Load[i].Answer.Sigma, 0) },
+			func(c *simulations.Drill) bool { return assign(&c.Load[i].Prompt.Sigma, 0) },
+			func(c *simulations.Drill) bool { return assign(&c.Load[i].Prompt.Median, 100) },
+			func(c *simulations.Drill) bool { return assign(&c.Load[i].Answer.Median, max(100, l.Answer.Median/2)) },
+			func(c *simulations.Drill) bool { return assign(&c.Load[i].Fill, (l.Fill+99)/100*100) },
+			func(c *simulations.Drill) bool { return assign(&c.Load[i].Fill, max(100, l.Fill*3/4/100*100)) })
 	}
-	return each(d, changes...)
+	return variants(d, changes...)
 }
 
-// simplerFaults rounds times, and has all pods struck.
+// simplerFaults returns candidates with rounder fault times or without pod and model filters.
 func simplerFaults(d *simulations.Drill) []*simulations.Drill {
 	var changes []func(*simulations.Drill) bool
 	for i := range d.Timeline {
 		changes = append(changes,
-			func(c *simulations.Drill) bool { return to(&c.Timeline[i].At, c.Warm+5*time.Second) },
-			func(c *simulations.Drill) bool { f := &c.Timeline[i]; return to(&f.At, f.At.Round(5*time.Second)) },
+			func(c *simulations.Drill) bool { return assign(&c.Timeline[i].At, c.Warm+5*time.Second) },
+			func(c *simulations.Drill) bool { f := &c.Timeline[i]; return assign(&f.At, f.At.Round(5*time.Second)) },
 			func(c *simulations.Drill) bool {
 				f := &c.Timeline[i]
-				return f.For > 0 && to(&f.For, max(time.Second, (f.For/2).Round(time.Second)))
+				return f.For > 0 && assign(&f.For, max(time.Second, (f.For/2).Round(time.Second)))
 			},
-			func(c *simulations.Drill) bool { f := &c.Timeline[i]; return to(&f.For, f.For.Round(time.Second)) },
-			func(c *simulations.Drill) bool { return to(&c.Timeline[i].Pods, 0) },
-			func(c *simulations.Drill) bool { return to(&c.Timeline[i].Model, "") },
+			func(c *simulations.Drill) bool { f := &c.Timeline[i]; return assign(&f.For, f.For.Round(time.Second)) },
+			func(c *simulations.Drill) bool { return assign(&c.Timeline[i].Pods, 0) },
+			func(c *simulations.Drill) bool { return assign(&c.Timeline[i].Model, "") },
 			func(c *simulations.Drill) bool {
 				f := &c.Timeline[i]
-				return f.Every > 0 && to(&f.Every, 5*time.Second)
+				return f.Every > 0 && assign(&f.Every, 5*time.Second)
 			})
 	}
-	out := each(d, changes...)
+	out := variants(d, changes...)
 	for i := range out {
 		out[i] = shorter(out[i])
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
-// timeline draws faults of all kinds, which overlap and all end within [trouble]. None is a freeze: then
-// plans are not to follow the load, which is what most invariants are about.
-func (g *drawing) timeline() error {
+// timeline generates overlapping faults that end within faultWindow. It omits freeze, because
+// most invariants assume that plans follow load.
+func (g *generator) timeline() error {
 	kinds := slices.DeleteFunc(slices.Clone(simulations.Faults), func(t simulations.Takes) bool { return t.Do == simulations.Freeze })
 	for range g.IntN(9) {
 		f, ok, err := g.fault(kinds[g.IntN(len(kinds))])
@@ -28,13 +28,13 @@ func (g *drawing) timeline() error {
 	return nil
 }
 
-// longer is by how much a rollout may last longer than other faults.
-const longer = 30 * time.Second
+// rolloutSlack is how far a rollout may run past faultWindow.
+const rolloutSlack = 30 * time.Second
 
-// fault draws one of a kind, if this world can have it.
-func (g *drawing) fault(kind simulations.Takes) (simulations.Fault, bool, error) {
+// fault generates a fault of the given kind, and reports whether it fits the drill.
+func (g *generator) fault(kind simulations.Takes) (simulations.Fault, bool, error) {
 	w := &g.d.World
-	f := simulations.Fault{Do: kind.Do, At: g.span(warm, warm+trouble-time.Second)}
+	f := simulations.Fault{Do: kind.Do, At: g.duration(warm, warm+faultWindow-time.Second)}
 	region := &w.Regions[g.IntN(len(w.Regions))]
 	director := w.Directors[g.IntN(len(w.Directors))].Name
 	for _, key := range kind.Needs {
@@ -48,7 +48,7 @@ func (g *drawing) fault(kind simulations.Takes) (simulations.Fault, bool, error)
 				f.Region, f.Director = "", director
 			}
 		case "to":
-			if !g.to(&f, region) {
+			if !g.pickTarget(&f, region) {
 				return f, false, nil
 			}
 		default:
@@ -72,7 +72,7 @@ func (g *drawing) fault(kind simulations.Takes) (simulations.Fault, bool, error)
 				f.Region = region.Name
 			}
 		case "for":
-			f.For = g.span(time.Second, max(time.Second, warm+trouble-f.At))
+			f.For = g.duration(time.Second, max(time.Second, warm+faultWindow-f.At))
 		default:
 			g.amount(&f, key)
 		}
@@ -80,18 +80,18 @@ func (g *drawing) fault(kind simulations.Takes) (simulations.Fault, bool, error)
 	if f.Do == simulations.LoseResolver {
 		f.Resolver = g.IntN(len(g.d.Clients.Resolvers))
 	}
-	last, err := ends(g.d, &f)
-	return f, last <= warm+trouble+longer, err
+	last, err := faultEnd(g.d, &f)
+	return f, last <= warm+faultWindow+rolloutSlack, err
 }
 
-// to draws the other side of a partition, or a number of pods.
-func (g *drawing) to(f *simulations.Fault, region *simulations.Region) bool {
+// pickTarget sets f.To to the other side of a partition or to a pod count.
+func (g *generator) pickTarget(f *simulations.Fault, region *simulations.Region) bool {
 	w := &g.d.World
 	if f.Do == simulations.Scale {
 		f.Model, f.To = region.Models[0].Name, strconv.Itoa(1+g.IntN(2*region.Models[0].Pods))
 		return true
 	}
-	// Regions don't speak with each other but by directors.
+	// In the engine, regions gossip only through directors.
 	if f.Region != "" {
 		f.To = w.Directors[g.IntN(len(w.Directors))].Name
 		return true
@@ -102,50 +102,50 @@ func (g *drawing) to(f *simulations.Fault, region *simulations.Region) bool {
 	return f.To != f.Director
 }
 
-// amount draws a number that a fault has.
-func (g *drawing) amount(f *simulations.Fault, key string) {
+// amount sets a numeric field of f to a random value.
+func (g *generator) amount(f *simulations.Fault, key string) {
 	switch key {
 	case "by":
-		f.By = one(g, 0.2, 2, 3, 10)
+		f.By = pick(g, 0.2, 2, 3, 10)
 		if f.Do == simulations.Slow {
-			f.By = one(g, 2.0, 4, 16)
+			f.By = pick(g, 2.0, 4, 16)
 		} else if f.Do == simulations.Surge {
-			f.By = one(g, 0.2, 2, 3)
+			f.By = pick(g, 0.2, 2, 3)
 		}
 	case "share":
-		f.Share = one[regions.Permille](g, 50, 300, 700, 1000)
+		f.Share = pick[regions.Permille](g, 50, 300, 700, 1000)
 	case "loss":
-		f.Loss = one[regions.Permille](g, 50, 100, 300)
+		f.Loss = pick[regions.Permille](g, 50, 100, 300)
 	case "delay":
-		f.Delay = one(g, 50*time.Millisecond, 300*time.Millisecond, 5*time.Second)
+		f.Delay = pick(g, 50*time.Millisecond, 300*time.Millisecond, 5*time.Second)
 		if f.Do == simulations.Weather {
-			f.Delay = one(g, 0, 50*time.Millisecond, 200*time.Millisecond)
+			f.Delay = pick(g, 0, 50*time.Millisecond, 200*time.Millisecond)
 		}
 	case "shift":
-		f.Shift = one(g, -time.Hour, -2*time.Second, 2*time.Second, time.Hour)
+		f.Shift = pick(g, -time.Hour, -2*time.Second, 2*time.Second, time.Hour)
 	case "every":
-		f.Every = g.span(time.Second, 10*time.Second)
+		f.Every = g.duration(time.Second, 10*time.Second)
 	case "grace":
-		f.Grace = one(g, time.Second, 5*time.Second, 30*time.Second)
+		f.Grace = pick(g, time.Second, 5*time.Second, 30*time.Second)
 	}
 }
 
-// calm is when the last fault of a drill is over.
-func calm(d *simulations.Drill) time.Duration {
+// lastFaultEnd returns the time at which all of the drill's faults are over.
+func lastFaultEnd(d *simulations.Drill) time.Duration {
 	var last time.Duration
 	for i := range d.Timeline {
-		end, err := ends(d, &d.Timeline[i])
+		end, err := faultEnd(d, &d.Timeline[i])
 		if err != nil {
-			return d.For // of what the world does not know nothing can be said
+			return d.For // unknown GPU: assume that the fault never ends
 		}
 		last = max(last, end)
 	}
 	return last
 }
 
-// ends is when what a fault does is over. The faults that leave another world behind,
-// as a scaling does, are over when that is done.
-func ends(d *simulations.Drill, f *simulations.Fault) (time.Duration, error) {
+// faultEnd returns the time at which a fault is over. A permanent change, such as scaling, is
+// over once applied.
+func faultEnd(d *simulations.Drill, f *simulations.Fault) (time.Duration, error) {
 	end := f.At + f.For
 	pods, load := 0, time.Duration(0)
 	for i := range d.World.Regions {

@@ -1,7 +1,6 @@
-// Package members is the gossip of a whole fleet in virtual time: real members, on a
-// network in memory that has the delays between cloud regions. Its tests measure how old
-// what directors know is, what that costs, and whether anybody is taken for dead who is
-// not; the engine of drills is held against it.
+// Package members runs real gossip nodes in virtual time, on an in-memory network with cloud
+// region latencies. Its tests measure status age, bandwidth and false failure detections, and
+// the engine's gossip model is validated against it.
 package members
 
 import (
@@ -24,21 +23,21 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
 )
 
-// Options are what a fleet is made from.
+// Options describes a fleet.
 type Options struct {
-	// Regions are codes of cloud regions, as "aws/eu-west-1". The agents are spread over
-	// them in turn.
+	// Regions holds cloud region codes, like "aws/eu-west-1". Agents are assigned to them
+	// round-robin.
 	Regions []string
 	Agents  int
-	// Directors are where one director each is.
+	// Directors holds the location of each director.
 	Directors []string
-	// Matrix is a file of measured round trips, as [network.ReadMatrix] reads it. What it
-	// does not have is estimated by distance.
+	// Matrix names a file of RTTs for [network.ReadMatrix]. Missing pairs are estimated from
+	// distance.
 	Matrix string
 	Seed   uint64
 }
 
-// Fleet is a fleet that runs.
+// Fleet is a running set of gossip members.
 type Fleet struct {
 	Net               *gossiptest.Network
 	Directors, Agents []*Member
@@ -47,7 +46,7 @@ type Fleet struct {
 	ca    *fleet.Authority
 	began time.Time
 	ids   map[string]*fleet.Identity
-	ctx   context.Context //nolint:containedctx // of all that runs
+	ctx   context.Context //nolint:containedctx // bounds the lifetime of all members
 	all   sync.WaitGroup
 }
 
@@ -55,15 +54,15 @@ type Fleet struct {
 type Member struct {
 	*gossip.Node
 	Name   string
-	Region regions.ID // of an agent
+	Region regions.ID // set for agents
 	Place  *gossiptest.Transport
 
 	endpoint regions.Endpoint
 	draining atomic.Bool
-	news     chan struct{} // capacity 1: draining has changed
+	changed  chan struct{} // capacity 1: draining has changed
 }
 
-// Run runs a fleet in virtual time and ends it after f.
+// Run starts a fleet in virtual time, calls f and stops the fleet.
 func Run(t *testing.T, o Options, f func(*Fleet)) {
 	t.Helper()
 	gossiptest.InBubble(t, func(t *testing.T) {
@@ -76,7 +75,7 @@ func Run(t *testing.T, o Options, f func(*Fleet)) {
 		defer func() {
 			cancel()
 			w.all.Wait()
-			Pass(time.Minute) // memberlist's own goroutines end
+			Pass(time.Minute) // let memberlist's goroutines exit
 		}()
 		w.connect(&o)
 		for i := range o.Directors {
@@ -89,16 +88,16 @@ func Run(t *testing.T, o Options, f func(*Fleet)) {
 	})
 }
 
-// Pass lets virtual time pass.
+// Pass advances virtual time and waits until all goroutines are idle.
 func Pass(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
 
-// nearby is the way between two members of one place: of one cloud region's zones.
-const nearby = 500 * time.Microsecond
+// zoneDelay is the one-way delay between zones of one cloud region.
+const zoneDelay = 500 * time.Microsecond
 
-// connect lays the network: who is where, and how far that is.
+// connect sets the network delays between members from their locations.
 func (w *Fleet) connect(o *Options) {
 	w.t.Helper()
 	measured, err := network.ReadMatrix(o.Matrix)
@@ -125,13 +124,13 @@ func (w *Fleet) connect(o *Options) {
 	w.Net.Delay(func(from, to netip.AddrPort) time.Duration {
 		a, b := spot(from), spot(to)
 		if spots[a].Code == spots[b].Code {
-			return nearby
+			return zoneDelay
 		}
 		return trips[a][b] / 2
 	})
 }
 
-// addr is where a member is, by its number.
+// addr returns the address of member i.
 func addr(i int) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte((i + 1) >> 8), byte(i + 1)}), 7946)
 }
@@ -141,12 +140,12 @@ func (w *Fleet) director(i int) {
 	m := &Member{Name: fmt.Sprintf("ns%d", i+1)}
 	w.start(m, i, fleet.Request{Role: fleet.RoleDirector, Name: m.Name})
 	w.Directors = append(w.Directors, m)
-	w.all.Go(func() { w.plan(m) })
+	w.all.Go(func() { w.publishPlans(m) })
 }
 
-// plan has a director tell the others of its plan each second, as the real one does: who is
-// silent for longer counts as back from a cut, and is told everything.
-func (w *Fleet) plan(m *Member) {
+// publishPlans publishes planner state every second, like a real director. A member that is
+// silent for longer is treated as back from a partition and sent the full state.
+func (w *Fleet) publishPlans(m *Member) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -164,14 +163,14 @@ func (w *Fleet) plan(m *Member) {
 
 func (w *Fleet) agent(i int, region regions.ID) {
 	w.t.Helper()
-	m := &Member{Name: fmt.Sprintf("%s/a%d", region, i), Region: region, news: make(chan struct{}, 1)}
+	m := &Member{Name: fmt.Sprintf("%s/a%d", region, i), Region: region, changed: make(chan struct{}, 1)}
 	m.endpoint = regions.Endpoint{Scheme: "https", Host: string(region) + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
 	w.start(m, i, fleet.Request{Role: fleet.RoleRegion, Name: string(region), Grant: fleet.Grant{Endpoints: []regions.Endpoint{m.endpoint}}})
 	w.Agents = append(w.Agents, m)
-	w.all.Go(func() { w.speak(m) })
+	w.all.Go(func() { w.publishStatuses(m) })
 }
 
-// start starts a member. Those of one region share its certificate.
+// start starts a member. Agents of one region share a certificate.
 func (w *Fleet) start(m *Member, i int, r fleet.Request) {
 	w.t.Helper()
 	id := w.ids[r.Name]
@@ -198,9 +197,9 @@ func (w *Fleet) start(m *Member, i int, r fleet.Request) {
 	})
 }
 
-// speak renews an agent's status as the real one does: every [regions.StatusEvery], and at
-// once when something changes. Its figures say when that was; see [Fleet.Said].
-func (w *Fleet) speak(m *Member) {
+// publishStatuses publishes an agent's status every [regions.StatusEvery] and on change, like a
+// real agent. The TTFT field carries the publication time for [Fleet.Said].
+func (w *Fleet) publishStatuses(m *Member) {
 	tick := time.NewTicker(regions.StatusEvery)
 	defer tick.Stop()
 	for {
@@ -217,25 +216,25 @@ func (w *Fleet) speak(m *Member) {
 		select {
 		case <-w.ctx.Done():
 			return
-		case <-m.news:
+		case <-m.changed:
 		case <-tick.C:
 		}
 	}
 }
 
-// Said is when an agent said a status. It is exact for the first hour.
+// Said returns the time at which a status was published. It is exact for the first hour.
 func (w *Fleet) Said(s *regions.Status) time.Time { return w.began.Add(s.Models[0].TTFT.Duration()) }
 
-// Drain has an agent drain, or stop that.
+// Drain sets the agent's draining flag and publishes its status.
 func (m *Member) Drain(on bool) {
 	m.draining.Store(on)
 	select {
-	case m.news <- struct{}{}:
+	case m.changed <- struct{}{}:
 	default:
 	}
 }
 
-// Of is what a member knows of an agent; its Status is nil if nothing.
+// Of returns the member's report for an agent. Its Status is nil if there is none.
 func (m *Member) Of(agent *Member) regions.Report {
 	for _, r := range m.Snapshot().Reports {
 		if r.Status.Agent == regions.AgentID(agent.Name) {
@@ -245,7 +244,8 @@ func (m *Member) Of(agent *Member) regions.Report {
 	return regions.Report{}
 }
 
-// Settle waits until everybody knows everybody, and all directors all agents.
+// Settle waits until all members see each other alive and every director has every agent's
+// status.
 func (w *Fleet) Settle() {
 	w.t.Helper()
 	all := append(append([]*Member{}, w.Directors...), w.Agents...)

@@ -10,11 +10,11 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// measure is a column of a comparison: a number of a run, of which less is better.
+// measure is a column of a comparison table. Lower values are better.
 type measure struct {
 	head string
-	of   func(Run) float64 // NaN for nothing
-	// detail columns say where a policy sent clients; neither much nor little is better.
+	of   func(Run) float64 // NaN if there is no value
+	// detail marks an informational column, in which policies are not ranked.
 	detail bool
 }
 
@@ -34,7 +34,8 @@ var measures = []measure{
 
 const recovery = "recovered s"
 
-// recovered is how long a run took; one that did not is counted apart.
+// recovered returns the recovery time in seconds, or NaN if the run had no faults or never
+// recovered.
 func recovered(r Run) float64 {
 	if len(r.Drill.Timeline) == 0 || r.Result.Totals.Recovered == simulations.Never {
 		return math.NaN()
@@ -42,14 +43,14 @@ func recovered(r Run) float64 {
 	return r.Result.Totals.Recovered.Seconds()
 }
 
-// Compare writes how policies did, in Markdown: for each drill a table with the mean over
-// the seeds and half of its 95 % confidence interval, and where others were better than
-// Rhumb beyond both intervals. If there are several drills, the means over all of them come first.
+// Compare writes a Markdown table per drill with each policy's mean over seeds and its 95%
+// confidence interval, and lists the policies that significantly beat Rhumb. With several
+// drills, a table of overall means comes first.
 func Compare(w io.Writer, runs []Run) error {
 	var b strings.Builder
 	drills := groups(runs, func(r Run) string { return r.Drill.Name })
 	if len(drills) > 1 {
-		together(&b, runs)
+		writeOverall(&b, runs)
 	}
 	for i, same := range drills {
 		if i > 0 {
@@ -61,10 +62,10 @@ func Compare(w io.Writer, runs []Run) error {
 	return err
 }
 
-// together writes the means over all drills, each of which counts as much.
-func together(b *strings.Builder, runs []Run) {
+// writeOverall writes the means over all drills, weighted equally.
+func writeOverall(b *strings.Builder, runs []Run) {
 	b.WriteString("### All drills together\n\n")
-	heads(b)
+	writeHeader(b)
 	for _, of := range groups(runs, func(r Run) string { return r.Result.Policy }) {
 		fmt.Fprintf(b, "| %s |", of[0].Result.Policy)
 		for _, m := range measures {
@@ -73,7 +74,7 @@ func together(b *strings.Builder, runs []Run) {
 				some = slices.DeleteFunc(slices.Clone(of), func(r Run) bool { return len(r.Drill.Timeline) == 0 })
 			}
 			x := estimateOf(some, m)
-			x.half = math.NaN() // drills differ, and not by chance
+			x.half = math.NaN() // differences between drills are not sampling noise
 			fmt.Fprintf(b, " %s |", x.text(m))
 		}
 		b.WriteByte('\n')
@@ -81,8 +82,8 @@ func together(b *strings.Builder, runs []Run) {
 	b.WriteByte('\n')
 }
 
-// heads writes the first lines of a table.
-func heads(b *strings.Builder) {
+// writeHeader writes a table's header and separator rows.
+func writeHeader(b *strings.Builder) {
 	b.WriteString("| policy |")
 	for _, m := range measures {
 		fmt.Fprintf(b, " %s |", m.head)
@@ -92,7 +93,7 @@ func heads(b *strings.Builder) {
 
 func compareDrill(b *strings.Builder, runs []Run) {
 	fmt.Fprintf(b, "### %s\n\n%s\n\n", runs[0].Drill.Name, strings.TrimSpace(runs[0].Drill.About))
-	heads(b)
+	writeHeader(b)
 	policies := groups(runs, func(r Run) string { return r.Result.Policy })
 	better := make([][]string, len(measures))
 	for _, of := range policies {
@@ -100,7 +101,7 @@ func compareDrill(b *strings.Builder, runs []Run) {
 		for i, m := range measures {
 			x := estimateOf(of, m)
 			fmt.Fprintf(b, " %s |", x.text(m))
-			if !m.detail && x.under(estimateOf(policies[0], m)) {
+			if !m.detail && x.beats(estimateOf(policies[0], m)) {
 				better[i] = append(better[i], of[0].Result.Policy)
 			}
 		}
@@ -116,7 +117,7 @@ func compareDrill(b *strings.Builder, runs []Run) {
 	}
 }
 
-// groups are runs that are alike, in the order of the first of each.
+// groups groups runs by key, in order of first appearance.
 func groups(runs []Run, by func(Run) string) [][]Run {
 	var out [][]Run
 	at := map[string]int{}
@@ -131,11 +132,11 @@ func groups(runs []Run, by func(Run) string) [][]Run {
 	return out
 }
 
-// estimate is a mean of so many values, and half of its 95 % confidence interval.
+// estimate is a sample mean with the half-width of its 95% confidence interval.
 type estimate struct {
 	mean, half float64
-	n, missing int  // of those that have one, and of those that have none
-	unmeasured bool // the drill has nothing of the kind
+	n, missing int  // runs with and without a value
+	unmeasured bool // the measure does not apply to the drill
 }
 
 func estimateOf(runs []Run, m measure) estimate {
@@ -171,13 +172,13 @@ func student(degrees int) float64 {
 	if degrees <= len(students) {
 		return students[degrees-1]
 	}
-	return 1.96 + 2.5/float64(degrees) // within 0.003 from there on
+	return 1.96 + 2.5/float64(degrees) // accurate to 0.003 beyond the table
 }
 
-// under reports that an estimate is better than another beyond both intervals. Of what
-// some runs never reached it is better, too, if it is reached in as many more runs as are
-// half of all: of ten against ten, fewer may be chance.
-func (e estimate) under(other estimate) bool {
+// beats reports whether e is significantly better than other. Either its confidence interval is
+// entirely lower, or it has fewer missing values by at least half of all runs. With ten runs, a
+// smaller gap could be chance.
+func (e estimate) beats(other estimate) bool {
 	runs := e.n + e.missing
 	switch {
 	case e.unmeasured || e.n == 0:

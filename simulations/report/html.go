@@ -29,7 +29,7 @@ var (
 	page = template.Must(template.New("page").Parse(pageText))
 )
 
-// view is what the page shows.
+// view is the data for the page template.
 type view struct {
 	CSS, PlotCSS template.CSS
 	JS, PlotJS   template.JS
@@ -43,7 +43,7 @@ type drillView struct {
 	Runs               []runView
 }
 
-// span is a fault's time, in seconds.
+// span is the interval of a fault, in seconds.
 type span struct {
 	From float64 `json:"from"`
 	To   float64 `json:"to"`
@@ -66,7 +66,7 @@ type rowView struct {
 	Cells []string
 }
 
-// plot is what the script draws of a run. What there is none of in a second is null.
+// plot is a run's chart data. Seconds without a value are null.
 type plot struct {
 	Drill   string       `json:"drill"`
 	Regions []regions.ID `json:"regions"`
@@ -76,15 +76,15 @@ type plot struct {
 	P99     []*float64   `json:"p99"`
 	Errors  []int        `json:"errors"`
 	Cut     []int        `json:"cut"`
-	Shares  [][]*float64 `json:"shares"` // by region, of the five seconds that end with each
-	Full    [][]*float64 `json:"full"`   // load over slots, by region
+	Shares  [][]*float64 `json:"shares"` // by region, over the trailing five seconds
+	Full    [][]*float64 `json:"full"`   // ratio of load to slots, by region
 }
 
-// HTML writes a page that needs nothing else: the timeline of each drill's faults against
-// what its runs measured, those of one drill beside each other.
+// HTML writes a self-contained page that charts each run against its drill's faults, with runs
+// of the same drill side by side.
 func HTML(w io.Writer, runs []Run) error {
 	v := view{
-		CSS: template.CSS(styleText), PlotCSS: template.CSS(plotStyle), // files of ours
+		CSS: template.CSS(styleText), PlotCSS: template.CSS(plotStyle), // trusted embedded files
 		JS: template.JS(scriptText), PlotJS: template.JS(plotScript),
 	}
 	for i, r := range runs {
@@ -127,7 +127,7 @@ func (r Run) view(index int) runView {
 		if c.Held {
 			class = "good"
 		}
-		v.Checks = append(v.Checks, checkView{c.What, was(c), held(c), class})
+		v.Checks = append(v.Checks, checkView{c.What, checkValue(c), checkOutcome(c), class})
 	}
 	for from := 0; from < len(res.Seconds); from += step {
 		v.Rows = append(v.Rows, row(res, from))
@@ -146,10 +146,10 @@ func (r Run) class() string {
 	}
 }
 
-// step is how many seconds the tables and shares take together.
+// step is the number of seconds per table row and per traffic share window.
 const step = 5
 
-// row sums some seconds up. Of percentiles it has the highest, since they can't be added.
+// row aggregates step seconds. Percentiles cannot be summed, so it takes their maximum.
 func row(res *simulations.Result, from int) rowView {
 	var sum simulations.Second
 	some := res.Seconds[from:min(from+step, len(res.Seconds))]
@@ -174,7 +174,7 @@ func row(res *simulations.Result, from int) rowView {
 	return v
 }
 
-// percent is a part of a whole, or "-" where there is no whole.
+// percent formats part/whole as a percentage, or "-" if whole is zero.
 func percent(part, whole float64) string {
 	if whole == 0 {
 		return "-"
@@ -205,7 +205,7 @@ func (r Run) plot() plot {
 	return p
 }
 
-// rounded keeps four digits, which is more than a chart shows, or nothing.
+// rounded returns x to four significant digits, enough for a chart, or nil if ok is false.
 func rounded(x float64, ok bool) *float64 {
 	if !ok {
 		return nil

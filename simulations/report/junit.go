@@ -18,7 +18,7 @@ type suite struct {
 	Tests    int        `xml:"tests,attr"`
 	Failures int        `xml:"failures,attr"`
 	Skipped  int        `xml:"skipped,attr"`
-	Time     float64    `xml:"time,attr"` // of the drill's own clock
+	Time     float64    `xml:"time,attr"` // drill duration, not wall time
 	Cases    []testcase `xml:"testcase"`
 }
 
@@ -33,9 +33,8 @@ type message struct {
 	Text string `xml:"message,attr"`
 }
 
-// JUnit writes a testsuite for each run and a testcase for each of its checks. A check that
-// does not hold is skipped where the drill awaits something, and where the run is a
-// baseline's. A mark that is stale is a case of its own that fails.
+// JUnit writes a testsuite per run and a testcase per check. Failed checks of baselines and of
+// expected failures are reported as skipped. A stale awaits mark adds a failing case.
 func JUnit(w io.Writer, runs []Run) error {
 	var all suites
 	for _, r := range runs {
@@ -57,19 +56,19 @@ func (r Run) suite() suite {
 	s := suite{Name: "drill." + r.Result.Drill + "." + r.Result.Policy, Time: r.Drill.For.Seconds()}
 	for _, c := range r.Result.Checks {
 		t := testcase{Name: c.What, Class: s.Name}
-		said := &message{"was " + was(c) + ": " + held(c)}
+		detail := &message{"was " + checkValue(c) + ": " + checkOutcome(c)}
 		switch {
 		case c.Held:
-		case !r.judged():
-			t.Skipped = &message{"baseline policy: " + said.Text}
+		case !r.canFail():
+			t.Skipped = &message{"baseline policy: " + detail.Text}
 		case r.Drill.Awaits != "":
-			t.Skipped = &message{"awaits " + r.Drill.Awaits + ": " + said.Text}
+			t.Skipped = &message{"awaits " + r.Drill.Awaits + ": " + detail.Text}
 		default:
-			t.Failure = said
+			t.Failure = detail
 		}
 		s.Cases = append(s.Cases, t)
 	}
-	if r.judged() && r.Result.Verdict(r.Drill) == simulations.Stale {
+	if r.canFail() && r.Result.Verdict(r.Drill) == simulations.Stale {
 		s.Cases = append(s.Cases, testcase{Name: "awaits", Class: s.Name, Failure: &message{r.verdict()}})
 	}
 	s.Tests = len(s.Cases)

@@ -11,21 +11,21 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// Pair is one drill in virtual time and on live processes, as it was played live.
+// Pair holds the virtual and live results of one drill, at the scale of the live run.
 type Pair struct {
 	Drill         *simulations.Drill
 	Virtual, Live *simulations.Result
 }
 
-// What a live run may differ from the virtual one: a fifth, or, of times, 300 ms, of shares,
-// three points.
+// Live and virtual values agree if they are within 20%, or 300 ms for times, or three
+// percentage points for shares.
 const (
 	nearShare  = 0.2
 	nearTime   = 0.3 // seconds
 	nearPoints = 0.03
 )
 
-// figure is one number of both.
+// figure is one measure from both runs.
 type figure struct {
 	what          string
 	virtual, live float64
@@ -33,7 +33,7 @@ type figure struct {
 	heldV, heldL  string
 }
 
-// Pairs writes what model and reality said of each drill, for people.
+// Pairs writes a text comparison of each drill's virtual and live results.
 func Pairs(w io.Writer, pairs []Pair) error {
 	var b strings.Builder
 	for _, p := range pairs {
@@ -53,7 +53,7 @@ func Pairs(w io.Writer, pairs []Pair) error {
 	return err
 }
 
-// rows are the checks, and what is counted of every drill.
+// rows returns the drill's checks followed by the standard totals.
 func (p Pair) rows() []figure {
 	var out []figure
 	mark := func(c simulations.Check) string {
@@ -98,7 +98,7 @@ func (r figure) number(x float64) string {
 	}
 }
 
-// difference is live less virtual, in its unit and in percent.
+// difference formats live minus virtual, both absolute and relative.
 func (r figure) difference() string {
 	d := r.live - r.virtual
 	if d == 0 {
@@ -129,7 +129,8 @@ func (r figure) near() string {
 	return "NO"
 }
 
-// PairsTable writes a line of a table for each drill: what was near, and what was not.
+// PairsTable writes a Markdown table with one row per drill, listing where the virtual and live
+// results disagree.
 func PairsTable(w io.Writer, pairs []Pair) error {
 	var b strings.Builder
 	b.WriteString("| drill | requests | held: virtual, live | TTFT p50 | TTFT p99 | failed | overshoot | near | not near |\n|---|---|---|---|---|---|---|---|---|\n")

@@ -1,5 +1,4 @@
-// Package report prints the results of drills: for people at a terminal and in a browser,
-// for scripts, and for continuous integration.
+// Package report formats drill results as text, Markdown, HTML, JSON and JUnit XML.
 package report
 
 import (
@@ -14,28 +13,29 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// Run is a result and what its drill says of it.
+// Run pairs a drill with its result.
 type Run struct {
 	Drill  *simulations.Drill
 	Result *simulations.Result
 }
 
-// judged reports whether the run can fail: what a baseline does is for comparison.
-func (r Run) judged() bool { return r.Result.Policy == Rhumb }
+// canFail reports whether the run's expectations are enforced. Baselines run only for
+// comparison.
+func (r Run) canFail() bool { return r.Result.Policy == Rhumb }
 
-// OK reports whether the run passes: what was to hold did, or it is a baseline's.
-func (r Run) OK() bool { return !r.judged() || r.Result.Verdict(r.Drill).OK() }
+// OK reports whether the run passes. Baseline runs always pass.
+func (r Run) OK() bool { return !r.canFail() || r.Result.Verdict(r.Drill).OK() }
 
-// Rhumb is the policy whose results are judged; all others are baselines.
+// Rhumb is the policy whose expectations are enforced. All others are baselines.
 const Rhumb = "rhumb"
 
-// verdict says in a word or a sentence what the run shows.
+// verdict describes the run's outcome.
 func (r Run) verdict() string {
 	v := r.Result.Verdict(r.Drill)
 	switch {
-	case !r.judged() && r.Result.Held():
+	case !r.canFail() && r.Result.Held():
 		return "would hold"
-	case !r.judged():
+	case !r.canFail():
 		return "would fail"
 	case v == simulations.Awaited:
 		return "awaited: " + r.Drill.Awaits
@@ -46,7 +46,7 @@ func (r Run) verdict() string {
 	}
 }
 
-// Text writes a summary of each run for people.
+// Text writes a human-readable summary of each run.
 func Text(w io.Writer, runs []Run) error {
 	var b strings.Builder
 	for i, r := range runs {
@@ -65,7 +65,7 @@ func (r Run) text(b *strings.Builder) {
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "  EXPECTED\tACTUAL\tVERDICT") // a builder does not fail
 	for _, c := range res.Checks {
-		fmt.Fprintf(t, "  %s\t%s\t%s\n", c.What, was(c), held(c))
+		fmt.Fprintf(t, "  %s\t%s\t%s\n", c.What, checkValue(c), checkOutcome(c))
 	}
 	_ = t.Flush()
 	total := res.Totals
@@ -82,8 +82,8 @@ func (r Run) how() string {
 	return "in virtual time"
 }
 
-// was is a check's value with its unit, which its bound tells.
-func was(c simulations.Check) string {
+// checkValue formats a check's value, inferring the unit from its bound.
+func checkValue(c simulations.Check) string {
 	if c.Note != "" && c.Value == 0 {
 		return "-"
 	}
@@ -94,7 +94,7 @@ func was(c simulations.Check) string {
 	return number
 }
 
-func held(c simulations.Check) string {
+func checkOutcome(c simulations.Check) string {
 	switch {
 	case c.Held:
 		return "held"
@@ -105,7 +105,7 @@ func held(c simulations.Check) string {
 	}
 }
 
-// short rounds a time to what a reader needs of it.
+// short formats a duration rounded for display.
 func short(d time.Duration) string {
 	if d < time.Second {
 		return d.Round(time.Millisecond).String()
@@ -113,7 +113,7 @@ func short(d time.Duration) string {
 	return d.Round(10 * time.Millisecond).String()
 }
 
-// shares says which share of the answers each region gave, warm-up included.
+// shares formats each region's share of responses, including the warm-up.
 func shares(res *simulations.Result) string {
 	answered, by := 0, make([]int, len(res.Regions))
 	for _, s := range res.Seconds {
@@ -132,7 +132,7 @@ func shares(res *simulations.Result) string {
 	return strings.Join(parts, ", ")
 }
 
-// JSON writes the results as a list, with each second.
+// JSON writes the results as an array, including per-second data.
 func JSON(w io.Writer, runs []Run) error {
 	type item struct {
 		Verdict simulations.Verdict `json:"verdict"`

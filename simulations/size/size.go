@@ -1,4 +1,4 @@
-// Package size makes drills smaller, for machines that can't play them whole.
+// Package size scales drills down to run live on small machines.
 package size
 
 import (
@@ -9,14 +9,13 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// afford is how many sequences at once a machine of two cores plays without the drill's
-// measuring the machine: each is a stream through a pod, a gateway and a client, of about
-// 45 events a second. With 110 a small virtual machine's processors were 96 % busy, and every
-// first byte a third of a second late.
-const afford = 70
+// maxStreams is the number of concurrent streams that two cores can run without distorting the
+// results. Each passes about 45 events per second through a pod, a gateway and a client. At
+// 110, a small VM was 96% busy and TTFT rose by a third of a second.
+const maxStreams = 70
 
-// Affordable is the factor at which a drill is played unless one is asked for: as large as this
-// machine affords, at most 1.
+// Affordable returns the default scale for a live run: the largest that suits two cores, at
+// most 1.
 func Affordable(d *simulations.Drill) float64 {
 	slots := 0.0
 	for i := range d.World.Regions {
@@ -27,13 +26,13 @@ func Affordable(d *simulations.Drill) float64 {
 	if slots == 0 {
 		return 1
 	}
-	const busy = 0.5 // share of slots that hold something, about
-	return min(1, math.Round(100*afford/busy/slots)/100)
+	const busy = 0.5 // assumed slot utilization
+	return min(1, math.Round(100*maxStreams/busy/slots)/100)
 }
 
-// Scaled is a drill with so many times the slots to a pod, the clients and the load, so
-// that load over slots, and each client's requests, are what they were. The number of pods
-// stays, since faults strike so many of them.
+// Scaled returns a copy of d with slots per pod, clients and load multiplied by a factor. This
+// preserves utilization and per-client rates. Pod counts are unchanged, because faults refer to
+// them.
 func Scaled(d *simulations.Drill, by float64) (*simulations.Drill, error) {
 	if !(by > 0 && by <= 1) {
 		return nil, fmt.Errorf("scale must be above 0 and at most 1, got %v", by)
@@ -49,7 +48,7 @@ func Scaled(d *simulations.Drill, by float64) (*simulations.Drill, error) {
 	}
 	out.Load = slices.Clone(d.Load)
 	for i := range out.Load {
-		out.Load[i].Rate *= by // a load by its fill goes with the slots
+		out.Load[i].Rate *= by // a load given by Fill scales with the slots
 	}
 	out.Clients.Prefixes = max(1, int(math.Round(float64(d.Clients.Prefixes)*by)))
 	return &out, nil

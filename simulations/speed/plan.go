@@ -14,15 +14,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Fleet is what a director plans for.
+// Fleet describes a synthetic fleet for benchmarking the planner.
 type Fleet struct {
 	Regions, Models int
-	// Full ones have half of their regions half as full again as they can be, and nothing in the
-	// others, so that a fifth of all clients has to go elsewhere; else all have room.
+	// Full puts half of the regions at 150% load and leaves the rest idle, so that a fifth of
+	// all clients must move. Otherwise all regions are lightly loaded.
 	Full bool
 }
 
-// Fleets grow from ten regions to a thousand. The last has as many models as a large one.
+// Fleets returns single-model fleets of 10 to 1,000 regions, and two fleets with 20 models.
 func Fleets() (out []Fleet) {
 	for _, full := range []bool{false, true} {
 		for _, n := range []int{10, 30, 100, 300, 1000} {
@@ -32,15 +32,15 @@ func Fleets() (out []Fleet) {
 	return append(out, Fleet{100, 20, false}, Fleet{100, 20, true})
 }
 
-// cells are as many as a database of cities has where people live.
+// cells is about the number of populated cells in a city-level GeoIP database.
 const cells = 2500
 
-// people are those of the largest cell; the second has half of them, the third a third, and so on,
-// as it is with cities (Zipf's law; Gabaix, Quarterly Journal of Economics 114, 1999).
-const people = 30_000_000
+// largestCell is the population of the largest cell. Cell n has 1/n of it, like city sizes
+// (Zipf's law; Gabaix, Quarterly Journal of Economics 114, 1999).
+const largestCell = 30_000_000
 
-// Inputs are those of a plan for the fleet: clients and regions anywhere on the belt in which
-// people live, by chance that is always the same.
+// Inputs returns planner inputs with cells and regions at fixed pseudo-random locations in the
+// inhabited latitudes.
 func (f Fleet) Inputs(now time.Time) director.Inputs {
 	g := rand.New(rand.NewPCG(1, 2))
 	place := func() regions.Location {
@@ -48,7 +48,7 @@ func (f Fleet) Inputs(now time.Time) director.Inputs {
 	}
 	in := director.Inputs{TTL: 20 * time.Second, Hold: director.DefaultHold, Cells: []regions.Cell{{ID: regions.UnknownCell}}}
 	for c := range cells {
-		in.Cells = append(in.Cells, regions.Cell{ID: regions.CellID(fmt.Sprintf("c%04d", c)), Location: place(), Known: true, Weight: people / int64(c+1)})
+		in.Cells = append(in.Cells, regions.Cell{ID: regions.CellID(fmt.Sprintf("c%04d", c)), Location: place(), Known: true, Weight: largestCell / int64(c+1)})
 	}
 	var reports []regions.Report
 	for r := range f.Regions {
@@ -72,15 +72,15 @@ func (f Fleet) Inputs(now time.Time) director.Inputs {
 	return in
 }
 
-// Planned is what a plan for a fleet costs.
+// Planned is the cost of computing one plan.
 type Planned struct {
 	Fleet
-	Busy time.Duration // of a processor
-	// Made is what memory it takes to make it, and Kept what the table holds, in bytes.
+	Busy time.Duration // CPU time
+	// Made is the number of bytes allocated, and Kept the number that the plan retains.
 	Made, Kept int64
 }
 
-// MeasurePlan makes plans for a fleet for about so long.
+// MeasurePlan benchmarks the planner for about the given duration.
 func MeasurePlan(f Fleet, long time.Duration) Planned {
 	now := time.Unix(1_800_000_000, 0)
 	in := f.Inputs(now)
@@ -94,16 +94,16 @@ func MeasurePlan(f Fleet, long time.Duration) Planned {
 	runtime.ReadMemStats(&after)
 	p.Kept = int64(after.HeapAlloc) - int64(before.HeapAlloc)
 	runtime.KeepAlive(table)
-	spent, began, times := busy(), time.Now(), 0
+	spent, began, times := cpuTime(), time.Now(), 0
 	for time.Since(began) < long || times == 0 {
 		director.Plan(in, now)
 		times++
 	}
-	p.Busy = (busy() - spent) / time.Duration(times)
+	p.Busy = (cpuTime() - spent) / time.Duration(times)
 	return p
 }
 
-// PlanTable writes what plans cost as a table in Markdown.
+// PlanTable writes planner costs as a Markdown table.
 func PlanTable(w io.Writer, all []Planned) error {
 	var b strings.Builder
 	b.WriteString("| regions | models | half overloaded | CPU per plan | allocated | retained |\n|---:|---:|---|---:|---:|---:|\n")
@@ -120,8 +120,8 @@ func PlanTable(w io.Writer, all []Planned) error {
 
 func (p *Planned) ms() float64 { return float64(p.Busy) / 1e6 }
 
-// PlanPanels are time and memory of plans against the fleets' size, with the goal of a plan of one
-// model for a hundred regions.
+// PlanPanels charts planning time and memory by fleet size. The target line applies to one
+// model in 100 regions.
 func PlanPanels(all []Planned) []Panel {
 	long := Panel{Title: "CPU time per plan in ms (target: 50)", Show: "%.0f", Goal: 50}
 	large := Panel{Title: "MB allocated per plan", Show: "%.0f"}

@@ -6,31 +6,31 @@ import (
 	"strings"
 )
 
-// The plot's measures, in pixels.
+// Plot dimensions in pixels.
 const (
 	plotWidth = 720
 	barHeight = 18
-	barLeft   = 280 // of the first bar, right of its name
-	barMost   = 360 // of the longest bar
+	barLeft   = 280 // left edge of the bars
+	barMost   = 360 // maximum bar length
 	lineStep  = 26
 	panelHead = 34
 )
 
-// Panel is one quantity of several things, as bars.
+// Panel is a bar chart of one quantity.
 type Panel struct {
 	Title string
-	Show  string  // the values' format
-	Goal  float64 // a line; the bars reach a tenth beyond it at least
+	Show  string  // printf format for values
+	Goal  float64 // target line; the axis extends at least 10% past it
 	Bars  []Bar
 }
 
-// Bar is one of them.
+// Bar is a labelled value in a [Panel].
 type Bar struct {
 	Name  string
 	Value float64
 }
 
-// Panels are throughput and memory against size. The goals are those that the engine was built for.
+// Panels charts the engine's throughput and memory by fleet size, with its design targets.
 func Panels(all []Figure) []Panel {
 	fast := Panel{Title: "million requests per minute on two CPUs (target: 3)", Show: "%.2f", Goal: 3}
 	large := Panel{Title: "peak memory in GiB, one simulation per CPU (target: 4)", Show: "%.2f", Goal: 4}
@@ -42,7 +42,7 @@ func Panels(all []Figure) []Panel {
 	return []Panel{fast, large}
 }
 
-// Plot draws panels as an SVG page of a few lines.
+// Plot writes the panels as an SVG image.
 func Plot(w io.Writer, panels []Panel) error {
 	var b strings.Builder
 	height := 0

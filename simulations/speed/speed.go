@@ -1,4 +1,4 @@
-// Package speed measures how fast the engine is in virtual time, in worlds that grow.
+// Package speed benchmarks the virtual-time engine and the planner at increasing fleet sizes.
 package speed
 
 import (
@@ -21,20 +21,19 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// Size is how large a world is, and for how long it runs.
+// Size is the fleet size and duration of a benchmark.
 type Size struct {
-	Regions, Pods int // in each region
-	Prefixes      int // of clients
-	// Warm is until pods, caches and connections are as full as they will be, and For how
-	// long it is measured from then on.
+	Regions, Pods int // Pods is per region
+	Prefixes      int // client networks
+	// Warm is the time to reach steady state, and For is the measured time after that.
 	Warm, For time.Duration
 }
 
-// Sizes grow from the drills that the binary carries to a hundred regions of a hundred pods
-// with a million networks of clients. What is larger runs for less time, so that each makes
-// some hundred thousand requests.
+// Sizes returns sizes from that of the built-in drills up to 100 regions of 100 pods with a
+// million client prefixes. Larger ones run for less time, so that each has a few hundred
+// thousand requests.
 func Sizes() []Size {
-	const warm = 20 * time.Second // twice as long as most answers take
+	const warm = 20 * time.Second // twice the duration of most responses
 	return []Size{
 		{3, 6, 5_000, warm, 30 * time.Minute},
 		{10, 10, 20_000, warm, 5 * time.Minute},
@@ -44,8 +43,8 @@ func Sizes() []Size {
 	}
 }
 
-// Drill is a world of the size, half full, in which a region is lost: pods of the kind and
-// slots that drills have by default, regions all over the earth.
+// Drill returns a drill of this size with default pods, worldwide regions, 50% load and one
+// region loss.
 func (s Size) Drill() (*simulations.Drill, error) {
 	clouds, err := places.Clouds()
 	if err != nil {
@@ -70,26 +69,24 @@ func (s Size) Drill() (*simulations.Drill, error) {
 	return d, d.Check()
 }
 
-// Figure is what runs of one size cost, as many side by side as there are processors. It is
-// of the time in which they are in full swing: without the making of the worlds, and
-// without the last answers, which are waited for while nobody comes.
+// Figure is the cost of parallel runs of one size in steady state, excluding setup and the
+// final drain of requests.
 type Figure struct {
 	Size
 	Runs, Requests int
 	Took           time.Duration
-	// Busy is what the processors spent on it, all together: the same on a machine that has
-	// much else to do, where Took is not. 0 where the system does not tell.
+	// Busy is the total CPU time, or 0 if unavailable. Unlike Took, it is unaffected by other
+	// load on the machine.
 	Busy time.Duration
-	// Peak is the process's largest memory from the making of the worlds on, in bytes; 0
-	// where the system does not tell.
+	// Peak is the peak resident memory in bytes, including setup, or 0 if unavailable.
 	Peak int64
 }
 
-// Minute is how many requests are simulated in a minute by the clock.
+// Minute returns the requests simulated per wall-clock minute.
 func (f Figure) Minute() float64 { return float64(f.Requests) / f.Took.Minutes() }
 
-// Busiest is how many requests are simulated in a minute of as many processors as there are
-// runs.
+// Busiest returns the requests that would be simulated per minute with one dedicated CPU per
+// run.
 func (f Figure) Busiest() float64 {
 	if f.Busy == 0 {
 		return f.Minute()
@@ -97,18 +94,18 @@ func (f Figure) Busiest() float64 {
 	return float64(f.Requests) / f.Busy.Minutes() * float64(f.Runs)
 }
 
-// Measure runs a size so many times with as many seeds. Begin, if not nil, is called when
-// all of them are in full swing.
+// Measure runs simulations in parallel with different seeds. If begin is not nil, it is called
+// once all have warmed up.
 func Measure(ctx context.Context, s Size, runs int, begin func()) (Figure, error) {
 	debug.FreeOSMemory()
-	forgetPeak()
+	resetPeak()
 	f := Figure{Size: s, Runs: runs}
 	var began time.Time
 	var spent time.Duration
 	var warm sync.WaitGroup
 	warm.Add(runs)
 	start := sync.OnceFunc(func() {
-		if began, spent = time.Now(), busy(); begin != nil {
+		if began, spent = time.Now(), cpuTime(); begin != nil {
 			begin()
 		}
 	})
@@ -117,7 +114,7 @@ func Measure(ctx context.Context, s Size, runs int, begin func()) (Figure, error
 	for i := range runs {
 		g.Go(func() (err error) {
 			here := sync.OnceFunc(warm.Done)
-			defer here() // lest the others wait for one that failed
+			defer here() // do not block the other runs if this one fails
 			ended[i], err = s.run(ctx, uint64(i+1), func() { here(); warm.Wait(); start() })
 			return err
 		})
@@ -125,15 +122,14 @@ func Measure(ctx context.Context, s Size, runs int, begin func()) (Figure, error
 	if err := g.Wait(); err != nil {
 		return Figure{}, err
 	}
-	f.Took, f.Busy, f.Peak = time.Since(began), busy()-spent, peak()
+	f.Took, f.Busy, f.Peak = time.Since(began), cpuTime()-spent, peak()
 	for _, n := range ended {
 		f.Requests += n
 	}
 	return f, nil
 }
 
-// run runs a world until its time is up, and counts the requests that ended since it was
-// warm.
+// run runs one simulation and returns the number of requests that ended after the warm-up.
 func (s Size) run(ctx context.Context, seed uint64, warm func()) (ended int, err error) {
 	d, err := s.Drill()
 	if err != nil {
@@ -155,7 +151,7 @@ func (s Size) run(ctx context.Context, seed uint64, warm func()) (ended int, err
 		},
 	})
 	if ctx.Err() == nil && errors.Is(err, context.Canceled) {
-		err = nil // it was stopped here
+		err = nil // canceled by stop above
 	}
 	return ended, err
 }
@@ -174,9 +170,9 @@ func Table(w io.Writer, all []Figure) error {
 	return err
 }
 
-// busy is the processors' time that the process has had, as Linux tells it: user's and
-// system's, in hundredths of a second, behind the name in brackets (proc(5), stat).
-func busy() time.Duration {
+// cpuTime returns the process's user and system time on Linux, or 0. /proc/self/stat gives them
+// in hundredths of a second, after the parenthesized name (proc(5)).
+func cpuTime() time.Duration {
 	stat, err := os.ReadFile("/proc/self/stat")
 	_, rest, ok := strings.Cut(string(stat), ") ")
 	words := strings.Fields(rest)
@@ -188,11 +184,11 @@ func busy() time.Duration {
 	return time.Duration(user+system) * 10 * time.Millisecond
 }
 
-// forgetPeak has Linux count the largest memory anew (proc(5), clear_refs); elsewhere it
-// is nothing.
-func forgetPeak() { _ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) }
+// resetPeak resets the peak resident memory on Linux (proc(5), clear_refs). Elsewhere it does
+// nothing.
+func resetPeak() { _ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) }
 
-// peak is the largest memory since, as Linux tells it.
+// peak returns the peak resident memory since resetPeak on Linux, or 0.
 func peak() int64 {
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {

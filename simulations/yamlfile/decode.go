@@ -1,7 +1,6 @@
-// Package yamlfile reads and writes YAML that has the shape of Go structs, to the
-// letter: an unknown key, a wrong unit or a duplicate is a problem that names file and
-// line and says what to do, and all problems of a file are found at once. What a file
-// leaves out stays as it was, so defaults are what the value held before.
+// Package yamlfile strictly decodes and encodes Go structs as YAML. It reports all unknown
+// keys, wrong units and duplicates at once, each with its file, line and remedy. Omitted keys
+// leave fields unchanged, so callers set defaults before decoding.
 package yamlfile
 
 import (
@@ -19,34 +18,31 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Shape is how values are written that are more than YAML's own.
+// Shape defines custom encodings for Go types.
 type Shape struct {
-	// Texts are the types that are written as a text. A list may be among them: then it
-	// is written as a text or as a list.
+	// Texts holds the types that are encoded as scalars. A slice type may also be written as a
+	// list.
 	Texts map[reflect.Type]Text
-	// Terse are the structs whose fields are left out of what is written if they are
-	// zero. All other structs are written whole.
+	// Terse holds the struct types whose zero fields are omitted when encoding.
 	Terse map[reflect.Type]bool
 }
 
-// Text is a type that is written as a text.
+// Text is a codec between a type and a YAML scalar.
 type Text struct {
-	// Like is an example with its article: "a share like 0.7 or 70%".
+	// Like describes a valid value for error messages: "a fraction, like 0.7 or 70%".
 	Like string
-	// Parse reads it, and Format writes it; the tag is that of the struct's field. Format
-	// gives "" for a list that has no text.
+	// Parse and Format convert the value, given its struct field's tag. Format returns "" for a
+	// slice that must be written as a list.
 	Parse  func(text string, tag reflect.StructTag) (any, error)
 	Format func(value any, tag reflect.StructTag) string
 }
 
-// maxSize is more than a hundred times the longest drill; what is larger is no drill,
-// and would be read into many times its size.
+// maxSize bounds the memory used for parsing. It is over a hundred times the largest drill.
 const maxSize = 1 << 20
 
 var durationType = reflect.TypeFor[time.Duration]()
 
-// Decode reads a file's text into the struct that into points to. What is wrong is in
-// the document.
+// Decode decodes data into the struct that into points to. Check [Document.Err] for problems.
 func (s Shape) Decode(name string, data []byte, into any) *Document {
 	d := &Document{name: name, lines: map[string]int{}}
 	if len(data) > maxSize {
@@ -59,7 +55,7 @@ func (s Shape) Decode(name string, data []byte, into any) *Document {
 	return d
 }
 
-// parse reads the single YAML document of a file; an empty one is nil.
+// parse returns the root of the file's only YAML document, or nil if it is empty or invalid.
 func (d *Document) parse(data []byte) *yaml.Node {
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	var doc, next yaml.Node
@@ -85,14 +81,15 @@ func (d *Document) parse(data []byte) *yaml.Node {
 var (
 	// yamlLine finds the line in the yaml package's messages ("line 3: …").
 	yamlLine = regexp.MustCompile(`^line (\d+): `)
-	// bareOver is a value that begins with ">", which YAML takes for a folded text.
+	// bareOver matches an unquoted bound starting with ">", which YAML reads as a folded
+	// scalar.
 	bareOver = regexp.MustCompile(`: *>=? *[\d.]`)
 )
 
 func (d *Document) syntax(err error, data []byte) {
 	what, line := strings.TrimPrefix(err.Error(), "yaml: "), 1
 	if m := yamlLine.FindStringSubmatch(what); len(m) == 2 {
-		line, _ = strconv.Atoi(m[1]) // digits by the expression; 0 on overflow is harmless
+		line, _ = strconv.Atoi(m[1]) // the pattern guarantees digits; overflow is harmless
 		what = strings.TrimPrefix(what, m[0])
 	}
 	remedy := "fix the syntax at or just above this line"
@@ -105,19 +102,19 @@ func (d *Document) syntax(err error, data []byte) {
 	d.failAt(line, "", "invalid YAML: "+what, remedy)
 }
 
-// node reads a node into a value and reports whether it could.
+// node decodes n into v and reports whether it succeeded.
 func (s Shape) node(d *Document, n *yaml.Node, v reflect.Value, path string, tag reflect.StructTag) bool {
 	if n.Kind == yaml.AliasNode || n.Anchor != "" {
-		return d.cut(n.Line, path, "YAML anchors and aliases are not supported", "write the value out")
+		return d.reject(n.Line, path, "YAML anchors and aliases are not supported", "write the value out")
 	}
 	text, isText := s.Texts[v.Type()]
 	switch {
 	case n.Tag == "!!null":
-		return d.cut(n.Line, path, "has no value", "set it to "+s.sample(v.Type())+", or remove the line")
+		return d.reject(n.Line, path, "has no value", "set it to "+s.sample(v.Type())+", or remove the line")
 	case isText && n.Kind == yaml.ScalarNode:
 		value, err := text.Parse(n.Value, tag)
 		if err != nil {
-			return d.cut(n.Line, path, err.Error(), "write "+text.Like)
+			return d.reject(n.Line, path, err.Error(), "write "+text.Like)
 		}
 		v.Set(reflect.ValueOf(value))
 		return true
@@ -130,34 +127,34 @@ func (s Shape) node(d *Document, n *yaml.Node, v reflect.Value, path string, tag
 		return true
 	case v.Kind() == reflect.Struct && !isText:
 		if n.Kind != yaml.MappingNode {
-			return d.cut(n.Line, path, "is not a mapping", "set it to "+s.sample(v.Type()))
+			return d.reject(n.Line, path, "is not a mapping", "set it to "+s.sample(v.Type()))
 		}
 		return s.mapping(d, n, v, path)
 	case v.Kind() == reflect.Slice:
 		if n.Kind != yaml.SequenceNode {
-			return d.cut(n.Line, path, "is not a list", "write each value on a line of its own after \"- \"")
+			return d.reject(n.Line, path, "is not a list", "write each value on a line of its own after \"- \"")
 		}
 		return s.sequence(d, n, v, path, tag)
 	case n.Kind != yaml.ScalarNode:
-		return d.cut(n.Line, path, "is not a single value", "set it to "+s.sample(v.Type()))
+		return d.reject(n.Line, path, "is not a single value", "set it to "+s.sample(v.Type()))
 	}
 	return s.scalar(d, n, v, path)
 }
 
-// mapping reads the keys of a mapping. A wrong one leaves the others' values as they are.
+// mapping decodes a mapping into a struct, continuing past invalid keys.
 func (s Shape) mapping(d *Document, n *yaml.Node, v reflect.Value, path string) bool {
 	ok, seen := true, map[string]int{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
 		at := join(path, quote(key.Value))
 		if first, twice := seen[key.Value]; twice {
-			ok = d.cut(key.Line, at, fmt.Sprintf("is already set on line %d", first), "keep one of the two")
+			ok = d.reject(key.Line, at, fmt.Sprintf("is already set on line %d", first), "keep one of the two")
 			continue
 		}
 		seen[key.Value] = key.Line
 		field, known := fieldOf(v.Type(), key)
 		if !known {
-			ok = d.cut(key.Line, at, "unknown key", DidYouMean(key.Value, Keys(v.Type())))
+			ok = d.reject(key.Line, at, "unknown key", DidYouMean(key.Value, Keys(v.Type())))
 			continue
 		}
 		d.lines[at] = key.Line
@@ -174,14 +171,14 @@ func (s Shape) sequence(d *Document, n *yaml.Node, v reflect.Value, path string,
 		ok = s.node(d, value, list.Index(i), at, tag) && ok
 	}
 	if list.Len() == 0 {
-		list = reflect.Zero(v.Type()) // an empty list is none, so that equal drills are equal
+		list = reflect.Zero(v.Type()) // normalize to nil, so that equal drills compare equal
 	}
 	v.Set(list)
 	return ok
 }
 
-// scalar reads a single value. Texts may look like numbers, but not like nothing or like
-// true and false; numbers have no quotes.
+// scalar decodes a single value. Strings accept unquoted numbers but not null or booleans.
+// Numbers must be unquoted.
 func (s Shape) scalar(d *Document, n *yaml.Node, v reflect.Value, path string) bool {
 	number := n.Tag == "!!int" || n.Tag == "!!float"
 	wrong := fmt.Sprintf("%q is not %s", n.Value, noun(s.sample(v.Type())))
@@ -195,7 +192,7 @@ func (s Shape) scalar(d *Document, n *yaml.Node, v reflect.Value, path string) b
 		wrong = fmt.Sprintf("%q is not a duration with a unit", n.Value)
 	case v.Kind() == reflect.String:
 		if !number && n.Tag != "!!str" {
-			return d.cut(n.Line, path, fmt.Sprintf("%s is not a YAML string", n.Value), fmt.Sprintf("put it in quotes: %q", n.Value))
+			return d.reject(n.Line, path, fmt.Sprintf("%s is not a YAML string", n.Value), fmt.Sprintf("put it in quotes: %q", n.Value))
 		}
 		v.SetString(n.Value)
 	case v.Kind() == reflect.Bool:
@@ -209,7 +206,7 @@ func (s Shape) scalar(d *Document, n *yaml.Node, v reflect.Value, path string) b
 		err = setNumber(v, n.Value)
 	}
 	if err != nil {
-		return d.cut(n.Line, path, wrong, "write "+s.sample(v.Type()))
+		return d.reject(n.Line, path, wrong, "write "+s.sample(v.Type()))
 	}
 	return true
 }

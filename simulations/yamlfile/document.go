@@ -14,20 +14,20 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
 
-// Document is a file that was read: where each key stands, and what is wrong.
+// Document holds the key positions and problems of a decoded file.
 type Document struct {
 	name     string
-	lines    map[string]int // of each key and list item, by path
+	lines    map[string]int // line of each key and list item, by path
 	problems Problems
 }
 
-// Problem is one thing that is wrong with a file.
+// Problem is one error in a file.
 type Problem struct {
-	Source string // the file; empty for what was never in one
+	Source string // file name; empty for values built in Go
 	Line   int    // from 1; 0 without a file
-	Path   string // the key, as in world.regions[0].name; empty for the whole
-	What   string // is wrong
-	Remedy string // what to do
+	Path   string // key, like world.regions[0].name; empty for the whole file
+	What   string // description of the error
+	Remedy string // how to fix it
 }
 
 // String is "FILE:LINE: path: what is wrong; what to do".
@@ -42,7 +42,7 @@ func (p Problem) String() string {
 	return b.String() + p.What + "; " + p.Remedy
 }
 
-// Problems is everything that is wrong with a file, by line.
+// Problems lists a file's errors in line order.
 type Problems []Problem
 
 // Error has one problem per line.
@@ -54,7 +54,7 @@ func (ps Problems) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Err is everything that is wrong, as [Problems]; nil if nothing is.
+// Err returns all errors as [Problems], or nil.
 func (d *Document) Err() error {
 	if len(d.problems) == 0 {
 		return nil
@@ -63,13 +63,13 @@ func (d *Document) Err() error {
 	return d.problems
 }
 
-// Has reports whether the file gives the path.
+// Has reports whether the file sets the key at path.
 func (d *Document) Has(path string) bool { return d.lines[path] > 0 }
 
-// Fail adds a problem of the value at a path.
+// Fail records a problem with the value at path.
 func (d *Document) Fail(path, what, remedy string) { d.failAt(d.line(path), path, what, remedy) }
 
-// line is where the path stands, or the nearest that it is a part of.
+// line returns the line of path, or of its nearest ancestor in the file.
 func (d *Document) line(path string) int {
 	for at := path; at != ""; at = parent(at) {
 		if line, ok := d.lines[at]; ok {
@@ -85,7 +85,7 @@ func (d *Document) failAt(line int, path, what, remedy string) {
 	d.problems = append(d.problems, Problem{Source: d.name, Line: max(line, 1), Path: path, What: what, Remedy: remedy})
 }
 
-func (d *Document) cut(line int, path, what, remedy string) bool {
+func (d *Document) reject(line int, path, what, remedy string) bool {
 	d.failAt(line, path, what, remedy)
 	return false
 }
@@ -97,7 +97,7 @@ func join(prefix, key string) string {
 	return prefix + "." + key
 }
 
-// plainKey is a key that can stand in a path as it is.
+// plainKey matches keys that need no quoting in a path.
 var plainKey = regexp.MustCompile(`^[\w-]{1,64}$`)
 
 func quote(key string) string {
@@ -116,7 +116,7 @@ func fieldOf(t reflect.Type, key *yaml.Node) (reflect.StructField, bool) {
 	return reflect.StructField{}, false
 }
 
-// Keys are the keys of a struct, in its order.
+// Keys returns a struct's YAML keys in field order.
 func Keys(t reflect.Type) []string {
 	var keys []string
 	for i := range t.NumField() {
@@ -127,7 +127,7 @@ func Keys(t reflect.Type) []string {
 	return keys
 }
 
-// sample says what a value of the type looks like, with an article.
+// sample describes a valid value of type t for error messages.
 func (s Shape) sample(t reflect.Type) string {
 	if text, ok := s.Texts[t]; ok {
 		return text.Like
@@ -154,14 +154,13 @@ func (s Shape) sample(t reflect.Type) string {
 	}
 }
 
-// noun is a sample without its example.
+// noun strips the example from the result of sample.
 func noun(sample string) string {
 	s, _, _ := strings.Cut(sample, ",")
 	return s
 }
 
-// DidYouMean is the remedy for an unknown name: the known one that is nearest in
-// spelling, else all of them.
+// DidYouMean returns a hint for an unknown name: the closest known name, or else the full list.
 func DidYouMean(name string, known []string) string {
 	if best := spelling.Nearest(name, known); best != "" {
 		return "did you mean " + best + "?"

@@ -1,47 +1,45 @@
-// Package clock is virtual time: what is planned happens in order of time, and of two
-// things at one time the one that was planned first, at once. The same plan gives the
-// same run.
+// Package clock is a deterministic discrete-event scheduler. Events run in time order without
+// real waiting, and simultaneous events run in the order they were scheduled.
 package clock
 
 import "time"
 
-// Epoch is when virtual time begins, for code that wants a date.
+// Epoch is the date at which virtual time starts.
 var Epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// Clock is one world's time. It is not safe for concurrent use: a world is one thread.
+// Clock is the virtual clock of one simulation. It is not safe for concurrent use.
 type Clock struct {
 	now    time.Duration
 	order  uint64
-	events []event // a heap of four children each, the next first
+	events []event // 4-ary min-heap
 	done   int
 }
 
-// event is something that happens at a time.
 type event struct {
 	at    time.Duration
 	order uint64
 	do    func()
 }
 
-// Now is the time since the beginning.
+// Now returns the elapsed virtual time.
 func (c *Clock) Now() time.Duration { return c.now }
 
-// Time is the same as a date.
+// Time returns the virtual time as a date.
 func (c *Clock) Time() time.Time { return Epoch.Add(c.now) }
 
-// Done is how many events have happened.
+// Done returns the number of events that have run.
 func (c *Clock) Done() int { return c.done }
 
-// At plans something. What is planned for the past happens next.
+// At schedules do at time t, or at the current time if t is in the past.
 func (c *Clock) At(t time.Duration, do func()) {
 	c.order++
 	c.push(event{max(t, c.now), c.order, do})
 }
 
-// After plans something for a while from now.
+// After schedules do after a delay.
 func (c *Clock) After(d time.Duration, do func()) { c.At(c.now+d, do) }
 
-// Every plans something for first and then again and again, until it returns false.
+// Every calls do at time first and then periodically, until it returns false.
 func (c *Clock) Every(first, every time.Duration, do func() bool) {
 	var again func()
 	again = func() {
@@ -52,7 +50,7 @@ func (c *Clock) Every(first, every time.Duration, do func() bool) {
 	c.At(first, again)
 }
 
-// Run lets happen what is planned, up to and including a time, which it is then.
+// Run runs all events up to and including until, and advances the clock to that time.
 func (c *Clock) Run(until time.Duration) {
 	for len(c.events) > 0 && c.events[0].at <= until {
 		e := c.pop()
@@ -65,8 +63,8 @@ func (c *Clock) Run(until time.Duration) {
 
 func (e event) before(f event) bool { return e.at < f.at || e.at == f.at && e.order < f.order }
 
-// arity of the heap: four children are one cache line less of comparing per level than
-// two, and half as many levels; a world of a million clients plans a million events.
+// arity is the heap's branching factor. Four has half the levels of a binary heap and better
+// cache locality, which matters with a million pending events.
 const arity = 4
 
 func (c *Clock) push(e event) {
@@ -86,7 +84,7 @@ func (c *Clock) push(e event) {
 func (c *Clock) pop() event {
 	first, n := c.events[0], len(c.events)-1
 	last := c.events[n]
-	c.events[n] = event{} // its closure is garbage
+	c.events[n] = event{} // release the closure
 	c.events = c.events[:n]
 	if n == 0 {
 		return first

@@ -2,47 +2,46 @@ package clock
 
 import "time"
 
-// Line is of things that all happen the same while after they were planned, like the ends
-// of clients' patience. They are in order by themselves: only the first of them is among a
-// clock's events, so that a million of them cost no sorting.
+// Line is a FIFO queue of timers with the same delay, such as client timeouts. They are already
+// in order, so only the first is on the clock's heap.
 type Line[T any] struct {
 	clock   *Clock
 	after   time.Duration
 	do      func(T)
-	turn    func() // made once
-	waiting []turn[T]
+	fire    func() // l.next, allocated once
+	waiting []timer[T]
 }
 
-// turn is one of them, in its place among all that happens.
-type turn[T any] struct {
+// timer is a queued value with its position in the clock's event order.
+type timer[T any] struct {
 	at    time.Duration
 	order uint64
-	what  T
+	value T
 }
 
-// NewLine makes a line without anybody in it.
+// NewLine returns an empty queue that calls do for each value after the given delay.
 func NewLine[T any](c *Clock, after time.Duration, do func(T)) *Line[T] {
 	l := &Line[T]{clock: c, after: after, do: do}
-	l.turn = l.next
+	l.fire = l.next
 	return l
 }
 
-// Add plans something for the line's while from now.
+// Add starts a timer for a value.
 func (l *Line[T]) Add(what T) {
 	l.clock.order++
-	l.waiting = append(l.waiting, turn[T]{l.clock.now + l.after, l.clock.order, what})
+	l.waiting = append(l.waiting, timer[T]{l.clock.now + l.after, l.clock.order, what})
 	if len(l.waiting) == 1 {
-		l.plan()
+		l.schedule()
 	}
 }
 
-func (l *Line[T]) plan() { l.clock.push(event{l.waiting[0].at, l.waiting[0].order, l.turn}) }
+func (l *Line[T]) schedule() { l.clock.push(event{l.waiting[0].at, l.waiting[0].order, l.fire}) }
 
 func (l *Line[T]) next() {
-	what := l.waiting[0].what
-	l.waiting[0] = turn[T]{} // it is garbage
+	what := l.waiting[0].value
+	l.waiting[0] = timer[T]{} // release the value
 	if l.waiting = l.waiting[1:]; len(l.waiting) > 0 {
-		l.plan()
+		l.schedule()
 	}
 	l.do(what)
 }

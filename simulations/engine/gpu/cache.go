@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Prefix is what a prompt begins with that others begin with, too: a system prompt, or all
-// that was said in a conversation so far. Its name stands for the text.
+// Prefix is a shared start of a prompt, such as a system prompt or a conversation's history.
+// Name stands in for its text.
 type Prefix struct {
 	Name   uint64
 	Tokens int
 }
 
-// Continue is what the next prompt of a conversation begins with, after one that began with
-// all and is so many tokens long with its answer.
+// Continue returns the prefixes of a conversation's next prompt, given those of the last prompt
+// and the total tokens so far.
 func Continue(all []Prefix, talk uint64, tokens int) []Prefix {
 	if n := len(all); n > 0 && all[n-1].Name == talk {
 		all = all[:n-1]
@@ -21,58 +21,55 @@ func Continue(all []Prefix, talk uint64, tokens int) []Prefix {
 	return append(slices.Clip(all), Prefix{talk, tokens})
 }
 
-// block is how many tokens are kept or lost together: vLLM's default, whose cache this is
-// (docs.vllm.ai/en/latest/design/prefix_caching). Only full blocks are found again.
+// block is the cache granularity in tokens, vLLM's default
+// (docs.vllm.ai/en/latest/design/prefix_caching). Only full blocks can be hits.
 const block = 16
 
-// cache is the prefixes that a pod has read and still has in memory that no sequence
-// needs. What was used least lately goes first.
-//
-// Sequences that run have their prefixes for themselves here, which engines let them share:
-// so a pod that is full keeps a little less than a real one.
+// cache is an LRU prefix cache in the memory that running sequences leave free. Unlike in real
+// engines, running sequences do not share prefixes, so a full pod caches slightly less.
 type cache struct {
-	held   map[uint64]*list.Element
-	order  list.List // of kept, the newest first
-	tokens int
+	entries map[uint64]*list.Element
+	order   list.List // cacheEntry values, newest first
+	tokens  int
 }
 
-// kept is a prefix, and how much of it is not of a shorter one that is kept for itself.
-type kept struct {
+// cacheEntry is a cached prefix. own excludes the tokens of the shorter prefix that it extends.
+type cacheEntry struct {
 	Prefix
 	own int
 }
 
-// find is how many tokens of a prompt are there, given what it begins with.
+// find returns the number of cached tokens for a prompt with the given prefixes.
 func (c *cache) find(all []Prefix) int {
 	most := 0
 	for _, p := range all {
-		if e := c.held[p.Name]; e != nil {
-			most = max(most, min(p.Tokens, e.Value.(kept).Tokens)/block*block)
+		if e := c.entries[p.Name]; e != nil {
+			most = max(most, min(p.Tokens, e.Value.(cacheEntry).Tokens)/block*block)
 		}
 	}
 	return most
 }
 
-// keep takes in what a prompt begins with, the shortest first. It is the newest then, and
-// the shortest newest of all: the others are of no use without it.
-func (c *cache) keep(all []Prefix) {
+// store caches prefixes, given shortest first. The shortest becomes the most recent, because
+// the others depend on it.
+func (c *cache) store(all []Prefix) {
 	for i := len(all) - 1; i >= 0; i-- {
-		p := kept{all[i], all[i].Tokens}
+		p := cacheEntry{all[i], all[i].Tokens}
 		if i > 0 {
 			p.own -= all[i-1].Tokens
 		}
-		if e := c.held[p.Name]; e != nil {
+		if e := c.entries[p.Name]; e != nil {
 			c.drop(e)
 		}
-		if c.held == nil {
-			c.held = map[uint64]*list.Element{}
+		if c.entries == nil {
+			c.entries = map[uint64]*list.Element{}
 		}
-		c.held[p.Name] = c.order.PushFront(p)
+		c.entries[p.Name] = c.order.PushFront(p)
 		c.tokens += p.own
 	}
 }
 
-// shrink drops what there is no room for.
+// shrink evicts prefixes until the cache fits in room tokens.
 func (c *cache) shrink(room int) {
 	for c.tokens > max(0, room) {
 		c.drop(c.order.Back())
@@ -80,7 +77,7 @@ func (c *cache) shrink(room int) {
 }
 
 func (c *cache) drop(e *list.Element) {
-	p := c.order.Remove(e).(kept)
-	delete(c.held, p.Name)
+	p := c.order.Remove(e).(cacheEntry)
+	delete(c.entries, p.Name)
 	c.tokens -= p.own
 }

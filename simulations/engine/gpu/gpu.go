@@ -1,6 +1,6 @@
-// Package gpu is a model of one Triton pod with a continuous batch: prompts are read
-// one after the other, answers grow side by side. Tokens are a fluid, so that a request
-// costs a few events whatever its length.
+// Package gpu models a Triton pod with continuous batching. Prompts are prefilled one at a time
+// and responses are decoded concurrently. Tokens are a continuous quantity, so a request costs
+// a few events regardless of its length.
 package gpu
 
 import (
@@ -10,49 +10,46 @@ import (
 	"time"
 )
 
-// Kind is a GPU, or a group of them, with a model on it.
+// Kind is the performance profile of a model on a GPU or group of GPUs.
 type Kind struct {
 	Name string
-	// Prompt is tokens of prompts read per second.
+	// Prompt is the prefill rate in tokens per second.
 	Prompt float64
-	// Token is from one token of an answer to the next where it is the only one, and Crowd
-	// what each other answer in the batch adds.
+	// Token is the inter-token latency at batch size 1. Each further sequence adds Crowd.
 	Token, Crowd time.Duration
-	// Room is the tokens, of prompts and answers, that its memory holds.
+	// Room is the KV cache capacity in tokens.
 	Room int
-	// Load is from the start of the process until the model is ready.
+	// Load is the time from process start until the model is ready.
 	Load time.Duration
 }
 
-// A batch that grows while a prompt is read keeps this share of its speed, and the
-// reading that: with them, and one line of Token and Crowd, the published times between
-// tokens come out within 2 % and those to the first token within 15 %.
+// Fractions of full speed at which decode and prefill run when they overlap. With these, the
+// model matches published inter-token latency within 2% and TTFT within 15%.
 const (
-	growing = 0.5
-	reading = 0.8
+	decodeOverlap  = 0.5
+	prefillOverlap = 0.8
 )
 
-// kinds are fitted to published measurements: NVIDIA's NIM for LLMs benchmarking guide
-// (docs.nvidia.com/nim/benchmarking/llm/1.0.0/performance), Llama 3.3 70B, NIM 1.8.0, fp8
-// on two H100, 5,000 tokens in and 500 out:
+// kinds are fitted to NVIDIA's NIM for LLMs benchmarking guide
+// (docs.nvidia.com/nim/benchmarking/llm/1.0.0/performance): Llama 3.3 70B, NIM 1.8.0, fp8 on
+// two H100s, 5,000 tokens in and 500 out.
 //
-//	requests at a time        1       5       25      50      100
-//	first token, ms         406.77  546.7   688.69  834.51  7996.25
-//	between tokens, ms       18.58   21.83   38.75   59.73    92.91
+//	concurrency       1       5      25      50      100
+//	TTFT, ms          406.77  546.7  688.69  834.51  7996.25
+//	inter-token, ms   18.58   21.83  38.75   59.73   92.91
 //
-// The first token of the only request gives the reading of prompts. At 100 the memory is
-// full: 917 tokens per second at 92.91 ms are 85 answers of 5,250 tokens on average.
-// The smaller kind has the same page's times between tokens of Llama 3.1 8B on one H100
-// (4.63 ms alone, 7.57 at 100), and reads as many times faster as it has fewer parameters
-// to a GPU.
+// TTFT at concurrency 1 gives the prefill rate. Memory is full at 100: 917 tokens per second at
+// 92.91 ms means 85 sequences of 5,250 tokens on average. The load time covers 70 GB of weights
+// at 2 GB/s plus engine startup.
 //
-// Weights of 70 GB at the 2 GB/s of a node's disk, and the engine's start, make its load.
+// The smaller kind uses the same page's inter-token latency for Llama 3.1 8B on one H100 (4.63
+// ms alone, 7.57 ms at 100). Its prefill rate is scaled by parameters per GPU.
 var kinds = []Kind{
 	{Name: "h100x2-70b", Prompt: 12_300, Token: 18_600 * time.Microsecond, Crowd: 350 * time.Microsecond, Room: 450_000, Load: 60 * time.Second},
 	{Name: "h100-8b", Prompt: 50_000, Token: 4_630 * time.Microsecond, Crowd: 30 * time.Microsecond, Room: 450_000, Load: 20 * time.Second},
 }
 
-// Kinds are the known kinds' names.
+// Kinds returns the names of all GPU profiles.
 func Kinds() []string {
 	var out []string
 	for _, k := range kinds {
@@ -61,7 +58,7 @@ func Kinds() []string {
 	return out
 }
 
-// ByName finds a kind.
+// ByName returns the named GPU profile.
 func ByName(name string) (Kind, error) {
 	for _, k := range kinds {
 		if k.Name == name {
@@ -71,41 +68,38 @@ func ByName(name string) (Kind, error) {
 	return Kind{}, fmt.Errorf("unknown GPU %q; use one of %v", name, Kinds())
 }
 
-// Residence is how long a request of so many tokens holds a slot of a pod on which, itself
-// among them, so many are on average.
+// Residence returns the service time of a request: how long it holds a slot at the given mean
+// batch size, which includes the request itself.
 func (k Kind) Residence(prompt, answer, batch float64) time.Duration {
 	read := prompt / k.Prompt
 	token := k.Token.Seconds() + max(0, batch-1)*k.Crowd.Seconds()
-	// For the part of the time in which prompts are read answers grow more slowly, and
-	// prompts are read more slowly beside them.
-	busy := min(0.9, batch*read/reading/(read+answer*token))
-	alone := read/reading + answer*token/(1-busy*(1-growing))
-	// Prompts are read one after the other: that of each of the others is, meanwhile.
-	return time.Duration(max(alone, batch*read/reading) * float64(time.Second))
+	// Prefill and decode slow each other down while they overlap.
+	busy := min(0.9, batch*read/prefillOverlap/(read+answer*token))
+	alone := read/prefillOverlap + answer*token/(1-busy*(1-decodeOverlap))
+	// Prefill is serial, so the batch's total prefill time is a lower bound.
+	return time.Duration(max(alone, batch*read/prefillOverlap) * float64(time.Second))
 }
 
 // Sequence is one request on a pod.
 type Sequence struct {
-	Prompt, Answer int // tokens; an answer has at least one
-	// Begins is what the prompt begins with that others do, too, the shortest first. What
-	// of it the pod still has from another need not be read again.
+	Prompt, Answer int // token counts; Answer is at least 1
+	// Begins lists the prompt's shared prefixes, shortest first. Cached prefixes skip prefill.
 	Begins []Prefix
-	// Talk is the name under which prompt and answer are kept for a prompt that goes on
-	// with them; 0 for none.
+	// Talk is the conversation ID under which the prompt and response are cached, or 0.
 	Talk uint64
 	// First and Done are called at the first token and after the last.
 	First, Done func()
 
-	unread float64 // tokens of the prompt
-	end    float64 // what the pod's count is at the last token
-	place  int     // in the heap of answers, -1 outside
+	unread    float64 // prompt tokens left to prefill
+	end       float64 // value of Pod.count at the last token
+	heapIndex int     // -1 if not decoding
 }
 
-// room is what a sequence takes of a pod's memory in the end. Engines give it out by and
-// by; a pod that has not enough for the end preempts some, which costs more than to wait.
-func (s *Sequence) room() int { return s.Prompt + s.Answer }
+// peakTokens returns the sequence's final memory use, which is reserved up front. Real engines
+// allocate gradually and preempt when full, which costs more than waiting.
+func (s *Sequence) peakTokens() int { return s.Prompt + s.Answer }
 
-// Clock is what a pod needs of time.
+// Clock is the event scheduler that a pod runs on.
 type Clock interface {
 	Now() time.Duration
 	At(t time.Duration, do func())
@@ -117,20 +111,20 @@ type Pod struct {
 	slots int
 	clock Clock
 
-	slower  float64 // 1 is as its kind
-	hung    bool
-	waiting []*Sequence // for a slot or for memory
-	reads   []*Sequence // prompts, the first is being read
-	answers answers
-	count   float64 // tokens that an answer would have grown by since the beginning
-	taken   int     // of its memory, by sequences
-	cache   cache   // in what is left
-	since   time.Duration
-	due     time.Duration // when wake does something; in the past if nothing is planned
-	wake    func()
+	slower     float64 // slowdown factor; 1 is normal
+	hung       bool
+	waiting    []*Sequence // for a slot or for memory
+	prefilling []*Sequence // the first is in progress
+	decoding   decodeHeap
+	count      float64 // tokens that a sequence decoding since time 0 would have produced
+	taken      int     // memory reserved by sequences, in tokens
+	cache      cache   // uses the remaining memory
+	since      time.Duration
+	due        time.Duration // time of the next wake; in the past if there is none
+	wake       func()
 }
 
-// New makes a pod with as many slots.
+// New returns an idle pod with the given number of slots.
 func New(k Kind, slots int, c Clock) *Pod {
 	p := &Pod{kind: k, slots: slots, clock: c, slower: 1, due: -1}
 	p.wake = func() {
@@ -142,103 +136,103 @@ func New(k Kind, slots int, c Clock) *Pod {
 	return p
 }
 
-// Running is how many sequences have a slot, and Waiting how many wait for one.
-func (p *Pod) Running() int { return len(p.reads) + len(p.answers) }
+// Running returns the number of sequences that hold a slot.
+func (p *Pod) Running() int { return len(p.prefilling) + len(p.decoding) }
 
-// Waiting is how many sequences wait inside the pod.
+// Waiting returns the number of sequences queued inside the pod.
 func (p *Pod) Waiting() int { return len(p.waiting) }
 
-// Add begins a sequence, or lets it wait.
+// Add starts a sequence, or queues it if the pod is full.
 func (p *Pod) Add(s *Sequence) {
 	p.advance()
-	s.place = -1
+	s.heapIndex = -1
 	p.waiting = append(p.waiting, s)
 	p.step()
 }
 
-// Made is the tokens of a sequence's answer that are there.
+// Made returns the number of tokens generated so far for a running sequence.
 func (p *Pod) Made(s *Sequence) int {
 	p.advance()
-	if s.place < 0 {
+	if s.heapIndex < 0 {
 		return 0
 	}
-	return max(1, s.Answer-int(math.Ceil(s.end-p.count-crumb)))
+	return max(1, s.Answer-int(math.Ceil(s.end-p.count-epsilon)))
 }
 
-// Drop ends a sequence whose client has left. It is nothing if the sequence has ended.
+// Drop cancels a sequence. It does nothing if the sequence has ended.
 func (p *Pod) Drop(s *Sequence) {
 	p.advance()
 	if i := slices.Index(p.waiting, s); i >= 0 {
 		p.waiting = slices.Delete(p.waiting, i, i+1)
 		return
 	}
-	if i := slices.Index(p.reads, s); i >= 0 {
-		p.reads = slices.Delete(p.reads, i, i+1)
-		p.taken -= s.room()
-	} else if s.place >= 0 && s.place < len(p.answers) && p.answers[s.place] == s {
-		p.answers.remove(s.place)
-		p.taken -= s.room()
+	if i := slices.Index(p.prefilling, s); i >= 0 {
+		p.prefilling = slices.Delete(p.prefilling, i, i+1)
+		p.taken -= s.peakTokens()
+	} else if s.heapIndex >= 0 && s.heapIndex < len(p.decoding) && p.decoding[s.heapIndex] == s {
+		p.decoding.remove(s.heapIndex)
+		p.taken -= s.peakTokens()
 	}
 	p.step()
 }
 
-// Slow makes everything take so many times as long as on an ordinary pod.
+// Slow sets the pod's slowdown factor.
 func (p *Pod) Slow(times float64) {
 	p.advance()
 	p.slower = times
 	p.step()
 }
 
-// Hang stops the pod, or lets it go on.
+// Hang suspends or continues the pod.
 func (p *Pod) Hang(hung bool) {
 	p.advance()
 	p.hung = hung
 	p.step()
 }
 
-// Kill drops everything; nobody is told. A process that was stopped ends, too, and the
-// next one runs.
+// Kill drops all sequences and the cache without running callbacks. It also clears a hang, so
+// that the restarted pod runs.
 func (p *Pod) Kill() {
 	p.advance()
 	p.hung = false
-	p.waiting, p.reads, p.answers, p.taken, p.cache = nil, nil, nil, 0, cache{}
+	p.waiting, p.prefilling, p.decoding, p.taken, p.cache = nil, nil, nil, 0, cache{}
 	p.step()
 }
 
-// rates are the tokens per second of the prompt that is being read, and of each answer.
+// rates returns the prefill rate and the per-sequence decode rate in tokens per second.
 func (p *Pod) rates() (read, grow float64) {
 	if p.hung {
 		return 0, 0
 	}
-	if n := len(p.answers); n > 0 {
+	if n := len(p.decoding); n > 0 {
 		grow = 1 / (p.kind.Token + time.Duration(n-1)*p.kind.Crowd).Seconds() / p.slower
 	}
-	if len(p.reads) > 0 {
+	if len(p.prefilling) > 0 {
 		read = p.kind.Prompt / p.slower
 		if grow > 0 {
-			read *= reading
+			read *= prefillOverlap
 		}
-		grow *= growing
+		grow *= decodeOverlap
 	}
 	return read, grow
 }
 
-// advance takes in the time since the last change.
+// advance applies the progress made since the last update.
 func (p *Pod) advance() {
 	now := p.clock.Now()
 	passed := (now - p.since).Seconds()
 	p.since = now
 	read, grow := p.rates()
-	if len(p.reads) > 0 {
-		p.reads[0].unread -= read * passed
+	if len(p.prefilling) > 0 {
+		p.prefilling[0].unread -= read * passed
 	}
 	p.count += grow * passed
 }
 
-// crumb is what of a token is left by rounding to nanoseconds: nothing.
-const crumb = 1e-4
+// epsilon is the fraction of a token that is ignored as error from rounding to nanoseconds.
+const epsilon = 1e-4
 
-// step lets happen what is due, and plans what comes next.
+// step processes all due transitions and schedules the next.
 func (p *Pod) step() {
 	p.advance()
 	for {
@@ -246,57 +240,58 @@ func (p *Pod) step() {
 		case p.admits():
 			s := p.waiting[0]
 			p.waiting = p.waiting[1:]
-			// The last token is always read: the first of the answer comes from it.
+			// The last prompt token is always processed, because it yields the first output
+			// token.
 			s.unread = float64(max(1, s.Prompt-p.cache.find(s.Begins)))
-			p.taken += s.room()
+			p.taken += s.peakTokens()
 			p.cache.shrink(p.kind.Room - p.taken)
-			p.reads = append(p.reads, s)
-		case len(p.reads) > 0 && p.reads[0].unread <= crumb:
-			s := p.reads[0]
-			p.reads = p.reads[1:]
-			p.keep(s.Begins)
+			p.prefilling = append(p.prefilling, s)
+		case len(p.prefilling) > 0 && p.prefilling[0].unread <= epsilon:
+			s := p.prefilling[0]
+			p.prefilling = p.prefilling[1:]
+			p.cachePrefixes(s.Begins)
 			s.end = p.count + float64(s.Answer-1)
-			p.answers.add(s)
+			p.decoding.add(s)
 			s.First()
-		case len(p.answers) > 0 && p.answers[0].end <= p.count+crumb:
-			s := p.answers[0]
-			p.answers.remove(0)
-			p.taken -= s.room()
+		case len(p.decoding) > 0 && p.decoding[0].end <= p.count+epsilon:
+			s := p.decoding[0]
+			p.decoding.remove(0)
+			p.taken -= s.peakTokens()
 			if s.Talk != 0 {
-				p.keep(Continue(s.Begins, s.Talk, s.Prompt+s.Answer))
+				p.cachePrefixes(Continue(s.Begins, s.Talk, s.Prompt+s.Answer))
 			}
 			s.Done()
 		default:
-			p.plan()
+			p.schedule()
 			return
 		}
 	}
 }
 
-// keep keeps prefixes for as long as their memory is not needed.
-func (p *Pod) keep(all []Prefix) {
-	p.cache.keep(all)
+// cachePrefixes adds prefixes to the cache, within the free memory.
+func (p *Pod) cachePrefixes(all []Prefix) {
+	p.cache.store(all)
 	p.cache.shrink(p.kind.Room - p.taken)
 }
 
-// admits reports whether the first that waits can begin. One that would fill the memory
-// alone begins when it is empty: it is what the pod was made for.
+// admits reports whether the first queued sequence can start. An empty pod accepts even a
+// sequence that exceeds its memory.
 func (p *Pod) admits() bool {
 	if len(p.waiting) == 0 || p.hung || p.Running() >= p.slots {
 		return false
 	}
-	return p.taken == 0 || p.taken+p.waiting[0].room() <= p.kind.Room
+	return p.taken == 0 || p.taken+p.waiting[0].peakTokens() <= p.kind.Room
 }
 
-// plan wakes the pod when the prompt is read or the next answer ends.
-func (p *Pod) plan() {
+// schedule wakes the pod when the current prefill or the next response finishes.
+func (p *Pod) schedule() {
 	read, grow := p.rates()
 	next := -1.0
 	if read > 0 {
-		next = p.reads[0].unread / read
+		next = p.prefilling[0].unread / read
 	}
 	if grow > 0 {
-		if end := (p.answers[0].end - p.count) / grow; next < 0 || end < next {
+		if end := (p.decoding[0].end - p.count) / grow; next < 0 || end < next {
 			next = end
 		}
 	}
@@ -304,7 +299,7 @@ func (p *Pod) plan() {
 		p.due = -1
 		return
 	}
-	// Rounded up, so that what is due has happened by then.
+	// Round up, so that the work is complete on waking.
 	due := p.clock.Now() + time.Duration(next*float64(time.Second)) + 1
 	if due != p.due {
 		p.due = due
@@ -312,20 +307,20 @@ func (p *Pod) plan() {
 	}
 }
 
-// answers are a heap, the first to end first.
-type answers []*Sequence
+// decodeHeap is a min-heap of decoding sequences, ordered by finish.
+type decodeHeap []*Sequence
 
-func (a answers) set(i int, s *Sequence) {
+func (a decodeHeap) set(i int, s *Sequence) {
 	a[i] = s
-	s.place = i
+	s.heapIndex = i
 }
 
-func (a *answers) add(s *Sequence) {
+func (a *decodeHeap) add(s *Sequence) {
 	*a = append(*a, s)
 	a.up(len(*a)-1, s)
 }
 
-func (a answers) up(i int, s *Sequence) {
+func (a decodeHeap) up(i int, s *Sequence) {
 	for i > 0 && s.end < a[(i-1)/2].end {
 		a.set(i, a[(i-1)/2])
 		i = (i - 1) / 2
@@ -333,13 +328,13 @@ func (a answers) up(i int, s *Sequence) {
 	a.set(i, s)
 }
 
-func (a *answers) remove(i int) {
+func (a *decodeHeap) remove(i int) {
 	h := *a
 	n := len(h) - 1
 	gone, last := h[i], h[n]
 	h[n] = nil
 	*a = h[:n]
-	gone.place = -1
+	gone.heapIndex = -1
 	if i == n {
 		return
 	}

@@ -1,11 +1,10 @@
-// Package hpa is the decision of Kubernetes' HorizontalPodAutoscaler, autoscaling/v2, with
-// an external metric and a target of AverageValue: how many pods there should be, given
-// how many there are and a total that they share.
+// Package hpa models the Kubernetes HorizontalPodAutoscaler (autoscaling/v2) with an external
+// metric and an AverageValue target.
 //
-// It follows pkg/controller/podautoscaler of kubernetes/kubernetes: for the number
-// GetExternalPerPodMetricReplicas in replica_calculator.go, for its limits
+// It follows pkg/controller/podautoscaler in kubernetes/kubernetes:
+// GetExternalPerPodMetricReplicas in replica_calculator.go, and
 // stabilizeRecommendationWithBehaviors and convertDesiredReplicasWithBehaviorRate in
-// horizontal.go. Whether pods are ready does not matter to it: the total is not of pods.
+// horizontal.go. Pod readiness is ignored, because the metric is not per pod.
 package hpa
 
 import (
@@ -14,42 +13,39 @@ import (
 	"time"
 )
 
-// Options are what an autoscaler is told. The zero value of Tolerance is none.
+// Options configures an autoscaler.
 type Options struct {
-	// Min and Max bound the number of pods. With a Min of 0 the last pod may go
-	// (the gate HPAScaleToZero, or KEDA); with any other, no pods mean that somebody has
-	// switched the autoscaler off.
+	// Min and Max bound the replica count. A Min of 0 allows scaling to zero (HPAScaleToZero or
+	// KEDA). With a higher Min, zero replicas disable the autoscaler.
 	Min, Max int
-	// Target is what one pod is to have of the total.
+	// Target is the desired metric value per pod.
 	Target float64
-	// Tolerance is by how much of itself the total may be off what the pods are for
-	// before their number changes.
+	// Tolerance is the relative deviation from Target that causes no scaling. It may be 0.
 	Tolerance float64
 	Up, Down  Rules
 }
 
-// Rules bound how fast pods come or go.
+// Rules limits the rate of scaling in one direction.
 type Rules struct {
-	// Window is for how long less must be wanted before less is done: of the
-	// recommendations of that time the one that changes least counts.
+	// Window is the stabilization window. The most conservative recommendation in it wins.
 	Window time.Duration
-	// Policies each allow a change; the largest of them is allowed.
+	// Policies limit each change. The most permissive one applies.
 	Policies []Policy
 }
 
-// Policy allows so many pods, or so many percent of them, in a time.
+// Policy allows a change of a number or percentage of pods per period.
 type Policy struct {
-	Pods, Percent int // one of them
+	Pods, Percent int // set only one
 	Every         time.Duration
 }
 
 // SyncEvery is how often the autoscaler decides: --horizontal-pod-autoscaler-sync-period.
 const SyncEvery = 15 * time.Second
 
-// DefaultOptions are Kubernetes' own (docs/tasks/run-application/horizontal-pod-autoscale,
-// "Default behavior"): four pods or a doubling per 15 s upwards at once, and anything
-// downwards once nothing else was wanted for five minutes. Min, Max and Target are the
-// caller's.
+// DefaultOptions returns the Kubernetes defaults
+// (docs/tasks/run-application/horizontal-pod-autoscale, "Default behavior"): scale up by four
+// pods or 100% every 15 s, and down without limit after five minutes. The caller sets Min, Max
+// and Target.
 func DefaultOptions() Options {
 	return Options{
 		Tolerance: 0.1,
@@ -58,8 +54,8 @@ func DefaultOptions() Options {
 	}
 }
 
-// Autoscaler remembers what was recommended and done. The zero value with Options is ready;
-// it is for one goroutine.
+// Autoscaler tracks past recommendations and scaling events. Only Options needs to be set. It
+// is not safe for concurrent use.
 type Autoscaler struct {
 	Options
 	recommended []event
@@ -72,8 +68,8 @@ type event struct {
 	n  int
 }
 
-// Step decides how many of the pods there are to be, of which there are now so many. A
-// total that is not known changes nothing and is remembered as nothing.
+// Step returns the desired replica count for the current count and the metric total. If the
+// metric is not known, it only enforces Min and Max.
 func (a *Autoscaler) Step(now time.Duration, pods int, total float64, known bool) int {
 	if len(a.recommended) == 0 {
 		a.recommended = append(a.recommended, event{now, pods})
@@ -89,24 +85,24 @@ func (a *Autoscaler) Step(now time.Duration, pods int, total float64, known bool
 	case !known:
 		return pods
 	default:
-		want = a.limit(now, pods, a.stabilise(now, pods, a.plain(pods, total)))
+		want = a.limit(now, pods, a.stabilise(now, pods, a.desired(pods, total)))
 	}
-	a.note(now, want-pods)
+	a.record(now, want-pods)
 	return want
 }
 
-// plain is the number for a total, before any limit. Of no pods the ratio is infinite, or
-// no number at all where there is nothing to do: neither is within the tolerance.
-func (a *Autoscaler) plain(pods int, total float64) int {
+// desired returns the replica count before limits. With zero pods the ratio is +Inf or NaN,
+// neither of which is within the tolerance.
+func (a *Autoscaler) desired(pods int, total float64) int {
 	ratio := total / (a.Target * float64(pods))
 	if math.Abs(1-ratio) <= a.Tolerance {
 		return pods
 	}
-	// A crumb, lest the sum of fractions be a pod.
+	// The epsilon keeps a rounding error from adding a pod.
 	return int(min(math.Ceil(total/a.Target-1e-9), math.MaxInt32))
 }
 
-// stabilise takes in a recommendation, and gives what those of the windows agree on.
+// stabilise records a recommendation and applies the stabilization windows.
 func (a *Autoscaler) stabilise(now time.Duration, pods, want int) int {
 	up, down := want, want
 	for _, r := range a.recommended {
@@ -121,19 +117,19 @@ func (a *Autoscaler) stabilise(now time.Duration, pods, want int) int {
 	return min(max(pods, up), down)
 }
 
-// limit is what of a change the policies allow at once.
+// limit applies the scaling policies and the replica bounds.
 func (a *Autoscaler) limit(now time.Duration, pods, want int) int {
 	switch {
 	case want > pods:
 		most := 0
 		for _, p := range a.Up.Policies {
-			most = max(most, p.most(a.began(now, pods, p.Every)))
+			most = max(most, p.most(a.replicasBefore(now, pods, p.Every)))
 		}
 		return min(want, a.Max, max(most, pods))
 	case want < pods:
 		least := math.MaxInt
 		for _, p := range a.Down.Policies {
-			least = min(least, p.least(a.began(now, pods, p.Every)))
+			least = min(least, p.least(a.replicasBefore(now, pods, p.Every)))
 		}
 		return max(want, a.Min, min(least, pods))
 	default:
@@ -141,8 +137,8 @@ func (a *Autoscaler) limit(now time.Duration, pods, want int) int {
 	}
 }
 
-// most and least are what a policy allows of so many pods at the beginning of its time. A
-// share is rounded up on the way up, else one pod would never become two.
+// most returns the highest count allowed, given the count at the start of the period. It rounds
+// up, or one pod could never become two.
 func (p Policy) most(pods int) int {
 	if p.Percent > 0 {
 		return int(math.Ceil(float64(pods) * (1 + float64(p.Percent)/100)))
@@ -157,13 +153,13 @@ func (p Policy) least(pods int) int {
 	return pods - p.Pods
 }
 
-// began is how many pods there were a while ago, by what was done since.
-func (a *Autoscaler) began(now time.Duration, pods int, ago time.Duration) int {
+// replicasBefore reconstructs an earlier replica count from the scaling events since.
+func (a *Autoscaler) replicasBefore(now time.Duration, pods int, ago time.Duration) int {
 	return pods - sum(since(a.added, now-ago)) + sum(since(a.gone, now-ago))
 }
 
-// note remembers a change for as long as any policy looks back.
-func (a *Autoscaler) note(now time.Duration, by int) {
+// record stores a scaling event and drops those older than the longest policy period.
+func (a *Autoscaler) record(now time.Duration, by int) {
 	longest := time.Duration(0)
 	for _, p := range slices.Concat(a.Up.Policies, a.Down.Policies) {
 		longest = max(longest, p.Every)
@@ -177,7 +173,7 @@ func (a *Autoscaler) note(now time.Duration, by int) {
 	}
 }
 
-// since are the events after a time; they are in its order.
+// since returns the events after t. The input must be sorted by time.
 func since(all []event, t time.Duration) []event {
 	i := slices.IndexFunc(all, func(e event) bool { return e.at > t })
 	if i < 0 {

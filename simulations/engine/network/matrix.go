@@ -16,12 +16,12 @@ import (
 // Matrix holds measured round trips between cloud regions, by their codes.
 type Matrix struct {
 	measured map[[2]string]time.Duration
-	spots    []Spot // those that are in it and whose place is known
+	spots    []Spot // measured regions with a known location
 }
 
-// ReadMatrix reads a table of round trips between cloud regions, "from,to,rtt_ms" with or
-// without a line of heads. Regions are called "azure/westeurope", or "westeurope" where no
-// other cloud has one of that name. Without a path it is empty.
+// ReadMatrix reads a CSV file of "from,to,rtt_ms" rows with an optional header. Regions are
+// named like "azure/westeurope", or "westeurope" if that is unambiguous. An empty path gives an
+// empty matrix.
 func ReadMatrix(path string) (*Matrix, error) {
 	m := &Matrix{measured: map[[2]string]time.Duration{}}
 	if path == "" {
@@ -56,8 +56,7 @@ func ReadMatrix(path string) (*Matrix, error) {
 	return m, nil
 }
 
-// fullNames are the cloud regions' codes by the part of them that the cloud itself uses,
-// empty where two clouds use the same.
+// fullNames maps short region names to full codes. Ambiguous names map to "".
 func fullNames() (map[string]string, error) {
 	clouds, err := places.Clouds()
 	if err != nil {
@@ -98,18 +97,18 @@ func (m *Matrix) spot(code string) int {
 	return -1
 }
 
-// beside is how far, in metres, a place may be from a region that was measured to have its
-// round trips: what clouds call one place is spread as wide, their clouds meet in the same
-// exchanges, and it is 3 ms of light in fibre and back.
-const beside = 300_000
+// matchRadius is the distance in metres within which a location uses a measured region's RTTs.
+// A cloud region can span that far, nearby clouds share exchanges, and it is 3 ms of RTT in
+// fibre.
+const matchRadius = 300_000
 
-// name is the code by which a spot was measured: its own, or that of the nearest region
-// beside it; empty for none.
+// name returns the matrix code for s: its own, that of the nearest region within matchRadius,
+// or "".
 func (m *Matrix) name(s Spot) string {
 	if !s.Known || len(m.spots) == 0 || m.spot(s.Code) >= 0 {
 		return s.Code
 	}
-	best, least := "", int64(beside)
+	best, least := "", int64(matchRadius)
 	for _, have := range m.spots {
 		if d := latency.Distance(s.At, have.At); d < least {
 			best, least = have.Code, d
@@ -118,7 +117,7 @@ func (m *Matrix) name(s Spot) string {
 	return best
 }
 
-func (m *Matrix) trips(from, to []Spot) [][]time.Duration {
+func (m *Matrix) rtts(from, to []Spot) [][]time.Duration {
 	names := make([]string, len(to))
 	for j, b := range to {
 		names[j] = m.name(b)
@@ -128,14 +127,14 @@ func (m *Matrix) trips(from, to []Spot) [][]time.Duration {
 		out[i] = make([]time.Duration, len(to))
 		name := m.name(a)
 		for j, b := range to {
-			out[i][j] = m.trip(a, b, name, names[j])
+			out[i][j] = m.rtt(a, b, name, names[j])
 		}
 	}
 	return out
 }
 
-// trip is the measured round trip in either direction, or an estimate by distance.
-func (m *Matrix) trip(a, b Spot, from, to string) time.Duration {
+// rtt returns the RTT measured in either direction, or an estimate from distance.
+func (m *Matrix) rtt(a, b Spot, from, to string) time.Duration {
 	if from != "" && to != "" {
 		if rtt, ok := m.measured[[2]string{from, to}]; ok {
 			return rtt

@@ -40,10 +40,10 @@ func TestMatrix(t *testing.T) {
 		{"azure/eastus", "azure/japaneast", 0},
 		{"aws/sa-east-1", "azure/westeurope", 0},
 	} {
-		got := m.trips([]Spot{spot(c.from)}, []Spot{spot(c.to)})[0][0]
+		got := m.rtts([]Spot{spot(c.from)}, []Spot{spot(c.to)})[0][0]
 		want := c.want
 		if want == 0 {
-			want = (&Matrix{}).trips([]Spot{spot(c.from)}, []Spot{spot(c.to)})[0][0]
+			want = (&Matrix{}).rtts([]Spot{spot(c.from)}, []Spot{spot(c.to)})[0][0]
 		}
 		if got != want {
 			t.Errorf("%s to %s: %s, want %s", c.from, c.to, got, want)

@@ -1,6 +1,5 @@
-// Package trace reads recorded loads: a line for each request, with when it came and how
-// many tokens went in and out. Azure's public traces of LLM inference and Mooncake's have
-// these columns.
+// Package trace reads request traces with an arrival time and input and output token counts per
+// request, as in the public Azure and Mooncake LLM inference traces.
 package trace
 
 import (
@@ -20,14 +19,13 @@ type Request struct {
 	Prompt, Answer int // tokens, at least one each
 }
 
-// Trace is a recorded load, in the order of time. It has two requests at least, not all at
-// one time.
+// Trace is a recorded load, sorted by time. It has at least two distinct timestamps.
 type Trace struct{ Requests []Request }
 
-// columns are those that a file must have, in any order and among others.
+// columns are required, in any order. Other columns are ignored.
 var columns = [...]string{"t_ms", "in_tok", "out_tok"}
 
-// Read reads a file of comma-separated values under a line of heads.
+// Read reads a trace from a CSV file with a header row.
 func Read(path string) (*Trace, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -41,7 +39,7 @@ func Read(path string) (*Trace, error) {
 	return t, nil
 }
 
-// read gives errors that begin with their line.
+// read parses a trace. Its errors start with the line number.
 func read(from io.Reader) (*Trace, error) {
 	rows := csv.NewReader(from)
 	rows.ReuseRecord = true
@@ -82,7 +80,7 @@ func request(row []string, at [len(columns)]int) (Request, error) {
 	var n [len(columns)]float64
 	for i, name := range columns {
 		var err error
-		// A billion milliseconds are eleven days, and no model reads so many tokens.
+		// 1e9 is eleven days in milliseconds, and more tokens than any model accepts.
 		if n[i], err = strconv.ParseFloat(row[at[i]], 64); err != nil || !(n[i] >= 0 && n[i] <= 1e9) {
 			return Request{}, fmt.Errorf("%s: %q must be a number from 0 to 1e9", name, row[at[i]])
 		}
@@ -98,14 +96,14 @@ func (t *Trace) check() error {
 	return nil
 }
 
-// Every is the mean time from one request to the next.
+// Every returns the mean interval between requests.
 func (t *Trace) Every() time.Duration {
 	n := len(t.Requests)
 	return (t.Requests[n-1].At - t.Requests[0].At) / time.Duration(n-1)
 }
 
-// Gap is from the request before number i until it. A trace begins anew when it ends, the
-// mean gap after its last.
+// Gap returns the interval before request i. For request 0 it returns the mean, so that the
+// trace can loop.
 func (t *Trace) Gap(i int) time.Duration {
 	if i == 0 {
 		return t.Every()
@@ -113,7 +111,7 @@ func (t *Trace) Gap(i int) time.Duration {
 	return t.Requests[i].At - t.Requests[i-1].At
 }
 
-// Mean is the mean tokens of its prompts and answers.
+// Mean returns the mean input and output token counts.
 func (t *Trace) Mean() (prompt, answer float64) {
 	for _, q := range t.Requests {
 		prompt += float64(q.Prompt)
