@@ -32,7 +32,7 @@ func paths(t reflect.Type, prefix string) []string {
 	return all
 }
 
-// value finds what the default drill has at a path; the first item stands for a list.
+// defaultAt returns the default drill's value at a path, using the first item of each list.
 func defaultAt(v reflect.Value, path string) (reflect.Value, bool) {
 	for key := range strings.SplitSeq(path, ".") {
 		key, list := strings.CutSuffix(key, "[]")
@@ -71,7 +71,7 @@ func TestDocs(t *testing.T) {
 		}
 		v, ok := defaultAt(drill, path)
 		if !ok || documented == "" || strings.Contains(documented, " ") || strings.HasPrefix(path, "clients.") && strings.Contains(path, "[]") || path == "name" {
-			continue // a default in words, or of an item that the default drill has none of
+			continue // described in words, or absent from the default drill
 		}
 		is := fmt.Sprint(v.Interface())
 		if text, ok := shape.Texts[v.Type()]; ok {
@@ -121,7 +121,7 @@ func TestDocsExample(t *testing.T) {
 	}
 	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(text, -1)
 	if len(examples) == 0 {
-		t.Error("there is none")
+		t.Error("docs/drills.md has no YAML examples")
 	}
 	for _, m := range examples {
 		if d, err := Parse("docs.yaml", m[1]); err != nil || len(d.Timeline) != 1 || len(d.Want) != 2 {

@@ -64,11 +64,11 @@ func TestParseWhole(t *testing.T) {
 		t.Errorf("the first region is %+v", m)
 	}
 	if r := d.Clients.Resolvers[1]; r.Kind != "prefetching" || r.Clients != 0 || r.Stale != time.Hour {
-		t.Errorf("a kind whose file gives some fields: %+v", r)
+		t.Errorf("resolver preset with overrides: %+v", r)
 	}
 }
 
-// again writes a drill and reads it back.
+// roundTrip encodes a drill and parses it again.
 func roundTrip(t *testing.T, d *Drill) {
 	t.Helper()
 	data, err := d.YAML()
@@ -98,10 +98,9 @@ func TestShortFile(t *testing.T) {
 	roundTrip(t, d)
 }
 
-var update = flag.Bool("update", false, "write testdata anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
-// TestMistakes reads files with mistakes, and compares all that is said of each with what
-// stands below it.
+// TestMistakes compares the errors for invalid drills with testdata/mistakes.txt.
 func TestMistakes(t *testing.T) {
 	const name, between, below = "testdata/mistakes.txt", "\n====\n", "\n----\n"
 	data, err := os.ReadFile(name)
@@ -113,7 +112,7 @@ func TestMistakes(t *testing.T) {
 		text, want, _ := strings.Cut(mistake, below)
 		_, err := Parse("x.yaml", []byte(text+"\n"))
 		if err == nil {
-			t.Errorf("nothing is said of\n%s", text)
+			t.Errorf("no error for\n%s", text)
 			continue
 		}
 		if !*update && err.Error() != want {
@@ -121,7 +120,7 @@ func TestMistakes(t *testing.T) {
 		}
 		for _, line := range strings.Split(err.Error(), "\n") {
 			if !strings.Contains(line, "; ") || !strings.HasPrefix(line, "x.yaml:") {
-				t.Errorf("no place or no remedy: %s", line)
+				t.Errorf("error lacks a position or remedy: %s", line)
 			}
 		}
 		mistakes[i+1] = text + below + err.Error()
@@ -167,7 +166,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if err := d.Check(); err != nil {
-			t.Fatalf("what was read is wrong: %v", err)
+			t.Fatalf("parsed drill fails validation: %v", err)
 		}
 		roundTrip(t, d)
 	})

@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// play is what a test tells a recorder, each second: requests and loads by region.
+// play feeds one second of requests and load samples to a recorder.
 type play func(r *Recorder, second int)
 
 // steady is ten requests, each answered by region 0 in 100 ms and sent once.
@@ -29,7 +29,7 @@ func steady(change func(second, i int, q *Request)) play {
 	}
 }
 
-// loads has a region at a load of its hundred slots, in two samples about it.
+// loads records a region's load as two samples around the given value.
 func loads(region int, of func(second int) (load, slots float64)) play {
 	return func(r *Recorder, second int) {
 		load, slots := of(second)
@@ -38,7 +38,7 @@ func loads(region int, of func(second int) (load, slots float64)) play {
 	}
 }
 
-// run plays a minute with an expectation of its last half and gives the check.
+// run records a minute and returns the result of an expectation on its second half.
 func run(t *testing.T, e Expectation, plays ...play) Check {
 	t.Helper()
 	d := DefaultDrill()
@@ -90,7 +90,7 @@ func TestExpectations(t *testing.T) {
 		}
 		return 50, 100
 	})
-	gone := loads(1, func(second int) (float64, float64) { // load without slots is nobody's overshoot
+	gone := loads(1, func(second int) (float64, float64) { // load without slots does not count as overshoot
 		if second >= 40 {
 			return 999, 0
 		}
@@ -127,8 +127,8 @@ func TestExpectations(t *testing.T) {
 		"recovered at once":        {Expectation{Recovered: Bound{"=", 0}}, []play{calm}, 0, true},
 		"recovered from errors":    {Expectation{Recovered: below(5)}, []play{at(30, 35, fail)}, 5, true},
 		"recovered from a cut":     {Expectation{Recovered: below(5)}, []play{at(38, 40, cut)}, 10, false},
-		// The row of five seconds that ends before the slow one begins is well.
-		"recovered from slowness": {Expectation{Recovered: below(8)}, []play{at(30, 38, slow)}, 6, true}, // two are nothing
+		// A five-second window that ends before the slow second is healthy.
+		"recovered from slowness": {Expectation{Recovered: below(8)}, []play{at(30, 38, slow)}, 6, true}, // two slow requests are ignored
 		"never recovered":         {Expectation{Recovered: below(99)}, []play{at(30, 60, fail)}, 30, false},
 		"recovered of nothing":    {Expectation{Recovered: below(99)}, nil, 0, false},
 		"recovered to what":       {Expectation{Recovered: below(99)}, []play{at(0, 60, func(q *Request) { q.Arrived = max(q.Arrived, 30*time.Second) })}, 0, true},
@@ -237,8 +237,8 @@ func TestFaultForPeople(t *testing.T) {
 	}
 }
 
-// TestOrderIsNoMatter tells a recorder of the same requests in two orders: requests end in
-// another order than they arrive in.
+// TestOrderIsNoMatter checks that the result does not depend on the order in which requests
+// end.
 func TestOrderIsNoMatter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := DefaultDrill()
@@ -272,14 +272,13 @@ func TestOrderIsNoMatter(t *testing.T) {
 		}
 		for _, c := range one.Checks {
 			if c.Held && c.Note != "" {
-				t.Fatalf("nothing was measured, and held: %+v", c)
+				t.Fatalf("check held without data: %+v", c)
 			}
 		}
 	})
 }
 
-// TestRecoveredTotal sums up a region that is lost at 30 s, of whose requests some fail for
-// a while.
+// TestRecoveredTotal checks Totals.Recovered for a region loss that causes errors for a while.
 func TestRecoveredTotal(t *testing.T) {
 	for _, c := range []struct {
 		fault  time.Duration // 0 for none

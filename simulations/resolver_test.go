@@ -18,11 +18,11 @@ func TestResolverKeeps(t *testing.T) {
 	}
 	prefetching := Resolver{Prefetch: true}
 	if !prefetching.Refreshes(1900*time.Millisecond, 20*s) || prefetching.Refreshes(2*s, 20*s) || new(Resolver).Refreshes(0, 20*s) {
-		t.Error("asked anew at another time than in the last tenth, or by who does not")
+		t.Error("want a refresh only with Prefetch and in the last tenth of the lifetime")
 	}
 }
 
-// TestServers: each is asked once, the nearest first but for the draw that tries another.
+// TestServers checks that each server is tried once, nearest first except when exploring.
 func TestServers(t *testing.T) {
 	for _, c := range []struct {
 		nearest, draws, want []int

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-var seeds = flag.Int("seeds", 0, "print the whole comparison over so many seeds")
+var seeds = flag.Int("seeds", 0, "print the full comparison with this many seeds")
 
 // TestTable is what make balance prints.
 func TestTable(t *testing.T) {
@@ -35,8 +35,8 @@ func run(t *testing.T, s Scenario, name string, seed uint64, o pool.Options) Res
 
 const standard = "least-connections"
 
-// TestDefaultIsNearTheBest: with two of sixteen pods far slower than they look,
-// the default's tail is within 1.3 times the best's.
+// TestDefaultIsNearTheBest checks that with two slow pods of sixteen, the default policy's tail
+// latency is within 1.3 times the best.
 func TestDefaultIsNearTheBest(t *testing.T) {
 	with, without := Opinions()
 	for _, s := range Scenarios(10 * time.Minute)[:2] {
@@ -53,17 +53,16 @@ func TestDefaultIsNearTheBest(t *testing.T) {
 		if share := all[standard].SlowShare; share > 0.003 {
 			t.Errorf("%s: %.2f %% of the requests went to slow pods", s.Name, 100*share)
 		}
-		// The judgement is what makes the difference: without it the tail is the slow
-		// pods'.
+		// Without outlier detection, the slow pods dominate the tail.
 		blind := Merge([]Result{run(t, s, "round-robin", 1, without), run(t, s, "round-robin", 2, without)})
 		if blind.P999 < p999*3/2 {
-			t.Errorf("%s: p99.9 is %v by turns and without judgement, %v by default", s.Name, blind.P999, p999)
+			t.Errorf("%s: p99.9 is %v for round-robin without outlier detection, %v by default", s.Name, blind.P999, p999)
 		}
 	}
 }
 
-// TestFirstOfThirtyIsNotRunOver: a region scales from zero, and the pod that is
-// ready first has all of the clients. It never gets more than its slots.
+// TestFirstOfThirtyIsNotRunOver checks that when scaling from zero, the first ready pod never
+// gets more requests than it has slots.
 func TestFirstOfThirtyIsNotRunOver(t *testing.T) {
 	for _, name := range balance.Names() {
 		s := FromZero(8 * time.Minute)
@@ -82,8 +81,8 @@ func TestFirstOfThirtyIsNotRunOver(t *testing.T) {
 	}
 }
 
-// TestBurstAtTwoAgents: five hundred requests come at two agents between two of
-// their reports, and no pod has more than one and a half times the mean of it.
+// TestBurstAtTwoAgents sends 500 requests to two agents between their load reports. No pod may
+// get more than 1.5 times the mean.
 func TestBurstAtTwoAgents(t *testing.T) {
 	for seed := range uint64(10) {
 		r := run(t, Burst(), standard, seed, pool.DefaultOptions())
@@ -100,9 +99,8 @@ func TestBurstAtTwoAgents(t *testing.T) {
 	}
 }
 
-// TestPeersKeepAgentsOffFullPods: on pods that are nearly full, two agents that
-// hear of each other overfill them by what comes between two reports, and two that
-// don't by all of their slots.
+// TestPeersKeepAgentsOffFullPods checks that exchanging load reports sharply reduces how far
+// two agents overfill nearly full pods.
 func TestPeersKeepAgentsOffFullPods(t *testing.T) {
 	s := Scenarios(4 * time.Minute)[4]
 	if s.Agents != 2 {
@@ -124,7 +122,7 @@ func TestPeersKeepAgentsOffFullPods(t *testing.T) {
 	}
 }
 
-// TestSameSeedSameRun: the table can be made again.
+// TestSameSeedSameRun checks that runs are deterministic.
 func TestSameSeedSameRun(t *testing.T) {
 	for _, name := range balance.Names() {
 		s := Scenarios(2 * time.Minute)[0]

@@ -27,8 +27,8 @@ func calm(t *testing.T, name string) *simulations.Drill {
 	return d
 }
 
-// TestOrder: whatever ends first, results are in the order of drills, policies and seeds,
-// and the same for any number of workers.
+// TestOrder checks that results are ordered by drill, policy and seed for any number of
+// workers.
 func TestOrder(t *testing.T) {
 	var first []byte
 	for _, workers := range []int{1, 3} {
@@ -62,7 +62,7 @@ func TestOrder(t *testing.T) {
 		if first == nil {
 			first = b.Bytes()
 		} else if !bytes.Equal(first, b.Bytes()) {
-			t.Error("other results with more workers")
+			t.Error("results depend on the number of workers")
 		}
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
 
-// step is of how many drills one is run.
+// step selects every nth drill.
 var step = 1
 
-// TestAllDrills runs all drills that the binary carries, twice: each holds, or is marked with
-// what it awaits, and both times measure the same to the byte.
+// TestAllDrills runs every built-in drill twice. Each must pass or be an expected failure, and
+// both runs must be byte-identical.
 func TestAllDrills(t *testing.T) {
 	var all []*simulations.Drill
 	for i, name := range drills.Names() {
@@ -39,7 +39,7 @@ func TestAllDrills(t *testing.T) {
 		}
 		switch {
 		case first != nil && !bytes.Equal(first, measured.Bytes()):
-			t.Fatal("the second time is not as the first")
+			t.Fatal("results differ between runs")
 		case first != nil:
 			return
 		}

@@ -2,6 +2,6 @@
 
 package campaign_test
 
-// Under the race detector, which takes ten times as long, each eighth drill is enough: the
-// same code runs in all, and two of them side by side.
+// The race detector is ten times slower, and every eighth drill exercises the same concurrent
+// code.
 func init() { step = 8 }

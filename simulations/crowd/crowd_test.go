@@ -32,7 +32,7 @@ load: [{rate: 30}]
 want: [{errors: 0}]
 `
 
-// world is a crowd whose only gateway is a function, and which knows its way there.
+// world returns a load generator whose clients are routed to one test handler.
 func world(t *testing.T, sdk string, gateway http.HandlerFunc) (*Crowd, *[]simulations.Request) {
 	t.Helper()
 	d, err := simulations.Parse("small.yaml", []byte(fmt.Sprintf(small, sdk)))
@@ -59,13 +59,13 @@ func world(t *testing.T, sdk string, gateway http.HandlerFunc) (*Crowd, *[]simul
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range c.clients { // as if each had asked
+	for _, p := range c.clients { // skip the lookup
 		p.resolver.store("llama.inference.test", p.prefix, dnstest.Reply{Addrs: []netip.Addr{at.Addr()}, TTL: time.Minute})
 	}
 	return c, &seen
 }
 
-// TestAnswers: what clients make of answers that are whole, broken off, and errors.
+// TestAnswers checks how complete, truncated and error responses are recorded.
 func TestAnswers(t *testing.T) {
 	event := func(w http.ResponseWriter, text string) {
 		_, _ = fmt.Fprintf(w, "data: %s\n\n", text)
@@ -101,7 +101,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// TestRetries: a client that asks again is not told of one error.
+// TestRetries checks that a retry hides a single error.
 func TestRetries(t *testing.T) {
 	var mu sync.Mutex
 	asked := map[string]int{}
@@ -123,12 +123,12 @@ func TestRetries(t *testing.T) {
 	}
 	for who := range asked {
 		if !netip.MustParsePrefix("16.0.0.0/6").Contains(netip.MustParseAddr(who)) {
-			t.Errorf("a client has said that it is %s", who)
+			t.Errorf("unexpected client address %s", who)
 		}
 	}
 }
 
-// TestScopes: an answer is for the network that it says, and is kept as its kind does.
+// TestScopes checks that answers are cached by ECS scope and within the resolver's TTL limits.
 func TestScopes(t *testing.T) {
 	c, _ := world(t, "", nil)
 	at := netip.MustParseAddr("192.0.2.1")
@@ -144,7 +144,7 @@ func TestScopes(t *testing.T) {
 	}
 }
 
-// TestOverrides: geography is told of every client, and countries by blocks.
+// TestOverrides checks that geo entries cover every client, in blocks for countries.
 func TestOverrides(t *testing.T) {
 	c, _ := world(t, "", nil)
 	for _, p := range c.clients {

@@ -29,7 +29,7 @@ func TestDrills(t *testing.T) {
 		}
 		source, err := Source(name)
 		if err != nil || bytes.Contains(source, []byte("\nname:")) {
-			t.Errorf("%s: a file has its name already: %v", name, err)
+			t.Errorf("%s: unreadable source or redundant name key: %v", name, err)
 		}
 		if d.Name != name || len(d.About) < 100 || len(d.Rival) < 60 || len(d.Want) == 0 {
 			t.Errorf("%s: it is named %q; about %q, rival %q, %d expectations", name, d.Name, d.About, d.Rival, len(d.Want))
@@ -38,7 +38,7 @@ func TestDrills(t *testing.T) {
 			t.Errorf("%s lasts %s, with %d regions", name, d.For, len(d.World.Regions))
 		}
 		if n := requests(d); n > 50_000 {
-			t.Errorf("%s has about %.0f requests, more than run in a moment", name, n)
+			t.Errorf("%s has about %.0f requests, too many to run quickly", name, n)
 		}
 		if !bytes.Contains(docs, []byte("/data/"+name+".yaml)")) {
 			t.Errorf("docs/drills.md does not list %s", name)
@@ -47,7 +47,7 @@ func TestDrills(t *testing.T) {
 			struck[f.Do] = true
 		}
 	}
-	// Each of the others is a part of some drill's fault, or a matter of its own.
+	// These faults need no built-in drill of their own.
 	spared := []simulations.Do{simulations.Hang, simulations.LoseResolver}
 	for _, do := range simulations.Dos() {
 		if !struck[simulations.Do(do)] && !slices.Contains(spared, simulations.Do(do)) {
@@ -75,6 +75,6 @@ func TestUnknownDrill(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := Load("../drills"); err == nil {
-		t.Error("a path is no name")
+		t.Error("Load accepted a path")
 	}
 }

@@ -76,7 +76,7 @@ const faults = `
   - {at: 75s, do: poison-rtt, region: eu, by: 0.1}
 `
 
-// TestSameToTheByte runs a world of all faults twice with each seed.
+// TestSameToTheByte checks that a drill with every fault is deterministic for each seed.
 func TestSameToTheByte(t *testing.T) {
 	for seed := range uint64(2) {
 		var got [2]string
@@ -95,8 +95,8 @@ func TestSameToTheByte(t *testing.T) {
 	}
 }
 
-// TestNothingIsLeft runs a world of all faults with many seeds until nobody waits, and
-// looks that each request ended once and nothing that it held is held still.
+// TestNothingIsLeft runs every fault with many seeds and checks that each request ends exactly
+// once and releases its resources.
 func TestNothingIsLeft(t *testing.T) {
 	for seed := range uint64(5) {
 		d := three(t, faults)
@@ -126,11 +126,11 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 }
 
-// TestFaultsDoWhatTheySay looks at the world during each fault and after it.
+// TestFaultsDoWhatTheySay checks each fault's effect while it is active and afterwards.
 func TestFaultsDoWhatTheySay(t *testing.T) {
 	for _, c := range []struct {
 		fault  string
-		during func(r *simulations.Result) string // what is wrong, empty for nothing
+		during func(r *simulations.Result) string // returns a failure message, or ""
 	}{
 		{"{at: 30s, do: lose-region, region: eu, for: 30s}", func(r *simulations.Result) string {
 			switch {
@@ -177,7 +177,7 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 			return ""
 		}},
 		{"{at: 30s, do: crash, region: eu, for: 20s}", func(r *simulations.Result) string {
-			if servedBy(r, "eu", 32, 40) > 2 || r.Totals.Forwarded == 0 || failed(r, 0, 90) > 2 { // of streams that lose three pods
+			if servedBy(r, "eu", 32, 40) > 2 || r.Totals.Forwarded == 0 || failed(r, 0, 90) > 2 { // a stream may lose three pods
 				return "a region without pods serves, does not forward, or loses what could go on elsewhere"
 			}
 			return ""
@@ -213,7 +213,7 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 			return ""
 		}},
 		{"{at: 30s, do: upgrade, director: ns1}", func(r *simulations.Result) string {
-			// Its memory says what it said: no verdict is made anew.
+			// Health states are restored from the state file, so none changes.
 			if failed(r, 0, 90) > 0 || slices.ContainsFunc(r.Events, func(e simulations.Event) bool { return e.At > 31*time.Second && strings.Contains(e.What, "ns1") }) {
 				return "a director that begins anew knows nothing"
 			}
@@ -235,17 +235,17 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 	}
 }
 
-// TestEveryFaultIsDone looks that no fault is passed over in silence.
+// TestEveryFaultIsDone checks that no kind of fault is silently ignored.
 func TestEveryFaultIsDone(t *testing.T) {
 	for _, takes := range simulations.Faults {
 		if injectors[takes.Do] == nil {
-			t.Errorf("nothing happens at %s", takes.Do)
+			t.Errorf("fault %s has no injector", takes.Do)
 		}
 	}
 	d := three(t, faults)
 	d.Timeline[3].Do = "earthquake"
 	if _, err := Run(context.Background(), d, &Rhumb{}, nil); err == nil || !strings.Contains(err.Error(), "timeline[3].do: earthquake") {
-		t.Errorf("a fault that nobody knows: %v", err)
+		t.Errorf("unknown fault: got error %v", err)
 	}
 }
 

@@ -9,10 +9,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestAPlaceFindsItsNearestRegion: by the map Taiwan is some 8 ms nearer to jp than to sg, to where nobody is
-// sent for that. With a cable that makes sg the nearest by 15 ms all of Taiwan goes there some minutes
-// later, since one network in 64 was sent to find out. Without it these few have gone back by then, and no
-// more than one request in two hundred has paid for it.
+// TestAPlaceFindsItsNearestRegion tests RTT exploration. Estimates put Taiwan 8 ms closer to jp
+// than to sg, and one network in 64 is sent to sg to measure it. If sg is really 15 ms closer,
+// all of Taiwan must move within minutes. Otherwise those networks must return, at a cost of at
+// most one request in 200.
 func TestAPlaceFindsItsNearestRegion(t *testing.T) {
 	for name, truth := range map[string]time.Duration{"a cable": 40 * time.Millisecond, "as by the map": 0} {
 		t.Run(name, func(t *testing.T) {
@@ -52,7 +52,7 @@ load: [{fill: 0.25}]
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Logf("requests that came to sg, and all, by minute: %v", minutes)
+			t.Logf("sg and total requests by minute: %v", minutes)
 			sg, all := 0, 0
 			for i, m := range minutes {
 				sg, all = sg+m.sg, all+m.all
@@ -61,7 +61,7 @@ load: [{fill: 0.25}]
 				}
 			}
 			if truth == 0 && (sg == 0 || sg > all/200) {
-				t.Errorf("%d of %d requests came to sg to find out", sg, all)
+				t.Errorf("%d of %d requests were exploration traffic to sg", sg, all)
 			}
 		})
 	}

@@ -9,19 +9,19 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 )
 
-// TestAFlappingRegionIsLeftOnce: a region vanishes each seven seconds. All directors send its
-// clients elsewhere at its first loss, and back when it has stayed for as long as it is held after
-// so many, whatever part of the seven seconds it is there.
+// TestAFlappingRegionIsLeftOnce black-holes a region every seven seconds. Whatever the duty
+// cycle, every director must move its clients away at the first loss and back only after the
+// hold-down.
 func TestAFlappingRegionIsLeftOnce(t *testing.T) {
 	const (
 		first, every, flaps = 30 * time.Second, 7 * time.Second, 4
 		held                = director.DefaultHold << (flaps - 1)
-		window              = 10 * time.Second // one plan may follow a load that is high by chance
+		window              = 10 * time.Second // smooths over single plans that follow noise
 	)
 	for i, away := range []time.Duration{2 * time.Second, 3 * time.Second, 4500 * time.Millisecond, 6 * time.Second, 2 * time.Second, 6 * time.Second} {
 		fill := 0.2
 		if i >= 4 {
-			fill = 0.45 // two thirds of what the others can do
+			fill = 0.45 // two thirds of the other regions' capacity
 		}
 		t.Run(fmt.Sprintf("%v, %g full", away, fill), func(t *testing.T) {
 			text := `
@@ -40,8 +40,8 @@ timeline:
 			}
 			type witness struct {
 				since       time.Time
-				there, sum  int         // of the clients of GB, in this window
-				elsewhere   bool        // most of them, in the last one
+				there, sum  int         // GB clients in this window
+				elsewhere   bool        // most went elsewhere in the previous window
 				left, again []time.Time // when they went and came back
 			}
 			all := map[int]*witness{}
@@ -74,7 +74,7 @@ timeline:
 			if err != nil {
 				t.Fatal(err)
 			}
-			back := first + (flaps-1)*every + away // for good
+			back := first + (flaps-1)*every + away // the final return
 			for i, d := range all {
 				if len(d.left) != 1 || len(d.again) != 1 {
 					t.Errorf("director %d: clients leave at %v and are back at %v", i, d.left, d.again)
@@ -82,7 +82,7 @@ timeline:
 				}
 				left, again := d.left[0].Sub(clockEpoch), d.again[0].Sub(clockEpoch)
 				if left > first+2*window || again < back+held || again > back+held+2*window+3*time.Second {
-					t.Errorf("director %d: clients leave at %v and are back at %v; it is back for good at %v, and held for %v", i, left, again, back, held)
+					t.Errorf("director %d: clients left at %v and returned at %v; the region recovered at %v with a hold-down of %v", i, left, again, back, held)
 				}
 			}
 		})

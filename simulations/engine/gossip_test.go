@@ -14,27 +14,27 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/members"
 )
 
-// Where the regions and directors are of the fleets that are held side by side.
+// Locations used by both the modelled and the real fleet.
 var (
 	fleetRegions   = []string{"aws/eu-west-1", "aws/us-east-1", "aws/ap-northeast-1", "aws/sa-east-1"}
 	fleetDirectors = []string{"aws/eu-central-1", "aws/ap-southeast-1"}
 )
 
-// gossiping is a fleet whose gossip can be watched: the one of drills, or real members.
+// gossipFleet abstracts over the engine's gossip model and real gossip members.
 type gossipFleet struct {
 	pass func(time.Duration)
 	lose func(regions.Permille)
 	// cut cuts the first director off from the first region.
 	cut func()
-	// drain has a region drain, or stop that.
+	// drain sets a region's draining flag.
 	drain func(region int, on bool)
-	// age is how old a director's status of a region is, and whether that drains.
+	// age returns the age and draining flag of a director's status for a region.
 	age func(director, region int) (time.Duration, bool)
 	// agentAge is how old an agent's status of another region is.
 	agentAge func(agent, region int) time.Duration
 }
 
-// modelled is the gossip of drills.
+// modelled is the engine's gossip model.
 func modelled(t *testing.T) gossipFleet {
 	text := "for: 1h\nworld:\n  directors:\n"
 	for i, at := range fleetDirectors {
@@ -80,7 +80,7 @@ func modelled(t *testing.T) gossipFleet {
 	}
 }
 
-// realOnes are members on a network in memory.
+// realGossip runs real members on an in-memory network.
 func realGossip(w *members.Fleet) gossipFleet {
 	return gossipFleet{
 		pass: members.Pass, lose: w.Net.Loss,
@@ -97,7 +97,7 @@ func realGossip(w *members.Fleet) gossipFleet {
 	}
 }
 
-// figures are what is measured, by what it is.
+// figures holds measurements by name.
 type figures map[string]time.Duration
 
 // add adds a median and a 99th percentile.
@@ -106,9 +106,9 @@ func (f figures) add(what string, all []time.Duration) {
 	f[what+", median"], f[what+", p99"] = all[len(all)/2], all[len(all)*99/100]
 }
 
-// look looks at something again and again.
+// sampleRepeatedly takes a measurement at regular intervals.
 func sampleRepeatedly(g gossipFleet, over time.Duration, ages func() []time.Duration) (all []time.Duration) {
-	const each = 210 * time.Millisecond // at other moments of each heartbeat
+	const each = 210 * time.Millisecond // out of phase with the heartbeat
 	for range over / each {
 		g.pass(each)
 		all = append(all, ages()...)
@@ -116,7 +116,7 @@ func sampleRepeatedly(g gossipFleet, over time.Duration, ages func() []time.Dura
 	return all
 }
 
-// changes has a region drain, and stop that, and measures until a director knows.
+// changes toggles a region's drain and measures the time until a director sees it.
 func changes(g gossipFleet, director, region, times int) (all []time.Duration) {
 	for k := range times {
 		on := k%2 == 0
@@ -133,8 +133,7 @@ func changes(g gossipFleet, director, region, times int) (all []time.Duration) {
 	return all
 }
 
-// measure looks at all of a fleet's gossip that matters to drills, for minutes of some
-// seconds.
+// measure collects the gossip delays that affect drills.
 func measure(g gossipFleet, minute time.Duration, losses ...regions.Permille) figures {
 	out := figures{}
 	g.pass(20 * time.Second)
@@ -166,15 +165,14 @@ func measure(g gossipFleet, minute time.Duration, losses ...regions.Permille) fi
 	return out
 }
 
-var whole = flag.Bool("whole", false, "hold the model of gossip against real members for long")
+var whole = flag.Bool("whole", false, "run the long comparison of the gossip model with real members")
 
-// TestGossipIsAsReal holds what drills take for gossip against real members in virtual time.
-// What agents send directly must be as old, and take as long, as there within a third; what
-// others pass on, of which nobody knows by whom it comes, within a factor of 2.5. With -whole
-// that holds for the 99th percentile of the former too; the rare cases of all else are shown
-// only, since they are of members that were missed by chance.
+// TestGossipIsAsReal compares the engine's gossip model with real members in virtual time.
+// Direct statuses must match in age and delay within a third, and relayed ones within a factor
+// of 2.5. With -whole, the p99 of direct statuses is checked too. Other tails depend on random
+// peer selection and are only printed.
 func TestGossipIsAsReal(t *testing.T) {
-	// What is passed on is ten seconds old before it is said again: six of these, or chance decides.
+	// Relayed statuses refresh every ten seconds. Fewer than six periods would be too noisy.
 	minute, losses := time.Minute, []regions.Permille{100}
 	if *whole {
 		minute, losses = 5*time.Minute, []regions.Permille{0, 100, 300}

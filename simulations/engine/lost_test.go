@@ -8,8 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestAnswersLeaveTheLost: three seconds after most of the fleet is lost no new answer begins with
-// what is gone, however much of the load was there.
+// TestAnswersLeaveTheLost checks that within three seconds of losing most of the fleet, no new
+// answer puts a lost region first.
 func TestAnswersLeaveTheLost(t *testing.T) {
 	const at, within = 20 * time.Second, 3 * time.Second
 	for _, c := range []struct {
@@ -48,7 +48,7 @@ func TestAnswersLeaveTheLost(t *testing.T) {
 				Answered: func(_ int, _ Question, a Answer, ok bool) {
 					now := w.clock.Now()
 					switch {
-					case now < time.Second: // directors have yet to hear of the regions
+					case now < time.Second: // directors have no statuses yet
 					case !ok || len(a.Regions) == 0:
 						t.Errorf("no answer after %v", now)
 					case !c.lost[w.regions[a.Regions[0]].spec.Name]:
@@ -63,9 +63,9 @@ func TestAnswersLeaveTheLost(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Logf("the last answer with what is lost came %v after the loss", last)
+			t.Logf("last answer with a lost region: %v after the loss", last)
 			if answers == 0 || before == 0 || last > within {
-				t.Errorf("%d answers without it, %d with it before; want none later than %v", answers, before, within)
+				t.Errorf("%d answers with live regions, %d with lost regions before the fault; want both above 0 and no lost region after %v", answers, before, within)
 			}
 		})
 	}

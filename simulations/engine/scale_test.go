@@ -7,8 +7,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// TestAutoscale has a crowd come and go: pods are added as fast as they start, and go when
-// nothing else was wanted for the window.
+// TestAutoscale checks that a surge adds pods after their start time, and that they are removed
+// after the stabilization window.
 func TestAutoscale(t *testing.T) {
 	d := parse(t, `
 for: 6m
@@ -22,23 +22,23 @@ timeline:
 `)
 	r := run(t, d, &Rhumb{})
 	if got := slots(r, 30, 60); got < 31 || got > 49 {
-		t.Errorf("before the crowd: %g slots of pods, want those of 2 or 3", got)
+		t.Errorf("before the surge: %g slots, want 2 or 3 pods' worth", got)
 	}
 	if got := slots(r, 70, 80); got > 49 {
-		t.Errorf("ten seconds into the crowd: %g slots; nothing starts so soon", got)
+		t.Errorf("10 s into the surge: %g slots, want no new pods yet", got)
 	}
 	if got := slots(r, 130, 200); got < 80 {
-		t.Errorf("after the crowd, within the window: %g slots, want those of 5 or 6 pods", got)
+		t.Errorf("after the surge, within the window: %g slots, want those of 5 or 6 pods", got)
 	}
 	if got := slots(r, 320, 355); got > 65 {
 		t.Errorf("after the window: %g slots, want those of 4 pods at most", got)
 	}
 	if cut(r, 0, 360) > 0 || !hasEvent(r, "autoscaler set") {
-		t.Errorf("streams were cut, or nobody was told: %v", r.Events)
+		t.Errorf("streams were cut or no scaling event was recorded: %v", r.Events)
 	}
 }
 
-// TestAutoscaleWithoutWord leaves the pods of a region alone whose agent says nothing.
+// TestAutoscaleWithoutWord checks that a region is not scaled while its demand is unknown.
 func TestAutoscaleWithoutWord(t *testing.T) {
 	d := parse(t, `
 for: 3m

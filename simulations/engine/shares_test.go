@@ -15,13 +15,11 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// TestSharesThroughResolvers: how far the regions' arrivals are from what the plan wants, by DNS
-// alone, where all clients are beside one region and ask resolvers that don't say for whom they
-// ask. Three points over a minute and ten over ten seconds are the goal, whether an operator's weight
-// divides the clients or the want of room does.
-//
-// Where few clients ask anew, as many keep their connections, arrivals follow a plan that follows the load
-// minutes later: there the bounds hold what there is.
+// TestSharesThroughResolvers measures how closely DNS alone achieves the planned shares when
+// all clients are near one region and use resolvers without ECS. The goal is three points over
+// a minute and ten over ten seconds, whether a weight or a lack of capacity splits the traffic.
+// With mostly keep-alive clients, traffic lags by minutes, and the bounds only guard against
+// regressions.
 func TestSharesThroughResolvers(t *testing.T) {
 	const (
 		ten   = "[{kind: public, share: 1, clients: 200}]"
@@ -29,9 +27,9 @@ func TestSharesThroughResolvers(t *testing.T) {
 	)
 	for _, c := range []struct {
 		name, resolvers, fill string
-		few                   bool             // clients ask anew
+		few                   bool             // few clients repeat their lookups
 		weight                regions.Permille // of the nearest region
-		minute, ten           float64          // points that the mean error may have, over a minute and ten seconds
+		minute, ten           float64          // allowed mean error in points, over 60 s and 10 s
 	}{
 		{"ten equal ones, by weight", ten, "0.3", false, 500, 3, 10},
 		{"one with 40 % of all, by weight", large, "0.3", false, 500, 3, 10},
@@ -47,7 +45,7 @@ func TestSharesThroughResolvers(t *testing.T) {
 			seeds := []int{3}
 			if c.few {
 				pods, prefixes, warm = "8", "2000", "60s"
-				seeds = append(seeds, 4) // of few there is more chance in one
+				seeds = append(seeds, 4) // fewer lookups mean more noise
 			}
 			var minute, ten float64
 			for _, seed := range seeds {
@@ -76,8 +74,8 @@ load: [{fill: %[6]s}]
 	}
 }
 
-// shareErrors are the means of the largest difference of any region's share of the arrivals from
-// what the plan gives it, over windows of a minute and of ten seconds, in points.
+// shareErrors returns the largest gap between any region's actual and planned share, in points,
+// averaged over 60 s and 10 s windows.
 func shareErrors(t *testing.T, d *simulations.Drill, weight regions.Permille) (minute, ten float64) {
 	n, length := len(d.World.Regions), int(d.For/time.Second)
 	wanted, came := make([][]float64, length), make([][]float64, length)

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestClientsThatNeverAskAgain: a quarter of all keep their first answer for good. When a crowd
-// fills their region, the plan finds that they have not left, and others make room for them, by DNS
-// alone: two loop delays later no region has more than it can do.
+// TestClientsThatNeverAskAgain has a quarter of the clients cache their first answer forever.
+// When a surge fills their region, DNS alone must move other clients away and end the overload
+// within two control loop delays.
 func TestClientsThatNeverAskAgain(t *testing.T) {
 	for seed := range 3 {
 		r, err := Watch(context.Background(), parse(t, fmt.Sprintf(`

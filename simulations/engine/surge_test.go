@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 )
 
-// TestACrowdByDNSAlone: what the drill of a crowd wants holds where gateways send nothing on, too,
-// and however many directors answer: none of them takes what the others do for its own doing.
+// TestACrowdByDNSAlone checks that flash-crowd holds without spillover and with any number of
+// directors. No director may mistake the others' traffic shifts for its own.
 func TestACrowdByDNSAlone(t *testing.T) {
 	const seeds = 3
 	var fullest []float64 // by number of directors
@@ -43,15 +43,15 @@ func TestACrowdByDNSAlone(t *testing.T) {
 		}
 		fullest = append(fullest, sum/seeds)
 	}
-	// A share may turn twice by chance: what is a tenth of all requests is twenty in ten seconds.
+	// Noise can cause two turns: a 10% share is only twenty requests per window.
 	if turns > checks {
-		t.Errorf("shares turn %.1f times, want once at most", turns/checks)
+		t.Errorf("traffic shares reversed %.1f times, want at most once", turns/checks)
 	}
 	t.Logf("shares turn %.1f times", turns/checks)
-	t.Logf("with 1, 2 and 5 directors regions are %.3f times full at most", fullest)
+	t.Logf("peak load/slots with 1, 2 and 5 directors: %.3f", fullest)
 	for _, x := range fullest[1:] {
 		if x > 1.05*fullest[0] || x < 0.95*fullest[0] {
-			t.Errorf("%.3f and %.3f times full are more than 5 %% apart", x, fullest[0])
+			t.Errorf("peak loads %.3f and %.3f differ by more than 5 %%", x, fullest[0])
 		}
 	}
 }

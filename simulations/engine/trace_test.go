@@ -9,8 +9,7 @@ import (
 	"testing"
 )
 
-// tracing is a drill whose load is a trace of one request in 200 ms, each of 100 tokens in
-// and 40 out, which the file's lines are repeated for.
+// tracing returns a drill that replays one request every 200 ms, with 100 tokens in and 40 out.
 func tracing(t *testing.T, how, timeline string) string {
 	t.Helper()
 	var b strings.Builder
@@ -36,7 +35,7 @@ timeline: [%s]
 func TestTrace(t *testing.T) {
 	for _, c := range []struct {
 		how, timeline string
-		want          float64 // a second, from 30 s on
+		want          float64 // requests per second after 30 s
 	}{
 		{"", "", 5},
 		{", rate: 20", "", 20},

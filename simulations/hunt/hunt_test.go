@@ -38,15 +38,15 @@ func TestDraw(t *testing.T) {
 		again, err := simulations.Parse(d.Name+".yaml", text)
 		same, _ := Draw(seed)
 		if err != nil || !reflect.DeepEqual(again, d) || !reflect.DeepEqual(same, d) {
-			t.Errorf("seed %d: its file is of another drill, or it is another when drawn again: %v", seed, err)
+			t.Errorf("seed %d: drill changed after a YAML round trip or regeneration: %v", seed, err)
 		}
 	}
 	if want := len(simulations.Faults) - 1; len(kinds) != want || kinds[simulations.Freeze] {
-		t.Errorf("%d kinds of faults, want the %d that are no freeze: %v", len(kinds), want, kinds)
+		t.Errorf("%d kinds of fault, want %d (all but freeze): %v", len(kinds), want, kinds)
 	}
 }
 
-// TestHunt hunts for a moment, with seeds that hold.
+// TestHunt fuzzes briefly with seeds that are known to pass.
 func TestHunt(t *testing.T) {
 	report, err := Run(context.Background(), Options{Drills: 8, Seed: 50, Workers: 2, Keep: t.TempDir()})
 	if err != nil || report.Drills != 8 || report.Requests < 5000 || len(report.Failed) > 0 {
@@ -54,7 +54,7 @@ func TestHunt(t *testing.T) {
 	}
 }
 
-// nobody is a director that has no answer while a region is drained.
+// silentPolicy is a buggy director that stops answering while a region is drained.
 type silentPolicy struct {
 	engine.Rhumb
 	w *engine.World
@@ -74,7 +74,7 @@ func (n *silentPolicy) Answer(ns int, q engine.Question) (engine.Answer, bool) {
 	return n.Rhumb.Answer(ns, q)
 }
 
-// TestPlantedBugs plants bugs, which must be found, and shown by small drills.
+// TestPlantedBugs checks that injected bugs are found and minimized.
 func TestPlantedBugs(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -105,7 +105,7 @@ func TestPlantedBugs(t *testing.T) {
 	}
 }
 
-// hunted draws a drill that shows a bug, and makes it small.
+// findAndShrink generates a drill that exposes a bug, and minimizes it.
 func findAndShrink(t *testing.T, seed uint64, bug func() injectedBug, as Invariant) (*simulations.Drill, Violation) {
 	shows := func(d *simulations.Drill) (Violation, bool) {
 		_, all, err := run(context.Background(), d, bug())
@@ -129,8 +129,8 @@ func findAndShrink(t *testing.T, seed uint64, bug func() injectedBug, as Invaria
 	return shrink(context.Background(), d, v, 40, shows)
 }
 
-// TestFound holds the drills that something was found with: what was mended stays so, and
-// what awaits something is still there.
+// TestFound replays past findings. Fixed ones must pass, and those marked with awaits must
+// still fail.
 func TestFound(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.yaml")
 	if err != nil || len(files) == 0 {
@@ -154,10 +154,10 @@ func TestFound(t *testing.T) {
 			case d.Awaits == "" && len(violations) > 0:
 				t.Errorf("%v", violations)
 			case d.Awaits != "" && len(violations) == 0:
-				t.Errorf("it holds: remove its awaits, %q", d.Awaits)
+				t.Errorf("drill passes: remove awaits %q", d.Awaits)
 			}
 			if !strings.HasPrefix(string(text), "# ") {
-				t.Error("it does not say what was found")
+				t.Error("drill lacks a comment that describes the finding")
 			}
 		})
 	}

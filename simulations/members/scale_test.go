@@ -22,7 +22,7 @@ var (
 	matrix = flag.String("matrix", "", "a file of measured round trips between cloud regions; without it they are estimated")
 )
 
-// world are twenty regions on six continents, and four directors beside some of them.
+// world has twenty regions on six continents and four directors.
 var (
 	world = []string{
 		"azure/westeurope", "azure/northeurope", "azure/uksouth", "azure/francecentral", "azure/germanywestcentral", "azure/swedencentral",
@@ -33,12 +33,12 @@ var (
 	nameServers = []string{"azure/westeurope", "azure/eastus", "azure/southeastasia", "azure/japaneast"}
 )
 
-// fleetOf are options of a fleet of so many members.
+// fleetOf returns the options for a fleet of the given size.
 func fleetOf(size int) members.Options {
 	return members.Options{Regions: world, Agents: size - len(nameServers), Directors: nameServers, Matrix: *matrix, Seed: 1}
 }
 
-// quantiles are the median, the 99th percentile and the most.
+// quantiles returns the median, p99 and maximum.
 type quantiles [3]time.Duration
 
 func quantilesOf(all []time.Duration) quantiles {
@@ -50,7 +50,7 @@ func (q quantiles) String() string {
 	return fmt.Sprintf("%.2f | %.2f | %.2f", q[0].Seconds(), q[1].Seconds(), q[2].Seconds())
 }
 
-// ages looks for a while how old what directors know is: since the agents said it.
+// ages samples the time since publication of the statuses that directors hold.
 func ages(w *members.Fleet, over time.Duration) (out []time.Duration) {
 	for began := time.Now(); time.Since(began) < over; {
 		members.Pass(rand.N(500 * time.Millisecond))
@@ -64,15 +64,14 @@ func ages(w *members.Fleet, over time.Duration) (out []time.Duration) {
 	return out
 }
 
-// changes has one agent after the other drain, or stop that if they do, and measures until
-// each director knows.
+// changes toggles each agent's drain in turn and measures the time until each director sees it.
 func changes(w *members.Fleet, drain bool) (out []time.Duration) {
 	type change struct {
 		agent, director *members.Member
 		at              time.Time
 	}
 	var open []change
-	const look, each = 10 * time.Millisecond, 5 // looks from one change to the next
+	const look, each = 10 * time.Millisecond, 5 // polling interval, and polls between changes
 	for looks := 0; looks < each*len(w.Agents) || len(open) > 0; looks++ {
 		if i := looks / each; looks%each == 0 && i < len(w.Agents) {
 			for _, d := range w.Directors {
@@ -92,8 +91,7 @@ func changes(w *members.Fleet, drain bool) (out []time.Duration) {
 	return out
 }
 
-// most are the bytes that the busiest member sends in a second while f runs, in packets and
-// by streams.
+// most returns the busiest member's bytes per second while f runs, in packets and in streams.
 func most(all []*members.Member, f func()) (packets, streams float64) {
 	type sent struct{ packets, streams int64 }
 	before, began := make([]sent, len(all)), time.Now()
@@ -109,27 +107,27 @@ func most(all []*members.Member, f func()) (packets, streams float64) {
 	return packets, streams
 }
 
-// ceiling is the most that an agent sends in packets in a second while nothing changes:
-// gossip of 4 packets of 1,200 bytes each 100 ms, and its status twice, in as large a
-// packet, to each director and each other agent of its region.
+// ceiling is an agent's maximum steady-state packet bytes per second: four 1,200-byte gossip
+// packets every 100 ms, plus two such status packets to each director and each other agent in
+// its region.
 func ceiling(size int) float64 {
 	peers := (size-len(nameServers)+len(world)-1)/len(world) - 1
 	return 4*1200*10 + 2*1200*float64(len(nameServers)+peers)
 }
 
-// bounds are how old statuses may be at directors, and how long a change may take to them.
+// bounds limits the status age and change propagation time at directors.
 type bounds struct{ age, change time.Duration }
 
 var (
-	// lossy holds in 99 of 100 cases with a tenth of the packets lost.
+	// lossy is the p99 bound with 10% packet loss.
 	lossy = bounds{1200 * time.Millisecond, 600 * time.Millisecond}
-	// sound always holds where none is: half a second from one status to the next, 50 ms as
-	// the least time between two, 200 ms for the longest way, and 10 ms from look to look.
+	// sound is the hard bound without loss: a 500 ms heartbeat, 50 ms minimum spacing, 200 ms
+	// on the longest path and 10 ms of polling.
 	sound = bounds{750 * time.Millisecond, 260 * time.Millisecond}
 )
 
-// TestScale holds a small fleet to that, and with -whole large ones, which lose packets. It
-// prints rows of docs/benchmarks.md.
+// TestScale checks the bounds on a small fleet and, with -whole, on large lossy ones. It prints
+// rows for docs/benchmarks.md.
 func TestScale(t *testing.T) {
 	sizes, losses, over, rounds := []int{12}, []regions.Permille{0}, time.Minute, 24
 	if *whole {
@@ -139,7 +137,7 @@ func TestScale(t *testing.T) {
 		members.Run(t, fleetOf(size), func(w *members.Fleet) {
 			w.Settle()
 			if *whole {
-				members.Pass(20 * time.Second) // newcomers exchange all that they know
+				members.Pass(20 * time.Second) // let the initial state syncs finish
 			}
 			for _, loss := range losses {
 				w.Net.Loss(loss)

@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/members"
 )
 
-// TestNobodyIsTakenForDead: one member gets no CPU for 3 s of every 20, and a tenth of all
-// packets is lost. Neither it nor any that it accuses is ever held to be dead.
+// TestNobodyIsTakenForDead stalls one member for 3 s of every 20 s, with 10% packet loss. No
+// member may be declared dead.
 func TestNobodyIsTakenForDead(t *testing.T) {
 	size, rounds := 8, 1
 	if *whole {
@@ -29,11 +29,11 @@ func TestNobodyIsTakenForDead(t *testing.T) {
 		for _, m := range all {
 			for _, x := range m.Members() {
 				if x.State != gossip.MemberAlive || x.Since.After(began) {
-					t.Errorf("%s holds %s to be %s since %v after the beginning", m.Name, x.Name, x.State, x.Since.Sub(began))
+					t.Errorf("%s sees %s as %s since %v into the run", m.Name, x.Name, x.State, x.Since.Sub(began))
 				}
 			}
 		}
-		// It was held up, or this shows nothing.
+		// Confirm that the stall took effect.
 		w.Agents[0].Place.Stall(3 * time.Second)
 		members.Pass(2900 * time.Millisecond)
 		if age := time.Since(w.Directors[0].Of(w.Agents[0]).Heard); age < 2500*time.Millisecond {

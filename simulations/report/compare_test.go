@@ -38,7 +38,7 @@ func TestCompare(t *testing.T) {
 		}
 	}
 	if strings.Contains(b.String(), "Better than Rhumb") {
-		t.Errorf("two runs whose intervals overlap are no difference:\n%s", b.String())
+		t.Errorf("overlapping intervals were reported as a difference:\n%s", b.String())
 	}
 	b.Reset()
 	if err := Compare(&b, []Run{record(Rhumb, "", 4), record("nearest", "", 1)}); err != nil || !strings.Contains(b.String(), "Better than Rhumb in *errors %*: nearest.") {

@@ -54,7 +54,7 @@ func TestPairsTable(t *testing.T) {
 	}
 	for line := range strings.Lines(out.String()) {
 		if strings.Count(line, "|") != 10 {
-			t.Errorf("a line of another number of columns: %s", line)
+			t.Errorf("row has the wrong number of columns: %s", line)
 		}
 	}
 	if want := "| 7 of 10 | 1s-2s errors = 0: 0, 3; "; !strings.Contains(out.String(), want) {

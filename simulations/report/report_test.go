@@ -21,8 +21,7 @@ var (
 	pageFile = flag.String("page", "", "write the page to this file, to look at it")
 )
 
-// record plays a small drill: a region is lost at 6 s for 4 s, and its requests fail until
-// the other has them.
+// record simulates a region loss at 6 s for 4 s, with errors until failover.
 func record(policy, awaits string, detection int, want ...simulations.Expectation) Run {
 	d := simulations.DefaultDrill()
 	d.Name, d.About, d.Rival = "small", "A region is lost.", "Others <wait>."
@@ -115,7 +114,7 @@ func TestReadableByMachines(t *testing.T) {
 	}
 }
 
-// TestPage looks for what the page must have and must not; what it looks like is for eyes.
+// TestPage checks the content of the HTML report, not its appearance.
 func TestPage(t *testing.T) {
 	runs := examples()
 	var b bytes.Buffer
@@ -137,7 +136,7 @@ func TestPage(t *testing.T) {
 		}
 	}
 	if bad := regexp.MustCompile(`(?:src|href)="[^#]|url\(|@import|fetch\(|ZgotmplZ`).FindString(text); bad != "" {
-		t.Errorf("the page reaches out with %q, or has an error", bad)
+		t.Errorf("page contains an external reference or template error: %q", bad)
 	}
 	data := regexp.MustCompile(`(?s)<script type="application/json" id="runs">(.*?)</script>`).FindStringSubmatch(text)
 	var plots []plot

@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/size"
 )
 
-// TestScaled: load over slots stays.
+// TestScaled checks that scaling preserves utilization.
 func TestScaled(t *testing.T) {
 	d, err := simulations.Parse("small.yaml", []byte(`
 world:
@@ -26,9 +26,9 @@ load: [{rate: 20}]
 		t.Errorf("%+v, %+v", half.World.Regions, half.Load)
 	}
 	if d.World.Regions[0].Models[0].Slots != 16 || d.Load[0].Rate != 20 {
-		t.Error("the drill itself has changed")
+		t.Error("Scaled modified its input")
 	}
 	if _, err := size.Scaled(d, 2); err == nil {
-		t.Error("a scale of 2 is taken")
+		t.Error("Scaled accepted a factor of 2")
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 var (
 	whole   = flag.Bool("whole", false, "measure all sizes, and print them")
-	profile = flag.String("profile", "", "write where the processors' time goes in the largest world to this `file`")
+	profile = flag.String("profile", "", "write a CPU profile of the largest size to this `file`")
 	plot    = flag.String("plot", "", "draw speed and memory against size into this `file`")
 )
 
@@ -78,7 +78,7 @@ func TestPlans(t *testing.T) {
 	show(t, table.String(), len(all), PlanPanels(all))
 }
 
-// show prints and draws what was measured if it was asked for.
+// show prints and plots the measurements if requested.
 func show(t *testing.T, table string, rows int, panels []Panel) {
 	t.Helper()
 	if strings.Count(table, "\n") != rows+2 {
@@ -92,7 +92,7 @@ func show(t *testing.T, table string, rows int, panels []Panel) {
 		if _, err := d.Token(); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
-			t.Fatalf("the plot is no XML: %v", err)
+			t.Fatalf("plot is not valid XML: %v", err)
 		}
 	}
 	if *whole {

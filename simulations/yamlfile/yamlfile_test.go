@@ -85,7 +85,7 @@ func TestEncode(t *testing.T) {
 	if _, err := small.Encode(struct {
 		F func() `yaml:"f"`
 	}{}); err == nil {
-		t.Error("a function was written")
+		t.Error("encoding a function succeeded")
 	}
 }
 

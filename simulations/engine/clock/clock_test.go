@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine/clock"
 )
 
-// TestOrder plans at random, from within events too, and wants all in the order of time
-// and, at one time, of planning.
+// TestOrder schedules random events, also from within events, and checks that they run by time
+// and then by scheduling order.
 func TestOrder(t *testing.T) {
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -62,7 +62,7 @@ func TestRunStopsAtItsTime(t *testing.T) {
 	var seen []time.Duration
 	n := 0
 	c.Every(time.Second, 2*time.Second, func() bool { seen = append(seen, c.Now()); n++; return n < 4 })
-	c.At(10*time.Second, func() { c.At(0, func() { seen = append(seen, c.Now()) }) }) // the past is now
+	c.At(10*time.Second, func() { c.At(0, func() { seen = append(seen, c.Now()) }) }) // a past time runs now
 	c.Run(4 * time.Second)
 	if want := []time.Duration{1e9, 3e9}; !slices.Equal(seen, want) {
 		t.Errorf("until 4 s: %v, want %v", seen, want)
@@ -90,8 +90,7 @@ func BenchmarkClock(b *testing.B) {
 	}
 }
 
-// TestLine has what is planned by a line happen among all else as if it were planned one by
-// one.
+// TestLine checks that a Line's timers run in the same order as individually scheduled events.
 func TestLine(t *testing.T) {
 	var c clock.Clock
 	var seen []int
@@ -109,7 +108,7 @@ func TestLine(t *testing.T) {
 		t.Errorf("by 20: %v", seen)
 	}
 	c.Run(30)
-	// What is planned at 5 for 15 comes after what was planned before for 15.
+	// Events due at 15 run in the order they were scheduled.
 	if want := []int{1, 2, 3, 4, 5, 6, 7, 8}; !slices.Equal(seen, want) {
 		t.Errorf("seen %v, want %v", seen, want)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
-// TestPrefixes sends prompts one after another to a pod that reads a token in a millisecond
-// and holds 1,200, and tells how long the first token took.
+// TestPrefixes checks prefix caching through TTFT, on a pod that prefills one token per
+// millisecond and holds 1,200.
 func TestPrefixes(t *testing.T) {
 	system, other := gpu.Prefix{Name: 1, Tokens: 325}, gpu.Prefix{Name: 2, Tokens: 400}
 	said := gpu.Prefix{Name: 9, Tokens: 410}

@@ -20,9 +20,9 @@ func kind(t testing.TB) gpu.Kind {
 	return k
 }
 
-// TestPublished runs the published benchmark on the model: as many clients as given,
-// each with one request at a time of 5,000 tokens in and about 500 out: with exactly as
-// many, clients fall into step, and hardly one meets another's prompt.
+// TestPublished reproduces the published benchmark with closed-loop clients, 5,000 tokens in
+// and about 500 out. Output lengths vary, or the clients would synchronize and prefills would
+// rarely overlap.
 func TestPublished(t *testing.T) {
 	for _, row := range []struct {
 		clients     int
@@ -67,7 +67,7 @@ func mean(x []float64) float64 {
 	return sum / float64(len(x))
 }
 
-// TestLife is one pod's life: slow, hung, left by a client, full, killed.
+// TestLife takes a pod through slowdown, hang, cancellation, full memory and kill.
 func TestLife(t *testing.T) {
 	var c clock.Clock
 	k := gpu.Kind{Prompt: 1000, Token: 10 * time.Millisecond, Room: 1000}
@@ -80,21 +80,21 @@ func TestLife(t *testing.T) {
 		p.Add(s)
 		return s
 	}
-	add("a", 100, 11) // alone: read by 100 ms, ended by 200 ms
+	add("a", 100, 11) // first token at 100 ms, done at 200 ms
 	c.Run(time.Second)
 	p.Slow(2)
 	add("b", 100, 11) // 1.2 s and 1.4 s
 	c.Run(1300 * time.Millisecond)
 	p.Slow(1) // half of its answer is left, at full speed
 	c.Run(2 * time.Second)
-	add("c", 100, 101) // would be read by 2.1 s, and end at 3.1 s
+	add("c", 100, 101) // without the hang: first token at 2.1 s, done at 3.1 s
 	c.Run(2050 * time.Millisecond)
 	p.Hang(true)
 	c.Run(4050 * time.Millisecond)
 	p.Hang(false) // 2 s later
 	c.Run(7 * time.Second)
-	gone := add("d", 500, 400) // fills the memory but for 100
-	add("e", 100, 1)           // waits for d, whose client leaves
+	gone := add("d", 500, 400) // leaves 100 tokens of memory
+	add("e", 100, 1)           // waits until d is canceled
 	c.Run(7600 * time.Millisecond)
 	if p.Running() != 1 || p.Waiting() != 1 {
 		t.Errorf("%d run and %d wait, want one of each", p.Running(), p.Waiting())
@@ -107,7 +107,7 @@ func TestLife(t *testing.T) {
 	p.Hang(true)
 	p.Kill()
 	c.Run(time.Minute)
-	add("g", 100, 11) // of the next process
+	add("g", 100, 11) // after the restart
 	c.Run(2 * time.Minute)
 	want := []string{
 		"a first 100ms", "a done 200ms", "b first 1.2s", "b done 1.35s",
@@ -118,12 +118,12 @@ func TestLife(t *testing.T) {
 		t.Errorf("seen\n%q, want\n%q", seen, want)
 	}
 	if p.Running()+p.Waiting() != 0 {
-		t.Error("something is left of a killed pod")
+		t.Error("killed pod still has sequences")
 	}
 }
 
-// TestConservation adds and drops at random: each sequence that is not dropped has its
-// first token and its end once, in order, and no slot or memory stays taken.
+// TestConservation adds and drops sequences at random. Each remaining one must get First and
+// then Done exactly once, and no slot or memory may leak.
 func TestConservation(t *testing.T) {
 	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 2))

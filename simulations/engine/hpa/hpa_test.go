@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// unknown is a total that is not known.
+// unknown marks a missing metric.
 const unknown = -1
 
-// step is a decision of a table: so many seconds in, what pods there are to be of a total.
+// step is the expected replica count for a metric total at a given second.
 type step struct {
 	at    int
 	total float64

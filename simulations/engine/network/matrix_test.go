@@ -29,13 +29,13 @@ func TestMatrix(t *testing.T) {
 	}
 	for _, c := range []struct {
 		from, to string
-		want     time.Duration // 0 is what is estimated
+		want     time.Duration // 0 means estimated from distance
 	}{
 		{"azure/westeurope", "azure/eastus", 81 * time.Millisecond},
 		{"azure/eastus", "azure/westeurope", 81 * time.Millisecond},
 		{"azure/westeurope", "azure/japaneast", 230500 * time.Microsecond},
 		{"azure/westeurope", "aws/ap-northeast-1", 230500 * time.Microsecond}, // both in Tokyo
-		{"NL", "azure/eastus", 81 * time.Millisecond},                         // whose people live around Amsterdam
+		{"NL", "azure/eastus", 81 * time.Millisecond},                         // population centre near Amsterdam
 		{"azure/westeurope", "gcp/europe-west4", 0},                           // beside each other
 		{"azure/eastus", "azure/japaneast", 0},
 		{"aws/sa-east-1", "azure/westeurope", 0},
@@ -67,6 +67,6 @@ func TestMatrixMistakes(t *testing.T) {
 		}
 	}
 	if _, err := ReadMatrix("nowhere.csv"); err == nil {
-		t.Error("a file that is not there is read")
+		t.Error("reading a missing file succeeded")
 	}
 }

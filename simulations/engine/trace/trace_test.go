@@ -45,7 +45,7 @@ func TestMistakes(t *testing.T) {
 		}
 	}
 	if _, err := Read("nowhere.csv"); err == nil || !strings.Contains(err.Error(), "nowhere.csv") {
-		t.Errorf("a file that is not there: %v", err)
+		t.Errorf("missing file: got error %v", err)
 	}
 }
 
