@@ -2,9 +2,11 @@ package balancing
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,13 +16,37 @@ import (
 
 var seeds = flag.Int("seeds", 0, "print the full comparison with this many seeds")
 
-// TestTable is what make balance prints.
+// TestTable checks the comparison table on a short run of equal pods. With -seeds, as in
+// make balance, it prints the full comparison instead.
 func TestTable(t *testing.T) {
-	if *seeds == 0 {
-		t.Skip("the table is printed by make balance")
+	if *seeds > 0 {
+		if err := Table(os.Stdout, Scenarios(40*time.Minute), *seeds); err != nil {
+			t.Fatal(err)
+		}
+		return
 	}
-	if err := Table(os.Stdout, Scenarios(40*time.Minute), *seeds); err != nil {
+	s := Scenarios(time.Minute)[2]
+	var out strings.Builder
+	if err := Table(&out, []Scenario{s}, 1); err != nil {
 		t.Fatal(err)
+	}
+	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
+	if len(lines) != 2+len(balance.Names()) || lines[0] != s.Name {
+		t.Fatalf("want a title, a header and one row per policy, got\n%s", &out)
+	}
+	for i, line := range lines[2:] {
+		var name, percent string
+		var p50, p99, p999, slow float64
+		var most, requests, waiting int
+		if _, err := fmt.Sscan(line, &name, &p50, &p99, &p999, &slow, &percent, &most, &requests, &waiting); err != nil || name != balance.Names()[i] {
+			t.Fatalf("row %q: %v, want policy %s", line, err, balance.Names()[i])
+		}
+		if p50 <= 0 || p50 > 0.5 || p99 < p50 || p999 < p99 {
+			t.Errorf("%s: TTFT quantiles %g, %g, %g; want ascending, with a median of at most 0.5 s", name, p50, p99, p999)
+		}
+		if slow != 0 || most > s.Servers[0].Slots || requests < 500 || waiting != 0 {
+			t.Errorf("row %q: want no slow or overfilled pods, at least 500 requests and none waiting", line)
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +16,10 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // as in rhumb drill run: simulations allocate heavily
+	goleak.VerifyTestMain(m)
+}
 
 // calm is a drill of a few seconds.
 func calm(t *testing.T, name string) *simulations.Drill {

@@ -65,6 +65,9 @@ func world(t *testing.T, sdk string, gateway http.HandlerFunc) (*Crowd, *[]simul
 	return c, &seen
 }
 
+// runNow backdates the start of the drill, so that all requests are due at once.
+func runNow(t *testing.T, c *Crowd) { c.Run(t.Context(), time.Now().Add(-c.opts.Drill.For)) }
+
 // TestAnswers checks how complete, truncated and error responses are recorded.
 func TestAnswers(t *testing.T) {
 	event := func(w http.ResponseWriter, text string) {
@@ -88,7 +91,7 @@ func TestAnswers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, seen := world(t, "retries: 0", test.gateway)
-			c.Run(t.Context(), time.Now())
+			runNow(t, c)
 			if len(*seen) < 20 {
 				t.Errorf("%d requests, want about 60", len(*seen))
 			}
@@ -115,7 +118,7 @@ func TestRetries(t *testing.T) {
 		}
 		_, _ = w.Write([]byte("data: {}\n\n"))
 	})
-	c.Run(t.Context(), time.Now())
+	runNow(t, c)
 	for _, r := range *seen {
 		if r.Failed {
 			t.Errorf("%+v", r)

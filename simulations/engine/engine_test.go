@@ -78,6 +78,7 @@ const faults = `
 
 // TestSameToTheByte checks that a drill with every fault is deterministic for each seed.
 func TestSameToTheByte(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(2) {
 		var got [2]string
 		for i := range got {
@@ -98,6 +99,7 @@ func TestSameToTheByte(t *testing.T) {
 // TestNothingIsLeft runs every fault with many seeds and checks that each request ends exactly
 // once and releases its resources.
 func TestNothingIsLeft(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(5) {
 		d := three(t, faults)
 		d.Seed = seed
@@ -128,6 +130,7 @@ func TestNothingIsLeft(t *testing.T) {
 
 // TestFaultsDoWhatTheySay checks each fault's effect while it is active and afterwards.
 func TestFaultsDoWhatTheySay(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		fault  string
 		during func(r *simulations.Result) string // returns a failure message, or ""
@@ -237,6 +240,7 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 
 // TestEveryFaultIsDone checks that no kind of fault is silently ignored.
 func TestEveryFaultIsDone(t *testing.T) {
+	t.Parallel()
 	for _, takes := range simulations.Faults {
 		if injectors[takes.Do] == nil {
 			t.Errorf("fault %s has no injector", takes.Do)

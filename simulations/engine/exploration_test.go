@@ -14,6 +14,7 @@ import (
 // all of Taiwan must move within minutes. Otherwise those networks must return, at a cost of at
 // most one request in 200.
 func TestAPlaceFindsItsNearestRegion(t *testing.T) {
+	t.Parallel()
 	for name, truth := range map[string]time.Duration{"a cable": 40 * time.Millisecond, "as by the map": 0} {
 		t.Run(name, func(t *testing.T) {
 			d := parse(t, `

@@ -13,6 +13,7 @@ import (
 // cycle, every director must move its clients away at the first loss and back only after the
 // hold-down.
 func TestAFlappingRegionIsLeftOnce(t *testing.T) {
+	t.Parallel()
 	const (
 		first, every, flaps = 30 * time.Second, 7 * time.Second, 4
 		held                = director.DefaultHold << (flaps - 1)

@@ -11,6 +11,7 @@ import (
 // TestAnswersLeaveTheLost checks that within three seconds of losing most of the fleet, no new
 // answer puts a lost region first.
 func TestAnswersLeaveTheLost(t *testing.T) {
+	t.Parallel()
 	const at, within = 20 * time.Second, 3 * time.Second
 	for _, c := range []struct {
 		name, world, timeline string

@@ -21,6 +21,7 @@ import (
 // With mostly keep-alive clients, traffic lags by minutes, and the bounds only guard against
 // regressions.
 func TestSharesThroughResolvers(t *testing.T) {
+	t.Parallel()
 	const (
 		ten   = "[{kind: public, share: 1, clients: 200}]"
 		large = "[{kind: public, share: 40%, clients: 0}, {kind: isp, share: 60%}]"

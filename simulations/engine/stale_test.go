@@ -10,6 +10,7 @@ import (
 // When a surge fills their region, DNS alone must move other clients away and end the overload
 // within two control loop delays.
 func TestClientsThatNeverAskAgain(t *testing.T) {
+	t.Parallel()
 	for seed := range 3 {
 		r, err := Watch(context.Background(), parse(t, fmt.Sprintf(`
 seed: %d

@@ -13,6 +13,7 @@ import (
 // TestACrowdByDNSAlone checks that flash-crowd holds without spillover and with any number of
 // directors. No director may mistake the others' traffic shifts for its own.
 func TestACrowdByDNSAlone(t *testing.T) {
+	t.Parallel()
 	const seeds = 3
 	var fullest []float64 // by number of directors
 	turns, checks := 0.0, 0.0

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +17,10 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // as in rhumb drill run: simulations allocate heavily
+	goleak.VerifyTestMain(m)
+}
 
 func TestDraw(t *testing.T) {
 	kinds := map[simulations.Do]bool{}
