@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -120,17 +119,6 @@ func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool
 	return drawn, true
 }
 
-// scouts sends a client where its cell's scouts go if it is one, else it has the answer hold for no scout.
-func (d *Drawn) scouts() {
-	scout, scope := regions.Scout(d.Client.Unit)
-	if scope > d.Client.Scope.Bits() {
-		d.Client.Scope, _ = d.Client.Unit.Addr().Prefix(scope) // no more than the unit has
-	}
-	if scout {
-		d.first, d.scout = d.row.scouts-1, true
-	}
-}
-
 // Split is how the clients of a cell are divided for a service, which is what [Draw] goes by:
 // for who keeps answers for whole cells. Regions are indices into [Table.Regions].
 type Split struct {
@@ -164,15 +152,6 @@ func (s *Split) Turn(bucket int) (first, second uint16) {
 		second = None
 	}
 	return first, second
-}
-
-// AnswerTTL is for how long answers live that name a region first, by its index in [Table.Regions]; in
-// turns they are given to those who stand for many.
-func (s *Service) AnswerTTL(region uint16, turns bool) time.Duration {
-	if turns {
-		return min(s.ttl[region], TurnEvery)
-	}
-	return s.ttl[region]
 }
 
 // Cell is the index of a cell in the plan's inputs, or for cells that it did not have of where they are
@@ -262,129 +241,10 @@ func (t *Table) leads(pin *override.Override, s *Service) (uint16, bool) {
 	return uint16(max(0, i)), i >= 0 && s.Supply[i].Tier <= Shaky && s.Supply[i].Tier == s.best()
 }
 
-// scouting is why scouts go where they do.
-var scouting = fmt.Sprintf("one network in %d is sent here until it is known how near it is", regions.Scouts)
-
-// reason is why the client gets this region.
-func (d *Drawn) reason(t *Table) string {
-	if d.led {
-		return "the client is pinned here " + d.pin.By()
-	}
-	reason := drawReason(t, d.service, d.row, d.first)
-	if d.scout {
-		reason = "it may be the nearest: " + scouting
-	}
-	if o := t.Orders.Frozen(); o != nil {
-		reason += "; the plan is frozen " + o.By()
-	}
-	if d.pin != nil {
-		reason += fmt.Sprintf("; the client is pinned to %s, which is not fit, %s", d.pin.Region, d.pin.By())
-	}
-	return reason
-}
-
-func drawReason(t *Table, s *Service, r *row, first uint16) string {
-	near := s.nearest(r)
-	weighed := t.Orders.Weighed(t.Regions[near].ID)
-	switch {
-	case s.Barred:
-		return "drained, as all others are"
-	case s.AllLost:
-		return "no region is fit, this is the best guess"
-	case s.pinned >= 0:
-		return "the model is pinned here " + t.Orders.Pinned(s.Model).By()
-	case s.steered():
-		return "by the policy of the host " + s.host.Label
-	case weighed != nil && near != first:
-		return fmt.Sprintf("the nearest has a weight of %g%% %s", float64(weighed.Weight)/10, weighed.By())
-	case r.rtt[near] < r.rtt[first]:
-		return "the nearest is full, this is the client's share of the rest"
-	case r.apart(first):
-		return "as near as others as far as is known, the client's share"
-	case !r.pure && weighed != nil:
-		return fmt.Sprintf("nearest, with a weight of %g%% %s", float64(weighed.Weight)/10, weighed.By())
-	case !r.pure:
-		return "nearest, shared with others for capacity"
-	default:
-		return "nearest that can serve"
-	}
-}
-
-// apart reports whether another region is exactly as far as this one, as for clients
-// of whom no place is known, who are shared among all.
-func (r *row) apart(first uint16) bool {
-	return slices.ContainsFunc(r.ranked, func(i uint16) bool { return i != first && r.rtt[i] == r.rtt[first] })
-}
-
-// nearest is the nearest region of the best tier, whatever the wait there.
-func (s *Service) nearest(r *row) uint16 {
-	best := r.ranked[0]
-	for _, i := range r.ranked[1:] {
-		if s.Supply[i].Tier == s.Supply[best].Tier && r.rtt[i] < r.rtt[best] {
-			best = i
-		}
-	}
-	return best
-}
-
-func rankReason(t *Table, s *Service, i uint16) string {
-	switch s.Supply[i].Tier {
-	case Fit:
-		if s.steered() {
-			return "next by the policy of the host " + s.host.Label
-		}
-		return "next in distance and wait"
-	case Closed:
-		return t.Regions[i].Verdict.Reason
-	case Empty:
-		return "no pod takes requests for the model"
-	default:
-		return t.Regions[i].Verdict.State.String() + ": " + t.Regions[i].Verdict.Reason
-	}
-}
-
 func decisionID(t *Table, model regions.ModelName, client regions.Client) string {
 	id := make(key, 0, keySize).num(t.Hash).str(string(model)).str(string(client.Cell)).unit(client.Unit)
 	if client.Turn > 0 {
 		id = id.num(client.Turn)
 	}
 	return fmt.Sprintf("%016x", id.sum())
-}
-
-// Explanation is a decision with the split that it was drawn from.
-type Explanation struct {
-	Decision Decision
-	// Bucket is the client's draw, and Shares how many of the row's 256 buckets
-	// each region has.
-	Bucket int
-	Shares map[regions.ID]int
-	// Turns is set where the client is told the regions in turn, each as often as it has
-	// shares: it gets another bucket every [TurnEvery].
-	Turns bool
-	// Stays is set where load sends the client nowhere else: an operator has pinned it, or has frozen the plan.
-	Stays bool
-	// Supply is what each region had for the model when the plan was made.
-	Supply map[regions.ID]Supply
-}
-
-// Explain makes a client's decision and shows what it rests on. It is false
-// where [Decide] is.
-func Explain(t *Table, model regions.ModelName, client regions.Client) (Explanation, bool) {
-	drawn, ok := Draw(t, model, client)
-	if !ok {
-		return Explanation{}, false
-	}
-	d, s, r := drawn.decision(t, model), drawn.service, drawn.row
-	e := Explanation{Decision: d, Bucket: Bucket(model, client.Unit), Shares: map[regions.ID]int{}, Supply: map[regions.ID]Supply{}}
-	e.Stays = drawn.led || s.pinned >= 0 || t.Orders.Frozen() != nil
-	if e.Turns = client.Turn > 0 && r.turns != nil && !d.Wide; e.Turns { // a pin is wide
-		e.Bucket = TurnBucket(model, client.Unit, client.Turn)
-	}
-	for _, i := range r.buckets {
-		e.Shares[t.Regions[i].ID]++
-	}
-	for i, have := range s.Supply {
-		e.Supply[t.Regions[i].ID] = have
-	}
-	return e, true
 }

@@ -1,11 +1,3 @@
-// Package director decides which region answers which client. It is pure: it
-// takes what is known and the time as arguments and returns values, so that the
-// daemon and the simulator run the same code. It does no I/O, reads no clock
-// and starts no goroutine.
-//
-// Data flows one way: [Judge] turns statuses and probes into a verdict per
-// region, [Plan] turns verdicts, load and latency into a routing [Table], and
-// [Decide] reads a client's answer from the table.
 package director
 
 import (

@@ -303,44 +303,6 @@ func (p *planner) share(s *Service, f *flow, total regions.MilliSlots) {
 	}
 }
 
-// strays are those of a model, by region.
-func (p *planner) strays(m regions.ModelName) []int64 {
-	return strays(p.in.Demand.Came[m], p.places, func(id regions.ID) int64 {
-		l, _ := landingOf(p.in.Control.Landings, id, m)
-		return l.Landed
-	})
-}
-
-// lands notes what the split of a model will bring to the regions. When other regions take
-// part than before, what came so far is where it begins: while clients move there is no
-// telling who strays.
-func (p *planner) lands(m regions.ModelName, f *flow) {
-	var sum microSlots
-	came := int64(0)
-	again := false
-	for i := range p.places {
-		sum += f.load[i] + f.also[i]
-		came += p.in.Demand.Came[m][p.places[i].ID]
-		l, known := landingOf(p.in.Control.Landings, p.places[i].ID, m)
-		again = again || !known || l.Fit != f.usable[i]
-	}
-	for i := range p.places {
-		share := mulDiv(int64(f.load[i]+f.also[i]), million, max(1, int64(sum)))
-		l, _ := landingOf(p.in.Control.Landings, p.places[i].ID, m)
-		switch {
-		case !again:
-			l = l.land(share, max(0, p.now.Sub(p.in.Control.Landed)), p.in.TTL)
-		case came > 0:
-			part := mulDiv(p.in.Demand.Came[m][p.places[i].ID], million, came)
-			l.Follows, l.Landed = part, part
-		default:
-			l.Follows, l.Landed = share, share
-		}
-		l.Fit = f.usable[i]
-		p.control.Landings = append(p.control.Landings, l)
-	}
-}
-
 // counts reports whether a region's load counts as demand. A lost region's does
 // for one TTL: its clients are on their way to the others, and what they had in
 // flight there is the best estimate of what they bring. In a frozen plan the others'

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -24,29 +25,30 @@ type metrics struct {
 }
 
 func newMetrics(r *prometheus.Registry) *metrics {
+	factory := promauto.With(r)
 	m := &metrics{
-		plans: prometheus.NewCounter(prometheus.CounterOpts{Name: "rhumb_director_plans_total", Help: "Plans made."}),
-		built: prometheus.NewGauge(prometheus.GaugeOpts{
+		plans: factory.NewCounter(prometheus.CounterOpts{Name: "rhumb_director_plans_total", Help: "Plans made."}),
+		built: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "rhumb_director_geo_built_timestamp_seconds", Help: "When the geographic database was made, by its own word, in seconds since 1970."}),
-		moved: prometheus.NewGauge(prometheus.GaugeOpts{
+		moved: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "rhumb_director_moved_networks", Help: "Networks that are answered by their own round trips, and not as their country is."}),
-		broken: prometheus.NewCounter(prometheus.CounterOpts{
+		broken: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_plans_failed_total", Help: "Plans that could not be made: the last one stayed."}),
-		verdict: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		verdict: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_director_region_state", Help: "Verdict of a region: 1 in its state, 0 in the others."}, []string{"region", "state"}),
-		unsaved: prometheus.NewCounter(prometheus.CounterOpts{
+		unsaved: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_state_saves_failed_total", Help: "Times that the state could not be written to disk."}),
-		probes: prometheus.NewCounterVec(prometheus.CounterOpts{
+		probes: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_director_probes_total", Help: "Probes of a region's endpoint, by reply: account (signed by the region's agent, with its status), stranger (anything else), silence.",
 		}, []string{"region", "reply"}),
-		spilling: prometheus.NewCounter(prometheus.CounterOpts{
+		spilling: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_spill_rows_sent_total", Help: "Spill rows sent to regions."}),
 	}
-	planned := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+	planned := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_planned_load_slots", Help: "Load that the plan gives a region, in slots."}, []string{"region", "model"})
-	capacity := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+	capacity := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_capacity_slots", Help: "Capacity that the plan counts on, in slots."}, []string{"region", "model"})
-	doubted := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+	doubted := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_region_doubted",
 		Help: "1 for a region that is not believed how far its clients are, since most seem nearer than light allows: a load balancer ends their connections before it, or its location is wrong.",
 	}, []string{"region"})
@@ -80,7 +82,6 @@ func newMetrics(r *prometheus.Registry) *metrics {
 			}
 		}
 	}
-	r.MustRegister(m.plans, m.built, m.moved, m.broken, m.verdict, m.spilling, m.unsaved, m.probes, planned, capacity, doubted)
 	return m
 }
 

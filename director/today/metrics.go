@@ -1,6 +1,9 @@
 package today
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
 
 // metrics are those of a shadow. Labels are regions, and [Other].
 type metrics struct {
@@ -10,21 +13,20 @@ type metrics struct {
 }
 
 func newMetrics(r *prometheus.Registry) *metrics {
-	m := &metrics{
-		share: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+	factory := promauto.With(r)
+	return &metrics{
+		share: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_shadow_share_ratio",
 			Help: "Which part of all clients gets a region today and would get the same or another, counted by people or by requests of late.",
 		}, []string{"by", "today", "would"}),
-		change: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		change: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_shadow_rtt_change_seconds",
 			Help: "By how much the mean round trip of clients would be longer than today, counted by people or by requests of late.",
 		}, []string{"by"}),
-		questions: prometheus.NewCounterVec(prometheus.CounterOpts{
+		questions: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_shadow_questions_total", Help: "Networks that today's name servers were asked for, by result: answered, silence.",
 		}, []string{"result"}),
 	}
-	r.MustRegister(m.share, m.change, m.questions)
-	return m
 }
 
 // show takes over what was found, by requests only if there were some.

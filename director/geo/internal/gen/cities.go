@@ -2,12 +2,12 @@ package main
 
 import (
 	"bytes"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // city is what a centroid needs of a record: a protobuf message whose
@@ -59,15 +59,15 @@ func readCities(raw []byte) (map[string][]city, error) {
 	all := map[string][]city{}
 	var lat, lon int64
 	for len(raw) > 0 {
-		size, n := binary.Uvarint(raw)
-		if n <= 0 || uint64(len(raw)-n) < size {
-			return nil, errors.New("a record is cut short")
+		msg, n := protowire.ConsumeBytes(raw)
+		if n < 0 {
+			return nil, fmt.Errorf("read record: %w", protowire.ParseError(n))
 		}
-		c, err := readCity(raw[n : n+int(size)])
+		c, err := readCity(msg)
 		if err != nil {
 			return nil, err
 		}
-		raw = raw[n+int(size):]
+		raw = raw[n:]
 		lat, lon = lat+c.lat, lon+c.lon
 		if c.lat, c.lon = lat, lon; len(c.country) == 2 && !slices.Contains(doubled, c.feature) {
 			all[c.country] = append(all[c.country], c)
@@ -101,34 +101,33 @@ func centroids(all map[string][]city) []byte {
 func readCity(msg []byte) (city, error) {
 	var c city
 	for len(msg) > 0 {
-		tag, n := binary.Uvarint(msg)
-		if n <= 0 {
-			return c, errors.New("a field's tag is cut short")
+		field, kind, n := protowire.ConsumeTag(msg)
+		if n < 0 {
+			return c, fmt.Errorf("read field tag: %w", protowire.ParseError(n))
 		}
 		msg = msg[n:]
-		value, n := binary.Uvarint(msg)
-		if n <= 0 {
-			return c, errors.New("a field is cut short")
-		}
-		msg = msg[n:]
-		switch field := tag >> 3; tag & 7 {
-		case 0: // a number
+		switch kind {
+		case protowire.VarintType:
+			var value uint64
+			value, n = protowire.ConsumeVarint(msg)
 			c.number(field, value)
-		case 2: // bytes
-			if uint64(len(msg)) < value {
-				return c, errors.New("a text is cut short")
-			}
-			c.text(field, string(msg[:value]))
-			msg = msg[value:]
+		case protowire.BytesType:
+			var value string
+			value, n = protowire.ConsumeString(msg)
+			c.text(field, value)
 		default:
-			return c, fmt.Errorf("field %d has the unexpected wire type %d", field, tag&7)
+			return c, fmt.Errorf("field %d has the unexpected wire type %d", field, kind)
 		}
+		if n < 0 {
+			return c, fmt.Errorf("read field %d: %w", field, protowire.ParseError(n))
+		}
+		msg = msg[n:]
 	}
 	return c, nil
 }
 
-func (c *city) number(field, value uint64) {
-	signed := int64(value>>1) ^ -int64(value&1) // zigzag
+func (c *city) number(field protowire.Number, value uint64) {
+	signed := protowire.DecodeZigZag(value)
 	switch field {
 	case fieldPopulation:
 		c.population = int64(value)
@@ -139,7 +138,7 @@ func (c *city) number(field, value uint64) {
 	}
 }
 
-func (c *city) text(field uint64, s string) {
+func (c *city) text(field protowire.Number, s string) {
 	switch field {
 	case fieldCountry:
 		c.country = s

@@ -192,15 +192,3 @@ func (ws *worlds) publish(s regions.Snapshot, change *mind.Change) {
 	ws.metrics.built.Set(float64(w.geo.Built().Unix()))
 	ws.world.Store(w)
 }
-
-// answersAs reports whether every lookup gives the same in both worlds. Which regions have room to be
-// named beside others the table's hash does not tell.
-func (w *world) answersAs(other *world, targets map[string]target) bool {
-	for _, t := range targets {
-		if t.places > 1 {
-			return false
-		}
-	}
-	return w.table.Hash == other.table.Hash && w.synced == other.synced && w.complete == other.complete &&
-		maps.EqualFunc(w.names, targets, func(n name, t target) bool { return n.target == t })
-}

@@ -1,0 +1,27 @@
+// Package director decides which region serves each client. It does no I/O, reads no clock and starts no
+// goroutine, so the daemon and the simulator run the same code.
+//
+// [Judge] derives each region's health from statuses and probes. [Plan] turns health, load and latency into a
+// routing [Table]. [Decide] looks up one client in that table.
+//
+// A cell is a group of clients that are planned together, usually a country. A slot is capacity for one
+// concurrent request. A client prefix (a "unit" in the API) is a /24 or /48. The apex is the zone's own name,
+// which stands for all models.
+//
+// # Reading order
+//
+//  1. inputs.go, control.go, basis.go: the planner's inputs and the state carried between plans.
+//  2. health.go, quorum.go, holddown.go: region health, agreement among directors, flap damping.
+//  3. plan.go, demand.go, flow.go: assigning demand to regions. Corrections are in shedding.go, speed.go and
+//     deviation.go, per-host rules in host.go.
+//  4. table.go, row.go, failover.go, rotation.go, exploration.go: the routing table.
+//  5. ttl.go: how an answer's TTL is chosen.
+//  6. decide.go, explain.go, spill.go: lookups, their explanations, and spillover targets for gateways.
+//
+// # Subpackages
+//
+//   - Daemon: node (start at planloop.go; config reload is in reload.go), redirect, adminapi, acme, journal.
+//   - Planning: mind (controller), market (min-cost flow solver), policy.
+//   - Inputs: census (client statistics), geo, latency, credit (trusted capacity).
+//   - Change safety: canary (config impact), rollout, preflight (override impact), today (shadow comparison).
+package director

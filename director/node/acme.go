@@ -1,0 +1,71 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director/acme"
+	"github.com/rhumb-lb/rhumb/dnsserver/update"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/regions/admin"
+)
+
+// certificates is the key of what directors tell each other of records for certificates.
+const certificates = "director/certificates"
+
+// spread says to the other directors which records for certificates this one has.
+func (n *Node) spread(payload []byte) error {
+	return n.gossip.Publish(gossip.Record{Kind: wire.Kind_RECORD, Key: certificates, Payload: payload, Audience: gossip.Audience{Role: gossip.RoleDirector}})
+}
+
+// certify makes the changes of an update of the zone, which can be of records for certificates
+// only.
+func (n *Node) certify(ctx context.Context, changes []update.Change) error {
+	all := make([]acme.Change, len(changes))
+	for i, c := range changes {
+		all[i] = acme.Change{Name: strings.TrimSuffix(c.Name, "."+n.answerer.zone), Value: c.Value, Remove: c.Remove}
+		if err := all[i].Check(); err != nil {
+			return fmt.Errorf("%w: %w", update.ErrRefused, err)
+		}
+	}
+	return n.acme.Change(ctx, all)
+}
+
+// adminChallenges are the records for certificates that are there.
+func (n *Node) adminChallenges() any {
+	type challenge struct {
+		Name    string    `json:"name"`
+		Value   string    `json:"value"`
+		Expires time.Time `json:"expires"`
+	}
+	out := []challenge{}
+	for _, r := range n.acme.All() {
+		out = append(out, challenge{r.Name + "." + n.answerer.zone, r.Value, time.UnixMicro(r.Expires).UTC()})
+	}
+	return out
+}
+
+// adminChallenge sets or removes a record for a certificate, as an update by DNS does.
+func (n *Node) adminChallenge(r *http.Request) (any, error) {
+	var in struct {
+		Name   string `json:"name"` // with the zone's or without
+		Value  string `json:"value"`
+		Remove bool   `json:"remove"`
+	}
+	if err := admin.Read(r, &in); err != nil {
+		return nil, err
+	}
+	name := strings.TrimSuffix(strings.ToLower(in.Name), ".")
+	change := acme.Change{Name: strings.TrimSuffix(name, "."+strings.TrimSuffix(n.answerer.zone, ".")), Value: in.Value, Remove: in.Remove}
+	if err := change.Check(); err != nil {
+		return nil, admin.Invalid("%s", err)
+	}
+	if err := n.acme.Change(r.Context(), []acme.Change{change}); err != nil {
+		return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: fmt.Errorf("%w: repeat it", err)}
+	}
+	return n.adminChallenges(), nil
+}

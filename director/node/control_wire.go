@@ -1,0 +1,170 @@
+package node
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// index numbers names as they come.
+type index[T ~string] struct {
+	names []string
+	of    map[T]uint32
+}
+
+func (x *index[T]) number(name T) uint32 {
+	i, ok := x.of[name]
+	if !ok {
+		i = uint32(len(x.names))
+		x.names = append(x.names, string(name))
+		if x.of == nil {
+			x.of = map[T]uint32{}
+		}
+		x.of[name] = i
+	}
+	return i
+}
+
+// names are those of a control on the wire.
+type names struct {
+	regions index[regions.ID]
+	models  index[regions.ModelName]
+	cells   index[regions.CellID]
+}
+
+// controlOf is the control as it travels. Of the regions' models only those that are not
+// listed any more are said: the others everybody hears. The basis matters in a freeze.
+func controlOf(s *director.Shared, now time.Time, frozen bool) *wire.Control {
+	var x names
+	c := &wire.Control{Plan: s.Plan, Asked: x.asked(&s.Asked)}
+	for _, m := range s.Common {
+		c.Common = append(c.Common, x.models.number(m))
+	}
+	for _, r := range s.Steady {
+		c.Steady = append(c.Steady, x.regions.number(r))
+	}
+	for _, k := range s.Known {
+		if now.Sub(k.Listed) > director.StaleAfter {
+			c.Known = append(c.Known, &wire.KnownModel{Region: x.regions.number(k.Region), Model: x.models.number(k.Model), Listed: uint64(max(0, k.Listed.Unix()))})
+		}
+	}
+	c.Short = x.short(s.Short, now)
+	if frozen && s.Basis != nil {
+		c.Basis = x.basis(s.Basis)
+	}
+	c.Regions, c.Models, c.Cells = x.regions.names, x.models.names, x.cells.names
+	return c
+}
+
+// maxShort is how many short TTLs are told: 16 KB of them. Those last needed longest ago are left out, if
+// there are more.
+const maxShort = 1500
+
+// olderBy is by how many seconds a need is said to be older than the whole seconds that it is: more than what was
+// cut off and the way of the message take, so that nobody hears of a younger one than there was. Directors would tell
+// each other of it for ever.
+const olderBy = 2
+
+func (x *names) short(all []director.ShortTTL, now time.Time) (out []*wire.ShortTTL) {
+	if len(all) > maxShort {
+		all = slices.Clone(all)
+		slices.SortStableFunc(all, func(a, b director.ShortTTL) int { return b.Needed.Compare(a.Needed) })
+		all = all[:maxShort]
+	}
+	for _, t := range all {
+		out = append(out, &wire.ShortTTL{
+			Region: x.regions.number(t.Region), Model: x.models.number(t.Model), Seconds: uint32(t.TTL / time.Second), Ago: olderBy + uint32(max(0, now.Sub(t.Needed))/time.Second),
+		})
+	}
+	return out
+}
+
+func (x *names) basis(b *director.Basis) *wire.Basis {
+	out := &wire.Basis{Asked: x.asked(&b.Demand)}
+	for _, f := range b.Figures {
+		out.Figures = append(out.Figures, &wire.Figures{
+			Region: x.regions.number(f.Region), Model: x.models.number(f.Model),
+			Capacity: uint64(f.Capacity), Load: uint64(f.Load), Wait: uint64(f.Wait), Residence: uint64(f.Residence), Stray: f.Stray,
+		})
+	}
+	return out
+}
+
+// maxTold is how many cells' counts are told: 30 KB of them. Those who ask least are left
+// out, if there are more.
+const maxTold = 2500
+
+func (x *names) asked(d *director.Demand) *wire.Asked {
+	out := &wire.Asked{}
+	for _, m := range slices.Sorted(maps.Keys(d.Cells)) {
+		for _, cell := range slices.Sorted(maps.Keys(d.Cells[m])) {
+			out.Cells = append(out.Cells, &wire.Times{Model: x.models.number(m), Cell: x.cells.number(cell), Times: uint64(d.Cells[m][cell])})
+		}
+	}
+	if len(out.GetCells()) > maxTold {
+		slices.SortStableFunc(out.GetCells(), func(a, b *wire.Times) int { return cmp.Compare(b.GetTimes(), a.GetTimes()) })
+		out.Cells = out.GetCells()[:maxTold]
+	}
+	for _, host := range slices.Sorted(maps.Keys(d.Hosts)) {
+		out.Hosts = append(out.Hosts, &wire.Part{Host: host, Millionths: uint32(d.Hosts[host])})
+	}
+	for _, m := range slices.Sorted(maps.Keys(d.Mix)) {
+		out.Mix = append(out.Mix, &wire.Times{Model: x.models.number(m), Times: uint64(d.Mix[m])})
+	}
+	return out
+}
+
+// sharedOf is what a director has said by now.
+func sharedOf(c *wire.Control, by string, now time.Time) director.Shared {
+	region := func(i uint32) regions.ID { return regions.ID(c.GetRegions()[i]) }
+	model := func(i uint32) regions.ModelName { return regions.ModelName(c.GetModels()[i]) }
+	asked := func(a *wire.Asked) director.Demand {
+		d := director.Demand{Cells: map[regions.ModelName]map[regions.CellID]int64{}, Mix: map[regions.ModelName]int64{}, Hosts: map[string]int64{}}
+		for _, p := range a.GetHosts() {
+			d.Hosts[p.GetHost()] = int64(p.GetMillionths())
+		}
+		for _, t := range a.GetCells() {
+			m := model(t.GetModel())
+			if d.Cells[m] == nil {
+				d.Cells[m] = map[regions.CellID]int64{}
+			}
+			d.Cells[m][regions.CellID(c.GetCells()[t.GetCell()])] = int64(t.GetTimes())
+		}
+		for _, t := range a.GetMix() {
+			d.Mix[model(t.GetModel())] = int64(t.GetTimes())
+		}
+		return d
+	}
+	s := director.Shared{Plan: c.GetPlan(), By: by, Asked: asked(c.GetAsked())}
+	for _, m := range c.GetCommon() {
+		s.Common = append(s.Common, model(m))
+	}
+	for _, r := range c.GetSteady() {
+		s.Steady = append(s.Steady, region(r))
+	}
+	for _, k := range c.GetKnown() {
+		s.Known = append(s.Known, director.Known{Region: region(k.GetRegion()), Model: model(k.GetModel()), Listed: time.Unix(int64(k.GetListed()), 0)})
+	}
+	for _, t := range c.GetShort() {
+		s.Short = append(s.Short, director.ShortTTL{
+			Region: region(t.GetRegion()), Model: model(t.GetModel()), TTL: time.Duration(t.GetSeconds()) * time.Second, Needed: now.Add(-time.Duration(t.GetAgo()) * time.Second),
+		})
+	}
+	if b := c.GetBasis(); b != nil {
+		s.Basis = &director.Basis{Demand: asked(b.GetAsked())}
+		for _, f := range b.GetFigures() {
+			s.Basis.Figures = append(s.Basis.Figures, director.Figures{
+				Region: region(f.GetRegion()), Model: model(f.GetModel()),
+				Capacity: regions.MilliSlots(f.GetCapacity()), Load: regions.MilliSlots(f.GetLoad()), Lasting: regions.MilliSlots(f.GetLoad()), Wait: regions.Micros(f.GetWait()),
+				Residence: regions.Micros(f.GetResidence()), Stray: f.GetStray(),
+			})
+		}
+	}
+	s.Sort()
+	return s
+}

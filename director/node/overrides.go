@@ -1,0 +1,104 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/director/preflight"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/regions/override"
+	"github.com/rhumb-lb/rhumb/regions/spelling"
+)
+
+// adminOverrides are the operators' words that hold now, and those that lost.
+func (n *Node) adminOverrides(*http.Request) (any, error) {
+	s := override.Stand(n.gossip.Overrides(), n.opts.Now())
+	if s.Holds == nil {
+		s.Holds = []override.Override{}
+	}
+	if s.Lost == nil {
+		s.Lost = []override.Lost{}
+	}
+	return s, nil
+}
+
+// adminOverride takes an operator's signed word. Who may reach the API may hand it in,
+// but only the signature is believed.
+func (n *Node) adminOverride(r *http.Request) (any, error) {
+	var in struct {
+		Cert   []byte `json:"cert"`   // the operator's, DER
+		Record []byte `json:"record"` // as [trust.SignOverride] gives it
+		Force  bool   `json:"force"`  // although regions would be overrun
+	}
+	if err := admin.Read(r, &in); err != nil {
+		return nil, err
+	}
+	if len(in.Cert) == 0 || len(in.Record) == 0 {
+		return nil, admin.Invalid("want an operator's certificate and signed record; rhumb drain, weight, pin and freeze make them")
+	}
+	o, err := n.gossip.Submit(in.Cert, in.Record, func(o *override.Override) error {
+		if err := n.meant(o); err != nil || in.Force || o.Lifts || o.Do == override.Freeze {
+			return err
+		}
+		if strains := n.strains(o); len(strains) > 0 {
+			return &admin.Error{Status: http.StatusConflict, Err: fmt.Errorf("%s; use --force to have it all the same", preflight.Text(strains))}
+		}
+		return nil
+	})
+	switch {
+	case errors.Is(err, gossip.ErrStale):
+		return nil, &admin.Error{Status: http.StatusConflict, Err: fmt.Errorf("%w: look again and repeat", err)}
+	case errors.As(err, new(*admin.Error)):
+		return nil, err
+	case err != nil:
+		return nil, &admin.Error{Status: http.StatusForbidden, Err: err}
+	}
+	n.keep() // it is on disk before its owner is told that it holds
+	return o, nil
+}
+
+// strains are what an operator's word would be too much for.
+func (n *Node) strains(o *override.Override) []preflight.Strain {
+	in, now := n.worlds.world.Load().inputs, n.opts.Now()
+	if o.Clients.IsValid() {
+		return preflight.Pinned(in, now, o.Region, n.census.Elsewhere(o.Clients, o.Region))
+	}
+	return preflight.Try(in, now, *o)
+}
+
+// meant refuses a new word on a region or model that nobody has heard of: it would hold
+// for days and do nothing, while its owner believes that it does.
+func (n *Node) meant(o *override.Override) error {
+	t := n.Table()
+	if o.Lifts {
+		return nil
+	}
+	if o.Region != "" && t.Place(o.Region) == nil {
+		var known []string
+		for _, p := range t.Regions {
+			known = append(known, string(p.ID))
+		}
+		return unknown("region", string(o.Region), known)
+	}
+	if _, served := t.Services[o.Model]; o.Model != "" && !served {
+		var known []string
+		for _, m := range t.Models() {
+			known = append(known, string(m))
+		}
+		return unknown("model", string(o.Model), known)
+	}
+	return nil
+}
+
+func unknown(what, name string, known []string) error {
+	if near := spelling.Nearest(name, known); near != "" {
+		return admin.Invalid("no %s %q; did you mean %s?", what, name, near)
+	}
+	if len(known) == 0 {
+		return admin.Invalid("no %s %q: this director has heard of none yet", what, name)
+	}
+	return admin.Invalid("no %s %q; there are %s", what, name, strings.Join(known, ", "))
+}

@@ -1,0 +1,108 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admin"
+)
+
+// adminAnswers is whom a host would be answered with, ?host=LABEL, for each place that clients
+// can be in, with networks to ask others for.
+func (n *Node) adminAnswers(r *http.Request) (any, error) {
+	return n.would(cmp.Or(r.URL.Query().Get("host"), apexLabel), 0)
+}
+
+// adminShadow is what a shadow has found last.
+func (n *Node) adminShadow(*http.Request) (any, error) {
+	if n.shadow == nil {
+		return nil, admin.NotFound("this director answers by itself: set director.shadow to compare it with another")
+	}
+	if a := n.shadow.Last(); a != nil {
+		return a, nil
+	}
+	return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: fmt.Errorf("the first comparison is under way, which takes %v", n.opts.Shadow.Every)}
+}
+
+// spread is about how many networks stand for all clients, beside one of each cell: of a country with a
+// tenth of them there are forty, by which its share of a region is known to 8 points.
+const spread = 400
+
+// would is what clients of a host would be answered by now. Each turn has other networks.
+func (n *Node) would(label string, turn int) (*today.Answers, error) {
+	w := n.worlds.world.Load()
+	t, known := w.named(label)
+	switch {
+	case !known:
+		return nil, admin.NotFound("no host %q in the zone", label)
+	case w.table.Services[t.model] == nil || len(w.table.Regions) == 0:
+		return nil, admin.NotFound("no region has ever had what %q stands for", label)
+	}
+	out := &today.Answers{Regions: map[string][]netip.Addr{}, Cells: []today.Cell{}}
+	for _, p := range w.table.Regions {
+		out.Regions[string(p.ID)] = slices.Concat(addrsOf(p.Endpoints), n.opts.Shadow.Regions[string(p.ID)])
+	}
+	cells, asked := w.geo.Cells(), w.asked(t.model)
+	var people, requests int64
+	for _, c := range cells {
+		people, requests = people+c.Weight, requests+asked[c.ID]
+	}
+	some := map[regions.CellID]int{}
+	for _, c := range cells {
+		part := float64(c.Weight) / float64(max(1, people))
+		if requests > 0 {
+			part = (part + float64(asked[c.ID])/float64(requests)) / 2
+		}
+		some[c.ID] = 1 + int(spread*part)
+	}
+	samples := w.geo.Samples(func(id regions.CellID) int { return some[id] }, turn)
+	for _, c := range cells {
+		x := today.Cell{Cell: string(c.ID), People: c.Weight, Requests: asked[c.ID]}
+		for _, unit := range samples[c.ID] {
+			x.Networks = append(x.Networks, today.Network{Client: unit})
+		}
+		if len(x.Networks) > 0 {
+			n.look(label, &x)
+			out.Cells = append(out.Cells, x)
+		}
+	}
+	return out, nil
+}
+
+// look says what a cell's clients would be answered by now.
+func (n *Node) look(label string, c *today.Cell) {
+	w := n.worlds.world.Load()
+	t, _ := w.named(label)
+	c.Would, c.Away = map[string]float64{}, map[string]float64{}
+	table := w.table.At(t.host)
+	e, ok := director.Explain(table, t.model, w.geo.Locate(c.Networks[0].Client.Addr()))
+	if !ok {
+		return
+	}
+	for id, share := range e.Shares {
+		c.Would[string(id)] = float64(share) / 256
+	}
+	for i, away := range table.Away(t.model, e.Decision.Client.Cell) {
+		c.Away[string(table.Regions[i].ID)] = ms(away)
+	}
+}
+
+// asked is how many requests for a model came from each cell of late, for the zone itself those for all.
+func (w *world) asked(model regions.ModelName) map[regions.CellID]int64 {
+	if model != regions.Apex {
+		return w.inputs.Demand.Cells[model]
+	}
+	out := map[regions.CellID]int64{}
+	for _, m := range w.table.Models() {
+		for id, times := range w.inputs.Demand.Cells[m] {
+			out[id] += times
+		}
+	}
+	return out
+}
