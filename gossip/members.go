@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
@@ -396,4 +397,25 @@ func (m *members) forget(now time.Time, after time.Duration) {
 			delete(m.byName, name)
 		}
 	}
+}
+
+// count is the number of members that are alive, this one among them.
+func (m *members) count() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	alive := 0
+	for _, e := range m.byName {
+		if e.State == MemberAlive {
+			alive++
+		}
+	}
+	return alive
+}
+
+// anyOf is a random one of some members, nil of none.
+func anyOf(nodes []*memberlist.Node) *memberlist.Node {
+	if len(nodes) == 0 {
+		return nil
+	}
+	return nodes[rand.IntN(len(nodes))]
 }

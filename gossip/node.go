@@ -20,11 +20,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/relay"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/sockets"
-	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/uplink"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
 const (
@@ -172,59 +169,6 @@ func (n *Node) Members() []Member { return n.members.all() }
 // Heeds reports whether an audience has anybody in it besides this member.
 func (n *Node) Heeds(to Audience) bool { return len(n.members.audience(n.opts.Name, to)) > 0 }
 
-// Snapshot is the newest status of every agent that was heard of within Forget,
-// whether its process is still a member or not, with ages by this member's
-// clock. It is immutable, cheap to ask for, and never half of a push/pull's state.
-//
-// The age of a status that came by way of others is their word, and
-// [regions.SecondHand] at least: fresh is only what an agent said to this member
-// itself, or in answer to a question of its own ([Node.Hear]).
-func (n *Node) Snapshot() regions.Snapshot { return n.store.snapshot() }
-
-// syncGrace is how long after the first status every agent that speaks was heard:
-// a second until all know of this member, two heartbeats, of which one may be lost,
-// and 200 ms for the longest path.
-const syncGrace = time.Second + 2*heartbeat + 200*time.Millisecond
-
-// Synced reports whether Snapshot can be taken for a picture of the fleet rather
-// than of who happened to speak first: 2.2 s have passed since the first status of
-// another member was accepted. However much the others have told by then, it is only
-// those who were heard themselves that are taken for alive. Once true it stays so;
-// Changes has a value when it becomes true.
-func (n *Node) Synced() bool {
-	return n.reached(&n.syncedAt)
-}
-
-// completeGrace is how long after the first status what was not heard of is not
-// there. It is five times syncGrace, since to deny a name that exists does harm
-// for as long as resolvers remember it, while a director that fails is asked
-// again elsewhere: the longest stall of a machine or a path that a fleet would
-// not call an outage.
-const completeGrace = 10 * time.Second
-
-// Complete reports whether what Snapshot lacks can be denied, which takes more
-// than choosing among what it has (see [Node.Synced]): the state of a director
-// that is complete itself was merged, the memory of an earlier process that was so
-// was taken over, or ten seconds have passed since the first status of another member. Once true
-// it stays so.
-func (n *Node) Complete() bool { return n.reached(&n.completeAt) }
-
-func (n *Node) reached(at *atomic.Pointer[time.Time]) bool {
-	t := at.Load()
-	return t != nil && !n.now().Before(*t)
-}
-
-// Changes has a value whenever Snapshot or Overrides may have changed since the last value
-// was taken; changes in between are one.
-func (n *Node) Changes() <-chan struct{} { return n.changes }
-
-func (n *Node) changed() {
-	select {
-	case n.changes <- struct{}{}:
-	default:
-	}
-}
-
 // Run takes part until ctx ends; then it says goodbye, leaves and closes the
 // sockets. It returns when all that it started has ended, but for memberlist's
 // own goroutines, which follow within a probe's time. It can be called once.
@@ -326,70 +270,3 @@ func (n *Node) dispatch(ctx context.Context) {
 		}
 	}
 }
-
-func (n *Node) sendStream(to *memberlist.Node, m []byte) error {
-	ml := n.ml.Load()
-	if ml == nil {
-		return errors.New("the node does not run")
-	}
-	return ml.SendReliable(to, m)
-}
-
-func (n *Node) streamFailed(to string, err error) {
-	n.log.Debug("sending over a stream", "to", to, "err", err)
-}
-
-// ErrStale refuses an operator's word that is not newer than what is known of it.
-var ErrStale = errors.New("a word as new is known already")
-
-// Submit takes an operator's signed word, with the operator's certificate, from outside
-// of gossip, keeps it and spreads it. It believes it as it believes any other record: by
-// the signature. An error of check refuses it too. Else the error is [ErrStale], or says
-// why it is refused.
-func (n *Node) Submit(cert, envelope []byte, check func(*override.Override) error) (override.Override, error) {
-	now := n.now()
-	by, err := n.opts.Roots.Verify(cert, now)
-	if err != nil {
-		return override.Override{}, err
-	}
-	env, body, err := unpack(envelope)
-	if err != nil {
-		return override.Override{}, err
-	}
-	if body.GetKind() != wire.Kind_OVERRIDE || fleet.KeyID(env.GetKeyId()) != by.KeyID {
-		return override.Override{}, fmt.Errorf("it is no override that %s %q has signed", by.Role, by.Name)
-	}
-	j := trust.Judge(env, body, by, now)
-	if j.Reason != "" {
-		n.metrics.refused.WithLabelValues(string(j.Reason)).Inc()
-		return override.Override{}, refusal(j)
-	}
-	if err := check(j.Override); err != nil {
-		return override.Override{}, err
-	}
-	n.store.addCert(by)
-	k := slot{role: by.Role, kind: body.GetKind(), origin: body.GetOrigin(), key: body.GetKey()}
-	r := newRecord(by, body, envelope, j, now)
-	switch why, ok := n.store.put(k, r, now); {
-	case why == trust.Replayed:
-		return override.Override{}, ErrStale
-	case !ok:
-		return override.Override{}, fmt.Errorf("%s %q has said too much at once (%s)", by.Role, by.Name, why)
-	}
-	n.ordered(j.Override)
-	n.spread(k, body, r, by)
-	return *j.Override, nil
-}
-
-// refusal is a judgement as an error.
-func refusal(j trust.Judgement) error {
-	if j.Err == nil {
-		return fmt.Errorf("refused by its %s", j.Reason)
-	}
-	return fmt.Errorf("refused (%s): %w", j.Reason, j.Err)
-}
-
-// Overrides are the operators' words that are known, in a fixed order; which of them
-// hold, [override.Stand] says. They are kept until they can have no effect any more.
-// The slice is shared: readers must not change it.
-func (n *Node) Overrides() []override.Override { return n.store.overrides(n.now()) }

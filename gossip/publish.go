@@ -193,59 +193,6 @@ func (p *publisher) order() (epoch, version uint64) {
 	return p.epoch, p.version
 }
 
-// firstEpoch takes the epoch after the stored one and after every remembered mark
-// of this member. If there is none after it, the version goes on instead.
-func (n *Node) firstEpoch() error {
-	stored, err := n.epochs.Load()
-	if err != nil {
-		return fmt.Errorf("load the epoch of %q: %w", n.opts.Name, err)
-	}
-	for _, m := range n.opts.Memory.Marks {
-		if n.isOwn(fleet.Role(m.Role), m.Origin) && m.Epoch < wire.MaxEpoch {
-			stored = max(stored, m.Epoch)
-		}
-	}
-	n.own.epoch = min(stored, wire.MaxEpoch-2) + 1
-	for _, m := range n.opts.Memory.Marks {
-		if n.isOwn(fleet.Role(m.Role), m.Origin) && m.Epoch == n.own.epoch {
-			n.own.version = max(n.own.version, m.Version)
-		}
-	}
-	if err := n.epochs.Save(n.own.epoch); err != nil {
-		return fmt.Errorf("save the epoch of %q: %w", n.opts.Name, err)
-	}
-	return nil
-}
-
-// outrank goes above a record of this member's own name that is ahead of it: one
-// of before a restart without memory, or of another process of the same name.
-// Everything is published again under the new epoch. Above the last epoch there
-// are only versions.
-func (n *Node) outrank(epoch, version uint64) {
-	p := &n.own
-	p.mu.Lock()
-	if epoch < p.epoch || epoch == p.epoch && version <= p.version {
-		p.mu.Unlock()
-		return
-	}
-	p.epoch, p.version = epoch+1, 0
-	if p.epoch == wire.MaxEpoch {
-		p.epoch, p.version = epoch, version
-	}
-	now := p.epoch
-	p.beats.Changed(n.now())
-	p.digests = digests{} // said anew, since what was said is behind by now
-	p.mu.Unlock()
-
-	n.metrics.outranked.Inc()
-	n.log.Info("met an own record from before; going on in a higher epoch", "epoch", now, "met_epoch", epoch, "met_version", version)
-	if err := n.epochs.Save(now); err != nil {
-		n.log.Warn("the epoch can't be saved; after a restart it is learnt from others again", "epoch", now, "err", err)
-	}
-	n.republish()
-	p.nudge()
-}
-
 // republish says all records again that were said and kept.
 func (n *Node) republish() {
 	n.own.mu.Lock()
@@ -362,4 +309,14 @@ func cut[T regions.MilliSlots | regions.Micros | uint32](n *Node, model regions.
 			"figure", what, "model", model, "value", *value, "most", most)
 	}
 	*value = most
+}
+
+// Audience says who is sent a record directly. The zero value is every member.
+type Audience struct {
+	Role   Role       // AnyRole is all
+	Region regions.ID // empty is all; directors have none
+}
+
+func (a Audience) holds(m *Member) bool {
+	return (a.Role == AnyRole || a.Role == m.Role) && (a.Region == "" || a.Region == m.Region)
 }

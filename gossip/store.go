@@ -398,3 +398,21 @@ func (s *store) overrides(now time.Time) []override.Override {
 	s.words = slices.Clip(override.Merge(s.words, nil))
 	return s.words
 }
+
+// statusSlot is where an agent's status is held.
+func statusSlot(origin string) slot {
+	return slot{role: fleet.RoleRegion, kind: wire.Kind_STATUS, origin: origin}
+}
+
+// payloadOf reads what a record says that was good when it came; nil if there is none.
+func payloadOf[T any](raw []byte, decode func([]byte) (*T, error)) *T {
+	if raw == nil {
+		return nil
+	}
+	_, body, err := unpack(raw)
+	if err != nil {
+		return nil
+	}
+	said, _ := decode(body.GetPayload())
+	return said
+}

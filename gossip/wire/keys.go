@@ -96,13 +96,3 @@ func checkKeyring(k *Keyring) error {
 	}
 	return nil
 }
-
-// MemberBytes are what a member signs to be one; see [Membership].
-func MemberBytes(name, addr string, m *Meta) ([]byte, error) {
-	unsigned := &Meta{Protocol: m.GetProtocol(), Role: m.GetRole(), Region: m.GetRegion(), KeyId: m.GetKeyId()}
-	b, err := order.Marshal(&Membership{Name: name, Addr: addr, Meta: unsigned})
-	if err != nil {
-		return nil, fmt.Errorf("encode membership: %w", err)
-	}
-	return b, nil
-}

@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (

@@ -6,8 +6,9 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Bounds on a status. A region with more belongs cut in two.

@@ -2,13 +2,14 @@ package gossip
 
 import (
 	"context"
-	"slices"
-	"sync/atomic"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // leaving is the key of the RECORD with which a member says goodbye.
@@ -21,61 +22,6 @@ type inbound struct {
 	at      time.Time // of its receipt
 }
 
-// delegate is what memberlist calls. Its methods run on memberlist's goroutines:
-// they copy, hand over and return.
-type delegate Node
-
-// NodeMeta is what members know of this one before any record: whom to send to.
-func (d *delegate) NodeMeta(limit int) []byte {
-	meta, err := introduce(d.identity.Load(), d.opts.Name, d.addr)
-	if err != nil {
-		d.log.Error("member metadata", "err", err)
-		return nil
-	}
-	b, err := wire.EncodeMeta(meta)
-	if err != nil || len(b) > limit {
-		d.log.Error("member metadata", "bytes", len(b), "limit", limit, "err", err)
-		return nil
-	}
-	return b
-}
-
-// NotifyMsg hands over one of our messages, whose bytes are memberlist's.
-func (d *delegate) NotifyMsg(m []byte) {
-	if len(m) == 0 {
-		return
-	}
-	select {
-	case d.inbox <- inbound{message: slices.Clone(m), at: d.now()}:
-	default:
-		d.metrics.dropped.WithLabelValues("inbox").Inc()
-	}
-}
-
-// LocalState is this side of a push/pull.
-func (d *delegate) LocalState(bool) []byte {
-	state := d.store.state(d.identity.Load().Cert, d.opts.Roots.RevokedLists(), d.now(), wire.MaxState, lasting)
-	state.Whole = d.opts.role() == RoleDirector && (*Node)(d).Complete()
-	b, err := wire.EncodeState(state)
-	if err != nil {
-		d.log.Error("state for push/pull", "err", err)
-		return nil
-	}
-	return b
-}
-
-// MergeRemoteState hands over the other side of a push/pull.
-func (d *delegate) MergeRemoteState(state []byte, _ bool) {
-	if len(state) == 0 {
-		return
-	}
-	select {
-	case d.states <- inbound{message: slices.Clone(state), at: d.now()}:
-	default:
-		d.metrics.dropped.WithLabelValues("states").Inc()
-	}
-}
-
 // intake works through what memberlist's goroutines hand over, one at a time.
 type intake struct {
 	*Node
@@ -84,9 +30,9 @@ type intake struct {
 	lastAsked, lastAnswered, lastCorrected map[string]time.Time
 
 	missing           map[string]*missing // by agent: its digest came, its status did not
-	asking, answering bucket
-	answered          map[string]*bucket  // by who asks for statuses
-	operators         map[fleet.KeyID]int // whose word came, and not their certificate: how often to ask
+	asking, answering *rate.Limiter
+	answered          map[string]*rate.Limiter // by who asks for statuses
+	operators         map[fleet.KeyID]int      // whose word came, and not their certificate: how often to ask
 
 	logged  map[string]bool
 	settled <-chan time.Time // fires when the node becomes synced
@@ -106,7 +52,9 @@ func (n *Node) newIntake() *intake {
 	return &intake{
 		Node: n, lastAsked: map[string]time.Time{}, lastAnswered: map[string]time.Time{},
 		lastCorrected: map[string]time.Time{}, logged: map[string]bool{},
-		missing: map[string]*missing{}, answered: map[string]*bucket{}, operators: map[fleet.KeyID]int{},
+		missing: map[string]*missing{}, answered: map[string]*rate.Limiter{}, operators: map[fleet.KeyID]int{},
+		asking:    rate.NewLimiter(rate.Every(wantEvery), wantBurst),
+		answering: rate.NewLimiter(rate.Every(answerEvery), answerBurst),
 	}
 }
 
@@ -229,24 +177,6 @@ func (i *intake) heardAt(h *wire.Held, at time.Time) time.Time {
 		age = time.Duration(ms) * time.Millisecond
 	}
 	return at.Add(-age)
-}
-
-// syncBy makes the node synced and complete from then on, if it is not to be so
-// earlier.
-func (i *intake) syncBy(synced, complete time.Time) {
-	if earlier(&i.syncedAt, synced) {
-		i.settled = time.After(synced.Sub(i.now()))
-	}
-	earlier(&i.completeAt, complete)
-}
-
-// earlier moves a time to an earlier one.
-func earlier(have *atomic.Pointer[time.Time], at time.Time) bool {
-	if t := have.Load(); t != nil && !at.Before(*t) {
-		return false
-	}
-	have.Store(&at)
-	return true
 }
 
 // way is how a record came.
@@ -381,14 +311,77 @@ func (i *intake) tell(body *wire.Body, cert *fleet.Cert, heard time.Time, j trus
 	}
 }
 
-// learn takes a certificate if it is the fleet's.
-func (i *intake) learn(der []byte, now time.Time) {
-	cert, err := i.opts.Roots.Verify(der, now)
-	if err != nil {
-		i.refuse(wire.Kind_CERT, "", trust.Forged, err)
+// waits reports whether records of a kind are read when it matters, not when they come.
+func waits(kind wire.Kind) bool {
+	return kind == wire.Kind_KEYS || kind == wire.Kind_COORD || kind == wire.Kind_VIEW
+}
+
+// behind reports whether a record that is not newer than the given order shows that its
+// origin is behind, or that somebody plays it again. Which keys a member holds is told to
+// directors by itself and in push/pull, whichever comes first, and twice in a row when it
+// starts.
+func behind(body *wire.Body, by way, epoch uint64) bool {
+	switch by {
+	case direct:
+		return body.GetKind() != wire.Kind_KEYS || body.GetEpoch() < epoch
+	case asked:
+		return body.GetEpoch() < epoch
+	default:
+		return false
+	}
+}
+
+// unheld takes a good record that the store did not: there is no room, or it or a newer one
+// came by another way at the same moment. It reports what envelope does.
+func (i *intake) unheld(k slot, body *wire.Body, by way, why trust.Reason) bool {
+	if why != trust.Replayed {
+		i.refuse(k.kind, k.origin, why, nil)
+		return false
+	}
+	epoch, _ := i.store.order(k)
+	i.repeated(k, nil, passed, behind(body, by, epoch))
+	return k.kind == wire.Kind_STATUS && by == pulled
+}
+
+// secondHand is when a record counts as heard that came by way of others. A status is never
+// fresh then, whatever they say of its age.
+func secondHand(heard, now time.Time, j trust.Judgement) time.Time {
+	if latest := now.Add(-regions.SecondHand); j.Status != nil && heard.After(latest) {
+		return latest
+	}
+	return heard
+}
+
+// refuse counts a record that changes nothing and logs it the first time.
+func (i *intake) refuse(kind wire.Kind, origin string, why trust.Reason, err error) {
+	i.count(kind, "refused")
+	i.metrics.refused.WithLabelValues(string(why)).Inc()
+	note := string(why) + " " + origin
+	if i.logged[note] || len(i.logged) >= maxNotes {
 		return
 	}
-	if i.store.addCert(cert) {
-		nudge(i.members.joined)
+	i.logged[note] = true
+	attrs := []any{"kind", kindName(kind), "origin", origin, "reason", why}
+	if err != nil {
+		attrs = append(attrs, "err", err)
 	}
+	if why == trust.Replayed || why == trust.UnknownKey {
+		// Restarts, duplicates and newcomers look like this too, in any healthy fleet.
+		i.log.Debug("a gossip record changed nothing", attrs...)
+		return
+	}
+	i.log.Warn("a gossip record was refused", attrs...)
+}
+
+// again reports whether nothing was sent to the member in the last second, and
+// notes that it is now.
+func again(last map[string]time.Time, k string, now time.Time) bool {
+	if at, ok := last[k]; ok && now.Sub(at) < againAfter {
+		return false
+	}
+	if len(last) >= maxNotes {
+		clear(last)
+	}
+	last[k] = now
+	return true
 }

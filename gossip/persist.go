@@ -2,19 +2,13 @@ package gossip
 
 import (
 	"cmp"
-	"context"
-	"fmt"
-	"net"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/gossip/mesh"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Memory is what a node knows, fit to be kept over a restart. All times are of
@@ -67,58 +61,9 @@ func (n *Node) Memory() Memory {
 	return m
 }
 
-// RevokeNext is Revoke for a list from an operator, who is told if it does not continue the
-// fleet's.
-func (n *Node) RevokeNext(list []byte) error {
-	l, err := n.opts.Roots.ParseRevoked(list)
-	if err == nil {
-		err = n.opts.Roots.Continues(l)
-	}
-	if err != nil {
-		return fmt.Errorf("gossip of %q: %w", n.opts.Name, err)
-	}
-	return n.Revoke(list)
-}
-
-// Revoked are the newest lists of revoked certificates that are known: none, or one of each
-// fleet key.
-func (n *Node) Revoked() []*fleet.Revoked { return n.opts.Roots.RevokedLists() }
-
 // remembered reports whether records of a kind are kept over a restart.
 func remembered(kind wire.Kind) bool {
 	return kind == wire.Kind_STATUS || kind == wire.Kind_OVERRIDE || kind == wire.Kind_COORD
-}
-
-// waits reports whether records of a kind are read when it matters, not when they come.
-func waits(kind wire.Kind) bool {
-	return kind == wire.Kind_KEYS || kind == wire.Kind_COORD || kind == wire.Kind_VIEW
-}
-
-// behind reports whether a record that is not newer than the given order shows that its
-// origin is behind, or that somebody plays it again. Which keys a member holds is told to
-// directors by itself and in push/pull, whichever comes first, and twice in a row when it
-// starts.
-func behind(body *wire.Body, by way, epoch uint64) bool {
-	switch by {
-	case direct:
-		return body.GetKind() != wire.Kind_KEYS || body.GetEpoch() < epoch
-	case asked:
-		return body.GetEpoch() < epoch
-	default:
-		return false
-	}
-}
-
-// unheld takes a good record that the store did not: there is no room, or it or a newer one
-// came by another way at the same moment. It reports what envelope does.
-func (i *intake) unheld(k slot, body *wire.Body, by way, why trust.Reason) bool {
-	if why != trust.Replayed {
-		i.refuse(k.kind, k.origin, why, nil)
-		return false
-	}
-	epoch, _ := i.store.order(k)
-	i.repeated(k, nil, passed, behind(body, by, epoch))
-	return k.kind == wire.Kind_STATUS && by == pulled
 }
 
 func (s *store) memory(own func(fleet.Role, string) bool) Memory {
@@ -250,123 +195,4 @@ func (n *Node) mark(k slot, x Mark, now time.Time) trust.Reason {
 	holder, _, _ := strings.Cut(x.Origin, "/")
 	why, _ := n.store.put(k, &record{by: subject{role: k.role, name: holder}, epoch: x.Epoch, version: x.Version, notAfter: x.NotAfter}, now)
 	return why
-}
-
-// trips are the distances between regions as they were last made out.
-type trips struct {
-	mu   sync.Mutex
-	all  []regions.Trip
-	till time.Time
-}
-
-// tripsEvery is how often they are made out anew: what they are made from changes rarely.
-const tripsEvery = time.Second
-
-// Trips are the round trips between all regions whose agents have said how far others are,
-// in a fixed order, as [mesh.Trips] makes them out. The slice is shared: readers must not
-// change it.
-func (n *Node) Trips() []regions.Trip {
-	now := n.now()
-	n.trips.mu.Lock()
-	defer n.trips.mu.Unlock()
-	if !now.Before(n.trips.till) {
-		n.trips.all, n.trips.till = mesh.Trips(n.store.coords()), now.Add(tripsEvery)
-	}
-	return n.trips.all
-}
-
-// coords are what agents say of their distances.
-func (s *store) coords() (out []mesh.Said) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for k, r := range s.slots {
-		if k.kind == wire.Kind_COORD && k.role == fleet.RoleRegion {
-			if c := payloadOf(r.raw, wire.DecodeCoord); c != nil {
-				out = append(out, mesh.Said{Region: regions.ID(r.by.name), Coord: c})
-			}
-		}
-	}
-	return out
-}
-
-// payloadOf reads what a record says that was good when it came; nil if there is none.
-func payloadOf[T any](raw []byte, decode func([]byte) (*T, error)) *T {
-	if raw == nil {
-		return nil
-	}
-	_, body, err := unpack(raw)
-	if err != nil {
-		return nil
-	}
-	said, _ := decode(body.GetPayload())
-	return said
-}
-
-// mesh is this member's part in finding out how far members are from each other.
-func (n *Node) mesh() *mesh.Mesh {
-	return mesh.New(mesh.Options{
-		Name: n.opts.Name, Ping: n.ping, Now: n.now, Log: n.log,
-		Place: func() *regions.Location {
-			if r := n.store.get(statusSlot(n.opts.Name)); r != nil && r.status != nil {
-				return &r.status.Location
-			}
-			return nil
-		},
-		Peers: func() (out []mesh.Peer) {
-			n.members.pick(func(e *member) bool {
-				if e.State == MemberAlive && e.proven && e.Name != n.opts.Name {
-					out = append(out, mesh.Peer{Name: e.Name, Region: e.Region})
-				}
-				return false
-			})
-			return out
-		},
-		Coord: func(p mesh.Peer) *wire.Coord {
-			role := RoleAgent
-			if p.Region == "" {
-				role = RoleDirector
-			}
-			return payloadOf(n.store.raw(slot{role: role.signs(), kind: wire.Kind_COORD, origin: p.Name}), wire.DecodeCoord)
-		},
-		Say: func(c *wire.Coord) error {
-			payload, err := wire.EncodeCoord(c)
-			if err != nil {
-				return err
-			}
-			return n.Publish(Record{Kind: wire.Kind_COORD, Payload: payload})
-		},
-	})
-}
-
-// ping measures the round trip to a member. memberlist does not end early; its goroutine
-// ends within a probe's time.
-func (n *Node) ping(ctx context.Context, name string) (time.Duration, error) {
-	to := n.members.find(name)
-	if to == nil {
-		return 0, fmt.Errorf("%s is no member any more", name)
-	}
-	type answer struct {
-		rtt time.Duration
-		err error
-	}
-	answers := make(chan answer, 1)
-	go func() {
-		rtt, err := n.ml.Load().Ping(to.Name, &net.UDPAddr{IP: to.Addr, Port: int(to.Port)})
-		answers <- answer{rtt, err}
-	}()
-	select {
-	case <-ctx.Done():
-		return 0, ctx.Err()
-	case a := <-answers:
-		return a.rtt, a.err
-	}
-}
-
-// secondHand is when a record counts as heard that came by way of others. A status is never
-// fresh then, whatever they say of its age.
-func secondHand(heard, now time.Time, j trust.Judgement) time.Time {
-	if latest := now.Add(-regions.SecondHand); j.Status != nil && heard.After(latest) {
-		return latest
-	}
-	return heard
 }

@@ -1,0 +1,47 @@
+package wire
+
+import (
+	"fmt"
+)
+
+// EncodeMeta gives a member's metadata, at most 512 bytes.
+func EncodeMeta(m *Meta) ([]byte, error) {
+	b, err := order.Marshal(m)
+	if err != nil {
+		return nil, fmt.Errorf("encode member metadata: %w", err)
+	}
+	if len(b) > maxMessage {
+		return nil, fmt.Errorf("encode member metadata: %d bytes, at most %d allowed", len(b), maxMessage)
+	}
+	return b, nil
+}
+
+// DecodeMeta reads a member's metadata. A role of a newer version is kept as it
+// is.
+func DecodeMeta(b []byte) (*Meta, error) {
+	m := &Meta{}
+	if err := decodeSmall(b, m, "member metadata"); err != nil {
+		return nil, err
+	}
+	switch {
+	case m.GetProtocol() == 0:
+		return nil, fmt.Errorf("decode member metadata: protocol version 0, want 1 or more")
+	case m.GetRole() <= Role_ROLE_UNSPECIFIED:
+		return nil, fmt.Errorf("decode member metadata: no role")
+	case len(m.GetKeyId()) != 0 && len(m.GetKeyId()) != keyIDSize:
+		return nil, fmt.Errorf("decode member metadata: key id of %d bytes, want %d", len(m.GetKeyId()), keyIDSize)
+	case len(m.GetRegion()) > 63:
+		return nil, fmt.Errorf("decode member metadata: region of %d bytes, at most 63 allowed", len(m.GetRegion()))
+	}
+	return m, nil
+}
+
+// MemberBytes are what a member signs to be one; see [Membership].
+func MemberBytes(name, addr string, m *Meta) ([]byte, error) {
+	unsigned := &Meta{Protocol: m.GetProtocol(), Role: m.GetRole(), Region: m.GetRegion(), KeyId: m.GetKeyId()}
+	b, err := order.Marshal(&Membership{Name: name, Addr: addr, Meta: unsigned})
+	if err != nil {
+		return nil, fmt.Errorf("encode membership: %w", err)
+	}
+	return b, nil
+}

@@ -1,0 +1,52 @@
+package wire
+
+import (
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+)
+
+// MemberHash is a member's name in a view.
+func MemberHash(name string) uint32 { return hash32(name) }
+
+// EncodeView gives the payload of a VIEW body, or says what is wrong with it.
+func EncodeView(v *View) ([]byte, error) {
+	if err := checkView(v); err != nil {
+		return nil, fmt.Errorf("encode view: %w", err)
+	}
+	b, err := order.Marshal(v)
+	if err != nil {
+		return nil, fmt.Errorf("encode view: %w", err)
+	}
+	return b, nil
+}
+
+// DecodeView reads the payload of a VIEW body.
+func DecodeView(b []byte) (*View, error) {
+	if len(b) > MaxPayload {
+		return nil, fmt.Errorf("decode view: %d bytes, at most %d allowed", len(b), MaxPayload)
+	}
+	v := &View{}
+	if err := proto.Unmarshal(b, v); err != nil {
+		return nil, fmt.Errorf("decode view: %w", err)
+	}
+	if err := checkView(v); err != nil {
+		return nil, fmt.Errorf("decode view: %w", err)
+	}
+	return v, nil
+}
+
+func checkView(v *View) error {
+	switch n := len(v.GetMembers()); {
+	case n > MaxViewed:
+		return fmt.Errorf("%d members, at most %d allowed", n, MaxViewed)
+	case len(v.GetStates()) != n || len(v.GetAges()) != n:
+		return fmt.Errorf("%d members, %d states and %d ages", n, len(v.GetStates()), len(v.GetAges()))
+	case !ascends(v.GetMembers()):
+		return fmt.Errorf("members are not in order")
+	case slices.ContainsFunc(v.GetStates(), func(s uint32) bool { return s == 0 || s > MaxMemberState }):
+		return fmt.Errorf("a member's state is none of 1 to %d", MaxMemberState)
+	}
+	return nil
+}
