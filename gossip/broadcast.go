@@ -67,7 +67,7 @@ func (n *Node) passOn(k slot, body *wire.Body, raw []byte, heard time.Time) {
 		once = &n.relays.full
 	}
 	once.Do(func() {
-		n.log.Warn("a record is not passed on; push/pull carries it", "kind", kindName(k.kind), "origin", k.origin, "key", k.key, "err", err)
+		n.log.Warn("failed to queue record for broadcast; push/pull will deliver it", "kind", kindName(k.kind), "origin", k.origin, "key", k.key, "err", err)
 	})
 }
 
@@ -92,7 +92,7 @@ func (i *intake) share(k slot, body *wire.Body, cert *fleet.Cert, raw []byte, he
 	}
 	told, err := encodeTold(cert, &wire.Held{Envelope: raw, AgeMs: uint64(max(0, i.now().Sub(heard).Milliseconds()))})
 	if err != nil {
-		i.log.Error("telling an operator's word", "err", err)
+		i.log.Error("failed to encode override for linked members", "err", err)
 		return
 	}
 	for _, name := range i.members.linked() {

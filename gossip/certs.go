@@ -61,7 +61,7 @@ func (i *intake) askCert(node *memberlist.Node, id fleet.KeyID) {
 	}
 	b, err := wire.EncodeCertRequest(&wire.CertRequest{KeyId: id[:], From: i.opts.Name})
 	if err != nil {
-		i.log.Error("asking for a certificate", "key", id, "err", err)
+		i.log.Error("failed to encode certificate request", "key", id, "err", err)
 		return
 	}
 	i.post(node, "ask "+id.String(), message(typeCertRequest, b))
@@ -85,7 +85,7 @@ func (i *intake) certRequest(content []byte) {
 	}
 	b, err := wire.EncodeCertResponse(&wire.CertResponse{Cert: cert.DER})
 	if err != nil {
-		i.log.Error("answering with a certificate", "key", id, "err", err)
+		i.log.Error("failed to encode certificate response", "key", id, "err", err)
 		return
 	}
 	i.post(node, "answer "+id.String(), message(typeCertResponse, b))

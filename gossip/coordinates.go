@@ -91,7 +91,7 @@ func (n *Node) mesh() *mesh.Mesh {
 func (n *Node) ping(ctx context.Context, name string) (time.Duration, error) {
 	to := n.members.find(name)
 	if to == nil {
-		return 0, fmt.Errorf("%s is no member any more", name)
+		return 0, fmt.Errorf("member %s is no longer alive", name)
 	}
 	type answer struct {
 		rtt time.Duration

@@ -17,12 +17,12 @@ type delegate Node
 func (d *delegate) NodeMeta(limit int) []byte {
 	meta, err := introduce(d.identity.Load(), d.opts.Name, d.addr)
 	if err != nil {
-		d.log.Error("member metadata", "err", err)
+		d.log.Error("failed to build member metadata", "err", err)
 		return nil
 	}
 	b, err := wire.EncodeMeta(meta)
 	if err != nil || len(b) > limit {
-		d.log.Error("member metadata", "bytes", len(b), "limit", limit, "err", err)
+		d.log.Error("failed to build member metadata", "bytes", len(b), "limit", limit, "err", err)
 		return nil
 	}
 	return b
@@ -50,7 +50,7 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	for _, p := range passed {
 		b, err := encodeHeld(p.Raw, p.Age)
 		if err != nil {
-			d.log.Error("passing a record on", "err", err)
+			d.log.Error("failed to encode broadcast record", "err", err)
 			continue
 		}
 		out = append(out, b)
@@ -65,7 +65,7 @@ func (d *delegate) LocalState(bool) []byte {
 	state.Whole = d.opts.role() == RoleDirector && (*Node)(d).Complete()
 	b, err := wire.EncodeState(state)
 	if err != nil {
-		d.log.Error("state for push/pull", "err", err)
+		d.log.Error("failed to encode push/pull state", "err", err)
 		return nil
 	}
 	return b
@@ -99,6 +99,6 @@ func (d *delegate) NotifyConflict(first, second *memberlist.Node) {
 	if first.Name == d.opts.Name { // the others know another one
 		first, second = second, first
 	}
-	d.log.Warn("two processes have one name; the second is no member until the first is gone: give it a name of its own if both are to stay",
+	d.log.Warn("duplicate member name: the second process cannot join until the first is gone; give each a unique name",
 		"name", first.Name, "first", addrOf(first), "second", addrOf(second))
 }

@@ -67,9 +67,9 @@ func (n *Node) outrank(epoch, version uint64) {
 	p.mu.Unlock()
 
 	n.metrics.outranked.Inc()
-	n.log.Info("met an own record from before; going on in a higher epoch", "epoch", now, "met_epoch", epoch, "met_version", version)
+	n.log.Info("found a newer record under this member's name; advancing epoch", "epoch", now, "met_epoch", epoch, "met_version", version)
 	if err := n.epochs.Save(now); err != nil {
-		n.log.Warn("the epoch can't be saved; after a restart it is learnt from others again", "epoch", now, "err", err)
+		n.log.Warn("failed to save epoch; it will be recovered from peers after a restart", "epoch", now, "err", err)
 	}
 	n.republish()
 	p.nudge()

@@ -32,7 +32,7 @@ func (n *Node) cert() *fleet.Cert { return n.identity.Load().Cert }
 // what another process of the fleet could also say.
 func (n *Node) Reload(o *Options) error {
 	if err := n.renewable(o.Identity); err != nil {
-		return fmt.Errorf("gossip of %q: %w", n.opts.Name, err)
+		return fmt.Errorf("gossip member %q: %w", n.opts.Name, err)
 	}
 	for _, list := range o.Revoked {
 		if err := n.Revoke(list); err != nil {
@@ -54,7 +54,7 @@ func (n *Node) Renew(id *fleet.Identity) error {
 		return nil
 	}
 	if err := n.renewable(id); err != nil {
-		return fmt.Errorf("gossip of %q: %w", n.opts.Name, err)
+		return fmt.Errorf("gossip member %q: %w", n.opts.Name, err)
 	}
 	n.store.addCert(id.Cert)
 	if b, err := wire.EncodeCertResponse(&wire.CertResponse{Cert: id.Cert.DER}); err == nil {
@@ -72,7 +72,7 @@ func (n *Node) Renew(id *fleet.Identity) error {
 func (n *Node) renewable(id *fleet.Identity) error {
 	old := n.cert()
 	if id.Cert.Role != old.Role || id.Cert.Name != old.Name {
-		return fmt.Errorf("the new certificate is of the %s %q, the old one of the %s %q", id.Cert.Role, id.Cert.Name, old.Role, old.Name)
+		return fmt.Errorf("renewed certificate belongs to %s %q but must belong to %s %q", id.Cert.Role, id.Cert.Name, old.Role, old.Name)
 	}
 	_, err := n.opts.Roots.Verify(id.Cert.DER, n.now())
 	return err
@@ -95,7 +95,7 @@ func (n *Node) renew(ctx context.Context) {
 			n.log.Info("certificate renewed", "key", id.Cert.KeyID, "expires", id.Cert.NotAfter)
 			n.republish()
 			if err := n.ml.Load().UpdateNode(updateTimeout); err != nil {
-				n.log.Info("a renewed certificate without the others' notice", "err", err)
+				n.log.Info("certificate renewed, but the membership update was not broadcast in time", "err", err)
 			}
 		}
 	}
@@ -135,7 +135,7 @@ func checkProof(cert *fleet.Cert, name string, addr netip.AddrPort, m *wire.Meta
 		role, region = wire.Role_DIRECTOR, ""
 	}
 	if cert.Role == fleet.RoleOperator || m.GetRole() != role || m.GetRegion() != region || !cert.Owns(name) {
-		return false, fmt.Errorf("%w: the certificate is of the %s %q, which is not what it says to be", fleet.ErrRefused, cert.Role, cert.Name)
+		return false, fmt.Errorf("%w: member name, role or region does not match the certificate of %s %q", fleet.ErrRefused, cert.Role, cert.Name)
 	}
 	return true, nil
 }

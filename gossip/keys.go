@@ -54,7 +54,7 @@ func (n *Node) SetKeys(secrets [][]byte) error {
 	kept := ringOf(secrets)
 	for _, s := range kept {
 		if err := n.keys.Add(s); err != nil {
-			return fmt.Errorf("gossip of %q: %w", n.opts.Name, err)
+			return fmt.Errorf("gossip member %q: %w", n.opts.Name, err)
 		}
 	}
 	if len(n.members.alive(n.opts.Name)) == 0 {
@@ -138,7 +138,7 @@ func (t *tender) save(now time.Time) {
 	if save := *t.Node.save.Load(); save != nil {
 		if err := save(held); err != nil {
 			if t.tried.IsZero() {
-				t.log.Warn("the gossip keys can't be written; put them into the key file before this process starts again", "keys", held, "err", err)
+				t.log.Warn("failed to save gossip keys; update gossip.key_file before restarting this process", "keys", held, "err", err)
 			}
 			t.tried = now
 			return
@@ -159,14 +159,14 @@ func (n *Node) keysReport() *wire.Keys {
 func (t *tender) say(now time.Time) {
 	payload, err := wire.EncodeKeys(t.keysReport())
 	if err != nil {
-		t.log.Error("what is said of gossip keys", "err", err)
+		t.log.Error("failed to encode keyring status", "err", err)
 		return
 	}
 	if !slices.Equal(payload, t.said) || now.Sub(t.saidAt) > repeatKeys {
 		t.said, t.saidAt = payload, now
 		// Kept for push/pull; who needs it soon is told below.
 		if err := t.Publish(Record{Kind: wire.Kind_KEYS, Payload: payload, Audience: Audience{Role: "nobody"}}); err != nil {
-			t.log.Error("which gossip keys are held can't be said", "err", err)
+			t.log.Error("failed to publish keyring status", "err", err)
 		}
 	}
 	k := slot{role: t.cert().Role, kind: wire.Kind_KEYS, origin: t.opts.Name}
@@ -193,7 +193,7 @@ func (t *tender) give(now time.Time) {
 		return
 	}
 	if err := t.publishOrder(sealed); err != nil {
-		t.log.Error("giving gossip keys to members that lack them", "err", err)
+		t.log.Error("failed to distribute gossip keys", "err", err)
 	}
 	t.sealed = now
 	if len(sealed) == 0 {
@@ -270,13 +270,13 @@ func (i *intake) keyring(o *wire.Keyring) {
 			err = i.keys.Add(secret)
 		}
 		if err != nil {
-			i.log.Info("a gossip key was not taken", "err", err)
+			i.log.Info("failed to install gossip key received from a director", "err", err)
 		}
 	}
 	order := ring.Order{Serial: o.GetSerial(), Use: ring.ID(o.GetUse()), Gone: idsOf(o.GetGone())}
 	if i.keys.Obey(order) && i.opts.role() == RoleDirector {
 		if err := i.publishOrder(nil); err != nil {
-			i.log.Error("repeating what is wanted of gossip keys", "err", err)
+			i.log.Error("failed to republish keyring update", "err", err)
 		}
 	}
 }
@@ -326,13 +326,13 @@ func (n *Node) holdings() []ring.Holding {
 
 // ErrNotHere is the error of who asks another member than a director to change keys, or
 // one that has none.
-var ErrNotHere = errors.New("gossip keys are changed at a director, and where gossip is encrypted")
+var ErrNotHere = errors.New("gossip keys can only be changed on a director with gossip encryption enabled")
 
 // ErrNoKey is the error about a key that is not held.
-var ErrNoKey = errors.New("there is no gossip key")
+var ErrNoKey = errors.New("unknown gossip key")
 
 // ErrInUse is the error of removing the key that all shall send with.
-var ErrInUse = errors.New("use another gossip key before you remove this one")
+var ErrInUse = errors.New("cannot remove the primary gossip key; use another key first")
 
 // AddKey takes a new gossip key, which every member that is alive then is given, to
 // receive with.
@@ -389,6 +389,6 @@ func (n *Node) change(what string, do func() error) error {
 	if err := do(); err != nil {
 		return err
 	}
-	n.log.Info("gossip keys are changed by an operator", "change", what, "keys", n.keys.Ring())
+	n.log.Info("operator changed the gossip keyring", "change", what, "keys", n.keys.Ring())
 	return n.publishOrder(nil)
 }

@@ -23,7 +23,7 @@ import (
 func (n *Node) Serve(role fleet.Role) net.Listener {
 	return tls.NewListener(n.door.Open(), fleet.Mutual(n.Identity, n.opts.Roots, n.now, func(c *fleet.Cert) error {
 		if c.Role != role {
-			return fmt.Errorf("%w: the %s %q has nothing to ask here", fleet.ErrRefused, c.Role, c.Name)
+			return fmt.Errorf("%w: %s %q is not authorized to query this agent", fleet.ErrRefused, c.Role, c.Name)
 		}
 		return nil
 	}))
@@ -46,7 +46,7 @@ const askTimeout = 10 * time.Second
 func (n *Node) Dial(ctx context.Context, member string) (net.Conn, error) {
 	to := n.members.find(member)
 	if to == nil {
-		return nil, fmt.Errorf("ask %s: it is no member that is alive", member)
+		return nil, fmt.Errorf("dial %s: no live member has this name", member)
 	}
 	var raw net.Conn
 	var err error
@@ -56,16 +56,16 @@ func (n *Node) Dial(ctx context.Context, member string) (net.Conn, error) {
 		raw, err = n.transport.DialAddressTimeout(to.FullAddress(), askTimeout)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("ask %s: %w", member, err)
+		return nil, fmt.Errorf("dial %s: %w", member, err)
 	}
 	c := tls.Client(raw, fleet.Mutual(n.Identity, n.opts.Roots, n.now, func(c *fleet.Cert) error {
 		if !c.Owns(member) {
-			return fmt.Errorf("%w: the %s %q answers", fleet.ErrRefused, c.Role, c.Name)
+			return fmt.Errorf("%w: peer presented the certificate of %s %q", fleet.ErrRefused, c.Role, c.Name)
 		}
 		return nil
 	}))
 	if err := c.HandshakeContext(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("ask %s: %w", member, err), c.Close())
+		return nil, errors.Join(fmt.Errorf("dial %s: %w", member, err), c.Close())
 	}
 	return c, nil
 }

@@ -114,7 +114,7 @@ func (h logHandler) Handle(ctx context.Context, r slog.Record) error {
 	what, _, _ := strings.Cut(text, ": ")
 	if _, from, other := strings.Cut(text, otherKey+" from="); other {
 		what = otherKey
-		r.Message = "somebody has another gossip key: a stranger, or one of the two missed a change of keys and needs the others' gossip.key_file"
+		r.Message = "failed to decrypt gossip message: the sender is outside the fleet, or one side missed a key rotation and needs the current gossip.key_file"
 		r.Add("from", from)
 	}
 	if r.Level >= slog.LevelWarn && !h.said.news(what, r.Time) {

@@ -94,7 +94,7 @@ func (m *members) NotifyAlive(node *memberlist.Node) error {
 	defer m.mu.Unlock()
 	e := m.byName[node.Name]
 	if e == nil && len(m.byName) >= maxMembers {
-		return refuse(fmt.Errorf("there are %d members already", maxMembers))
+		return refuse(fmt.Errorf("limit of %d members reached", maxMembers))
 	}
 	if e != nil && e.proven && e.Addr == addrOf(node) && shown(meta) == shown(e.meta) {
 		return nil // heard of again, as happens all the time
@@ -106,11 +106,11 @@ func (m *members) NotifyAlive(node *memberlist.Node) error {
 	case proven || e == nil:
 		return nil
 	case e.State == MemberRefused:
-		return refuse(errors.New("it has shown no certificate that holds"))
+		return refuse(errors.New("no valid certificate presented"))
 	case e.proven && e.State == MemberAlive:
 		e.next = meta
 		nudge(m.joined)
-		return refuse(errors.New("its new certificate is not known yet"))
+		return refuse(errors.New("renewed certificate has not been received yet"))
 	}
 	return nil
 }

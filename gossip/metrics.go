@@ -32,27 +32,27 @@ func counter(name, help string, labels ...string) *prometheus.CounterVec {
 
 func newMetrics() *metrics {
 	return &metrics{
-		records: counter("rhumb_gossip_records_total", "Records received, by kind and what became of them (accepted, known, own, refused, ignored).", "kind", "result"),
-		refused: counter("rhumb_gossip_refused_total", "Records that changed nothing, by reason.", "reason"),
-		dropped: counter("rhumb_gossip_dropped_total", "Messages dropped because a queue was full or a send failed, by queue.", "queue"),
-		sent:    counter("rhumb_gossip_sent_total", "Records sent to a member, by kind and way (packet, stream or link).", "kind", "way"),
-		bytes:   counter("rhumb_gossip_bytes_total", "Bytes on the gossip sockets, by direction (sent, received, or refused as of a network that is not allowed) and way (packet or stream).", "direction", "way"),
+		records: counter("rhumb_gossip_records_total", "Records received, by kind and result (accepted, known, own, refused, ignored).", "kind", "result"),
+		refused: counter("rhumb_gossip_refused_total", "Records rejected, by reason (malformed, unknown-key, expired, forged, name, role, grant, replayed, too-many, ahead).", "reason"),
+		dropped: counter("rhumb_gossip_dropped_total", "Messages dropped because a queue was full or a send failed, by queue (inbox, states, records, relay, stream, packet, link).", "queue"),
+		sent:    counter("rhumb_gossip_sent_total", "Records sent directly to a member, by kind and transport (way: packet, stream or link).", "kind", "way"),
+		bytes:   counter("rhumb_gossip_bytes_total", "Bytes on the gossip sockets, by direction (sent, received, or refused by gossip.allow) and transport (way: packet or stream).", "direction", "way"),
 		joins:   counter("rhumb_gossip_joins_total", "Attempts to join a member, by result (ok or failed).", "result"),
-		wants:   counter("rhumb_gossip_wants_total", "Statuses asked for after their digest came, by what became of it (asked by this member; of others: answered, unanswered, refused).", "result"),
-		carried: counter("rhumb_gossip_record_bytes_total", "Bytes of signed records from member to member, by kind and direction (sent or received); what is relayed and push/pull's states count where they arrive.", "kind", "direction"),
+		wants:   counter("rhumb_gossip_wants_total", "Requests for missed statuses, by result: asked (outgoing), or answered, unanswered or refused (incoming).", "result"),
+		carried: counter("rhumb_gossip_record_bytes_total", "Bytes of signed records, by kind and direction (sent or received). Relayed and push/pull records are counted only by the receiver.", "kind", "direction"),
 		ages: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "rhumb_gossip_status_reached_age_seconds",
-			Help: "How old an agent's status had become when its next one came.",
+			Help: "Age of an agent's status when the next one arrived.",
 			// Heartbeats are 0.5 s apart, four missed are a silence, and a minute is an outage.
 			Buckets: []float64{0.25, 0.5, 0.6, 0.8, 1, 1.2, 1.6, 2, 3, 5, 10, 30, 60},
 		}),
 		relayed: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_gossip_relayed_total",
-			Help: "Records passed on for others, or to be passed on by others, each time that one was put into a packet.",
+			Help: "Records added to outgoing broadcast packets, including retransmissions.",
 		}),
 		outranked: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_gossip_outranked_total",
-			Help: "Times that an own record of a higher epoch or version was met.",
+			Help: "Times this member saw its own name on a record with a higher epoch or version, which indicates a lost epoch or a duplicate name.",
 		}),
 	}
 }
@@ -79,9 +79,9 @@ var (
 	membersDesc = prometheus.NewDesc("rhumb_gossip_members",
 		"Members by role and state (alive, left, dead, refused).", []string{"role", "state"}, nil)
 	queueDesc = prometheus.NewDesc("rhumb_gossip_queue_length",
-		"What waits, by queue: inbox, states and records to be worked through; relay to be passed on; stream, the members for whom there is something.", []string{"queue"}, nil)
+		"Gossip queue length: unprocessed messages (inbox, states, records), pending broadcasts (relay) or members with pending sends (stream).", []string{"queue"}, nil)
 	viewsDesc = prometheus.NewDesc("rhumb_gossip_views",
-		"Other members that are alive, by what a director finds when it asks them what they know: agrees, or differs (in who is alive, or in operators' words), or silent.", []string{"result"}, nil)
+		"Live peers by how their view of membership and overrides compares with this director's: agrees, differs, silent (no response) or new (not polled yet).", []string{"result"}, nil)
 )
 
 // collector reads ages and members at the moment they are asked for.

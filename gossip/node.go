@@ -107,7 +107,7 @@ func New(o Options) (*Node, error) {
 	n.links = n.newLinks()
 	n.relays.queue = relay.New(relay.Limits{Retransmit: relayTimes, MaxSize: maxRelayed, MaxCount: maxRelays})
 	if err := n.open(); err != nil {
-		return nil, fmt.Errorf("gossip of %q: %w", o.Name, err)
+		return nil, fmt.Errorf("gossip member %q: %w", o.Name, err)
 	}
 	return n, nil
 }
@@ -137,7 +137,7 @@ func (n *Node) open() error {
 	n.store.addCert(n.opts.Identity.Cert)
 	for _, list := range slices.Concat(n.opts.Revoked, n.opts.Memory.Revoked) {
 		if err := n.Revoke(list); err != nil {
-			n.log.Warn("a list of revoked certificates is not believed", "err", err)
+			n.log.Warn("ignoring invalid certificate revocation list", "err", err)
 		}
 	}
 	n.restore(n.opts.Memory)
@@ -150,12 +150,12 @@ func (n *Node) open() error {
 	}
 	ip, port, err := n.transport.FinalAdvertiseAddr("", 0)
 	if err != nil {
-		return errors.Join(fmt.Errorf("find the own address: %w", err), n.transport.Shutdown())
+		return errors.Join(fmt.Errorf("determine advertise address: %w", err), n.transport.Shutdown())
 	}
 	addr, _ := netip.AddrFromSlice(ip)
 	n.addr = netip.AddrPortFrom(addr.Unmap(), uint16(port))
 	if a := n.opts.Allowed; len(a) > 0 && !slices.ContainsFunc(a, func(p netip.Prefix) bool { return p.Contains(n.addr.Addr()) }) {
-		return errors.Join(fmt.Errorf("the networks of members, %v, don't hold its own address %s", a, n.addr.Addr()), n.transport.Shutdown())
+		return errors.Join(fmt.Errorf("gossip.allow %v must include this member's own address %s", a, n.addr.Addr()), n.transport.Shutdown())
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (n *Node) Heeds(to Audience) bool { return len(n.members.audience(n.opts.Na
 // own goroutines, which follow within a probe's time. It can be called once.
 func (n *Node) Run(ctx context.Context) error {
 	if !n.running.CompareAndSwap(false, true) {
-		return fmt.Errorf("gossip of %q: run twice", n.opts.Name)
+		return fmt.Errorf("gossip member %q: Run called twice", n.opts.Name)
 	}
 	c := n.config()
 	select {
@@ -187,11 +187,11 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	ml, err := memberlist.Create(c)
 	if err != nil {
-		return errors.Join(fmt.Errorf("gossip of %q: start memberlist: %w", n.opts.Name, err), n.transport.Shutdown())
+		return errors.Join(fmt.Errorf("gossip member %q: start memberlist: %w", n.opts.Name, err), n.transport.Shutdown())
 	}
 	n.ml.Store(ml)
 	epoch, _ := n.own.order()
-	n.log.Info("gossip runs", "addr", n.addr, "role", n.opts.role(), "epoch", epoch)
+	n.log.Info("gossip started", "addr", n.addr, "role", n.opts.role(), "epoch", epoch)
 
 	work, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -218,9 +218,9 @@ func (n *Node) Run(ctx context.Context) error {
 	err = ml.Shutdown()
 	n.lanes.close()
 	wg.Wait()
-	n.log.Info("gossip ended")
+	n.log.Info("gossip stopped")
 	if err != nil {
-		return fmt.Errorf("gossip of %q: shut down: %w", n.opts.Name, err)
+		return fmt.Errorf("gossip member %q: shut down: %w", n.opts.Name, err)
 	}
 	return nil
 }
@@ -229,11 +229,11 @@ func (n *Node) Run(ctx context.Context) error {
 // and in memberlist's way, which ends its membership at once.
 func (n *Node) leave(ml *memberlist.Memberlist) {
 	if err := n.Publish(Record{Kind: wire.Kind_RECORD, Key: leaving}); err != nil {
-		n.log.Warn("saying goodbye", "err", err)
+		n.log.Warn("failed to publish leave record", "err", err)
 	}
 	n.links.Leave(leaveTimeout)
 	if err := ml.Leave(leaveTimeout); err != nil {
-		n.log.Info("leaving without the others' notice", "err", err)
+		n.log.Info("failed to broadcast leave message", "err", err)
 	}
 }
 
@@ -243,7 +243,7 @@ func (n *Node) Kill() {
 	n.kill.Do(func() {
 		close(n.killed)
 		if err := n.transport.Shutdown(); err != nil {
-			n.log.Debug("closing the sockets", "err", err)
+			n.log.Debug("failed to close gossip sockets", "err", err)
 		}
 	})
 }

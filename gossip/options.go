@@ -134,29 +134,29 @@ func StaticSeeds(addrs ...string) func() []string {
 // check reports what would make a member that nobody can hear or believe.
 func (o *Options) check(now time.Time) error {
 	if o.Identity == nil || o.Roots == nil {
-		return errors.New("an identity and the fleet's certificate are needed")
+		return errors.New("an identity and the fleet CA certificate are required")
 	}
 	cert := o.Identity.Cert
 	if cert.Role != fleet.RoleRegion && cert.Role != fleet.RoleDirector {
-		return fmt.Errorf("the certificate is of a %s; members have one of a region or a director", cert.Role)
+		return fmt.Errorf("certificate has role %s; gossip members need a region or director certificate", cert.Role)
 	}
 	if _, err := o.Roots.Verify(cert.DER, now); err != nil {
 		return err
 	}
 	if !cert.Owns(o.Name) {
-		return fmt.Errorf("name %q is not covered by the certificate: want %q, or %q and more", o.Name, cert.Name, cert.Name+"/")
+		return fmt.Errorf("name %q is not covered by the certificate: must be %q or start with %q", o.Name, cert.Name, cert.Name+"/")
 	}
 	if len(o.Links) > 0 && cert.Role != fleet.RoleRegion {
-		return errors.New("links are opened by agents; directors join each other")
+		return errors.New("gossip.links is only valid for agents; directors use gossip.seeds")
 	}
 	if o.Forget <= 0 {
-		return fmt.Errorf("forgetting statuses after %v; want a time above zero", o.Forget)
+		return fmt.Errorf("status retention (Forget) must be positive, got %v", o.Forget)
 	}
 	if len(o.Label) > memberlist.LabelMaxSize {
-		return fmt.Errorf("label of %d bytes, at most %d allowed", len(o.Label), memberlist.LabelMaxSize)
+		return fmt.Errorf("gossip label is %d bytes, at most %d allowed", len(o.Label), memberlist.LabelMaxSize)
 	}
 	if len(o.Keys) == 0 && !o.AllowPlaintext {
-		return errors.New("no gossip key, and without one anybody who reaches the port is a member; make one of 32 bytes (rhumb keygen gossip) and give it to every member (gossip.key_file)")
+		return errors.New("no gossip key configured; generate one with rhumb keygen gossip and set gossip.key_file on every member")
 	}
 	for i, k := range o.Keys {
 		if len(k) != KeySize {
@@ -170,15 +170,15 @@ func (o *Options) check(now time.Time) error {
 	}
 	if o.Transport != nil {
 		if o.Bind.IsValid() || o.Advertise.IsValid() || o.Impair != nil {
-			return errors.New("a transport was given beside bind, advertise or impair, which are for sockets")
+			return errors.New("a custom transport cannot be combined with Bind, Advertise or Impair")
 		}
 		return nil
 	}
 	if !o.Bind.IsValid() {
-		return errors.New("no address to bind")
+		return errors.New("a bind address is required (gossip.bind)")
 	}
 	if a := o.Advertise.Addr(); o.Bind.Addr().IsUnspecified() && (!a.IsValid() || a.IsUnspecified()) {
-		return fmt.Errorf("bound to %s, which others can't connect to; give an address to advertise", o.Bind)
+		return fmt.Errorf("peers cannot connect to the wildcard bind address %s; set gossip.advertise", o.Bind)
 	}
 	return nil
 }
@@ -193,15 +193,15 @@ func (o *Options) Fixed(other *Options) []string {
 		name    string
 		differs bool
 	}{
-		{"its name in the fleet", o.Name != other.Name},
-		{"whose certificate it has", !sameHolder(o.Identity, other.Identity)},
-		{"the fleet's certificate", !o.Roots.Equal(other.Roots)},
+		{"the member name", o.Name != other.Name},
+		{"the certificate's role or name", !sameHolder(o.Identity, other.Identity)},
+		{"the fleet CA certificate", !o.Roots.Equal(other.Roots)},
 		{"the gossip addresses", o.Bind != other.Bind || o.Advertise != other.Advertise},
-		{"whether gossip is encrypted", len(o.Keys) == 0 != (len(other.Keys) == 0) || o.AllowPlaintext != other.AllowPlaintext},
-		{"the directors it links to", !slices.Equal(o.Links, other.Links)},
-		{"the networks of members", !slices.Equal(o.Allowed, other.Allowed)},
+		{"gossip encryption", len(o.Keys) == 0 != (len(other.Keys) == 0) || o.AllowPlaintext != other.AllowPlaintext},
+		{"gossip.links", !slices.Equal(o.Links, other.Links)},
+		{"gossip.allow", !slices.Equal(o.Allowed, other.Allowed)},
 		{"the gossip label", o.Label != other.Label},
-		{"how long statuses are kept", o.Forget != other.Forget},
+		{"the status retention period", o.Forget != other.Forget},
 	} {
 		if x.differs {
 			names = append(names, x.name)

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrStale refuses an operator's word that is not newer than what is known of it.
-var ErrStale = errors.New("a word as new is known already")
+var ErrStale = errors.New("stale override: the same or a newer version exists")
 
 // Submit takes an operator's signed word, with the operator's certificate, from outside
 // of gossip, keeps it and spreads it. It believes it as it believes any other record: by
@@ -31,7 +31,7 @@ func (n *Node) Submit(cert, envelope []byte, check func(*override.Override) erro
 		return override.Override{}, err
 	}
 	if body.GetKind() != wire.Kind_OVERRIDE || fleet.KeyID(env.GetKeyId()) != by.KeyID {
-		return override.Override{}, fmt.Errorf("it is no override that %s %q has signed", by.Role, by.Name)
+		return override.Override{}, fmt.Errorf("record is not an override signed by %s %q", by.Role, by.Name)
 	}
 	j := trust.Judge(env, body, by, now)
 	if j.Reason != "" {
@@ -48,7 +48,7 @@ func (n *Node) Submit(cert, envelope []byte, check func(*override.Override) erro
 	case why == trust.Replayed:
 		return override.Override{}, ErrStale
 	case !ok:
-		return override.Override{}, fmt.Errorf("%s %q has said too much at once (%s)", by.Role, by.Name, why)
+		return override.Override{}, fmt.Errorf("%s %q has reached the limit on stored overrides (%s); wait for some to expire", by.Role, by.Name, why)
 	}
 	n.ordered(j.Override)
 	n.spread(k, body, r, by)
@@ -58,7 +58,7 @@ func (n *Node) Submit(cert, envelope []byte, check func(*override.Override) erro
 // refusal is a judgement as an error.
 func refusal(j trust.Judgement) error {
 	if j.Err == nil {
-		return fmt.Errorf("refused by its %s", j.Reason)
+		return fmt.Errorf("refused (%s)", j.Reason)
 	}
 	return fmt.Errorf("refused (%s): %w", j.Reason, j.Err)
 }
@@ -74,7 +74,7 @@ func (n *Node) ordered(o *override.Override) {
 	if !o.Lifts { // what ends another word has no end itself
 		said = append(said, "expires", o.Expires)
 	}
-	n.log.Info("an operator's word", said...)
+	n.log.Info("received operator override", said...)
 	n.changed()
 }
 
@@ -83,7 +83,7 @@ func (n *Node) ordered(o *override.Override) {
 func (n *Node) spread(k slot, body *wire.Body, r *record, by *fleet.Cert) {
 	told, err := encodeTold(by, &wire.Held{Envelope: r.raw})
 	if err != nil {
-		n.log.Error("spreading an override", "err", err)
+		n.log.Error("failed to encode override for broadcast", "err", err)
 		return
 	}
 	for _, node := range n.members.audience(n.opts.Name, Audience{}) {
@@ -117,7 +117,7 @@ func (i *intake) told(content []byte, at time.Time) {
 func (i *intake) retell(to *memberlist.Node, by *fleet.Cert) {
 	told, err := encodeTold(by, i.store.signed(by.KeyID, i.now())...)
 	if err != nil {
-		i.log.Error("telling an operator's words again", "err", err)
+		i.log.Error("failed to encode overrides for resending", "err", err)
 		return
 	}
 	i.post(to, "told "+by.KeyID.String(), told)

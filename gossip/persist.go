@@ -139,7 +139,7 @@ func (n *Node) restore(m Memory) {
 		n.changed()
 	}
 	if len(refused) > 0 {
-		n.log.Warn("some of what was remembered is not believed", "statuses", statuses, "refused", refused)
+		n.log.Warn("discarded persisted gossip state that failed verification", "statuses", statuses, "refused", refused)
 	}
 }
 

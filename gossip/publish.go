@@ -65,7 +65,7 @@ func (n *Node) PublishStatus(s regions.Status) error {
 	s.Agent, s.Protocol = regions.AgentID(n.opts.Name), regions.ProtocolVersion
 	cert := n.cert()
 	if cert.Role != fleet.RoleRegion || string(s.Region) != cert.Name {
-		return fmt.Errorf("publish status of region %q: the certificate is of %s %q", s.Region, cert.Role, cert.Name)
+		return fmt.Errorf("publish status of region %q: certificate belongs to %s %q", s.Region, cert.Role, cert.Name)
 	}
 	n.clamp(&s)
 	if err := cert.Grant.AllowsStatus(&s); err != nil {
@@ -119,7 +119,7 @@ func fleeting(kind wire.Kind) bool {
 // kept.
 func (n *Node) Publish(r Record) error {
 	if r.Kind == wire.Kind_STATUS {
-		return errors.New("publish record: a status goes by PublishStatus")
+		return errors.New("publish record: use PublishStatus for statuses")
 	}
 	if want, ok := trust.Signers[r.Kind]; ok && want != n.cert().Role {
 		return fmt.Errorf("publish record: a %s may not sign %s", n.cert().Role, r.Kind)
@@ -175,7 +175,7 @@ func (n *Node) keep(k slot, body *wire.Body, raw []byte) error {
 		}
 	}
 	if why, ok := n.store.put(k, r, r.heard); !ok {
-		return fmt.Errorf("record %v %q of %q is not kept: %s", k.kind, k.key, k.origin, why)
+		return fmt.Errorf("store record %v %q from %q: %s", k.kind, k.key, k.origin, why)
 	}
 	return nil
 }
@@ -200,7 +200,7 @@ func (n *Node) republish() {
 	n.own.mu.Unlock()
 	for _, r := range again {
 		if err := n.Publish(r); err != nil {
-			n.log.Warn("publishing again", "kind", kindName(r.Kind), "key", r.Key, "err", err)
+			n.log.Warn("failed to republish record", "kind", kindName(r.Kind), "key", r.Key, "err", err)
 		}
 	}
 }
@@ -243,7 +243,7 @@ func (n *Node) beatOnce() time.Duration {
 	}
 	p.mu.Unlock()
 	if err != nil {
-		n.log.Error("the status can't be sent", "err", err)
+		n.log.Error("failed to publish status", "err", err)
 		return wait
 	}
 	if digest != nil {
@@ -305,7 +305,7 @@ func cut[T regions.MilliSlots | regions.Micros | uint32](n *Node, model regions.
 		return
 	}
 	if _, again := n.own.clamped.LoadOrStore(what, true); !again {
-		n.log.Warn("the status says less than what was measured, which is beyond the certificate or any sense",
+		n.log.Warn("clamped status value to the certificate or protocol limit",
 			"figure", what, "model", model, "value", *value, "most", most)
 	}
 	*value = most

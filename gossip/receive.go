@@ -367,10 +367,10 @@ func (i *intake) refuse(kind wire.Kind, origin string, why trust.Reason, err err
 	}
 	if why == trust.Replayed || why == trust.UnknownKey {
 		// Restarts, duplicates and newcomers look like this too, in any healthy fleet.
-		i.log.Debug("a gossip record changed nothing", attrs...)
+		i.log.Debug("ignored gossip record", attrs...)
 		return
 	}
-	i.log.Warn("a gossip record was refused", attrs...)
+	i.log.Warn("rejected gossip record", attrs...)
 }
 
 // again reports whether nothing was sent to the member in the last second, and

@@ -119,7 +119,7 @@ func (i *intake) ask(m *missing, epoch, version uint64) {
 	to := all[(m.first+m.tries)%len(all)]
 	b, err := wire.EncodeWant(&wire.Want{Origin: m.origin, Epoch: epoch, Version: version, From: i.opts.Name})
 	if err != nil {
-		i.log.Error("asking for a status", "origin", m.origin, "err", err)
+		i.log.Error("failed to encode status request", "origin", m.origin, "err", err)
 		return
 	}
 	i.metrics.wants.WithLabelValues("asked").Inc()
@@ -153,7 +153,7 @@ func (i *intake) want(content []byte, now time.Time) {
 	}
 	m, err := encodeHeld(r.raw, now.Sub(r.heard))
 	if err != nil {
-		i.log.Error("answering with a status", "origin", k.origin, "err", err)
+		i.log.Error("failed to encode status response", "origin", k.origin, "err", err)
 		return
 	}
 	i.metrics.wants.WithLabelValues("answered").Inc()

@@ -20,16 +20,16 @@ const fanout = 4
 func (n *Node) Revoke(list []byte) error {
 	l, err := n.opts.Roots.ParseRevoked(list)
 	if err != nil {
-		return fmt.Errorf("gossip of %q: %w", n.opts.Name, err)
+		return fmt.Errorf("gossip member %q: %w", n.opts.Name, err)
 	}
 	news := n.opts.Roots.Revoke(l)
 	n.purge() // whoever shares the roots may have told them
 	if !news {
 		return nil
 	}
-	n.log.Warn("certificates were revoked", "list", l.Number, "certificates", l.Count())
+	n.log.Warn("applied certificate revocation list", "list", l.Number, "certificates", l.Count())
 	if n.opts.Roots.Revoked(n.cert()) {
-		n.log.Error("this member's own certificate was revoked: others believe it nothing, and it needs a new one")
+		n.log.Error("this member's certificate was revoked; peers reject its records until a new certificate is installed")
 	}
 	for range fanout {
 		if to := anyOf(n.members.alive(n.opts.Name)); to != nil {
@@ -47,7 +47,7 @@ func (n *Node) RevokeNext(list []byte) error {
 		err = n.opts.Roots.Continues(l)
 	}
 	if err != nil {
-		return fmt.Errorf("gossip of %q: %w", n.opts.Name, err)
+		return fmt.Errorf("gossip member %q: %w", n.opts.Name, err)
 	}
 	return n.Revoke(list)
 }

@@ -53,7 +53,7 @@ func (n *Node) send(k slot, raw []byte, to Audience) {
 func (n *Node) deliver(to *memberlist.Node, k slot, raw []byte) {
 	way := n.post(to, k.lane(), message(typeEnvelope, raw))
 	if way == "stream" && n.large.CompareAndSwap(false, true) {
-		n.log.Info("a record is too large for a packet and goes over streams", "kind", kindName(k.kind), "key", k.key, "bytes", len(raw))
+		n.log.Info("record is too large for a packet; sending over streams", "kind", kindName(k.kind), "key", k.key, "bytes", len(raw))
 	}
 	n.metrics.sent.WithLabelValues(kindName(k.kind), way).Inc()
 	n.metrics.carried.WithLabelValues(kindName(k.kind), "sent").Add(float64(len(raw)))
@@ -82,7 +82,7 @@ func (n *Node) post(to *memberlist.Node, key string, m []byte) (way string) {
 	if ml := n.ml.Load(); ml != nil {
 		if err := ml.SendBestEffort(to, m); err != nil {
 			n.metrics.dropped.WithLabelValues("packet").Inc()
-			n.log.Debug("sending a packet", "to", to.Name, "err", err)
+			n.log.Debug("failed to send packet", "to", to.Name, "err", err)
 		}
 	}
 	return "packet"

@@ -82,11 +82,11 @@ func (l *lanes) close() {
 func (n *Node) sendStream(to *memberlist.Node, m []byte) error {
 	ml := n.ml.Load()
 	if ml == nil {
-		return errors.New("the node does not run")
+		return errors.New("gossip node is not running")
 	}
 	return ml.SendReliable(to, m)
 }
 
 func (n *Node) streamFailed(to string, err error) {
-	n.log.Debug("sending over a stream", "to", to, "err", err)
+	n.log.Debug("failed to send over stream", "to", to, "err", err)
 }

@@ -27,7 +27,7 @@ func (n *Node) Account(above *challenge.Mark) (*wire.State, error) {
 	}
 	p.mu.Unlock()
 	if err != nil {
-		return nil, fmt.Errorf("account of region %q: %w", n.opts.region(), err)
+		return nil, fmt.Errorf("build status probe response for region %q: %w", n.opts.region(), err)
 	}
 	const most = challenge.MaxAnswer - 1<<10 // the signature, and ample for the rest
 	return n.store.state(n.cert(), nil, n.now(), most, func(k slot) bool {

@@ -34,7 +34,7 @@ func (g gate) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (g gate) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	if g.closed(a) {
-		return nil, fmt.Errorf("connect to %s: %w: it has shown no certificate that holds", a.Addr, fleet.ErrRefused)
+		return nil, fmt.Errorf("connect to %s: %w: member has no valid certificate", a.Addr, fleet.ErrRefused)
 	}
 	return g.NodeAwareTransport.DialAddressTimeout(a, timeout)
 }

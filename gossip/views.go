@@ -74,7 +74,7 @@ func (i *intake) look(content []byte) {
 		}
 	}
 	if err != nil {
-		i.log.Error("saying what is known of others", "err", err)
+		i.log.Error("failed to send membership view", "err", err)
 	}
 }
 

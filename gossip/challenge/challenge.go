@@ -56,10 +56,10 @@ const (
 // Why a question or an answer is not believed. What the fleet's certificates refuse wraps
 // [fleet.ErrRefused].
 var (
-	ErrMalformed = errors.New("it can't be read")
-	ErrElsewhere = errors.New("it is another region's")
-	ErrRepeated  = errors.New("it was asked before")
-	ErrTooMany   = fmt.Errorf("more than %d questions in a second", maxRate)
+	ErrMalformed = errors.New("malformed status probe message")
+	ErrElsewhere = errors.New("status probe region mismatch")
+	ErrRepeated  = errors.New("status probe nonce was already used")
+	ErrTooMany   = fmt.Errorf("more than %d status probes per second", maxRate)
 )
 
 // Mark is how far the records of an agent have come, by what a director holds.
@@ -145,9 +145,9 @@ func (r *Respondent) hear(token string, now time.Time) (Question, error) {
 	case err != nil:
 		return Question{}, err
 	case by.Role != fleet.RoleDirector:
-		return Question{}, fmt.Errorf("%w: the %s %q asks, who is no director", fleet.ErrRefused, by.Role, by.Name)
+		return Question{}, fmt.Errorf("%w: status probes must be signed by a director, got %s %q", fleet.ErrRefused, by.Role, by.Name)
 	case q.Region != r.region:
-		return Question{}, fmt.Errorf("%w: director %q asks %q", ErrElsewhere, by.Name, q.Region)
+		return Question{}, fmt.Errorf("%w: director %q addressed region %q", ErrElsewhere, by.Name, q.Region)
 	}
 	return q, r.take([nonceSize]byte(q.Nonce), now)
 }
@@ -182,7 +182,7 @@ func (q *Question) answer(by *fleet.Identity, said *wire.State) ([]byte, error) 
 		return nil, err
 	}
 	if len(b) > MaxAnswer-ed25519.SignatureSize {
-		return nil, fmt.Errorf("answer of %d bytes, at most %d allowed", len(b), MaxAnswer-ed25519.SignatureSize)
+		return nil, fmt.Errorf("status probe response is %d bytes, at most %d allowed", len(b), MaxAnswer-ed25519.SignatureSize)
 	}
 	return append(by.Sign(answerDomain, q.signed(b)), b...), nil
 }
@@ -207,7 +207,7 @@ func (q *Question) Open(answer []byte, signer *fleet.TokenVerifier, now time.Tim
 	case err != nil:
 		return nil, nil, err
 	case by.Role != fleet.RoleRegion || by.Name != string(q.Region):
-		return nil, nil, fmt.Errorf("%w: the %s %q answers for %q", ErrElsewhere, by.Role, by.Name, q.Region)
+		return nil, nil, fmt.Errorf("%w: response signed by %s %q, want region %q", ErrElsewhere, by.Role, by.Name, q.Region)
 	}
 	return by, said, by.Verify(answerDomain, q.signed(b), sig, now)
 }

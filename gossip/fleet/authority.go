@@ -30,11 +30,11 @@ type Authority struct {
 // it, valid from an hour before now until now and lifetime.
 func NewAuthority(name string, now time.Time, lifetime time.Duration) (*Authority, error) {
 	if name == "" || lifetime <= 0 {
-		return nil, fmt.Errorf("make fleet %q: want a name and a lifetime above zero, not %v", name, lifetime)
+		return nil, fmt.Errorf("create fleet CA %q: a name and a positive lifetime are required, got lifetime %v", name, lifetime)
 	}
 	pub, priv, err := newKey()
 	if err != nil {
-		return nil, fmt.Errorf("make fleet %q: %w", name, err)
+		return nil, fmt.Errorf("create fleet CA %q: %w", name, err)
 	}
 	template := &x509.Certificate{
 		SerialNumber: serial(),
@@ -45,7 +45,7 @@ func NewAuthority(name string, now time.Time, lifetime time.Duration) (*Authorit
 	}
 	cert, err := create(template, template, pub, priv)
 	if err != nil {
-		return nil, fmt.Errorf("make fleet %q: %w", name, err)
+		return nil, fmt.Errorf("create fleet CA %q: %w", name, err)
 	}
 	return &Authority{cert: cert, key: priv}, nil
 }
@@ -123,22 +123,22 @@ func (a *Authority) check(r Request, now time.Time) error {
 	empty := len(r.Grant.Endpoints) == 0 && len(r.Grant.Prefixes) == 0 && r.Grant.MaxSlots == 0
 	switch {
 	case a.key == nil:
-		return errors.New("the fleet's private key is not here")
+		return errors.New("the fleet's private key is not loaded")
 	case r.Lifetime < 0:
-		return fmt.Errorf("lifetime %v is below zero", r.Lifetime)
+		return fmt.Errorf("lifetime %v must not be negative", r.Lifetime)
 	case now.Add(r.Lifetime).After(a.cert.NotAfter):
-		return fmt.Errorf("the fleet's certificate expires at %s, before a lifetime of %v is over", a.cert.NotAfter.Format(time.RFC3339), r.Lifetime)
+		return fmt.Errorf("the fleet CA certificate expires at %s, before the requested lifetime of %v ends; choose a shorter lifetime", a.cert.NotAfter.Format(time.RFC3339), r.Lifetime)
 	case r.Role == RoleRegion && len(r.Grant.Endpoints) == 0:
-		return errors.New("a region needs at least one endpoint that it may publish")
+		return errors.New("a region certificate must allow at least one endpoint")
 	case r.Role != RoleRegion && !empty:
-		return fmt.Errorf("endpoints, address blocks and slots are for regions, not for a %s", r.Role)
+		return fmt.Errorf("endpoints, address blocks and slots apply only to regions, not to role %s", r.Role)
 	}
 	for _, e := range r.Grant.Endpoints {
 		if len(e.Addrs) == 0 && len(r.Grant.Prefixes) == 0 {
-			return fmt.Errorf("endpoint %s needs addresses, or address blocks in which they lie: DNS answers carry them", e.URL())
+			return fmt.Errorf("endpoint %s needs addresses or address blocks to use in DNS answers", e.URL())
 		}
 		if slices.ContainsFunc(e.Addrs, func(x netip.Addr) bool { return !x.IsValid() || x.Is4In6() }) {
-			return fmt.Errorf("endpoint %s has an address that is invalid, or IPv4 in IPv6 form", e.URL())
+			return fmt.Errorf("endpoint %s has an invalid or IPv4-mapped IPv6 address", e.URL())
 		}
 	}
 	return nil
@@ -153,7 +153,7 @@ func create(template, parent *x509.Certificate, pub ed25519.PublicKey, signer ed
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("read the certificate back: %w", err)
+		return nil, fmt.Errorf("parse the signed certificate: %w", err)
 	}
 	return cert, nil
 }

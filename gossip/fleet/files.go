@@ -25,14 +25,14 @@ func (a *Authority) MarshalPEM() (cert, key []byte, err error) {
 func ParseAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 	x, err := parseCert(certPEM)
 	if err != nil {
-		return nil, fmt.Errorf("read fleet: %w", err)
+		return nil, fmt.Errorf("read fleet CA: %w", err)
 	}
 	if err := checkAuthority(x); err != nil {
-		return nil, fmt.Errorf("read fleet: %w", err)
+		return nil, fmt.Errorf("read fleet CA: %w", err)
 	}
 	key, err := parseKey(keyPEM, x)
 	if err != nil {
-		return nil, fmt.Errorf("read fleet: %w", err)
+		return nil, fmt.Errorf("read fleet CA: %w", err)
 	}
 	return &Authority{cert: x, key: key}, nil
 }
@@ -47,7 +47,7 @@ func ParseRoots(certsPEM []byte) (*Roots, error) {
 			break
 		}
 		if block.Type != pemCert {
-			return nil, fmt.Errorf("read fleet certificates: a PEM block of type %q; give only the fleet's certificate, never its key", block.Type)
+			return nil, fmt.Errorf("read fleet certificates: unexpected PEM block of type %q; provide only the fleet CA certificate, never its key", block.Type)
 		}
 		x, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -59,7 +59,7 @@ func ParseRoots(certsPEM []byte) (*Roots, error) {
 		all = append(all, &Authority{cert: x})
 	}
 	if len(all) == 0 {
-		return nil, errors.New("read fleet certificates: no PEM block in it")
+		return nil, errors.New("read fleet certificates: no PEM block found")
 	}
 	return NewRoots(all...), nil
 }
@@ -104,7 +104,7 @@ func LoadRoots(file string) (*Roots, error) {
 func LoadAuthority(certFile, keyFile string) (*Authority, error) {
 	cert, key, err := loadPair(certFile, keyFile)
 	if err != nil {
-		return nil, fmt.Errorf("read fleet: %w", err)
+		return nil, fmt.Errorf("read fleet CA: %w", err)
 	}
 	a, err := ParseAuthority(cert, key)
 	if err != nil {
@@ -152,7 +152,7 @@ func Save(p PEMs, certFile, keyFile string) error {
 func WriteNew(file string, b []byte) error {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("save %s: it exists; move it away or choose another name", file)
+		return fmt.Errorf("save %s: file exists; move it or choose another name", file)
 	}
 	if err != nil {
 		return fmt.Errorf("save: %w", err)
@@ -176,7 +176,7 @@ func loadPair(certFile, keyFile string) (cert, key []byte, err error) {
 
 func marshalPair(der []byte, key ed25519.PrivateKey) (certPEM, keyPEM []byte, err error) {
 	if key == nil {
-		return nil, nil, errors.New("the private key is not here")
+		return nil, nil, errors.New("the private key is not loaded")
 	}
 	pkcs8, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
@@ -207,14 +207,14 @@ func parseKey(b []byte, cert *x509.Certificate) (ed25519.PrivateKey, error) {
 		return nil, errors.New("the private key is not ed25519")
 	}
 	if pub, ok := cert.PublicKey.(ed25519.PublicKey); !ok || !pub.Equal(key.Public()) {
-		return nil, errors.New("the private key is not the certificate's: are the two files a pair?")
+		return nil, errors.New("the private key does not match the certificate; check that the two files are a pair")
 	}
 	return key, nil
 }
 
 func checkAuthority(x *x509.Certificate) error {
 	if !x.IsCA {
-		return fmt.Errorf("%q is not a fleet's certificate", x.Subject.CommonName)
+		return fmt.Errorf("%q is not a fleet CA certificate", x.Subject.CommonName)
 	}
 	if _, ok := x.PublicKey.(ed25519.PublicKey); !ok {
 		return fmt.Errorf("the key of fleet %q is %s, want ed25519", x.Subject.CommonName, x.PublicKeyAlgorithm)

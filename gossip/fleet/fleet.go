@@ -98,7 +98,7 @@ func (c *Cert) Verify(domain Domain, message, sig []byte, now time.Time) error {
 		return err
 	}
 	if len(sig) != ed25519.SignatureSize || !ed25519.Verify(c.key, domain.input(message), sig) {
-		return fmt.Errorf("%w: the signature is not of %s %q", ErrRefused, c.Role, c.Name)
+		return fmt.Errorf("%w: invalid signature for %s %q", ErrRefused, c.Role, c.Name)
 	}
 	return nil
 }
@@ -110,7 +110,7 @@ func (c *Cert) Valid(now time.Time) error {
 	case now.After(c.NotAfter):
 		return fmt.Errorf("%w: the certificate of %s %q expired at %s; issue a new one with the fleet key", ErrRefused, c.Role, c.Name, c.NotAfter.Format(time.RFC3339))
 	case now.Before(c.NotBefore):
-		return fmt.Errorf("%w: the certificate of %s %q is valid from %s only; is this machine's clock right?", ErrRefused, c.Role, c.Name, c.NotBefore.Format(time.RFC3339))
+		return fmt.Errorf("%w: the certificate of %s %q is not valid before %s; check this machine's clock", ErrRefused, c.Role, c.Name, c.NotBefore.Format(time.RFC3339))
 	}
 	return nil
 }
@@ -208,7 +208,7 @@ func (r *Roots) Verify(der []byte, now time.Time) (*Cert, error) {
 	if _, err := x.Verify(x509.VerifyOptions{
 		Roots: r.pool, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	}); err != nil {
-		return nil, fmt.Errorf("%w: the certificate of %s %q is not of this fleet: %w", ErrRefused, c.Role, c.Name, err)
+		return nil, fmt.Errorf("%w: the certificate of %s %q was not issued by this fleet: %w", ErrRefused, c.Role, c.Name, err)
 	}
 	if r.Revoked(c) {
 		return nil, fmt.Errorf("%w: the certificate of %s %q was revoked", ErrRefused, c.Role, c.Name)
@@ -223,7 +223,7 @@ func read(x *x509.Certificate) (*Cert, error) {
 	case !ok:
 		return nil, fmt.Errorf("%w: the certificate's key is %s, want ed25519", ErrRefused, x.PublicKeyAlgorithm)
 	case x.IsCA:
-		return nil, fmt.Errorf("%w: this is the certificate of a fleet, not of a region, director or operator", ErrRefused)
+		return nil, fmt.Errorf("%w: got a fleet CA certificate, want a region, director or operator certificate", ErrRefused)
 	case len(x.URIs) != 1:
 		return nil, fmt.Errorf("%w: the certificate has %d URI names, want one like rhumb://region/eu-west", ErrRefused, len(x.URIs))
 	}
@@ -252,7 +252,7 @@ func subject(role Role, name string) *url.URL {
 func parseSubject(u *url.URL) (Role, string, error) {
 	role, name := Role(u.Host), strings.TrimPrefix(u.Path, "/")
 	if u.Scheme != "rhumb" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		return "", "", fmt.Errorf("name %q, want one like rhumb://region/eu-west", u)
+		return "", "", fmt.Errorf("invalid URI name %q, want one like rhumb://region/eu-west", u)
 	}
 	return role, name, checkSubject(role, name)
 }
@@ -261,7 +261,7 @@ func parseSubject(u *url.URL) (Role, string, error) {
 // and none of them needs quoting anywhere.
 func checkSubject(role Role, name string) error {
 	if role != RoleRegion && role != RoleDirector && role != RoleOperator {
-		return fmt.Errorf("role %q, want region, director or operator", role)
+		return fmt.Errorf("invalid role %q, want region, director or operator", role)
 	}
 	if err := regions.ID(name).Validate(); err != nil {
 		return fmt.Errorf("name %q of a %s is not a lower-case DNS label (a-z, 0-9, inner hyphens)", name, role)
@@ -273,7 +273,7 @@ func checkSubject(role Role, name string) error {
 func newKey() (ed25519.PublicKey, ed25519.PrivateKey, error) {
 	pub, priv, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make an ed25519 key: %w", err)
+		return nil, nil, fmt.Errorf("generate ed25519 key: %w", err)
 	}
 	return pub, priv, nil
 }

@@ -88,7 +88,7 @@ func (g *Grant) AllowsStatus(s *regions.Status) error {
 	}
 	for i := range s.Models {
 		if m := &s.Models[i]; g.MaxSlots > 0 && m.Slots > regions.Slots(g.MaxSlots) {
-			return fmt.Errorf("%w: the certificate allows %d slots for a model, and %q claims %d thousandths", ErrRefused, g.MaxSlots, m.Name, m.Slots)
+			return fmt.Errorf("%w: the certificate allows %d slots per model, but %q reports %d thousandths of a slot", ErrRefused, g.MaxSlots, m.Name, m.Slots)
 		}
 	}
 	return nil
@@ -109,16 +109,16 @@ func (g *Grant) extension() (pkix.Extension, error) {
 	}
 	for _, p := range g.Prefixes {
 		if !p.IsValid() || p != p.Masked() {
-			return pkix.Extension{}, fmt.Errorf("address block %s has bits beyond its length", p)
+			return pkix.Extension{}, fmt.Errorf("address block %s must not have host bits set", p)
 		}
 		out.Prefixes = append(out.Prefixes, p.String())
 	}
 	if g.MaxSlots < 0 || g.MaxSlots > math.MaxInt32 {
-		return pkix.Extension{}, fmt.Errorf("%d slots, want 0 (no limit) to %d", g.MaxSlots, math.MaxInt32)
+		return pkix.Extension{}, fmt.Errorf("invalid limit of %d slots, want 0 (no limit) to %d", g.MaxSlots, math.MaxInt32)
 	}
 	der, err := asn1.Marshal(out)
 	if err != nil {
-		return pkix.Extension{}, fmt.Errorf("encode what the certificate allows: %w", err)
+		return pkix.Extension{}, fmt.Errorf("encode grant extension: %w", err)
 	}
 	return pkix.Extension{Id: grantOID, Value: der}, nil
 }
@@ -129,7 +129,7 @@ func (g *Grant) extension() (pkix.Extension, error) {
 func readGrant(x *x509.Certificate) (Grant, error) {
 	i := slices.IndexFunc(x.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(grantOID) })
 	if i < 0 {
-		return Grant{}, fmt.Errorf("no extension %v that says what it allows", grantOID)
+		return Grant{}, fmt.Errorf("missing grant extension %v", grantOID)
 	}
 	return decodeGrant(x.Extensions[i].Value)
 }
@@ -139,11 +139,11 @@ func decodeGrant(der []byte) (Grant, error) {
 	rest, err := asn1.Unmarshal(der, &in)
 	switch {
 	case err != nil:
-		return Grant{}, fmt.Errorf("what it allows can't be read: %w", err)
+		return Grant{}, fmt.Errorf("decode grant extension: %w", err)
 	case len(rest) > 0:
-		return Grant{}, fmt.Errorf("what it allows can't be read: %d bytes too many", len(rest))
+		return Grant{}, fmt.Errorf("decode grant extension: %d trailing bytes", len(rest))
 	case in.Version < 1 || in.MaxSlots < 0:
-		return Grant{}, fmt.Errorf("what it allows can't be read: version %d, most slots %d", in.Version, in.MaxSlots)
+		return Grant{}, fmt.Errorf("decode grant extension: invalid version %d or slot limit %d", in.Version, in.MaxSlots)
 	}
 	g := Grant{MaxSlots: in.MaxSlots}
 	for _, one := range in.Endpoints {

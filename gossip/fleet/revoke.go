@@ -44,7 +44,7 @@ type revocations []*Revoked
 // none.
 func (a *Authority) Revoke(before *Revoked, certsPEM [][]byte, now time.Time) (*Revoked, error) {
 	if a.key == nil {
-		return nil, errors.New("revoke certificates: the fleet's private key is not here")
+		return nil, errors.New("revoke certificates: the fleet's private key is not loaded")
 	}
 	var entries []x509.RevocationListEntry
 	number := int64(1)
@@ -61,7 +61,7 @@ func (a *Authority) Revoke(before *Revoked, certsPEM [][]byte, now time.Time) (*
 			return nil, fmt.Errorf("revoke certificates: not a certificate of this fleet: %w", err)
 		}
 		if x.Equal(a.cert) {
-			return nil, errors.New("revoke certificates: this is the fleet's own, which nobody can revoke; if its key was stolen, make another fleet key and have members believe that one alone (fleet.ca_file)")
+			return nil, errors.New("revoke certificates: the fleet CA certificate cannot be revoked; if its key is compromised, create a new CA and make it the only one in fleet.ca_file")
 		}
 		if before == nil || !before.serials[x.SerialNumber.String()] {
 			entries = append(entries, x509.RevocationListEntry{SerialNumber: x.SerialNumber, RevocationTime: now})
@@ -90,17 +90,17 @@ func (r *Roots) ParseRevoked(text []byte) (*Revoked, error) {
 		text = block.Bytes
 	}
 	if len(text) > MaxRevoked {
-		return nil, fmt.Errorf("%w: a list of revoked certificates of %d bytes, at most %d allowed", ErrRefused, len(text), MaxRevoked)
+		return nil, fmt.Errorf("%w: revocation list is %d bytes, at most %d allowed", ErrRefused, len(text), MaxRevoked)
 	}
 	list, err := x509.ParseRevocationList(text)
 	if err != nil {
-		return nil, fmt.Errorf("%w: not a list of revoked certificates: %w", ErrRefused, err)
+		return nil, fmt.Errorf("%w: parse revocation list: %w", ErrRefused, err)
 	}
 	issuer := slices.IndexFunc(r.certs, func(x *x509.Certificate) bool {
 		return x.CheckSignature(list.SignatureAlgorithm, list.RawTBSRevocationList, list.Signature) == nil
 	})
 	if issuer < 0 || list.Number == nil || !list.Number.IsInt64() || list.Number.Sign() <= 0 {
-		return nil, fmt.Errorf("%w: the list of revoked certificates is not of this fleet, or has no number", ErrRefused)
+		return nil, fmt.Errorf("%w: revocation list is not signed by this fleet or has no valid number", ErrRefused)
 	}
 	out := &Revoked{Number: list.Number.Uint64(), DER: slices.Clone(text), issuer: issuer, serials: map[string]bool{}, list: list}
 	for _, e := range list.RevokedCertificateEntries {
@@ -137,11 +137,11 @@ func (r *Roots) Continues(l *Revoked) error {
 			continue
 		}
 		if l.Number <= have.Number {
-			return fmt.Errorf("%w: the fleet has list number %d, and this is %d; add the certificates to the file of that one (rhumb keygen revoke --list)", ErrRefused, have.Number, l.Number)
+			return fmt.Errorf("%w: the fleet has revocation list number %d, and number %d is not newer; extend the current list (rhumb keygen revoke --list)", ErrRefused, have.Number, l.Number)
 		}
 		for serial := range have.serials {
 			if !l.serials[serial] {
-				return fmt.Errorf("%w: the list leaves out a certificate that list number %d of the fleet has revoked; add to the file of that one (rhumb keygen revoke --list)", ErrRefused, have.Number)
+				return fmt.Errorf("%w: the list omits a certificate revoked by the fleet's list number %d; extend the current list (rhumb keygen revoke --list)", ErrRefused, have.Number)
 			}
 		}
 	}

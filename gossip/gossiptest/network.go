@@ -239,7 +239,7 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	select {
 	case peer.conns <- theirs:
 	default:
-		return nil, fmt.Errorf("connect to %s: too many streams wait there", to)
+		return nil, fmt.Errorf("connect to %s: accept queue is full", to)
 	}
 	t.streams[mine], peer.streams[theirs] = struct{}{}, struct{}{}
 	return mine, nil

@@ -170,7 +170,7 @@ func (m *Mesh) measured(of Peer, rtt time.Duration) {
 		return
 	}
 	if err := m.point.measured(of.site(), at, rtt); err != nil {
-		m.opts.Log.Debug("a round trip says nothing of where this member is", "to", of.Name, "rtt", rtt, "err", err)
+		m.opts.Log.Debug("failed to update network coordinates from RTT sample", "to", of.Name, "rtt", rtt, "err", err)
 	}
 }
 
@@ -182,7 +182,7 @@ func (m *Mesh) placed() bool {
 	}
 	p, err := newPoint(m.opts.Name, m.opts.Place())
 	if err != nil {
-		m.opts.Log.Error("coordinates", "err", err)
+		m.opts.Log.Error("failed to initialize network coordinates", "err", err)
 		return false
 	}
 	m.point = p
@@ -199,7 +199,7 @@ func (m *Mesh) say(now time.Time, members int) {
 		return
 	}
 	if err := m.opts.Say(c); err != nil {
-		m.opts.Log.Error("the distances of other members can't be said", "err", err)
+		m.opts.Log.Error("failed to publish network coordinates", "err", err)
 		return
 	}
 	gap := time.Duration(members+1) * sayEvery

@@ -56,7 +56,7 @@ func Mount(m *admin.Mux, n *gossip.Node) {
 		if in.Key != "" {
 			b, err := base64.StdEncoding.DecodeString(in.Key)
 			if err != nil || len(b) != ring.Size {
-				return nil, admin.Invalid("key: want %d bytes in base64, as rhumb keygen gossip makes them", ring.Size)
+				return nil, admin.Invalid("key must be %d bytes in base64; generate one with rhumb keygen gossip", ring.Size)
 			}
 			s = ring.Secret(b)
 		}

@@ -126,7 +126,7 @@ func (r *Loop) complain(missing []netip.AddrPort) {
 	switch {
 	case !r.opts.Alone():
 		if !r.warned.IsZero() {
-			r.opts.Log.Info("gossip reaches other members")
+			r.opts.Log.Info("gossip connectivity restored")
 		}
 		r.alone, r.warned = time.Time{}, time.Time{}
 	case len(missing) == 0: // nobody is expected
@@ -137,7 +137,7 @@ func (r *Loop) complain(missing []netip.AddrPort) {
 		r.warned = now
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.opts.Log.Warn("gossip reaches no other member: is the gossip key the fleet's, and do the others' ports take TCP and UDP from here?", "tried", missing, "err", r.err)
+		r.opts.Log.Warn("no gossip peer is reachable; check the gossip key and that the peers' ports accept TCP and UDP from this host", "tried", missing, "err", r.err)
 	}
 }
 
@@ -194,14 +194,14 @@ func (r *Loop) lookup(ctx context.Context, seed string) {
 	host, portText, err := net.SplitHostPort(seed)
 	port, portErr := strconv.ParseUint(portText, 10, 16)
 	if err != nil || portErr != nil {
-		r.opts.Log.Warn("a gossip seed is not host:port", "seed", seed)
+		r.opts.Log.Warn("invalid gossip seed, want host:port", "seed", seed)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	addrs, err := r.resolver.LookupNetIP(ctx, "ip", host)
 	if err != nil || len(addrs) == 0 {
-		r.opts.Log.Info("a gossip seed can't be looked up", "seed", seed, "err", err)
+		r.opts.Log.Info("failed to resolve gossip seed", "seed", seed, "err", err)
 		return
 	}
 	found := make([]netip.AddrPort, 0, len(addrs))
@@ -244,7 +244,7 @@ func (r *Loop) join(a netip.AddrPort) {
 	delete(r.under, a)
 	if err != nil {
 		r.err = err
-		r.opts.Log.Debug("joining a member", "addr", a, "err", err)
+		r.opts.Log.Debug("failed to join member", "addr", a, "err", err)
 		return
 	}
 	if len(r.joined) >= maxJoined {

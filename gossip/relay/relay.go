@@ -64,7 +64,7 @@ type Limits struct {
 }
 
 // ErrOld refuses a version that is not newer than the one that waits.
-var ErrOld = errors.New("a version as new waits already")
+var ErrOld = errors.New("the same or a newer version is already queued")
 
 // ErrFull refuses a message because nothing that waits is less important.
 var ErrFull = errors.New("the relay queue is full")
@@ -75,7 +75,7 @@ type SizeError struct{ Size, Most int }
 
 // Error says both sizes.
 func (e *SizeError) Error() string {
-	return fmt.Sprintf("message of %d bytes, at most %d are relayed", e.Size, e.Most)
+	return fmt.Sprintf("message of %d bytes exceeds the relay limit of %d", e.Size, e.Most)
 }
 
 // Queue holds messages until they have been taken often enough. It is not safe

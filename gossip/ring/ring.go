@@ -48,7 +48,7 @@ func (id ID) String() string { return fmt.Sprintf("%08x", uint32(id)) }
 func ParseID(s string) (ID, error) {
 	n, err := strconv.ParseUint(s, 16, 32)
 	if err != nil || len(s) != 8 {
-		return 0, fmt.Errorf("key %q: want 8 hexadecimal digits, as rhumb gossip key list shows them", s)
+		return 0, fmt.Errorf("invalid key ID %q: want 8 hexadecimal digits, as shown by rhumb gossip key list", s)
 	}
 	return ID(n), nil
 }
@@ -96,7 +96,7 @@ func Parse(text string) (Ring, error) {
 	for i, line := range strings.Split(strings.TrimSpace(text), "\n") {
 		b, err := base64.StdEncoding.DecodeString(strings.TrimSpace(line))
 		if err != nil || len(b) != Size {
-			return nil, fmt.Errorf("line %d does not hold %d bytes of base64", i+1, Size)
+			return nil, fmt.Errorf("line %d must contain %d bytes of base64", i+1, Size)
 		}
 		r = append(r, Secret(b))
 	}
@@ -119,7 +119,7 @@ func (r Ring) Check() error {
 	}
 	for i, s := range r {
 		if r.find(s.ID()) != i {
-			return fmt.Errorf("gossip key %s is there twice", s)
+			return fmt.Errorf("gossip key %s is listed twice", s)
 		}
 	}
 	return nil

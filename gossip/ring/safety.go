@@ -42,7 +42,7 @@ func names(members []Holding, is func(Holding) bool) string {
 // when others send with it. Else it wraps ErrRefused and names who does not.
 func MayUse(id ID, members []Holding) error {
 	if who := names(members, func(m Holding) bool { return !slices.Contains(m.Held, id) }); who != "" {
-		return fmt.Errorf("%w: key %s is not held by %s; members get it within seconds, and would be cut off before", ErrRefused, id, who)
+		return fmt.Errorf("%w: key %s is not installed on %s, which would be disconnected; retry in a few seconds", ErrRefused, id, who)
 	}
 	return nil
 }
@@ -51,10 +51,10 @@ func MayUse(id ID, members []Holding) error {
 // it after a restart. Else it wraps ErrRefused and names who does.
 func MayRemove(id ID, members []Holding) error {
 	if who := names(members, func(m Holding) bool { return len(m.Held) == 0 || m.Held[0] == id }); who != "" {
-		return fmt.Errorf("%w: %s may still send with key %s; use another key first, and give them a few seconds", ErrRefused, who, id)
+		return fmt.Errorf("%w: %s may still encrypt with key %s; use another key first and wait a few seconds", ErrRefused, who, id)
 	}
 	if who := names(members, func(m Holding) bool { return !slices.ContainsFunc(m.Kept, m.kept(id)) }); who != "" {
-		return fmt.Errorf("%w: after a restart %s would have no key but %s, since their key files could not be written; put the new key there (gossip.key_file)", ErrRefused, who, id)
+		return fmt.Errorf("%w: after a restart %s would have only key %s because the key file could not be written; add the new key to gossip.key_file there", ErrRefused, who, id)
 	}
 	return nil
 }

@@ -15,11 +15,11 @@ type Box struct{ key hpke.PrivateKey }
 func NewBox() (*Box, error) {
 	private, err := ecdh.X25519().GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make a key to be sent keys by: %w", err)
+		return nil, fmt.Errorf("generate HPKE key pair: %w", err)
 	}
 	key, err := hpke.NewDHKEMPrivateKey(private)
 	if err != nil {
-		return nil, fmt.Errorf("make a key to be sent keys by: %w", err)
+		return nil, fmt.Errorf("generate HPKE key pair: %w", err)
 	}
 	return &Box{key}, nil
 }
@@ -34,7 +34,7 @@ func purpose(member string) []byte { return []byte("rhumb gossip key for " + mem
 func (b *Box) Open(member string, sealed []byte) (Secret, error) {
 	text, err := hpke.Open(b.key, hpke.HKDFSHA256(), hpke.AES256GCM(), purpose(member), sealed)
 	if err != nil || len(text) != Size {
-		return Secret{}, fmt.Errorf("the key sealed for %q can't be opened: of before a restart, or damaged", member)
+		return Secret{}, fmt.Errorf("cannot decrypt the gossip key sealed for %q: it is corrupt or predates a restart", member)
 	}
 	return Secret(text), nil
 }

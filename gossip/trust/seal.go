@@ -21,7 +21,7 @@ func Seal(id *fleet.Identity, body *wire.Body) ([]byte, error) {
 // gossip.Node.Submit. The owner is the certificate's.
 func SignOverride(by *fleet.Identity, o override.Override) ([]byte, error) {
 	if by.Cert.Role != fleet.RoleOperator {
-		return nil, fmt.Errorf("the certificate is of the %s %q; only an operator's can sign this (rhumb keygen operator NAME)", by.Cert.Role, by.Cert.Name)
+		return nil, fmt.Errorf("certificate belongs to %s %q; overrides require an operator certificate (rhumb keygen operator NAME)", by.Cert.Role, by.Cert.Name)
 	}
 	o.Owner = by.Cert.Name
 	body, err := wire.EncodeOverride(&o)

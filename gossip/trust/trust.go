@@ -64,15 +64,15 @@ func Judge(env *wire.Envelope, body *wire.Body, cert *fleet.Cert, now time.Time)
 		return Judgement{Reason: Forged, Err: err}
 	}
 	if !cert.Owns(body.GetOrigin()) {
-		return Judgement{Reason: Name, Err: fmt.Errorf("%w: %q is spoken for by the certificate of the %s %q", fleet.ErrRefused, body.GetOrigin(), cert.Role, cert.Name)}
+		return Judgement{Reason: Name, Err: fmt.Errorf("%w: origin %q is not covered by the certificate of %s %q", fleet.ErrRefused, body.GetOrigin(), cert.Role, cert.Name)}
 	}
 	if want, ok := Signers[body.GetKind()]; ok && want != cert.Role {
-		return Judgement{Reason: Role, Err: fmt.Errorf("%w: the %s %q does not say such things", fleet.ErrRefused, cert.Role, cert.Name)}
+		return Judgement{Reason: Role, Err: fmt.Errorf("%w: %s %q may not sign this kind of record", fleet.ErrRefused, cert.Role, cert.Name)}
 	}
 	j := contents(body, cert)
 	if j.Override != nil {
 		if ahead := j.Override.At.Time().Sub(now); ahead > override.Ahead {
-			return Judgement{Reason: Ahead, Err: fmt.Errorf("%w: it is of %s, %s ahead of this machine's clock; set the clocks",
+			return Judgement{Reason: Ahead, Err: fmt.Errorf("%w: override timestamp %s is %s ahead of this machine's clock; synchronize the clocks",
 				fleet.ErrRefused, j.Override.At.Time().Format(time.RFC3339), ahead.Round(time.Second))}
 		}
 	}
@@ -115,7 +115,7 @@ func contents(body *wire.Body, cert *fleet.Cert) Judgement {
 	case err != nil:
 		return Judgement{Reason: Malformed, Err: err}
 	case region != cert.Name:
-		return Judgement{Reason: Name, Err: fmt.Errorf("%w: region %q is spoken for by the certificate of %q", fleet.ErrRefused, region, cert.Name)}
+		return Judgement{Reason: Name, Err: fmt.Errorf("%w: record for region %q is signed with the certificate of %q", fleet.ErrRefused, region, cert.Name)}
 	}
 	if j.Status != nil {
 		if err := cert.Grant.AllowsStatus(j.Status); err != nil {

@@ -21,7 +21,7 @@ const (
 )
 
 // errNoLink is the error of calling whom there is no stream to.
-var errNoLink = errors.New("there is no link")
+var errNoLink = errors.New("no open link to the member")
 
 // Call has a linked agent open a second stream, by which this side asks it something as by one
 // that it had opened itself. It lasts for ten seconds.
@@ -39,7 +39,7 @@ func (h *Hub) Call(ctx context.Context, name string) (net.Conn, error) {
 	case <-l.done:
 		return nil, errNoLink
 	case <-ctx.Done():
-		return nil, fmt.Errorf("wait for its stream: %w", ctx.Err())
+		return nil, fmt.Errorf("wait for the agent to dial back: %w", ctx.Err())
 	}
 }
 
@@ -78,7 +78,7 @@ func (h *Hub) answer(ctx context.Context, to netip.AddrPort, dial Dialer) error 
 func (h *Hub) answers(ctx context.Context, asked <-chan struct{}, p Peer, dial Dialer) {
 	for range asked {
 		if err := h.answer(ctx, p.Addr, dial); err != nil {
-			h.opts.Log.Info("a director's question can't be answered", "of", p.Name, "err", err)
+			h.opts.Log.Info("failed to dial back to director", "of", p.Name, "err", err)
 		}
 	}
 }

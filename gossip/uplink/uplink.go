@@ -141,7 +141,7 @@ func (h *Hub) tls(want fleet.Role, peer **fleet.Cert) *tls.Config {
 		VerifyConnection: func(s tls.ConnectionState) error {
 			cert, err := h.opts.Roots.Verify(s.PeerCertificates[0].Raw, h.opts.Now())
 			if err == nil && cert.Role != want {
-				err = fmt.Errorf("%w: the %s %q is no %s", fleet.ErrRefused, cert.Role, cert.Name, want)
+				err = fmt.Errorf("%w: peer is %s %q, want role %s", fleet.ErrRefused, cert.Role, cert.Name, want)
 			}
 			*peer = cert
 			return err
@@ -163,16 +163,16 @@ func (h *Hub) accept(conn net.Conn) bool {
 	p := Peer{Addr: addrOf(conn)}
 	secure := tls.Server(conn, h.tls(fleet.RoleRegion, &p.Cert))
 	if err := secure.HandshakeContext(context.Background()); err != nil {
-		h.opts.Log.Info("a link was refused", "from", p.Addr, "err", err)
+		h.opts.Log.Info("rejected incoming link", "from", p.Addr, "err", err)
 		return false
 	}
 	first, err := readFrame(secure, len(ask)+wire.MaxOrigin)
 	name, second := strings.CutPrefix(string(first), ask)
 	if err == nil && !p.Cert.Owns(name) {
-		err = fmt.Errorf("%w: %q is not a name for the certificate of region %q", fleet.ErrRefused, name, p.Cert.Name)
+		err = fmt.Errorf("%w: name %q is not covered by the certificate of region %q", fleet.ErrRefused, name, p.Cert.Name)
 	}
 	if err != nil {
-		h.opts.Log.Info("a link was refused", "from", p.Addr, "err", err)
+		h.opts.Log.Info("rejected incoming link", "from", p.Addr, "err", err)
 		return false
 	}
 	if second {
@@ -196,7 +196,7 @@ func (h *Hub) Keep(ctx context.Context, address string, dial Dialer) {
 			wait, failed = againAfter, false
 		case ctx.Err() == nil && !failed:
 			failed = true
-			h.opts.Log.Warn("no link to a director; trying on", "address", address, "err", err)
+			h.opts.Log.Warn("failed to link to director; retrying", "address", address, "err", err)
 		}
 		timer := time.NewTimer(wait + rand.N(wait/2))
 		select {
@@ -209,10 +209,10 @@ func (h *Hub) Keep(ctx context.Context, address string, dial Dialer) {
 }
 
 // errLinked is the error for a second stream to the same director.
-var errLinked = errors.New("there is a stream to this director already; is it listed twice?")
+var errLinked = errors.New("already linked to this director; check gossip.links for duplicates")
 
 // errRevoked ends the stream of who is no member any more.
-var errRevoked = errors.New("its certificate does not hold any more")
+var errRevoked = errors.New("peer certificate has expired or was revoked")
 
 // open opens a stream, and returns at its end, without an error if it was one.
 func (h *Hub) open(ctx context.Context, address string, dial Dialer) error {
@@ -256,7 +256,7 @@ func (h *Hub) run(p Peer, conn *tls.Conn, take func([]byte)) {
 	if !h.add(p.Name, l) {
 		return
 	}
-	h.opts.Log.Info("a link is open", "to", p.Name, "addr", p.Addr)
+	h.opts.Log.Info("link opened", "to", p.Name, "addr", p.Addr)
 	h.opts.Opened(p)
 	err := l.run(take, func() bool { return p.Cert.Valid(h.opts.Now()) == nil && !h.opts.Roots.Revoked(p.Cert) })
 	h.mu.Lock()
@@ -268,7 +268,7 @@ func (h *Hub) run(p Peer, conn *tls.Conn, take func([]byte)) {
 	if last {
 		h.opts.Closed(p.Name)
 	}
-	h.opts.Log.Info("a link has ended", "to", p.Name, "addr", p.Addr, "err", err)
+	h.opts.Log.Info("link closed", "to", p.Name, "addr", p.Addr, "err", err)
 }
 
 // add registers a stream. It ends another one of the same member, which has opened a new one
@@ -300,7 +300,7 @@ func readFrame(r io.Reader, most int) ([]byte, error) {
 	}
 	size := binary.BigEndian.Uint32(head[:])
 	if size > uint32(most) {
-		return nil, fmt.Errorf("a frame of %d bytes, at most %d allowed", size, most)
+		return nil, fmt.Errorf("frame of %d bytes, at most %d allowed", size, most)
 	}
 	b := make([]byte, size)
 	_, err := io.ReadFull(r, b)

@@ -78,7 +78,7 @@ func checkControl(c *Control) error {
 }
 
 // errEntry is the error of an entry that no director writes.
-var errEntry = errors.New("an entry names nothing, or a figure makes no sense")
+var errEntry = errors.New("an entry has an index or value out of range")
 
 func (c *Control) checkEntries() error {
 	regions, models, cells := uint32(len(c.GetRegions())), uint32(len(c.GetModels())), uint32(len(c.GetCells()))

@@ -57,7 +57,7 @@ func checkCoord(c *Coord) error {
 	far := func(v int32) bool { return v < -MaxRTT || v > MaxRTT }
 	switch {
 	case slices.ContainsFunc(c.GetAt(), far) || far(c.GetAdjustment()):
-		return fmt.Errorf("further than %d µs from the middle", MaxRTT)
+		return fmt.Errorf("coordinate is more than %d µs from the origin", MaxRTT)
 	case len(c.GetAt()) != Dimensions:
 		return fmt.Errorf("%d dimensions, want %d", len(c.GetAt()), Dimensions)
 	case c.GetHeight() > MaxRTT:
@@ -65,7 +65,7 @@ func checkCoord(c *Coord) error {
 	case c.GetError() > MaxError:
 		return fmt.Errorf("error of %d thousandths, at most %d allowed", c.GetError(), MaxError)
 	case len(c.GetRegions()) != len(c.GetRtt()) || len(c.GetRegions()) > MaxMeasured:
-		return fmt.Errorf("%d regions and %d round trips, want as many, and at most %d", len(c.GetRegions()), len(c.GetRtt()), MaxMeasured)
+		return fmt.Errorf("%d regions and %d round trips, want equal counts of at most %d", len(c.GetRegions()), len(c.GetRtt()), MaxMeasured)
 	case !ascends(c.GetRegions()):
 		return fmt.Errorf("regions are not in order")
 	}

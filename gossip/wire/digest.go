@@ -126,7 +126,7 @@ func DecodeHeld(b []byte) (*Held, error) {
 func EncodeWant(w *Want) ([]byte, error) {
 	b, err := order.Marshal(w)
 	if err != nil {
-		return nil, fmt.Errorf("encode want: %w", err)
+		return nil, fmt.Errorf("encode status request: %w", err)
 	}
 	return b, nil
 }
@@ -138,10 +138,10 @@ func DecodeWant(b []byte) (*Want, error) {
 		return nil, err
 	}
 	if err := checkOrigin(w.GetOrigin()); err != nil {
-		return nil, fmt.Errorf("decode want: %w", err)
+		return nil, fmt.Errorf("decode status request: %w", err)
 	}
 	if err := checkOrigin(w.GetFrom()); err != nil {
-		return nil, fmt.Errorf("decode want: from: %w", err)
+		return nil, fmt.Errorf("decode status request: from: %w", err)
 	}
 	return w, nil
 }

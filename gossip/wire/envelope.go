@@ -136,7 +136,7 @@ func checkOrigin(s string) error {
 	}
 	for i := range len(s) {
 		if s[i] <= ' ' || s[i] > '~' {
-			return fmt.Errorf("origin %q holds a byte outside of visible ASCII", s)
+			return fmt.Errorf("origin %q contains a byte outside of visible ASCII", s)
 		}
 	}
 	return nil
@@ -150,7 +150,7 @@ func checkText(field, s string) error {
 	}
 	for _, r := range s {
 		if unicode.IsControl(r) {
-			return fmt.Errorf("%s %q holds a control character", field, s)
+			return fmt.Errorf("%s %q contains a control character", field, s)
 		}
 	}
 	return nil

@@ -47,12 +47,12 @@ func DecodeOverride(body *Body) (*override.Override, error) {
 	}
 	for _, at := range []uint64{m.GetAt(), m.GetSeen(), m.GetExpires(), m.GetOver()} {
 		if at >= MaxEpoch {
-			return nil, fmt.Errorf("decode override: a time of %d µs", at)
+			return nil, fmt.Errorf("decode override: time of %d µs is out of range", at)
 		}
 	}
 	o.At, o.Seen = override.Stamp(m.GetAt()), override.Stamp(m.GetSeen())
 	if m.GetOver() > uint64(override.Longest.Microseconds()) {
-		return nil, fmt.Errorf("decode override: a ramp of %d µs", m.GetOver())
+		return nil, fmt.Errorf("decode override: ramp of %d µs is too long", m.GetOver())
 	}
 	o.Over = time.Duration(m.GetOver()) * time.Microsecond
 	if m.GetExpires() != 0 {
@@ -68,7 +68,7 @@ func DecodeOverride(body *Body) (*override.Override, error) {
 		return nil, fmt.Errorf("decode override: %w", err)
 	}
 	if body.GetKey() != o.Key() || body.GetEpoch() != uint64(o.Order()) {
-		return nil, fmt.Errorf("decode override: key %q in epoch %d is not that of %q", body.GetKey(), body.GetEpoch(), o.Key())
+		return nil, fmt.Errorf("decode override: record key %q and epoch %d do not match override %q", body.GetKey(), body.GetEpoch(), o.Key())
 	}
 	return o, nil
 }

@@ -98,7 +98,7 @@ func checkPods(m *Pods) error {
 	case pods > MaxPods:
 		return fmt.Errorf("%d pods, at most %d allowed", pods, MaxPods)
 	case len(m.GetInFlight()) != pods*models:
-		return fmt.Errorf("%d loads of %d pods and %d models", len(m.GetInFlight()), pods, models)
+		return fmt.Errorf("%d loads for %d pods and %d models, want one per pod and model", len(m.GetInFlight()), pods, models)
 	case !ascends(m.GetModels()) || !ascends(m.GetPods()):
 		return fmt.Errorf("models or pods are not in order")
 	case slices.ContainsFunc(m.GetInFlight(), func(n uint32) bool { return n > MaxRequests }):

@@ -155,11 +155,11 @@ func checkEndpoints(all []*Endpoint) error {
 			continue
 		}
 		if usable++; len(e.GetAddrs()) == 0 {
-			return fmt.Errorf("endpoint %q has no address; give those that DNS answers are to carry", e.GetHost())
+			return fmt.Errorf("endpoint %q has no address; list the addresses to use in DNS answers", e.GetHost())
 		}
 	}
 	if usable == 0 {
-		return fmt.Errorf("no endpoint among %d that is http or https; a region needs one, with its addresses", len(all))
+		return fmt.Errorf("no endpoint among %d uses http or https; a region needs at least one, with addresses", len(all))
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ func checkEndpoints(all []*Endpoint) error {
 // checkEncodable finds what encodeModel's unsigned fields would hide.
 func checkEncodable(m *regions.ModelStatus) error {
 	if m.Slots < 0 || m.Wait < 0 || m.TTFT < 0 || m.Residence < 0 {
-		return fmt.Errorf("slots %d, wait %d, TTFT %d, residence %d: none may be negative", m.Slots, m.Wait, m.TTFT, m.Residence)
+		return fmt.Errorf("slots %d, wait %d, TTFT %d, service time %d: none may be negative", m.Slots, m.Wait, m.TTFT, m.Residence)
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func checkModel(m *Model) error {
 	case m.GetTtft() > uint64(maxTime):
 		return fmt.Errorf("TTFT of %d µs, at most a day allowed", m.GetTtft())
 	case m.GetResidence() > uint64(maxTime):
-		return fmt.Errorf("residence of %d µs, at most a day allowed", m.GetResidence())
+		return fmt.Errorf("service time of %d µs, at most a day allowed", m.GetResidence())
 	}
 	for _, n := range []uint32{m.GetPodsReady(), m.GetPodsWarming(), m.GetPodsEjected(), m.GetPodsDraining(), m.GetPodsGone()} {
 		if n > math.MaxUint16 {
@@ -297,7 +297,7 @@ func checkEndpoint(m *Endpoint) error {
 			return fmt.Errorf("endpoint %q: address of %d bytes, want 4 or 16", host, len(b))
 		}
 		if a.Is4In6() || a.IsUnspecified() || a.IsMulticast() {
-			return fmt.Errorf("endpoint %q: %s is not the address of a host", host, a)
+			return fmt.Errorf("endpoint %q: %s is not a unicast host address", host, a)
 		}
 	}
 	return nil

@@ -42,11 +42,11 @@ func checkView(v *View) error {
 	case n > MaxViewed:
 		return fmt.Errorf("%d members, at most %d allowed", n, MaxViewed)
 	case len(v.GetStates()) != n || len(v.GetAges()) != n:
-		return fmt.Errorf("%d members, %d states and %d ages", n, len(v.GetStates()), len(v.GetAges()))
+		return fmt.Errorf("%d members, %d states and %d ages, want equal counts", n, len(v.GetStates()), len(v.GetAges()))
 	case !ascends(v.GetMembers()):
 		return fmt.Errorf("members are not in order")
 	case slices.ContainsFunc(v.GetStates(), func(s uint32) bool { return s == 0 || s > MaxMemberState }):
-		return fmt.Errorf("a member's state is none of 1 to %d", MaxMemberState)
+		return fmt.Errorf("member state must be between 1 and %d", MaxMemberState)
 	}
 	return nil
 }
