@@ -11,27 +11,27 @@ import (
 )
 
 const (
-	// relayTimes is how often each member passes a message on, times the decimal
-	// logarithm of the membership; see digestEvery.
-	relayTimes = 2
-	// maxRelayed is the most bytes of an envelope that is passed on. A digest has
-	// less than 200 with names as they are, and 320 with the longest.
-	maxRelayed = 512
-	// maxRelays is how many messages wait to be passed on: one of each agent of a
-	// fleet five times as large as any that was tested. They are half a MiB.
-	maxRelays = 1024
+	// retransmitMult is the retransmit multiplier: each member relays a message
+	// retransmitMult·log10(members) times. See digestInterval for the bandwidth budget.
+	retransmitMult = 2
+	// maxBroadcastSize is the maximum size of a relayed envelope in bytes. A digest takes under 200 with
+	// typical names and 320 with the longest.
+	maxBroadcastSize = 512
+	// maxBroadcasts caps the broadcast queue at 512 KiB: one message per agent in a fleet five times
+	// the largest tested.
+	maxBroadcasts = 1024
 )
 
-// relays is the queue of what this member passes on.
-type relays struct {
+// broadcastQueue holds the records waiting to be relayed to other members.
+type broadcastQueue struct {
 	mu    sync.Mutex
 	queue *relay.Queue
-	full  sync.Once // it was logged that there is no room
-	large sync.Once // it was logged that a record is too large
+	full  sync.Once // logs the first overflow
+	large sync.Once // logs the first oversized record
 }
 
-// classOf is how urgently a record of a kind is passed on, or false if it never
-// is: statuses, spill rows and loads of pods are sent to whom they concern.
+// classOf returns the broadcast priority of a record kind. It returns false for statuses,
+// spill rows and pod loads, which are only sent directly.
 func classOf(kind wire.Kind) (relay.Class, bool) {
 	switch kind {
 	case wire.Kind_STATUS, wire.Kind_SPILL, wire.Kind_PODS:
@@ -45,57 +45,56 @@ func classOf(kind wire.Kind) (relay.Class, bool) {
 	}
 }
 
-// passOn has a record passed on to random members, a few times, with the news of
-// who is a member.
-func (n *Node) passOn(k slot, body *wire.Body, raw []byte, heard time.Time) {
+// queueBroadcast queues a record to be piggybacked on memberlist's gossip to random members.
+func (n *Node) queueBroadcast(k recordKey, body *wire.Body, raw []byte, received time.Time) {
 	class, ok := classOf(k.kind)
 	if !ok {
 		return
 	}
-	n.relays.mu.Lock()
-	err := n.relays.queue.Put(relay.Message{
+	n.broadcasts.mu.Lock()
+	err := n.broadcasts.queue.Put(relay.Message{
 		Name:  relay.Name{Role: string(k.role), Kind: int32(k.kind), Origin: k.origin, Key: k.key},
-		Class: class, Epoch: body.GetEpoch(), Version: body.GetVersion(), Raw: raw, Heard: heard,
+		Class: class, Epoch: body.GetEpoch(), Version: body.GetVersion(), Raw: raw, Heard: received,
 	})
-	n.relays.mu.Unlock()
+	n.broadcasts.mu.Unlock()
 	if err == nil || errors.Is(err, relay.ErrOld) {
 		return
 	}
 	n.metrics.dropped.WithLabelValues("relay").Inc()
-	once := &n.relays.large
+	once := &n.broadcasts.large
 	if errors.Is(err, relay.ErrFull) {
-		once = &n.relays.full
+		once = &n.broadcasts.full
 	}
 	once.Do(func() {
 		n.log.Warn("failed to queue record for broadcast; push/pull will deliver it", "kind", kindName(k.kind), "origin", k.origin, "key", k.key, "err", err)
 	})
 }
 
-// encodeHeld is the message of a record that came from elsewhere.
-func encodeHeld(raw []byte, age time.Duration) ([]byte, error) {
+// encodeRelayed encodes a relayed record together with its age.
+func encodeRelayed(raw []byte, age time.Duration) ([]byte, error) {
 	b, err := wire.EncodeHeld(&wire.Held{Envelope: raw, AgeMs: uint64(max(0, age.Milliseconds()))})
-	return message(typeHeld, b), err
+	return message(typeRelayed, b), err
 }
 
-// share passes on what is news here and came by itself, tells an operator's word at once to
-// those who hear of others' records by links alone, and welcomes who is heard again.
-func (i *intake) share(k slot, body *wire.Body, cert *fleet.Cert, raw []byte, heard time.Time, by way) {
+// propagate propagates a newly accepted record. It rebroadcasts relayed records, resyncs a sender
+// that has been silent, and forwards overrides to linked peers, which receive no broadcasts.
+func (i *receiver) propagate(k recordKey, body *wire.Body, cert *fleet.Cert, raw []byte, received time.Time, by arrival) {
 	order := k.kind == wire.Kind_OVERRIDE
 	switch {
-	case by == direct:
-		i.welcome(i.members.returned(k.origin, heard))
-	case by == passed, by == pulled && order && i.Synced(): // others may not know it either
-		i.passOn(k, body, raw, heard)
+	case by == viaDirect:
+		i.resyncMember(i.members.recordContact(k.origin, received))
+	case by == viaRelay, by == viaPushPull && order && i.Synced(): // peers may have missed it too
+		i.queueBroadcast(k, body, raw, received)
 	}
 	if !order {
 		return
 	}
-	told, err := encodeTold(cert, &wire.Held{Envelope: raw, AgeMs: uint64(max(0, i.now().Sub(heard).Milliseconds()))})
+	msg, err := encodeOverrides(cert, &wire.Held{Envelope: raw, AgeMs: uint64(max(0, i.now().Sub(received).Milliseconds()))})
 	if err != nil {
 		i.log.Error("failed to encode override for linked members", "err", err)
 		return
 	}
 	for _, name := range i.members.linked() {
-		i.links.Put(name, k.lane(), told)
+		i.links.Put(name, k.queueKey(), msg)
 	}
 }

@@ -32,9 +32,9 @@ var (
 	seedAddr  = netip.MustParseAddrPort("10.0.0.1:7946")
 )
 
-// world is a fleet on a network in memory, within a synctest bubble. The first
+// cluster is a fleet on a network in memory, within a synctest bubble. The first
 // member is everybody's seed.
-type world struct {
+type cluster struct {
 	t     *testing.T
 	net   *gossiptest.Network
 	fleet *fleet.Authority
@@ -48,22 +48,22 @@ type world struct {
 // proc is one running member.
 type proc struct {
 	*gossip.Node
-	registry *prometheus.Registry
-	place    *gossiptest.Transport
-	draining atomic.Bool // what an agent says from its next status on
-	stop     context.CancelFunc
-	ended    chan struct{}
+	registry  *prometheus.Registry
+	transport *gossiptest.Transport
+	draining  atomic.Bool // what an agent says from its next status on
+	stop      context.CancelFunc
+	ended     chan struct{}
 
 	mu       sync.Mutex
 	received []gossip.Received
 }
 
-// inWorld runs a test in virtual time, ends all members after it, and lets the
+// withCluster runs a test in virtual time, ends all members after it, and lets the
 // rest of memberlist run out.
-func inWorld(t *testing.T, f func(w *world)) {
+func withCluster(t *testing.T, f func(w *cluster)) {
 	t.Helper()
 	gossiptest.InBubble(t, func(t *testing.T) {
-		w := &world{
+		w := &cluster{
 			t: t, net: gossiptest.NewNetwork(1), ids: map[string]*fleet.Identity{},
 			procs: map[string]*proc{}, addrs: map[string]netip.AddrPort{},
 		}
@@ -90,7 +90,7 @@ func advance(d time.Duration) {
 }
 
 // until advances in small steps until cond holds, and gives the time it took.
-func (w *world) until(within time.Duration, what string, cond func() bool) time.Duration {
+func (w *cluster) until(within time.Duration, what string, cond func() bool) time.Duration {
 	w.t.Helper()
 	start := time.Now()
 	for !cond() {
@@ -104,7 +104,7 @@ func (w *world) until(within time.Duration, what string, cond func() bool) time.
 
 // identity issues one certificate per subject: a director for names without a
 // slash, else the region before it.
-func (w *world) identity(member string) *fleet.Identity {
+func (w *cluster) identity(member string) *fleet.Identity {
 	w.t.Helper()
 	name, _, agent := strings.Cut(member, "/")
 	if id := w.ids[name]; id != nil {
@@ -127,7 +127,7 @@ func endpointOf(region string) regions.Endpoint {
 }
 
 // add starts a member; change may alter its options.
-func (w *world) add(member string, change func(*gossip.Options)) *proc {
+func (w *cluster) add(member string, change func(*gossip.Options)) *proc {
 	w.t.Helper()
 	addr, again := w.addrs[member]
 	if !again {
@@ -138,8 +138,8 @@ func (w *world) add(member string, change func(*gossip.Options)) *proc {
 	o := gossip.DefaultOptions()
 	o.Name, o.Identity, o.Roots = member, w.identity(member), fleet.NewRoots(w.fleet)
 	o.Keys, o.Label = [][]byte{gossipKey}, "test"
-	p.place = w.net.Transport(addr)
-	o.Transport = p.place
+	p.transport = w.net.Transport(addr)
+	o.Transport = p.transport
 	o.Seeds = gossip.StaticSeeds(seedAddr.String())
 	o.Registry = p.registry
 	o.OnRecord = func(r gossip.Received) {
@@ -171,7 +171,7 @@ func (w *world) add(member string, change func(*gossip.Options)) *proc {
 }
 
 // agent starts an agent that renews its status until it ends.
-func (w *world) agent(member string) *proc {
+func (w *cluster) agent(member string) *proc {
 	w.t.Helper()
 	p := w.add(member, nil)
 	w.wg.Go(func() {
@@ -203,7 +203,7 @@ func statusOf(member string, load uint32) regions.Status {
 }
 
 // kill ends a member as a crash does.
-func (w *world) kill(member string) {
+func (w *cluster) kill(member string) {
 	w.t.Helper()
 	p := w.procs[member]
 	p.Kill()
@@ -213,7 +213,7 @@ func (w *world) kill(member string) {
 }
 
 // leave ends a member as SIGTERM does.
-func (w *world) leave(member string) {
+func (w *cluster) leave(member string) {
 	w.t.Helper()
 	p := w.procs[member]
 	p.stop()

@@ -13,56 +13,55 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// trips are the distances between regions as they were last made out.
-type trips struct {
-	mu   sync.Mutex
-	all  []regions.Trip
-	till time.Time
+// rttCache caches the region-to-region RTTs.
+type rttCache struct {
+	mu      sync.Mutex
+	all     []regions.Trip
+	expires time.Time
 }
 
-// tripsEvery is how often they are made out anew: what they are made from changes rarely.
-const tripsEvery = time.Second
+// rttCacheTTL is the lifetime of the RTT cache. Its inputs rarely change.
+const rttCacheTTL = time.Second
 
-// Trips are the round trips between all regions whose agents have said how far others are,
-// in a fixed order, as [mesh.Trips] makes them out. The slice is shared: readers must not
-// change it.
+// Trips returns the RTTs between all regions that have published coordinates, as computed by
+// [mesh.Trips]. The order is deterministic. Callers must not modify the slice.
 func (n *Node) Trips() []regions.Trip {
 	now := n.now()
-	n.trips.mu.Lock()
-	defer n.trips.mu.Unlock()
-	if !now.Before(n.trips.till) {
-		n.trips.all, n.trips.till = mesh.Trips(n.store.coords()), now.Add(tripsEvery)
+	n.rtts.mu.Lock()
+	defer n.rtts.mu.Unlock()
+	if !now.Before(n.rtts.expires) {
+		n.rtts.all, n.rtts.expires = mesh.Trips(n.store.coords()), now.Add(rttCacheTTL)
 	}
-	return n.trips.all
+	return n.rtts.all
 }
 
-// coords are what agents say of their distances.
+// coords returns the coordinate records published by agents.
 func (s *store) coords() (out []mesh.Said) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for k, r := range s.slots {
+	for k, r := range s.records {
 		if k.kind == wire.Kind_COORD && k.role == fleet.RoleRegion {
 			if c := payloadOf(r.raw, wire.DecodeCoord); c != nil {
-				out = append(out, mesh.Said{Region: regions.ID(r.by.name), Coord: c})
+				out = append(out, mesh.Said{Region: regions.ID(r.signer.name), Coord: c})
 			}
 		}
 	}
 	return out
 }
 
-// mesh is this member's part in finding out how far members are from each other.
-func (n *Node) mesh() *mesh.Mesh {
+// newMesh creates the loop that measures and publishes this member's RTTs.
+func (n *Node) newMesh() *mesh.Mesh {
 	return mesh.New(mesh.Options{
 		Name: n.opts.Name, Ping: n.ping, Now: n.now, Log: n.log,
 		Place: func() *regions.Location {
-			if r := n.store.get(statusSlot(n.opts.Name)); r != nil && r.status != nil {
+			if r := n.store.get(statusKey(n.opts.Name)); r != nil && r.status != nil {
 				return &r.status.Location
 			}
 			return nil
 		},
 		Peers: func() (out []mesh.Peer) {
-			n.members.pick(func(e *member) bool {
-				if e.State == MemberAlive && e.proven && e.Name != n.opts.Name {
+			n.members.filter(func(e *member) bool {
+				if e.State == MemberAlive && e.verified && e.Name != n.opts.Name {
 					out = append(out, mesh.Peer{Name: e.Name, Region: e.Region})
 				}
 				return false
@@ -74,7 +73,7 @@ func (n *Node) mesh() *mesh.Mesh {
 			if p.Region == "" {
 				role = RoleDirector
 			}
-			return payloadOf(n.store.raw(slot{role: role.signs(), kind: wire.Kind_COORD, origin: p.Name}), wire.DecodeCoord)
+			return payloadOf(n.store.raw(recordKey{role: role.certRole(), kind: wire.Kind_COORD, origin: p.Name}), wire.DecodeCoord)
 		},
 		Say: func(c *wire.Coord) error {
 			payload, err := wire.EncodeCoord(c)
@@ -86,8 +85,8 @@ func (n *Node) mesh() *mesh.Mesh {
 	})
 }
 
-// ping measures the round trip to a member. memberlist does not end early; its goroutine
-// ends within a probe's time.
+// ping measures the RTT to a member. memberlist's Ping cannot be canceled, so its goroutine
+// may outlive ctx by one probe timeout.
 func (n *Node) ping(ctx context.Context, name string) (time.Duration, error) {
 	to := n.members.find(name)
 	if to == nil {

@@ -13,7 +13,7 @@ import (
 // TestTrips: a director learns how far regions are from each other, though a tenth of the
 // packets is lost, and knows it at once when it begins anew.
 func TestTrips(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		w.net.Loss(100)
 		// Members are on a line, by their addresses, which are given in this order.
 		spots := map[byte]time.Duration{1: 0, 2: 0, 3: 40 * time.Millisecond, 4: 90 * time.Millisecond, 5: 90 * time.Millisecond}

@@ -9,13 +9,14 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 )
 
-// delegate is what memberlist calls. Its methods run on memberlist's goroutines:
-// they copy, hand over and return.
+// delegate implements memberlist's callbacks. They run on memberlist's goroutines, so they
+// copy and enqueue their input without blocking.
 type delegate Node
 
-// NodeMeta is what members know of this one before any record: whom to send to.
+// NodeMeta implements memberlist.Delegate. Peers use the signed metadata to authenticate this
+// member and choose which records to send to it.
 func (d *delegate) NodeMeta(limit int) []byte {
-	meta, err := introduce(d.identity.Load(), d.opts.Name, d.addr)
+	meta, err := signMeta(d.identity.Load(), d.opts.Name, d.addr)
 	if err != nil {
 		d.log.Error("failed to build member metadata", "err", err)
 		return nil
@@ -28,7 +29,8 @@ func (d *delegate) NodeMeta(limit int) []byte {
 	return b
 }
 
-// NotifyMsg hands over one of our messages, whose bytes are memberlist's.
+// NotifyMsg implements memberlist.Delegate. It queues a copy of m, since memberlist reuses the
+// buffer.
 func (d *delegate) NotifyMsg(m []byte) {
 	if len(m) == 0 {
 		return
@@ -40,15 +42,15 @@ func (d *delegate) NotifyMsg(m []byte) {
 	}
 }
 
-// GetBroadcasts gives what is passed on in the next packet.
+// GetBroadcasts implements memberlist.Delegate. It returns the records for the next packet.
 func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	members := d.members.count()
-	d.relays.mu.Lock()
-	passed := d.relays.queue.Take(d.now(), members, overhead+1+wire.HeldOverhead, limit)
-	d.relays.mu.Unlock()
+	d.broadcasts.mu.Lock()
+	passed := d.broadcasts.queue.Take(d.now(), members, overhead+1+wire.HeldOverhead, limit)
+	d.broadcasts.mu.Unlock()
 	var out [][]byte
 	for _, p := range passed {
-		b, err := encodeHeld(p.Raw, p.Age)
+		b, err := encodeRelayed(p.Raw, p.Age)
 		if err != nil {
 			d.log.Error("failed to encode broadcast record", "err", err)
 			continue
@@ -59,9 +61,9 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	return out
 }
 
-// LocalState is this side of a push/pull.
+// LocalState implements memberlist.Delegate. It returns the local state for a push/pull.
 func (d *delegate) LocalState(bool) []byte {
-	state := d.store.state(d.identity.Load().Cert, d.opts.Roots.RevokedLists(), d.now(), wire.MaxState, lasting)
+	state := d.store.state(d.identity.Load().Cert, d.opts.Roots.RevokedLists(), d.now(), wire.MaxState, inPushPull)
 	state.Whole = d.opts.role() == RoleDirector && (*Node)(d).Complete()
 	b, err := wire.EncodeState(state)
 	if err != nil {
@@ -71,7 +73,7 @@ func (d *delegate) LocalState(bool) []byte {
 	return b
 }
 
-// MergeRemoteState hands over the other side of a push/pull.
+// MergeRemoteState implements memberlist.Delegate. It queues a peer's push/pull state.
 func (d *delegate) MergeRemoteState(state []byte, _ bool) {
 	if len(state) == 0 {
 		return
@@ -83,20 +85,21 @@ func (d *delegate) MergeRemoteState(state []byte, _ bool) {
 	}
 }
 
-// NotifyConflict says that two processes have one name, once a minute. The second is no member
-// until the first is gone, though it is believed: it may be the same one, back at another address.
+// NotifyConflict implements memberlist.ConflictDelegate. It logs a duplicate name at most once
+// a minute. The second process cannot join until the first is gone, but its records are
+// accepted: it may be the same member restarted at a new address.
 func (d *delegate) NotifyConflict(first, second *memberlist.Node) {
 	d.members.mu.Lock()
 	e, now := d.members.byName[first.Name], d.now()
-	silent := e == nil || now.Sub(e.rival) < time.Minute
+	silent := e == nil || now.Sub(e.conflictLogged) < time.Minute
 	if !silent {
-		e.rival = now
+		e.conflictLogged = now
 	}
 	d.members.mu.Unlock()
 	if silent {
 		return
 	}
-	if first.Name == d.opts.Name { // the others know another one
+	if first.Name == d.opts.Name { // peers already know the other process by this name
 		first, second = second, first
 	}
 	d.log.Warn("duplicate member name: the second process cannot join until the first is gone; give each a unique name",

@@ -8,61 +8,58 @@ import (
 )
 
 const (
-	// digestEvery and digestJitter are how often an agent says its digest when
-	// nothing changes. With 200 agents every member passes on 20 digests a second,
-	// each 2·ceil(log10(201)) = 6 times in at most 214 bytes: 26 kB/s, of the 48 that
-	// gossip of 4 packets of 1,200 bytes each 100 ms has room for. The jitter keeps
-	// agents that started together from speaking together.
-	digestEvery  = 9500 * time.Millisecond
-	digestJitter = time.Second
-	// digestAgain is how long after an urgent digest it is said again, and urgentTimes
-	// how often it is said in all: what is passed on at random misses 3 of 100
-	// members with 10 % loss, three times in a row 3 of 100,000.
-	digestAgain = time.Second
-	urgentTimes = 3
-	// digestGap is the least time between two digests, however often the status
-	// changes.
-	digestGap = heartbeat
+	// digestInterval and digestJitter set how often an agent publishes an unchanged digest. With 200
+	// agents each member relays 20 digests per second, each 2·ceil(log10(201)) = 6 times in at
+	// most 214 bytes. That uses 26 of the 48 kB/s available (four 1,200-byte packets every 100
+	// ms). The jitter desynchronizes agents that started together.
+	digestInterval = 9500 * time.Millisecond
+	digestJitter   = time.Second
+	// An urgent digest is published urgentDigestCount times, urgentDigestInterval apart. At 10% packet loss one
+	// broadcast misses 3 in 100 members; three miss 3 in 100,000.
+	urgentDigestInterval = time.Second
+	urgentDigestCount    = 3
+	// minDigestGap is the minimum interval between digests, however often the status changes.
+	minDigestGap = heartbeat
 )
 
-// urgency is what of a status is passed on as soon as it changes.
-type urgency struct {
+// urgentFields holds the status fields whose change triggers an immediate digest.
+type urgentFields struct {
 	draining, stopping, serving bool
 	endpoints                   uint64
 }
 
-func urgencyOf(d *wire.Digest) urgency {
-	return urgency{draining: d.GetDraining(), stopping: d.GetStopping(), serving: d.GetSlots() > 0, endpoints: d.GetEndpoints()}
+func urgentFieldsOf(d *wire.Digest) urgentFields {
+	return urgentFields{draining: d.GetDraining(), stopping: d.GetStopping(), serving: d.GetSlots() > 0, endpoints: d.GetEndpoints()}
 }
 
-// digests is when an agent says its digest.
-type digests struct {
-	said  urgency
-	sent  time.Time
-	next  time.Time
-	again int // how often soon again, after an urgent change
+// digestSchedule tracks when an agent's next digest is due.
+type digestSchedule struct {
+	last    urgentFields
+	sent    time.Time
+	next    time.Time
+	repeats int // quick repeats left after an urgent change
 }
 
-// due reports whether a digest is to be said now, and notes that it is.
-func (d *digests) due(now time.Time, u urgency, jitter time.Duration) bool {
-	if u != d.said {
-		d.said, d.again, d.next = u, urgentTimes, d.sent.Add(digestGap)
+// due reports whether a digest should be sent now and, if so, schedules the next one.
+func (d *digestSchedule) due(now time.Time, u urgentFields, jitter time.Duration) bool {
+	if u != d.last {
+		d.last, d.repeats, d.next = u, urgentDigestCount, d.sent.Add(minDigestGap)
 	}
 	if now.Before(d.next) {
 		return false
 	}
-	d.sent, d.next = now, now.Add(digestEvery+jitter)
-	if d.again = max(0, d.again-1); d.again > 0 {
-		d.next = now.Add(digestAgain)
+	d.sent, d.next = now, now.Add(digestInterval+jitter)
+	if d.repeats = max(0, d.repeats-1); d.repeats > 0 {
+		d.next = now.Add(urgentDigestInterval)
 	}
 	return true
 }
 
-// sealDigestLocked signs the digest of the status that was sealed last, if it is
-// due. It has the status's own epoch and version. The publisher's lock is held.
+// sealDigestLocked signs a digest of the latest signed status if one is due. The digest
+// carries that status's epoch and version. The caller must hold the publisher's lock.
 func (n *Node) sealDigestLocked(now time.Time) (body *wire.Body, raw []byte, err error) {
 	p := &n.own
-	if !p.digests.due(now, urgencyOf(p.digest), rand.N(digestJitter)) {
+	if !p.digests.due(now, urgentFieldsOf(p.digest), rand.N(digestJitter)) {
 		return nil, nil, nil
 	}
 	payload, err := wire.EncodeDigest(p.digest)

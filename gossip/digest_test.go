@@ -22,7 +22,7 @@ func unraced(t *testing.T) {
 }
 
 // fleetOf24 is 3 directors and an agent in each of 21 regions, 50 ms apart.
-func fleetOf24(w *world) (directors []*proc, agents []regions.AgentID) {
+func fleetOf24(w *cluster) (directors []*proc, agents []regions.AgentID) {
 	w.t.Helper()
 	w.net.Delay(oneWay(50 * time.Millisecond))
 	for i := range 3 {
@@ -45,7 +45,7 @@ func fleetOf24(w *world) (directors []*proc, agents []regions.AgentID) {
 }
 
 // cutOff cuts a member off from some others, both ways.
-func (w *world) cutOff(member string, from ...string) {
+func (w *cluster) cutOff(member string, from ...string) {
 	a, others := w.addrs[member], map[netip.AddrPort]bool{}
 	for _, name := range from {
 		others[w.addrs[name]] = true
@@ -55,7 +55,7 @@ func (w *world) cutOff(member string, from ...string) {
 
 // everybody reports whether every member's status of an agent drains, or does
 // not.
-func (w *world) everybody(agent regions.AgentID, draining bool) bool {
+func (w *cluster) everybody(agent regions.AgentID, draining bool) bool {
 	for _, p := range w.procs {
 		if s := p.report(agent); s == nil || s.Draining != draining {
 			return false
@@ -81,7 +81,7 @@ func (p *proc) refusedForGood() float64 {
 // each 20 s with one random member, took minutes.
 func TestChangeReachesAll(t *testing.T) {
 	unraced(t)
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		_, agents := fleetOf24(w)
 		w.net.Loss(100)
 		var longest time.Duration
@@ -108,7 +108,7 @@ func TestChangeReachesAll(t *testing.T) {
 // vain gets there by its digest, and is never held to be younger than it is.
 func TestUnreachableDirectorIsKeptInformed(t *testing.T) {
 	unraced(t)
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		directors, agents := fleetOf24(w)
 		agent := agents[3]
 		w.cutOff(string(agent), "d1")
@@ -159,19 +159,19 @@ func TestGossipBytes(t *testing.T) {
 	if gossiptest.Raced {
 		t.Skip("it counts bytes, which no race changes, and takes the detector half a minute")
 	}
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		fleetOf24(w)
 		advance(15 * time.Second)
 		measure := func() float64 {
 			const over = 30 * time.Second // three digests
 			before := map[string]int64{}
 			for name, p := range w.procs {
-				before[name] = p.place.Sent()
+				before[name] = p.transport.Sent()
 			}
 			advance(over)
 			most := 0.0
 			for name, p := range w.procs {
-				most = max(most, float64(p.place.Sent()-before[name])/over.Seconds())
+				most = max(most, float64(p.transport.Sent()-before[name])/over.Seconds())
 			}
 			return most
 		}
@@ -207,7 +207,7 @@ func TestGossipBytes(t *testing.T) {
 // the heal.
 func TestPartitionEndsByDigest(t *testing.T) {
 	unraced(t)
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		_, agents := fleetOf24(w)
 		var east []netip.AddrPort
 		for _, name := range []string{"d3", "region-0/a", "region-1/a", "region-2/a", "region-3/a"} {
@@ -236,7 +236,7 @@ func TestPartitionEndsByDigest(t *testing.T) {
 // passes anything on, does no harm; and a kind of the next one, which nobody here
 // knows, is passed on to all, once and with its age.
 func TestVersionsBeside(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		for _, name := range []string{"d1", "d2"} {
 			w.add(name, nil)
 		}
@@ -295,7 +295,7 @@ func TestVersionsBeside(t *testing.T) {
 // TestHostileDigests: what is passed on is verified first, by each member. A digest
 // that is forged, foreign or old goes no further than the member that it was sent to.
 func TestHostileDigests(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d1, d2 := w.add("d1", nil), w.add("d2", nil)
 		w.agent("eu-west/a")
 		w.agent("us-east/a")
@@ -369,7 +369,7 @@ func TestHostileDigests(t *testing.T) {
 
 // TestPlaintextIsRefused: a member without the key gets nowhere.
 func TestPlaintextIsRefused(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		plain := w.add("d2", func(o *gossip.Options) { o.Keys, o.AllowPlaintext = nil, true })
 		other := w.add("d3", func(o *gossip.Options) { o.Keys = [][]byte{make([]byte, gossip.KeySize)} })

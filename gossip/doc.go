@@ -1,12 +1,26 @@
-// Package gossip keeps the members of a fleet in touch: who is there
-// (memberlist: SWIM with a shared key), and what each says of itself (records
-// signed by the fleet's certificates).
+// Package gossip maintains fleet membership and distributes signed records between agents and
+// directors. Membership uses memberlist (SWIM with a shared encryption key).
 //
-// An agent's status goes straight to every director and to the agents of its
-// own region, twice a second and at once when it changes; push/pull repairs
-// what is lost. A receiver believes nothing but signatures: a record changes
-// something only if a certificate of the fleet signed it, allows it, and it is
-// newer than what is known. Ages are the receiver's own measure. Statuses
-// outlive the membership of who sent them, so that losing sight of members never
-// empties a director's picture.
+// An agent sends its status directly to every director and to the agents of its region, twice
+// a second and on change. Push/pull repairs losses. A record is accepted only if it is signed
+// with a fleet certificate that permits its content and is newer than the stored version. Ages
+// use the receiver's clock. Statuses outlive their sender's membership, so a gossip failure
+// never empties a director's view.
+//
+// # Reading order
+//
+//   - Lifecycle: options.go, node.go, memberlist.go, delegate.go, members.go.
+//   - Sending: publish.go, epoch.go, send.go, sendqueue.go.
+//   - Receiving: receive.go, store.go, snapshot.go, persist.go.
+//   - Loss recovery: digest.go, broadcast.go, repair.go, statusprobe.go.
+//   - Security: identity.go, certs.go, revocation.go, transport.go, keys.go.
+//   - Other features: overrides.go, links.go, coordinates.go, views.go.
+//
+// # Subpackages
+//
+//   - Message formats: wire, challenge (status probe).
+//   - Security: fleet (PKI), trust (record verification), ring (keyring).
+//   - Transport: sockets, uplink (TLS links), lane (send queue), relay (broadcast queue).
+//   - Timing and topology: beat (heartbeats), rejoin, mesh (RTTs), view (view comparison).
+//   - Support: operator (admin API), gossiptest (in-memory network).
 package gossip

@@ -7,23 +7,23 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 )
 
-// EpochStore keeps a member's epoch over restarts. It is asked once by New and
-// told of each new epoch before anything is said under it.
+// EpochStore persists a member's epoch, a counter that increases on every start. New calls
+// Load once, and Save is called for each new epoch.
 type EpochStore interface {
-	// Load gives the last saved epoch, 0 if there is none.
+	// Load returns the last saved epoch, or 0 if there is none.
 	Load() (uint64, error)
 	Save(epoch uint64) error
 }
 
-// memoryEpochs is the EpochStore of who has no disk.
+// memoryEpochs is an EpochStore that persists nothing.
 type memoryEpochs struct{}
 
 func (memoryEpochs) Load() (uint64, error) { return 0, nil }
 
 func (memoryEpochs) Save(uint64) error { return nil }
 
-// firstEpoch takes the epoch after the stored one and after every remembered mark
-// of this member. If there is none after it, the version goes on instead.
+// firstEpoch picks an epoch above the stored one and above this member's persisted marks. At
+// the maximum epoch it continues the version sequence instead.
 func (n *Node) firstEpoch() error {
 	stored, err := n.epochs.Load()
 	if err != nil {
@@ -46,11 +46,10 @@ func (n *Node) firstEpoch() error {
 	return nil
 }
 
-// outrank goes above a record of this member's own name that is ahead of it: one
-// of before a restart without memory, or of another process of the same name.
-// Everything is published again under the new epoch. Above the last epoch there
-// are only versions.
-func (n *Node) outrank(epoch, version uint64) {
+// advanceEpoch moves past a newer record that bears this member's name and republishes everything.
+// Such a record comes from before a restart that lost the epoch, or from a process with the
+// same name. At the maximum epoch only the version advances.
+func (n *Node) advanceEpoch(epoch, version uint64) {
 	p := &n.own
 	p.mu.Lock()
 	if epoch < p.epoch || epoch == p.epoch && version <= p.version {
@@ -63,7 +62,7 @@ func (n *Node) outrank(epoch, version uint64) {
 	}
 	now := p.epoch
 	p.beats.Changed(n.now())
-	p.digests = digests{} // said anew, since what was said is behind by now
+	p.digests = digestSchedule{} // the last digest is now stale; send a new one
 	p.mu.Unlock()
 
 	n.metrics.outranked.Inc()
@@ -72,15 +71,14 @@ func (n *Node) outrank(epoch, version uint64) {
 		n.log.Warn("failed to save epoch; it will be recovered from peers after a restart", "epoch", now, "err", err)
 	}
 	n.republish()
-	p.nudge()
+	p.notify()
 }
 
-// correct sends an origin the newest record that is known of it: a member that
-// restarted without its epoch learns so above what it has to go. A duplicated or
-// overtaken packet causes one too, which its origin ignores.
-func (i *intake) correct(k slot) {
+// sendCorrection sends an origin its own newest record so that it can recover a lost epoch.
+// Duplicated or reordered packets also trigger this, and the origin ignores it.
+func (i *receiver) sendCorrection(k recordKey) {
 	node, raw := i.members.find(k.origin), i.store.raw(k)
-	if node == nil || raw == nil || !again(i.lastCorrected, k.origin, i.now()) {
+	if node == nil || raw == nil || !allowSend(i.lastCorrected, k.origin, i.now()) {
 		return
 	}
 	i.deliver(node, k, raw)

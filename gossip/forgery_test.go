@@ -31,7 +31,7 @@ func TestForgedStates(t *testing.T) {
 		"without a certificate": {"d9", ""}, "as a director": {"d9", "d9"}, "as a region": {"ap-south/x", "ap-south/x"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			withCluster(t, func(w *cluster) {
 				d := w.add("d1", nil)
 				w.agent("eu-west/a")
 				w.agent("us-east/a")
@@ -89,7 +89,7 @@ func TestForgedStates(t *testing.T) {
 }
 
 // fleetOfItsOwn is an operator of another fleet.
-func (w *world) fleetOfItsOwn(name string) *fleet.Identity {
+func (w *cluster) fleetOfItsOwn(name string) *fleet.Identity {
 	w.t.Helper()
 	a, err := fleet.NewAuthority("test", time.Now(), time.Hour)
 	if err != nil {

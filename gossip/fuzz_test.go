@@ -17,7 +17,7 @@ func fuzzNode(f *testing.F) (*Node, []byte) {
 	if err := n.Publish(Record{Kind: wire.Kind_RECORD, Key: "k", Payload: []byte("p")}); err != nil {
 		f.Fatal(err)
 	}
-	return n, n.store.raw(slot{role: fleet.RoleDirector, kind: wire.Kind_RECORD, origin: "d1", key: "k"})
+	return n, n.store.raw(recordKey{role: fleet.RoleDirector, kind: wire.Kind_RECORD, origin: "d1", key: "k"})
 }
 
 // FuzzMessage feeds the intake what a member can send: no panic, and nothing of
@@ -35,14 +35,14 @@ func FuzzMessage(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(message(typeCertResponse, response))
-	i := n.newIntake()
+	i := n.newReceiver()
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) == 0 {
 			return // NotifyMsg does not pass it on
 		}
-		i.message(inbound{message: b, at: start})
-		if len(n.store.slots) != 1 || len(n.store.certs) != 1 || n.own.epoch != 1 {
-			t.Errorf("%d records, %d certificates, epoch %d", len(n.store.slots), len(n.store.certs), n.own.epoch)
+		i.handleMessage(inbound{message: b, at: start})
+		if len(n.store.records) != 1 || len(n.store.certs) != 1 || n.own.epoch != 1 {
+			t.Errorf("%d records, %d certificates, epoch %d", len(n.store.records), len(n.store.certs), n.own.epoch)
 		}
 	})
 }
@@ -51,11 +51,11 @@ func FuzzMessage(f *testing.F) {
 func FuzzState(f *testing.F) {
 	n, _ := fuzzNode(f)
 	f.Add((*delegate)(n).LocalState(true))
-	i := n.newIntake()
+	i := n.newReceiver()
 	f.Fuzz(func(t *testing.T, b []byte) {
-		i.merge(inbound{message: b, at: start})
-		if len(n.store.slots) != 1 || len(n.store.certs) != 1 || n.own.epoch != 1 {
-			t.Errorf("%d records, %d certificates, epoch %d", len(n.store.slots), len(n.store.certs), n.own.epoch)
+		i.mergeState(inbound{message: b, at: start})
+		if len(n.store.records) != 1 || len(n.store.certs) != 1 || n.own.epoch != 1 {
+			t.Errorf("%d records, %d certificates, epoch %d", len(n.store.records), len(n.store.certs), n.own.epoch)
 		}
 	})
 }

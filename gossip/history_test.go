@@ -34,7 +34,7 @@ type history struct {
 	epochs    []uint64 // by agent; 0 is silent
 	version   uint64
 	all       []said
-	directors []*intake
+	directors []*receiver
 }
 
 var speakers = []string{"eu", "us"}
@@ -50,7 +50,7 @@ func newHistory(t *testing.T) *history {
 }
 
 // director makes one that remembers something, and knows all certificates.
-func (h *history) director(t *rapid.T, m Memory) *intake {
+func (h *history) director(t *rapid.T, m Memory) *receiver {
 	o := DefaultOptions()
 	o.Name, o.Identity, o.Roots, o.AllowPlaintext = "ns", h.ids["ns"], h.roots, true
 	o.Transport = gossiptest.NewNetwork(1).Transport(netip.MustParseAddrPort("10.0.0.1:7946"))
@@ -62,7 +62,7 @@ func (h *history) director(t *rapid.T, m Memory) *intake {
 	for _, id := range h.ids {
 		n.store.addCert(id.Cert)
 	}
-	return n.newIntake()
+	return n.newReceiver()
 }
 
 // begin forgets what was said before.
@@ -111,19 +111,19 @@ func (h *history) says(t *rapid.T, who string, body *wire.Body) said {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := slot{role: h.ids[who].Cert.Role, kind: body.GetKind(), origin: body.GetOrigin(), key: body.GetKey()}
+	k := recordKey{role: h.ids[who].Cert.Role, kind: body.GetKind(), origin: body.GetOrigin(), key: body.GetKey()}
 	s := said{k, body.GetEpoch(), body.GetVersion(), h.now, raw}
 	h.all = append(h.all, s)
 	return s
 }
 
-func (h *history) tell(d *intake, kind byte, content []byte) {
-	d.message(inbound{message: message(kind, content), at: h.now})
+func (h *history) tell(d *receiver, kind byte, content []byte) {
+	d.handleMessage(inbound{message: message(kind, content), at: h.now})
 }
 
 // exchange is one direction of a push/pull.
-func (h *history) exchange(from, to *intake) {
-	to.merge(inbound{message: (*delegate)(from.Node).LocalState(false), at: h.now})
+func (h *history) exchange(from, to *receiver) {
+	to.mergeState(inbound{message: (*delegate)(from.Node).LocalState(false), at: h.now})
 }
 
 // step lets something happen.
@@ -147,12 +147,12 @@ func (h *history) step(t *rapid.T) {
 		h.version += 1000 // an epoch of its own; versions begin again
 		h.epochs[agent] = h.version
 	case what == "relay":
-		if r := other.store.get(statusSlot(speakers[agent])); r != nil {
-			b, err := encodeHeld(r.raw, h.now.Sub(r.heard))
+		if r := other.store.get(statusKey(speakers[agent])); r != nil {
+			b, err := encodeRelayed(r.raw, h.now.Sub(r.received))
 			if err != nil {
 				t.Fatal(err)
 			}
-			d.message(inbound{message: b, at: h.now})
+			d.handleMessage(inbound{message: b, at: h.now})
 		}
 	case what == "exchange":
 		h.exchange(other, d)
@@ -167,16 +167,16 @@ func (h *history) step(t *rapid.T) {
 
 // replay plays a recorded status to a director that has heard that or a newer one, as if the
 // agent said it now.
-func (h *history) replay(t *rapid.T, d *intake, s said) {
-	if epoch, version := d.store.order(s.slot); (&wire.Body{Epoch: s.epoch, Version: s.version}).Newer(epoch, version) {
+func (h *history) replay(t *rapid.T, d *receiver, s said) {
+	if epoch, version := d.store.versionOf(s.slot); (&wire.Body{Epoch: s.epoch, Version: s.version}).Newer(epoch, version) {
 		return
 	}
 	h.tell(d, typeEnvelope, s.raw)
-	b, err := encodeHeld(s.raw, 0)
+	b, err := encodeRelayed(s.raw, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.message(inbound{message: b, at: h.now})
+	d.handleMessage(inbound{message: b, at: h.now})
 }
 
 // TestHistory: however statuses are sent, lost, passed on, exchanged and replayed, and
@@ -193,7 +193,7 @@ func TestHistory(t *testing.T) {
 			h.step(t)
 			for i, d := range h.directors {
 				for k, name := range speakers {
-					r := d.store.get(statusSlot(name))
+					r := d.store.get(statusKey(name))
 					if r == nil {
 						continue
 					}
@@ -203,8 +203,8 @@ func TestHistory(t *testing.T) {
 					}
 					last[place{i, k}] = said{epoch: r.epoch, version: r.version}
 					for _, s := range h.all {
-						if s.slot == statusSlot(name) && s.epoch == r.epoch && s.version == r.version && r.heard.After(s.at) {
-							t.Fatalf("director %d holds a status of %s to be %v old that was said %v ago", i, name, h.now.Sub(r.heard), h.now.Sub(s.at))
+						if s.slot == statusKey(name) && s.epoch == r.epoch && s.version == r.version && r.received.After(s.at) {
+							t.Fatalf("director %d holds a status of %s to be %v old that was said %v ago", i, name, h.now.Sub(r.received), h.now.Sub(s.at))
 						}
 					}
 				}
@@ -214,9 +214,9 @@ func TestHistory(t *testing.T) {
 }
 
 // knows are the newest of all that a director has heard, whenever that was.
-func (i *intake) knows() map[slot]string {
-	out := map[slot]string{}
-	for k, r := range i.store.slots {
+func (i *receiver) knows() map[recordKey]string {
+	out := map[recordKey]string{}
+	for k, r := range i.store.records {
 		out[k] = fmt.Sprintf("%d/%d", r.epoch, r.version)
 	}
 	return out
@@ -239,7 +239,7 @@ func TestMerge(t *testing.T) {
 			}
 			h.tell(rapid.SampledFrom(h.directors).Draw(t, "director"), typeEnvelope, s.raw)
 		}
-		merged := func(in ...*intake) *intake {
+		merged := func(in ...*receiver) *receiver {
 			d := h.director(t, Memory{})
 			h.directors = append(h.directors, d)
 			for _, other := range in {
@@ -249,7 +249,7 @@ func TestMerge(t *testing.T) {
 		}
 		defer func() { h.end() }()
 		want := merged(a, b, c)
-		for name, got := range map[string]*intake{
+		for name, got := range map[string]*receiver{
 			"in another order, and again": merged(c, a, b, a), "grouped": merged(a, merged(b, c)),
 		} {
 			if !reflect.DeepEqual(got.knows(), want.knows()) || !reflect.DeepEqual(got.Overrides(), want.Overrides()) {

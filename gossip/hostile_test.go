@@ -88,12 +88,12 @@ func (x *thief) LocalState(bool) []byte {
 }
 
 // newThief has one take part under the certificate of that name.
-func newThief(w *world, name string) *thief {
+func newThief(w *cluster, name string) *thief {
 	return newStranger(w, name, &thief{id: w.identity(name)})
 }
 
 // newStranger has a thief take part as a member.
-func newStranger(w *world, name string, x *thief) *thief {
+func newStranger(w *cluster, name string, x *thief) *thief {
 	w.t.Helper()
 	c := memberlist.DefaultLANConfig()
 	x.name = name
@@ -118,7 +118,7 @@ func newStranger(w *world, name string, x *thief) *thief {
 }
 
 // send gives a message to a member as memberlist would.
-func (x *thief) send(w *world, to string, m []byte) {
+func (x *thief) send(w *cluster, to string, m []byte) {
 	w.t.Helper()
 	for _, n := range x.list.Members() {
 		if n.Name == to {
@@ -187,7 +187,7 @@ func payload(t *testing.T, s regions.Status) []byte {
 // TestHostileRecordsChangeNothing sends everything that a stolen gossip key, or a
 // stolen key of another region, can send.
 func TestHostileRecordsChangeNothing(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		w.agent("eu-west/a")
 		w.agent("us-east/a")
@@ -325,7 +325,7 @@ func strangersCert(t *testing.T) []byte {
 }
 
 func TestPublishRefuses(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d, a := w.add("d1", nil), w.add("eu-west/a", nil)
 		wrong := statusOf("eu-west/a", 1)
 		wrong.Endpoints[0].Port = 8443
@@ -354,7 +354,7 @@ func TestPublishRefuses(t *testing.T) {
 // the certificate, seldom, and believed once that has come. This side of it is
 // played by hand.
 func TestUnknownKey(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		x := newStranger(w, "eu-west/a", &thief{id: w.identity("eu-west/a"), mute: true})
 		defer func() { _ = x.list.Shutdown() }()

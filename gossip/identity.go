@@ -13,25 +13,23 @@ import (
 )
 
 const (
-	// certHead is how long before a member signs with a renewed certificate the others are
-	// sent it: any path's delay.
-	certHead = time.Second
-	// updateTimeout bounds how long the others' notice of it is waited for.
+	// certLeadTime is the delay between announcing a renewed certificate and signing with it. It
+	// exceeds the latency of any path.
+	certLeadTime = time.Second
+	// updateTimeout bounds the wait for the metadata update to be broadcast.
 	updateTimeout = 2 * time.Second
 )
 
-// Identity is who this member is now: its certificate may have been renewed.
+// Identity returns the member's current identity, which changes on certificate renewal.
 func (n *Node) Identity() *fleet.Identity { return n.identity.Load() }
 
-// cert is this member's certificate.
 func (n *Node) cert() *fleet.Cert { return n.identity.Load().Cert }
 
-// Reload takes over what of other options can change while the node runs: a renewed
-// certificate, what the key file holds, and a newer list of revoked certificates. What
-// [Options.Fixed] names must be equal. If anything in them is wrong nothing changes, but for
-// what another process of the fleet could also say.
+// Reload applies the options that can change at run time: a renewed certificate, the gossip
+// keys and newer revocation lists. The options compared by [Options.Fixed] must be unchanged.
+// On error, only changes that a peer could also have delivered may have been applied.
 func (n *Node) Reload(o *Options) error {
-	if err := n.renewable(o.Identity); err != nil {
+	if err := n.checkRenewal(o.Identity); err != nil {
 		return fmt.Errorf("gossip member %q: %w", n.opts.Name, err)
 	}
 	for _, list := range o.Revoked {
@@ -46,20 +44,20 @@ func (n *Node) Reload(o *Options) error {
 	return n.Renew(o.Identity)
 }
 
-// Renew goes on under another certificate of the same holder. The others are told of it
-// first, so that they believe what it signs. Certificates are told apart by their keys; the
-// old one stays good for what it has signed.
+// Renew switches to a new certificate with the same role and name. Peers receive it first so
+// that they can verify its signatures. Certificates are identified by key, and records signed
+// with the old one remain valid.
 func (n *Node) Renew(id *fleet.Identity) error {
 	if bytes.Equal(id.Cert.DER, n.cert().DER) {
 		return nil
 	}
-	if err := n.renewable(id); err != nil {
+	if err := n.checkRenewal(id); err != nil {
 		return fmt.Errorf("gossip member %q: %w", n.opts.Name, err)
 	}
 	n.store.addCert(id.Cert)
 	if b, err := wire.EncodeCertResponse(&wire.CertResponse{Cert: id.Cert.DER}); err == nil {
 		for _, to := range n.members.alive(n.opts.Name) {
-			n.post(to, "renewed", message(typeCertResponse, b))
+			n.sendMessage(to, "renewed", message(typeCertResponse, b))
 		}
 	}
 	select {
@@ -69,7 +67,7 @@ func (n *Node) Renew(id *fleet.Identity) error {
 	return nil
 }
 
-func (n *Node) renewable(id *fleet.Identity) error {
+func (n *Node) checkRenewal(id *fleet.Identity) error {
 	old := n.cert()
 	if id.Cert.Role != old.Role || id.Cert.Name != old.Name {
 		return fmt.Errorf("renewed certificate belongs to %s %q but must belong to %s %q", id.Cert.Role, id.Cert.Name, old.Role, old.Name)
@@ -78,18 +76,18 @@ func (n *Node) renewable(id *fleet.Identity) error {
 	return err
 }
 
-// renew changes over to renewed certificates once others know them, and says everything
-// again under them, before the old ones expire.
-func (n *Node) renew(ctx context.Context) {
+// renewLoop activates each renewed certificate once peers have had time to receive it, then
+// republishes all records so that they outlive the old certificate.
+func (n *Node) renewLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case id := <-n.renewed:
-			if !pause(ctx, certHead) {
+			if !pause(ctx, certLeadTime) {
 				return
 			}
-			n.own.mu.Lock() // nothing is half signed by one and half by the other
+			n.own.mu.Lock() // do not switch identity while a record is being signed
 			n.identity.Store(id)
 			n.own.mu.Unlock()
 			n.log.Info("certificate renewed", "key", id.Cert.KeyID, "expires", id.Cert.NotAfter)
@@ -101,9 +99,9 @@ func (n *Node) renew(ctx context.Context) {
 	}
 }
 
-// introduce is what a member shows of itself to be one: nobody else can take its name, and
-// its word is good for no other address.
-func introduce(id *fleet.Identity, name string, addr netip.AddrPort) (*wire.Meta, error) {
+// signMeta builds a member's signed metadata. The signature covers the name and address, so
+// it cannot be reused under another name or from another address.
+func signMeta(id *fleet.Identity, name string, addr netip.AddrPort) (*wire.Meta, error) {
 	m := &wire.Meta{Protocol: regions.ProtocolVersion, Role: wire.Role_AGENT, Region: id.Cert.Name, KeyId: id.Cert.KeyID[:]}
 	if id.Cert.Role == fleet.RoleDirector {
 		m.Role, m.Region = wire.Role_DIRECTOR, ""
@@ -116,10 +114,9 @@ func introduce(id *fleet.Identity, name string, addr netip.AddrPort) (*wire.Meta
 	return m, nil
 }
 
-// checkProof reports whether a member's metadata is signed by the certificate that it
-// names, and that certificate's to sign. It is false without an error as long as the
-// certificate is not known.
-func checkProof(cert *fleet.Cert, name string, addr netip.AddrPort, m *wire.Meta, now time.Time) (bool, error) {
+// verifyMeta reports whether a member's metadata is signed by cert and matches its role and
+// name. It returns false and no error if cert is nil (not received yet).
+func verifyMeta(cert *fleet.Cert, name string, addr netip.AddrPort, m *wire.Meta, now time.Time) (bool, error) {
 	if cert == nil {
 		return false, nil
 	}

@@ -12,15 +12,15 @@ import (
 // TestStrangerIsPutOut: the gossip key makes nobody a member. A stranger hears nothing, is
 // gone soon, and holds up no change of keys by which it would be shut out for good.
 func TestStrangerIsPutOut(t *testing.T) {
-	for name, member := range map[string]func(w *world) (string, *thief){
-		"no certificate":     func(*world) (string, *thief) { return "d9", &thief{} },
-		"of another fleet":   func(w *world) (string, *thief) { return "d9", &thief{id: stranger(w)} },
-		"an operator's":      func(w *world) (string, *thief) { return "alice", &thief{id: w.operator("alice")} },
-		"of another name":    func(w *world) (string, *thief) { return "d9", &thief{id: w.identity("us-east/a")} },
-		"of another address": func(w *world) (string, *thief) { return "d9", &thief{id: w.identity("d9"), at: "10.0.0.7:7946"} },
+	for name, member := range map[string]func(w *cluster) (string, *thief){
+		"no certificate":     func(*cluster) (string, *thief) { return "d9", &thief{} },
+		"of another fleet":   func(w *cluster) (string, *thief) { return "d9", &thief{id: stranger(w)} },
+		"an operator's":      func(w *cluster) (string, *thief) { return "alice", &thief{id: w.operator("alice")} },
+		"of another name":    func(w *cluster) (string, *thief) { return "d9", &thief{id: w.identity("us-east/a")} },
+		"of another address": func(w *cluster) (string, *thief) { return "d9", &thief{id: w.identity("d9"), at: "10.0.0.7:7946"} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			withCluster(t, func(w *cluster) {
 				d := w.add("d1", nil)
 				w.agent("eu-west/a")
 				w.until(10*time.Second, "they know each other", func() bool { return d.fresh(time.Second, "eu-west/a") })
@@ -45,7 +45,7 @@ func TestStrangerIsPutOut(t *testing.T) {
 }
 
 // operator issues the certificate of an operator.
-func (w *world) operator(name string) *fleet.Identity {
+func (w *cluster) operator(name string) *fleet.Identity {
 	w.t.Helper()
 	id, err := w.fleet.Issue(fleet.Request{Role: fleet.RoleOperator, Name: name}, time.Now())
 	if err != nil {
@@ -55,7 +55,7 @@ func (w *world) operator(name string) *fleet.Identity {
 }
 
 // stranger is a director of another fleet.
-func stranger(w *world) *fleet.Identity {
+func stranger(w *cluster) *fleet.Identity {
 	w.t.Helper()
 	a, err := fleet.NewAuthority("test", time.Now(), time.Hour)
 	if err != nil {
@@ -69,7 +69,7 @@ func stranger(w *world) *fleet.Identity {
 }
 
 // revoked is a list of revoked certificates.
-func (w *world) revoked(before *fleet.Revoked, members ...string) *fleet.Revoked {
+func (w *cluster) revoked(before *fleet.Revoked, members ...string) *fleet.Revoked {
 	w.t.Helper()
 	var certs [][]byte
 	for _, m := range members {
@@ -89,7 +89,7 @@ func (w *world) revoked(before *fleet.Revoked, members ...string) *fleet.Revoked
 // TestRevocation: a list that one member is given puts the holder out everywhere, with all
 // that it has said, and outlives every process but one.
 func TestRevocation(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		w.net.Loss(100)
 		d1, d2 := w.add("d1", nil), w.add("d2", nil)
 		w.agent("eu-west/a")
@@ -149,7 +149,7 @@ func TestRevocation(t *testing.T) {
 // TestRenewal: an agent goes on under a new certificate, and nobody loses sight of it, also
 // when the old one expires.
 func TestRenewal(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		short, err := w.fleet.Issue(fleet.Request{
 			Role: fleet.RoleRegion, Name: "eu-west", Lifetime: 2 * time.Minute,
@@ -183,7 +183,7 @@ func TestRenewal(t *testing.T) {
 
 // TestExpiry: without a new one, its holder is out when its certificate expires.
 func TestExpiry(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		id, err := w.fleet.Issue(fleet.Request{Role: fleet.RoleDirector, Name: "d2", Lifetime: time.Minute}, time.Now())
 		if err != nil {

@@ -57,7 +57,7 @@ func testIdentity(tb testing.TB, a *fleet.Authority, role fleet.Role, name strin
 func nodeOf(tb testing.TB, id *fleet.Identity, name string) *memberlist.Node {
 	tb.Helper()
 	at := netip.MustParseAddrPort("10.0.0.9:7946")
-	meta, err := introduce(id, name, at)
+	meta, err := signMeta(id, name, at)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -145,33 +145,33 @@ func TestJudgeExpiry(t *testing.T) {
 func TestStoreBounds(t *testing.T) {
 	s := newStore()
 	add := func(name string, i, size int, at time.Time) (trust.Reason, bool) {
-		k := slot{role: fleet.RoleRegion, kind: wire.Kind_RECORD, origin: name, key: fmt.Sprint(i)}
-		return s.put(k, &record{by: subject{fleet.RoleRegion, name}, epoch: 1, version: uint64(i + 1), raw: make([]byte, size), heard: at}, at)
+		k := recordKey{role: fleet.RoleRegion, kind: wire.Kind_RECORD, origin: name, key: fmt.Sprint(i)}
+		return s.put(k, &record{signer: subject{fleet.RoleRegion, name}, epoch: 1, version: uint64(i + 1), raw: make([]byte, size), received: at}, at)
 	}
 	if _, ok := add("eu", 0, 10, start); !ok {
 		t.Fatal("no room for a first record")
 	}
-	for i := range maxSlots {
+	for i := range maxRecordsPerCert {
 		if _, ok := add("us", i, 10, start); !ok {
 			t.Fatalf("no room for record %d", i)
 		}
 	}
-	if why, ok := add("us", maxSlots, 10, start.Add(evictAfter)); ok || why != trust.TooMany {
-		t.Errorf("one more than %d fresh records: %q", maxSlots, why)
+	if reason, ok := add("us", maxRecordsPerCert, 10, start.Add(evictAfter)); ok || reason != trust.TooMany {
+		t.Errorf("one more than %d fresh records: %q", maxRecordsPerCert, reason)
 	}
 	if _, ok := add("us", 3, 10, start.Add(evictAfter)); ok {
 		t.Error("the same version twice")
 	}
-	if _, ok := add("us", maxSlots, 10, start.Add(evictAfter+time.Second)); !ok {
+	if _, ok := add("us", maxRecordsPerCert, 10, start.Add(evictAfter+time.Second)); !ok {
 		t.Error("a stale record does not make room")
 	}
 	for i := range 100 {
 		add("ap", i, 64<<10, start)
 	}
-	if u := s.usage[subject{fleet.RoleRegion, "ap"}]; u.bytes > maxBytes || u.slots != maxBytes/(64<<10) {
-		t.Errorf("%d records of %d bytes in all", u.slots, u.bytes)
+	if u := s.usage[subject{fleet.RoleRegion, "ap"}]; u.bytes > maxBytesPerCert || u.records != maxBytesPerCert/(64<<10) {
+		t.Errorf("%d records of %d bytes in all", u.records, u.bytes)
 	}
-	if u := s.usage[subject{fleet.RoleRegion, "eu"}]; u == nil || u.slots != 1 {
+	if u := s.usage[subject{fleet.RoleRegion, "eu"}]; u == nil || u.records != 1 {
 		t.Error("another certificate's record had to go")
 	}
 }
@@ -179,21 +179,21 @@ func TestStoreBounds(t *testing.T) {
 // TestStoreKeepsTheOrder of what it forgets, until the certificate has expired.
 func TestStoreKeepsTheOrder(t *testing.T) {
 	s := newStore()
-	k := slot{kind: wire.Kind_STATUS, origin: "eu"}
+	k := recordKey{kind: wire.Kind_STATUS, origin: "eu"}
 	r := func(version uint64, at time.Time) *record {
-		return &record{epoch: 1, version: version, raw: []byte("x"), status: &regions.Status{}, heard: at, notAfter: start.Add(100 * time.Hour)}
+		return &record{epoch: 1, version: version, raw: []byte("x"), status: &regions.Status{}, received: at, notAfter: start.Add(100 * time.Hour)}
 	}
 	s.put(k, r(5, start), start)
-	s.forget(start.Add(2*time.Hour), time.Hour)
+	s.prune(start.Add(2*time.Hour), time.Hour)
 	if n := len(s.snapshot().Reports); n != 0 {
 		t.Errorf("%d reports after they were to be forgotten", n)
 	}
-	if why, ok := s.put(k, r(5, start.Add(2*time.Hour)), start.Add(2*time.Hour)); ok || why != trust.Replayed {
-		t.Errorf("a forgotten record came back: %q", why)
+	if reason, ok := s.put(k, r(5, start.Add(2*time.Hour)), start.Add(2*time.Hour)); ok || reason != trust.Replayed {
+		t.Errorf("a forgotten record came back: %q", reason)
 	}
-	s.forget(start.Add(101*time.Hour), time.Hour)
-	if len(s.slots) != 0 || len(s.usage) != 0 {
-		t.Errorf("%d slots, %d uses left after the certificate expired", len(s.slots), len(s.usage))
+	s.prune(start.Add(101*time.Hour), time.Hour)
+	if len(s.records) != 0 || len(s.usage) != 0 {
+		t.Errorf("%d slots, %d uses left after the certificate expired", len(s.records), len(s.usage))
 	}
 }
 
@@ -201,9 +201,9 @@ func TestStoreKeepsTheOrder(t *testing.T) {
 // a relay's age counts.
 func TestHeardNeverGoesBack(t *testing.T) {
 	s := newStore()
-	k := slot{kind: wire.Kind_STATUS, origin: "eu"}
+	k := recordKey{kind: wire.Kind_STATUS, origin: "eu"}
 	for i, step := range []struct{ heard, want time.Duration }{{0, 0}, {-5 * time.Second, 0}, {3 * time.Second, 3 * time.Second}} {
-		s.put(k, &record{epoch: 1, version: uint64(i + 1), raw: []byte("x"), status: &regions.Status{}, heard: start.Add(step.heard)}, start)
+		s.put(k, &record{epoch: 1, version: uint64(i + 1), raw: []byte("x"), status: &regions.Status{}, received: start.Add(step.heard)}, start)
 		if got := s.snapshot().Reports[0].Heard.Sub(start); got != step.want {
 			t.Errorf("step %d: heard at %v, want %v", i, got, step.want)
 		}
@@ -216,12 +216,12 @@ func TestStateIsBounded(t *testing.T) {
 	self := testIdentity(t, testFleet(t), fleet.RoleDirector, "d1").Cert
 	for i := range 200 {
 		name := fmt.Sprint("r", i)
-		r := &record{by: subject{fleet.RoleRegion, name}, epoch: 1, version: 1, raw: make([]byte, 10<<10), heard: start.Add(time.Duration(i) * time.Second)}
-		s.put(slot{kind: wire.Kind_STATUS, origin: name}, r, start)
+		r := &record{signer: subject{fleet.RoleRegion, name}, epoch: 1, version: 1, raw: make([]byte, 10<<10), received: start.Add(time.Duration(i) * time.Second)}
+		s.put(recordKey{kind: wire.Kind_STATUS, origin: name}, r, start)
 	}
-	spill := &record{epoch: 1, version: 1, raw: []byte("x"), heard: start.Add(time.Hour)}
-	s.put(slot{kind: wire.Kind_SPILL}, spill, start)
-	state := s.state(self, nil, start.Add(200*time.Second), wire.MaxState, lasting)
+	spill := &record{epoch: 1, version: 1, raw: []byte("x"), received: start.Add(time.Hour)}
+	s.put(recordKey{kind: wire.Kind_SPILL}, spill, start)
+	state := s.state(self, nil, start.Add(200*time.Second), wire.MaxState, inPushPull)
 	if size := proto.Size(state); size > wire.MaxState || size < wire.MaxState*9/10 {
 		t.Errorf("a state of %d bytes, want close to %d", size, wire.MaxState)
 	}
@@ -237,7 +237,7 @@ func TestStateIsBounded(t *testing.T) {
 func TestLanes(t *testing.T) {
 	release, drops := make(chan struct{}), atomic.Int32{}
 	var sent [][]byte
-	l := &lanes{
+	l := &sendQueues{
 		open: map[string]*lane.Lane{}, dropped: func() { drops.Add(1) }, failed: func(string, error) {},
 		send: func(_ *memberlist.Node, m []byte) error {
 			<-release
@@ -317,7 +317,7 @@ func (s *sizer) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error
 
 func TestLogLevels(t *testing.T) {
 	var out bytes.Buffer
-	l := slog.NewLogLogger(logHandler{slog.NewTextHandler(&out, nil), &complaints{}}, slog.LevelInfo)
+	l := slog.NewLogLogger(logHandler{slog.NewTextHandler(&out, nil), &logLimiter{}}, slog.LevelInfo)
 	l.Print("[DEBUG] memberlist: quiet")
 	l.Print("[ERR] memberlist: loud")
 	l.Print("plain")

@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// tendEvery is how often keys are looked after: who lacks one waits no longer, and a
-	// new day's are there a day before they are needed.
-	tendEvery = time.Second
-	// sealAgain is how long who was sent a key has to say that it holds it.
-	sealAgain = 3 * time.Second
-	// repeatKeys is how often what is said of keys is said again, well within the time
-	// for which records are kept.
-	repeatKeys = time.Hour
-	// saveAgain is how long after a failure the keys are written again.
-	saveAgain = time.Minute
+	// keyCheckInterval is the key maintenance interval. It bounds the wait for a missing key; daily
+	// packet keys are installed a day ahead.
+	keyCheckInterval = time.Second
+	// keyResendInterval is how long to wait for a member to confirm a key before resending it.
+	keyResendInterval = 3 * time.Second
+	// keyRepublishInterval is how often an unchanged keyring status is republished, well within the record
+	// retention period.
+	keyRepublishInterval = time.Hour
+	// keySaveRetry is the retry delay after failing to write the key file.
+	keySaveRetry = time.Minute
 )
 
 func idsOf(numbers []uint32) []ring.ID {
@@ -43,13 +43,13 @@ func numbersOf(ids []ring.ID) []uint32 {
 	return out
 }
 
-// SetKeys takes what the key file holds by now: keys that are new there are held, to
-// receive with. Which one is sent with, and which are held no more, is the business of
-// [Node.UseKey] and [Node.RemoveKey], lest members change over one by one. But who reaches
-// nobody sends with the file's first: it may have missed a change of keys.
+// SetKeys installs any new secrets from the key file for decryption. Changing the primary key
+// and removing keys is left to [Node.UseKey] and [Node.RemoveKey], so that all members switch
+// together. As an exception, a member with no live peers makes the file's first key primary,
+// because it may have missed a rotation.
 func (n *Node) SetKeys(secrets [][]byte) error {
 	if len(n.keys.Ring()) == 0 {
-		return nil // it runs without, which Fixed does not let change
+		return nil // encryption is off and cannot be enabled at run time
 	}
 	kept := ringOf(secrets)
 	for _, s := range kept {
@@ -64,7 +64,7 @@ func (n *Node) SetKeys(secrets [][]byte) error {
 	return nil
 }
 
-// ringOf is a ring of secrets whose sizes were checked.
+// ringOf converts secrets to a keyring. Their sizes must already be validated.
 func ringOf(secrets [][]byte) ring.Ring {
 	var r ring.Ring
 	for _, s := range secrets {
@@ -73,34 +73,34 @@ func ringOf(secrets [][]byte) ring.Ring {
 	return r
 }
 
-// tender looks after the keys of a running member.
-type tender struct {
+// keyManager maintains the keyring of a running member.
+type keyManager struct {
 	*Node
-	packets *memberlist.Keyring
-	tried   time.Time // when the keys were last written in vain
-	said    []byte    // what was last said of them
-	saidAt  time.Time
-	record  []byte          // as it was last signed
-	told    map[string]bool // directors, since then
-	sealed  time.Time       // when keys were last sent; zero when nobody lacks one
+	packets      *memberlist.Keyring
+	saveFailedAt time.Time // last failed write of the key file
+	published    []byte    // last published keyring status
+	publishedAt  time.Time
+	record       []byte          // signed envelope of that status
+	sentTo       map[string]bool // directors that have been sent that envelope
+	sealed       time.Time       // last key distribution; zero if no member lacks a key
 }
 
-// tend keeps the keys of packets, the key file and what others know of it up to date,
-// and as a director gives keys to those who lack them.
-func (n *Node) tend(ctx context.Context, packets *memberlist.Keyring) {
+// keyLoop keeps the packet keys, the key file and the published keyring status current. On a
+// director it also distributes keys to members that lack them.
+func (n *Node) keyLoop(ctx context.Context, packets *memberlist.Keyring) {
 	if packets == nil {
 		return
 	}
-	t := &tender{Node: n, packets: packets}
-	tick := time.NewTicker(tendEvery)
+	t := &keyManager{Node: n, packets: packets}
+	tick := time.NewTicker(keyCheckInterval)
 	defer tick.Stop()
 	for {
 		now := n.now()
-		changeOver(packets, n.keys.Ring().Packet(now))
-		t.save(now)
-		t.say(now)
+		installKeys(packets, n.keys.Ring().Packet(now))
+		t.saveKeyFile(now)
+		t.publishKeyStatus(now)
 		if n.opts.role() == RoleDirector {
-			t.give(now)
+			t.distributeKeys(now)
 		}
 		select {
 		case <-ctx.Done():
@@ -111,17 +111,17 @@ func (n *Node) tend(ctx context.Context, packets *memberlist.Keyring) {
 	}
 }
 
-// changeOver makes memberlist's keys the given ones, the first to send with.
+// installKeys replaces memberlist's keys with want, whose first key becomes primary.
 //
-// memberlist removes a key by moving those after it, under the eyes of who decrypts at
-// that moment, unless it is the last. So all that stay are put before it first, each by
-// being used for the time that this takes.
-func changeOver(have *memberlist.Keyring, want [][]byte) {
+// memberlist removes a key by shifting the later ones in place, which races with decryption
+// unless the key is last. So each wanted key is first moved to the front by briefly making it
+// primary.
+func installKeys(have *memberlist.Keyring, want [][]byte) {
 	if slices.EqualFunc(have.GetKeys(), want, slices.Equal) {
 		return
 	}
 	for _, k := range slices.Backward(want) {
-		_ = have.AddKey(k) // fails only for other sizes
+		_ = have.AddKey(k) // fails only for an invalid key size
 		_ = have.UseKey(k)
 	}
 	for _, k := range slices.Backward(have.GetKeys()[len(want):]) {
@@ -129,80 +129,79 @@ func changeOver(have *memberlist.Keyring, want [][]byte) {
 	}
 }
 
-// save writes the key file if it lacks something.
-func (t *tender) save(now time.Time) {
+// saveKeyFile writes the key file if it differs from the keyring.
+func (t *keyManager) saveKeyFile(now time.Time) {
 	held := t.keys.Ring()
-	if slices.Equal(t.keys.Kept(), held.IDs()) || !t.tried.IsZero() && now.Sub(t.tried) < saveAgain {
+	if slices.Equal(t.keys.Kept(), held.IDs()) || !t.saveFailedAt.IsZero() && now.Sub(t.saveFailedAt) < keySaveRetry {
 		return
 	}
 	if save := *t.Node.save.Load(); save != nil {
 		if err := save(held); err != nil {
-			if t.tried.IsZero() {
+			if t.saveFailedAt.IsZero() {
 				t.log.Warn("failed to save gossip keys; update gossip.key_file before restarting this process", "keys", held, "err", err)
 			}
-			t.tried = now
+			t.saveFailedAt = now
 			return
 		}
 	}
 	t.log.Info("gossip keys changed", "keys", held)
-	t.tried = time.Time{}
+	t.saveFailedAt = time.Time{}
 	t.keys.Keep(held.IDs())
 }
 
-// keysReport is what this member says of its keys.
+// keysReport returns this member's keyring status.
 func (n *Node) keysReport() *wire.Keys {
 	return &wire.Keys{Held: numbersOf(n.keys.Ring().IDs()), Box: n.box.Public(), Kept: numbersOf(n.keys.Kept())}
 }
 
-// say tells directors which keys are held here, when that changes or is signed anew, and
-// each director that comes.
-func (t *tender) say(now time.Time) {
+// publishKeyStatus sends the keyring status to all directors when it changes or is re-signed, and to each
+// director that joins.
+func (t *keyManager) publishKeyStatus(now time.Time) {
 	payload, err := wire.EncodeKeys(t.keysReport())
 	if err != nil {
 		t.log.Error("failed to encode keyring status", "err", err)
 		return
 	}
-	if !slices.Equal(payload, t.said) || now.Sub(t.saidAt) > repeatKeys {
-		t.said, t.saidAt = payload, now
-		// Kept for push/pull; who needs it soon is told below.
+	if !slices.Equal(payload, t.published) || now.Sub(t.publishedAt) > keyRepublishInterval {
+		t.published, t.publishedAt = payload, now
+		// Store it for push/pull only. Directors are sent it below.
 		if err := t.Publish(Record{Kind: wire.Kind_KEYS, Payload: payload, Audience: Audience{Role: "nobody"}}); err != nil {
 			t.log.Error("failed to publish keyring status", "err", err)
 		}
 	}
-	k := slot{role: t.cert().Role, kind: wire.Kind_KEYS, origin: t.opts.Name}
+	k := recordKey{role: t.cert().Role, kind: wire.Kind_KEYS, origin: t.opts.Name}
 	raw := t.store.raw(k)
-	if !slices.Equal(raw, t.record) { // it was said again, too, under a new certificate or epoch
-		t.record, t.told = raw, map[string]bool{}
+	if !slices.Equal(raw, t.record) { // also changes with a new certificate or epoch
+		t.record, t.sentTo = raw, map[string]bool{}
 	}
 	for _, to := range t.members.audience(t.opts.Name, Audience{Role: RoleDirector}) {
-		if raw != nil && !t.told[to.Name] {
-			t.told[to.Name] = true
+		if raw != nil && !t.sentTo[to.Name] {
+			t.sentTo[to.Name] = true
 			t.deliver(to, k, raw)
 		}
 	}
 }
 
-// give sends keys to members that lack some which this director holds, unless a director
-// before it in the alphabet does.
-func (t *tender) give(now time.Time) {
-	if !t.sealed.IsZero() && now.Sub(t.sealed) < sealAgain {
+// distributeKeys sends this director's keys to members that lack them.
+func (t *keyManager) distributeKeys(now time.Time) {
+	if !t.sealed.IsZero() && now.Sub(t.sealed) < keyResendInterval {
 		return
 	}
-	sealed := sealFor(t.opts.Name, t.keys.Ring(), t.fellows())
+	sealed := sealFor(t.opts.Name, t.keys.Ring(), t.keyPeers())
 	if len(sealed) == 0 && t.sealed.IsZero() {
 		return
 	}
-	if err := t.publishOrder(sealed); err != nil {
+	if err := t.publishKeyring(sealed); err != nil {
 		t.log.Error("failed to distribute gossip keys", "err", err)
 	}
 	t.sealed = now
 	if len(sealed) == 0 {
-		t.sealed = time.Time{} // said once more, without them
+		t.sealed = time.Time{} // the update just published replaced the one with sealed keys
 	}
 }
 
-// publishOrder says what is wanted of the keys, with some for those who lack them.
-func (n *Node) publishOrder(sealed []*wire.Sealed) error {
+// publishKeyring publishes the desired keyring state with any sealed keys.
+func (n *Node) publishKeyring(sealed []*wire.Sealed) error {
 	o := n.keys.Order()
 	payload, err := wire.EncodeKeyring(&wire.Keyring{Serial: o.Serial, Use: uint32(o.Use), Gone: numbersOf(o.Gone), Sealed: sealed})
 	if err != nil {
@@ -211,25 +210,24 @@ func (n *Node) publishOrder(sealed []*wire.Sealed) error {
 	return n.Publish(Record{Kind: wire.Kind_KEYRING, Payload: payload})
 }
 
-// fellow is another member that is alive, and what it says of its keys: nil before it
-// did.
-type fellow struct {
+// keyPeer is a live peer and its keyring status, which is nil until reported.
+type keyPeer struct {
 	name string
 	role Role
 	keys *wire.Keys
 }
 
-// fellows are the other members that are alive and have shown who they are.
-func (n *Node) fellows() []fellow {
-	var out []fellow
+// keyPeers returns all live peers with their keyring status.
+func (n *Node) keyPeers() []keyPeer {
+	var out []keyPeer
 	for _, m := range n.members.all() {
 		if m.State != MemberAlive || m.Name == n.opts.Name {
 			continue
 		}
-		f := fellow{name: m.Name, role: m.Role}
-		if raw := n.store.raw(slot{role: m.Role.signs(), kind: wire.Kind_KEYS, origin: m.Name}); raw != nil {
+		f := keyPeer{name: m.Name, role: m.Role}
+		if raw := n.store.raw(recordKey{role: m.Role.certRole(), kind: wire.Kind_KEYS, origin: m.Name}); raw != nil {
 			if _, body, err := unpack(raw); err == nil {
-				f.keys, _ = wire.DecodeKeys(body.GetPayload()) // it was good when it came
+				f.keys, _ = wire.DecodeKeys(body.GetPayload()) // validated on receipt
 			}
 		}
 		out = append(out, f)
@@ -237,13 +235,13 @@ func (n *Node) fellows() []fellow {
 	return out
 }
 
-// sealFor gives the keys of a director that others lack, each sealed for who lacks it. Of
-// directors that hold a key the first by name gives it.
-func sealFor(self string, held ring.Ring, others []fellow) []*wire.Sealed {
+// sealFor encrypts each key to every peer that lacks it. Among the directors that have a key,
+// only the first by name distributes it.
+func sealFor(self string, held ring.Ring, others []keyPeer) []*wire.Sealed {
 	var out []*wire.Sealed
 	for _, s := range held {
-		has := func(f fellow) bool { return f.keys != nil && slices.Contains(f.keys.GetHeld(), uint32(s.ID())) }
-		if slices.ContainsFunc(others, func(f fellow) bool { return f.role == RoleDirector && f.name < self && has(f) }) {
+		has := func(f keyPeer) bool { return f.keys != nil && slices.Contains(f.keys.GetHeld(), uint32(s.ID())) }
+		if slices.ContainsFunc(others, func(f keyPeer) bool { return f.role == RoleDirector && f.name < self && has(f) }) {
 			continue
 		}
 		for _, f := range others {
@@ -258,9 +256,9 @@ func sealFor(self string, held ring.Ring, others []fellow) []*wire.Sealed {
 	return out
 }
 
-// keyring does what a director wants of the gossip keys. Every director says it again
-// under its own name, so that it outlives who said it first.
-func (i *intake) keyring(o *wire.Keyring) {
+// handleKeyring applies a director's keyring update. Every director republishes the update under its
+// own name so that it outlives the original sender.
+func (i *receiver) handleKeyring(o *wire.Keyring) {
 	for _, s := range o.GetSealed() {
 		if s.GetTo() != i.opts.Name {
 			continue
@@ -275,23 +273,23 @@ func (i *intake) keyring(o *wire.Keyring) {
 	}
 	order := ring.Order{Serial: o.GetSerial(), Use: ring.ID(o.GetUse()), Gone: idsOf(o.GetGone())}
 	if i.keys.Obey(order) && i.opts.role() == RoleDirector {
-		if err := i.publishOrder(nil); err != nil {
+		if err := i.publishKeyring(nil); err != nil {
 			i.log.Error("failed to republish keyring update", "err", err)
 		}
 	}
 }
 
-// KeyStatus is one gossip key as the members hold it that are alive.
+// KeyStatus describes the distribution of one gossip key among live members.
 type KeyStatus struct {
 	ID      ring.ID
-	Members int      // that are alive
-	Sends   int      // those that send with it
-	Lacks   []string // those that don't hold it, or have not said so
+	Members int      // number of live members
+	Sends   int      // members that use it as their primary key
+	Lacks   []string // members that have not reported having it
 }
 
-// Keys lists the gossip keys that any member holds, this one's first.
+// Keys lists the gossip keys installed on any live member, local keys first.
 func (n *Node) Keys() []KeyStatus {
-	all := n.holdings()
+	all := n.memberKeyrings()
 	ids := n.keys.Ring().IDs()
 	for _, h := range all {
 		ids = append(ids, h.Held...)
@@ -314,30 +312,28 @@ func (n *Node) Keys() []KeyStatus {
 	return out
 }
 
-// holdings are the keys of all members that are alive, this one among them.
-func (n *Node) holdings() []ring.Holding {
+// memberKeyrings returns the keyring status of every live member, including this one.
+func (n *Node) memberKeyrings() []ring.Holding {
 	out := []ring.Holding{{Member: n.opts.Name, Held: n.keys.Ring().IDs(), Kept: n.keys.Kept()}}
-	for _, f := range n.fellows() {
+	for _, f := range n.keyPeers() {
 		out = append(out, ring.Holding{Member: f.name, Held: idsOf(f.keys.GetHeld()), Kept: idsOf(f.keys.GetKept())})
 	}
 	slices.SortFunc(out, func(a, b ring.Holding) int { return strings.Compare(a.Member, b.Member) })
 	return out
 }
 
-// ErrNotHere is the error of who asks another member than a director to change keys, or
-// one that has none.
+// ErrNotHere is returned when keys are changed on an agent or with encryption disabled.
 var ErrNotHere = errors.New("gossip keys can only be changed on a director with gossip encryption enabled")
 
-// ErrNoKey is the error about a key that is not held.
+// ErrNoKey is returned for an unknown key ID.
 var ErrNoKey = errors.New("unknown gossip key")
 
-// ErrInUse is the error of removing the key that all shall send with.
+// ErrInUse is returned on an attempt to remove the primary key.
 var ErrInUse = errors.New("cannot remove the primary gossip key; use another key first")
 
-// AddKey takes a new gossip key, which every member that is alive then is given, to
-// receive with.
+// AddKey installs a gossip key for decryption and distributes it to all live members.
 func (n *Node) AddKey(s ring.Secret) error {
-	return n.change("add", func() error {
+	return n.changeKeys("add", func() error {
 		if err := (ring.Ring{s}).Check(); err != nil {
 			return err
 		}
@@ -348,14 +344,14 @@ func (n *Node) AddKey(s ring.Secret) error {
 	})
 }
 
-// UseKey has all members send with a key, which all that are alive must hold, unless
-// forced.
+// UseKey makes a key primary on all members. Unless force is set, every live member must
+// already have it.
 func (n *Node) UseKey(id ring.ID, force bool) error {
-	return n.change("use", func() error {
+	return n.changeKeys("use", func() error {
 		if _, held := n.keys.Ring().Find(id); !held {
 			return fmt.Errorf("%w %s", ErrNoKey, id)
 		}
-		if err := ring.MayUse(id, n.holdings()); err != nil && !force {
+		if err := ring.MayUse(id, n.memberKeyrings()); err != nil && !force {
 			return err
 		}
 		n.keys.Obey(n.keys.Order().Next(n.now()).Using(id))
@@ -363,17 +359,17 @@ func (n *Node) UseKey(id ring.ID, force bool) error {
 	})
 }
 
-// RemoveKey has all members forget a key, with which none that is alive may send any
-// more, unless forced. What is encrypted with it is refused from then on.
+// RemoveKey removes a key from all members, which then reject traffic encrypted with it.
+// Unless force is set, no live member may still depend on it.
 func (n *Node) RemoveKey(id ring.ID, force bool) error {
-	return n.change("remove", func() error {
+	return n.changeKeys("remove", func() error {
 		if !slices.ContainsFunc(n.Keys(), func(k KeyStatus) bool { return k.ID == id }) {
 			return fmt.Errorf("%w %s", ErrNoKey, id)
 		}
 		if held := n.keys.Ring(); held[0].ID() == id {
 			return fmt.Errorf("%w: %s", ErrInUse, id)
 		}
-		if err := ring.MayRemove(id, n.holdings()); err != nil && !force {
+		if err := ring.MayRemove(id, n.memberKeyrings()); err != nil && !force {
 			return err
 		}
 		n.keys.Obey(n.keys.Order().Next(n.now()).Without(id))
@@ -381,8 +377,8 @@ func (n *Node) RemoveKey(id ring.ID, force bool) error {
 	})
 }
 
-// change has a director change the keys and tell all others.
-func (n *Node) change(what string, do func() error) error {
+// changeKeys applies a keyring change on a director and publishes it.
+func (n *Node) changeKeys(what string, do func() error) error {
 	if n.opts.role() != RoleDirector || len(n.keys.Ring()) == 0 {
 		return ErrNotHere
 	}
@@ -390,5 +386,5 @@ func (n *Node) change(what string, do func() error) error {
 		return err
 	}
 	n.log.Info("operator changed the gossip keyring", "change", what, "keys", n.keys.Ring())
-	return n.publishOrder(nil)
+	return n.publishKeyring(nil)
 }

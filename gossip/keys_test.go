@@ -56,7 +56,7 @@ func (f *keyFile) keys() (out [][]byte) {
 // TestKeyRotation replaces the key of a fleet that goes on, with packets lost, and shuts out
 // who has only the old one.
 func TestKeyRotation(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		w.net.Loss(100)
 		files := map[string]*keyFile{}
 		start := func(member string) *proc {
@@ -124,7 +124,7 @@ func TestKeyRotation(t *testing.T) {
 
 // TestKeysThatCannotBeKept: no key is removed that a member would have alone after a restart.
 func TestKeysThatCannotBeKept(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		f := &keyFile{broken: true, ring: ring.Ring{ring.Secret(gossipKey)}}
 		agent := w.add("eu-west/a", func(o *gossip.Options) { o.SaveKeys = f.save })
@@ -154,7 +154,7 @@ func TestKeysThatCannotBeKept(t *testing.T) {
 // TestMidnight passes for two members whose clocks are half a day apart, and nobody loses
 // sight of the other.
 func TestMidnight(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		const before = 24*time.Hour - 30*time.Second // virtual time begins at midnight
 		d := w.add("d1", func(o *gossip.Options) { o.Now = func() time.Time { return time.Now().Add(before) } })
 		a := w.add("eu-west/a", func(o *gossip.Options) { o.Now = func() time.Time { return time.Now().Add(before - 12*time.Hour) } })
@@ -172,7 +172,7 @@ func TestMidnight(t *testing.T) {
 // once to hold the key, so that the key can be changed then, of all times. Nobody takes what is
 // said of keys for a replay.
 func TestKeysAreSaidAgain(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		a := w.agent("eu-west/a")
 		w.add("d2", nil)
@@ -197,7 +197,7 @@ func TestKeysAreSaidAgain(t *testing.T) {
 // TestWrongKeyIsMended: who has missed a change of keys, or never had the right one, is back
 // once the others' key file is in the place of its own.
 func TestWrongKeyIsMended(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		a := w.add("eu-west/a", func(o *gossip.Options) { o.Keys = [][]byte{make([]byte, gossip.KeySize)} })
 		advance(30 * time.Second)

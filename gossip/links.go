@@ -17,11 +17,11 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/uplink"
 )
 
-// Serve gives the TLS connections on which members of a role ask this agent something, on
-// the port of gossip. Nobody asks on a transport that is not sockets. It is called before
-// Run.
+// Serve returns a listener for mutual TLS connections to this agent's gossip port from members
+// with the given role. Call it before Run. Direct connections are not available with a custom
+// transport.
 func (n *Node) Serve(role fleet.Role) net.Listener {
-	return tls.NewListener(n.door.Open(), fleet.Mutual(n.Identity, n.opts.Roots, n.now, func(c *fleet.Cert) error {
+	return tls.NewListener(n.listener.Open(), fleet.Mutual(n.Identity, n.opts.Roots, n.now, func(c *fleet.Cert) error {
 		if c.Role != role {
 			return fmt.Errorf("%w: %s %q is not authorized to query this agent", fleet.ErrRefused, c.Role, c.Name)
 		}
@@ -29,20 +29,20 @@ func (n *Node) Serve(role fleet.Role) net.Listener {
 	}))
 }
 
-// accepts is who takes the TLS streams that others open: an agent those that ask it something,
-// a director those of agents that it can't reach.
-func (n *Node) accepts() func(net.Conn) {
+// tlsHandler returns the handler for incoming TLS connections: queries on an agent, links from
+// unreachable agents on a director.
+func (n *Node) tlsHandler() func(net.Conn) {
 	if n.opts.role() == RoleAgent {
-		return n.door.Take
+		return n.listener.Take
 	}
 	return n.links.Accept
 }
 
-// askTimeout bounds all that is asked on one connection.
-const askTimeout = 10 * time.Second
+// queryTimeout bounds the lifetime of a connection opened by Dial.
+const queryTimeout = 10 * time.Second
 
-// Dial opens a TLS connection to a member that serves them, to ask it something. It lasts
-// for ten seconds.
+// Dial opens a TLS connection to a member that has called [Node.Serve]. The connection has a
+// ten-second deadline.
 func (n *Node) Dial(ctx context.Context, member string) (net.Conn, error) {
 	to := n.members.find(member)
 	if to == nil {
@@ -50,10 +50,10 @@ func (n *Node) Dial(ctx context.Context, member string) (net.Conn, error) {
 	}
 	var raw net.Conn
 	var err error
-	if to.Addr == nil { // who can't be connected to does that itself
+	if to.Addr == nil { // a linked agent cannot accept connections, so it dials back
 		raw, err = n.links.Call(ctx, member)
 	} else {
-		raw, err = n.transport.DialAddressTimeout(to.FullAddress(), askTimeout)
+		raw, err = n.transport.DialAddressTimeout(to.FullAddress(), queryTimeout)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", member, err)
@@ -70,51 +70,51 @@ func (n *Node) Dial(ctx context.Context, member string) (net.Conn, error) {
 	return c, nil
 }
 
-// newLinks has the TLS streams by which this member speaks with those that can't be reached
-// otherwise. They are members to it as all others are.
+// newLinks creates the hub for links: persistent TLS streams to peers that are otherwise
+// unreachable. Linked peers are added to the local member list.
 func (n *Node) newLinks() *uplink.Hub {
 	return uplink.New(uplink.Options{
 		Name: n.opts.Name, Identity: n.Identity, Roots: n.opts.Roots, Now: n.now, Log: n.log,
 		Opened: func(p uplink.Peer) {
 			n.store.addCert(p.Cert)
-			n.members.link(p)
-			n.exchange(p.Name)
+			n.members.addLinked(p)
+			n.sendLinkState(p.Name)
 		},
 		Closed: func(name string) {
 			if slices.Contains(n.members.linked(), name) {
 				n.members.NotifyLeave(&memberlist.Node{Name: name})
 			}
 		},
-		Take: (*delegate)(n).NotifyMsg, Serve: n.door.Take,
+		Take: (*delegate)(n).NotifyMsg, Serve: n.listener.Take,
 	})
 }
 
-// exchangeEvery is how often both ends of a link tell each other all that they hold, as
-// push/pull does for members.
-const exchangeEvery = 20 * time.Second
+// linkSyncInterval is the interval between full state exchanges over a link, the equivalent of
+// push/pull.
+const linkSyncInterval = 20 * time.Second
 
-// link keeps the links to directors, and says over every link all that is held now and then,
-// until ctx ends.
-func (n *Node) link(ctx context.Context) {
+// linkLoop keeps the links to directors open and periodically sends the full state over every
+// link, until ctx is canceled.
+func (n *Node) linkLoop(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer n.links.Close()
 	for _, address := range n.opts.Links {
 		wg.Go(func() { n.links.Keep(ctx, address, n.dial) })
 	}
-	for pause(ctx, exchangeEvery) {
+	for pause(ctx, linkSyncInterval) {
 		for _, m := range n.members.linked() {
-			n.exchange(m)
+			n.sendLinkState(m)
 		}
 	}
 }
 
-// exchange says over a link all that is held.
-func (n *Node) exchange(name string) {
+// sendLinkState sends the full local state to a linked peer.
+func (n *Node) sendLinkState(name string) {
 	n.links.Put(name, "state", message(typeState, (*delegate)(n).LocalState(false)))
 }
 
-// dial connects to one of the addresses of a name.
+// dial resolves a host:port and connects to one of its addresses at random.
 func (n *Node) dial(ctx context.Context, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

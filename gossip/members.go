@@ -18,60 +18,61 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// maxMembers bounds the membership, which whoever has the gossip key can fill.
+// maxMembers caps the member list, which anyone with the gossip key could otherwise grow
+// without limit.
 const maxMembers = 4096
 
-// MemberState is what is known of a member's process. It is a hint: whether a
-// region serves is judged by the age of its status and by probes.
+// MemberState is the liveness of a member's process. It is only a hint: region health is
+// determined by status age and probes.
 type MemberState string
 
-// The states of a member. A suspect is still alive.
+// Member states. A member that memberlist suspects still counts as alive.
 const (
 	MemberAlive MemberState = "alive"
-	MemberLeft  MemberState = "left" // said goodbye
+	MemberLeft  MemberState = "left" // left gracefully
 	MemberDead  MemberState = "dead"
-	// MemberRefused has shown no certificate that holds, or it was revoked.
+	// MemberRefused means the member's certificate is missing, invalid or revoked.
 	MemberRefused MemberState = "refused"
 )
 
-// Member is one process of the fleet, as this one sees it.
+// Member is the local view of one agent or director process.
 type Member struct {
 	Name   string
 	Role   Role
 	Region regions.ID // of an agent; empty for directors
 	Addr   netip.AddrPort
 	State  MemberState
-	Since  time.Time // when it came into this state
-	// Linked is set if it is here by a TLS stream alone, which one of the two has opened.
+	Since  time.Time // time of the last state change
+	// Linked is true if the member is connected only by a TLS link; see [Options.Links].
 	Linked bool
 }
 
-// member is an entry of the membership.
+// member is an entry in the member list.
 type member struct {
 	Member
-	node    memberlist.Node // to send to; a copy, since memberlist changes its own
-	meta    *wire.Meta
-	goodbye time.Time  // when it said so, zero if it did not
-	proven  bool       // it has shown whose certificate it has
-	next    *wire.Meta // what it shows by now, with a certificate that is not known yet
-	spoke   time.Time  // when it last said something directly
-	rival   time.Time  // when it was last logged that another process has its name
+	node           memberlist.Node // a copy, because memberlist mutates its own
+	meta           *wire.Meta
+	leftAt         time.Time  // time of its leave record, or zero
+	verified       bool       // its metadata signature has been verified
+	next           *wire.Meta // newer metadata awaiting its certificate
+	lastContact    time.Time  // last record received directly from it
+	conflictLogged time.Time  // last time a name conflict was logged
 }
 
-// provingTime is how long a newcomer may take until its certificate is known: it is asked
-// for each second, and packets are lost.
-const provingTime = 10 * time.Second
+// verifyTimeout is how long a new member has to supply its certificate. Requests repeat every
+// second to tolerate packet loss.
+const verifyTimeout = 10 * time.Second
 
-// members is the membership as memberlist's callbacks tell it. They run with
-// memberlist's lock held and must not call back into it.
+// members is the member list, maintained by memberlist's callbacks. They run with memberlist's
+// lock held and must not call back into it.
 type members struct {
 	now    func() time.Time
-	cert   func(fleet.KeyID) *fleet.Cert // nil unless it is known, and holds
-	joined chan struct{}                 // capacity 1: somebody's certificate is not known
+	cert   func(fleet.KeyID) *fleet.Cert // returns nil unless known and valid
+	joined chan struct{}                 // capacity 1; signals that certificates need checking
 
 	mu     sync.Mutex
 	byName map[string]*member
-	barred map[netip.AddrPort]bool // where refused ones are
+	barred map[netip.AddrPort]bool // addresses of evicted members
 }
 
 func newMembers(now func() time.Time, cert func(fleet.KeyID) *fleet.Cert) *members {
@@ -81,9 +82,10 @@ func newMembers(now func() time.Time, cert func(fleet.KeyID) *fleet.Cert) *membe
 	}
 }
 
-// NotifyAlive refuses who is no member of the fleet: whose metadata is not of this program,
-// or not signed by the certificate that it names, or by one of another name or role. Who has
-// a certificate that is not known yet is let in, sent nothing, and asked for it.
+// NotifyAlive implements memberlist.AliveDelegate. It rejects a member whose metadata is
+// malformed, wrongly signed or inconsistent with its certificate. A member with an unknown
+// certificate is admitted provisionally and is sent no records until it supplies the
+// certificate.
 func (m *members) NotifyAlive(node *memberlist.Node) error {
 	refuse := func(err error) error { return fmt.Errorf("member %q at %s: %w", node.Name, node.Address(), err) }
 	meta, err := wire.DecodeMeta(node.Meta)
@@ -96,43 +98,42 @@ func (m *members) NotifyAlive(node *memberlist.Node) error {
 	if e == nil && len(m.byName) >= maxMembers {
 		return refuse(fmt.Errorf("limit of %d members reached", maxMembers))
 	}
-	if e != nil && e.proven && e.Addr == addrOf(node) && shown(meta) == shown(e.meta) {
-		return nil // heard of again, as happens all the time
+	if e != nil && e.verified && e.Addr == addrOf(node) && proofOf(meta) == proofOf(e.meta) {
+		return nil // common case: already verified and unchanged
 	}
-	proven, err := checkProof(m.cert(keyOf(meta)), node.Name, addrOf(node), meta, m.now())
+	verified, err := verifyMeta(m.cert(keyOf(meta)), node.Name, addrOf(node), meta, m.now())
 	switch {
 	case err != nil:
 		return refuse(err)
-	case proven || e == nil:
+	case verified || e == nil:
 		return nil
 	case e.State == MemberRefused:
 		return refuse(errors.New("no valid certificate presented"))
-	case e.proven && e.State == MemberAlive:
+	case e.verified && e.State == MemberAlive:
 		e.next = meta
-		nudge(m.joined)
+		notify(m.joined)
 		return refuse(errors.New("renewed certificate has not been received yet"))
 	}
 	return nil
 }
 
-// keyOf names the certificate that metadata shows; members of before these were shown have
-// none.
+// keyOf returns the key ID in m, which is zero for older members that send none.
 func keyOf(m *wire.Meta) (id fleet.KeyID) {
 	copy(id[:], m.GetKeyId())
 	return id
 }
 
-// shown is what metadata shows of a certificate, to compare.
-func shown(m *wire.Meta) string { return string(m.GetSig()) + string(m.GetKeyId()) }
+// proofOf returns the signature and key ID of m in comparable form.
+func proofOf(m *wire.Meta) string { return string(m.GetSig()) + string(m.GetKeyId()) }
 
 func addrOf(node *memberlist.Node) netip.AddrPort {
 	addr, _ := netip.AddrFromSlice(node.Addr)
 	return netip.AddrPortFrom(addr.Unmap(), node.Port)
 }
 
-// prove looks whose certificates have become known, or don't hold any more, and puts out who
-// shows none for long. It gives those whose certificates are to be asked for.
-func (m *members) prove(now time.Time) (ask map[fleet.KeyID]*memberlist.Node) {
+// verifyAll rechecks members against the known certificates. It evicts those whose certificate is
+// invalid or overdue, and returns the certificates to request and the member to ask for each.
+func (m *members) verifyAll(now time.Time) (ask map[fleet.KeyID]*memberlist.Node) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	ask = map[fleet.KeyID]*memberlist.Node{}
@@ -141,18 +142,18 @@ func (m *members) prove(now time.Time) (ask map[fleet.KeyID]*memberlist.Node) {
 			continue
 		}
 		cert := m.cert(keyOf(e.meta))
-		was, err := e.proven, error(nil)
-		if !e.proven || cert == nil {
-			e.proven, err = checkProof(cert, e.Name, e.Addr, e.meta, now)
+		was, err := e.verified, error(nil)
+		if !e.verified || cert == nil {
+			e.verified, err = verifyMeta(cert, e.Name, e.Addr, e.meta, now)
 		}
 		switch {
-		case e.proven && e.State == MemberRefused:
+		case e.verified && e.State == MemberRefused:
 			e.State, e.Since = MemberAlive, now
 			delete(m.barred, e.Addr)
-		case e.State == MemberAlive && !e.proven && (was || err != nil || now.Sub(e.Since) > provingTime):
+		case e.State == MemberAlive && !e.verified && (was || err != nil || now.Sub(e.Since) > verifyTimeout):
 			e.State, e.Since = MemberRefused, now
 			m.barred[e.Addr] = true
-		case e.State == MemberAlive && !e.proven:
+		case e.State == MemberAlive && !e.verified:
 			node := e.node
 			ask[keyOf(e.meta)] = &node
 		}
@@ -164,25 +165,25 @@ func (m *members) prove(now time.Time) (ask map[fleet.KeyID]*memberlist.Node) {
 	return ask
 }
 
-// isBarred reports whether nothing is sent to an address, since a refused member is there.
+// isBarred reports whether an address belongs to an evicted member.
 func (m *members) isBarred(a netip.AddrPort) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.barred[a]
 }
 
-// NotifyJoin learns of a member that is new or back.
+// NotifyJoin implements memberlist.EventDelegate.
 func (m *members) NotifyJoin(node *memberlist.Node) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e := &member{Member: Member{State: MemberAlive, Since: m.now()}}
 	if old := m.byName[node.Name]; old != nil {
-		e.spoke = old.spoke
+		e.lastContact = old.lastContact
 	}
 	m.setLocked(node, e)
 }
 
-// NotifyUpdate learns of a member's new metadata.
+// NotifyUpdate implements memberlist.EventDelegate.
 func (m *members) NotifyUpdate(node *memberlist.Node) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -191,7 +192,7 @@ func (m *members) NotifyUpdate(node *memberlist.Node) {
 	}
 }
 
-// NotifyLeave learns that a member died or left.
+// NotifyLeave implements memberlist.EventDelegate. It is called for both failures and leaves.
 func (m *members) NotifyLeave(node *memberlist.Node) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -203,7 +204,7 @@ func (m *members) NotifyLeave(node *memberlist.Node) {
 		return
 	}
 	e.State, e.Since = MemberDead, m.now()
-	if !e.goodbye.IsZero() {
+	if !e.leftAt.IsZero() {
 		e.State = MemberLeft
 	}
 }
@@ -212,10 +213,10 @@ func (m *members) setLocked(node *memberlist.Node, e *member) {
 	e.Name, e.node, e.Addr, e.next = node.Name, *node, addrOf(node), nil
 	e.node.Addr, e.node.Meta = slices.Clone(node.Addr), nil
 	e.Role, e.Region = "unknown", ""
-	e.meta, e.proven = &wire.Meta{}, false
+	e.meta, e.verified = &wire.Meta{}, false
 	if meta, err := wire.DecodeMeta(node.Meta); err == nil {
 		e.meta = meta
-		e.proven, _ = checkProof(m.cert(keyOf(meta)), e.Name, e.Addr, meta, m.now())
+		e.verified, _ = verifyMeta(m.cert(keyOf(meta)), e.Name, e.Addr, meta, m.now())
 		e.Region = regions.ID(meta.GetRegion())
 		switch meta.GetRole() {
 		case wire.Role_AGENT:
@@ -225,28 +226,28 @@ func (m *members) setLocked(node *memberlist.Node, e *member) {
 		}
 	}
 	m.byName[node.Name] = e
-	delete(m.barred, e.Addr) // who was there has gone
-	if !e.proven {
-		nudge(m.joined)
+	delete(m.barred, e.Addr) // the address has a new owner
+	if !e.verified {
+		notify(m.joined)
 	}
 }
 
-// nudge leaves one value, if none waits.
-func nudge(c chan<- struct{}) {
+// notify signals c without blocking.
+func notify(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
 	}
 }
 
-// link notes to whom there is a stream, unless it is a member all the same.
-func (m *members) link(p uplink.Peer) {
+// addLinked adds a linked peer unless it is already alive in memberlist.
+func (m *members) addLinked(p uplink.Peer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if e := m.byName[p.Name]; e != nil && !e.Linked && e.State == MemberAlive {
 		return
 	}
-	e := &member{node: memberlist.Node{Name: p.Name}, meta: &wire.Meta{}, proven: true}
+	e := &member{node: memberlist.Node{Name: p.Name}, meta: &wire.Meta{}, verified: true}
 	e.Member = Member{Name: p.Name, Role: roleOf(p.Cert), Addr: p.Addr, State: MemberAlive, Since: m.now(), Linked: true}
 	if e.Role == RoleAgent {
 		e.Region = regions.ID(p.Cert.Name)
@@ -254,38 +255,38 @@ func (m *members) link(p uplink.Peer) {
 	m.byName[p.Name] = e
 }
 
-// linked are the names of those to whom there is nothing but a stream.
+// linked returns the names of live members connected only by a link.
 func (m *members) linked() (names []string) {
-	for _, node := range m.pick(func(e *member) bool { return e.Linked && e.State == MemberAlive }) {
+	for _, node := range m.filter(func(e *member) bool { return e.Linked && e.State == MemberAlive }) {
 		names = append(names, node.Name)
 	}
 	return names
 }
 
-// left notes a member's signed goodbye. memberlist does not tell a death from a
-// leave, and who left is not to be looked for. A goodbye from before the member
-// came back is no news, and one by a namesake of another role is not the member's.
-func (m *members) left(name string, role Role, heard time.Time) {
+// markLeft records a member's signed leave. memberlist does not distinguish a leave from a
+// failure, and only failed members should be rejoined. The record is ignored if it predates
+// the member's return or was signed under another role.
+func (m *members) markLeft(name string, role Role, received time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e := m.byName[name]
 	switch {
 	case e == nil || e.Role != role:
-	case e.State == MemberAlive && heard.After(e.Since):
-		e.goodbye = heard
+	case e.State == MemberAlive && received.After(e.Since):
+		e.leftAt = received
 	case e.State == MemberDead:
-		e.goodbye, e.State = heard, MemberLeft
+		e.leftAt, e.State = received, MemberLeft
 	}
 }
 
-// silence is after how long without a word a member may have missed some itself. Directors
-// speak once a second: where a tenth of the packets is lost, four of theirs in a row are by
-// chance once in three hours, and an agent's eight never.
-const silence = 4 * time.Second
+// silenceThreshold is the gap after which a peer is assumed to have missed messages too. Directors send
+// once a second, so at 10% loss four consecutive packets are lost about every three hours.
+// Losing an agent's eight is negligible.
+const silenceThreshold = 4 * time.Second
 
-// returned notes that a member says something directly, and gives a copy of it if it is back
-// from a silence. It may still count as dead.
-func (m *members) returned(name string, now time.Time) *member {
+// recordContact notes a direct message from a member. It returns a copy of the entry if the member
+// had been silent, and nil otherwise. The member may still be marked dead.
+func (m *members) recordContact(name string, now time.Time) *member {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e := m.byName[name]
@@ -293,18 +294,19 @@ func (m *members) returned(name string, now time.Time) *member {
 		return nil
 	}
 	if e.State == MemberLeft && !e.Linked && now.Sub(e.Since) > leaveTimeout {
-		// The goodbye was of another process with its name. This one is looked for, and sent all.
-		e.State, e.goodbye = MemberDead, time.Time{}
+		// The leave came from another process with the same name. Mark this one dead instead, so that
+		// it is rejoined and keeps receiving records.
+		e.State, e.leftAt = MemberDead, time.Time{}
 	}
-	before := e.spoke
-	if e.spoke = now; before.IsZero() || now.Sub(before) <= silence {
+	before := e.lastContact
+	if e.lastContact = now; before.IsZero() || now.Sub(before) <= silenceThreshold {
 		return nil
 	}
 	back := *e
 	return &back
 }
 
-// all lists the members by name.
+// all returns the members sorted by name.
 func (m *members) all() []Member {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -316,31 +318,28 @@ func (m *members) all() []Member {
 	return out
 }
 
-// stillSent is how long a member that seems dead is still sent records. Who is
-// dead is memberlist's opinion, and wrong where packets are lost: an agent that
-// went by it would fall silent towards a director that hears it well. An hour
-// is far more than the rejoin loop needs to find who is back, and keeps the
-// names of replaced pods from piling up.
-const stillSent = time.Hour
+// sendToDeadFor is how long records are still sent to a member marked dead. Packet loss causes
+// false positives in memberlist, which must not stop an agent from reporting to a reachable
+// director. An hour is ample for the rejoin loop and keeps replaced pods from accumulating.
+const sendToDeadFor = time.Hour
 
-// audience gives the members but self to send to: all of the audience that have shown who
-// they are, have not left and do not seem dead for long.
+// audience returns the verified peers that match to and are alive or recently marked dead.
 func (m *members) audience(self string, to Audience) []*memberlist.Node {
 	now := m.now()
-	return m.pick(func(e *member) bool {
-		maybe := e.State == MemberAlive || e.State == MemberDead && !e.Linked && now.Sub(e.Since) < stillSent
-		return maybe && e.proven && e.Name != self && to.holds(&e.Member)
+	return m.filter(func(e *member) bool {
+		maybe := e.State == MemberAlive || e.State == MemberDead && !e.Linked && now.Sub(e.Since) < sendToDeadFor
+		return maybe && e.verified && e.Name != self && to.includes(&e.Member)
 	})
 }
 
-// alive gives the members but self that are alive.
+// alive returns the live members other than self.
 func (m *members) alive(self string) []*memberlist.Node {
-	return m.pick(func(e *member) bool { return e.State == MemberAlive && e.Name != self })
+	return m.filter(func(e *member) bool { return e.State == MemberAlive && e.Name != self })
 }
 
-// sought gives the addresses of the members but self that are alive, and of those
-// that should be: who said goodbye is not looked for.
-func (m *members) sought(self string) func() (alive, missing []netip.AddrPort) {
+// rejoinAddrs returns a function that lists the addresses of live and failed peers for the rejoin
+// loop. Members that left gracefully are omitted.
+func (m *members) rejoinAddrs(self string) func() (alive, missing []netip.AddrPort) {
 	return func() (alive, missing []netip.AddrPort) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -357,8 +356,8 @@ func (m *members) sought(self string) func() (alive, missing []netip.AddrPort) {
 	}
 }
 
-// pick gives the members that are wanted, to send to.
-func (m *members) pick(want func(*member) bool) []*memberlist.Node {
+// filter returns copies of the nodes for which want returns true.
+func (m *members) filter(want func(*member) bool) []*memberlist.Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var out []*memberlist.Node
@@ -371,8 +370,7 @@ func (m *members) pick(want func(*member) bool) []*memberlist.Node {
 	return out
 }
 
-// find gives a member that is alive, to send to; nil if there is none of that
-// name.
+// find returns the live member with the given name, or nil.
 func (m *members) find(name string) *memberlist.Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -383,9 +381,9 @@ func (m *members) find(name string) *memberlist.Node {
 	return nil
 }
 
-// forget drops members that have been away for longer than the given time, and
-// those that left after an hour: enough to show them to an operator.
-func (m *members) forget(now time.Time, after time.Duration) {
+// prune removes members that have been dead for longer than after. Those that left or were
+// evicted stay listed for up to an hour so that operators can see them.
+func (m *members) prune(now time.Time, after time.Duration) {
 	const leftShown = time.Hour
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -399,7 +397,7 @@ func (m *members) forget(now time.Time, after time.Duration) {
 	}
 }
 
-// count is the number of members that are alive, this one among them.
+// count returns the number of live members, including this one.
 func (m *members) count() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -412,8 +410,8 @@ func (m *members) count() int {
 	return alive
 }
 
-// anyOf is a random one of some members, nil of none.
-func anyOf(nodes []*memberlist.Node) *memberlist.Node {
+// randomNode returns a random element of nodes, or nil if there is none.
+func randomNode(nodes []*memberlist.Node) *memberlist.Node {
 	if len(nodes) == 0 {
 		return nil
 	}

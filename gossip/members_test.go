@@ -31,9 +31,9 @@ func TestWhoSeemsDeadIsStillSent(t *testing.T) {
 		{"seems dead for 59 min", func() { now = now.Add(59 * time.Minute) }, 1, 0},
 		{"seems dead for an hour", func() { now = now.Add(time.Minute) }, 0, 0},
 		{"back", func() { m.NotifyJoin(node) }, 1, 1},
-		{"a region of its name said goodbye", func() { now = now.Add(time.Second); m.left("ns1", RoleAgent, now); m.NotifyLeave(node) }, 1, 0},
+		{"a region of its name said goodbye", func() { now = now.Add(time.Second); m.markLeft("ns1", RoleAgent, now); m.NotifyLeave(node) }, 1, 0},
 		{"back again", func() { m.NotifyJoin(node) }, 1, 1},
-		{"said goodbye", func() { now = now.Add(time.Second); m.left("ns1", RoleDirector, now); m.NotifyLeave(node) }, 0, 0},
+		{"said goodbye", func() { now = now.Add(time.Second); m.markLeft("ns1", RoleDirector, now); m.NotifyLeave(node) }, 0, 0},
 	}
 	for _, s := range steps {
 		s.do()
@@ -61,7 +61,7 @@ func TestLinkedAgentIsNoDifference(t *testing.T) {
 	linked, other := testIdentity(t, testFleet(t), fleet.RoleRegion, "eu"), testIdentity(t, testFleet(t), fleet.RoleRegion, "us")
 	n.members.NotifyJoin(&memberlist.Node{Name: "d1"})
 	n.members.NotifyJoin(nodeOf(t, other, "us/a"))
-	n.members.link(uplink.Peer{Name: "eu/a", Cert: linked.Cert})
+	n.members.addLinked(uplink.Peer{Name: "eu/a", Cert: linked.Cert})
 	says := func(id *fleet.Identity, origin string, v *wire.View) {
 		t.Helper()
 		payload, err := wire.EncodeView(v)
@@ -73,9 +73,9 @@ func TestLinkedAgentIsNoDifference(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		k := slot{role: fleet.RoleRegion, kind: wire.Kind_VIEW, origin: origin}
-		if why, ok := n.store.put(k, &record{by: subject{role: k.role, name: id.Cert.Name}, epoch: 1, version: n.own.version, raw: raw, heard: start}, start); !ok {
-			t.Fatal(why)
+		k := recordKey{role: fleet.RoleRegion, kind: wire.Kind_VIEW, origin: origin}
+		if reason, ok := n.store.put(k, &record{signer: subject{role: k.role, name: id.Cert.Name}, epoch: 1, version: n.own.version, raw: raw, received: start}, start); !ok {
+			t.Fatal(reason)
 		}
 	}
 	director := []view.Known{{Member: "d1", State: view.Alive}}

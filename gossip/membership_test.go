@@ -13,7 +13,7 @@ import (
 
 // TestLeaveAndDeath are told apart, and who left is not looked for.
 func TestLeaveAndDeath(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		w.agent("eu-west/a")
 		w.agent("us-east/a")
@@ -48,7 +48,7 @@ func TestLeaveAndDeath(t *testing.T) {
 // TestForget: after Options.Forget an agent that was not heard of is gone, and a
 // recording of it stays without effect.
 func TestForget(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", func(o *gossip.Options) { o.Forget = 10 * time.Minute })
 		w.agent("eu-west/a")
 		w.until(10*time.Second, "it is known", func() bool { return d.fresh(time.Second, "eu-west/a") })
@@ -70,7 +70,7 @@ func TestForget(t *testing.T) {
 // TestTwoOfOneName: the second process of a name is refused, and both it and the others say
 // so, once and not each time that they notice.
 func TestTwoOfOneName(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		var heard, own bytes.Buffer
 		logTo := func(b *bytes.Buffer) func(*gossip.Options) {
 			return func(o *gossip.Options) { o.Logger = slog.New(slog.NewTextHandler(b, nil)) }
@@ -104,7 +104,7 @@ func TestTwoOfOneName(t *testing.T) {
 // TestNamesakeLeaves: the goodbye of a second process of a name is not the first one's, which
 // goes on and is told what concerns it.
 func TestNamesakeLeaves(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		ns1 := w.add("ns1", nil)
 		w.add("ns2", nil)
 		w.agent("us/a")

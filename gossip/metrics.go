@@ -11,19 +11,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// metrics are the node's, all named rhumb_gossip_*.
+// metrics holds the rhumb_gossip_* collectors.
 type metrics struct {
-	records   *prometheus.CounterVec
-	refused   *prometheus.CounterVec
-	dropped   *prometheus.CounterVec
-	sent      *prometheus.CounterVec
-	bytes     *prometheus.CounterVec
-	joins     *prometheus.CounterVec
-	wants     *prometheus.CounterVec
-	carried   *prometheus.CounterVec
-	ages      prometheus.Histogram
-	relayed   prometheus.Counter
-	outranked prometheus.Counter
+	records     *prometheus.CounterVec
+	refused     *prometheus.CounterVec
+	dropped     *prometheus.CounterVec
+	sent        *prometheus.CounterVec
+	bytes       *prometheus.CounterVec
+	joins       *prometheus.CounterVec
+	wants       *prometheus.CounterVec
+	recordBytes *prometheus.CounterVec
+	ages        prometheus.Histogram
+	relayed     prometheus.Counter
+	outranked   prometheus.Counter
 }
 
 func counter(name, help string, labels ...string) *prometheus.CounterVec {
@@ -32,18 +32,18 @@ func counter(name, help string, labels ...string) *prometheus.CounterVec {
 
 func newMetrics() *metrics {
 	return &metrics{
-		records: counter("rhumb_gossip_records_total", "Records received, by kind and result (accepted, known, own, refused, ignored).", "kind", "result"),
-		refused: counter("rhumb_gossip_refused_total", "Records rejected, by reason (malformed, unknown-key, expired, forged, name, role, grant, replayed, too-many, ahead).", "reason"),
-		dropped: counter("rhumb_gossip_dropped_total", "Messages dropped because a queue was full or a send failed, by queue (inbox, states, records, relay, stream, packet, link).", "queue"),
-		sent:    counter("rhumb_gossip_sent_total", "Records sent directly to a member, by kind and transport (way: packet, stream or link).", "kind", "way"),
-		bytes:   counter("rhumb_gossip_bytes_total", "Bytes on the gossip sockets, by direction (sent, received, or refused by gossip.allow) and transport (way: packet or stream).", "direction", "way"),
-		joins:   counter("rhumb_gossip_joins_total", "Attempts to join a member, by result (ok or failed).", "result"),
-		wants:   counter("rhumb_gossip_wants_total", "Requests for missed statuses, by result: asked (outgoing), or answered, unanswered or refused (incoming).", "result"),
-		carried: counter("rhumb_gossip_record_bytes_total", "Bytes of signed records, by kind and direction (sent or received). Relayed and push/pull records are counted only by the receiver.", "kind", "direction"),
+		records:     counter("rhumb_gossip_records_total", "Records received, by kind and result (accepted, known, own, refused, ignored).", "kind", "result"),
+		refused:     counter("rhumb_gossip_refused_total", "Records rejected, by reason (malformed, unknown-key, expired, forged, name, role, grant, replayed, too-many, ahead).", "reason"),
+		dropped:     counter("rhumb_gossip_dropped_total", "Messages dropped because a queue was full or a send failed, by queue (inbox, states, records, relay, stream, packet, link).", "queue"),
+		sent:        counter("rhumb_gossip_sent_total", "Records sent directly to a member, by kind and transport (way: packet, stream or link).", "kind", "way"),
+		bytes:       counter("rhumb_gossip_bytes_total", "Bytes on the gossip sockets, by direction (sent, received, or refused by gossip.allow) and transport (way: packet or stream).", "direction", "way"),
+		joins:       counter("rhumb_gossip_joins_total", "Attempts to join a member, by result (ok or failed).", "result"),
+		wants:       counter("rhumb_gossip_wants_total", "Requests for missed statuses, by result: asked (outgoing), or answered, unanswered or refused (incoming).", "result"),
+		recordBytes: counter("rhumb_gossip_record_bytes_total", "Bytes of signed records, by kind and direction (sent or received). Relayed and push/pull records are counted only by the receiver.", "kind", "direction"),
 		ages: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "rhumb_gossip_status_reached_age_seconds",
 			Help: "Age of an agent's status when the next one arrived.",
-			// Heartbeats are 0.5 s apart, four missed are a silence, and a minute is an outage.
+			// Heartbeats are 0.5 s apart; an agent counts as silent at 2 s; a minute is an outage.
 			Buckets: []float64{0.25, 0.5, 0.6, 0.8, 1, 1.2, 1.6, 2, 3, 5, 10, 30, 60},
 		}),
 		relayed: prometheus.NewCounter(prometheus.CounterOpts{
@@ -57,15 +57,15 @@ func newMetrics() *metrics {
 	}
 }
 
-// passed counts bytes on the sockets.
-func (m *metrics) passed(direction, way string, bytes int) {
+func (m *metrics) countBytes(direction, way string, bytes int) {
 	m.bytes.WithLabelValues(direction, way).Add(float64(bytes))
 }
 
-// register puts the metrics and what is read off the node into the registry.
+// register adds the node's collectors to r. It returns an error rather than panicking on
+// duplicates.
 func (n *Node) register(r *prometheus.Registry) error {
 	m := n.metrics
-	for _, c := range []prometheus.Collector{m.records, m.refused, m.dropped, m.sent, m.bytes, m.joins, m.wants, m.carried, m.ages, m.relayed, m.outranked, (*collector)(n)} {
+	for _, c := range []prometheus.Collector{m.records, m.refused, m.dropped, m.sent, m.bytes, m.joins, m.wants, m.recordBytes, m.ages, m.relayed, m.outranked, (*collector)(n)} {
 		if err := r.Register(c); err != nil {
 			return fmt.Errorf("register gossip metrics: %w", err)
 		}
@@ -84,7 +84,7 @@ var (
 		"Live peers by how their view of membership and overrides compares with this director's: agrees, differs, silent (no response) or new (not polled yet).", []string{"result"}, nil)
 )
 
-// collector reads ages and members at the moment they are asked for.
+// collector computes gauges from the node's state at scrape time.
 type collector Node
 
 // Describe implements prometheus.Collector.
@@ -95,8 +95,8 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- viewsDesc
 }
 
-// Collect implements prometheus.Collector. Regions are those with a certificate
-// of the fleet, which bounds the label.
+// Collect implements prometheus.Collector. The region label is bounded because every region
+// needs a fleet certificate.
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	now := c.now()
 	c.collectQueues(ch)
@@ -137,25 +137,25 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// aged counts how old another's status had become.
-func (n *Node) aged(of slot, age time.Duration) {
+// observeAge records the age that a peer's status reached before being replaced.
+func (n *Node) observeAge(of recordKey, age time.Duration) {
 	if !n.isOwn(of.role, of.origin) {
 		n.metrics.ages.Observe(age.Seconds())
 	}
 }
 
 func (c *collector) collectQueues(ch chan<- prometheus.Metric) {
-	c.relays.mu.Lock()
-	relayed := c.relays.queue.Len()
-	c.relays.mu.Unlock()
+	c.broadcasts.mu.Lock()
+	relayed := c.broadcasts.queue.Len()
+	c.broadcasts.mu.Unlock()
 	for queue, n := range map[string]int{
-		"inbox": len(c.inbox), "states": len(c.states), "records": len(c.records), "relay": relayed, "stream": c.lanes.waiting(),
+		"inbox": len(c.inbox), "states": len(c.states), "records": len(c.records), "relay": relayed, "stream": c.sendQueues.waiting(),
 	} {
 		ch <- prometheus.MustNewConstMetric(queueDesc, prometheus.GaugeValue, float64(n), queue)
 	}
 }
 
-// kindName is a kind as a label: kinds of newer versions are one.
+// kindName returns the metric label for a kind. All unrecognized kinds map to "unknown".
 func kindName(k wire.Kind) string {
 	if name, ok := wire.Kind_name[int32(k)]; ok && k != wire.Kind_KIND_UNSPECIFIED {
 		return strings.ToLower(name)
@@ -163,6 +163,6 @@ func kindName(k wire.Kind) string {
 	return "unknown"
 }
 
-func (i *intake) count(kind wire.Kind, result string) {
+func (i *receiver) count(kind wire.Kind, result string) {
 	i.metrics.records.WithLabelValues(kindName(kind), result).Inc()
 }

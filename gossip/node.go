@@ -25,20 +25,19 @@ import (
 )
 
 const (
-	// maxInbox is how many messages wait to be worked through: 2 s of statuses of
-	// 200 members.
+	// maxInbox is the capacity of the incoming message queue: 2 s of statuses from 200 members.
 	maxInbox = 1024
-	// maxStates is how many push/pull states wait, each up to 1 MiB.
+	// maxStates is the capacity of the push/pull queue. Each state is up to 1 MiB.
 	maxStates = 8
-	// maxRecords is how many records wait for OnRecord.
+	// maxRecords is the capacity of the OnRecord queue.
 	maxRecords = 256
-	// maxBack is how many directors wait to be exchanged state with: all of a fleet's.
-	maxBack = 16
-	// leaveTimeout bounds the goodbye, which takes a gossip interval or two.
+	// maxResyncs is the capacity of the resync queue, enough for all directors of a fleet.
+	maxResyncs = 16
+	// leaveTimeout bounds a graceful leave, which normally takes one or two gossip intervals.
 	leaveTimeout = 2 * time.Second
 )
 
-// Node is this process's membership in the fleet.
+// Node is the local member of a gossip cluster. Create it with [New].
 type Node struct {
 	opts      Options
 	now       func() time.Time
@@ -54,24 +53,24 @@ type Node struct {
 	box      *ring.Box
 	save     atomic.Pointer[func(ring.Ring) error]
 
-	members *members
-	store   *store
-	trips   trips
-	door    *sockets.Door
-	own     publisher
-	lanes   *lanes
-	links   *uplink.Hub
-	relays  relays
-	large   atomic.Bool // a record was too large for a packet
+	members    *members
+	store      *store
+	rtts       rttCache
+	listener   *sockets.Door
+	own        publisher
+	sendQueues *sendQueues
+	links      *uplink.Hub
+	broadcasts broadcastQueue
+	large      atomic.Bool // a record was too large for a packet
 
-	// From when on Synced and Complete hold; nil before the first status.
+	// The times at which Synced and Complete become true; nil before the first status.
 	syncedAt, completeAt atomic.Pointer[time.Time]
 
 	inbox   chan inbound
 	states  chan inbound
 	records chan Received
 	changes chan struct{}
-	back    chan netip.AddrPort // of directors that were cut off
+	resyncs chan netip.AddrPort // directors to resync with after a partition
 
 	ml      atomic.Pointer[memberlist.Memberlist] // nil before Run
 	running atomic.Bool
@@ -79,15 +78,15 @@ type Node struct {
 	kill    sync.Once
 }
 
-// New checks the options, takes the next epoch and binds the sockets, so that a
-// wrong setting or a taken port shows here and Addrs is known; nothing is sent or
-// received before Run. A node that is not run must be killed.
+// New validates the options, advances the epoch and binds the sockets, so that configuration
+// errors surface early and Addrs is available. No traffic flows before Run. Call Kill to
+// release a node that is never run.
 func New(o Options) (*Node, error) {
 	n := &Node{
 		opts: o, now: o.Now, log: o.Logger, metrics: newMetrics(), epochs: o.Epochs,
 		store: newStore(),
 		inbox: make(chan inbound, maxInbox), states: make(chan inbound, maxStates),
-		records: make(chan Received, maxRecords), changes: make(chan struct{}, 1), back: make(chan netip.AddrPort, maxBack),
+		records: make(chan Received, maxRecords), changes: make(chan struct{}, 1), resyncs: make(chan netip.AddrPort, maxResyncs),
 		killed: make(chan struct{}), renewed: make(chan *fleet.Identity, 1),
 	}
 	if n.now == nil {
@@ -100,19 +99,19 @@ func New(o Options) (*Node, error) {
 	if n.epochs == nil {
 		n.epochs = memoryEpochs{}
 	}
-	n.members = newMembers(n.now, n.known)
-	n.store.aged, n.door = n.aged, sockets.NewDoor()
-	n.own.records, n.own.kick = map[slot]Record{}, make(chan struct{}, 1)
-	n.lanes = &lanes{open: map[string]*lane.Lane{}, send: n.sendStream, dropped: n.metrics.dropped.WithLabelValues("stream").Inc, failed: n.streamFailed}
+	n.members = newMembers(n.now, n.validCert)
+	n.store.observeAge, n.listener = n.observeAge, sockets.NewDoor()
+	n.own.records, n.own.kick = map[recordKey]Record{}, make(chan struct{}, 1)
+	n.sendQueues = &sendQueues{open: map[string]*lane.Lane{}, send: n.sendStream, dropped: n.metrics.dropped.WithLabelValues("stream").Inc, failed: n.streamFailed}
 	n.links = n.newLinks()
-	n.relays.queue = relay.New(relay.Limits{Retransmit: relayTimes, MaxSize: maxRelayed, MaxCount: maxRelays})
+	n.broadcasts.queue = relay.New(relay.Limits{Retransmit: retransmitMult, MaxSize: maxBroadcastSize, MaxCount: maxBroadcasts})
 	if err := n.open(); err != nil {
 		return nil, fmt.Errorf("gossip member %q: %w", o.Name, err)
 	}
 	return n, nil
 }
 
-// open does what of New can fail.
+// open performs the steps of New that can fail.
 func (n *Node) open() error {
 	if err := n.opts.check(n.now()); err != nil {
 		return err
@@ -142,7 +141,7 @@ func (n *Node) open() error {
 	}
 	n.restore(n.opts.Memory)
 	if n.transport = n.opts.Transport; n.transport == nil {
-		s, err := sockets.Bind(sockets.Options{Bind: n.opts.Bind, Advertise: n.opts.Advertise, Impair: n.opts.Impair, Allowed: n.opts.Allowed, Secure: n.accepts(), Count: n.metrics.passed})
+		s, err := sockets.Bind(sockets.Options{Bind: n.opts.Bind, Advertise: n.opts.Advertise, Impair: n.opts.Impair, Allowed: n.opts.Allowed, Secure: n.tlsHandler(), Count: n.metrics.countBytes})
 		if err != nil {
 			return err
 		}
@@ -160,23 +159,23 @@ func (n *Node) open() error {
 	return nil
 }
 
-// Addrs are the addresses at which other members reach this one.
+// Addrs returns the advertised addresses.
 func (n *Node) Addrs() []netip.AddrPort { return []netip.AddrPort{n.addr} }
 
-// Members lists all members that are known, this one among them, by name.
+// Members returns all known members, including this one, sorted by name.
 func (n *Node) Members() []Member { return n.members.all() }
 
-// Heeds reports whether an audience has anybody in it besides this member.
+// Heeds reports whether the audience contains any member other than this one.
 func (n *Node) Heeds(to Audience) bool { return len(n.members.audience(n.opts.Name, to)) > 0 }
 
-// Run takes part until ctx ends; then it says goodbye, leaves and closes the
-// sockets. It returns when all that it started has ended, but for memberlist's
-// own goroutines, which follow within a probe's time. It can be called once.
+// Run joins the cluster and runs until ctx is canceled, then leaves and closes the sockets. It
+// waits for its own goroutines; memberlist's exit within one probe interval. Run may be called
+// only once.
 func (n *Node) Run(ctx context.Context) error {
 	if !n.running.CompareAndSwap(false, true) {
 		return fmt.Errorf("gossip member %q: Run called twice", n.opts.Name)
 	}
-	c := n.config()
+	c := n.memberlistConfig()
 	select {
 	case <-n.killed:
 		return nil
@@ -190,25 +189,25 @@ func (n *Node) Run(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("gossip member %q: start memberlist: %w", n.opts.Name, err), n.transport.Shutdown())
 	}
 	n.ml.Store(ml)
-	epoch, _ := n.own.order()
+	epoch, _ := n.own.currentVersion()
 	n.log.Info("gossip started", "addr", n.addr, "role", n.opts.role(), "epoch", epoch)
 
 	work, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	var wg sync.WaitGroup
-	wg.Go(func() { n.newIntake().run(work) })
+	wg.Go(func() { n.newReceiver().run(work) })
 	wg.Go(func() { n.dispatch(work) })
 	look := rejoin.New(rejoin.Options{
-		Seeds: n.opts.Seeds, Members: n.members.sought(n.opts.Name), Back: n.back, Self: n.addr, Join: n.join, Now: n.now, Log: n.log,
+		Seeds: n.opts.Seeds, Members: n.members.rejoinAddrs(n.opts.Name), Back: n.resyncs, Self: n.addr, Join: n.join, Now: n.now, Log: n.log,
 		Alone: func() bool { return len(n.members.alive(n.opts.Name)) == 0 },
 	})
 	wg.Go(func() { look.Run(work) })
-	wg.Go(func() { n.mesh().Run(work) })
-	wg.Go(func() { n.watch(work) })
-	wg.Go(func() { n.beat(work) })
-	wg.Go(func() { n.renew(work) })
-	wg.Go(func() { n.tend(work, c.Keyring) })
-	wg.Go(func() { n.link(work) })
+	wg.Go(func() { n.newMesh().Run(work) })
+	wg.Go(func() { n.pollViews(work) })
+	wg.Go(func() { n.heartbeatLoop(work) })
+	wg.Go(func() { n.renewLoop(work) })
+	wg.Go(func() { n.keyLoop(work, c.Keyring) })
+	wg.Go(func() { n.linkLoop(work) })
 	select {
 	case <-ctx.Done():
 		n.leave(ml)
@@ -216,7 +215,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	stop()
 	err = ml.Shutdown()
-	n.lanes.close()
+	n.sendQueues.close()
 	wg.Wait()
 	n.log.Info("gossip stopped")
 	if err != nil {
@@ -225,10 +224,10 @@ func (n *Node) Run(ctx context.Context) error {
 	return nil
 }
 
-// leave says goodbye twice: signed, for those who would look for this member,
-// and in memberlist's way, which ends its membership at once.
+// leave publishes a signed leave record, which stops peers from trying to rejoin this member,
+// and then leaves memberlist.
 func (n *Node) leave(ml *memberlist.Memberlist) {
-	if err := n.Publish(Record{Kind: wire.Kind_RECORD, Key: leaving}); err != nil {
+	if err := n.Publish(Record{Kind: wire.Kind_RECORD, Key: leaveKey}); err != nil {
 		n.log.Warn("failed to publish leave record", "err", err)
 	}
 	n.links.Leave(leaveTimeout)
@@ -237,8 +236,7 @@ func (n *Node) leave(ml *memberlist.Memberlist) {
 	}
 }
 
-// Kill closes the sockets at once, without a goodbye: what a crash looks like to
-// the others. Run returns.
+// Kill closes the sockets without leaving, which peers see as a crash. It makes Run return.
 func (n *Node) Kill() {
 	n.kill.Do(func() {
 		close(n.killed)
@@ -248,7 +246,7 @@ func (n *Node) Kill() {
 	})
 }
 
-// join exchanges state with whoever is at an address.
+// join performs a push/pull with the member at a.
 func (n *Node) join(a netip.AddrPort) error {
 	_, err := n.ml.Load().Join([]string{a.String()})
 	result := "ok"
@@ -259,7 +257,7 @@ func (n *Node) join(a netip.AddrPort) error {
 	return err
 }
 
-// dispatch gives records to OnRecord.
+// dispatch delivers queued records to OnRecord.
 func (n *Node) dispatch(ctx context.Context) {
 	for {
 		select {

@@ -18,7 +18,7 @@ func oneWay(d time.Duration) func(from, to netip.AddrPort) time.Duration {
 }
 
 func TestAgeOfStatusWithLoss(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		w.net.Delay(oneWay(50 * time.Millisecond))
 		directors := []*proc{w.add("d1", nil), w.add("d2", nil)}
 		var agents []regions.AgentID
@@ -56,7 +56,7 @@ func TestAgeOfStatusWithLoss(t *testing.T) {
 // TestChangeIsSentAtOnce looks for a change well before the next heartbeat, and
 // for a change of load figures not before it.
 func TestChangeIsSentAtOnce(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		w.net.Delay(oneWay(10 * time.Millisecond))
 		d, a := w.add("d1", nil), w.add("eu-west/a", nil)
 		publish := func(load uint32, draining bool) {
@@ -100,7 +100,7 @@ func TestChangeIsSentAtOnce(t *testing.T) {
 
 // TestSilenceOfAHungAgent: a status that nobody renews is not repeated.
 func TestSilenceOfAHungAgent(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d, a := w.add("d1", nil), w.add("eu-west/a", nil)
 		if err := a.PublishStatus(statusOf("eu-west/a", 1)); err != nil {
 			t.Fatal(err)
@@ -117,7 +117,7 @@ func TestSilenceOfAHungAgent(t *testing.T) {
 }
 
 func TestPartitionHeals(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		w.net.Delay(oneWay(60 * time.Millisecond))
 		west := []*proc{w.add("d1", nil), w.agent("us-east/a"), w.agent("us-east/b")}
 		east := []*proc{w.add("d2", nil), w.agent("eu-west/a"), w.agent("eu-west/b")}
@@ -153,7 +153,7 @@ func TestPartitionHeals(t *testing.T) {
 
 // TestBlackHoledAgentAges while the others stay fresh.
 func TestBlackHoledAgentAges(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		w.agent("eu-west/a")
 		w.agent("us-east/a")
@@ -181,7 +181,7 @@ func TestBlackHoledAgentAges(t *testing.T) {
 // TestLateJoiner learns by push/pull what nobody sends any more, and never holds
 // it for younger than who told it.
 func TestLateJoiner(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d1 := w.add("d1", nil)
 		agents := []regions.AgentID{"eu-west/a", "us-east/a", "us-east/b"}
 		for _, a := range agents {
@@ -217,7 +217,7 @@ func TestLateJoiner(t *testing.T) {
 func TestRestart(t *testing.T) {
 	for name, store := range map[string]gossip.EpochStore{"stored": &epochs{}, "forgotten": nil} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			withCluster(t, func(w *cluster) {
 				d := w.add("d1", nil)
 				start := func() {
 					p := w.add("eu-west/a", func(o *gossip.Options) { o.Epochs = store })
@@ -261,7 +261,7 @@ func (e *epochs) Save(last uint64) error { e.last = last; return nil }
 // TestSpillRows reach the agents of their region only, also after the director
 // restarted without its epoch.
 func TestSpillRows(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		near, far := w.agent("eu-west/a"), w.agent("us-east/a")
 		w.until(10*time.Second, "all are members", func() bool { return d.alive() == 3 && near.alive() == 3 })
@@ -314,7 +314,7 @@ func TestSpillRows(t *testing.T) {
 
 // TestRecordsTravel: a kind that nobody knows yet reaches all by push/pull.
 func TestRecordsTravel(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d1 := w.add("d1", nil)
 		a := w.agent("eu-west/a")
 		w.until(10*time.Second, "both are members", func() bool { return d1.alive() == 2 && a.alive() == 2 })
@@ -335,7 +335,7 @@ func TestRecordsTravel(t *testing.T) {
 
 // TestLargeStatus goes by stream and still arrives, again and again.
 func TestLargeStatus(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d, a := w.add("d1", nil), w.add("eu-west/a", nil)
 		s := statusOf("eu-west/a", 0)
 		s.Models = nil

@@ -21,117 +21,109 @@ import (
 // KeySize is the size of a gossip key in bytes.
 const KeySize = ring.Size
 
-// Role is what a member is.
+// Role distinguishes agents from directors.
 type Role string
 
-// The roles of members, and any of them in an [Audience]. A member whose role
-// is of a newer version has the role "unknown".
+// Member roles. AnyRole matches all of them in an [Audience]. Roles introduced by newer
+// versions are reported as "unknown".
 const (
 	RoleAgent    Role = "agent"
 	RoleDirector Role = "director"
 	AnyRole      Role = ""
 )
 
-// Received is a record of any kind but STATUS whose signature and signer were
-// checked. It is shared: readers must not change it.
+// Received is a verified record passed to [Options.OnRecord]. It must not be modified.
 type Received struct {
 	Body *wire.Body
 	From *fleet.Cert
-	// Heard is by this member's clock, made earlier by the relay's age if the
-	// record did not come directly.
+	// Heard is the local time of receipt, minus the reported age if the record was relayed.
 	Heard time.Time
 }
 
-// Impairment is what a link suffers, for demos and drills.
+// Impairment describes simulated network faults for demos and drills.
 type Impairment = sockets.Impairment
 
 // Options configure a Node. Start from DefaultOptions.
 type Options struct {
-	// Name is this process's name in the fleet, under which it signs: the name of
-	// the certificate, or that, a slash and more ("eu-west/agent-1").
+	// Name is the unique member name. It must be the certificate's name, optionally followed by a
+	// slash and a suffix ("eu-west/agent-1").
 	Name string
-	// Identity signs this member's records; its role says whether this is an
-	// agent or a director, and of which region.
+	// Identity signs this member's records and determines its role and region.
 	Identity *fleet.Identity
-	// Roots are the fleet certificates to trust.
+	// Roots are the trusted fleet CA certificates.
 	Roots *fleet.Roots
 
-	// Bind is where to listen, TCP and UDP; port 0 takes a free one.
+	// Bind is the TCP and UDP listen address. Port 0 picks a free port.
 	Bind netip.AddrPort
-	// Advertise is what other members connect to; zero is the address bound,
-	// which then must not be unspecified. With port 0 the bound port is taken.
+	// Advertise is the address that peers connect to. It defaults to Bind, which must then not be
+	// a wildcard. Port 0 means the bound port.
 	Advertise netip.AddrPort
-	// Seeds gives members to join, as "host:port"; names are looked up again and
-	// again. Nil is none: this member waits to be joined.
+	// Seeds returns the members to join as "host:port". Names are re-resolved periodically. If
+	// nil, the node waits to be joined.
 	Seeds func() []string
 
-	// Links are directors, as "host:port" of their gossip, to which this agent opens a TLS stream
-	// each and keeps it, since they can't reach the agent: it is no member to them then. Its Seeds
-	// are agents of its region, if any.
+	// Links are the gossip addresses ("host:port") of directors that cannot reach this agent. The
+	// agent keeps a TLS stream open to each instead of joining their memberlist. Seeds should then
+	// list only agents of the same region.
 	Links []string
 
-	// Keys are the shared gossip keys of 32 bytes: the first encrypts, all decrypt. They
-	// are what this member starts with; see [Node.Keys].
+	// Keys are the initial 32-byte gossip keys. The first encrypts and all decrypt. See
+	// [Node.Keys] for the current set.
 	Keys [][]byte
-	// AllowPlaintext must be set to run without a key. Then anybody who reaches
-	// the port is a member (though still unable to sign).
+	// AllowPlaintext must be set to run without a key. Anyone who can reach the port can then take
+	// part in gossip, but still cannot sign records.
 	AllowPlaintext bool
-	// SaveKeys writes the keys to where the next process will have them from, whole or not
-	// at all, since they change while this one runs. Nil: they are kept otherwise.
+	// SaveKeys, if set, persists the keyring when it changes. It must write atomically.
 	SaveKeys func(ring.Ring) error
-	// Allowed are the networks in which members are; empty is any. Packets and streams from
-	// elsewhere are dropped before anything in them is looked at.
+	// Allowed restricts peers to these networks; empty allows all. Other traffic is dropped before
+	// it is parsed.
 	Allowed []netip.Prefix
-	// Revoked are lists of revoked certificates, as [Node.Revoke] takes them.
+	// Revoked are revocation lists in the form accepted by [Node.Revoke].
 	Revoked [][]byte
 	// Label separates fleets that share a network; at most 255 bytes.
 	Label string
 
-	// Epochs keeps the epoch over restarts. Nil keeps it in memory: after a
-	// restart this member is ignored until it has met its own last record, which
-	// the first to hear of it sends back.
+	// Epochs persists the epoch. If nil, peers ignore this member after a restart until one of
+	// them sends back its last record, from which it recovers the epoch.
 	Epochs EpochStore
-	// Memory is what an earlier process of this member knew; see [Node.Memory].
+	// Memory is the state persisted before a restart; see [Node.Memory].
 	Memory Memory
-	// Forget is how long a status that is not renewed is kept.
+	// Forget is how long a status is retained after its last update.
 	Forget time.Duration
 
 	// Transport replaces the sockets, for tests. Bind, Advertise and Impair must
 	// then be zero.
 	Transport memberlist.NodeAwareTransport
-	// Impair worsens the link to and from an address, if set. It is asked for
-	// each packet and connection and must not block.
+	// Impair, if set, returns the faults to simulate for a peer. It is called for each packet and
+	// connection and must not block.
 	Impair func(peer netip.Addr) Impairment
 
-	// OnRecord is given records of other kinds than STATUS, in the order of their
-	// arrival, one at a time. Agents are given only spill rows of their own
-	// region, and loads of pods only agents, of theirs. While it runs, up to 256 more wait; beyond that they are dropped and
-	// counted.
+	// OnRecord is called serially, in arrival order, with verified records that the node does not
+	// consume itself. Agents receive spill rows and pod loads only for their own region; directors
+	// receive no pod loads. Up to 256 records are queued; the rest are dropped and counted.
 	OnRecord func(Received)
-	// Now is the clock; nil is time.Now.
+	// Now defaults to time.Now.
 	Now func() time.Time
-	// Logger is where the node logs; nil discards.
+	// Logger receives the node's logs. If nil, they are discarded.
 	Logger *slog.Logger
-	// Registry takes the metrics; nil keeps them to itself.
+	// Registry receives the node's metrics. If nil, they are not exported.
 	Registry *prometheus.Registry
 }
 
-// DefaultOptions are the defaults: everything but name, identity, roots, bind
-// and keys.
+// DefaultOptions returns the defaults. Callers must set Name, Identity, Roots, Bind and Keys.
 //
-// Forget is 7 days: longer than any outage in which a director should keep
-// answering with what it last knew (a long weekend and the working day after),
-// shorter than the memory of the people who took a region away.
+// Forget is 7 days: long enough for a director to serve its last known state through a long
+// weekend's outage, and short enough that operators still remember removing a region.
 func DefaultOptions() Options {
 	return Options{Forget: 7 * 24 * time.Hour}
 }
 
-// StaticSeeds is the Seeds of a fixed list.
+// StaticSeeds returns an [Options.Seeds] function for a fixed list.
 func StaticSeeds(addrs ...string) func() []string {
 	return func() []string { return addrs }
 }
 
-// check reports what would make a member that nobody can hear or believe.
+// check returns an error if peers could not reach or authenticate a member with these options.
 func (o *Options) check(now time.Time) error {
 	if o.Identity == nil || o.Roots == nil {
 		return errors.New("an identity and the fleet CA certificate are required")
@@ -183,10 +175,9 @@ func (o *Options) check(now time.Time) error {
 	return nil
 }
 
-// Fixed names, in words, what differs in other options that a running member can't
-// change over to: all of them that is plain data. Functions and what keeps state
-// (Seeds, Epochs, Memory, Transport, Impair, OnRecord, Now, Logger, Registry) are not
-// compared.
+// Fixed describes the differences between o and other that require a restart. Callbacks and
+// stateful fields (Seeds, Epochs, Memory, Transport, Impair, OnRecord, Now, Logger, Registry)
+// are not compared.
 func (o *Options) Fixed(other *Options) []string {
 	var names []string
 	for _, x := range []struct {
@@ -217,12 +208,11 @@ func sameHolder(a, b *fleet.Identity) bool {
 	return a.Cert.Role == b.Cert.Role && a.Cert.Name == b.Cert.Name
 }
 
-// role is the member's role by its certificate.
 func (o *Options) role() Role {
 	return roleOf(o.Identity.Cert)
 }
 
-// roleOf is what a certificate's holder is as a member. Operators are none.
+// roleOf maps a certificate to a member role. An operator matches neither member role.
 func roleOf(c *fleet.Cert) Role {
 	switch c.Role {
 	case fleet.RoleRegion:
@@ -234,15 +224,15 @@ func roleOf(c *fleet.Cert) Role {
 	}
 }
 
-// signs is the role of the certificates by which such members sign.
-func (r Role) signs() fleet.Role {
+// certRole returns the certificate role for a member role.
+func (r Role) certRole() fleet.Role {
 	if r == RoleDirector {
 		return fleet.RoleDirector
 	}
 	return fleet.RoleRegion
 }
 
-// region is the agent's region, empty for a director.
+// region returns the agent's region, or "" for a director.
 func (o *Options) region() regions.ID {
 	if o.role() == RoleAgent {
 		return regions.ID(o.Identity.Cert.Name)

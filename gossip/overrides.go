@@ -13,13 +13,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// ErrStale refuses an operator's word that is not newer than what is known of it.
+// ErrStale is returned for an override that is not newer than the stored version.
 var ErrStale = errors.New("stale override: the same or a newer version exists")
 
-// Submit takes an operator's signed word, with the operator's certificate, from outside
-// of gossip, keeps it and spreads it. It believes it as it believes any other record: by
-// the signature. An error of check refuses it too. Else the error is [ErrStale], or says
-// why it is refused.
+// Submit verifies, stores and broadcasts a signed override received outside gossip. cert is
+// the operator's DER certificate. After verification, check may reject the override by
+// returning an error. Submit returns [ErrStale] if the same or a newer version exists.
 func (n *Node) Submit(cert, envelope []byte, check func(*override.Override) error) (override.Override, error) {
 	now := n.now()
 	by, err := n.opts.Roots.Verify(cert, now)
@@ -42,20 +41,20 @@ func (n *Node) Submit(cert, envelope []byte, check func(*override.Override) erro
 		return override.Override{}, err
 	}
 	n.store.addCert(by)
-	k := slot{role: by.Role, kind: body.GetKind(), origin: body.GetOrigin(), key: body.GetKey()}
+	k := recordKey{role: by.Role, kind: body.GetKind(), origin: body.GetOrigin(), key: body.GetKey()}
 	r := newRecord(by, body, envelope, j, now)
-	switch why, ok := n.store.put(k, r, now); {
-	case why == trust.Replayed:
+	switch reason, ok := n.store.put(k, r, now); {
+	case reason == trust.Replayed:
 		return override.Override{}, ErrStale
 	case !ok:
-		return override.Override{}, fmt.Errorf("%s %q has reached the limit on stored overrides (%s); wait for some to expire", by.Role, by.Name, why)
+		return override.Override{}, fmt.Errorf("%s %q has reached the limit on stored overrides (%s); wait for some to expire", by.Role, by.Name, reason)
 	}
-	n.ordered(j.Override)
-	n.spread(k, body, r, by)
+	n.announceOverride(j.Override)
+	n.broadcastOverride(k, body, r, by)
 	return *j.Override, nil
 }
 
-// refusal is a judgement as an error.
+// refusal converts a failed verification to an error.
 func refusal(j trust.Judgement) error {
 	if j.Err == nil {
 		return fmt.Errorf("refused (%s)", j.Reason)
@@ -63,80 +62,80 @@ func refusal(j trust.Judgement) error {
 	return fmt.Errorf("refused (%s): %w", j.Reason, j.Err)
 }
 
-// Overrides are the operators' words that are known, in a fixed order; which of them
-// hold, [override.Stand] says. They are kept until they can have no effect any more.
-// The slice is shared: readers must not change it.
+// Overrides returns the stored overrides in deterministic order. They are retained until they
+// can no longer have an effect; [override.Stand] selects the active ones. Callers must not
+// modify the slice.
 func (n *Node) Overrides() []override.Override { return n.store.overrides(n.now()) }
 
-// ordered tells of an operator's word that is new here.
-func (n *Node) ordered(o *override.Override) {
-	said := []any{"says", o.String(), "owner", o.Owner, "reason", o.Reason}
-	if !o.Lifts { // what ends another word has no end itself
-		said = append(said, "expires", o.Expires)
+// announceOverride logs a new override and signals Changes.
+func (n *Node) announceOverride(o *override.Override) {
+	result := []any{"says", o.String(), "owner", o.Owner, "reason", o.Reason}
+	if !o.Lifts { // a removal has no expiry
+		result = append(result, "expires", o.Expires)
 	}
-	n.log.Info("received operator override", said...)
-	n.changed()
+	n.log.Info("received operator override", result...)
+	n.notifyChanged()
 }
 
-// spread tells every member at once, and has them pass it on to whom this one can't
-// reach. The certificate comes along, since an operator is no member who could be asked.
-func (n *Node) spread(k slot, body *wire.Body, r *record, by *fleet.Cert) {
-	told, err := encodeTold(by, &wire.Held{Envelope: r.raw})
+// broadcastOverride sends an override directly to every member and also broadcasts it to reach the rest.
+// The certificate is attached because an operator is not a member and cannot be asked for it.
+func (n *Node) broadcastOverride(k recordKey, body *wire.Body, r *record, by *fleet.Cert) {
+	msg, err := encodeOverrides(by, &wire.Held{Envelope: r.raw})
 	if err != nil {
 		n.log.Error("failed to encode override for broadcast", "err", err)
 		return
 	}
 	for _, node := range n.members.audience(n.opts.Name, Audience{}) {
-		n.post(node, k.lane(), told)
+		n.sendMessage(node, k.queueKey(), msg)
 	}
-	n.passOn(k, body, r.raw, r.heard)
+	n.queueBroadcast(k, body, r.raw, r.received)
 }
 
-// encodeTold is the message of an operator's words with the certificate.
-func encodeTold(by *fleet.Cert, words ...*wire.Held) ([]byte, error) {
-	b, err := wire.EncodeState(&wire.State{Certs: [][]byte{by.DER}, Held: words})
-	return message(typeTold, b), err
+// encodeOverrides encodes overrides together with the operator's certificate.
+func encodeOverrides(by *fleet.Cert, overrides ...*wire.Held) ([]byte, error) {
+	b, err := wire.EncodeState(&wire.State{Certs: [][]byte{by.DER}, Held: overrides})
+	return message(typeOverrides, b), err
 }
 
-// told takes an operator's word from the member to whom it was said.
-func (i *intake) told(content []byte, at time.Time) {
+// handleOverrides processes overrides sent together with their certificate.
+func (i *receiver) handleOverrides(content []byte, at time.Time) {
 	state, err := wire.DecodeState(content)
 	if err != nil {
 		i.refuse(wire.Kind_OVERRIDE, "", trust.Malformed, err)
 		return
 	}
 	for _, der := range state.GetCerts() {
-		i.learn(der, at)
+		i.importCert(der, at)
 	}
 	for _, h := range state.GetHeld() {
-		i.envelope(h.GetEnvelope(), i.heardAt(h, at), passed)
+		i.handleEnvelope(h.GetEnvelope(), i.receivedAt(h, at), viaRelay)
 	}
 }
 
-// retell tells one member all that an operator has said, over a stream.
-func (i *intake) retell(to *memberlist.Node, by *fleet.Cert) {
-	told, err := encodeTold(by, i.store.signed(by.KeyID, i.now())...)
+// resendOverrides sends one member all stored overrides signed with an operator's certificate.
+func (i *receiver) resendOverrides(to *memberlist.Node, by *fleet.Cert) {
+	msg, err := encodeOverrides(by, i.store.signedBy(by.KeyID, i.now())...)
 	if err != nil {
 		i.log.Error("failed to encode overrides for resending", "err", err)
 		return
 	}
-	i.post(to, "told "+by.KeyID.String(), told)
+	i.sendMessage(to, "told "+by.KeyID.String(), msg)
 }
 
-// welcome brings a member up to date that was cut off, if there is one: what operators said
-// meanwhile was told to each once, and the next push/pull with it may be minutes away.
-// Directors, of which there are few, exchange all that they know.
-func (i *intake) welcome(back *member) {
+// resyncMember updates a member that is reachable again; back may be nil. Overrides are sent only
+// once, and the next push/pull with that member may be minutes away. Directors are few, so
+// they exchange their full state.
+func (i *receiver) resyncMember(back *member) {
 	switch {
 	case back == nil:
 	case back.Role == RoleDirector && i.opts.role() == RoleDirector:
 		select {
-		case i.back <- back.Addr:
-		default: // many are back, who tell each other
+		case i.resyncs <- back.Addr:
+		default: // queue full; the other directors will sync with each other
 		}
 	default:
 		for _, by := range i.store.operators() {
-			i.retell(&back.node, by)
+			i.resendOverrides(&back.node, by)
 		}
 	}
 }

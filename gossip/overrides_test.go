@@ -15,7 +15,7 @@ import (
 )
 
 // say has an operator say something to a member, as an answer to what it knows.
-func (w *world) say(by *fleet.Identity, to *proc, o override.Override) (cert, record []byte) {
+func (w *cluster) say(by *fleet.Identity, to *proc, o override.Override) (cert, record []byte) {
 	w.t.Helper()
 	standing := override.Stand(to.Overrides(), time.Now())
 	o, _ = standing.Answer(o, time.Now())
@@ -52,7 +52,7 @@ var (
 // TestOverrideSpreads: everybody hears an operator's word at once; with a tenth of the
 // packets lost, within seconds also who can't be reached by the member to whom it was said.
 func TestOverrideSpreads(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		alice := w.operator("alice")
 		ns1, ns2, eu, us := w.add("ns1", nil), w.add("ns2", nil), w.agent("eu/a"), w.agent("us/a")
 		all := []*proc{ns1, ns2, eu, us}
@@ -86,7 +86,7 @@ func TestOverrideSpreads(t *testing.T) {
 // TestOverridesOfHalves: two operators speak on two sides of a cut. After it all agree,
 // and the drain that the other had not seen stands.
 func TestOverridesOfHalves(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		alice, bob := w.operator("alice"), w.operator("bob")
 		ns1, ns2 := w.add("ns1", nil), w.add("ns2", nil)
 		w.until(20*time.Second, "both meet", func() bool { return ns1.alive() == 2 && ns2.alive() == 2 })
@@ -112,7 +112,7 @@ func TestOverridesOfHalves(t *testing.T) {
 // TestOverridesOutlive: every process is killed at once, and what operators said is back
 // with the first director, ten days later too.
 func TestOverridesOutlive(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		ns1 := w.add("ns1", nil)
 		w.say(w.operator("alice"), ns1, drainEU)
 		memory := ns1.Memory()
@@ -137,7 +137,7 @@ func TestOverridesOutlive(t *testing.T) {
 
 // TestOverrideRefused: nothing but an operator's signature counts.
 func TestOverrideRefused(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		ns1 := w.add("ns1", nil)
 		alice := w.operator("alice")
 		cert, record := w.say(alice, ns1, drainEU)

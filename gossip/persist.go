@@ -11,49 +11,45 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 )
 
-// Memory is what a node knows, fit to be kept over a restart. All times are of
-// the wall clock.
+// Memory is the node state that is persisted across restarts. Times are wall-clock times.
 type Memory struct {
-	// Certs are certificates of the fleet, DER.
+	// Certs are the signers' certificates in DER form.
 	Certs [][]byte
-	// Records are the newest statuses and distances, and the operators' words, as they were
-	// signed.
+	// Records are the latest signed statuses, coordinates and overrides.
 	Records []Remembered
-	// Marks are the highest epoch and version of each record that was ever
-	// believed, Records' own among them, lest an old one pass for new.
+	// Marks are the highest accepted epoch and version of every record, including those in
+	// Records. They prevent replays after a restart.
 	Marks []Mark
-	// Revoked are the newest lists of revoked certificates, DER.
+	// Revoked are the latest revocation lists in DER form.
 	Revoked [][]byte
-	// Complete is whether that was a picture of the fleet by which a name can be denied,
-	// as [Node.Complete] says.
+	// Complete is the value of [Node.Complete] when the state was saved.
 	Complete bool
 }
 
-// Remembered is one signed record and when it was heard.
+// Remembered is a persisted signed record and its time of receipt.
 type Remembered struct {
 	Envelope []byte
 	Heard    time.Time
 }
 
-// Mark is how far one origin's records have come. What is at or below it is a
-// replay.
+// Mark is the high-water mark of a record. Versions at or below it are replays.
 type Mark struct {
 	Role           string // of the certificate, as in [fleet.Role]
 	Kind           int32  // as in wire.Kind
 	Origin, Key    string
 	Epoch, Version uint64
-	// NotAfter is when the signer's certificate expires, which makes replays
-	// worthless and the mark with them.
+	// NotAfter is the expiry of the signer's certificate. After it, replays fail verification and
+	// the mark is not needed.
 	NotAfter time.Time
 }
 
-// Memory is what this node knows now, in a fixed order, to be given as
-// [Options.Memory] to its next process. It is shared: readers must not change it.
+// Memory returns the state to persist and pass as [Options.Memory] after a restart. The order
+// is deterministic. Callers must not modify the result.
 //
-// This member's own records are left out, since it will say them again; its marks
-// are not, since it must go above them.
+// The member's own records are omitted because it republishes them. Their marks are included
+// because new versions must exceed them.
 func (n *Node) Memory() Memory {
-	m := n.store.memory(n.isOwn)
+	m := n.store.persistedState(n.isOwn)
 	m.Complete = n.Complete()
 	for _, l := range n.opts.Roots.RevokedLists() {
 		m.Revoked = append(m.Revoked, l.DER)
@@ -61,19 +57,19 @@ func (n *Node) Memory() Memory {
 	return m
 }
 
-// remembered reports whether records of a kind are kept over a restart.
-func remembered(kind wire.Kind) bool {
+// isPersisted reports whether records of this kind are saved across restarts.
+func isPersisted(kind wire.Kind) bool {
 	return kind == wire.Kind_STATUS || kind == wire.Kind_OVERRIDE || kind == wire.Kind_COORD
 }
 
-func (s *store) memory(own func(fleet.Role, string) bool) Memory {
+func (s *store) persistedState(own func(fleet.Role, string) bool) Memory {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var m Memory
 	needed := map[fleet.KeyID]bool{}
-	for k, r := range s.slots {
-		if remembered(k.kind) && r.raw != nil && !own(k.role, k.origin) {
-			m.Records = append(m.Records, Remembered{r.raw, r.heard.Round(0)})
+	for k, r := range s.records {
+		if isPersisted(k.kind) && r.raw != nil && !own(k.role, k.origin) {
+			m.Records = append(m.Records, Remembered{r.raw, r.received.Round(0)})
 			needed[r.keyID] = true
 		}
 		m.Marks = append(m.Marks, Mark{
@@ -94,16 +90,16 @@ func (s *store) memory(own func(fleet.Role, string) bool) Memory {
 	return m
 }
 
-// restore takes over what an earlier process knew. Every certificate and status
-// is judged as if it came from the network, since the disk may be anybody's; what
-// fails is left out and counted. A node that has another member's status then is
-// synced, and complete if it was: its picture of the fleet is old, but it is one.
+// restore loads persisted state. The disk is untrusted, so certificates and records are
+// verified as if received from the network; failures are skipped and counted. If any peer's
+// status is restored, the node is synced immediately, and complete if it was before: an old
+// view of the fleet is still usable.
 func (n *Node) restore(m Memory) {
 	now := n.now()
 	statuses, refused := 0, map[trust.Reason]int{}
-	refuse := func(why trust.Reason) {
-		n.metrics.refused.WithLabelValues(string(why)).Inc()
-		refused[why]++
+	refuse := func(reason trust.Reason) {
+		n.metrics.refused.WithLabelValues(string(reason)).Inc()
+		refused[reason]++
 	}
 	for _, der := range m.Certs {
 		if cert, err := n.opts.Roots.Verify(der, now); err == nil {
@@ -112,21 +108,21 @@ func (n *Node) restore(m Memory) {
 			refuse(trust.Forged)
 		}
 	}
-	marks := map[slot]Mark{}
+	marks := map[recordKey]Mark{}
 	for _, x := range m.Marks {
-		marks[x.slot()] = x
+		marks[x.key()] = x
 	}
 	for _, r := range m.Records {
-		held, why := n.remember(r, marks, now)
-		if why != "" {
-			refuse(why)
+		held, reason := n.restoreRecord(r, marks, now)
+		if reason != "" {
+			refuse(reason)
 		} else if held {
 			statuses++
 		}
 	}
 	for k, x := range marks {
-		if why := n.mark(k, x, now); why != "" {
-			refuse(why)
+		if reason := n.restoreMark(k, x, now); reason != "" {
+			refuse(reason)
 		}
 	}
 	if statuses > 0 {
@@ -136,19 +132,19 @@ func (n *Node) restore(m Memory) {
 		}
 		n.syncedAt.Store(&now)
 		n.completeAt.Store(&complete)
-		n.changed()
+		n.notifyChanged()
 	}
 	if len(refused) > 0 {
 		n.log.Warn("discarded persisted gossip state that failed verification", "statuses", statuses, "refused", refused)
 	}
 }
 
-// remember takes over one record, unless it is a status of before Forget. Of two of the
-// same agent the newer stays, and none is held that is older than its mark. Held is
-// said of statuses only: an operator's word is no picture of the fleet.
-func (n *Node) remember(r Remembered, marks map[slot]Mark, now time.Time) (held bool, why trust.Reason) {
+// restoreRecord loads one persisted record unless it has expired or is older than its mark or the
+// stored version. held is true only for statuses, since other records do not make the node
+// synced.
+func (n *Node) restoreRecord(r Remembered, marks map[recordKey]Mark, now time.Time) (held bool, reason trust.Reason) {
 	env, body, err := unpack(r.Envelope)
-	if err != nil || !remembered(body.GetKind()) {
+	if err != nil || !isPersisted(body.GetKind()) {
 		return false, trust.Malformed
 	}
 	cert := n.store.cert(fleet.KeyID(env.GetKeyId()))
@@ -156,32 +152,31 @@ func (n *Node) remember(r Remembered, marks map[slot]Mark, now time.Time) (held 
 		return false, trust.UnknownKey
 	}
 	j := trust.Judge(env, body, cert, now)
-	k := slot{role: cert.Role, kind: body.GetKind(), origin: body.GetOrigin(), key: body.GetKey()}
+	k := recordKey{role: cert.Role, kind: body.GetKind(), origin: body.GetOrigin(), key: body.GetKey()}
 	mark := marks[k]
-	heard := secondHand(r.Heard, now, j)
-	if heard.After(now) { // a clock was set back
-		heard = now
+	received := indirectReceiptTime(r.Heard, now, j)
+	if received.After(now) { // the clock went backwards
+		received = now
 	}
 	switch {
 	case j.Reason != "":
 		return false, j.Reason
-	case n.isOwn(cert.Role, body.GetOrigin()) || j.Override == nil && now.Sub(heard) > n.opts.Forget:
+	case n.isOwn(cert.Role, body.GetOrigin()) || j.Override == nil && now.Sub(received) > n.opts.Forget:
 		return false, ""
 	case cmp.Or(cmp.Compare(body.GetEpoch(), mark.Epoch), cmp.Compare(body.GetVersion(), mark.Version)) < 0:
 		return false, trust.Replayed
 	}
-	why, held = n.store.put(k, newRecord(cert, body, r.Envelope, j, heard), now)
-	return held && j.Status != nil, why
+	reason, held = n.store.put(k, newRecord(cert, body, r.Envelope, j, received), now)
+	return held && j.Status != nil, reason
 }
 
-func (x *Mark) slot() slot {
-	return slot{role: fleet.Role(x.Role), kind: wire.Kind(x.Kind), origin: x.Origin, key: x.Key}
+func (x *Mark) key() recordKey {
+	return recordKey{role: fleet.Role(x.Role), kind: wire.Kind(x.Kind), origin: x.Origin, key: x.Key}
 }
 
-// mark raises what counts as a replay of one slot. A mark is not signed, but can
-// only make this node stricter, and only until the certificate behind it has
-// expired. Those of this member's own records are the business of its epoch.
-func (n *Node) mark(k slot, x Mark, now time.Time) trust.Reason {
+// restoreMark restores one high-water mark. Marks are unsigned, but they can only make the node
+// stricter, and only until NotAfter. The member's own marks are handled by firstEpoch.
+func (n *Node) restoreMark(k recordKey, x Mark, now time.Time) trust.Reason {
 	body := &wire.Body{Kind: k.kind, Origin: x.Origin, Key: x.Key, Epoch: x.Epoch, Version: x.Version}
 	if _, err := wire.EncodeBody(body); err != nil {
 		return trust.Malformed
@@ -189,10 +184,10 @@ func (n *Node) mark(k slot, x Mark, now time.Time) trust.Reason {
 	if k.role != fleet.RoleRegion && k.role != fleet.RoleDirector && k.role != fleet.RoleOperator {
 		return trust.Role
 	}
-	if n.isOwn(k.role, x.Origin) || now.After(x.NotAfter) || !body.Newer(n.store.order(k)) {
+	if n.isOwn(k.role, x.Origin) || now.After(x.NotAfter) || !body.Newer(n.store.versionOf(k)) {
 		return ""
 	}
 	holder, _, _ := strings.Cut(x.Origin, "/")
-	why, _ := n.store.put(k, &record{by: subject{role: k.role, name: holder}, epoch: x.Epoch, version: x.Version, notAfter: x.NotAfter}, now)
-	return why
+	reason, _ := n.store.put(k, &record{signer: subject{role: k.role, name: holder}, epoch: x.Epoch, version: x.Version, notAfter: x.NotAfter}, now)
+	return reason
 }

@@ -15,10 +15,10 @@ func heardAll(t *testing.T, a *fleet.Authority, all statuses) *Node {
 	t.Helper()
 	o := of(t, a, fleet.RoleDirector, "d1")
 	o.Now = func() time.Time { return start }
-	i := newNode(t, o).newIntake()
-	i.merge(inbound{message: certs(t, all.state), at: start})
+	i := newNode(t, o).newReceiver()
+	i.mergeState(inbound{message: certs(t, all.state), at: start})
 	for _, m := range all.direct {
-		i.message(inbound{message: m, at: start})
+		i.handleMessage(inbound{message: m, at: start})
 	}
 	return i.Node
 }
@@ -55,10 +55,10 @@ func TestMemory(t *testing.T) {
 	}
 
 	// What was said before is a replay to the new process too.
-	i := after.newIntake()
-	i.message(inbound{message: all.direct[0], at: i.now()})
-	if heard := after.Snapshot().Reports[0].Heard; !heard.Equal(start) {
-		t.Errorf("a replay made a status as young as %v", heard)
+	i := after.newReceiver()
+	i.handleMessage(inbound{message: all.direct[0], at: i.now()})
+	if received := after.Snapshot().Reports[0].Heard; !received.Equal(start) {
+		t.Errorf("a replay made a status as young as %v", received)
 	}
 }
 

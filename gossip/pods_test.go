@@ -54,7 +54,7 @@ func (p *proc) heardOf(t *testing.T, origin string) (loads []uint32, age time.Du
 
 // TestPodsAreForTheRegionsAgents: they go to nobody else, by no way but directly.
 func TestPodsAreForTheRegionsAgents(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		w.net.Delay(oneWay(10 * time.Millisecond))
 		d, a, b, us := w.add("d1", nil), w.agent("eu-west/a"), w.agent("eu-west/b"), w.agent("us-east/a")
 		w.until(10*time.Second, "all know all", func() bool { return a.alive() == 4 && b.alive() == 4 })
@@ -95,7 +95,7 @@ func TestPodsAreForTheRegionsAgents(t *testing.T) {
 }
 
 // sent is how often records of a kind were sent by all that run.
-func (w *world) sent(kind string) (n float64) {
+func (w *cluster) sent(kind string) (n float64) {
 	for _, p := range w.procs {
 		n += p.metric("rhumb_gossip_sent_total", "kind="+kind)
 	}
@@ -105,7 +105,7 @@ func (w *world) sent(kind string) (n float64) {
 // TestHostilePods: pods that are not the signer's, not for this region, or not from
 // their origin, are counted and change nothing; neither do old ones.
 func TestHostilePods(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		d, b := w.add("d1", nil), w.agent("eu-west/b")
 		w.agent("us-east/a")
 		// It says nothing in push/pulls: nonsense there would be counted as malformed too.

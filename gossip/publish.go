@@ -19,48 +19,46 @@ import (
 const (
 	// heartbeat is how often a status is sent when nothing changes.
 	heartbeat = beat.Every
-	// renewal is how long a status is repeated that was not renewed. An agent
-	// renews it each heartbeat; beyond four of them its loop hangs, and silence is
-	// the truth about it.
-	renewal = 4 * heartbeat
+	// maxStatusAge is how long a status is resent without a new PublishStatus call. An agent that
+	// misses four heartbeats is hung and should appear silent.
+	maxStatusAge = 4 * heartbeat
 )
 
-// Record is something to publish other than a status.
+// Record is the input to [Node.Publish]. Statuses use [Node.PublishStatus] instead.
 type Record struct {
 	Kind wire.Kind
-	// Key tells records of one kind apart: a spill row's is "<region>/<model>".
-	// The newest of each key wins.
+	// Key distinguishes records of one kind, such as "<region>/<model>" for a spill row. The
+	// newest record for each key wins.
 	Key     string
 	Payload []byte
-	// Audience is who is sent the record. All but spill rows, loads of pods and control
-	// of plans reach everybody else too, by push/pull.
+	// Audience selects the direct recipients. Push/pull also delivers the record to all other
+	// members unless it is ephemeral (SPILL, PODS, CONTROL or VIEW).
 	Audience Audience
 }
 
-// publisher is what this member says of itself.
+// publisher holds the state of the records that this member originates.
 type publisher struct {
 	mu             sync.Mutex
 	epoch, version uint64
 	status         []byte       // payload, nil before the first
 	digest         *wire.Digest // of status
-	digests        digests
-	shape          string // the status without its load figures
+	digests        digestSchedule
+	fingerprint    string // encoded status without load values, for change detection
 	renewed        time.Time
 	beats          beat.Beats
-	records        map[slot]Record // of other kinds that push/pull carries
+	records        map[recordKey]Record // non-ephemeral records, kept for republishing
 
-	kick    chan struct{} // capacity 1: beats were rescheduled
-	clamped sync.Map      // figures that were clamped, which is logged once
+	kick    chan struct{} // capacity 1; signals a schedule change
+	clamped sync.Map      // fields whose clamping has been logged
 }
 
-// PublishStatus makes s the agent's status. Agent, Epoch, Version and Protocol
-// are the node's and filled in; s is not kept. It is sent every
-// regions.StatusEvery for as long as it is renewed within four of them, and at 0,
-// 100 and 300 ms after a change of anything but load figures.
+// PublishStatus sets the agent's status. The node fills in Agent, Epoch, Version and Protocol
+// and does not retain s. The status is sent every regions.StatusEvery, for up to four
+// intervals after the last call, and at 0, 100 and 300 ms after any change other than load.
 //
-// Slots beyond the certificate's, more than wire.MaxRequests in flight or queued
-// and times above an hour are cut to that. The error says which other bound or
-// limit of the certificate it breaks; then the status before stays.
+// Slots are clamped to the certificate's limit, request counts to wire.MaxRequests and
+// durations to an hour. Any other violation returns an error and leaves the previous status in
+// place.
 func (n *Node) PublishStatus(s regions.Status) error {
 	s.Agent, s.Protocol = regions.AgentID(n.opts.Name), regions.ProtocolVersion
 	cert := n.cert()
@@ -75,29 +73,29 @@ func (n *Node) PublishStatus(s regions.Status) error {
 	if err != nil {
 		return fmt.Errorf("publish status: %w", err)
 	}
-	shape, err := shapeOf(s)
+	fingerprint, err := statusFingerprint(s)
 	if err != nil {
 		return fmt.Errorf("publish status: %w", err)
 	}
 	p, now := &n.own, n.now()
 	p.mu.Lock()
 	p.status, p.digest, p.renewed = payload, wire.DigestOf(&s), now
-	changed := shape != p.shape
-	p.shape = shape
+	changed := fingerprint != p.fingerprint
+	p.fingerprint = fingerprint
 	if changed {
 		p.beats.Changed(now)
 	}
 	due := p.beats.Renewed(now)
 	p.mu.Unlock()
 	if changed || due {
-		p.nudge()
+		p.notify()
 	}
 	return nil
 }
 
-// shapeOf is what of a status is sent at once when it changes: all but the load
-// figures, which change with every request.
-func shapeOf(s regions.Status) (string, error) {
+// statusFingerprint encodes s without its load values, which change with every request. A change in the
+// result triggers an immediate send.
+func statusFingerprint(s regions.Status) (string, error) {
 	models := make([]regions.ModelStatus, len(s.Models))
 	for i, m := range s.Models {
 		m.InFlight, m.Queued, m.Wait, m.TTFT, m.Residence, m.Arrivals, m.Completions = 0, 0, 0, 0, 0, 0, 0
@@ -108,15 +106,14 @@ func shapeOf(s regions.Status) (string, error) {
 	return string(b), err
 }
 
-// fleeting reports whether records of a kind are said to whom they concern and then
-// forgotten: others come before anybody could pass them on.
-func fleeting(kind wire.Kind) bool {
+// isEphemeral reports whether records of this kind are superseded too quickly to be worth
+// including in push/pull.
+func isEphemeral(kind wire.Kind) bool {
 	return kind == wire.Kind_SPILL || kind == wire.Kind_PODS || kind == wire.Kind_CONTROL || kind == wire.Kind_VIEW
 }
 
-// Publish sends a record once to its audience and, unless it is a spill row, the load of
-// pods or control of plans, keeps it for push/pull. Statuses go by PublishStatus. Before Run it is only
-// kept.
+// Publish sends a record once to its audience and stores it for push/pull unless it is
+// ephemeral (see [Record]). Before Run, the record is only stored.
 func (n *Node) Publish(r Record) error {
 	if r.Kind == wire.Kind_STATUS {
 		return errors.New("publish record: use PublishStatus for statuses")
@@ -127,7 +124,7 @@ func (n *Node) Publish(r Record) error {
 	p := &n.own
 	p.mu.Lock()
 	raw, k, err := n.sealLocked(r.Kind, r.Key, r.Payload)
-	if err == nil && !fleeting(r.Kind) {
+	if err == nil && !isEphemeral(r.Kind) {
 		p.records[k] = r
 	}
 	p.mu.Unlock()
@@ -138,35 +135,35 @@ func (n *Node) Publish(r Record) error {
 	return nil
 }
 
-// sealLocked signs the next version of a record and, unless it is fleeting, puts it
-// into the store, where push/pull and Snapshot find it. A director of 100 regions with 8 models writes 800 rows a second, more than any certificate's
-// share, and nobody asks it for one again.
-func (n *Node) sealLocked(kind wire.Kind, key string, payload []byte) ([]byte, slot, error) {
+// sealLocked signs the next version of a record and stores it for push/pull and Snapshot.
+// Ephemeral records are not stored: a director of 100 regions with 8 models writes 800 spill
+// rows a second, which would exceed its quota, and they are never requested again.
+func (n *Node) sealLocked(kind wire.Kind, key string, payload []byte) ([]byte, recordKey, error) {
 	p := &n.own
 	body := &wire.Body{Kind: kind, Origin: n.opts.Name, Epoch: p.epoch, Version: p.version + 1, Key: key, Payload: payload}
 	raw, err := n.sign(body)
 	if err != nil {
-		return nil, slot{}, err
+		return nil, recordKey{}, err
 	}
-	k := slot{role: n.cert().Role, kind: kind, origin: n.opts.Name, key: key}
-	if !fleeting(kind) {
-		if err := n.keep(k, body, raw); err != nil {
-			return nil, slot{}, err
+	k := recordKey{role: n.cert().Role, kind: kind, origin: n.opts.Name, key: key}
+	if !isEphemeral(kind) {
+		if err := n.storeOwn(k, body, raw); err != nil {
+			return nil, recordKey{}, err
 		}
 	}
 	p.version++
 	return raw, k, nil
 }
 
-// sign gives the envelope of a body of this member's.
+// sign returns the signed envelope for body.
 func (n *Node) sign(body *wire.Body) ([]byte, error) { return trust.Seal(n.identity.Load(), body) }
 
-// keep puts an own record into the store.
-func (n *Node) keep(k slot, body *wire.Body, raw []byte) error {
+// storeOwn stores a record that this member originated.
+func (n *Node) storeOwn(k recordKey, body *wire.Body, raw []byte) error {
 	cert := n.cert()
 	r := &record{
-		by: subject{role: cert.Role, name: cert.Name}, epoch: body.GetEpoch(), version: body.GetVersion(),
-		raw: raw, heard: n.now(), keyID: cert.KeyID, notAfter: cert.NotAfter,
+		signer: subject{role: cert.Role, name: cert.Name}, epoch: body.GetEpoch(), version: body.GetVersion(),
+		raw: raw, received: n.now(), keyID: cert.KeyID, notAfter: cert.NotAfter,
 	}
 	if k.kind == wire.Kind_STATUS {
 		var err error
@@ -174,26 +171,26 @@ func (n *Node) keep(k slot, body *wire.Body, raw []byte) error {
 			return err
 		}
 	}
-	if why, ok := n.store.put(k, r, r.heard); !ok {
-		return fmt.Errorf("store record %v %q from %q: %s", k.kind, k.key, k.origin, why)
+	if reason, ok := n.store.put(k, r, r.received); !ok {
+		return fmt.Errorf("store record %v %q from %q: %s", k.kind, k.key, k.origin, reason)
 	}
 	return nil
 }
 
-// isOwn reports whether records of that role and origin are this member's. (A
-// region and a director may share a name.)
+// isOwn reports whether role and origin identify this member. The role matters because a
+// region and a director may share a name.
 func (n *Node) isOwn(role fleet.Role, origin string) bool {
 	return origin == n.opts.Name && role == n.cert().Role
 }
 
-// order is the epoch and version that this member's records are at.
-func (p *publisher) order() (epoch, version uint64) {
+// currentVersion returns this member's current epoch and version.
+func (p *publisher) currentVersion() (epoch, version uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.epoch, p.version
 }
 
-// republish says all records again that were said and kept.
+// republish signs and sends all retained records again.
 func (n *Node) republish() {
 	n.own.mu.Lock()
 	again := slices.Collect(maps.Values(n.own.records))
@@ -205,8 +202,8 @@ func (n *Node) republish() {
 	}
 }
 
-// beat sends the status whenever it is due.
-func (n *Node) beat(ctx context.Context) {
+// heartbeatLoop sends the status whenever it is due.
+func (n *Node) heartbeatLoop(ctx context.Context) {
 	p := &n.own
 	timer := time.NewTimer(heartbeat)
 	defer timer.Stop()
@@ -217,12 +214,12 @@ func (n *Node) beat(ctx context.Context) {
 		case <-p.kick:
 		case <-timer.C:
 		}
-		timer.Reset(n.beatOnce())
+		timer.Reset(n.sendHeartbeat())
 	}
 }
 
-// beatOnce sends the status if it is due and gives the time until it is next.
-func (n *Node) beatOnce() time.Duration {
+// sendHeartbeat sends the status if it is due and returns the delay until the next send.
+func (n *Node) sendHeartbeat() time.Duration {
 	p, now := &n.own, n.now()
 	p.mu.Lock()
 	if wait := p.beats.Next().Sub(now); wait > 0 {
@@ -231,7 +228,7 @@ func (n *Node) beatOnce() time.Duration {
 	}
 	p.beats.Sent(now)
 	wait := p.beats.Next().Sub(now)
-	if p.status == nil || now.Sub(p.renewed) > renewal {
+	if p.status == nil || now.Sub(p.renewed) > maxStatusAge {
 		p.mu.Unlock()
 		return wait
 	}
@@ -247,15 +244,15 @@ func (n *Node) beatOnce() time.Duration {
 		return wait
 	}
 	if digest != nil {
-		n.passOn(slot{role: k.role, kind: wire.Kind_DIGEST, origin: k.origin}, digest, digestRaw, now)
+		n.queueBroadcast(recordKey{role: k.role, kind: wire.Kind_DIGEST, origin: k.origin}, digest, digestRaw, now)
 	}
-	n.changed()
+	n.notifyChanged()
 	n.send(k, raw, Audience{Role: RoleDirector})
 	n.send(k, raw, Audience{Role: RoleAgent, Region: n.opts.region()})
 	return wait
 }
 
-// pause waits, and reports whether ctx goes on.
+// pause waits for d. It returns false if ctx is canceled first.
 func pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -267,56 +264,55 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// nudge makes beat look at the schedule again.
-func (p *publisher) nudge() {
+// notify wakes the heartbeat loop to recheck its schedule.
+func (p *publisher) notify() {
 	select {
 	case p.kick <- struct{}{}:
 	default:
 	}
 }
 
-// longestWait is the longest wait and TTFT that a status says. Directors have
-// long turned away from a region at which requests wait for an hour, and a figure
-// that grows without bound under overload must not silence who says it.
-const longestWait = regions.Micros(time.Hour / time.Microsecond)
+// maxReportedDuration caps the durations in a status. Directors stop routing to a region long before
+// this, and a value that keeps growing under overload must not make the status invalid.
+const maxReportedDuration = regions.Micros(time.Hour / time.Microsecond)
 
-// clamp cuts the figures of a status to what receivers accept, in a copy of its
-// models: what they refuse would leave an overloaded region silent.
+// clamp limits the values in s to what receivers accept, copying s.Models first. Otherwise an
+// overloaded region's statuses would be rejected and it would appear silent.
 func (n *Node) clamp(s *regions.Status) {
 	slots := wire.MaxSlots
-	if most := n.cert().Grant.MaxSlots; most > 0 {
-		slots = min(slots, regions.Slots(most))
+	if limit := n.cert().Grant.MaxSlots; limit > 0 {
+		slots = min(slots, regions.Slots(limit))
 	}
 	s.Models = slices.Clone(s.Models)
 	for i := range s.Models {
 		m := &s.Models[i]
-		cut(n, m.Name, "slots", &m.Slots, slots)
-		cut(n, m.Name, "in-flight", &m.InFlight, wire.MaxRequests)
-		cut(n, m.Name, "queued", &m.Queued, wire.MaxRequests)
-		cut(n, m.Name, "wait", &m.Wait, longestWait)
-		cut(n, m.Name, "ttft", &m.TTFT, longestWait)
-		cut(n, m.Name, "residence", &m.Residence, longestWait)
+		clampField(n, m.Name, "slots", &m.Slots, slots)
+		clampField(n, m.Name, "in-flight", &m.InFlight, wire.MaxRequests)
+		clampField(n, m.Name, "queued", &m.Queued, wire.MaxRequests)
+		clampField(n, m.Name, "wait", &m.Wait, maxReportedDuration)
+		clampField(n, m.Name, "ttft", &m.TTFT, maxReportedDuration)
+		clampField(n, m.Name, "residence", &m.Residence, maxReportedDuration)
 	}
 }
 
-// cut is clamp for one figure; the first of its kind that is cut is logged.
-func cut[T regions.MilliSlots | regions.Micros | uint32](n *Node, model regions.ModelName, what string, value *T, most T) {
-	if *value <= most {
+// clampField clamps one value and logs the first occurrence per field.
+func clampField[T regions.MilliSlots | regions.Micros | uint32](n *Node, model regions.ModelName, what string, value *T, limit T) {
+	if *value <= limit {
 		return
 	}
 	if _, again := n.own.clamped.LoadOrStore(what, true); !again {
 		n.log.Warn("clamped status value to the certificate or protocol limit",
-			"figure", what, "model", model, "value", *value, "most", most)
+			"figure", what, "model", model, "value", *value, "most", limit)
 	}
-	*value = most
+	*value = limit
 }
 
-// Audience says who is sent a record directly. The zero value is every member.
+// Audience selects the direct recipients of a record. The zero value selects every member.
 type Audience struct {
-	Role   Role       // AnyRole is all
-	Region regions.ID // empty is all; directors have none
+	Role   Role       // AnyRole matches all roles
+	Region regions.ID // empty matches all; directors have no region
 }
 
-func (a Audience) holds(m *Member) bool {
+func (a Audience) includes(m *Member) bool {
 	return (a.Role == AnyRole || a.Role == m.Role) && (a.Region == "" || a.Region == m.Region)
 }

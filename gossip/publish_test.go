@@ -37,11 +37,11 @@ func TestManySpillRows(t *testing.T) {
 			}
 		}
 	}
-	if _, version := n.own.order(); version != 2000 || len(n.store.slots) != 0 || len(n.own.records) != 0 {
-		t.Errorf("version %d, %d rows in the store, %d for push/pull", version, len(n.store.slots), len(n.own.records))
+	if _, version := n.own.currentVersion(); version != 2000 || len(n.store.records) != 0 || len(n.own.records) != 0 {
+		t.Errorf("version %d, %d rows in the store, %d for push/pull", version, len(n.store.records), len(n.own.records))
 	}
-	if err := n.Publish(Record{Kind: wire.Kind_RECORD, Key: "k"}); err != nil || len(n.store.slots) != 1 {
-		t.Errorf("another record after them: %v, %d kept", err, len(n.store.slots))
+	if err := n.Publish(Record{Kind: wire.Kind_RECORD, Key: "k"}); err != nil || len(n.store.records) != 1 {
+		t.Errorf("another record after them: %v, %d kept", err, len(n.store.records))
 	}
 }
 
@@ -72,8 +72,8 @@ func TestPodsAreKeptByNobody(t *testing.T) {
 	if err := n.Publish(Record{Kind: wire.Kind_PODS, Payload: payload, Audience: to}); err != nil {
 		t.Fatal(err)
 	}
-	if len(n.store.slots) != 0 || len(n.own.records) != 0 {
-		t.Errorf("%d in the store, %d for push/pull", len(n.store.slots), len(n.own.records))
+	if len(n.store.records) != 0 || len(n.own.records) != 0 {
+		t.Errorf("%d in the store, %d for push/pull", len(n.store.records), len(n.own.records))
 	}
 }
 
@@ -91,11 +91,11 @@ func TestOutrank(t *testing.T) {
 			saved := &savedEpoch{}
 			o.Epochs = saved
 			n := newNode(t, o)
-			n.outrank(c.epoch, c.version)
+			n.advanceEpoch(c.epoch, c.version)
 			if err := n.Publish(Record{Kind: wire.Kind_RECORD, Key: "k"}); err != nil {
 				t.Fatal(err)
 			}
-			env, err := wire.DecodeEnvelope(n.store.raw(slot{role: fleet.RoleDirector, kind: wire.Kind_RECORD, origin: "d1", key: "k"}))
+			env, err := wire.DecodeEnvelope(n.store.raw(recordKey{role: fleet.RoleDirector, kind: wire.Kind_RECORD, origin: "d1", key: "k"}))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +105,7 @@ func TestOutrank(t *testing.T) {
 			}
 			// After a restart there is an epoch to be had as well.
 			o.Registry, o.Transport = nil, testOptions(t).Transport
-			if epoch, _ := newNode(t, o).own.order(); epoch != min(c.wantEpoch+1, wire.MaxEpoch-1) {
+			if epoch, _ := newNode(t, o).own.currentVersion(); epoch != min(c.wantEpoch+1, wire.MaxEpoch-1) {
 				t.Errorf("epoch %d after a restart", epoch)
 			}
 		})
@@ -153,7 +153,7 @@ func TestClamp(t *testing.T) {
 			if s.Models[0].Slots != math.MaxInt64 {
 				t.Error("the caller's status was changed")
 			}
-			n.beatOnce()
+			n.sendHeartbeat()
 			got := n.Snapshot().Reports[0].Status
 			if err := grant.AllowsStatus(got); err != nil {
 				t.Error(err)

@@ -12,166 +12,166 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// leaving is the key of the RECORD with which a member says goodbye.
-const leaving = "member/leaving"
+// leaveKey is the key of the RECORD that announces a graceful leave.
+const leaveKey = "member/leaving"
 
-// inbound is a message as memberlist handed it over, or what a region said when asked.
+// inbound is a message from memberlist or a status probe response.
 type inbound struct {
-	message []byte
-	account *wire.State
-	at      time.Time // of its receipt
+	message       []byte
+	probeResponse *wire.State
+	at            time.Time // time of receipt
 }
 
-// intake works through what memberlist's goroutines hand over, one at a time.
-type intake struct {
+// receiver processes incoming messages on a single goroutine.
+type receiver struct {
 	*Node
-	// When which member was last asked for its certificate, answered with one,
-	// or sent its own last record: forged packets must not become streams.
-	lastAsked, lastAnswered, lastCorrected map[string]time.Time
+	// Per member, the time of the last certificate request, response and epoch correction. These
+	// are rate-limited so that forged packets cannot be amplified into streams.
+	lastRequest, lastResponse, lastCorrected map[string]time.Time
 
-	missing           map[string]*missing // by agent: its digest came, its status did not
-	asking, answering *rate.Limiter
-	answered          map[string]*rate.Limiter // by who asks for statuses
-	operators         map[fleet.KeyID]int      // whose word came, and not their certificate: how often to ask
+	missing                     map[string]*missingStatus // by agent name
+	requestLimit, responseLimit *rate.Limiter
+	peerLimits                  map[string]*rate.Limiter // by requesting member
+	operators                   map[fleet.KeyID]int      // requests left for each unknown operator certificate
 
 	logged  map[string]bool
 	settled <-chan time.Time // fires when the node becomes synced
 }
 
 const (
-	// againAfter is the least time between two requests, two answers and two
-	// corrections to one member: a few round trips.
-	againAfter = time.Second
-	// maxNotes bounds what is remembered for rate limits and for logging once.
-	maxNotes = 1024
-	// pruneEvery is how often old records and members are looked for.
+	// minResendInterval is the minimum interval, a few RTTs, between messages of one type (request,
+	// response or correction) to the same member.
+	minResendInterval = time.Second
+	// maxTracked caps the maps used for rate limiting and log deduplication.
+	maxTracked = 1024
+	// pruneEvery is the interval between sweeps for expired records and members.
 	pruneEvery = time.Minute
 )
 
-func (n *Node) newIntake() *intake {
-	return &intake{
-		Node: n, lastAsked: map[string]time.Time{}, lastAnswered: map[string]time.Time{},
+func (n *Node) newReceiver() *receiver {
+	return &receiver{
+		Node: n, lastRequest: map[string]time.Time{}, lastResponse: map[string]time.Time{},
 		lastCorrected: map[string]time.Time{}, logged: map[string]bool{},
-		missing: map[string]*missing{}, answered: map[string]*rate.Limiter{}, operators: map[fleet.KeyID]int{},
-		asking:    rate.NewLimiter(rate.Every(wantEvery), wantBurst),
-		answering: rate.NewLimiter(rate.Every(answerEvery), answerBurst),
+		missing: map[string]*missingStatus{}, peerLimits: map[string]*rate.Limiter{}, operators: map[fleet.KeyID]int{},
+		requestLimit:  rate.NewLimiter(rate.Every(requestInterval), requestBurst),
+		responseLimit: rate.NewLimiter(rate.Every(responseInterval), responseBurst),
 	}
 }
 
-func (i *intake) run(ctx context.Context) {
+func (i *receiver) run(ctx context.Context) {
 	prune := time.NewTicker(pruneEvery)
 	defer prune.Stop()
-	repair := time.NewTicker(repairEvery)
+	repair := time.NewTicker(repairInterval)
 	defer repair.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case in := <-i.inbox:
-			i.message(in)
+			i.handleMessage(in)
 		case in := <-i.states:
-			i.merge(in)
+			i.mergeState(in)
 		case <-i.settled:
-			i.changed()
+			i.notifyChanged()
 		case <-i.members.joined:
-			i.strangers()
-			i.unsigned()
+			i.requestMemberCerts()
+			i.requestOperatorCerts()
 		case <-repair.C:
 			i.repair(i.now())
-			i.strangers()
-			i.unsigned()
+			i.requestMemberCerts()
+			i.requestOperatorCerts()
 		case <-prune.C:
 			now := i.now()
-			i.store.forget(now, i.opts.Forget)
-			i.members.forget(now, i.opts.Forget)
-			i.changed()
+			i.store.prune(now, i.opts.Forget)
+			i.members.prune(now, i.opts.Forget)
+			i.notifyChanged()
 		}
 	}
 }
 
-// message takes one of our messages: a type byte and its content.
-func (i *intake) message(in inbound) {
-	if in.account != nil {
-		i.account(in)
+// handleMessage dispatches a message by its leading type byte.
+func (i *receiver) handleMessage(in inbound) {
+	if in.probeResponse != nil {
+		i.handleProbeResponse(in)
 		return
 	}
 	content := in.message[1:]
 	switch in.message[0] {
 	case typeEnvelope:
-		if i.envelope(content, in.at, direct) {
-			i.changed()
+		if i.handleEnvelope(content, in.at, viaDirect) {
+			i.notifyChanged()
 		}
-	case typeHeld:
-		i.held(content, in.at)
-	case typeTold:
-		i.told(content, in.at)
+	case typeRelayed:
+		i.handleRelayed(content, in.at)
+	case typeOverrides:
+		i.handleOverrides(content, in.at)
 	case typeState:
-		i.merge(inbound{message: content, at: in.at})
-	case typeWant:
-		i.want(content, in.at)
-	case typeLook:
-		i.look(content)
+		i.mergeState(inbound{message: content, at: in.at})
+	case typeStatusRequest:
+		i.handleStatusRequest(content, in.at)
+	case typeViewRequest:
+		i.handleViewRequest(content)
 	case typeRevoked:
-		i.revoke(content)
+		i.handleRevocation(content)
 	case typeCertRequest:
-		i.certRequest(content)
+		i.handleCertRequest(content)
 	case typeCertResponse:
 		if r, err := wire.DecodeCertResponse(content); err == nil {
-			i.learn(r.GetCert(), in.at)
+			i.importCert(r.GetCert(), in.at)
 		} else {
 			i.refuse(wire.Kind_CERT, "", trust.Malformed, err)
 		}
-	default: // of a newer version
+	default: // message type from a newer version
 		i.metrics.records.WithLabelValues("unknown", "ignored").Inc()
 	}
 }
 
-// merge takes the state of a push/pull. What it holds was true when its holder
-// heard of it, at the latest. Nobody sees half of it.
-func (i *intake) merge(in inbound) {
+// mergeState merges a peer's push/pull state, dating each record by the age the peer reports.
+// Snapshot readers see the merge atomically.
+func (i *receiver) mergeState(in inbound) {
 	state, err := wire.DecodeState(in.message)
 	if err != nil {
 		i.refuse(wire.Kind_KIND_UNSPECIFIED, "", trust.Malformed, err)
 		return
 	}
 	for _, list := range state.GetRevoked() {
-		i.revoke(list)
+		i.handleRevocation(list)
 	}
 	for _, der := range state.GetCerts() {
-		i.learn(der, in.at)
+		i.importCert(der, in.at)
 	}
-	i.store.hold(true)
+	i.store.freezeSnapshot(true)
 	statuses := false
 	for _, h := range state.GetHeld() {
-		if i.envelope(h.GetEnvelope(), i.heardAt(h, in.at), pulled) {
+		if i.handleEnvelope(h.GetEnvelope(), i.receivedAt(h, in.at), viaPushPull) {
 			statuses = true
 		}
 	}
-	i.store.hold(false)
+	i.store.freezeSnapshot(false)
 	if statuses && state.GetWhole() {
 		now := i.now()
 		i.syncBy(now.Add(syncGrace), now)
 	}
 	if statuses {
-		i.changed()
+		i.notifyChanged()
 	}
 }
 
-// held takes a record that was passed on by itself.
-func (i *intake) held(content []byte, at time.Time) {
+// handleRelayed processes a single relayed record.
+func (i *receiver) handleRelayed(content []byte, at time.Time) {
 	h, err := wire.DecodeHeld(content)
 	if err != nil {
 		i.refuse(wire.Kind_KIND_UNSPECIFIED, "", trust.Malformed, err)
 		return
 	}
-	if i.envelope(h.GetEnvelope(), i.heardAt(h, at), passed) {
-		i.changed()
+	if i.handleEnvelope(h.GetEnvelope(), i.receivedAt(h, at), viaRelay) {
+		i.notifyChanged()
 	}
 }
 
-// heardAt is when what another member holds was true, by that member's word. An
-// age beyond Forget is as good as any other; it must not overflow.
-func (i *intake) heardAt(h *wire.Held, at time.Time) time.Time {
+// receivedAt converts the age reported by a peer to a local time. The age is capped at Forget to
+// prevent overflow.
+func (i *receiver) receivedAt(h *wire.Held, at time.Time) time.Time {
 	age := i.opts.Forget
 	if ms := h.GetAgeMs(); ms < uint64(age/time.Millisecond) {
 		age = time.Duration(ms) * time.Millisecond
@@ -179,17 +179,17 @@ func (i *intake) heardAt(h *wire.Held, at time.Time) time.Time {
 	return at.Add(-age)
 }
 
-// way is how a record came.
-type way int
+// arrival is the path by which a record arrived.
+type arrival int
 
 const (
-	direct way = iota // from its origin
-	pulled            // in the state of a push/pull
-	passed            // by itself, from a member that may not be its origin
-	asked             // from its origin's region, in answer to this director
+	viaDirect   arrival = iota // from its origin
+	viaPushPull                // in the state of a push/pull
+	viaRelay                   // relayed, possibly by a member other than its origin
+	viaProbe                   // in a response to this director's status probe
 )
 
-// unpack reads an envelope and its body.
+// unpack decodes an envelope and its body without verifying the signature.
 func unpack(raw []byte) (*wire.Envelope, *wire.Body, error) {
 	env, err := wire.DecodeEnvelope(raw)
 	if err != nil {
@@ -199,33 +199,32 @@ func unpack(raw []byte) (*wire.Envelope, *wire.Body, error) {
 	return env, body, err
 }
 
-// envelope takes a record, heard at the given time. It reports whether the record
-// is another member's status that is held now: news, or from a push/pull's state,
-// where what is known counts too.
-func (i *intake) envelope(raw []byte, heard time.Time, by way) (status bool) {
+// handleEnvelope verifies and stores a record received at the given time. It reports whether the
+// record is another member's status that is either new or, for push/pull, already stored.
+func (i *receiver) handleEnvelope(raw []byte, received time.Time, by arrival) (status bool) {
 	env, body, err := unpack(raw)
 	if err != nil {
 		i.refuse(wire.Kind_KIND_UNSPECIFIED, "", trust.Malformed, err)
 		return false
 	}
 	kind, origin := body.GetKind(), body.GetOrigin()
-	i.metrics.carried.WithLabelValues(kindName(kind), "received").Add(float64(len(raw)))
+	i.metrics.recordBytes.WithLabelValues(kindName(kind), "received").Add(float64(len(raw)))
 	cert := i.store.cert(fleet.KeyID(env.GetKeyId()))
 	if cert == nil {
 		i.refuse(kind, origin, trust.UnknownKey, nil)
-		i.askFor(fleet.KeyID(env.GetKeyId()), kind, origin, by)
+		i.requestSignerCert(fleet.KeyID(env.GetKeyId()), kind, origin, by)
 		return false
 	}
-	k := slot{role: cert.Role, kind: kind, origin: origin, key: body.GetKey()}
+	k := recordKey{role: cert.Role, kind: kind, origin: origin, key: body.GetKey()}
 	own := i.isOwn(cert.Role, origin)
-	epoch, version := i.store.order(k)
+	epoch, version := i.store.versionOf(k)
 	if own {
-		epoch, version = i.own.order()
+		epoch, version = i.own.currentVersion()
 	}
-	// The order is looked at before the signature, so that repeats are cheap.
+	// Check the version before the signature so that duplicates are cheap.
 	if !body.Newer(epoch, version) {
-		i.repeated(k, raw, by, !own && behind(body, by, epoch))
-		return kind == wire.Kind_STATUS && by == pulled && !own
+		i.handleDuplicate(k, raw, by, !own && isOriginBehind(body, by, epoch))
+		return kind == wire.Kind_STATUS && by == viaPushPull && !own
 	}
 	now := i.now()
 	j := trust.Judge(env, body, cert, now)
@@ -235,151 +234,149 @@ func (i *intake) envelope(raw []byte, heard time.Time, by way) (status bool) {
 	}
 	if own {
 		i.count(kind, "own")
-		i.outrank(body.GetEpoch(), body.GetVersion())
+		i.advanceEpoch(body.GetEpoch(), body.GetVersion())
 		return false
 	}
-	if kind == wire.Kind_PODS && (by != direct || cert.Name != string(i.opts.region())) {
-		i.count(kind, "ignored") // another region's business, or of an age that is another's word
+	if kind == wire.Kind_PODS && (by != viaDirect || cert.Name != string(i.opts.region())) {
+		i.count(kind, "ignored") // from another region, or relayed and so of unverifiable age
 		return false
 	}
-	if by == pulled || by == passed {
-		heard = secondHand(heard, now, j)
+	if by == viaPushPull || by == viaRelay {
+		received = indirectReceiptTime(received, now, j)
 	}
-	r := newRecord(cert, body, raw, j, heard)
-	if by == direct {
-		r.said = heard
+	r := newRecord(cert, body, raw, j, received)
+	if by == viaDirect {
+		r.receivedDirect = received
 	}
-	if j.Digest != nil || kind == wire.Kind_PODS { // what counts is the status, or the next one
+	if j.Digest != nil || kind == wire.Kind_PODS { // superseded quickly, so store only the version
 		r.raw = nil
 	}
-	if why, ok := i.store.put(k, r, now); !ok {
-		return i.unheld(k, body, by, why)
+	if reason, ok := i.store.put(k, r, now); !ok {
+		return i.handleUnstored(k, body, by, reason)
 	}
 	i.count(kind, "accepted")
-	i.share(k, body, cert, raw, heard, by)
-	i.accepted(body, cert, heard, j, now)
+	i.propagate(k, body, cert, raw, received, by)
+	i.applyRecord(body, cert, received, j, now)
 	return j.Status != nil
 }
 
-// accepted acts on a record that is held now.
-func (i *intake) accepted(body *wire.Body, cert *fleet.Cert, heard time.Time, j trust.Judgement, now time.Time) {
+// applyRecord acts on a newly stored record.
+func (i *receiver) applyRecord(body *wire.Body, cert *fleet.Cert, received time.Time, j trust.Judgement, now time.Time) {
 	switch {
 	case j.Status != nil:
 		i.syncBy(now.Add(syncGrace), now.Add(completeGrace))
 	case j.Digest != nil:
-		i.digest(body, j.Digest, now)
+		i.handleDigest(body, j.Digest, now)
 	case j.Keyring != nil:
-		i.keyring(j.Keyring)
+		i.handleKeyring(j.Keyring)
 	case j.Override != nil:
-		i.ordered(j.Override)
-	case waits(body.GetKind()): // read when it matters
+		i.announceOverride(j.Override)
+	case isReadOnDemand(body.GetKind()): // read from the store on demand
 	default:
-		i.tell(body, cert, heard, j)
+		i.dispatchRecord(body, cert, received, j)
 	}
 }
 
-// repeated takes a record that is not newer than its slot's. One that its origin
-// sent itself is behind.
-func (i *intake) repeated(k slot, raw []byte, by way, behind bool) {
-	if by == direct {
-		i.store.unasked(k, raw)
+// handleDuplicate counts a record that is not newer than the stored one. If the origin is behind, it
+// is sent a correction.
+func (i *receiver) handleDuplicate(k recordKey, raw []byte, by arrival, behind bool) {
+	if by == viaDirect {
+		i.store.markDirect(k, raw)
 	}
 	if !behind {
 		i.count(k.kind, "known")
 		return
 	}
 	i.refuse(k.kind, k.origin, trust.Replayed, nil)
-	i.correct(k)
+	i.sendCorrection(k)
 }
 
-// tell gives an accepted record, but for a status, digest or override, to whom it
-// concerns.
-func (i *intake) tell(body *wire.Body, cert *fleet.Cert, heard time.Time, j trust.Judgement) {
+// dispatchRecord handles leave records and queues other records for OnRecord.
+func (i *receiver) dispatchRecord(body *wire.Body, cert *fleet.Cert, received time.Time, j trust.Judgement) {
 	switch {
-	case body.GetKind() == wire.Kind_RECORD && body.GetKey() == leaving:
-		i.members.left(body.GetOrigin(), roleOf(cert), heard)
+	case body.GetKind() == wire.Kind_RECORD && body.GetKey() == leaveKey:
+		i.members.markLeft(body.GetOrigin(), roleOf(cert), received)
 		return
 	case j.Row != nil && i.opts.role() == RoleAgent && j.Row.Source != i.opts.region():
-		return // another region's business
+		return // spill row for another region
 	case i.opts.OnRecord == nil:
 		return
 	}
 	select {
-	case i.records <- Received{Body: body, From: cert, Heard: heard}:
+	case i.records <- Received{Body: body, From: cert, Heard: received}:
 	default:
 		i.metrics.dropped.WithLabelValues("records").Inc()
 	}
 }
 
-// waits reports whether records of a kind are read when it matters, not when they come.
-func waits(kind wire.Kind) bool {
+// isReadOnDemand reports whether records of this kind are only stored on arrival and read later.
+func isReadOnDemand(kind wire.Kind) bool {
 	return kind == wire.Kind_KEYS || kind == wire.Kind_COORD || kind == wire.Kind_VIEW
 }
 
-// behind reports whether a record that is not newer than the given order shows that its
-// origin is behind, or that somebody plays it again. Which keys a member holds is told to
-// directors by itself and in push/pull, whichever comes first, and twice in a row when it
-// starts.
-func behind(body *wire.Body, by way, epoch uint64) bool {
+// isOriginBehind reports whether a stale record indicates a replay or an origin that lost its epoch.
+// KEYS records within an epoch are exempt: they arrive both directly and by push/pull, and are
+// sent twice at startup.
+func isOriginBehind(body *wire.Body, by arrival, epoch uint64) bool {
 	switch by {
-	case direct:
+	case viaDirect:
 		return body.GetKind() != wire.Kind_KEYS || body.GetEpoch() < epoch
-	case asked:
+	case viaProbe:
 		return body.GetEpoch() < epoch
 	default:
 		return false
 	}
 }
 
-// unheld takes a good record that the store did not: there is no room, or it or a newer one
-// came by another way at the same moment. It reports what envelope does.
-func (i *intake) unheld(k slot, body *wire.Body, by way, why trust.Reason) bool {
-	if why != trust.Replayed {
-		i.refuse(k.kind, k.origin, why, nil)
+// handleUnstored handles a valid record that the store rejected, because it is full or the same or a
+// newer version arrived concurrently. The result has the same meaning as handleEnvelope's.
+func (i *receiver) handleUnstored(k recordKey, body *wire.Body, by arrival, reason trust.Reason) bool {
+	if reason != trust.Replayed {
+		i.refuse(k.kind, k.origin, reason, nil)
 		return false
 	}
-	epoch, _ := i.store.order(k)
-	i.repeated(k, nil, passed, behind(body, by, epoch))
-	return k.kind == wire.Kind_STATUS && by == pulled
+	epoch, _ := i.store.versionOf(k)
+	i.handleDuplicate(k, nil, viaRelay, isOriginBehind(body, by, epoch))
+	return k.kind == wire.Kind_STATUS && by == viaPushPull
 }
 
-// secondHand is when a record counts as heard that came by way of others. A status is never
-// fresh then, whatever they say of its age.
-func secondHand(heard, now time.Time, j trust.Judgement) time.Time {
-	if latest := now.Add(-regions.SecondHand); j.Status != nil && heard.After(latest) {
+// indirectReceiptTime returns the receipt time to store for an indirectly received record. A status is
+// aged to at least regions.SecondHand so that it never counts as fresh.
+func indirectReceiptTime(received, now time.Time, j trust.Judgement) time.Time {
+	if latest := now.Add(-regions.SecondHand); j.Status != nil && received.After(latest) {
 		return latest
 	}
-	return heard
+	return received
 }
 
-// refuse counts a record that changes nothing and logs it the first time.
-func (i *intake) refuse(kind wire.Kind, origin string, why trust.Reason, err error) {
+// refuse counts a rejected record and logs it once per origin and reason.
+func (i *receiver) refuse(kind wire.Kind, origin string, reason trust.Reason, err error) {
 	i.count(kind, "refused")
-	i.metrics.refused.WithLabelValues(string(why)).Inc()
-	note := string(why) + " " + origin
-	if i.logged[note] || len(i.logged) >= maxNotes {
+	i.metrics.refused.WithLabelValues(string(reason)).Inc()
+	note := string(reason) + " " + origin
+	if i.logged[note] || len(i.logged) >= maxTracked {
 		return
 	}
 	i.logged[note] = true
-	attrs := []any{"kind", kindName(kind), "origin", origin, "reason", why}
+	attrs := []any{"kind", kindName(kind), "origin", origin, "reason", reason}
 	if err != nil {
 		attrs = append(attrs, "err", err)
 	}
-	if why == trust.Replayed || why == trust.UnknownKey {
-		// Restarts, duplicates and newcomers look like this too, in any healthy fleet.
+	if reason == trust.Replayed || reason == trust.UnknownKey {
+		// Restarts, duplicates and new members cause these in a healthy fleet.
 		i.log.Debug("ignored gossip record", attrs...)
 		return
 	}
 	i.log.Warn("rejected gossip record", attrs...)
 }
 
-// again reports whether nothing was sent to the member in the last second, and
-// notes that it is now.
-func again(last map[string]time.Time, k string, now time.Time) bool {
-	if at, ok := last[k]; ok && now.Sub(at) < againAfter {
+// allowSend reports whether minResendInterval has elapsed since the last send for k and, if so, records
+// this one.
+func allowSend(last map[string]time.Time, k string, now time.Time) bool {
+	if at, ok := last[k]; ok && now.Sub(at) < minResendInterval {
 		return false
 	}
-	if len(last) >= maxNotes {
+	if len(last) >= maxTracked {
 		clear(last)
 	}
 	last[k] = now

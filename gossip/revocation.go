@@ -10,37 +10,37 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 )
 
-// fanout is to how many members a new list of revoked certificates is passed on by each
-// who learns of it. Four reach 98 of 100, push/pull the others.
-const fanout = 4
+// revocationFanout is the number of peers to which each member forwards a new revocation list. Four
+// reaches 98% of members; push/pull covers the rest.
+const revocationFanout = 4
 
-// Revoke takes a list of revoked certificates over (PEM or DER, signed by the fleet's key),
-// if it is newer than the last, and passes it on. What revoked certificates have signed is
-// forgotten at once, and their holders are no members any more.
+// Revoke applies and forwards a revocation list (PEM or DER, signed by the fleet key) if it is
+// newer than the current one. Records signed with revoked certificates are deleted
+// immediately, and their holders are evicted.
 func (n *Node) Revoke(list []byte) error {
 	l, err := n.opts.Roots.ParseRevoked(list)
 	if err != nil {
 		return fmt.Errorf("gossip member %q: %w", n.opts.Name, err)
 	}
-	news := n.opts.Roots.Revoke(l)
-	n.purge() // whoever shares the roots may have told them
-	if !news {
+	updated := n.opts.Roots.Revoke(l)
+	n.purgeRevoked() // even if not new: another user of the same Roots may have applied the list
+	if !updated {
 		return nil
 	}
 	n.log.Warn("applied certificate revocation list", "list", l.Number, "certificates", l.Count())
 	if n.opts.Roots.Revoked(n.cert()) {
 		n.log.Error("this member's certificate was revoked; peers reject its records until a new certificate is installed")
 	}
-	for range fanout {
-		if to := anyOf(n.members.alive(n.opts.Name)); to != nil {
-			n.post(to, "revoked", message(typeRevoked, l.DER))
+	for range revocationFanout {
+		if to := randomNode(n.members.alive(n.opts.Name)); to != nil {
+			n.sendMessage(to, "revoked", message(typeRevoked, l.DER))
 		}
 	}
 	return nil
 }
 
-// RevokeNext is Revoke for a list from an operator, who is told if it does not continue the
-// fleet's.
+// RevokeNext is like [Node.Revoke] but returns an error unless the list extends the fleet's
+// current one. Use it for lists submitted by operators.
 func (n *Node) RevokeNext(list []byte) error {
 	l, err := n.opts.Roots.ParseRevoked(list)
 	if err == nil {
@@ -52,14 +52,13 @@ func (n *Node) RevokeNext(list []byte) error {
 	return n.Revoke(list)
 }
 
-// Revoked are the newest lists of revoked certificates that are known: none, or one of each
-// fleet key.
+// Revoked returns the latest revocation lists, at most one per fleet CA.
 func (n *Node) Revoked() []*fleet.Revoked { return n.opts.Roots.RevokedLists() }
 
-// revoke takes a list of revoked certificates from another member.
-func (i *intake) revoke(list []byte) {
+// handleRevocation applies a revocation list received from a peer.
+func (i *receiver) handleRevocation(list []byte) {
 	if slices.ContainsFunc(i.opts.Roots.RevokedLists(), func(l *fleet.Revoked) bool { return bytes.Equal(l.DER, list) }) {
-		i.purge()
+		i.purgeRevoked()
 		return
 	}
 	if err := i.Revoke(list); err != nil {
@@ -67,10 +66,10 @@ func (i *intake) revoke(list []byte) {
 	}
 }
 
-// purge forgets what revoked certificates have signed.
-func (n *Node) purge() {
+// purgeRevoked deletes records signed with revoked certificates and triggers a membership check.
+func (n *Node) purgeRevoked() {
 	if n.store.purge(n.opts.Roots.Revoked) {
-		n.changed()
+		n.notifyChanged()
 	}
-	nudge(n.members.joined)
+	notify(n.members.joined)
 }

@@ -4,33 +4,32 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// The first byte of our messages within memberlist's.
+// Message types: the first byte of each memberlist user message.
 const (
 	typeEnvelope byte = iota + 1
 	typeCertRequest
 	typeCertResponse
-	typeHeld // a record that came from elsewhere, with its age
-	typeWant
-	typeRevoked // a list of revoked certificates
-	typeTold    // an operator's word and certificate, as a State
-	typeLook    // a Want for what the member knows of the others
-	typeState   // what a push/pull carries, over a stream that is open for good
+	typeRelayed // a relayed record with its age
+	typeStatusRequest
+	typeRevoked     // a list of revoked certificates
+	typeOverrides   // overrides and the operator's certificate, as a wire.State
+	typeViewRequest // a wire.Want that requests the member's view
+	typeState       // push/pull state sent over a link
 )
 
 const (
-	// packetSize is the most bytes of a packet: 1,200 pass every path of the
-	// internet (1,280 is IPv6's least MTU) with room for tunnels.
+	// packetSize is the maximum packet size in bytes. It fits IPv6's minimum MTU of 1,280 with
+	// room for tunnel headers.
 	packetSize = 1200
 )
 
-// message puts the type before the content.
+// message prefixes content with its type byte.
 func message(kind byte, content []byte) []byte {
 	return append([]byte{kind}, content...)
 }
 
-// packetRoom is how many bytes of one of our messages fit a packet, after
-// memberlist's type byte, checksum (5), label (2 and its length) and encryption
-// (version, nonce and tag: 29).
+// packetRoom returns the message bytes available in a packet after memberlist's type byte,
+// checksum (5), label (2 plus its length) and encryption (29 for version, nonce and tag).
 func packetRoom(label string, encrypted bool) int {
 	room := packetSize - 1 - 5
 	if label != "" {
@@ -42,41 +41,41 @@ func packetRoom(label string, encrypted bool) int {
 	return room
 }
 
-// send gives a record to every member of the audience.
-func (n *Node) send(k slot, raw []byte, to Audience) {
+// send sends a record to every member of the audience.
+func (n *Node) send(k recordKey, raw []byte, to Audience) {
 	for _, node := range n.members.audience(n.opts.Name, to) {
 		n.deliver(node, k, raw)
 	}
 }
 
-// deliver gives a record to one member.
-func (n *Node) deliver(to *memberlist.Node, k slot, raw []byte) {
-	way := n.post(to, k.lane(), message(typeEnvelope, raw))
+// deliver sends a record to one member and updates the metrics.
+func (n *Node) deliver(to *memberlist.Node, k recordKey, raw []byte) {
+	way := n.sendMessage(to, k.queueKey(), message(typeEnvelope, raw))
 	if way == "stream" && n.large.CompareAndSwap(false, true) {
 		n.log.Info("record is too large for a packet; sending over streams", "kind", kindName(k.kind), "key", k.key, "bytes", len(raw))
 	}
 	n.metrics.sent.WithLabelValues(kindName(k.kind), way).Inc()
-	n.metrics.carried.WithLabelValues(kindName(k.kind), "sent").Add(float64(len(raw)))
+	n.metrics.recordBytes.WithLabelValues(kindName(k.kind), "sent").Add(float64(len(raw)))
 }
 
-// lane is the key under which only the newest of a slot waits for a stream.
-func (k slot) lane() string {
+// queueKey returns the key under which send queues coalesce versions of this record.
+func (k recordKey) queueKey() string {
 	return string(k.role) + " " + k.kind.String() + " " + k.origin + " " + k.key
 }
 
-// post sends one of our messages to a member: over the link that is open to it, else in a
-// packet, or over a stream if it is too large for one, where it replaces a waiting one of the
-// same key. It does not block, and says which way the message went.
-func (n *Node) post(to *memberlist.Node, key string, m []byte) (way string) {
+// sendMessage sends a message without blocking and returns the transport used. It prefers an open
+// link, then a packet, then a stream if the message is too large. A queued message with the
+// same key is replaced.
+func (n *Node) sendMessage(to *memberlist.Node, key string, m []byte) (way string) {
 	if n.links.Put(to.Name, key, m) {
 		return "link"
 	}
-	if to.Addr == nil { // the link has just ended
+	if to.Addr == nil { // the link just closed
 		n.metrics.dropped.WithLabelValues("link").Inc()
 		return "link"
 	}
 	if len(m) > packetRoom(n.opts.Label, len(n.opts.Keys) > 0) {
-		n.lanes.put(to, key, m)
+		n.sendQueues.put(to, key, m)
 		return "stream"
 	}
 	if ml := n.ml.Load(); ml != nil {

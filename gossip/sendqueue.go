@@ -9,14 +9,13 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/lane"
 )
 
-// maxPending is the most messages that wait for the stream to one member. Of
-// the same record only the newest waits.
+// maxPending caps the stream messages queued per member. Only the newest version of each
+// record is queued.
 const maxPending = 64
 
-// lanes send messages over streams, one at a time to each member, without ever
-// blocking who hands them over. A lane's goroutine lives while it has something
-// to send.
-type lanes struct {
+// sendQueues sends stream messages serially per member without blocking the caller. Each member's
+// goroutine exits when its queue is empty.
+type sendQueues struct {
 	send    func(*memberlist.Node, []byte) error
 	dropped func()
 	failed  func(to string, err error)
@@ -27,9 +26,9 @@ type lanes struct {
 	wg     sync.WaitGroup
 }
 
-// put hands a message over. It replaces a waiting one of the same key; one too
-// many is dropped.
-func (l *lanes) put(to *memberlist.Node, key string, m []byte) {
+// put queues a message, replacing any with the same key. It drops the message if the queue is
+// full.
+func (l *sendQueues) put(to *memberlist.Node, key string, m []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -46,7 +45,7 @@ func (l *lanes) put(to *memberlist.Node, key string, m []byte) {
 	}
 }
 
-func (l *lanes) drain(to *memberlist.Node, x *lane.Lane) {
+func (l *sendQueues) drain(to *memberlist.Node, x *lane.Lane) {
 	for {
 		l.mu.Lock()
 		m := x.Take()
@@ -63,16 +62,16 @@ func (l *lanes) drain(to *memberlist.Node, x *lane.Lane) {
 	}
 }
 
-// waiting is for how many members there is something.
-func (l *lanes) waiting() int {
+// waiting returns the number of members with pending messages.
+func (l *sendQueues) waiting() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.open)
 }
 
-// close drops what waits and returns when the last message under way has ended.
-// The transport must be shut down before, which ends it.
-func (l *lanes) close() {
+// close discards queued messages and waits for sends in progress. Shut down the transport
+// first to interrupt them.
+func (l *sendQueues) close() {
 	l.mu.Lock()
 	l.closed = true
 	l.mu.Unlock()

@@ -91,18 +91,18 @@ func knows(n *Node) string {
 func TestSynced(t *testing.T) {
 	a := testFleet(t)
 	three := newStatuses(t, a, "eu", "sa", "us")
-	direct := func(k int) func(*intake) {
-		return func(i *intake) { i.message(inbound{message: three.direct[k], at: i.now()}) }
+	direct := func(k int) func(*receiver) {
+		return func(i *receiver) { i.handleMessage(inbound{message: three.direct[k], at: i.now()}) }
 	}
-	state := func(b []byte) func(*intake) {
-		return func(i *intake) { i.merge(inbound{message: b, at: i.now()}) }
+	state := func(b []byte) func(*receiver) {
+		return func(i *receiver) { i.mergeState(inbound{message: b, at: i.now()}) }
 	}
 	type step struct {
 		at   time.Duration
-		do   func(*intake)
+		do   func(*receiver)
 		want string // whether it is synced, or complete besides
 	}
-	nothing := func(*intake) {}
+	nothing := func(*receiver) {}
 	for name, steps := range map[string][]step{
 		"by time": {
 			{0, nothing, ""},
@@ -136,7 +136,7 @@ func TestSynced(t *testing.T) {
 			now := start
 			o := of(t, a, fleet.RoleDirector, "d1")
 			o.Now = func() time.Time { return now }
-			i := newNode(t, o).newIntake()
+			i := newNode(t, o).newReceiver()
 			for k, s := range steps {
 				now = start.Add(s.at)
 				if s.do(i); knows(i.Node) != s.want {
@@ -149,7 +149,7 @@ func TestSynced(t *testing.T) {
 		})
 	}
 	t.Run("not by one's own status", func(t *testing.T) {
-		i := newNode(t, of(t, a, fleet.RoleRegion, "eu")).newIntake()
+		i := newNode(t, of(t, a, fleet.RoleRegion, "eu")).newReceiver()
 		state(newStatuses(t, a, "eu").whole)(i)
 		if knows(i.Node) != "" {
 			t.Error("an agent that met its own record from before takes itself for synced")
@@ -180,7 +180,7 @@ func TestNobodySeesHalfOfAState(t *testing.T) {
 		}
 	}
 	o.Now = func() time.Time {
-		if n != nil && len(n.store.slots) > 0 && !looking { // looking asks for the time too
+		if n != nil && len(n.store.records) > 0 && !looking { // looking asks for the time too
 			looking = true
 			look()
 			looking = false
@@ -188,7 +188,7 @@ func TestNobodySeesHalfOfAState(t *testing.T) {
 		return start
 	}
 	n = newNode(t, o)
-	n.newIntake().merge(inbound{message: all.whole, at: start})
+	n.newReceiver().mergeState(inbound{message: all.whole, at: start})
 	if looks < len(names)-1 {
 		t.Errorf("looked %d times", looks)
 	}
@@ -208,7 +208,7 @@ func TestChangesWhenSyncedByTime(t *testing.T) {
 		n := newNode(t, o)
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
-		wg.Go(func() { n.newIntake().run(ctx) })
+		wg.Go(func() { n.newReceiver().run(ctx) })
 		(*delegate)(n).MergeRemoteState(certs(t, one.state), false)
 		synctest.Wait()
 		(*delegate)(n).NotifyMsg(one.direct[0])

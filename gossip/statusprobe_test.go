@@ -17,7 +17,7 @@ import (
 type pair struct {
 	t        *testing.T
 	now      time.Time
-	director *intake
+	director *receiver
 	agent    *Node
 }
 
@@ -27,7 +27,7 @@ func newPair(t *testing.T, a *fleet.Authority) *pair {
 	clock := func() time.Time { return p.now }
 	o := of(t, a, fleet.RoleDirector, "d1")
 	o.Now = clock
-	p.director = newNode(t, o).newIntake()
+	p.director = newNode(t, o).newReceiver()
 	o = of(t, a, fleet.RoleRegion, "eu")
 	o.Now = clock
 	p.agent = newNode(t, o)
@@ -49,7 +49,7 @@ func (p *pair) ask(above *challenge.Mark) (behind *challenge.Mark) {
 		p.t.Fatal(err)
 	}
 	behind = p.director.Hear(p.agent.cert(), account, p.now)
-	p.director.message(<-p.director.inbox)
+	p.director.handleMessage(<-p.director.inbox)
 	return behind
 }
 
@@ -74,7 +74,7 @@ func TestAskedStatusIsFresh(t *testing.T) {
 			t.Errorf("%v old, drained is %v", age, drains)
 		}
 	}
-	for _, hangs := range []time.Duration{renewal, time.Minute} {
+	for _, hangs := range []time.Duration{maxStatusAge, time.Minute} {
 		p.now = p.now.Add(hangs)
 		p.ask(nil)
 	}
@@ -89,17 +89,17 @@ func TestAnswersOvertakeGossip(t *testing.T) {
 	p := newPair(t, testFleet(t))
 	p.publish(false)
 	p.ask(nil)
-	said := func() time.Time { return p.director.Snapshot().Reports[0].Said }
-	if at := said(); !at.IsZero() {
+	result := func() time.Time { return p.director.Snapshot().Reports[0].Said }
+	if at := result(); !at.IsZero() {
 		t.Fatalf("it spoke at %v, and was only asked", at)
 	}
 	answered := p.now
-	status := inbound{message: message(typeEnvelope, p.agent.store.raw(statusSlot("eu")))}
+	status := inbound{message: message(typeEnvelope, p.agent.store.raw(statusKey("eu")))}
 	for _, after := range []time.Duration{100 * time.Millisecond, time.Minute} {
 		p.now = answered.Add(after)
 		status.at = p.now
-		p.director.message(status)
-		if at := said(); !at.Equal(answered) {
+		p.director.handleMessage(status)
+		if at := result(); !at.Equal(answered) {
 			t.Errorf("after %v it spoke at %v, want %v", after, at, answered)
 		}
 	}
@@ -113,12 +113,12 @@ func TestRecordingsAreWorthless(t *testing.T) {
 	if _, err := p.agent.Account(nil); err != nil { // which the director does not hear
 		t.Fatal(err)
 	}
-	missed := p.agent.store.raw(statusSlot("eu"))
+	missed := p.agent.store.raw(statusKey("eu"))
 	p.now = p.now.Add(time.Second)
 	p.publish(true)
 	p.ask(nil)
 	p.now = p.now.Add(time.Minute) // the region is dead
-	p.director.message(inbound{message: message(typeEnvelope, missed), at: p.now})
+	p.director.handleMessage(inbound{message: message(typeEnvelope, missed), at: p.now})
 	if age, draining := p.heard(); age != time.Minute || !draining {
 		t.Errorf("a recording makes the status %v old, drained is %v", age, draining)
 	}
@@ -130,7 +130,7 @@ func TestAskedWithoutItsEpoch(t *testing.T) {
 	a := testFleet(t)
 	p := newPair(t, a)
 	before := newStatuses(t, a, "eu") // epoch 9
-	p.director.merge(inbound{message: before.state, at: start})
+	p.director.mergeState(inbound{message: before.state, at: start})
 	p.now = start.Add(time.Hour)
 	p.publish(true)
 	behind := p.ask(nil)
@@ -163,7 +163,7 @@ func TestNobodyAnswersForOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.director.Hear(p.agent.cert(), us, p.now)
-	p.director.message(<-p.director.inbox)
+	p.director.handleMessage(<-p.director.inbox)
 	if n := len(p.director.Snapshot().Reports); n != 0 {
 		t.Errorf("%d statuses by hearsay", n)
 	}
@@ -177,17 +177,17 @@ func TestSecondHandIsNeverFresh(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alone, err := encodeHeld(held.GetHeld()[0].GetEnvelope(), 0)
+	alone, err := encodeRelayed(held.GetHeld()[0].GetEnvelope(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, hear := range map[string]func(*intake){
-		"by push/pull": func(i *intake) { i.merge(inbound{message: all.whole, at: start}) },
-		"passed on": func(i *intake) {
-			i.merge(inbound{message: certs(t, all.state), at: start})
-			i.message(inbound{message: alone, at: start})
+	for name, hear := range map[string]func(*receiver){
+		"by push/pull": func(i *receiver) { i.mergeState(inbound{message: all.whole, at: start}) },
+		"passed on": func(i *receiver) {
+			i.mergeState(inbound{message: certs(t, all.state), at: start})
+			i.handleMessage(inbound{message: alone, at: start})
 		},
-		"remembered": func(i *intake) { i.restore(heardAll(t, a, all).Memory()) },
+		"remembered": func(i *receiver) { i.restore(heardAll(t, a, all).Memory()) },
 	} {
 		p := newPair(t, a)
 		hear(p.director)

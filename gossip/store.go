@@ -13,19 +13,18 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// Bounds on what one certificate's holder can make every member keep, should its
-// key be stolen.
+// Storage quotas, which limit the damage that a stolen certificate key can do.
 const (
-	// maxSlots is the most records of one certificate. A region with 256 models
-	// is sent as many spill rows by each director.
-	maxSlots = 512
-	// maxBytes is the most bytes of records of one certificate: every slot full
-	// with an ordinary record, twice over.
-	maxBytes = 1 << 20
-	// evictAfter is how old a record must be to make room for another of the same
-	// certificate: agents of a region come and go under new names.
+	// maxRecordsPerCert is the maximum number of records per certificate. A region with 256 models receives
+	// that many spill rows from each director.
+	maxRecordsPerCert = 512
+	// maxBytesPerCert is the maximum total record size per certificate: twice a full quota of typical
+	// records.
+	maxBytesPerCert = 1 << 20
+	// evictAfter is the age at which a record may be evicted for another from the same
+	// certificate. Eviction is needed because replaced agents get new names.
 	evictAfter = time.Minute
-	// maxCerts is the most certificates kept. Only a fleet's own count.
+	// maxCerts is the maximum number of stored certificates. Only verified ones count.
 	maxCerts = 4096
 )
 
@@ -35,151 +34,149 @@ type subject struct {
 	name string
 }
 
-// slot is what a record replaces: the same kind, origin and key by a certificate
-// of the same role. (A region and a director may share a name.)
-type slot struct {
+// recordKey identifies a record across versions. It includes the signer's role because a region and
+// a director may share a name.
+type recordKey struct {
 	role   fleet.Role
 	kind   wire.Kind
 	origin string
 	key    string
 }
 
-// record is the newest version of a slot. Once it is held a record is not changed,
-// only replaced.
+// record is the newest version stored under a key. Stored records are immutable.
 type record struct {
-	by             subject
+	signer         subject
 	epoch, version uint64
-	raw            []byte          // the envelope as it came; nil if forgotten, or a digest
+	raw            []byte          // original envelope; nil if expired, a digest or pod loads
 	status         *regions.Status // of a STATUS
 	override       *override.Override
-	heard          time.Time
-	said           time.Time // by its origin itself, unasked
+	received       time.Time
+	receivedDirect time.Time // last unsolicited receipt directly from the origin
 	keyID          fleet.KeyID
 	notAfter       time.Time // of the certificate
 }
 
-// newRecord is one that was judged, heard at that time.
-func newRecord(by *fleet.Cert, body *wire.Body, raw []byte, j trust.Judgement, heard time.Time) *record {
+// newRecord builds a record from a verified envelope.
+func newRecord(by *fleet.Cert, body *wire.Body, raw []byte, j trust.Judgement, received time.Time) *record {
 	return &record{
-		by: subject{role: by.Role, name: by.Name}, epoch: body.GetEpoch(), version: body.GetVersion(),
-		raw: raw, status: j.Status, override: j.Override, heard: heard, keyID: by.KeyID, notAfter: by.NotAfter,
+		signer: subject{role: by.Role, name: by.Name}, epoch: body.GetEpoch(), version: body.GetVersion(),
+		raw: raw, status: j.Status, override: j.Override, received: received, keyID: by.KeyID, notAfter: by.NotAfter,
 	}
 }
 
-// store holds the newest record of each slot and the certificates behind them.
+// store holds the newest version of each record and the signers' certificates.
 type store struct {
-	mu    sync.Mutex
-	slots map[slot]*record
-	usage map[subject]*usage
-	certs map[fleet.KeyID]*fleet.Cert
-	dirty bool                      // the statuses differ from snap
-	held  bool                      // snap stays as it is for now
-	aged  func(slot, time.Duration) // told how old a status had become when the next one came
-	snap  regions.Snapshot
+	mu         sync.Mutex
+	records    map[recordKey]*record
+	usage      map[subject]*usage
+	certs      map[fleet.KeyID]*fleet.Cert
+	dirty      bool                           // the statuses differ from snap
+	frozen     bool                           // snap is frozen during a merge
+	observeAge func(recordKey, time.Duration) // called with a status's age when it is replaced
+	snap       regions.Snapshot
 
-	words     []override.Override // as they were last asked for
-	wordsTill time.Time           // until then they are current; zero if they changed
+	overrideCache       []override.Override // cached result of overrides
+	overrideCacheExpiry time.Time           // cache expiry; zero if invalidated
 }
 
-type usage struct{ slots, bytes int }
+type usage struct{ records, bytes int }
 
 func newStore() *store {
-	return &store{slots: map[slot]*record{}, usage: map[subject]*usage{}, certs: map[fleet.KeyID]*fleet.Cert{}}
+	return &store{records: map[recordKey]*record{}, usage: map[subject]*usage{}, certs: map[fleet.KeyID]*fleet.Cert{}}
 }
 
-// order is the epoch and version that a slot is at, zeros if it is empty.
-func (s *store) order(k slot) (epoch, version uint64) {
+// versionOf returns the stored epoch and version for k, or zeros.
+func (s *store) versionOf(k recordKey) (epoch, version uint64) {
 	if r := s.get(k); r != nil {
 		return r.epoch, r.version
 	}
 	return 0, 0
 }
 
-// get is the record that a slot holds, nil if none.
-func (s *store) get(k slot) *record {
+// get returns the record for k, or nil.
+func (s *store) get(k recordKey) *record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.slots[k]
+	return s.records[k]
 }
 
-// raw is the envelope that a slot holds, nil if none.
-func (s *store) raw(k slot) []byte {
+// raw returns the envelope for k, or nil.
+func (s *store) raw(k recordKey) []byte {
 	if r := s.get(k); r != nil {
 		return r.raw
 	}
 	return nil
 }
 
-// put takes a record over if it is newer than its slot's and there is room, and
-// says whether. A newer record is never held to be older than the one it
-// replaces: its origin wrote it later.
-func (s *store) put(k slot, r *record, now time.Time) (trust.Reason, bool) {
+// put stores r if it is newer than the current version and fits the quota. The receipt time
+// never moves backwards, since the origin wrote the newer record later.
+func (s *store) put(k recordKey, r *record, now time.Time) (trust.Reason, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.slots[k]
+	old := s.records[k]
 	if old != nil {
 		if cmp.Or(cmp.Compare(r.epoch, old.epoch), cmp.Compare(r.version, old.version)) <= 0 {
 			return trust.Replayed, false
 		}
-		if old.heard.After(r.heard) {
-			r.heard = old.heard
+		if old.received.After(r.received) {
+			r.received = old.received
 		}
-		if old.status != nil && r.status != nil && s.aged != nil {
-			s.aged(k, now.Sub(old.heard))
+		if old.status != nil && r.status != nil && s.observeAge != nil {
+			s.observeAge(k, now.Sub(old.received))
 		}
-		if r.said.IsZero() {
-			r.said = old.said
+		if r.receivedDirect.IsZero() {
+			r.receivedDirect = old.receivedDirect
 		}
 	}
-	if !s.roomLocked(k, r, now) {
+	if !s.makeRoomLocked(k, r, now) {
 		return trust.TooMany, false
 	}
 	s.dropLocked(k)
-	s.slots[k] = r
-	u := s.usage[r.by]
+	s.records[k] = r
+	u := s.usage[r.signer]
 	if u == nil {
 		u = &usage{}
-		s.usage[r.by] = u
+		s.usage[r.signer] = u
 	}
-	u.slots++
+	u.records++
 	u.bytes += len(r.raw)
 	s.changedLocked(r)
 	return "", true
 }
 
-// unasked notes that an origin itself says the status that is held. A recording of it changes
-// nothing: it counts as of when it was heard first.
-func (s *store) unasked(k slot, raw []byte) {
+// markDirect notes that the stored status also arrived directly from its origin. It keeps the
+// first receipt time, so a replay cannot refresh the status.
+func (s *store) markDirect(k recordKey, raw []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r := s.slots[k]; r != nil && r.status != nil && slices.Equal(r.raw, raw) {
+	if r := s.records[k]; r != nil && r.status != nil && slices.Equal(r.raw, raw) {
 		own := *r
-		own.said, s.slots[k], s.dirty = r.heard, &own, true
+		own.receivedDirect, s.records[k], s.dirty = r.received, &own, true
 	}
 }
 
-// roomLocked makes room for a record at the cost of the stalest of the same
-// certificate. Other certificates' records are never touched.
-func (s *store) roomLocked(k slot, r *record, now time.Time) bool {
+// makeRoomLocked evicts the signer's oldest records until r fits its quota, and reports whether it
+// does. Other signers' records are never evicted.
+func (s *store) makeRoomLocked(k recordKey, r *record, now time.Time) bool {
 	for {
-		u := s.usage[r.by]
+		u := s.usage[r.signer]
 		if u == nil {
 			return true
 		}
-		slots, bytes := u.slots+1, u.bytes+len(r.raw)
-		if old := s.slots[k]; old != nil {
+		slots, bytes := u.records+1, u.bytes+len(r.raw)
+		if old := s.records[k]; old != nil {
 			slots, bytes = slots-1, bytes-len(old.raw)
 		}
-		if slots <= maxSlots && bytes <= maxBytes {
+		if slots <= maxRecordsPerCert && bytes <= maxBytesPerCert {
 			return true
 		}
-		var stalest slot
+		var stalest recordKey
 		at := now.Add(-evictAfter)
 		found := false
-		for other, have := range s.slots {
-			// Nobody repeats an operator's word: a newer one must not silence it.
-			if have.by == r.by && other != k && have.heard.Before(at) && (have.override == nil || have.override.Spent(now)) {
-				stalest, at, found = other, have.heard, true
+		for other, have := range s.records {
+			// Overrides are not republished, so never evict one that still has an effect.
+			if have.signer == r.signer && other != k && have.received.Before(at) && (have.override == nil || have.override.Spent(now)) {
+				stalest, at, found = other, have.received, true
 			}
 		}
 		if !found {
@@ -189,47 +186,46 @@ func (s *store) roomLocked(k slot, r *record, now time.Time) bool {
 	}
 }
 
-// changedLocked notes that a record came or went.
+// changedLocked invalidates the caches affected by adding or removing r.
 func (s *store) changedLocked(r *record) {
 	s.dirty = s.dirty || r.status != nil
 	if r.override != nil {
-		s.wordsTill = time.Time{}
+		s.overrideCacheExpiry = time.Time{}
 	}
 }
 
-// dropLocked removes a slot's record, if any.
-func (s *store) dropLocked(k slot) {
-	r := s.slots[k]
+// dropLocked removes the record for k, if any.
+func (s *store) dropLocked(k recordKey) {
+	r := s.records[k]
 	if r == nil {
 		return
 	}
-	delete(s.slots, k)
+	delete(s.records, k)
 	s.changedLocked(r)
-	if u := s.usage[r.by]; u != nil {
-		u.slots--
+	if u := s.usage[r.signer]; u != nil {
+		u.records--
 		u.bytes -= len(r.raw)
-		if u.slots == 0 {
-			delete(s.usage, r.by)
+		if u.records == 0 {
+			delete(s.usage, r.signer)
 		}
 	}
 }
 
-// forget drops the content of records not renewed for a while, and keeps their
-// order, lest a recorded old one pass for new; that too goes when its
-// certificate has expired, which makes replays worthless. Nobody renews an operator's
-// word: it stays until it has no effect.
-func (s *store) forget(now time.Time, after time.Duration) {
+// prune drops the content of records older than after. Their versions are kept to block
+// replays until the signer's certificate expires. Overrides are never refreshed, so they stay
+// until they have no effect.
+func (s *store) prune(now time.Time, after time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for k, r := range s.slots {
+	for k, r := range s.records {
 		switch {
-		case now.Sub(r.heard) <= after || r.override != nil && !r.override.Spent(now):
+		case now.Sub(r.received) <= after || r.override != nil && !r.override.Spent(now):
 		case now.After(r.notAfter):
 			s.dropLocked(k)
 		case r.raw != nil:
-			s.usage[r.by].bytes -= len(r.raw)
+			s.usage[r.signer].bytes -= len(r.raw)
 			s.changedLocked(r)
-			s.slots[k] = &record{by: r.by, epoch: r.epoch, version: r.version, heard: r.heard, keyID: r.keyID, notAfter: r.notAfter}
+			s.records[k] = &record{signer: r.signer, epoch: r.epoch, version: r.version, received: r.received, keyID: r.keyID, notAfter: r.notAfter}
 		}
 	}
 	for id, c := range s.certs {
@@ -239,23 +235,22 @@ func (s *store) forget(now time.Time, after time.Duration) {
 	}
 }
 
-// hold keeps the snapshot as it is, however the store changes, until held is
-// false again.
-func (s *store) hold(held bool) {
+// freezeSnapshot freezes or unfreezes the snapshot so that a batch of updates appears atomically.
+func (s *store) freezeSnapshot(held bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.held = held
+	s.frozen = held
 }
 
-// snapshot is the immutable merge of all statuses.
+// snapshot returns an immutable view of all statuses.
 func (s *store) snapshot() regions.Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.dirty && !s.held {
-		reports := make([]regions.Report, 0, len(s.slots))
-		for _, r := range s.slots {
+	if s.dirty && !s.frozen {
+		reports := make([]regions.Report, 0, len(s.records))
+		for _, r := range s.records {
 			if r.status != nil {
-				reports = append(reports, regions.Report{Status: r.status, Heard: r.heard, Said: r.said})
+				reports = append(reports, regions.Report{Status: r.status, Heard: r.received, Said: r.receivedDirect})
 			}
 		}
 		s.snap, s.dirty = regions.NewSnapshot(reports), false
@@ -263,16 +258,15 @@ func (s *store) snapshot() regions.Snapshot {
 	return s.snap
 }
 
-// cert finds a verified certificate, nil if unknown.
+// cert returns a verified certificate, or nil if it is unknown.
 func (s *store) cert(id fleet.KeyID) *fleet.Cert {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.certs[id]
 }
 
-// purge forgets certificates and all that they have signed, and reports whether there
-// was anything. The holder's records of before are not believed again either, since their
-// certificate is not.
+// purge deletes revoked certificates and their records, and reports whether it found any. No
+// version marks are needed, because replays fail certificate verification.
 func (s *store) purge(revoked func(*fleet.Cert) bool) (found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -282,7 +276,7 @@ func (s *store) purge(revoked func(*fleet.Cert) bool) (found bool) {
 		}
 		found = true
 		delete(s.certs, id)
-		for k, r := range s.slots {
+		for k, r := range s.records {
 			if r.keyID == id {
 				s.dropLocked(k)
 			}
@@ -291,7 +285,7 @@ func (s *store) purge(revoked func(*fleet.Cert) bool) (found bool) {
 	return found
 }
 
-// addCert keeps a verified certificate, and reports whether it is new.
+// addCert stores a verified certificate and reports whether it was added.
 func (s *store) addCert(c *fleet.Cert) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -302,16 +296,16 @@ func (s *store) addCert(c *fleet.Cert) bool {
 	return true
 }
 
-// state is what another member is told of some slots: the operators' words, then the newest
-// records, freshest first, and the certificates they need, within so many bytes.
-func (s *store) state(self *fleet.Cert, revoked []*fleet.Revoked, now time.Time, most int, of func(slot) bool) *wire.State {
+// state returns the selected records and their certificates, up to a size limit in bytes.
+// Overrides come first, then other records from newest to oldest.
+func (s *store) state(self *fleet.Cert, revoked []*fleet.Revoked, now time.Time, limit int, of func(recordKey) bool) *wire.State {
 	// Each entry costs a tag and a length of at most 4 bytes, and an age of at
 	// most 11, besides its content.
 	const overhead = 24
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var held []*record
-	for k, r := range s.slots {
+	for k, r := range s.records {
 		if r.raw != nil && of(k) {
 			held = append(held, r)
 		}
@@ -323,10 +317,10 @@ func (s *store) state(self *fleet.Cert, revoked []*fleet.Revoked, now time.Time,
 			}
 			return 1
 		}
-		return cmp.Or(b.heard.Compare(a.heard), cmp.Compare(a.by.name, b.by.name), cmp.Compare(b.version, a.version))
+		return cmp.Or(b.received.Compare(a.received), cmp.Compare(a.signer.name, b.signer.name), cmp.Compare(b.version, a.version))
 	})
 	out := &wire.State{Certs: [][]byte{self.DER}}
-	room := most - len(self.DER) - overhead
+	room := limit - len(self.DER) - overhead
 	for _, l := range revoked {
 		out.Revoked = append(out.Revoked, l.DER)
 		room -= len(l.DER) + overhead
@@ -346,29 +340,28 @@ func (s *store) state(self *fleet.Cert, revoked []*fleet.Revoked, now time.Time,
 			sent[r.keyID] = true
 			out.Certs = append(out.Certs, cert.DER)
 		}
-		out.Held = append(out.Held, &wire.Held{Envelope: r.raw, AgeMs: uint64(max(0, now.Sub(r.heard).Milliseconds()))})
+		out.Held = append(out.Held, &wire.Held{Envelope: r.raw, AgeMs: uint64(max(0, now.Sub(r.received).Milliseconds()))})
 	}
 	return out
 }
 
-// lasting reports whether push/pull carries a slot. Spill rows and the like live for seconds,
-// and are sent each second to those whom they concern.
-func lasting(k slot) bool { return !fleeting(k.kind) }
+// inPushPull reports whether a record is included in push/pull.
+func inPushPull(k recordKey) bool { return !isEphemeral(k.kind) }
 
-// signed are the records of one certificate.
-func (s *store) signed(by fleet.KeyID, now time.Time) []*wire.Held {
+// signedBy returns the records signed with the given key.
+func (s *store) signedBy(by fleet.KeyID, now time.Time) []*wire.Held {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []*wire.Held
-	for _, r := range s.slots {
+	for _, r := range s.records {
 		if r.keyID == by && r.raw != nil {
-			out = append(out, &wire.Held{Envelope: r.raw, AgeMs: uint64(max(0, now.Sub(r.heard).Milliseconds()))})
+			out = append(out, &wire.Held{Envelope: r.raw, AgeMs: uint64(max(0, now.Sub(r.received).Milliseconds()))})
 		}
 	}
 	return out
 }
 
-// operators are the certificates of those whose words are held.
+// operators returns the certificates of operators that have stored overrides.
 func (s *store) operators() (all []*fleet.Cert) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -380,31 +373,30 @@ func (s *store) operators() (all []*fleet.Cert) {
 	return all
 }
 
-// overrides are the words whose signer's certificate is still valid.
+// overrides returns the overrides whose signer's certificate has not expired.
 func (s *store) overrides(now time.Time) []override.Override {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now.Before(s.wordsTill) {
-		return s.words
+	if now.Before(s.overrideCacheExpiry) {
+		return s.overrideCache
 	}
-	// A certificate that expires shows within a second, and nothing else that is not put
-	// or dropped changes them.
-	s.words, s.wordsTill = nil, now.Add(time.Second)
-	for _, r := range s.slots {
+	// Updates invalidate the cache. The one-second lifetime catches certificate expiry.
+	s.overrideCache, s.overrideCacheExpiry = nil, now.Add(time.Second)
+	for _, r := range s.records {
 		if r.override != nil && !now.After(r.notAfter) {
-			s.words = append(s.words, *r.override)
+			s.overrideCache = append(s.overrideCache, *r.override)
 		}
 	}
-	s.words = slices.Clip(override.Merge(s.words, nil))
-	return s.words
+	s.overrideCache = slices.Clip(override.Merge(s.overrideCache, nil))
+	return s.overrideCache
 }
 
-// statusSlot is where an agent's status is held.
-func statusSlot(origin string) slot {
-	return slot{role: fleet.RoleRegion, kind: wire.Kind_STATUS, origin: origin}
+// statusKey returns the store key of an agent's status.
+func statusKey(origin string) recordKey {
+	return recordKey{role: fleet.RoleRegion, kind: wire.Kind_STATUS, origin: origin}
 }
 
-// payloadOf reads what a record says that was good when it came; nil if there is none.
+// payloadOf decodes the payload of an already verified envelope. It returns nil if raw is nil.
 func payloadOf[T any](raw []byte, decode func([]byte) (*T, error)) *T {
 	if raw == nil {
 		return nil
@@ -413,6 +405,6 @@ func payloadOf[T any](raw []byte, decode func([]byte) (*T, error)) *T {
 	if err != nil {
 		return nil
 	}
-	said, _ := decode(body.GetPayload())
-	return said
+	result, _ := decode(body.GetPayload())
+	return result
 }

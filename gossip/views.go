@@ -10,61 +10,61 @@ import (
 )
 
 const (
-	// lookEvery is how often a director asks every other member what it knows: 1.5 KB from
-	// each of 200.
-	lookEvery = 15 * time.Second
-	// lookStale is when an answer is none any more: three in a row were lost.
-	lookStale = 3*lookEvery + time.Second
+	// viewPollInterval is how often a director polls each peer for its view. A response is 1.5 KB in a
+	// fleet of 200.
+	viewPollInterval = 15 * time.Second
+	// viewMaxAge is the age at which a view is discarded: three missed polls.
+	viewMaxAge = 3*viewPollInterval + time.Second
 )
 
-// Accord is how what another member knows compares with what this one does.
+// Accord is the view consistency of a peer: how its view compares with the local one.
 type Accord string
 
-// The accords. Members differ for a moment whenever somebody comes or goes.
+// View comparison results. Views differ briefly whenever a member joins or leaves.
 const (
 	Agrees  Accord = "agrees"
-	Differs Accord = "differs" // in who is alive, or in what operators have ordered
-	Silent  Accord = "silent"  // it did not say
-	Unasked Accord = "new"     // it came since all were asked last
+	Differs Accord = "differs" // different live members or overrides
+	Silent  Accord = "silent"  // no recent response
+	Unasked Accord = "new"     // joined since the last poll
 )
 
-// View is what another member knows, as it said when it was asked.
+// View is the membership that a peer reported when last polled.
 type View struct {
 	Member string
 	Accord Accord
-	Heard  time.Time    // zero if it never said
-	Knows  []view.Known // by name, of those that this member knows too
+	Heard  time.Time    // zero if there is no recent response
+	Knows  []view.Known // sorted by name; only members also known locally
 }
 
-// states are those of members as a view has them.
-var states = map[MemberState]view.State{MemberAlive: view.Alive, MemberLeft: view.Left, MemberDead: view.Dead, MemberRefused: view.Refused}
+// viewStates maps member states to their wire values.
+var viewStates = map[MemberState]view.State{MemberAlive: view.Alive, MemberLeft: view.Left, MemberDead: view.Dead, MemberRefused: view.Refused}
 
-// watch has a director ask all others what they know, again and again.
-func (n *Node) watch(ctx context.Context) {
+// pollViews periodically requests every peer's view. It does nothing on agents.
+func (n *Node) pollViews(ctx context.Context) {
 	if n.opts.role() != RoleDirector {
 		return
 	}
-	for pause(ctx, lookEvery) {
+	for pause(ctx, viewPollInterval) {
 		for _, to := range n.members.alive(n.opts.Name) {
 			if b, err := wire.EncodeWant(&wire.Want{Origin: to.Name, From: n.opts.Name}); err == nil {
-				n.post(to, "look", message(typeLook, b))
+				n.sendMessage(to, "look", message(typeViewRequest, b))
 			}
 		}
 	}
 }
 
-// look answers a director that asks what this member knows.
-func (i *intake) look(content []byte) {
+// handleViewRequest sends the local view to the director that requested it.
+func (i *receiver) handleViewRequest(content []byte) {
 	w, err := wire.DecodeWant(content)
 	if err != nil {
 		i.refuse(wire.Kind_VIEW, "", trust.Malformed, err)
 		return
 	}
 	to := i.members.find(w.GetFrom())
-	if to == nil || !again(i.lastAnswered, "look "+w.GetFrom(), i.now()) {
+	if to == nil || !allowSend(i.lastResponse, "look "+w.GetFrom(), i.now()) {
 		return
 	}
-	payload, err := wire.EncodeView(i.view())
+	payload, err := wire.EncodeView(i.localView())
 	if err == nil {
 		i.own.mu.Lock()
 		raw, k, sealErr := i.sealLocked(wire.Kind_VIEW, "", payload)
@@ -78,9 +78,9 @@ func (i *intake) look(content []byte) {
 	}
 }
 
-// view is what this member knows of the others. Of an agent that links to it others need not
-// know.
-func (n *Node) view() *wire.View {
+// localView returns this member's view. Linked agents are omitted because other members may not
+// know them.
+func (n *Node) localView() *wire.View {
 	now := n.now()
 	ages := map[string]time.Duration{}
 	for _, r := range n.Snapshot().Reports {
@@ -91,19 +91,19 @@ func (n *Node) view() *wire.View {
 		if m.Name == n.opts.Name || m.Linked && m.Role == RoleAgent {
 			continue
 		}
-		age, heard := ages[m.Name]
-		if !heard {
+		age, received := ages[m.Name]
+		if !received {
 			age = -1
 		}
-		all = append(all, view.Known{Member: m.Name, State: states[m.State], Age: age})
+		all = append(all, view.Known{Member: m.Name, State: viewStates[m.State], Age: age})
 	}
 	return view.Of(all, n.Overrides(), now)
 }
 
-// Views are what all other members that are alive know, by name. Only directors ask. Who is
-// linked knows few others, and has but to know the same orders.
+// Views returns the view of each live peer, sorted by name. Only directors poll for views. A
+// linked peer sees few members, so only its overrides are compared.
 func (n *Node) Views() []View {
-	now, mine, members := n.now(), n.view(), n.Members()
+	now, mine, members := n.now(), n.localView(), n.Members()
 	var names []string
 	for _, m := range members {
 		names = append(names, m.Name)
@@ -113,19 +113,19 @@ func (n *Node) Views() []View {
 		if m.Name == n.opts.Name || m.State != MemberAlive {
 			continue
 		}
-		said := View{Member: m.Name, Accord: Silent}
-		if now.Sub(m.Since) <= lookEvery+time.Second {
-			said.Accord = Unasked
+		result := View{Member: m.Name, Accord: Silent}
+		if now.Sub(m.Since) <= viewPollInterval+time.Second {
+			result.Accord = Unasked
 		}
-		if r := n.store.get(slot{role: m.Role.signs(), kind: wire.Kind_VIEW, origin: m.Name}); r != nil && now.Sub(r.heard) <= lookStale {
+		if r := n.store.get(recordKey{role: m.Role.certRole(), kind: wire.Kind_VIEW, origin: m.Name}); r != nil && now.Sub(r.received) <= viewMaxAge {
 			if theirs := payloadOf(r.raw, wire.DecodeView); theirs != nil {
-				said.Heard, said.Accord, said.Knows = r.heard, Differs, view.Read(theirs, names)
+				result.Heard, result.Accord, result.Knows = r.received, Differs, view.Read(theirs, names)
 				if m.Linked && view.SameOrders(theirs, mine) || view.Agree(m.Name, theirs, n.opts.Name, mine) {
-					said.Accord = Agrees
+					result.Accord = Agrees
 				}
 			}
 		}
-		out = append(out, said)
+		out = append(out, result)
 	}
 	return out
 }

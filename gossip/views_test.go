@@ -20,7 +20,7 @@ func accords(p *proc) string {
 
 // TestViews: a director sees who knows something else than it does, and who says nothing.
 func TestViews(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withCluster(t, func(w *cluster) {
 		alice := w.operator("alice")
 		ns1, eu, us := w.add("ns1", nil), w.agent("eu/a"), w.agent("us/a")
 		const agreed = "agrees eu/a, agrees us/a"

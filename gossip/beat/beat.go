@@ -1,4 +1,4 @@
-// Package beat says when a status is sent. It is pure.
+// Package beat computes the heartbeat schedule for statuses. It performs no I/O.
 package beat
 
 import (
@@ -9,65 +9,61 @@ import (
 )
 
 const (
-	// Every is how often a status is sent when nothing changes. A director
-	// misses an agent after four: with 10 % loss that happens by chance once in
-	// 10,000 beats, and costs no more than a probe.
+	// Every is the heartbeat interval. A director considers an agent silent after four missed
+	// heartbeats. At 10% loss that happens once in 10,000 and costs only a probe.
 	Every = regions.StatusEvery
-	// minGap keeps a status that changes all the time from being sent all the
-	// time.
+	// minGap is the minimum interval between sends of a rapidly changing status.
 	minGap = 50 * time.Millisecond
-	// leeway is by how much a heartbeat waits for the agent to renew the status, or goes
-	// with one that was renewed early: far more than a ticker wavers, and half of what
-	// directors allow for. Sent at times of its own, a status would be a quarter of a second
-	// old in the mean before it leaves, and half a second at worst.
+	// leeway is how far a heartbeat may shift to coincide with a status update. It is well above
+	// ticker jitter and half of what directors tolerate. On an independent timer, a status would
+	// be 250 ms old on average when sent, and 500 ms at worst.
 	leeway = 50 * time.Millisecond
 )
 
-// burst is when a change is sent, from the change on: three times within 300 ms,
-// so that it arrives with 10 % loss in 999 of 1,000 cases.
+// burst lists the send times after a change. Three sends deliver 99.9% of changes at 10% loss.
 var burst = [...]time.Duration{0, 100 * time.Millisecond, 300 * time.Millisecond}
 
-// Beats is when a status is sent: every heartbeat, and in a burst after a change. A
-// heartbeat goes when the status is renewed, or soon after if it is not.
+// Beats is a heartbeat schedule with a burst of sends after each change. A heartbeat is sent
+// when the status is updated, or shortly after an update was expected.
 type Beats struct {
-	last  time.Time   // when it was sent last
-	heart time.Time   // when the last heartbeat was due
-	due   []time.Time // a heartbeat, and the rest of a burst, ascending
+	last          time.Time   // time of the last send
+	lastHeartbeat time.Time   // when the last heartbeat was due
+	due           []time.Time // pending send times, ascending
 }
 
-// Changed starts a burst, in place of one that is under way.
+// Changed starts a burst, replacing any burst in progress.
 func (b *Beats) Changed(now time.Time) {
 	b.due = b.due[:0]
 	for _, after := range burst {
 		b.due = append(b.due, now.Add(after))
 	}
-	b.due[0] = b.soon(now)
+	b.due[0] = b.earliestSend(now)
 }
 
-// Renewed notes that there is a new status, and reports whether it is the next heartbeat.
+// Renewed records a status update and reports whether it triggers the next heartbeat.
 func (b *Beats) Renewed(now time.Time) bool {
-	if now.Sub(b.heart) < Every-leeway {
+	if now.Sub(b.lastHeartbeat) < Every-leeway {
 		return false
 	}
-	b.heart = now
-	if at := b.soon(now); len(b.due) == 0 || at.Before(b.due[0]) {
+	b.lastHeartbeat = now
+	if at := b.earliestSend(now); len(b.due) == 0 || at.Before(b.due[0]) {
 		b.due = slices.Insert(b.due, 0, at)
 	}
 	return true
 }
 
-// soon is now, or minGap after the last.
-func (b *Beats) soon(now time.Time) time.Time {
+// earliestSend returns the earliest send time that respects minGap.
+func (b *Beats) earliestSend(now time.Time) time.Time {
 	if first := b.last.Add(minGap); now.Before(first) {
 		return first
 	}
 	return now
 }
 
-// Sent notes that the status was sent, which serves whatever was due by then.
+// Sent records a send, which satisfies everything due up to now.
 func (b *Beats) Sent(now time.Time) {
-	if !b.late().After(now) {
-		b.heart = now
+	if !b.deadline().After(now) {
+		b.lastHeartbeat = now
 	}
 	b.last = now
 	for len(b.due) > 0 && !b.due[0].After(now) {
@@ -75,12 +71,12 @@ func (b *Beats) Sent(now time.Time) {
 	}
 }
 
-// late is when a heartbeat waits no longer for a new status.
-func (b *Beats) late() time.Time { return b.heart.Add(Every + leeway) }
+// deadline returns the time at which a heartbeat is sent even without an update.
+func (b *Beats) deadline() time.Time { return b.lastHeartbeat.Add(Every + leeway) }
 
-// Next is when the status is to be sent next.
+// Next returns the time of the next send.
 func (b *Beats) Next() time.Time {
-	if late := b.late(); len(b.due) == 0 || late.Before(b.due[0]) {
+	if late := b.deadline(); len(b.due) == 0 || late.Before(b.due[0]) {
 		return late
 	}
 	return b.due[0]

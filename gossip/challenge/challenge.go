@@ -1,12 +1,11 @@
-// Package challenge is the status probe: a director asks a region's endpoint with a nonce
-// that nobody could foresee, and the region's agent signs its status together with it. So the
-// answer says at once that the endpoint is the region's, that the region lives now and not
-// when somebody recorded it, and how it does, also where no gossip comes through.
+// Package challenge implements the status probe. A director sends a random nonce to a region's
+// endpoint, and the agent signs it together with its status. The response proves that the
+// endpoint belongs to the region and is alive now, and delivers the status even when gossip is
+// down.
 //
-// A question is a token of the fleet ([fleet.Token]) in the query of a URL. An answer is a
-// signature of 64 bytes and, to the end, what members exchange by push/pull ([wire.State]):
-// the statuses of the region's agents, that of who answers first, and the certificates behind
-// them.
+// The request is a [fleet.Token] in the URL query. The response is a 64-byte signature
+// followed by a [wire.State] with the statuses of the region's agents (the responder's first)
+// and their certificates.
 package challenge
 
 import (
@@ -24,37 +23,35 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Path is where a region's endpoint is asked, by GET with the question as the nonce of the
-// query.
+// Path is the URL path of the probe. Requests use GET with the token in the nonce parameter.
 const Path = "/rhumb/status"
 
-// The domains keep what is signed here from being good for anything else.
+// Signature domains prevent these signatures from being reused in another context.
 const (
-	questionDomain fleet.Domain = "rhumb status question v1"
-	answerDomain   fleet.Domain = "rhumb status answer v1"
+	requestDomain  fleet.Domain = "rhumb status question v1"
+	responseDomain fleet.Domain = "rhumb status answer v1"
 )
 
 const (
-	// MaxAnswer is the most bytes of an answer: the largest status there can be, and as much
-	// again for the region's other agents and the certificates. One of 8 models has 2 KB.
+	// MaxAnswer is the maximum response size in bytes: the largest possible status, plus as much
+	// again for other agents and certificates. A response with 8 models is 2 KB.
 	MaxAnswer = 2 * wire.MaxEnvelope
 
-	// nonceSize makes it useless to prepare answers for all nonces: 128 bits.
+	// nonceSize is 128 bits, which rules out precomputed responses.
 	nonceSize = 16
 
-	// maxSeen is how many questions are remembered at least, lest one be asked again by who
-	// overheard it. At the 20 that an agent answers in a second they are three minutes' worth,
-	// and then a repeated question gets an answer that proves nothing to anybody.
+	// maxSeen is the minimum number of nonces remembered to reject replayed requests: three
+	// minutes at maxRate. The response to an older replay proves nothing.
 	maxSeen = 4096
 
-	// maxRate is how many questions an agent answers in a second. Ten directors ask 20, and
-	// each costs 0.12 ms of a core. Of more directors each gets its answer less often: a
-	// status is stale after four that are missing.
+	// maxRate is the maximum number of probes answered per second, enough for ten directors. Each
+	// costs 0.12 ms of CPU. With more directors some probes are refused, and a status goes stale
+	// after four misses.
 	maxRate = 20
 )
 
-// Why a question or an answer is not believed. What the fleet's certificates refuse wraps
-// [fleet.ErrRefused].
+// Errors for rejected requests and responses. Certificate errors wrap [fleet.ErrRefused]
+// instead.
 var (
 	ErrMalformed = errors.New("malformed status probe message")
 	ErrElsewhere = errors.New("status probe region mismatch")
@@ -62,73 +59,73 @@ var (
 	ErrTooMany   = fmt.Errorf("more than %d status probes per second", maxRate)
 )
 
-// Mark is how far the records of an agent have come, by what a director holds.
+// Mark is the highest epoch and version that a director has stored for an agent.
 type Mark struct {
 	Agent   regions.AgentID `json:"agent"`
 	Epoch   uint64          `json:"epoch"`
 	Version uint64          `json:"version"`
 }
 
-// Question is what a director asks a region.
+// Question is a status probe request.
 type Question struct {
 	Region regions.ID `json:"region"`
 	Nonce  []byte     `json:"nonce"`
-	// Above tells an agent whose last answer was behind, as after a restart without its
-	// epoch, what it has to go above to be believed.
+	// Above is the mark that the agent must exceed. It is set if the previous response was stale,
+	// as after a restart that lost the epoch.
 	Above *Mark `json:"above,omitempty"`
 }
 
-// Ask makes a question, and the token that goes to the region.
+// Ask creates a request and the signed token to send to the region.
 func Ask(by *fleet.Identity, region regions.ID, above *Mark) (Question, string) {
 	q := Question{Region: region, Nonce: make([]byte, nonceSize), Above: above}
-	_, _ = rand.Read(q.Nonce) // it does not fail
+	_, _ = rand.Read(q.Nonce) // never fails
 	message, err := json.Marshal(q)
 	if err != nil {
 		return q, "" // plain data always marshals
 	}
-	return q, by.Token(questionDomain, message)
+	return q, by.Token(requestDomain, message)
 }
 
-// Respondent hears the questions that come to one region. It is safe for concurrent use.
+// Respondent answers status probes for one region. It is safe for concurrent use.
 type Respondent struct {
 	region regions.ID
 	signer *fleet.TokenVerifier
 
-	mu        sync.Mutex
-	seen, was map[[nonceSize]byte]struct{} // the newest questions, and those before them
-	second    time.Time                    // when the present one began
-	heard     int                          // in it
+	mu               sync.Mutex
+	seen, seenBefore map[[nonceSize]byte]struct{} // current and previous generation of nonces
+	windowStart      time.Time                    // start of the rate limit window
+	requests         int                          // requests in that window
 }
 
-// NewRespondent makes one that trusts the fleet.
+// NewRespondent returns a Respondent that accepts probes from directors certified by roots.
 func NewRespondent(region regions.ID, roots *fleet.Roots) *Respondent {
 	return &Respondent{region: region, signer: fleet.NewTokenVerifier(roots), seen: map[[nonceSize]byte]struct{}{}}
 }
 
-// Speaker is who says how the region does: its agent's part in gossip.
+// Speaker supplies the content of responses. gossip.Node implements it.
 type Speaker interface {
 	Identity() *fleet.Identity
-	// Account is the newest status of each of the region's agents, its own signed anew. Above,
-	// if it is not nil, says what a director holds that is ahead of it.
+	// Account returns the latest status of each agent in the region, with its own freshly signed.
+	// If above is not nil, it is a mark that the agent must exceed.
 	Account(above *Mark) (*wire.State, error)
 }
 
-// Respond answers a question, or says why not.
+// Respond verifies a request token and returns the signed response.
 func (r *Respondent) Respond(token string, by Speaker, now time.Time) ([]byte, error) {
-	q, err := r.hear(token, now)
+	q, err := r.verifyRequest(token, now)
 	if err != nil {
 		return nil, err
 	}
-	said, err := by.Account(q.Above)
+	state, err := by.Account(q.Above)
 	if err != nil {
 		return nil, err
 	}
-	return q.answer(by.Identity(), said)
+	return q.signResponse(by.Identity(), state)
 }
 
-// hear reads a question that is to be answered: by a director, to this region, and for the
-// first time.
-func (r *Respondent) hear(token string, now time.Time) (Question, error) {
+// verifyRequest parses a request and checks that it is signed by a director, addressed to this region
+// and not a replay.
+func (r *Respondent) verifyRequest(token string, now time.Time) (Question, error) {
 	t, err := fleet.ParseToken(token)
 	if err != nil {
 		return Question{}, fmt.Errorf("%w: %w", ErrMalformed, err)
@@ -140,7 +137,7 @@ func (r *Respondent) hear(token string, now time.Time) (Question, error) {
 	if len(q.Nonce) != nonceSize {
 		return Question{}, fmt.Errorf("%w: nonce of %d bytes, want %d", ErrMalformed, len(q.Nonce), nonceSize)
 	}
-	by, err := r.signer.Verify(questionDomain, t, now)
+	by, err := r.signer.Verify(requestDomain, t, now)
 	switch {
 	case err != nil:
 		return Question{}, err
@@ -149,68 +146,68 @@ func (r *Respondent) hear(token string, now time.Time) (Question, error) {
 	case q.Region != r.region:
 		return Question{}, fmt.Errorf("%w: director %q addressed region %q", ErrElsewhere, by.Name, q.Region)
 	}
-	return q, r.take([nonceSize]byte(q.Nonce), now)
+	return q, r.useNonce([nonceSize]byte(q.Nonce), now)
 }
 
-// take takes a nonce, if it was not taken before and there are not too many at once.
-func (r *Respondent) take(nonce [nonceSize]byte, now time.Time) error {
+// useNonce records a nonce. It fails if the nonce was already used or the rate limit is exceeded.
+func (r *Respondent) useNonce(nonce [nonceSize]byte, now time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, again := r.seen[nonce]; again {
 		return ErrRepeated
 	}
-	if _, before := r.was[nonce]; before {
+	if _, before := r.seenBefore[nonce]; before {
 		return ErrRepeated
 	}
-	if since := now.Sub(r.second); since < 0 || since >= time.Second {
-		r.second, r.heard = now, 0
+	if since := now.Sub(r.windowStart); since < 0 || since >= time.Second {
+		r.windowStart, r.requests = now, 0
 	}
-	if r.heard++; r.heard > maxRate {
+	if r.requests++; r.requests > maxRate {
 		return ErrTooMany
 	}
 	if len(r.seen) >= maxSeen {
-		r.was, r.seen = r.seen, map[[nonceSize]byte]struct{}{}
+		r.seenBefore, r.seen = r.seen, map[[nonceSize]byte]struct{}{}
 	}
 	r.seen[nonce] = struct{}{}
 	return nil
 }
 
-// answer signs what a region says to a question.
-func (q *Question) answer(by *fleet.Identity, said *wire.State) ([]byte, error) {
-	b, err := wire.EncodeState(said)
+// signResponse encodes and signs the response to q.
+func (q *Question) signResponse(by *fleet.Identity, state *wire.State) ([]byte, error) {
+	b, err := wire.EncodeState(state)
 	if err != nil {
 		return nil, err
 	}
 	if len(b) > MaxAnswer-ed25519.SignatureSize {
 		return nil, fmt.Errorf("status probe response is %d bytes, at most %d allowed", len(b), MaxAnswer-ed25519.SignatureSize)
 	}
-	return append(by.Sign(answerDomain, q.signed(b)), b...), nil
+	return append(by.Sign(responseDomain, q.signedBytes(b)), b...), nil
 }
 
-// Open reads the answer to the question, which only an agent of the region can have given
-// since it was asked. It gives the region's certificate with what was said; the records in it
-// are to be judged as all others.
+// Open verifies that a response was signed by the probed region for this nonce. It returns the
+// region's certificate and the state, whose records the caller must still verify.
 func (q *Question) Open(answer []byte, signer *fleet.TokenVerifier, now time.Time) (*fleet.Cert, *wire.State, error) {
 	if len(answer) < ed25519.SignatureSize || len(answer) > MaxAnswer {
 		return nil, nil, fmt.Errorf("%w: %d bytes", ErrMalformed, len(answer))
 	}
 	sig, b := answer[:ed25519.SignatureSize], answer[ed25519.SignatureSize:]
-	said, err := wire.DecodeState(b)
+	state, err := wire.DecodeState(b)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	if len(said.GetCerts()) == 0 {
+	if len(state.GetCerts()) == 0 {
 		return nil, nil, fmt.Errorf("%w: no certificate", ErrMalformed)
 	}
-	by, err := signer.Cert(said.GetCerts()[0], now)
+	by, err := signer.Cert(state.GetCerts()[0], now)
 	switch {
 	case err != nil:
 		return nil, nil, err
 	case by.Role != fleet.RoleRegion || by.Name != string(q.Region):
 		return nil, nil, fmt.Errorf("%w: response signed by %s %q, want region %q", ErrElsewhere, by.Role, by.Name, q.Region)
 	}
-	return by, said, by.Verify(answerDomain, q.signed(b), sig, now)
+	return by, state, by.Verify(responseDomain, q.signedBytes(b), sig, now)
 }
 
-// signed is what the signature of an answer covers. The nonce has a fixed length.
-func (q *Question) signed(said []byte) []byte { return bytes.Join([][]byte{q.Nonce, said}, nil) }
+// signedBytes returns the bytes covered by a response's signature. The nonce has a fixed length, so
+// no separator is needed.
+func (q *Question) signedBytes(state []byte) []byte { return bytes.Join([][]byte{q.Nonce, state}, nil) }

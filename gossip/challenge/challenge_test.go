@@ -64,9 +64,9 @@ func TestAnswer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	by, said, err := q.Open(answer, fleet.NewTokenVerifier(roots), epoch)
-	if err != nil || by.Name != "eu" || string(said.GetHeld()[0].GetEnvelope()) != "well" {
-		t.Errorf("%v says %v, %v", by, said, err)
+	by, state, err := q.Open(answer, fleet.NewTokenVerifier(roots), epoch)
+	if err != nil || by.Name != "eu" || string(state.GetHeld()[0].GetEnvelope()) != "well" {
+		t.Errorf("%v says %v, %v", by, state, err)
 	}
 	if eu.above == nil || *eu.above != mark {
 		t.Errorf("the agent was told of %v", eu.above)
@@ -95,8 +95,8 @@ func TestQuestionsThatAreNotAnswered(t *testing.T) {
 	}{
 		"nothing":                  {"", 0, ErrMalformed},
 		"a bare nonce":             {"0123456789abcdef", 0, ErrMalformed},
-		"not JSON":                 {ns1.Token(questionDomain, []byte("hello")), 0, ErrMalformed},
-		"a short nonce":            {ns1.Token(questionDomain, []byte(`{"region":"eu","nonce":"AAAA"}`)), 0, ErrMalformed},
+		"not JSON":                 {ns1.Token(requestDomain, []byte("hello")), 0, ErrMalformed},
+		"a short nonce":            {ns1.Token(requestDomain, []byte(`{"region":"eu","nonce":"AAAA"}`)), 0, ErrMalformed},
 		"overheard":                {heard, 0, ErrRepeated},
 		"overheard a minute ago":   {heard, time.Minute, ErrRepeated},
 		"another region's":         {ask(ns1, "us"), 0, ErrElsewhere},
@@ -128,15 +128,15 @@ func TestRate(t *testing.T) {
 	}
 	nonce := func(i int) (n [nonceSize]byte) { n[0], n[1], n[2] = byte(i), byte(i>>8), 1; return n }
 	for i := range 3 * maxSeen {
-		if err := r.take(nonce(i), epoch.Add(time.Duration(i)*time.Second)); err != nil {
+		if err := r.useNonce(nonce(i), epoch.Add(time.Duration(i)*time.Second)); err != nil {
 			t.Fatal(i, err)
 		}
-		if back := i - maxSeen + 1; back >= 0 && !errors.Is(r.take(nonce(back), epoch), ErrRepeated) {
+		if back := i - maxSeen + 1; back >= 0 && !errors.Is(r.useNonce(nonce(back), epoch), ErrRepeated) {
 			t.Fatalf("question %d is forgotten after %d", back, i)
 		}
 	}
-	if len(r.seen)+len(r.was) > 2*maxSeen {
-		t.Errorf("%d questions are remembered", len(r.seen)+len(r.was))
+	if len(r.seen)+len(r.seenBefore) > 2*maxSeen {
+		t.Errorf("%d questions are remembered", len(r.seen)+len(r.seenBefore))
 	}
 }
 
@@ -146,11 +146,11 @@ func TestAnswersThatAreNotBelieved(t *testing.T) {
 	roots := fleet.NewRoots(a)
 	ns1 := identity(t, a, fleet.RoleDirector, "ns1")
 	answerTo := func(q Question, id *fleet.Identity) []byte {
-		said, err := (&speaker{id: id, says: "well"}).Account(nil)
+		state, err := (&speaker{id: id, says: "well"}).Account(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		b, err := q.answer(id, said)
+		b, err := q.signResponse(id, state)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -161,7 +161,7 @@ func TestAnswersThatAreNotBelieved(t *testing.T) {
 	before, _ := Ask(ns1, "eu", nil)
 	changed := answerTo(q, eu)
 	changed[len(changed)-1] ^= 1
-	nobody, err := q.answer(eu, &wire.State{})
+	nobody, err := q.signResponse(eu, &wire.State{})
 	if err != nil {
 		t.Fatal(err)
 	}

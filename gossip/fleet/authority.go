@@ -14,20 +14,18 @@ import (
 	"time"
 )
 
-// backdate is how far a certificate's validity begins before its issue, for
-// machines whose clocks are behind the issuer's.
+// backdate is how long before issuance a certificate becomes valid, to allow for clock skew.
 const backdate = time.Hour
 
-// Authority is the fleet's own key and certificate. It belongs offline, with an
-// operator: members need only its certificate. The one that [ParseRoots] reads
-// has no private key and issues nothing.
+// Authority is the fleet's certificate authority (CA). Keep its key offline; members need only
+// the certificate.
 type Authority struct {
 	cert *x509.Certificate
 	key  ed25519.PrivateKey
 }
 
-// NewAuthority makes a fleet: an ed25519 key and a self-signed certificate for
-// it, valid from an hour before now until now and lifetime.
+// NewAuthority creates a fleet CA with an ed25519 key and a self-signed certificate, valid
+// from an hour before now until now plus lifetime.
 func NewAuthority(name string, now time.Time, lifetime time.Duration) (*Authority, error) {
 	if name == "" || lifetime <= 0 {
 		return nil, fmt.Errorf("create fleet CA %q: a name and a positive lifetime are required, got lifetime %v", name, lifetime)
@@ -50,27 +48,26 @@ func NewAuthority(name string, now time.Time, lifetime time.Duration) (*Authorit
 	return &Authority{cert: cert, key: priv}, nil
 }
 
-// Name is the fleet's name, for people.
+// Name returns the fleet's display name.
 func (a *Authority) Name() string { return a.cert.Subject.CommonName }
 
-// NotAfter is when the fleet's certificate, and with it all others, expires.
+// NotAfter returns the CA's expiry, which also ends every certificate it issued.
 func (a *Authority) NotAfter() time.Time { return a.cert.NotAfter }
 
-// Request says for whom a certificate is.
+// Request describes a certificate to issue.
 type Request struct {
 	Role Role
 	// Name is a lower-case DNS label: the region's ID, the director's or
 	// operator's name.
 	Name string
-	// Grant is what a region may claim; it must allow an endpoint. It must be
+	// Grant limits what a region may publish and must allow at least one endpoint. It must be
 	// empty for directors and operators.
 	Grant Grant
-	// Lifetime is how long the certificate is valid; zero is as long as the
-	// fleet's.
+	// Lifetime is the validity period. Zero means until the CA expires.
 	Lifetime time.Duration
 }
 
-// Issue makes a key and signs a certificate for it.
+// Issue generates a key pair and signs a certificate for it.
 func (a *Authority) Issue(r Request, now time.Time) (*Identity, error) {
 	identity, err := a.issue(r, now)
 	if err != nil {
@@ -109,7 +106,7 @@ func (a *Authority) issue(r Request, now time.Time) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	cert, err := read(x)
+	cert, err := certFromX509(x)
 	if err != nil {
 		return nil, err
 	}
@@ -144,8 +141,8 @@ func (a *Authority) check(r Request, now time.Time) error {
 	return nil
 }
 
-// create signs a certificate and parses it back, so that all that follows works
-// on what others will read.
+// create signs a certificate and parses the result, so that callers see exactly what peers
+// will.
 func create(template, parent *x509.Certificate, pub ed25519.PublicKey, signer ed25519.PrivateKey) (*x509.Certificate, error) {
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, pub, signer)
 	if err != nil {
@@ -158,8 +155,8 @@ func create(template, parent *x509.Certificate, pub ed25519.PublicKey, signer ed
 	return cert, nil
 }
 
-// serial is a random certificate serial number of 127 bits: unique without a
-// register of what was issued (RFC 5280 section 4.1.2.2 allows 20 bytes).
+// serial returns a random 127-bit serial number, which is unique without tracking issued
+// certificates. RFC 5280 section 4.1.2.2 allows 20 bytes.
 func serial() *big.Int {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails; see crypto/rand

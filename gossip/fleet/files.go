@@ -15,13 +15,13 @@ const (
 	pemKey  = "PRIVATE KEY" // PKCS #8, RFC 5958
 )
 
-// MarshalPEM gives the fleet's certificate and private key as PEM. The
-// certificate is public; it is the file that every member trusts.
+// MarshalPEM encodes the CA certificate and private key. The certificate is the public trust
+// root for all members.
 func (a *Authority) MarshalPEM() (cert, key []byte, err error) {
 	return marshalPair(a.cert.Raw, a.key)
 }
 
-// ParseAuthority reads a fleet from the PEM of its certificate and private key.
+// ParseAuthority parses a fleet CA from its PEM certificate and private key.
 func ParseAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 	x, err := parseCert(certPEM)
 	if err != nil {
@@ -37,8 +37,7 @@ func ParseAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 	return &Authority{cert: x, key: key}, nil
 }
 
-// ParseRoots reads the fleet certificates to trust from one or several PEM
-// blocks.
+// ParseRoots parses one or more PEM fleet CA certificates.
 func ParseRoots(certsPEM []byte) (*Roots, error) {
 	var all []*Authority
 	for rest := certsPEM; ; {
@@ -64,13 +63,13 @@ func ParseRoots(certsPEM []byte) (*Roots, error) {
 	return NewRoots(all...), nil
 }
 
-// MarshalPEM gives the identity's certificate and private key as PEM.
+// MarshalPEM encodes the identity's certificate and private key.
 func (i *Identity) MarshalPEM() (cert, key []byte, err error) {
 	return marshalPair(i.Cert.DER, i.key)
 }
 
-// ParseIdentity reads an identity from the PEM of its certificate and private
-// key, and checks that the certificate is the fleet's and valid at now.
+// ParseIdentity parses a PEM certificate and private key and verifies the certificate against
+// roots at the given time.
 func ParseIdentity(certPEM, keyPEM []byte, roots *Roots, now time.Time) (*Identity, error) {
 	x, err := parseCert(certPEM)
 	if err != nil {
@@ -87,7 +86,7 @@ func ParseIdentity(certPEM, keyPEM []byte, roots *Roots, now time.Time) (*Identi
 	return &Identity{Cert: cert, key: key}, nil
 }
 
-// LoadRoots reads the fleet certificates to trust from a file.
+// LoadRoots reads the trusted fleet CA certificates from a PEM file.
 func LoadRoots(file string) (*Roots, error) {
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -100,7 +99,7 @@ func LoadRoots(file string) (*Roots, error) {
 	return r, nil
 }
 
-// LoadAuthority reads a fleet from its two files.
+// LoadAuthority reads a fleet CA from its certificate and key files.
 func LoadAuthority(certFile, keyFile string) (*Authority, error) {
 	cert, key, err := loadPair(certFile, keyFile)
 	if err != nil {
@@ -113,7 +112,7 @@ func LoadAuthority(certFile, keyFile string) (*Authority, error) {
 	return a, nil
 }
 
-// LoadIdentity reads an identity from its two files.
+// LoadIdentity reads and verifies an identity from its certificate and key files.
 func LoadIdentity(certFile, keyFile string, roots *Roots, now time.Time) (*Identity, error) {
 	cert, key, err := loadPair(certFile, keyFile)
 	if err != nil {
@@ -126,13 +125,13 @@ func LoadIdentity(certFile, keyFile string, roots *Roots, now time.Time) (*Ident
 	return i, nil
 }
 
-// PEMs is what both a fleet and an identity are written from.
+// PEMs is a certificate and key that can be saved. [Authority] and [Identity] implement it.
 type PEMs interface {
 	MarshalPEM() (cert, key []byte, err error)
 }
 
-// Save writes certificate and key to two new files, both readable by their owner
-// only. A file that exists is never overwritten: a lost fleet key is a new fleet.
+// Save writes the certificate and key to new files with mode 0600. It never overwrites a file,
+// because a lost CA key cannot be recovered.
 func Save(p PEMs, certFile, keyFile string) error {
 	cert, key, err := p.MarshalPEM()
 	if err != nil {
@@ -142,13 +141,12 @@ func Save(p PEMs, certFile, keyFile string) error {
 		return err
 	}
 	if err := WriteNew(certFile, cert); err != nil {
-		return errors.Join(err, os.Remove(keyFile)) // half a pair is of no use
+		return errors.Join(err, os.Remove(keyFile)) // do not leave a key without its certificate
 	}
 	return nil
 }
 
-// WriteNew writes a secret to a new file that only its owner can read, and to disk
-// before it returns. A file that exists is never overwritten.
+// WriteNew writes and syncs a new file with mode 0600. It fails if the file exists.
 func WriteNew(file string, b []byte) error {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {

@@ -1,12 +1,11 @@
-// Package fleet is the identity of everything that takes part: one offline
-// fleet key signs a certificate for each region, director and operator, and the
-// key of that certificate signs what they say. Members hold only the fleet's
-// public certificate, so there is no file per region to spread, and a gossip key
-// alone lets nobody speak for a region.
+// Package fleet implements the fleet's PKI. An offline CA key (the fleet key) issues a
+// certificate to each region, director and operator, which sign their records with it.
+// Verifiers need only the CA certificate, and the gossip key alone is not enough to
+// impersonate a region.
 //
-// Certificates are X.509 with ed25519 keys (RFC 8410), so that one certificate
-// serves for records, TLS and overrides, and openssl can show it. What they
-// allow stands in an extension of the fleet's own; see [Grant].
+// Certificates are X.509 with ed25519 keys (RFC 8410), so one certificate serves for records,
+// TLS and overrides and can be inspected with openssl. Permissions are stored in a custom
+// extension; see [Grant].
 package fleet
 
 import (
@@ -29,46 +28,42 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Role is what the holder of a certificate is.
+// Role is the type of a certificate's holder.
 type Role string
 
-// The roles. A region's certificate is shared by the agents of the region.
+// Certificate roles. All agents of a region share the region's certificate.
 const (
 	RoleRegion   Role = "region"
 	RoleDirector Role = "director"
 	RoleOperator Role = "operator"
 )
 
-// ErrRefused is wrapped by every error about a certificate or signature that is
-// not to be trusted.
+// ErrRefused is wrapped by all certificate and signature verification errors.
 var ErrRefused = errors.New("refused")
 
-// KeyID names a public key: the first 8 bytes of the SHA-256 of its
-// SubjectPublicKeyInfo. It only finds the certificate; it proves nothing, so
-// that 8 bytes are enough to tell a fleet's keys apart.
+// KeyID identifies a public key by the first 8 bytes of the SHA-256 of its
+// SubjectPublicKeyInfo. It is used only for lookup, never as proof, so 8 bytes suffice.
 type KeyID [8]byte
 
-// String is the key id in hex, as logs show it.
+// String returns the key ID in hexadecimal.
 func (k KeyID) String() string { return hex.EncodeToString(k[:]) }
 
-// keyIDOf names a public key.
 func keyIDOf(spki []byte) KeyID {
 	sum := sha256.Sum256(spki)
 	return KeyID(sum[:8])
 }
 
-// Domain says for what use bytes are signed, so that a signature of one use is
-// worthless in another. Domains are constants of the program and hold no NUL.
+// Domain separates signatures by purpose so that one cannot be reused in another context.
+// Domains are constants and must not contain NUL.
 type Domain string
 
 // EnvelopeDomain is the domain of gossip envelopes.
 const EnvelopeDomain Domain = "rhumb envelope v1"
 
-// MemberDomain is the domain of what members sign to be one.
+// MemberDomain is the domain of signed member metadata.
 const MemberDomain Domain = "rhumb member v1"
 
-// input is what the signature covers: the domain, a NUL that ends it, the
-// message.
+// input returns the bytes to sign: the domain, a NUL and the message.
 func (d Domain) input(message []byte) []byte {
 	in := make([]byte, 0, len(d)+1+len(message))
 	in = append(in, d...)
@@ -76,7 +71,7 @@ func (d Domain) input(message []byte) []byte {
 	return append(in, message...)
 }
 
-// Cert is a certificate of the fleet that was verified. It is immutable.
+// Cert is a verified fleet certificate. It is immutable.
 type Cert struct {
 	Role  Role
 	Name  string
@@ -84,15 +79,15 @@ type Cert struct {
 	KeyID KeyID
 	// NotBefore and NotAfter bound its validity, inclusive.
 	NotBefore, NotAfter time.Time
-	// DER is the certificate as it travels.
+	// DER is the encoded certificate.
 	DER []byte
 
 	serial string
 	key    ed25519.PublicKey
 }
 
-// Verify reports whether sig is the certificate's signature over message in the
-// domain, by a certificate that is valid at now. The error wraps ErrRefused.
+// Verify checks that the certificate is valid at now and that sig is its signature over
+// message in the domain. The error wraps ErrRefused.
 func (c *Cert) Verify(domain Domain, message, sig []byte, now time.Time) error {
 	if err := c.Valid(now); err != nil {
 		return err
@@ -103,8 +98,7 @@ func (c *Cert) Verify(domain Domain, message, sig []byte, now time.Time) error {
 	return nil
 }
 
-// Valid reports whether the certificate is valid at now. The error wraps
-// ErrRefused.
+// Valid returns an error wrapping ErrRefused if now is outside the validity period.
 func (c *Cert) Valid(now time.Time) error {
 	switch {
 	case now.After(c.NotAfter):
@@ -115,22 +109,21 @@ func (c *Cert) Valid(now time.Time) error {
 	return nil
 }
 
-// Owns reports whether a member of that name may use the certificate: the
-// certificate's own name, or that and "/" and more, as "eu-west/agent-1" for
-// region eu-west.
+// Owns reports whether a member name is the certificate's name, optionally followed by a slash
+// and a suffix, such as "eu-west/agent-1" for region eu-west.
 func (c *Cert) Owns(member string) bool {
 	rest, ok := strings.CutPrefix(member, c.Name)
 	return ok && (rest == "" || rest[0] == '/')
 }
 
-// Identity is a certificate and its private key: who signs.
+// Identity is a certificate and its private key.
 type Identity struct {
 	Cert *Cert
 
 	key ed25519.PrivateKey
 }
 
-// Sign signs a message for one use.
+// Sign signs a message in the given domain.
 func (i *Identity) Sign(domain Domain, message []byte) []byte {
 	return ed25519.Sign(i.key, domain.input(message))
 }
@@ -143,13 +136,13 @@ func (i *Identity) DeriveSecret(domain Domain) []byte {
 	return mac.Sum(nil)
 }
 
-// TLS is the identity as a client or server of TLS shows it.
+// TLS returns the identity as a TLS client or server certificate.
 func (i *Identity) TLS() tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{i.Cert.DER}, PrivateKey: i.key}
 }
 
-// Roots are the fleet certificates that a member trusts: one, or two while the
-// fleet key is being replaced. With them goes what they have revoked.
+// Roots holds the trusted fleet CA certificates and their revocation lists. There is normally
+// one CA, and two during CA rotation.
 type Roots struct {
 	pool  *x509.CertPool
 	certs []*x509.Certificate
@@ -158,7 +151,7 @@ type Roots struct {
 	revoked atomic.Pointer[revocations]
 }
 
-// NewRoots trusts the given fleet certificates.
+// NewRoots returns Roots that trust the given CAs.
 func NewRoots(authorities ...*Authority) *Roots {
 	r := &Roots{pool: x509.NewCertPool()}
 	for _, a := range authorities {
@@ -170,7 +163,7 @@ func NewRoots(authorities ...*Authority) *Roots {
 	return r
 }
 
-// IDs name the fleet certificates: the start of the SHA-256 of each, in hex.
+// IDs returns a hexadecimal SHA-256 prefix of each CA certificate.
 func (r *Roots) IDs() []string {
 	if r == nil {
 		return nil
@@ -178,8 +171,8 @@ func (r *Roots) IDs() []string {
 	return slices.Clone(r.ids)
 }
 
-// ClientCAs tells clients of TLS which certificates are asked for. It does not verify
-// them: that is [Roots.Verify]'s business.
+// ClientCAs returns the CA pool to advertise to TLS clients. Their certificates must still be
+// checked with [Roots.Verify].
 func (r *Roots) ClientCAs() *x509.CertPool { return r.pool.Clone() }
 
 // Equal reports whether both trust the same fleet certificates.
@@ -190,18 +183,18 @@ func (r *Roots) Equal(other *Roots) bool {
 	return r.pool.Equal(other.pool)
 }
 
-// Verify checks that der is a certificate of the fleet, valid at now, and reads
-// what it allows. The error wraps ErrRefused.
+// Verify parses der and checks that it was issued by a trusted CA, is valid at now and is not
+// revoked. The error wraps ErrRefused.
 func (r *Roots) Verify(der []byte, now time.Time) (*Cert, error) {
 	x, err := x509.ParseCertificate(der)
 	if err != nil {
 		return nil, fmt.Errorf("%w: not a certificate: %w", ErrRefused, err)
 	}
-	c, err := read(x)
+	c, err := certFromX509(x)
 	if err != nil {
 		return nil, err
 	}
-	// Validity first: "expired" helps more than what x509 makes of it.
+	// Check the validity period first, for a clearer error than x509 gives.
 	if err := c.Valid(now); err != nil {
 		return nil, err
 	}
@@ -216,8 +209,8 @@ func (r *Roots) Verify(der []byte, now time.Time) (*Cert, error) {
 	return c, nil
 }
 
-// read takes from a certificate what it says, trusting nothing yet.
-func read(x *x509.Certificate) (*Cert, error) {
+// certFromX509 extracts the role, name and grant from a certificate without verifying it.
+func certFromX509(x *x509.Certificate) (*Cert, error) {
 	key, ok := x.PublicKey.(ed25519.PublicKey)
 	switch {
 	case !ok:
@@ -242,9 +235,9 @@ func read(x *x509.Certificate) (*Cert, error) {
 	}, nil
 }
 
-// subject is the URI under which a certificate names its holder. A URI, since a
-// DNS name would let a region's certificate pass as a web server's of that name,
-// and a common name has no room for the role.
+// subject returns the URI that names a certificate's holder. A DNS name would make the
+// certificate valid for a web server of that name, and a common name has no field for the
+// role.
 func subject(role Role, name string) *url.URL {
 	return &url.URL{Scheme: "rhumb", Host: string(role), Path: "/" + name}
 }
@@ -257,8 +250,8 @@ func parseSubject(u *url.URL) (Role, string, error) {
 	return role, name, checkSubject(role, name)
 }
 
-// checkSubject holds all names to what a region's may be: one rule to remember,
-// and none of them needs quoting anywhere.
+// checkSubject validates a role and name. All names follow the rules for region IDs, so none
+// ever needs quoting.
 func checkSubject(role Role, name string) error {
 	if role != RoleRegion && role != RoleDirector && role != RoleOperator {
 		return fmt.Errorf("invalid role %q, want region, director or operator", role)
@@ -269,7 +262,6 @@ func checkSubject(role Role, name string) error {
 	return nil
 }
 
-// newKey makes a key pair and its id.
 func newKey() (ed25519.PublicKey, ed25519.PrivateKey, error) {
 	pub, priv, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -278,7 +270,6 @@ func newKey() (ed25519.PublicKey, ed25519.PrivateKey, error) {
 	return pub, priv, nil
 }
 
-// containsAddr reports whether one of the prefixes holds the address.
 func containsAddr(prefixes []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
 }

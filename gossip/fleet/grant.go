@@ -12,10 +12,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Grant is what a region's certificate allows its holder to claim. Directors and
-// operators have an empty one.
+// Grant limits what a region may publish. It is empty for directors and operators.
 //
-// It travels in a certificate extension, DER of
+// It is stored in a certificate extension as the DER encoding of
 //
 //	Grant ::= SEQUENCE {
 //	    version   INTEGER,                      -- 1
@@ -26,20 +25,17 @@ import (
 //	    prefixes  SEQUENCE OF Text }
 //	Text ::= CHOICE { PrintableString, UTF8String }
 //
-// under the object identifier 2.25.1395862869. The arc 2.25 (ITU-T X.667) needs
-// no registration; the number is one that this program drew, short enough for
-// every ASN.1 reader (32 bits). The extension is not critical, since TLS
-// libraries refuse certificates with critical extensions that they don't know;
-// this package refuses certificates without it.
+// under object identifier 2.25.1395862869. The 2.25 arc (ITU-T X.667) needs no registration,
+// and the randomly chosen number fits in 32 bits so that every ASN.1 parser accepts it. The
+// extension is not critical, because TLS libraries reject unknown critical extensions, but
+// this package requires it.
 type Grant struct {
-	// Endpoints are those that the region may publish, with the addresses that
-	// each may have.
+	// Endpoints lists the permitted endpoints and their permitted addresses.
 	Endpoints []regions.Endpoint
-	// Prefixes are further blocks in which the addresses of endpoints may lie,
-	// for load balancers whose address moves.
+	// Prefixes are additional permitted address ranges, for load balancers whose addresses change.
 	Prefixes []netip.Prefix
-	// MaxSlots is the most slots that the region may claim for any one model, so
-	// that a stolen key can't draw all traffic. 0 is no limit.
+	// MaxSlots caps the slots reported per model, so that a stolen key cannot attract all traffic.
+	// Zero means no limit.
 	MaxSlots int
 }
 
@@ -59,9 +55,8 @@ type endpointDER struct {
 	Addrs []string
 }
 
-// AllowsEndpoint reports why the region may not publish the endpoint: scheme,
-// host and port must be those of a granted one, and each address one of that
-// endpoint's or within a granted prefix. The error wraps ErrRefused.
+// AllowsEndpoint checks that e's scheme, host and port match a granted endpoint and that each
+// address belongs to that endpoint or a granted prefix. The error wraps ErrRefused.
 func (g *Grant) AllowsEndpoint(e regions.Endpoint) error {
 	i := slices.IndexFunc(g.Endpoints, func(have regions.Endpoint) bool {
 		return have.Scheme == e.Scheme && have.Host == e.Host && have.Port == e.Port
@@ -77,8 +72,7 @@ func (g *Grant) AllowsEndpoint(e regions.Endpoint) error {
 	return nil
 }
 
-// AllowsStatus reports why the region may not publish the status: an endpoint
-// or a number of slots that the certificate does not allow. The error wraps
+// AllowsStatus checks a status's endpoints and slot counts against the grant. The error wraps
 // ErrRefused.
 func (g *Grant) AllowsStatus(s *regions.Status) error {
 	for _, e := range s.Endpoints {
@@ -123,9 +117,8 @@ func (g *Grant) extension() (pkix.Extension, error) {
 	return pkix.Extension{Id: grantOID, Value: der}, nil
 }
 
-// readGrant decodes the grant of a certificate, which must have exactly one
-// (x509 refuses doubled extensions). Fields of a newer version may follow at its
-// end.
+// readGrant decodes the required grant extension (x509 rejects duplicates). Trailing fields
+// from newer versions are ignored.
 func readGrant(x *x509.Certificate) (Grant, error) {
 	i := slices.IndexFunc(x.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(grantOID) })
 	if i < 0 {

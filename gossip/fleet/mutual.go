@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// Mutual is TLS between two who have certificates of the fleet: each shows its own, and
-// believes the other's if it holds, is not revoked, and allow has no objection. The
-// names in certificates are of members, not of hosts, so that these are not compared.
+// Mutual returns a mutual TLS configuration for either side of a connection. The peer's
+// certificate must be valid, unrevoked and accepted by allow. Host names are not checked,
+// because fleet certificates name members rather than hosts.
 func Mutual(self func() *Identity, roots *Roots, now func() time.Time, allow func(*Cert) error) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		ClientAuth:             tls.RequireAnyClientCert,
-		InsecureSkipVerify:     true, // VerifyConnection does it, on both sides
+		InsecureSkipVerify:     true, // VerifyConnection verifies the peer on both sides
 		SessionTicketsDisabled: true,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			c := self().TLS()

@@ -15,33 +15,32 @@ import (
 const (
 	pemRevoked = "X509 CRL" // RFC 7468 section 7
 
-	// MaxRevoked is the most bytes of a list of revoked certificates: about 1,500 of
-	// them, which every member holds and passes on.
+	// MaxRevoked is the maximum size of a revocation list in bytes, about 1,500 entries. Every
+	// member stores and forwards the list.
 	MaxRevoked = 64 << 10
 )
 
-// Revoked is a fleet's list of certificates that are not to be believed any more: an
-// X.509 certificate revocation list (RFC 5280 section 5) that the fleet's key signed. It
-// replaces those with a lower number.
+// Revoked is an X.509 certificate revocation list (RFC 5280 section 5) signed by the fleet CA.
+// It supersedes lists with a lower number.
 type Revoked struct {
-	// Number rises with each list of a fleet.
+	// Number increases with each list that a CA issues.
 	Number uint64
-	// DER is the list as it travels.
+	// DER is the encoded list.
 	DER []byte
 
-	issuer  int // of the roots
+	issuer  int // index into Roots.certs
 	serials map[string]bool
 	list    *x509.RevocationList
 }
 
-// Count is how many certificates are revoked.
+// Count returns the number of revoked certificates.
 func (l *Revoked) Count() int { return len(l.serials) }
 
-// revocations are the newest lists, one of each root, by its place; nil if none.
+// revocations holds the newest list of each CA, or nil, indexed like Roots.certs.
 type revocations []*Revoked
 
-// Revoke signs a list that adds certificates (PEM) to the list before, nil if there was
-// none.
+// Revoke signs a new list containing the entries of before, which may be nil, and the given
+// PEM certificates.
 func (a *Authority) Revoke(before *Revoked, certsPEM [][]byte, now time.Time) (*Revoked, error) {
 	if a.key == nil {
 		return nil, errors.New("revoke certificates: the fleet's private key is not loaded")
@@ -68,7 +67,7 @@ func (a *Authority) Revoke(before *Revoked, certsPEM [][]byte, now time.Time) (*
 		}
 	}
 	issuer := *a.cert
-	issuer.KeyUsage |= x509.KeyUsageCRLSign // x509 asks for it; the list is checked by the key
+	issuer.KeyUsage |= x509.KeyUsageCRLSign // required by x509 to sign; verification checks only the key
 	der, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{
 		Number: big.NewInt(number), ThisUpdate: now, NextUpdate: a.cert.NotAfter, RevokedCertificateEntries: entries,
 	}, &issuer, a.key)
@@ -78,13 +77,13 @@ func (a *Authority) Revoke(before *Revoked, certsPEM [][]byte, now time.Time) (*
 	return NewRoots(a).ParseRevoked(der)
 }
 
-// MarshalPEM gives the list as PEM.
+// MarshalPEM encodes the list as PEM.
 func (l *Revoked) MarshalPEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: pemRevoked, Bytes: l.DER})
 }
 
-// ParseRevoked reads a list, DER or PEM, and checks that it is the fleet's. The error
-// wraps ErrRefused.
+// ParseRevoked parses a DER or PEM revocation list and checks that a trusted CA signed it. The
+// error wraps ErrRefused.
 func (r *Roots) ParseRevoked(text []byte) (*Revoked, error) {
 	if block, _ := pem.Decode(text); block != nil && block.Type == pemRevoked {
 		text = block.Bytes
@@ -109,8 +108,8 @@ func (r *Roots) ParseRevoked(text []byte) (*Revoked, error) {
 	return out, nil
 }
 
-// Revoke takes a list over, and reports whether it is newer than that of before. From
-// then on no certificate on it passes, wherever these roots are asked.
+// Revoke installs l if it is newer than its CA's current list and reports whether it did. The
+// change affects every user of r.
 func (r *Roots) Revoke(l *Revoked) bool {
 	for {
 		old := r.revoked.Load()
@@ -128,9 +127,8 @@ func (r *Roots) Revoke(l *Revoked) bool {
 	}
 }
 
-// Continues reports why a list can't take the place of the one that is held of its key: it
-// is older, or another of its number, or leaves out who was revoked. Each is made by adding
-// to the one before.
+// Continues returns an error unless l equals or extends its CA's current list, which requires
+// a higher number and all existing entries.
 func (r *Roots) Continues(l *Revoked) error {
 	for _, have := range r.RevokedLists() {
 		if have.issuer != l.issuer || bytes.Equal(have.DER, l.DER) {
@@ -153,7 +151,7 @@ func (r *Roots) Revoked(c *Cert) bool {
 	return slices.ContainsFunc(r.RevokedLists(), func(l *Revoked) bool { return l.serials[c.serial] })
 }
 
-// RevokedLists are the newest lists: none, or one of each fleet key.
+// RevokedLists returns the current revocation lists, at most one per CA.
 func (r *Roots) RevokedLists() []*Revoked {
 	lists := r.revoked.Load()
 	if lists == nil {

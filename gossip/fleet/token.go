@@ -13,28 +13,28 @@ import (
 // ErrNoToken is wrapped by the errors of [ParseToken].
 var ErrNoToken = errors.New("not a token")
 
-// maxToken bounds a token in bytes: a certificate of 700 bytes, a short message, and a
-// third for the encoding. It passes in a header field and in a URL.
+// maxToken is the maximum token size in bytes. It holds a 700-byte certificate and a short
+// message in base64, and fits in a header or URL.
 const maxToken = 4 << 10
 
-// maxTokenCerts is how many certificates a [TokenVerifier] remembers as verified.
+// maxTokenCerts is the size of a [TokenVerifier]'s certificate cache.
 const maxTokenCerts = 256
 
-// Token is a signed message that travels by itself, with its signer's certificate, to who
-// may not know that yet. As text it is the message, the certificate and the signature, in
-// base64url without padding (RFC 4648 section 5), with a dot between two.
+// Token is a self-contained signed message that includes the signer's certificate. Its text
+// form is the message, certificate and signature in unpadded base64url (RFC 4648 section 5),
+// separated by dots.
 type Token struct {
 	Message   []byte
 	cert, sig []byte
 }
 
-// Token signs a message for one use and gives it as text.
+// Token signs a message in the given domain and returns it as token text.
 func (i *Identity) Token(domain Domain, message []byte) string {
 	e := base64.RawURLEncoding
 	return e.EncodeToString(message) + "." + e.EncodeToString(i.Cert.DER) + "." + e.EncodeToString(i.Sign(domain, message))
 }
 
-// ParseToken takes a token apart and believes nothing of it.
+// ParseToken decodes a token without verifying it.
 func ParseToken(text string) (Token, error) {
 	parts := strings.Split(text, ".")
 	if len(text) > maxToken || len(parts) != 3 {
@@ -50,7 +50,7 @@ func ParseToken(text string) (Token, error) {
 	return Token{Message: raw[0], cert: raw[1], sig: raw[2]}, nil
 }
 
-// TokenVerifier tells who has signed a token. It is safe for concurrent use.
+// TokenVerifier verifies tokens and caches their certificates. It is safe for concurrent use.
 type TokenVerifier struct {
 	roots *Roots
 
@@ -58,13 +58,13 @@ type TokenVerifier struct {
 	certs map[[sha256.Size]byte]*Cert
 }
 
-// NewTokenVerifier trusts the fleet.
+// NewTokenVerifier returns a verifier that trusts roots.
 func NewTokenVerifier(roots *Roots) *TokenVerifier {
 	return &TokenVerifier{roots: roots, certs: map[[sha256.Size]byte]*Cert{}}
 }
 
-// Verify gives the certificate whose holder has signed the token for the use. The error
-// wraps [ErrRefused].
+// Verify checks the token's signature in the given domain and returns the signer's
+// certificate. The error wraps [ErrRefused].
 func (v *TokenVerifier) Verify(domain Domain, t Token, now time.Time) (*Cert, error) {
 	cert, err := v.Cert(t.cert, now)
 	if err != nil {
@@ -73,8 +73,8 @@ func (v *TokenVerifier) Verify(domain Domain, t Token, now time.Time) (*Cert, er
 	return cert, cert.Verify(domain, t.Message, t.sig, now)
 }
 
-// Cert is [Roots.Verify] for certificates that come again and again: checking the fleet's
-// own signature costs as much as the holder's.
+// Cert is [Roots.Verify] with a cache. Checking the CA's signature each time would double the
+// cost of verifying a token.
 func (v *TokenVerifier) Cert(der []byte, now time.Time) (*Cert, error) {
 	sum := sha256.Sum256(der)
 	v.mu.Lock()

@@ -6,12 +6,11 @@ import (
 	"testing/synctest"
 )
 
-// InBubble runs a test of members in virtual time ([synctest.Test]), under the race
-// detector on one processor.
+// InBubble runs f in virtual time using [synctest.Test].
 //
-// Timers of no time that run at once on two processors in one bubble share the detector's
-// state, which now and then crashes it (golang/go#78156, open as of Go 1.26). It finds
-// races by what happens before what, for which one processor is enough.
+// Under the race detector it sets GOMAXPROCS to 1, because concurrent zero-duration timers in
+// a bubble can crash the detector (golang/go#78156, open as of Go 1.26). Detection is based on
+// happens-before order and still works on one processor.
 func InBubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	if Raced {

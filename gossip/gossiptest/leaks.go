@@ -6,15 +6,14 @@ import (
 	"go.uber.org/goleak"
 )
 
-// Patient runs a package's tests for goleak.VerifyTestMain, and then waits for
-// memberlist's own goroutines, which follow its shutdown within a probe's time
-// and which nobody can join, rather than ignoring them.
+// Patient wraps testing.M for goleak.VerifyTestMain. After the tests it waits for memberlist's
+// goroutines, which cannot be joined and outlive shutdown by up to a probe interval.
 type Patient struct{ *testing.M }
 
 // Run runs the tests.
 func (p Patient) Run() int {
 	code := p.M.Run()
-	for range 30 { // Find itself looks for half a second
+	for range 30 { // each Find retries for half a second
 		if goleak.Find() == nil {
 			break
 		}

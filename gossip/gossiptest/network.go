@@ -1,7 +1,6 @@
-// Package gossiptest is a network in memory for tests of gossip: memberlist
-// transports with delay, loss and partitions, which run in testing/synctest
-// bubbles (timers and channels only, no sockets), so that minutes of gossip take
-// well under a second.
+// Package gossiptest provides an in-memory network of memberlist transports with delay, loss
+// and partitions. It uses only timers and channels, so under testing/synctest minutes of
+// gossip take less than a second.
 package gossiptest
 
 import (
@@ -20,11 +19,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// queue is how many packets and streams wait at a transport, as in a kernel's
-// buffers; more are lost.
+// queue is the number of packets or connections buffered per transport before drops.
 const queue = 1024
 
-// Network connects transports. All methods can be called at any time.
+// Network connects transports. It is safe for concurrent use.
 type Network struct {
 	mu         sync.Mutex
 	rand       *rand.Rand
@@ -34,13 +32,13 @@ type Network struct {
 	cut        func(from, to netip.AddrPort) bool
 }
 
-// NewNetwork makes a network without delay, loss or partition. The seed decides
-// which packets are lost (as far as goroutines come in the same order).
+// NewNetwork returns a network with no faults. The seed determines which packets are lost,
+// subject to goroutine scheduling.
 func NewNetwork(seed uint64) *Network {
 	return &Network{rand: rand.New(rand.NewPCG(seed, 0)), transports: map[netip.AddrPort]*Transport{}}
 }
 
-// Delay sets the time that packets and streams take one way.
+// Delay sets the one-way latency of packets and streams.
 func (n *Network) Delay(f func(from, to netip.AddrPort) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -54,8 +52,8 @@ func (n *Network) Loss(share regions.Permille) {
 	n.loss = share
 }
 
-// Cut has everything between two addresses vanish for which f is true, in that
-// direction; nobody is told. Streams between them break. Nil heals all.
+// Cut silently drops traffic in each direction for which f returns true and closes the
+// affected streams. A nil f removes all partitions.
 func (n *Network) Cut(f func(from, to netip.AddrPort) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -78,14 +76,14 @@ func (n *Network) Isolate(addrs ...netip.AddrPort) {
 	n.Cut(func(from, to netip.AddrPort) bool { return inside[from] != inside[to] })
 }
 
-// Heal ends every cut.
+// Heal removes all partitions.
 func (n *Network) Heal() { n.Cut(nil) }
 
 func (n *Network) cutLocked(from, to netip.AddrPort) bool { return n.cut != nil && n.cut(from, to) }
 
-// lookLocked gives the transport at an address, and what happens on the way
-// there: it is nil where nothing arrives.
-func (n *Network) lookLocked(from, to netip.AddrPort) (*Transport, time.Duration) {
+// routeLocked returns the destination transport and the latency to it, or nil if it is
+// unreachable.
+func (n *Network) routeLocked(from, to netip.AddrPort) (*Transport, time.Duration) {
 	t := n.transports[to]
 	if t == nil || n.cutLocked(from, to) {
 		return nil, 0
@@ -96,36 +94,34 @@ func (n *Network) lookLocked(from, to netip.AddrPort) (*Transport, time.Duration
 	return t, n.delay(from, to)
 }
 
-// Transport is one member's place in the network.
+// Transport is one member's memberlist transport on a Network.
 type Transport struct {
 	net     *Network
 	addr    netip.AddrPort
 	packets chan *memberlist.Packet
 	conns   chan net.Conn
 	done    chan struct{}
-	streams map[*stream]struct{} // with the network's lock
+	streams map[*stream]struct{} // guarded by net.mu
 	sent    atomic.Int64         // bytes in packets
 	written atomic.Int64         // bytes in streams
-	stalled atomic.Int64         // until when, in Unix nanoseconds
+	stalled atomic.Int64         // end of the stall in Unix nanoseconds
 }
 
-// Sent is how many bytes the member has sent in packets, lost ones too.
+// Sent returns the bytes sent in packets, including lost ones.
 func (t *Transport) Sent() int64 { return t.sent.Load() }
 
-// Written is how many bytes the member has sent in streams.
+// Written returns the bytes sent over streams.
 func (t *Transport) Written() int64 { return t.written.Load() }
 
-// Stall holds up for a while what the member sends and is sent, as where its process
-// gets no CPU: who sends waits, and what arrives is read afterwards.
+// Stall simulates CPU starvation for d: sends block and incoming packets are delayed.
 func (t *Transport) Stall(d time.Duration) { t.stalled.Store(time.Now().Add(d).UnixNano()) }
 
-// stall is how long the member is held up from now.
+// stall returns the remaining stall time.
 func (t *Transport) stall() time.Duration { return time.Until(time.Unix(0, t.stalled.Load())) }
 
 var _ memberlist.NodeAwareTransport = (*Transport)(nil)
 
-// Transport places a member at an address, in place of one that was shut down
-// there.
+// Transport creates a transport at addr, replacing any previous one.
 func (n *Network) Transport(addr netip.AddrPort) *Transport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -162,7 +158,7 @@ func (t *Transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	t.sent.Add(int64(len(b)))
 	n := t.net
 	n.mu.Lock()
-	peer, delay := n.lookLocked(t.addr, to)
+	peer, delay := n.routeLocked(t.addr, to)
 	lost := n.loss > 0 && regions.Permille(n.rand.IntN(int(regions.Whole))) < n.loss
 	n.mu.Unlock()
 	if peer == nil || lost {
@@ -170,8 +166,8 @@ func (t *Transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	}
 	p := &memberlist.Packet{Buf: append([]byte(nil), b...), From: net.UDPAddrFromAddrPort(t.addr)}
 	if delay <= 0 {
-		// No timer of no time: under the race detector, one that runs at once in a bubble
-		// of virtual time now and then crashes (golang/go#78156, open as of Go 1.26).
+		// Avoid a zero-duration timer, which can crash the race detector under synctest
+		// (golang/go#78156, open as of Go 1.26).
 		peer.deliver(p)
 		return now, nil
 	}
@@ -179,7 +175,7 @@ func (t *Transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return now, nil
 }
 
-// deliver hands over a packet, or drops it like a full socket.
+// deliver queues a packet, or drops it if the buffer is full.
 func (t *Transport) deliver(p *memberlist.Packet) {
 	if d := t.stall(); d > 0 {
 		time.AfterFunc(d, func() { t.deliver(p) })
@@ -198,8 +194,8 @@ func (t *Transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, e
 	return t.WriteTo(b, a.Addr)
 }
 
-// DialTimeout implements memberlist.Transport. Connecting takes a round trip;
-// where nothing answers, the timeout, at most 2 s.
+// DialTimeout implements memberlist.Transport. Connecting takes one RTT. Dialing an
+// unreachable peer fails after the timeout, capped at 2 s.
 func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	to, err := netip.ParseAddrPort(addr)
 	if err != nil {
@@ -210,8 +206,8 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	}
 	n := t.net
 	n.mu.Lock()
-	peer, delay := n.lookLocked(t.addr, to)
-	if n.cutLocked(to, t.addr) { // its answer does not arrive
+	peer, delay := n.routeLocked(t.addr, to)
+	if n.cutLocked(to, t.addr) { // the return path is cut
 		peer = nil
 	}
 	n.mu.Unlock()
@@ -230,8 +226,7 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	theirs := &stream{Conn: there, t: peer, from: to, to: t.addr, delay: delay}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	// A pipe has no buffer: without a deadline, who writes to a peer that went
-	// away would wait for ever.
+	// Pipes are unbuffered, so without a deadline a write to a dead peer would block forever.
 	err = errors.Join(here.SetDeadline(time.Now().Add(timeout)), there.SetDeadline(time.Now().Add(timeout)))
 	if err != nil || isClosed(peer.done) || isClosed(t.done) {
 		return nil, errors.Join(fmt.Errorf("connect to %s: refused", to), err)
@@ -250,8 +245,7 @@ func (t *Transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 	return t.DialTimeout(a.Addr, timeout)
 }
 
-// Shutdown takes the member out of the network and breaks its streams. It can be
-// called again.
+// Shutdown removes the transport from the network and closes its streams. It is idempotent.
 func (t *Transport) Shutdown() error {
 	n := t.net
 	n.mu.Lock()
@@ -294,7 +288,7 @@ func isClosed(c chan struct{}) bool {
 	}
 }
 
-// stream is one end of a connection. Each write takes the way's delay.
+// stream is one end of a connection. Each write is delayed by the one-way latency.
 type stream struct {
 	net.Conn
 	t        *Transport

@@ -2,5 +2,5 @@
 
 package gossiptest
 
-// Raced reports that the race detector watches.
+// Raced reports whether the race detector is enabled.
 const Raced = false

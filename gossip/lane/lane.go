@@ -1,25 +1,25 @@
-// Package lane is what waits for one way to one member: of messages that replace each other
-// only the newest.
+// Package lane implements a coalescing send queue that keeps only the newest message per key.
 package lane
 
-// Lane keeps messages in the order in which their keys came. It is not safe for concurrent
-// use. Make it with [New].
+// Lane is a bounded queue ordered by when each key was first added. It is not safe for
+// concurrent use. Create it with [New].
 type Lane struct {
-	room    int
-	order   []string // keys of pending, oldest first
-	pending map[string][]byte
+	capacity int
+	order    []string // keys of pending, oldest first
+	pending  map[string][]byte
 }
 
-// New makes a lane in which so many messages can wait.
-func New(room int) *Lane { return &Lane{room: room, pending: map[string][]byte{}} }
+// New returns a queue that holds up to room messages.
+func New(room int) *Lane { return &Lane{capacity: room, pending: map[string][]byte{}} }
 
-// Len is how many messages wait.
+// Len returns the number of queued messages.
 func (l *Lane) Len() int { return len(l.order) }
 
-// Put adds a message. It replaces a waiting one of the same key; one too many is refused.
+// Put queues m, replacing any message with the same key. It returns false if the queue is
+// full.
 func (l *Lane) Put(key string, m []byte) bool {
-	if _, waits := l.pending[key]; !waits {
-		if len(l.order) >= l.room {
+	if _, queued := l.pending[key]; !queued {
+		if len(l.order) >= l.capacity {
 			return false
 		}
 		l.order = append(l.order, key)
@@ -28,7 +28,7 @@ func (l *Lane) Put(key string, m []byte) bool {
 	return true
 }
 
-// Take gives the message whose turn it is, nil if none waits.
+// Take removes and returns the next message, or nil if the queue is empty.
 func (l *Lane) Take() []byte {
 	if len(l.order) == 0 {
 		return nil

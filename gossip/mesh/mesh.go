@@ -1,8 +1,7 @@
-// Package mesh finds out how far the members of a fleet are from each other. Each measures
-// one after the other, a site at a time, and says what it found with its coordinates in
-// Vivaldi's space, from which the round trip between any two can be estimated that have not
-// measured each other yet. What is said is small, signed, and changes rarely; all who have
-// heard the same make the same distances of it.
+// Package mesh measures round-trip times (RTTs) within a fleet. Each member pings one site (a
+// region or director) at a time and publishes the results with its Vivaldi coordinates, which
+// provide estimates for unmeasured pairs. The records are small, signed and rarely change.
+// Members with the same records compute identical RTTs.
 package mesh
 
 import (
@@ -18,27 +17,25 @@ import (
 )
 
 const (
-	// every is the time between two measurements: with 50 regions each is measured every
-	// 100 s, by a packet of 100 bytes each way. While there are sites that were not tried
-	// yet, it is first.
-	every = 2 * time.Second
-	first = 200 * time.Millisecond
-	// window is how many measurements of a site count, of which the shortest is the
-	// distance: what comes on top is queues and busy processors.
+	// pingInterval is the interval between pings of 100 bytes each way; with 50 regions each is measured
+	// every 100 s. initialInterval applies until every site has been tried.
+	pingInterval    = 2 * time.Second
+	initialInterval = 200 * time.Millisecond
+	// window is the number of samples kept per site. The minimum is used, to filter out queueing
+	// and scheduling delay.
 	window = 5
 
-	// sayEvery, times the number of members, is the least time between two records, lest a
-	// large fleet spend itself on checking signatures: each member hears two a second at
-	// most, and as good as none when nothing moves.
-	sayEvery = 500 * time.Millisecond
-	// sayAgain is how often the same is said again, well before it is forgotten.
-	sayAgain = 24 * time.Hour
-	// A round trip is said anew when it differs by more than a tenth and a millisecond from
-	// what was said, and coordinates when they have moved by moved: every record changes
-	// plans, and what differs by less does not change where clients are best served.
-	tenth  = 10
-	slight = 1_000 // µs
-	moved  = 5_000 // µs
+	// publishGap times the member count is the minimum interval between publications. Each member
+	// thus verifies at most two records a second at any fleet size.
+	publishGap = 500 * time.Millisecond
+	// republishInterval is how often an unchanged record is republished, well before it expires.
+	republishInterval = 24 * time.Hour
+	// Thresholds for republishing: an RTT must change by more than both 10% and 1 ms, or the
+	// coordinates by more than 5 ms. Every record changes plans, and smaller differences do not
+	// affect which region is best.
+	rttChangeDivisor = 10
+	minRTTChange     = 1_000 // µs
+	minCoordChange   = 5_000 // µs
 )
 
 // Peer is another member.
@@ -47,7 +44,7 @@ type Peer struct {
 	Region regions.ID // of an agent; empty for a director
 }
 
-// site is what is measured as one: a region, whichever of its agents answers, or a director.
+// site returns the key under which p is measured. All agents of a region share one.
 func (p Peer) site() string {
 	if p.Region != "" {
 		return "region " + string(p.Region)
@@ -55,47 +52,47 @@ func (p Peer) site() string {
 	return "director " + p.Name
 }
 
-// Options are what a mesh asks of the member that it is a part of. All are required.
+// Options connects a Mesh to the local member. All fields are required.
 type Options struct {
-	// Name is the member's.
+	// Name is the local member's name.
 	Name string
-	// Place is where it is, nil if that is not known.
+	// Place returns the member's location, or nil if unknown.
 	Place func() *regions.Location
-	// Peers are the other members that are alive.
+	// Peers returns the other live members.
 	Peers func() []Peer
-	// Ping measures a round trip. It returns when ctx ends.
+	// Ping measures the RTT to a member. It must return when ctx is canceled.
 	Ping func(ctx context.Context, name string) (time.Duration, error)
-	// Coord is what a member said last, nil if nothing is known.
+	// Coord returns a peer's latest coordinate record, or nil.
 	Coord func(Peer) *wire.Coord
-	// Say tells the others.
+	// Say publishes the local coordinate record.
 	Say func(*wire.Coord) error
 	Now func() time.Time
 	Log *slog.Logger
 }
 
-// Mesh is one member's part. Make it with [New], then [Mesh.Run] it once.
+// Mesh is one member's measurement loop. Create it with [New] and call [Mesh.Run] once.
 type Mesh struct {
-	opts  Options
-	point *point
-	sites map[string]*measured
-	said  *wire.Coord
-	next  time.Time // when something may be said
-	last  time.Time // when something was
+	opts      Options
+	point     *point
+	sites     map[string]*siteSamples
+	published *wire.Coord
+	next      time.Time // earliest time of the next publication
+	last      time.Time // time of the last publication
 }
 
-// measured is what is known of a site.
-type measured struct {
+// siteSamples holds the recent RTT samples for a site.
+type siteSamples struct {
 	region regions.ID
 	tried  time.Time
 	rtts   []uint32 // µs, the newest last
 }
 
-// New makes a mesh that has measured nothing.
-func New(o Options) *Mesh { return &Mesh{opts: o, sites: map[string]*measured{}} }
+// New returns a Mesh with no measurements.
+func New(o Options) *Mesh { return &Mesh{opts: o, sites: map[string]*siteSamples{}} }
 
-// Run measures and says until ctx ends.
+// Run measures and publishes RTTs until ctx is canceled.
 func (m *Mesh) Run(ctx context.Context) {
-	timer := time.NewTimer(rand.N(first)) // members that start together don't speak at once
+	timer := time.NewTimer(rand.N(initialInterval)) // desynchronize members that start together
 	defer timer.Stop()
 	for {
 		select {
@@ -106,24 +103,24 @@ func (m *Mesh) Run(ctx context.Context) {
 		peers := m.opts.Peers()
 		if to, found := m.choose(peers, m.opts.Now()); found {
 			if rtt, err := m.opts.Ping(ctx, to.Name); err == nil {
-				m.measured(to, rtt)
+				m.addSample(to, rtt)
 			}
 		}
-		m.say(m.opts.Now(), len(peers))
-		timer.Reset(m.pause(peers))
+		m.publish(m.opts.Now(), len(peers))
+		timer.Reset(m.nextDelay(peers))
 	}
 }
 
-// choose gives the member to measure: one of the site that was tried the longest ago.
+// choose returns a peer from the least recently tried site.
 func (m *Mesh) choose(peers []Peer, now time.Time) (to Peer, found bool) {
-	var oldest *measured
+	var oldest *siteSamples
 	for _, p := range peers {
 		x := m.sites[p.site()]
 		if x == nil {
 			if len(m.sites) >= wire.MaxMeasured {
-				m.forget(peers)
+				m.pruneSites(peers)
 			}
-			x = &measured{region: p.Region}
+			x = &siteSamples{region: p.Region}
 			m.sites[p.site()] = x
 		}
 		if oldest == nil || x.tried.Before(oldest.tried) {
@@ -136,9 +133,9 @@ func (m *Mesh) choose(peers []Peer, now time.Time) (to Peer, found bool) {
 	return to, oldest != nil
 }
 
-// forget makes room for new sites at the cost of those where nobody is alive. Until then
-// these are kept: a region that is down is as far away as it was.
-func (m *Mesh) forget(peers []Peer) {
+// pruneSites drops sites with no live member. It runs only when the table is full, because the RTT
+// to a region stays valid while it is down.
+func (m *Mesh) pruneSites(peers []Peer) {
 	alive := map[string]bool{}
 	for _, p := range peers {
 		alive[p.site()] = true
@@ -150,33 +147,33 @@ func (m *Mesh) forget(peers []Peer) {
 	}
 }
 
-// pause is how long to wait until the next measurement.
-func (m *Mesh) pause(peers []Peer) time.Duration {
+// nextDelay returns the delay before the next measurement.
+func (m *Mesh) nextDelay(peers []Peer) time.Duration {
 	for _, p := range peers {
 		if x := m.sites[p.site()]; x == nil || x.tried.IsZero() {
-			return first
+			return initialInterval
 		}
 	}
-	return every
+	return pingInterval
 }
 
-// measured takes a measurement.
-func (m *Mesh) measured(of Peer, rtt time.Duration) {
+// addSample records an RTT sample and updates the local coordinates.
+func (m *Mesh) addSample(of Peer, rtt time.Duration) {
 	x := m.sites[of.site()]
 	x.rtts = append(x.rtts, uint32(min(max(regions.MicrosOf(rtt), 1), wire.MaxRTT)))
 	x.rtts = x.rtts[max(0, len(x.rtts)-window):]
 	at := m.opts.Coord(of)
-	if at == nil || !m.placed() {
+	if at == nil || !m.initPoint() {
 		return
 	}
-	if err := m.point.measured(of.site(), at, rtt); err != nil {
+	if err := m.point.update(of.site(), at, rtt); err != nil {
 		m.opts.Log.Debug("failed to update network coordinates from RTT sample", "to", of.Name, "rtt", rtt, "err", err)
 	}
 }
 
-// placed begins at this member's place, once that can be known, and reports whether there
-// is a point.
-func (m *Mesh) placed() bool {
+// initPoint initializes the coordinates from the member's location on first use and reports
+// whether they are available.
+func (m *Mesh) initPoint() bool {
 	if m.point != nil {
 		return true
 	}
@@ -189,26 +186,26 @@ func (m *Mesh) placed() bool {
 	return true
 }
 
-// say tells the others what has changed, if it is time.
-func (m *Mesh) say(now time.Time, members int) {
-	if now.Before(m.next) || !m.placed() {
+// publish publishes the record if it has changed or needs refreshing, subject to the rate limit.
+func (m *Mesh) publish(now time.Time, members int) {
+	if now.Before(m.next) || !m.initPoint() {
 		return
 	}
-	c, news := m.news()
-	if !news && now.Sub(m.last) < sayAgain {
+	c, changed := m.buildRecord()
+	if !changed && now.Sub(m.last) < republishInterval {
 		return
 	}
 	if err := m.opts.Say(c); err != nil {
 		m.opts.Log.Error("failed to publish network coordinates", "err", err)
 		return
 	}
-	gap := time.Duration(members+1) * sayEvery
-	m.said, m.last, m.next = c, now, now.Add(gap+rand.N(gap/4))
+	gap := time.Duration(members+1) * publishGap
+	m.published, m.last, m.next = c, now, now.Add(gap+rand.N(gap/4))
 }
 
-// news is what is to be said, and whether it differs enough from what was. A round trip
-// that hardly changed is said as it was.
-func (m *Mesh) news() (c *wire.Coord, news bool) {
+// changed builds the next record and reports whether it differs significantly from the last. RTTs
+// that barely changed keep their published value.
+func (m *Mesh) buildRecord() (c *wire.Coord, changed bool) {
 	type trip struct{ to, rtt uint32 }
 	var trips []trip
 	for _, x := range m.sites {
@@ -216,10 +213,10 @@ func (m *Mesh) news() (c *wire.Coord, news bool) {
 			continue
 		}
 		t := trip{wire.RegionHash(x.region), slices.Min(x.rtts)}
-		if i, known := slices.BinarySearch(m.said.GetRegions(), t.to); known && near(m.said.GetRtt()[i], t.rtt) {
-			t.rtt = m.said.GetRtt()[i]
+		if i, known := slices.BinarySearch(m.published.GetRegions(), t.to); known && near(m.published.GetRtt()[i], t.rtt) {
+			t.rtt = m.published.GetRtt()[i]
 		} else {
-			news = true
+			changed = true
 		}
 		trips = append(trips, t)
 	}
@@ -229,11 +226,11 @@ func (m *Mesh) news() (c *wire.Coord, news bool) {
 	for _, t := range trips {
 		c.Regions, c.Rtt = append(c.Regions, t.to), append(c.Rtt, t.rtt)
 	}
-	return c, news || m.said == nil || len(trips) != len(m.said.GetRegions()) || span(m.said, c) > moved
+	return c, changed || m.published == nil || len(trips) != len(m.published.GetRegions()) || euclidean(m.published, c) > minCoordChange
 }
 
-// near reports whether two round trips are as good as equal.
+// near reports whether two RTTs differ too little to republish.
 func near(a, b uint32) bool {
 	d := max(a, b) - min(a, b)
-	return d <= slight || d <= a/tenth
+	return d <= minRTTChange || d <= a/rttChangeDivisor
 }

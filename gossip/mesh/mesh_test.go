@@ -125,7 +125,7 @@ func (e *earth) run(t *testing.T, seed uint64, rounds int, lie liar) map[regions
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		rng := rand.New(rand.NewPCG(seed, 0))
-		ctx, stop := context.WithTimeout(context.Background(), time.Duration(rounds)*every)
+		ctx, stop := context.WithTimeout(context.Background(), time.Duration(rounds)*pingInterval)
 		defer stop()
 		var wg sync.WaitGroup
 		for _, id := range e.ids {

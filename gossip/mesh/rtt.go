@@ -10,33 +10,32 @@ import (
 )
 
 const (
-	// alone is the error of a round trip that only one of the two regions has measured, so
-	// that nobody contradicts it: that of Vivaldi's estimates.
-	alone regions.Permille = 100
-	// agreed is the least error of one that both have: packets of one path differ by 3 % in
-	// cloud providers' networks (the 95th percentile over the median).
-	agreed regions.Permille = 30
+	// oneSidedError is the error assigned to an RTT that only one side measured. Being unconfirmed, it is
+	// rated like a Vivaldi estimate.
+	oneSidedError regions.Permille = 100
+	// twoSidedError is the minimum error of an RTT that both sides measured. In cloud networks a path's
+	// 95th percentile is 3% above its median.
+	twoSidedError regions.Permille = 30
 )
 
-// Said is what a member of a region said of its distances.
+// Said is a coordinate record published by an agent of a region.
 type Said struct {
 	Region regions.ID
 	Coord  *wire.Coord
 }
 
-// site is what is said of one region by all its agents.
+// site merges the records of all agents in a region.
 type site struct {
 	id       regions.ID
 	hash     uint32
-	measured map[uint32]regions.Micros // the shortest, by the other's hash
-	coord    *wire.Coord               // of the agent that errs least
+	measured map[uint32]regions.Micros // minimum RTT by peer region hash
+	coord    *wire.Coord               // from the agent with the lowest error
 }
 
-// Trips are the round trips between all regions of which anything was said, in a fixed
-// order. What both have measured counts as the longer of the two says, so that no region
-// can make itself nearer than the other finds it; and of what two regions say of each
-// other no third changes anything. Pairs of which nothing is measured are as far apart as
-// their coordinates, at the least error that these have.
+// Trips returns the RTT for every pair of regions in all, in deterministic order. If both
+// sides measured a pair, the larger value is used, so a region cannot make itself look closer
+// and third parties have no influence. Unmeasured pairs are estimated from coordinates, with
+// the larger of their errors.
 func Trips(all []Said) []regions.Trip {
 	sites := sitesOf(all)
 	var out []regions.Trip
@@ -47,11 +46,11 @@ func Trips(all []Said) []regions.Trip {
 			there, back := a.measured[b.hash], b.measured[a.hash]
 			switch longer := max(there, back); {
 			case there > 0 && back > 0:
-				t.RTT, t.Error = longer, max(agreed, regions.Permille(max(0, longer-min(there, back)-slight)*regions.Micros(regions.Whole)/longer))
+				t.RTT, t.Error = longer, max(twoSidedError, regions.Permille(max(0, longer-min(there, back)-minRTTChange)*regions.Micros(regions.Whole)/longer))
 			case longer > 0:
-				t.RTT, t.Error = longer, alone
+				t.RTT, t.Error = longer, oneSidedError
 			default:
-				t.RTT, t.Error = apart(a.coord, b.coord), regions.Permille(min(max(a.coord.GetError(), b.coord.GetError(), uint32(alone)), uint32(regions.Whole)))
+				t.RTT, t.Error = estimateRTT(a.coord, b.coord), regions.Permille(min(max(a.coord.GetError(), b.coord.GetError(), uint32(oneSidedError)), uint32(regions.Whole)))
 			}
 			out = append(out, t)
 		}
@@ -59,7 +58,7 @@ func Trips(all []Said) []regions.Trip {
 	return out
 }
 
-// sitesOf sums up what the agents of each region say.
+// sitesOf merges the records by region.
 func sitesOf(all []Said) []site {
 	byID := map[regions.ID]*site{}
 	hashes := map[uint32]int{}
@@ -83,7 +82,7 @@ func sitesOf(all []Said) []site {
 	out := make([]site, 0, len(byID))
 	for _, x := range byID {
 		for hash, n := range hashes {
-			if n > 1 { // of two names
+			if n > 1 { // hash collision
 				delete(x.measured, hash)
 			}
 		}
@@ -93,9 +92,9 @@ func sitesOf(all []Said) []site {
 	return out
 }
 
-// span is the way between two points, without the lines at its ends. The sum of squares is
-// exact, and a root is rounded alike everywhere, so that all members find the same.
-func span(a, b *wire.Coord) int64 {
+// euclidean returns the Euclidean distance between two coordinates, excluding heights. The integer
+// sum is exact and Sqrt rounds identically everywhere, so all members agree.
+func euclidean(a, b *wire.Coord) int64 {
 	var squares int64
 	for i, v := range a.GetAt() {
 		d := int64(v) - int64(b.GetAt()[i])
@@ -104,9 +103,9 @@ func span(a, b *wire.Coord) int64 {
 	return int64(math.Sqrt(float64(squares)))
 }
 
-// apart is the round trip between two coordinates.
-func apart(a, b *wire.Coord) regions.Micros {
-	raw := span(a, b) + int64(a.GetHeight()) + int64(b.GetHeight())
+// estimateRTT estimates the RTT between two coordinates.
+func estimateRTT(a, b *wire.Coord) regions.Micros {
+	raw := euclidean(a, b) + int64(a.GetHeight()) + int64(b.GetHeight())
 	if adjusted := raw + int64(a.GetAdjustment()) + int64(b.GetAdjustment()); adjusted > 0 {
 		raw = adjusted
 	}

@@ -12,36 +12,35 @@ import (
 )
 
 const (
-	// pull is the most by which a measurement may differ from what the coordinates say.
-	// What is beyond does not count, so that one member that lies pulls no harder than one
-	// that is 10 ms off, while all honest ones pull back. With 10 ms the estimates between
-	// 49 Azure regions are as good as without a bound (half of them within 7 %), and the
-	// worst liar among them moves others by less than chance does.
-	pull = 10 * time.Millisecond
-	// leastError is the least error that is believed of another's coordinates: who says to
-	// be always right would pull at full weight.
-	leastError = 0.3
-	// settling is how many measurements a member without a known place may be pulled by
-	// without a bound: it begins in the middle, and has hundreds of milliseconds to go.
-	settling = 64
+	// maxDeviation caps how far a sample may deviate from the predicted RTT, which limits the influence of
+	// a lying member. At 10 ms, estimates between 49 Azure regions are as good as with no cap
+	// (median error 7%), and the worst liar moves others by less than the noise.
+	maxDeviation = 10 * time.Millisecond
+	// minPeerError is the floor on a peer's reported error. A peer claiming zero error would
+	// otherwise get full weight.
+	minPeerError = 0.3
+	// warmupSamples is the number of uncapped samples for a member with no known location. It starts at
+	// the origin and may need to move hundreds of milliseconds.
+	warmupSamples = 64
 
-	// radius and height are where a member begins that knows its place: on a globe whose
-	// radius is 120 ms of round trip, behind a line of 6 ms. Of what was tried (80 to
-	// 140 ms) it has the least error after 25 measurements.
+	// radius and height give the initial coordinates for a known location: a sphere with a radius
+	// of 120 ms RTT, plus 6 ms of access latency. Among radii from 80 to 140 ms, this had the
+	// lowest error after 25 samples.
 	radius = 0.120
 	height = 0.006
-	// scatter keeps members of one place apart, which Vivaldi otherwise does by chance.
+	// scatter separates co-located members deterministically; Vivaldi would do so at random.
 	scatter = 0.0001
 )
 
-// point is a member's place in a space in which distances are round trips: Vivaldi
-// (Dabek et al., SIGCOMM 2004), which begins on the globe and bounds how hard others pull.
+// point is a Vivaldi network coordinate (Dabek et al., SIGCOMM 2004), initialized from
+// geography and with a cap on each sample's influence.
 type point struct {
 	client *coordinate.Client
-	free   int // measurements until pulls are bounded
+	free   int // uncapped samples remaining
 }
 
-// newPoint begins at a place, or in the middle if none is known. The name scatters it.
+// newPoint returns a point at the given location, or at the origin if at is nil, with a small
+// offset derived from name.
 func newPoint(name string, at *regions.Location) (*point, error) {
 	config := coordinate.DefaultConfig()
 	config.Dimensionality = wire.Dimensions
@@ -49,9 +48,9 @@ func newPoint(name string, at *regions.Location) (*point, error) {
 	if err != nil {
 		return nil, err
 	}
-	begin, p := coordinate.NewCoordinate(config), &point{client: client, free: settling}
+	begin, p := coordinate.NewCoordinate(config), &point{client: client, free: warmupSamples}
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(name)) // a hash does not fail
+	_, _ = h.Write([]byte(name)) // never fails
 	for i, bits := 0, h.Sum64(); i < wire.Dimensions; i, bits = i+1, bits>>8 {
 		begin.Vec[i] = scatter * (float64(bits&0xff)/255 - 0.5)
 	}
@@ -60,15 +59,15 @@ func newPoint(name string, at *regions.Location) (*point, error) {
 		begin.Vec[0] += radius * math.Cos(lat) * math.Cos(lon)
 		begin.Vec[1] += radius * math.Cos(lat) * math.Sin(lon)
 		begin.Vec[2] += radius * math.Sin(lat)
-		begin.Height, begin.Error, p.free = height, leastError, 0
+		begin.Height, begin.Error, p.free = height, minPeerError, 0
 	}
 	return p, client.SetCoordinate(begin)
 }
 
-// measured moves the point by a round trip to a site, whose coordinates are those it said.
-func (p *point) measured(site string, at *wire.Coord, rtt time.Duration) error {
+// update updates the point from an RTT sample and the site's published coordinates.
+func (p *point) update(site string, at *wire.Coord, rtt time.Duration) error {
 	other := &coordinate.Coordinate{
-		Vec: make([]float64, len(at.GetAt())), Error: max(float64(at.GetError())/float64(regions.Whole), leastError),
+		Vec: make([]float64, len(at.GetAt())), Error: max(float64(at.GetError())/float64(regions.Whole), minPeerError),
 		Adjustment: seconds(at.GetAdjustment()), Height: seconds(at.GetHeight()),
 	}
 	for i, v := range at.GetAt() {
@@ -78,13 +77,13 @@ func (p *point) measured(site string, at *wire.Coord, rtt time.Duration) error {
 		p.free--
 	} else {
 		expected := p.client.DistanceTo(other)
-		rtt = min(max(rtt, expected-pull, 0), expected+pull)
+		rtt = min(max(rtt, expected-maxDeviation, 0), expected+maxDeviation)
 	}
 	_, err := p.client.Update(site, other, rtt)
 	return err
 }
 
-// coord is the point as others are told of it.
+// coord returns the point in wire format.
 func (p *point) coord() *wire.Coord {
 	at := p.client.GetCoordinate()
 	c := &wire.Coord{

@@ -1,6 +1,5 @@
-// Package operator is what operators see and change of a fleet's gossip by a daemon's admin
-// API: the shared keys, revoked certificates, what members know of each other, and how far
-// regions are apart.
+// Package operator serves the gossip endpoints of the admin API: keys, certificate revocation,
+// membership views and region-to-region RTTs.
 package operator
 
 import (
@@ -17,33 +16,33 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// Key is a gossip key as the members hold it that are alive.
+// Key describes the distribution of a gossip key among live members.
 type Key struct {
 	ID      string   `json:"id"`
-	Members int      `json:"members"` // that are alive
-	Sends   int      `json:"sends"`   // of them with it
-	Lacks   []string `json:"lacks"`   // who does not hold it
+	Members int      `json:"members"` // number of live members
+	Sends   int      `json:"sends"`   // members that use it as their primary key
+	Lacks   []string `json:"lacks"`   // members that do not have it
 }
 
-// Change is what to do with a key.
+// Change is the request body for adding, using or removing a key.
 type Change struct {
-	// Key is a new key in base64; empty has the director make one. Only for adding.
+	// Key is the base64 key to add. If empty, the director generates one.
 	Key string `json:"key,omitempty"`
-	// Force does it although members would be cut off. Not for adding.
+	// Force uses or removes a key even if that would disconnect members.
 	Force bool `json:"force,omitempty"`
 }
 
-// Revocation is a list of revoked certificates, PEM; none if it is empty.
+// Revocation carries PEM revocation lists. List is empty if there are none.
 type Revocation struct {
 	List string `json:"list"`
 }
 
-// Revoked is what a revocation has ended.
+// Revoked is the response to submitting a revocation list.
 type Revoked struct {
-	Ends []override.Override `json:"ends"` // orders of who has no certificate any more
+	Ends []override.Override `json:"ends"` // overrides canceled because their signer was revoked
 }
 
-// Mount adds the calls to the admin API of who runs the node.
+// Mount registers the endpoints for n on m.
 func Mount(m *admin.Mux, n *gossip.Node) {
 	mountViews(m, n, time.Now)
 	m.Handle("GET /api/v1/gossip/keys", func(*http.Request) (any, error) { return list(n), nil })
@@ -60,10 +59,10 @@ func Mount(m *admin.Mux, n *gossip.Node) {
 			}
 			s = ring.Secret(b)
 		}
-		return Key{ID: s.String()}, status(n.AddKey(s))
+		return Key{ID: s.String()}, httpError(n.AddKey(s))
 	})
-	m.Handle("POST /api/v1/gossip/keys/{id}/use", change(n.UseKey))
-	m.Handle("POST /api/v1/gossip/keys/{id}/remove", change(n.RemoveKey))
+	m.Handle("POST /api/v1/gossip/keys/{id}/use", keyHandler(n.UseKey))
+	m.Handle("POST /api/v1/gossip/keys/{id}/remove", keyHandler(n.RemoveKey))
 	m.Handle("POST /api/v1/revoked", func(r *http.Request) (any, error) {
 		var in Revocation
 		if err := admin.Read(r, &in); err != nil {
@@ -71,7 +70,7 @@ func Mount(m *admin.Mux, n *gossip.Node) {
 		}
 		before := n.Overrides()
 		if err := n.RevokeNext([]byte(in.List)); err != nil {
-			return nil, status(err)
+			return nil, httpError(err)
 		}
 		after, out := n.Overrides(), Revoked{Ends: []override.Override{}}
 		for _, o := range before {
@@ -98,8 +97,8 @@ func list(n *gossip.Node) []Key {
 	return out
 }
 
-// change is a call that changes what is done with a key.
-func change(do func(ring.ID, bool) error) admin.Handler {
+// keyHandler returns a handler that applies do to the key named in the path.
+func keyHandler(do func(ring.ID, bool) error) admin.Handler {
 	return func(r *http.Request) (any, error) {
 		var in Change
 		if err := admin.Read(r, &in); err != nil {
@@ -109,12 +108,12 @@ func change(do func(ring.ID, bool) error) admin.Handler {
 		if err != nil {
 			return nil, admin.Invalid("%w", err)
 		}
-		return Key{ID: id.String()}, status(do(id, in.Force))
+		return Key{ID: id.String()}, httpError(do(id, in.Force))
 	}
 }
 
-// status says in HTTP's words what kind of error it is: 409 may pass by itself.
-func status(err error) error {
+// httpError maps an error to an HTTP status. A 409 may succeed on retry.
+func httpError(err error) error {
 	switch {
 	case err == nil:
 		return nil

@@ -9,20 +9,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
-// View is what a member that is alive knows of the others, as the daemon's own member
-// found when it asked.
+// View is the membership that a live peer reported when last polled.
 type View struct {
 	Member string        `json:"member"`
-	Accord gossip.Accord `json:"accord"`         // with what the daemon knows
-	Age    float64       `json:"age_ms"`         // since it said so; 0 if it is silent or new
-	Knows  []Known       `json:"knows,omitzero"` // by name
+	Accord gossip.Accord `json:"accord"`         // consistency with the local view
+	Age    float64       `json:"age_ms"`         // age of the report; 0 if silent or new
+	Knows  []Known       `json:"knows,omitzero"` // sorted by name
 }
 
-// Known is what it knows of one.
+// Known is one member's entry in a View.
 type Known struct {
 	Member string   `json:"member"`
 	State  string   `json:"state"`
-	Age    *float64 `json:"status_age_ms,omitempty"` // of its status; nil if it has none of it
+	Age    *float64 `json:"status_age_ms,omitempty"` // nil if the peer has no status from this member
 }
 
 // Distance is the round trip between two regions.
@@ -30,10 +29,10 @@ type Distance struct {
 	A     string  `json:"a"`
 	B     string  `json:"b"`
 	RTT   float64 `json:"rtt_ms"`
-	Error float64 `json:"error"` // of the time, as a share of it
+	Error float64 `json:"error"` // relative error of RTT
 }
 
-// stateNames are a view's states in the words of the members' list.
+// stateNames maps wire states to the names used in the member list.
 var stateNames = map[view.State]gossip.MemberState{
 	view.Alive: gossip.MemberAlive, view.Left: gossip.MemberLeft, view.Dead: gossip.MemberDead, view.Refused: gossip.MemberRefused,
 }
@@ -52,9 +51,9 @@ func mountViews(m *admin.Mux, n *gossip.Node, now func() time.Time) {
 func views(n *gossip.Node, now time.Time) []View {
 	out := []View{}
 	for _, v := range n.Views() {
-		said := View{Member: v.Member, Accord: v.Accord}
+		entry := View{Member: v.Member, Accord: v.Accord}
 		if !v.Heard.IsZero() {
-			said.Age = milliseconds(now.Sub(v.Heard))
+			entry.Age = milliseconds(now.Sub(v.Heard))
 		}
 		for _, k := range v.Knows {
 			known := Known{Member: k.Member, State: string(stateNames[k.State])}
@@ -62,9 +61,9 @@ func views(n *gossip.Node, now time.Time) []View {
 				age := milliseconds(k.Age)
 				known.Age = &age
 			}
-			said.Knows = append(said.Knows, known)
+			entry.Knows = append(entry.Knows, known)
 		}
-		out = append(out, said)
+		out = append(out, entry)
 	}
 	return out
 }

@@ -1,5 +1,4 @@
-// Package rejoin looks for members that should be there, for ever: seeds, and who
-// was known and is not alive.
+// Package rejoin heals partitions by continually trying to join seeds and failed members.
 package rejoin
 
 import (
@@ -16,112 +15,107 @@ import (
 )
 
 const (
-	// every is the least time between two looks for members, and jitter what is added at
-	// random, so that thousands don't call at once when a partition heals. memberlist alone
-	// never heals one: it does not talk to the dead.
-	every  = 2 * time.Second
-	jitter = time.Second
-	// seedsEvery is the time between two lookups of seeds' names, which may have got new
-	// addresses, and how long one that was joined is left alone.
+	// joinInterval is the minimum interval between join rounds, and jitter spreads the attempts when a
+	// partition heals. memberlist cannot heal a partition itself, because it stops contacting dead
+	// members.
+	joinInterval = 2 * time.Second
+	jitter       = time.Second
+	// seedsEvery is how often seed names are re-resolved, and how long a seed is skipped after a
+	// successful join.
 	seedsEvery = 15 * time.Second
-	// settling is how long a new member exchanges state with a random other one each
-	// time, whoever is missing. Members that start at the same moment
-	// join the same seed before it knows the others, and memberlist's broadcasts
-	// of who came can be lost (its queue overwrites equal ones, and packets are
-	// lost anyway): without this, 6 members that started together needed half a
-	// minute of push/pulls to know each other in one of 20 runs, with it never
-	// more than 3 s.
-	settling = 15 * time.Second
-	// maxJoins is how many members are tried at a time. One that answers brings
-	// all others with it, so that a few random ones do, and a black hole holds up
-	// only itself.
+	// startupSyncPeriod is how long a new member also syncs with a random live peer each round. Members
+	// that start together join a seed before it knows the others, and memberlist's join broadcasts
+	// can be lost or overwritten in its queue. Without this, 6 members took 30 s to converge in
+	// one of 20 runs; with it, at most 3 s.
+	startupSyncPeriod = 15 * time.Second
+	// maxJoins is the number of concurrent join attempts. One success reveals all other members,
+	// so a few suffice, and an unresponsive address does not block the rest.
 	maxJoins = 4
 	// lookupTimeout bounds the lookup of one seed's name.
 	lookupTimeout = 2 * time.Second
-	// lonely is how long nobody is reached until an operator hears of it: members that start
-	// together have each other within 3 s, and a director's pod takes ten to be replaced.
-	lonely = 15 * time.Second
-	// remind is how long until the operator hears of it again.
-	remind = 5 * time.Minute
+	// isolationWarnAfter is how long a member may be isolated before it logs a warning. Startup takes up to 3
+	// s and replacing a director's pod about 10 s.
+	isolationWarnAfter = 15 * time.Second
+	// isolationWarnInterval is the interval between repeated isolation warnings.
+	isolationWarnInterval = 5 * time.Minute
 )
 
-// maxJoined bounds what is remembered of addresses that were joined.
+// maxJoined caps the number of remembered join times.
 const maxJoined = 4096
 
-// Options say who is looked for, and how.
+// Options configures a Loop.
 type Options struct {
-	// Seeds gives members to join, as "host:port"; nil is none.
+	// Seeds returns the members to join as "host:port". It may be nil.
 	Seeds func() []string
-	// Members are the addresses of the other members: those that are alive, and
-	// those that should be. Of members that said goodbye nothing is expected.
+	// Members returns the addresses of live and failed peers, excluding those that left
+	// gracefully.
 	Members func() (alive, missing []netip.AddrPort)
-	// Alone reports whether no other member is in touch, in whatever way.
+	// Alone reports whether no peer is connected by any transport.
 	Alone func() bool
-	// Back gives members that were out of reach and are to be joined at once.
+	// Back delivers peers that have become reachable again and should be joined immediately.
 	Back <-chan netip.AddrPort
-	// Self is the own address.
+	// Self is the local member's address.
 	Self netip.AddrPort
-	// Join exchanges state with whoever is at an address, and takes as long as that
-	// takes at most.
+	// Join exchanges state with the member at an address. It must enforce its own timeout.
 	Join func(netip.AddrPort) error
 	Now  func() time.Time
 	Log  *slog.Logger
 }
 
-// Loop looks for members. Make it with [New], then [Loop.Run] it once.
+// Loop retries joins. Create it with [New] and call [Loop.Run] once.
 type Loop struct {
 	opts     Options
 	resolver *net.Resolver
 
-	looked time.Time                    // when names were last looked up
-	byName map[string][]netip.AddrPort  // the last addresses of each seed that is a name
-	joined map[netip.AddrPort]time.Time // when an address was last joined
+	resolvedAt time.Time                    // when names were last looked up
+	byName     map[string][]netip.AddrPort  // last resolved addresses of each named seed
+	joined     map[netip.AddrPort]time.Time // when an address was last joined
 
-	alone  time.Time // since when nobody is reached; zero if somebody is, or nobody is expected
-	warned time.Time // when that was last said
+	alone  time.Time // start of the current isolation, or zero
+	warned time.Time // time of the last isolation warning
 
-	mu    sync.Mutex
-	err   error                   // of the last attempt that failed
-	under map[netip.AddrPort]bool // being tried
-	wg    sync.WaitGroup
+	mu      sync.Mutex
+	err     error                   // most recent join error
+	joining map[netip.AddrPort]bool // joins in progress
+	wg      sync.WaitGroup
 }
 
-// New makes a loop and starts nothing.
+// New returns a Loop that has not been started.
 func New(o Options) *Loop {
 	return &Loop{
 		opts: o, resolver: net.DefaultResolver,
-		byName: map[string][]netip.AddrPort{}, joined: map[netip.AddrPort]time.Time{}, under: map[netip.AddrPort]bool{},
+		byName: map[string][]netip.AddrPort{}, joined: map[netip.AddrPort]time.Time{}, joining: map[netip.AddrPort]bool{},
 	}
 }
 
-// Run looks for members until ctx ends and the last attempt with it.
+// Run retries joins until ctx is canceled, then waits for attempts in progress.
 func (r *Loop) Run(ctx context.Context) {
 	defer r.wg.Wait()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	settled := r.opts.Now().Add(settling)
+	settled := r.opts.Now().Add(startupSyncPeriod)
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case a := <-r.opts.Back:
-			r.wg.Go(func() { r.join(a) }) // beside those that may hang still, in a cut that is over
+			r.wg.Go(func() { r.join(a) }) // bypass maxJoins: attempts from during the partition may still hang
 			continue
 		case <-timer.C:
 		}
 		missing := r.missing(ctx)
-		r.complain(missing)
-		r.try(missing)
+		r.warnIfIsolated(missing)
+		r.startJoins(missing)
 		if r.opts.Now().Before(settled) {
-			r.try(r.anyAlive())
+			r.startJoins(r.anyAlive())
 		}
-		timer.Reset(every + rand.N(jitter))
+		timer.Reset(joinInterval + rand.N(jitter))
 	}
 }
 
-// complain tells the operator of a member that should be in a fleet and reaches nobody, which
-// memberlist keeps to itself: with a wrong key it would try for ever in silence.
-func (r *Loop) complain(missing []netip.AddrPort) {
+// warnIfIsolated logs a warning if peers are expected but none is reachable. Otherwise a member with
+// the wrong key would retry silently forever.
+func (r *Loop) warnIfIsolated(missing []netip.AddrPort) {
 	now := r.opts.Now()
 	switch {
 	case !r.opts.Alone():
@@ -129,11 +123,11 @@ func (r *Loop) complain(missing []netip.AddrPort) {
 			r.opts.Log.Info("gossip connectivity restored")
 		}
 		r.alone, r.warned = time.Time{}, time.Time{}
-	case len(missing) == 0: // nobody is expected
+	case len(missing) == 0: // no peers are expected
 		r.alone = time.Time{}
 	case r.alone.IsZero():
 		r.alone = now
-	case now.Sub(r.alone) >= lonely && now.Sub(r.warned) >= remind:
+	case now.Sub(r.alone) >= isolationWarnAfter && now.Sub(r.warned) >= isolationWarnInterval:
 		r.warned = now
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -141,9 +135,8 @@ func (r *Loop) complain(missing []netip.AddrPort) {
 	}
 }
 
-// missing gives the addresses of seeds and known members that are not alive. A
-// seed that was joined is not tried again soon even if no member has its address:
-// it may be a load balancer's.
+// missing returns the addresses of seeds and known members that are not alive. A recently
+// joined seed is skipped even if no member has its address, since it may be a load balancer.
 func (r *Loop) missing(ctx context.Context) []netip.AddrPort {
 	now := r.opts.Now()
 	want := map[netip.AddrPort]bool{}
@@ -163,15 +156,14 @@ func (r *Loop) missing(ctx context.Context) []netip.AddrPort {
 	return slices.Collect(maps.Keys(want))
 }
 
-// seeds gives the seeds' addresses. A name that can't be looked up keeps those
-// it had.
+// seeds resolves the seeds. A name that fails to resolve keeps its previous addresses.
 func (r *Loop) seeds(ctx context.Context, now time.Time) []netip.AddrPort {
 	if r.opts.Seeds == nil {
 		return nil
 	}
-	again := r.looked.IsZero() || now.Sub(r.looked) >= seedsEvery
+	again := r.resolvedAt.IsZero() || now.Sub(r.resolvedAt) >= seedsEvery
 	if again {
-		r.looked = now
+		r.resolvedAt = now
 	}
 	var out []netip.AddrPort
 	for _, s := range r.opts.Seeds() {
@@ -211,7 +203,7 @@ func (r *Loop) lookup(ctx context.Context, seed string) {
 	r.byName[seed] = found
 }
 
-// anyAlive gives the address of a random other member that is alive, if any.
+// anyAlive returns the address of one random live peer, if any.
 func (r *Loop) anyAlive() []netip.AddrPort {
 	alive, _ := r.opts.Members()
 	if len(alive) == 0 {
@@ -220,18 +212,17 @@ func (r *Loop) anyAlive() []netip.AddrPort {
 	return alive[rand.IntN(len(alive)):][:1]
 }
 
-// try joins a few of the missing, each in its own goroutine; the transport
-// bounds how long that takes.
-func (r *Loop) try(missing []netip.AddrPort) {
+// startJoins starts up to maxJoins concurrent joins to randomly chosen addresses.
+func (r *Loop) startJoins(missing []netip.AddrPort) {
 	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range missing {
-		if len(r.under) >= maxJoins {
+		if len(r.joining) >= maxJoins {
 			return
 		}
-		if !r.under[a] {
-			r.under[a] = true
+		if !r.joining[a] {
+			r.joining[a] = true
 			r.wg.Go(func() { r.join(a) })
 		}
 	}
@@ -241,7 +232,7 @@ func (r *Loop) join(a netip.AddrPort) {
 	err := r.opts.Join(a)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.under, a)
+	delete(r.joining, a)
 	if err != nil {
 		r.err = err
 		r.opts.Log.Debug("failed to join member", "addr", a, "err", err)

@@ -42,7 +42,7 @@ func TestWhoIsLookedFor(t *testing.T) {
 				return nil
 			},
 		})
-		ctx, cancel := context.WithTimeout(t.Context(), settling+time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), startupSyncPeriod+time.Minute)
 		defer cancel()
 		start := time.Now()
 		done := make(chan struct{})
@@ -50,7 +50,7 @@ func TestWhoIsLookedFor(t *testing.T) {
 			defer close(done)
 			l.Run(ctx)
 		}()
-		<-time.After(settling + time.Second)
+		<-time.After(startupSyncPeriod + time.Second)
 		synctest.Wait()
 		mu.Lock()
 		if tried[there] < 4 {
@@ -100,10 +100,10 @@ func TestNobodyIsReached(t *testing.T) {
 			warnings, infos int
 		}{
 			{"the first of a fleet", false, true, time.Hour, 0, 0},
-			{"the others start, too", true, true, lonely - 5*time.Second, 0, 0},
+			{"the others start, too", true, true, isolationWarnAfter - 5*time.Second, 0, 0},
 			{"one is reached", true, false, time.Minute, 0, 0},
-			{"a wrong key", true, true, lonely + 5*time.Second, 1, 0},
-			{"for long", true, true, 2*remind + time.Minute, 2, 0},
+			{"a wrong key", true, true, isolationWarnAfter + 5*time.Second, 1, 0},
+			{"for long", true, true, 2*isolationWarnInterval + time.Minute, 2, 0},
 			{"mended", true, false, time.Minute, 0, 1},
 		} {
 			expected, alone = step.expected, step.alone

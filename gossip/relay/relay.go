@@ -1,11 +1,9 @@
-// Package relay is the queue of what members of the fleet pass on for each
-// other: which messages go into the next packet, how often, and what gives way
-// when there are too many.
+// Package relay implements the broadcast queue, which selects the messages for each gossip
+// packet.
 //
-// Of each name only the newest version is kept. Each message is taken a number
-// of times that grows with the logarithm of the membership, after which
-// everybody has most likely heard of it, and is then forgotten. The queue
-// decides only: it has no clock, no lock and no socket.
+// Only the newest version of each message is kept. It is retransmitted a number of times
+// logarithmic in the member count, enough to reach nearly everyone, and then dropped. The
+// queue has no clock, locking or I/O.
 package relay
 
 import (
@@ -16,18 +14,18 @@ import (
 	"time"
 )
 
-// Class is how urgent a message is; the lower ones come first.
+// Class is a message's priority. Lower values are sent first.
 type Class uint8
 
-// The classes. Every class has its turn, so that none starves.
+// Priority classes. They take turns leading a packet, so none starves.
 const (
-	Control Class = iota // what directors and operators order, and certificates
-	Digest               // what agents say of themselves
-	Other                // of a newer version, whose urgency is unknown
+	Control Class = iota // planner state, overrides and certificates
+	Digest               // status digests
+	Other                // everything else, including kinds from newer versions
 	classes
 )
 
-// Name is what versions replace each other of.
+// Name identifies a message across versions.
 type Name struct {
 	Role   string // of the signer
 	Kind   int32
@@ -35,79 +33,76 @@ type Name struct {
 	Key    string
 }
 
-// Message is one version of what is to be passed on.
+// Message is one version of a record to broadcast.
 type Message struct {
 	Name           Name
 	Class          Class
 	Epoch, Version uint64
-	Raw            []byte // not changed by the queue, and not to be by others
-	// Heard is when it was true at the latest: its age is counted from there.
+	Raw            []byte // must not be modified
+	// Heard is the time from which the message's age is measured.
 	Heard time.Time
 }
 
-// Passed is a message that was taken.
+// Passed is a message selected by [Queue.Take].
 type Passed struct {
 	Raw []byte
-	// Age is how old it is by now.
+	// Age is the time elapsed since Message.Heard.
 	Age time.Duration
 }
 
 // Limits bound a queue.
 type Limits struct {
-	// Retransmit times ceil(log10(members+1)), which is 2 at least, is how often a message is
-	// taken.
+	// Retransmit is a multiplier: each message is sent Retransmit·max(2, ceil(log10(members+1)))
+	// times.
 	Retransmit int
-	// MaxSize is the most bytes of one message.
+	// MaxSize is the maximum message size in bytes.
 	MaxSize int
-	// MaxCount is the most messages; MaxSize times MaxCount bounds the bytes.
+	// MaxCount is the maximum number of queued messages.
 	MaxCount int
 }
 
-// ErrOld refuses a version that is not newer than the one that waits.
+// ErrOld is returned for a version that is not newer than the queued one.
 var ErrOld = errors.New("the same or a newer version is already queued")
 
-// ErrFull refuses a message because nothing that waits is less important.
+// ErrFull is returned when the queue is full and no message can be evicted.
 var ErrFull = errors.New("the relay queue is full")
 
-// SizeError refuses a message that is larger than the limit, in bytes. It would
-// fit no packet, and wait for ever.
+// SizeError is returned for a message above MaxSize bytes, which would never fit in a packet.
 type SizeError struct{ Size, Most int }
 
-// Error says both sizes.
+// Error implements the error interface.
 func (e *SizeError) Error() string {
 	return fmt.Sprintf("message of %d bytes exceeds the relay limit of %d", e.Size, e.Most)
 }
 
-// Queue holds messages until they have been taken often enough. It is not safe
-// for concurrent use.
+// Queue holds messages until they reach their retransmit limit. It is not safe for concurrent
+// use.
 type Queue struct {
 	limits  Limits
 	entries map[Name]*entry
 	last    uint64 // number of the newest entry
-	turn    Class  // whose message is looked at first
+	turn    Class  // class that leads the next packet
 }
 
-// entry is a message that waits.
 type entry struct {
 	Message
-	number uint64 // in the order of Put
-	sent   int    // how often it was taken
+	number uint64 // insertion order
+	sent   int    // transmissions so far
 }
 
-// New makes an empty queue.
+// New returns an empty queue.
 func New(l Limits) *Queue {
 	return &Queue{limits: l, entries: map[Name]*entry{}}
 }
 
-// Len is the number of messages that wait.
+// Len returns the number of queued messages.
 func (q *Queue) Len() int { return len(q.entries) }
 
-// Put adds a message in place of an older version of it, which is never taken
-// again. What has been taken often enough is forgotten, its version too: who puts
-// must not put old ones.
+// Put queues m, replacing any older version. The queue does not remember fully transmitted
+// messages, so callers must filter out stale versions.
 //
-// If the queue is full, the least important message gives way that was taken
-// before or is of a lower class. The error is ErrOld, ErrFull or a *SizeError.
+// If the queue is full, Put evicts a message of lower priority, or one of equal priority that
+// has already been sent. The error is ErrOld, ErrFull or a *SizeError.
 func (q *Queue) Put(m Message) error {
 	m.Class = min(m.Class, classes-1)
 	if len(m.Raw) > q.limits.MaxSize {
@@ -117,7 +112,7 @@ func (q *Queue) Put(m Message) error {
 		if cmp.Or(cmp.Compare(m.Epoch, old.Epoch), cmp.Compare(m.Version, old.Version)) <= 0 {
 			return ErrOld
 		}
-	} else if len(q.entries) >= q.limits.MaxCount && !q.giveWay(m.Class) {
+	} else if len(q.entries) >= q.limits.MaxCount && !q.evict(m.Class) {
 		return ErrFull
 	}
 	q.last++
@@ -125,10 +120,9 @@ func (q *Queue) Put(m Message) error {
 	return nil
 }
 
-// giveWay removes the least important message to make room for one of a class,
-// and says whether there was one: of the lowest class the one taken most often,
-// of those the oldest.
-func (q *Queue) giveWay(to Class) bool {
+// evict tries to make room for a message of the given class and reports whether it did. It
+// picks by lowest priority, then most transmissions, then age.
+func (q *Queue) evict(to Class) bool {
 	var least *entry
 	for _, e := range q.entries {
 		if least == nil || cmp.Or(cmp.Compare(e.Class, least.Class), cmp.Compare(e.sent, least.sent), cmp.Compare(least.number, e.number)) > 0 {
@@ -142,13 +136,11 @@ func (q *Queue) giveWay(to Class) bool {
 	return true
 }
 
-// Take gives the messages for one packet to one member: each costs its bytes and
-// overhead, all together at most limit. Members is how many there are.
+// Take returns the messages for one packet of limit bytes, counting overhead bytes per
+// message. members is the cluster size.
 //
-// One message of the class whose turn it is comes first, then all others by
-// class; within a class those taken least often, of those the oldest. So a flood
-// of one class leaves at least one message in as many packets as there are classes
-// to each other.
+// The first message comes from each class in rotation, so a flood in one class cannot starve
+// the others. The rest are ordered by priority, then fewest transmissions, then age.
 func (q *Queue) Take(now time.Time, members, overhead, limit int) []Passed {
 	waiting := make([]*entry, 0, len(q.entries))
 	for _, e := range q.entries {
@@ -158,7 +150,7 @@ func (q *Queue) Take(now time.Time, members, overhead, limit int) []Passed {
 		return cmp.Or(cmp.Compare(a.Class, b.Class), cmp.Compare(a.sent, b.sent), cmp.Compare(a.number, b.number))
 	})
 	var out []Passed
-	times := q.limits.times(members)
+	times := q.limits.retransmitLimit(members)
 	fits := func(e *entry) bool { return e != nil && len(e.Raw)+overhead <= limit }
 	take := func(e *entry) {
 		limit -= len(e.Raw) + overhead
@@ -185,11 +177,10 @@ func (q *Queue) Take(now time.Time, members, overhead, limit int) []Passed {
 	return out
 }
 
-// times is how often a message is taken among so many members: Retransmit times the decimal
-// logarithm of members+1, rounded up, and twice Retransmit at least. Passed on k times by
-// each who hears of it, a message misses the share x of members for which x = e^(-k(1-x)):
-// one of five if k is 2, and one of fifty if it is 4.
-func (l *Limits) times(members int) int {
+// retransmitLimit returns the retransmit limit for a cluster size. If each recipient relays a message k
+// times, it misses the fraction x of members where x = e^(-k(1-x)): one in five for k = 2 and
+// one in fifty for k = 4. Hence the minimum of twice Retransmit.
+func (l *Limits) retransmitLimit(members int) int {
 	digits := 2
 	for reach := 100; reach < members+1; reach *= 10 {
 		digits++

@@ -7,66 +7,65 @@ import (
 	"time"
 )
 
-// maxGone is how many secrets that were taken away are remembered: the latest.
+// maxGone is the number of most recently removed keys that are remembered.
 const maxGone = 16
 
-// Order is what directors want of the ring. The one with the highest serial counts.
+// Order is a keyring update issued by a director. The highest serial wins.
 type Order struct {
 	Serial uint64
-	Use    ID   // to send with
-	Gone   []ID // to hold no more
+	Use    ID   // primary key
+	Gone   []ID // removed keys
 }
 
-// Holder is a member's ring as it changes. All methods can be called at any time; they do
-// no I/O.
+// Holder holds a member's current keyring. It is safe for concurrent use and performs no I/O.
 type Holder struct {
-	// Changed has a value whenever there may be something to save, or to tell others.
+	// Changed is signaled when the keyring may need to be saved or published.
 	Changed chan struct{}
 
 	mu    sync.Mutex
 	ring  Ring
-	kept  []ID // in the key file, as far as is known
+	kept  []ID // keys known to be in the key file
 	order Order
 }
 
-// NewHolder holds the ring that a member starts with.
+// NewHolder returns a Holder with the initial keyring r.
 func NewHolder(r Ring) *Holder {
 	return &Holder{Changed: make(chan struct{}, 1), ring: r, kept: r.IDs()}
 }
 
-// String names the keys: what is printed of a struct's own fields would be the secrets.
+// String returns the key IDs. Default struct formatting would print the secrets.
 func (h *Holder) String() string { return fmt.Sprint(h.Ring().IDs()) }
 
-func (h *Holder) nudge() {
+func (h *Holder) notify() {
 	select {
 	case h.Changed <- struct{}{}:
 	default:
 	}
 }
 
-// Ring is what is held now.
+// Ring returns the current keyring.
 func (h *Holder) Ring() Ring {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.ring
 }
 
-// Kept are the keys that would be there after a restart.
+// Kept returns the IDs of the persisted keys.
 func (h *Holder) Kept() []ID {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.kept
 }
 
-// Keep notes what the key file holds.
+// Keep records which keys are in the key file.
 func (h *Holder) Keep(ids []ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.kept = ids
-	h.nudge()
+	h.notify()
 }
 
-// Add takes a further secret to receive with, unless it is there, or was taken away.
+// Add installs a secret for decryption, unless it is already installed or was removed.
 func (h *Holder) Add(s Secret) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -83,26 +82,26 @@ func (h *Holder) Add(s Secret) error {
 func (h *Holder) setLocked(r Ring) {
 	if !slices.Equal(r, h.ring) {
 		h.ring = r
-		h.nudge()
+		h.notify()
 	}
 }
 
-// Send has a key that is held sent with until the next order.
+// Send makes an installed key primary until the next update.
 func (h *Holder) Send(id ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.setLocked(h.ring.Use(id))
 }
 
-// Order is the newest order that was obeyed.
+// Order returns the most recently applied update.
 func (h *Holder) Order() Order {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.order
 }
 
-// Obey does what an order says, if it is newer than the last, and reports that. A key to
-// use that is not held yet is used as soon as it comes.
+// Obey applies o if it is newer than the last update and reports whether it did. A primary key
+// that is not installed yet takes effect when it is added.
 func (h *Holder) Obey(o Order) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -114,20 +113,20 @@ func (h *Holder) Obey(o Order) bool {
 	return true
 }
 
-// Next is an order after this one: its serial is that of the time, so that it is also
-// above those that a restarted director has forgotten.
+// Next returns o with a higher serial. The serial is time-based so that it also exceeds those
+// a restarted director has forgotten.
 func (o Order) Next(now time.Time) Order {
 	o.Serial = max(o.Serial+1, uint64(max(0, now.UnixMilli())))
 	return o
 }
 
-// Using is the order with another key to send with.
+// Using returns o with id as the primary key.
 func (o Order) Using(id ID) Order {
 	o.Use = id
 	return o.Returning(id)
 }
 
-// Without is the order with one more key that is gone.
+// Without returns o with id marked as removed.
 func (o Order) Without(id ID) Order {
 	o = o.Returning(id)
 	o.Gone = append(o.Gone, id)
@@ -135,7 +134,7 @@ func (o Order) Without(id ID) Order {
 	return o
 }
 
-// Returning is the order with a key that is not gone any more.
+// Returning returns o with id no longer marked as removed.
 func (o Order) Returning(id ID) Order {
 	o.Gone = slices.DeleteFunc(slices.Clone(o.Gone), func(g ID) bool { return g == id })
 	return o

@@ -1,10 +1,8 @@
-// Package ring is the gossip keys that a member holds: which packets are encrypted
-// with, when one may be used or dropped, and how one is handed to another member. It
-// decides; who holds a ring does the rest.
+// Package ring implements the gossip keyring: packet key derivation, safety checks for
+// rotation, and encrypted key transfer between members. It performs no I/O.
 //
-// What an operator makes, spreads and takes away are secrets. The keys of AES-GCM
-// are derived from them anew each day (see [Ring.Packet]), so that no key comes near
-// the number of messages that it is good for, however old its secret is.
+// Operators manage secrets. AES-GCM keys are derived from them daily (see [Ring.Packet]), so a
+// key's message count does not grow with the age of its secret.
 package ring
 
 import (
@@ -22,29 +20,29 @@ import (
 )
 
 const (
-	// Size is that of a secret in bytes, and of a key of AES-256-GCM.
+	// Size is the length in bytes of a secret and of an AES-256-GCM key.
 	Size = 32
-	// Max is the most secrets that a member holds: the one in use, the one before and
-	// the next are three, and each costs who decrypts three more tries.
+	// Max is the maximum number of secrets in a keyring. Rotation needs three (previous, current
+	// and next), and each adds up to three decryption attempts.
 	Max = 8
 )
 
-// Period is how long a packet key is used. AES-GCM with random nonces is good for
-// 2³² messages under one key (NIST SP 800-38D section 8.3), and all members share it: at
-// 50 packets a second each, 100 members are there after 10 days, and 1,000 after a day.
+// Period is the lifetime of a packet key. AES-GCM with random nonces allows 2³² messages per
+// key (NIST SP 800-38D section 8.3), and all members share the key. At 50 packets a second
+// each, 100 members reach that in 10 days and 1,000 in one.
 //
-// Keys of a sender's own would need its name before its packet is decrypted, which
-// memberlist's has not. Keys by the day need a clock that is right to a day, without
-// which certificates don't work either, and nobody has to agree with anybody.
+// Per-sender keys would need the sender's name before decryption, which memberlist packets
+// lack. Daily keys need no coordination, only clocks accurate to a day, which certificates
+// require anyway.
 const Period = 24 * time.Hour
 
-// ID names a secret where it must not be said: the start of a hash of it.
+// ID identifies a secret by a truncated hash, without revealing it.
 type ID uint32
 
-// String is what logs, lists and commands call a key.
+// String returns the 8 hexadecimal digits used in logs and commands.
 func (id ID) String() string { return fmt.Sprintf("%08x", uint32(id)) }
 
-// ParseID reads what String gives.
+// ParseID parses the output of [ID.String].
 func ParseID(s string) (ID, error) {
 	n, err := strconv.ParseUint(s, 16, 32)
 	if err != nil || len(s) != 8 {
@@ -53,16 +51,16 @@ func ParseID(s string) (ID, error) {
 	return ID(n), nil
 }
 
-// Secret is what all members share. Whatever prints it prints its ID.
+// Secret is a gossip key shared by all members. Formatting or logging it prints only its ID.
 type Secret [Size]byte
 
-// New makes a secret.
+// New generates a random secret.
 func New() (s Secret) {
 	_, _ = rand.Read(s[:]) // never fails
 	return s
 }
 
-// derive gives a key for one use. It fails only for sizes that are not used here.
+// derive derives a key for the given purpose. HKDF cannot fail at this size.
 func (s Secret) derive(use string) []byte {
 	b, err := hkdf.Key(sha256.New, s[:], nil, use, Size)
 	if err != nil {
@@ -71,26 +69,25 @@ func (s Secret) derive(use string) []byte {
 	return b
 }
 
-// ID names the secret.
+// ID returns the secret's identifier.
 func (s Secret) ID() ID { return ID(binary.BigEndian.Uint32(s.derive("rhumb gossip key id v1"))) }
 
-// String is the ID.
+// String returns the ID, never the secret.
 func (s Secret) String() string { return s.ID().String() }
 
-// GoString is the ID.
+// GoString returns the ID, never the secret.
 func (s Secret) GoString() string { return s.String() }
 
-// LogValue is the ID.
+// LogValue returns the ID, never the secret.
 func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 
-// MarshalText is the ID, for whoever writes it as JSON.
+// MarshalText returns the ID, so that JSON output does not leak the secret.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// Ring is the secrets that a member holds; the first is the one that it sends with.
-// It is immutable.
+// Ring is an immutable keyring. The first secret is the primary, used for encryption.
 type Ring []Secret
 
-// Parse reads a key file: a secret a line, in base64.
+// Parse parses a key file with one base64 secret per line.
 func Parse(text string) (Ring, error) {
 	var r Ring
 	for i, line := range strings.Split(strings.TrimSpace(text), "\n") {
@@ -103,7 +100,7 @@ func Parse(text string) (Ring, error) {
 	return r, r.Check()
 }
 
-// Text is the ring as a key file has it.
+// Text returns the keyring in key file format.
 func (r Ring) Text() string {
 	var out strings.Builder
 	for _, s := range r {
@@ -112,7 +109,7 @@ func (r Ring) Text() string {
 	return out.String()
 }
 
-// Check reports what makes a ring that can't be used.
+// Check returns an error if the keyring is empty, too large or has duplicates.
 func (r Ring) Check() error {
 	if len(r) == 0 || len(r) > Max {
 		return fmt.Errorf("%d gossip keys, want 1 to %d", len(r), Max)
@@ -125,7 +122,7 @@ func (r Ring) Check() error {
 	return nil
 }
 
-// IDs names the secrets in their order.
+// IDs returns the IDs of the secrets, in order.
 func (r Ring) IDs() []ID {
 	out := make([]ID, len(r))
 	for i, s := range r {
@@ -138,7 +135,7 @@ func (r Ring) find(id ID) int {
 	return slices.IndexFunc(r, func(s Secret) bool { return s.ID() == id })
 }
 
-// Find gives a secret by its ID.
+// Find returns the secret with the given ID.
 func (r Ring) Find(id ID) (Secret, bool) {
 	if i := r.find(id); i >= 0 {
 		return r[i], true
@@ -146,13 +143,13 @@ func (r Ring) Find(id ID) (Secret, bool) {
 	return Secret{}, false
 }
 
-// Add is the ring with a further secret, to receive with.
+// Add returns a copy of r with s appended.
 func (r Ring) Add(s Secret) (Ring, error) {
 	out := append(slices.Clone(r), s)
 	return out, out.Check()
 }
 
-// Use is the ring that sends with the secret of that ID, itself if it has none.
+// Use returns r with id as the primary key, or r unchanged if id is not in it.
 func (r Ring) Use(id ID) Ring {
 	i := r.find(id)
 	if i <= 0 {
@@ -161,8 +158,8 @@ func (r Ring) Use(id ID) Ring {
 	return slices.Concat(Ring{r[i]}, r[:i], r[i+1:])
 }
 
-// Drop is the ring without some secrets. The last one stays: without any, a member
-// would speak to nobody.
+// Drop returns r without the given secrets. If none would remain, the primary is kept so that
+// the member can still communicate.
 func (r Ring) Drop(gone []ID) Ring {
 	out := slices.DeleteFunc(slices.Clone(r), func(s Secret) bool { return slices.Contains(gone, s.ID()) })
 	if len(out) == 0 {
@@ -171,9 +168,8 @@ func (r Ring) Drop(gone []ID) Ring {
 	return out
 }
 
-// Packet gives the keys of packets at a time, the one to send with first: each
-// secret's of today, and of yesterday and tomorrow for those whose clocks differ, and
-// for packets that were sent before midnight.
+// Packet derives the packet keys for now, primary first. Each secret yields keys for today,
+// yesterday and tomorrow, to cover clock skew and packets in flight at midnight.
 func (r Ring) Packet(now time.Time) [][]byte {
 	today := now.Unix() / int64(Period/time.Second)
 	var out [][]byte

@@ -7,23 +7,22 @@ import (
 	"strings"
 )
 
-// Holding is what a member that is alive says of its keys.
+// Holding is the keyring status reported by a live member.
 type Holding struct {
 	Member string
-	// Held are the keys that it decrypts with; the first encrypts. Empty: it has not
-	// said so yet.
+	// Held lists the installed keys, primary first. It is empty until the member reports.
 	Held []ID
-	// Kept are those that it would have after a restart.
+	// Kept lists the keys persisted in the member's key file.
 	Kept []ID
 }
 
-// ErrRefused is wrapped by the error of a step that would cut members off.
+// ErrRefused is wrapped by errors for changes that would disconnect members.
 var ErrRefused = errors.New("refused")
 
-// shown is how many members an error names.
-const shown = 5
+// maxNames is the maximum number of members named in an error.
+const maxNames = 5
 
-// names are those of the members of which something is true.
+// names formats the names of the matching members for an error message.
 func names(members []Holding, is func(Holding) bool) string {
 	var out []string
 	for _, m := range members {
@@ -32,14 +31,14 @@ func names(members []Holding, is func(Holding) bool) string {
 		}
 	}
 	slices.Sort(out)
-	if more := len(out) - shown; more > 0 {
-		out = append(out[:shown], fmt.Sprintf("%d more", more))
+	if more := len(out) - maxNames; more > 0 {
+		out = append(out[:maxNames], fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(out, ", ")
 }
 
-// MayUse is nil if every member that is alive holds the key, so that nobody is cut off
-// when others send with it. Else it wraps ErrRefused and names who does not.
+// MayUse checks that every member has the key, so that it can safely become primary. The error
+// wraps ErrRefused and names the members that lack it.
 func MayUse(id ID, members []Holding) error {
 	if who := names(members, func(m Holding) bool { return !slices.Contains(m.Held, id) }); who != "" {
 		return fmt.Errorf("%w: key %s is not installed on %s, which would be disconnected; retry in a few seconds", ErrRefused, id, who)
@@ -47,19 +46,19 @@ func MayUse(id ID, members []Holding) error {
 	return nil
 }
 
-// MayRemove is nil if no member that is alive sends with the key, and none would have only
-// it after a restart. Else it wraps ErrRefused and names who does.
+// MayRemove checks that no member encrypts with the key or would have only that key after a
+// restart. The error wraps ErrRefused and names those members.
 func MayRemove(id ID, members []Holding) error {
 	if who := names(members, func(m Holding) bool { return len(m.Held) == 0 || m.Held[0] == id }); who != "" {
 		return fmt.Errorf("%w: %s may still encrypt with key %s; use another key first and wait a few seconds", ErrRefused, who, id)
 	}
-	if who := names(members, func(m Holding) bool { return !slices.ContainsFunc(m.Kept, m.kept(id)) }); who != "" {
+	if who := names(members, func(m Holding) bool { return !slices.ContainsFunc(m.Kept, m.installedExcept(id)) }); who != "" {
 		return fmt.Errorf("%w: after a restart %s would have only key %s because the key file could not be written; add the new key to gossip.key_file there", ErrRefused, who, id)
 	}
 	return nil
 }
 
-// kept reports of a key whether it would serve after a restart without another.
-func (m Holding) kept(without ID) func(ID) bool {
+// installedExcept returns a predicate that matches installed keys other than without.
+func (m Holding) installedExcept(without ID) func(ID) bool {
 	return func(id ID) bool { return id != without && slices.Contains(m.Held, id) }
 }

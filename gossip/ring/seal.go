@@ -7,11 +7,11 @@ import (
 	"fmt"
 )
 
-// Box is where a member gets keys from others, so that who has stolen the last key does
-// not learn the next. Its private part lives as long as the process.
+// Box is a per-process key pair for receiving gossip keys, so that a stolen gossip key does
+// not reveal its replacement.
 type Box struct{ key hpke.PrivateKey }
 
-// NewBox makes a box.
+// NewBox generates a key pair.
 func NewBox() (*Box, error) {
 	private, err := ecdh.X25519().GenerateKey(rand.Reader)
 	if err != nil {
@@ -24,13 +24,13 @@ func NewBox() (*Box, error) {
 	return &Box{key}, nil
 }
 
-// Public is what others seal with. It must reach them signed.
+// Public returns the public key for [Seal]. It must be distributed in a signed record.
 func (b *Box) Public() []byte { return b.key.PublicKey().Bytes() }
 
-// purpose binds a sealed key to its use and to who it is for.
+// purpose returns the HPKE info string, which binds a sealed key to its use and recipient.
 func purpose(member string) []byte { return []byte("rhumb gossip key for " + member) }
 
-// Open reads a secret that was sealed for a member.
+// Open decrypts a secret that was sealed for member.
 func (b *Box) Open(member string, sealed []byte) (Secret, error) {
 	text, err := hpke.Open(b.key, hpke.HKDFSHA256(), hpke.AES256GCM(), purpose(member), sealed)
 	if err != nil || len(text) != Size {
@@ -39,8 +39,7 @@ func (b *Box) Open(member string, sealed []byte) (Secret, error) {
 	return Secret(text), nil
 }
 
-// Seal makes a secret readable for the member whose box has that public part, and for
-// nobody else (HPKE, RFC 9180).
+// Seal encrypts a secret to a member's public key with HPKE (RFC 9180).
 func Seal(s Secret, member string, public []byte) ([]byte, error) {
 	point, err := ecdh.X25519().NewPublicKey(public)
 	if err != nil {

@@ -5,24 +5,24 @@ import (
 	"sync"
 )
 
-// Door is a listener for streams that were accepted already: its Take can be [Options].Secure.
+// Door is a net.Listener fed with already accepted connections. Use its Take method as
+// [Options].Secure.
 type Door struct {
-	conns chan net.Conn // nil if nobody listens
+	conns chan net.Conn // nil until Open
 	done  chan struct{}
 	close sync.Once
 }
 
-// NewDoor is shut: who knocks is turned away.
+// NewDoor returns a listener that rejects connections until Open is called.
 func NewDoor() *Door { return &Door{done: make(chan struct{})} }
 
-// Open has the door be listened at, by whom it is given to. It is called once, before the
-// sockets start.
+// Open enables the listener and returns it. Call it once, before the sockets start.
 func (d *Door) Open() net.Listener {
-	d.conns = make(chan net.Conn, 16) // the directors of a fleet at once
+	d.conns = make(chan net.Conn, 16) // enough for all directors to connect at once
 	return d
 }
 
-// Take hands a stream over to who listens. It does not wait.
+// Take queues c for Accept without blocking. It closes c if the listener is full or not open.
 func (d *Door) Take(c net.Conn) {
 	select {
 	case d.conns <- c:

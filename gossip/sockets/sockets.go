@@ -1,7 +1,7 @@
-// Package sockets is memberlist's transport over one TCP and one UDP port. It differs
-// from memberlist's own in that it binds without starting anything (so that a
-// taken port shows at once, and the port is known before the node runs), bounds
-// and counts streams, ends all of them when shut down, and can impair a link.
+// Package sockets implements a memberlist transport on one TCP and UDP port. Unlike
+// memberlist's own, it binds without starting goroutines, so the port and bind errors are
+// known early. It also sets stream deadlines, counts bytes, closes all streams on shutdown and
+// can simulate network faults.
 package sockets
 
 import (
@@ -22,45 +22,44 @@ import (
 )
 
 const (
-	// dialTimeout bounds connecting: twice the longest round trip between regions
-	// and one lost SYN (repeated after 1 s). memberlist's own timeout, 5 s, is for
-	// the whole exchange, and a black hole must not hold a rejoin up that long.
+	// dialTimeout allows twice the longest inter-region RTT plus one SYN retransmission (1 s).
+	// memberlist's 5 s timeout covers the whole exchange and would let an unresponsive address
+	// stall a rejoin.
 	dialTimeout = 2 * time.Second
-	// bindTries is how often a free port is looked for that is free for both TCP
-	// and UDP.
+	// bindTries is the number of attempts to find a port that is free for both TCP and UDP.
 	bindTries = 10
-	// receiveBuffer is asked of the kernel for packets: 2 s of statuses of 200
-	// members, should the process be stopped for a moment.
+	// receiveBuffer is the requested UDP buffer size. It holds 2 s of statuses from 200 members
+	// while the process is paused.
 	receiveBuffer = 1 << 20
 )
 
-// Impairment is what a link suffers, for demos and drills.
+// Impairment describes simulated network faults for demos and drills.
 type Impairment struct {
-	Delay time.Duration    // of everything sent, one way
-	Loss  regions.Permille // of packets sent
-	Cut   bool             // nothing passes, either way, and nobody is told
+	Delay time.Duration    // one-way latency added to outgoing traffic
+	Loss  regions.Permille // share of outgoing packets dropped
+	Cut   bool             // silently drop all traffic in both directions
 }
 
-// Options say where to listen, and who is told of what passes.
+// Options configures the transport.
 type Options struct {
-	// Bind is where to listen, TCP and UDP; port 0 takes a free one.
+	// Bind is the TCP and UDP listen address. Port 0 picks a free port.
 	Bind netip.AddrPort
-	// Advertise is what others connect to; zero is the address bound. With port 0 the
-	// bound port is taken.
+	// Advertise is the address that peers connect to. It defaults to the bound address, and port 0
+	// means the bound port.
 	Advertise netip.AddrPort
-	// Impair worsens the link to and from an address, if set. It must not block.
+	// Impair, if set, returns the faults to simulate for a peer. It must not block.
 	Impair func(peer netip.Addr) Impairment
-	// Allowed are the networks that are heard; empty is all.
+	// Allowed restricts incoming traffic to these networks. Empty allows all.
 	Allowed []netip.Prefix
-	// Secure takes streams that begin as TLS does, which memberlist's never do, until their end;
-	// nil is nobody.
+	// Secure, if set, takes ownership of connections that start with a TLS handshake. memberlist's
+	// never do.
 	Secure func(net.Conn)
-	// Count is told of bytes: direction is sent, received or refused (of a network that is
-	// not heard), way packet or stream.
+	// Count records traffic. direction is "sent", "received" or "refused" (outside Allowed), and
+	// way is "packet" or "stream".
 	Count func(direction, way string, bytes int)
 }
 
-// Sockets is the transport. Make it with [Bind], then [Sockets.Start] it.
+// Sockets is a memberlist transport. Create it with [Bind], then call [Sockets.Start].
 type Sockets struct {
 	tcp       *net.TCPListener
 	udp       *net.UDPConn
@@ -82,7 +81,7 @@ type Sockets struct {
 
 var _ memberlist.NodeAwareTransport = (*Sockets)(nil)
 
-// Bind opens the sockets and starts nothing.
+// Bind opens the sockets without starting any goroutines.
 func Bind(o Options) (*Sockets, error) {
 	s := &Sockets{
 		opts:    o,
@@ -129,32 +128,32 @@ func (s *Sockets) listen(at netip.AddrPort) error {
 	return nil
 }
 
-// Start begins to receive.
+// Start begins receiving packets and accepting connections.
 func (s *Sockets) Start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed { // meanwhile, and may be waiting for what runs
+	if s.closed { // Shutdown may already be waiting on wg
 		return
 	}
 	s.wg.Go(s.receive)
 	s.wg.Go(s.accept)
 }
 
-// link is what the link to a peer suffers.
-func (s *Sockets) link(peer netip.Addr) Impairment {
+// impairment returns the simulated faults for a peer.
+func (s *Sockets) impairment(peer netip.Addr) Impairment {
 	if s.opts.Impair == nil {
 		return Impairment{}
 	}
 	return s.opts.Impair(peer.Unmap())
 }
 
-// hears reports whether a peer is in a network that is heard.
-func (s *Sockets) hears(peer netip.Addr) bool {
+// isAllowed reports whether a peer is in an allowed network.
+func (s *Sockets) isAllowed(peer netip.Addr) bool {
 	return len(s.opts.Allowed) == 0 || slices.ContainsFunc(s.opts.Allowed, func(p netip.Prefix) bool { return p.Contains(peer.Unmap()) })
 }
 
 func (s *Sockets) receive() {
-	buf := make([]byte, 64<<10) // the most a UDP packet holds
+	buf := make([]byte, 64<<10) // maximum UDP packet size
 	for {
 		size, from, err := s.udp.ReadFromUDPAddrPort(buf)
 		at := time.Now()
@@ -162,12 +161,12 @@ func (s *Sockets) receive() {
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			continue // of an earlier send, as ECONNREFUSED; reading goes on
+			continue // error from an earlier send, such as ECONNREFUSED
 		}
-		if size == 0 || s.link(from.Addr()).Cut {
+		if size == 0 || s.impairment(from.Addr()).Cut {
 			continue
 		}
-		if !s.hears(from.Addr()) {
+		if !s.isAllowed(from.Addr()) {
 			s.opts.Count("refused", "packet", size)
 			continue
 		}
@@ -182,7 +181,7 @@ func (s *Sockets) receive() {
 }
 
 func (s *Sockets) accept() {
-	const pause = 50 * time.Millisecond // when there are no file descriptors left
+	const pause = 50 * time.Millisecond // backoff when out of file descriptors
 	for {
 		c, err := s.tcp.AcceptTCP()
 		if errors.Is(err, net.ErrClosed) {
@@ -197,11 +196,11 @@ func (s *Sockets) accept() {
 			}
 		}
 		peer, _ := netip.ParseAddrPort(c.RemoteAddr().String())
-		heard := s.hears(peer.Addr())
-		if !heard {
+		allowed := s.isAllowed(peer.Addr())
+		if !allowed {
 			s.opts.Count("refused", "stream", 0)
 		}
-		if !heard || s.link(peer.Addr()).Cut {
+		if !allowed || s.impairment(peer.Addr()).Cut {
 			_ = c.Close()
 			continue
 		}
@@ -209,12 +208,11 @@ func (s *Sockets) accept() {
 		if !ok {
 			return
 		}
-		s.wg.Go(func() { s.sort(wrapped) })
+		s.wg.Go(func() { s.demux(wrapped) })
 	}
 }
 
-// track takes a connection over, so that Shutdown ends it. ok is false after
-// that.
+// track registers c to be closed by Shutdown. After Shutdown it closes c and returns false.
 func (s *Sockets) track(c net.Conn, peer netip.Addr) (*stream, bool) {
 	x := &stream{Conn: c, s: s, peer: peer}
 	s.mu.Lock()
@@ -238,7 +236,7 @@ func (s *Sockets) WriteTo(b []byte, addr string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, fmt.Errorf("send a packet: %w", err)
 	}
-	link := s.link(to.Addr())
+	link := s.impairment(to.Addr())
 	if link.Cut || link.Loss > 0 && regions.Permille(rand.IntN(int(regions.Whole))) < link.Loss {
 		return time.Now(), nil
 	}
@@ -263,9 +261,8 @@ func (s *Sockets) PacketCh() <-chan *memberlist.Packet { return s.packets }
 // StreamCh implements memberlist.Transport.
 func (s *Sockets) StreamCh() <-chan net.Conn { return s.streams }
 
-// DialTimeout implements memberlist.Transport. Connecting takes at most 2 s, and
-// the timeout then bounds all that is written and read, since memberlist sets no
-// deadline for some of it.
+// DialTimeout implements memberlist.Transport. Connecting takes at most 2 s. The timeout then
+// applies to all reads and writes, because memberlist omits some deadlines.
 func (s *Sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	to, err := netip.ParseAddrPort(addr)
 	if err != nil {
@@ -278,7 +275,7 @@ func (s *Sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 		return nil, net.ErrClosed
 	}
 	defer forget()
-	link := s.link(to.Addr())
+	link := s.impairment(to.Addr())
 	if link.Cut {
 		<-ctx.Done()
 		return nil, fmt.Errorf("connect to %s: %w", to, ctx.Err())
@@ -306,8 +303,8 @@ func (s *Sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration
 	return s.DialTimeout(a.Addr, timeout)
 }
 
-// cancelOnShutdown has Shutdown call cancel until forget is called. ok is false
-// after Shutdown.
+// cancelOnShutdown registers cancel with Shutdown until forget is called. ok is false after
+// Shutdown.
 func (s *Sockets) cancelOnShutdown(cancel context.CancelFunc) (forget func(), ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -324,7 +321,7 @@ func (s *Sockets) cancelOnShutdown(cancel context.CancelFunc) (forget func(), ok
 	}, true
 }
 
-// Shutdown closes the sockets and every stream, at once. It can be called again.
+// Shutdown immediately closes the sockets and all streams. It is idempotent.
 func (s *Sockets) Shutdown() error {
 	s.mu.Lock()
 	if s.closed {

@@ -7,24 +7,24 @@ import (
 	"time"
 )
 
-// stream is a connection that Shutdown ends.
+// stream is a tracked connection that Shutdown closes.
 type stream struct {
 	net.Conn
 	s    *Sockets
 	peer netip.Addr
 }
 
-// Read counts what it reads.
+// Read implements net.Conn and counts the bytes read.
 func (c *stream) Read(b []byte) (int, error) {
 	got, err := c.Conn.Read(b)
 	c.s.opts.Count("received", "stream", got)
 	return got, err
 }
 
-// Write delays and loses as the link does, and counts. A stream that failed is
-// closed, since memberlist forgets one to which it could not write the label.
+// Write applies simulated faults and counts the bytes written. It closes the stream on error,
+// because memberlist leaks a connection when writing the label fails.
 func (c *stream) Write(b []byte) (int, error) {
-	link := c.s.link(c.peer)
+	link := c.s.impairment(c.peer)
 	if link.Cut {
 		return len(b), nil
 	}
@@ -63,21 +63,22 @@ func wait(done <-chan struct{}, d time.Duration) bool {
 }
 
 const (
-	// handshake is the first byte of TLS (RFC 8446 section 5.1). memberlist's streams begin with
-	// the type of a message, of which there are 14, or of a label, 244.
+	// handshake is the first byte of a TLS connection (RFC 8446 section 5.1). memberlist streams
+	// start with one of 14 message types or the label marker, 244.
 	handshake = 22
-	// firstByte is how long it may take to come, as long as memberlist waits for a message.
-	firstByte = 5 * time.Second
+	// firstByteTimeout bounds the wait for a connection's first byte and matches memberlist's stream
+	// timeout.
+	firstByteTimeout = 5 * time.Second
 )
 
-// begun is a stream of which the first byte was read already.
-type begun struct {
+// peekedStream is a stream whose first byte has already been read.
+type peekedStream struct {
 	*stream
 	first []byte
 }
 
-// Read gives the first byte first.
-func (c *begun) Read(b []byte) (int, error) {
+// Read returns the peeked byte before the rest of the stream.
+func (c *peekedStream) Read(b []byte) (int, error) {
 	if len(c.first) == 0 || len(b) == 0 {
 		return c.stream.Read(b)
 	}
@@ -86,29 +87,28 @@ func (c *begun) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// sort hands a stream over to whom it is for.
-func (s *Sockets) sort(c *stream) {
+// demux passes a connection to the TLS handler or to memberlist, based on its first byte.
+func (s *Sockets) demux(c *stream) {
 	if s.opts.Secure == nil {
-		s.give(c)
+		s.passToMemberlist(c)
 		return
 	}
 	first := make([]byte, 1)
-	_ = c.SetReadDeadline(time.Now().Add(firstByte))
+	_ = c.SetReadDeadline(time.Now().Add(firstByteTimeout))
 	if _, err := io.ReadFull(c, first); err != nil {
 		_ = c.Close()
 		return
 	}
 	_ = c.SetReadDeadline(time.Time{})
-	x := &begun{c, first}
+	x := &peekedStream{c, first}
 	if first[0] == handshake {
 		s.opts.Secure(x)
 		return
 	}
-	s.give(x)
+	s.passToMemberlist(x)
 }
 
-// give gives a stream to memberlist.
-func (s *Sockets) give(c net.Conn) {
+func (s *Sockets) passToMemberlist(c net.Conn) {
 	select {
 	case s.streams <- c:
 	case <-s.done:

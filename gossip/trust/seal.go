@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// Seal signs a body and gives its envelope.
+// Seal signs a body and returns the encoded envelope.
 func Seal(id *fleet.Identity, body *wire.Body) ([]byte, error) {
 	signed, err := wire.EncodeBody(body)
 	if err != nil {
@@ -17,8 +17,8 @@ func Seal(id *fleet.Identity, body *wire.Body) ([]byte, error) {
 	return wire.EncodeEnvelope(&wire.Envelope{Body: signed, KeyId: id.Cert.KeyID[:], Sig: id.Sign(fleet.EnvelopeDomain, signed)})
 }
 
-// SignOverride gives an operator's word as it travels, to be handed to any member's
-// gossip.Node.Submit. The owner is the certificate's.
+// SignOverride returns a signed envelope for gossip.Node.Submit. It sets the override's owner
+// to the certificate's name.
 func SignOverride(by *fleet.Identity, o override.Override) ([]byte, error) {
 	if by.Cert.Role != fleet.RoleOperator {
 		return nil, fmt.Errorf("certificate belongs to %s %q; overrides require an operator certificate (rhumb keygen operator NAME)", by.Cert.Role, by.Cert.Name)

@@ -1,4 +1,4 @@
-// Package trust decides which records to believe.
+// Package trust signs gossip records and verifies their signatures and permissions.
 package trust
 
 import (
@@ -11,25 +11,25 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// Reason says why a record changed nothing, as metrics and logs call it.
+// Reason is the cause of a record's rejection, as shown in metrics and logs.
 type Reason string
 
-// The reasons.
+// Rejection reasons.
 const (
-	Malformed  Reason = "malformed"   // can't be read, or breaks a bound
-	UnknownKey Reason = "unknown-key" // no certificate yet; asked for
-	Expired    Reason = "expired"     // the signer's certificate
-	Forged     Reason = "forged"      // the signature is not the key's
-	Name       Reason = "name"        // the signer speaks for another
-	Role       Reason = "role"        // the signer's role does not say such things
+	Malformed  Reason = "malformed"   // cannot be decoded or exceeds a limit
+	UnknownKey Reason = "unknown-key" // the signer's certificate has not been received yet
+	Expired    Reason = "expired"     // the certificate is outside its validity period
+	Forged     Reason = "forged"      // invalid signature
+	Name       Reason = "name"        // the certificate does not cover the origin or region
+	Role       Reason = "role"        // the signer's role may not publish this kind
 	Grant      Reason = "grant"       // endpoints or slots that the certificate does not allow
-	Replayed   Reason = "replayed"    // not newer than what is known
-	TooMany    Reason = "too-many"    // no room for more of this certificate
-	Ahead      Reason = "ahead"       // of a time that has not come
+	Replayed   Reason = "replayed"    // not newer than the stored version
+	TooMany    Reason = "too-many"    // the signer's storage quota is full
+	Ahead      Reason = "ahead"       // timestamp too far in the future
 )
 
-// Signers are the roles that may sign each kind. Kinds that are not here,
-// unknown ones among them, are anybody's of the fleet.
+// Signers maps each record kind to the role that may sign it. Any fleet certificate may sign
+// unlisted or unknown kinds.
 var Signers = map[wire.Kind]fleet.Role{
 	wire.Kind_STATUS:      fleet.RoleRegion,
 	wire.Kind_PODS:        fleet.RoleRegion,
@@ -41,21 +41,20 @@ var Signers = map[wire.Kind]fleet.Role{
 	wire.Kind_KEYRING:     fleet.RoleDirector,
 }
 
-// Judgement is what is found of an envelope.
+// Judgement is the result of verifying an envelope: the decoded payload or a rejection reason.
 type Judgement struct {
 	Status  *regions.Status   // of a STATUS
 	Row     *regions.SpillRow // of a SPILL
 	Digest  *wire.Digest      // of a DIGEST
 	Keyring *wire.Keyring     // of a KEYRING
-	Reason  Reason            // empty if the record is good
+	Reason  Reason            // empty if the record is valid
 	Err     error             // details of the reason
 
 	Override *override.Override // of an OVERRIDE
 }
 
-// Judge decides whether a record is what its certificate lets it be. It is the
-// whole of the trust in others' words: a pure function of the envelope, the
-// certificate behind its key id, and the time.
+// Judge verifies a record's signature and checks that cert permits its origin, kind and
+// content. It is a pure function and the only authorization check for records.
 func Judge(env *wire.Envelope, body *wire.Body, cert *fleet.Cert, now time.Time) Judgement {
 	if err := cert.Valid(now); err != nil {
 		return Judgement{Reason: Expired, Err: err}
@@ -69,7 +68,7 @@ func Judge(env *wire.Envelope, body *wire.Body, cert *fleet.Cert, now time.Time)
 	if want, ok := Signers[body.GetKind()]; ok && want != cert.Role {
 		return Judgement{Reason: Role, Err: fmt.Errorf("%w: %s %q may not sign this kind of record", fleet.ErrRefused, cert.Role, cert.Name)}
 	}
-	j := contents(body, cert)
+	j := checkPayload(body, cert)
 	if j.Override != nil {
 		if ahead := j.Override.At.Time().Sub(now); ahead > override.Ahead {
 			return Judgement{Reason: Ahead, Err: fmt.Errorf("%w: override timestamp %s is %s ahead of this machine's clock; synchronize the clocks",
@@ -79,11 +78,10 @@ func Judge(env *wire.Envelope, body *wire.Body, cert *fleet.Cert, now time.Time)
 	return j
 }
 
-// contents reads what a record says, as far as its kind is known, and holds it against the
-// certificate.
-func contents(body *wire.Body, cert *fleet.Cert) Judgement {
+// checkPayload decodes the payload of a known kind and checks it against the certificate.
+func checkPayload(body *wire.Body, cert *fleet.Cert) Judgement {
 	var j Judgement
-	region := cert.Name // of which it speaks
+	region := cert.Name // the region that the payload describes
 	var err error
 	switch body.GetKind() {
 	case wire.Kind_STATUS:

@@ -13,18 +13,17 @@ import (
 )
 
 const (
-	// ask is what a director sends over a link for a second stream, and what that begins with,
-	// before the agent's name. No message of gossip begins so.
-	ask = "\x00"
-	// callTimeout bounds a second stream from its beginning to its end.
+	// dialBackMarker is the message with which a director requests a second connection. It also prefixes the
+	// agent's name on that connection. No gossip message starts with this byte.
+	dialBackMarker = "\x00"
+	// callTimeout bounds the lifetime of a dial-back connection.
 	callTimeout = 10 * time.Second
 )
 
-// errNoLink is the error of calling whom there is no stream to.
 var errNoLink = errors.New("no open link to the member")
 
-// Call has a linked agent open a second stream, by which this side asks it something as by one
-// that it had opened itself. It lasts for ten seconds.
+// Call asks a linked agent to dial back and returns that connection, which the caller can use
+// as if it had dialed. It has a ten-second deadline.
 func (h *Hub) Call(ctx context.Context, name string) (net.Conn, error) {
 	h.mu.Lock()
 	l := h.links[name]
@@ -32,9 +31,9 @@ func (h *Hub) Call(ctx context.Context, name string) (net.Conn, error) {
 	if l == nil {
 		return nil, errNoLink
 	}
-	l.put(ask, []byte(ask))
+	l.put(dialBackMarker, []byte(dialBackMarker))
 	select {
-	case c := <-l.called:
+	case c := <-l.dialBacks:
 		return c, nil
 	case <-l.done:
 		return nil, errNoLink
@@ -43,8 +42,8 @@ func (h *Hub) Call(ctx context.Context, name string) (net.Conn, error) {
 	}
 }
 
-// called hands a second stream to who waits for it, and reports whether somebody does.
-func (h *Hub) called(name string, conn net.Conn) bool {
+// deliverDialBack passes a dial-back connection to a waiting Call and reports whether there was one.
+func (h *Hub) deliverDialBack(name string, conn net.Conn) bool {
 	h.mu.Lock()
 	l := h.links[name]
 	h.mu.Unlock()
@@ -53,20 +52,20 @@ func (h *Hub) called(name string, conn net.Conn) bool {
 	}
 	_ = conn.SetDeadline(time.Now().Add(callTimeout))
 	select {
-	case l.called <- conn:
+	case l.dialBacks <- conn:
 		return true
-	default: // whoever asked has gone
+	default: // the caller gave up
 		return false
 	}
 }
 
-// answer opens a second stream to a director, and gives it to who answers its questions.
-func (h *Hub) answer(ctx context.Context, to netip.AddrPort, dial Dialer) error {
+// dialBack opens a second connection to a director and passes it to Options.Serve.
+func (h *Hub) dialBack(ctx context.Context, to netip.AddrPort, dial Dialer) error {
 	secure, _, err := h.connect(ctx, to.String(), dial)
 	if err != nil {
 		return err
 	}
-	if err := writeFrame(secure, []byte(ask+h.opts.Name)); err != nil {
+	if err := writeFrame(secure, []byte(dialBackMarker+h.opts.Name)); err != nil {
 		return errors.Join(err, secure.Close())
 	}
 	_ = secure.SetDeadline(time.Now().Add(callTimeout))
@@ -74,10 +73,10 @@ func (h *Hub) answer(ctx context.Context, to netip.AddrPort, dial Dialer) error 
 	return nil
 }
 
-// answers opens a second stream each time that it is asked for, until asked is closed.
-func (h *Hub) answers(ctx context.Context, asked <-chan struct{}, p Peer, dial Dialer) {
-	for range asked {
-		if err := h.answer(ctx, p.Addr, dial); err != nil {
+// dialBackLoop dials back once per request until the channel is closed.
+func (h *Hub) dialBackLoop(ctx context.Context, requests <-chan struct{}, p Peer, dial Dialer) {
+	for range requests {
+		if err := h.dialBack(ctx, p.Addr, dial); err != nil {
 			h.opts.Log.Info("failed to dial back to director", "of", p.Name, "err", err)
 		}
 	}

@@ -12,57 +12,57 @@ import (
 // link is one open stream.
 type link struct {
 	conn *tls.Conn
-	wake chan struct{} // holds one wake-up of who writes
-	done chan struct{} // closed when nothing is read any more
+	wake chan struct{} // capacity 1; wakes the writer
+	done chan struct{} // closed when the reader exits
 
-	called chan net.Conn // second streams that the other side opens, to who waits for one
+	dialBacks chan net.Conn // delivers dial-back connections to Call
 
-	mu   sync.Mutex
-	lane *lane.Lane // guarded by mu
-	last bool       // nothing comes after what waits; guarded by mu
+	mu    sync.Mutex
+	queue *lane.Lane // guarded by mu
+	last  bool       // close once the queue is empty; guarded by mu
 }
 
 func newLink(conn *tls.Conn) *link {
-	return &link{conn: conn, wake: make(chan struct{}, 1), done: make(chan struct{}), called: make(chan net.Conn), lane: lane.New(room)}
+	return &link{conn: conn, wake: make(chan struct{}, 1), done: make(chan struct{}), dialBacks: make(chan net.Conn), queue: lane.New(queueSize)}
 }
 
-// put hands a message over. One too many is lost, as a packet can be.
+// put queues a message. If the queue is full it is dropped, like a lost packet.
 func (l *link) put(key string, m []byte) {
 	l.mu.Lock()
-	l.lane.Put(key, m)
+	l.queue.Put(key, m)
 	l.mu.Unlock()
-	l.nudge()
+	l.notify()
 }
 
-// finish ends the stream once all that waits is written.
+// finish closes the stream after the queued messages are written.
 func (l *link) finish() {
 	l.mu.Lock()
 	l.last = true
 	l.mu.Unlock()
-	l.nudge()
+	l.notify()
 }
 
-func (l *link) nudge() {
+func (l *link) notify() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
 	}
 }
 
-// run reads and writes until the stream ends, or the other side may not speak any more.
-func (l *link) run(take func([]byte), holds func() bool) error {
+// run serves the link until it closes or the peer's certificate becomes invalid.
+func (l *link) run(take func([]byte), certValid func() bool) error {
 	var writer sync.WaitGroup
 	writer.Go(l.write)
 	defer writer.Wait()
 	defer close(l.done)
 	defer func() { _ = l.conn.Close() }()
 	for {
-		_ = l.conn.SetReadDeadline(time.Now().Add(quiet))
+		_ = l.conn.SetReadDeadline(time.Now().Add(idleTimeout))
 		m, err := readFrame(l.conn, maxFrame)
 		if err != nil {
 			return err
 		}
-		if !holds() {
+		if !certValid() {
 			return errRevoked
 		}
 		if len(m) > 0 {
@@ -71,17 +71,17 @@ func (l *link) run(take func([]byte), holds func() bool) error {
 	}
 }
 
-// write sends what waits and, each second, a sign of life.
+// write sends queued messages, and a keepalive every second.
 func (l *link) write() {
-	life := time.NewTicker(lifeEvery)
-	defer life.Stop()
+	keepalive := time.NewTicker(keepaliveInterval)
+	defer keepalive.Stop()
 	for {
 		l.mu.Lock()
-		m, last := l.lane.Take(), l.last
+		m, last := l.queue.Take(), l.last
 		l.mu.Unlock()
 		if m == nil && last {
-			// The other side reads to here and closes. To close first could take back what it
-			// has not read yet, should something be on the way from there (RFC 1122, 4.2.2.13).
+			// Half-close and let the peer close. A full close with incoming data in flight could reset the
+			// connection and discard unread data (RFC 1122, 4.2.2.13).
 			_ = l.conn.CloseWrite()
 			return
 		}
@@ -91,10 +91,10 @@ func (l *link) write() {
 				return
 			case <-l.wake:
 				continue
-			case <-life.C: // an empty frame
+			case <-keepalive.C: // send an empty keepalive frame
 			}
 		}
-		_ = l.conn.SetWriteDeadline(time.Now().Add(quiet))
+		_ = l.conn.SetWriteDeadline(time.Now().Add(idleTimeout))
 		if err := writeFrame(l.conn, m); err != nil {
 			_ = l.conn.Close()
 			return

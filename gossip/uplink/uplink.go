@@ -1,11 +1,10 @@
-// Package uplink is the way between two members of which only one can connect to the other: an
-// agent behind NAT or a closed firewall opens a TLS stream to each of some directors, and both
-// then say over it what they would send each other by packets.
+// Package uplink connects agents that cannot accept connections, such as those behind NAT, to
+// directors. The agent opens a persistent TLS stream (a link) that carries gossip messages in
+// both directions.
 //
-// The stream goes to the director's gossip port, whose other streams never begin with the byte
-// that begins TLS, and both sides show their certificates of the fleet. After the handshake come
-// frames: a length of 4 bytes, big-endian, and as many bytes. The first frame is the name of the
-// member who connected; an empty one is a sign of life.
+// Links use mutual TLS with fleet certificates on the director's gossip port, where the first
+// byte distinguishes them from memberlist streams. Each frame is a 4-byte big-endian length
+// followed by the data. The first frame is the agent's name; empty frames are keepalives.
 package uplink
 
 import (
@@ -30,51 +29,49 @@ import (
 )
 
 const (
-	// maxFrame is the largest message, the state of a push/pull, with its type.
+	// maxFrame is the size of the largest message: a push/pull state and its type byte.
 	maxFrame = wire.MaxState + 1
-	// handshakeTimeout bounds everything up to the first frame: six round trips around the
-	// world, with a packet lost.
+	// handshakeTimeout bounds setup through the first frame. It allows six worst-case RTTs and one
+	// lost packet.
 	handshakeTimeout = 5 * time.Second
-	// lifeEvery is how often a side that has nothing to say sends a sign of life, and quiet how
-	// long nothing may come before a stream is given up for another: four of them and a second,
-	// in which TCP makes up for most losses. Until then a status that is stuck in it counts as
-	// fresh when it comes, and the newest of them is right behind.
-	lifeEvery = time.Second
-	quiet     = 5 * time.Second
-	// againAfter and againMost are how long is waited before a stream is opened again, twice as
-	// long each time that it fails, and up to half as long again by chance.
-	againAfter, againMost = time.Second, 15 * time.Second
-	// room is how many messages wait for a stream: spill rows for 256 models by name, and all
-	// else.
-	room = 512
-	// maxLinks is how many streams a member has: agents that can't be reached are few.
+	// keepaliveInterval is the keepalive interval. A link is replaced after idleTimeout without data: four
+	// keepalives plus a second for TCP retransmission. A status delayed by less counts as fresh on
+	// arrival, but the newest one follows immediately.
+	keepaliveInterval = time.Second
+	idleTimeout       = 5 * time.Second
+	// minBackoff and maxBackoff bound the reconnect backoff, which doubles on each failure and adds
+	// up to 50% jitter.
+	minBackoff, maxBackoff = time.Second, 15 * time.Second
+	// queueSize is the send queue capacity: spill rows for 256 models plus other messages.
+	queueSize = 512
+	// maxLinks caps the links per member. Few agents are expected to need one.
 	maxLinks = 1024
 )
 
-// Peer is who is at the other end of a stream.
+// Peer identifies the remote end of a link.
 type Peer struct {
 	Name string
 	Cert *fleet.Cert
-	Addr netip.AddrPort // of the stream's other end, not to connect to
+	Addr netip.AddrPort // remote address of the connection; may not be dialable
 }
 
-// Options say who a member is, and whom it tells what.
+// Options holds a Hub's identity and callbacks.
 type Options struct {
 	Name     string
 	Identity func() *fleet.Identity
 	Roots    *fleet.Roots
 	Now      func() time.Time
 	Log      *slog.Logger
-	// Opened is told of a new stream, Closed of the end of the last one to a member, and Take of
-	// each message. They must not block for long.
+	// Opened is called for each new link, Closed when the last link to a member closes, and Take
+	// for each message. They must return promptly.
 	Opened func(Peer)
 	Closed func(name string)
 	Take   func(message []byte)
-	// Serve is given each stream on which a director asks this agent something, see [Hub.Call].
+	// Serve receives each dial-back connection on the agent; see [Hub.Call].
 	Serve func(net.Conn)
 }
 
-// Hub has the streams of one member. Make it with [New].
+// Hub manages a member's links. Create it with [New].
 type Hub struct {
 	opts Options
 
@@ -83,11 +80,11 @@ type Hub struct {
 	closed bool
 }
 
-// New makes a hub without streams.
+// New returns a Hub with no links.
 func New(o Options) *Hub { return &Hub{opts: o, links: map[string]*link{}} }
 
-// Put hands over a message for a member, and reports whether there is a stream to it. Of those
-// that wait with the same key only the newest is sent.
+// Put queues a message for a member, replacing any with the same key. It reports whether a
+// link to that member exists.
 func (h *Hub) Put(name, key string, m []byte) bool {
 	h.mu.Lock()
 	l := h.links[name]
@@ -99,8 +96,7 @@ func (h *Hub) Put(name, key string, m []byte) bool {
 	return true
 }
 
-// Leave ends all streams once all that waits is written, or after that time at the latest, and
-// begins no new one.
+// Leave refuses new links and waits up to within for the existing ones to flush and close.
 func (h *Hub) Leave(within time.Duration) {
 	h.mu.Lock()
 	h.closed = true
@@ -120,7 +116,7 @@ func (h *Hub) Leave(within time.Duration) {
 	}
 }
 
-// Close ends all streams, and any that would begin.
+// Close closes all links and refuses new ones.
 func (h *Hub) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -130,8 +126,8 @@ func (h *Hub) Close() {
 	}
 }
 
-// tls is the configuration of either side. Certificates of the fleet name members and not
-// hosts, so that the fleet's own rules say who is trusted.
+// tls returns the TLS configuration for either side. Fleet certificates name members rather
+// than hosts, so Roots.Verify replaces standard verification.
 func (h *Hub) tls(want fleet.Role, peer **fleet.Cert) *tls.Config {
 	own := func() *tls.Certificate { c := h.opts.Identity().TLS(); return &c }
 	return &tls.Config{
@@ -149,15 +145,15 @@ func (h *Hub) tls(want fleet.Role, peer **fleet.Cert) *tls.Config {
 	}
 }
 
-// Accept takes a stream that an agent has opened to this director, and returns at its end, or
-// when it is somebody else's.
+// Accept serves a connection from an agent. It returns when the link closes or the connection
+// is handed to [Hub.Call].
 func (h *Hub) Accept(conn net.Conn) {
 	if !h.accept(conn) {
 		_ = conn.Close()
 	}
 }
 
-// accept reports whether the stream is somebody else's by now.
+// accept serves conn and reports whether ownership passed to Call.
 func (h *Hub) accept(conn net.Conn) bool {
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	p := Peer{Addr: addrOf(conn)}
@@ -166,8 +162,8 @@ func (h *Hub) accept(conn net.Conn) bool {
 		h.opts.Log.Info("rejected incoming link", "from", p.Addr, "err", err)
 		return false
 	}
-	first, err := readFrame(secure, len(ask)+wire.MaxOrigin)
-	name, second := strings.CutPrefix(string(first), ask)
+	first, err := readFrame(secure, len(dialBackMarker)+wire.MaxOrigin)
+	name, second := strings.CutPrefix(string(first), dialBackMarker)
 	if err == nil && !p.Cert.Owns(name) {
 		err = fmt.Errorf("%w: name %q is not covered by the certificate of region %q", fleet.ErrRefused, name, p.Cert.Name)
 	}
@@ -176,7 +172,7 @@ func (h *Hub) accept(conn net.Conn) bool {
 		return false
 	}
 	if second {
-		return h.called(name, secure)
+		return h.deliverDialBack(name, secure)
 	}
 	p.Name = name
 	h.run(p, secure, h.opts.Take)
@@ -186,14 +182,14 @@ func (h *Hub) accept(conn net.Conn) bool {
 // Dialer opens a connection to an address, "host:port".
 type Dialer func(ctx context.Context, address string) (net.Conn, error)
 
-// Keep keeps a stream open to the director at an address, until ctx ends.
+// Keep maintains a link to the director at address, reconnecting until ctx is canceled.
 func (h *Hub) Keep(ctx context.Context, address string, dial Dialer) {
-	wait, failed := againAfter, false
+	wait, failed := minBackoff, false
 	for ctx.Err() == nil {
 		err := h.open(ctx, address, dial)
 		switch {
 		case err == nil:
-			wait, failed = againAfter, false
+			wait, failed = minBackoff, false
 		case ctx.Err() == nil && !failed:
 			failed = true
 			h.opts.Log.Warn("failed to link to director; retrying", "address", address, "err", err)
@@ -204,17 +200,15 @@ func (h *Hub) Keep(ctx context.Context, address string, dial Dialer) {
 		case <-timer.C:
 		}
 		timer.Stop()
-		wait = min(2*wait, againMost)
+		wait = min(2*wait, maxBackoff)
 	}
 }
 
-// errLinked is the error for a second stream to the same director.
 var errLinked = errors.New("already linked to this director; check gossip.links for duplicates")
 
-// errRevoked ends the stream of who is no member any more.
 var errRevoked = errors.New("peer certificate has expired or was revoked")
 
-// open opens a stream, and returns at its end, without an error if it was one.
+// open connects a link and serves it until it closes. Only setup failures return an error.
 func (h *Hub) open(ctx context.Context, address string, dial Dialer) error {
 	secure, p, err := h.connect(ctx, address, dial)
 	if err != nil {
@@ -232,25 +226,25 @@ func (h *Hub) open(ctx context.Context, address string, dial Dialer) error {
 	if err := writeFrame(secure, []byte(h.opts.Name)); err != nil {
 		return err
 	}
-	asked := make(chan struct{}, 1)
+	requests := make(chan struct{}, 1)
 	var answers sync.WaitGroup
-	answers.Go(func() { h.answers(ctx, asked, p, dial) })
+	answers.Go(func() { h.dialBackLoop(ctx, requests, p, dial) })
 	defer answers.Wait()
-	defer close(asked)
+	defer close(requests)
 	h.run(p, secure, func(m []byte) {
-		if string(m) != ask {
+		if string(m) != dialBackMarker {
 			h.opts.Take(m)
 			return
 		}
 		select {
-		case asked <- struct{}{}:
-		default: // a second one is being opened
+		case requests <- struct{}{}:
+		default: // a dial-back is already pending
 		}
 	})
 	return nil
 }
 
-// run takes part in a stream until it ends.
+// run registers a link and serves it until it closes.
 func (h *Hub) run(p Peer, conn *tls.Conn, take func([]byte)) {
 	l := newLink(conn)
 	if !h.add(p.Name, l) {
@@ -271,8 +265,8 @@ func (h *Hub) run(p Peer, conn *tls.Conn, take func([]byte)) {
 	h.opts.Log.Info("link closed", "to", p.Name, "addr", p.Addr, "err", err)
 }
 
-// add registers a stream. It ends another one of the same member, which has opened a new one
-// because the old one had failed.
+// add registers a link and closes any previous one from that member, which reconnects only
+// after a failure.
 func (h *Hub) add(name string, l *link) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -292,22 +286,22 @@ func addrOf(conn net.Conn) netip.AddrPort {
 	return netip.AddrPortFrom(a.Addr().Unmap(), a.Port())
 }
 
-// readFrame reads a frame of at most so many bytes.
-func readFrame(r io.Reader, most int) ([]byte, error) {
+// readFrame reads one frame and rejects it if it exceeds the size limit.
+func readFrame(r io.Reader, limit int) ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return nil, err
 	}
 	size := binary.BigEndian.Uint32(head[:])
-	if size > uint32(most) {
-		return nil, fmt.Errorf("frame of %d bytes, at most %d allowed", size, most)
+	if size > uint32(limit) {
+		return nil, fmt.Errorf("frame of %d bytes, at most %d allowed", size, limit)
 	}
 	b := make([]byte, size)
 	_, err := io.ReadFull(r, b)
 	return b, err
 }
 
-// writeFrame writes a frame in one piece.
+// writeFrame writes a frame with a single Write call.
 func writeFrame(w io.Writer, b []byte) error {
 	_, err := w.Write(append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(b)), uint32(len(b))), b...))
 	return err

@@ -126,12 +126,12 @@ func TestStreamOverTime(t *testing.T) {
 			t.Errorf("in a minute without news: %q", got)
 		}
 		cut.Store(true)
-		time.Sleep(quiet + time.Second) //nolint:forbidigo // of the bubble's time
+		time.Sleep(idleTimeout + time.Second) //nolint:forbidigo // of the bubble's time
 		if got, want := d.noted(), "-eu/a;"; got != want {
 			t.Errorf("the director notes %q of an agent that is cut off, want %q", got, want)
 		}
 		cut.Store(false)
-		time.Sleep(2 * againMost) //nolint:forbidigo // of the bubble's time
+		time.Sleep(2 * maxBackoff) //nolint:forbidigo // of the bubble's time
 		if got, want := d.noted(), "+eu/a;"; got != want {
 			t.Errorf("after the cut the director notes %q, want %q", got, want)
 		}
@@ -169,7 +169,7 @@ func TestCall(t *testing.T) {
 		if _, err := d.Call(ctx, "eu/b"); !errors.Is(err, errNoLink) {
 			t.Errorf("one that is not linked: %v", err)
 		}
-		if err := eu.answer(ctx, netip.AddrPort{}, dial); err != nil || served == nil {
+		if err := eu.dialBack(ctx, netip.AddrPort{}, dial); err != nil || served == nil {
 			t.Errorf("a stream for which nobody waits is taken (%v)", err)
 		}
 		if got, want := d.noted()+eu.noted(), "+eu/a;+ns1;"; got != want {
@@ -248,13 +248,13 @@ func FuzzFrame(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 2, 'h', 'i'})
 	f.Add([]byte{255, 255, 255, 255})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		const most = 1000
-		m, err := readFrame(bytes.NewReader(b), most)
+		const limit = 1000
+		m, err := readFrame(bytes.NewReader(b), limit)
 		if err != nil {
 			return
 		}
 		var again bytes.Buffer
-		if err := writeFrame(&again, m); err != nil || len(m) > most || !bytes.HasPrefix(b, again.Bytes()) {
+		if err := writeFrame(&again, m); err != nil || len(m) > limit || !bytes.HasPrefix(b, again.Bytes()) {
 			t.Errorf("%x is read as %x", b, m)
 		}
 	})

@@ -1,5 +1,5 @@
-// Package view compares what members know of each other and of operators' orders, which
-// all of a fleet should know alike.
+// Package view encodes and compares members' views of membership and overrides, which should
+// be identical across a fleet.
 package view
 
 import (
@@ -14,10 +14,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// State is what a member thinks of another, as the wire numbers it.
+// State is a member's liveness as encoded in a view.
 type State uint32
 
-// The states.
+// Member states.
 const (
 	Alive State = iota + 1
 	Left
@@ -25,15 +25,15 @@ const (
 	Refused
 )
 
-// Known is what one member knows of another.
+// Known is one member's entry in a view.
 type Known struct {
 	Member string
 	State  State
-	Age    time.Duration // of the other's status at that time; negative if there is none
+	Age    time.Duration // age of the member's status; negative if there is none
 }
 
-// Of is what a member knows, as it says it.
-func Of(all []Known, orders []override.Override, now time.Time) *wire.View {
+// Of builds the wire form of a view from member entries and overrides.
+func Of(all []Known, overrides []override.Override, now time.Time) *wire.View {
 	type entry struct {
 		hash uint32
 		Known
@@ -52,17 +52,17 @@ func Of(all []Known, orders []override.Override, now time.Time) *wire.View {
 		}
 		v.Members, v.States, v.Ages = append(v.Members, e.hash), append(v.States, uint32(e.State)), append(v.Ages, age)
 	}
-	for _, o := range orders {
-		if !o.Spent(now) { // when one forgets it is no difference
+	for _, o := range overrides {
+		if !o.Spent(now) { // members prune expired overrides at different times
 			h := fnv.New64a()
-			_, _ = fmt.Fprintln(h, o.Owner, int64(o.At), o.String()) // a hash does not fail
+			_, _ = fmt.Fprintln(h, o.Owner, int64(o.At), o.String()) // never fails
 			v.Orders ^= h.Sum64()
 		}
 	}
 	return v
 }
 
-// Read gives a view its names back, of those members that have one here.
+// Read returns the entries of v for the given names. The view itself stores only name hashes.
 func Read(v *wire.View, names []string) (out []Known) {
 	for _, name := range names {
 		if i, found := slices.BinarySearch(v.GetMembers(), wire.MemberHash(name)); found {
@@ -72,17 +72,16 @@ func Read(v *wire.View, names []string) (out []Known) {
 	return out
 }
 
-// Agree reports whether two members, each of which said what it knows, take the same ones
-// for alive and know the same orders.
-func Agree(a string, knows *wire.View, b string, too *wire.View) bool {
-	return SameOrders(knows, too) && slices.Equal(living(a, knows), living(b, too))
+// Agree reports whether the views of members a and b have the same live members and overrides.
+func Agree(a string, viewA *wire.View, b string, viewB *wire.View) bool {
+	return SameOrders(viewA, viewB) && slices.Equal(liveMembers(a, viewA), liveMembers(b, viewB))
 }
 
-// SameOrders reports whether two members know the same orders.
+// SameOrders reports whether two views have the same overrides.
 func SameOrders(a, b *wire.View) bool { return a.GetOrders() == b.GetOrders() }
 
-// living are those that are alive in a view, and who says so.
-func living(self string, v *wire.View) []uint32 {
+// liveMembers returns the sorted hashes of the live members in v, including its author.
+func liveMembers(self string, v *wire.View) []uint32 {
 	out := []uint32{wire.MemberHash(self)}
 	for i, m := range v.GetMembers() {
 		if State(v.GetStates()[i]) == Alive {

@@ -6,9 +6,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// EncodeCertRequest gives the bytes of a request for a certificate.
+// EncodeCertRequest encodes a certificate request.
 func EncodeCertRequest(r *CertRequest) ([]byte, error) {
-	b, err := order.Marshal(r)
+	b, err := deterministic.Marshal(r)
 	if err != nil {
 		return nil, fmt.Errorf("encode certificate request: %w", err)
 	}
@@ -30,18 +30,16 @@ func DecodeCertRequest(b []byte) (*CertRequest, error) {
 	return r, nil
 }
 
-// EncodeCertResponse gives the bytes of an answer to a request for a
-// certificate.
+// EncodeCertResponse encodes a certificate response.
 func EncodeCertResponse(r *CertResponse) ([]byte, error) {
-	b, err := order.Marshal(r)
+	b, err := deterministic.Marshal(r)
 	if err != nil {
 		return nil, fmt.Errorf("encode certificate response: %w", err)
 	}
 	return b, nil
 }
 
-// DecodeCertResponse reads an answer to a request for a certificate, whose DER
-// is not looked into.
+// DecodeCertResponse decodes a certificate response without parsing the certificate.
 func DecodeCertResponse(b []byte) (*CertResponse, error) {
 	if len(b) > MaxCert+16 {
 		return nil, fmt.Errorf("decode certificate response: %d bytes, at most %d allowed", len(b), MaxCert+16)

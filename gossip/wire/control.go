@@ -11,23 +11,23 @@ import (
 )
 
 const (
-	// maxPlan is above every number of a plan: with ten a second it takes 3 billion years.
-	// A director that said the last number would be followed for ever.
+	// maxPlan is the exclusive limit on plan numbers: 3 billion years at ten plans a second.
+	// Without it, a director publishing the largest integer could never be superseded.
 	maxPlan = 1 << 60
-	// maxFigure is above every load, capacity, wait and second: 256 models of a million
-	// sequences are 3·10¹¹ thousandths of a slot.
+	// maxFigure is the exclusive limit on loads, capacities and times. 256 models with a million
+	// sequences each are 3·10¹¹ thousandths of a slot.
 	maxFigure = 1 << 40
-	// maxAsked is above what is counted of one cell's questions in thousandths, and leaves
-	// room to multiply them by a million.
-	maxAsked = 1 << 40
+	// maxDemand is the exclusive limit on a cell's query count in thousandths. It can be multiplied
+	// by a million without overflow.
+	maxDemand = 1 << 40
 )
 
-// EncodeControl gives the payload of a CONTROL body, or says what is wrong with it.
+// EncodeControl validates and encodes a CONTROL (planner state) payload.
 func EncodeControl(c *Control) ([]byte, error) {
 	if err := checkControl(c); err != nil {
 		return nil, fmt.Errorf("encode control: %w", err)
 	}
-	b, err := order.Marshal(c)
+	b, err := deterministic.Marshal(c)
 	if err != nil {
 		return nil, fmt.Errorf("encode control: %w", err)
 	}
@@ -37,8 +37,7 @@ func EncodeControl(c *Control) ([]byte, error) {
 	return b, nil
 }
 
-// DecodeControl reads the payload of a CONTROL body. Every index in the result is one of
-// a name in it.
+// DecodeControl decodes a CONTROL payload and checks that all its indexes are in range.
 func DecodeControl(b []byte) (*Control, error) {
 	if len(b) > MaxPayload {
 		return nil, fmt.Errorf("decode control: %d bytes, at most %d allowed", len(b), MaxPayload)
@@ -77,7 +76,6 @@ func checkControl(c *Control) error {
 	return c.checkEntries()
 }
 
-// errEntry is the error of an entry that no director writes.
 var errEntry = errors.New("an entry has an index or value out of range")
 
 func (c *Control) checkEntries() error {
@@ -107,7 +105,7 @@ func (c *Control) checkEntries() error {
 	}
 	for _, asked := range []*Asked{c.GetAsked(), c.GetBasis().GetAsked()} {
 		for _, a := range slices.Concat(asked.GetCells(), asked.GetMix()) {
-			all = all && a.GetModel() < models && a.GetCell() <= cells && a.GetTimes() < maxAsked
+			all = all && a.GetModel() < models && a.GetCell() <= cells && a.GetTimes() < maxDemand
 		}
 		for _, h := range asked.GetHosts() {
 			all = all && h.GetMillionths() <= 1_000_000 && checkText("host", h.GetHost()) == nil

@@ -10,28 +10,27 @@ import (
 )
 
 const (
-	// Dimensions are those of the space in which members have coordinates, besides the
-	// height: more hardly help (Ledlie et al., Network Coordinates in the Wild, NSDI 2007).
+	// Dimensions is the number of Vivaldi dimensions, excluding height. More add little accuracy
+	// (Ledlie et al., Network Coordinates in the Wild, NSDI 2007).
 	Dimensions = 8
-	// MaxRTT is the most microseconds of a round trip or a coordinate. The longest between
-	// two regions are 400 ms; what takes a second is no measure of a distance.
+	// MaxRTT is the maximum RTT or coordinate in microseconds. Real inter-region RTTs reach 400
+	// ms; a full second no longer reflects distance.
 	MaxRTT = 1_000_000
-	// MaxError is the most that an estimate can be wrong by, in thousandths: Vivaldi's
-	// own start.
+	// MaxError is the maximum relative error in thousandths, equal to Vivaldi's initial value.
 	MaxError = 1500
-	// MaxMeasured is the most regions of one record, 4 KB. A hundred fit a packet.
+	// MaxMeasured is the maximum number of regions in a record (4 KB). A hundred fit in a packet.
 	MaxMeasured = 512
 )
 
-// RegionHash is a region's name in a record of distances.
+// RegionHash returns the hash that identifies a region in a COORD record.
 func RegionHash(id regions.ID) uint32 { return hash32(string(id)) }
 
-// EncodeCoord gives the payload of a COORD body, or says what is wrong with it.
+// EncodeCoord validates and encodes a COORD payload.
 func EncodeCoord(c *Coord) ([]byte, error) {
 	if err := checkCoord(c); err != nil {
 		return nil, fmt.Errorf("encode coordinates: %w", err)
 	}
-	b, err := order.Marshal(c)
+	b, err := deterministic.Marshal(c)
 	if err != nil {
 		return nil, fmt.Errorf("encode coordinates: %w", err)
 	}

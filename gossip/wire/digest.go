@@ -10,14 +10,13 @@ import (
 )
 
 const (
-	// MaxLoad is the most thousandths of load that a digest says: a thousand
-	// times what the slots can run is as bad as it gets.
+	// MaxLoad caps the load in a digest, in thousandths: 1,000 times the capacity.
 	MaxLoad = 1_000_000
-	// maxDigestSlots is every model of a status at its most.
+	// maxDigestSlots is the largest possible slot total of a status.
 	maxDigestSlots = uint64(MaxModels) * uint64(MaxSlots)
 )
 
-// DigestOf is the digest of a status.
+// DigestOf summarizes a status as a digest.
 func DigestOf(s *regions.Status) *Digest {
 	d := &Digest{Region: string(s.Region), Draining: s.Draining, Stopping: s.Stopping, Endpoints: hashEndpoints(s.Endpoints)}
 	var requests uint64
@@ -27,7 +26,7 @@ func DigestOf(s *regions.Status) *Digest {
 	}
 	switch {
 	case d.Slots > 0:
-		// Thousandths of requests by thousandths of slots, in thousandths.
+		// Slots and Load are both in thousandths, hence the factor of a million.
 		d.Load = uint32(min(requests*1_000_000/d.Slots, MaxLoad))
 	case requests > 0:
 		d.Load = MaxLoad
@@ -35,15 +34,14 @@ func DigestOf(s *regions.Status) *Digest {
 	return d
 }
 
-// hashEndpoints is FNV-1a, 64 bits, of each endpoint in the order of the status:
-// the deterministic encoding of its message after the length of that, one byte
-// of which is enough to keep them apart.
+// hashEndpoints returns the 64-bit FNV-1a hash of the endpoints in order. Each is encoded
+// deterministically and prefixed with the low byte of its length as a separator.
 func hashEndpoints(all []regions.Endpoint) uint64 {
 	h := fnv.New64a()
 	for i := range all {
-		b, err := order.Marshal(encodeEndpoint(&all[i]))
+		b, err := deterministic.Marshal(encodeEndpoint(&all[i]))
 		if err != nil {
-			b = nil // of a host that is not UTF-8, which no decoded status has
+			b = nil // invalid UTF-8 host; impossible in a decoded status
 		}
 		_, _ = h.Write([]byte{byte(len(b))})
 		_, _ = h.Write(b)
@@ -51,13 +49,12 @@ func hashEndpoints(all []regions.Endpoint) uint64 {
 	return h.Sum64()
 }
 
-// EncodeDigest gives the payload of a DIGEST body, or says what is wrong with
-// the digest.
+// EncodeDigest validates and encodes a DIGEST payload.
 func EncodeDigest(d *Digest) ([]byte, error) {
 	if err := checkDigest(d); err != nil {
 		return nil, fmt.Errorf("encode digest: %w", err)
 	}
-	b, err := order.Marshal(d)
+	b, err := deterministic.Marshal(d)
 	if err != nil {
 		return nil, fmt.Errorf("encode digest: %w", err)
 	}
@@ -90,23 +87,20 @@ func checkDigest(d *Digest) error {
 	return nil
 }
 
-// EncodeHeld gives the bytes of a record that is passed on by itself. Its writer
-// keeps the envelope within MaxEnvelope.
+// EncodeHeld encodes a relayed record. The caller must keep the envelope within MaxEnvelope.
 func EncodeHeld(h *Held) ([]byte, error) {
-	b, err := order.Marshal(h)
+	b, err := deterministic.Marshal(h)
 	if err != nil {
 		return nil, fmt.Errorf("encode record: %w", err)
 	}
 	return b, nil
 }
 
-// HeldOverhead is the most bytes that a Held adds to an envelope of up to 16 KiB
-// whose age is below 2³⁵ ms, which is a year: a tag each, a length of 2 bytes, an
-// age of 5.
+// HeldOverhead is the maximum number of bytes that Held adds to an envelope of up to 16 KiB
+// with an age below 2³⁵ ms (a year): two tags, a 2-byte length and a 5-byte age.
 const HeldOverhead = 1 + 2 + 1 + 5
 
-// DecodeHeld reads a record that is passed on by itself; the envelope in it is
-// not looked into.
+// DecodeHeld decodes a relayed record without parsing its envelope.
 func DecodeHeld(b []byte) (*Held, error) {
 	const most = MaxEnvelope + 32
 	if len(b) > most {
@@ -122,9 +116,9 @@ func DecodeHeld(b []byte) (*Held, error) {
 	return h, nil
 }
 
-// EncodeWant gives the bytes of a request for a status.
+// EncodeWant encodes a status request.
 func EncodeWant(w *Want) ([]byte, error) {
-	b, err := order.Marshal(w)
+	b, err := deterministic.Marshal(w)
 	if err != nil {
 		return nil, fmt.Errorf("encode status request: %w", err)
 	}

@@ -9,40 +9,38 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Bounds on an envelope. They keep what one record can cost a receiver small,
-// and sit far above what the fleet sends: a status of 8 models is about 1 KB.
+// Envelope limits. They bound a receiver's cost per record and are far above normal sizes: a
+// status with 8 models is about 1 KB.
 const (
-	// MaxEnvelope is the most bytes of an encoded envelope. 64 KiB hold a status
-	// of MaxModels models.
+	// MaxEnvelope is the maximum encoded envelope size in bytes, enough for a status with
+	// MaxModels models.
 	MaxEnvelope = 64 << 10
-	// MaxPayload is the most bytes of a payload; what is left of MaxEnvelope is
-	// ample for names, key id and signature.
+	// MaxPayload is the maximum payload size in bytes. It leaves room for names, key ID and
+	// signature.
 	MaxPayload = 60 << 10
-	// MaxOrigin is the most bytes of an origin: two DNS labels and a slash.
+	// MaxOrigin is the maximum origin length: two DNS labels and a slash.
 	MaxOrigin = 127
-	// MaxKey is the most bytes of a record's key: a region (63), a slash and a
-	// model's name (255).
+	// MaxKey is the maximum record key length: a region (63), a slash and a model name (255).
 	MaxKey = 63 + 1 + maxModelName
-	// MaxEpoch is above every epoch. Who meets its own name under the last one,
-	// MaxEpoch−1, goes above it by version; an epoch of 2⁶⁴−1 would be the end of a
-	// name. No member that counts its starts gets there.
+	// MaxEpoch is the exclusive limit on epochs, unreachable by counting restarts. Without it, a
+	// record with epoch 2⁶⁴−1 would block a name forever. At MaxEpoch−1 a member advances its
+	// version instead.
 	MaxEpoch = 1 << 62
 
 	keyIDSize     = 8
 	signatureSize = 64 // ed25519, RFC 8032 section 5.1.6
 )
 
-// order is how protobuf messages are encoded everywhere: fields in the order of
-// their numbers, so that equal values give equal bytes (golden files hold it to
-// that).
-var order = proto.MarshalOptions{Deterministic: true}
+// deterministic encodes equal messages to equal bytes, with fields in numeric order. Golden files
+// check this.
+var deterministic = proto.MarshalOptions{Deterministic: true}
 
-// EncodeEnvelope gives an envelope's bytes, or says which bound it breaks.
+// EncodeEnvelope validates and encodes an envelope.
 func EncodeEnvelope(e *Envelope) ([]byte, error) {
 	if err := checkEnvelope(e); err != nil {
 		return nil, fmt.Errorf("encode envelope: %w", err)
 	}
-	b, err := order.Marshal(e)
+	b, err := deterministic.Marshal(e)
 	if err != nil {
 		return nil, fmt.Errorf("encode envelope: %w", err)
 	}
@@ -52,8 +50,8 @@ func EncodeEnvelope(e *Envelope) ([]byte, error) {
 	return b, nil
 }
 
-// DecodeEnvelope reads an envelope. It does not look into the body and checks
-// no signature. The result shares no memory with b.
+// DecodeEnvelope decodes an envelope without parsing the body or verifying the signature. The
+// result shares no memory with b.
 func DecodeEnvelope(b []byte) (*Envelope, error) {
 	if len(b) > MaxEnvelope {
 		return nil, fmt.Errorf("decode envelope: %d bytes, at most %d allowed", len(b), MaxEnvelope)
@@ -80,20 +78,19 @@ func checkEnvelope(e *Envelope) error {
 	return nil
 }
 
-// EncodeBody gives the bytes of a body, which are what is signed, or says which
-// bound it breaks.
+// EncodeBody validates a body and returns the bytes to sign.
 func EncodeBody(body *Body) ([]byte, error) {
 	if err := checkBody(body); err != nil {
 		return nil, fmt.Errorf("encode body: %w", err)
 	}
-	b, err := order.Marshal(body)
+	b, err := deterministic.Marshal(body)
 	if err != nil {
 		return nil, fmt.Errorf("encode body: %w", err)
 	}
 	return b, nil
 }
 
-// DecodeBody reads a body, of whatever kind. The result shares no memory with b.
+// DecodeBody decodes a body of any kind. The result shares no memory with b.
 func DecodeBody(b []byte) (*Body, error) {
 	if len(b) > MaxEnvelope {
 		return nil, fmt.Errorf("decode body: %d bytes, at most %d allowed", len(b), MaxEnvelope)
@@ -142,8 +139,7 @@ func checkOrigin(s string) error {
 	return nil
 }
 
-// checkText refuses what can't be shown to an operator: broken UTF-8 and control
-// characters.
+// checkText rejects invalid UTF-8 and control characters, which are unsafe to display.
 func checkText(field, s string) error {
 	if !utf8.ValidString(s) {
 		return fmt.Errorf("%s %q is not UTF-8", field, s)
@@ -156,8 +152,7 @@ func checkText(field, s string) error {
 	return nil
 }
 
-// Newer reports whether body b comes after (epoch, version) in the order of its
-// origin's records.
+// Newer reports whether x is newer than the given epoch and version.
 func (x *Body) Newer(epoch, version uint64) bool {
 	return cmp.Or(cmp.Compare(x.GetEpoch(), epoch), cmp.Compare(x.GetVersion(), version)) > 0
 }

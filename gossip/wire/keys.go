@@ -6,27 +6,26 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Bounds on what is said of gossip keys.
+// Limits on KEYS and KEYRING records.
 const (
-	// MaxKeys is the most gossip keys that a member holds: the one in use, the one
-	// before and the next are three.
+	// MaxKeys is the maximum number of gossip keys per member. Rotation needs three.
 	MaxKeys = 8
-	// MaxGone is the most keys that are named as gone, the latest.
+	// MaxGone is the maximum number of removed keys listed in an update.
 	MaxGone = 16
-	// MaxSealed is the most sealed keys of one record, which so stays below
-	// [MaxPayload]. Who lacks one after that is in the next.
+	// MaxSealed is the maximum number of sealed keys per record, which keeps it below
+	// [MaxPayload]. The rest go in the next record.
 	MaxSealed = 256
 
 	boxSize   = 32  // X25519, RFC 7748
-	maxSealed = 128 // a key of 32 bytes, sealed, has 80
+	maxSealed = 128 // a sealed 32-byte key takes 80 bytes
 )
 
-// EncodeKeys gives the payload of a KEYS body, or says what is wrong with it.
+// EncodeKeys validates and encodes a KEYS payload.
 func EncodeKeys(k *Keys) ([]byte, error) {
 	if err := checkKeys(k); err != nil {
 		return nil, fmt.Errorf("encode keys: %w", err)
 	}
-	b, err := order.Marshal(k)
+	b, err := deterministic.Marshal(k)
 	if err != nil {
 		return nil, fmt.Errorf("encode keys: %w", err)
 	}
@@ -55,12 +54,12 @@ func checkKeys(k *Keys) error {
 	return nil
 }
 
-// EncodeKeyring gives the payload of a KEYRING body, or says which bound it breaks.
+// EncodeKeyring validates and encodes a KEYRING payload.
 func EncodeKeyring(k *Keyring) ([]byte, error) {
 	if err := checkKeyring(k); err != nil {
 		return nil, fmt.Errorf("encode keyring: %w", err)
 	}
-	b, err := order.Marshal(k)
+	b, err := deterministic.Marshal(k)
 	if err != nil {
 		return nil, fmt.Errorf("encode keyring: %w", err)
 	}

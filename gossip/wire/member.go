@@ -4,9 +4,9 @@ import (
 	"fmt"
 )
 
-// EncodeMeta gives a member's metadata, at most 512 bytes.
+// EncodeMeta encodes member metadata, which must fit in 512 bytes.
 func EncodeMeta(m *Meta) ([]byte, error) {
-	b, err := order.Marshal(m)
+	b, err := deterministic.Marshal(m)
 	if err != nil {
 		return nil, fmt.Errorf("encode member metadata: %w", err)
 	}
@@ -16,8 +16,7 @@ func EncodeMeta(m *Meta) ([]byte, error) {
 	return b, nil
 }
 
-// DecodeMeta reads a member's metadata. A role of a newer version is kept as it
-// is.
+// DecodeMeta decodes member metadata. Unknown roles are preserved.
 func DecodeMeta(b []byte) (*Meta, error) {
 	m := &Meta{}
 	if err := decodeSmall(b, m, "member metadata"); err != nil {
@@ -36,10 +35,10 @@ func DecodeMeta(b []byte) (*Meta, error) {
 	return m, nil
 }
 
-// MemberBytes are what a member signs to be one; see [Membership].
+// MemberBytes returns the bytes that a member signs to prove its identity; see [Membership].
 func MemberBytes(name, addr string, m *Meta) ([]byte, error) {
 	unsigned := &Meta{Protocol: m.GetProtocol(), Role: m.GetRole(), Region: m.GetRegion(), KeyId: m.GetKeyId()}
-	b, err := order.Marshal(&Membership{Name: name, Addr: addr, Meta: unsigned})
+	b, err := deterministic.Marshal(&Membership{Name: name, Addr: addr, Meta: unsigned})
 	if err != nil {
 		return nil, fmt.Errorf("encode membership: %w", err)
 	}

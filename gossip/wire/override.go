@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// EncodeOverride gives the body of an operator's word, or says what is wrong with it.
-// It is ordered by the word's own stamp: an operator counts no starts.
+// EncodeOverride validates an override and returns its body. The override's timestamp serves
+// as the epoch, since operators have no restart counter.
 func EncodeOverride(o *override.Override) (*Body, error) {
 	if err := checkOverride(o); err != nil {
 		return nil, err
@@ -27,15 +27,15 @@ func EncodeOverride(o *override.Override) (*Body, error) {
 	if !o.Expires.IsZero() {
 		m.Expires = uint64(o.Expires.UnixMicro())
 	}
-	payload, err := order.Marshal(m)
+	payload, err := deterministic.Marshal(m)
 	if err != nil {
 		return nil, fmt.Errorf("encode override: %w", err)
 	}
 	return &Body{Kind: Kind_OVERRIDE, Origin: o.Owner, Epoch: uint64(o.Order()), Version: 1, Key: o.Key(), Payload: payload}, nil
 }
 
-// DecodeOverride reads an operator's word. One whose key or order is not its content's
-// is refused: it could never be replaced, or replace another.
+// DecodeOverride decodes an override. It rejects a body whose key or epoch does not match the
+// content, since such a record could be irreplaceable or replace an unrelated one.
 func DecodeOverride(body *Body) (*override.Override, error) {
 	m := &Override{}
 	if err := proto.Unmarshal(body.GetPayload(), m); err != nil {

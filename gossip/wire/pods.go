@@ -11,29 +11,29 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// MaxPods is the most pods of a record of their loads. A hundred with two models fit
-// a packet; a thousand go over a stream.
+// MaxPods is the maximum number of pods in a PODS record. A hundred pods with two models fit
+// in a packet; larger records use a stream.
 const MaxPods = 4096
 
-// PodLoad is what an agent has in flight on a pod, which it names by [PodHash].
+// PodLoad is an agent's in-flight request count on a pod identified by [PodHash].
 type PodLoad struct {
 	Pod      uint32
 	Model    regions.ModelName
 	InFlight uint32
 }
 
-// PodHash is a pod's name in a record of loads.
+// PodHash returns the hash that identifies a pod in a PODS record.
 func PodHash(id regions.PodID) uint32 { return hash32(string(id)) }
 
 // hash32 is FNV-1a.
 func hash32(name string) uint32 {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(name)) // a hash does not fail
+	_, _ = h.Write([]byte(name)) // never fails
 	return h.Sum32()
 }
 
-// EncodePods gives the payload of a PODS body, or says what is wrong with the loads.
-// What two pods of one hash have adds up.
+// EncodePods validates and encodes a PODS payload. Loads of pods whose hashes collide are
+// summed.
 func EncodePods(region regions.ID, loads []regions.PodLoad) ([]byte, error) {
 	m := &Pods{Region: string(region)}
 	for _, l := range loads {
@@ -53,15 +53,14 @@ func EncodePods(region regions.ID, loads []regions.PodLoad) ([]byte, error) {
 	if err := checkPods(m); err != nil {
 		return nil, fmt.Errorf("encode pods: %w", err)
 	}
-	b, err := order.Marshal(m)
+	b, err := deterministic.Marshal(m)
 	if err != nil {
 		return nil, fmt.Errorf("encode pods: %w", err)
 	}
 	return b, nil
 }
 
-// DecodePods reads the payload of a PODS body: the region and what its agent has in
-// flight, nowhere zero.
+// DecodePods decodes a PODS payload and returns the region and its nonzero loads.
 func DecodePods(b []byte) (regions.ID, []PodLoad, error) {
 	if len(b) > MaxPayload {
 		return "", nil, fmt.Errorf("decode pods: %d bytes, at most %d allowed", len(b), MaxPayload)
@@ -107,7 +106,7 @@ func checkPods(m *Pods) error {
 	return nil
 }
 
-// ascends reports whether each is above the one before.
+// ascends reports whether all is strictly increasing.
 func ascends[T cmp.Ordered](all []T) bool {
 	for i := 1; i < len(all); i++ {
 		if all[i] <= all[i-1] {

@@ -10,16 +10,15 @@ import (
 )
 
 const (
-	// MaxSpillTargets is the most targets of a spill row. Eight of them with
-	// addresses of both families stay below 1 KB; beyond a few, a region is so
-	// far away or so full that spilling there helps nobody.
+	// MaxSpillTargets is the maximum number of targets in a spill row. Eight dual-stack targets
+	// take under 1 KB, and regions beyond the first few are too distant or too full to help.
 	MaxSpillTargets = 16
 
 	maxLifetime = 10 * time.Minute
 )
 
-// EncodeSpillRow gives the payload of a SPILL body, or says what is wrong with
-// the row. Lifetimes are cut to milliseconds.
+// EncodeSpillRow validates and encodes a SPILL payload. The lifetime is truncated to
+// milliseconds.
 func EncodeSpillRow(r *regions.SpillRow) ([]byte, error) {
 	if r.Lifetime < 0 || r.Lifetime > maxLifetime {
 		return nil, fmt.Errorf("encode spill row: lifetime %v outside of 0 to %v", r.Lifetime, maxLifetime)
@@ -42,7 +41,7 @@ func EncodeSpillRow(r *regions.SpillRow) ([]byte, error) {
 	if err := checkSpillRow(m); err != nil {
 		return nil, fmt.Errorf("encode spill row: %w", err)
 	}
-	b, err := order.Marshal(m)
+	b, err := deterministic.Marshal(m)
 	if err != nil {
 		return nil, fmt.Errorf("encode spill row: %w", err)
 	}

@@ -6,30 +6,28 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Bounds on the small messages and on the state of a push/pull.
+// Limits on protocol messages and push/pull state.
 const (
-	// MaxState is the most bytes of a push/pull's state: 1,000 records of 1 KB.
-	// A push/pull happens every 20 s or so and when joining, over one stream.
+	// MaxState is the maximum push/pull state size in bytes: 1,000 records of 1 KB. It is sent
+	// over a stream on join and about every 20 s.
 	MaxState = 1 << 20
-	// MaxCert is the most bytes of a certificate. One of a region with a few
-	// endpoints has about 600.
+	// MaxCert is the maximum certificate size in bytes. A typical region certificate takes 600.
 	MaxCert = 8 << 10
 
-	// MaxViewed is the most members of a view, as many as a fleet has.
+	// MaxViewed is the maximum number of members in a view, equal to the fleet size limit.
 	MaxViewed = 4096
-	// MaxMemberState is the last of the states in a view.
+	// MaxMemberState is the highest valid member state in a view.
 	MaxMemberState = 4
 
 	maxHeld    = 8192
 	maxCerts   = 4096
-	maxRevoked = 8   // lists, one of each fleet key
-	maxMessage = 512 // meta and certificate requests; memberlist's bound on meta
+	maxRevoked = 8   // revocation lists, one per fleet CA
+	maxMessage = 512 // small messages; equals memberlist's metadata limit
 )
 
-// EncodeState gives the bytes of a push/pull's state. Its writer keeps it within
-// MaxState.
+// EncodeState encodes push/pull state. It fails if the result exceeds MaxState.
 func EncodeState(s *State) ([]byte, error) {
-	b, err := order.Marshal(s)
+	b, err := deterministic.Marshal(s)
 	if err != nil {
 		return nil, fmt.Errorf("encode state: %w", err)
 	}
@@ -39,8 +37,8 @@ func EncodeState(s *State) ([]byte, error) {
 	return b, nil
 }
 
-// DecodeState reads a push/pull's state: counts and sizes are checked, the
-// envelopes and certificates in it are not looked into.
+// DecodeState decodes push/pull state. It checks counts and sizes but does not parse envelopes
+// or certificates.
 func DecodeState(b []byte) (*State, error) {
 	if len(b) > MaxState {
 		return nil, fmt.Errorf("decode state: %d bytes, at most %d allowed", len(b), MaxState)

@@ -11,22 +11,21 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Bounds on a status. A region with more belongs cut in two.
+// Status limits. A region that exceeds them should be split.
 const (
-	// MaxModels is the most models of a region. With names of 40 bytes a status
-	// of 256 is about 40 KB, below MaxPayload.
+	// MaxModels is the maximum number of models per region. With 40-byte names such a status is
+	// about 40 KB, below MaxPayload.
 	MaxModels = 256
-	// MaxEndpoints is the most endpoints of a region: a name and an address, each
-	// with and without TLS, twice over.
+	// MaxEndpoints is the maximum number of endpoints per region: two names and two addresses,
+	// each with and without TLS.
 	MaxEndpoints = 8
-	// MaxAddrs is the most addresses of an endpoint; an answer of 8 addresses of
-	// each family is a third of a DNS message of 1,232 bytes.
+	// MaxAddrs is the maximum number of addresses per endpoint. Eight of each family fill a third
+	// of a 1,232-byte DNS message.
 	MaxAddrs = 8
-	// MaxSlots is a million slots: no region has as many, and sums over a fleet
-	// stay far from overflow.
+	// MaxSlots is one million slots, above any real region and low enough that fleet-wide sums
+	// cannot overflow.
 	MaxSlots regions.MilliSlots = 1_000_000_000
-	// MaxRequests is the most requests in flight, and the most queued, of a model
-	// at one agent: what a million slots run.
+	// MaxRequests caps the in-flight and queued counts per model and agent. It matches MaxSlots.
 	MaxRequests = 1_000_000
 
 	maxModelName = 255 // a file name: Triton's models are directories
@@ -35,12 +34,12 @@ const (
 	ticketKeySize = 32 // X25519
 
 	maxLat, maxLon = 90_000_000, 180_000_000
-	// maxTime bounds times that enter a decision; a day is longer than any queue.
+	// maxTime caps the durations used in routing decisions. No request queues for a day.
 	maxTime = int64(24 * time.Hour / time.Microsecond)
 )
 
-// EncodeStatus gives the payload of a STATUS body, or says what is wrong with
-// the status. Agent, Epoch and Version are not in it: they are the body's.
+// EncodeStatus validates and encodes a STATUS payload. Agent, Epoch and Version are carried by
+// the body instead.
 func EncodeStatus(s *regions.Status) ([]byte, error) {
 	m := &Status{
 		Region: string(s.Region), Protocol: s.Protocol,
@@ -65,7 +64,7 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 	if err := checkStatus(m); err != nil {
 		return nil, fmt.Errorf("encode status: %w", err)
 	}
-	b, err := order.Marshal(m)
+	b, err := deterministic.Marshal(m)
 	if err != nil {
 		return nil, fmt.Errorf("encode status: %w", err)
 	}
@@ -75,9 +74,8 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 	return b, nil
 }
 
-// DecodeStatus reads the status of a STATUS body. An endpoint of a scheme that
-// this version does not know is left out, since a newer agent may offer one
-// beside the others; if none is left, that is an error. The result shares no memory with the body.
+// DecodeStatus decodes a STATUS body. Endpoints with unknown schemes are skipped for forward
+// compatibility, but at least one must remain. The result shares no memory with the body.
 func DecodeStatus(body *Body) (*regions.Status, error) {
 	if body.GetKind() != Kind_STATUS {
 		return nil, fmt.Errorf("decode status: the body's kind is %v", body.GetKind())
@@ -142,9 +140,8 @@ func checkStatus(m *Status) error {
 	return nil
 }
 
-// checkEndpoints wants one endpoint at least of a scheme that this version knows,
-// and addresses of each such: without them a region can't be part of any answer.
-// What a newer scheme needs is the newer version's to check.
+// checkEndpoints requires at least one HTTP or HTTPS endpoint, and addresses for each, because
+// DNS answers need them. Unknown schemes need no addresses.
 func checkEndpoints(all []*Endpoint) error {
 	usable := 0
 	for _, e := range all {
@@ -164,7 +161,7 @@ func checkEndpoints(all []*Endpoint) error {
 	return nil
 }
 
-// checkEncodable finds what encodeModel's unsigned fields would hide.
+// checkEncodable rejects negative values, which encodeModel's unsigned conversions would hide.
 func checkEncodable(m *regions.ModelStatus) error {
 	if m.Slots < 0 || m.Wait < 0 || m.TTFT < 0 || m.Residence < 0 {
 		return fmt.Errorf("slots %d, wait %d, TTFT %d, service time %d: none may be negative", m.Slots, m.Wait, m.TTFT, m.Residence)
@@ -283,8 +280,8 @@ func checkEndpoint(m *Endpoint) error {
 	case len(m.GetAddrs()) > MaxAddrs:
 		return fmt.Errorf("endpoint %q: %d addresses, at most %d allowed", host, len(m.GetAddrs()), MaxAddrs)
 	}
-	// The host ends up in URLs and Location headers: only what a name or an
-	// address is made of.
+	// The host appears in URLs and Location headers, so allow only host name and IP address
+	// characters.
 	for i := range len(host) {
 		c := host[i]
 		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '.' || c == ':' || c == '_') {

@@ -7,15 +7,15 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// MemberHash is a member's name in a view.
+// MemberHash returns the hash that identifies a member in a view.
 func MemberHash(name string) uint32 { return hash32(name) }
 
-// EncodeView gives the payload of a VIEW body, or says what is wrong with it.
+// EncodeView validates and encodes a VIEW payload.
 func EncodeView(v *View) ([]byte, error) {
 	if err := checkView(v); err != nil {
 		return nil, fmt.Errorf("encode view: %w", err)
 	}
-	b, err := order.Marshal(v)
+	b, err := deterministic.Marshal(v)
 	if err != nil {
 		return nil, fmt.Errorf("encode view: %w", err)
 	}
