@@ -32,8 +32,8 @@ var (
 	seedAddr  = netip.MustParseAddrPort("10.0.0.1:7946")
 )
 
-// cluster is a fleet on a network in memory, within a synctest bubble. The first
-// member is everybody's seed.
+// cluster is a fleet on an in-memory network in a synctest bubble. The first member is the
+// seed.
 type cluster struct {
 	t     *testing.T
 	net   *gossiptest.Network
@@ -50,7 +50,7 @@ type proc struct {
 	*gossip.Node
 	registry  *prometheus.Registry
 	transport *gossiptest.Transport
-	draining  atomic.Bool // what an agent says from its next status on
+	draining  atomic.Bool // applies from the agent's next status
 	stop      context.CancelFunc
 	ended     chan struct{}
 
@@ -58,8 +58,8 @@ type proc struct {
 	received []gossip.Received
 }
 
-// withCluster runs a test in virtual time, ends all members after it, and lets the
-// rest of memberlist run out.
+// withCluster runs f in virtual time, then stops all members and lets memberlist's goroutines
+// exit.
 func withCluster(t *testing.T, f func(w *cluster)) {
 	t.Helper()
 	gossiptest.InBubble(t, func(t *testing.T) {
@@ -89,7 +89,7 @@ func advance(d time.Duration) {
 	synctest.Wait()
 }
 
-// until advances in small steps until cond holds, and gives the time it took.
+// until advances time until cond is true and returns the elapsed time.
 func (w *cluster) until(within time.Duration, what string, cond func() bool) time.Duration {
 	w.t.Helper()
 	start := time.Now()
@@ -193,7 +193,7 @@ func (w *cluster) agent(member string) *proc {
 	return p
 }
 
-// statusOf is a small status; load is its in-flight.
+// statusOf returns a small status with load requests in flight.
 func statusOf(member string, load uint32) regions.Status {
 	region, _, _ := strings.Cut(member, "/")
 	return regions.Status{
@@ -221,7 +221,7 @@ func (w *cluster) leave(member string) {
 	delete(w.procs, member)
 }
 
-// ages are the ages of all statuses that a member knows.
+// ages returns the age of each stored status.
 func (p *proc) ages() map[regions.AgentID]time.Duration {
 	out := map[regions.AgentID]time.Duration{}
 	now := time.Now()

@@ -10,12 +10,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestTrips: a director learns how far regions are from each other, though a tenth of the
-// packets is lost, and knows it at once when it begins anew.
+// TestTrips checks that a director learns inter-region RTTs at 10% loss and restores them on
+// restart.
 func TestTrips(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		w.net.Loss(100)
-		// Members are on a line, by their addresses, which are given in this order.
+		// Members lie on a line in address order, which is the order they are added.
 		spots := map[byte]time.Duration{1: 0, 2: 0, 3: 40 * time.Millisecond, 4: 90 * time.Millisecond, 5: 90 * time.Millisecond}
 		w.net.Delay(func(from, to netip.AddrPort) time.Duration {
 			a, b := from.Addr().As4(), to.Addr().As4()

@@ -53,8 +53,7 @@ func (w *cluster) cutOff(member string, from ...string) {
 	w.net.Cut(func(x, y netip.AddrPort) bool { return x == a && others[y] || y == a && others[x] })
 }
 
-// everybody reports whether every member's status of an agent drains, or does
-// not.
+// everybody reports whether all members see the given drain state for an agent.
 func (w *cluster) everybody(agent regions.AgentID, draining bool) bool {
 	for _, p := range w.procs {
 		if s := p.report(agent); s == nil || s.Draining != draining {
@@ -64,8 +63,8 @@ func (w *cluster) everybody(agent regions.AgentID, draining bool) bool {
 	return true
 }
 
-// refusedForGood counts refused records but for those that came twice and those
-// whose certificate had yet to be asked for, as at the start of a fleet.
+// refusedForGood counts rejected records, except duplicates and unknown keys, which are normal
+// at startup.
 func (p *proc) refusedForGood() float64 {
 	refused := p.metric("rhumb_gossip_refused_total")
 	for _, reason := range []string{"replayed", "unknown-key"} {
@@ -74,11 +73,9 @@ func (p *proc) refusedForGood() float64 {
 	return refused
 }
 
-// TestChangeReachesAll: with a tenth of the packets lost, each member, agents too,
-// hears of a drain in any region within seconds, though two of three directors can't
-// be reached from there at all. (Once in some hundred runs somebody is missed three
-// times and hears of it by the next digest, 10 s later.) Push/pull alone, which is
-// each 20 s with one random member, took minutes.
+// TestChangeReachesAll checks that a drain reaches every member within seconds at 10% loss,
+// even if the region cannot reach two of three directors. Once in a few hundred runs a member
+// misses all three urgent digests and waits 10 s for the next. Push/pull alone takes minutes.
 func TestChangeReachesAll(t *testing.T) {
 	unraced(t)
 	withCluster(t, func(w *cluster) {
@@ -93,7 +90,7 @@ func TestChangeReachesAll(t *testing.T) {
 			took := w.until(25*time.Second, "all know of the drain", func() bool { return w.everybody(agent, draining) })
 			t.Logf("%s: all 24 know after %v", agent, took)
 			longest = max(longest, took)
-			draining = agent != agents[20] // the last one ends the second's
+			draining = agent != agents[20] // the last step undoes the second drain
 		}
 		t.Logf("longest: %v", longest)
 		for name, p := range w.procs {
@@ -104,8 +101,8 @@ func TestChangeReachesAll(t *testing.T) {
 	})
 }
 
-// TestUnreachableDirectorIsKeptInformed: a status that is sent to a director in
-// vain gets there by its digest, and is never held to be younger than it is.
+// Digests deliver a status to a director that the agent cannot reach, without understating its
+// age.
 func TestUnreachableDirectorIsKeptInformed(t *testing.T) {
 	unraced(t)
 	withCluster(t, func(w *cluster) {
@@ -119,7 +116,7 @@ func TestUnreachableDirectorIsKeptInformed(t *testing.T) {
 			age := directors[0].ages()[agent]
 			over = append(over, age)
 			if best := directors[1].ages()[agent]; age < best-600*time.Millisecond {
-				t.Fatalf("%v old at the director that does not hear it, %v at one that does", age, best)
+				t.Fatalf("status age is %v at the partitioned director and %v at a connected one", age, best)
 			}
 		}
 		slices.Sort(over)
@@ -131,18 +128,17 @@ func TestUnreachableDirectorIsKeptInformed(t *testing.T) {
 			t.Errorf("the status was %v old in the median and %v at most", median, oldest)
 		}
 		if directors[0].metric("rhumb_gossip_wants_total", "result=asked") == 0 {
-			t.Error("it was never asked for; this test shows nothing")
+			t.Error("status was never requested; repair was not exercised")
 		}
-		// Agents of other regions, to whom nobody sends it, are kept informed too.
+		// Agents of other regions, which are not direct recipients, also stay current.
 		for _, name := range []string{"region-5/a", "region-20/a"} {
 			if age := w.procs[name].ages()[agent]; age > 3*period+repair {
 				t.Errorf("the status is %v old at %s", age, name)
 			}
 		}
 
-		// Once the agent is silent, nothing makes its last status younger than by the ways that it
-		// takes, which no age counts: it is passed on from one to the next, each 50 ms away, and
-		// four reach all of 24.
+		// Once the agent stops, relaying understates the age only by transit time: 50 ms per hop, and
+		// four hops reach all 24 members.
 		w.kill(string(agent))
 		advance(20 * time.Second)
 		if age := directors[0].ages()[agent]; age < 20*time.Second-(1+4)*50*time.Millisecond {
@@ -151,13 +147,12 @@ func TestUnreachableDirectorIsKeptInformed(t *testing.T) {
 	})
 }
 
-// TestGossipBytes holds the budget: gossip of 4 packets of 1,200 bytes each 100 ms
-// is 48 kB/s; in a quiet fleet of 24 digests, wants and membership take a tenth,
-// and statuses what they are sent directly.
+// TestGossipBytes checks the bandwidth budget of 48 kB/s (four 1,200-byte packets per 100 ms).
+// An idle fleet of 24 uses a tenth of it, plus directly sent statuses.
 func TestGossipBytes(t *testing.T) {
 	unraced(t)
 	if gossiptest.Raced {
-		t.Skip("it counts bytes, which no race changes, and takes the detector half a minute")
+		t.Skip("only counts bytes, and takes 30 s under the race detector")
 	}
 	withCluster(t, func(w *cluster) {
 		fleetOf24(w)
@@ -176,7 +171,7 @@ func TestGossipBytes(t *testing.T) {
 			return most
 		}
 		quiet := measure()
-		// A region that drains and returns each second is the loudest that there is.
+		// Worst case: a region that toggles its drain every second.
 		stop := make(chan struct{})
 		w.wg.Go(func() {
 			for draining := true; ; draining = !draining {
@@ -219,7 +214,7 @@ func TestPartitionEndsByDigest(t *testing.T) {
 		w.procs["region-20/a"].draining.Store(true)
 		advance(10 * time.Second)
 		if w.everybody("region-0/a", true) || w.everybody("region-20/a", true) {
-			t.Error("the partition holds nothing back; this test shows nothing")
+			t.Error("the change crossed the partition; recovery was not exercised")
 		}
 		w.net.Heal()
 		took := w.until(25*time.Second, "all know of both drains", func() bool {
@@ -232,9 +227,9 @@ func TestPartitionEndsByDigest(t *testing.T) {
 	})
 }
 
-// TestVersionsBeside: a member of the last version, which neither knows digests nor
-// passes anything on, does no harm; and a kind of the next one, which nobody here
-// knows, is passed on to all, once and with its age.
+// TestVersionsBeside checks mixed versions. An older member that neither understands digests
+// nor relays does no harm, and a record of an unknown kind reaches every member once, with its
+// age.
 func TestVersionsBeside(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		for _, name := range []string{"d1", "d2"} {
@@ -243,7 +238,7 @@ func TestVersionsBeside(t *testing.T) {
 		for i := range 8 {
 			w.agent(fmt.Sprintf("region-%d/a", i))
 		}
-		old := newStranger(w, "d9", &thief{id: w.identity("d9"), state: []byte{}}) // who has nothing to tell
+		old := newStranger(w, "d9", &thief{id: w.identity("d9"), state: []byte{}}) // empty push/pull state
 		defer func() { _ = old.list.Shutdown() }()
 		w.until(20*time.Second, "all are members", func() bool {
 			for _, p := range w.procs {
@@ -263,8 +258,7 @@ func TestVersionsBeside(t *testing.T) {
 		}
 		sent := time.Now()
 		old.send(w, "d2", append([]byte{4}, held...))
-		// Within two seconds, but for a member that is missed by chance, one in a hundred,
-		// to whom push/pull brings it.
+		// Broadcast misses about one member in a hundred; push/pull covers the rest.
 		w.until(2*time.Minute, "the record is everywhere", func() bool {
 			for name, p := range w.procs {
 				if name != "region-0/a" && len(p.records()) == 0 {
@@ -276,14 +270,14 @@ func TestVersionsBeside(t *testing.T) {
 		advance(5 * time.Second)
 		for name, p := range w.procs {
 			if name == "region-0/a" {
-				continue // its own record from before; it goes above it
+				continue // the origin advances its epoch instead
 			}
 			got := p.records()
 			if len(got) != 1 || got[0].Body.GetKind() != 99 {
-				t.Fatalf("%s was told %v", name, got)
+				t.Fatalf("%s received %v, want one record of kind 99", name, got)
 			}
 			if heard := got[0].Heard.Sub(sent); heard > -4*time.Second || heard < -6*time.Second {
-				t.Errorf("%s heard it %v after it was sent, though it was 5 s old", name, heard)
+				t.Errorf("%s dates the record %v from sending, want about -5s", name, heard)
 			}
 			if n := p.metric("rhumb_gossip_refused_total", "reason=malformed") + p.metric("rhumb_gossip_refused_total", "reason=forged"); n > 0 {
 				t.Errorf("%s refused %v records", name, n)
@@ -292,8 +286,7 @@ func TestVersionsBeside(t *testing.T) {
 	})
 }
 
-// TestHostileDigests: what is passed on is verified first, by each member. A digest
-// that is forged, foreign or old goes no further than the member that it was sent to.
+// Forged, foreign and stale digests are not relayed.
 func TestHostileDigests(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d1, d2 := w.add("d1", nil), w.add("d2", nil)
@@ -349,8 +342,8 @@ func TestHostileDigests(t *testing.T) {
 			t.Errorf("the status became %+v", s)
 		}
 
-		// A genuine digest of a status that nobody has: it is asked for a few times,
-		// and the status stays as old as it is.
+		// A valid digest of an unavailable status causes a few requests and does not change the stored
+		// age.
 		asked := d1.metric("rhumb_gossip_wants_total", "result=asked")
 		held, err := wire.EncodeHeld(&wire.Held{Envelope: seal(t, digest("eu-west/a", "eu-west", 9), eu.Cert.KeyID, by(eu))[1:]})
 		if err != nil {
@@ -359,7 +352,7 @@ func TestHostileDigests(t *testing.T) {
 		x.send(w, "d1", append([]byte{4}, held...))
 		advance(30 * time.Second)
 		if n := d1.metric("rhumb_gossip_wants_total", "result=asked") - asked; n < 1 || n > 8 {
-			t.Errorf("asked %v times for a status that nobody has", n)
+			t.Errorf("requested an unavailable status %v times", n)
 		}
 		if age := d1.ages()["eu-west/a"]; age < 35*time.Second {
 			t.Errorf("a digest made the status %v old", age)

@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// A fleet made in memory, one director and one agent on loopback, until the
-// director knows the agent's status.
+// This example runs a director and an agent on loopback until the director has the agent's
+// status.
 func Example() {
 	now := time.Now()
 	authority, err := fleet.NewAuthority("example fleet", now, 24*time.Hour)

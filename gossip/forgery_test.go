@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// drainBy is a drain of eu-west that somebody signs who is no operator of the fleet.
+// drainBy returns a drain of eu-west signed by an unauthorized identity.
 func drainBy(t *testing.T, id *fleet.Identity) []byte {
 	t.Helper()
 	now := time.Now()
@@ -22,10 +22,9 @@ func drainBy(t *testing.T, id *fleet.Identity) []byte {
 	return seal(t, body, id.Cert.KeyID, by(id))[1:]
 }
 
-// TestForgedStates: whoever has the gossip key says in push/pulls, and as if it passed them
-// on, that a dead region's last status is fresh, that another region has moved, and that an
-// operator drains a third. A director believes none of it, with whatever certificate of a
-// member it comes.
+// TestForgedStates checks that a holder of the gossip key and a member certificate cannot use
+// push/pull or relaying to refresh a dead region's status, move another region or forge a
+// drain.
 func TestForgedStates(t *testing.T) {
 	for name, as := range map[string]struct{ name, cert string }{
 		"without a certificate": {"d9", ""}, "as a director": {"d9", "d9"}, "as a region": {"ap-south/x", "ap-south/x"},
@@ -44,7 +43,7 @@ func TestForgedStates(t *testing.T) {
 				moved := statusOf("us-east", 1)
 				moved.Endpoints = liar.Cert.Grant.Endpoints
 				state := &wire.State{Whole: true, Certs: [][]byte{other.Cert.DER, liar.Cert.DER}}
-				for _, r := range d.Memory().Records { // as it heard them itself
+				for _, r := range d.Memory().Records { // replay the director's own copies
 					state.Held = append(state.Held, &wire.Held{Envelope: r.Envelope})
 				}
 				for _, forged := range [][]byte{
@@ -63,7 +62,7 @@ func TestForgedStates(t *testing.T) {
 				}
 				newStranger(w, as.name, x)
 				defer func() { _ = x.list.Shutdown() }()
-				x.send(w, "d1", append([]byte{7}, said...)) // as an operator's words are told
+				x.send(w, "d1", append([]byte{7}, said...)) // override message
 				for _, h := range state.GetHeld() {
 					x.send(w, "d1", heldAs(t, h.GetEnvelope(), 0))
 				}
@@ -71,17 +70,17 @@ func TestForgedStates(t *testing.T) {
 
 				for _, reason := range []string{"role", "name", "unknown-key"} {
 					if d.metric("rhumb_gossip_refused_total", "reason="+reason) == 0 {
-						t.Errorf("nothing was refused by its %s; this test shows less than it says", reason)
+						t.Errorf("no record was rejected with reason %s", reason)
 					}
 				}
 				if said := d.Overrides(); len(said) > 0 {
-					t.Errorf("it believes %v", said)
+					t.Errorf("accepted %v", said)
 				}
 				if after := d.report("eu-west/a"); after != before || d.ages()["eu-west/a"] < 40*time.Second {
 					t.Errorf("the dead region's status is %v old: %+v", d.ages()["eu-west/a"], after)
 				}
 				if s := d.report("us-east/a"); s.Epoch != 1 || s.Endpoints[0].Host != "us-east.example.com" || len(d.Snapshot().Reports) != 2 {
-					t.Errorf("it believes %+v, and knows %d regions", s, len(d.Snapshot().Reports))
+					t.Errorf("accepted %+v, with %d known regions", s, len(d.Snapshot().Reports))
 				}
 			})
 		})

@@ -20,8 +20,7 @@ func fuzzNode(f *testing.F) (*Node, []byte) {
 	return n, n.store.raw(recordKey{role: fleet.RoleDirector, kind: wire.Kind_RECORD, origin: "d1", key: "k"})
 }
 
-// FuzzMessage feeds the intake what a member can send: no panic, and nothing of
-// it is believed, since nobody but this node has a certificate.
+// FuzzMessage checks that arbitrary messages neither panic nor are accepted.
 func FuzzMessage(f *testing.F) {
 	n, own := fuzzNode(f)
 	f.Add(message(typeEnvelope, own))

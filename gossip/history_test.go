@@ -17,23 +17,23 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// said is something that an agent or an operator has said.
-type said struct {
-	slot
+// publishedRecord is a record published by an agent or operator.
+type publishedRecord struct {
+	recordKey
 	epoch, version uint64
 	at             time.Time
 	raw            []byte
 }
 
-// history is what agents say and directors hear of it, by whatever way and in whatever
-// order. Certificates are made once, since that takes long.
+// history models agents publishing and directors receiving over any path in any order.
+// Certificates are created once because that is slow.
 type history struct {
 	roots     *fleet.Roots
 	ids       map[string]*fleet.Identity
 	now       time.Time
 	epochs    []uint64 // by agent; 0 is silent
 	version   uint64
-	all       []said
+	all       []publishedRecord
 	directors []*receiver
 }
 
@@ -49,7 +49,7 @@ func newHistory(t *testing.T) *history {
 	return h
 }
 
-// director makes one that remembers something, and knows all certificates.
+// director creates a director from persisted state, with all certificates installed.
 func (h *history) director(t *rapid.T, m Memory) *receiver {
 	o := DefaultOptions()
 	o.Name, o.Identity, o.Roots, o.AllowPlaintext = "ns", h.ids["ns"], h.roots, true
@@ -65,7 +65,7 @@ func (h *history) director(t *rapid.T, m Memory) *receiver {
 	return n.newReceiver()
 }
 
-// begin forgets what was said before.
+// begin resets the history.
 func (h *history) begin(t *rapid.T, directors int) {
 	h.now, h.version, h.all, h.directors = start.Add(time.Hour), 0, nil, nil
 	h.epochs = make([]uint64, len(speakers))
@@ -80,8 +80,8 @@ func (h *history) end() {
 	}
 }
 
-// status has an agent say its next status.
-func (h *history) status(t *rapid.T, agent int) said {
+// status publishes an agent's next status.
+func (h *history) status(t *rapid.T, agent int) publishedRecord {
 	h.version++
 	name := speakers[agent]
 	payload, err := wire.EncodeStatus(&regions.Status{Region: regions.ID(name), Protocol: 1, Endpoints: h.ids[name].Cert.Grant.Endpoints})
@@ -91,8 +91,8 @@ func (h *history) status(t *rapid.T, agent int) said {
 	return h.says(t, name, &wire.Body{Kind: wire.Kind_STATUS, Origin: name, Epoch: h.epochs[agent], Version: h.version, Payload: payload})
 }
 
-// word has the operator say one.
-func (h *history) word(t *rapid.T, lifts bool, region string) said {
+// publishOverride publishes an override.
+func (h *history) publishOverride(t *rapid.T, lifts bool, region string) publishedRecord {
 	h.version++
 	at := override.Stamp(h.now.UnixMicro()) + override.Stamp(h.version)
 	o := &override.Override{Do: override.Drain, Region: regions.ID(region), Owner: "alice", Reason: "a test", At: at, Expires: h.now.Add(time.Hour)}
@@ -106,13 +106,13 @@ func (h *history) word(t *rapid.T, lifts bool, region string) said {
 	return h.says(t, "alice", body)
 }
 
-func (h *history) says(t *rapid.T, who string, body *wire.Body) said {
+func (h *history) says(t *rapid.T, who string, body *wire.Body) publishedRecord {
 	raw, err := trust.Seal(h.ids[who], body)
 	if err != nil {
 		t.Fatal(err)
 	}
 	k := recordKey{role: h.ids[who].Cert.Role, kind: body.GetKind(), origin: body.GetOrigin(), key: body.GetKey()}
-	s := said{k, body.GetEpoch(), body.GetVersion(), h.now, raw}
+	s := publishedRecord{k, body.GetEpoch(), body.GetVersion(), h.now, raw}
 	h.all = append(h.all, s)
 	return s
 }
@@ -126,7 +126,7 @@ func (h *history) exchange(from, to *receiver) {
 	to.mergeState(inbound{message: (*delegate)(from.Node).LocalState(false), at: h.now})
 }
 
-// step lets something happen.
+// step performs one random event.
 func (h *history) step(t *rapid.T) {
 	pick := func(what string, of int) int { return rapid.IntRange(0, of-1).Draw(t, what) }
 	agent, i, k := pick("agent", len(speakers)), pick("director", len(h.directors)), pick("other", len(h.directors))
@@ -144,7 +144,7 @@ func (h *history) step(t *rapid.T) {
 	case what == "end or begin" && h.epochs[agent] > 0:
 		h.epochs[agent] = 0
 	case what == "end or begin":
-		h.version += 1000 // an epoch of its own; versions begin again
+		h.version += 1000 // new epoch; versions restart
 		h.epochs[agent] = h.version
 	case what == "relay":
 		if r := other.store.get(statusKey(speakers[agent])); r != nil {
@@ -165,10 +165,9 @@ func (h *history) step(t *rapid.T) {
 	}
 }
 
-// replay plays a recorded status to a director that has heard that or a newer one, as if the
-// agent said it now.
-func (h *history) replay(t *rapid.T, d *receiver, s said) {
-	if epoch, version := d.store.versionOf(s.slot); (&wire.Body{Epoch: s.epoch, Version: s.version}).Newer(epoch, version) {
+// replay resends a recorded status to a director that has the same or a newer one.
+func (h *history) replay(t *rapid.T, d *receiver, s publishedRecord) {
+	if epoch, version := d.store.versionOf(s.recordKey); (&wire.Body{Epoch: s.epoch, Version: s.version}).Newer(epoch, version) {
 		return
 	}
 	h.tell(d, typeEnvelope, s.raw)
@@ -179,16 +178,15 @@ func (h *history) replay(t *rapid.T, d *receiver, s said) {
 	d.handleMessage(inbound{message: b, at: h.now})
 }
 
-// TestHistory: however statuses are sent, lost, passed on, exchanged and replayed, and
-// whoever restarts meanwhile, no director goes back to an older one, and none is held to be
-// younger than it is.
+// Under any mix of loss, relaying, replay and restart, a director never reverts to an older
+// status or understates its age.
 func TestHistory(t *testing.T) {
 	h := newHistory(t)
 	rapid.Check(t, func(t *rapid.T) {
 		h.begin(t, 3)
 		defer h.end()
 		type place struct{ director, agent int }
-		last := map[place]said{}
+		last := map[place]publishedRecord{}
 		for range rapid.IntRange(5, 25).Draw(t, "steps") {
 			h.step(t)
 			for i, d := range h.directors {
@@ -201,10 +199,10 @@ func TestHistory(t *testing.T) {
 					if (&wire.Body{Epoch: old.epoch, Version: old.version}).Newer(r.epoch, r.version) {
 						t.Fatalf("director %d went back from %d/%d to %d/%d of %s", i, old.epoch, old.version, r.epoch, r.version, name)
 					}
-					last[place{i, k}] = said{epoch: r.epoch, version: r.version}
+					last[place{i, k}] = publishedRecord{epoch: r.epoch, version: r.version}
 					for _, s := range h.all {
-						if s.slot == statusKey(name) && s.epoch == r.epoch && s.version == r.version && r.received.After(s.at) {
-							t.Fatalf("director %d holds a status of %s to be %v old that was said %v ago", i, name, h.now.Sub(r.received), h.now.Sub(s.at))
+						if s.recordKey == statusKey(name) && s.epoch == r.epoch && s.version == r.version && r.received.After(s.at) {
+							t.Fatalf("director %d dates a status of %s at %v old, but it was published %v ago", i, name, h.now.Sub(r.received), h.now.Sub(s.at))
 						}
 					}
 				}
@@ -213,7 +211,7 @@ func TestHistory(t *testing.T) {
 	})
 }
 
-// knows are the newest of all that a director has heard, whenever that was.
+// knows returns a director's newest records, ignoring receipt times.
 func (i *receiver) knows() map[recordKey]string {
 	out := map[recordKey]string{}
 	for k, r := range i.store.records {
@@ -222,8 +220,7 @@ func (i *receiver) knows() map[recordKey]string {
 	return out
 }
 
-// TestMerge: in whatever order directors exchange what they know, with whomever first and
-// however often, the result is the same, operators' words too.
+// Merging statuses and overrides is commutative, associative and idempotent.
 func TestMerge(t *testing.T) {
 	h := newHistory(t)
 	rapid.Check(t, func(t *rapid.T) {
@@ -231,9 +228,9 @@ func TestMerge(t *testing.T) {
 		a, b, c := h.directors[0], h.directors[1], h.directors[2]
 		h.epochs = []uint64{1, 1}
 		for range rapid.IntRange(1, 4).Draw(t, "records") {
-			var s said
+			var s publishedRecord
 			if rapid.Bool().Draw(t, "a word") {
-				s = h.word(t, rapid.Bool().Draw(t, "lifts"), rapid.SampledFrom(speakers).Draw(t, "region"))
+				s = h.publishOverride(t, rapid.Bool().Draw(t, "lifts"), rapid.SampledFrom(speakers).Draw(t, "region"))
 			} else {
 				s = h.status(t, rapid.IntRange(0, 1).Draw(t, "agent"))
 			}

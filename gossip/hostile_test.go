@@ -21,15 +21,14 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// thief has the gossip key, and takes part as it likes: under a certificate that it stole,
-// where it hears what its holder would hear, or without any.
+// thief is a mock peer with the gossip key and, optionally, a stolen certificate.
 type thief struct {
 	list  *memberlist.Memberlist
-	id    *fleet.Identity // nil without
+	id    *fleet.Identity // nil for no certificate
 	name  string
-	at    string // the address that it signs, if another than its own
-	mute  bool   // it does not show the certificate when asked
-	state []byte // what it says in a push/pull; nil is nonsense
+	at    string // address to sign instead of its own
+	mute  bool   // ignore certificate requests
+	state []byte // push/pull state; nil sends garbage
 
 	mu    sync.Mutex
 	heard [][]byte
@@ -74,7 +73,7 @@ func (x *thief) show(to string) {
 	}
 	for _, n := range x.list.Members() {
 		if n.Name == to {
-			_ = x.list.SendReliable(n, append([]byte{3}, b...)) // it may be ending
+			_ = x.list.SendReliable(n, append([]byte{3}, b...)) // the peer may be shutting down
 		}
 	}
 }
@@ -87,12 +86,12 @@ func (x *thief) LocalState(bool) []byte {
 	return []byte("\xff\xffnot a state")
 }
 
-// newThief has one take part under the certificate of that name.
+// newThief joins a mock peer using the named member's certificate.
 func newThief(w *cluster, name string) *thief {
 	return newStranger(w, name, &thief{id: w.identity(name)})
 }
 
-// newStranger has a thief take part as a member.
+// newStranger joins the given mock peer to the cluster.
 func newStranger(w *cluster, name string, x *thief) *thief {
 	w.t.Helper()
 	c := memberlist.DefaultLANConfig()
@@ -155,8 +154,7 @@ func (x *thief) statuses() [][]byte {
 	})
 }
 
-// seal makes an envelope message of a body, signed by whom and under which key
-// id one likes.
+// seal builds an envelope message with an arbitrary signer and key ID.
 func seal(t *testing.T, body *wire.Body, id fleet.KeyID, sign func([]byte) []byte) []byte {
 	t.Helper()
 	raw, err := wire.EncodeBody(body)
@@ -194,7 +192,7 @@ func TestHostileRecordsChangeNothing(t *testing.T) {
 		x := newThief(w, "d9")
 		defer func() { _ = x.list.Shutdown() }()
 		w.until(10*time.Second, "all are known", func() bool { return d.fresh(time.Second, "eu-west/a", "us-east/a") })
-		w.until(10*time.Second, "the thief hears statuses", func() bool { return len(x.statuses()) > 20 })
+		w.until(10*time.Second, "the thief receives statuses", func() bool { return len(x.statuses()) > 20 })
 		w.kill("eu-west/a")
 		advance(5 * time.Second)
 		before := d.report("eu-west/a")
@@ -278,7 +276,7 @@ func TestHostileRecordsChangeNothing(t *testing.T) {
 	})
 }
 
-// heldAs is a record as another member passes it on that says how old it is.
+// heldAs wraps a record as a relayed message with the given age.
 func heldAs(t *testing.T, envelope []byte, age uint64) []byte {
 	t.Helper()
 	b, err := wire.EncodeHeld(&wire.Held{Envelope: envelope, AgeMs: age})
@@ -288,7 +286,7 @@ func heldAs(t *testing.T, envelope []byte, age uint64) []byte {
 	return append([]byte{4}, b...)
 }
 
-// beyond is a status of the epoch after the last: nobody could go above it.
+// beyond returns a status with an epoch above the maximum.
 func beyond(t *testing.T, id *fleet.Identity) []byte {
 	t.Helper()
 	body, err := proto.Marshal(&wire.Body{Kind: wire.Kind_STATUS, Origin: "us-east/a", Epoch: 1 << 63, Version: 1, Payload: payload(t, statusOf("us-east", 1))})
@@ -350,9 +348,8 @@ func TestPublishRefuses(t *testing.T) {
 	})
 }
 
-// TestUnknownKey: a record under an unknown key is dropped, its origin asked for
-// the certificate, seldom, and believed once that has come. This side of it is
-// played by hand.
+// A record with an unknown key is dropped and triggers a rate-limited certificate request.
+// Records are accepted once the certificate arrives.
 func TestUnknownKey(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
@@ -375,7 +372,7 @@ func TestUnknownKey(t *testing.T) {
 			t.Fatalf("request %v, error %v", request, err)
 		}
 		if d.report("eu-west/a") != nil {
-			t.Fatal("believed without a certificate")
+			t.Fatal("accepted without a certificate")
 		}
 		x.send(w, "d1", certResponse(t, id.Cert.DER))
 		x.send(w, "d1", status(10))

@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 )
 
-// TestStrangerIsPutOut: the gossip key makes nobody a member. A stranger hears nothing, is
-// gone soon, and holds up no change of keys by which it would be shut out for good.
+// A peer with only the gossip key receives no records, is evicted quickly and cannot block key
+// rotation.
 func TestStrangerIsPutOut(t *testing.T) {
 	for name, member := range map[string]func(w *cluster) (string, *thief){
 		"no certificate":     func(*cluster) (string, *thief) { return "d9", &thief{} },
@@ -29,10 +29,10 @@ func TestStrangerIsPutOut(t *testing.T) {
 				defer func() { _ = x.list.Shutdown() }()
 				advance(15 * time.Second)
 				if got := x.got(1); len(got) > 0 {
-					t.Errorf("it was sent %d records", len(got))
+					t.Errorf("the stranger was sent %d records", len(got))
 				}
 				if s := d.state(as); s == gossip.MemberAlive {
-					t.Errorf("it is %s", s)
+					t.Errorf("member state is %s", s)
 				}
 				next := ring.New()
 				if err := d.AddKey(next); err != nil {
@@ -86,8 +86,8 @@ func (w *cluster) revoked(before *fleet.Revoked, members ...string) *fleet.Revok
 	return l
 }
 
-// TestRevocation: a list that one member is given puts the holder out everywhere, with all
-// that it has said, and outlives every process but one.
+// TestRevocation checks that a list given to one member evicts the holder and its records
+// everywhere, and survives a restart if one member persisted it.
 func TestRevocation(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		w.net.Loss(100)
@@ -104,11 +104,11 @@ func TestRevocation(t *testing.T) {
 		gone := func(p *proc) func() bool {
 			return func() bool { return p.report("eu-west/a") == nil && p.state("eu-west/a") != gossip.MemberAlive }
 		}
-		took := max(w.until(30*time.Second, "d1 has dropped it", gone(d1)), w.until(30*time.Second, "d2 has dropped it", gone(d2)))
+		took := max(w.until(30*time.Second, "d1 evicts the revoked agent", gone(d1)), w.until(30*time.Second, "d2 evicts the revoked agent", gone(d2)))
 		t.Logf("out after %v", took)
 		advance(time.Minute)
 		if !gone(d1)() || !gone(d2)() {
-			t.Fatal("it came back")
+			t.Fatal("the revoked agent's status was accepted again")
 		}
 
 		memory := d2.Memory()
@@ -120,22 +120,23 @@ func TestRevocation(t *testing.T) {
 		w.agent("us-east/a")
 		w.until(time.Minute, "the others are back", func() bool { return d1.fresh(time.Second, "us-east/a") && d2.fresh(time.Second, "us-east/a") })
 		advance(30 * time.Second)
-		// Whenever it finds them again it is a newcomer, who is listed for ten seconds, and believed for none.
+		// On each rejoin the agent is listed provisionally for ten seconds, but its records are never
+		// accepted.
 		for _, d := range []*proc{d1, d2} {
-			w.until(15*time.Second, "it is put out again", func() bool {
+			w.until(15*time.Second, "the revoked agent is evicted again", func() bool {
 				if d.report("eu-west/a") != nil {
-					t.Fatalf("after a restart of all others it is believed again: %v", d.ages())
+					t.Fatalf("the revoked agent's status was accepted after the restart: %v", d.ages())
 				}
 				return gone(d)()
 			})
 		}
 
-		// A new certificate, and it is back. An old list brings nothing back, nor out.
+		// A new certificate readmits the agent. Applying an older list has no effect.
 		delete(w.ids, "eu-west")
 		w.kill("eu-west/a")
 		newer := w.revoked(list, "us-east/a")
 		w.agent("eu-west/a")
-		w.until(time.Minute, "it is back with a new certificate", func() bool { return d1.fresh(time.Second, "eu-west/a", "us-east/a") })
+		w.until(time.Minute, "the agent rejoins with a new certificate", func() bool { return d1.fresh(time.Second, "eu-west/a", "us-east/a") })
 		if err := d1.Revoke(newer.DER); err != nil {
 			t.Fatal(err)
 		}
@@ -146,8 +147,7 @@ func TestRevocation(t *testing.T) {
 	})
 }
 
-// TestRenewal: an agent goes on under a new certificate, and nobody loses sight of it, also
-// when the old one expires.
+// An agent's status stays fresh through certificate renewal and the old certificate's expiry.
 func TestRenewal(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
@@ -161,9 +161,9 @@ func TestRenewal(t *testing.T) {
 		long := w.ids["eu-west"]
 		w.ids["eu-west"] = short
 		a := w.agent("eu-west/a")
-		w.until(10*time.Second, "it is known", func() bool { return d.fresh(time.Second, "eu-west/a") })
+		w.until(10*time.Second, "the agent's status arrives", func() bool { return d.fresh(time.Second, "eu-west/a") })
 		if err := a.Renew(w.identity("us-east/a")); err == nil {
-			t.Error("it takes the certificate of another region")
+			t.Error("accepted another region's certificate")
 		}
 		if err := a.Renew(long); err != nil {
 			t.Fatal(err)
@@ -181,7 +181,7 @@ func TestRenewal(t *testing.T) {
 	})
 }
 
-// TestExpiry: without a new one, its holder is out when its certificate expires.
+// A member is evicted when its certificate expires.
 func TestExpiry(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
@@ -191,10 +191,10 @@ func TestExpiry(t *testing.T) {
 		}
 		w.ids["d2"] = id
 		w.add("d2", nil)
-		w.until(10*time.Second, "it is known", func() bool { return d.state("d2") == gossip.MemberAlive })
+		w.until(10*time.Second, "the agent's status arrives", func() bool { return d.state("d2") == gossip.MemberAlive })
 		advance(2 * time.Minute)
 		if s := d.state("d2"); s == gossip.MemberAlive {
-			t.Errorf("it is %s", s)
+			t.Errorf("member state is %s", s)
 		}
 	})
 }

@@ -53,7 +53,7 @@ func testIdentity(tb testing.TB, a *fleet.Authority, role fleet.Role, name strin
 	return id
 }
 
-// nodeOf is a member as memberlist tells of it, which shows its certificate.
+// nodeOf returns a memberlist node with signed metadata.
 func nodeOf(tb testing.TB, id *fleet.Identity, name string) *memberlist.Node {
 	tb.Helper()
 	at := netip.MustParseAddrPort("10.0.0.9:7946")
@@ -68,7 +68,7 @@ func nodeOf(tb testing.TB, id *fleet.Identity, name string) *memberlist.Node {
 	return &memberlist.Node{Name: name, Addr: at.Addr().AsSlice(), Port: at.Port(), Meta: b}
 }
 
-// testOptions are of a node on a network of its own, at a time that stands still.
+// testOptions returns options for an isolated node with a fixed clock.
 func testOptions(tb testing.TB) Options {
 	tb.Helper()
 	a := testFleet(tb)
@@ -86,16 +86,16 @@ func TestOptions(t *testing.T) {
 		want   string
 	}{
 		"identity":     {func(o *Options) { o.Identity = nil }, "identity"},
-		"roots":        {func(o *Options) { o.Roots = nil }, "fleet's certificate"},
-		"other fleet":  {func(o *Options) { o.Roots = fleet.NewRoots(testFleet(t)) }, "not of this fleet"},
+		"roots":        {func(o *Options) { o.Roots = nil }, "fleet CA certificate"},
+		"other fleet":  {func(o *Options) { o.Roots = fleet.NewRoots(testFleet(t)) }, "not issued by this fleet"},
 		"expired":      {func(o *Options) { o.Now = func() time.Time { return start.Add(400 * 24 * time.Hour) } }, "expired"},
 		"name":         {func(o *Options) { o.Name = "d2" }, "not covered"},
 		"no key":       {func(o *Options) { o.Keys = nil }, "no gossip key"},
 		"short key":    {func(o *Options) { o.Keys = [][]byte{make([]byte, 16)} }, "16 bytes"},
 		"label":        {func(o *Options) { o.Label = strings.Repeat("x", 256) }, "label"},
-		"forget":       {func(o *Options) { o.Forget = 0 }, "forgetting"},
-		"two networks": {func(o *Options) { o.Bind = netip.MustParseAddrPort("127.0.0.1:0") }, "beside"},
-		"no network":   {func(o *Options) { o.Transport = nil }, "no address"},
+		"forget":       {func(o *Options) { o.Forget = 0 }, "must be positive"},
+		"two networks": {func(o *Options) { o.Bind = netip.MustParseAddrPort("127.0.0.1:0") }, "cannot be combined"},
+		"no network":   {func(o *Options) { o.Transport = nil }, "bind address is required"},
 		"any address": {func(o *Options) {
 			o.Transport, o.Bind = nil, netip.MustParseAddrPort("0.0.0.0:0")
 		}, "advertise"},
@@ -141,7 +141,7 @@ func TestJudgeExpiry(t *testing.T) {
 	}
 }
 
-// TestStoreBounds: one certificate's holder can fill its own share only.
+// A signer cannot exceed its own storage quota.
 func TestStoreBounds(t *testing.T) {
 	s := newStore()
 	add := func(name string, i, size int, at time.Time) (trust.Reason, bool) {
@@ -176,7 +176,7 @@ func TestStoreBounds(t *testing.T) {
 	}
 }
 
-// TestStoreKeepsTheOrder of what it forgets, until the certificate has expired.
+// Pruned records keep their version until the certificate expires.
 func TestStoreKeepsTheOrder(t *testing.T) {
 	s := newStore()
 	k := recordKey{kind: wire.Kind_STATUS, origin: "eu"}
@@ -197,20 +197,19 @@ func TestStoreKeepsTheOrder(t *testing.T) {
 	}
 }
 
-// TestHeardNeverGoesBack: a newer record is not older than what it replaces, and
-// a relay's age counts.
+// Receipt times include the relayed age and never move backwards.
 func TestHeardNeverGoesBack(t *testing.T) {
 	s := newStore()
 	k := recordKey{kind: wire.Kind_STATUS, origin: "eu"}
 	for i, step := range []struct{ heard, want time.Duration }{{0, 0}, {-5 * time.Second, 0}, {3 * time.Second, 3 * time.Second}} {
 		s.put(k, &record{epoch: 1, version: uint64(i + 1), raw: []byte("x"), status: &regions.Status{}, received: start.Add(step.heard)}, start)
 		if got := s.snapshot().Reports[0].Heard.Sub(start); got != step.want {
-			t.Errorf("step %d: heard at %v, want %v", i, got, step.want)
+			t.Errorf("step %d: received at %v, want %v", i, got, step.want)
 		}
 	}
 }
 
-// TestStateIsBounded: what does not fit a push/pull are the stalest records.
+// The oldest records are omitted when push/pull state is too large.
 func TestStateIsBounded(t *testing.T) {
 	s := newStore()
 	self := testIdentity(t, testFleet(t), fleet.RoleDirector, "d1").Cert
@@ -232,8 +231,7 @@ func TestStateIsBounded(t *testing.T) {
 	}
 }
 
-// TestLanes: the newest of a key waits, too many are dropped, and whoever hands
-// over never waits.
+// Send queues coalesce by key, drop on overflow and never block the caller.
 func TestLanes(t *testing.T) {
 	release, drops := make(chan struct{}), atomic.Int32{}
 	var sent [][]byte
@@ -327,7 +325,7 @@ func TestLogLevels(t *testing.T) {
 	}
 	got := out.String()
 	if strings.Count(got, "gossip.key_file") != 1 || !strings.Contains(got, "from=192.0.2.0:7946") || strings.Contains(got, "Decrypt") {
-		t.Errorf("packets under another key are not told of once: %q", got)
+		t.Errorf("want one log line for undecryptable packets, got %q", got)
 	}
 	for _, want := range []string{`level=WARN msg="memberlist: loud"`, `level=INFO msg="memberlist: plain"`} {
 		if !strings.Contains(got, want) {

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 )
 
-// sends reports whether every member sends with a key, as a director knows it.
+// sends reports whether a director sees a key as primary on every member.
 func (p *proc) sends(id ring.ID) bool {
 	for _, k := range p.Keys() {
 		if k.ID == id {
@@ -22,7 +22,7 @@ func (p *proc) sends(id ring.ID) bool {
 	return false
 }
 
-// holds reports whether every member holds a key, as a director knows it.
+// holds reports whether a director sees a key installed on every member.
 func (p *proc) holds(id ring.ID) bool {
 	return slices.ContainsFunc(p.Keys(), func(k gossip.KeyStatus) bool { return k.ID == id && len(k.Lacks) == 0 })
 }
@@ -53,8 +53,8 @@ func (f *keyFile) keys() (out [][]byte) {
 	return out
 }
 
-// TestKeyRotation replaces the key of a fleet that goes on, with packets lost, and shuts out
-// who has only the old one.
+// TestKeyRotation rotates the key of a running fleet under packet loss and checks that the old
+// key stops working.
 func TestKeyRotation(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		w.net.Loss(100)
@@ -78,7 +78,7 @@ func TestKeyRotation(t *testing.T) {
 		if err := w.procs["eu-west/a"].AddKey(next); !errors.Is(err, gossip.ErrNotHere) {
 			t.Errorf("an agent takes a key: %v", err)
 		}
-		// The one that is not the first by name, so that what it has must go to the other too.
+		// Use the second director by name, so that the key must also reach the first.
 		w.cutOff("eu-west/a", "d1", "d2", "eu-west/b", "us-east/a")
 		if err := d2.AddKey(next); err != nil {
 			t.Fatal(err)
@@ -100,7 +100,7 @@ func TestKeyRotation(t *testing.T) {
 		if err := d1.RemoveKey(old, false); err != nil {
 			t.Fatal(err)
 		}
-		w.until(time.Minute, "nobody holds the old key", func() bool { return len(d1.Keys()) == 1 && len(d2.Keys()) == 1 })
+		w.until(time.Minute, "the old key is removed everywhere", func() bool { return len(d1.Keys()) == 1 && len(d2.Keys()) == 1 })
 		advance(2 * time.Second)
 		for member, f := range files {
 			if !slices.Equal(f.ring, ring.Ring{next}) {
@@ -111,7 +111,7 @@ func TestKeyRotation(t *testing.T) {
 			t.Errorf("%d and %d members are alive, want all five all the time", d1.alive(), d2.alive())
 		}
 
-		late := w.add("d9", nil) // who has only the old key
+		late := w.add("d9", nil) // has only the old key
 		advance(30 * time.Second)
 		if late.alive() != 1 || d1.state("d9") != "unknown" {
 			t.Errorf("with the old key alone d9 sees %d members, and is %s", late.alive(), d1.state("d9"))
@@ -122,7 +122,7 @@ func TestKeyRotation(t *testing.T) {
 	})
 }
 
-// TestKeysThatCannotBeKept: no key is removed that a member would have alone after a restart.
+// A key cannot be removed while it is a member's only persisted key.
 func TestKeysThatCannotBeKept(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
@@ -147,12 +147,11 @@ func TestKeysThatCannotBeKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.until(time.Minute, "the old key can be removed", func() bool { return d.RemoveKey(old, false) == nil })
-		w.until(time.Minute, "nobody holds the old key", func() bool { return len(d.Keys()) == 1 })
+		w.until(time.Minute, "the old key is removed everywhere", func() bool { return len(d.Keys()) == 1 })
 	})
 }
 
-// TestMidnight passes for two members whose clocks are half a day apart, and nobody loses
-// sight of the other.
+// Members whose clocks differ by half a day stay connected across the daily key change.
 func TestMidnight(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		const before = 24*time.Hour - 30*time.Second // virtual time begins at midnight
@@ -168,9 +167,8 @@ func TestMidnight(t *testing.T) {
 	})
 }
 
-// TestKeysAreSaidAgain: who has a new certificate, since the old one was revoked, is known at
-// once to hold the key, so that the key can be changed then, of all times. Nobody takes what is
-// said of keys for a replay.
+// After a revoked certificate is replaced, the keyring status is republished promptly so that
+// keys can be rotated. It is not counted as a replay.
 func TestKeysAreSaidAgain(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
@@ -190,12 +188,11 @@ func TestKeysAreSaidAgain(t *testing.T) {
 		if err := a.Renew(w.identity("eu-west/a")); err != nil {
 			t.Fatal(err)
 		}
-		w.until(5*time.Second, "it is known to hold the key again", func() bool { return d.alive() == 3 && d.holds(key) })
+		w.until(5*time.Second, "the agent reports the key again", func() bool { return d.alive() == 3 && d.holds(key) })
 	})
 }
 
-// TestWrongKeyIsMended: who has missed a change of keys, or never had the right one, is back
-// once the others' key file is in the place of its own.
+// A member with the wrong key rejoins once it is given the current key file.
 func TestWrongKeyIsMended(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)

@@ -46,7 +46,7 @@ const queryTimeout = 10 * time.Second
 func (n *Node) Dial(ctx context.Context, member string) (net.Conn, error) {
 	to := n.members.find(member)
 	if to == nil {
-		return nil, fmt.Errorf("dial %s: no live member has this name", member)
+		return nil, fmt.Errorf("dial %s: no member with this name is alive", member)
 	}
 	var raw net.Conn
 	var err error

@@ -19,7 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// linked is an agent that nobody can send a packet, nor connect to, which links to directors.
+// linked configures an agent that accepts no inbound traffic and links to directors.
 func (l *live) linked(member string, rows *atomic.Int64, to ...*gossip.Node) gossip.Options {
 	o := l.options(member)
 	o.Seeds = nil
@@ -35,7 +35,7 @@ func (l *live) linked(member string, rows *atomic.Int64, to ...*gossip.Node) gos
 	return o
 }
 
-// TestLinkedAgent is heard by the directors that it links to, and told what members are.
+// A linked agent exchanges the same records with its directors as a regular member.
 func TestLinkedAgent(t *testing.T) {
 	t.Parallel()
 	l := newLive(t)
@@ -46,7 +46,7 @@ func TestLinkedAgent(t *testing.T) {
 		return knows(d1, "us-east/a", time.Second) && knows(d2, "us-east/a", time.Second)
 	}, "the directors know of a region")
 	var rows atomic.Int64
-	eu := l.start(l.linked("eu-west/a", &rows, d1, d2, d1)) // one of them twice, as names that share an address are
+	eu := l.start(l.linked("eu-west/a", &rows, d1, d2, d1)) // a duplicate, as when two names share an address
 	l.publish(eu, "eu-west/a")
 	regionstest.Eventually(t, within, func() bool {
 		return knows(d1, "eu-west/a", time.Second) && knows(d2, "eu-west/a", time.Second)
@@ -55,7 +55,7 @@ func TestLinkedAgent(t *testing.T) {
 	for _, d := range []*gossip.Node{d1, d2} {
 		i := slices.IndexFunc(d.Members(), func(m gossip.Member) bool { return m.Name == "eu-west/a" })
 		if m := d.Members()[i]; !m.Linked || m.Role != gossip.RoleAgent || m.Region != "eu-west" || m.State != gossip.MemberAlive {
-			t.Errorf("a director has it as %+v", m)
+			t.Errorf("the director lists the agent as %+v", m)
 		}
 	}
 
@@ -81,7 +81,7 @@ func TestLinkedAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := us.Submit(alice.Cert.DER, record, anything); err != nil { // who has no link to it
+	if _, err := us.Submit(alice.Cert.DER, record, anything); err != nil { // via a member with no link to the agent
 		t.Fatal(err)
 	}
 	regionstest.Eventually(t, within, func() bool { return len(eu.Overrides()) == 1 }, "it hears an operator's word")
@@ -95,7 +95,7 @@ func TestLinkedAgent(t *testing.T) {
 	}, "it is given a new gossip key")
 }
 
-// TestLinkedAgentIsAsked: a director asks one that it can't connect to what it asks others.
+// A director can dial a linked agent.
 func TestLinkedAgentIsAsked(t *testing.T) {
 	t.Parallel()
 	l := newLive(t)
@@ -132,8 +132,7 @@ func TestLinkedAgentIsAsked(t *testing.T) {
 	}
 }
 
-// TestLinkedAgentIsRevoked: with its certificate go its streams and what it has said, and it
-// gets no new ones.
+// Revocation closes an agent's links, drops its records and prevents new links.
 func TestLinkedAgentIsRevoked(t *testing.T) {
 	t.Parallel()
 	l := newLive(t)
@@ -159,7 +158,7 @@ func TestLinkedAgentIsRevoked(t *testing.T) {
 	}, "it is no member any more")
 }
 
-// TestLinkedAgentLeaves: who ends says so, and is not taken for dead.
+// A linked agent that shuts down is marked left, not dead.
 func TestLinkedAgentLeaves(t *testing.T) {
 	t.Parallel()
 	l := newLive(t)

@@ -13,8 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 )
 
-// TestWhoSeemsDeadIsStillSent walks one director through the states in which an
-// agent can see it.
+// An agent keeps sending to a director that is marked dead, but only for a limited time.
 func TestWhoSeemsDeadIsStillSent(t *testing.T) {
 	now := start
 	id := testIdentity(t, testFleet(t), fleet.RoleDirector, "ns1")
@@ -49,8 +48,7 @@ func TestWhoSeemsDeadIsStillSent(t *testing.T) {
 	}
 }
 
-// TestLinkedAgentIsNoDifference: an agent that only some directors hear, by its links, knows few
-// others and is known to few. All agree nevertheless, as long as it knows the same orders.
+// A linked agent's partial view counts as consistent if its overrides match.
 func TestLinkedAgentIsNoDifference(t *testing.T) {
 	o := testOptions(t)
 	n, err := New(o)
@@ -88,6 +86,6 @@ func TestLinkedAgentIsNoDifference(t *testing.T) {
 	}
 	says(linked, "eu/a", &wire.View{Orders: 7})
 	if got := n.Views()[0]; got.Member != "eu/a" || got.Accord != Differs {
-		t.Errorf("who knows another order: %+v", got)
+		t.Errorf("view with different overrides: %+v", got)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 
-// TestLeaveAndDeath are told apart, and who left is not looked for.
+// Leaves are distinguished from failures, and members that left are not rejoined.
 func TestLeaveAndDeath(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
@@ -41,17 +41,16 @@ func TestLeaveAndDeath(t *testing.T) {
 			t.Errorf("the metric has %v agents that left", got)
 		}
 		w.agent("us-east/a")
-		w.until(10*time.Second, "it is back", func() bool { return d.state("us-east/a") == gossip.MemberAlive })
+		w.until(10*time.Second, "the member rejoins", func() bool { return d.state("us-east/a") == gossip.MemberAlive })
 	})
 }
 
-// TestForget: after Options.Forget an agent that was not heard of is gone, and a
-// recording of it stays without effect.
+// A silent agent's status is dropped after Options.Forget and cannot be replayed.
 func TestForget(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", func(o *gossip.Options) { o.Forget = 10 * time.Minute })
 		w.agent("eu-west/a")
-		w.until(10*time.Second, "it is known", func() bool { return d.fresh(time.Second, "eu-west/a") })
+		w.until(10*time.Second, "the agent's status arrives", func() bool { return d.fresh(time.Second, "eu-west/a") })
 		w.kill("eu-west/a")
 		advance(9 * time.Minute)
 		if len(d.Snapshot().Reports) != 1 {
@@ -67,8 +66,7 @@ func TestForget(t *testing.T) {
 	})
 }
 
-// TestTwoOfOneName: the second process of a name is refused, and both it and the others say
-// so, once and not each time that they notice.
+// A second process with the same name is refused, and each side logs the conflict once.
 func TestTwoOfOneName(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		var heard, own bytes.Buffer
@@ -91,18 +89,17 @@ func TestTwoOfOneName(t *testing.T) {
 			p.stop()
 			<-p.ended
 		}
-		advance(time.Minute) // memberlist may still have a word to log
+		advance(time.Minute) // let memberlist finish logging
 		const want = `name=eu/a first=10.0.0.2:7946 second=10.0.0.9:7946`
 		for who, said := range map[string]string{"the director": heard.String(), "the second": own.String()} {
 			if strings.Count(said, want) != 1 || strings.Contains(said, "Conflicting") {
-				t.Errorf("%s does not say once %q:\n%s", who, want, said)
+				t.Errorf("%s did not log %q exactly once:\n%s", who, want, said)
 			}
 		}
 	})
 }
 
-// TestNamesakeLeaves: the goodbye of a second process of a name is not the first one's, which
-// goes on and is told what concerns it.
+// When a duplicate of a member leaves, the original keeps receiving records.
 func TestNamesakeLeaves(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		ns1 := w.add("ns1", nil)
@@ -118,7 +115,7 @@ func TestNamesakeLeaves(t *testing.T) {
 		second.stop()
 		<-second.ended
 		w.procs["eu/a"], w.addrs["eu/a"] = first, at
-		advance(7 * time.Second) // 2 s in which a word may come late, 0.5 s to the next, 3 s to the next look for who is missing
+		advance(7 * time.Second) // 2 s leave grace, 0.5 s to the next heartbeat, 3 s to the next rejoin round
 		for range 60 {
 			if s := ns1.state("eu/a"); s != gossip.MemberAlive {
 				t.Fatalf("the first is %s", s)

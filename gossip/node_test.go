@@ -28,7 +28,7 @@ func TestAgeOfStatusWithLoss(t *testing.T) {
 			agents = append(agents, regions.AgentID(name))
 		}
 		for _, d := range directors {
-			w.until(10*time.Second, "directors hear of all agents", func() bool { return d.fresh(time.Minute, agents...) })
+			w.until(10*time.Second, "directors have all statuses", func() bool { return d.fresh(time.Minute, agents...) })
 		}
 		w.net.Loss(100)
 		var ages []time.Duration
@@ -46,15 +46,14 @@ func TestAgeOfStatusWithLoss(t *testing.T) {
 		if p99 > 1200*time.Millisecond {
 			t.Errorf("p99 of the age is %v, more than 1.2 s", p99)
 		}
-		// The region's own agents hear it too, other regions' do not need to.
+		// Agents of the same region are direct recipients too.
 		if age := w.procs["region-0/a"].ages()["region-0/a"]; age > 600*time.Millisecond {
 			t.Errorf("the agent's own status is %v old in its own snapshot", age)
 		}
 	})
 }
 
-// TestChangeIsSentAtOnce looks for a change well before the next heartbeat, and
-// for a change of load figures not before it.
+// State changes are sent immediately; load changes wait for the next heartbeat.
 func TestChangeIsSentAtOnce(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		w.net.Delay(oneWay(10 * time.Millisecond))
@@ -76,7 +75,7 @@ func TestChangeIsSentAtOnce(t *testing.T) {
 		version := d.report("eu-west/a").Version
 		w.until(time.Second, "a heartbeat", func() bool { return d.report("eu-west/a").Version > version })
 		publish(5, true)
-		advance(40 * time.Millisecond) // the least gap between two is 50 ms
+		advance(40 * time.Millisecond) // sends are at least 50 ms apart
 		advance(60 * time.Millisecond)
 		if s := d.report("eu-west/a"); !s.Draining || s.Models[0].InFlight != 5 {
 			t.Errorf("100 ms after a change the director has %+v", s)
@@ -151,7 +150,7 @@ func TestPartitionHeals(t *testing.T) {
 	})
 }
 
-// TestBlackHoledAgentAges while the others stay fresh.
+// A black-holed agent's status ages while the others stay fresh.
 func TestBlackHoledAgentAges(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
@@ -173,13 +172,12 @@ func TestBlackHoledAgentAges(t *testing.T) {
 			t.Errorf("23 s after it was cut off the agent's status is %v old", age)
 		}
 		if got := d.metric("rhumb_gossip_status_age_seconds", "region=eu-west"); got < 22 {
-			t.Errorf("the metric says %v s", got)
+			t.Errorf("age metric is %v s", got)
 		}
 	})
 }
 
-// TestLateJoiner learns by push/pull what nobody sends any more, and never holds
-// it for younger than who told it.
+// A late joiner gets old statuses by push/pull without understating their age.
 func TestLateJoiner(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d1 := w.add("d1", nil)
@@ -194,7 +192,7 @@ func TestLateJoiner(t *testing.T) {
 		advance(40 * time.Second)
 		d2 := w.add("d2", nil)
 		if d2.Synced() {
-			t.Error("synced before anything was heard")
+			t.Error("synced before receiving a status")
 		}
 		w.until(3*time.Second, "the late joiner is synced", d2.Synced)
 		if !d2.fresh(time.Hour, agents...) {
@@ -203,17 +201,16 @@ func TestLateJoiner(t *testing.T) {
 		first := d1.ages()
 		for agent, age := range d2.ages() {
 			if age < first[agent] {
-				t.Errorf("%s is %v old at the late joiner and %v at who told it", agent, age, first[agent])
+				t.Errorf("%s is %v old at the late joiner and %v at its source", agent, age, first[agent])
 			}
 			if age > first[agent]+time.Second {
-				t.Errorf("%s is %v old at the late joiner, only %v at who told it", agent, age, first[agent])
+				t.Errorf("%s is %v old at the late joiner, only %v at its source", agent, age, first[agent])
 			}
 		}
 	})
 }
 
-// TestRestart: with and without a stored epoch a restarted agent is believed
-// again, in a higher epoch.
+// A restarted agent is accepted in a higher epoch, with or without a stored one.
 func TestRestart(t *testing.T) {
 	for name, store := range map[string]gossip.EpochStore{"stored": &epochs{}, "forgotten": nil} {
 		t.Run(name, func(t *testing.T) {
@@ -243,7 +240,7 @@ func TestRestart(t *testing.T) {
 				start()
 				took := w.until(5*time.Second, "the status of a higher epoch", func() bool { return d.report("eu-west/a").Newer(before) })
 				after := d.report("eu-west/a")
-				t.Logf("epoch %d version %d, after the restart %d and %d, believed after %v", before.Epoch, before.Version, after.Epoch, after.Version, took)
+				t.Logf("epoch %d version %d, after the restart %d and %d, accepted after %v", before.Epoch, before.Version, after.Epoch, after.Version, took)
 				if after.Epoch != before.Epoch+1 {
 					t.Errorf("epoch %d after %d", after.Epoch, before.Epoch)
 				}
@@ -258,8 +255,7 @@ type epochs struct{ last uint64 }
 func (e *epochs) Load() (uint64, error)  { return e.last, nil }
 func (e *epochs) Save(last uint64) error { e.last = last; return nil }
 
-// TestSpillRows reach the agents of their region only, also after the director
-// restarted without its epoch.
+// Spill rows reach only their region's agents, even after the director loses its epoch.
 func TestSpillRows(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
@@ -289,7 +285,7 @@ func TestSpillRows(t *testing.T) {
 		}
 		row, err := wire.DecodeSpillRow(got[4].Body.GetPayload())
 		if err != nil || row.Leave != 10 || got[4].From.Name != "d1" || time.Since(got[4].Heard) > 2*time.Second {
-			t.Errorf("row %+v from %s, heard %v ago, error %v", row, got[4].From.Name, time.Since(got[4].Heard), err)
+			t.Errorf("row %+v from %s, received %v ago, error %v", row, got[4].From.Name, time.Since(got[4].Heard), err)
 		}
 		if n := len(far.records()); n != 0 {
 			t.Errorf("another region's agent was given %d rows", n)
@@ -312,7 +308,7 @@ func TestSpillRows(t *testing.T) {
 	})
 }
 
-// TestRecordsTravel: a kind that nobody knows yet reaches all by push/pull.
+// Records of unknown kinds reach all members by push/pull.
 func TestRecordsTravel(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d1 := w.add("d1", nil)
@@ -333,7 +329,7 @@ func TestRecordsTravel(t *testing.T) {
 	})
 }
 
-// TestLargeStatus goes by stream and still arrives, again and again.
+// Statuses too large for a packet are delivered over streams.
 func TestLargeStatus(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d, a := w.add("d1", nil), w.add("eu-west/a", nil)

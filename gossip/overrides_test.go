@@ -14,8 +14,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// say has an operator say something to a member, as an answer to what it knows.
-func (w *cluster) say(by *fleet.Identity, to *proc, o override.Override) (cert, record []byte) {
+// submitOverride submits an override to a member, ordered after those the member has.
+func (w *cluster) submitOverride(by *fleet.Identity, to *proc, o override.Override) (cert, record []byte) {
 	w.t.Helper()
 	standing := override.Stand(to.Overrides(), time.Now())
 	o, _ = standing.Answer(o, time.Now())
@@ -34,7 +34,7 @@ func (w *cluster) say(by *fleet.Identity, to *proc, o override.Override) (cert, 
 
 func anything(*override.Override) error { return nil }
 
-// holding is what holds by a member's knowledge.
+// holding returns a member's active overrides.
 func holding(p *proc) string {
 	var all []string
 	standing := override.Stand(p.Overrides(), time.Now())
@@ -49,15 +49,15 @@ var (
 	undrainEU = override.Override{Do: override.Drain, Region: "eu", Lifts: true}
 )
 
-// TestOverrideSpreads: everybody hears an operator's word at once; with a tenth of the
-// packets lost, within seconds also who can't be reached by the member to whom it was said.
+// An override reaches all members immediately, and within seconds under 10% loss and a partial
+// partition.
 func TestOverrideSpreads(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		alice := w.operator("alice")
 		ns1, ns2, eu, us := w.add("ns1", nil), w.add("ns2", nil), w.agent("eu/a"), w.agent("us/a")
 		all := []*proc{ns1, ns2, eu, us}
 		w.until(20*time.Second, "all meet", func() bool { return ns1.alive() == 4 && ns2.alive() == 4 && eu.alive() == 4 && us.alive() == 4 })
-		advance(5 * time.Second) // they have shown each other their certificates
+		advance(5 * time.Second) // let members exchange certificates
 		far := w.addrs["us/a"]
 		w.net.Cut(func(from, to netip.AddrPort) bool {
 			return from == seedAddr && to == far || from == far && to == seedAddr
@@ -72,33 +72,33 @@ func TestOverrideSpreads(t *testing.T) {
 				return true
 			}
 		}
-		w.say(alice, ns1, drainEU)
+		w.submitOverride(alice, ns1, drainEU)
 		w.until(time.Second, "the drain is known to all", everywhere("alice: drain eu"))
 		w.net.Loss(100)
 		w.net.Cut(func(from, to netip.AddrPort) bool {
 			return from == seedAddr && to == far || from == far && to == seedAddr
 		})
-		w.say(w.operator("bob"), ns1, undrainEU)
+		w.submitOverride(w.operator("bob"), ns1, undrainEU)
 		w.until(time.Minute, "the drain's end is known to all", everywhere(""))
 	})
 }
 
-// TestOverridesOfHalves: two operators speak on two sides of a cut. After it all agree,
-// and the drain that the other had not seen stands.
+// Conflicting overrides from both sides of a partition converge, and the drain that the other
+// operator had not seen stays active.
 func TestOverridesOfHalves(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		alice, bob := w.operator("alice"), w.operator("bob")
 		ns1, ns2 := w.add("ns1", nil), w.add("ns2", nil)
 		w.until(20*time.Second, "both meet", func() bool { return ns1.alive() == 2 && ns2.alive() == 2 })
-		w.say(alice, ns1, drainEU)
+		w.submitOverride(alice, ns1, drainEU)
 		w.until(time.Second, "both know", func() bool { return holding(ns2) != "" })
 		w.net.Isolate(seedAddr)
 		advance(30 * time.Second)
-		w.say(alice, ns1, drainEU)
+		w.submitOverride(alice, ns1, drainEU)
 		advance(time.Second)
-		w.say(bob, ns2, undrainEU)
+		w.submitOverride(bob, ns2, undrainEU)
 		if a, b := holding(ns1), holding(ns2); a != "alice: drain eu" || b != "" {
-			t.Fatalf("on the two sides hold %q and %q", a, b)
+			t.Fatalf("active overrides on the two sides are %q and %q", a, b)
 		}
 		w.net.Heal()
 		w.until(10*time.Second, "both agree", func() bool { return reflect.DeepEqual(ns1.Overrides(), ns2.Overrides()) })
@@ -109,38 +109,37 @@ func TestOverridesOfHalves(t *testing.T) {
 	})
 }
 
-// TestOverridesOutlive: every process is killed at once, and what operators said is back
-// with the first director, ten days later too.
+// Overrides survive a crash of the whole fleet, even for ten days.
 func TestOverridesOutlive(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		ns1 := w.add("ns1", nil)
-		w.say(w.operator("alice"), ns1, drainEU)
+		w.submitOverride(w.operator("alice"), ns1, drainEU)
 		memory := ns1.Memory()
 		w.kill("ns1")
 		advance(10 * 24 * time.Hour)
 		ns1 = w.add("ns1", func(o *gossip.Options) { o.Memory = memory })
 		if holding(ns1) != "alice: drain eu" || ns1.Synced() {
-			t.Errorf("it holds %q, and synced is %v", holding(ns1), ns1.Synced())
+			t.Errorf("active overrides %q, synced %v", holding(ns1), ns1.Synced())
 		}
-		advance(5 * time.Minute) // old records are looked for meanwhile
+		advance(5 * time.Minute) // let pruning run
 		if holding(ns1) != "alice: drain eu" {
-			t.Errorf("later it holds %q", holding(ns1))
+			t.Errorf("active overrides after pruning: %q", holding(ns1))
 		}
 		memory = ns1.Memory()
 		w.kill("ns1")
 		advance(11 * 24 * time.Hour)
 		if ns1 = w.add("ns1", func(o *gossip.Options) { o.Memory = memory }); holding(ns1) != "" {
-			t.Errorf("it never ends: %q", holding(ns1))
+			t.Errorf("override did not expire: %q", holding(ns1))
 		}
 	})
 }
 
-// TestOverrideRefused: nothing but an operator's signature counts.
+// Overrides require a valid operator signature.
 func TestOverrideRefused(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		ns1 := w.add("ns1", nil)
 		alice := w.operator("alice")
-		cert, record := w.say(alice, ns1, drainEU)
+		cert, record := w.submitOverride(alice, ns1, drainEU)
 		forged := append([]byte(nil), record...)
 		forged[len(forged)-1] ^= 1
 		early := drainEU
@@ -170,9 +169,9 @@ func TestOverrideRefused(t *testing.T) {
 		}{
 			{"again", cert, record, gossip.ErrStale.Error()},
 			{"changed", cert, forged, "forged"},
-			{"of the next minute but one", cert, ahead, "set the clocks"},
-			{"with a director's certificate", director.Cert.DER, record, "no override that director"},
-			{"of another fleet", stranger.Cert.DER, record, "not of this fleet"},
+			{"of the next minute but one", cert, ahead, "synchronize the clocks"},
+			{"with a director's certificate", director.Cert.DER, record, "not an override signed by director"},
+			{"of another fleet", stranger.Cert.DER, record, "not issued by this fleet"},
 			{"torn", cert, record[:20], "decode"},
 		} {
 			if _, err := ns1.Submit(tt.cert, tt.record, anything); err == nil || !strings.Contains(err.Error(), tt.want) {
@@ -181,10 +180,10 @@ func TestOverrideRefused(t *testing.T) {
 		}
 		no := errors.New("no such region")
 		if _, err := ns1.Submit(cert, record, func(*override.Override) error { return no }); !errors.Is(err, no) {
-			t.Errorf("the check is not asked: %v", err)
+			t.Errorf("check was not called: %v", err)
 		}
 		if holding(ns1) != before {
-			t.Errorf("it holds %q after all that", holding(ns1))
+			t.Errorf("rejected overrides are active: %q", holding(ns1))
 		}
 	})
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// heardAll is a director that was told all of the statuses by their agents, a while ago.
-func heardAll(t *testing.T, a *fleet.Authority, all statuses) *Node {
+// directorWithStatuses returns a director that received all the statuses directly some time ago.
+func directorWithStatuses(t *testing.T, a *fleet.Authority, all statuses) *Node {
 	t.Helper()
 	o := of(t, a, fleet.RoleDirector, "d1")
 	o.Now = func() time.Time { return start }
@@ -23,11 +23,11 @@ func heardAll(t *testing.T, a *fleet.Authority, all statuses) *Node {
 	return i.Node
 }
 
-// TestMemory restores what a director knew in another process of it.
+// Persisted state is restored in a new process.
 func TestMemory(t *testing.T) {
 	a := testFleet(t)
 	all := newStatuses(t, a, "eu", "sa", "us")
-	before := heardAll(t, a, all)
+	before := directorWithStatuses(t, a, all)
 	memory := before.Memory()
 	if len(memory.Certs) != 3 || len(memory.Records) != 3 || len(memory.Marks) != 3 {
 		t.Fatalf("%d certificates, %d records, %d marks; want 3 of each", len(memory.Certs), len(memory.Records), len(memory.Marks))
@@ -36,16 +36,16 @@ func TestMemory(t *testing.T) {
 	o := of(t, a, fleet.RoleDirector, "d1")
 	o.Memory, o.Now = memory, func() time.Time { return start.Add(time.Hour) }
 	after := newNode(t, o)
-	if got := knows(after); got != "synced" {
+	if got := syncState(after); got != "synced" {
 		t.Errorf("a director that remembers what was not complete is %q", got)
 	}
 	o.Memory.Complete = true
-	if got := knows(newNode(t, o)); got != "complete" {
+	if got := syncState(newNode(t, o)); got != "complete" {
 		t.Errorf("a director that remembers the fleet is %q", got)
 	}
 	want := slices.Clone(before.Snapshot().Regions())
 	for i := range want {
-		want[i].Said = time.Time{} // not to this process
+		want[i].Said = time.Time{} // not received directly by the new process
 	}
 	if got := after.Snapshot().Regions(); !reflect.DeepEqual(got, want) {
 		t.Errorf("remembered\n%+v\nof\n%+v", got, want)
@@ -54,7 +54,7 @@ func TestMemory(t *testing.T) {
 		t.Errorf("the memory of the memory is another:\n%+v\n%+v", got, memory)
 	}
 
-	// What was said before is a replay to the new process too.
+	// Replay protection survives the restart.
 	i := after.newReceiver()
 	i.handleMessage(inbound{message: all.direct[0], at: i.now()})
 	if received := after.Snapshot().Reports[0].Heard; !received.Equal(start) {
@@ -62,12 +62,12 @@ func TestMemory(t *testing.T) {
 	}
 }
 
-// TestMemoryIsNotBelieved: the disk may be anybody's.
+// Persisted state is verified like network input.
 func TestMemoryIsNotBelieved(t *testing.T) {
 	a := testFleet(t)
-	honest := heardAll(t, a, newStatuses(t, a, "eu")).Memory()
+	honest := directorWithStatuses(t, a, newStatuses(t, a, "eu")).Memory()
 	other := testFleet(t)
-	strangers := heardAll(t, other, newStatuses(t, other, "eu")).Memory()
+	strangers := directorWithStatuses(t, other, newStatuses(t, other, "eu")).Memory()
 	for name, tt := range map[string]struct {
 		change   func(m *Memory)
 		after    time.Duration
@@ -99,7 +99,7 @@ func TestMemoryIsNotBelieved(t *testing.T) {
 			now := start.Add(min(tt.after, 24*time.Hour))
 			o.Now, o.Memory = func() time.Time { return now }, m
 			if tt.after > 24*time.Hour {
-				// The director's own certificate is as old: only what restore does is looked at.
+				// The director's own certificate has expired too, so test restore on its own.
 				o.Memory = Memory{}
 				n := newNode(t, o)
 				now = start.Add(tt.after)

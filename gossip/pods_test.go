@@ -20,8 +20,8 @@ func podsOf(t *testing.T, region regions.ID, inFlight uint32) []byte {
 	return b
 }
 
-// says publishes pods as an agent does.
-func (p *proc) says(t *testing.T, region regions.ID, inFlight uint32) {
+// publishPods publishes pods as an agent does.
+func (p *proc) publishPods(t *testing.T, region regions.ID, inFlight uint32) {
 	t.Helper()
 	err := p.Publish(gossip.Record{
 		Kind: wire.Kind_PODS, Payload: podsOf(t, region, inFlight),
@@ -32,9 +32,8 @@ func (p *proc) says(t *testing.T, region regions.ID, inFlight uint32) {
 	}
 }
 
-// heardOf are the loads of the one pod that a member was told by another, and how
-// old the newest is.
-func (p *proc) heardOf(t *testing.T, origin string) (loads []uint32, age time.Duration) {
+// podLoadsFrom returns the pod loads received from a member and the age of the newest.
+func (p *proc) podLoadsFrom(t *testing.T, origin string) (loads []uint32, age time.Duration) {
 	t.Helper()
 	for _, r := range p.records() {
 		if r.Body.GetKind() != wire.Kind_PODS || r.Body.GetOrigin() != origin {
@@ -52,49 +51,49 @@ func (p *proc) heardOf(t *testing.T, origin string) (loads []uint32, age time.Du
 	return loads, age
 }
 
-// TestPodsAreForTheRegionsAgents: they go to nobody else, by no way but directly.
+// Pod loads go only to agents of the same region, and only directly.
 func TestPodsAreForTheRegionsAgents(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		w.net.Delay(oneWay(10 * time.Millisecond))
 		d, a, b, us := w.add("d1", nil), w.agent("eu-west/a"), w.agent("eu-west/b"), w.agent("us-east/a")
 		w.until(10*time.Second, "all know all", func() bool { return a.alive() == 4 && b.alive() == 4 })
 		for n := range uint32(3) {
-			a.says(t, "eu-west", n+1)
+			a.publishPods(t, "eu-west", n+1)
 			advance(50 * time.Millisecond)
 		}
-		loads, age := b.heardOf(t, "eu-west/a")
+		loads, age := b.podLoadsFrom(t, "eu-west/a")
 		if !slices.Equal(loads, []uint32{1, 2, 3}) || age != 40*time.Millisecond {
-			t.Errorf("the other agent of the region heard %v, %v ago", loads, age)
+			t.Errorf("the region's other agent received %v, %v ago", loads, age)
 		}
-		// A newcomer learns of everything by push/pull but of pods.
+		// Push/pull does not carry pod loads.
 		c := w.agent("eu-west/c")
 		advance(2 * time.Minute)
 		if a.alive() != 5 || !c.fresh(30*time.Second, "eu-west/a", "eu-west/b", "eu-west/c", "us-east/a") {
 			t.Fatalf("the newcomer knows %v", c.ages())
 		}
 		for name, p := range map[string]*proc{"the newcomer": c, "the director": d, "the other region": us} {
-			if loads, _ := p.heardOf(t, "eu-west/a"); len(loads) != 0 {
-				t.Errorf("%s heard %v", name, loads)
+			if loads, _ := p.podLoadsFrom(t, "eu-west/a"); len(loads) != 0 {
+				t.Errorf("%s received %v", name, loads)
 			}
 		}
 		if n := w.sent("pods"); n != 3 {
 			t.Errorf("sent %v times, want 3", n)
 		}
-		a.says(t, "eu-west", 4)
+		a.publishPods(t, "eu-west", 4)
 		advance(50 * time.Millisecond)
-		if loads, _ := c.heardOf(t, "eu-west/a"); !slices.Equal(loads, []uint32{4}) {
-			t.Errorf("the newcomer heard %v", loads)
+		if loads, _ := c.podLoadsFrom(t, "eu-west/a"); !slices.Equal(loads, []uint32{4}) {
+			t.Errorf("the new member received %v", loads)
 		}
 		w.leave("eu-west/a")
 		advance(time.Second)
-		b.says(t, "eu-west", 5)
+		b.publishPods(t, "eu-west", 5)
 		if n := w.sent("pods"); n != 1 {
 			t.Errorf("%v were sent to the one agent that is left besides", n)
 		}
 	})
 }
 
-// sent is how often records of a kind were sent by all that run.
+// sent returns the number of records of a kind sent by all running members.
 func (w *cluster) sent(kind string) (n float64) {
 	for _, p := range w.procs {
 		n += p.metric("rhumb_gossip_sent_total", "kind="+kind)
@@ -102,13 +101,12 @@ func (w *cluster) sent(kind string) (n float64) {
 	return n
 }
 
-// TestHostilePods: pods that are not the signer's, not for this region, or not from
-// their origin, are counted and change nothing; neither do old ones.
+// Pod loads that are forged, stale, relayed or for another region are counted and ignored.
 func TestHostilePods(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d, b := w.add("d1", nil), w.agent("eu-west/b")
 		w.agent("us-east/a")
-		// It says nothing in push/pulls: nonsense there would be counted as malformed too.
+		// Send empty push/pull state, since garbage would also count as malformed.
 		x := newStranger(w, "d9", &thief{id: w.identity("d9"), state: []byte{}})
 		defer func() { _ = x.list.Shutdown() }()
 		both := []regions.AgentID{"eu-west/b", "us-east/a"}
@@ -151,17 +149,17 @@ func TestHostilePods(t *testing.T) {
 			if got := p.metric("rhumb_gossip_"+c.metric+"_total", c.label); got != count+1 {
 				t.Errorf("%s: counted %v times as %s", c.name, got-count, c.label)
 			}
-			if got, _ := b.heardOf(t, "eu-west/a"); !slices.Equal(got, want) {
-				t.Fatalf("%s: heard %v", c.name, got)
+			if got, _ := b.podLoadsFrom(t, "eu-west/a"); !slices.Equal(got, want) {
+				t.Fatalf("%s: received %v", c.name, got)
 			}
 			for _, p := range []*proc{b, d, w.procs["us-east/a"]} {
-				if got, _ := p.heardOf(t, "us-east/a"); len(got) != 0 || p != b && len(p.records()) != 0 {
-					t.Fatalf("%s: told %v", c.name, p.records())
+				if got, _ := p.podLoadsFrom(t, "us-east/a"); len(got) != 0 || p != b && len(p.records()) != 0 {
+					t.Fatalf("%s: delivered %v", c.name, p.records())
 				}
 			}
 		}
 		x.send(w, "eu-west/b", good(11, 8))
-		if got, _ := b.heardOf(t, "eu-west/a"); !slices.Equal(got, []uint32{7, 8}) {
+		if got, _ := b.podLoadsFrom(t, "eu-west/a"); !slices.Equal(got, []uint32{7, 8}) {
 			t.Errorf("the next version after all that: %v", got)
 		}
 	})

@@ -25,8 +25,7 @@ func newNode(t *testing.T, o Options) *Node {
 	return n
 }
 
-// TestManySpillRows: a director has as many as regions times models, which is more
-// than one certificate's share of a store.
+// A director can publish more spill rows than its storage quota.
 func TestManySpillRows(t *testing.T) {
 	n := newNode(t, testOptions(t))
 	for round := range 2 {
@@ -45,7 +44,7 @@ func TestManySpillRows(t *testing.T) {
 	}
 }
 
-// TestPodsAreKeptByNobody: neither for push/pull nor to be said again.
+// Pod loads are not retained for push/pull or republishing.
 func TestPodsAreKeptByNobody(t *testing.T) {
 	o := testOptions(t)
 	a := testFleet(t)
@@ -66,7 +65,7 @@ func TestPodsAreKeptByNobody(t *testing.T) {
 		n.store.addCert(id.Cert)
 		n.members.NotifyJoin(nodeOf(t, id, member))
 		if got := n.Heeds(to); got != (i == 2) {
-			t.Errorf("with %s: somebody heeds it: %v", member, got)
+			t.Errorf("with %s: Heeds = %v", member, got)
 		}
 	}
 	if err := n.Publish(Record{Kind: wire.Kind_PODS, Payload: payload, Audience: to}); err != nil {
@@ -77,8 +76,7 @@ func TestPodsAreKeptByNobody(t *testing.T) {
 	}
 }
 
-// TestOutrank: whatever own record is met that receivers accept, the next one goes
-// above it, and receivers accept that too.
+// A member can supersede any valid record under its own name.
 func TestOutrank(t *testing.T) {
 	for name, c := range map[string]struct{ epoch, version, wantEpoch, wantVersion uint64 }{
 		"before":     {1, 0, 1, 1},
@@ -103,7 +101,7 @@ func TestOutrank(t *testing.T) {
 			if err != nil || body.GetEpoch() != c.wantEpoch || body.GetVersion() != c.wantVersion || saved.last != c.wantEpoch {
 				t.Errorf("body %v, error %v, saved epoch %d", body, err, saved.last)
 			}
-			// After a restart there is an epoch to be had as well.
+			// A restart must still find a valid epoch.
 			o.Registry, o.Transport = nil, testOptions(t).Transport
 			if epoch, _ := newNode(t, o).own.currentVersion(); epoch != min(c.wantEpoch+1, wire.MaxEpoch-1) {
 				t.Errorf("epoch %d after a restart", epoch)
@@ -117,8 +115,7 @@ type savedEpoch struct{ last uint64 }
 func (e *savedEpoch) Load() (uint64, error)  { return e.last, nil }
 func (e *savedEpoch) Save(last uint64) error { e.last = last; return nil }
 
-// TestClamp: under whatever overload an agent says what receivers accept, and logs
-// each kind of cut once.
+// An overloaded agent publishes valid statuses and logs each clamped field once.
 func TestClamp(t *testing.T) {
 	for name, c := range map[string]struct {
 		maxSlots int

@@ -17,7 +17,7 @@ func read(t *testing.T, file string) string {
 	return string(b)
 }
 
-// TestReadmeExamples: what the README shows is taken from the example that runs.
+// The README's code must match the runnable example.
 func TestReadmeExamples(t *testing.T) {
 	example := read(t, "example_test.go")
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read(t, "README.md"), -1)

@@ -68,7 +68,7 @@ func certs(t *testing.T, state []byte) []byte {
 	return b
 }
 
-// of makes options of a member of the given fleet.
+// of returns options for a member of the given fleet.
 func of(t *testing.T, a *fleet.Authority, role fleet.Role, name string) Options {
 	t.Helper()
 	o := testOptions(t)
@@ -76,8 +76,8 @@ func of(t *testing.T, a *fleet.Authority, role fleet.Role, name string) Options 
 	return o
 }
 
-// knows is what a node says of its picture of the fleet.
-func knows(n *Node) string {
+// syncState describes whether a node is synced or complete.
+func syncState(n *Node) string {
 	switch {
 	case n.Complete():
 		return "complete"
@@ -87,7 +87,7 @@ func knows(n *Node) string {
 	return ""
 }
 
-// TestSynced is a director's start, one event after another.
+// TestSynced steps through a director's startup.
 func TestSynced(t *testing.T) {
 	a := testFleet(t)
 	three := newStatuses(t, a, "eu", "sa", "us")
@@ -106,7 +106,7 @@ func TestSynced(t *testing.T) {
 	for name, steps := range map[string][]step{
 		"by time": {
 			{0, nothing, ""},
-			{time.Hour, state(certs(t, three.state)), ""}, // of a member that knows nothing itself
+			{time.Hour, state(certs(t, three.state)), ""}, // from a member with no records
 			{time.Hour, direct(0), ""},
 			{time.Hour + time.Second, direct(1), ""},
 			{time.Hour + 2199*time.Millisecond, nothing, ""},
@@ -139,8 +139,8 @@ func TestSynced(t *testing.T) {
 			i := newNode(t, o).newReceiver()
 			for k, s := range steps {
 				now = start.Add(s.at)
-				if s.do(i); knows(i.Node) != s.want {
-					t.Errorf("step %d: it is %q, want %q", k, knows(i.Node), s.want)
+				if s.do(i); syncState(i.Node) != s.want {
+					t.Errorf("step %d: got %q, want %q", k, syncState(i.Node), s.want)
 				}
 			}
 			if n := len(i.Snapshot().Reports); n != 3 {
@@ -151,14 +151,14 @@ func TestSynced(t *testing.T) {
 	t.Run("not by one's own status", func(t *testing.T) {
 		i := newNode(t, of(t, a, fleet.RoleRegion, "eu")).newReceiver()
 		state(newStatuses(t, a, "eu").whole)(i)
-		if knows(i.Node) != "" {
+		if syncState(i.Node) != "" {
 			t.Error("an agent that met its own record from before takes itself for synced")
 		}
 	})
 }
 
-// TestNobodySeesHalfOfAState looks at the node from within a merge: at each record
-// the clock is read.
+// Merges are atomic. The test observes one in progress through the clock, which is read for
+// each record.
 func TestNobodySeesHalfOfAState(t *testing.T) {
 	a := testFleet(t)
 	var names []string
@@ -176,11 +176,11 @@ func TestNobodySeesHalfOfAState(t *testing.T) {
 			t.Errorf("%d of %d statuses are seen", got, len(names))
 		}
 		if got == 0 && (n.Synced() || len(n.changes) > 0) {
-			t.Error("told of a change, or synced, before all is merged")
+			t.Error("signaled a change or became synced during the merge")
 		}
 	}
 	o.Now = func() time.Time {
-		if n != nil && len(n.store.records) > 0 && !looking { // looking asks for the time too
+		if n != nil && len(n.store.records) > 0 && !looking { // the observation reads the clock too
 			looking = true
 			look()
 			looking = false
@@ -193,11 +193,11 @@ func TestNobodySeesHalfOfAState(t *testing.T) {
 		t.Errorf("looked %d times", looks)
 	}
 	if len(n.Snapshot().Reports) != len(names) || len(n.changes) != 1 || !n.Complete() {
-		t.Errorf("after the merge: %d statuses, %d changes, it is %q", len(n.Snapshot().Reports), len(n.changes), knows(n))
+		t.Errorf("after the merge: %d statuses, %d changes, state %q", len(n.Snapshot().Reports), len(n.changes), syncState(n))
 	}
 }
 
-// TestChangesWhenSyncedByTime: who waits for changes hears of it.
+// Changes is signaled when the node becomes synced.
 func TestChangesWhenSyncedByTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := testFleet(t)

@@ -68,7 +68,7 @@ func (l *live) start(o gossip.Options) *gossip.Node {
 	return n
 }
 
-// startServing is start for an agent that directors ask something.
+// startServing is like start for an agent that serves queries from directors.
 func (l *live) startServing(o gossip.Options) (*gossip.Node, net.Listener) {
 	l.t.Helper()
 	n, err := gossip.New(o)
@@ -140,10 +140,10 @@ func TestLoopback(t *testing.T) {
 	select {
 	case <-d1.Changes():
 	case <-time.After(within):
-		t.Error("no change was told")
+		t.Error("Changes was not signaled")
 	}
 
-	// Who has another key, no key or another label stays outside.
+	// Peers with a different key, no key or a different label cannot join.
 	strangers := map[string]*gossip.Node{}
 	tries := map[string]*atomic.Int32{}
 	for name, change := range map[string]func(*gossip.Options){
@@ -168,7 +168,7 @@ func TestLoopback(t *testing.T) {
 	}
 }
 
-// TestKillFreesThePort at once, and New names a port that is taken.
+// Kill frees the port immediately, and New reports a port in use.
 func TestKillFreesThePort(t *testing.T) {
 	l := newLive(t)
 	n := l.start(l.options("d1"))
@@ -207,7 +207,7 @@ func TestIPv6(t *testing.T) {
 	regionstest.Eventually(t, within, func() bool { return knows(d, "eu-west/a", time.Second) }, "a status over IPv6")
 }
 
-// TestImpairedLink is slow, lossy, then cut, then well again.
+// TestImpairedLink applies delay, loss and a partition, then heals the link.
 func TestImpairedLink(t *testing.T) {
 	l := newLive(t)
 	d := l.start(l.options("d1"))
@@ -225,7 +225,7 @@ func TestImpairedLink(t *testing.T) {
 	regionstest.Eventually(t, within, func() bool { return knows(d, "eu-west/a", time.Second) }, "a fresh status after the cut")
 }
 
-// TestSeedByName is looked up.
+// Seed host names are resolved.
 func TestSeedByName(t *testing.T) {
 	l := newLive(t)
 	d := l.start(l.options("d1"))

@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// pair is a director that hears nothing by gossip, and an agent that it asks.
+// pair is a director and an agent connected only by status probes.
 type pair struct {
 	t        *testing.T
 	now      time.Time
@@ -41,8 +41,8 @@ func (p *pair) publish(draining bool) {
 	}
 }
 
-// ask has the director take what the agent says when asked.
-func (p *pair) ask(above *challenge.Mark) (behind *challenge.Mark) {
+// probe performs one status probe.
+func (p *pair) probe(above *challenge.Mark) (behind *challenge.Mark) {
 	p.t.Helper()
 	account, err := p.agent.Account(above)
 	if err != nil {
@@ -53,8 +53,8 @@ func (p *pair) ask(above *challenge.Mark) (behind *challenge.Mark) {
 	return behind
 }
 
-// heard is the age and the drain of what the director holds of the region.
-func (p *pair) heard() (age time.Duration, draining bool) {
+// stored returns the age and drain state of the director's copy of the status.
+func (p *pair) stored() (age time.Duration, draining bool) {
 	p.t.Helper()
 	reports := p.director.Snapshot().Reports
 	if len(reports) != 1 {
@@ -63,35 +63,35 @@ func (p *pair) heard() (age time.Duration, draining bool) {
 	return reports[0].Age(p.now), reports[0].Status.Draining
 }
 
-// TestAskedStatusIsFresh for as long as the agent renews it.
+// A probed status is fresh as long as the agent keeps updating it.
 func TestAskedStatusIsFresh(t *testing.T) {
 	p := newPair(t, testFleet(t))
 	for _, draining := range []bool{false, true, false} {
 		p.now = p.now.Add(time.Minute)
 		p.publish(draining)
-		p.ask(nil)
-		if age, drains := p.heard(); age != 0 || drains != draining {
+		p.probe(nil)
+		if age, drains := p.stored(); age != 0 || drains != draining {
 			t.Errorf("%v old, drained is %v", age, drains)
 		}
 	}
 	for _, hangs := range []time.Duration{maxStatusAge, time.Minute} {
 		p.now = p.now.Add(hangs)
-		p.ask(nil)
+		p.probe(nil)
 	}
-	if age, _ := p.heard(); age != time.Minute {
+	if age, _ := p.stored(); age != time.Minute {
 		t.Errorf("the status of an agent that hangs for a minute is %v old", age)
 	}
 }
 
-// TestAnswersOvertakeGossip: a region that says by itself what it has just answered speaks
-// unasked, and a recording of that does not when it is silent.
+// A status that arrives by probe and then by gossip counts as directly received. Replaying it
+// later does not refresh that time.
 func TestAnswersOvertakeGossip(t *testing.T) {
 	p := newPair(t, testFleet(t))
 	p.publish(false)
-	p.ask(nil)
+	p.probe(nil)
 	result := func() time.Time { return p.director.Snapshot().Reports[0].Said }
 	if at := result(); !at.IsZero() {
-		t.Fatalf("it spoke at %v, and was only asked", at)
+		t.Fatalf("direct receipt at %v, but the agent was only probed", at)
 	}
 	answered := p.now
 	status := inbound{message: message(typeEnvelope, p.agent.store.raw(statusKey("eu")))}
@@ -100,32 +100,30 @@ func TestAnswersOvertakeGossip(t *testing.T) {
 		status.at = p.now
 		p.director.handleMessage(status)
 		if at := result(); !at.Equal(answered) {
-			t.Errorf("after %v it spoke at %v, want %v", after, at, answered)
+			t.Errorf("after %v, direct receipt at %v, want %v", after, at, answered)
 		}
 	}
 }
 
-// TestRecordingsAreWorthless from before the last answer, those of statuses that the director
-// has missed, too.
+// Statuses from before the last probe cannot be replayed, even ones the director missed.
 func TestRecordingsAreWorthless(t *testing.T) {
 	p := newPair(t, testFleet(t))
 	p.publish(false)
-	if _, err := p.agent.Account(nil); err != nil { // which the director does not hear
+	if _, err := p.agent.Account(nil); err != nil { // never delivered to the director
 		t.Fatal(err)
 	}
 	missed := p.agent.store.raw(statusKey("eu"))
 	p.now = p.now.Add(time.Second)
 	p.publish(true)
-	p.ask(nil)
+	p.probe(nil)
 	p.now = p.now.Add(time.Minute) // the region is dead
 	p.director.handleMessage(inbound{message: message(typeEnvelope, missed), at: p.now})
-	if age, draining := p.heard(); age != time.Minute || !draining {
+	if age, draining := p.stored(); age != time.Minute || !draining {
 		t.Errorf("a recording makes the status %v old, drained is %v", age, draining)
 	}
 }
 
-// TestAskedWithoutItsEpoch: an agent that is cut off and has forgotten its epoch learns it
-// from who asks it.
+// A partitioned agent recovers its lost epoch from a status probe.
 func TestAskedWithoutItsEpoch(t *testing.T) {
 	a := testFleet(t)
 	p := newPair(t, a)
@@ -133,28 +131,28 @@ func TestAskedWithoutItsEpoch(t *testing.T) {
 	p.director.mergeState(inbound{message: before.state, at: start})
 	p.now = start.Add(time.Hour)
 	p.publish(true)
-	behind := p.ask(nil)
+	behind := p.probe(nil)
 	if behind == nil || *behind != (challenge.Mark{Agent: "eu", Epoch: 9, Version: 1}) {
-		t.Fatalf("it is behind %v", behind)
+		t.Fatalf("unexpected mark %v", behind)
 	}
-	if age, draining := p.heard(); age < time.Hour || draining {
-		t.Errorf("a record of an old epoch is believed: %v old, drained is %v", age, draining)
+	if age, draining := p.stored(); age < time.Hour || draining {
+		t.Errorf("accepted a record from an old epoch: %v old, drained %v", age, draining)
 	}
 	if got := testutil.ToFloat64(p.director.metrics.refused.WithLabelValues(string(trust.Replayed))); got != 1 {
 		t.Errorf("%v records were refused", got)
 	}
-	if behind = p.ask(&challenge.Mark{Agent: "eu/other", Epoch: 99}); behind == nil {
-		t.Error("it goes above another agent's epoch")
+	if behind = p.probe(&challenge.Mark{Agent: "eu/other", Epoch: 99}); behind == nil {
+		t.Error("adopted another agent's epoch")
 	}
-	if behind = p.ask(behind); behind != nil {
+	if behind = p.probe(behind); behind != nil {
 		t.Errorf("still behind %v", behind)
 	}
-	if age, draining := p.heard(); age != 0 || !draining {
+	if age, draining := p.stored(); age != 0 || !draining {
 		t.Errorf("%v old, drained is %v", age, draining)
 	}
 }
 
-// TestNobodyAnswersForOthers: of another region an account says nothing that counts.
+// Statuses of other regions in a probe response are ignored.
 func TestNobodyAnswersForOthers(t *testing.T) {
 	a := testFleet(t)
 	p := newPair(t, a)
@@ -169,7 +167,7 @@ func TestNobodyAnswersForOthers(t *testing.T) {
 	}
 }
 
-// TestSecondHandIsNeverFresh: who was asked for a region's last word may say any age of it.
+// A relayed status is never fresh, whatever age the relay claims.
 func TestSecondHandIsNeverFresh(t *testing.T) {
 	a := testFleet(t)
 	all := newStatuses(t, a, "eu")
@@ -187,11 +185,11 @@ func TestSecondHandIsNeverFresh(t *testing.T) {
 			i.mergeState(inbound{message: certs(t, all.state), at: start})
 			i.handleMessage(inbound{message: alone, at: start})
 		},
-		"remembered": func(i *receiver) { i.restore(heardAll(t, a, all).Memory()) },
+		"remembered": func(i *receiver) { i.restore(directorWithStatuses(t, a, all).Memory()) },
 	} {
 		p := newPair(t, a)
 		hear(p.director)
-		if age, _ := p.heard(); age != regions.SecondHand {
+		if age, _ := p.stored(); age != regions.SecondHand {
 			t.Errorf("%s: %v old", name, age)
 		}
 	}

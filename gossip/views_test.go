@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 
-// accords is what a director finds of the others, "agrees us/a, ...".
+// accords formats a director's view comparisons as "agrees us/a, ...".
 func accords(p *proc) string {
 	var all []string
 	for _, v := range p.Views() {
@@ -18,7 +18,7 @@ func accords(p *proc) string {
 	return strings.Join(all, ", ")
 }
 
-// TestViews: a director sees who knows something else than it does, and who says nothing.
+// A director detects peers that disagree with it or do not respond.
 func TestViews(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		alice := w.operator("alice")
@@ -38,24 +38,24 @@ func TestViews(t *testing.T) {
 		}
 		advance(5 * time.Second)
 		if len(eu.Views()) != 2 || eu.Views()[0].Accord != gossip.Silent {
-			t.Errorf("an agent asks nobody, and finds %q", accords(eu))
+			t.Errorf("agents must not poll for views, got %q", accords(eu))
 		}
 
-		// Two that don't hear each other, though the director hears both.
+		// Partition two members that can both still reach the director.
 		a, b := w.addrs["eu/a"], w.addrs["us/a"]
 		w.net.Cut(func(from, to netip.AddrPort) bool { return from == a && to == b || from == b && to == a })
-		w.say(alice, ns1, drainEU)
+		w.submitOverride(alice, ns1, drainEU)
 		advance(time.Minute)
 		if got := accords(ns1); got != agreed {
-			t.Errorf("the director finds %q though all learn of each other by way of it", got)
+			t.Errorf("views are %q, although all members are connected through the director", got)
 		}
 		w.net.Isolate(b)
-		w.say(alice, ns1, undrainEU)
+		w.submitOverride(alice, ns1, undrainEU)
 		w.until(time.Minute, "one is silent or gone", func() bool { return !strings.Contains(accords(ns1), "agrees us/a") })
 		w.net.Heal()
 		w.until(time.Minute, "all agree again", func() bool { return accords(ns1) == agreed })
 		if us.alive() != 3 {
-			t.Errorf("who was cut off sees %d members", us.alive())
+			t.Errorf("the partitioned member sees %d members", us.alive())
 		}
 	})
 }

@@ -14,7 +14,7 @@ func TestBeats(t *testing.T) {
 	for i, step := range []struct {
 		at               int
 		renewed, changed bool
-		sent             bool // it is due by then, and so sent
+		sent             bool // a send is due at this time
 		next             int
 	}{
 		{at: 0, renewed: true, sent: true, next: 550},
@@ -29,7 +29,7 @@ func TestBeats(t *testing.T) {
 		{at: 2000, renewed: true, sent: true, next: 2550},
 		{at: 2550, sent: true, next: 3100}, // not renewed
 		{at: 2600, renewed: true, next: 3100},
-		{at: 3100, renewed: true, sent: true, next: 3650},    // back to the agent's own times
+		{at: 3100, renewed: true, sent: true, next: 3650},    // realigned with status updates
 		{at: 3110, renewed: true, changed: true, next: 3150}, // not within 50 ms of the last
 		{at: 3150, sent: true, next: 3210},
 		{at: 3200, renewed: true, changed: true, sent: true, next: 3300}, // in place of the burst under way

@@ -40,7 +40,7 @@ func identity(tb testing.TB, a *fleet.Authority, role fleet.Role, name string) *
 	return id
 }
 
-// speaker says the same to everybody, and notes what it was told.
+// speaker returns a fixed response and records the mark it was given.
 type speaker struct {
 	id    *fleet.Identity
 	says  string
@@ -66,14 +66,14 @@ func TestAnswer(t *testing.T) {
 	}
 	by, state, err := q.Open(answer, fleet.NewTokenVerifier(roots), epoch)
 	if err != nil || by.Name != "eu" || string(state.GetHeld()[0].GetEnvelope()) != "well" {
-		t.Errorf("%v says %v, %v", by, state, err)
+		t.Errorf("%v returned %v, %v", by, state, err)
 	}
 	if eu.above == nil || *eu.above != mark {
-		t.Errorf("the agent was told of %v", eu.above)
+		t.Errorf("the agent received mark %v", eu.above)
 	}
 }
 
-// TestQuestionsThatAreNotAnswered: to all but directors a region says nothing.
+// Only valid requests from directors are answered.
 func TestQuestionsThatAreNotAnswered(t *testing.T) {
 	a, other := authority(t), authority(t)
 	ns1 := identity(t, a, fleet.RoleDirector, "ns1")
@@ -111,8 +111,7 @@ func TestQuestionsThatAreNotAnswered(t *testing.T) {
 	}
 }
 
-// TestRate: twenty a second, whoever asks, and never the same question twice within what is
-// remembered.
+// Requests are limited to twenty a second in total, and remembered nonces are rejected.
 func TestRate(t *testing.T) {
 	a := authority(t)
 	ns1, r := identity(t, a, fleet.RoleDirector, "ns1"), NewRespondent("eu", fleet.NewRoots(a))
@@ -140,7 +139,7 @@ func TestRate(t *testing.T) {
 	}
 }
 
-// TestAnswersThatAreNotBelieved: a recorded answer, another region's, and a changed one.
+// Replayed, foreign and modified responses are rejected.
 func TestAnswersThatAreNotBelieved(t *testing.T) {
 	a, other := authority(t), authority(t)
 	roots := fleet.NewRoots(a)
@@ -187,7 +186,7 @@ func TestAnswersThatAreNotBelieved(t *testing.T) {
 	}
 }
 
-// FuzzHear: whatever comes as a question is not answered, and nothing breaks.
+// FuzzHear: checks that arbitrary requests are rejected without panicking.
 func FuzzHear(f *testing.F) {
 	a := authority(f)
 	r, eu := NewRespondent("eu", fleet.NewRoots(a)), &speaker{id: identity(f, a, fleet.RoleRegion, "eu")}
@@ -201,7 +200,7 @@ func FuzzHear(f *testing.F) {
 	})
 }
 
-// FuzzOpen: nothing but the region's own answer is believed.
+// FuzzOpen: checks that only the genuine response is accepted.
 func FuzzOpen(f *testing.F) {
 	a := authority(f)
 	roots := fleet.NewRoots(a)
@@ -218,7 +217,7 @@ func FuzzOpen(f *testing.F) {
 	signer := fleet.NewTokenVerifier(roots)
 	f.Fuzz(func(t *testing.T, answer []byte) {
 		if _, _, err := q.Open(answer, signer, epoch); err == nil {
-			t.Errorf("%x is believed", answer)
+			t.Errorf("accepted %x", answer)
 		}
 	})
 }

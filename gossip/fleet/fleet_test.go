@@ -119,13 +119,13 @@ func TestVerifyRefuses(t *testing.T) {
 		at   time.Time
 		want string
 	}{
-		"other fleet":   {other.Cert.DER, now, "not of this fleet"},
-		"tampered":      {tampered, now, "not of this fleet"},
+		"other fleet":   {other.Cert.DER, now, "not issued by this fleet"},
+		"tampered":      {tampered, now, "not issued by this fleet"},
 		"expired":       {id.Cert.DER, now.Add(year + time.Minute), "expired"},
 		"not yet":       {id.Cert.DER, now.Add(-2 * time.Hour), "clock"},
 		"garbage":       {[]byte("x"), now, "not a certificate"},
-		"the fleet's":   {pemBytes(t, authorityPEM), now, "certificate of a fleet"},
-		"self-signed":   {selfSigned(t, "rhumb://region/eu-west", true), now, "no extension"},
+		"the fleet's":   {pemBytes(t, authorityPEM), now, "got a fleet CA certificate"},
+		"self-signed":   {selfSigned(t, "rhumb://region/eu-west", true), now, "missing grant extension"},
 		"wrong role":    {selfSigned(t, "rhumb://admin/eu-west", true), now, "role"},
 		"wrong scheme":  {selfSigned(t, "https://region/eu-west", true), now, "want one like"},
 		"odd name":      {selfSigned(t, "rhumb://region/EU", true), now, "DNS label"},
@@ -139,7 +139,7 @@ func TestVerifyRefuses(t *testing.T) {
 	}
 }
 
-// selfSigned is what a stranger can make.
+// selfSigned returns a certificate that no fleet CA issued.
 func selfSigned(t *testing.T, name string, ed bool) []byte {
 	t.Helper()
 	x := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "x"}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(time.Hour)}
@@ -209,10 +209,10 @@ func TestIssueRefuses(t *testing.T) {
 		"name":            {func(r *fleet.Request) { r.Name = "EU" }, "DNS label"},
 		"no endpoint":     {func(r *fleet.Request) { r.Grant.Endpoints = nil }, "at least one endpoint"},
 		"too long":        {func(r *fleet.Request) { r.Lifetime = 11 * year }, "expires at"},
-		"negative":        {func(r *fleet.Request) { r.Lifetime = -1 }, "below zero"},
-		"director":        {func(r *fleet.Request) { r.Role = fleet.RoleDirector }, "are for regions"},
+		"negative":        {func(r *fleet.Request) { r.Lifetime = -1 }, "must not be negative"},
+		"director":        {func(r *fleet.Request) { r.Role = fleet.RoleDirector }, "apply only to regions"},
 		"no address":      {func(r *fleet.Request) { r.Grant.Endpoints[0].Addrs, r.Grant.Prefixes = nil, nil }, "needs addresses"},
-		"dirty prefix":    {func(r *fleet.Request) { r.Grant.Prefixes[0] = netip.MustParsePrefix("203.0.113.1/24") }, "bits beyond"},
+		"dirty prefix":    {func(r *fleet.Request) { r.Grant.Prefixes[0] = netip.MustParsePrefix("203.0.113.1/24") }, "host bits"},
 		"negative slots":  {func(r *fleet.Request) { r.Grant.MaxSlots = -1 }, "slots"},
 		"broken endpoint": {func(r *fleet.Request) { r.Grant.Endpoints[1].Scheme = "ftp" }, "http or https"},
 		"invalid address": {func(r *fleet.Request) { r.Grant.Endpoints[0].Addrs[0] = netip.Addr{} }, "invalid"},

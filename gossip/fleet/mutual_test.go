@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 )
 
-// TestMutual: both ends of a connection are of the fleet, or there is none.
+// Both ends of a connection need a fleet certificate.
 func TestMutual(t *testing.T) {
 	now := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 	a, errA := fleet.NewAuthority("test", now, 1000*time.Hour)
@@ -53,7 +53,7 @@ func TestMutual(t *testing.T) {
 				defer close(done)
 				client := tls.Client(there, c.client)
 				if client.HandshakeContext(t.Context()) == nil {
-					_, _ = client.Read(make([]byte, 1)) // what the server objects to comes after
+					_, _ = client.Read(make([]byte, 1)) // the server's alert arrives after the handshake
 				}
 			}()
 			err := tls.Server(here, c.server).HandshakeContext(t.Context())

@@ -71,13 +71,13 @@ func TestRevoke(t *testing.T) {
 		t.Error("the newest list counts")
 	}
 
-	// Somebody begins anew, in another folder, and adds the same until the number is high enough.
+	// Start an unrelated list and extend it until its number exceeds the current one.
 	continues := func(l *fleet.Revoked) error {
 		l, err := roots.ParseRevoked(l.DER)
 		return errors.Join(err, roots.Continues(l))
 	}
 	var anew *fleet.Revoked
-	for _, want := range []string{"has list number 2", "has list number 2", "leaves out"} {
+	for _, want := range []string{"has revocation list number 2", "has revocation list number 2", "omits a certificate"} {
 		if anew, err = a.Revoke(anew, [][]byte{ns2PEM}, now); err != nil {
 			t.Fatal(err)
 		}
@@ -93,7 +93,7 @@ func TestRevoke(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Revoke(nil, [][]byte{own}, now); err == nil || !strings.Contains(err.Error(), "fleet's own") {
+	if _, err := a.Revoke(nil, [][]byte{own}, now); err == nil || !strings.Contains(err.Error(), "cannot be revoked") {
 		t.Errorf("revoking the fleet's own: %v", err)
 	}
 

@@ -59,7 +59,7 @@ func TestPackets(t *testing.T) {
 		}
 		to.Stall(time.Second)
 		if got := send(10); got != 0 {
-			t.Errorf("%d of 10 arrived at who has no CPU", got)
+			t.Errorf("%d of 10 packets reached a stalled transport", got)
 		}
 		<-time.After(time.Second)
 		from.Stall(time.Second)
@@ -71,7 +71,7 @@ func TestPackets(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := send(10); got != 0 {
-			t.Errorf("%d of 10 arrived at who was shut down", got)
+			t.Errorf("%d of 10 packets reached a closed transport", got)
 		}
 	})
 }

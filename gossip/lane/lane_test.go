@@ -12,7 +12,7 @@ func TestLane(t *testing.T) {
 		fits bool
 	}{{"a", true}, {"b", true}, {"a", true}, {"c", true}, {"d", false}, {"b", true}} {
 		if got := l.Put(x.key, []byte(fmt.Sprint(x.key, i))); got != x.fits {
-			t.Errorf("message %d: taken is %v", i, got)
+			t.Errorf("message %d: Put = %v", i, got)
 		}
 	}
 	for _, want := range []string{"a2", "b5", "c3", ""} {

@@ -27,15 +27,15 @@ import (
 // (src,dst,rtt_ms): measured round trips in place of made-up ones.
 var data = flag.String("data", "", "take places and round trips from this `folder`")
 
-// earth is where regions are, and the round trips between them.
+// earth holds region locations and the RTTs between them.
 type earth struct {
 	ids []regions.ID
 	at  map[regions.ID]regions.Location
 	rtt map[[2]regions.ID]time.Duration // in either order
 }
 
-// madeUp are regions all over the globe, between which packets take 1.3 to 2.7 times as
-// long as light, as they do between real ones, and 2 ms.
+// madeUp returns synthetic regions with realistic RTTs: 1.3 to 2.7 times the light travel
+// time, plus 2 ms.
 func madeUp(n int) *earth {
 	rng := rand.New(rand.NewPCG(7, 7))
 	e := &earth{at: map[regions.ID]regions.Location{}, rtt: map[[2]regions.ID]time.Duration{}}
@@ -110,15 +110,14 @@ func theEarth(t *testing.T, n int) *earth {
 	return measuredEarth(t)
 }
 
-// liar changes what a region says, and by how much it delays who measures it.
+// liar alters a region's published record and delays its ping responses.
 type liar func(rng *rand.Rand, c *wire.Coord) (*wire.Coord, time.Duration)
 
-// jitter is the most that packets take longer than others of the same way.
+// jitter is the maximum random delay added to a packet.
 const jitter = 2 * time.Millisecond
 
-// run has a member in each region measure for some time, with a tenth of the packets lost
-// each way, and gives what they have said by then. The first
-// region may lie.
+// run simulates one member per region at 10% loss each way and returns their published
+// records. The first region may lie.
 func (e *earth) run(t *testing.T, seed uint64, rounds int, lie liar) map[regions.ID]*wire.Coord {
 	t.Helper()
 	said := map[regions.ID]*wire.Coord{}
@@ -186,8 +185,7 @@ func (e *earth) run(t *testing.T, seed uint64, rounds int, lie liar) map[regions
 	return said
 }
 
-// estimates are what all make of what was said; with coordinates only, as if nobody had
-// measured anybody.
+// estimates computes RTTs from the records, optionally from coordinates alone.
 func estimates(said map[regions.ID]*wire.Coord, coordinatesOnly bool) map[[2]regions.ID]regions.Trip {
 	var all []Said
 	for id, c := range said {
@@ -203,8 +201,7 @@ func estimates(said map[regions.ID]*wire.Coord, coordinatesOnly bool) map[[2]reg
 	return out
 }
 
-// errors are by how much of the truth estimates are wrong, ascending. Below 5 ms there is
-// nothing to choose.
+// errors returns the sorted relative errors. RTTs below 5 ms do not matter for routing.
 func (e *earth) errors(found map[[2]regions.ID]regions.Trip) []float64 {
 	var out []float64
 	for pair, trip := range found {
@@ -218,27 +215,26 @@ func (e *earth) errors(found map[[2]regions.ID]regions.Trip) []float64 {
 
 func at(sorted []float64, share float64) float64 { return sorted[int(share*float64(len(sorted)-1))] }
 
-// TestDistances: with a tenth of all packets lost, how wrong the distances are after so
-// many measurements by each member, from coordinates alone and from all that was said. On
-// the made-up globe how much slower than light packets are is chance for each pair, which
-// no coordinates can know; between real regions the error is half of that.
+// TestDistances bounds the RTT error at 10% loss, with coordinates alone and with
+// measurements. Synthetic paths have random stretch that coordinates cannot model; real
+// regions show half the error.
 func TestDistances(t *testing.T) {
 	e := theEarth(t, 30)
 	for _, rounds := range []int{25, 100, 400} {
 		said := e.run(t, 1, rounds, nil)
 		points, all := e.errors(estimates(said, true)), e.errors(estimates(said, false))
-		t.Logf("%d regions, %d rounds: by coordinates median %.3f, p95 %.3f; by all that was said median %.3f, p95 %.3f",
+		t.Logf("%d regions, %d rounds: coordinates only median %.3f, p95 %.3f; with measurements median %.3f, p95 %.3f",
 			len(e.ids), rounds, at(points, 0.5), at(points, 0.95), at(all, 0.5), at(all, 0.95))
 		if at(points, 0.5) > 0.20 || at(points, 0.95) > 0.50 {
 			t.Errorf("after %d rounds coordinates are wrong by more than a fifth, or a twentieth of them by more than half", rounds)
 		}
 		if at(all, 0.5) > 0.01 || at(all, 0.95) > 0.10 {
-			t.Errorf("after %d rounds what was measured is wrong by more than 1 %%, or a twentieth of it by more than 10 %%", rounds)
+			t.Errorf("after %d rounds the median error exceeds 1%% or p95 exceeds 10%%", rounds)
 		}
 	}
 }
 
-// lies are what a member can say that has a region's certificate.
+// lies are the false reports possible with a valid region certificate.
 var lies = map[string]liar{
 	"far away": func(_ *rand.Rand, c *wire.Coord) (*wire.Coord, time.Duration) { return place(c, 0, wire.MaxRTT), 0 },
 	"slow": func(_ *rand.Rand, c *wire.Coord) (*wire.Coord, time.Duration) {
@@ -249,7 +245,7 @@ var lies = map[string]liar{
 	},
 }
 
-// place is a coordinate on an axis that claims to be never wrong.
+// place returns a coordinate on an axis that claims zero error.
 func place(c *wire.Coord, axis int, at int32) *wire.Coord {
 	if c == nil {
 		return nil
@@ -259,10 +255,9 @@ func place(c *wire.Coord, axis int, at int32) *wire.Coord {
 	return out
 }
 
-// TestLiar: one member that lies about where it is, or answers late, moves what is thought
-// of others that have not measured each other by less than 30 ms (of 1,800 lies none did by
-// more than 26, and chance alone does by 12), and what two have measured not at all: that
-// differs by the jitter of their packets.
+// A member that falsifies its position or delays responses shifts estimates for unmeasured
+// pairs by less than 30 ms (at most 26 in 1,800 trials; noise alone gives 12). Measured pairs
+// vary only by jitter.
 func TestLiar(t *testing.T) {
 	const others, theirs = 30 * time.Millisecond, jitter
 	e := theEarth(t, 12)

@@ -19,8 +19,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestWhoIsLookedFor: seeds once and again after a while, who is missing all the time, and
-// neither itself nor who is there.
+// Seeds are joined periodically and failed members every round. Self and live members are
+// skipped.
 func TestWhoIsLookedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		self, seed, there, away := addr("10.0.0.1:1"), addr("10.0.0.2:1"), addr("10.0.0.3:1"), addr("10.0.0.4:1")
@@ -62,13 +62,13 @@ func TestWhoIsLookedFor(t *testing.T) {
 		synctest.Wait()
 		mu.Lock()
 		if tried[there] != 1 {
-			t.Errorf("who is back was joined %d times at once", tried[there])
+			t.Errorf("a returning member was joined %d times immediately", tried[there])
 		}
 		clear(tried)
 		mu.Unlock()
 		<-done
 		if got := slices.SortedFunc(maps.Keys(tried), netip.AddrPort.Compare); !slices.Equal(got, []netip.AddrPort{seed, away}) {
-			t.Errorf("tried %v after %v, want the seed and who is missing", got, time.Since(start))
+			t.Errorf("tried %v after %v, want the seed and the failed member", got, time.Since(start))
 		}
 		if tried[away] < 18 || tried[seed] < 3 || tried[seed] > 5 {
 			t.Errorf("in a minute the missing one was tried %d times and the seed %d times", tried[away], tried[seed])
@@ -76,8 +76,8 @@ func TestWhoIsLookedFor(t *testing.T) {
 	})
 }
 
-// TestNobodyIsReached: an operator hears of it once it has lasted, again while it lasts, and
-// when it is over; and never of a member that expects nobody.
+// Isolation is logged after a delay, periodically and on recovery, but not if no peers are
+// expected.
 func TestNobodyIsReached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
@@ -115,7 +115,7 @@ func TestNobodyIsReached(t *testing.T) {
 				t.Errorf("%s: %d warnings and %d infos, want %d and %d:\n%s", step.what, w, i, step.warnings, step.infos, &out)
 			}
 			if step.warnings > 0 && !strings.Contains(out.String(), "nobody there") {
-				t.Errorf("%s: the warning does not say why:\n%s", step.what, &out)
+				t.Errorf("%s: the warning lacks the cause:\n%s", step.what, &out)
 			}
 		}
 	})

@@ -42,9 +42,8 @@ func take(q *relay.Queue, members, limit int) []string {
 	return out
 }
 
-// TestEqualLengths: the queue of the library that gossip is built on numbers
-// messages afresh when it is empty for a moment, and then drops the first of
-// equal length.
+// Guards against a bug in memberlist's queue, which resets its IDs when briefly empty and then
+// drops a message of equal length.
 func TestEqualLengths(t *testing.T) {
 	q := queue(10)
 	put(t, q,
@@ -63,7 +62,7 @@ func TestEqualLengths(t *testing.T) {
 	}
 }
 
-// TestTimes is Retransmit · ceil(log10(n+1)), and never so few that many miss it.
+// The retransmit limit is Retransmit·ceil(log10(n+1)), with a floor.
 func TestTimes(t *testing.T) {
 	for members, want := range map[int]int{0: 4, 1: 4, 9: 4, 10: 4, 24: 4, 99: 4, 100: 6, 200: 6, 999: 6, 1000: 8} {
 		q := queue(1)
@@ -96,7 +95,7 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// TestAge is counted from when the message was heard, and never below zero.
+// Age is measured from Heard and is never negative.
 func TestAge(t *testing.T) {
 	q := queue(2)
 	put(t, q, message(relay.Digest, "a", 1, "x"))
@@ -125,17 +124,17 @@ func TestRefusals(t *testing.T) {
 		}
 	}
 	put(t, q, message(relay.Digest, "a", 6, "a6"))  // replaces
-	put(t, q, message(relay.Control, "x", 1, "x1")) // b gives way, the older
+	put(t, q, message(relay.Control, "x", 1, "x1")) // evicts b, the older one
 	if got := take(q, 5, 100); !slices.Equal(got, []string{"x1", "a6"}) {
 		t.Errorf("took %q", got)
 	}
-	put(t, q, message(relay.Digest, "d", 1, "d")) // a was sent before and gives way
+	put(t, q, message(relay.Digest, "d", 1, "d")) // evicts a, which was already sent
 	if got := take(q, 5, 100); !slices.Equal(got, []string{"d", "x1"}) {
 		t.Errorf("took %q", got)
 	}
 }
 
-// TestNoClassStarves under a flood of the most urgent.
+// A flood of the highest priority does not starve other classes.
 func TestNoClassStarves(t *testing.T) {
 	q := queue(1000)
 	put(t, q, message(relay.Other, "other", 1, "other"), message(relay.Digest, "digest", 1, "digest"))
@@ -153,10 +152,8 @@ func TestNoClassStarves(t *testing.T) {
 	}
 }
 
-// TestProperties: whatever is put and taken, no packet is over its limit or has
-// a message twice; a replaced message is never seen again; each that is not
-// replaced is taken exactly its number of times in the end; and the same puts
-// and takes give the same packets.
+// For any operation sequence, packets fit the limit and have no duplicates, replaced messages
+// never reappear, others are sent exactly to their limit, and output is deterministic.
 func TestProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		q, twin := queue(1000), queue(1000)

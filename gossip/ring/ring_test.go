@@ -89,7 +89,7 @@ func TestPacketKeysOverlap(t *testing.T) {
 	for _, apart := range []time.Duration{0, time.Hour, 12 * time.Hour, Period} {
 		a, b := r.Packet(noon), r.Packet(noon.Add(apart))
 		if !has(a, b[0]) || !has(b, a[0]) {
-			t.Errorf("%v apart they can't hear each other", apart)
+			t.Errorf("no common key at a clock skew of %v", apart)
 		}
 		if same := bytes.Equal(a[0], b[0]); same != (apart < 12*time.Hour) {
 			t.Errorf("%v apart they send with the same key: %v", apart, same)
@@ -107,14 +107,14 @@ func TestMayUseAndRemove(t *testing.T) {
 		members     []Holding
 		use, remove string // in the error; empty: allowed
 	}{
-		"nobody has the new one": {[]Holding{{"a", []ID{old}, []ID{old}}}, "not held by a", "a may still send"},
-		"one lacks it":           {[]Holding{{"a", both, both}, {"b", []ID{old}, []ID{old}}}, "not held by b", "a, b may still send"},
-		"one has said nothing":   {[]Holding{{"a", []ID{next, old}, both}, {Member: "b"}}, "not held by b", "b may still send"},
-		"all have it":            {[]Holding{{"a", both, both}, {"b", both, both}}, "", "a, b may still send"},
+		"nobody has the new one": {[]Holding{{"a", []ID{old}, []ID{old}}}, "not installed on a", "a may still encrypt"},
+		"one lacks it":           {[]Holding{{"a", both, both}, {"b", []ID{old}, []ID{old}}}, "not installed on b", "a, b may still encrypt"},
+		"one has said nothing":   {[]Holding{{"a", []ID{next, old}, both}, {Member: "b"}}, "not installed on b", "b may still encrypt"},
+		"all have it":            {[]Holding{{"a", both, both}, {"b", both, both}}, "", "a, b may still encrypt"},
 		"all use it":             {[]Holding{{"a", []ID{next, old}, both}, {"b", []ID{next}, []ID{next}}}, "", ""},
 		"one can't keep it":      {[]Holding{{"a", []ID{next, old}, []ID{old}}}, "", "after a restart a would"},
 		"many": {[]Holding{{Member: "g"}, {Member: "f"}, {Member: "e"}, {Member: "d"}, {Member: "c"}, {Member: "b"}, {Member: "a"}},
-			"not held by a, b, c, d, e, 2 more", "a, b, c, d, e, 2 more"},
+			"not installed on a, b, c, d, e, 2 more", "a, b, c, d, e, 2 more"},
 	} {
 		for what, x := range map[string]struct {
 			err  error
@@ -127,13 +127,13 @@ func TestMayUseAndRemove(t *testing.T) {
 	}
 }
 
-// TestOrders: the newest order counts, whenever the keys that it is about come.
+// The newest update wins regardless of when its keys arrive.
 func TestOrders(t *testing.T) {
 	old, next := New(), New()
 	h := NewHolder(Ring{old})
 	o := Order{}.Next(noon).Using(next.ID())
 	if !h.Obey(o) || h.Obey(o) || h.Ring()[0] != old {
-		t.Errorf("an order to use a key that is not here: %v", h.Ring())
+		t.Errorf("update naming a missing primary key: %v", h.Ring())
 	}
 	if err := h.Add(next); err != nil || !slices.Equal(h.Ring(), Ring{next, old}) {
 		t.Errorf("the key came: %v, %v", h.Ring(), err)
@@ -147,7 +147,7 @@ func TestOrders(t *testing.T) {
 	}
 	h.Obey(h.Order().Next(noon).Returning(old.ID()))
 	if err := h.Add(old); err != nil || len(h.Ring()) != 2 {
-		t.Errorf("it may come back when it is wanted: %v, %v", h.Ring(), err)
+		t.Errorf("re-adding a removed key: %v, %v", h.Ring(), err)
 	}
 	for range 3 * maxGone {
 		o = o.Without(New().ID())
@@ -157,7 +157,7 @@ func TestOrders(t *testing.T) {
 	}
 }
 
-// TestSeal: only the member reads it for whom it is, under its own name.
+// Only the intended recipient can open a sealed key.
 func TestSeal(t *testing.T) {
 	a, errA := NewBox()
 	b, errB := NewBox()
@@ -173,16 +173,16 @@ func TestSeal(t *testing.T) {
 		t.Errorf("got %v, %v", got, err)
 	}
 	if _, err := b.Open("eu-west/a", sealed); err == nil {
-		t.Error("another member reads it")
+		t.Error("opened with another member's key")
 	}
 	if _, err := a.Open("eu-west/b", sealed); err == nil {
-		t.Error("it is read under another name")
+		t.Error("opened under another name")
 	}
 	if _, err := a.Open("eu-west/a", sealed[:len(sealed)-1]); err == nil {
-		t.Error("it is read though it is cut")
+		t.Error("opened despite truncation")
 	}
 	if _, err := Seal(s, "x", []byte("short")); err == nil {
-		t.Error("it is sealed for no key")
+		t.Error("sealed to an invalid public key")
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestDoor: what begins as TLS does goes to who listens at the door, the rest to memberlist,
-// and who says nothing holds up nobody.
+// TLS connections go to the listener and others to memberlist. An idle connection blocks
+// neither.
 func TestDoor(t *testing.T) {
 	a, shut := open(t, Options{}), open(t, Options{Secure: NewDoor().Take})
 	door := NewDoor()
@@ -42,7 +42,7 @@ func TestDoor(t *testing.T) {
 		}
 	}
 	if n, err := begin(shut, "\x16").Read(make([]byte, 1)); err == nil {
-		t.Errorf("nobody listens, and %d bytes came back", n)
+		t.Errorf("read %d bytes although the listener is not open", n)
 	}
 	if err := l.Close(); err != nil {
 		t.Error(err)

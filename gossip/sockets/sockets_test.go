@@ -70,7 +70,7 @@ func TestPacketsAndStreams(t *testing.T) {
 	}
 }
 
-// TestOtherNetworksAreNotHeard, neither by packet nor by stream.
+// Packets and streams from outside the allowed networks are dropped.
 func TestOtherNetworksAreNotHeard(t *testing.T) {
 	refused := make(chan string, 2)
 	a := open(t, Options{})
@@ -93,7 +93,7 @@ func TestOtherNetworksAreNotHeard(t *testing.T) {
 	}
 }
 
-// TestShutdownEndsStreams, also those on which nobody speaks, and frees the port.
+// Shutdown closes all streams, including idle ones, and frees the port.
 func TestShutdownEndsStreams(t *testing.T) {
 	a, b := open(t, Options{}), open(t, Options{})
 	out, err := a.DialTimeout(b.bound.String(), 10*time.Second)
@@ -112,7 +112,7 @@ func TestShutdownEndsStreams(t *testing.T) {
 	}
 	again, err := Bind(Options{Bind: b.bound})
 	if err != nil {
-		t.Fatalf("the port is taken still: %v", err)
+		t.Fatalf("port is still in use: %v", err)
 	}
 	if err := again.Shutdown(); err != nil {
 		t.Error(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestWhoSaysWhat: what is refused says who signed it, and for whom.
+// Rejection errors name the signer and the claimed origin.
 func TestWhoSaysWhat(t *testing.T) {
 	now := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 	a, err := fleet.NewAuthority("test", now, 1000*time.Hour)
@@ -66,7 +66,7 @@ func TestWhoSaysWhat(t *testing.T) {
 		}
 		for _, want := range c.says {
 			if j.Err == nil || !strings.Contains(j.Err.Error(), want) {
-				t.Errorf("%s: says %v, without %s", name, j.Err, want)
+				t.Errorf("%s: error %v does not contain %s", name, j.Err, want)
 			}
 		}
 	}

@@ -31,7 +31,7 @@ func authority(t *testing.T) *fleet.Authority {
 	return a
 }
 
-// end is one member's hub, and what it was told.
+// end is one member's hub and its recorded callbacks.
 type end struct {
 	*Hub
 	mu     sync.Mutex
@@ -44,7 +44,7 @@ func (e *end) note(s string) {
 	e.events = append(e.events, s)
 }
 
-// noted waits until all of the bubble rests, and gives what was noted since the last time.
+// noted waits for the bubble to idle and returns the events since the last call.
 func (e *end) noted() string {
 	synctest.Wait()
 	e.mu.Lock()
@@ -79,7 +79,7 @@ func newEnd(t *testing.T, a, trusts *fleet.Authority, role fleet.Role, certifica
 	return e
 }
 
-// pipe dials who accepts at the other end of a net.Pipe.
+// pipe returns a dialer backed by net.Pipe.
 func pipe(t *testing.T, accept func(net.Conn), wg *sync.WaitGroup, cut func() bool) Dialer {
 	t.Helper()
 	return func(context.Context, string) (net.Conn, error) {
@@ -102,8 +102,7 @@ func (w *cable) Write(b []byte) (int, error) {
 	return w.Conn.Write(b)
 }
 
-// TestStreamOverTime: both say what they have, of what waits only the newest; a stream that
-// falls silent is given up, and another one opened.
+// Messages flow both ways and coalesce by key. A silent link is replaced.
 func TestStreamOverTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := authority(t)
@@ -116,22 +115,22 @@ func TestStreamOverTime(t *testing.T) {
 			t.Fatalf("%q, want %q", got, want)
 		}
 		if !eu.Put("ns1", "status", []byte("well")) || !d.Put("eu/a", "row", []byte("go there")) || d.Put("eu/b", "row", nil) {
-			t.Error("who is linked is not as it is")
+			t.Error("unexpected set of linked members")
 		}
 		if got, want := d.noted()+eu.noted(), "well;go there;"; got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
-		time.Sleep(time.Minute) //nolint:forbidigo // of the bubble's time
+		time.Sleep(time.Minute) //nolint:forbidigo // virtual time
 		if got := d.noted() + eu.noted(); got != "" {
 			t.Errorf("in a minute without news: %q", got)
 		}
 		cut.Store(true)
-		time.Sleep(idleTimeout + time.Second) //nolint:forbidigo // of the bubble's time
+		time.Sleep(idleTimeout + time.Second) //nolint:forbidigo // virtual time
 		if got, want := d.noted(), "-eu/a;"; got != want {
 			t.Errorf("the director notes %q of an agent that is cut off, want %q", got, want)
 		}
 		cut.Store(false)
-		time.Sleep(2 * maxBackoff) //nolint:forbidigo // of the bubble's time
+		time.Sleep(2 * maxBackoff) //nolint:forbidigo // virtual time
 		if got, want := d.noted(), "+eu/a;"; got != want {
 			t.Errorf("after the cut the director notes %q, want %q", got, want)
 		}
@@ -140,8 +139,7 @@ func TestStreamOverTime(t *testing.T) {
 	})
 }
 
-// TestCall: a director has an agent open a second stream, as often as it likes, but only one that
-// is linked, and hears nobody that it has not called.
+// A linked agent dials back on every request. Unlinked agents and unsolicited dial-backs fail.
 func TestCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := authority(t)
@@ -170,7 +168,7 @@ func TestCall(t *testing.T) {
 			t.Errorf("one that is not linked: %v", err)
 		}
 		if err := eu.dialBack(ctx, netip.AddrPort{}, dial); err != nil || served == nil {
-			t.Errorf("a stream for which nobody waits is taken (%v)", err)
+			t.Errorf("accepted an unsolicited dial-back (%v)", err)
 		}
 		if got, want := d.noted()+eu.noted(), "+eu/a;+ns1;"; got != want {
 			t.Errorf("%q, want %q", got, want)
@@ -180,7 +178,8 @@ func TestCall(t *testing.T) {
 	})
 }
 
-// TestWhoIsLetIn: an agent by a region's certificate, under its own name, to a director.
+// A link requires a region certificate that covers the agent's name, and a director at the
+// other end.
 func TestWhoIsLetIn(t *testing.T) {
 	type member struct {
 		stranger          bool
@@ -243,7 +242,7 @@ func TestTwiceTheSameDirector(t *testing.T) {
 	})
 }
 
-// FuzzFrame reads whatever comes within its bound, and what was written as it was.
+// FuzzFrame checks the frame size limit and round-trip encoding.
 func FuzzFrame(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 2, 'h', 'i'})
 	f.Add([]byte{255, 255, 255, 255})

@@ -53,7 +53,7 @@ func TestCoordBounds(t *testing.T) {
 	}
 }
 
-// TestCoordSize: what a member of a hundred regions says fits a packet, signed.
+// A signed record for a hundred regions fits in a packet.
 func TestCoordSize(t *testing.T) {
 	c := sampleCoord()
 	c.Regions, c.Rtt = nil, nil

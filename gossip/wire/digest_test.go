@@ -53,8 +53,7 @@ func TestDigestOf(t *testing.T) {
 	}
 }
 
-// TestDigestOfEndpoints: each change of an endpoint shows, also one that moves a
-// byte from one field to the next.
+// Any endpoint change alters the hash, including moving a byte between fields.
 func TestDigestOfEndpoints(t *testing.T) {
 	seen := map[uint64]int{}
 	for i, all := range [][]regions.Endpoint{
@@ -77,8 +76,7 @@ func TestDigestOfEndpoints(t *testing.T) {
 	}
 }
 
-// TestDigestSize holds the promise of 200 bytes for a digest with names as a
-// cluster gives them, passed on by another member.
+// A relayed digest with typical names fits in 200 bytes.
 func TestDigestSize(t *testing.T) {
 	body := sampleBody(wire.Kind_DIGEST, "", nil)
 	body.Origin = "northamerica-northeast1/rhumb-agent-7d9f8b6c5-x2x4z"
@@ -102,7 +100,7 @@ func TestDigestSize(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(held) > len(raw)+wire.HeldOverhead {
-		t.Errorf("passing it on takes %d bytes more, above %d", len(held)-len(raw), wire.HeldOverhead)
+		t.Errorf("relaying adds %d bytes, want at most %d", len(held)-len(raw), wire.HeldOverhead)
 	}
 }
 

@@ -125,8 +125,7 @@ func TestStatusGolden(t *testing.T) {
 	}
 }
 
-// TestStoppingGolden: what the last version does not know is one field more, and
-// its own statuses, in status.hex, say nothing of stopping.
+// Stopping adds one field, and older statuses (status.hex) decode as not stopping.
 func TestStoppingGolden(t *testing.T) {
 	want := sampleStatus()
 	want.Draining, want.Stopping = false, true
@@ -268,8 +267,8 @@ func TestNextVersionGolden(t *testing.T) {
 	}
 }
 
-// TestSizes holds the promise that makes one UDP packet enough: a status of 8
-// models as an envelope has at most 1,050 bytes, a spill row 1 KB.
+// Typical records fit in one packet: 1,050 bytes for a status with 8 models, 1 KB for a spill
+// row.
 func TestSizes(t *testing.T) {
 	s := sampleStatus()
 	s.Models = nil

@@ -28,7 +28,7 @@ func TestKeysGolden(t *testing.T) {
 	if err != nil || !proto.Equal(ring, sampleKeyring()) {
 		t.Errorf("%v, %v", ring, err)
 	}
-	// What a member signs: with other bytes for the same, none would believe it.
+	// The signed bytes must stay stable, or other versions would reject the member.
 	meta := &wire.Meta{Protocol: 1, Role: wire.Role_AGENT, Region: "eu-west", KeyId: []byte("12345678"), Sig: []byte("no part of it")}
 	golden(t, "membership", must(wire.MemberBytes("eu-west/agent-1", "192.0.2.1:7946", meta)))
 }

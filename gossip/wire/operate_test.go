@@ -43,10 +43,10 @@ func TestOverrideGolden(t *testing.T) {
 	if got, err := wire.DecodeOverride(b); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("decoded %+v, %v\nwant    %+v", got, err, want)
 	}
-	// Under another key, or in another order, it could never be replaced.
+	// With a mismatched key or epoch, the override could never be replaced.
 	for _, change := range []func(){func() { b.Key = "drain eu-west" }, func() { b.Key = body.GetKey(); b.Epoch++ }} {
 		change()
-		if _, err := wire.DecodeOverride(b); err == nil || !strings.Contains(err.Error(), "is not that of") {
+		if _, err := wire.DecodeOverride(b); err == nil || !strings.Contains(err.Error(), "do not match") {
 			t.Errorf("%v: %v", b, err)
 		}
 	}
@@ -67,10 +67,10 @@ func TestControlBounds(t *testing.T) {
 	}{
 		{"no plan", func(c *wire.Control) { c.Plan = 0 }, "plan 0"},
 		{"the last of all plans", func(c *wire.Control) { c.Plan = 1 << 63 }, "plan 9"},
-		{"no such region", func(c *wire.Control) { c.Known = []*wire.KnownModel{{Region: 1}} }, "names nothing"},
-		{"a TTL of nothing", func(c *wire.Control) { c.Short = []*wire.ShortTTL{{}} }, "makes no sense"},
-		{"no such cell", func(c *wire.Control) { c.Cells = nil }, "names nothing"},
-		{"a load beyond all", func(c *wire.Control) { c.Basis.Figures = []*wire.Figures{{Load: 1 << 62}} }, "names nothing"},
+		{"no such region", func(c *wire.Control) { c.Known = []*wire.KnownModel{{Region: 1}} }, "out of range"},
+		{"a TTL of nothing", func(c *wire.Control) { c.Short = []*wire.ShortTTL{{}} }, "out of range"},
+		{"no such cell", func(c *wire.Control) { c.Cells = nil }, "out of range"},
+		{"a load beyond all", func(c *wire.Control) { c.Basis.Figures = []*wire.Figures{{Load: 1 << 62}} }, "out of range"},
 		{"a region's name", func(c *wire.Control) { c.Regions = []string{"EU"} }, "label"},
 	} {
 		c := sampleControl()

@@ -46,13 +46,13 @@ func TestPodsFitAPacket(t *testing.T) {
 		}
 	}
 	b, err := wire.EncodePods("eu-west", loads)
-	const room = 1000 // of 1,200, with the envelope and memberlist's own
+	const room = 1000 // 1,200 minus envelope and memberlist overhead
 	if err != nil || len(b) > room {
 		t.Errorf("%d bytes, want at most %d; %v", len(b), room, err)
 	}
 }
 
-// TestPodsOfOneHash: their loads add up, and never overflow.
+// Loads of colliding pods are summed without overflow.
 func TestPodsOfOneHash(t *testing.T) {
 	b, err := wire.EncodePods("eu-west", []regions.PodLoad{{Pod: "a", Model: "m", InFlight: 2}, {Pod: "a", Model: "m", InFlight: 1<<32 - 1}})
 	if err != nil {
@@ -69,13 +69,13 @@ func TestBadPods(t *testing.T) {
 		many[i] = uint32(i)
 	}
 	for want, m := range map[string]*wire.Pods{
-		"region":    {Region: "EU"},
-		"model":     {Region: "eu", Models: []string{""}},
-		"loads of":  {Region: "eu", Models: []string{"m"}, Pods: []uint32{1, 2}, InFlight: []uint32{1}},
-		"in order":  {Region: "eu", Models: []string{"m"}, Pods: []uint32{2, 1}, InFlight: []uint32{1, 1}},
-		"not in":    {Region: "eu", Models: []string{"m", "m"}, Pods: []uint32{1}, InFlight: []uint32{1, 1}},
-		"more than": {Region: "eu", Models: []string{"m"}, Pods: []uint32{1}, InFlight: []uint32{wire.MaxRequests + 1}},
-		"at most":   {Region: "eu", Models: []string{"m"}, Pods: many, InFlight: many},
+		"region":                {Region: "EU"},
+		"model":                 {Region: "eu", Models: []string{""}},
+		"one per pod and model": {Region: "eu", Models: []string{"m"}, Pods: []uint32{1, 2}, InFlight: []uint32{1}},
+		"in order":              {Region: "eu", Models: []string{"m"}, Pods: []uint32{2, 1}, InFlight: []uint32{1, 1}},
+		"not in":                {Region: "eu", Models: []string{"m", "m"}, Pods: []uint32{1}, InFlight: []uint32{1, 1}},
+		"more than":             {Region: "eu", Models: []string{"m"}, Pods: []uint32{1}, InFlight: []uint32{wire.MaxRequests + 1}},
+		"at most":               {Region: "eu", Models: []string{"m"}, Pods: many, InFlight: many},
 	} {
 		b, err := proto.Marshal(m)
 		if err != nil {

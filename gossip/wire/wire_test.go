@@ -49,7 +49,7 @@ func TestStatusBounds(t *testing.T) {
 		"header in a host": {func(s *regions.Status) { s.Endpoints[0].Host = "a\r\nSet-Cookie: x" }, "neither a name nor an address"},
 		"port":             {func(s *regions.Status) { s.Endpoints[0].Port = 0 }, "port 0"},
 		"address":          {func(s *regions.Status) { s.Endpoints[0].Addrs[0] = netip.Addr{} }, "want 4 or 16"},
-		"multicast":        {func(s *regions.Status) { s.Endpoints[0].Addrs[0] = netip.MustParseAddr("224.0.0.1") }, "not the address of a host"},
+		"multicast":        {func(s *regions.Status) { s.Endpoints[0].Addrs[0] = netip.MustParseAddr("224.0.0.1") }, "not a unicast host address"},
 		"endpoints": {func(s *regions.Status) {
 			s.Endpoints = slices.Repeat(s.Endpoints, wire.MaxEndpoints+1)
 		}, "9 endpoints"},
