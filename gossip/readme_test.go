@@ -33,16 +33,13 @@ func TestReadmeExamples(t *testing.T) {
 	}
 }
 
-// TestReadmeMetrics: the README lists exactly the metrics that exist.
+// Every metric that the README mentions must exist. The full list is in the generated reference.
 func TestReadmeMetrics(t *testing.T) {
 	name := regexp.MustCompile(`rhumb_gossip_[a-z_]*[a-z]`)
-	listed := name.FindAllString(read(t, "README.md"), -1)
 	exist := name.FindAllString(read(t, "metrics.go"), -1)
-	for _, list := range []*[]string{&listed, &exist} {
-		slices.Sort(*list)
-		*list = slices.Compact(*list)
-	}
-	if !slices.Equal(listed, exist) {
-		t.Errorf("the README lists %v\nthe source has %v", listed, exist)
+	for _, m := range name.FindAllString(read(t, "README.md"), -1) {
+		if !slices.Contains(exist, m) {
+			t.Errorf("the README mentions unknown metric %s", m)
+		}
 	}
 }
