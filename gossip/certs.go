@@ -41,7 +41,7 @@ func (i *receiver) requestSignerCert(id fleet.KeyID, kind wire.Kind, origin stri
 	}
 	node := i.members.find(origin)
 	if node != nil && by == viaRelay {
-		node = randomNode(i.members.alive(i.opts.Name))
+		node = i.randomPeer()
 	}
 	if node != nil {
 		i.requestCert(node, id)
@@ -99,7 +99,7 @@ const operatorCertAttempts = 16
 // requestOperatorCerts asks random peers for missing operator certificates.
 func (i *receiver) requestOperatorCerts() {
 	for id, left := range i.operators {
-		node := randomNode(i.members.alive(i.opts.Name))
+		node := i.randomPeer()
 		if left == 0 || node == nil || i.store.cert(id) != nil {
 			delete(i.operators, id)
 			continue

@@ -89,6 +89,10 @@ func advance(d time.Duration) {
 	synctest.Wait()
 }
 
+// converge is the virtual-time limit for conditions that must hold eventually. It spans 30
+// push/pull rounds, so that memberlist's random peer selection does not decide the result.
+const converge = 10 * time.Minute
+
 // until advances time until cond is true and returns the elapsed time.
 func (w *cluster) until(within time.Duration, what string, cond func() bool) time.Duration {
 	w.t.Helper()
@@ -157,6 +161,7 @@ func (w *cluster) add(member string, change func(*gossip.Options)) *proc {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+	node.Seed(uint64(addr.Addr().As4()[3]))
 	p.Node = node
 	ctx, cancel := context.WithCancel(context.Background())
 	p.stop = cancel

@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"math/rand/v2"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
@@ -59,7 +58,7 @@ func (d *digestSchedule) due(now time.Time, u urgentFields, jitter time.Duration
 // carries that status's epoch and version. The caller must hold the publisher's lock.
 func (n *Node) sealDigestLocked(now time.Time) (body *wire.Body, raw []byte, err error) {
 	p := &n.own
-	if !p.digests.due(now, urgentFieldsOf(p.digest), rand.N(digestJitter)) {
+	if !p.digests.due(now, urgentFieldsOf(p.digest), time.Duration(n.intN(int(digestJitter)))) {
 		return nil, nil, nil
 	}
 	payload, err := wire.EncodeDigest(p.digest)

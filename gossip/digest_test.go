@@ -78,6 +78,7 @@ func (p *proc) refusedForGood() float64 {
 // misses all three urgent digests and waits 10 s for the next. Push/pull alone takes minutes.
 func TestChangeReachesAll(t *testing.T) {
 	unraced(t)
+	t.Parallel()
 	withCluster(t, func(w *cluster) {
 		_, agents := fleetOf24(w)
 		w.net.Loss(100)
@@ -105,6 +106,7 @@ func TestChangeReachesAll(t *testing.T) {
 // age.
 func TestUnreachableDirectorIsKeptInformed(t *testing.T) {
 	unraced(t)
+	t.Parallel()
 	withCluster(t, func(w *cluster) {
 		directors, agents := fleetOf24(w)
 		agent := agents[3]
@@ -151,9 +153,7 @@ func TestUnreachableDirectorIsKeptInformed(t *testing.T) {
 // An idle fleet of 24 uses a tenth of it, plus directly sent statuses.
 func TestGossipBytes(t *testing.T) {
 	unraced(t)
-	if gossiptest.Raced {
-		t.Skip("only counts bytes, and takes 30 s under the race detector")
-	}
+	t.Parallel()
 	withCluster(t, func(w *cluster) {
 		fleetOf24(w)
 		advance(15 * time.Second)
@@ -202,6 +202,7 @@ func TestGossipBytes(t *testing.T) {
 // the heal.
 func TestPartitionEndsByDigest(t *testing.T) {
 	unraced(t)
+	t.Parallel()
 	withCluster(t, func(w *cluster) {
 		_, agents := fleetOf24(w)
 		var east []netip.AddrPort
@@ -240,7 +241,7 @@ func TestVersionsBeside(t *testing.T) {
 		}
 		old := newStranger(w, "d9", &thief{id: w.identity("d9"), state: []byte{}}) // empty push/pull state
 		defer func() { _ = old.list.Shutdown() }()
-		w.until(20*time.Second, "all are members", func() bool {
+		w.until(converge, "all are members", func() bool {
 			for _, p := range w.procs {
 				if p.alive() != 11 {
 					return false
@@ -248,8 +249,8 @@ func TestVersionsBeside(t *testing.T) {
 			}
 			return true
 		})
-		w.until(time.Minute, "all have the agent's certificate", func() bool { return w.everybody("region-0/a", false) })
-		w.until(time.Minute, "the old member is sent a digest", func() bool { return len(old.got(4)) > 0 })
+		w.until(converge, "all have the agent's certificate", func() bool { return w.everybody("region-0/a", false) })
+		w.until(converge, "the old member is sent a digest", func() bool { return len(old.got(4)) > 0 })
 		id := w.identity("region-0/a")
 		next := seal(t, &wire.Body{Kind: 99, Origin: "region-0/a", Epoch: 50, Version: 1, Key: "k", Payload: []byte("new")}, id.Cert.KeyID, by(id))
 		held, err := wire.EncodeHeld(&wire.Held{Envelope: next[1:], AgeMs: 5000})
@@ -259,7 +260,7 @@ func TestVersionsBeside(t *testing.T) {
 		sent := time.Now()
 		old.send(w, "d2", append([]byte{4}, held...))
 		// Broadcast misses about one member in a hundred; push/pull covers the rest.
-		w.until(2*time.Minute, "the record is everywhere", func() bool {
+		w.until(converge, "the record is everywhere", func() bool {
 			for name, p := range w.procs {
 				if name != "region-0/a" && len(p.records()) == 0 {
 					return false

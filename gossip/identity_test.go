@@ -94,7 +94,7 @@ func TestRevocation(t *testing.T) {
 		d1, d2 := w.add("d1", nil), w.add("d2", nil)
 		w.agent("eu-west/a")
 		w.agent("us-east/a")
-		w.until(10*time.Second, "all are known", func() bool {
+		w.until(converge, "all are known", func() bool {
 			return d1.fresh(time.Second, "eu-west/a", "us-east/a") && d2.fresh(time.Second, "eu-west/a", "us-east/a")
 		})
 		list := w.revoked(nil, "eu-west/a")
@@ -104,11 +104,11 @@ func TestRevocation(t *testing.T) {
 		gone := func(p *proc) func() bool {
 			return func() bool { return p.report("eu-west/a") == nil && p.state("eu-west/a") != gossip.MemberAlive }
 		}
-		took := max(w.until(30*time.Second, "d1 evicts the revoked agent", gone(d1)), w.until(30*time.Second, "d2 evicts the revoked agent", gone(d2)))
+		took := max(w.until(converge, "d1 evicts the revoked agent", gone(d1)), w.until(converge, "d2 evicts the revoked agent", gone(d2)))
 		t.Logf("out after %v", took)
 		advance(time.Minute)
 		if !gone(d1)() || !gone(d2)() {
-			t.Fatal("the revoked agent's status was accepted again")
+			t.Fatal("the revoked agent was readmitted")
 		}
 
 		memory := d2.Memory()
@@ -118,7 +118,8 @@ func TestRevocation(t *testing.T) {
 		d2 = w.add("d2", func(o *gossip.Options) { o.Memory = memory })
 		d1 = w.add("d1", nil)
 		w.agent("us-east/a")
-		w.until(time.Minute, "the others are back", func() bool { return d1.fresh(time.Second, "us-east/a") && d2.fresh(time.Second, "us-east/a") })
+		w.until(converge, "the others are back", func() bool { return d1.fresh(time.Second, "us-east/a") && d2.fresh(time.Second, "us-east/a") })
+		w.until(converge, "d1 receives the persisted list", func() bool { return len(d1.Revoked()) > 0 })
 		advance(30 * time.Second)
 		// On each rejoin the agent is listed provisionally for ten seconds, but its records are never
 		// accepted.
@@ -136,14 +137,14 @@ func TestRevocation(t *testing.T) {
 		w.kill("eu-west/a")
 		newer := w.revoked(list, "us-east/a")
 		w.agent("eu-west/a")
-		w.until(time.Minute, "the agent rejoins with a new certificate", func() bool { return d1.fresh(time.Second, "eu-west/a", "us-east/a") })
+		w.until(converge, "the agent rejoins with a new certificate", func() bool { return d1.fresh(time.Second, "eu-west/a", "us-east/a") })
 		if err := d1.Revoke(newer.DER); err != nil {
 			t.Fatal(err)
 		}
 		if err := d1.Revoke(list.DER); err != nil {
 			t.Fatal(err)
 		}
-		w.until(time.Minute, "only the other is left", func() bool { return d2.fresh(time.Second, "eu-west/a") })
+		w.until(converge, "only the other is left", func() bool { return d2.fresh(time.Second, "eu-west/a") })
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -124,6 +123,6 @@ func (n *Node) dial(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := found[rand.IntN(len(found))].Unmap()
+	at := found[n.intN(len(found))].Unmap()
 	return n.transport.DialTimeout(net.JoinHostPort(at.String(), port), 5*time.Second)
 }

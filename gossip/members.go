@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
@@ -410,10 +409,13 @@ func (m *members) count() int {
 	return alive
 }
 
-// randomNode returns a random element of nodes, or nil if there is none.
-func randomNode(nodes []*memberlist.Node) *memberlist.Node {
+// randomPeer returns a random live peer, or nil if there is none.
+func (n *Node) randomPeer() *memberlist.Node {
+	nodes := n.members.alive(n.opts.Name)
 	if len(nodes) == 0 {
 		return nil
 	}
-	return nodes[rand.IntN(len(nodes))]
+	// Sort so that the choice depends only on intN, not on map order.
+	slices.SortFunc(nodes, func(a, b *memberlist.Node) int { return cmp.Compare(a.Name, b.Name) })
+	return nodes[n.intN(len(nodes))]
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
@@ -39,6 +40,7 @@ const (
 
 // Node is the local member of a gossip cluster. Create it with [New].
 type Node struct {
+	intN      func(n int) int // source of jitter and peer selection; seeded in tests
 	opts      Options
 	now       func() time.Time
 	log       *slog.Logger
@@ -83,7 +85,7 @@ type Node struct {
 // release a node that is never run.
 func New(o Options) (*Node, error) {
 	n := &Node{
-		opts: o, now: o.Now, log: o.Logger, metrics: newMetrics(), epochs: o.Epochs,
+		opts: o, intN: rand.IntN, now: o.Now, log: o.Logger, metrics: newMetrics(), epochs: o.Epochs,
 		store: newStore(),
 		inbox: make(chan inbound, maxInbox), states: make(chan inbound, maxStates),
 		records: make(chan Received, maxRecords), changes: make(chan struct{}, 1), resyncs: make(chan netip.AddrPort, maxResyncs),

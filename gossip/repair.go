@@ -3,7 +3,6 @@ package gossip
 import (
 	"cmp"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -57,7 +56,7 @@ func (i *receiver) handleDigest(body *wire.Body, d *wire.Digest, now time.Time) 
 	delete(i.missing, origin)
 	m := &missingStatus{
 		origin: origin, region: regions.ID(d.GetRegion()), epoch: body.GetEpoch(), version: body.GetVersion(),
-		urgent: true, due: now.Add(repairGrace), first: rand.IntN(maxTracked),
+		urgent: true, due: now.Add(repairGrace), first: i.intN(maxTracked),
 	}
 	if r := i.store.get(statusKey(origin)); r != nil {
 		if !body.Newer(r.epoch, r.version) {

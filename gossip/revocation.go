@@ -32,7 +32,7 @@ func (n *Node) Revoke(list []byte) error {
 		n.log.Error("this member's certificate was revoked; peers reject its records until a new certificate is installed")
 	}
 	for range revocationFanout {
-		if to := randomNode(n.members.alive(n.opts.Name)); to != nil {
+		if to := n.randomPeer(); to != nil {
 			n.sendMessage(to, "revoked", message(typeRevoked, l.DER))
 		}
 	}

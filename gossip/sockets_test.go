@@ -127,6 +127,7 @@ func knows(n *gossip.Node, agent regions.AgentID, freshFor time.Duration) bool {
 }
 
 func TestLoopback(t *testing.T) {
+	t.Parallel()
 	l := newLive(t)
 	d1 := l.start(l.options("d1"))
 	six := l.options("d2")
@@ -209,6 +210,7 @@ func TestIPv6(t *testing.T) {
 
 // TestImpairedLink applies delay, loss and a partition, then heals the link.
 func TestImpairedLink(t *testing.T) {
+	t.Parallel()
 	l := newLive(t)
 	d := l.start(l.options("d1"))
 	var link atomic.Value
