@@ -49,7 +49,7 @@ production, with keys and configuration in a temporary directory.`,
 	cmd.PersistentFlags().TextVar(&d.layout.Net, "net", d.layout.Net, "loopback `/16` network to listen on")
 	cmd.PersistentFlags().Uint16Var(&d.layout.Port, "port", d.layout.Port, "`port` of the gateways and redirectors; all other ports shift with it")
 	cmd.Flags().BoolVar(&d.check, "check", false, "run a smoke test and exit")
-	cmd.Flags().IntVar(&d.failover, "failover", 0, "fail a region this many `times` and print the failover times")
+	cmd.Flags().IntVar(&d.failover, "failover", 0, "fail a region this many `times` and measure how soon directors change their answers")
 	cmd.Flags().BoolVar(&d.processes, "processes", false, "run every pod, agent and director as a separate process")
 	cmd.Flags().StringVar(&d.level, "log", "", "print daemon logs at this `level` or above: debug, info, warn or error")
 	cmd.AddCommand(demoActions(&d.layout)...)

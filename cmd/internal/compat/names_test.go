@@ -10,7 +10,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/repocheck"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestNames(t *testing.T) {
@@ -24,7 +23,7 @@ func TestNames(t *testing.T) {
 }
 
 func TestBinary(t *testing.T) {
-	bin := regionstest.Binary(t)
+	bin := build(t)
 	baseline(t, "commands", func(t *testing.T, f *facts) { listCommands(t, f, bin, nil) })
 	baseline(t, "routes", func(t *testing.T, f *facts) { requestRoutes(t, f, bin) })
 }

@@ -23,7 +23,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/override"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/voucher"
 )
 
@@ -33,7 +32,7 @@ func TestWriteFixtures(t *testing.T) {
 	if !*writeFixtures {
 		t.Skip("run by the regenerate script")
 	}
-	bin := regionstest.Binary(t)
+	bin := build(t)
 	drill := readFile(root + "/simulations/testdata/whole.yaml")
 	t.Chdir(released + "/files")
 	writeFile("whole.yaml", drill)
