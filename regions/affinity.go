@@ -36,13 +36,13 @@ func ParseAffinity(text string) (Affinity, error) {
 		}
 		switch {
 		case a.named && (name == "" || strings.ContainsFunc(name, notInToken)):
-			return Affinity{}, fmt.Errorf("%q: after %s: comes the name of one, like %s:x-session", text, by, by)
+			return Affinity{}, fmt.Errorf("affinity %q: a valid name must follow %s:, like %s:x-session", text, by, by)
 		case !a.named && named:
-			return Affinity{}, fmt.Errorf("%q: %s has no name", text, by)
+			return Affinity{}, fmt.Errorf("affinity %q: %s does not take a name", text, by)
 		}
 		return Affinity{By: by, Name: name}, nil
 	}
-	return Affinity{}, fmt.Errorf("%q is no affinity; there are header:NAME, cookie:NAME, key, uri, client and prompt", text)
+	return Affinity{}, fmt.Errorf("unknown affinity %q: use header:NAME, cookie:NAME, key, uri, client or prompt", text)
 }
 
 // notInToken reports what RFC 9110 section 5.6.2 keeps out of names.

@@ -19,12 +19,12 @@ func TestParseAffinity(t *testing.T) {
 		{"header:X-Session", Affinity{By: "header", Name: "X-Session"}, ""},
 		{"header: X-Session", Affinity{By: "header", Name: "X-Session"}, ""},
 		{"cookie:sid", Affinity{By: "cookie", Name: "sid"}, ""},
-		{"header", Affinity{}, "comes the name"},
-		{"header:", Affinity{}, "comes the name"},
-		{"cookie:a b", Affinity{}, "comes the name"},
-		{"key:alice", Affinity{}, "has no name"},
-		{"Header:X", Affinity{}, "there are header:NAME"},
-		{"body", Affinity{}, "there are header:NAME"},
+		{"header", Affinity{}, "a valid name must follow"},
+		{"header:", Affinity{}, "a valid name must follow"},
+		{"cookie:a b", Affinity{}, "a valid name must follow"},
+		{"key:alice", Affinity{}, "does not take a name"},
+		{"Header:X", Affinity{}, "use header:NAME"},
+		{"body", Affinity{}, "use header:NAME"},
 	} {
 		got, err := ParseAffinity(c.text)
 		if got != c.want || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {

@@ -44,8 +44,8 @@ func TestLabel(t *testing.T) {
 
 func TestReservedLabels(t *testing.T) {
 	for label, want := range map[string]string{
-		"region": "the names of regions",
-		"route":  "the names of regions",
+		"region": "region names",
+		"route":  "region names",
 		"_why":   "explanations",
 		"ns1":    "name servers",
 		"ns9":    "name servers",

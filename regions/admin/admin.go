@@ -98,7 +98,7 @@ func (m *Mux) Handle(pattern string, h Handler) {
 		w.Header().Set("Cache-Control", "no-store")
 		w.WriteHeader(status)
 		if err := json.NewEncoder(w).Encode(v); err != nil {
-			m.log.Debug("admin answer not sent", "error", err)
+			m.log.Debug("failed to write admin API response", "error", err)
 		}
 	})
 }
@@ -117,7 +117,7 @@ func (m *Mux) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// A page can't know the token, and names are what certificates are for.
 	if token == nil && !addressed(r.Host) {
-		http.Error(w, "the admin API is asked by address or as localhost", http.StatusForbidden)
+		http.Error(w, "without a token, the admin API requires an IP address or localhost in the Host header", http.StatusForbidden)
 		return
 	}
 	if r.Method != http.MethodGet && r.Method != http.MethodHead && r.Header.Get("Content-Type") != "application/json" {
@@ -153,7 +153,7 @@ func Read(r *http.Request, v any) error {
 	d := json.NewDecoder(r.Body)
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {
-		return Invalid("body: %w", err)
+		return Invalid("invalid request body: %w", err)
 	}
 	return nil
 }

@@ -128,7 +128,7 @@ func (a *Agent) adminMux() *admin.Mux {
 			return nil, admin.Invalid(`want {"draining": true|false, "reason": "..."}`)
 		}
 		if *in.Draining && in.Reason == "" {
-			return nil, admin.Invalid("a drain needs a reason, so that others know whom to ask")
+			return nil, admin.Invalid("a drain needs a reason: set the \"reason\" field")
 		}
 		a.Drain(*in.Draining, in.Reason)
 		return a.drainedBy(), nil

@@ -214,10 +214,10 @@ func TestNewRefuses(t *testing.T) {
 		want  string
 	}{
 		{"a bad name", func(o *Options) { o.Region = "EU West" }, "not a lower-case DNS label"},
-		{"nothing to listen on", func(o *Options) { o.Listen = nil }, "no address to listen on"},
-		{"no endpoint", func(o *Options) { o.Endpoints = nil }, "no endpoint"},
-		{"an endpoint without addresses", func(o *Options) { o.Endpoints[0].Addrs = nil }, "no address for DNS answers"},
-		{"no pods", func(o *Options) { o.Sources = nil }, "no source of pods"},
+		{"nothing to listen on", func(o *Options) { o.Listen = nil }, "at least one listen address is required"},
+		{"no endpoint", func(o *Options) { o.Endpoints = nil }, "at least one endpoint"},
+		{"an endpoint without addresses", func(o *Options) { o.Endpoints[0].Addrs = nil }, "required for DNS answers"},
+		{"no pods", func(o *Options) { o.Sources = nil }, "at least one discovery source is required"},
 		{"admin for all", func(o *Options) { o.Admin.Listen = "0.0.0.0:8088" }, "loopback"},
 		{"no gossip key", func(o *Options) { o.Gossip.Keys = nil }, "key"},
 		{"gateway address taken", func(o *Options) { o.ListenStream, o.Listen = nil, []string{taken.Addr().String()} }, taken.Addr().String()},

@@ -48,7 +48,7 @@ func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.Model
 	if sight == 0 && ctx.Err() == nil {
 		// Once for each model: what it lacks it lacks on all pods.
 		if _, said := c.warned.LoadOrStore(model, true); !said {
-			c.log.Warn("a canary says nothing of a pod", "pod", pod.ID, "model", model, "error", err)
+			c.log.Warn("canary probe was inconclusive", "pod", pod.ID, "model", model, "error", err)
 		}
 	}
 	return regions.Observation{Pod: pod.ID, Model: model, Sight: sight}

@@ -29,7 +29,7 @@ func (a *Agent) tell(ctx context.Context) error {
 	if a.opts.Countries != nil {
 		country, err := a.opts.Countries()
 		if err != nil {
-			return fmt.Errorf("in which countries clients are: %w", err)
+			return fmt.Errorf("load country data for client statistics: %w", err)
 		}
 		a.clients.Locate(country)
 	}

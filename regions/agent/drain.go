@@ -35,7 +35,7 @@ func (a *Agent) obey(now time.Time) {
 	switch {
 	case o == nil && was != nil:
 		a.ordered.Store(nil)
-		a.log.Info("drain", "from", true, "to", a.drain.Load().Draining, "reason", "no operator's word drains the region any more")
+		a.log.Info("drain", "from", true, "to", a.drain.Load().Draining, "reason", "the drain override expired or was removed")
 	case o != nil && (was == nil || !was.Since.Equal(o.At.Time())):
 		a.ordered.Store(&drain{Draining: true, Reason: o.By(), Since: o.At.Time()})
 		a.log.Info("drain", "from", was != nil, "to", true, "reason", o.By())

@@ -61,7 +61,7 @@ func (a *Agent) Run(ctx context.Context) error {
 			return a.server.Close()
 		}
 	})
-	a.log.Info("agent runs", about...)
+	a.log.Info("agent started", about...)
 	err := g.Wait()
 	if a.isKilled() {
 		return nil
@@ -117,7 +117,7 @@ func (a *Agent) leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, last.grace)
 	defer cancel()
 	if err := a.server.Shutdown(ctx); err != nil && !a.isKilled() {
-		a.log.Warn("streams cut", "after", last.grace, "error", err)
+		a.log.Warn("shutdown grace period ended; closing remaining streams", "after", last.grace, "error", err)
 		return a.server.Close()
 	}
 	return nil

@@ -14,7 +14,8 @@ import (
 
 var demandDesc = prometheus.NewDesc(
 	"rhumb_scale_demand_slots",
-	"Slots that this region's own clients use or wait for, wherever they are served; divide by a pod's slots for pods. Absent while it is not known.",
+	"Slots that this region's clients use in any region, queue for or were recently refused. "+
+		"Divide by slots per pod to get the pods needed. Absent while unknown.",
 	[]string{"model"}, nil,
 )
 
@@ -44,7 +45,8 @@ func (d *demand) Collect(to chan<- prometheus.Metric) {
 func questions(r prometheus.Registerer) *prometheus.CounterVec {
 	return promauto.With(r).NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_agent_status_questions_total",
-		Help: "Directors' questions for the region's status, by what became of them (answered, malformed, refused, elsewhere, repeated, too-many, failed).",
+		Help: "Status probes from directors, by result: answered, malformed, refused, elsewhere " +
+			"(meant for another region), repeated, too-many or failed.",
 	}, []string{"result"})
 }
 

@@ -178,18 +178,18 @@ func (o *Options) complete() error {
 	}
 	var errs []error
 	if len(o.Listen) == 0 {
-		errs = append(errs, errors.New("no address to listen on"))
+		errs = append(errs, errors.New("at least one listen address is required"))
 	}
 	if len(o.Endpoints) == 0 && !o.Standalone {
-		errs = append(errs, errors.New("no endpoint: clients would not know where the region is"))
+		errs = append(errs, errors.New("at least one endpoint is required, so that clients can reach the region"))
 	}
 	for _, e := range o.Endpoints {
 		if len(e.Addrs) == 0 {
-			errs = append(errs, fmt.Errorf("endpoint %s: no address for DNS answers", e.URL()))
+			errs = append(errs, fmt.Errorf("endpoint %s: at least one IP address is required for DNS answers", e.URL()))
 		}
 	}
 	if len(o.Sources) == 0 {
-		errs = append(errs, errors.New("no source of pods"))
+		errs = append(errs, errors.New("at least one discovery source is required"))
 	}
 	errs = append(errs, o.Admin.Check())
 	for _, path := range o.ExtraPaths {

@@ -95,7 +95,7 @@ func (a *Agent) sharePods() (busy bool, size int) {
 		err = a.gossip.Publish(gossip.Record{Kind: wire.Kind_PODS, Payload: payload, Audience: to})
 	}
 	if err != nil {
-		a.log.Error("the load of pods is not shared", "error", err)
+		a.log.Error("failed to publish pod loads to peer agents", "error", err)
 	}
 	return len(loads) > 0, len(payload)
 }
@@ -110,7 +110,7 @@ type word struct {
 func (a *Agent) heardPeer(r gossip.Received) {
 	_, loads, err := wire.DecodePods(r.Body.Payload)
 	if err != nil {
-		a.log.Warn("the load of pods not understood", "from", r.Body.Origin, "error", err)
+		a.log.Warn("failed to decode pod loads from peer agent", "from", r.Body.Origin, "error", err)
 		return
 	}
 	a.podsMu.Lock()

@@ -138,7 +138,7 @@ func TestEjectionsAreExplained(t *testing.T) {
 		}
 	}
 	_, text := s.get(s.adminURL("/api/v1/pods"))
-	if want := `{"id":"eu-west-0","model":"llama","state":"ejected","why":"its requests failed, one after another",`; !strings.Contains(text, want) || strings.Count(text, `"why"`) != 1 {
+	if want := `{"id":"eu-west-0","model":"llama","state":"ejected","why":"consecutive requests failed",`; !strings.Contains(text, want) || strings.Count(text, `"why"`) != 1 {
 		t.Errorf("no %s in %s", want, text)
 	}
 	var log strings.Builder

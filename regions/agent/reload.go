@@ -85,18 +85,18 @@ func (a *Agent) fixed(o *Options) error {
 		names = a.opts.Gossip.Fixed(&o.Gossip)
 	}
 	for name, differs := range map[string]bool{
-		"the region":                  o.Region != a.opts.Region || o.Location != a.opts.Location,
-		"endpoints":                   !slices.EqualFunc(o.Endpoints, a.opts.Endpoints, sameEndpoint),
-		"gateway listeners":           !slices.Equal(o.Listen, a.opts.Listen),
-		"the admin listener":          o.Admin.Listen != a.opts.Admin.Listen,
-		"standalone mode":             o.Standalone != a.opts.Standalone,
-		"how pods are chosen":         o.Balance != a.opts.Balance,
-		"limits of requests' heads":   o.Head != a.opts.Head,
-		"the time to connect":         o.Limits.Dial != a.opts.Limits.Dial,
-		"limits of queues":            o.Admit.Bound != a.opts.Admit.Bound || o.Admit.MaxWait != a.opts.Admit.MaxWait,
-		"which ports of pods use TLS": (o.Upstream.TLS == nil) != (a.opts.Upstream.TLS == nil) || !slices.Equal(o.Upstream.TLSPorts, a.opts.Upstream.TLSPorts),
-		"canaries":                    o.Canary != a.opts.Canary,
-		"the learning of slots":       o.FixedSlots != a.opts.FixedSlots,
+		"the region":                      o.Region != a.opts.Region || o.Location != a.opts.Location,
+		"endpoints":                       !slices.EqualFunc(o.Endpoints, a.opts.Endpoints, sameEndpoint),
+		"gateway listeners":               !slices.Equal(o.Listen, a.opts.Listen),
+		"the admin listener":              o.Admin.Listen != a.opts.Admin.Listen,
+		"standalone mode":                 o.Standalone != a.opts.Standalone,
+		"the default balancing algorithm": o.Balance != a.opts.Balance,
+		"request header limits":           o.Head != a.opts.Head,
+		"the connect timeout":             o.Limits.Dial != a.opts.Limits.Dial,
+		"queue limits":                    o.Admit.Bound != a.opts.Admit.Bound || o.Admit.MaxWait != a.opts.Admit.MaxWait,
+		"which ports of pods use TLS":     (o.Upstream.TLS == nil) != (a.opts.Upstream.TLS == nil) || !slices.Equal(o.Upstream.TLSPorts, a.opts.Upstream.TLSPorts),
+		"canaries":                        o.Canary != a.opts.Canary,
+		"slot learning":                   o.FixedSlots != a.opts.FixedSlots,
 	} {
 		if differs {
 			names = append(names, name)

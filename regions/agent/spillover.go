@@ -70,7 +70,7 @@ func (a *Agent) guest(vouchers *voucher.Checker) func(*http.Request, time.Time) 
 			return regions.Guest{}, err
 		}
 		if shown.Role != fleet.RoleRegion || shown.Name != string(v.From) {
-			return regions.Guest{}, fmt.Errorf("the connection is %s %q's, and the voucher region %q's", shown.Role, shown.Name, v.From)
+			return regions.Guest{}, fmt.Errorf("client certificate belongs to %s %q, but the spillover token is from region %q", shown.Role, shown.Name, v.From)
 		}
 		return v.Guest(), nil
 	}

@@ -35,7 +35,7 @@ func (a *Agent) respond() func(question string, now time.Time) []byte {
 		answer, err := directors.Respond(question, a.gossip, now)
 		asked.WithLabelValues(resultOf(err)).Inc()
 		if err != nil {
-			a.log.Debug("a question for the status is not answered", "error", err)
+			a.log.Debug("rejected status probe", "error", err)
 		}
 		return answer
 	}
@@ -55,7 +55,7 @@ func (a *Agent) publish(ctx context.Context) error {
 		if !a.opts.Standalone {
 			a.obey(now)
 			if err := a.gossip.PublishStatus(a.status(models)); err != nil {
-				a.log.Error("status not published", "error", err)
+				a.log.Error("failed to publish status", "error", err)
 			}
 			a.spill.Divide(now)
 			a.spill.Replan(now)

@@ -171,7 +171,7 @@ func (a *Agent) heard(r gossip.Received) {
 	case wire.Kind_SPILL:
 		row, err := wire.DecodeSpillRow(r.Body.Payload)
 		if err != nil {
-			a.log.Warn("spill row not understood", "from", r.Body.Origin, "error", err)
+			a.log.Warn("failed to decode spillover targets", "from", r.Body.Origin, "error", err)
 			return
 		}
 		a.spill.Heard(r.Heard, *row)

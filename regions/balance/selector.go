@@ -86,5 +86,5 @@ func ByName(name string, rng *rand.Rand) (Selector, error) {
 			return c.make(rng), nil
 		}
 	}
-	return nil, fmt.Errorf("there is no way %q to choose a pod; there are %s", name, strings.Join(Names(), ", "))
+	return nil, fmt.Errorf("unknown balancing algorithm %q: use one of %s", name, strings.Join(Names(), ", "))
 }

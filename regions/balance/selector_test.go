@@ -32,7 +32,7 @@ func TestByName(t *testing.T) {
 			t.Errorf("%s: %v, %v", name, s, err)
 		}
 	}
-	if _, err := ByName("random", rng()); err == nil || !strings.Contains(err.Error(), "there are least-connections, round-robin") {
+	if _, err := ByName("random", rng()); err == nil || !strings.Contains(err.Error(), "use one of least-connections, round-robin") {
 		t.Errorf("random: %v", err)
 	}
 }

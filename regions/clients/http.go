@@ -37,7 +37,7 @@ func Handler(t *Table, now func() time.Time) http.Handler {
 		epoch, errEpoch := strconv.ParseUint(r.FormValue("epoch"), 10, 64)
 		version, errVersion := strconv.ParseUint(r.FormValue("version"), 10, 64)
 		if errors.Join(errEpoch, errVersion) != nil {
-			http.Error(w, "want ?epoch=E&version=V, numbers of the page before or 0", http.StatusBadRequest)
+			http.Error(w, "epoch and version are required: pass the values of the previous page, or 0", http.StatusBadRequest)
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
@@ -85,13 +85,13 @@ func decode(r io.Reader) (Page, error) {
 		unit := regions.Unit(b.Prefix.Addr())
 		switch {
 		case !unit.IsValid() || b.Prefix != b.Prefix.Masked() || b.Prefix.Bits() > unit.Bits():
-			return Page{}, fmt.Errorf("read clients: %v is no block of addresses", b.Prefix)
+			return Page{}, fmt.Errorf("read clients: invalid client prefix %v", b.Prefix)
 		case b.Country != "" && (b.Prefix.Bits() > 0 || len(b.Country) > maxCountry):
-			return Page{}, fmt.Errorf("read clients: %v is not the rest of a country", b.Prefix)
+			return Page{}, fmt.Errorf("read clients: entry %v: a country entry needs a /0 prefix and a valid country code", b.Prefix)
 		case len(b.Loads) > len(p.Models) || slices.ContainsFunc(b.Loads, func(n int64) bool { return n < 0 || n > maxLoad }):
-			return Page{}, fmt.Errorf("read clients: %v has loads of no model, or beyond any sense", b.Prefix)
+			return Page{}, fmt.Errorf("read clients: entry %v has more loads than models, or a load out of range", b.Prefix)
 		case b.RTT < 0 || b.RTT > regions.MicrosOf(maxRTT):
-			return Page{}, fmt.Errorf("read clients: a round trip of %d µs to %v", b.RTT, b.Prefix)
+			return Page{}, fmt.Errorf("read clients: RTT of %d µs for %v is out of range", b.RTT, b.Prefix)
 		}
 	}
 	return p, nil

@@ -38,7 +38,7 @@ func Validate(pods []regions.Pod) error {
 			errs = append(errs, fmt.Errorf("pod %d (%q): %s", i+1, string(p.ID), fmt.Sprintf(format, args...)))
 		}
 		if p.ID == "" {
-			bad("it has no ID; give each pod a name that is unique in its region")
+			bad("no ID; give each pod a name that is unique in its region")
 		} else if first, ok := ids[p.ID]; ok {
 			bad("pod %d has the same ID; give each pod a name that is unique in its region", first+1)
 		} else {
@@ -72,14 +72,15 @@ func validateAddresses(p regions.Pod) error {
 		case a.addr == netip.AddrPort{} && !a.required:
 			continue
 		case !a.addr.IsValid():
-			return fmt.Errorf("it has no %s address; set it to the address and port of the inference server, like 10.0.0.7:8000", a.name)
+			return fmt.Errorf("no %s address; set it to the address and port of the inference server, like 10.0.0.7:8000", a.name)
 		case a.addr.Port() == 0 || a.addr.Addr().IsUnspecified():
-			return fmt.Errorf("its %s address %s can't be dialled; it needs a port and the pod's own address", a.name, a.addr)
+			return fmt.Errorf("%s address %s cannot be dialed; use the pod's own IP address and a nonzero port", a.name, a.addr)
 		}
 		for _, b := range all[:i] {
 			if a.addr == b.addr && (a.addr != p.OpenAI || a.addr == p.GRPC) {
 				// Triton's metrics server answers 200 to any path, a probe's included.
-				return fmt.Errorf("its %s and %s addresses are both %s; Triton serves HTTP at port 8000, gRPC at 8001, metrics at 8002 and OpenAI at 9000 unless told otherwise", b.name, a.name, a.addr)
+				return fmt.Errorf("%s and %s addresses are both %s; by default Triton serves HTTP at port "+
+					"8000, gRPC at 8001, metrics at 8002 and OpenAI at 9000", b.name, a.name, a.addr)
 			}
 		}
 	}
@@ -89,13 +90,13 @@ func validateAddresses(p regions.Pod) error {
 // validateModels reports the first thing that is wrong with a pod's models.
 func validateModels(models []regions.PodModel) error {
 	if len(models) == 0 {
-		return errors.New("it has no models; list each model that it may serve, with its slots")
+		return errors.New("no models; list each model that the pod may serve, with its slots")
 	}
 	seen := make(map[regions.ModelName]bool, len(models))
 	for _, m := range models {
 		switch {
 		case m.Name == "":
-			return errors.New("a model has no name; use the name as Triton spells it")
+			return errors.New("a model has no name; use the name that the engine serves it under")
 		case seen[m.Name]:
 			return fmt.Errorf("model %q is listed twice", string(m.Name))
 		case m.Slots < 0:

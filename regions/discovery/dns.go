@@ -113,10 +113,10 @@ type DNS struct {
 // NewDNS makes a source. It looks nothing up yet.
 func NewDNS(o DNSOptions) (*DNS, error) {
 	if o.Name == "" {
-		return nil, errors.New("dns: no name to look up")
+		return nil, errors.New("dns discovery: name is required")
 	}
 	if o.Family != "" && !slices.Contains(networks[:], o.Family) {
-		return nil, fmt.Errorf("dns name %s: family %q: want ip4, ip6 or none for both", o.Name, o.Family)
+		return nil, fmt.Errorf("dns name %s: family %q: use ip4 or ip6, or omit it for both", o.Name, o.Family)
 	}
 	// Any pod of the source shows whether ports and models make sense.
 	sample := netip.MustParseAddrPort("192.0.2.1:65535")
@@ -345,12 +345,12 @@ func (d *DNS) note(answers [families]answer) {
 func (d *DNS) tell(answers [families]answer, all []netip.AddrPort, pods int) {
 	d.Found(pods)
 	if pods < len(all) {
-		d.log.Warn("SRV records with the port of another frontend are left out", "records", len(all)-pods)
+		d.log.Warn("ignoring SRV records whose port is configured for gRPC or metrics", "records", len(all)-pods)
 	}
 	if n := answers[0].dropped + answers[1].dropped; n > 0 {
-		d.log.Warn("the name has more addresses than a source may have", "dropped", n, "most", MaxPods)
+		d.log.Warn("DNS name has too many addresses; ignoring the excess", "dropped", n, "most", MaxPods)
 	}
 	if !d.opts.SRV && len(all) > 0 && all[0].Addr().Is4() && all[len(all)-1].Addr().Is6() { // IPv4 sorts first
-		d.log.Warn("the name has addresses of both families; a server with both counts twice, unless a family is chosen")
+		d.log.Warn("DNS name has both IPv4 and IPv6 addresses; set family, or dual-stack pods are counted twice")
 	}
 }

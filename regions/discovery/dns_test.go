@@ -365,10 +365,10 @@ func TestDNSReports(t *testing.T) {
 		d.Report(slog.New(slog.NewTextHandler(&log, nil)), discovery.NewMetrics(registry))
 		gauges := func(away, pods int) {
 			t.Helper()
-			want := fmt.Sprintf(`# HELP rhumb_discovery_away 1 while a source of pods does not answer and its pods stay as they were.
+			want := fmt.Sprintf(`# HELP rhumb_discovery_away 1 while a discovery source is unavailable and its last known pods are kept.
 # TYPE rhumb_discovery_away gauge
 rhumb_discovery_away{name=%[1]q} %[2]d
-# HELP rhumb_discovery_pods Pods that a source has found, whatever their state.
+# HELP rhumb_discovery_pods Pods found by a discovery source, in any state.
 # TYPE rhumb_discovery_pods gauge
 rhumb_discovery_pods{name=%[1]q} %[3]d
 `, service, away, pods)
@@ -385,7 +385,7 @@ rhumb_discovery_pods{name=%[1]q} %[3]d
 			pass(2 * time.Second)
 			gauges(0, 2)
 		})
-		for text, times := range map[string]int{"the source is away": 1, "the source is back": 1, "pods found": 2, "both families": 0} {
+		for text, times := range map[string]int{"discovery source unavailable": 1, "discovery source recovered": 1, "pods found": 2, "both IPv4 and IPv6": 0} {
 			if n := strings.Count(log.String(), text); n != times {
 				t.Errorf("%q is logged %d times, want %d:\n%s", text, n, times, log.String())
 			}
@@ -414,8 +414,8 @@ rhumb_discovery_pods{name=%[1]q} %[3]d
 
 func TestNewDNSRefuses(t *testing.T) {
 	for want, spoil := range map[string]func(*discovery.DNSOptions){
-		"no name":          func(o *discovery.DNSOptions) { o.Name = "" },
-		"can't be dialled": func(o *discovery.DNSOptions) { o.HTTPPort = 0 },
+		"name is required": func(o *discovery.DNSOptions) { o.Name = "" },
+		"cannot be dialed": func(o *discovery.DNSOptions) { o.HTTPPort = 0 },
 		"are both":         func(o *discovery.DNSOptions) { o.MetricsPort = o.HTTPPort },
 		"no models":        func(o *discovery.DNSOptions) { o.Models = nil },
 		`family "ipv4"`:    func(o *discovery.DNSOptions) { o.Family = "ipv4" },

@@ -90,7 +90,7 @@ func TestDNSOnTheWire(t *testing.T) {
 		records []string
 		want    string // the first set, IDs or their number; "-" none
 	}{
-		{"both families", false, dns.RcodeSuccess, []string{v4, v6}, "10.0.0.1:8000 [fd00::1]:8000"},
+		{"both IPv4 and IPv6", false, dns.RcodeSuccess, []string{v4, v6}, "10.0.0.1:8000 [fd00::1]:8000"},
 		{"one family, none of the other", false, dns.RcodeSuccess, []string{v6}, "[fd00::1]:8000"},
 		{"more than a packet holds, by TCP", false, dns.RcodeSuccess, many, "200 pods"},
 		{"no such name", false, dns.RcodeNameError, nil, ""},

@@ -43,7 +43,7 @@ type File struct {
 // NewFile makes a source. It does not look at the file yet.
 func NewFile(o FileOptions) (*File, error) {
 	if o.Path == "" {
-		return nil, errors.New("no file to look at")
+		return nil, errors.New("file discovery: path is required")
 	}
 	return &File{NewJournal(o.Path), o}, nil
 }
@@ -113,7 +113,7 @@ func (f *File) decode(text []byte) ([]regions.Pod, error) {
 		return nil, err
 	}
 	if len(pods) > MaxPods {
-		return nil, fmt.Errorf("%s has %d pods; a source may have %d", f.opts.Path, len(pods), MaxPods)
+		return nil, fmt.Errorf("%s has %d pods; the limit per source is %d", f.opts.Path, len(pods), MaxPods)
 	}
 	if err := Validate(pods); err != nil {
 		return nil, fmt.Errorf("%s: %w", f.opts.Path, err)
@@ -128,7 +128,7 @@ func read(path string) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is not a file", path)
+		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -137,7 +137,7 @@ func read(path string) ([]byte, error) {
 	defer func() { _ = file.Close() }()
 	text, err := io.ReadAll(io.LimitReader(file, maxFile+1))
 	if err == nil && len(text) > maxFile {
-		err = fmt.Errorf("%s has more than %d bytes", path, maxFile)
+		err = fmt.Errorf("%s exceeds the limit of %d bytes", path, maxFile)
 	}
 	return text, err
 }

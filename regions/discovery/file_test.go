@@ -176,7 +176,7 @@ func TestFileOverTime(t *testing.T) {
 							t.Fatalf("step %d: %q after %d emissions, want %q after %d", i+1, got, len(*emitted)-before, s.want, s.emits)
 						}
 						before = len(*emitted)
-						want := fmt.Sprintf("# HELP rhumb_discovery_away 1 while a source of pods does not answer and its pods stay as they were.\n# TYPE rhumb_discovery_away gauge\nrhumb_discovery_away{name=%q} %d\n",
+						want := fmt.Sprintf("# HELP rhumb_discovery_away 1 while a discovery source is unavailable and its last known pods are kept.\n# TYPE rhumb_discovery_away gauge\nrhumb_discovery_away{name=%q} %d\n",
 							path, map[bool]int{true: 1}[s.away])
 						if err := testutil.GatherAndCompare(registry, strings.NewReader(want), "rhumb_discovery_away"); err != nil {
 							t.Errorf("step %d: %v", i+1, err)
@@ -187,7 +187,7 @@ func TestFileOverTime(t *testing.T) {
 						wasAway = s.away
 					}
 				})
-				if n := strings.Count(log.String(), "the source is away"); n < went || went == 0 && n > 0 {
+				if n := strings.Count(log.String(), "discovery source unavailable"); n < went || went == 0 && n > 0 {
 					t.Errorf("logged %d times that it is away, want %d and once for each other mistake:\n%s", n, went, log.String())
 				}
 				said := ""

@@ -34,9 +34,9 @@ func (j *Journal) Away(err error) {
 	j.metrics.away(j.name, err != nil)
 	switch {
 	case err != nil && !j.away:
-		j.log.Warn("the source is away, its pods stay as they were", "error", err)
+		j.log.Warn("discovery source unavailable; keeping its last known pods", "error", err)
 	case err == nil && j.away:
-		j.log.Info("the source is back")
+		j.log.Info("discovery source recovered")
 	}
 	j.away = err != nil
 }
@@ -61,7 +61,7 @@ func (j *Journal) Found(pods int) {
 // said by and by.
 func (j *Journal) Healed(differences int) {
 	if differences > 0 {
-		j.log.Warn("the source had not told of all changes, a complete look did", "differences", differences)
+		j.log.Warn("relist found changes that the watch missed", "differences", differences)
 	}
 	j.metrics.missed(j.name, differences)
 }

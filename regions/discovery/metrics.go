@@ -24,23 +24,23 @@ func NewMetrics(registry *prometheus.Registry) *Metrics {
 	return &Metrics{
 		lookups: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_discovery_lookups_total",
-			Help: "Lookups of a name that has pods, one for each family or for SRV, by result: found, none or error.",
+			Help: "DNS discovery lookups (A, AAAA or SRV), by result: found, none or error.",
 		}, []string{"name", "result"}),
 		healed: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_discovery_healed_total",
-			Help: "EndpointSlices that a complete list found to differ from what the watch had told.",
+			Help: "EndpointSlice changes that the watch missed and a relist found.",
 		}, []string{"name"}),
 		gone: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_discovery_away",
-			Help: "1 while a source of pods does not answer and its pods stay as they were.",
+			Help: "1 while a discovery source is unavailable and its last known pods are kept.",
 		}, []string{"name"}),
 		pods: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_discovery_pods",
-			Help: "Pods that a source has found, whatever their state.",
+			Help: "Pods found by a discovery source, in any state.",
 		}, []string{"name"}),
 		twins: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "rhumb_discovery_twins",
-			Help: "Pods that are left out, since another source has found the same server or given the same name.",
+			Help: "Pods ignored because an earlier discovery source has the same address or name.",
 		}),
 	}
 }

@@ -54,7 +54,7 @@ func (u *Union) Set(source int, pods []regions.Pod) {
 			}
 			t := twin{p.ID, kept, p.Addr()}
 			if twins[t] = true; !u.twins[t] {
-				u.log.Warn("two sources find the same pod, or give two pods one name; the first one's counts", "left_out", t.left, "at", t.at, "for", t.kept)
+				u.log.Warn("ignoring pod whose address or name duplicates one from an earlier discovery source", "left_out", t.left, "at", t.at, "for", t.kept)
 			}
 		}
 	}

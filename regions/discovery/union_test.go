@@ -55,7 +55,7 @@ func TestUnion(t *testing.T) {
 		if n := strings.Count(log.String(), "level=WARN"); n != step.logged {
 			t.Errorf("source %d finds %q: %d warnings so far, want %d:\n%s", step.source, step.set, n, step.logged, log.String())
 		}
-		const head = "# HELP rhumb_discovery_twins Pods that are left out, since another source has found the same server or given the same name.\n# TYPE rhumb_discovery_twins gauge\n"
+		const head = "# HELP rhumb_discovery_twins Pods ignored because an earlier discovery source has the same address or name.\n# TYPE rhumb_discovery_twins gauge\n"
 		if err := testutil.GatherAndCompare(registry, strings.NewReader(fmt.Sprintf("%srhumb_discovery_twins %d\n", head, step.twins)), "rhumb_discovery_twins"); err != nil {
 			t.Error(err)
 		}

@@ -28,8 +28,8 @@ type Lost struct {
 
 // Why a word loses.
 const (
-	byLater = "the later one of two who had not seen each other holds"
-	byBlind = "it ends only what its owner had seen"
+	byLater = "the later of two concurrent overrides wins"
+	byBlind = "a removal applies only to overrides that its owner had seen"
 	byDrain = "a drain wins"
 )
 

@@ -177,24 +177,24 @@ func (o *Override) Validate() error {
 	}
 	switch {
 	case o.Do == Weight && !o.Lifts && (o.Weight < 0 || o.Weight >= regions.Whole):
-		return fmt.Errorf("a weight of %g%%: want 0%% to 99%%, or 100%% to end it", float64(o.Weight)/10)
+		return fmt.Errorf("invalid weight %g%%: use 0%% to 99%%, or 100%% to remove the override", float64(o.Weight)/10)
 	case o.Over != 0 && (o.Do != Drain || o.Lifts || o.Over < 0 || o.Over > Longest):
-		return fmt.Errorf("a ramp of %v: only a drain has one", o.Over)
+		return fmt.Errorf("invalid ramp duration %v: only a new drain can have one, of up to 31 days", o.Over)
 	case !o.Lifts && o.Reason == "":
-		return errors.New("it needs a reason, so that others know whether it can go")
+		return errors.New("an override needs a reason, so that other operators know when to remove it")
 	case len(o.Reason) > MaxReason:
-		return fmt.Errorf("a reason of %d bytes: at most %d", len(o.Reason), MaxReason)
+		return fmt.Errorf("reason has %d bytes; the limit is %d", len(o.Reason), MaxReason)
 	case !utf8.ValidString(o.Reason) || strings.ContainsFunc(o.Reason, unicode.IsControl):
-		return errors.New("the reason is not a line of text")
+		return errors.New("reason must be one line of UTF-8 text without control characters")
 	case o.At <= 0 || o.Seen < 0 || o.Seen >= o.At:
-		return fmt.Errorf("it is of %d and has seen %d", o.At, o.Seen)
+		return fmt.Errorf("override timestamp %d must be later than its seen timestamp %d, which must not be negative", o.At, o.Seen)
 	case o.Lifts && o.Seen == 0:
-		return errors.New("it ends nothing")
+		return errors.New("no matching override to remove")
 	case o.Lifts:
 		return nil
 	}
 	if life := o.Expires.Sub(o.At.Time()); life <= 0 || life > Longest {
-		return fmt.Errorf("it is to hold for %s: want more than nothing, and at most %d days", life, Longest/(24*time.Hour))
+		return fmt.Errorf("invalid override duration %s: must be positive and at most %d days", life, Longest/(24*time.Hour))
 	}
 	return nil
 }
@@ -204,17 +204,17 @@ func (o *Override) checkSubject() error {
 	switch o.Do {
 	case Freeze:
 		if o.Region != "" || pins {
-			return errors.New("a freeze is of the whole plan")
+			return errors.New("a freeze applies to the whole plan and takes no region, clients or model")
 		}
 		return nil
 	case Drain, Weight:
 		if pins {
-			return fmt.Errorf("a %s is of a region", o.Do)
+			return fmt.Errorf("a %s applies to a region and takes no clients or model", o.Do)
 		}
 		return o.Region.Validate()
 	case Pin:
 		if o.Clients.IsValid() == (o.Model != "") {
-			return errors.New("a pin is of clients or of a model")
+			return errors.New("a pin needs either a client prefix or a model, but not both")
 		}
 		if o.Clients.IsValid() {
 			if err := checkClients(o.Clients); err != nil {
@@ -226,17 +226,17 @@ func (o *Override) checkSubject() error {
 		}
 		return o.Region.Validate()
 	default:
-		return fmt.Errorf("%q: want drain, weight, pin or freeze", o.Do)
+		return fmt.Errorf("unknown override action %q: use drain, weight, pin or freeze", o.Do)
 	}
 }
 
 // checkClients holds a prefix to what can be told apart.
 func checkClients(p netip.Prefix) error {
 	if p.Bits() > regions.Unit(p.Addr()).Bits() {
-		return fmt.Errorf("clients %s: want a /%d or a /%d at the finest, since resolvers tell no more", p, regions.UnitBits4, regions.UnitBits6)
+		return fmt.Errorf("client prefix %s is too long: resolvers send at most a /%d for IPv4 or a /%d for IPv6", p, regions.UnitBits4, regions.UnitBits6)
 	}
 	if p != p.Masked() || p.Addr().Is4In6() {
-		return fmt.Errorf("clients %s: want %s", p, netip.PrefixFrom(p.Addr().Unmap(), p.Bits()).Masked())
+		return fmt.Errorf("client prefix %s is not in canonical form: use %s", p, netip.PrefixFrom(p.Addr().Unmap(), p.Bits()).Masked())
 	}
 	return nil
 }

@@ -144,23 +144,23 @@ func TestValidate(t *testing.T) {
 		o    Override
 		want string
 	}{
-		{Override{Do: "dance"}, "want drain, weight, pin or freeze"},
+		{Override{Do: "dance"}, "use drain, weight, pin or freeze"},
 		{Override{Do: Drain, Region: "EU"}, "label"},
-		{Override{Do: Drain, Region: "eu", Model: "llama"}, "of a region"},
+		{Override{Do: Drain, Region: "eu", Model: "llama"}, "applies to a region"},
 		{Override{Do: Freeze, Region: "eu"}, "whole plan"},
-		{Override{Do: Pin, Region: "eu"}, "of clients or of a model"},
-		{change(half, func(o *Override) { o.Weight = regions.Whole }), "100% to end it"},
+		{Override{Do: Pin, Region: "eu"}, "either a client prefix or a model"},
+		{change(half, func(o *Override) { o.Weight = regions.Whole }), "100% to remove"},
 		{change(drain, func(o *Override) { o.Reason = "" }), "reason"},
 		{change(drain, func(o *Override) { o.Reason = "a\nb" }), "line"},
-		{change(drain, func(o *Override) { o.Reason = strings.Repeat("x", 201) }), "at most 200"},
+		{change(drain, func(o *Override) { o.Reason = strings.Repeat("x", 201) }), "limit is 200"},
 		{change(drain, func(o *Override) { o.Expires = noon.Add(40 * 24 * time.Hour) }), "at most 31 days"},
-		{change(drain, func(o *Override) { o.Expires = noon }), "more than nothing"},
-		{change(undrain, func(o *Override) { o.Seen = 0 }), "ends nothing"},
-		{change(undrain, func(o *Override) { o.Over = time.Second }), "only a drain has one"},
-		{change(half, func(o *Override) { o.Over = time.Second }), "only a drain has one"},
-		{change(drain, func(o *Override) { o.Seen = o.At }), "has seen"},
+		{change(drain, func(o *Override) { o.Expires = noon }), "must be positive"},
+		{change(undrain, func(o *Override) { o.Seen = 0 }), "no matching override"},
+		{change(undrain, func(o *Override) { o.Over = time.Second }), "only a new drain"},
+		{change(half, func(o *Override) { o.Over = time.Second }), "only a new drain"},
+		{change(drain, func(o *Override) { o.Seen = o.At }), "seen timestamp"},
 		{change(office, func(o *Override) { o.Clients = netip.MustParsePrefix("192.0.2.0/25") }), "/24"},
-		{change(office, func(o *Override) { o.Clients = netip.MustParsePrefix("192.0.2.1/16") }), "want 192.0.0.0/16"},
+		{change(office, func(o *Override) { o.Clients = netip.MustParsePrefix("192.0.2.1/16") }), "use 192.0.0.0/16"},
 	} {
 		if err := tt.o.Validate(); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%+v: %v, want %q", tt.o, err, tt.want)

@@ -127,7 +127,7 @@ func (p *Pool) judgeLocked(now time.Time, s *seat) {
 		reason = "errors"
 	case !m.needsAll(now) && policy.Slow(&s.own, pace, n, m.median, m.judged, m.first.Value()) && (policy.Clearly(pace, n, m.median) || m.spares(now, s)):
 		reason = "slow"
-		why = fmt.Sprintf("its first bytes take %.1f times as long as the pool's", float64(pace)/float64(m.median))
+		why = fmt.Sprintf("time to first byte is %.1f times the pool's median", float64(pace)/float64(m.median))
 	default:
 		return
 	}
@@ -135,7 +135,7 @@ func (p *Pool) judgeLocked(now time.Time, s *seat) {
 		return
 	}
 	if reason == "errors" {
-		why = "its requests failed, one after another"
+		why = "consecutive requests failed"
 	}
 	s.step(now, outlier.Ejected, &p.options)
 	s.record.Forget()

@@ -154,7 +154,7 @@ func TestSlowIsEjected(t *testing.T) {
 		t.Fatalf("ejected are %q, want c", got)
 	}
 	for _, i := range c.Pods() {
-		if i.ID == "c" && !strings.Contains(i.Why, "times as long") {
+		if i.ID == "c" && !strings.Contains(i.Why, "times the pool's median") {
 			t.Errorf("why: %q", i.Why)
 		}
 	}

@@ -22,19 +22,19 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 	return &metrics{
 		claims: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_claims_total",
-			Help: "Requests that asked for a pod, by what they got; the model is empty if it is unknown.",
+			Help: "Attempts to assign a request to a pod, by result. The model label is empty for unknown models.",
 		}, []string{"model", "result"}),
 		ends: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_requests_total",
-			Help: "Requests that had a pod, by how they ended.",
+			Help: "Finished requests that were assigned a pod, by outcome.",
 		}, []string{"model", "end"}),
 		ejections: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_ejections_total",
-			Help: "Pods taken out by the results of their requests, by reason: errors or slow.",
+			Help: "Pods ejected by outlier detection, by reason: errors or slow.",
 		}, []string{"model", "reason"}),
 		doubles: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_pool_double_releases_total",
-			Help: "Pods that were released more than once for one request, which is a bug.",
+			Help: "Pod leases released more than once. Any increase indicates a bug.",
 		}),
 	}
 }

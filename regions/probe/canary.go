@@ -43,7 +43,7 @@ func (p Policy) StepCanary(s State, obs regions.Observation, now time.Time) Stat
 	if s.canaries < max(1, p.Canaries) {
 		return s
 	}
-	s = p.leave(s, regions.PodGone, "its canary failed repeatedly ("+obs.Sight.String()+"): it says that it is ready, and does not generate", now)
+	s = p.leave(s, regions.PodGone, "canary failed repeatedly ("+obs.Sight.String()+"): the pod reports ready but does not generate", now)
 	s.barred = true
 	return s
 }

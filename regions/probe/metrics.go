@@ -22,21 +22,21 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 	return &metrics{
 		sights: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_probe_sights_total",
-			Help: "What probes and requests saw of a pod, by sight.",
+			Help: "Pod health observations from probes and requests. The sight label is the result.",
 		}, []string{"model", "pod", "sight"}),
 		changes: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_probe_state_changes_total",
-			Help: "Changes of a pod's state, by the new state.",
+			Help: "Pod state changes, by new state.",
 		}, []string{"model", "pod", "state"}),
 		seconds: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_probe_duration_seconds",
-			Help: "How long probes took until their answer or failure.",
+			Help: "Duration of readiness probes, including failed ones.",
 			// From a loopback answer to past the default timeout.
 			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .4, .8},
 		}, []string{"model"}),
 		canaries: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_probe_canaries_total",
-			Help: "Generations of one token that were made to see whether a pod generates, by what was seen.",
+			Help: "Synthetic one-token inference probes. The sight label is the result; nothing means inconclusive.",
 		}, []string{"model", "pod", "sight"}),
 	}
 }

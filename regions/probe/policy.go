@@ -139,7 +139,7 @@ func (p Policy) Step(s State, obs regions.Observation, now time.Time) State {
 	case regions.SawNotReady:
 		return p.leave(s, regions.PodGone, "the model is not ready", now)
 	case regions.SawRefused:
-		return p.leave(s, regions.PodGone, "it refused a connection", now)
+		return p.leave(s, regions.PodGone, "connection refused", now)
 	case regions.SawClosed:
 		return p.closed(s, now)
 	case regions.SawTimeout:
@@ -175,20 +175,20 @@ func (p Policy) ready(s State, began, now time.Time) State {
 		if now.Sub(s.since) < p.SlowStart {
 			return s
 		}
-		return s.enter(regions.PodReady, "its slow start is over", now)
+		return s.enter(regions.PodReady, "slow start finished", now)
 	case s.barred:
 		return s
 	case !s.down:
 		// An agent that restarts finds pods that have long been warm. Were they
 		// all warming, the region would report a fraction of its slots and its
 		// clients would be sent away.
-		return s.enter(regions.PodReady, "it was ready when first seen", now)
+		return s.enter(regions.PodReady, "ready when first seen", now)
 	case now.Before(s.fell.Add(p.hold(s.falls))):
 		return s
 	case p.SlowStart <= 0:
-		return s.enter(regions.PodReady, "it is ready again", now)
+		return s.enter(regions.PodReady, "ready again", now)
 	default:
-		return s.enter(regions.PodWarming, "it is ready again", now)
+		return s.enter(regions.PodWarming, "ready again", now)
 	}
 }
 
@@ -197,11 +197,11 @@ func (p Policy) closed(s State, now time.Time) State {
 	if !s.pod.Takes() && s.pod != regions.PodEjected {
 		s.down, s.failed, s.timeouts = true, now, 0
 		if s.why == "" {
-			s.why = "it closed a connection without an answer"
+			s.why = "connection closed without a response"
 		}
 		return s
 	}
-	return p.leave(s, regions.PodDraining, "it closed a connection without an answer: draining or dead", now)
+	return p.leave(s, regions.PodDraining, "connection closed without a response: draining or dead", now)
 }
 
 // timeout takes in an answer that did not come.
@@ -209,16 +209,16 @@ func (p Policy) timeout(s State, now time.Time) State {
 	s.timeouts++
 	switch {
 	case !s.lost.IsZero():
-		return p.leave(s, regions.PodGone, "it lost a request, then did not answer", now)
+		return p.leave(s, regions.PodGone, "lost a request, then timed out", now)
 	case s.timeouts >= p.Timeouts:
-		return p.leave(s, regions.PodGone, "it did not answer, repeatedly", now)
+		return p.leave(s, regions.PodGone, "timed out repeatedly", now)
 	}
 	s.failed = now
 	if s.pod.Takes() {
 		s.doubted = now
 	}
 	if s.why == "" {
-		s.why = "it did not answer"
+		s.why = "timed out"
 	}
 	return s
 }
@@ -229,9 +229,9 @@ func (p Policy) loses(s State, now time.Time) State {
 	case !s.pod.Takes():
 		return s
 	case s.timeouts > 0:
-		return p.leave(s, regions.PodEjected, "it did not answer, then lost a request", now)
+		return p.leave(s, regions.PodEjected, "timed out, then lost a request", now)
 	case !s.lost.IsZero() && now.Sub(s.lost) <= p.LostWithin:
-		return p.leave(s, regions.PodEjected, "it lost two requests in short order", now)
+		return p.leave(s, regions.PodEjected, "lost two requests in quick succession", now)
 	}
 	s.lost, s.failed, s.doubted = now, now, now
 	return s

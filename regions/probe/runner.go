@@ -231,7 +231,7 @@ func (r *Runner) step(w *watch, obs regions.Observation, by func(State, regions.
 	}
 	count(obs)
 	if obs.Sight == 0 {
-		r.options.Logger.Debug("a probe could not be made", "pod", w.seat.Pod, "model", w.seat.Model)
+		r.options.Logger.Debug("probe was inconclusive", "pod", w.seat.Pod, "model", w.seat.Model)
 		return
 	}
 	old := w.state

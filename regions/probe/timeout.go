@@ -20,7 +20,7 @@ const (
 )
 
 // errSilent ends a probe that was waited for long enough.
-var errSilent = errors.New("no answer in time")
+var errSilent = errors.New("probe timed out")
 
 // patience is a wait for an answer that hardly counts the time in which this process had
 // no processor. An agent that is starved, by its container's limit or by its neighbours,

@@ -74,7 +74,7 @@ func Demand(f *Facts, now time.Time) ([]Slots, error) {
 	}
 	// A clock that was set back makes an age as unknown as one that was set ahead.
 	if age := now.Sub(f.At).Abs(); age > MaxAge {
-		return nil, fmt.Errorf("%w: counted %v ago, at most %v are good", ErrStale, age, MaxAge)
+		return nil, fmt.Errorf("%w: counted %v ago, the maximum age is %v", ErrStale, age, MaxAge)
 	}
 	out := make([]Slots, 0, len(f.Models))
 	for _, m := range f.Models {

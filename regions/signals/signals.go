@@ -151,7 +151,7 @@ func (s *Signals) Heard(pod regions.PodID, model regions.ModelName, header strin
 	load, err := triton.ParseLoad(header)
 	if err != nil {
 		s.metrics.unread.Inc()
-		s.options.Logger.Debug("a pod's load report can't be read", "pod", pod, "model", model, "error", err)
+		s.options.Logger.Debug("failed to parse pod load report", "pod", pod, "model", model, "error", err)
 		return
 	}
 	w.mu.Lock()
@@ -212,7 +212,7 @@ func (s *Signals) Observe(now time.Time, pod regions.PodID, model regions.ModelN
 	before := m.slots.Slots()
 	m.observe(now, inFlight, ahead, out)
 	if after := m.slots.Slots(); after != before {
-		s.options.Logger.Debug("slots learnt", "pod", pod, "model", model, "from", before, "to", after)
+		s.options.Logger.Debug("slot estimate changed", "pod", pod, "model", model, "from", before, "to", after)
 		s.tellLocked(w, model, m, now)
 	}
 }

@@ -142,11 +142,11 @@ func (s *Signals) took(w *watch, at netip.AddrPort, page triton.Metrics, err err
 	case w.failing:
 		s.metrics.failed.Inc()
 		if !was {
-			s.options.Logger.Warn("pod's metrics can't be read", "pod", w.pod.ID, "error", err)
+			s.options.Logger.Warn("failed to scrape pod metrics", "pod", w.pod.ID, "error", err)
 		}
 		return
 	case was:
-		s.options.Logger.Info("pod's metrics can be read again", "pod", w.pod.ID)
+		s.options.Logger.Info("pod metrics scrape recovered", "pod", w.pod.ID)
 	}
 	before, again := w.page, !w.at.IsZero()
 	w.page, w.at = page, now
@@ -221,7 +221,7 @@ func (s *Signals) tookMark(w *watch, id regions.PodID, name regions.ModelName, g
 	}
 	if err != nil {
 		if m.unmarked == 0 {
-			s.options.Logger.Warn("it is not known which load of a model a pod has", "pod", id, "model", name, "error", err)
+			s.options.Logger.Warn("failed to fingerprint model; this pod's streams may not be resumable", "pod", id, "model", name, "error", err)
 		}
 		m.marked = now.Add(min(askAgain<<m.unmarked, s.options.Renew) - s.options.Renew)
 		m.unmarked = min(m.unmarked+1, 10)
@@ -232,7 +232,7 @@ func (s *Signals) tookMark(w *watch, id regions.PodID, name regions.ModelName, g
 			m.last = m.print
 		}
 		if m.last != (regions.Fingerprint{}) && m.last != got {
-			s.options.Logger.Info("a pod has another load of a model", "pod", id, "model", name, "from", m.last, "to", got)
+			s.options.Logger.Info("model fingerprint changed", "pod", id, "model", name, "from", m.last, "to", got)
 			m.slots, m.reported = slots.Start(m.slots.Prior()), 0
 		}
 		m.print = got

@@ -41,7 +41,7 @@ func (c *Client) Canary(ctx context.Context, at netip.AddrPort, model regions.Mo
 	sight, err := c.canary(ctx, at, "/v2/models/"+url.PathEscape(string(model)), text)
 	took := time.Since(began)
 	if err != nil {
-		return sight, took, fmt.Errorf("ask pod %s to generate a token with model %q: %w", at, string(model), err)
+		return sight, took, fmt.Errorf("canary probe of pod %s, model %q: %w", at, string(model), err)
 	}
 	return sight, took, nil
 }
@@ -73,9 +73,9 @@ func canarySight(got answer) (regions.Sight, error) {
 	case got.status == http.StatusOK && (got.cut || isJSON && said.Error == nil):
 		return regions.SawReady, nil // also with far more text than was asked for
 	case got.status == http.StatusOK && isJSON:
-		return regions.SawNotReady, fmt.Errorf("it answered with the error %.200q", *said.Error)
+		return regions.SawNotReady, fmt.Errorf("server returned the error %.200q", *said.Error)
 	case got.status == http.StatusOK:
-		return regions.SawNotReady, errors.New("it answered with something that is no JSON")
+		return regions.SawNotReady, errors.New("response is not valid JSON")
 	case got.status < http.StatusInternalServerError, got.status == http.StatusNotImplemented:
 		return 0, got.refusal()
 	}
@@ -90,7 +90,7 @@ func canarySight(got answer) (regions.Sight, error) {
 // canaryBody is the question, in the form that the model takes.
 func canaryBody(about *metadata, text string) (string, error) {
 	if !about.takes("text_input") {
-		return "", errors.New("the model takes no text_input, so that there is nothing to generate from; turn the canary off")
+		return "", errors.New("the model has no text_input, which the probe needs; turn the canary off")
 	}
 	question := map[string]any{"text_input": text}
 	switch {

@@ -38,7 +38,7 @@ func TestCanary(t *testing.T) {
 		{"TensorRT-LLM generates", trt, askTRT, 200, `{"text_output":"hi"}`, regions.SawReady, ""},
 		{"its LLM API generates", api, askAPI, 200, `{"text_output":"hi"}`, regions.SawReady, ""},
 		{"an error with 200", vllm, askVLLM, 200, `{"error":"engine is dead"}`, regions.SawNotReady, "engine is dead"},
-		{"no JSON", vllm, askVLLM, 200, "data: x", regions.SawNotReady, "no JSON"},
+		{"no JSON", vllm, askVLLM, 200, "data: x", regions.SawNotReady, "not valid JSON"},
 		{"a dead process", vllm, askVLLM, 500, `{"error":"Stub process is not healthy."}`, regions.SawNotReady, "Stub process"},
 		{"exiting", vllm, askVLLM, 503, `{"error":"Server exiting"}`, regions.SawNotReady, "Server exiting"},
 		{"a full queue", vllm, askVLLM, 503, `{"error":"[request id: <id_unknown>] Exceeds maximum queue size"}`, 0, "Exceeds maximum"},

@@ -80,7 +80,7 @@ func New(o Options) *Client {
 func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Sight, time.Duration, error) {
 	sight, took, err := c.ready(ctx, at, "/v2/models/"+url.PathEscape(string(model))+"/ready")
 	if err != nil {
-		return sight, took, fmt.Errorf("ask pod %s whether model %q is ready: %w", at, string(model), err)
+		return sight, took, fmt.Errorf("check readiness of pod %s, model %q: %w", at, string(model), err)
 	}
 	return sight, took, nil
 }
@@ -91,7 +91,7 @@ func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model region
 func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (regions.Sight, time.Duration, error) {
 	sight, took, err := c.ready(ctx, at, "/v2/health/ready")
 	if err != nil {
-		return sight, took, fmt.Errorf("ask pod %s whether it is ready: %w", at, err)
+		return sight, took, fmt.Errorf("check readiness of pod %s: %w", at, err)
 	}
 	return sight, took, nil
 }

@@ -66,7 +66,7 @@ type StatusError struct {
 
 // Error names the status, Triton's words, and the remedy where one is known.
 func (e *StatusError) Error() string {
-	text := fmt.Sprintf("it answered %d %s", e.Status, http.StatusText(e.Status))
+	text := fmt.Sprintf("server returned %d %s", e.Status, http.StatusText(e.Status))
 	if e.Message != "" {
 		text += fmt.Sprintf(": %q", e.Message)
 	}
@@ -124,10 +124,10 @@ func (c *Client) exchange(ctx context.Context, at netip.AddrPort, ask call) (ans
 	counted := &countingReader{r: io.LimitReader(conn, headerLimit+c.options.MaxBody)}
 	resp, err := http.ReadResponse(bufio.NewReader(counted), &http.Request{Method: ask.method})
 	if err != nil && counted.n == 0 {
-		return answer{}, silentFailure(ctx, fmt.Errorf("read the answer: %w", err))
+		return answer{}, silentFailure(ctx, fmt.Errorf("read response: %w", err))
 	}
 	if err != nil {
-		return answer{}, spokenFailure(ctx, fmt.Errorf("read the answer after %d bytes: %w", counted.n, err))
+		return answer{}, spokenFailure(ctx, fmt.Errorf("read response after %d bytes: %w", counted.n, err))
 	}
 	defer func() { _ = resp.Body.Close() }()
 	got := answer{status: resp.StatusCode}
@@ -140,7 +140,7 @@ func (c *Client) exchange(ctx context.Context, at netip.AddrPort, ask call) (ans
 		got.body, got.cut = got.body[:limit], true
 	}
 	if err != nil && got.status == http.StatusOK {
-		return answer{}, spokenFailure(ctx, fmt.Errorf("read the answer's body after %d bytes: %w", len(got.body), err))
+		return answer{}, spokenFailure(ctx, fmt.Errorf("read response body after %d bytes: %w", len(got.body), err))
 	}
 	return got, nil // an error's text is a courtesy: its status counts
 }

@@ -42,7 +42,7 @@ func (m *metadata) version() (uint32, error) {
 	for _, v := range m.Versions {
 		n, err := strconv.ParseUint(v, 10, 32)
 		if err != nil {
-			return 0, fmt.Errorf("the model has a version %.20q, which is no number", v)
+			return 0, fmt.Errorf("model version %.20q is not a number", v)
 		}
 		highest = max(highest, n)
 	}
@@ -67,7 +67,7 @@ func (m *metadata) version() (uint32, error) {
 func (c *Client) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
 	mark, err := c.fingerprint(ctx, at, "/v2/models/"+url.PathEscape(string(model)))
 	if err != nil {
-		return regions.Fingerprint{}, fmt.Errorf("ask pod %s which load of model %q it has: %w", at, string(model), err)
+		return regions.Fingerprint{}, fmt.Errorf("fetch fingerprint from pod %s, model %q: %w", at, string(model), err)
 	}
 	return mark, nil
 }
@@ -100,7 +100,7 @@ func (c *Client) metadata(ctx context.Context, at netip.AddrPort, path string) (
 	}
 	about := &metadata{}
 	if err := json.Unmarshal(body, about); err != nil {
-		return nil, fmt.Errorf("want a model's metadata in JSON: %w", err)
+		return nil, fmt.Errorf("decode model metadata as JSON: %w", err)
 	}
 	return about, nil
 }
@@ -114,7 +114,7 @@ func (c *Client) get(ctx context.Context, at netip.AddrPort, path string) ([]byt
 	case got.status != http.StatusOK:
 		return nil, got.refusal()
 	case got.cut:
-		return nil, fmt.Errorf("the answer is longer than %d bytes", c.options.MaxBody)
+		return nil, fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
 	default:
 		return got.body, nil
 	}
@@ -130,7 +130,7 @@ func hashConfig(text []byte) (uint64, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber() // a number is hashed as it is written, not as a float64 rounds it
 	if err := d.Decode(&config); err != nil {
-		return 0, fmt.Errorf("want a model's configuration in JSON: %w", err)
+		return 0, fmt.Errorf("decode model configuration as JSON: %w", err)
 	}
 	if config["name"] == nil {
 		return 0, errors.New("the model's configuration has no name")

@@ -49,7 +49,7 @@ func ParseLoad(header string) (Load, error) {
 		err = errors.New("the load report is neither TEXT nor JSON")
 	}
 	if err == nil && out.KV < 0 && out.Capacity == 0 {
-		err = errors.New("the load report has nothing that is known")
+		err = errors.New("the load report has no supported metric")
 	}
 	if err != nil {
 		return Load{KV: -1}, err
@@ -64,7 +64,7 @@ func (l *Load) text(list string) error {
 	for pair := range strings.SplitSeq(list, ",") {
 		name, value, found := strings.Cut(strings.TrimSpace(pair), "=")
 		if !found {
-			return errors.New("the load report has something without a value")
+			return errors.New("the load report has an entry without a value")
 		}
 		name = strings.TrimPrefix(name, namedPrefix)
 		if !loadMetric(name) {
@@ -72,7 +72,7 @@ func (l *Load) text(list string) error {
 		}
 		v, err := strconv.ParseFloat(value, 64)
 		if err != nil {
-			return fmt.Errorf("%s is no number", name)
+			return fmt.Errorf("load report metric %s is not a number", name)
 		}
 		if err := l.set(name, v); err != nil {
 			return err
@@ -91,7 +91,7 @@ func (l *Load) json(text string) error {
 		Named metrics `json:"named_metrics"`
 	}
 	if err := json.Unmarshal([]byte(text), &said); err != nil {
-		return fmt.Errorf("the load report is not JSON with numbers: %w", err)
+		return fmt.Errorf("decode load report as JSON: %w", err)
 	}
 	for _, m := range []metrics{said.metrics, said.Named} {
 		for _, x := range []struct {
@@ -124,7 +124,7 @@ func (l *Load) set(name string, v float64) error {
 	case name == tokenCapacity && v >= 0 && v <= maxValue:
 		l.Capacity = int64(v)
 	default: // not a number too
-		return fmt.Errorf("%s is %v", name, v)
+		return fmt.Errorf("load report metric %s is %v, which is out of range", name, v)
 	}
 	return nil
 }

@@ -116,13 +116,13 @@ func (c *Client) Metrics(ctx context.Context, at netip.AddrPort) (Metrics, error
 	case got.status != http.StatusOK:
 		err = got.refusal()
 	case got.cut:
-		err = fmt.Errorf("the answer is longer than %d bytes", c.options.MaxBody)
+		err = fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
 	case len(got.body) == 0:
 		// What Triton's metrics server answers to any path but its own.
-		err = errors.New("the answer is empty; is that Triton's metrics port?")
+		err = errors.New("the response is empty; check that this is Triton's metrics port")
 	}
 	if err != nil {
-		return Metrics{}, fmt.Errorf("ask pod %s for its metrics: %w", at, err)
+		return Metrics{}, fmt.Errorf("scrape metrics of pod %s: %w", at, err)
 	}
 	m, err := DecodeMetrics(got.body)
 	if err != nil {
@@ -166,10 +166,10 @@ func DecodeMetrics(page []byte) (Metrics, error) {
 // their types are left out too: what each is, is known.
 func wantedLines(page []byte) ([]byte, error) {
 	if len(page) > maxPage {
-		return nil, fmt.Errorf("the page has %d bytes, more than %d", len(page), maxPage)
+		return nil, fmt.Errorf("the metrics page has %d bytes, more than %d", len(page), maxPage)
 	}
 	if len(page) > 0 && page[len(page)-1] != '\n' {
-		return nil, errors.New("the page ends within a line") // within a number, perhaps
+		return nil, errors.New("the metrics page is truncated in the middle of a line") // within a number, perhaps
 	}
 	var out []byte
 	n := 0
@@ -185,7 +185,7 @@ func wantedLines(page []byte) ([]byte, error) {
 		}
 	}
 	if n > maxSeries {
-		return nil, fmt.Errorf("the page has %d series, more than %d", n, maxSeries)
+		return nil, fmt.Errorf("the metrics page has %d series, more than %d", n, maxSeries)
 	}
 	return out, nil
 }

@@ -106,7 +106,7 @@ func TestDecodeMetrics(t *testing.T) {
 		{"not a count", "nv_inference_request_success{model=\"a\"} NaN\n", triton.Metrics{}, "is NaN"},
 		{"endless", "nv_inference_queue_duration_us{model=\"a\"} +Inf\n", triton.Metrics{}, "is +Inf"},
 		{"no model", "nv_inference_pending_request_count 1\n", triton.Metrics{}, "has no model"},
-		{"cut within a number", "nv_gpu_utilization 0.2", triton.Metrics{}, "ends within a line"},
+		{"cut within a number", "nv_gpu_utilization 0.2", triton.Metrics{}, "truncated"},
 		{"cut within a label", "nv_gpu_utilization{gpu_uuid=\"a\n", triton.Metrics{}, "line 1"},
 		{"too long", strings.Repeat("# x\n", 1<<18) + "\n", triton.Metrics{}, "more than 1048576"},
 		{"too many series", strings.Repeat("nv_gpu_utilization 0.5\n", 4097), triton.Metrics{}, "4097 series"},
@@ -172,9 +172,9 @@ func TestMetricsOfAServer(t *testing.T) {
 		{"a page", says(fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(page), page)), ""},
 		{"another port's empty answer", says("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"), "metrics port"},
 		{"not found", says("HTTP/1.1 404 Not Found\r\n\r\n" + `{"error":"Not Found"}`), "404"},
-		{"cut short", says("HTTP/1.1 200 OK\r\nContent-Length: 5000\r\n\r\n" + page), "read the answer's body"},
+		{"cut short", says("HTTP/1.1 200 OK\r\nContent-Length: 5000\r\n\r\n" + page), "read response body"},
 		{"endless", says("HTTP/1.1 200 OK\r\n\r\n" + strings.Repeat("# x\n", 1<<18)), "longer than"},
-		{"no page", says("HTTP/1.1 200 OK\r\n\r\n<html>nv_gpu_utilization"), "ends within a line"},
+		{"no page", says("HTTP/1.1 200 OK\r\n\r\n<html>nv_gpu_utilization"), "truncated"},
 		{"closed at once", func(*net.TCPConn) {}, ""},
 	} {
 		at := rawServer(t, c.serve)

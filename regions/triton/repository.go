@@ -41,10 +41,10 @@ func (c *Client) Index(ctx context.Context, at netip.AddrPort) ([]IndexEntry, er
 	case got.status != http.StatusOK:
 		err = got.refusal()
 	case got.cut:
-		err = fmt.Errorf("the answer is longer than %d bytes", c.options.MaxBody)
+		err = fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("ask pod %s for its repository index: %w", at, err)
+		return nil, fmt.Errorf("fetch repository index of pod %s: %w", at, err)
 	}
 	entries, err := decodeIndex(got.body)
 	if err != nil {

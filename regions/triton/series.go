@@ -69,13 +69,13 @@ func (m *Metrics) add(s *model.Sample) error {
 	}
 	name := regions.ModelName(s.Metric["model"])
 	if name == "" {
-		return fmt.Errorf("%s has no model", metric)
+		return fmt.Errorf("%s has no model label", metric)
 	}
 	if metric == metricKV && s.Metric["kv_cache_block_type"] == "fraction" && !(value >= 0 && value <= 1) {
 		return nil // of a cache without blocks, by a division by 0
 	}
 	if !fine {
-		return fmt.Errorf("%s of model %q is %v", metric, string(name), value)
+		return fmt.Errorf("%s of model %q is %v, which is out of range", metric, string(name), value)
 	}
 	of, met := m.Models[name]
 	if !met {

@@ -34,14 +34,15 @@ func inCluster(namespace string) (*client, error) {
 	config, err := rest.InClusterConfig()
 	switch {
 	case errors.Is(err, rest.ErrNotInCluster):
-		return nil, errors.New("this is no pod of Kubernetes: KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set; use type dns or file elsewhere")
+		return nil, errors.New("not running in Kubernetes: KUBERNETES_SERVICE_HOST and " +
+			"KUBERNETES_SERVICE_PORT are not set; use type dns or file outside a cluster")
 	case err != nil:
-		return nil, fmt.Errorf("the pod has no token of its ServiceAccount; set automountServiceAccountToken: true: %w", err)
+		return nil, fmt.Errorf("cannot read the ServiceAccount token; set automountServiceAccountToken: true: %w", err)
 	}
 	if namespace == "" {
 		text, err := os.ReadFile(namespaceFile)
 		if err != nil {
-			return nil, fmt.Errorf("the namespace of this pod: %w; set namespace", err)
+			return nil, fmt.Errorf("read this pod's namespace: %w; set namespace explicitly", err)
 		}
 		namespace = strings.TrimSpace(string(text))
 	}

@@ -60,7 +60,7 @@ func (o *Options) read(all []*discoveryv1.EndpointSlice) (pods []regions.Pod, le
 	}
 	pods = unique(seen)
 	if n := len(pods) - discovery.MaxPods; n > 0 {
-		leave("%d pods more than the %d that a source may have", n, discovery.MaxPods)
+		leave("%d pods over the limit of %d per source", n, discovery.MaxPods)
 		pods = pods[:discovery.MaxPods]
 	}
 	return pods, strings.Join(reasons, "; ")
@@ -124,7 +124,7 @@ func (o *Options) endpoint(slice *discoveryv1.EndpointSlice, e *discoveryv1.Endp
 	// Of several addresses the first is meant; there are no others any more.
 	addr, err := netip.ParseAddr(e.Addresses[0])
 	if err != nil || addr.Is4() != (slice.AddressType == discoveryv1.AddressTypeIPv4) {
-		return "", s, fmt.Errorf("%q in %s is no address of its family", e.Addresses[0], slice.Name)
+		return "", s, fmt.Errorf("address %q in %s is not valid for the slice's address type", e.Addresses[0], slice.Name)
 	}
 	at := func(p Port) netip.AddrPort {
 		if n := o.port(p, slice); n != 0 {

@@ -180,7 +180,7 @@ func TestReadMany(t *testing.T) {
 	o := DefaultOptions("triton-llama")
 	o.Models = models
 	pods, left := o.read(all)
-	if len(pods) != discovery.MaxPods || pods[0].ID != "inference/p-0000" || !strings.Contains(left, "476 pods more") {
+	if len(pods) != discovery.MaxPods || pods[0].ID != "inference/p-0000" || !strings.Contains(left, "476 pods over the limit of 1024 per source") {
 		t.Errorf("%d pods, left %q", len(pods), left)
 	}
 }

@@ -101,11 +101,11 @@ func New(o Options) (*Source, error) {
 	}
 	switch {
 	case o.Service == "":
-		return nil, errors.New("kubernetes: no service to look for")
+		return nil, errors.New("kubernetes discovery: service is required")
 	case o.Family != "" && o.Family != "ip4" && o.Family != "ip6":
-		return fail("family %q: want ip4, ip6 or none for either", o.Family)
+		return fail("family %q: use ip4 or ip6, or omit it for either", o.Family)
 	case o.Ports.HTTP == Port{}:
-		return fail("no name or number of the HTTP port")
+		return fail("the HTTP port needs a name or a number")
 	}
 	// Any pod of the source shows whether numbers and models make sense. Ports by name
 	// are whatever they are.
@@ -153,7 +153,7 @@ func (s *Source) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	defer s.End()
 	c, err := s.opts.connect(s.opts.Namespace)
 	if err != nil {
-		return fmt.Errorf("pods of the service %s: %w", s.opts.Service, err)
+		return fmt.Errorf("discover pods of service %s: %w", s.opts.Service, err)
 	}
 	defer c.close()
 	r := &run{Source: s, client: c, emit: emit}
@@ -234,7 +234,7 @@ func (r *run) list(ctx context.Context) (version string, err error) {
 		r.Healed(differences(r.slices, now))
 	}
 	if len(now) == 0 && (!r.listed || len(r.slices) > 0) {
-		r.Log().Warn("the service has no EndpointSlice; there may be no such service", "label", discoveryv1.LabelServiceName, "service", r.opts.Service, "namespace", r.client.namespace)
+		r.Log().Warn("the service has no EndpointSlice; check its name and namespace", "label", discoveryv1.LabelServiceName, "service", r.opts.Service, "namespace", r.client.namespace)
 	}
 	r.slices, r.listed = now, true
 	r.tell(r.pods())
@@ -302,7 +302,7 @@ func (r *run) pods() []regions.Pod {
 	all := slices.SortedFunc(maps.Values(r.slices), func(a, b *discoveryv1.EndpointSlice) int { return cmp.Compare(a.Name, b.Name) })
 	pods, left := r.opts.read(all)
 	if left != r.left && left != "" {
-		r.Log().Warn("endpoints are left out", "why", left)
+		r.Log().Warn("ignoring unusable endpoints", "why", left)
 	}
 	r.left = left
 	return pods

@@ -112,7 +112,7 @@ func (r *rig) want(what string, set string, sets int, away bool) {
 	if got != set || len(r.sets) != sets {
 		r.t.Fatalf("%s: got %q after %d sets, want %q after %d\n%s", what, got, len(r.sets), set, sets, r.log)
 	}
-	gauge := fmt.Sprintf("# HELP rhumb_discovery_away 1 while a source of pods does not answer and its pods stay as they were.\n# TYPE rhumb_discovery_away gauge\nrhumb_discovery_away{name=\"inference/triton-llama\"} %d\n", map[bool]int{true: 1}[away])
+	gauge := fmt.Sprintf("# HELP rhumb_discovery_away 1 while a discovery source is unavailable and its last known pods are kept.\n# TYPE rhumb_discovery_away gauge\nrhumb_discovery_away{name=\"inference/triton-llama\"} %d\n", map[bool]int{true: 1}[away])
 	if err := testutil.GatherAndCompare(r.registry, strings.NewReader(gauge), "rhumb_discovery_away"); err != nil {
 		r.t.Errorf("%s: %v", what, err)
 	}
@@ -180,10 +180,10 @@ func TestMissedDelete(t *testing.T) {
 		r.server.do(func() { r.server.silent = true })
 		r.server.delete("s-2")
 		r.pass(4 * time.Minute)
-		r.want("not told", "a b", 1, false)
+		r.want("watch missed", "a b", 1, false)
 		r.pass(2 * time.Minute)
 		r.want("listed", "a", 2, false)
-		if r.healed() != "1" || strings.Count(r.log.String(), "a complete look did") != 1 {
+		if r.healed() != "1" || strings.Count(r.log.String(), "the watch missed") != 1 {
 			t.Errorf("healed %s:\n%s", r.healed(), r.log)
 		}
 	})
@@ -248,7 +248,7 @@ func TestAway(t *testing.T) {
 				if refuse != nil && (asked < 6*3600/61 || asked > 6*3600/soonest) {
 					t.Errorf("asked %d times in six hours", asked)
 				}
-				if n := strings.Count(r.log.String(), "the source is away"); n != 1 {
+				if n := strings.Count(r.log.String(), "discovery source unavailable"); n != 1 {
 					t.Errorf("logged %d times\n%s", n, r.log)
 				}
 				if strings.Contains(what, "403") && !strings.Contains(r.log.String(), "bind it to a Role with get, list and watch of endpointslices") {
@@ -274,7 +274,7 @@ func TestAwayAtTheStart(t *testing.T) {
 		r.server.do(func() { r.server.deaf = false })
 		r.pass(31 * time.Second)
 		r.want("there, without the service", "", 1, false)
-		if !strings.Contains(r.log.String(), "there may be no such service") {
+		if !strings.Contains(r.log.String(), "has no EndpointSlice") {
 			t.Errorf("no word of it:\n%s", r.log)
 		}
 		r.server.put(slice("s-1", v4, e("a", "10.0.0.1")))
@@ -291,7 +291,7 @@ func TestWatchForbidden(t *testing.T) {
 		r.server.put(slice("s-1", v4, e("b", "10.0.0.2")))
 		r.pass(time.Hour)
 		r.want("by lists", "b", 2, true)
-		if n := strings.Count(r.log.String(), "the source is away"); n != 1 {
+		if n := strings.Count(r.log.String(), "discovery source unavailable"); n != 1 {
 			t.Errorf("logged %d times\n%s", n, r.log)
 		}
 	})
@@ -386,7 +386,7 @@ func TestNotInCluster(t *testing.T) {
 	for _, host := range []string{"", "192.0.2.1"} {
 		t.Setenv("KUBERNETES_SERVICE_HOST", host)
 		t.Setenv("KUBERNETES_SERVICE_PORT", "443")
-		want := map[string]string{"": "no pod of Kubernetes", "192.0.2.1": "automountServiceAccountToken"}[host]
+		want := map[string]string{"": "not running in Kubernetes", "192.0.2.1": "automountServiceAccountToken"}[host]
 		if err := s.Run(t.Context(), func([]regions.Pod) {}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("host %q: got %v, want an error with %q", host, err, want)
 		}
@@ -415,12 +415,12 @@ func TestLogs(t *testing.T) {
 
 func TestNewRefuses(t *testing.T) {
 	for want, spoil := range map[string]func(o *Options){
-		"no service":     func(o *Options) { o.Service = "" },
-		`family "ipv4"`:  func(o *Options) { o.Family = "ipv4" },
-		"the HTTP port":  func(o *Options) { o.Ports.HTTP = Port{} },
-		"no models":      func(o *Options) { o.Models = nil },
-		"are both":       func(o *Options) { o.Ports.HTTP.Number, o.Ports.Metrics.Number = 8002, 8002 },
-		"service a/b: f": func(o *Options) { o.Namespace, o.Service, o.Family = "a", "b", "x" },
+		"service is required": func(o *Options) { o.Service = "" },
+		`family "ipv4"`:       func(o *Options) { o.Family = "ipv4" },
+		"the HTTP port":       func(o *Options) { o.Ports.HTTP = Port{} },
+		"no models":           func(o *Options) { o.Models = nil },
+		"are both":            func(o *Options) { o.Ports.HTTP.Number, o.Ports.Metrics.Number = 8002, 8002 },
+		"service a/b: f":      func(o *Options) { o.Namespace, o.Service, o.Family = "a", "b", "x" },
 	} {
 		o := DefaultOptions("triton-llama")
 		o.Models = models

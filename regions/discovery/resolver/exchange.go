@@ -45,7 +45,7 @@ func (r *Resolver) exchange(ctx context.Context, c *config, server, name string,
 	case err != nil:
 		return nil, err
 	case reply.Truncated:
-		return nil, errors.New("the answer is cut off")
+		return nil, errors.New("response is truncated")
 	}
 	return reply, nil
 }
@@ -71,7 +71,7 @@ func (r *Resolver) once(ctx context.Context, network, server string, q *dns.Msg)
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	reply, err := talk(conn, network == "tcp", q)
 	if err != nil && ctx.Err() != nil {
-		return nil, fmt.Errorf("no answer by %s: %w", network, context.Cause(ctx))
+		return nil, fmt.Errorf("no response over %s: %w", network, context.Cause(ctx))
 	}
 	return reply, err
 }
@@ -103,7 +103,7 @@ func talk(conn net.Conn, stream bool, q *dns.Msg) (*dns.Msg, error) {
 			break
 		}
 	}
-	return nil, errors.New("what came was not the answer")
+	return nil, errors.New("no response matched the query")
 }
 
 func receive(conn net.Conn, stream bool) ([]byte, error) {

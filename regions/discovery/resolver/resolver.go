@@ -85,7 +85,7 @@ func New(o Options) *Resolver { return &Resolver{o} }
 // domain that could not be asked.
 func (r *Resolver) Lookup(ctx context.Context, name string, t Type) (Answer, error) {
 	if !isName(name) {
-		return Answer{}, fmt.Errorf("look up %q: this is not a name", name)
+		return Answer{}, fmt.Errorf("look up %q: invalid domain name", name)
 	}
 	if a, ok := r.local(name, t); ok {
 		return a, nil

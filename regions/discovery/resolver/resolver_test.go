@@ -210,9 +210,9 @@ func TestLookup(t *testing.T) {
 		{"dangling-recursive.example.", resolver.A, " 0s"},
 		{"nowhere.example.", resolver.A, " 10s"},
 		{"referral.example.", resolver.A, "error: look up referral.example. A: server "},
-		{"fails.example.", resolver.A, "it answered SERVFAIL"},
-		{"refuses.example.", resolver.A, "it answered REFUSED"},
-		{"cut.example.", resolver.A, "the answer is cut off"},
+		{"fails.example.", resolver.A, "response code SERVFAIL"},
+		{"refuses.example.", resolver.A, "response code REFUSED"},
+		{"cut.example.", resolver.A, "response is truncated"},
 		{"_http._tcp.example.", resolver.SRV, "10 1 8000 a.example. [10.0.0.1 fd00::1] 20 2 9000 b.example. [] 4s"},
 		{"_none._tcp.example.", resolver.SRV, " 11s"},
 	} {
@@ -222,7 +222,7 @@ func TestLookup(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"", `a\.example.`, "a..example.", strings.Repeat("a", 64) + "."} {
-		if got := show(r.Lookup(t.Context(), name, resolver.A)); !strings.Contains(got, "this is not a name") {
+		if got := show(r.Lookup(t.Context(), name, resolver.A)); !strings.Contains(got, "invalid domain name") {
 			t.Errorf("%q: %s", name, got)
 		}
 	}

@@ -17,7 +17,7 @@ const maxAliases = 16
 // left the answer to others.
 func read(reply *dns.Msg, t Type) (a Answer, exists bool, err error) {
 	if reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {
-		return a, false, fmt.Errorf("it answered %s", dns.RcodeToString[reply.Rcode])
+		return a, false, fmt.Errorf("response code %s", dns.RcodeToString[reply.Rcode])
 	}
 	name, ttl, aliases, err := follow(reply)
 	if err != nil {
@@ -37,7 +37,7 @@ func read(reply *dns.Msg, t Type) (a Answer, exists bool, err error) {
 	}
 	negative, ok := negativeTTL(reply.Ns)
 	if !ok && !reply.RecursionAvailable && (aliases > 0 || !reply.Authoritative) {
-		return a, false, errors.New("it sends to other servers, which only a recursive one asks")
+		return a, false, errors.New("got a referral; use a recursive name server")
 	}
 	a.TTL = min(ttl, negative)
 	// Of an alias to nowhere the code is "no such name", but it is there (RFC 6604).
@@ -70,7 +70,7 @@ func follow(reply *dns.Msg) (name string, ttl time.Duration, aliases int, err er
 			return name, ttl, aliases, nil
 		}
 		if aliases++; aliases > maxAliases {
-			return name, ttl, aliases, errors.New("its aliases do not end")
+			return name, ttl, aliases, errors.New("CNAME chain is too long or loops")
 		}
 		name, ttl = alias.Target, min(ttl, lifetime(alias.Hdr.Ttl))
 	}
