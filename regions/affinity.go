@@ -6,24 +6,24 @@ import (
 	"strings"
 )
 
-// Affinity says what of a request those that should meet on one pod have in
-// common. The zero value is nothing.
+// Affinity selects the request attribute used for session affinity: requests
+// with equal values go to the same pod. The zero value means no affinity.
 type Affinity struct {
-	// By is header, cookie, key (the id of the API key), uri, client or prompt (its
-	// beginning).
+	// By is header, cookie, key (the API key ID), uri, client or prompt (a
+	// prefix of the prompt).
 	By string
-	// Name is the header's or cookie's; empty for others.
+	// Name is the header or cookie name. It is empty for the other kinds.
 	Name string
 }
 
-// affinities are the kinds, and which of them want a name.
+// affinities lists the affinity kinds and whether each requires a name.
 var affinities = []struct {
 	by    string
 	named bool
 }{{"header", true}, {"cookie", true}, {"key", false}, {"uri", false}, {"client", false}, {"prompt", false}}
 
-// ParseAffinity reads header:X-Session, cookie:name, key, uri, client or prompt.
-// Empty text is the zero value.
+// ParseAffinity parses header:NAME, cookie:NAME, key, uri, client or prompt.
+// Empty text yields the zero value.
 func ParseAffinity(text string) (Affinity, error) {
 	if text == "" {
 		return Affinity{}, nil
@@ -45,13 +45,14 @@ func ParseAffinity(text string) (Affinity, error) {
 	return Affinity{}, fmt.Errorf("unknown affinity %q: use header:NAME, cookie:NAME, key, uri, client or prompt", text)
 }
 
-// notInToken reports what RFC 9110 section 5.6.2 keeps out of names.
+// notInToken reports whether r is forbidden in an HTTP token (RFC 9110 section
+// 5.6.2).
 func notInToken(r rune) bool {
 	alphanumeric := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
 	return !alphanumeric && !slices.Contains([]rune("!#$%&'*+-.^_`|~"), r)
 }
 
-// String is the affinity as ParseAffinity reads it.
+// String formats the affinity in the syntax of [ParseAffinity].
 func (a Affinity) String() string {
 	if a.Name == "" {
 		return a.By

@@ -2,11 +2,11 @@ package regions
 
 import "strings"
 
-// ModelName is a model as its engine spells it; case matters.
+// ModelName is the case-sensitive name under which an engine serves a model.
 type ModelName string
 
-// Apex is the pseudo-model that stands for the zone's apex: any region that is
-// fit for the fleet's mix of models.
+// Apex is the pseudo-model for queries at the zone apex. It routes to any
+// region that can serve the fleet's mix of models.
 const Apex ModelName = ""
 
 // AnyModel, as the only model of a [Pod], stands for the models that the pod lists.
@@ -19,23 +19,20 @@ func (m ModelName) Valid() bool {
 	})
 }
 
-// Label is the DNS label under which the model is served unless the
-// configuration gives another: lower case, everything outside of [a-z0-9-] as a
-// hyphen, at most 63 bytes. It can be empty for a name without letters or
-// digits, and two names can collide; who loads names must refuse both.
+// Label returns the model's default DNS label: lower case, with characters
+// outside [a-z0-9-] replaced by hyphens, at most 63 bytes. Callers must reject
+// an empty label (from a name without letters or digits) and collisions.
 func (m ModelName) Label() string { return toLabel(string(m)) }
 
-// Fingerprint tells two loads of a model apart: name, version and a hash of its
-// configuration. Regions that serve one model under two fingerprints are in the
-// middle of a rollout.
+// Fingerprint identifies a loaded model by its version and a hash of its
+// configuration. Two fingerprints for one model indicate a rollout in progress.
 type Fingerprint struct {
 	Version    uint32
 	ConfigHash uint64
 }
 
-// ReservedLabel says what a label directly under the zone is kept for, in words
-// for whoever wants it for something else; it is empty for a label that a model
-// or a host may have.
+// ReservedLabel describes, for error messages, what a label directly under the
+// zone is reserved for. It returns "" if a model or host may use the label.
 func ReservedLabel(label string) (use string) {
 	switch {
 	case label == "region" || label == "route":
@@ -49,9 +46,9 @@ func ReservedLabel(label string) (use string) {
 	}
 }
 
-// NameServerLabel reports whether a label has the shape that all of a zone's name
-// servers' names have, ns1 to ns99: one that no other name takes by chance, and
-// more of them than a delegation has room for.
+// NameServerLabel reports whether label is one of ns1 to ns99, the labels of
+// the zone's name servers. They are unlikely to collide with other names, and
+// more than a delegation can hold.
 func NameServerLabel(label string) bool {
 	n, ok := strings.CutPrefix(label, "ns")
 	if !ok || len(n) == 0 || len(n) > 2 || n[0] == '0' {

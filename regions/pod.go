@@ -15,10 +15,10 @@ type Pod struct {
 	GRPC    netip.AddrPort // KServe v2 over gRPC; zero if not served
 	OpenAI  netip.AddrPort // the OpenAI API; zero if not served
 	Metrics netip.AddrPort // zero if not served
-	// Models are those that discovery says the pod may serve. Whether it does
-	// is the probe's finding.
+	// Models lists the models that the pod may serve. Probes determine which of
+	// them are ready.
 	Models []PodModel
-	// Terminating pods take no new requests and finish what they have.
+	// Terminating pods finish their in-flight requests and get no new ones.
 	Terminating bool
 	// Host is the name to use in the Host header and for TLS. It may be empty.
 	Host string
@@ -37,7 +37,7 @@ func (p *Pod) Addr() netip.AddrPort {
 // SameServer reports whether p and q serve the same protocol at the same [Pod.Addr].
 func (p *Pod) SameServer(q *Pod) bool { return p.HTTP == q.HTTP && p.Addr() == q.Addr() }
 
-// Frontend is one of the servers by which a pod takes requests.
+// Frontend is a protocol port on which a pod accepts requests.
 type Frontend uint8
 
 // The frontends of a Triton server.
@@ -59,7 +59,7 @@ func (f Frontend) String() string {
 	}
 }
 
-// At is the address of a frontend, the zero value if the pod does not have it.
+// At returns the address of a frontend, or the zero value if the pod lacks it.
 func (p *Pod) At(f Frontend) netip.AddrPort {
 	switch f {
 	case GRPC:
@@ -71,23 +71,23 @@ func (p *Pod) At(f Frontend) netip.AddrPort {
 	}
 }
 
-// PodModel is a model that a pod may serve and how many sequences of it the pod
-// is configured to run at a time; 0 if nobody said.
+// PodModel is a model that a pod may serve. Slots is the configured number of
+// concurrent sequences, or 0 if unset.
 type PodModel struct {
 	Name  ModelName
 	Slots int
 }
 
-// PodState is what an agent thinks of one pod for one model.
+// PodState is the health state of one model on one pod, as seen by an agent.
 type PodState uint8
 
 // The states of a pod. Only ready and warming pods are given new requests.
 const (
-	PodGone     PodState = iota // not there, or never seen ready
-	PodWarming                  // ready for less than its slow start
+	PodGone     PodState = iota // down, or never seen ready
+	PodWarming                  // ready, but still in slow start
 	PodReady                    // serving
-	PodEjected                  // taken out for errors, to be tried again
-	PodDraining                 // finishing what it has
+	PodEjected                  // temporarily removed for errors or latency
+	PodDraining                 // finishing in-flight requests
 )
 
 // String is the state's name in logs, metrics and the admin API.
@@ -109,22 +109,22 @@ func (s PodState) String() string {
 // Takes reports whether a pod in this state is given new requests.
 func (s PodState) Takes() bool { return s == PodReady || s == PodWarming }
 
-// Sight is the kind of thing that was seen of a pod.
+// Sight is the kind of a health observation.
 type Sight uint8
 
-// What a probe or a request can see of a pod.
+// Results that a probe or a request can observe.
 const (
-	SawReady    Sight = iota + 1 // the model answered that it is ready
-	SawNotReady                  // the model answered that it is not
+	SawReady    Sight = iota + 1 // the model reported ready
+	SawNotReady                  // the model reported not ready
 	SawRefused                   // a fresh connection was refused or reset
 	SawClosed                    // a fresh connection was closed without a byte: draining or dead
-	SawTimeout                   // no answer in time
+	SawTimeout                   // no response before the timeout
 	SawLost                      // a request in flight lost its connection
-	SawServed                    // a request was answered
+	SawServed                    // a request completed
 	SawAborted                   // a request was dropped before any output, which is how some engines reject one
 )
 
-// String is the sight's name in logs and metrics.
+// String returns the name used in logs and metrics.
 func (s Sight) String() string {
 	names := [...]string{"nothing", "ready", "not-ready", "refused", "closed", "timeout", "lost", "served", "aborted"}
 	if int(s) < len(names) {
@@ -133,16 +133,16 @@ func (s Sight) String() string {
 	return "unknown"
 }
 
-// Seat is one pod's part in one model's pool, as a key.
+// Seat is a map key that identifies one model on one pod.
 type Seat struct {
 	Pod   PodID
 	Model ModelName
 }
 
-// Observation is one sight of one pod and model.
+// Observation is the result of one probe or request, for health checking.
 type Observation struct {
 	Pod   PodID
 	Model ModelName
 	Sight Sight
-	Took  time.Duration // until the answer or the failure
+	Took  time.Duration // time to the response or failure
 }

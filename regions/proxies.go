@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// TrustedProxies are the networks whose word on a client's address is believed.
-// None is the safe default: whoever may name a client's address may choose its
-// place.
+// TrustedProxies lists the networks whose X-Forwarded-For headers are trusted.
+// An empty list is the safe default, because a sender that can set the client
+// address can influence routing.
 type TrustedProxies []netip.Prefix
 
-// NewTrustedProxies takes IPv4 networks in IPv6 form for what they are.
+// NewTrustedProxies masks the prefixes and converts IPv4-mapped ones to IPv4.
 func NewTrustedProxies(networks []netip.Prefix) TrustedProxies {
 	t := make(TrustedProxies, 0, len(networks))
 	for _, p := range networks {
@@ -22,7 +22,7 @@ func NewTrustedProxies(networks []netip.Prefix) TrustedProxies {
 	return t
 }
 
-// Has reports whether an address is a trusted proxy's.
+// Has reports whether addr belongs to a trusted proxy.
 func (t TrustedProxies) Has(addr netip.Addr) bool {
 	for _, p := range t {
 		if p.Contains(addr) {
@@ -32,11 +32,10 @@ func (t TrustedProxies) Has(addr netip.Addr) bool {
 	return false
 }
 
-// Client is the address of who asks: the connection's peer ("address:port") or,
-// behind trusted proxies, the right-most address of the X-Forwarded-For fields
-// that is not one of them. What stands further left is anybody's claim. A word
-// that is no address ends the search: the client is then whom the last proxy to
-// be believed named. The address is invalid if the peer has none.
+// Client returns the client address of a request. This is peer ("address:port")
+// or, if peer is trusted, the rightmost untrusted address in X-Forwarded-For;
+// entries further left can be forged. A malformed entry ends the search at the
+// last valid address. The result is invalid if peer cannot be parsed.
 func (t TrustedProxies) Client(peer string, forwardedFor []string) netip.Addr {
 	addr := ParseHop(peer)
 	if !t.Has(addr) {
@@ -53,8 +52,9 @@ func (t TrustedProxies) Client(peer string, forwardedFor []string) netip.Addr {
 	return addr
 }
 
-// ParseHop reads an address with or without port and brackets, as connections
-// and forwarding fields give it, without zone; it is invalid if there is none.
+// ParseHop parses an IP address with optional port and brackets, as found in
+// RemoteAddr and forwarding headers, and drops any IPv6 zone. It returns an
+// invalid address on failure.
 func ParseHop(s string) netip.Addr {
 	addr, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(s, "["), "]"))
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// ID names a region: a place with pods and an endpoint. It is also a DNS label
-// ("eu-west.region.<zone>"), hence lower case; see [ID.Validate].
+// ID names a region: a site with pods and a public endpoint. It is also a DNS
+// label ("eu-west.region.<zone>"), so it must be lower case; see [ID.Validate].
 type ID string
 
 // AgentID names one agent process of a region, unique in the fleet. By
@@ -19,8 +19,8 @@ type AgentID string
 // maxLabel is the longest DNS label, RFC 1035 section 2.3.4.
 const maxLabel = 63
 
-// Validate reports why the ID cannot name a region: it must be a lower-case
-// DNS label of letters, digits and inner hyphens, at most 63 bytes.
+// Validate returns an error unless id is a lower-case DNS label of at most 63
+// letters, digits and inner hyphens.
 func (id ID) Validate() error {
 	if label := toLabel(string(id)); label != string(id) || id == "" {
 		return fmt.Errorf("region name %q is not a lower-case DNS label (a-z, 0-9, inner hyphens, at most %d bytes)", string(id), maxLabel)
@@ -28,8 +28,9 @@ func (id ID) Validate() error {
 	return nil
 }
 
-// toLabel maps a name to a DNS label: lower case, everything outside of
-// [a-z0-9-] becomes a hyphen, outer hyphens go, and it is cut at 63 bytes.
+// toLabel converts a name to a DNS label. It lowercases, replaces characters
+// outside [a-z0-9-] with hyphens, truncates to 63 bytes and trims outer
+// hyphens.
 func toLabel(name string) string {
 	label := strings.Map(func(r rune) rune {
 		switch {
@@ -53,8 +54,8 @@ type Location struct {
 	Lat, Lon int32
 }
 
-// Endpoint is a region's public address. Addrs are the addresses that DNS
-// answers carry; where Host is an IP address they are that one.
+// Endpoint is a region's public address. Addrs are the IP addresses for DNS
+// answers, and default to Host if that is an IP address.
 type Endpoint struct {
 	Scheme string // "http" or "https"
 	Host   string // name or address, without brackets
@@ -62,9 +63,9 @@ type Endpoint struct {
 	Addrs  []netip.Addr
 }
 
-// ParseEndpoint reads an endpoint from a URL such as "https://eu.example.com"
-// or "http://192.0.2.1:8080". The addresses of a host that is a name are given
-// beside it.
+// ParseEndpoint parses a URL such as "https://eu.example.com" or
+// "http://192.0.2.1:8080". If the host is a name, addrs supplies its IP
+// addresses.
 func ParseEndpoint(raw string, addrs ...netip.Addr) (Endpoint, error) {
 	u, err := url.Parse(raw)
 	if err != nil {

@@ -5,43 +5,43 @@ import (
 	"time"
 )
 
-// Request is what choosing a pod needs to know of a client's request.
+// Request holds the attributes of a client request that are needed to choose a
+// pod.
 type Request struct {
 	Model  ModelName
-	Client netip.Addr // the client itself, after trusted proxies
+	Client netip.Addr // original client, resolved through trusted proxies
 	URI    string     // path and query as the client sent them, for hashing
-	// Affinity is what requests that should meet on one pod have in common, by the
-	// route's balancing: a header's value, a cookie, the id of an API key or the
-	// beginning of a prompt. Empty has no preference.
+	// Affinity is the session affinity key: a header value, cookie, API key ID
+	// or prompt prefix, depending on the route. Empty means no preference.
 	Affinity string
-	// Frontend is by which server of the pod the request is served; pods that don't
-	// have it are not chosen.
+	// Frontend is the protocol port that the request needs. Pods without it are
+	// skipped.
 	Frontend Frontend
-	// Aside requests take no slot, like questions for a model's metadata.
+	// Aside marks a request that takes no slot, such as a metadata lookup.
 	Aside bool
-	// Class says who goes first where requests wait for a slot.
+	// Class is the request's priority in the queue.
 	Class Class
 	// MaxWait is how long the request may wait for a slot; 0 is the gateway's default.
 	MaxWait time.Duration
-	// Until is when the client gives up, as it has said; the zero value is never. Pods are
-	// told what is left.
+	// Until is the client's deadline, or zero for none. The remaining time is
+	// passed on to the pod.
 	Until time.Time
-	// Replayable requests may be sent to another pod if the connection is lost
-	// before the first byte of an answer: stateless generation.
+	// Replayable marks a stateless request, which may be retried on another pod
+	// if the connection is lost before the first response byte.
 	Replayable bool
-	// Streams is true where the answer is a stream of events.
+	// Streams is true if the response is an event stream.
 	Streams bool
-	// From is the region whose gateway sent the request on; empty if it came from a
-	// client. Such a request is not sent on again, and does not wait here.
+	// From is the region that spilled the request over, or empty if it came from
+	// a client. A spilled-in request is neither queued nor forwarded again.
 	From ID
-	// Key is the id of the API key that the request came with, empty if nobody asked for
-	// one. The key itself is no business of the pods, nor of other regions.
+	// Key is the ID of the request's API key, or empty without authentication.
+	// The secret itself is never sent to pods or other regions.
 	Key string
-	// Same is the fingerprint that a pod's model must have, since another pod has
-	// already begun the answer; the zero value accepts any.
+	// Same is the model fingerprint required to resume a response that another
+	// pod began. The zero value accepts any.
 	Same Fingerprint
-	// Not are regions that the request is not sent on to, and Only those that it may be
-	// served in; none is all.
+	// Not lists regions excluded from spillover. Only, if not empty, lists the
+	// only regions that may serve the request.
 	Not, Only []ID
 	// Adapter is the name that the client used if that is a LoRA adapter of Model.
 	Adapter ModelName
@@ -53,20 +53,21 @@ type Request struct {
 	Tried []PodID
 }
 
-// Guest is a request that another region's gateway has sent on, by that region's word.
+// Guest describes a spilled-in request, as asserted by the region that
+// forwarded it.
 type Guest struct {
 	From  ID
 	Model ModelName
-	Key   string // id of the API key that the client used there; empty without one
+	Key   string // ID of the client's API key; empty if none
 	Class Class
 	Same  Fingerprint // as in Request
 }
 
-// Class is a request's priority: of two that wait, the one of the higher class
-// gets the next free slot.
+// Class is a request's queue priority. The higher class gets the next free
+// slot.
 type Class int8
 
-// The classes. The zero value is the normal one.
+// Priority classes. The zero value is ClassNormal.
 const (
 	ClassLow    Class = -1
 	ClassNormal Class = 0
@@ -85,7 +86,7 @@ func (c Class) String() string {
 	}
 }
 
-// ParseClass reads a class by its name.
+// ParseClass returns the class with the given name.
 func ParseClass(name string) (Class, bool) {
 	for _, c := range [...]Class{ClassLow, ClassNormal, ClassHigh} {
 		if c.String() == name {
@@ -95,23 +96,23 @@ func ParseClass(name string) (Class, bool) {
 	return ClassNormal, false
 }
 
-// End says how a request on a pod ended.
+// End is the way a request on a pod ended.
 type End uint8
 
-// The ends of a request. Only those that are the pod's doing count against it:
-// a client's broken request or departure never does.
+// Request results. Only failures caused by the pod affect its health; invalid
+// requests and client disconnects never do.
 const (
-	EndServed     End = iota + 1 // answered in full
-	EndClientGone                // the client left, or sent what can't be served
-	EndPodLost                   // the connection to the pod could not be had or was lost
-	EndPodError                  // the pod said that something is wrong with it
-	EndTimeout                   // the pod let the request wait for too long
+	EndServed     End = iota + 1 // the response was complete
+	EndClientGone                // the client disconnected or sent an invalid request
+	EndPodLost                   // the connection to the pod failed or was lost
+	EndPodError                  // the pod reported an internal error
+	EndTimeout                   // the pod did not respond in time
 	EndNotStarted                // released before anything was sent
-	EndFailed                    // the pod answered with an error that may be the request's own
-	EndOverdue                   // the request's whole time was up, whoever took it
+	EndFailed                    // the pod returned an error that the request may have caused
+	EndOverdue                   // the request's overall deadline passed
 )
 
-// String is the end's name in logs and metrics.
+// String returns the name used in logs and metrics.
 func (e End) String() string {
 	names := [...]string{"unknown", "served", "client-gone", "pod-lost", "pod-error", "timeout", "not-started", "failed", "overdue"}
 	if int(e) < len(names) {
@@ -120,19 +121,20 @@ func (e End) String() string {
 	return names[0]
 }
 
-// Resumable reports that the rest of an answer that ended so may be asked of another pod:
-// it was the pod's doing, or may have been, and the pod is not at it any more.
+// Resumable reports whether a response that ended this way may be continued on
+// another pod: the pod may be at fault, and has stopped generating.
 func (e End) Resumable() bool { return e == EndPodLost || e == EndPodError || e == EndFailed }
 
-// Outcome is how a claim of a pod ended; it is reported exactly once.
+// Outcome describes a finished request on a pod. It is reported exactly once
+// per lease.
 type Outcome struct {
 	End      End
-	TTFT     time.Duration // from the claim to the first byte; 0 if none came
-	Took     time.Duration // from the claim to the end
-	SawBytes bool          // the pod had sent at least one byte of the answer
-	Prompt   int           // bytes of the request that was read before the answer; 0 if not known
-	Answer   int           // bytes of the answer that came
-	// Parts is whether the answer comes in parts, so that its first byte is that of its
-	// first token. That of an answer in one piece is there when all of it is made.
+	TTFT     time.Duration // time from pod assignment to the first byte; 0 if none came
+	Took     time.Duration // time from pod assignment to the end
+	SawBytes bool          // the pod sent at least one response byte
+	Prompt   int           // request bytes read before the response; 0 if unknown
+	Answer   int           // response bytes received
+	// Parts is true for a streamed response, whose first byte marks the first
+	// token. A non-streamed response starts only when generation is complete.
 	Parts bool
 }

@@ -7,30 +7,29 @@ import (
 	"time"
 )
 
-// Report is the newest status of one agent and when it was true at the latest.
+// Report is an agent's latest status and the time it was received.
 type Report struct {
 	Status *Status
-	// Heard is by the receiver's clock: the moment of receipt of a record that
-	// came directly, made earlier by the relay's age where it was relayed. A
-	// relay can't make a record younger.
+	// Heard is the time of receipt by the local clock. For a relayed record it
+	// is backdated by the record's age, so relaying cannot make a record look
+	// fresher.
 	Heard time.Time
-	// Said is when the agent last spoke by itself, rather than when it was asked; zero if it
-	// never did.
+	// Said is when the agent last sent a status unprompted, as opposed to
+	// answering a status probe. It is zero if it never has.
 	Said time.Time
 }
 
-// Age is how old the report is at now, never negative.
+// Age returns the report's age at now. It is never negative.
 func (r Report) Age(now time.Time) time.Duration { return max(0, now.Sub(r.Heard)) }
 
-// Snapshot is the newest report of every agent that was ever heard of and not
-// forgotten. It is immutable, sorted by region and agent. Make it with
-// [NewSnapshot].
+// Snapshot holds the latest report of every known agent, sorted by region and
+// agent. It is immutable. Create it with [NewSnapshot].
 type Snapshot struct {
 	Reports []Report
 	merged  []Region
 }
 
-// NewSnapshot sorts reports into a snapshot; it takes the slice over.
+// NewSnapshot sorts and merges reports. It takes ownership of the slice.
 func NewSnapshot(reports []Report) Snapshot {
 	slices.SortFunc(reports, func(a, b Report) int {
 		return cmp.Or(cmp.Compare(a.Status.Region, b.Status.Region), cmp.Compare(a.Status.Agent, b.Status.Agent))
@@ -40,19 +39,19 @@ func NewSnapshot(reports []Report) Snapshot {
 	return s
 }
 
-// Region is one region as its agents' reports add up.
+// Region is the merged status of a region's agents.
 type Region struct {
 	ID        ID
 	Location  Location
 	Endpoints []Endpoint
-	Draining  bool      // an operator drains it
-	Stopping  bool      // its agents are ending
-	Heard     time.Time // the newest of its agents' reports
-	Said      time.Time // when one of them last spoke by itself
+	Draining  bool      // drained by an operator
+	Stopping  bool      // all live agents are shutting down
+	Heard     time.Time // latest Report.Heard of its agents
+	Said      time.Time // latest Report.Said of its agents
 	Models    []ModelStatus
 }
 
-// Model finds the merged status of a model, nil if no agent knows it.
+// Model returns the merged status of a model, or nil if no agent reports it.
 func (r *Region) Model(name ModelName) *ModelStatus {
 	for i := range r.Models {
 		if r.Models[i].Name == name {
@@ -62,30 +61,30 @@ func (r *Region) Model(name ModelName) *ModelStatus {
 	return nil
 }
 
-// agentLapse is how much older than its region's newest report an agent's
-// report may be and still count into the region's load. Five seconds is ten
-// missed reports: the process is dead and its requests with it, while a
-// surviving agent speaks for the pods.
-const agentLapse = 5 * time.Second
+// agentTimeout is how far an agent's report may lag its region's latest report
+// and still count toward the region's load. After ten missed reports the agent
+// and its requests are presumed dead; surviving agents still report the pods.
+const agentTimeout = 5 * time.Second
 
-// Agents are the agents of a region that were alive at now, in order: those whose
-// newest report is not too old to count into the region's load.
+// Agents returns, in order, the agents of a region that reported within 5 s of
+// now.
 func (s Snapshot) Agents(region ID, now time.Time) []AgentID {
 	var out []AgentID
 	for _, r := range s.Reports {
-		if r.Status.Region == region && r.Age(now) <= agentLapse {
+		if r.Status.Region == region && r.Age(now) <= agentTimeout {
 			out = append(out, r.Status.Agent)
 		}
 	}
 	return out
 }
 
-// Regions are the reports of each region's agents as they add up, in order of ID:
-// per model the most slots and pods that any agent sees (they watch the same
-// pods, at slightly different moments) and the sum of each agent's own in-flight,
-// queued and counters. A region drains or stops when none of its live agents
-// takes new clients; it drains if one of them says that an operator wants it so.
-// The slice is shared: it is for reading.
+// Regions returns the merged status of each region, sorted by ID. The slice is
+// shared and must not be modified.
+//
+// Agents of a region watch the same pods, so slots and pod counts come from the
+// agent that reports the most slots. In-flight, queued and cumulative counts
+// are summed. If no live agent accepts new clients, the region is Draining if
+// any of them is drained, and otherwise Stopping.
 func (s Snapshot) Regions() []Region { return s.merged }
 
 func (s Snapshot) merge() []Region {
@@ -120,7 +119,7 @@ func mergeRegion(reports []Report) Region {
 	takes, drains := false, false
 	models := map[ModelName]ModelStatus{}
 	for _, r := range reports {
-		if newest.Heard.Sub(r.Heard) > agentLapse {
+		if newest.Heard.Sub(r.Heard) > agentTimeout {
 			continue
 		}
 		takes = takes || !r.Status.Draining && !r.Status.Stopping
@@ -140,15 +139,14 @@ func mergeRegion(reports []Report) Region {
 	return out
 }
 
-// mergeModel adds up two agents' words on one pool. It is commutative and
-// associative but for ties between equal slot counts of different pools, where
-// the higher PoolID wins so that the order of agents does not matter.
+// mergeModel combines two agents' statuses for one model. On equal slot counts
+// the higher PoolID wins, so that the order of agents does not matter.
 func mergeModel(a, b ModelStatus) ModelStatus {
 	if b.Slots > a.Slots || b.Slots == a.Slots && b.PoolID > a.PoolID {
 		a, b = b, a
 	}
-	a.InFlight = addUp(a.InFlight, b.InFlight)
-	a.Queued = addUp(a.Queued, b.Queued)
+	a.InFlight = saturatingAdd(a.InFlight, b.InFlight)
+	a.Queued = saturatingAdd(a.Queued, b.Queued)
 	a.Arrivals += b.Arrivals
 	a.Completions += b.Completions
 	a.Wait = max(a.Wait, b.Wait)
@@ -157,8 +155,9 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	return a
 }
 
-// addUp saturates: a sum that wrapped would make the fullest region look empty.
-func addUp(a, b uint32) uint32 {
+// saturatingAdd avoids wraparound, which would make the busiest region look
+// idle.
+func saturatingAdd(a, b uint32) uint32 {
 	if sum := a + b; sum >= a {
 		return sum
 	}

@@ -6,24 +6,26 @@ import "time"
 // Version N reads N-1 and N+1: fields are only added.
 const ProtocolVersion = 1
 
-// StatusEvery is how often an agent sends its status, whether or not it changed:
-// constant work, whose absence is what directors judge by.
+// StatusEvery is the agent's heartbeat interval. The status is sent even if
+// unchanged, so the work is constant and directors can treat silence as
+// failure.
 const StatusEvery = 500 * time.Millisecond
 
-// SecondHand is how old a status is at least that did not come from its own region. What
-// others hold may be a dead region's last word, and its age is theirs to say, by a clock that
-// may have stood still with their machine. Five missed statuses are no sign of life to any
-// director, so that only who is heard or asked itself is taken for alive.
+// SecondHand is the minimum age assigned to a status relayed from outside its
+// region. It may be the last status of a dead region, and the relay's clock may
+// have been suspended with its machine. No director treats a status five
+// intervals old as a sign of life, so only direct contact proves liveness.
 const SecondHand = 5 * StatusEvery
 
-// SlotsSource says where a number of slots comes from, from firm to guessed.
+// SlotsSource is the origin of a slot count, ordered from most to least
+// certain.
 type SlotsSource uint8
 
 // Sources of a slot count.
 const (
-	SlotsConfigured SlotsSource = iota + 1 // the operator said so
-	SlotsReported                          // the pod's own metrics say so
-	SlotsLearned                           // estimated from latency against in-flight
+	SlotsConfigured SlotsSource = iota + 1 // set by the operator
+	SlotsReported                          // reported by the pod
+	SlotsLearned                           // estimated from latency under load
 )
 
 // String is the source's name in logs, metrics and the admin API.
@@ -40,23 +42,23 @@ func (s SlotsSource) String() string {
 	}
 }
 
-// Status is what one agent says of its region. It is immutable once published.
-// Order between two of the same agent is (Epoch, Version).
+// Status is an agent's report on its region. It is immutable once published.
+// One agent's statuses are ordered by (Epoch, Version).
 type Status struct {
 	Agent     AgentID
 	Region    ID
-	Epoch     uint64 // rises with each start of the agent
-	Version   uint64 // rises with each status of an epoch
+	Epoch     uint64 // increases with each start of the agent
+	Version   uint64 // increases with each status within an epoch
 	Protocol  uint32
 	Location  Location
 	Endpoints []Endpoint
 	Models    []ModelStatus // sorted by Name
-	Draining  bool          // an operator drains the region
-	// Stopping says that the agent is ending: it takes no new clients, as when it
-	// drains, but it is no operator's word and ends in silence.
+	Draining  bool          // an operator has drained the region
+	// Stopping is set while the agent shuts down. As in a drain it gets no new
+	// clients, but its heartbeats are expected to end.
 	Stopping bool
-	// ConfigHash is a hash of API keys and routes, so that agents of one region
-	// (and an operator) can see that they serve the same.
+	// ConfigHash is a hash of API keys and routes, for detecting configuration
+	// drift between the agents of a region.
 	ConfigHash uint64
 	// TicketKey is the public key to which redirectors encrypt tickets. It is empty
 	// if the agent cannot open them.
@@ -65,7 +67,7 @@ type Status struct {
 	ExtraPaths []string `json:",omitempty"`
 }
 
-// Newer reports whether s replaces old of the same agent.
+// Newer reports whether s supersedes old, a status from the same agent.
 func (s *Status) Newer(old *Status) bool {
 	if old == nil {
 		return true
@@ -73,7 +75,7 @@ func (s *Status) Newer(old *Status) bool {
 	return s.Epoch > old.Epoch || s.Epoch == old.Epoch && s.Version > old.Version
 }
 
-// Model finds the status of a model, nil if the agent does not know it.
+// Model returns the status of a model, or nil if the agent does not report it.
 func (s *Status) Model(name ModelName) *ModelStatus {
 	for i := range s.Models {
 		if s.Models[i].Name == name {
@@ -83,24 +85,24 @@ func (s *Status) Model(name ModelName) *ModelStatus {
 	return nil
 }
 
-// ModelStatus is one model's pool as one agent sees it. Pods and slots are the
-// pool's; in-flight, queued and the counters are this agent's own, so that
-// several agents of a region add up.
+// ModelStatus is one agent's view of one model's pool. Pods and slots cover the
+// whole pool. Request counts cover only this agent, so they can be summed over
+// a region's agents.
 type ModelStatus struct {
 	Name        ModelName
-	Host        string // DNS label that the operator gave it, empty for Name.Label()
+	Host        string // configured DNS label; empty means Name.Label()
 	Fingerprint Fingerprint
 	PoolID      uint64 // hash of the pods' IDs: two agents with one PoolID see the same pods
 	Pods        PodCounts
-	Slots       MilliSlots // of pods that take requests
+	Slots       MilliSlots // total over the pods in rotation
 	SlotsSource SlotsSource
-	InFlight    uint32 // own requests on pods
-	Queued      uint32 // own requests waiting for a pod
-	Wait        Micros // expected time in queue of a request that comes now
-	TTFT        Micros // recent time to first byte on pods, without queue
-	Residence   Micros // recent time for which a request holds a slot, 0 if not known
-	Arrivals    uint64 // own, since the epoch began
-	Completions uint64 // own, since the epoch began
+	InFlight    uint32 // this agent's requests on pods
+	Queued      uint32 // this agent's requests waiting for a slot
+	Wait        Micros // expected queue time of a new request
+	TTFT        Micros // recent time to first byte, excluding queue time
+	Residence   Micros // recent service time (how long a request holds a slot); 0 if unknown
+	Arrivals    uint64 // at this agent, since it started
+	Completions uint64 // at this agent, since it started
 }
 
 // PodCounts counts a pool's pods by state.
@@ -111,19 +113,19 @@ type PodCounts struct {
 // Taking is the number of pods that take new requests.
 func (c PodCounts) Taking() int { return int(c.Ready) + int(c.Warming) }
 
-// SpillRow tells the gateways of one region where requests for one model go
-// that cannot be served there, and how much of what arrives there belongs
-// elsewhere by now.
+// SpillRow is the spillover plan for one region and model: where its gateways
+// send requests that they cannot serve, and what share of its clients should
+// move elsewhere.
 type SpillRow struct {
 	Source  ID
 	Model   ModelName
 	Targets []SpillTarget // best first
 	// Lifetime is how long after its receipt the row may be used.
 	Lifetime time.Duration
-	// Leave is the share of the region's load that the plan has elsewhere by now; the
-	// gateway closes that share of its clients' connections gently.
+	// Leave is the share of the region's load that the plan now assigns
+	// elsewhere. The gateway gracefully closes that share of client connections.
 	Leave Permille
-	// Table is the hash of the routing table that the row is cut from.
+	// Table is the hash of the routing table that the row was derived from.
 	Table uint64
 }
 
@@ -131,7 +133,7 @@ type SpillRow struct {
 type SpillTarget struct {
 	Region   ID
 	Endpoint Endpoint
-	// Budget is how much this source may send there beyond what it has had in flight
-	// there since before the row was made.
+	// Budget is the load that the source may send to this target, in addition to
+	// requests already in flight there when the row was computed.
 	Budget MilliSlots
 }

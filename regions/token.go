@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Bearer is the token of an Authorization field: "Bearer TOKEN", whose first word
-// may be written in any case (RFC 9110 section 11.1). It is false for other schemes.
+// Bearer extracts the token from an Authorization header. The scheme is
+// case-insensitive (RFC 9110 section 11.1). ok is false for other schemes.
 func Bearer(authorization string) (token string, ok bool) {
 	scheme, token, _ := strings.Cut(authorization, " ")
 	if !strings.EqualFold(scheme, "Bearer") {
@@ -16,10 +16,10 @@ func Bearer(authorization string) (token string, ok bool) {
 	return strings.TrimSpace(token), true
 }
 
-// Token is a secret that callers show as a bearer token. Only its hash is kept.
+// Token verifies a bearer token. It stores only the secret's hash.
 type Token struct{ sum [sha256.Size]byte }
 
-// NewToken makes a token of a secret, nil of an empty one.
+// NewToken returns a Token for secret, or nil if secret is empty.
 func NewToken(secret string) *Token {
 	if secret == "" {
 		return nil
@@ -27,10 +27,10 @@ func NewToken(secret string) *Token {
 	return &Token{sha256.Sum256([]byte(secret))}
 }
 
-// Shown reports whether an Authorization field has the token. Hashes of equal length
-// are compared, so that the time tells nothing of it.
+// Shown reports whether an Authorization header carries the token. It compares
+// hashes in constant time, so timing reveals nothing about the secret.
 func (t *Token) Shown(authorization string) bool {
-	said, ok := Bearer(authorization)
-	sum := sha256.Sum256([]byte(said))
+	presented, ok := Bearer(authorization)
+	sum := sha256.Sum256([]byte(presented))
 	return subtle.ConstantTimeCompare(sum[:], t.sum[:]) == 1 && ok
 }

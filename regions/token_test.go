@@ -4,13 +4,13 @@ import "testing"
 
 func TestToken(t *testing.T) {
 	token := NewToken("s3cret")
-	for said, want := range map[string]bool{
+	for presented, want := range map[string]bool{
 		"Bearer s3cret": true, "bearer s3cret": true, "BEARER   s3cret ": true,
 		"": false, "s3cret": false, "Bearer": false, "Bearer ": false, "Bearer s3cre": false, "Bearer s3crett": false,
 		"Basic s3cret": false, "Bearers3cret": false,
 	} {
-		if got := token.Shown(said); got != want {
-			t.Errorf("%q: %v", said, got)
+		if got := token.Shown(presented); got != want {
+			t.Errorf("%q: %v", presented, got)
 		}
 	}
 	if NewToken("") != nil {

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// Micros is a time span in microseconds, the unit of every decided duration.
+// Micros is a duration in microseconds, the unit of time in routing decisions.
 type Micros int64
 
-// MicrosOf converts a duration, cutting below a microsecond.
+// MicrosOf converts d, truncating it to whole microseconds.
 func MicrosOf(d time.Duration) Micros { return Micros(d / time.Microsecond) }
 
-// Duration converts back, saturating.
+// Duration converts m to a time.Duration, saturating on overflow.
 func (m Micros) Duration() time.Duration {
 	if m > math.MaxInt64/1000 {
 		return math.MaxInt64
@@ -23,11 +23,11 @@ func (m Micros) Duration() time.Duration {
 // sequence that a pod runs at a time; as demand it is slot-seconds per second.
 type MilliSlots int64
 
-// Slots converts whole slots.
+// Slots converts a number of whole slots to MilliSlots.
 func Slots(n int) MilliSlots { return MilliSlots(n) * 1000 }
 
-// Permille is a share in thousandths.
+// Permille is a fraction in thousandths.
 type Permille int32
 
-// Whole is the share of everything.
+// Whole is 100%.
 const Whole Permille = 1000

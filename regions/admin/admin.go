@@ -1,6 +1,6 @@
-// Package admin is the frame of a daemon's admin API: JSON over HTTP, with
-// /metrics and /healthz beside it, closed to web pages and, without a token, to
-// other machines.
+// Package admin implements the HTTP server behind the daemons' admin APIs: JSON
+// handlers, /metrics and /healthz. It rejects cross-site browser requests, and
+// listens only on loopback unless it has TLS and a token.
 package admin
 
 import (
@@ -25,49 +25,51 @@ import (
 )
 
 const (
-	// requestTime bounds reading a request and writing its answer: all are small.
-	requestTime = 10 * time.Second
+	// requestTimeout bounds reading a request and writing its response. Both are
+	// small.
+	requestTimeout = 10 * time.Second
 
 	// maxBody bounds a request's body in bytes; the largest is an override.
 	maxBody = 64 << 10
 )
 
-// Handler answers one call with a value that becomes JSON, or with an error. An
-// [Error] chooses the status, any other is 500.
+// Handler handles an admin request and returns a value to encode as JSON. An
+// [Error] sets the HTTP status; any other error yields 500.
 type Handler func(r *http.Request) (any, error)
 
-// Error is an error with the HTTP status to answer with.
+// Error is an error with an HTTP response status.
 type Error struct {
 	Status int
 	Err    error
 }
 
-// Error is the message for the caller.
+// Error returns the message sent to the caller.
 func (e *Error) Error() string { return e.Err.Error() }
 
-// Unwrap gives the error itself.
+// Unwrap returns the underlying error.
 func (e *Error) Unwrap() error { return e.Err }
 
-// NotFound says that what the path or a parameter names is not there.
+// NotFound returns an error with status 404.
 func NotFound(format string, args ...any) error {
 	return &Error{http.StatusNotFound, fmt.Errorf(format, args...)}
 }
 
-// Invalid says that the call itself can't be understood.
+// Invalid returns an error with status 400.
 func Invalid(format string, args ...any) error {
 	return &Error{http.StatusBadRequest, fmt.Errorf(format, args...)}
 }
 
-// Mux is the admin API's routes.
+// Mux authenticates and routes admin API requests.
 type Mux struct {
 	mux   *http.ServeMux
 	log   *slog.Logger
 	tls   *livetls.Config
-	token atomic.Pointer[regions.Token] // nil if none is asked for
+	token atomic.Pointer[regions.Token] // nil if no token is required
 }
 
-// NewMux is open to this machine until [Mux.Set] says otherwise. It has /metrics of the registry and /healthz, which is 200 while check
-// returns nil and else 503 with the error.
+// NewMux returns a Mux that serves registry at /metrics and the result of check
+// at /healthz (200, or 503 with the error). It has no token or TLS until
+// [Mux.Set].
 func NewMux(registry *prometheus.Registry, check func() error, log *slog.Logger) *Mux {
 	m := &Mux{mux: http.NewServeMux(), log: log, tls: livetls.New(nil)}
 	m.mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry}))
@@ -81,7 +83,7 @@ func NewMux(registry *prometheus.Registry, check func() error, log *slog.Logger)
 	return m
 }
 
-// Handle adds a call; the pattern is that of [http.ServeMux].
+// Handle registers h for an [http.ServeMux] pattern.
 func (m *Mux) Handle(pattern string, h Handler) {
 	m.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
@@ -103,11 +105,11 @@ func (m *Mux) Handle(pattern string, h Handler) {
 	})
 }
 
-// ServeHTTP refuses who lacks the token and what a web page in an operator's
-// browser could send, and serves the rest. A page can reach loopback ports in two
-// ways: by a name of its own that resolves to them, which shows in Host, and by a
-// cross-site form, which cannot set the content type to JSON. /healthz needs no
-// token: kubelets ask it, and it tells no more than that all is well or why not.
+// ServeHTTP rejects requests that lack the token or could come from a web page
+// in an operator's browser. A page can reach loopback ports by DNS rebinding,
+// which shows in the Host header, or by a cross-site form, which cannot send a
+// JSON content type. /healthz needs no token, because kubelets call it and it
+// reveals only the daemon's health.
 func (m *Mux) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	token := m.token.Load()
 	if token != nil && r.URL.Path != "/healthz" && !token.Shown(r.Header.Get("Authorization")) {
@@ -115,8 +117,8 @@ func (m *Mux) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "send the admin token as Authorization: Bearer TOKEN", http.StatusUnauthorized)
 		return
 	}
-	// A page can't know the token, and names are what certificates are for.
-	if token == nil && !addressed(r.Host) {
+	// A token already defeats DNS rebinding, and TLS clients need host names.
+	if token == nil && !isIPOrLocalhost(r.Host) {
 		http.Error(w, "without a token, the admin API requires an IP address or localhost in the Host header", http.StatusForbidden)
 		return
 	}
@@ -127,19 +129,18 @@ func (m *Mux) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.mux.ServeHTTP(w, r)
 }
 
-// Check is the error of changing over to o while the API is served.
+// Check returns an error if o cannot be applied to the running server.
 func (m *Mux) Check(o Options) error {
 	return errors.Join(o.Check(), m.tls.Allows(o.TLS))
 }
 
-// Set changes over to the token and certificate of o, which [Mux.Check] must
-// allow.
+// Set applies the token and certificate of o, which must pass [Mux.Check].
 func (m *Mux) Set(o Options) {
 	m.tls.Set(o.TLS)
 	m.token.Store(regions.NewToken(o.Token))
 }
 
-func addressed(host string) bool {
+func isIPOrLocalhost(host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
 	}
@@ -147,8 +148,8 @@ func addressed(host string) bool {
 	return err == nil || host == "localhost"
 }
 
-// Read decodes a call's body into v. Unknown fields are refused, so that a
-// misspelt one does not pass in silence.
+// Read decodes a JSON request body into v. It rejects unknown fields, so that
+// typos are not silently ignored.
 func Read(r *http.Request, v any) error {
 	d := json.NewDecoder(r.Body)
 	d.DisallowUnknownFields()
@@ -161,13 +162,13 @@ func Read(r *http.Request, v any) error {
 // Serve serves the API on l until ctx ends.
 func (m *Mux) Serve(ctx context.Context, l net.Listener) error {
 	s := &http.Server{
-		Handler: m, ReadTimeout: requestTime, WriteTimeout: requestTime, IdleTimeout: requestTime,
+		Handler: m, ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, IdleTimeout: requestTimeout,
 		ErrorLog: slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
 	}
 	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
 	defer stop()
 	if m.tls.On() {
-		l = tls.NewListener(l, m.tls.Server("http/1.1")) // little is asked here
+		l = tls.NewListener(l, m.tls.Server("http/1.1")) // too little traffic to need HTTP/2
 	}
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("admin API on %s: %w", l.Addr(), err)
@@ -175,8 +176,8 @@ func (m *Mux) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-// CheckAddress refuses an address that other machines can reach: without TLS
-// and a token the admin API is for this machine only.
+// CheckAddress returns an error unless address is a loopback IP:port, as
+// required for an admin API without TLS and a token.
 func CheckAddress(address string) error {
 	ap, err := netip.ParseAddrPort(address)
 	if err != nil {

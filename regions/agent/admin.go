@@ -12,13 +12,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/signals"
 )
 
-// adminPod is a pod in the admin API. What the pod does not say of itself is left
-// out.
+// adminPod is a pod in the admin API. Values that the pod does not report are
+// omitted.
 type adminPod struct {
 	ID       string `json:"id"`
 	Model    string `json:"model"`
 	State    string `json:"state"`
-	Why      string `json:"why,omitempty"` // it is ejected
+	Why      string `json:"why,omitempty"` // reason for the ejection
 	InFlight int    `json:"in_flight"`
 	Slots    int    `json:"slots"`
 	Source   string `json:"slots_source,omitempty"`
@@ -35,7 +35,7 @@ type adminPod struct {
 	Engine  string   `json:"engine,omitempty"` // on the OpenAI port
 }
 
-// adminPods are the pods of the pool with what is known of them beside it.
+// adminPods lists the pool's pods with their latest metrics.
 func (a *Agent) adminPods() []adminPod {
 	out := []adminPod{}
 	for _, p := range a.pool.Pods() {
@@ -104,7 +104,7 @@ type adminModel struct {
 }
 
 func (a *Agent) adminMux() *admin.Mux {
-	m := admin.NewMux(a.opts.Registry, a.check, a.log)
+	m := admin.NewMux(a.opts.Registry, a.checkLiveness, a.log)
 	m.Handle("GET /api/v1/pods", func(*http.Request) (any, error) { return a.adminPods(), nil })
 	m.Handle("GET /api/v1/engines", func(*http.Request) (any, error) { return a.adminEngines(), nil })
 	m.Handle("GET /api/v1/models", func(*http.Request) (any, error) {
@@ -136,9 +136,9 @@ func (a *Agent) adminMux() *admin.Mux {
 	return m
 }
 
-// check is the daemon's own state: it runs until it is told to end. Whether
-// the region serves is another question, answered by /v2/health/ready.
-func (a *Agent) check() error {
+// checkLiveness backs /healthz, and fails once shutdown has begun. Whether the
+// region can serve is reported separately by /v2/health/ready.
+func (a *Agent) checkLiveness() error {
 	if at := a.stopped.Load(); at != 0 {
 		return errors.New("stopping since " + time.Unix(0, at).UTC().Format(time.RFC3339))
 	}

@@ -28,7 +28,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/spill"
 )
 
-// Agent is a region's daemon. Make it with [New], then [Agent.Run] it once.
+// Agent is a region's daemon. Create it with [New] and call [Agent.Run] once.
 type Agent struct {
 	opts    Options
 	log     *slog.Logger
@@ -44,24 +44,24 @@ type Agent struct {
 	tls     *livetls.Config
 	admin   *admin.Mux
 
-	listeners []net.Listener
-	private   net.Listener // the admin API's, nil if there is none
-	asked     net.Listener // for directors that read who the clients are
+	listeners     []net.Listener
+	adminListener net.Listener // nil if the admin API is disabled
+	statsListener net.Listener // serves client statistics to directors
 
 	clients    *clients.Table
 	tickets    *tickets // nil if standalone
 	extraPaths atomic.Pointer[[]string]
 	queueWaits atomic.Pointer[map[regions.ModelName]time.Duration]
 
-	drain    atomic.Pointer[drain]
-	ordered  atomic.Pointer[drain] // by an operator's word to the fleet; nil if none
-	farewell atomic.Pointer[farewell]
-	stopped  atomic.Int64  // when the agent was told to end, Unix ns; 0 if not yet
-	news     chan struct{} // holds one wake-up of the publisher
-	killed   chan struct{}
-	kill     sync.Once
+	drain         atomic.Pointer[drain]
+	drainOverride atomic.Pointer[drain] // drain set by a fleet-wide override; nil if none
+	shutdown      atomic.Pointer[shutdownTimeouts]
+	stopped       atomic.Int64  // start of shutdown in Unix ns; 0 while running
+	publishNow    chan struct{} // wakes the status publisher; capacity 1
+	killed        chan struct{}
+	kill          sync.Once
 
-	facts atomic.Pointer[scale.Facts] // what the demand is made from; nil before the first count
+	facts atomic.Pointer[scale.Facts] // inputs of the demand metric; nil until first collected
 
 	inventory     *inventory.Inventory
 	catalog       atomic.Pointer[catalog] // replaced under podsMu
@@ -72,24 +72,24 @@ type Agent struct {
 	podsMu  sync.Mutex
 	removed map[regions.ModelName]bool // models that reloads have removed; guarded by podsMu
 	pods    *discovery.Union           // guarded by podsMu
-	peers   map[string]word            // of the region's other agents, by name; guarded by podsMu
+	peers   map[string]peerReport      // loads of the region's other agents, by name; guarded by podsMu
 }
 
-// New makes an agent and binds its addresses, so that they are known and an
-// address that is taken is an error here. It starts nothing.
+// New creates an agent and binds its listeners, so that address conflicts are
+// reported here. Nothing runs until [Agent.Run].
 func New(o Options) (*Agent, error) {
 	if err := o.complete(); err != nil {
 		return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
 	}
 	a := &Agent{
 		opts: o, log: o.Logger.With("component", "agent", "region", o.Region),
-		news: make(chan struct{}, 1), killed: make(chan struct{}), peers: map[string]word{},
+		publishNow: make(chan struct{}, 1), killed: make(chan struct{}), peers: map[string]peerReport{},
 		newSources: make(chan []discovery.Source, 1), sourcesKey: o.SourcesKey, removed: map[regions.ModelName]bool{},
 	}
 	a.drain.Store(&drain{})
 	a.extraPaths.Store(&o.ExtraPaths)
 	a.queueWaits.Store(&o.Admit.Waits)
-	a.farewell.Store(&farewell{o.Linger, o.Grace})
+	a.shutdown.Store(&shutdownTimeouts{o.Linger, o.Grace})
 	if err := a.assemble(); err != nil {
 		return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
 	}
@@ -101,7 +101,7 @@ func New(o Options) (*Agent, error) {
 }
 
 func (a *Agent) bind() error {
-	ctx := context.Background() // binding does not wait
+	ctx := context.Background() // binding does not block
 	for _, address := range a.opts.Listen {
 		l, err := a.opts.ListenStream(ctx, "tcp", address)
 		if err != nil {
@@ -116,7 +116,7 @@ func (a *Agent) bind() error {
 	if err != nil {
 		return fmt.Errorf("admin API: %w", err)
 	}
-	a.private = l
+	a.adminListener = l
 	return nil
 }
 
@@ -124,8 +124,8 @@ func (a *Agent) closeListeners() {
 	for _, l := range a.listeners {
 		_ = l.Close()
 	}
-	if a.private != nil {
-		_ = a.private.Close()
+	if a.adminListener != nil {
+		_ = a.adminListener.Close()
 	}
 	if a.gossip != nil {
 		a.gossip.Kill()
@@ -143,8 +143,8 @@ func (a *Agent) Addrs() []netip.AddrPort {
 	return out
 }
 
-// Kill ends the agent as a crash would: sockets are closed at once, nobody is
-// told. [Agent.Run] then returns.
+// Kill simulates a crash: it closes all sockets without notifying peers.
+// [Agent.Run] then returns.
 func (a *Agent) Kill() {
 	a.kill.Do(func() {
 		close(a.killed)

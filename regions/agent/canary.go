@@ -12,21 +12,22 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
-// Canary says how often a pod whose requests don't show that it serves is asked to
-// generate one token, and from what text. Every 0 asks for none.
+// Canary configures synthetic inference probes. A pod that has served no
+// request for Every must generate one token from Text. Zero Every disables
+// them.
 type Canary struct {
 	Every time.Duration
 	Text  string
 }
 
-// canary has pods generate a token.
+// canary is a probe.Prober that makes a pod generate one token.
 type canary struct {
 	generate func(context.Context, regions.Pod, regions.ModelName, string) (regions.Sight, error)
 	full     func(regions.PodID) bool
 	text     string
 	log      *slog.Logger
-	warned   sync.Map // models of which it was said that no canary can be made
-	good     sync.Map // models whose canaries some pod has answered well
+	warned   sync.Map // models for which an inconclusive canary was logged
+	good     sync.Map // models whose canary has succeeded on some pod
 }
 
 // Probe implements probe.Prober.
@@ -39,15 +40,15 @@ func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.Model
 		c.good.Store(model, true)
 	}
 	if refused, ok := errors.AsType[*triton.StatusError](err); ok && refused.Status == http.StatusBadRequest {
-		// Triton answers so to a question that it can't take, and also for a backend
-		// that has died. A question that another pod has taken is the former no more.
+		// Triton returns 400 both for an invalid request and for a dead backend.
+		// If the same request has succeeded before, it is valid.
 		if _, good := c.good.Load(model); good {
 			sight = regions.SawNotReady
 		}
 	}
 	if sight == 0 && ctx.Err() == nil {
-		// Once for each model: what it lacks it lacks on all pods.
-		if _, said := c.warned.LoadOrStore(model, true); !said {
+		// Warn once per model, since the cause applies to all of its pods.
+		if _, seen := c.warned.LoadOrStore(model, true); !seen {
 			c.log.Warn("canary probe was inconclusive", "pod", pod.ID, "model", model, "error", err)
 		}
 	}

@@ -86,7 +86,7 @@ func (a *Agent) applyLocked(configured []Model) {
 	}
 	slices.Sort(c.names)
 	a.catalog.Store(c)
-	a.retellLocked()
+	a.reapplyPeersLocked()
 	a.signals.SetPods(c.Pods)
 	a.proxy.Keep(c.Pods)
 	a.runner.SetPods(c.Pods) // last, because it reports to the others

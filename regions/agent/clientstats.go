@@ -14,9 +14,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 )
 
-// arrived counts a client's request by where it comes from, and how far that is where the
-// client's own connection says so.
-func (a *Agent) arrived(r *http.Request, req regions.Request, direct bool) {
+// recordArrival adds a request to the client statistics, with its RTT if the
+// client is connected directly.
+func (a *Agent) recordArrival(r *http.Request, req regions.Request, direct bool) {
 	var rtt regions.Micros
 	if direct {
 		rtt = clients.RTT(guard.Socket(r.Context()))
@@ -24,8 +24,9 @@ func (a *Agent) arrived(r *http.Request, req regions.Request, direct bool) {
 	a.clients.Arrived(a.opts.Now(), req.Client, req.Model, rtt)
 }
 
-// tell lets directors read who the clients are, until ctx ends.
-func (a *Agent) tell(ctx context.Context) error {
+// serveClientStats serves client statistics to directors over HTTP until ctx is
+// canceled.
+func (a *Agent) serveClientStats(ctx context.Context) error {
 	if a.opts.Countries != nil {
 		country, err := a.opts.Countries()
 		if err != nil {
@@ -33,10 +34,10 @@ func (a *Agent) tell(ctx context.Context) error {
 		}
 		a.clients.Locate(country)
 	}
-	const patience = 10 * time.Second
-	s := &http.Server{Handler: clients.Handler(a.clients, a.opts.Now), ReadTimeout: patience, WriteTimeout: patience, IdleTimeout: patience, ErrorLog: slog.NewLogLogger(a.log.Handler(), slog.LevelDebug)}
+	const timeout = 10 * time.Second
+	s := &http.Server{Handler: clients.Handler(a.clients, a.opts.Now), ReadTimeout: timeout, WriteTimeout: timeout, IdleTimeout: timeout, ErrorLog: slog.NewLogLogger(a.log.Handler(), slog.LevelDebug)}
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
-	if err := s.Serve(a.asked); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
+	if err := s.Serve(a.statsListener); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 		return err
 	}
 	return nil

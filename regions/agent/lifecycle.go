@@ -14,16 +14,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/heads"
 )
 
-// errKilled ends all parts of a killed agent.
+// errKilled is the cancellation cause after [Agent.Kill].
 var errKilled = errors.New("killed")
 
-// Run runs the agent until ctx is done or a part fails. When ctx is done it
-// leaves gracefully: it says that it stops, serves on for Linger while it asks its
-// clients' connections to go, takes no more requests, waits for its streams for up to Grace, and says goodbye.
+// Run runs the agent until ctx is canceled or a component fails. On
+// cancellation it shuts down gracefully: it announces that it is stopping,
+// keeps serving for Linger while asking clients to disconnect, stops accepting
+// requests, waits up to Grace for open streams, and leaves the gossip cluster.
 func (a *Agent) Run(ctx context.Context) error {
 	defer a.closeListeners()
 	defer a.proxy.CloseIdle()
-	// The parts outlive ctx: while the agent drains they go on.
+	// Components must outlive ctx, because they keep running during shutdown.
 	parts, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	g, parts := errgroup.WithContext(parts)
@@ -32,7 +33,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		about = append(about, "endpoint", a.opts.Endpoints[0].URL())
 		g.Go(func() error { return a.gossip.Run(parts) })
 		g.Go(func() error { return a.share(parts) })
-		g.Go(func() error { return a.tell(parts) })
+		g.Go(func() error { return a.serveClientStats(parts) })
 	}
 	g.Go(func() error { return a.runner.Run(parts) })
 	g.Go(func() error { return a.signals.Run(parts) })
@@ -46,14 +47,14 @@ func (a *Agent) Run(ctx context.Context) error {
 			return a.serve(l)
 		})
 	}
-	if a.private != nil {
-		g.Go(func() error { return a.admin.Serve(parts, a.private) })
+	if a.adminListener != nil {
+		g.Go(func() error { return a.admin.Serve(parts, a.adminListener) })
 	}
 	g.Go(func() error {
 		defer stop(nil)
 		select {
 		case <-ctx.Done():
-			return a.leave(parts)
+			return a.shutDown(parts)
 		case <-a.killed:
 			stop(errKilled)
 			return nil
@@ -74,11 +75,11 @@ func (a *Agent) serve(l net.Listener) error {
 	var err error
 	if a.tls.On() {
 		secure := heads.ListenTLS(l, a.server.TLSConfig, a.opts.Head.Time, a.log)
-		var hands sync.WaitGroup
-		hands.Go(secure.Run)
+		var handshakes sync.WaitGroup
+		handshakes.Go(secure.Run)
 		err = a.server.Serve(secure)
-		_ = secure.Close() // Serve has closed it, unless it did not begin
-		hands.Wait()
+		_ = secure.Close() // in case Serve returned without closing it
+		handshakes.Wait()
 	} else {
 		err = a.server.Serve(heads.Listen(l))
 	}
@@ -97,12 +98,12 @@ func (a *Agent) isKilled() bool {
 	}
 }
 
-// leave is the graceful end, in its order.
-func (a *Agent) leave(ctx context.Context) error {
+// shutDown performs the graceful shutdown described at [Agent.Run].
+func (a *Agent) shutDown(ctx context.Context) error {
 	a.stopped.Store(a.opts.Now().UnixNano())
-	last := *a.farewell.Load()
+	last := *a.shutdown.Load()
 	a.log.Info("stopping", "linger", last.linger, "grace", last.grace)
-	a.nudge()
+	a.requestPublish()
 	a.guard.LeaveAll(last.linger)
 	linger := time.NewTimer(last.linger)
 	defer linger.Stop()
@@ -123,5 +124,5 @@ func (a *Agent) leave(ctx context.Context) error {
 	return nil
 }
 
-// farewell is how long a stopping agent goes on; see Options.
-type farewell struct{ linger, grace time.Duration }
+// shutdownTimeouts holds the reloadable Options.Linger and Options.Grace.
+type shutdownTimeouts struct{ linger, grace time.Duration }

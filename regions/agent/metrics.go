@@ -19,9 +19,8 @@ var demandDesc = prometheus.NewDesc(
 	[]string{"model"}, nil,
 )
 
-// demand is the metric by which a region is scaled. While the demand is not
-// known the series are left out: Prometheus then has none to give, and an
-// autoscaler that gets none leaves the pods as they are.
+// demand collects the autoscaling metric. It omits the series while demand is
+// unknown, so that an autoscaler keeps the current replica count.
 type demand struct {
 	facts func() *scale.Facts
 	now   func() time.Time
@@ -34,15 +33,15 @@ func (d *demand) Describe(to chan<- *prometheus.Desc) { to <- demandDesc }
 func (d *demand) Collect(to chan<- prometheus.Metric) {
 	all, err := scale.Demand(d.facts(), d.now())
 	if err != nil {
-		return // an invalid metric would take all others of the answer with it
+		return // an invalid metric would fail the whole scrape
 	}
 	for _, s := range all {
 		to <- prometheus.MustNewConstMetric(demandDesc, prometheus.GaugeValue, float64(s.Demand)/1000, string(s.Model))
 	}
 }
 
-// questions counts what comes to the path of the status probe.
-func questions(r prometheus.Registerer) *prometheus.CounterVec {
+// newStatusProbeCounter registers the counter of incoming status probes.
+func newStatusProbeCounter(r prometheus.Registerer) *prometheus.CounterVec {
 	return promauto.With(r).NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_agent_status_questions_total",
 		Help: "Status probes from directors, by result: answered, malformed, refused, elsewhere " +
@@ -50,7 +49,7 @@ func questions(r prometheus.Registerer) *prometheus.CounterVec {
 	}, []string{"result"})
 }
 
-// resultOf is what became of a question, as the metric calls it.
+// resultOf returns the metric label for the result of a status probe.
 func resultOf(err error) string {
 	for _, x := range []struct {
 		is   error

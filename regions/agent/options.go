@@ -1,7 +1,7 @@
-// Package agent is the daemon of a region: it finds and probes the pods, takes
-// the clients' requests, sends each to the pod that is freest or, when no pod
-// here can take it, one hop on to another region, and tells the directors twice
-// a second how the region does.
+// Package agent implements a region's daemon. It discovers and probes pods,
+// balances client requests across them, spills requests over to another region
+// when no local pod can take them, and reports the region's status to the
+// directors twice a second.
 package agent
 
 import (
@@ -28,12 +28,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-// Options are what an agent is made from. Start with [DefaultOptions].
+// Options configure an [Agent]. Start with [DefaultOptions].
 type Options struct {
 	// Region is the region's name, and Location where it is.
 	Region   regions.ID
 	Location regions.Location
-	// Endpoints are where clients reach the region, the best first.
+	// Endpoints are the region's public addresses, in order of preference.
 	Endpoints []regions.Endpoint
 	// Models are those that the region is meant to serve. Pods may serve others
 	// too; see [regions.AnyModel].
@@ -54,66 +54,65 @@ type Options struct {
 	Listen []string
 	// Admin is the admin API.
 	Admin admin.Options
-	// TrustedProxies may say in X-Forwarded-For who the client is.
+	// TrustedProxies are the networks whose X-Forwarded-For headers are trusted.
 	TrustedProxies []netip.Prefix
 	Limits         proxy.Limits
-	// Admit bounds the lines in which requests wait for a free slot.
+	// Admit limits the queues in which requests wait for a slot.
 	Admit admit.Options
-	// Head bounds requests' heads and idle connections.
+	// Head limits request headers and idle connections.
 	Head gateway.HeadLimits
-	// Connections bound the gateway's connections; the trusted proxies are exempt
-	// beside those that are listed.
+	// Connections limits the gateway's connections. TrustedProxies are added to
+	// its exempt networks.
 	Connections guard.Limits
 	// TLS serves the gateway over TLS, with HTTP/2 by ALPN; nil serves plain HTTP,
 	// HTTP/1.1 and h2c.
 	TLS *tls.Config
-	// Keys are who may use the gateway; nil lets everybody in.
+	// Keys are the accepted API keys. Nil disables authentication.
 	Keys *keyring.Ring
-	// Balance is how a pod is chosen among those of a model, one of [balance.Names],
-	// unless the model has its own.
+	// Balance is the default balancing algorithm, one of [balance.Names].
 	Balance string
-	// Canary finds pods that say they are ready and do not generate.
+	// Canary configures synthetic inference probes, which find pods that report
+	// ready but do not generate.
 	Canary Canary
-	// FixedSlots learns no slots: a pod that reports none, and for which none are
-	// configured, keeps what it is taken to have.
+	// FixedSlots disables slot learning. A pod with neither reported nor
+	// configured slots keeps the default.
 	FixedSlots bool
-	// Gossip connects the agent to the fleet. Its Name is the agent's.
+	// Gossip connects the agent to the fleet. Gossip.Name is the agent's name.
 	Gossip gossip.Options
-	// Linger is how long a stopping agent goes on taking new requests after it
-	// has said that it drains: until clients have heard that they go elsewhere.
+	// Linger is how long the agent keeps accepting requests after announcing its
+	// shutdown, so that cached DNS answers can expire.
 	Linger time.Duration
-	// Grace is how long it then waits for the streams that it has.
+	// Grace is how long the agent waits for open streams after Linger.
 	Grace time.Duration
 	// SpillTLS is used towards https endpoints of other regions; nil trusts the
 	// system's roots.
 	SpillTLS *tls.Config
-	// ListenStream opens the gateway's listeners, and Dial connections to pods
-	// and other regions; nil uses the system's. A simulated network can stand
-	// between.
+	// ListenStream opens the gateway's listeners, and Dial connects to pods and
+	// other regions. Nil uses package net; simulations supply their own.
 	ListenStream func(ctx context.Context, network, address string) (net.Listener, error)
 	Dial         func(ctx context.Context, network, address string) (net.Conn, error)
-	// Countries gives what says in which country's cell an address is. Directors are told the
-	// clients by country of whom there are few elsewhere; with nil, of nowhere. It is called
-	// while the agent runs already, since it may take long.
+	// Countries loads a function that maps an address to its country, by which
+	// client statistics group low-traffic networks. If nil, those are reported
+	// without a location. It may be slow, so it is called after the agent has
+	// started.
 	Countries func() (func(netip.Addr) regions.CellID, error)
-	// Now is the clock; nil uses the system's.
+	// Now returns the current time. Nil means time.Now.
 	Now      func() time.Time
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
-	// Version is the program's, for Triton's server metadata.
+	// Version is the program version reported in KServe server metadata.
 	Version string
 }
 
-// Model is a model as the operator configures it.
+// Model is the configuration of one model.
 type Model struct {
 	Name regions.ModelName
-	Host string // its DNS label; empty to make it from the name
-	// Balance is how a pod is chosen for it; empty as for all models.
+	Host string // DNS label; derived from Name if empty
+	// Balance overrides [Options.Balance] for this model.
 	Balance string
-	// Affinity is what requests have in common that meet on one pod, if Balance is
-	// hash.
+	// Affinity selects the hash key if Balance is "hash".
 	Affinity regions.Affinity
-	// Route is what is done when a pod is lost.
+	// Route controls how requests recover when a pod is lost.
 	Route proxy.Route
 	// Base makes this a LoRA adapter of another model, whose slots and settings it
 	// shares. It is needed only if the engine does not mark its adapters.
@@ -137,9 +136,9 @@ type Upstream struct {
 	TLSPorts []string
 }
 
-// DefaultOptions are the defaults of all that has one. Linger is the default TTL
-// of DNS answers and a quarter, so that a cached answer has run out when the
-// region stops taking requests. Grace lets streams of ten minutes end.
+// DefaultOptions returns the defaults. Linger is 1.25 times the default DNS
+// TTL, so cached answers expire before the agent stops accepting requests.
+// Grace lets ten-minute streams finish.
 func DefaultOptions() Options {
 	return Options{
 		Limits:      proxy.DefaultLimits(),
@@ -153,7 +152,7 @@ func DefaultOptions() Options {
 	}
 }
 
-// balance is how a pod is chosen for a model.
+// balance returns the name of a model's balancing algorithm.
 func (o *Options) balance(name regions.ModelName) string {
 	for _, m := range o.Models {
 		if m.Name == name && m.Balance != "" {
@@ -163,7 +162,7 @@ func (o *Options) balance(name regions.ModelName) string {
 	return o.Balance
 }
 
-// balances are all that are configured.
+// balances returns the names of all configured balancing algorithms.
 func (o *Options) balances() []string {
 	out := []string{o.Balance}
 	for _, m := range o.Models {

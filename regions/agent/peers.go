@@ -10,46 +10,47 @@ import (
 )
 
 const (
-	// shareGap is the least time between two records of what this agent has on the
-	// pods. Ten agents of a region whose load changes all the time send each other
-	// 20 packets of 1 KB a second each, 1.8 MB/s in all, and each has 180 signatures
-	// a second to check, a hundredth of a core; two agents overfill a pod by what
-	// comes at one of them more than at the other within it.
+	// shareGap is the minimum interval between load reports to peer agents. With
+	// ten busy agents, each sends each peer 20 packets of 1 KB per second (1.8
+	// MB/s in total) and verifies 180 signatures per second (1% of a core). Two
+	// agents can overfill a pod by the difference in their arrivals during this
+	// interval.
 	shareGap = 50 * time.Millisecond
-	// shareSize is what of a record fits a packet. A larger one goes over a stream,
-	// and less often in proportion to its size, so that no region sends more bytes.
+	// shareSize is the largest report that fits in a packet. Larger reports use
+	// a stream and are sent proportionally less often, which bounds the
+	// bandwidth.
 	shareSize = 1000
-	// shareEvery is how often it is said again if it does not change: the pool
-	// believes it in full for four of them.
+	// shareEvery is how often an unchanged report is repeated. The pool gives a
+	// report full weight for four such intervals.
 	shareEvery = regions.StatusEvery
-	// shareAfter is for how long the news that nothing is left are repeated, lest a
-	// lost packet keep slots taken.
+	// shareAfter is how long an empty report is repeated, so that a lost packet
+	// does not leave slots counted as taken.
 	shareAfter = 4 * shareEvery
 )
 
-// sharing is when what is in flight is said to the other agents.
-type sharing struct {
-	news bool          // it changed since it was said
-	busy bool          // it was something
-	last time.Time     // when it was said
-	gap  time.Duration // from then until it may be said again
-	end  time.Time     // of repeating that it was nothing
+// shareSchedule decides when to send load reports to peer agents.
+type shareSchedule struct {
+	changed bool          // the load changed since the last report
+	busy    bool          // the last report had requests in flight
+	last    time.Time     // time of the last report
+	gap     time.Duration // minimum delay after the last report
+	end     time.Time     // when to stop repeating an empty report
 }
 
-// said notes that it was, in so many bytes.
-func (s *sharing) said(now time.Time, busy bool, size int) {
-	if s.news || busy {
+// markSent records that a report of size bytes was sent.
+func (s *shareSchedule) markSent(now time.Time, busy bool, size int) {
+	if s.changed || busy {
 		s.end = now.Add(shareAfter)
 	}
-	s.news, s.busy, s.last = false, busy, now
+	s.changed, s.busy, s.last = false, busy, now
 	s.gap = min(shareGap*time.Duration(1+size/shareSize), shareEvery)
 }
 
-// wait is how long from now it is to be said next; it is negative if it need not be
-// said again.
-func (s *sharing) wait(now time.Time) time.Duration {
+// wait returns the time until the next report, or a negative value if none is
+// needed.
+func (s *shareSchedule) wait(now time.Time) time.Duration {
 	switch {
-	case s.news:
+	case s.changed:
 		return max(0, s.last.Add(s.gap).Sub(now))
 	case s.busy || now.Before(s.end):
 		return max(0, s.last.Add(shareEvery).Sub(now))
@@ -58,10 +59,10 @@ func (s *sharing) wait(now time.Time) time.Duration {
 	}
 }
 
-// share tells the other agents of the region, if there are any, what this one has in
-// flight on each pod: as soon as that changes, and again while it is anything.
+// share sends this agent's per-pod in-flight counts to the region's other
+// agents, on every change and periodically while they are nonzero.
 func (a *Agent) share(ctx context.Context) error {
-	due := sharing{news: true} // a restarted agent's last word was another
+	due := shareSchedule{changed: true} // replace any report from before a restart
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -69,13 +70,13 @@ func (a *Agent) share(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-a.pool.Loaded():
-			due.news = true
+			due.changed = true
 		case <-timer.C:
 		}
 		now := a.opts.Now()
 		if due.wait(now) == 0 {
 			busy, size := a.sharePods()
-			due.said(now, busy, size)
+			due.markSent(now, busy, size)
 		}
 		if wait := due.wait(now); wait >= 0 {
 			timer.Reset(wait)
@@ -83,7 +84,8 @@ func (a *Agent) share(ctx context.Context) error {
 	}
 }
 
-// sharePods says what is in flight, if anything, and gives the size of that.
+// sharePods publishes one load report. It returns whether any request is in
+// flight, and the report's size in bytes.
 func (a *Agent) sharePods() (busy bool, size int) {
 	to := gossip.Audience{Role: gossip.RoleAgent, Region: a.opts.Region}
 	loads := a.pool.Loads()
@@ -100,14 +102,14 @@ func (a *Agent) sharePods() (busy bool, size int) {
 	return len(loads) > 0, len(payload)
 }
 
-// word is what another agent of the region has in flight, and when it was heard.
-type word struct {
-	loads []wire.PodLoad
-	heard time.Time
+// peerReport is a peer agent's in-flight counts and their time of receipt.
+type peerReport struct {
+	loads    []wire.PodLoad
+	received time.Time
 }
 
-// heardPeer takes what another agent of the region has in flight.
-func (a *Agent) heardPeer(r gossip.Received) {
+// handlePeerReport stores and applies a load report from a peer agent.
+func (a *Agent) handlePeerReport(r gossip.Received) {
 	_, loads, err := wire.DecodePods(r.Body.Payload)
 	if err != nil {
 		a.log.Warn("failed to decode pod loads from peer agent", "from", r.Body.Origin, "error", err)
@@ -115,34 +117,35 @@ func (a *Agent) heardPeer(r gossip.Received) {
 	}
 	a.podsMu.Lock()
 	defer a.podsMu.Unlock()
-	w := word{loads, r.Heard}
+	w := peerReport{loads, r.Heard}
 	a.peers[r.Body.Origin] = w
-	a.tellLocked(r.Body.Origin, w, a.podNamesLocked())
+	a.applyPeerLocked(r.Body.Origin, w, a.podNamesLocked())
 }
 
-// retellLocked tells the pool again what the others have, after the set of pods has
-// changed: a pod that is new here may be full of theirs.
-func (a *Agent) retellLocked() {
+// reapplyPeersLocked applies the stored peer reports after the pod set changes.
+// A pod that this agent has just discovered may already be full of peers'
+// requests.
+func (a *Agent) reapplyPeersLocked() {
 	names := a.podNamesLocked()
 	for agent, w := range a.peers {
-		a.tellLocked(agent, w, names)
+		a.applyPeerLocked(agent, w, names)
 	}
 }
 
-// tellLocked tells the pool what another agent has. Pods that are not known here, or
-// can't be told apart by their names there, are left out.
-func (a *Agent) tellLocked(agent string, w word, names map[uint32]regions.PodID) {
+// applyPeerLocked passes a peer's report to the pool. It skips pods that are
+// unknown here or whose ID hashes collide.
+func (a *Agent) applyPeerLocked(agent string, w peerReport, names map[uint32]regions.PodID) {
 	var out []regions.PodLoad
 	for _, l := range w.loads {
 		if id := names[l.Pod]; id != "" {
 			out = append(out, regions.PodLoad{Pod: id, Model: l.Model, InFlight: l.InFlight})
 		}
 	}
-	a.pool.SetPeers(w.heard, agent, out)
+	a.pool.SetPeers(w.received, agent, out)
 }
 
-// podNamesLocked are the pods by what they are called in records of loads; empty for
-// what is two pods' name.
+// podNamesLocked maps the hashes used in load reports to pod IDs. A hash shared
+// by two pods maps to "".
 func (a *Agent) podNamesLocked() map[uint32]regions.PodID {
 	out := map[uint32]regions.PodID{}
 	for _, p := range a.pods.Pods() {
@@ -156,11 +159,11 @@ func (a *Agent) podNamesLocked() map[uint32]regions.PodID {
 	return out
 }
 
-// peersKept is how long the word of an agent is kept that says nothing any more: the
-// pool has forgotten it by then.
+// peersKept is how long a silent peer's report is stored. The pool has expired
+// it by then.
 const peersKept = 10 * shareEvery
 
-// forgetPeers drops the word of agents that have left, at once, and that are silent.
+// forgetPeers drops the reports of peers that have left or gone silent.
 func (a *Agent) forgetPeers(now time.Time) {
 	a.podsMu.Lock()
 	defer a.podsMu.Unlock()
@@ -168,12 +171,12 @@ func (a *Agent) forgetPeers(now time.Time) {
 		return
 	}
 	for agent, w := range a.peers {
-		if now.Sub(w.heard) > peersKept {
+		if now.Sub(w.received) > peersKept {
 			delete(a.peers, agent)
 		}
 	}
 	for _, m := range a.gossip.Members() {
-		if _, told := a.peers[m.Name]; told && m.State == gossip.MemberLeft {
+		if _, known := a.peers[m.Name]; known && m.State == gossip.MemberLeft {
 			delete(a.peers, m.Name)
 			a.pool.ForgetPeer(m.Name)
 		}

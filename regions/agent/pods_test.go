@@ -142,7 +142,7 @@ func TestEjectionsAreExplained(t *testing.T) {
 		t.Errorf("no %s in %s", want, text)
 	}
 	var log strings.Builder
-	o := opinions{log: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+	o := ejectionLog{log: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {
 			return slog.Attr{}
 		}
@@ -152,7 +152,7 @@ func TestEjectionsAreExplained(t *testing.T) {
 	out := pool.PodInfo{ID: "a", Model: "llama", State: regions.PodEjected, Why: "it is slow", Until: now.Add(5 * time.Second)}
 	back := pool.PodInfo{ID: "a", Model: "llama", State: regions.PodWarming}
 	for _, pods := range [][]pool.PodInfo{{}, {out}, {out}, {back}, {back}, {out}, {}} {
-		o.tell(now, pods)
+		o.update(now, pods)
 	}
 	const ejected = `level=WARN msg="pod ejected" pod=a model=llama why="it is slow" for=5s` + "\n"
 	if want := ejected + `level=INFO msg="pod no longer ejected" pod=a model=llama state=warming` + "\n" + ejected; log.String() != want {

@@ -12,31 +12,30 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
 )
 
-// policy is who the gateway lets in.
+// policy returns the gateway's access policy.
 func (o *Options) policy() gateway.Policy {
 	return gateway.Policy{TrustedProxies: o.TrustedProxies, Keys: o.Keys, ExtraPaths: o.ExtraPaths}
 }
 
-// connections are the limits of connections, with who is exempt.
+// connections returns the connection limits, with trusted proxies exempt.
 func (o *Options) connections() guard.Limits {
 	l := o.Connections
 	l.Exempt = slices.Concat(l.Exempt, o.TrustedProxies)
 	return l
 }
 
-// Reload changes over to new options while requests go on: models, upstream
-// settings, extra paths, trusted proxies, API
-// keys, limits (but for Dial and heads), certificates, gossip keys, the admin API's token, Linger and
-// Grace. Requests that are under way end by what they began with. If anything in
-// them is wrong, or other data differs, nothing changes and the error says what.
+// Reload applies new options without interrupting requests, which finish under
+// the settings they started with. It can change models, upstream settings,
+// extra paths, trusted proxies, API keys, limits (except Limits.Dial and Head),
+// certificates, gossip keys, the admin token, Linger and Grace. If o is invalid
+// or differs in any other setting, Reload returns an error and changes nothing.
 //
-// What is code or keeps state is not compared, and stays as it was: Sources
-// (unless SourcesKey has changed),
-// SpillTLS, ListenStream, Dial, Now, Logger, Registry, Version, and what
-// [gossip.Options.Fixed] leaves out. Reload is not to be called twice at the same
-// time.
+// Functions and stateful values are neither compared nor replaced: Sources
+// (unless SourcesKey has changed), SpillTLS, ListenStream, Dial, Now, Logger,
+// Registry, Version, and the fields that [gossip.Options.Fixed] ignores. Reload
+// must not be called concurrently.
 func (a *Agent) Reload(o Options) error {
-	if err := errors.Join(o.complete(), a.fixed(&o)); err != nil {
+	if err := errors.Join(o.complete(), a.checkReloadable(&o)); err != nil {
 		return fmt.Errorf("agent of region %s: %w", a.opts.Region, err)
 	}
 	if !o.Standalone {
@@ -53,7 +52,7 @@ func (a *Agent) Reload(o Options) error {
 	a.proxy.SetLimits(o.Limits)
 	a.tls.Set(o.serverTLS())
 	a.admin.Set(o.Admin)
-	a.farewell.Store(&farewell{o.Linger, o.Grace})
+	a.shutdown.Store(&shutdownTimeouts{o.Linger, o.Grace})
 	return nil
 }
 
@@ -78,8 +77,9 @@ func (a *Agent) reloadModels(o *Options) {
 	}
 }
 
-// fixed is the error of options that can't change while the agent runs.
-func (a *Agent) fixed(o *Options) error {
+// checkReloadable returns an error naming the changed options that require a
+// restart.
+func (a *Agent) checkReloadable(o *Options) error {
 	var names []string
 	if !o.Standalone && !a.opts.Standalone {
 		names = a.opts.Gossip.Fixed(&o.Gossip)

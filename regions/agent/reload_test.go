@@ -53,14 +53,14 @@ type journal struct {
 
 // Write implements io.Writer for slog's JSON handler.
 func (j *journal) Write(line []byte) (int, error) {
-	var said struct{ Msg, Client string }
-	if err := json.Unmarshal(line, &said); err != nil {
+	var seen struct{ Msg, Client string }
+	if err := json.Unmarshal(line, &seen); err != nil {
 		return 0, err
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if said.Msg == "request" {
-		j.lines, j.client = j.lines+1, said.Client
+	if seen.Msg == "request" {
+		j.lines, j.client = j.lines+1, seen.Client
 	}
 	return len(line), nil
 }
@@ -128,7 +128,7 @@ func (s *secure) now() manners {
 		return n > before
 	}, "the request is in the log")
 	m.Admin, _ = s.get(s.adminURL("/api/v1/pods"))
-	f := s.farewell.Load()
+	f := s.shutdown.Load()
 	m.Linger, m.Last = f.linger, f.grace
 	return m
 }
@@ -195,7 +195,7 @@ func TestReloadChangesNothing(t *testing.T) {
 		"can change standalone mode":                 func(o *Options) { o.Standalone = true },
 		"can change which ports of pods":             func(o *Options) { o.Upstream.TLS = o.TLS },
 		"can change the default balancing algorithm": func(o *Options) { o.Balance = "round-robin" },
-		"unknown balancing algorithm \"random\"":                func(o *Options) { o.Models = []Model{{Name: "llama", Balance: "random"}} },
+		"unknown balancing algorithm \"random\"":     func(o *Options) { o.Models = []Model{{Name: "llama", Balance: "random"}} },
 		"can change request header limits":           func(o *Options) { o.Head.Size++ },
 		"can change the connect timeout":             func(o *Options) { o.Limits.Dial++ },
 		"can change queue limits":                    func(o *Options) { o.Admit.Bound++ },
@@ -216,7 +216,7 @@ func TestReloadChangesNothing(t *testing.T) {
 		if err := s.Reload(o); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "region eu-west") {
 			t.Errorf("error %v, want one with %q", err, want)
 		}
-		if f := s.farewell.Load(); f.linger != before.Linger {
+		if f := s.shutdown.Load(); f.linger != before.Linger {
 			t.Errorf("%s: and yet something changed", want)
 		}
 	}

@@ -242,8 +242,10 @@ func (s *site) end() error {
 	return s.err
 }
 
-func (s *site) url(path string) string      { return s.scheme + "://" + s.Addrs()[0].String() + path }
-func (s *site) adminURL(path string) string { return "http://" + s.private.Addr().String() + path }
+func (s *site) url(path string) string { return s.scheme + "://" + s.Addrs()[0].String() + path }
+func (s *site) adminURL(path string) string {
+	return "http://" + s.adminListener.Addr().String() + path
+}
 
 // do sends a request with fields given as name, value pairs, and reads the whole
 // answer.

@@ -8,10 +8,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/scale"
 )
 
-// count gathers what the demand is made from, out of the models' newest status.
-// What clients want of models that the region does not have is for other
-// regions to scale: no pods here would serve it.
-func (a *Agent) count(now time.Time, models []regions.ModelStatus) *scale.Facts {
+// scaleFacts collects the inputs of the demand metric. It ignores requests for
+// models that the region does not have, since more local pods would not serve
+// them.
+func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.Facts {
 	a.clients.Forget(now)
 	in, refused := a.proxy.SpilledIn(), a.proxy.Refused()
 	out, adapters := map[regions.ModelName]regions.MilliSlots{}, a.catalog.Load().Adapters
@@ -30,7 +30,8 @@ func (a *Agent) count(now time.Time, models []regions.ModelStatus) *scale.Facts 
 	return f
 }
 
-// foundAll reports whether every source has told what it finds, be it nothing.
+// foundAll reports whether every discovery source has emitted a pod set, even
+// an empty one.
 func (a *Agent) foundAll() bool {
 	a.podsMu.Lock()
 	defer a.podsMu.Unlock()

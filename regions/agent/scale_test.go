@@ -139,7 +139,7 @@ func TestDemandIsAbsentWhileUnknown(t *testing.T) {
 	regionstest.Eventually(t, patience, func() bool { return a.facts.Load() != nil }, "the agent counts")
 	none("before a source has told")
 	a.found(0, nil)
-	a.nudge()
+	a.requestPublish()
 	before := time.Now()
 	regionstest.Eventually(t, patience, func() bool { return a.facts.Load().At.After(before) }, "it counts again")
 	none("before the other source has told")

@@ -23,7 +23,7 @@ import (
 
 // TestSharing is when an agent says what it has in flight, step by step.
 func TestSharing(t *testing.T) {
-	s := sharing{news: true}
+	s := shareSchedule{changed: true}
 	for i, x := range []struct {
 		at   int // ms
 		news bool
@@ -53,13 +53,13 @@ func TestSharing(t *testing.T) {
 		{at: 11_651, wait: 0, size: 20},
 		{at: 12_151, wait: -1},
 	} {
-		s.news = s.news || x.news
+		s.changed = s.changed || x.news
 		wait := s.wait(at(x.at))
 		if want := time.Duration(x.wait) * time.Millisecond; wait != want && (x.wait >= 0 || wait >= 0) {
 			t.Errorf("step %d at %d ms: wait %v, want %v", i+1, x.at, wait, want)
 		}
 		if wait == 0 {
-			s.said(at(x.at), x.busy, x.size)
+			s.markSent(at(x.at), x.busy, x.size)
 		}
 	}
 }
@@ -151,9 +151,9 @@ func (c *crew) join(i int, id *fleet.Identity, roots *fleet.Roots, st regions.Po
 	found.Set(0, c.specs)
 	h := &hand{Agent: &Agent{
 		opts: Options{Region: "eu-west", Gossip: o, Now: time.Now}, log: slog.New(slog.DiscardHandler),
-		pods: found, peers: map[string]word{},
+		pods: found, peers: map[string]peerReport{},
 	}, crew: c}
-	o.OnRecord = h.heard
+	o.OnRecord = h.handleRecord
 	node, err := gossip.New(o)
 	if err != nil {
 		c.t.Fatal(err)
@@ -483,7 +483,7 @@ func TestPodThatIsFoundLater(t *testing.T) {
 			defer late.podsMu.Unlock()
 			late.pool.SetPods(time.Now(), pods)
 			late.pods.Set(0, pods)
-			late.retellLocked()
+			late.reapplyPeersLocked()
 			for _, p := range pods {
 				late.pool.SetState(time.Now(), p.ID, crewModel, regions.PodReady)
 			}

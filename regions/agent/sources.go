@@ -63,8 +63,8 @@ func (a *Agent) found(source int, pods []regions.Pod) {
 	a.applyLocked(a.catalog.Load().configured)
 }
 
-// reporter is a source of pods that has something to log and count. It is given
-// where to before it runs.
+// reporter is a discovery source that accepts a logger and metrics. Report is
+// called before the source runs.
 type reporter interface {
 	Report(log *slog.Logger, m *discovery.Metrics)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/voucher"
 )
 
-// spillover gives the proxy places in other regions.
+// spillover adapts a spill.Spiller to the proxy's interface.
 type spillover struct{ *spill.Spiller }
 
 // Spill implements place.Spiller.
@@ -26,18 +26,21 @@ func (s spillover) Spill(now time.Time, req regions.Request, must bool) (place.S
 	return nil, false
 }
 
-// vouch is the region's word for a request that goes to another.
-func (a *Agent) vouch(to regions.ID, req regions.Request) string {
+// issueVoucher signs a single-use token for a request that spills over to
+// another region.
+func (a *Agent) issueVoucher(to regions.ID, req regions.Request) string {
 	return voucher.Issue(a.gossip.Identity(), to, withClientName(req), a.opts.Now())
 }
 
-// spillTLS shows other regions' gateways the region's certificate, if they ask.
+// spillTLS returns the TLS config for spillover, which presents the region's
+// fleet certificate as its client certificate.
 func (a *Agent) spillTLS() *tls.Config {
 	c := a.opts.SpillTLS.Clone()
 	if c == nil {
 		c = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	// By this way it is shown whatever the peer says that it accepts.
+	// Unlike Certificates, the callback ignores the server's list of accepted
+	// CAs.
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		own := a.gossip.Identity().TLS()
 		return &own, nil
@@ -45,8 +48,9 @@ func (a *Agent) spillTLS() *tls.Config {
 	return c
 }
 
-// serverTLS asks clients for a certificate of the fleet. Those that have none are
-// clients all the same; browsers don't ask their users if none of theirs would do.
+// serverTLS returns the gateway's TLS config, which requests but does not
+// require a fleet client certificate. Browsers do not prompt unless they hold a
+// certificate from one of the listed CAs.
 func (o *Options) serverTLS() *tls.Config {
 	c := o.TLS.Clone()
 	if c != nil && !o.Standalone {
@@ -55,29 +59,30 @@ func (o *Options) serverTLS() *tls.Config {
 	return c
 }
 
-// guest checks the word of a region that has sent a request on. Where the region's
-// gateway has come by TLS to this one, rather than to a load balancer before it, it
-// has also shown its certificate, which must be that of who vouches.
-func (a *Agent) guest(vouchers *voucher.Checker) func(*http.Request, time.Time) (regions.Guest, error) {
+// spillVerifier returns a function that verifies the token of a spilled-in
+// request. If the connection has a client certificate, as it does unless a load
+// balancer terminates TLS, that must belong to the region that signed the
+// token.
+func (a *Agent) spillVerifier(vouchers *voucher.Checker) func(*http.Request, time.Time) (regions.Guest, error) {
 	roots := a.opts.Gossip.Roots
 	return func(r *http.Request, now time.Time) (regions.Guest, error) {
 		v, err := vouchers.Check(strings.Join(r.Header[proxy.SpillHeader], ","), now)
 		if err != nil || r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 			return v.Guest(), err
 		}
-		shown, err := roots.Verify(r.TLS.PeerCertificates[0].Raw, now)
+		peer, err := roots.Verify(r.TLS.PeerCertificates[0].Raw, now)
 		if err != nil {
 			return regions.Guest{}, err
 		}
-		if shown.Role != fleet.RoleRegion || shown.Name != string(v.From) {
-			return regions.Guest{}, fmt.Errorf("client certificate belongs to %s %q, but the spillover token is from region %q", shown.Role, shown.Name, v.From)
+		if peer.Role != fleet.RoleRegion || peer.Name != string(v.From) {
+			return regions.Guest{}, fmt.Errorf("client certificate belongs to %s %q, but the spillover token is from region %q", peer.Role, peer.Name, v.From)
 		}
 		return v.Guest(), nil
 	}
 }
 
-// leaveOver is the time in which the connections that a row asks to go do so, at a
-// moment of its own each: as long as rows hold, and time for the share to fall again as
-// the directors see the first of them gone. Their clients ask for the region's name
-// again, and come in a stream rather than all at once.
+// leaveOver is the period over which connections are closed when the plan moves
+// their clients elsewhere. It matches the lifetime of a spillover plan, and
+// gives directors time to lower the share as the first clients move. Clients
+// then re-resolve and reconnect gradually.
 const leaveOver = 30 * time.Second

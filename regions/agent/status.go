@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// status is what the agent says of its region now. Agent, epoch and version are
-// gossip's to add.
+// status builds the region's current status. Gossip fills in Agent, Epoch and
+// Version.
 func (a *Agent) status(models []regions.ModelStatus) regions.Status {
 	current := a.catalog.Load()
 	models = a.withAdapters(current, models)
@@ -27,13 +27,14 @@ func (a *Agent) status(models []regions.ModelStatus) regions.Status {
 	}
 }
 
-// respond gives what answers a director's questions for the region's status. What others ask
-// is counted, and logged for who looks for a director's mistake.
-func (a *Agent) respond() func(question string, now time.Time) []byte {
-	directors, asked := challenge.NewRespondent(a.opts.Region, a.opts.Gossip.Roots), questions(a.opts.Registry)
+// statusResponder returns the handler for directors' status probes. Rejected
+// probes are counted, and logged at debug level to help diagnose a
+// misconfigured director.
+func (a *Agent) statusResponder() func(question string, now time.Time) []byte {
+	directors, probes := challenge.NewRespondent(a.opts.Region, a.opts.Gossip.Roots), newStatusProbeCounter(a.opts.Registry)
 	return func(question string, now time.Time) []byte {
 		answer, err := directors.Respond(question, a.gossip, now)
-		asked.WithLabelValues(resultOf(err)).Inc()
+		probes.WithLabelValues(resultOf(err)).Inc()
 		if err != nil {
 			a.log.Debug("rejected status probe", "error", err)
 		}
@@ -41,19 +42,19 @@ func (a *Agent) respond() func(question string, now time.Time) []byte {
 	}
 }
 
-// publish renews what the agent says of its region, twice a second and at
-// once when pods or drain change; gossip sends it.
+// publish updates the region's status for gossip twice a second, and
+// immediately when a pod or the drain state changes.
 func (a *Agent) publish(ctx context.Context) error {
 	tick := time.NewTicker(regions.StatusEvery)
 	defer tick.Stop()
-	heard := opinions{log: a.log}
+	ejections := ejectionLog{log: a.log}
 	for {
 		now := a.opts.Now()
-		heard.tell(now, a.pool.Pods())
+		ejections.update(now, a.pool.Pods())
 		models := a.pool.Models(now, a.proxy.Waiting())
-		a.facts.Store(a.count(now, models))
+		a.facts.Store(a.scaleFacts(now, models))
 		if !a.opts.Standalone {
-			a.obey(now)
+			a.applyDrainOverride(now)
 			if err := a.gossip.PublishStatus(a.status(models)); err != nil {
 				a.log.Error("failed to publish status", "error", err)
 			}
@@ -65,16 +66,16 @@ func (a *Agent) publish(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-a.pool.Changed():
-		case <-a.news:
+		case <-a.publishNow:
 		case <-tick.C:
 		}
 	}
 }
 
-// nudge wakes the publisher.
-func (a *Agent) nudge() { wake(a.news) }
+// requestPublish wakes the status publisher.
+func (a *Agent) requestPublish() { wake(a.publishNow) }
 
-// wake leaves one wake-up, if none waits.
+// wake signals c without blocking.
 func wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -28,15 +28,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/voucher"
 )
 
-// assemble makes the parts in the order of the data: pool and probes, status and
-// gossip, and for requests proxy and gateway.
+// assemble creates and connects the components: pool and probes, then gossip,
+// then proxy and gateway.
 func (a *Agent) assemble() error {
 	o := &a.opts
-	parts := o.Logger.With("region", o.Region) // for those that say what component they are
+	parts := o.Logger.With("region", o.Region) // each component adds its own name
 	a.assemblePods(parts)
 	if !o.Standalone {
 		g := o.Gossip
-		g.OnRecord = a.heard
+		g.OnRecord = a.handleRecord
 		g.Logger = o.Logger
 		g.Registry = o.Registry
 		g.Now = o.Now
@@ -45,9 +45,9 @@ func (a *Agent) assemble() error {
 			return err
 		}
 		a.gossip = node
-		a.asked = node.Serve(fleet.RoleDirector)
+		a.statsListener = node.Serve(fleet.RoleDirector)
 	}
-	a.assembleDoor(parts)
+	a.assembleGateway(parts)
 	a.catalog.Store(&catalog{})
 	a.applyLocked(slices.Clone(o.Models))
 	o.Registry.MustRegister(&demand{facts: a.facts.Load, now: o.Now})
@@ -56,32 +56,33 @@ func (a *Agent) assemble() error {
 	return nil
 }
 
-// assemblePods makes what finds, probes and keeps the pods.
+// assemblePods creates the pool, discovery and health checks.
 func (a *Agent) assemblePods(parts *slog.Logger) {
 	o := &a.opts
 	pools := pool.DefaultOptions()
 	pools.Registry = o.Registry
 	pools.Seed = rand.Uint64()
 	pools.OnFree = func(m regions.ModelName) { a.proxy.Free(m) }
-	pools.OnDone = a.ended
+	pools.OnDone = a.requestDone
 	pools.Selector = func(regions.ModelName) balance.Selector { return newSelector(o.Balance) }
 	a.pool = pool.New(pools)
 	a.sourceMetrics = discovery.NewMetrics(o.Registry)
 	a.pods = discovery.NewUnion(len(o.Sources), parts, a.sourceMetrics)
 	a.instrument(o.Sources)
-	a.assembleAskers()
+	a.assembleProbes()
 }
 
 func newSelector(name string) balance.Selector {
 	chosen, err := balance.ByName(name, rand.New(rand.NewPCG(rand.Uint64(), 0)))
-	if err != nil { // not after Options.complete
+	if err != nil { // unreachable: Options.complete validates the name
 		return balance.LeastConnections{}
 	}
 	return chosen
 }
 
-// assembleAskers makes what asks the pods: probes, canaries and signals.
-func (a *Agent) assembleAskers() {
+// assembleProbes creates the components that query pods: engine detection,
+// readiness probes, canaries and metrics scraping.
+func (a *Agent) assembleProbes() {
 	o := &a.opts
 	dial := o.Dial
 	if dial == nil {
@@ -102,30 +103,31 @@ func (a *Agent) assembleAskers() {
 	}
 	a.runner = probe.NewRunner(probes, prober(a.inventory.Probe))
 
-	heard := signals.DefaultOptions()
-	heard.Learn = !o.FixedSlots
-	heard.Slots = pool.DefaultOptions().DefaultSlots
-	heard.InFlight = a.inFlight
-	heard.OnFacts = a.learned
-	heard.Now = o.Now
-	heard.Logger = a.log
-	heard.Registry = o.Registry
-	heard.ReportedSlots = func(pod regions.PodID) int { return a.inventory.Server(pod).Slots }
-	a.signals = signals.New(heard, podReader{a.inventory, a.catalog.Load})
+	scrapes := signals.DefaultOptions()
+	scrapes.Learn = !o.FixedSlots
+	scrapes.Slots = pool.DefaultOptions().DefaultSlots
+	scrapes.InFlight = a.inFlight
+	scrapes.OnFacts = a.applyFacts
+	scrapes.Now = o.Now
+	scrapes.Logger = a.log
+	scrapes.Registry = o.Registry
+	scrapes.ReportedSlots = func(pod regions.PodID) int { return a.inventory.Server(pod).Slots }
+	a.signals = signals.New(scrapes, podReader{a.inventory, a.catalog.Load})
 }
 
-// assembleDoor makes what takes and forwards requests.
-func (a *Agent) assembleDoor(parts *slog.Logger) {
+// assembleGateway creates the request path: connection guard, gateway, proxy
+// and spillover.
+func (a *Agent) assembleGateway(parts *slog.Logger) {
 	o := &a.opts
 	to := proxy.DefaultOptions(o.Region, a.pool)
 	if !o.Standalone {
 		a.spill = spill.New(spill.Options{Region: o.Region, Agent: regions.AgentID(o.Gossip.Name), Snapshot: a.gossip.Snapshot, Trips: a.gossip.Trips})
 		to.Spill = spillover{a.spill}
-		to.Vouch = a.vouch
+		to.Vouch = a.issueVoucher
 		to.SpillTLS = a.spillTLS()
 	}
 	to.Observe = a.runner.Observe
-	to.Load = a.loaded
+	to.Load = a.handleLoadReport
 	to.ReportsLoad = a.signals.WantsReport
 	to.DialPod = a.inventory.Dial
 	to.Prepare = a.inventory.Prepare
@@ -138,26 +140,26 @@ func (a *Agent) assembleDoor(parts *slog.Logger) {
 	to.Logger = parts
 	to.Registry = o.Registry
 	a.proxy = proxy.New(to)
-	door := gateway.DefaultOptions(adapterRouter{a.proxy, a.catalog.Load})
-	door.Ready = a.ready
-	door.Models = a.models
-	door.Affinity = a.affinity
-	door.Generates = a.generates
-	door.Region = o.Region
-	door.Policy = o.policy()
-	door.Version = o.Version
-	door.Now = o.Now
-	door.Logger = parts
-	door.Registry = o.Registry
+	gw := gateway.DefaultOptions(adapterRouter{a.proxy, a.catalog.Load})
+	gw.Ready = a.ready
+	gw.Models = a.models
+	gw.Affinity = a.affinity
+	gw.Generates = a.generates
+	gw.Region = o.Region
+	gw.Policy = o.policy()
+	gw.Version = o.Version
+	gw.Now = o.Now
+	gw.Logger = parts
+	gw.Registry = o.Registry
 	if !o.Standalone {
-		door.Guest = a.guest(voucher.NewChecker(o.Region, o.Gossip.Roots))
-		door.Status = a.respond()
+		gw.Guest = a.spillVerifier(voucher.NewChecker(o.Region, o.Gossip.Roots))
+		gw.Status = a.statusResponder()
 		a.tickets = newTickets(a)
-		door.Redeem = a.tickets.redeem
+		gw.Redeem = a.tickets.redeem
 	}
 	a.clients = clients.New(o.Now())
-	door.Arrived = a.arrived
-	a.gateway = gateway.New(door)
+	gw.Arrived = a.recordArrival
+	a.gateway = gateway.New(gw)
 	a.server = gateway.NewServer(a.gateway, o.Head, a.log)
 	a.guard = guard.New(guard.Options{Limits: o.connections(), Now: o.Now, Logger: parts, Registry: o.Registry})
 	a.guard.Attach(a.server)
@@ -165,8 +167,8 @@ func (a *Agent) assembleDoor(parts *slog.Logger) {
 	a.server.TLSConfig = a.tls.Server("h2", "http/1.1")
 }
 
-// heard takes what the fleet says besides statuses.
-func (a *Agent) heard(r gossip.Received) {
+// handleRecord handles spillover plans and peer loads received by gossip.
+func (a *Agent) handleRecord(r gossip.Received) {
 	switch r.Body.Kind {
 	case wire.Kind_SPILL:
 		row, err := wire.DecodeSpillRow(r.Body.Payload)
@@ -179,13 +181,13 @@ func (a *Agent) heard(r gossip.Received) {
 			a.guard.Leave(row.Model, row.Leave, leaveOver)
 		}
 	case wire.Kind_PODS:
-		a.heardPeer(r)
+		a.handlePeerReport(r)
 	default:
 	}
 }
 
-// podChanged takes a probe's finding. A pod that shuts down waits for idle
-// connections too, so those are closed.
+// podChanged propagates a state change found by the probes. It closes idle
+// connections when a pod drains, because they would delay the pod's exit.
 func (a *Agent) podChanged(pod regions.PodID, model regions.ModelName, _, to regions.PodState, _ string) {
 	a.pool.SetState(a.opts.Now(), pod, model, to)
 	a.proxy.PodOut(pod, model, to == regions.PodGone)
@@ -196,8 +198,8 @@ func (a *Agent) podChanged(pod regions.PodID, model regions.ModelName, _, to reg
 	}
 }
 
-// ready is the region's own answer to /v2/health/ready: some model has a pod
-// that takes requests, and the region is not being drained.
+// ready backs /v2/health/ready. It reports whether the region is not draining
+// and has at least one pod in rotation.
 func (a *Agent) ready() bool {
 	if a.drains() {
 		return false
@@ -210,7 +212,7 @@ func (a *Agent) ready() bool {
 	return false
 }
 
-// inFlight is how many requests each pod has.
+// inFlight returns this agent's request count on each pod.
 func (a *Agent) inFlight() map[regions.PodID]int {
 	out := map[regions.PodID]int{}
 	for _, p := range a.pool.Pods() {
@@ -224,19 +226,19 @@ func (a *Agent) full(pod regions.PodID) bool {
 	return slices.ContainsFunc(a.pool.Pods(), func(p pool.PodInfo) bool { return p.ID == pod && p.InFlight >= p.Slots })
 }
 
-// learned takes what is known of a pod and model beyond whether it serves.
-func (a *Agent) learned(pod regions.PodID, model regions.ModelName, facts regions.Facts) {
+// applyFacts passes a pod's reported capacity and load to the pool.
+func (a *Agent) applyFacts(pod regions.PodID, model regions.ModelName, facts regions.Facts) {
 	a.pool.Learn(a.opts.Now(), pod, model, facts)
 }
 
-// ended takes how a request on a pod ended. Who waits for a slot waits at the
-// gateway, or inside of the pod by its own word.
-func (a *Agent) ended(now time.Time, r pool.Result) {
+// requestDone feeds a finished request to the slot estimator. The backlog
+// includes requests queued at the gateway and inside the pod.
+func (a *Agent) requestDone(now time.Time, r pool.Result) {
 	a.signals.Observe(now, r.Pod, r.Model, r.InFlight+1, r.Ahead+a.proxy.Waiting()[r.Model], r.Outcome)
 }
 
-// loaded takes what a pod says of its load beside an answer.
-func (a *Agent) loaded(pod regions.PodID, model regions.ModelName, report string) {
+// handleLoadReport records the load report from a pod's response header.
+func (a *Agent) handleLoadReport(pod regions.PodID, model regions.ModelName, report string) {
 	a.signals.Heard(pod, model, report, a.opts.Now())
 }
 

@@ -9,19 +9,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Hash sends requests of one key to one pod for as long as that pod has room:
-// rendezvous hashing (Thaler and Ravishankar, 1998) weighed by slots, so that
-// the loss of a pod moves its keys only, with bounded loads (Mirrokni, Thorup and
-// Zadimoghaddam, 2016), so that a popular key can't drown its pod: beyond 1.25
-// times the pods' mean load it overflows to its next choice.
+// Hash sends requests with the same key to the same pod while it has capacity.
+// It uses rendezvous hashing (Thaler and Ravishankar, 1998) weighted by slots,
+// so losing a pod moves only that pod's keys. Loads are bounded (Mirrokni,
+// Thorup and Zadimoghaddam, 2016): above 1.25 times the mean load, a hot key
+// overflows to its next choice.
 type Hash struct {
-	// Key is a hash of what of a request stays together. A request that has nothing
-	// of the kind has no preference and goes where least is.
+	// Key returns the hash of the request's affinity key. Requests without one
+	// use [LeastConnections].
 	Key func(regions.Request) (key uint64, has bool)
 }
 
 func clientKey(r regions.Request) (uint64, bool) {
-	a := r.Client.As16() // of IPv4 as mapped into IPv6
+	a := r.Client.As16() // IPv4 is mapped into IPv6
 	return xxhash.Sum64(a[:]), r.Client.IsValid()
 }
 
@@ -31,8 +31,8 @@ func affinityKey(r regions.Request) (uint64, bool) {
 	return xxhash.Sum64String(r.Affinity), r.Affinity != ""
 }
 
-// The bound on a pod's load: 5/4 of the mean. The paper's analysis has 1 + ε; a
-// quarter keeps nine of ten keys at home and the fullest pod's queue short.
+// A pod's load is limited to 5/4 of the mean (1 + ε in the paper). This keeps
+// nine in ten keys on their preferred pod and the longest queue short.
 const boundNum, boundDen = 5, 4
 
 // Select implements [Selector].
@@ -41,7 +41,7 @@ func (h Hash) Select(now time.Time, req regions.Request, among []Candidate) int 
 	if !has {
 		return LeastConnections{}.Select(now, req, among)
 	}
-	inFlight, slots := int64(1), int64(0) // with this request
+	inFlight, slots := int64(1), int64(0) // including this request
 	for i := range among {
 		inFlight += int64(among[i].ModelInFlight)
 		slots += int64(among[i].ModelSlots)
@@ -58,14 +58,14 @@ func (h Hash) Select(now time.Time, req regions.Request, among []Candidate) int 
 			best, top = i, s
 		}
 	}
-	if best < 0 { // all at their bound by rounding
+	if best < 0 { // rounding left every pod at its limit
 		return LeastConnections{}.Select(now, req, among)
 	}
 	return best
 }
 
-// score is a pod's draw for a key: -slots / ln(u) with u uniform in (0, 1), by
-// which each pod wins in proportion to its slots (weighted rendezvous).
+// score returns the weighted rendezvous score -slots / ln(u), with u uniform in
+// (0, 1). Each pod wins in proportion to its slots.
 func score(key uint64, c *Candidate) float64 {
 	var d xxhash.Digest
 	d.ResetWithSeed(key)

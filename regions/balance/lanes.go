@@ -8,18 +8,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Lanes sorts pods into a hot and a cold lane by their in-flight and chooses the
-// fastest of the cold ones; if all are hot, the least loaded. (Prequal, Wydrowski
-// and others, 2024, but over the full table: an agent sees all of its pods at each
-// claim, where Prequal probes a few of thousands.)
+// Lanes classifies pods as hot or cold by in-flight load and chooses the
+// fastest cold pod. It follows Prequal (Wydrowski et al., 2024), but considers
+// all pods where Prequal samples a few of thousands.
 //
-// How fast a pod is, is the median time to first byte that requests found there
-// at about the in-flight it has now. Since a claim counts at once, a fast pod
-// turns hot before it is run over.
+// A pod's speed is its median time to first byte at about its current load. New
+// requests count immediately, so a fast pod turns hot before it is overloaded.
 type Lanes struct{ loads []float64 }
 
-// hotQuantile is the share of pods that are cold: 2^-0.25, the middle of what the
-// paper finds good.
+// hotQuantile is the load quantile above which a pod is hot: 2^-0.25, the
+// middle of the paper's recommended range.
 const hotQuantile = 0.84
 
 // NewLanes makes a selector for one pool.
@@ -29,34 +27,34 @@ func NewLanes() *Lanes { return &Lanes{} }
 func (l *Lanes) Select(now time.Time, _ regions.Request, among []Candidate) int {
 	l.loads = l.loads[:0]
 	for i := range among {
-		l.loads = append(l.loads, relative(&among[i]))
+		l.loads = append(l.loads, relativeLoad(&among[i]))
 	}
 	slices.Sort(l.loads)
 	theta := l.loads[int(hotQuantile*float64(len(l.loads)-1))]
 	best, least := -1, regions.Permille(math.MaxInt32)
 	for i := range among {
 		c := &among[i]
-		if relative(c) > theta {
+		if relativeLoad(c) > theta {
 			continue
 		}
 		pace := pace(now, c)
-		if best < 0 || pace < least || pace == least && calmer(c, &among[best]) {
+		if best < 0 || pace < least || pace == least && lessLoaded(c, &among[best]) {
 			best, least = i, pace
 		}
 	}
-	return best // theta is somebody's load, so that one is cold
+	return best // always set, since theta is one candidate's load
 }
 
-// relative is a candidate's in-flight by its slots.
-func relative(c *Candidate) float64 {
+// relativeLoad returns a candidate's in-flight requests per slot.
+func relativeLoad(c *Candidate) float64 {
 	return max(float64(c.InFlight)/float64(c.Slots), float64(c.ModelInFlight)/float64(c.ModelSlots))
 }
 
-// pace is the time to first byte to expect of a candidate, in proportion. One of which
-// nothing is known is the best while it is idle, and the worst until the request
-// by which it is tried is answered.
+// pace returns a candidate's expected time to first byte relative to the pool.
+// A pod without samples ranks best while idle, and worst while its first
+// request is pending.
 func pace(now time.Time, c *Candidate) regions.Permille {
-	if pace, known := c.Record.at(now, c.ModelInFlight); known {
+	if pace, known := c.Record.paceAt(now, c.ModelInFlight); known {
 		return pace
 	}
 	if c.InFlight == 0 {
@@ -65,8 +63,8 @@ func pace(now time.Time, c *Candidate) regions.Permille {
 	return math.MaxInt32
 }
 
-// calmer decides between two equally fast candidates.
-func calmer(a, b *Candidate) bool {
-	x, y := relative(a), relative(b)
+// lessLoaded breaks a tie between two equally fast candidates.
+func lessLoaded(a, b *Candidate) bool {
+	x, y := relativeLoad(a), relativeLoad(b)
 	return x < y || x == y && older(a, b)
 }

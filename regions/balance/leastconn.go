@@ -6,18 +6,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// LeastConnections chooses the pod that is least loaded with the request added;
-// of several that are equal the one that was left alone for longest, so that
-// idle pods take turns.
+// LeastConnections chooses the pod with the lowest load after adding the
+// request. Ties go to the least recently used pod, so idle pods take turns.
 //
-// A pod's load is its in-flight requests by its slots, or those of the requested
-// model if that is more: a pod with 8 slots for each of two models has no room
-// for a ninth request of the one because the other is idle. Counting the
-// request itself sends it to the larger of two idle pods, and keeps it from a
-// warming pod of which less than a slot counts until the others are full.
+// Load is in-flight requests per slot, for the whole pod or for the requested
+// model, whichever is higher: a pod with 8 slots for each of two models cannot
+// run a ninth request for one just because the other is idle. Including the new
+// request favors the larger of two idle pods, and spares a warming pod until
+// the others fill up.
 //
-// The load counts by the pod's pace: a pod that takes three times as long as its
-// neighbours is filled to a third of what they are.
+// Load is weighted by relative latency. A pod three times slower than the
+// others is filled to a third of their level.
 type LeastConnections struct{}
 
 // Select implements [Selector].
@@ -34,7 +33,7 @@ func (LeastConnections) Select(_ time.Time, _ regions.Request, among []Candidate
 	return best
 }
 
-// load is a candidate's load with a request more, as a fraction.
+// load returns a candidate's load with one more request, as a fraction.
 func load(c *Candidate) (requests, slots int64) {
 	requests, slots = int64(c.InFlight)+1, int64(c.Slots)
 	if n, d := int64(c.ModelInFlight)+1, int64(c.ModelSlots); compareFractions(n, d, requests, slots) > 0 {
@@ -48,8 +47,8 @@ func load(c *Candidate) (requests, slots int64) {
 	return requests, slots
 }
 
-// compareFractions compares by cross-multiplication. Requests by pace and
-// milli-slots of one pod are below 2^31 each, so the products fit.
+// compareFractions compares by cross-multiplication. Latency-weighted requests
+// and milli-slots are each below 2^31, so the products cannot overflow.
 func compareFractions(an, ad, bn, bd int64) int {
 	switch l, r := an*bd, bn*ad; {
 	case l < r:

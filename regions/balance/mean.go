@@ -2,49 +2,48 @@ package balance
 
 import "time"
 
-// Mean is a mean, of durations or of proportions, in which each sample's weight halves with every
-// half-life that has passed since. Unlike a mean that moves by a part of each
-// new sample, a burst counts in it by its size, and it needs no exponential, so
-// that it is integer arithmetic throughout. The zero value is ready for use.
+// Mean is a time-decayed mean: each sample's weight halves every half-life.
+// Unlike a per-sample EWMA it weights a burst by its size, and it needs only
+// integer arithmetic. The zero value is ready to use.
 type Mean[T ~int32 | ~int64] struct {
-	sum    int64 // of sample × weight
-	weight int64
-	faded  time.Time
+	sum     int64 // sum of sample × weight
+	weight  int64
+	decayed time.Time
 }
 
-// sampleWeight is the weight of a fresh sample: enough that it can be halved ten
-// times before it is lost, small enough that 10^6 samples of an hour fit.
+// sampleWeight is the weight of a new sample: large enough to be halved ten
+// times, and small enough that 10^6 one-hour samples do not overflow.
 const sampleWeight = 1 << 10
 
-// Add takes in a sample.
+// Add records a sample.
 func (m *Mean[T]) Add(now time.Time, sample T, halfLife time.Duration) {
-	m.fade(now, halfLife)
+	m.decay(now, halfLife)
 	m.sum += int64(sample) * sampleWeight
 	m.weight += sampleWeight
 }
 
-// fade halves all weights once for each half-life that has passed. It never
-// fades below half a sample: what a pool was like before a quiet hour is
-// better than nothing, and the next samples outweigh it.
-func (m *Mean[T]) fade(now time.Time, halfLife time.Duration) {
-	if m.faded.IsZero() || halfLife <= 0 {
-		m.faded = now
+// decay halves the weights once per elapsed half-life, but never below half a
+// sample. After an idle period an old estimate is better than none, and new
+// samples soon outweigh it.
+func (m *Mean[T]) decay(now time.Time, halfLife time.Duration) {
+	if m.decayed.IsZero() || halfLife <= 0 {
+		m.decayed = now
 		return
 	}
-	lives := int64(now.Sub(m.faded) / halfLife)
+	lives := int64(now.Sub(m.decayed) / halfLife)
 	if lives <= 0 {
 		return
 	}
-	m.faded = m.faded.Add(time.Duration(lives * int64(halfLife)))
+	m.decayed = m.decayed.Add(time.Duration(lives * int64(halfLife)))
 	for ; lives > 0 && m.weight > sampleWeight; lives-- {
 		m.sum /= 2
 		m.weight /= 2
 	}
 }
 
-// Samples is how many samples the mean still stands on.
+// Samples returns the effective number of samples after decay.
 func (m *Mean[T]) Samples(now time.Time, halfLife time.Duration) int {
-	m.fade(now, halfLife)
+	m.decay(now, halfLife)
 	return int(m.weight / sampleWeight)
 }
 

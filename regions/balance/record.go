@@ -8,26 +8,26 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Record is what the requests of one model found on one pod. It has a fixed
-// size. The zero value is a pod of which nothing is known.
+// Record is the fixed-size latency history of one model on one pod. It stores
+// latency as pace: a ratio to the pool's mean for requests of similar size. The
+// zero value has no samples.
 type Record struct {
-	// Residence is how long requests held a slot, in proportion to what the pool's pods
-	// take for an answer of its size.
+	// Residence is the mean service time relative to the pool's for responses of
+	// the same size.
 	Residence Mean[regions.Permille]
 
-	recent [recentSamples]sample // a ring
-	count  int                   // samples ever taken in
-	open   int                   // requests whose first byte is waited for
+	recent  [recentSamples]sample // ring buffer
+	count   int                   // total samples added
+	pending int                   // requests awaiting their first byte
 
-	cost  float64 // peak EWMA of the pace
+	cost  float64 // peak EWMA of relative latency
 	stamp time.Time
 
-	found  found
+	cached cachedPace
 	median median
 }
 
-// median is what [Record.Pace] gave, and until when it gives the same: no request has
-// ended since, and none of those that count is too old.
+// median caches the result of [Record.Pace] until a sample is added or expires.
 type median struct {
 	count       int
 	from, until time.Time
@@ -35,66 +35,67 @@ type median struct {
 	n           int
 }
 
-func (m *median) holds(count int, now time.Time) bool {
+func (m *median) valid(count int, now time.Time) bool {
 	return m.count == count && !now.Before(m.from) && (m.n == 0 || !now.After(m.until))
 }
 
-// found is what was worked out for a claim. Most pods are the same at the next one.
-type found struct {
+// cachedPace caches the result of paceAt, since most pods do not change between
+// two requests.
+type cachedPace struct {
 	count, inFlight int
 	when            time.Time
 	pace            regions.Permille
 	known           bool
 }
 
-// foundAge is how long it holds, in which no sample becomes too old by much.
-const foundAge = time.Second
+// cacheTTL is the lifetime of a cachedPace. It is short compared with
+// sampleAge.
+const cacheTTL = time.Second
 
-// sample is one request's time to first byte, in proportion to what the pool's
-// pods take for a request like it.
+// sample is one request's time to first byte, relative to the pool's mean for
+// similar requests.
 type sample struct {
 	pace     regions.Permille
-	inFlight int // on the pod when the request was claimed, without it
+	inFlight int // other requests on the pod when this one was assigned
 	at       time.Time
 }
 
 const (
-	// recentSamples are kept of each pod: two generations of a pod of 8 slots, of
-	// which a median is taken that two or three odd requests don't move.
+	// recentSamples is the history length per pod: two full batches of an 8-slot
+	// pod, enough that two or three outliers do not move the median.
 	recentSamples = 16
 
-	// sampleAge is how long a sample says how fast a pod is now. A pod that was slow
-	// half a minute ago is asked again, by one request: that is the exploration which
-	// finds a pod that has become fast.
+	// sampleAge is how long a sample is used for balancing. Once its samples
+	// expire, a slow pod gets one request, which reveals whether it has
+	// recovered.
 	sampleAge = 30 * time.Second
 
-	// paceAge is how long it counts when a pod is judged. A pod that is so slow that
-	// it should be found holds each of its slots for minutes and gives few samples.
+	// paceAge is how long a sample is used for outlier detection. A very slow
+	// pod holds each slot for minutes, so it produces few samples.
 	paceAge = 2 * time.Minute
 
-	// failurePace is what a failed request counts as. A pod that fails at once must
-	// not look fast; ten times what others take is slower than any pod to which a
-	// request should go while there is another.
+	// failurePace is the relative latency recorded for a failed request, so that
+	// a pod that fails immediately does not look fast. Ten times the mean ranks
+	// it behind any usable pod.
 	failurePace = 10 * regions.Whole
 
-	// decay is the time constant of the peak EWMA, as in linkerd: a peak weighs a
-	// third after ten seconds.
+	// decay is the time constant of the peak EWMA, as in linkerd. A peak falls
+	// to about a third in ten seconds.
 	decay = 10 * time.Second
 )
 
-// Claimed counts a request whose first byte is waited for from now on.
-func (r *Record) Claimed() { r.open++ }
+// Claimed counts a new request as awaiting its first byte.
+func (r *Record) Claimed() { r.pending++ }
 
-// Answered takes in the pace of a request that was claimed with inFlight others on
-// the pod: its time to first byte, in proportion to what is expected of one of its
-// size.
+// Answered records a request's relative time to first byte. inFlight is the
+// number of other requests that were on the pod when it was assigned.
 func (r *Record) Answered(now time.Time, pace regions.Permille, inFlight int) {
 	r.Dropped()
 	r.add(now, pace, inFlight)
 }
 
-// Failed takes in a request that ended by the pod's doing. Waited is whether its
-// first byte was still waited for.
+// Failed records a failure caused by the pod. waited is true if the request was
+// still awaiting its first byte.
 func (r *Record) Failed(now time.Time, inFlight int, waited bool) {
 	if waited {
 		r.Dropped()
@@ -102,14 +103,14 @@ func (r *Record) Failed(now time.Time, inFlight int, waited bool) {
 	r.add(now, failurePace, inFlight)
 }
 
-// Forget forgets what requests found, but not how many are on the pod.
-func (r *Record) Forget() { *r = Record{open: r.open} }
+// Forget clears the latency history but keeps the count of pending requests.
+func (r *Record) Forget() { *r = Record{pending: r.pending} }
 
-// Dropped forgets a request that says nothing of the pod.
-func (r *Record) Dropped() { r.open = max(0, r.open-1) }
+// Dropped removes a pending request without recording a sample.
+func (r *Record) Dropped() { r.pending = max(0, r.pending-1) }
 
-// Waited is how many requests' first byte is waited for.
-func (r *Record) Waited() int { return r.open }
+// Waited returns the number of requests awaiting their first byte.
+func (r *Record) Waited() int { return r.pending }
 
 func (r *Record) add(now time.Time, pace regions.Permille, inFlight int) {
 	r.recent[r.count%recentSamples] = sample{pace, inFlight, now}
@@ -117,7 +118,7 @@ func (r *Record) add(now time.Time, pace regions.Permille, inFlight int) {
 	r.observe(now, float64(pace))
 }
 
-// observe moves the peak EWMA: at once up to a slower sample, slowly down.
+// observe updates the peak EWMA, which rises immediately and falls gradually.
 func (r *Record) observe(now time.Time, pace float64) {
 	if pace > r.cost {
 		r.cost = pace
@@ -128,8 +129,8 @@ func (r *Record) observe(now time.Time, pace float64) {
 	r.stamp = now
 }
 
-// peak is the peak EWMA of the pace at now. It falls to nothing while
-// there are no samples, so that the pod is tried again.
+// peak returns the peak EWMA at now. Without new samples it decays to zero, so
+// that the pod is tried again.
 func (r *Record) peak(now time.Time) float64 {
 	if r == nil || r.cost == 0 {
 		return 0
@@ -137,7 +138,7 @@ func (r *Record) peak(now time.Time) float64 {
 	return r.cost * math.Exp(-float64(max(0, now.Sub(r.stamp)))/float64(decay))
 }
 
-// fresh copies the samples up to an age into out and says how many those are.
+// fresh copies the samples no older than age into out and returns their count.
 func (r *Record) fresh(now time.Time, age time.Duration, out *[recentSamples]sample) int {
 	if r == nil {
 		return 0
@@ -152,13 +153,14 @@ func (r *Record) fresh(now time.Time, age time.Duration, out *[recentSamples]sam
 	return n
 }
 
-// Pace is the median pace of the recent requests and of how many it is. It is asked each
-// time that pods are compared, which is more often than requests end.
+// Pace returns the median relative latency of recent requests and the sample
+// count. The result is cached, because pods are compared more often than
+// requests finish.
 func (r *Record) Pace(now time.Time) (regions.Permille, int) {
 	if r == nil {
 		return 0, 0
 	}
-	if m := &r.median; !m.holds(r.count, now) {
+	if m := &r.median; !m.valid(r.count, now) {
 		var buf [recentSamples]sample
 		n := r.fresh(now, paceAge, &buf)
 		*m = median{count: r.count, from: now, n: n}
@@ -172,19 +174,19 @@ func (r *Record) Pace(now time.Time) (regions.Permille, int) {
 	return r.median.pace, r.median.n
 }
 
-// near is how many samples say how a pod is at some in-flight: those nearest to
-// it. Five have a median that two odd ones don't move.
-const near = 5
+// nearestSamples is how many samples, closest in load, estimate the latency at
+// a given load. A median of five tolerates two outliers.
+const nearestSamples = 5
 
-// at is the median pace that requests found with about inFlight
-// others on the pod, and whether there is any.
-func (r *Record) at(now time.Time, inFlight int) (regions.Permille, bool) {
+// paceAt returns the median relative latency observed with about inFlight other
+// requests on the pod, or false without recent samples.
+func (r *Record) paceAt(now time.Time, inFlight int) (regions.Permille, bool) {
 	if r == nil {
 		return 0, false
 	}
-	f := &r.found
-	if f.count != r.count || f.inFlight != inFlight || now.Sub(f.when) >= foundAge {
-		*f = found{count: r.count, inFlight: inFlight, when: now}
+	f := &r.cached
+	if f.count != r.count || f.inFlight != inFlight || now.Sub(f.when) >= cacheTTL {
+		*f = cachedPace{count: r.count, inFlight: inFlight, when: now}
 		f.pace, f.known = r.nearest(now, inFlight)
 	}
 	return f.pace, f.known
@@ -198,12 +200,12 @@ func (r *Record) nearest(now time.Time, inFlight int) (regions.Permille, bool) {
 	}
 	all := buf[:n]
 	slices.SortFunc(all, func(a, b sample) int { return distance(a.inFlight, inFlight) - distance(b.inFlight, inFlight) })
-	return medianPace(all[:min(n, near)]), true
+	return medianPace(all[:min(n, nearestSamples)]), true
 }
 
 func distance(a, b int) int { return max(a-b, b-a) }
 
-// medianPace sorts samples by pace; zero if there are none.
+// medianPace sorts s and returns its median, or zero if s is empty.
 func medianPace(s []sample) regions.Permille {
 	if len(s) == 0 {
 		return 0

@@ -240,7 +240,7 @@ func TestRecordIsAMedianOfTheRecent(t *testing.T) {
 	if pace, n := r.Pace(at(122500 * time.Millisecond)); pace != 9000 || n != 2 {
 		t.Errorf("two minutes later pace %d of %d, want 9000 of 2", pace, n)
 	}
-	if _, known := r.at(at(35*time.Second), 0); known {
+	if _, known := r.paceAt(at(35*time.Second), 0); known {
 		t.Error("half a minute later it is known how fast it is now")
 	}
 	for i := range 100 {
@@ -250,10 +250,10 @@ func TestRecordIsAMedianOfTheRecent(t *testing.T) {
 	if pace, n := r.Pace(at(time.Minute)); n != recentSamples || pace != 1420 {
 		t.Errorf("pace %d of %d", pace, n)
 	}
-	if pace, _ := r.at(at(time.Minute), 85); pace != 1360 {
+	if pace, _ := r.paceAt(at(time.Minute), 85); pace != 1360 {
 		t.Errorf("at 85 in flight pace %d, want that of 84 to 88", pace)
 	}
-	if pace, _ := r.at(at(time.Minute), 99); pace != 1470 {
+	if pace, _ := r.paceAt(at(time.Minute), 99); pace != 1470 {
 		t.Errorf("at 99 in flight pace %d, want that of 95 to 99", pace)
 	}
 	r.Claimed()

@@ -6,9 +6,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// RoundRobin chooses the pod whose last turn is the longest ago, whatever its
-// load. It is fair over sets that change: a new pod has its turn at once, and no
-// pod has two before each other has one.
+// RoundRobin chooses the least recently used pod, regardless of load. This
+// stays fair as pods come and go: a new pod is used at once, and none is used
+// twice before all others have been used.
 type RoundRobin struct{}
 
 // Select implements [Selector].
@@ -22,12 +22,12 @@ func (RoundRobin) Select(_ time.Time, _ regions.Request, among []Candidate) int 
 	return best
 }
 
-// Weighted gives each pod a share of the requests in proportion to its slots,
-// spread evenly over time, whatever its load: each pod's credit grows by its slots
-// at each choice, the pod with the most is chosen and pays what all were given.
-// (This is the smooth weighted round-robin of nginx, by its commit 52327e0.)
+// Weighted distributes requests in proportion to slots, regardless of load. It
+// is nginx's smooth weighted round-robin (commit 52327e0): on each call every
+// pod gains credit equal to its slots, and the pod with the most is chosen and
+// loses the total gained.
 type Weighted struct {
-	credit map[regions.PodID]int64 // milli-slots; only of pods in the last set
+	credit map[regions.PodID]int64 // in milli-slots, for the previous call's candidates
 	next   map[regions.PodID]int64
 }
 

@@ -1,6 +1,6 @@
-// Package balance chooses among the pods that may serve a request. The pool
-// hands a [Selector] the candidates as they are at that moment, under its lock;
-// what the selectors know of a pod's past is in its [Record].
+// Package balance implements the load balancing algorithms that choose a pod
+// for a request. The pool passes the current candidates to a [Selector]. Each
+// pod's latency history is in its [Record].
 package balance
 
 import (
@@ -14,39 +14,38 @@ import (
 
 // Selector chooses a pod for a request. It belongs to one model's pool.
 type Selector interface {
-	// Select gives the index of the chosen candidate. There is at least one,
-	// and all may serve the request. It is called under the pool's lock: it
-	// must be quick, and must not keep the slice.
+	// Select returns the index of the chosen candidate. among is not empty and
+	// all its entries are eligible. Select runs under the pool's lock, so it
+	// must be fast, and it must not retain the slice.
 	Select(now time.Time, req regions.Request, among []Candidate) int
 }
 
-// Candidate is a pod that may serve a request, as it is before the request.
+// Candidate describes an eligible pod before the request is added to it.
 type Candidate struct {
 	Pod regions.PodID
-	// InFlight is the requests on the pod, of all models and all agents: they
-	// share its GPU.
+	// InFlight counts the pod's requests across all models and agents, since
+	// they share its GPU.
 	InFlight int
-	// Slots is what the pod can run at a time, of all models that it takes
-	// requests for; less while it is warming. Always positive.
+	// Slots is the pod's capacity across all models in rotation. It is reduced
+	// during slow start and is always positive.
 	Slots regions.MilliSlots
-	// ModelInFlight and ModelSlots are the requested model's part of it.
+	// ModelInFlight and ModelSlots cover only the requested model.
 	ModelInFlight int
 	ModelSlots    regions.MilliSlots
-	// Pace is how long the pod takes for a request, in proportion to its
-	// neighbours: [regions.Whole] as they do, twice that if twice as long. Zero is
-	// as they do.
+	// Pace is the pod's latency relative to the pool. [regions.Whole] and zero
+	// both mean typical; twice Whole means twice as slow.
 	Pace regions.Permille
-	// LastClaim is the number of the pool's claim that was last given this pod;
-	// zero if none was.
+	// LastClaim is the sequence number of the last request assigned to the pod,
+	// or zero.
 	LastClaim uint64
-	// Draw decides between candidates that are equal in all else. It is drawn by
-	// each agent for itself, so that two of them don't begin with the same pods.
+	// Draw is a random tie-breaker. It differs between agents, so that they do
+	// not all start with the same pod.
 	Draw uint32
-	// Record is what requests found on the pod, nil if nothing is kept.
+	// Record is the pod's latency history. It may be nil.
 	Record *Record
 }
 
-// older reports whether a was left alone for longer than b.
+// older reports whether a was used less recently than b.
 func older(a, b *Candidate) bool {
 	if a.LastClaim != b.LastClaim {
 		return a.LastClaim < b.LastClaim
@@ -54,7 +53,7 @@ func older(a, b *Candidate) bool {
 	return a.Draw < b.Draw
 }
 
-// choices are the selectors by their names in the configuration.
+// choices maps configuration names to selector constructors.
 var choices = []struct {
 	name string
 	make func(*rand.Rand) Selector
@@ -69,7 +68,7 @@ var choices = []struct {
 	{"lanes", func(*rand.Rand) Selector { return NewLanes() }},
 }
 
-// Names are the ways to choose a pod, as in the configuration.
+// Names returns the configuration names of the balancing algorithms.
 func Names() []string {
 	var out []string
 	for _, c := range choices {
@@ -78,8 +77,8 @@ func Names() []string {
 	return out
 }
 
-// ByName makes the selector of a name, for one pool; [Names] has them. What it
-// does by chance it draws from rng.
+// ByName returns a new selector for one pool, given one of [Names]. Randomized
+// selectors use rng.
 func ByName(name string, rng *rand.Rand) (Selector, error) {
 	for _, c := range choices {
 		if c.name == name {

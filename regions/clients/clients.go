@@ -1,6 +1,7 @@
-// Package clients counts who a region's requests come from, and how far away they are, for
-// directors to plan by. It knows blocks of addresses, never addresses; tells of none from
-// which fewer than ten requests came; and forgets each a day after its last.
+// Package clients collects request counts and RTTs by client network, which
+// directors use for planning. For privacy it stores only prefixes, never
+// reports one with fewer than ten requests, and deletes each a day after its
+// last request.
 package clients
 
 import (
@@ -15,80 +16,83 @@ import (
 )
 
 const (
-	// HalfLife is how long it takes for a request to count half: a crowd in one place is to
-	// be planned for within the time that cached answers live, and two hundred requests within
-	// that time tell a country's share well enough.
+	// HalfLife is the half-life of request counts. It is short enough to follow
+	// a local surge within one DNS TTL, and 200 requests in that time estimate a
+	// country's share well enough.
 	HalfLife = 20 * time.Second
-	// fewest is how many requests must have come from a block before it is told apart from
-	// the wider one around it: what fewer did would say something of somebody.
-	fewest = 10
-	// keep is how long a block is remembered after its last request.
-	keep = 24 * time.Hour
-	// sweepEvery is how often it is looked for what is to be forgotten.
+	// minRequests is how many requests a prefix needs to be reported separately
+	// from its aggregate. Fewer could reveal an individual's activity.
+	minRequests = 10
+	// retention is how long a prefix is kept after its last request.
+	retention = 24 * time.Hour
+	// sweepEvery is how often expired prefixes are deleted.
 	sweepEvery = 10 * time.Minute
 
-	// maxUnits and maxWide bound the memory, which clients fill with addresses: 16,384
-	// blocks of some 200 bytes are 3 MB. Of more, those give way that count least.
+	// maxUnits and maxWide bound the number of client and aggregate prefixes,
+	// which clients control. 16,384 entries of about 200 bytes take 3 MB. Beyond
+	// that, the least active are evicted.
 	maxUnits, maxWide = 16_384, 4096
-	// sample is among how many the one is looked for that gives way.
-	sample = 16
-	// maxModels bounds the models that are told apart, as statuses do.
+	// evictionSample is the number of random entries considered for each
+	// eviction.
+	evictionSample = 16
+	// maxModels limits the number of distinct models, as in status records.
 	maxModels = 256
 
-	// wideBits4 and wideBits6 are the wider blocks: what one provider uses in one country,
-	// as a rule. What is too little even there is told by country.
+	// wideBits4 and wideBits6 are the lengths of aggregate prefixes, typically
+	// one provider in one country. Aggregates with too few requests are reported
+	// by country.
 	wideBits4, wideBits6 = 16, 32
 
-	// rttPeriod is how long the shortest round trip counts, until one after it: routes
-	// change.
+	// rttPeriod is the window for the minimum RTT. Only the current and previous
+	// windows count, because routes change.
 	rttPeriod = 10 * time.Minute
 )
 
 // Table counts the requests of one agent. It is safe for concurrent use.
 type Table struct {
-	epoch uint64 // tells this table from that of before a restart
+	epoch uint64 // distinguishes tables across restarts
 
 	mu      sync.Mutex
-	version uint64 // of the last change
+	version uint64 // incremented on each change
 	models  []regions.ModelName
 	units   map[netip.Prefix]*block
-	wide    map[place]*block
+	wide    map[location]*block
 	swept   time.Time
-	country func(netip.Addr) regions.CellID // nil while that is not known
+	country func(netip.Addr) regions.CellID // nil until Locate is called
 }
 
-// place is where clients are: a block, or the rest of a country, which has the prefix of
-// everything. Where not even that is known the country is empty.
-type place struct {
+// location is a client prefix, or a /0 prefix that stands for the remaining
+// clients of a country. An empty country means unknown.
+type location struct {
 	prefix  netip.Prefix
 	country regions.CellID
 }
 
-// block is what is known of a block of addresses.
+// block holds the statistics of one prefix.
 type block struct {
-	version  uint64
-	requests uint32
-	last     time.Time
-	loads    []float64 // by model, faded to last
-	rtt, was regions.Micros
-	since    time.Time      // when rtt was begun
-	home     regions.CellID // of a wider block: the country of the first unit in it
+	version      uint64
+	requests     uint32
+	last         time.Time
+	loads        []float64 // requests per model, decayed as of last
+	rtt, prevRTT regions.Micros
+	since        time.Time      // start of the current RTT window
+	homeCountry  regions.CellID // for an aggregate, the country of its first client prefix
 }
 
 // New makes an empty table.
 func New(now time.Time) *Table {
-	return &Table{epoch: uint64(now.UnixNano()), units: map[netip.Prefix]*block{}, wide: map[place]*block{}, swept: now}
+	return &Table{epoch: uint64(now.UnixNano()), units: map[netip.Prefix]*block{}, wide: map[location]*block{}, swept: now}
 }
 
-// Locate has the table tell by country what it would else tell of nowhere.
+// Locate sets the function used to group low-traffic prefixes by country.
 func (t *Table) Locate(country func(netip.Addr) regions.CellID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.country = country
 }
 
-// homeLocked is the country of an address, empty if it is not known.
-func (t *Table) homeLocked(addr netip.Addr) regions.CellID {
+// countryLocked returns the country of addr, or "" if unknown.
+func (t *Table) countryLocked(addr netip.Addr) regions.CellID {
 	if t.country == nil {
 		return ""
 	}
@@ -98,23 +102,24 @@ func (t *Table) homeLocked(addr netip.Addr) regions.CellID {
 	return ""
 }
 
-// restOf is the rest of a country.
-func restOf(addr netip.Addr, country regions.CellID) place {
+// restOf returns the key for a country's remaining clients in addr's family.
+func restOf(addr netip.Addr, country regions.CellID) location {
 	everything, _ := addr.Prefix(0)
-	return place{everything, country}
+	return location{everything, country}
 }
 
-// Wide is the block around a unit of which is told instead of the unit where little is known.
+// Wide returns the aggregate prefix (/16 or /32) under which a low-traffic
+// client prefix is reported.
 func Wide(unit netip.Prefix) netip.Prefix {
 	bits := wideBits6
 	if unit.Addr().Is4() {
 		bits = wideBits4
 	}
-	p, _ := unit.Addr().Prefix(bits) // zero for an invalid one
+	p, _ := unit.Addr().Prefix(bits) // zero if unit is invalid
 	return p
 }
 
-// Arrived counts a request of a client, and the round trip to it; 0 if that is not known.
+// Arrived counts a client's request. rtt is 0 if unknown.
 func (t *Table) Arrived(now time.Time, client netip.Addr, model regions.ModelName, rtt regions.Micros) {
 	unit := regions.Unit(client)
 	if !unit.IsValid() {
@@ -126,24 +131,25 @@ func (t *Table) Arrived(now time.Time, client netip.Addr, model regions.ModelNam
 	b := t.units[unit]
 	if b == nil {
 		if len(t.units) >= maxUnits {
-			t.giveWayLocked(now)
+			t.evictLocked(now)
 		}
 		b = &block{since: now}
 		t.units[unit] = b
 	}
-	b.fade(now)
+	b.decay(now)
 	i := t.modelLocked(model)
 	if i >= len(b.loads) {
 		b.loads = append(b.loads, make([]float64, i+1-len(b.loads))...)
 	}
 	b.loads[i]++
 	b.requests += min(1, math.MaxUint32-b.requests)
-	b.measured(now, rtt)
+	b.recordRTT(now, rtt)
 	t.version++
 	b.version = t.version
 }
 
-// modelLocked numbers a model. Those beyond the most are one without a name.
+// modelLocked returns a model's index. Models over the limit share one unnamed
+// entry.
 func (t *Table) modelLocked(name regions.ModelName) int {
 	i := slices.Index(t.models, name)
 	if i < 0 && len(t.models) >= maxModels-1 {
@@ -157,31 +163,31 @@ func (t *Table) modelLocked(name regions.ModelName) int {
 	return i
 }
 
-// measured keeps the shortest round trip of this period and the one before.
-func (b *block) measured(now time.Time, rtt regions.Micros) {
+// recordRTT tracks the minimum RTT of the current and previous windows.
+func (b *block) recordRTT(now time.Time, rtt regions.Micros) {
 	if now.Sub(b.since) > rttPeriod {
-		b.was, b.rtt, b.since = b.rtt, 0, now
+		b.prevRTT, b.rtt, b.since = b.rtt, 0, now
 	}
 	if rtt > 0 && (b.rtt == 0 || rtt < b.rtt) {
 		b.rtt = rtt
 	}
 }
 
-// shortest is the round trip, 0 if none is known.
-func (b *block) shortest() regions.Micros {
-	if b.rtt == 0 || b.was > 0 && b.was < b.rtt {
-		return b.was
+// minRTT returns the minimum RTT of both windows, or 0 if unknown.
+func (b *block) minRTT() regions.Micros {
+	if b.rtt == 0 || b.prevRTT > 0 && b.prevRTT < b.rtt {
+		return b.prevRTT
 	}
 	return b.rtt
 }
 
-// Left is which part of what was counted counts after some time.
+// Left returns the factor by which a request count decays in the given time.
 func Left(passed time.Duration) float64 {
 	return math.Exp2(-max(0, passed).Seconds() / HalfLife.Seconds())
 }
 
-// fade has what was counted count less.
-func (b *block) fade(now time.Time) {
+// decay ages the request counts to now.
+func (b *block) decay(now time.Time) {
 	if passed := now.Sub(b.last); passed > 0 {
 		by := Left(passed)
 		for i := range b.loads {
@@ -191,9 +197,9 @@ func (b *block) fade(now time.Time) {
 	}
 }
 
-// add takes another block's requests over. Round trips are each block's own.
+// add merges other's request counts into b. RTTs are not merged.
 func (b *block) add(now time.Time, other *block) {
-	b.fade(now)
+	b.decay(now)
 	by := Left(now.Sub(other.last))
 	if n := len(other.loads); n > len(b.loads) {
 		b.loads = append(b.loads, make([]float64, n-len(b.loads))...)
@@ -205,26 +211,27 @@ func (b *block) add(now time.Time, other *block) {
 	b.version = max(b.version, other.version)
 }
 
-// giveWayLocked has the least of some units count with the block around it.
-func (t *Table) giveWayLocked(now time.Time) {
+// evictLocked merges the least active of a sample of client prefixes into its
+// aggregate.
+func (t *Table) evictLocked(now time.Time) {
 	var least netip.Prefix
 	lightest, seen := math.Inf(1), 0
 	for unit, b := range t.units { // in random order
 		if weight := b.weight(now); weight < lightest {
 			least, lightest = unit, weight
 		}
-		if seen++; seen == sample {
+		if seen++; seen == evictionSample {
 			break
 		}
 	}
-	around := place{prefix: Wide(least)}
+	around := location{prefix: Wide(least)}
 	if t.wide[around] == nil {
-		home := t.homeLocked(least.Addr())
+		home := t.countryLocked(least.Addr())
 		if len(t.wide) >= maxWide {
 			around = restOf(least.Addr(), home)
 		}
 		if t.wide[around] == nil {
-			t.wide[around] = &block{last: now, since: now, home: home}
+			t.wide[around] = &block{last: now, since: now, homeCountry: home}
 		}
 	}
 	t.version++
@@ -233,7 +240,7 @@ func (t *Table) giveWayLocked(now time.Time) {
 	delete(t.units, least)
 }
 
-// weight is how much a block counts by now.
+// weight returns the decayed request count over all models.
 func (b *block) weight(now time.Time) (sum float64) {
 	for _, load := range b.loads {
 		sum += load
@@ -241,8 +248,8 @@ func (b *block) weight(now time.Time) (sum float64) {
 	return sum * Left(now.Sub(b.last))
 }
 
-// Forget drops blocks from which nothing came for a day. It is to be called all the time,
-// for when no requests come either, and looks every ten minutes.
+// Forget deletes prefixes that have been idle for a day. Call it regularly, so
+// that data expires even without traffic. It scans at most every ten minutes.
 func (t *Table) Forget(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -254,6 +261,6 @@ func (t *Table) forgetLocked(now time.Time) {
 		return
 	}
 	t.swept = now
-	maps.DeleteFunc(t.units, func(_ netip.Prefix, b *block) bool { return now.Sub(b.last) > keep })
-	maps.DeleteFunc(t.wide, func(_ place, b *block) bool { return now.Sub(b.last) > keep })
+	maps.DeleteFunc(t.units, func(_ netip.Prefix, b *block) bool { return now.Sub(b.last) > retention })
+	maps.DeleteFunc(t.wide, func(_ location, b *block) bool { return now.Sub(b.last) > retention })
 }

@@ -17,20 +17,20 @@ import (
 )
 
 const (
-	// path is where a table is read.
 	path = "/v1/clients"
-	// maxAnswer bounds what is read of a page, once unpacked: each block with a dozen models.
-	maxAnswer = 1 << 20
-	// maxLoad is above what any agent counts of a block in thousandths of a request.
+	// maxResponse limits the decompressed size of a page. It fits a full page
+	// with a dozen models.
+	maxResponse = 1 << 20
+	// maxLoad exceeds any plausible request count, in thousandths.
 	maxLoad = 1 << 40
-	// maxRTT is the most that counts as a round trip: what takes longer is no distance.
+	// maxRTT is the largest accepted RTT. Distance cannot explain a longer one.
 	maxRTT = 2 * time.Second
-	// maxCountry is the longest name of a country's cell, with room: they have two letters.
+	// maxCountry limits the length of a country code, normally two letters.
 	maxCountry = 8
 )
 
-// Handler lets others read the table, page by page, compressed: GET /v1/clients?epoch=E&version=V.
-// Who may is for its server to find out.
+// Handler serves gzip-compressed pages of t at GET
+// /v1/clients?epoch=E&version=V. The caller is responsible for authentication.
 func Handler(t *Table, now func() time.Time) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
@@ -43,7 +43,7 @@ func Handler(t *Table, now func() time.Time) http.Handler {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Content-Encoding", "gzip")
 		zip := gzip.NewWriter(w)
-		_ = json.NewEncoder(zip).Encode(t.Since(now(), Cursor{epoch, version})) // who reads notices
+		_ = json.NewEncoder(zip).Encode(t.Since(now(), Cursor{epoch, version})) // the client detects a truncated response
 		_ = zip.Close()
 	})
 	return mux
@@ -56,7 +56,7 @@ func Read(ctx context.Context, by *http.Client, base string, c Cursor) (Page, er
 	if err != nil {
 		return Page{}, err
 	}
-	req.Header.Set("Accept-Encoding", "gzip") // so that it is not unpacked without a bound
+	req.Header.Set("Accept-Encoding", "gzip") // disables the transport's unbounded decompression
 	res, err := by.Do(req)
 	if err != nil {
 		return Page{}, err
@@ -69,10 +69,10 @@ func Read(ctx context.Context, by *http.Client, base string, c Cursor) (Page, er
 	if err != nil {
 		return Page{}, fmt.Errorf("read clients: %w", err)
 	}
-	return decode(io.LimitReader(zip, maxAnswer))
+	return decode(io.LimitReader(zip, maxResponse))
 }
 
-// decode reads a page and checks all that would be used.
+// decode parses and validates a page.
 func decode(r io.Reader) (Page, error) {
 	var p Page
 	if err := json.NewDecoder(r).Decode(&p); err != nil {
@@ -97,5 +97,6 @@ func decode(r io.Reader) (Page, error) {
 	return p, nil
 }
 
-// IsUnit reports whether a block is one that is decided with, rather than a wider one.
+// IsUnit reports whether p is a client prefix (/24 or /48) rather than an
+// aggregate.
 func IsUnit(p netip.Prefix) bool { return p == regions.Unit(p.Addr()) }

@@ -11,58 +11,61 @@ import (
 )
 
 const (
-	// maxPage is the most blocks of one page: 100 KB, and a quarter of that compressed.
+	// maxPage is the maximum number of entries per page: about 100 KB, or 25 KB
+	// compressed.
 	maxPage = 2000
-	// unit is what one request counts in a page.
-	unit = 1000
-	// slight is below what a load is as good as none, and is not told.
-	slight = 0.01
+	// loadScale is the fixed-point value of one request in a page.
+	loadScale = 1000
+	// minLoad is the decayed request count below which a load is reported as
+	// zero.
+	minLoad = 0.01
 )
 
-// Cursor says up to where somebody has read a table. The zero value is from its beginning.
+// Cursor is a reader's position in a table's changes. The zero value reads from
+// the beginning.
 type Cursor struct {
 	Epoch   uint64 `json:"epoch"`
 	Version uint64 `json:"version"`
 }
 
-// Page is a part of what has changed in a table since a cursor.
+// Page is one batch of the entries that changed since a cursor.
 type Page struct {
-	Cursor                     // to go on from
-	More   bool                `json:"more,omitempty"` // there is another page now
+	Cursor                     // position for the next read
+	More   bool                `json:"more,omitempty"` // another page is available now
 	Models []regions.ModelName `json:"models"`
 	Blocks []Block             `json:"blocks"`
 }
 
-// Block is where requests came from of late, and how far that is.
+// Block holds the recent request counts and RTT of one client network.
 type Block struct {
-	Prefix netip.Prefix `json:"prefix"` // a unit, or a wider block without the units that are told apart
-	// Country is of which the rest is told, where the prefix is everything; empty if that is not
-	// known.
+	Prefix netip.Prefix `json:"prefix"` // a client prefix, or an aggregate minus those reported separately
+	// Country, with a /0 Prefix, marks the entry for a country's remaining
+	// clients. It is empty if unknown.
 	Country regions.CellID `json:"country,omitempty"`
-	// Loads are requests by model, in thousandths, each of which counts half after
-	// [HalfLife]. Who has read them has them fade on.
+	// Loads are request counts in thousandths, indexed like Page.Models. They
+	// decay with [HalfLife], which the reader must continue to apply.
 	Loads []int64        `json:"loads"`
-	RTT   regions.Micros `json:"rtt,omitempty"` // the shortest; 0 if it is not known
+	RTT   regions.Micros `json:"rtt,omitempty"` // minimum; 0 if unknown
 }
 
-// Since is the next page after a cursor.
+// Since returns the next page of changes after c.
 func (t *Table) Since(now time.Time, c Cursor) Page {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if c.Epoch != t.epoch || c.Version > t.version {
 		c = Cursor{Epoch: t.epoch}
 	}
-	type told struct {
-		place
+	type entry struct {
+		location
 		*block
 	}
-	var all []told
-	for at, b := range t.toldLocked(now) {
+	var all []entry
+	for at, b := range t.aggregateLocked(now) {
 		if b.version > c.Version {
-			all = append(all, told{at, b})
+			all = append(all, entry{at, b})
 		}
 	}
-	slices.SortFunc(all, func(a, b told) int { return cmp.Compare(a.version, b.version) })
+	slices.SortFunc(all, func(a, b entry) int { return cmp.Compare(a.version, b.version) })
 	page := Page{Cursor: Cursor{Epoch: t.epoch, Version: t.version}, Models: slices.Clone(t.models), Blocks: []Block{}}
 	if len(all) > maxPage {
 		all, page.More = all[:maxPage], true
@@ -70,10 +73,10 @@ func (t *Table) Since(now time.Time, c Cursor) Page {
 	}
 	for _, x := range all {
 		by := Left(now.Sub(x.last))
-		out := Block{Prefix: x.prefix, Country: x.country, Loads: make([]int64, len(x.loads)), RTT: x.shortest()}
+		out := Block{Prefix: x.prefix, Country: x.country, Loads: make([]int64, len(x.loads)), RTT: x.minRTT()}
 		for i, load := range x.loads {
-			if load *= by; load > slight {
-				out.Loads[i] = int64(math.Round(load * unit))
+			if load *= by; load > minLoad {
+				out.Loads[i] = int64(math.Round(load * loadScale))
 			}
 		}
 		page.Blocks = append(page.Blocks, out)
@@ -81,44 +84,44 @@ func (t *Table) Since(now time.Time, c Cursor) Page {
 	return page
 }
 
-// toldLocked are the places as they are told: units from which enough requests came, the
-// wider blocks with the rest, of those that are still too few the countries, and of these the
-// whole internet.
-func (t *Table) toldLocked(now time.Time) map[place]*block {
-	out := make(map[place]*block, len(t.units)+len(t.wide))
-	join := func(to place, b *block, home regions.CellID) {
+// aggregateLocked returns the entries to report. An entry with fewer than
+// minRequests is merged into the next level: client prefix, aggregate prefix,
+// country, and finally the whole address family.
+func (t *Table) aggregateLocked(now time.Time) map[location]*block {
+	out := make(map[location]*block, len(t.units)+len(t.wide))
+	join := func(to location, b *block, home regions.CellID) {
 		if out[to] == nil {
-			out[to] = &block{last: now, home: home}
+			out[to] = &block{last: now, homeCountry: home}
 		}
 		out[to].add(now, b)
 	}
 	for at, b := range t.wide {
-		join(at, b, b.home)
+		join(at, b, b.homeCountry)
 	}
 	for prefix, b := range t.units {
-		if b.requests < fewest {
-			to, home := place{prefix: Wide(prefix)}, regions.CellID("")
+		if b.requests < minRequests {
+			to, home := location{prefix: Wide(prefix)}, regions.CellID("")
 			if out[to] == nil {
-				home = t.homeLocked(prefix.Addr())
+				home = t.countryLocked(prefix.Addr())
 			}
 			join(to, b, home)
 		}
 	}
 	for at, b := range out {
-		if b.requests < fewest && at.prefix.Bits() > 0 {
+		if b.requests < minRequests && at.prefix.Bits() > 0 {
 			delete(out, at)
-			join(restOf(at.prefix.Addr(), b.home), b, b.home)
+			join(restOf(at.prefix.Addr(), b.homeCountry), b, b.homeCountry)
 		}
 	}
 	for at, b := range out {
-		if b.requests < fewest && at.country != "" {
+		if b.requests < minRequests && at.country != "" {
 			delete(out, at)
 			join(restOf(at.prefix.Addr(), ""), b, "")
 		}
 	}
 	for prefix, b := range t.units {
-		if b.requests >= fewest {
-			out[place{prefix: prefix}] = b
+		if b.requests >= minRequests {
+			out[location{prefix: prefix}] = b
 		}
 	}
 	return out

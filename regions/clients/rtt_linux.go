@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// RTT is the shortest round trip that the kernel has measured on a TCP connection, 0 if it
-// knows none.
+// RTT returns the minimum RTT that the kernel has measured on a TCP connection,
+// or 0 if unknown.
 func RTT(c net.Conn) regions.Micros {
 	socket, ok := c.(syscall.Conn)
 	if !ok {
@@ -23,7 +23,7 @@ func RTT(c net.Conn) regions.Micros {
 	}
 	var info *unix.TCPInfo
 	err = raw.Control(func(fd uintptr) { info, _ = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
-	// The kernel's value for none is the largest.
+	// The kernel reports the maximum uint32 when it has no sample.
 	if err != nil || info == nil || info.Min_rtt >= uint32(maxRTT/time.Microsecond) {
 		return 0
 	}

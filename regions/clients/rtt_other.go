@@ -8,5 +8,5 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// RTT is 0: only Linux is asked how far clients are.
+// RTT returns 0, because RTT measurement is implemented only on Linux.
 func RTT(net.Conn) regions.Micros { return 0 }

@@ -8,49 +8,48 @@ import (
 	"time"
 )
 
-// families of addresses: IPv4 and IPv6.
+// families is the number of address families: IPv4 and IPv6.
 const families = 2
 
 const (
-	// missesToLeave is how many answers in a row must lack an address before its
-	// pod leaves, and timeToLeave how long they must do so. Two resolvers with caches
-	// of different age take turns in answering, so that a pod which comes or goes may
-	// flicker for the 5 s that cluster DNS caches. A pod that is really gone is out of
-	// rotation by its probes long before, so that waiting costs nothing.
+	// A pod is removed once it is missing from missesToLeave consecutive answers
+	// that span timeToLeave. Resolvers with caches of different ages can make a
+	// pod flap for the 5 s that cluster DNS caches. The delay is harmless,
+	// because probes take a dead pod out of rotation much sooner.
 	missesToLeave = 3
 	timeToLeave   = 6 * time.Second
 
-	// timeToEmpty is how long it takes if the answers hold no address at all, in
-	// missesToLeave answers at least. That is how Kubernetes says that a Service has no
-	// pods, and also what a Service says that was deleted by mistake or a server that
-	// lost its data. A region without pods tells its clients to go elsewhere, at once.
-	// Pods that are gone do not serve meanwhile: their probes say so.
+	// timeToEmpty replaces timeToLeave when answers contain no address at all.
+	// Kubernetes answers that way for a Service without pods, but so does a
+	// Service deleted by mistake or a server that lost its data, and an empty
+	// pool sends all clients elsewhere at once. Probes keep dead pods out of
+	// rotation meanwhile.
 	timeToEmpty = 32 * time.Second
 
-	// mostToEmpty bounds that time where the first such answer says that it holds for
-	// longer: until then the others may all be that one mistake, read from a cache. A
-	// deleted record of a zone whose SOA allows 15 minutes is repaired within them; a
-	// day is what nobody meant.
-	mostToEmpty = time.Hour
+	// maxTimeToEmpty caps the wait when the first empty answer has a longer
+	// negative TTL, during which later answers may be cached copies of the same
+	// mistake. It honors a TTL of 15 minutes, but not an accidental one of a
+	// day.
+	maxTimeToEmpty = time.Hour
 )
 
-// answer is what a lookup brought: where the pods are, in order, or an error. No
-// pods and no error is an answer too: there are none. With an error, what is there
-// counts, but what is not says nothing.
+// answer is the result of a lookup, with sorted addresses. No addresses and no
+// error means that there are no pods. With an error the addresses are valid but
+// may be incomplete.
 type answer struct {
 	at      []netip.AddrPort
 	ttl     time.Duration
-	dropped int // pods beyond the most that a name may have
+	dropped int // addresses beyond MaxPods
 	err     error
 }
 
-// set takes what was found. Of too many pods the lowest stay: the same ones each
-// time and on every agent.
+// set stores the usable addresses. It keeps the lowest MaxPods, so that every
+// lookup and every agent keeps the same ones.
 func (a *answer) set(at []netip.AddrPort) {
 	for _, x := range at {
 		x = netip.AddrPortFrom(x.Addr().Unmap(), x.Port())
 		if ip := x.Addr(); x.Port() == 0 || !ip.IsValid() || ip.IsUnspecified() || ip.IsMulticast() || ip.Is6() && ip.IsLinkLocalUnicast() {
-			continue // what no pod can have; a link-local address lacks its zone here
+			continue // not dialable; a link-local address would need a zone
 		}
 		a.at = append(a.at, x)
 	}
@@ -61,33 +60,33 @@ func (a *answer) set(at []netip.AddrPort) {
 	}
 }
 
-// sightings are the pods that a name has, by what its answers said so far. The zero
-// value knows nothing. It has no clock: now comes with the answers.
-type sightings struct {
-	misses [families]map[netip.AddrPort]missed // by pod
-	last   [families]int                       // pods in the newest answer
-	heard  [families]bool                      // there was an answer
-	before [families]time.Time                 // when something was last heard
+// debouncer derives a stable pod set from successive DNS answers. The zero
+// value is ready to use. It reads no clock.
+type debouncer struct {
+	misses   [families]map[netip.AddrPort]missed // one entry per known pod
+	last     [families]int                       // pods in the newest answer
+	answered [families]bool                      // a lookup has succeeded
+	before   [families]time.Time                 // time of the previous answer
 
-	empties int       // answers in a row without any pod
-	patient time.Time // until when such answers are not believed
+	empties   int       // consecutive empty answers
+	keepUntil time.Time // empty answers are ignored until then
 }
 
-// missed is how often in a row answers lacked a pod, and when the one before them
-// was.
+// missed counts the consecutive answers that lacked a pod. since is the time of
+// the answer before them.
 type missed struct {
 	answers int
 	since   time.Time
 }
 
-// hear takes an answer of each family. A pod comes with the first answer that has
-// it and leaves by several that lack it. An error says nothing: it neither counts
-// nor forgives.
+// update applies one answer per family. A pod is added by the first answer that
+// lists it and removed after several that do not. Errors neither add to nor
+// reset that count.
 //
-// Answers without any pod count by themselves. They say nothing of single pods, so
-// that after a spell of them the first few pods that are back do not cost the
-// others, which are about to follow.
-func (s *sightings) hear(now time.Time, answers [families]answer) {
+// Empty answers are counted separately, not against individual pods. Otherwise
+// the first pods to reappear after an outage would remove those about to
+// follow.
+func (s *debouncer) update(now time.Time, answers [families]answer) {
 	for f, a := range answers {
 		if s.misses[f] == nil {
 			s.misses[f] = map[netip.AddrPort]missed{}
@@ -96,11 +95,11 @@ func (s *sightings) hear(now time.Time, answers [families]answer) {
 			s.misses[f][at] = missed{}
 		}
 		if a.err == nil {
-			s.heard[f], s.last[f] = true, len(a.at)
+			s.answered[f], s.last[f] = true, len(a.at)
 		}
 	}
 	if s.last == [families]int{} && len(answers[0].at)+len(answers[1].at) == 0 {
-		s.nothing(now, answers)
+		s.updateEmpty(now, answers)
 		return
 	}
 	s.empties = 0
@@ -128,8 +127,9 @@ func (s *sightings) hear(now time.Time, answers [families]answer) {
 	}
 }
 
-// nothing takes answers that have no pod. They count when nobody failed to answer.
-func (s *sightings) nothing(now time.Time, answers [families]answer) {
+// updateEmpty handles answers without any pod. They count only if both lookups
+// succeeded.
+func (s *debouncer) updateEmpty(now time.Time, answers [families]answer) {
 	var holds time.Duration
 	for f, a := range answers {
 		if a.err == nil {
@@ -140,24 +140,24 @@ func (s *sightings) nothing(now time.Time, answers [families]answer) {
 		return
 	}
 	if s.empties++; s.empties == 1 {
-		s.patient = now.Add(min(max(holds, timeToEmpty), mostToEmpty))
+		s.keepUntil = now.Add(min(max(holds, timeToEmpty), maxTimeToEmpty))
 	}
-	if s.empties >= missesToLeave && !now.Before(s.patient) {
+	if s.empties >= missesToLeave && !now.Before(s.keepUntil) {
 		for _, m := range s.misses {
 			clear(m)
 		}
 	}
 }
 
-// known reports whether there is anything to tell: a pod, or the word of both
-// families that there is none.
-func (s *sightings) known() bool {
-	return s.heard == [families]bool{true, true} || len(s.pods()) > 0
+// known reports whether there is a result to emit: at least one pod, or a
+// successful lookup of both families.
+func (s *debouncer) known() bool {
+	return s.answered == [families]bool{true, true} || len(s.pods()) > 0
 }
 
-// pods are those that the name has, in order. Those that linger count towards the
-// most that a name may have, after those that were just seen.
-func (s *sightings) pods() []netip.AddrPort {
+// pods returns the current addresses, sorted. Above MaxPods, those missing from
+// the most answers are dropped first.
+func (s *debouncer) pods() []netip.AddrPort {
 	var all []netip.AddrPort
 	of := func(a netip.AddrPort) int {
 		n := 0

@@ -58,7 +58,7 @@ func lacking(all []told, pod netip.AddrPort) (n int, since time.Time) {
 // away, nothing leaves in a hurry, and what no answer has any more leaves.
 func TestSightingsWhateverIsHeard(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var s sightings
+		var s debouncer
 		var all []told
 		now := time.Unix(0, 0)
 		for range rapid.IntRange(1, 60).Draw(t, "lookups") {
@@ -69,7 +69,7 @@ func TestSightingsWhateverIsHeard(t *testing.T) {
 				x.answers[f] = drawAnswer(t, f)
 			}
 			all = append(all, x)
-			s.hear(now, x.answers)
+			s.update(now, x.answers)
 			after := s.pods()
 			if !slices.IsSortedFunc(after, netip.AddrPort.Compare) || len(slices.Compact(slices.Clone(after))) != len(after) {
 				t.Fatalf("not in order, or twice: %v", after)
@@ -95,7 +95,7 @@ func TestSightingsWhateverIsHeard(t *testing.T) {
 			now = now.Add(timeToLeave)
 			a := answer{}
 			a.set([]netip.AddrPort{netip.MustParseAddrPort("10.9.9.9:8000")})
-			s.hear(now, [families]answer{a, {}})
+			s.update(now, [families]answer{a, {}})
 		}
 		if got := s.pods(); len(got) != 1 {
 			t.Fatalf("pods that no answer has linger: %v", got)
@@ -114,17 +114,17 @@ func TestSightingsPatience(t *testing.T) {
 		{24 * time.Hour, 30 * time.Second, time.Hour},
 		{0, time.Minute, 2 * time.Minute}, // three answers at least
 	} {
-		var s sightings
+		var s debouncer
 		now := time.Unix(0, 0)
 		a := answer{}
 		a.set([]netip.AddrPort{netip.MustParseAddrPort("10.0.0.1:8000")})
-		s.hear(now, [families]answer{a, {}})
+		s.update(now, [families]answer{a, {}})
 		first := now.Add(c.every)
 		for len(s.pods()) > 0 && now.Sub(first) < 2*time.Hour {
 			now = now.Add(c.every)
 			left := max(0, c.holds-now.Sub(first)) // as a cache counts down
-			s.hear(now, [families]answer{{ttl: left}, {ttl: left}})
-			s.hear(now, [families]answer{{err: errAway}, {err: errAway}})
+			s.update(now, [families]answer{{ttl: left}, {ttl: left}})
+			s.update(now, [families]answer{{err: errAway}, {err: errAway}})
 		}
 		if got := now.Sub(first); got != c.want {
 			t.Errorf("an answer that holds for %v, asked for every %v: believed after %v, want %v", c.holds, c.every, got, c.want)

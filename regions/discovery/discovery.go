@@ -1,7 +1,6 @@
-// Package discovery finds the pods of a region. A [Source] emits whole sets:
-// what differs from the set before is the receiver's finding, so that a lost
-// or repeated emission can't leave a pod behind. A source that is away for a
-// while stays silent; it never empties the set.
+// Package discovery finds a region's pods. A [Source] emits complete sets
+// rather than changes, so a lost or repeated update cannot leave a stale pod
+// behind. An unavailable source emits nothing; it never empties the set.
 package discovery
 
 import (
@@ -15,20 +14,18 @@ import (
 
 // Source finds pods.
 type Source interface {
-	// Run emits the set of pods at its start and whenever it changes, from one
-	// goroutine, until ctx is done. Each emitted set is valid in the sense of
-	// [Validate], belongs to the receiver and replaces the one before. Run
-	// returns nil when ctx is done, and an error when it can never emit again.
+	// Run emits the pod set at startup and on every change, from one goroutine.
+	// Each set passes [Validate], is owned by the receiver and replaces the
+	// previous one. Run returns nil when ctx is canceled, or an error on
+	// permanent failure.
 	Run(ctx context.Context, emit func([]regions.Pod)) error
 }
 
-// Validate reports everything that keeps a set of pods from being used, each
-// with the pod's place in the set. An empty set is valid: a pool that is scaled
-// to zero.
+// Validate returns the problems in a pod set, each with the pod's position. An
+// empty set is valid, since a pool may be scaled to zero.
 //
-// Beside what would make a pod useless, it refuses two pods at one address:
-// their slots would be counted twice, and the pool would send one server twice
-// what it can run.
+// Two pods must not share an address. Their slots would be counted twice, and
+// the server would get twice the load it can handle.
 func Validate(pods []regions.Pod) error {
 	var errs []error
 	ids := make(map[regions.PodID]int, len(pods))
@@ -87,7 +84,7 @@ func validateAddresses(p regions.Pod) error {
 	return nil
 }
 
-// validateModels reports the first thing that is wrong with a pod's models.
+// validateModels returns the first problem in a pod's model list.
 func validateModels(models []regions.PodModel) error {
 	if len(models) == 0 {
 		return errors.New("no models; list each model that the pod may serve, with its slots")

@@ -17,100 +17,92 @@ import (
 )
 
 const (
-	// soonest is how long an answer is kept at least. Some servers give their answers
-	// no time at all; an agent then asks one question a second for each family.
-	soonest = time.Second
+	// minRefresh is the minimum lookup interval. Some servers return a TTL of
+	// zero, which then costs one query per second and address family.
+	minRefresh = time.Second
 
-	// latest is how long it is kept at most. Asking before an answer's time is over
-	// reads a cache, mostly; but caches are emptied and servers take turns, and a time
-	// of a day, which somebody left as it was, would hide new pods for a day. At 30 s a
-	// question costs nothing and a new pod, which took minutes to load its model, is
-	// found in no time.
-	latest = 30 * time.Second
+	// maxRefresh is the maximum lookup interval. An early lookup usually hits a
+	// cache, but caches get flushed and servers rotate, and an overlooked TTL of
+	// a day would hide new pods for that long. 30 s is cheap, and short compared
+	// with the minutes a pod takes to load its model.
+	maxRefresh = 30 * time.Second
 
-	// again is when a lookup that failed is repeated: soon, since whoever fails may be
-	// there again, and not at once, since it may be too much for them.
-	again = 2 * time.Second
+	// retryDelay is the delay after a failed lookup: short, but not immediate,
+	// in case the server is overloaded.
+	retryDelay = 2 * time.Second
 
-	// lookupTime bounds one lookup. A resolver waits 5 s for each server of
-	// resolv.conf: with two of them dead, the third has answered after 12 s.
-	lookupTime = 12 * time.Second
+	// lookupTimeout bounds one lookup. At 5 s per server in resolv.conf, it
+	// leaves time for the third server if the first two are down.
+	lookupTimeout = 12 * time.Second
 
-	// MaxPods is the most that one source may have, so that a name or label that was
-	// mistaken for a Service's can't flood the pool: ten times what a region of 100 pods
-	// needs, and by DNS 16 KiB of records and one answer by TCP.
+	// MaxPods limits the pods per source, so that a wrong name or label cannot
+	// flood the pool. It is ten times a large region's 100 pods. As A records
+	// they take 16 KiB, which fits one TCP response.
 	MaxPods = 1024
 
-	// targetsAtOnce bounds the questions for the addresses of SRV targets, where the
-	// answer did not give them along.
-	targetsAtOnce = 16
+	// targetConcurrency limits concurrent lookups of SRV targets whose addresses
+	// were not in the additional section.
+	targetConcurrency = 16
 
-	// triton's own port for KServe v2 over HTTP.
+	// tritonHTTPPort is Triton's default port for KServe v2 over HTTP.
 	tritonHTTPPort = 8000
 )
 
-// networks are the families in the words of [DNSOptions], and types what is asked
-// for.
+// The [DNSOptions.Family] value and the record type of each address family.
 var (
 	networks = [families]string{"ip4", "ip6"}
 	types    = [families]resolver.Type{resolver.A, resolver.AAAA}
 )
 
-// Resolver finds what a name has. [resolver.Resolver] is one.
+// Resolver looks up DNS records. [resolver.Resolver] implements it.
 type Resolver interface {
-	// Lookup finds what a name has of a type. An answer without anything, and no
-	// error, is that there is nothing, as only the name's own servers can say it;
-	// whatever keeps the answer away is an error.
+	// Lookup returns the records of type t for name. An empty answer with a nil
+	// error means NXDOMAIN or NODATA. Any failure to get an answer is an error.
 	Lookup(ctx context.Context, name string, t resolver.Type) (resolver.Answer, error)
 }
 
-// DNSOptions are what a [DNS] source is made from. Start with
-// [DefaultDNSOptions].
+// DNSOptions configure a [DNS] source. Start with [DefaultDNSOptions].
 type DNSOptions struct {
-	// Name has the addresses of the pods, as the name of a headless Service has.
-	// With a dot at its end it is looked up as it stands. Without, the resolver's
-	// search domains come first: in Kubernetes that is eight questions instead of
-	// two, six of which are answered by "no such name".
+	// Name resolves to the pods' addresses, like the name of a headless Service.
+	// Without a trailing dot the search domains are tried first, which in
+	// Kubernetes takes eight queries instead of two.
 	Name string
-	// SRV asks for the name's SRV records, which have the pods' names and HTTP ports.
-	// Of several priorities only the first counts, since the others are for when it
-	// can't be reached: then requests go to other regions. Weights are left to the
-	// pool, which knows the pods' slots.
+	// SRV looks up SRV records, which give the pods' names and HTTP ports. Only
+	// the most preferred priority is used, since spillover takes the place of
+	// fallback targets. Weights are ignored, since the pool balances by slots.
 	SRV bool
-	// HTTPPort is each pod's port for KServe v2 over HTTP, unless SRV records say it.
+	// HTTPPort is the pods' KServe v2 HTTP port. It is ignored with SRV.
 	HTTPPort uint16
-	// GRPCPort, OpenAIPort and MetricsPort are those of the pods' gRPC, OpenAI
-	// frontend and metrics; 0 if they don't offer it.
+	// GRPCPort, OpenAIPort and MetricsPort are the pods' other ports, or 0 if
+	// not served.
 	GRPCPort, OpenAIPort, MetricsPort uint16
-	// Family is the one family that is asked for, "ip4" or "ip6". Empty is both, and
-	// of an SRV target that has both IPv4.
+	// Family restricts lookups to "ip4" or "ip6". Empty uses both, and prefers
+	// IPv4 for a dual-stack SRV target.
 	Family string
-	// Models are what each pod may serve.
+	// Models lists the models that each pod may serve.
 	Models []regions.PodModel
-	// Resolver is asked; nil is this machine's.
+	// Resolver performs the lookups. Nil uses the system's DNS configuration.
 	Resolver Resolver
 }
 
-// DefaultDNSOptions are those of Triton's own HTTP port, and of SRV for a name that
-// begins with an underscore, like _http._tcp.triton: only SRV records have such
-// names.
+// DefaultDNSOptions uses Triton's default HTTP port, and enables SRV if name
+// begins with an underscore, like _http._tcp.triton.
 func DefaultDNSOptions(name string) DNSOptions {
 	return DNSOptions{Name: name, SRV: strings.HasPrefix(name, "_"), HTTPPort: tritonHTTPPort}
 }
 
-// DNS is a [Source] of the pods behind a name, each address of either family a
-// pod. A pod's ID is its HTTP address, so that every agent of a region, and the
-// next run of this one, knows it by the same ID.
+// DNS is a [Source] that treats each address of a name as a pod. A pod's ID is
+// its HTTP address, which is the same across agents and restarts.
 //
-// A server with an address of each family is two pods here, and its slots count
-// twice: nothing in A and AAAA records tells that they are one. Choose a Family for
-// such a name, or ask for SRV, where a server is one target.
+// A and AAAA records cannot show that two addresses belong to one server, so a
+// dual-stack server and its slots count twice. Set Family or use SRV to avoid
+// this.
 type DNS struct {
 	*Journal
 	opts DNSOptions
 }
 
-// NewDNS makes a source. It looks nothing up yet.
+// NewDNS validates o and returns a source. Lookups start with [DNS.Run].
 func NewDNS(o DNSOptions) (*DNS, error) {
 	if o.Name == "" {
 		return nil, errors.New("dns discovery: name is required")
@@ -118,7 +110,7 @@ func NewDNS(o DNSOptions) (*DNS, error) {
 	if o.Family != "" && !slices.Contains(networks[:], o.Family) {
 		return nil, fmt.Errorf("dns name %s: family %q: use ip4 or ip6, or omit it for both", o.Name, o.Family)
 	}
-	// Any pod of the source shows whether ports and models make sense.
+	// Validate the ports and models on a sample pod.
 	sample := netip.MustParseAddrPort("192.0.2.1:65535")
 	if !o.SRV {
 		sample = netip.AddrPortFrom(sample.Addr(), o.HTTPPort)
@@ -132,7 +124,7 @@ func NewDNS(o DNSOptions) (*DNS, error) {
 	return &DNS{NewJournal(o.Name), o}, nil
 }
 
-// pod is the pod at an HTTP address.
+// pod builds the pod for an HTTP address.
 func (o *DNSOptions) pod(at netip.AddrPort) regions.Pod {
 	p := regions.Pod{ID: regions.PodID(at.String()), HTTP: at, Models: slices.Clone(o.Models)}
 	for _, x := range [...]struct {
@@ -146,13 +138,12 @@ func (o *DNSOptions) pod(at netip.AddrPort) regions.Pod {
 	return p
 }
 
-// Run looks the name up, again whenever an answer's time is over, until ctx is done,
-// and then returns nil. It emits nothing before it has a first answer, and nothing
-// while the answers stay as they were.
+// Run resolves the name whenever its TTL expires, and emits the pod set after
+// the first answer and on every change. It returns nil when ctx is canceled.
 func (d *DNS) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	defer d.End()
 	var (
-		seen    sightings
+		seen    debouncer
 		emitted []netip.AddrPort
 		begun   bool
 	)
@@ -161,16 +152,16 @@ func (d *DNS) Run(ctx context.Context, emit func([]regions.Pod)) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		d.note(answers)
-		seen.hear(time.Now(), answers)
+		d.recordLookups(answers)
+		seen.update(time.Now(), answers)
 		all := seen.pods()
 		if seen.known() && (!begun || !slices.Equal(all, emitted)) {
 			pods := d.pods(all)
-			d.tell(answers, all, len(pods))
+			d.logChange(answers, all, len(pods))
 			begun, emitted = true, all
 			emit(pods)
 		}
-		wait := time.NewTimer(next(answers))
+		wait := time.NewTimer(refreshDelay(answers))
 		select {
 		case <-ctx.Done():
 			wait.Stop()
@@ -180,15 +171,15 @@ func (d *DNS) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	}
 }
 
-// next is how long until the name is looked up again: until the first answer's time
-// is over.
-func next(answers [families]answer) time.Duration {
-	wait := latest
+// refreshDelay returns the time until the next lookup, based on the shortest
+// TTL.
+func refreshDelay(answers [families]answer) time.Duration {
+	wait := maxRefresh
 	for _, a := range answers {
 		if a.err != nil {
-			return again
+			return retryDelay
 		}
-		wait = min(wait, max(a.ttl, soonest))
+		wait = min(wait, max(a.ttl, minRefresh))
 	}
 	return wait
 }
@@ -196,8 +187,8 @@ func next(answers [families]answer) time.Duration {
 func (d *DNS) pods(at []netip.AddrPort) []regions.Pod {
 	out := make([]regions.Pod, 0, len(at))
 	for _, a := range at {
-		// An SRV record may name the port of another frontend, which must not be probed
-		// as if it were this one.
+		// An SRV record may name another protocol's port, which must not be
+		// probed as HTTP.
 		if p := d.opts.pod(a); Validate([]regions.Pod{p}) == nil {
 			out = append(out, p)
 		}
@@ -205,32 +196,32 @@ func (d *DNS) pods(at []netip.AddrPort) []regions.Pod {
 	return out
 }
 
-// lookup asks for both families at once, each by itself: asked for together, a
-// resolver gives the family that it got and keeps quiet about the other. What is
-// not asked for has the answer: none.
+// lookup queries the address families concurrently but separately, because a
+// combined lookup hides the failure of one family. A disabled family gets an
+// empty answer.
 func (d *DNS) lookup(ctx context.Context) [families]answer {
-	ctx, cancel := context.WithTimeout(ctx, lookupTime)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	out := [families]answer{{ttl: latest}, {ttl: latest}}
+	out := [families]answer{{ttl: maxRefresh}, {ttl: maxRefresh}}
 	if d.opts.SRV {
-		out[0] = d.services(ctx)
+		out[0] = d.lookupSRV(ctx)
 		return out
 	}
 	var g sync.WaitGroup
 	for f, network := range networks {
-		if d.asks(network) {
-			g.Go(func() { out[f] = d.addresses(ctx, d.opts.Name, types[f], d.opts.HTTPPort) })
+		if d.usesFamily(network) {
+			g.Go(func() { out[f] = d.lookupAddrs(ctx, d.opts.Name, types[f], d.opts.HTTPPort) })
 		}
 	}
 	g.Wait()
 	return out
 }
 
-// asks reports whether a family is asked for.
-func (d *DNS) asks(network string) bool { return d.opts.Family == "" || d.opts.Family == network }
+// usesFamily reports whether an address family is enabled.
+func (d *DNS) usesFamily(network string) bool { return d.opts.Family == "" || d.opts.Family == network }
 
-// addresses asks for a name's addresses of a family, all with one port.
-func (d *DNS) addresses(ctx context.Context, name string, t resolver.Type, port uint16) answer {
+// lookupAddrs resolves name in one family and adds port to each address.
+func (d *DNS) lookupAddrs(ctx context.Context, name string, t resolver.Type, port uint16) answer {
 	found, err := d.opts.Resolver.Lookup(ctx, name, t)
 	a := answer{ttl: found.TTL, err: err}
 	a.set(withPort(found.Addrs, port))
@@ -245,26 +236,25 @@ func withPort(addrs []netip.Addr, port uint16) []netip.AddrPort {
 	return out
 }
 
-// services asks for the name's SRV records, and for the addresses of those targets
-// that came without.
-func (d *DNS) services(ctx context.Context) answer {
+// lookupSRV resolves the name's SRV records and the addresses of their targets.
+func (d *DNS) lookupSRV(ctx context.Context) answer {
 	found, err := d.opts.Resolver.Lookup(ctx, d.opts.Name, resolver.SRV)
 	if err != nil {
 		return answer{err: err}
 	}
-	targets := first(found.Targets)
+	targets := preferredTargets(found.Targets)
 	left := max(0, len(targets)-MaxPods)
 	targets = targets[:len(targets)-left]
 	of := make([]answer, len(targets))
 	var g errgroup.Group
-	g.SetLimit(targetsAtOnce)
+	g.SetLimit(targetConcurrency)
 	for i, t := range targets {
 		g.Go(func() error {
-			of[i] = d.target(ctx, t)
+			of[i] = d.resolveTarget(ctx, t)
 			return nil
 		})
 	}
-	_ = g.Wait() // none fails
+	_ = g.Wait() // the goroutines always return nil
 	a := answer{ttl: found.TTL}
 	var at []netip.AddrPort
 	for _, x := range of {
@@ -275,8 +265,9 @@ func (d *DNS) services(ctx context.Context) answer {
 	return a
 }
 
-// first are the targets of the first priority, each once, in order.
-func first(targets []resolver.Target) []resolver.Target {
+// preferredTargets returns the targets with the lowest priority value, sorted
+// and deduplicated.
+func preferredTargets(targets []resolver.Target) []resolver.Target {
 	slices.SortFunc(targets, func(a, b resolver.Target) int {
 		if a.Priority != b.Priority {
 			return int(a.Priority) - int(b.Priority)
@@ -295,12 +286,12 @@ func first(targets []resolver.Target) []resolver.Target {
 	return slices.CompactFunc(targets, func(a, b resolver.Target) bool { return a.Name == b.Name && a.Port == b.Port })
 }
 
-// target finds where a target is: at its IPv4 addresses if it has some and they may
-// be used, else at the others.
-func (d *DNS) target(ctx context.Context, t resolver.Target) answer {
-	given := answer{ttl: latest}
+// resolveTarget returns the addresses of an SRV target, preferring IPv4 if it
+// is enabled.
+func (d *DNS) resolveTarget(ctx context.Context, t resolver.Target) answer {
+	given := answer{ttl: maxRefresh}
 	for f, network := range networks {
-		if !d.asks(network) {
+		if !d.usesFamily(network) {
 			continue
 		}
 		given.set(withPort(slices.DeleteFunc(slices.Clone(t.Addrs), func(x netip.Addr) bool { return family(x) != f }), t.Port))
@@ -308,15 +299,15 @@ func (d *DNS) target(ctx context.Context, t resolver.Target) answer {
 			return given
 		}
 	}
-	out := answer{ttl: latest}
+	out := answer{ttl: maxRefresh}
 	for f, network := range networks {
-		if !d.asks(network) {
+		if !d.usesFamily(network) {
 			continue
 		}
-		a := d.addresses(ctx, t.Name, types[f], t.Port)
+		a := d.lookupAddrs(ctx, t.Name, types[f], t.Port)
 		a.ttl = min(a.ttl, out.ttl)
 		if out = a; a.err != nil || len(a.at) > 0 {
-			break // of a family that could not be asked for nobody knows that it has none
+			break // an error does not prove that the family has no addresses
 		}
 	}
 	return out
@@ -329,20 +320,20 @@ func family(a netip.Addr) int {
 	return 1
 }
 
-// note tells whoever watches how the lookups went.
-func (d *DNS) note(answers [families]answer) {
+// recordLookups updates the metrics and the source's availability.
+func (d *DNS) recordLookups(answers [families]answer) {
 	var failed error
 	for f, a := range answers {
 		failed = errors.Join(failed, a.err)
-		if d.opts.SRV && f == 0 || !d.opts.SRV && d.asks(networks[f]) {
+		if d.opts.SRV && f == 0 || !d.opts.SRV && d.usesFamily(networks[f]) {
 			d.metrics.lookedUp(d.opts.Name, a)
 		}
 	}
 	d.Away(failed)
 }
 
-// tell tells of a change of the set, and of what an operator should change.
-func (d *DNS) tell(answers [families]answer, all []netip.AddrPort, pods int) {
+// logChange logs a changed pod set and warns of likely misconfiguration.
+func (d *DNS) logChange(answers [families]answer, all []netip.AddrPort, pods int) {
 	d.Found(pods)
 	if pods < len(all) {
 		d.log.Warn("ignoring SRV records whose port is configured for gRPC or metrics", "records", len(all)-pods)

@@ -15,32 +15,32 @@ import (
 )
 
 const (
-	// lookEvery is how often a file is read. It is read whole, also when its time and
-	// size are as they were: two writes within a tick of the file system's clock look
-	// alike, a ConfigMap changes by a symbolic link above it, and of a file of this
-	// size a second's reading costs nothing.
-	lookEvery = time.Second
+	// pollInterval is how often the file is read. Modification time and size are
+	// not used, because they can miss two writes within one clock tick and a
+	// ConfigMap's symlink swap. Reading a file this small is cheap.
+	pollInterval = time.Second
 
-	// maxFile bounds a file: MaxPods of 1 KiB each, which is four times what they need.
+	// maxFile limits the file size. It allows 1 KiB for each of MaxPods, four
+	// times a typical entry.
 	maxFile = 1 << 20
 )
 
-// FileOptions are what a [File] source is made from.
+// FileOptions configure a [File] source.
 type FileOptions struct {
 	Path string
-	// Decode reads a file's text, whose errors name the line. The text may be any
-	// part of a file that is being written.
+	// Decode parses the file, and should include line numbers in errors. It may
+	// be given a partly written file.
 	Decode func(path string, text []byte) ([]regions.Pod, error)
 }
 
-// File is a [Source] of the pods that a file lists. A file that is broken, or gone,
-// leaves the pods as they were.
+// File is a [Source] that reads pods from a file. While the file is invalid or
+// missing, the last valid set is kept.
 type File struct {
 	*Journal
 	opts FileOptions
 }
 
-// NewFile makes a source. It does not look at the file yet.
+// NewFile returns a source. The file is first read by [File.Run].
 func NewFile(o FileOptions) (*File, error) {
 	if o.Path == "" {
 		return nil, errors.New("file discovery: path is required")
@@ -48,28 +48,28 @@ func NewFile(o FileOptions) (*File, error) {
 	return &File{NewJournal(o.Path), o}, nil
 }
 
-// watched is what was seen of a file so far.
-type watched struct {
-	sum     [sha256.Size]byte // of the text that was decoded last
+// fileState is the state kept between polls.
+type fileState struct {
+	sum     [sha256.Size]byte // hash of the last decoded content
 	decoded bool
-	next    []regions.Pod // what it says, if err is nil
+	next    []regions.Pod // decoded pods, if err is nil
 	err     error
 
 	emitted []regions.Pod
 	begun   bool
 }
 
-// Run reads the file each second until ctx is done, and then returns nil. A change
-// is emitted when it was seen twice, since a file that is written in place is seen
-// in part, and a part that ends with a line may well be in order; the first set is
-// emitted at once, since it can take nothing away.
+// Run reads the file every second and returns nil when ctx is canceled. It
+// emits a change only after reading it twice, because a partly written file can
+// still be valid. The first set is emitted immediately, since it cannot remove
+// any pod.
 func (f *File) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	defer f.End()
-	var w watched
-	tick := time.NewTicker(lookEvery)
+	var w fileState
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		if pods, ok := f.look(&w); ok {
+		if pods, ok := f.poll(&w); ok {
 			f.Found(len(pods))
 			emit(clone(pods))
 		}
@@ -81,8 +81,8 @@ func (f *File) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	}
 }
 
-// look reads the file and reports whether there is a set to emit.
-func (f *File) look(w *watched) (pods []regions.Pod, ok bool) {
+// poll reads the file and reports whether there is a set to emit.
+func (f *File) poll(w *fileState) (pods []regions.Pod, ok bool) {
 	text, err := read(f.opts.Path)
 	if err != nil {
 		f.Wrong(err)
@@ -94,18 +94,18 @@ func (f *File) look(w *watched) (pods []regions.Pod, ok bool) {
 		w.next, w.err = f.decode(text)
 	}
 	f.Wrong(w.err)
-	if w.err != nil || w.begun && same(w.next, w.emitted) {
+	if w.err != nil || w.begun && equalPods(w.next, w.emitted) {
 		return nil, false
 	}
-	if w.begun && !(had && same(before, w.next)) {
-		return nil, false // once more
+	if w.begun && !(had && equalPods(before, w.next)) {
+		return nil, false // wait for a second read to confirm the change
 	}
 	w.begun, w.emitted = true, w.next
 	return w.next, true
 }
 
 func (f *File) decode(text []byte) ([]regions.Pod, error) {
-	if len(bytes.TrimSpace(text)) == 0 { // as a file is that is about to be written
+	if len(bytes.TrimSpace(text)) == 0 { // probably truncated just before a write
 		return nil, fmt.Errorf("%s is empty; write \"pods: []\" if there are none", f.opts.Path)
 	}
 	pods, err := f.opts.Decode(f.opts.Path, text)
@@ -142,8 +142,8 @@ func read(path string) ([]byte, error) {
 	return text, err
 }
 
-// same reports whether two sets are the same, in the same order.
-func same(a, b []regions.Pod) bool {
+// equalPods reports whether a and b list the same pods in the same order.
+func equalPods(a, b []regions.Pod) bool {
 	return slices.EqualFunc(a, b, func(x, y regions.Pod) bool {
 		return slices.Equal(x.Models, y.Models) && x.ID == y.ID && x.HTTP == y.HTTP && x.GRPC == y.GRPC &&
 			x.OpenAI == y.OpenAI && x.Metrics == y.Metrics && x.Terminating == y.Terminating

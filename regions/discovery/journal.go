@@ -2,20 +2,19 @@ package discovery
 
 import "log/slog"
 
-// Journal tells whoever watches how a source does: each change once in the log,
-// and how things stand in the metrics. It belongs to the goroutine that runs the
-// source.
+// Journal reports a source's health: it logs each change once and keeps the
+// metrics current. Only the goroutine that runs the source may use it.
 type Journal struct {
-	name    string
-	log     *slog.Logger
-	metrics *Metrics
-	away    bool
-	why     string // it is away, by its newest mistake
-	pods    int
+	name        string
+	log         *slog.Logger
+	metrics     *Metrics
+	unavailable bool
+	lastError   string // last error passed to Wrong
+	pods        int
 }
 
-// NewJournal makes the journal of a source by the source's name. It tells nobody
-// until [Journal.Report].
+// NewJournal returns a journal for the named source. Its output is discarded
+// until [Journal.Report] is called.
 func NewJournal(name string) *Journal {
 	return &Journal{name: name, log: slog.New(slog.DiscardHandler), metrics: NewMetrics(nil)}
 }
@@ -25,40 +24,40 @@ func (j *Journal) Report(log *slog.Logger, m *Metrics) {
 	j.log, j.metrics = log.With("component", "discovery", "name", j.name), m
 }
 
-// Log is the logger, for what only this kind of source has to tell.
+// Log returns the logger, for source-specific messages.
 func (j *Journal) Log() *slog.Logger { return j.log }
 
-// Away notes that the source does not answer, by its error, or that it does, by
-// nil. Going away and coming back are logged once each.
+// Away marks the source unavailable, or available if err is nil. It logs only
+// transitions.
 func (j *Journal) Away(err error) {
-	j.metrics.away(j.name, err != nil)
+	j.metrics.setUnavailable(j.name, err != nil)
 	switch {
-	case err != nil && !j.away:
+	case err != nil && !j.unavailable:
 		j.log.Warn("discovery source unavailable; keeping its last known pods", "error", err)
-	case err == nil && j.away:
+	case err == nil && j.unavailable:
 		j.log.Info("discovery source recovered")
 	}
-	j.away = err != nil
+	j.unavailable = err != nil
 }
 
-// Wrong is Away for a source whose errors are somebody's mistakes: who mends one by another
-// is told of that, too.
+// Wrong is like [Journal.Away] for configuration errors. It also logs when the
+// error changes, so that an operator sees the result of each attempted fix.
 func (j *Journal) Wrong(err error) {
-	if err != nil && err.Error() != j.why {
-		j.away, j.why = false, err.Error()
+	if err != nil && err.Error() != j.lastError {
+		j.unavailable, j.lastError = false, err.Error()
 	}
 	j.Away(err)
 }
 
-// Found notes a set that is emitted, by the number of its pods.
+// Found records the size of an emitted pod set.
 func (j *Journal) Found(pods int) {
 	j.log.Info("pods found", "pods", pods, "before", j.pods)
 	j.metrics.found(j.name, pods)
 	j.pods = pods
 }
 
-// Healed notes how much a complete look found to differ from what the source had
-// said by and by.
+// Healed records the number of changes that a watch missed and a full list
+// found.
 func (j *Journal) Healed(differences int) {
 	if differences > 0 {
 		j.log.Warn("relist found changes that the watch missed", "differences", differences)
@@ -66,8 +65,8 @@ func (j *Journal) Healed(differences int) {
 	j.metrics.missed(j.name, differences)
 }
 
-// End notes that the source has ended. It leaves no gauge behind.
+// End resets the journal and deletes the source's gauges.
 func (j *Journal) End() {
 	j.metrics.forget(j.name)
-	j.away, j.why, j.pods = false, "", 0
+	j.unavailable, j.lastError, j.pods = false, "", 0
 }

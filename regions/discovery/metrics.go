@@ -5,17 +5,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Metrics count what the sources of one agent do.
+// Metrics holds the metrics shared by an agent's discovery sources.
 type Metrics struct {
-	lookups *prometheus.CounterVec
-	healed  *prometheus.CounterVec
-	gone    *prometheus.GaugeVec
-	pods    *prometheus.GaugeVec
-	twins   prometheus.Gauge
+	lookups     *prometheus.CounterVec
+	healed      *prometheus.CounterVec
+	unavailable *prometheus.GaugeVec
+	pods        *prometheus.GaugeVec
+	duplicates  prometheus.Gauge
 }
 
-// NewMetrics makes the metrics of all sources together and registers them,
-// unless with nil.
+// NewMetrics creates the metrics and registers them if registry is not nil.
 func NewMetrics(registry *prometheus.Registry) *Metrics {
 	var factory promauto.Factory // the zero value registers nothing
 	if registry != nil {
@@ -30,7 +29,7 @@ func NewMetrics(registry *prometheus.Registry) *Metrics {
 			Name: "rhumb_discovery_healed_total",
 			Help: "EndpointSlice changes that the watch missed and a relist found.",
 		}, []string{"name"}),
-		gone: factory.NewGaugeVec(prometheus.GaugeOpts{
+		unavailable: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_discovery_away",
 			Help: "1 while a discovery source is unavailable and its last known pods are kept.",
 		}, []string{"name"}),
@@ -38,7 +37,7 @@ func NewMetrics(registry *prometheus.Registry) *Metrics {
 			Name: "rhumb_discovery_pods",
 			Help: "Pods found by a discovery source, in any state.",
 		}, []string{"name"}),
-		twins: factory.NewGauge(prometheus.GaugeOpts{
+		duplicates: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "rhumb_discovery_twins",
 			Help: "Pods ignored because an earlier discovery source has the same address or name.",
 		}),
@@ -60,18 +59,18 @@ func (m *Metrics) missed(name string, differences int) {
 	m.healed.WithLabelValues(name).Add(float64(differences))
 }
 
-func (m *Metrics) away(name string, is bool) {
+func (m *Metrics) setUnavailable(name string, is bool) {
 	v := 0.0
 	if is {
 		v = 1
 	}
-	m.gone.WithLabelValues(name).Set(v)
+	m.unavailable.WithLabelValues(name).Set(v)
 }
 
 func (m *Metrics) found(name string, pods int) { m.pods.WithLabelValues(name).Set(float64(pods)) }
 
 // forget drops the gauges of a source that has ended.
 func (m *Metrics) forget(name string) {
-	m.gone.DeleteLabelValues(name)
+	m.unavailable.DeleteLabelValues(name)
 	m.pods.DeleteLabelValues(name)
 }

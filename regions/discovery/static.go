@@ -8,13 +8,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Static is a [Source] of pods that never change: those of a configuration.
+// Static is a [Source] with a fixed list of pods.
 type Static struct {
 	pods []regions.Pod
 }
 
-// NewStatic makes a source of the given pods, which it copies. The error names
-// everything that [Validate] finds.
+// NewStatic returns a source for a copy of pods, which must pass [Validate].
 func NewStatic(pods []regions.Pod) (*Static, error) {
 	if err := Validate(pods); err != nil {
 		return nil, fmt.Errorf("static pods: %w", err)
@@ -29,8 +28,7 @@ func (s *Static) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	return nil
 }
 
-// clone copies a set down to the lists of models, so that a receiver may keep
-// and change what it was given.
+// clone returns a deep copy of pods, which the receiver may keep and modify.
 func clone(pods []regions.Pod) []regions.Pod {
 	out := slices.Clone(pods)
 	for i := range out {

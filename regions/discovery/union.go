@@ -8,35 +8,35 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Union is what several sources find together. A server that two of them find counts
-// once, as the first source of the two has it: its slots are there once. So does a name
-// that two sources give. It is for one goroutine at a time.
+// Union merges the pod sets of several sources. If two pods share an address or
+// ID, the earlier source wins, so slots are not counted twice. It is not safe
+// for concurrent use.
 type Union struct {
-	log      *slog.Logger
-	metrics  *Metrics
-	sets     [][]regions.Pod // by source, nil before its first set
-	all      []regions.Pod
-	previous []regions.Pod // found before Reset
-	twins    map[twin]bool
+	log        *slog.Logger
+	metrics    *Metrics
+	sets       [][]regions.Pod // by source, nil before its first set
+	all        []regions.Pod
+	previous   []regions.Pod // found before Reset
+	duplicates map[duplicate]bool
 }
 
-// twin is a pod that is left out for another's sake.
-type twin struct {
-	left, kept regions.PodID
-	at         netip.AddrPort // of the one that is left out
+// duplicate records a pod that is ignored in favor of another.
+type duplicate struct {
+	ignored, kept regions.PodID
+	at            netip.AddrPort // address of the ignored pod
 }
 
-// NewUnion makes the union of a number of sources.
+// NewUnion returns an empty Union for the given number of sources.
 func NewUnion(sources int, log *slog.Logger, m *Metrics) *Union {
 	return &Union{log: log.With("component", "discovery"), metrics: m, sets: make([][]regions.Pod, sources)}
 }
 
-// Set replaces what a source has found, counted from 0. Pods that are left out are
+// Set replaces the pods of the source with the given index. Each duplicate is
 // logged once.
 func (u *Union) Set(source int, pods []regions.Pod) {
-	u.sets[source] = append([]regions.Pod{}, pods...) // not nil: a source that finds none has told so
+	u.sets[source] = append([]regions.Pod{}, pods...) // non-nil even if empty, to mark that the source has reported
 	ids, at := map[regions.PodID]bool{}, map[netip.AddrPort]regions.PodID{}
-	twins := map[twin]bool{}
+	duplicates := map[duplicate]bool{}
 	u.all = nil
 	if u.Complete() {
 		u.previous = nil
@@ -52,9 +52,9 @@ func (u *Union) Set(source int, pods []regions.Pod) {
 				u.all = append(u.all, p)
 				continue
 			}
-			t := twin{p.ID, kept, p.Addr()}
-			if twins[t] = true; !u.twins[t] {
-				u.log.Warn("ignoring pod whose address or name duplicates one from an earlier discovery source", "left_out", t.left, "at", t.at, "for", t.kept)
+			t := duplicate{p.ID, kept, p.Addr()}
+			if duplicates[t] = true; !u.duplicates[t] {
+				u.log.Warn("ignoring pod whose address or name duplicates one from an earlier discovery source", "left_out", t.ignored, "at", t.at, "for", t.kept)
 			}
 		}
 	}
@@ -63,8 +63,8 @@ func (u *Union) Set(source int, pods []regions.Pod) {
 			u.all = append(u.all, p)
 		}
 	}
-	u.twins = twins
-	u.metrics.twins.Set(float64(len(twins)))
+	u.duplicates = duplicates
+	u.metrics.duplicates.Set(float64(len(duplicates)))
 }
 
 // Reset starts over with a number of new sources. The current pods are kept until
@@ -73,10 +73,10 @@ func (u *Union) Reset(sources int) {
 	u.previous, u.sets = u.all, make([][]regions.Pod, sources)
 }
 
-// Pods are all that count. They must not be changed.
+// Pods returns the merged set, which must not be modified.
 func (u *Union) Pods() []regions.Pod { return u.all }
 
-// Complete reports whether every source has told what it finds, be it nothing.
+// Complete reports whether every source has emitted a set, even an empty one.
 func (u *Union) Complete() bool {
 	return !slices.ContainsFunc(u.sets, func(pods []regions.Pod) bool { return pods == nil })
 }

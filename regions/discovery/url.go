@@ -75,7 +75,7 @@ func (s *urlSource) Run(ctx context.Context, emit func([]regions.Pod)) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(again):
+		case <-time.After(retryDelay):
 		}
 	}
 }
@@ -83,7 +83,7 @@ func (s *urlSource) Run(ctx context.Context, emit func([]regions.Pod)) error {
 // resolve returns an address of the host, preferring one that accepts connections
 // and then the current one. A server on localhost often listens on one family only.
 func (s *urlSource) resolve(ctx context.Context, current netip.AddrPort) (netip.AddrPort, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTime)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	addrs, err := s.lookup(ctx, "ip", s.host)
 	if err != nil || len(addrs) == 0 {
@@ -97,7 +97,7 @@ func (s *urlSource) resolve(ctx context.Context, current netip.AddrPort) (netip.
 		all[0], all[i] = all[i], all[0]
 	}
 	if len(all) > 1 {
-		dialer := net.Dialer{Timeout: again}
+		dialer := net.Dialer{Timeout: retryDelay}
 		for _, at := range all {
 			if conn, err := dialer.DialContext(ctx, "tcp", at.String()); err == nil {
 				_ = conn.Close()

@@ -1,5 +1,5 @@
-// Package livetls is a server's TLS configuration that can be replaced while
-// connections are made: those that are there go on with what they began with.
+// Package livetls provides a server TLS configuration that can be replaced at
+// run time without affecting established connections.
 package livetls
 
 import (
@@ -13,20 +13,22 @@ type Config struct {
 	current atomic.Pointer[tls.Config]
 }
 
-// ErrSwitched is the error for turning TLS on or off under a listener.
+// ErrSwitched is returned for an attempt to turn TLS on or off on a running
+// listener.
 var ErrSwitched = errors.New("only a restart can switch TLS on or off")
 
-// New holds c; nil for no TLS.
+// New returns a Config that holds c. Nil disables TLS.
 func New(c *tls.Config) *Config {
 	var l Config
 	l.current.Store(c)
 	return &l
 }
 
-// On reports whether there is TLS at all.
+// On reports whether TLS is enabled.
 func (l *Config) On() bool { return l.current.Load() != nil }
 
-// Allows is the error of replacing the configuration by c.
+// Allows returns [ErrSwitched] if replacing the configuration with c would turn
+// TLS on or off.
 func (l *Config) Allows(c *tls.Config) error {
 	if l.On() != (c != nil) {
 		return ErrSwitched
@@ -34,11 +36,11 @@ func (l *Config) Allows(c *tls.Config) error {
 	return nil
 }
 
-// Set replaces the configuration, which [Config.Allows] must allow.
+// Set replaces the configuration. c must pass [Config.Allows].
 func (l *Config) Set(c *tls.Config) { l.current.Store(c) }
 
-// Server is the configuration for a listener: each handshake takes what is
-// current. The protocols are offered by ALPN (RFC 7301), the best first.
+// Server returns a listener config that uses the current configuration for each
+// handshake. protocols are offered by ALPN (RFC 7301) in order of preference.
 func (l *Config) Server(protocols ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,

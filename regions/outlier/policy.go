@@ -1,10 +1,9 @@
-// Package outlier judges pods by the results of their own requests: how many
-// slots of a pod that is new are open, when a pod is ejected for errors or for
-// being slow, and when it may try again. It is pure: a policy, a state that is
-// stepped by what happened, and the time.
+// Package outlier implements passive health checking: slow start for new pods,
+// ejection for errors or latency, and readmission. It is a pure state machine
+// driven by request results and time.
 //
-// A judgement here is an opinion, formed from a few requests. Evidence is the
-// probes' business and comes in as [Down] and [Up].
+// Its decisions rest on few requests, so active probes take precedence. Their
+// results arrive as [Down] and [Up] events.
 package outlier
 
 import (
@@ -15,43 +14,43 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Policy holds the thresholds by which pods are judged.
+// Policy holds the thresholds for slow start and ejection.
 type Policy struct {
-	// SlowStart is how long a warming pod without requests takes to open all of
-	// its slots. Zero opens them at once.
+	// SlowStart is how long an idle warming pod takes to reach full capacity.
+	// Zero disables slow start.
 	SlowStart time.Duration
-	// FirstShare is the part of its slots that is open at first, at least one slot.
+	// FirstShare is the fraction of slots usable when slow start begins. At
+	// least one slot is.
 	FirstShare regions.Permille
-	// Errors is how many requests in a row must fail to eject a pod; 0 never does.
+	// Errors is the number of consecutive failures that ejects a pod. Zero
+	// disables ejection for errors.
 	Errors int
-	// Hold is how long the first ejection lasts; each further one twice as long, up
-	// to HoldMax. One is forgotten for each Forget that the pod has served since.
+	// Hold is the duration of the first ejection. It doubles with each further
+	// one, up to HoldMax. Each Forget spent back in service undoes one doubling.
 	Hold, HoldMax, Forget time.Duration
-	// Slower is how many times the pool's time to first byte a pod's must be to be
-	// ejected, and Excess by how much it must be longer in any case. 0 never ejects
-	// for it.
+	// Slower and Excess are the ratio and the margin by which a pod's time to
+	// first byte must exceed the pool's for ejection. Zero Slower disables
+	// ejection for latency.
 	Slower regions.Permille
 	Excess regions.Micros
-	// Samples is how many recent requests must say so, and Pods how many pods the
-	// pool must have with as many, this one included.
+	// Samples is the number of recent requests needed to evaluate a pod's
+	// latency. Pods is how many pods, including this one, must have that many.
 	Samples, Pods int
 }
 
-// DefaultPolicy ejects a pod after five errors in a row. Of a pod that fails one
-// request in ten, which others may be worse than, one in 100,000 begins such a
-// row; a pod that fails all is out after five, each of which another pod has
-// served since.
+// DefaultPolicy ejects a pod after five consecutive errors. With a 10% error
+// rate, only one request in 100,000 starts such a run. A pod that fails
+// everything is ejected after five requests, each of which was retried
+// elsewhere.
 //
-// A pod is slow if the median of eight requests is three times that of the pool and
-// a quarter of a second more: less is chance, or nothing that a person notices in
-// a text that begins. Two times are within what one long prompt beside it does to a
-// pod. Of two pods nobody can say which is the odd one, hence three.
+// A pod is slow if its median over eight requests is three times the pool's and
+// 250 ms longer. Less is noise or imperceptible, and one long concurrent prompt
+// can double the latency. It takes three pods to tell which is the outlier.
 //
-// The first ejection lasts 5 s, as long as a restart of a server's worker takes.
-// A pod is then tried by one request; if that fails or is slow, it is out for 10 s,
-// and so on up to five minutes, when a pod that stays bad spoils one request of
-// thousands. A minute of good service forgets one ejection, so that a pod which
-// fails once an hour is a fresh case each time.
+// The first ejection lasts 5 s, about one worker restart. The pod then gets one
+// trial request. If that fails or is slow, the duration doubles, up to five
+// minutes, at which a bad pod affects one request in thousands. Each healthy
+// minute undoes one doubling, so hourly failures do not accumulate.
 func DefaultPolicy() Policy {
 	return Policy{
 		SlowStart: 10 * time.Second, FirstShare: 100,
@@ -62,7 +61,7 @@ func DefaultPolicy() Policy {
 	}
 }
 
-// hold is how long the n-th ejection lasts.
+// hold returns the duration of the nth ejection.
 func (p Policy) hold(n int) time.Duration {
 	hold := p.Hold
 	for range n - 1 {
@@ -73,22 +72,21 @@ func (p Policy) hold(n int) time.Duration {
 	return hold
 }
 
-// MayEject reports whether one more pod of a pool may be ejected by opinion, of
-// which taking pods take requests by all evidence and ejected of these are out:
-// never more than half, so that the last stands.
+// MayEject reports whether one more pod may be ejected. taking is the number of
+// pods that pass their probes, including those already ejected. At most half
+// may be ejected, so the last pod never is.
 func MayEject(taking, ejected int) bool { return 2*(ejected+1) <= taking }
 
-// Excessive reports whether more are ejected than may be, because others have
-// gone since.
+// Excessive reports whether more than half are ejected, which can happen after
+// other pods go down.
 func Excessive(taking, ejected int) bool { return 2*ejected > taking }
 
-// Slow reports whether a pod is too slow for its pool. Its pace is its recent time
-// to first byte in proportion to what is expected of a request like each, median
-// the pool's, of as many pods; typical is the pool's time to first byte. A pod on
-// trial needs one request to be found as slow as before.
+// Slow reports whether a pod is a latency outlier. pace is its recent time to
+// first byte relative to similar requests, median is the median pace over pods
+// pods, and typical is the pool's absolute time to first byte. One sample
+// suffices for a pod that was just readmitted.
 //
-// Since it is compared with the median, a pool that is slow as a whole has no slow
-// pod.
+// The comparison is relative, so a uniformly slow pool has no outliers.
 func (p Policy) Slow(s *State, pace regions.Permille, samples int, median regions.Permille, pods int, typical regions.Micros) bool {
 	if p.Slower <= 0 || !s.pod.Takes() || pods < p.Pods || median <= 0 {
 		return false
@@ -98,37 +96,37 @@ func (p Policy) Slow(s *State, pace regions.Permille, samples int, median region
 	switch {
 	case s.trial:
 		needed = 1
-	case p.clear(ratio):
-		needed = min(p.Samples, clearSamples)
+	case p.isSevere(ratio):
+		needed = min(p.Samples, severeSamples)
 	}
 	excess := regions.Micros(pace-median) * typical / regions.Micros(regions.Whole)
 	return samples >= needed && ratio > int64(p.Slower) && excess > p.Excess
 }
 
-// Clearly reports whether a pod that is slow is so by more than chance does to the last of
-// a full pool: by twice what it takes, in as many requests as it takes. Such a pod gets so
-// little done that the others miss nothing without it.
+// Clearly reports whether a pod exceeds twice the ejection ratio over a full
+// set of samples. Random variation in a saturated pool cannot explain that, and
+// such a pod does so little work that ejecting it costs almost no capacity.
 func (p Policy) Clearly(pace regions.Permille, samples int, median regions.Permille) bool {
-	return samples >= p.Samples && p.clear(int64(pace)*int64(regions.Whole)/int64(max(1, median)))
+	return samples >= p.Samples && p.isSevere(int64(pace)*int64(regions.Whole)/int64(max(1, median)))
 }
 
-func (p Policy) clear(ratio int64) bool { return ratio > int64(p.Slower)*clearly }
+func (p Policy) isSevere(ratio int64) bool { return ratio > int64(p.Slower)*severeFactor }
 
-// A pod counts as slower than its pool, where requests are shared out, from one and
-// a half times its time to first byte, or twice its residence: in a full batch each
-// answer takes longer, and to be full is not to be slow. Eight, since lengths of answers
-// are compared by powers of two.
+// The balancer treats a pod as slow from 1.5 times the pool's time to first
+// byte or twice its service time. The latter threshold is higher because a full
+// batch slows every response. It also needs more samples, because response
+// sizes are bucketed by powers of two.
 const (
 	paceSamples      = 4
 	slowPace         = regions.Permille(1500)
 	residenceSamples = 8
 	slowResidence    = regions.Permille(2000)
-	slowest          = 100 * regions.Whole // so that products stay small
+	slowest          = 100 * regions.Whole // prevents overflow in products
 )
 
-// Pace is how long a pod takes in proportion to its pool, for sharing requests
-// out: [regions.Whole] unless it is clearly slower. Own and median are its and the
-// pool's paces by time to first byte.
+// Pace returns a pod's latency weight for balancing: [regions.Whole] unless the
+// pod is clearly slow, and otherwise own/median. These are the pod's and the
+// pool's relative times to first byte.
 func Pace(own regions.Permille, samples int, median regions.Permille) regions.Permille {
 	if samples < paceSamples {
 		return regions.Whole
@@ -136,7 +134,8 @@ func Pace(own regions.Permille, samples int, median regions.Permille) regions.Pe
 	return proportion(int64(own), int64(median), slowPace)
 }
 
-// ResidencePace is the same by how long requests hold a slot.
+// ResidencePace is like [Pace] for service time, the time a request holds a
+// slot.
 func ResidencePace(own regions.Permille, samples int, median regions.Permille) regions.Permille {
 	if samples < residenceSamples {
 		return regions.Whole
@@ -151,15 +150,14 @@ func proportion(own, median int64, from regions.Permille) regions.Permille {
 	return regions.Permille(min(own*int64(regions.Whole)/median, int64(slowest)))
 }
 
-// A pod that is slower by twice what it takes is found by the median of three: it
-// may be so slow that it answers no more than three requests in two minutes.
+// Three samples suffice for a pod at twice the ejection ratio, since it may
+// finish no more than that in two minutes.
 const (
-	clearly      = 2
-	clearSamples = 3
+	severeFactor  = 2
+	severeSamples = 3
 )
 
-// Median is the lower median of what a pool's pods have each, zero for none. It
-// sorts them.
+// Median sorts paces and returns the lower median, or zero if paces is empty.
 func Median[T cmp.Ordered](paces []T) T {
 	if len(paces) == 0 {
 		var none T

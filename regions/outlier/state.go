@@ -6,62 +6,64 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Kind is what happened to a pod.
+// Kind is the type of an [Event].
 type Kind uint8
 
-// What can happen to a pod.
+// Event kinds.
 const (
-	Tick     Kind = iota // nothing but time passed
-	Down                 // by all evidence it takes no requests
-	Up                   // by all evidence it takes requests again
-	Known                // it takes requests, and was never seen not to
-	Answered             // the first byte of an answer came
-	Served               // a request was answered in full
-	Failed               // a request ended by the pod's doing, after the first byte of an answer
-	Refused              // likewise, before it
-	Ejected              // the pool takes it out, by opinion
-	Pardoned             // the pool wants it back, since too few others are left
+	Tick     Kind = iota // time passed
+	Down                 // probes took the pod out of rotation
+	Up                   // probes found the pod ready again
+	Known                // probes found the pod ready, with no need for slow start
+	Answered             // the first byte of a response arrived
+	Served               // a request completed
+	Failed               // the pod failed a request after the first response byte
+	Refused              // the pod failed a request before the first response byte
+	Ejected              // the pool ejects the pod
+	Pardoned             // the pool readmits the pod early, for lack of capacity
 )
 
-// Event is what happened, and how the pod is after it.
+// Event is an input to [Policy.Step].
 type Event struct {
 	Kind Kind
-	// Slots is how many the pod has, open or not.
+	// Slots is the pod's full capacity, ignoring slow start.
 	Slots int
-	// Waited is whether the first byte of some request is waited for.
+	// Waited is true if, after the event, any request is awaiting its first
+	// byte.
 	Waited bool
 }
 
-// State is what is thought of one pod and model. The zero value takes no
-// requests.
+// State is the passive health state of one model on one pod. The zero value is
+// out of rotation.
 type State struct {
 	pod    regions.PodState // gone, warming, ready or ejected
-	opened int64            // millionths of a slot
-	at     time.Time        // until when time was counted
-	waited bool             // since then
+	opened int64            // slow start capacity, in millionths of a slot
+	at     time.Time        // time of the last update
+	waited bool             // a request has been awaiting its first byte since then
 
-	errors    int // in a row
-	refusals  int // of these before the first byte, with no first byte between them
+	errors    int // consecutive failures
+	refusals  int // failures before the first byte, since the last first byte
 	trial     bool
 	ejections int
 	until     time.Time // the end of the newest ejection
 }
 
-// slot is one in the unit of opened, fine enough for the part that opens between
-// two events of a busy pod.
+// slot is one slot in the unit of State.opened. The resolution captures the
+// growth between two events on a busy pod.
 const slot = 1_000_000
 
-// Pod is the pod's state, as far as its own results say: gone, warming, ready or
+// Pod returns the state according to request results: gone, warming, ready or
 // ejected.
 func (s *State) Pod() regions.PodState { return s.pod }
 
-// Trial reports whether the pod was ejected, is back and has served nothing yet.
+// Trial reports whether the pod was readmitted and has not completed a request
+// since.
 func (s *State) Trial() bool { return s.trial }
 
-// Until is when the newest ejection ends.
+// Until returns the end of the latest ejection.
 func (s *State) Until() time.Time { return s.until }
 
-// Open is how many of a pod's slots are open to requests.
+// Open returns how many of the pod's slots are currently usable.
 func (s *State) Open(slots int) int {
 	switch s.pod {
 	case regions.PodReady:
@@ -73,37 +75,36 @@ func (s *State) Open(slots int) int {
 	}
 }
 
-// Errs reports whether the pod should be ejected for errors: too many in a row,
-// or any while it is on trial.
+// Errs reports whether the pod should be ejected for too many consecutive
+// errors, or for any error just after readmission.
 //
-// What was on the pod when it began to refuse ends well for as long as answers take, and
-// says nothing of how it does now. So a row of refusals is broken by the next beginning of an
-// answer only, and one of answers that broke off by one that was whole.
+// A pod that starts rejecting requests may still complete older streams. A run
+// of rejections is therefore reset only by a new first byte, and a run of
+// mid-response failures by a complete response.
 func (p Policy) Errs(s *State) bool {
 	return p.Errors > 0 && s.pod.Takes() && (max(s.errors, s.refusals) >= p.Errors || s.trial && s.errors > 0)
 }
 
-// Step is what is thought of a pod after an event.
+// Step returns the state after an event.
 //
-// A warming pod opens a slot with each first byte of an answer, so that what it
-// has doubles with each generation of requests; a failed request halves it. While
-// no first byte is waited for it opens by time as well, so that a pod without
-// requests becomes ready, and one whose answers stream for minutes. A pod that
-// lets its first requests wait gets no more of them for waiting.
+// In slow start each first byte adds a slot, so capacity doubles with each
+// round of requests, and a failure halves it. Capacity also grows with time, so
+// that idle pods and pods with long streams become ready. That growth pauses
+// while a first byte is pending, so a stalled pod gets no extra requests.
 func (p Policy) Step(s State, e Event, now time.Time) State {
 	s = p.passTime(s, e.Slots, now)
 	s.waited = e.Waited
 	switch e.Kind {
 	case Tick:
 	case Down:
-		s = State{at: now} // whoever comes back is somebody else
+		s = State{at: now} // a pod that returns is a new process
 	case Known:
 		if s.pod == regions.PodGone {
 			s = State{pod: regions.PodReady, at: now, waited: e.Waited}
 		}
 	case Up:
 		if s.pod == regions.PodGone || s.pod == regions.PodReady {
-			s = State{pod: regions.PodWarming, opened: p.first(e.Slots), at: now, waited: e.Waited}
+			s = State{pod: regions.PodWarming, opened: p.initialCapacity(e.Slots), at: now, waited: e.Waited}
 		}
 	case Answered:
 		s.opened += slot
@@ -129,15 +130,16 @@ func (p Policy) Step(s State, e Event, now time.Time) State {
 	return s
 }
 
-// first is what is open of a pod that comes up.
-func (p Policy) first(slots int) int64 {
+// initialCapacity returns the value of State.opened at the beginning of slow
+// start.
+func (p Policy) initialCapacity(slots int) int64 {
 	if p.SlowStart <= 0 {
 		return int64(slots) * slot
 	}
 	return max(slot, int64(slots)*slot*int64(p.FirstShare)/int64(regions.Whole))
 }
 
-// passTime does what time alone brings since the newest event.
+// passTime ends an expired ejection or advances slow start.
 func (p Policy) passTime(s State, slots int, now time.Time) State {
 	passed := now.Sub(s.at).Truncate(time.Microsecond)
 	if passed <= 0 {
@@ -151,19 +153,19 @@ func (p Policy) passTime(s State, slots int, now time.Time) State {
 	case passed >= p.SlowStart:
 		s.opened = int64(slots) * slot
 	default:
-		rest := int64(slots)*slot - p.first(slots)
+		rest := int64(slots)*slot - p.initialCapacity(slots)
 		s.opened += rest * passed.Microseconds() / p.SlowStart.Microseconds()
 	}
 	return s
 }
 
-// readmit lets an ejected pod try with one slot.
+// readmit returns an ejected pod to rotation with one slot.
 func (s State) readmit(now time.Time) State {
 	s.pod, s.opened, s.trial, s.errors, s.refusals, s.until, s.at = regions.PodWarming, slot, true, 0, 0, now, now
 	return s
 }
 
-// eject takes the pod out, for longer each time.
+// eject removes the pod from rotation, with exponential backoff.
 func (p Policy) eject(s State, now time.Time) State {
 	if !s.pod.Takes() {
 		return s

@@ -9,50 +9,51 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Standing is which words hold at a moment.
+// Standing is the set of overrides active at one time.
 type Standing struct {
-	// Holds has at most one word on each subject, in the order of subjects.
+	// Holds lists the active overrides, at most one per subject, sorted by
+	// subject.
 	Holds []Override `json:"holds"`
-	// Lost are the words that would hold if somebody else had not said otherwise.
+	// Lost lists the overrides that are inactive because they lost a conflict.
 	Lost []Lost `json:"lost"`
-	// Newest is the stamp after which the next word comes, on whatever subject.
+	// Newest is the latest stamp on any subject. New overrides must be later.
 	Newest Stamp `json:"newest,omitzero"`
 }
 
-// Lost is a word that lost against another.
+// Lost is an override that lost a conflict with To.
 type Lost struct {
 	Override
 	To  Override `json:"to"`
 	Why string   `json:"why"`
 }
 
-// Why a word loses.
+// Values of Lost.Why.
 const (
-	byLater = "the later of two concurrent overrides wins"
-	byBlind = "a removal applies only to overrides that its owner had seen"
-	byDrain = "a drain wins"
+	byLater  = "the later of two concurrent overrides wins"
+	byUnseen = "a removal applies only to overrides that its owner had seen"
+	byDrain  = "a drain wins"
 )
 
-// Stand finds what holds at a time, whatever the order of the words, and however often
-// each is given.
+// Stand returns the overrides active at now. Order and duplicates in all do not
+// matter.
 //
-// A word holds until it expires or its subject is spoken of by somebody who had seen it.
-// So who ends a drain ends the one he knows of, and not another that was said meanwhile
-// on the other side of a broken link: on conflict drains win. Of other words on one
-// subject that have not seen each other the latest holds, and a drain wins over a weight
-// or pin of its region.
+// An override is active until it expires or is superseded by an operator who
+// had seen it. Removing a drain therefore does not cancel one issued
+// concurrently across a network partition. Among concurrent overrides on one
+// subject the latest wins, and a drain wins over a weight or pin for its
+// region.
 func Stand(all []Override, now time.Time) Standing {
 	var s Standing
 	if len(all) == 0 {
-		return s // nearly always
+		return s // the common case
 	}
 	about := map[string][]Override{}
 	for _, o := range Merge(all, nil) {
 		about[o.Subject()] = append(about[o.Subject()], o)
 		s.Newest = max(s.Newest, o.At)
 	}
-	for _, words := range about {
-		s.settle(words, now)
+	for _, overrides := range about {
+		s.resolve(overrides, now)
 	}
 	for i := 0; i < len(s.Holds); i++ {
 		o := s.Holds[i]
@@ -67,19 +68,19 @@ func Stand(all []Override, now time.Time) Standing {
 	return s
 }
 
-// compare is the order in which words are listed.
+// compare orders overrides by subject, then newest first.
 func (o Override) compare(p Override) int {
 	return cmp.Or(cmp.Compare(o.Subject(), p.Subject()), cmp.Compare(p.At, o.At), cmp.Compare(o.Owner, p.Owner), cmp.Compare(o.Key(), p.Key()))
 }
 
-// settle finds which of the words on one subject holds.
-func (s *Standing) settle(words []Override, now time.Time) {
+// resolve picks the active override among those for one subject.
+func (s *Standing) resolve(overrides []Override, now time.Time) {
 	var seen Stamp
-	for _, o := range words {
+	for _, o := range overrides {
 		seen = max(seen, o.Seen)
 	}
 	var open []Override
-	for _, o := range words {
+	for _, o := range overrides {
 		if !o.Lifts && o.At > seen && now.Before(o.Expires) {
 			open = append(open, o)
 		}
@@ -96,15 +97,16 @@ func (s *Standing) settle(words []Override, now time.Time) {
 	for _, o := range open[1:] {
 		s.Lost = append(s.Lost, Lost{o, open[0], byLater})
 	}
-	for _, o := range words {
+	for _, o := range overrides {
 		if o.Lifts && o.At > open[0].At {
-			s.Lost = append(s.Lost, Lost{o, open[0], byBlind})
+			s.Lost = append(s.Lost, Lost{o, open[0], byUnseen})
 		}
 	}
 }
 
-// Answer gives a word the stamps of one that is said now by somebody who knows what
-// stands, and the words on its subject that end with it.
+// Answer sets the At and Seen stamps of a new override so that it supersedes
+// the known ones on its subject. It returns the new override and those
+// superseded.
 func (s *Standing) Answer(o Override, now time.Time) (Override, []Override) {
 	var ends []Override
 	o.Seen = 0
@@ -123,7 +125,7 @@ func (s *Standing) Answer(o Override, now time.Time) (Override, []Override) {
 	return o, ends
 }
 
-// find is the word that holds on what is asked for, nil if there is none.
+// find returns the first active override that matches, or nil.
 func (s *Standing) find(is func(*Override) bool) *Override {
 	for i := range s.Holds {
 		if is(&s.Holds[i]) {
@@ -133,13 +135,14 @@ func (s *Standing) find(is func(*Override) bool) *Override {
 	return nil
 }
 
-// Drained is the word that drains a region, nil if none does or it only begins to.
+// Drained returns the override that drains a region, or nil if there is none or
+// it is still ramping down.
 func (s *Standing) Drained(id regions.ID) *Override {
 	return s.find(func(o *Override) bool { return o.Do == Drain && o.Region == id && o.Weight == 0 })
 }
 
-// Weighed is the word that weighs a region, of two the one that leaves it less; nil if none does. A
-// drain that has just begun is one.
+// Weighed returns the override that gives a region its lowest weight, or nil. A
+// drain that is ramping down counts as a weight.
 func (s *Standing) Weighed(id regions.ID) *Override {
 	var least *Override
 	for i := range s.Holds {
@@ -152,17 +155,17 @@ func (s *Standing) Weighed(id regions.ID) *Override {
 	return least
 }
 
-// Pinned is the word that pins a model, nil if none does.
+// Pinned returns the override that pins a model, or nil.
 func (s *Standing) Pinned(m regions.ModelName) *Override {
 	return s.find(func(o *Override) bool { return o.Do == Pin && o.Model != "" && o.Model == m })
 }
 
-// Frozen is the word that freezes the plan, nil if none does.
+// Frozen returns the override that freezes the plan, or nil.
 func (s *Standing) Frozen() *Override {
 	return s.find(func(o *Override) bool { return o.Do == Freeze })
 }
 
-// Clients are the pins of clients, the narrowest first.
+// Clients returns the active client pins, longest prefix first.
 func (s *Standing) Clients() []Override {
 	var out []Override
 	for _, o := range s.Holds {
@@ -174,8 +177,9 @@ func (s *Standing) Clients() []Override {
 	return out
 }
 
-// PinOf is the narrowest of such pins that has a block of clients, nil if none does, and
-// the widest part of scope around the block for which the same is true.
+// PinOf returns the most specific pin that contains block, or nil. pins must
+// come from [Standing.Clients]. same is the widest prefix within scope that
+// contains block and has the same result throughout.
 func PinOf(pins []Override, block, scope netip.Prefix) (pin *Override, same netip.Prefix) {
 	same = scope
 	for i := range pins {

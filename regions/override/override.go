@@ -1,7 +1,7 @@
-// Package override is an operator's word that goes before what the fleet would do by
-// itself: to drain a region, to weigh it, to pin clients or a model to one, to freeze
-// the plan. It says how words of several operators are merged and which of them hold,
-// as pure functions, so that directors, agents and the simulator agree.
+// Package override defines operator overrides of automatic routing: draining or
+// weighting a region, pinning clients or a model to a region, and freezing the
+// plan. Merging and conflict resolution are pure functions, so directors,
+// agents and the simulator reach the same result.
 package override
 
 import (
@@ -18,47 +18,47 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Do is what a word asks for.
+// Do is the action of an override.
 type Do string
 
-// What can be asked for.
+// Override actions.
 const (
 	Drain  Do = "drain"  // Region takes no new clients
-	Weight Do = "weight" // Region gets Weight of what the plan would give it
-	Pin    Do = "pin"    // Clients, or those of Model, go to Region while it is fit
-	Freeze Do = "freeze" // the plan stays as it is, but for failover
+	Weight Do = "weight" // Region's planned share is scaled by Weight
+	Pin    Do = "pin"    // Clients or Model is routed to Region while that is healthy
+	Freeze Do = "freeze" // the plan changes only for failover
 )
 
 const (
-	// Longest is the longest that a word can hold. What is to stay for more than a month
-	// belongs into a configuration, where others look for it.
+	// Longest is the maximum lifetime of an override. Anything longer belongs in
+	// the configuration, where other operators will look for it.
 	Longest = 31 * 24 * time.Hour
 
-	// MaxReason is the most bytes of a reason: a line of text. With it a record has about
-	// 400 bytes, so that members pass it on in their packets.
+	// MaxReason is the maximum length of a reason in bytes. It keeps a record
+	// near 400 bytes, small enough to piggyback on gossip packets.
 	MaxReason = 200
 
-	// Ahead is by how much a word may be ahead of who hears of it. Clocks that are kept
-	// by NTP differ by milliseconds; a word of next year would win over all others till
-	// then.
+	// Ahead is how far an override's timestamp may be ahead of the receiver's
+	// clock. NTP keeps skew to milliseconds, and an override dated next year
+	// would win every conflict until then.
 	Ahead = time.Minute
 )
 
-// Stamp is a moment of a hybrid logical clock (Kulkarni et al., 2014): microseconds
-// since 1970, but always after what its writer had seen. So an answer comes after what
-// it answers, whosever clock is behind.
+// Stamp is a hybrid logical clock value (Kulkarni et al., 2014): Unix
+// microseconds, but always later than any stamp its writer has seen. Causal
+// order therefore survives clock skew.
 type Stamp int64
 
-// Next is the stamp of who speaks now and has seen others up to seen.
+// Next returns a stamp for now that is later than seen.
 func Next(now time.Time, seen Stamp) Stamp { return max(Stamp(now.UnixMicro()), seen+1) }
 
-// Time is the stamp as people read it.
+// Time returns the stamp as a UTC time.
 func (s Stamp) Time() time.Time { return time.UnixMicro(int64(s)).UTC() }
 
-// MarshalText gives the stamp as RFC 3339, to the microsecond.
+// MarshalText formats the stamp as RFC 3339 with microsecond precision.
 func (s Stamp) MarshalText() ([]byte, error) { return s.Time().MarshalText() }
 
-// UnmarshalText reads what MarshalText gives.
+// UnmarshalText parses an RFC 3339 time.
 func (s *Stamp) UnmarshalText(b []byte) error {
 	var t time.Time
 	err := t.UnmarshalText(b)
@@ -66,30 +66,32 @@ func (s *Stamp) UnmarshalText(b []byte) error {
 	return err
 }
 
-// Override is one operator's word on one subject. It is immutable.
+// Override is one operator's instruction about one [Override.Subject]. It is
+// immutable.
 type Override struct {
 	Do Do `json:"do"`
-	// Region is the one that is drained or weighed, or where the pin leads.
+	// Region is the region to drain, weight or pin to.
 	Region regions.ID `json:"region,omitempty"`
-	// Clients or Model is what is pinned.
+	// A pin sets either Clients or Model.
 	Clients netip.Prefix      `json:"clients,omitzero"`
 	Model   regions.ModelName `json:"model,omitempty"`
-	Weight  regions.Permille  `json:"weight_permille,omitempty"` // of a weight; else 0
-	// Over is the time of a drain's ramp: so long the region gets ever fewer new clients, then none.
+	Weight  regions.Permille  `json:"weight_permille,omitempty"` // for the Weight action; otherwise 0
+	// Over is the duration over which a drain ramps new clients down to zero.
 	Over time.Duration `json:"over,omitzero"`
-	// Lifts says that it only ends what it has seen.
+	// Lifts marks a removal: a tombstone that only cancels overrides up to Seen.
 	Lifts bool `json:"lifts,omitempty"`
 
-	Owner  string `json:"owner"` // the operator's name, by the certificate
+	Owner  string `json:"owner"` // operator name from the certificate
 	Reason string `json:"reason"`
 	At     Stamp  `json:"at"`
-	// Seen is the newest word on the subject that its owner knew: all up to there end
-	// with this one.
+	// Seen is the stamp of the latest override on this subject that the owner
+	// knew of. This override supersedes all up to that stamp.
 	Seen    Stamp     `json:"seen,omitzero"`
-	Expires time.Time `json:"expires,omitzero"` // zero for a lift, which holds for as long as what it ends could
+	Expires time.Time `json:"expires,omitzero"` // zero for a removal, which lasts as long as its targets could
 }
 
-// Subject is what the word is about. Words on different subjects leave each other alone.
+// Subject returns the action and its target. An override supersedes only others
+// with the same subject.
 func (o *Override) Subject() string {
 	switch {
 	case o.Do == Freeze:
@@ -103,20 +105,21 @@ func (o *Override) Subject() string {
 	}
 }
 
-// lift is what begins the key of a lift.
-const lift = "end "
+// removalPrefix starts the key of a removal.
+const removalPrefix = "end "
 
-// Key is what newer words of the same owner replace. A lift replaces no word, lest one
-// that its owner had not seen go with it.
+// Key returns the key under which an owner's newer overrides replace older
+// ones. Removals have separate keys, so that they cannot replace an override
+// that their owner had not seen.
 func (o *Override) Key() string {
 	if o.Lifts {
-		return lift + o.Subject()
+		return removalPrefix + o.Subject()
 	}
 	return o.Subject()
 }
 
-// Order is by what of two words with one key the newer is told: a lift is as new as what
-// it ends.
+// Order returns the stamp that orders overrides with the same key. A removal is
+// ordered by the latest override that it cancels.
 func (o *Override) Order() Stamp {
 	if o.Lifts {
 		return o.Seen
@@ -124,12 +127,13 @@ func (o *Override) Order() Stamp {
 	return o.At
 }
 
-// Spent reports that a word has no effect any more, neither by itself nor on others.
+// Spent reports whether the override has expired and can no longer cancel any
+// other.
 func (o *Override) Spent(now time.Time) bool {
 	return !now.Before(o.Expires) && !now.Before(o.Seen.Time().Add(Longest))
 }
 
-// String is the word as a command that would say it.
+// String formats the override like the command that creates it.
 func (o *Override) String() string {
 	s := string(o.Do)
 	if o.Lifts && o.Do == Weight {
@@ -158,7 +162,8 @@ func (o *Override) String() string {
 	return s
 }
 
-// ramp is the weight of a region while its drain begins, 0 from when it is whole.
+// ramp returns the region's remaining weight during a gradual drain, or 0 once
+// fully drained.
 func (o *Override) ramp(now time.Time) regions.Permille {
 	left := o.At.Time().Add(o.Over).Sub(now)
 	if o.Over <= 0 || left <= 0 {
@@ -167,10 +172,10 @@ func (o *Override) ramp(now time.Time) regions.Permille {
 	return max(1, regions.Permille(int64(regions.Whole)*int64(min(left, o.Over))/int64(o.Over)))
 }
 
-// By says whose word it is and why, for the reasons of decisions.
+// By formats the owner and reason for routing explanations.
 func (o *Override) By() string { return "by " + o.Owner + ": " + o.Reason }
 
-// Validate reports what of a word makes no sense, and what to say instead.
+// Validate returns an error describing the first invalid field.
 func (o *Override) Validate() error {
 	if err := o.checkSubject(); err != nil {
 		return err
@@ -230,7 +235,7 @@ func (o *Override) checkSubject() error {
 	}
 }
 
-// checkClients holds a prefix to what can be told apart.
+// checkClients requires a canonical prefix no longer than /24 or /48.
 func checkClients(p netip.Prefix) error {
 	if p.Bits() > regions.Unit(p.Addr()).Bits() {
 		return fmt.Errorf("client prefix %s is too long: resolvers send at most a /%d for IPv4 or a /%d for IPv6", p, regions.UnitBits4, regions.UnitBits6)
@@ -241,16 +246,16 @@ func checkClients(p netip.Prefix) error {
 	return nil
 }
 
-// Merge gives the newest word of each owner and key, in a fixed order. It is
-// commutative, associative and idempotent, so that it does not matter who hears what
-// from whom, and how often.
+// Merge returns the latest override for each owner and key, sorted. It is
+// commutative, associative and idempotent, so delivery order and duplicates do
+// not matter.
 func Merge(a, b []Override) []Override {
 	all := slices.Concat(a, b)
 	slices.SortFunc(all, func(x, y Override) int {
 		if c := cmp.Or(cmp.Compare(x.Owner, y.Owner), cmp.Compare(x.Key(), y.Key()), cmp.Compare(y.Order(), x.Order())); c != 0 {
 			return c
 		}
-		// Two words of one stamp can't be told apart by time; their text decides.
+		// Break timestamp ties deterministically by content.
 		return cmp.Compare(fmt.Sprint(y), fmt.Sprint(x))
 	})
 	return slices.CompactFunc(all, func(x, y Override) bool { return x.Owner == y.Owner && x.Key() == y.Key() })

@@ -115,13 +115,13 @@ func TestMergeOrder(t *testing.T) {
 
 // TestAnswer: who answers what he sees ends it, whosever clock is behind.
 func TestAnswer(t *testing.T) {
-	words := []Override{say("a", 10, 0, drain)}
-	s := Stand(words, noon)
+	overrides := []Override{say("a", 10, 0, drain)}
+	s := Stand(overrides, noon)
 	lift, ends := s.Answer(Override{Do: Drain, Region: "eu", Lifts: true, Owner: "b", Reason: "done"}, noon.Add(-time.Hour))
-	if err := lift.Validate(); err != nil || len(ends) != 1 || lift.At <= words[0].At {
+	if err := lift.Validate(); err != nil || len(ends) != 1 || lift.At <= overrides[0].At {
 		t.Errorf("%+v ends %v: %v", lift, ends, err)
 	}
-	if after := Stand(append(words, lift), noon.Add(11*time.Minute)); len(after.Holds)+len(after.Lost) > 0 {
+	if after := Stand(append(overrides, lift), noon.Add(11*time.Minute)); len(after.Holds)+len(after.Lost) > 0 {
 		t.Errorf("%+v", after)
 	}
 	if lift.Spent(noon.Add(Longest)) || !lift.Spent(noon.Add(Longest+time.Hour)) {
@@ -187,12 +187,12 @@ func TestPinScopes(t *testing.T) {
 	g := rand.New(rand.NewPCG(3, 4))
 	wide := netip.MustParsePrefix("10.0.0.0/8")
 	for range 300 {
-		var words []Override
+		var overrides []Override
 		for k := range g.IntN(6) {
 			p := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(g.IntN(4)), byte(g.IntN(8)), 0}), 12+g.IntN(13)).Masked()
-			words = append(words, say("a", k+1, 0, Override{Do: Pin, Clients: p, Region: regions.ID(fmt.Sprintf("r%d", k))}))
+			overrides = append(overrides, say("a", k+1, 0, Override{Do: Pin, Clients: p, Region: regions.ID(fmt.Sprintf("r%d", k))}))
 		}
-		s := Stand(words, noon)
+		s := Stand(overrides, noon)
 		pins := s.Clients()
 		of := func(a netip.Addr) (string, netip.Prefix) {
 			pin, same := PinOf(pins, regions.Unit(a), wide)

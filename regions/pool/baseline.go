@@ -9,45 +9,49 @@ import (
 )
 
 const (
-	// sizes are those of prompts and answers, by powers of two, whose times are kept
-	// apart: 0 for those of which it is not known, the last for 4 MiB and more.
-	sizes = 24
+	// sizeBuckets is the number of power-of-two buckets for prompt and response
+	// sizes. Bucket 0 is for unknown sizes, and the last for 4 MiB and more.
+	sizeBuckets = 24
 
-	// prompts are the sizes of the prompts of answers in one piece, by powers of four:
-	// fewer, since each has answers of all sizes.
-	prompts = sizes / 2
+	// promptBuckets is the number of power-of-four prompt buckets for
+	// non-streamed responses. They are coarser because each is subdivided by
+	// response size.
+	promptBuckets = sizeBuckets / 2
 
-	// slowestPace bounds what one request counts as.
+	// slowestPace caps the relative latency of one request.
 	slowestPace = 1000 * regions.Whole
 )
 
-// usual is how long requests take on a model's pods: only those that are alike tell pods
-// apart. Were all compared with all, a pod with many short requests would look faster
-// than its neighbours, and be given more of them.
-type usual struct {
-	// ttft is of answers in parts, by the prompt's size.
-	ttft [sizes]balance.Mean[regions.Micros]
-	// parts and whole are how long an answer held its slot by its own size, and of one in
-	// one piece, whose time may depend on its input alone, by the prompt's, too.
-	parts [sizes]balance.Mean[regions.Micros]
-	whole [prompts][sizes]balance.Mean[regions.Micros]
+// baseline holds a model's mean latencies by request size. Pods are compared
+// only on similar requests; otherwise one that happened to get short requests
+// would look fast and attract more traffic.
+type baseline struct {
+	// ttft is the time to first byte of streamed responses, by prompt size.
+	ttft [sizeBuckets]balance.Mean[regions.Micros]
+	// streamed and whole are service times by response size. Non-streamed ones
+	// are also indexed by prompt size, since their time may depend on the input
+	// alone.
+	streamed [sizeBuckets]balance.Mean[regions.Micros]
+	whole    [promptBuckets][sizeBuckets]balance.Mean[regions.Micros]
 }
 
-// size is a number of bytes as a power of two.
-func size(n int) int { return min(bits.Len(uint(max(0, n))), sizes-1) }
+// sizeBucket returns the bucket for n bytes.
+func sizeBucket(n int) int { return min(bits.Len(uint(max(0, n))), sizeBuckets-1) }
 
-// firsts is how long prompts of a size take to their first byte.
-func (u *usual) firsts(prompt int) *balance.Mean[regions.Micros] { return &u.ttft[size(prompt)] }
+// ttftFor returns the mean time to first byte for a prompt size.
+func (u *baseline) ttftFor(prompt int) *balance.Mean[regions.Micros] {
+	return &u.ttft[sizeBucket(prompt)]
+}
 
-// residences is how long requests like one that was served hold their slot.
-func (u *usual) residences(out regions.Outcome) *balance.Mean[regions.Micros] {
+// serviceTimeFor returns the mean service time of requests similar to out.
+func (u *baseline) serviceTimeFor(out regions.Outcome) *balance.Mean[regions.Micros] {
 	if out.Parts {
-		return &u.parts[size(out.Answer)]
+		return &u.streamed[sizeBucket(out.Answer)]
 	}
-	return &u.whole[size(out.Prompt)/2][size(out.Answer)]
+	return &u.whole[sizeBucket(out.Prompt)/2][sizeBucket(out.Answer)]
 }
 
-// pace is a time in proportion to what it usually is, in which it then counts.
+// pace returns took relative to a baseline mean, then adds it to that mean.
 func (o *Options) pace(now time.Time, of *balance.Mean[regions.Micros], took regions.Micros) regions.Permille {
 	expected := of.Value()
 	of.Add(now, took, o.HalfLife)

@@ -20,12 +20,12 @@ func (p *Pool) Check(req regions.Request) Refusal {
 	if pinned {
 		refusal = PinnedOut
 	}
-	for _, s := range m.seats {
+	for _, s := range m.backends {
 		switch {
 		case !s.listed, req.Pods != nil && !slices.Contains(req.Pods, s.pod.id), pinned && s.open() == 0:
 		case s.hasPort(req.Frontend):
 			return Claimed
-		case s.open() > 0, req.Frontend != regions.OpenAI && !s.ending:
+		case s.open() > 0, req.Frontend != regions.OpenAI && !s.terminating:
 			// A pod that is still starting may yet turn out to be an OpenAI server.
 			refusal = NoPort
 		}
@@ -41,11 +41,11 @@ func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
-	return m == nil || !slices.ContainsFunc(m.seats, func(s *seat) bool { return !s.hasPort(f) })
+	return m == nil || !slices.ContainsFunc(m.backends, func(s *backend) bool { return !s.hasPort(f) })
 }
 
 // hasPort reports whether the pod has a frontend. Only a pod with an OpenAI port can
 // lack KServe's HTTP port.
-func (s *seat) hasPort(f regions.Frontend) bool {
+func (s *backend) hasPort(f regions.Frontend) bool {
 	return s.pod.spec.At(f).IsValid() || f == regions.HTTP && !s.pod.spec.OpenAI.IsValid()
 }

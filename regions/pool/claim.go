@@ -7,16 +7,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Refusal says why a request was given no pod.
+// Refusal is the reason a request was not assigned a pod.
 type Refusal uint8
 
-// The refusals, and Claimed for none.
+// Results of [Pool.Claim]. Claimed means success.
 const (
 	Claimed      Refusal = iota
-	UnknownModel         // no pod was ever said to serve it
-	NoPod                // the model is known, and no pod takes requests like this one for it
-	AllTried             // only pods that already failed the request take any
-	Full                 // a pod would take it that has no free slot: wait, and claim again
+	UnknownModel         // the model is neither configured nor discovered
+	NoPod                // no suitable pod is in rotation
+	AllTried             // every suitable pod has already failed this request
+	Full                 // the suitable pods have no free slot; queue and try again
 	NoPort               // the model has pods, and none has the port for the request; see [Pool.Check]
 	PinnedOut            // no pod that holds the request's state takes requests; see [Pool.Check]
 )
@@ -43,9 +43,8 @@ func (r Refusal) String() string {
 	}
 }
 
-// Arrive counts a request for a model as arrived: once, however often it then
-// asks for a pod, and whatever becomes of it. It reports whether the model is known;
-// unknown ones are not counted.
+// Arrive counts a new request and reports whether its model is known. Call it
+// once per request, regardless of retries. Unknown models are not counted.
 func (p *Pool) Arrive(name regions.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -56,13 +55,12 @@ func (p *Pool) Arrive(name regions.ModelName) bool {
 	return m != nil
 }
 
-// Claim gives a pod to a request, and counts the request on it until
-// [Lease.Done]. The lease is nil unless the refusal is [Claimed].
+// Claim assigns a pod to a request and holds a slot until [Lease.Done]. The
+// lease is nil unless the result is [Claimed].
 //
-// A pod has room for a request while fewer of the model are on it than it has
-// slots, and fewer of all of its models than all of their slots. Requests of other
-// agents count as far as they are known. A request that is aside takes no slot and
-// needs none.
+// A pod must have a free slot both for the model and across all its models,
+// counting the known requests of other agents. Requests with Aside set need no
+// slot.
 func (p *Pool) Claim(now time.Time, req regions.Request) (*Lease, Refusal) {
 	lease, refusal := p.claim(now, &req)
 	p.metrics.claim(req.Model, refusal)
@@ -78,8 +76,8 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	}
 	p.tickLocked(now)
 	refusal, trusted := NoPod, false
-	p.found, p.seats = p.found[:0], p.seats[:0]
-	for _, s := range m.seats {
+	p.candidates, p.backends = p.candidates[:0], p.backends[:0]
+	for _, s := range m.backends {
 		open := s.open()
 		if open == 0 || !s.fits(req) {
 			continue
@@ -98,39 +96,39 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 			continue
 		case s.trusted() && !trusted:
 			trusted = true
-			p.found, p.seats = p.found[:0], p.seats[:0]
+			p.candidates, p.backends = p.candidates[:0], p.backends[:0]
 		}
-		p.found = append(p.found, c)
-		p.seats = append(p.seats, s)
+		p.candidates = append(p.candidates, c)
+		p.backends = append(p.backends, s)
 	}
-	if len(p.seats) == 0 {
+	if len(p.backends) == 0 {
 		return nil, refusal
 	}
 	p.claims++
 	if req.Aside {
-		return p.asideLocked(), Claimed
+		return p.claimSlotlessLocked(), Claimed
 	}
-	i := p.tryLocked(req)
+	i := p.trialPodLocked(req)
 	if i < 0 {
-		i = m.selector.Select(now, *req, p.found)
+		i = m.selector.Select(now, *req, p.candidates)
 	}
-	s := p.seats[i]
+	s := p.backends[i]
 	inFlight := s.load(now)
 	s.pod.lastClaim = p.claims
 	s.claim(now, &p.options)
-	p.tell()
-	return p.leaseLocked(Lease{seat: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served}), Claimed
+	p.notifyLoaded()
+	return p.leaseLocked(Lease{backend: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served}), Claimed
 }
 
-// leasesAtOnce are allocated together. They can't be used again, since a second
-// release of one must be noticed.
-const leasesAtOnce = 32
+// leaseBatch is the number of leases allocated together. Leases are never
+// reused, so that a double release can be detected.
+const leaseBatch = 32
 
-// leaseLocked makes a lease of a seat.
+// leaseLocked completes l and stores it in the current allocation batch.
 func (p *Pool) leaseLocked(l Lease) *Lease {
-	l.pool, l.spec, l.fingerprint, l.life = p, l.seat.pod.spec, l.seat.facts.Fingerprint, l.seat.life
+	l.pool, l.spec, l.fingerprint, l.incarnation = p, l.backend.pod.spec, l.backend.facts.Fingerprint, l.backend.incarnation
 	if len(p.leases) == 0 {
-		p.leases = make([]Lease, leasesAtOnce)
+		p.leases = make([]Lease, leaseBatch)
 	}
 	made := &p.leases[0]
 	p.leases = p.leases[1:]
@@ -138,33 +136,34 @@ func (p *Pool) leaseLocked(l Lease) *Lease {
 	return made
 }
 
-// tryLocked finds a pod that is back from an ejection and has nothing to do: the
-// next request that another pod can serve if this one fails shows how it is. A
-// selector would give it one only when all others are full, and it would be out of
-// use for much longer than it was bad. It is -1 if there is none.
-func (p *Pool) tryLocked(req *regions.Request) int {
-	if !req.Replayable || len(req.Tried) > 0 || len(p.seats) == 1 {
+// trialPodLocked returns the index of an idle, newly readmitted pod to test
+// with this request, or -1. The request must be retryable on another pod. A
+// selector would use such a pod only when all others are full, which would
+// greatly delay its recovery.
+func (p *Pool) trialPodLocked(req *regions.Request) int {
+	if !req.Replayable || len(req.Tried) > 0 || len(p.backends) == 1 {
 		return -1
 	}
-	return slices.IndexFunc(p.seats, func(s *seat) bool { return s.own.Trial() && s.inFlight == 0 })
+	return slices.IndexFunc(p.backends, func(s *backend) bool { return s.outlier.Trial() && s.inFlight == 0 })
 }
 
-// asideLocked gives a request that takes no slot to the pod that had none for
-// longest, so that they don't all go to one.
-func (p *Pool) asideLocked() *Lease {
-	best := p.seats[0]
-	for _, s := range p.seats[1:] {
-		if s.pod.lastAside < best.pod.lastAside {
+// claimSlotlessLocked spreads requests that take no slot round-robin over the
+// candidates.
+func (p *Pool) claimSlotlessLocked() *Lease {
+	best := p.backends[0]
+	for _, s := range p.backends[1:] {
+		if s.pod.lastSlotless < best.pod.lastSlotless {
 			best = s
 		}
 	}
-	best.pod.lastAside = p.claims
-	best.aside++
-	return p.leaseLocked(Lease{seat: best, aside: true})
+	best.pod.lastSlotless = p.claims
+	best.slotless++
+	return p.leaseLocked(Lease{backend: best, slotless: true})
 }
 
-// fits reports whether the pod could serve a request of this kind at all.
-func (s *seat) fits(req *regions.Request) bool {
+// fits reports whether the pod meets the request's port, pod and fingerprint
+// constraints.
+func (s *backend) fits(req *regions.Request) bool {
 	if !s.hasPort(req.Frontend) {
 		return false
 	}

@@ -9,46 +9,46 @@ import (
 )
 
 const (
-	// tickEvery is how often what time brings is looked at: a slot that opens a
-	// tenth of a second late is not missed.
+	// tickEvery is the minimum interval between time-based updates. Slow start
+	// needs no finer resolution.
 	tickEvery = 100 * time.Millisecond
 
-	// judgeEvery is how often the pods of a pool are compared. It takes 50 µs for a
-	// hundred of them.
-	judgeEvery = 500 * time.Millisecond
+	// compareEvery is how often pod latencies are compared, which takes 50 µs
+	// for 100 pods.
+	compareEvery = 500 * time.Millisecond
 
-	// needed is how long every slot of a pool must have been taken for slow pods to
-	// be better than none. A line that grows for half a minute waits longer than
-	// people do for a slow pod's first byte; in a pool that is nine tenths loaded,
-	// shorter ones come and go.
-	needed = 30 * time.Second
+	// saturatedAfter is how long a pool must stay full before pods ejected for
+	// latency are readmitted. By then the queue delay exceeds a slow pod's time
+	// to first byte. Shorter saturation is normal at 90% load.
+	saturatedAfter = 30 * time.Second
 )
 
-// step takes in what happened to the seat.
-func (s *seat) step(now time.Time, kind outlier.Kind, o *Options) {
-	s.own = o.Outlier.Step(s.own, outlier.Event{Kind: kind, Slots: s.slots, Waited: s.record.Waited() > 0}, now)
+// step applies an event to the backend's outlier state.
+func (s *backend) step(now time.Time, kind outlier.Kind, o *Options) {
+	s.outlier = o.Outlier.Step(s.outlier, outlier.Event{Kind: kind, Slots: s.slots, Waited: s.record.Waited() > 0}, now)
 }
 
-// tickLocked does what time alone brings.
+// tickLocked expires peers and ejections, advances slow start and compares pod
+// latencies.
 func (p *Pool) tickLocked(now time.Time) {
 	if now.Sub(p.ticked) < tickEvery {
 		return
 	}
 	p.ticked = now
 	p.forgetPeersLocked(now)
-	judge := now.Sub(p.judged) >= judgeEvery
-	if judge {
-		p.judged = now
+	compare := now.Sub(p.compared) >= compareEvery
+	if compare {
+		p.compared = now
 	}
 	changed := false
 	for _, m := range p.models {
-		for _, s := range m.seats {
+		for _, s := range m.backends {
 			old := s.state()
 			s.step(now, outlier.Tick, &p.options)
 			changed = changed || s.state() != old
 		}
-		changed = p.fillLocked(now, m) || changed
-		if judge {
+		changed = p.checkSaturationLocked(now, m) || changed
+		if compare {
 			p.compareLocked(now, m)
 		}
 	}
@@ -57,42 +57,44 @@ func (p *Pool) tickLocked(now time.Time) {
 	}
 }
 
-// fillLocked notes whether a model's pods are full, and takes back those that are
-// out for being slow if they have been for too long. It reports whether it did.
-func (p *Pool) fillLocked(now time.Time, m *model) bool {
+// checkSaturationLocked tracks how long a model's pool has been full, and
+// readmits slow pods after saturatedAfter. It reports whether it readmitted
+// any.
+func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 	full := false
-	for _, s := range m.seats {
+	for _, s := range m.backends {
 		if open := s.open(); open > 0 {
 			if _, room := s.candidate(now, open); room {
-				m.full = time.Time{}
+				m.fullSince = time.Time{}
 				return false
 			}
 			full = true
 		}
 	}
-	if full && m.full.IsZero() {
-		m.full = now
+	if full && m.fullSince.IsZero() {
+		m.fullSince = now
 	}
-	pardoned := false
-	for _, s := range m.seats {
-		if m.needsAll(now) && s.slow && s.state() == regions.PodEjected {
+	readmitted := false
+	for _, s := range m.backends {
+		if m.saturated(now) && s.slow && s.state() == regions.PodEjected {
 			s.step(now, outlier.Pardoned, &p.options)
-			pardoned = true
+			readmitted = true
 		}
 	}
-	return pardoned
+	return readmitted
 }
 
-// needsAll reports whether the model's pods have been full for so long that slow
-// ones are better than none.
-func (m *model) needsAll(now time.Time) bool {
-	return !m.full.IsZero() && now.Sub(m.full) >= needed
+// saturated reports whether the pool has been full so long that it needs even
+// its slow pods.
+func (m *model) saturated(now time.Time) bool {
+	return !m.fullSince.IsZero() && now.Sub(m.fullSince) >= saturatedAfter
 }
 
-// compareLocked compares a model's pods with each other.
+// compareLocked updates the latency weights of a model's pods and ejects
+// outliers.
 func (p *Pool) compareLocked(now time.Time, m *model) {
 	p.paces, p.residences = p.paces[:0], p.residences[:0]
-	for _, s := range m.seats {
+	for _, s := range m.backends {
 		if pace, n := s.record.Pace(now); s.state().Takes() && n >= p.options.Outlier.Samples {
 			p.paces = append(p.paces, pace)
 		}
@@ -100,22 +102,23 @@ func (p *Pool) compareLocked(now time.Time, m *model) {
 			p.residences = append(p.residences, s.record.Residence.Value())
 		}
 	}
-	m.median, m.judged = outlier.Median(p.paces), len(p.paces)
+	m.median, m.compared = outlier.Median(p.paces), len(p.paces)
 	residence := outlier.Median(p.residences)
-	for _, s := range m.seats {
+	for _, s := range m.backends {
 		pace, n := s.record.Pace(now)
 		s.pace = max(
 			outlier.Pace(pace, n, m.median),
 			outlier.ResidencePace(s.record.Residence.Value(), s.record.Residence.Samples(now, p.options.HalfLife), residence),
 		)
 	}
-	for _, s := range m.seats {
-		p.judgeLocked(now, s)
+	for _, s := range m.backends {
+		p.maybeEjectLocked(now, s)
 	}
 }
 
-// judgeLocked ejects a seat that should be, if it may be.
-func (p *Pool) judgeLocked(now time.Time, s *seat) {
+// maybeEjectLocked ejects a failing or slow backend, unless more than half of
+// the pool would then be ejected.
+func (p *Pool) maybeEjectLocked(now time.Time, s *backend) {
 	if !s.state().Takes() {
 		return
 	}
@@ -123,15 +126,15 @@ func (p *Pool) judgeLocked(now time.Time, s *seat) {
 	pace, n := s.record.Pace(now)
 	var reason, why string
 	switch {
-	case policy.Errs(&s.own):
+	case policy.Errs(&s.outlier):
 		reason = "errors"
-	case !m.needsAll(now) && policy.Slow(&s.own, pace, n, m.median, m.judged, m.first.Value()) && (policy.Clearly(pace, n, m.median) || m.spares(now, s)):
+	case !m.saturated(now) && policy.Slow(&s.outlier, pace, n, m.median, m.compared, m.first.Value()) && (policy.Clearly(pace, n, m.median) || m.canSpare(now, s)):
 		reason = "slow"
 		why = fmt.Sprintf("time to first byte is %.1f times the pool's median", float64(pace)/float64(m.median))
 	default:
 		return
 	}
-	if taking, ejected := m.standing(); !outlier.MayEject(taking, ejected) {
+	if taking, ejected := m.countEjected(); !outlier.MayEject(taking, ejected) {
 		return
 	}
 	if reason == "errors" {
@@ -144,55 +147,55 @@ func (p *Pool) judgeLocked(now time.Time, s *seat) {
 	p.notify()
 }
 
-// spare is the share of the other pods' slots that may be taken once one is out for being
-// slow.
-const spare regions.Permille = 850
+// maxLoadAfterEjection is the highest utilization that ejecting a moderately
+// slow pod may leave on the others.
+const maxLoadAfterEjection regions.Permille = 850
 
-// spares reports whether a model's other pods have room for what a pod has. Who is slow
-// gets fewer requests anyway; to be without him costs everybody a wait where there is no
-// room, and in a full pool a pod is easily the slowest by chance.
-func (m *model) spares(now time.Time, slow *seat) bool {
+// canSpare reports whether the other pods can absorb a slow pod's load. A slow
+// pod already gets fewer requests, ejecting it from a full pool makes every
+// client queue, and in a full pool a pod can look slow by chance.
+func (m *model) canSpare(now time.Time, slow *backend) bool {
 	held, room := 0, 0
-	for _, s := range m.seats {
+	for _, s := range m.backends {
 		held += s.load(now)
 		if s != slow {
 			room += s.open()
 		}
 	}
-	return held*int(regions.Whole) <= room*int(spare)
+	return held*int(regions.Whole) <= room*int(maxLoadAfterEjection)
 }
 
-// standing counts the pods of a model that take requests by all evidence, and
-// those of them that are ejected by opinion.
-func (m *model) standing() (taking, ejected int) {
-	for _, s := range m.seats {
-		if !s.listed || s.ending || !s.told.Takes() {
+// countEjected returns how many of a model's pods pass their probes, and how
+// many of those are ejected.
+func (m *model) countEjected() (taking, ejected int) {
+	for _, s := range m.backends {
+		if !s.listed || s.terminating || !s.probed.Takes() {
 			continue
 		}
 		taking++
-		if s.own.Pod() == regions.PodEjected {
+		if s.outlier.Pod() == regions.PodEjected {
 			ejected++
 		}
 	}
 	return taking, ejected
 }
 
-// pardonLocked takes back ejected pods, those that have been out for longest
-// first, until no more than half are out, and reports whether it did.
-func (p *Pool) pardonLocked(now time.Time, m *model) bool {
-	pardoned := false
-	for outlier.Excessive(m.standing()) {
-		var first *seat
-		for _, s := range m.seats {
-			if s.state() == regions.PodEjected && s.told.Takes() && (first == nil || s.own.Until().Before(first.own.Until())) {
+// readmitExcessLocked readmits pods, earliest ejection expiry first, until at
+// most half are ejected. It reports whether it readmitted any.
+func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
+	readmitted := false
+	for outlier.Excessive(m.countEjected()) {
+		var first *backend
+		for _, s := range m.backends {
+			if s.state() == regions.PodEjected && s.probed.Takes() && (first == nil || s.outlier.Until().Before(first.outlier.Until())) {
 				first = s
 			}
 		}
 		if first == nil {
-			return pardoned
+			return readmitted
 		}
 		first.step(now, outlier.Pardoned, &p.options)
-		pardoned = true
+		readmitted = true
 	}
-	return pardoned
+	return readmitted
 }

@@ -11,7 +11,7 @@ func (p *Pool) Eligible(req regions.Request) []regions.PodID {
 		return nil
 	}
 	var pods []regions.PodID
-	for _, s := range m.seats {
+	for _, s := range m.backends {
 		if s.open() > 0 && s.fits(&req) {
 			pods = append(pods, s.pod.id)
 		}

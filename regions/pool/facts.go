@@ -6,18 +6,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// What others say of a pod's load counts in full for freshFor: four of an agent's
-// reports, of which 10 % loss takes all four once in two hours. From there it fades
-// in a straight line until goneAfter, when the agent is taken for dead, and its
-// requests with it, whose slots should not stay empty: a cliff would hand all of
-// them out at one moment.
+// Load reports have full weight for freshFor, which spans four peer reports; at
+// 10% packet loss all four are lost about once in two hours. A peer's weight
+// then falls linearly until goneAfter, when it and its requests are presumed
+// dead. A hard cutoff would release all of its slots at once.
 const (
 	freshFor  = 2 * time.Second
 	goneAfter = 3 * time.Second
 )
 
-// fading is the part of a report that still counts at an age.
-func fading(age time.Duration) regions.Permille {
+// reportWeight returns the weight of a peer's report of the given age.
+func reportWeight(age time.Duration) regions.Permille {
 	switch {
 	case age <= freshFor:
 		return regions.Whole
@@ -28,59 +27,62 @@ func fading(age time.Duration) regions.Permille {
 	}
 }
 
-// report is a pod's own word on its load, and what of ours has changed since.
+// report is a pod's self-reported load, with this agent's counters at that
+// time.
 type report struct {
 	at      time.Time
 	load    int // waiting and active
 	waiting int
-	claims  uint64 // of the seat when it said so
+	claims  uint64 // value of backend.claimed at the report
 	ends    uint64
 }
 
-// Learn takes in what is known of a pod and model; it replaces what was known
-// before. A pod or model that is not in the set is ignored.
+// Learn replaces the facts for a model on a pod. Unknown pods and models are
+// ignored.
 //
-// Slots that the pod itself reports are believed before those that discovery was
-// told, and those before what was estimated.
+// Reported slots take precedence over configured slots, and those over
+// estimates.
 func (p *Pool) Learn(_ time.Time, id regions.PodID, name regions.ModelName, f regions.Facts) {
 	p.mu.Lock()
-	s := p.seatLocked(id, name)
+	s := p.backendLocked(id, name)
 	if s == nil {
 		p.mu.Unlock()
 		return
 	}
 	changed := s.facts.Fingerprint != f.Fingerprint
-	if changed && s.life.fingerprint != (regions.Fingerprint{}) {
-		s.life = new(life)
+	if changed && s.incarnation.fingerprint != (regions.Fingerprint{}) {
+		s.incarnation = new(incarnation)
 	}
-	s.life.fingerprint = f.Fingerprint
+	s.incarnation.fingerprint = f.Fingerprint
 	s.facts = f
-	if f.At.After(s.said.at) && (f.Active >= 0 || f.Waiting >= 0) {
+	if f.At.After(s.reported.at) && (f.Active >= 0 || f.Waiting >= 0) {
 		waiting := max(0, f.Waiting)
-		s.said = report{at: f.At, load: max(0, f.Active) + waiting, waiting: waiting, claims: s.claimed, ends: s.ended}
+		s.reported = report{at: f.At, load: max(0, f.Active) + waiting, waiting: waiting, claims: s.claimed, ends: s.ended}
 	}
-	changed = s.count(&p.options) || changed
+	changed = s.updateSlots(&p.options) || changed
 	if changed {
 		p.notify()
 	}
 	p.mu.Unlock()
-	p.freed(name)
+	p.notifyFree(name)
 }
 
-// seatLocked finds a pod's listed part in a model, nil if there is none.
-func (p *Pool) seatLocked(id regions.PodID, name regions.ModelName) *seat {
+// backendLocked returns the backend for a currently discovered pod and model,
+// or nil.
+func (p *Pool) backendLocked(id regions.PodID, name regions.ModelName) *backend {
 	current := p.pods[id]
 	if current == nil {
 		return nil
 	}
-	if s := current.seat(name); s != nil && s.listed {
+	if s := current.backend(name); s != nil && s.listed {
 		return s
 	}
 	return nil
 }
 
-// count decides how many slots the seat has, and reports whether that changed.
-func (s *seat) count(o *Options) bool {
+// updateSlots recomputes the slot count and reports whether it or its source
+// changed.
+func (s *backend) updateSlots(o *Options) bool {
 	slots, source := max(1, o.DefaultSlots), regions.SlotsLearned
 	switch f := &s.facts; {
 	case f.Slots > 0 && f.Source == regions.SlotsReported:
@@ -95,24 +97,24 @@ func (s *seat) count(o *Options) bool {
 	return changed
 }
 
-// load is the model's requests on the pod, of all agents as far as known: our own
-// and what the other agents say of theirs, or what the pod says if that is more.
-// What we sent and what ended since the pod said so is taken into account, so
-// that a row of claims between two of its reports does not all go there.
-func (s *seat) load(now time.Time) int {
-	known := s.inFlight + s.others(now)
-	if s.said.at.IsZero() || now.Sub(s.said.at) > freshFor {
+// load estimates the model's requests on the pod from all agents: local plus
+// peer counts, or the pod's own report if higher. That report is adjusted for
+// local requests started and finished since, so that a burst between two
+// reports does not all go to one pod.
+func (s *backend) load(now time.Time) int {
+	known := s.inFlight + s.reportedByPeers(now)
+	if s.reported.at.IsZero() || now.Sub(s.reported.at) > freshFor {
 		return known
 	}
-	said := s.said.load + int(s.claimed-s.said.claims) - int(s.ended-s.said.ends)
-	return max(known, said)
+	reported := s.reported.load + int(s.claimed-s.reported.claims) - int(s.ended-s.reported.ends)
+	return max(known, reported)
 }
 
-// waiting is how many requests the pod said wait inside of it, zero if it did
-// not say so lately.
-func (s *seat) waiting(now time.Time) int {
-	if s.said.at.IsZero() || now.Sub(s.said.at) > freshFor {
+// waiting returns the pod's reported queue length, or zero without a recent
+// report.
+func (s *backend) waiting(now time.Time) int {
+	if s.reported.at.IsZero() || now.Sub(s.reported.at) > freshFor {
 		return 0
 	}
-	return s.said.waiting
+	return s.reported.waiting
 }

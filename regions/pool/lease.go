@@ -7,91 +7,91 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 
-// Lease is a pod given to one request.
+// Lease is one request's reservation on a pod.
 type Lease struct {
 	pool        *Pool
-	seat        *seat
+	backend     *backend
 	spec        *regions.Pod
-	fingerprint regions.Fingerprint // when it was claimed
-	life        *life               // of the pod then; nil once it ended without a fingerprint; guarded by the pool's lock
-	aside       bool
-	slots       int    // of the model on the pod when it was claimed
-	inFlight    int    // of the model on the pod then, without this one
-	ahead       int    // that the pod said waited inside of it then
-	served      uint64 // requests that the pod had served then
+	fingerprint regions.Fingerprint // at claim time
+	incarnation *incarnation        // at claim time; nil if released without a fingerprint; guarded by the pool's lock
+	slotless    bool
+	slots       int    // the model's slots on the pod at claim time
+	inFlight    int    // the model's other requests on the pod at claim time
+	ahead       int    // the pod's reported queue length at claim time
+	served      uint64 // the pod's completed requests at claim time
 
-	more  int  // slots beside the first; guarded by the pool's lock
-	began bool // guarded by the pool's lock
-	done  bool // guarded by the pool's lock
-	doubt bool // guarded by the pool's lock
+	more    int  // extra slots taken by More; guarded by the pool's lock
+	began   bool // guarded by the pool's lock
+	done    bool // guarded by the pool's lock
+	suspect bool // guarded by the pool's lock
 }
 
-// Pod is the claimed pod as it was when it was claimed. Its list of models must
-// not be changed.
+// Pod returns the pod as of the claim. Its Models must not be modified.
 func (l *Lease) Pod() regions.Pod { return *l.spec }
 
-// Fingerprint tells which load of the model answers, the zero value while that is not
-// known. What becomes known after the claim counts until the request or the pod's life
-// has ended: from then on it may be of another load.
+// Fingerprint returns the fingerprint of the model serving the request, or zero
+// if unknown. One fetched after the claim applies only if it arrived before the
+// request ended or the pod left rotation. Later, the pod may have reloaded the
+// model.
 func (l *Lease) Fingerprint() regions.Fingerprint {
 	if l.fingerprint != (regions.Fingerprint{}) {
 		return l.fingerprint
 	}
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	if l.life == nil {
+	if l.incarnation == nil {
 		return regions.Fingerprint{}
 	}
-	return l.life.fingerprint
+	return l.incarnation.fingerprint
 }
 
-// Began takes in that the first byte of an answer in parts is there, ttft after the
-// claim. Without it the pool learns that with [Lease.Done], which for a long
-// stream is late: a pod that has become slow is given requests until then. It may
-// be called at most once, before Done. Prompt is as in [regions.Outcome].
+// Began records the first byte of a streamed response, ttft after the claim.
+// Otherwise the pool would notice a slow pod only at [Lease.Done], which is
+// late for long streams. Call it at most once, before Done. prompt is as in
+// [regions.Outcome].
 func (l *Lease) Began(now time.Time, ttft time.Duration, prompt int) {
-	p, s := l.pool, l.seat
+	p, s := l.pool, l.backend
 	p.mu.Lock()
-	first := !l.began && !l.done && !l.aside && ttft > 0
+	first := !l.began && !l.done && !l.slotless && ttft > 0
 	if first {
 		l.begin(now, regions.MicrosOf(ttft), prompt)
 	}
 	p.mu.Unlock()
 	if first {
-		p.freed(s.model.name)
+		p.notifyFree(s.model.name)
 	}
 }
 
-// begin takes in the first byte of an answer in parts. The TTFT wanted is that of the pod
-// without a queue, so only requests that met none count.
+// begin records a stream's time to first byte. The model's mean TTFT excludes
+// requests that queued inside the pod.
 func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
-	m, o := l.seat.model, &l.pool.options
+	m, o := l.backend.model, &l.pool.options
 	if l.ahead == 0 {
 		m.ttft.Add(now, ttft, o.HalfLife)
 	}
-	l.answered(now, ttft, o.pace(now, m.usual.firsts(prompt), ttft))
+	l.recordFirstByte(now, ttft, o.pace(now, m.baseline.ttftFor(prompt), ttft))
 }
 
-// answered takes in that the pod has given an answer, or the first part of one, after a
-// time that is so long beside its neighbours'.
-func (l *Lease) answered(now time.Time, took regions.Micros, pace regions.Permille) {
+// recordFirstByte records the absolute and relative latency of a response's
+// first byte.
+func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions.Permille) {
 	l.began = true
-	p, s := l.pool, l.seat
+	p, s := l.pool, l.backend
 	s.model.first.Add(now, took, p.options.HalfLife)
 	s.record.Answered(now, pace, l.inFlight)
 	s.step(now, outlier.Answered, &p.options)
-	if s.own.Trial() {
-		p.judgeLocked(now, s)
+	if s.outlier.Trial() {
+		p.maybeEjectLocked(now, s)
 	}
 }
 
-// More takes one more slot of the pod for the request, which asks for several things at
-// once, and reports whether there was one.
+// More reserves another slot for a request that runs several generations at
+// once. It reports whether one was free.
 func (l *Lease) More(now time.Time) bool {
-	p, s := l.pool, l.seat
+	p, s := l.pool, l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if l.done || l.aside {
+	if l.done || l.slotless {
 		return false
 	}
 	if _, room := s.candidate(now, s.open()); !room {
@@ -100,107 +100,109 @@ func (l *Lease) More(now time.Time) bool {
 	l.more++
 	s.inFlight++
 	s.claimed++
-	p.tell()
+	p.notifyLoaded()
 	return true
 }
 
-// Less gives back a slot that More took.
+// Less releases a slot reserved by [Lease.More].
 func (l *Lease) Less() {
-	p, s := l.pool, l.seat
+	p, s := l.pool, l.backend
 	p.mu.Lock()
 	held := l.more > 0 && !l.done
 	if held {
 		l.more--
 		s.release()
-		p.tell()
+		p.notifyLoaded()
 	}
 	p.mu.Unlock()
 	if held {
-		l.freed()
+		l.notifyFree()
 	}
 }
 
-// freed tells that the pod may have room.
-func (l *Lease) freed() {
+// notifyFree calls OnFree for every model on the pod, since they share its
+// capacity.
+func (l *Lease) notifyFree() {
 	for i := range l.spec.Models {
-		l.pool.freed(l.spec.Models[i].Name)
+		l.pool.notifyFree(l.spec.Models[i].Name)
 	}
 }
 
-// Done releases the pod and takes in how the request ended. It must be called
-// exactly once; later calls are counted and change nothing.
+// Done releases the lease and records the outcome. Call it exactly once;
+// further calls only increment a metric.
 func (l *Lease) Done(now time.Time, out regions.Outcome) {
-	p, s := l.pool, l.seat
+	p, s := l.pool, l.backend
 	if !l.release(now, out) {
 		p.metrics.doubles.Inc()
 		return
 	}
 	p.metrics.end(s.model.name, out.End)
-	if l.aside {
+	if l.slotless {
 		return
 	}
-	l.freed()
+	l.notifyFree()
 	if p.options.OnDone != nil {
 		p.options.OnDone(now, Result{Pod: l.spec.ID, Model: s.model.name, InFlight: l.inFlight, Ahead: l.ahead, Outcome: out})
 	}
 }
 
-// Doubt says that an end of [regions.EndFailed] may be the pod's doing, and that another
-// pod is asked. Until [Lease.Blame] or [Lease.Trust] others are given requests first: a pod
-// that fails them at once is always free, and would draw all that come in the meantime.
-func (l *Lease) Doubt() { l.setDoubt(true) }
+// Doubt marks the pod as suspect while a request that ended with
+// [regions.EndFailed] is retried elsewhere. Other pods are preferred until
+// [Lease.Blame] or [Lease.Trust]. A pod that fails immediately always has free
+// slots, and would otherwise attract all new requests.
+func (l *Lease) Doubt() { l.setSuspect(true) }
 
-// Trust ends a doubt of which nothing has come, if there is one.
-func (l *Lease) Trust() { l.setDoubt(false) }
+// Trust clears the suspicion set by [Lease.Doubt], if any.
+func (l *Lease) Trust() { l.setSuspect(false) }
 
-func (l *Lease) setDoubt(doubt bool) {
+func (l *Lease) setSuspect(suspect bool) {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	l.doubtLocked(doubt)
+	l.setSuspectLocked(suspect)
 }
 
-func (l *Lease) doubtLocked(doubt bool) {
+func (l *Lease) setSuspectLocked(suspect bool) {
 	switch {
-	case doubt && !l.doubt:
-		l.seat.doubts++
-	case !doubt && l.doubt:
-		l.seat.doubts--
+	case suspect && !l.suspect:
+		l.backend.pendingRetries++
+	case !suspect && l.suspect:
+		l.backend.pendingRetries--
 	}
-	l.doubt = doubt
+	l.suspect = suspect
 }
 
-// Blame says that an end of [regions.EndFailed] was the pod's doing: another pod has
-// served the same request.
+// Blame records a [regions.EndFailed] as the pod's failure, after another pod
+// has served the same request.
 func (l *Lease) Blame(now time.Time) {
-	p, s := l.pool, l.seat
+	p, s := l.pool, l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l.doubtLocked(false)
+	l.setSuspectLocked(false)
 	s.failed++
 	s.step(now, outlier.Refused, &p.options)
-	p.judgeLocked(now, s)
+	p.maybeEjectLocked(now, s)
 }
 
-// release reports false if the lease was released before.
+// release frees the lease's slots. It returns false if they were already freed.
 func (l *Lease) release(now time.Time, out regions.Outcome) bool {
-	p, s := l.pool, l.seat
+	p, s := l.pool, l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l.done {
 		return false
 	}
 	l.done = true
-	if l.life.fingerprint == (regions.Fingerprint{}) {
-		l.life = nil
+	if l.incarnation.fingerprint == (regions.Fingerprint{}) {
+		l.incarnation = nil
 	}
-	if l.aside {
-		s.aside--
+	if l.slotless {
+		s.slotless--
 	} else {
 		for range 1 + l.more {
 			s.release()
 		}
-		p.tell()
-		l.settle(now, out)
+		p.notifyLoaded()
+		l.recordOutcome(now, out)
 	}
 	if !s.listed && s.idle() {
 		s.pod.sweep()
@@ -210,11 +212,11 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 	return true
 }
 
-// settle takes in what the outcome says of the pod. Requests that ended
-// otherwise than served stay out of the means: a pod that fails quickly must not
+// recordOutcome updates the pod's health and statistics. Only completed
+// requests enter the latency means, so that a pod that fails quickly does not
 // look fast.
-func (l *Lease) settle(now time.Time, out regions.Outcome) {
-	s := l.seat
+func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
+	s := l.backend
 	switch out.End {
 	case regions.EndServed:
 		s.served++
@@ -223,7 +225,7 @@ func (l *Lease) settle(now time.Time, out regions.Outcome) {
 		s.step(now, outlier.Served, &l.pool.options)
 	case regions.EndPodLost, regions.EndPodError, regions.EndTimeout:
 		if out.End == regions.EndTimeout && !out.Parts && s.served > l.served {
-			break // the pod has served others meanwhile, and this may be a long one
+			break // the pod completed others meanwhile, so this request may just be long
 		}
 		s.failed++
 		s.record.Failed(now, l.inFlight, !l.began)
@@ -232,10 +234,10 @@ func (l *Lease) settle(now time.Time, out regions.Outcome) {
 		} else {
 			s.step(now, outlier.Refused, &l.pool.options)
 		}
-		l.pool.judgeLocked(now, s)
+		l.pool.maybeEjectLocked(now, s)
 		return
 	case regions.EndClientGone, regions.EndNotStarted, regions.EndFailed, regions.EndOverdue:
-		// The client's doing, or nobody's, or not known: it says nothing of the pod.
+		// Not attributable to the pod.
 	}
 	if !l.began {
 		s.record.Dropped()
@@ -243,26 +245,26 @@ func (l *Lease) settle(now time.Time, out regions.Outcome) {
 	s.step(now, outlier.Tick, &l.pool.options)
 }
 
-// measure takes a served request into the means.
+// measure adds a completed request to the latency means. An outcome without a
+// TTFT was not a generation and is ignored.
 //
-// The residence wanted is how long a request holds a slot. A request that came
-// when a waited inside of a pod of c slots waited for about a/c residences r
-// first, and took r + r·a/c in all; hence r = took·c / (c+a). An outcome without a
-// TTFT was no generation and tells nothing of either.
+// The service time r excludes queueing inside the pod. With a requests ahead
+// and c slots, a request waits about r·a/c, so took = r + r·a/c and r = took·c
+// / (c+a).
 func (l *Lease) measure(now time.Time, out regions.Outcome) {
 	if out.TTFT <= 0 {
 		return
 	}
-	m, o := l.seat.model, &l.pool.options
+	m, o := l.backend.model, &l.pool.options
 	if !l.began && out.Parts {
 		l.begin(now, regions.MicrosOf(out.TTFT), out.Prompt)
 	}
 	took := int64(regions.MicrosOf(out.Took))
 	residence := regions.Micros(took * int64(l.slots) / int64(l.slots+l.ahead))
-	pace := o.pace(now, m.usual.residences(out), residence)
+	pace := o.pace(now, m.baseline.serviceTimeFor(out), residence)
 	if !l.began {
-		l.answered(now, regions.MicrosOf(out.TTFT), pace)
+		l.recordFirstByte(now, regions.MicrosOf(out.TTFT), pace)
 	}
 	m.residence.Add(now, residence, o.HalfLife)
-	l.seat.record.Residence.Add(now, pace, o.HalfLife)
+	l.backend.record.Residence.Add(now, pace, o.HalfLife)
 }

@@ -39,8 +39,8 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 	}
 }
 
-// claim counts a claim. The name of an unknown model is the client's word and
-// must not become a label.
+// claim counts a claim. Unknown model names are client input and must not
+// become label values.
 func (m *metrics) claim(model regions.ModelName, refusal Refusal) {
 	if refusal == UnknownModel {
 		model = ""

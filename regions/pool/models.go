@@ -20,14 +20,14 @@ func (p *Pool) AddModel(name regions.ModelName, selector balance.Selector) {
 // Requests in flight finish normally.
 func (p *Pool) RemoveModel(name regions.ModelName) {
 	p.mu.Lock()
-	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.seats, func(s *seat) bool { return s.listed }) {
+	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.backends, func(s *backend) bool { return s.listed }) {
 		delete(p.models, name)
 		p.removed[name] = m
 		p.notify()
 	}
-	maps.DeleteFunc(p.removed, func(_ regions.ModelName, m *model) bool { return len(m.seats) == 0 })
+	maps.DeleteFunc(p.removed, func(_ regions.ModelName, m *model) bool { return len(m.backends) == 0 })
 	p.mu.Unlock()
-	p.freed(name)
+	p.notifyFree(name)
 }
 
 // Subset returns a model's status as if it had only the given pods.
@@ -38,6 +38,6 @@ func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID) regions.Mode
 	if m := p.models[name]; m != nil {
 		part = *m
 	}
-	part.seats = slices.DeleteFunc(slices.Clone(part.seats), func(s *seat) bool { return !slices.Contains(pods, s.pod.id) })
+	part.backends = slices.DeleteFunc(slices.Clone(part.backends), func(s *backend) bool { return !slices.Contains(pods, s.pod.id) })
 	return part.status(0)
 }

@@ -12,48 +12,46 @@ import (
 
 // Options configure a [Pool].
 type Options struct {
-	// Models are known from the start, so that a request for one of them is
-	// refused for want of a pod, not as unknown, before the first pod is found.
+	// Models are registered up front, so that requests for them get [NoPod]
+	// rather than [UnknownModel] before any pod is discovered.
 	Models []regions.ModelName
-	// DefaultSlots is how many sequences a pod is taken to run at a time where
-	// neither it nor discovery says, and nothing was learnt yet.
+	// DefaultSlots is the slot count of a pod with no reported, configured or
+	// learned value.
 	DefaultSlots int
-	// Outlier judges pods by the results of their requests.
+	// Outlier configures slow start and ejection.
 	Outlier outlier.Policy
-	// HalfLife is the time in which a finished request's weight in the pool's
-	// mean residence and TTFT halves.
+	// HalfLife is the half-life of the pool's mean service time and TTFT.
 	HalfLife time.Duration
-	// Selector makes the selector of a model, once; nil is [balance.LeastConnections]
-	// for each.
+	// Selector is called once per model to create its selector. Nil means
+	// [balance.LeastConnections].
 	Selector func(regions.ModelName) balance.Selector
-	// Seed is what each agent of a region draws for itself: which of two equal pods
-	// is first.
+	// Seed randomizes tie-breaking between pods. It should differ between the
+	// agents of a region.
 	Seed uint64
-	// OnFree is called, without the pool's lock, after there may be room for more
-	// requests of a model than before. It must be quick; it may be called for
-	// nothing.
+	// OnFree is called, without the pool's lock, when a model may have gained a
+	// free slot. It must be fast and tolerate spurious calls.
 	OnFree func(regions.ModelName)
-	// OnDone is called, without the pool's lock, with how each request ended that
-	// took a slot.
+	// OnDone is called, without the pool's lock, when a request that held a slot
+	// ends.
 	OnDone func(now time.Time, r Result)
-	// Registry gets the metrics. Nil keeps them to the Pool.
+	// Registry, if not nil, receives the pool's metrics.
 	Registry *prometheus.Registry
 }
 
-// Result is how one request on a pod went, for whoever learns of the pod by it.
+// Result describes a finished request for [Options.OnDone].
 type Result struct {
 	Pod   regions.PodID
 	Model regions.ModelName
-	// InFlight is the model's requests that were on the pod when this one was
-	// claimed, of all agents as far as known, and Ahead how many the pod said wait
-	// inside of it.
+	// InFlight is the number of other requests for the model on the pod at claim
+	// time, from all agents. Ahead is the pod's reported queue length at that
+	// time.
 	InFlight, Ahead int
 	Outcome         regions.Outcome
 }
 
-// DefaultOptions have ten seconds of half-life, which hold enough generations (1 to 60 s each)
-// to average over their lengths, and forget a slow minute in a minute. Eight
-// sequences are what an inference server batches with its defaults on one GPU.
+// DefaultOptions returns the defaults. A 10 s half-life averages over enough
+// generations (1 to 60 s each), yet forgets a slow period within a minute.
+// Eight slots is a typical default batch size on one GPU.
 func DefaultOptions() Options {
 	return Options{
 		DefaultSlots: 8,

@@ -7,53 +7,52 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// peer is another agent of the region, which gives requests to the same pods.
+// peer is another agent of the region that uses the same pods.
 type peer struct {
 	agent string
-	at    time.Time // of its newest report
+	at    time.Time // time of its latest report
 }
 
-// foreign is what a peer has in flight on a seat, by its newest report, and what
-// this agent had there then.
-type foreign struct {
+// peerLoad is a peer's reported in-flight count on a backend, with this agent's
+// own count at that time.
+type peerLoad struct {
 	peer     *peer
 	inFlight int
 	own      int
 }
 
-// SetPeers takes in what another agent of the region has in flight, as heard at
-// now; it replaces what that agent said before. Pods and models that are not in the
-// set are ignored. What it says counts in full for 2 s and is forgotten after 3 s.
+// SetPeers replaces a peer agent's in-flight counts with a report received at
+// now. Unknown pods and models are ignored. The report has full weight for 2 s
+// and expires after 3 s.
 func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
 	p.mu.Lock()
 	from := p.peerLocked(agent)
 	from.at = now
 	for _, current := range p.pods {
-		for _, s := range current.seats {
-			*s.of(from) = foreign{peer: from, own: s.inFlight}
+		for _, s := range current.backends {
+			*s.peerEntry(from) = peerLoad{peer: from, own: s.inFlight}
 		}
 	}
 	for _, l := range loads {
-		if s := p.seatLocked(l.Pod, l.Model); s != nil {
-			s.of(from).inFlight = int(min(l.InFlight, mostForeign))
+		if s := p.backendLocked(l.Pod, l.Model); s != nil {
+			s.peerEntry(from).inFlight = int(min(l.InFlight, maxPeerLoad))
 		}
 	}
 	p.mu.Unlock()
-	p.freedAll()
+	p.notifyAllFree()
 }
 
-// ForgetPeer drops what another agent has said: it has left, and has nothing in
-// flight any more.
+// ForgetPeer drops the in-flight counts of an agent that has left.
 func (p *Pool) ForgetPeer(agent string) {
 	p.mu.Lock()
 	p.forgetLocked(func(x *peer) bool { return x.agent == agent })
 	p.mu.Unlock()
-	p.freedAll()
+	p.notifyAllFree()
 }
 
-// mostForeign bounds what one agent can say of one pod: more than any pod runs,
-// and far from where sums overflow.
-const mostForeign = 1 << 20
+// maxPeerLoad caps a peer's count for one pod. It is above any real load and
+// far below overflow.
+const maxPeerLoad = 1 << 20
 
 func (p *Pool) peerLocked(agent string) *peer {
 	i := slices.IndexFunc(p.peers, func(x *peer) bool { return x.agent == agent })
@@ -75,84 +74,82 @@ func (p *Pool) forgetLocked(gone func(*peer) bool) {
 			return false
 		}
 		for _, current := range p.pods {
-			for _, s := range current.seats {
-				s.foreign = slices.DeleteFunc(s.foreign, func(f foreign) bool { return f.peer == x })
+			for _, s := range current.backends {
+				s.peerLoads = slices.DeleteFunc(s.peerLoads, func(f peerLoad) bool { return f.peer == x })
 			}
 		}
 		return true
 	})
 }
 
-// of is what a peer has on the seat.
-func (s *seat) of(from *peer) *foreign {
-	for i := range s.foreign {
-		if s.foreign[i].peer == from {
-			return &s.foreign[i]
+// peerEntry returns a peer's entry for the backend, creating it if needed.
+func (s *backend) peerEntry(from *peer) *peerLoad {
+	for i := range s.peerLoads {
+		if s.peerLoads[i].peer == from {
+			return &s.peerLoads[i]
 		}
 	}
-	s.foreign = append(s.foreign, foreign{peer: from, own: s.inFlight})
-	return &s.foreign[len(s.foreign)-1]
+	s.peerLoads = append(s.peerLoads, peerLoad{peer: from, own: s.inFlight})
+	return &s.peerLoads[len(s.peerLoads)-1]
 }
 
-// unsaid is how long after its report a peer is taken to do as this agent does:
-// five of the shortest gaps between two reports, so that a few may be lost, or wait
-// for a processor as they do in a burst. An agent that is silent for longer has
-// nothing new to say. Half of a line that could be served waits for it until then,
-// which is half as long as lines at which requests are sent elsewhere.
-const unsaid = 250 * time.Millisecond
+// extrapolateFor is how long after a report a peer is assumed to add load at
+// this agent's rate. It spans five minimum report intervals, to tolerate loss
+// and scheduling delay in a burst; a peer that is silent for longer has had no
+// change. Requests may queue needlessly for this long, which is half the wait
+// that triggers spillover.
+const extrapolateFor = 250 * time.Millisecond
 
-// others is what the other agents have in flight on the seat by their own word,
-// rounded up.
-func (s *seat) others(now time.Time) int {
+// reportedByPeers returns the peers' in-flight requests, weighted by report age
+// and rounded up.
+func (s *backend) reportedByPeers(now time.Time) int {
 	sum := 0
-	for i := range s.foreign {
-		f := &s.foreign[i]
-		sum += (f.inFlight*int(fading(now.Sub(f.peer.at))) + int(regions.Whole) - 1) / int(regions.Whole)
+	for i := range s.peerLoads {
+		f := &s.peerLoads[i]
+		sum += (f.inFlight*int(reportWeight(now.Sub(f.peer.at))) + int(regions.Whole) - 1) / int(regions.Whole)
 	}
 	return sum
 }
 
-// unheard is what the other agents are taken to have claimed on the seat since their
-// reports: each as much as this agent has, beyond what ended. Clients come to the
-// agents of a region alike, and so do those that wait when a pod becomes free. Where
-// they don't, the next report sets it right; but agents that took each other to
-// stand still would all give the last free slots away.
-func (s *seat) unheard(now time.Time) int {
+// unreportedByPeers estimates the requests that peers have added since their
+// reports, assuming that each added as many, net, as this agent. Traffic is
+// usually spread evenly over agents, and the next report corrects any error.
+// Without the estimate, every agent would hand out the same last free slots.
+func (s *backend) unreportedByPeers(now time.Time) int {
 	sum := 0
-	for i := range s.foreign {
-		if f := &s.foreign[i]; now.Sub(f.peer.at) <= unsaid {
+	for i := range s.peerLoads {
+		if f := &s.peerLoads[i]; now.Sub(f.peer.at) <= extrapolateFor {
 			sum += max(0, s.inFlight-f.own)
 		}
 	}
 	return sum
 }
 
-// Loaded gives a token after the pool's own requests on some pod have changed,
-// however many did since the last token. It is for one receiver: who tells the other
-// agents.
+// Loaded returns a channel that signals changes in this agent's in-flight
+// counts. Signals are coalesced and meant for a single receiver.
 func (p *Pool) Loaded() <-chan struct{} { return p.loaded }
 
-// tell leaves a token for the receiver of Loaded.
-func (p *Pool) tell() {
+// notifyLoaded signals the Loaded channel without blocking.
+func (p *Pool) notifyLoaded() {
 	select {
 	case p.loaded <- struct{}{}:
 	default:
 	}
 }
 
-// Loads is what the pool has in flight on each pod of the set, for the other
-// agents of the region; sorted by pod and model.
+// Loads returns this agent's nonzero in-flight counts for its peers, sorted by
+// pod and model.
 func (p *Pool) Loads() []regions.PodLoad {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out []regions.PodLoad
 	for id, current := range p.pods {
-		for _, s := range current.seats {
+		for _, s := range current.backends {
 			if s.inFlight > 0 {
 				out = append(out, regions.PodLoad{Pod: id, Model: s.model.name, InFlight: uint32(s.inFlight)})
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b regions.PodLoad) int { return compareSeats(a.Pod, b.Pod, a.Model, b.Model) })
+	slices.SortFunc(out, func(a, b regions.PodLoad) int { return compareBackends(a.Pod, b.Pod, a.Model, b.Model) })
 	return out
 }

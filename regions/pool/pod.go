@@ -10,179 +10,178 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 
-// pod is one server, of the current set or with requests left from an earlier
-// one.
+// pod is a discovered server, or a removed one that still has requests in
+// flight.
 type pod struct {
-	id        regions.PodID // as in spec
-	lastClaim uint64
-	seats     []*seat
-	draw      uint32
-	lastAside uint64
-	spec      *regions.Pod // replaced, never changed
+	id           regions.PodID // copy of spec.ID
+	lastClaim    uint64
+	backends     []*backend
+	draw         uint32
+	lastSlotless uint64
+	spec         *regions.Pod // replaced, never modified
 }
 
-// seat is one pod's part in one model's pool. What a claim looks at comes first: it looks
-// at every pod, and those of a large pool are not in the processor's nearest memory.
-type seat struct {
+// backend is the state of one model on one pod. Claim scans every backend of a
+// model, so the fields it reads come first for cache locality.
+type backend struct {
 	pod *pod
-	// listed is whether the current set has this model on this pod. A seat that
-	// is not listed is kept only until its last request ends.
-	listed   bool
-	ending   bool             // the pod is, by discovery's word
-	suspect  bool             // by SetSuspect
-	told     regions.PodState // by SetState
-	slots    int              // that are believed
-	pace     regions.Permille // by which its load counts; zero before it is known
-	inFlight int
-	foreign  []foreign
-	said     report
-	own      outlier.State // by the results of its requests
+	// listed is true while discovery lists this model on this pod. An unlisted
+	// backend is kept until its last request ends.
+	listed      bool
+	terminating bool             // as reported by discovery
+	suspect     bool             // set by SetSuspect
+	probed      regions.PodState // set by SetState
+	slots       int              // effective slot count
+	pace        regions.Permille // latency weight for balancing; zero until known
+	inFlight    int
+	peerLoads   []peerLoad
+	reported    report
+	outlier     outlier.State // derived from request results
 
-	model      *model
-	doubts     int    // of its errors that another pod is asked about
-	why        string // it was ejected the last time
-	slow       bool   // that was for being slow
-	configured int    // slots by discovery's word; 0 if it does not say
-	source     regions.SlotsSource
-	facts      regions.Facts
-	life       *life
+	model          *model
+	pendingRetries int    // failed requests being retried on another pod
+	why            string // reason for the last ejection
+	slow           bool   // the last ejection was for latency
+	configured     int    // slots from discovery; 0 if unset
+	source         regions.SlotsSource
+	facts          regions.Facts
+	incarnation    *incarnation
 
-	aside   int // requests that take no slot
-	claimed uint64
-	ended   uint64
-	served  uint64
-	failed  uint64
-	record  balance.Record
+	slotless int // requests that take no slot
+	claimed  uint64
+	ended    uint64
+	served   uint64
+	failed   uint64
+	record   balance.Record
 }
 
-// life is the time in which a pod takes requests for a model without a break and has one
-// load of it. Its fingerprint becomes known a moment after its beginning, to those requests
-// too that were there before.
-type life struct{ fingerprint regions.Fingerprint }
+// incarnation is a period in which a backend stays in rotation with the same
+// loaded model. Leases point to it, so that those claimed before the
+// fingerprint was fetched still learn it.
+type incarnation struct{ fingerprint regions.Fingerprint }
 
 // model is one model's pool.
 type model struct {
 	name        regions.ModelName
 	selector    balance.Selector
-	seats       []*seat // by pod ID
+	backends    []*backend // sorted by pod ID
 	arrivals    uint64
 	completions uint64
 	residence   balance.Mean[regions.Micros]
-	ttft        balance.Mean[regions.Micros] // of answers in parts
-	first       balance.Mean[regions.Micros] // to the first byte of any answer
-	usual       usual
-	median      regions.Permille // of its pods' paces when they were last judged
-	judged      int              // of how many pods
-	full        time.Time        // since when no pod had a free slot; zero if one has
+	ttft        balance.Mean[regions.Micros] // streamed responses only
+	first       balance.Mean[regions.Micros] // time to first byte of all responses
+	baseline    baseline
+	median      regions.Permille // median relative latency at the last comparison
+	compared    int              // number of pods in that median
+	fullSince   time.Time        // when the pool became full; zero while a slot is free
 }
 
-// state is what the seat is by all that is known: its probes' finding, unless
-// discovery says that the pod ends, and where that would take requests what their
-// results say.
-func (s *seat) state() regions.PodState {
+// state returns the effective state. Removal or termination by discovery takes
+// precedence, then the probe result, then outlier detection.
+func (s *backend) state() regions.PodState {
 	switch {
 	case !s.listed:
 		return regions.PodDraining
-	case s.ending && s.told != regions.PodGone:
+	case s.terminating && s.probed != regions.PodGone:
 		return regions.PodDraining
-	case s.told.Takes():
-		return s.own.Pod()
+	case s.probed.Takes():
+		return s.outlier.Pod()
 	default:
-		return s.told
+		return s.probed
 	}
 }
 
-// open is how many of the seat's slots new requests may take, zero if it takes
-// none and positive if it does.
-func (s *seat) open() int {
+// open returns the number of usable slots, occupied or not. It is zero exactly
+// when the backend is out of rotation.
+func (s *backend) open() int {
 	if !s.state().Takes() {
 		return 0
 	}
-	return s.own.Open(s.slots)
+	return s.outlier.Open(s.slots)
 }
 
-// candidate describes the seat to a selector, and says whether it has a free
-// slot of the open ones.
-func (s *seat) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
+// candidate describes the backend for a selector and reports whether it has a
+// free slot.
+func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
 	c = balance.Candidate{
 		Pod: s.pod.id, LastClaim: s.pod.lastClaim, Draw: s.pod.draw,
-		ModelInFlight: s.load(now) + s.unheard(now), ModelSlots: regions.Slots(open), Pace: s.pace, Record: &s.record,
+		ModelInFlight: s.load(now) + s.unreportedByPeers(now), ModelSlots: regions.Slots(open), Pace: s.pace, Record: &s.record,
 	}
 	all := open
 	c.InFlight = c.ModelInFlight
-	for _, other := range s.pod.seats {
+	for _, other := range s.pod.backends {
 		if other != s {
 			all += other.open()
-			c.InFlight += other.load(now) + other.unheard(now)
+			c.InFlight += other.load(now) + other.unreportedByPeers(now)
 		}
 	}
 	c.Slots = regions.Slots(all)
 	return c, c.ModelInFlight < open && c.InFlight < all
 }
 
-// trusted reports that nothing speaks against the pod at the moment. One that is not is given
-// requests only when no other has a free slot.
-func (s *seat) trusted() bool { return !s.suspect && s.doubts == 0 }
+// trusted reports whether the pod is not suspect. Suspect pods get requests
+// only when no other pod has a free slot.
+func (s *backend) trusted() bool { return !s.suspect && s.pendingRetries == 0 }
 
 // claim counts a request that takes a slot.
-func (s *seat) claim(now time.Time, o *Options) {
+func (s *backend) claim(now time.Time, o *Options) {
 	s.inFlight++
 	s.claimed++
 	s.record.Claimed()
 	s.step(now, outlier.Tick, o)
 }
 
-// release counts that it ended.
-func (s *seat) release() {
+// release frees one slot.
+func (s *backend) release() {
 	s.inFlight--
 	s.ended++
 }
 
-// idle reports whether nothing is on the seat.
-func (s *seat) idle() bool { return s.inFlight == 0 && s.aside == 0 }
+// idle reports whether the backend has no requests.
+func (s *backend) idle() bool { return s.inFlight == 0 && s.slotless == 0 }
 
-// list makes the pod's seats those of spec and reports whether anything
-// changed. Seats that are left out wait for their requests to end.
-func (p *pod) list(spec regions.Pod, o *Options, find func(regions.ModelName) *model) bool {
+// update syncs the pod's backends with spec and reports whether anything
+// changed. Backends missing from spec drain.
+func (p *pod) update(spec regions.Pod, o *Options, find func(regions.ModelName) *model) bool {
 	changed := p.spec != nil && p.spec.Terminating != spec.Terminating
 	spec.Models = slices.Clone(spec.Models)
 	p.spec, p.id = &spec, spec.ID
-	for _, s := range p.seats {
-		s.ending = spec.Terminating
+	for _, s := range p.backends {
+		s.terminating = spec.Terminating
 		kept := slices.ContainsFunc(spec.Models, func(m regions.PodModel) bool { return m.Name == s.model.name })
 		if s.listed && !kept {
 			s.listed, changed = false, true
 		}
 	}
 	for _, m := range spec.Models {
-		s, of := p.seat(m.Name), find(m.Name)
+		s, of := p.backend(m.Name), find(m.Name)
 		if s == nil {
-			s = &seat{pod: p, model: of, ending: spec.Terminating}
-			p.seats = append(p.seats, s)
-			s.model.sit(s)
+			s = &backend{pod: p, model: of, terminating: spec.Terminating}
+			p.backends = append(p.backends, s)
+			s.model.addBackend(s)
 		}
 		if !s.listed {
-			// What was known of it ended when it left the set.
-			s.listed, s.told, s.suspect, s.own, s.pace, changed = true, regions.PodGone, false, outlier.State{}, 0, true
-			s.facts, s.life, s.said, s.foreign = regions.Facts{}, new(life), report{}, nil
+			// Discard state from before the backend was unlisted.
+			s.listed, s.probed, s.suspect, s.outlier, s.pace, changed = true, regions.PodGone, false, outlier.State{}, 0, true
+			s.facts, s.incarnation, s.reported, s.peerLoads = regions.Facts{}, new(incarnation), report{}, nil
 			s.record.Forget()
 		}
 		s.configured = m.Slots
-		changed = s.count(o) || changed
+		changed = s.updateSlots(o) || changed
 	}
 	return changed
 }
 
-// unlist takes the pod out of the set.
+// unlist marks all of the pod's backends as removed by discovery.
 func (p *pod) unlist() {
-	for _, s := range p.seats {
+	for _, s := range p.backends {
 		s.listed = false
 	}
 }
 
-// seat finds the pod's part in a model, listed or not.
-func (p *pod) seat(name regions.ModelName) *seat {
-	for _, s := range p.seats {
+// backend returns the pod's backend for a model, listed or not, or nil.
+func (p *pod) backend(name regions.ModelName) *backend {
+	for _, s := range p.backends {
 		if s.model.name == name {
 			return s
 		}
@@ -190,30 +189,28 @@ func (p *pod) seat(name regions.ModelName) *seat {
 	return nil
 }
 
-// sweep forgets the pod's seats that are neither listed nor in use, and reports
-// whether any is left.
+// sweep deletes idle unlisted backends and reports whether any backend remains.
 func (p *pod) sweep() bool {
-	p.seats = slices.DeleteFunc(p.seats, func(s *seat) bool {
+	p.backends = slices.DeleteFunc(p.backends, func(s *backend) bool {
 		ended := !s.listed && s.idle()
 		if ended {
-			s.model.rise(s)
+			s.model.removeBackend(s)
 		}
 		return ended
 	})
-	return len(p.seats) > 0
+	return len(p.backends) > 0
 }
 
-// sit adds a seat in order of pod ID.
-func (m *model) sit(s *seat) {
-	i, _ := slices.BinarySearchFunc(m.seats, s, func(a, b *seat) int {
+// addBackend inserts s in order of pod ID.
+func (m *model) addBackend(s *backend) {
+	i, _ := slices.BinarySearchFunc(m.backends, s, func(a, b *backend) int {
 		return cmp.Compare(a.pod.id, b.pod.id)
 	})
-	m.seats = slices.Insert(m.seats, i, s)
+	m.backends = slices.Insert(m.backends, i, s)
 }
 
-// rise takes a seat away.
-func (m *model) rise(s *seat) {
-	if i := slices.Index(m.seats, s); i >= 0 {
-		m.seats = slices.Delete(m.seats, i, i+1)
+func (m *model) removeBackend(s *backend) {
+	if i := slices.Index(m.backends, s); i >= 0 {
+		m.backends = slices.Delete(m.backends, i, i+1)
 	}
 }

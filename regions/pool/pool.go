@@ -1,11 +1,10 @@
-// Package pool holds a region's pods and gives them to requests. It knows which
-// pods there are (discovery's word), which of them take requests (the probes'
-// word) and what each has in flight (its own), and chooses by that under one
-// lock: two models on one pod share a GPU, so that no part of the pool can be
-// chosen from alone.
+// Package pool assigns requests to a region's pods and ejects outliers. It
+// combines the pod set from discovery, health from probes and its own in-flight
+// counts. One lock covers all models, because models on the same pod share a
+// GPU.
 //
-// Everything that depends on time takes it as an argument; there is no clock,
-// no goroutine and no I/O here, so that a simulator drives the same code.
+// The package has no clock, goroutines or I/O. Callers pass the time, so the
+// simulator can run the same code.
 package pool
 
 import (
@@ -20,29 +19,28 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 
-// Pool is the pods of one region, as one agent uses them. It is safe for
-// concurrent use.
+// Pool is one agent's view of its region's pods. It is safe for concurrent use.
 type Pool struct {
 	options Options
 	metrics *metrics
 	changed chan struct{} // capacity 1
 	loaded  chan struct{} // capacity 1
 
-	mu         sync.Mutex // guards all that follows, down to each pod and model
+	mu         sync.Mutex // guards the fields below, including all pods and models
 	pods       map[regions.PodID]*pod
-	leaving    []*pod // not in the set any more, with requests that have not ended
+	leaving    []*pod // removed pods with requests in flight
 	models     map[regions.ModelName]*model
 	removed    map[regions.ModelName]*model // no longer known, but may have requests in flight
 	peers      []*peer
 	claims     uint64
-	leases     []Lease // not given out yet
+	leases     []Lease // preallocated and unused
 	ticked     time.Time
-	judged     time.Time
+	compared   time.Time
 	rng        *rand.Rand
-	found      []balance.Candidate // scratch of Claim
-	seats      []*seat             // scratch of Claim, beside found
-	paces      []regions.Permille  // scratch of compareLocked
-	residences []regions.Permille  // likewise
+	candidates []balance.Candidate // scratch space for Claim
+	backends   []*backend          // scratch space for Claim, parallel to candidates
+	paces      []regions.Permille  // scratch space for compareLocked
+	residences []regions.Permille  // scratch space for compareLocked
 }
 
 // New makes a pool without pods.
@@ -66,20 +64,18 @@ func New(o Options) *Pool {
 	return p
 }
 
-// Changed gives a token after a pod changed its state or its slots, entered the
-// pool or left it, however many changes there were since the last token. It is
-// for one receiver: who publishes the region's status.
+// Changed returns a channel that signals when a pod is added or removed, or
+// changes state or slots. Signals are coalesced and meant for a single
+// receiver.
 func (p *Pool) Changed() <-chan struct{} { return p.changed }
 
-// SetPods replaces the set of pods. A new pod takes no requests until
-// [Pool.SetState] says so, and neither does one that is known by its ID but has
-// another HTTP address: it is another server. A terminating pod takes no new
-// requests; it, and one that is no longer in the set, drains until its leases
-// end. A model that was ever in a set stays known, without pods if need be: its
-// requests are for another region, not for nobody.
+// SetPods replaces the pod set. A new pod, or a known ID at a new address, gets
+// no requests until [Pool.SetState] marks it ready. Terminating and removed
+// pods drain until their leases end. A model stays known after its last pod is
+// removed, so that its requests spill over rather than fail.
 func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 	p.setPods(now, pods)
-	p.freedAll()
+	p.notifyAllFree()
 }
 
 func (p *Pool) setPods(now time.Time, pods []regions.Pod) {
@@ -90,16 +86,16 @@ func (p *Pool) setPods(now time.Time, pods []regions.Pod) {
 	p.pods = make(map[regions.PodID]*pod, len(pods))
 	for _, spec := range pods {
 		if p.pods[spec.ID] != nil {
-			continue // discovery refuses twins; the first is as good as the second
+			continue // duplicate ID, which discovery rejects; keep the first
 		}
 		known := old[spec.ID]
 		if known != nil && known.spec.SameServer(&spec) {
 			delete(old, spec.ID)
 		} else {
-			known = p.returnLocked(spec)
+			known = p.restoreOrCreateLocked(spec)
 		}
 		p.pods[spec.ID] = known
-		changed = known.list(spec, &p.options, p.modelLocked) || changed
+		changed = known.update(spec, &p.options, p.modelLocked) || changed
 	}
 	for _, gone := range old {
 		gone.unlist()
@@ -111,16 +107,16 @@ func (p *Pool) setPods(now time.Time, pods []regions.Pod) {
 	}
 	p.sweepLocked()
 	for _, m := range p.models {
-		changed = p.pardonLocked(now, m) || changed
+		changed = p.readmitExcessLocked(now, m) || changed
 	}
 	if changed {
 		p.notify()
 	}
 }
 
-// returnLocked finds the server of spec among those that are leaving, so that
-// its requests go on counting, or makes a new one.
-func (p *Pool) returnLocked(spec regions.Pod) *pod {
+// restoreOrCreateLocked reuses a removed pod that matches spec, so that its
+// in-flight requests still count, or else creates a pod.
+func (p *Pool) restoreOrCreateLocked(spec regions.Pod) *pod {
 	for i, left := range p.leaving {
 		if left.spec.ID == spec.ID && left.spec.SameServer(&spec) {
 			p.leaving = append(p.leaving[:i], p.leaving[i+1:]...)
@@ -130,7 +126,7 @@ func (p *Pool) returnLocked(spec regions.Pod) *pod {
 	return &pod{draw: p.rng.Uint32()}
 }
 
-// sweepLocked forgets pods that have left.
+// sweepLocked deletes removed pods that have finished draining.
 func (p *Pool) sweepLocked() {
 	kept := p.leaving[:0]
 	for _, left := range p.leaving {
@@ -142,7 +138,7 @@ func (p *Pool) sweepLocked() {
 	p.leaving = kept
 }
 
-// modelLocked finds a model's pool, or makes it.
+// modelLocked returns a model's pool, creating it if needed.
 func (p *Pool) modelLocked(name regions.ModelName) *model {
 	m := p.models[name]
 	if m == nil {
@@ -155,92 +151,92 @@ func (p *Pool) modelLocked(name regions.ModelName) *model {
 	return m
 }
 
-// SetState takes in what the probes find of a pod for a model, and returns what
-// it was until now. A pod or model that is not in the set is ignored and gone.
+// SetState applies a probe result and returns the previous effective state. For
+// an unknown pod or model it does nothing and returns [regions.PodGone].
 func (p *Pool) SetState(now time.Time, id regions.PodID, name regions.ModelName, st regions.PodState) (old regions.PodState) {
 	old = p.setState(now, id, name, st)
-	p.freed(name)
+	p.notifyFree(name)
 	return old
 }
 
 func (p *Pool) setState(now time.Time, id regions.PodID, name regions.ModelName, st regions.PodState) (old regions.PodState) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.seatLocked(id, name)
+	s := p.backendLocked(id, name)
 	if s == nil {
 		return regions.PodGone
 	}
 	old = s.state()
-	own := s.own.Pod()
-	if s.told.Takes() && !st.Takes() {
-		s.life = new(life)
+	own := s.outlier.Pod()
+	if s.probed.Takes() && !st.Takes() {
+		s.incarnation = new(incarnation)
 	}
-	s.told = st
+	s.probed = st
 	switch st {
 	case regions.PodReady:
 		s.step(now, outlier.Known, &p.options)
 	case regions.PodWarming:
 		s.step(now, outlier.Up, &p.options)
-		if own != regions.PodWarming && s.own.Pod() == regions.PodWarming {
-			// Whoever comes back is somebody else, who has not lost what the last one lost.
+		if own != regions.PodWarming && s.outlier.Pod() == regions.PodWarming {
+			// A recovered pod is a new process, so earlier failures do not count
+			// against it.
 			s.record.Forget()
 			s.pace = 0
 		}
 	default:
 		s.step(now, outlier.Down, &p.options)
 	}
-	if p.pardonLocked(now, s.model) || s.state() != old {
+	if p.readmitExcessLocked(now, s.model) || s.state() != old {
 		p.notify()
 	}
 	return old
 }
 
-// SetSuspect takes in that a pod is suspect for a model, or is no more: it may be lost,
-// and is given requests only when no other pod has a free slot.
+// SetSuspect sets whether a pod is suspected of having failed. A suspect pod
+// gets requests only when no other pod has a free slot.
 func (p *Pool) SetSuspect(id regions.PodID, name regions.ModelName, suspect bool) {
 	p.mu.Lock()
-	if s := p.seatLocked(id, name); s != nil {
+	if s := p.backendLocked(id, name); s != nil {
 		s.suspect = suspect
 	}
 	p.mu.Unlock()
 	if !suspect {
-		p.freed(name)
+		p.notifyFree(name)
 	}
 }
 
-// Tick does what time alone brings: warming pods open, ejected ones come back,
-// silent agents are forgotten. Claims do that too, but while all requests wait
-// there are none: call it about every 100 ms, and who waits is woken.
+// Tick advances slow start, ends expired ejections, drops silent peers and
+// wakes queued requests. Call it about every 100 ms. Claim does the same
+// updates, but is not called while all requests are queued.
 func (p *Pool) Tick(now time.Time) {
 	p.mu.Lock()
 	p.tickLocked(now)
 	p.mu.Unlock()
-	p.freedAll()
+	p.notifyAllFree()
 }
 
-// freed tells that there may be room for a model. It must not be called under
-// the lock.
-func (p *Pool) freed(name regions.ModelName) {
+// notifyFree calls OnFree for a model. The caller must not hold the lock.
+func (p *Pool) notifyFree(name regions.ModelName) {
 	if p.options.OnFree != nil {
 		p.options.OnFree(name)
 	}
 }
 
-// freedAll tells that there may be room for any model.
-func (p *Pool) freedAll() {
+// notifyAllFree calls OnFree for every model.
+func (p *Pool) notifyAllFree() {
 	if p.options.OnFree == nil {
 		return
 	}
 	p.mu.Lock()
 	names := slices.Collect(maps.Keys(p.models))
 	p.mu.Unlock()
-	slices.Sort(names) // so that a simulation is the same each time
+	slices.Sort(names) // keeps simulations deterministic
 	for _, name := range names {
 		p.options.OnFree(name)
 	}
 }
 
-// notify leaves a token for the receiver of Changed.
+// notify signals the Changed channel without blocking.
 func (p *Pool) notify() {
 	select {
 	case p.changed <- struct{}{}:

@@ -10,14 +10,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Models is the status of every known model, sorted by name. How many requests
-// wait for a slot is the caller's to say, since they wait in front of the pool;
-// nil says that none do.
+// Models returns the status of every known model, sorted by name. The caller
+// owns the queues and passes their lengths in queued, which may be nil.
 //
-// In-flight are the pool's own requests. Wait is how long those that wait need to
-// get a slot; zero if no pod takes any, which the slots say. The source of slots
-// is the least firm of any pod's, and the fingerprint is there if all pods that
-// take requests have the same.
+// InFlight counts only this agent's requests. Wait is the estimated queue time,
+// or zero if there are no slots. SlotsSource is the least certain among the
+// pods. Fingerprint is set only if all pods in rotation share it.
 func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions.ModelStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -35,7 +33,7 @@ func (m *model) status(queued int) regions.ModelStatus {
 		Name: m.name, PoolID: m.id(), SlotsSource: regions.SlotsConfigured, Fingerprint: m.fingerprint(),
 		Queued: uint32(queued), TTFT: cmp.Or(m.ttft.Value(), m.first.Value()), Residence: m.residence.Value(), Arrivals: m.arrivals, Completions: m.completions,
 	}
-	for _, s := range m.seats {
+	for _, s := range m.backends {
 		count(&out.Pods, s.state())
 		out.Slots += regions.Slots(s.open())
 		out.InFlight += uint32(s.inFlight)
@@ -49,12 +47,12 @@ func (m *model) status(queued int) regions.ModelStatus {
 	return out
 }
 
-// fingerprint is that of all pods that take requests, the zero value if they
-// differ or some is not known.
+// fingerprint returns the fingerprint shared by all pods in rotation, or zero
+// if they differ or any is unknown.
 func (m *model) fingerprint() regions.Fingerprint {
 	var all regions.Fingerprint
 	first := true
-	for _, s := range m.seats {
+	for _, s := range m.backends {
 		switch {
 		case !s.state().Takes():
 		case first:
@@ -81,36 +79,35 @@ func count(c *regions.PodCounts, st regions.PodState) {
 	}
 }
 
-// id is the hash of the pods that the set lists for the model, in any state:
-// FNV-1a over each ID's length and bytes. It is for telling sets apart, not
-// against forgery.
+// id hashes the model's listed pods in any state: FNV-1a over each ID's length
+// and bytes. It is not cryptographic.
 func (m *model) id() uint64 {
 	h := fnv.New64a()
-	for _, s := range m.seats {
+	for _, s := range m.backends {
 		if s.listed {
 			id := s.pod.id
-			_, _ = h.Write(binary.BigEndian.AppendUint32(nil, uint32(len(id)))) // a hash does not fail
+			_, _ = h.Write(binary.BigEndian.AppendUint32(nil, uint32(len(id)))) // never fails
 			_, _ = h.Write([]byte(id))
 		}
 	}
 	return h.Sum64()
 }
 
-// PodInfo is one pod's part in one model's pool, for people to read.
+// PodInfo describes one model on one pod, for logs and the admin API.
 type PodInfo struct {
 	ID       regions.PodID
 	Model    regions.ModelName
 	State    regions.PodState
-	Why      string    // it is ejected, if that is by the results of its requests
-	Until    time.Time // when that ends
-	InFlight int       // own requests of this model on the pod
-	Slots    int       // for this model, in full even while it is warming
+	Why      string    // reason, if ejected by outlier detection
+	Until    time.Time // end of that ejection
+	InFlight int       // this agent's requests for the model
+	Slots    int       // full capacity for the model, ignoring slow start
 	Source   regions.SlotsSource
-	Served   uint64 // requests answered in full
-	Failed   uint64 // requests that ended by the pod's doing
+	Served   uint64 // completed requests
+	Failed   uint64 // failures attributed to the pod
 }
 
-// Lists reports whether some pod is said to have a model, in whatever state.
+// Lists reports whether the pool knows a model, regardless of pod health.
 func (p *Pool) Lists(name regions.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -122,34 +119,34 @@ func (p *Pool) Takes(name regions.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
-	return m != nil && slices.ContainsFunc(m.seats, func(s *seat) bool { return s.open() > 0 })
+	return m != nil && slices.ContainsFunc(m.backends, func(s *backend) bool { return s.open() > 0 })
 }
 
-// Pods lists every pod and model, those that still finish requests included,
-// sorted by pod and model.
+// Pods lists every pod and model, including draining ones, sorted by pod and
+// model.
 func (p *Pool) Pods() []PodInfo {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out []PodInfo
 	for _, m := range p.models {
-		for _, s := range m.seats {
+		for _, s := range m.backends {
 			info := PodInfo{
 				ID: s.pod.id, Model: m.name, State: s.state(),
 				InFlight: s.inFlight, Slots: s.slots, Source: s.source, Served: s.served, Failed: s.failed,
 			}
-			if info.State == regions.PodEjected && s.told.Takes() {
-				info.Why, info.Until = s.why, s.own.Until()
+			if info.State == regions.PodEjected && s.probed.Takes() {
+				info.Why, info.Until = s.why, s.outlier.Until()
 			}
 			out = append(out, info)
 		}
 	}
 	slices.SortStableFunc(out, func(a, b PodInfo) int {
-		return compareSeats(a.ID, b.ID, a.Model, b.Model)
+		return compareBackends(a.ID, b.ID, a.Model, b.Model)
 	})
 	return out
 }
 
-// compareSeats orders by pod, then by model.
-func compareSeats(a, b regions.PodID, m, n regions.ModelName) int {
+// compareBackends orders by pod, then by model.
+func compareBackends(a, b regions.PodID, m, n regions.ModelName) int {
 	return cmp.Or(cmp.Compare(a, b), cmp.Compare(m, n))
 }

@@ -8,31 +8,31 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// A canary is a generation of one token, made to see whether a pod generates at
-// all: a Triton can answer that a model is ready while the process that computes
-// is dead or stuck. It costs the pod a slot for a moment, so it is rare, and is
-// left out while requests show the same.
+// A canary is a synthetic inference probe that generates one token. Triton can
+// report a model ready while its backend process is dead or stuck. A canary
+// briefly occupies a slot, so it runs rarely, and is skipped while real
+// requests succeed.
 
-// StepCanary is what is known of a pod and model after a canary, seen at now; the
-// observation carries in Took how long ago the canary began.
+// StepCanary returns the state after a canary that finished at now and lasted
+// obs.Took.
 //
-//	sight               pod takes requests                    pod is out by its canaries
-//	ready               doubts of canaries end                comes back like one that is ready again
-//	any other           out at the second in a row            as it was
+//	result     pod in rotation               pod removed by canaries
+//	ready      failure count is reset        recovers as after a good probe
+//	any other  removed on second in a row    unchanged
 //
-// A failed canary does not count if a request was served since it began: then the
-// pod is busy, and the canary waited behind others. A pod that is out for another
-// reason is sent none. Where the canary was refused a connection or found it
-// closed, the next probe will too, and sooner than another canary.
+// A failure is ignored if a request completed since the canary began, because
+// the canary was then just queued on a busy pod. Pods that are down for another
+// reason get no canaries. Refused and closed connections need no special case,
+// since the next readiness probe detects them sooner.
 func (p Policy) StepCanary(s State, obs regions.Observation, now time.Time) State {
 	began := now.Add(-obs.Took)
 	switch {
-	case obs.Sight == regions.SawReady && s.barred:
+	case obs.Sight == regions.SawReady && s.canaryDown:
 		if began.Before(s.failed) {
-			return s // of the process before, perhaps
+			return s // may have come from the process before the failure
 		}
-		s.barred = false
-		return p.ready(s, began, now)
+		s.canaryDown = false
+		return p.onReady(s, began, now)
 	case obs.Sight == regions.SawReady:
 		s.canaries = 0
 		return s
@@ -43,20 +43,20 @@ func (p Policy) StepCanary(s State, obs regions.Observation, now time.Time) Stat
 	if s.canaries < max(1, p.Canaries) {
 		return s
 	}
-	s = p.leave(s, regions.PodGone, "canary failed repeatedly ("+obs.Sight.String()+"): the pod reports ready but does not generate", now)
-	s.barred = true
+	s = p.markDown(s, regions.PodGone, "canary failed repeatedly ("+obs.Sight.String()+"): the pod reports ready but does not generate", now)
+	s.canaryDown = true
 	return s
 }
 
-// DueCanary is when the next canary should begin, given when the newest one did,
-// zero for none; false if none is wanted. A pod whose canary failed, or that is out
-// by it, is asked again as soon as a pod that is out is probed at the latest: the
-// doubt is settled quickly, and a pod that takes no requests has the slot to spare.
+// DueCanary returns when the next canary should start, or false if none is
+// needed. asked is the start of the previous one, or zero. After a failure the
+// interval is at most EveryOut: that settles the pod's health quickly, and a
+// pod out of rotation has slots to spare.
 func (p Policy) DueCanary(s State, asked time.Time) (time.Time, bool) {
 	switch {
-	case p.Canary <= 0, !s.pod.Takes() && !s.barred:
+	case p.Canary <= 0, !s.pod.Takes() && !s.canaryDown:
 		return time.Time{}, false
-	case s.barred, s.canaries > 0:
+	case s.canaryDown, s.canaries > 0:
 		return asked.Add(min(p.EveryOut, p.Canary)), true
 	}
 	last := s.since
@@ -68,16 +68,16 @@ func (p Policy) DueCanary(s State, asked time.Time) (time.Time, bool) {
 	return last.Add(p.Canary), true
 }
 
-// canaryLook is how often it is looked whether a canary is due, which also depends
-// on what is seen meanwhile: a tenth of the shortest interval that is allowed.
-const canaryLook = time.Second
+// canaryPoll is how often the canary's due time, which moves with traffic, is
+// checked. It is a tenth of the shortest allowed interval.
+const canaryPoll = time.Second
 
-// canaries makes them on one pod and model. They have goroutines and tokens of
-// their own, since one that hangs for long must not delay a probe.
-func (r *Runner) canaries(ctx context.Context, w *watch) {
+// runCanaries sends canaries to one model on one pod. It has its own goroutine
+// and semaphore, so that a hung canary cannot delay readiness probes.
+func (r *Runner) runCanaries(ctx context.Context, w *watch) {
 	var asked time.Time
-	early := rand.Float64() // the first ones are spread over the whole interval
-	tick := time.NewTicker(canaryLook)
+	early := rand.Float64() // spread the first canaries over the whole interval
+	tick := time.NewTicker(canaryPoll)
 	defer tick.Stop()
 	for {
 		select {
@@ -87,7 +87,7 @@ func (r *Runner) canaries(ctx context.Context, w *watch) {
 			return
 		case <-tick.C:
 		}
-		pod, state := w.now()
+		pod, state := w.snapshot()
 		due, wanted := r.options.Policy.DueCanary(state, asked)
 		if !wanted || time.Until(due) > time.Duration(early*float64(r.options.Policy.Canary)) {
 			continue
@@ -97,19 +97,19 @@ func (r *Runner) canaries(ctx context.Context, w *watch) {
 			return
 		case <-w.ended:
 			return
-		case r.singing <- struct{}{}:
+		case r.canarySem <- struct{}{}:
 		}
 		asked, early = time.Now(), rand.Float64()*jitter
-		obs := r.canary(ctx, pod, w.seat.Model)
-		<-r.singing
+		obs := r.canary(ctx, pod, w.key.Model)
+		<-r.canarySem
 		if ctx.Err() != nil {
-			return // the sight is of our own end
+			return // the result reflects our shutdown, not the pod
 		}
-		r.step(w, obs, r.options.Policy.StepCanary, r.metrics.sang)
+		r.step(w, obs, r.options.Policy.StepCanary, r.metrics.countCanary)
 	}
 }
 
-// canary asks once.
+// canary runs one canary.
 func (r *Runner) canary(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
 	ctx, cancel := context.WithTimeout(ctx, r.options.CanaryTimeout)
 	defer cancel()

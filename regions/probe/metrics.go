@@ -8,10 +8,10 @@ import (
 )
 
 type metrics struct {
-	sights   *prometheus.CounterVec
-	changes  *prometheus.CounterVec
-	seconds  *prometheus.HistogramVec
-	canaries *prometheus.CounterVec
+	observations *prometheus.CounterVec
+	changes      *prometheus.CounterVec
+	seconds      *prometheus.HistogramVec
+	canaries     *prometheus.CounterVec
 }
 
 func newMetrics(registry *prometheus.Registry) *metrics {
@@ -20,7 +20,7 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 		factory = promauto.With(registry)
 	}
 	return &metrics{
-		sights: factory.NewCounterVec(prometheus.CounterOpts{
+		observations: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_probe_sights_total",
 			Help: "Pod health observations from probes and requests. The sight label is the result.",
 		}, []string{"model", "pod", "sight"}),
@@ -31,7 +31,7 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 		seconds: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_probe_duration_seconds",
 			Help: "Duration of readiness probes, including failed ones.",
-			// From a loopback answer to past the default timeout.
+			// From loopback latency to beyond the default timeout.
 			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .4, .8},
 		}, []string{"model"}),
 		canaries: factory.NewCounterVec(prometheus.CounterOpts{
@@ -41,11 +41,11 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 	}
 }
 
-func (m *metrics) saw(obs regions.Observation) {
-	m.sights.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Sight.String()).Inc()
+func (m *metrics) countObservation(obs regions.Observation) {
+	m.observations.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Sight.String()).Inc()
 }
 
-func (m *metrics) sang(obs regions.Observation) {
+func (m *metrics) countCanary(obs regions.Observation) {
 	m.canaries.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Sight.String()).Inc()
 }
 
@@ -53,11 +53,11 @@ func (m *metrics) changed(pod regions.PodID, model regions.ModelName, to regions
 	m.changes.WithLabelValues(string(model), string(pod), to.String()).Inc()
 }
 
-// forget drops the series of a pod that is no more, so that pods that come and
-// go do not add up for ever.
+// forget deletes a removed pod's series, so that pod churn does not grow
+// cardinality.
 func (m *metrics) forget(pod regions.PodID, model regions.ModelName) {
 	labels := prometheus.Labels{"pod": string(pod), "model": string(model)}
-	m.sights.DeletePartialMatch(labels)
+	m.observations.DeletePartialMatch(labels)
 	m.changes.DeletePartialMatch(labels)
 	m.canaries.DeletePartialMatch(labels)
 }

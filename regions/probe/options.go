@@ -10,19 +10,18 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Prober asks pods.
+// Prober checks a pod's health.
 type Prober interface {
-	// Probe asks a pod once, on a fresh connection, whether it serves a model,
-	// and returns when ctx is done at the latest. Of the observation only the
-	// sight is used; zero means that nothing was learnt of the pod. It is called
-	// from many goroutines.
+	// Probe checks on a new connection whether pod serves model. It must return
+	// when ctx is done and be safe for concurrent use. Only the Sight of the
+	// result is used; zero means inconclusive.
 	Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation
 }
 
 // Options configure a [Runner].
 type Options struct {
 	Policy Policy
-	// Timeout is how long a probe waits for an answer.
+	// Timeout is how long a probe waits for a response.
 	Timeout time.Duration
 	// Ports continues each probe that finds the model ready, to check ports that may
 	// respond more slowly. It may be nil.
@@ -31,41 +30,37 @@ type Options struct {
 	PortsTimeout time.Duration
 	// Concurrency is how many probes run at a time.
 	Concurrency int
-	// Canary makes the canaries of [Policy.Canary]; nil makes none. It is asked like
-	// a Prober, and the sight is of a whole generation.
+	// Canary runs the synthetic inference probes scheduled by [Policy.Canary].
+	// Nil disables them.
 	Canary Prober
 	// CanaryTimeout is how long a canary waits for its token.
 	CanaryTimeout time.Duration
 	// CanaryConcurrency is how many canaries run at a time.
 	CanaryConcurrency int
-	// OnChange is told of every change of a pod's state for a model, and of the
-	// first sight of each pod and model even if it changes nothing, so that the
-	// receiver's picture is right one sight after a pod was set, whatever it
-	// held before. Calls for one pod and model are in order and never overlap;
-	// after the SetPods that removes them there are none. It must be quick and
-	// must not call the Runner.
+	// OnChange is called on every state change. It is also called for the first
+	// observation of each pod and model, to replace any stale state in the
+	// receiver. Calls for one pod and model are serialized, and stop once
+	// SetPods removes it. OnChange must be fast and must not call the Runner.
 	OnChange func(pod regions.PodID, model regions.ModelName, from, to regions.PodState, why string)
-	// OnSuspect is told when a pod that takes requests becomes suspect ([State.Suspect])
-	// and when it is no more, by the same rules. Nil: nobody is.
+	// OnSuspect, if not nil, is called when [State.Suspect] changes, under the
+	// same rules as OnChange.
 	OnSuspect func(pod regions.PodID, model regions.ModelName, suspect bool)
-	// Logger gets a line for each change of state. Nil discards it.
+	// Logger, if not nil, logs each state change.
 	Logger *slog.Logger
-	// Registry gets the metrics. Nil keeps them to the Runner.
+	// Registry, if not nil, receives the runner's metrics.
 	Registry *prometheus.Registry
 }
 
-// DefaultOptions gives a timeout of 400 ms, the longest with which two
-// timeouts fit beside the wait for the first probe into 1.3 s and one answer is
-// still known before the next probe is due; and 256 probes at a time, so that
-// 256 pods that all hang are each probed without waiting for another, at the
-// price of 256 file descriptors at worst.
+// DefaultOptions returns the defaults. With a 400 ms timeout, one interval plus
+// two timeouts take 1.3 s, and each probe ends before the next is due. A
+// concurrency of 256 lets that many pods hang without delaying each other, at
+// the cost of 256 file descriptors.
 //
 // Ports get 2 s, because most OpenAI servers run one event loop, which a large
 // prompt blocks while it is parsed.
 //
-// A canary waits 10 s for one token: it reads a prompt of a few words, and whoever
-// waits longer on a pod that serves nobody meanwhile has waited for nothing. 32 at
-// a time are 3 a second if all of them hang, and hundreds if none does.
+// A canary gets 10 s, ample for one token from a short prompt on an idle pod. A
+// concurrency of 32 allows 3 per second if all hang, and hundreds otherwise.
 func DefaultOptions() Options {
 	return Options{
 		Policy: DefaultPolicy(), Timeout: 400 * time.Millisecond, Concurrency: 256,

@@ -1,8 +1,7 @@
-// Package probe finds out which pods serve which models. [Policy.Step] judges:
-// a pure function of what was known of a pod and model, one more observation
-// and the time. [Runner] asks: it probes every pod and model when
-// [Policy.Due] says so, takes in what requests saw meanwhile, and tells of each
-// change of state.
+// Package probe implements active health checks for each pod and model.
+// [Policy.Step] is a pure state machine driven by observations and time.
+// [Runner] sends probes when [Policy.Due] schedules them, adds the observations
+// from client requests, and reports state changes.
 package probe
 
 import (
@@ -11,55 +10,51 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Policy holds the thresholds by which pods are judged. It is a value and does
-// no I/O; the live agent and the simulator step the same one.
+// Policy holds the health check thresholds. It does no I/O, so the agent and
+// the simulator share it.
 type Policy struct {
-	// Every is the time between the starts of two probes of a pod that takes
-	// requests.
+	// Every is the probe interval for a pod in rotation, from start to start.
 	Every time.Duration
-	// EveryOut is the longest time between two probes of a pod that does not.
+	// EveryOut is the maximum probe interval for a pod out of rotation.
 	EveryOut time.Duration
-	// Spacing is the least time between the starts of two probes, however
-	// urgent the second is.
+	// Spacing is the minimum interval between probes, even urgent ones.
 	Spacing time.Duration
-	// Timeouts is how many timeouts in a row take a pod out.
+	// Timeouts is the number of consecutive timeouts that marks a pod down.
 	Timeouts int
-	// LostWithin is how soon after a lost request a second one takes the pod
-	// out without waiting for a probe.
+	// LostWithin is the window in which two lost requests eject a pod without
+	// waiting for a probe.
 	LostWithin time.Duration
-	// SlowStart is how long a pod that comes back is warming. Zero means that
-	// it is ready at once.
+	// SlowStart is how long a recovered pod stays in the warming state. Zero
+	// makes it ready immediately.
 	SlowStart time.Duration
-	// Hold is how long a pod stays out at least after it fell out of rotation
-	// for the second time within FallMemory; each further fall doubles it up to
-	// HoldMax. The first fall has no hold.
+	// Hold is the hold-down time after a pod's second failure within FallMemory.
+	// It doubles with each further failure, up to HoldMax. The first failure has
+	// no hold-down.
 	Hold, HoldMax, FallMemory time.Duration
-	// Canary is the time between two generations of one token that are made on a
-	// pod whose requests don't show that it serves; 0 makes none.
+	// Canary is the interval between one-token inference probes of a pod that is
+	// completing no requests. Zero disables them.
 	Canary time.Duration
-	// Canaries is how many of them must fail in a row to take a pod out.
+	// Canaries is the number of consecutive failed canaries that marks a pod
+	// down.
 	Canaries int
 }
 
-// DefaultPolicy is made for a crashed pod to be out of rotation within 1 s.
+// DefaultPolicy removes a crashed pod from rotation within 1 s.
 //
-// A crash between two probes is met by the next one, at most Every = 500 ms
-// later, which is refused at once. A pod that hangs silently is met after 500 ms
-// too, but believed only after a second timeout, since one of 400 ms is within
-// the reach of a loaded server: 1.3 s, unless a request is refused or lost
-// before. From the first on, after 0.9 s, it is suspect, and given requests only
-// when the others are full. A pod that lost one request is asked at once; two
-// within a second are not chance, as a crash breaks all of a pod's connections at
-// the same time.
+// After a crash, the next probe is refused within 500 ms. A hung pod needs two
+// timeouts, since a loaded server can miss one of 400 ms. It is suspect after
+// 0.9 s and down after 1.3 s, or sooner if a request fails. One lost request
+// triggers an immediate probe. Two within a second eject the pod, because a
+// crash breaks all connections at once.
 //
-// A pod that is out is asked each eighth of the time that it has been out, at
-// most every 5 s, so that finding it back adds an eighth to any outage while a
-// pod that loads for minutes, or is no more, costs little. Ten seconds of slow
-// start cover what a fresh Triton does on its first requests (kernel tuning,
-// graph capture, an empty KV cache). The hold is for pods that answer probes
-// and break requests: without it they would be back after each probe. A pod
-// that crashed once comes back at once; the fifth fall within a minute of
-// another costs 8 s, all later ones 10 s.
+// A pod that is down is probed at an eighth of its downtime so far, and at
+// least every 5 s. That adds at most an eighth to an outage, and costs little
+// for pods that load for minutes or never return. Ten seconds of slow start
+// cover Triton's warm-up (kernel tuning, graph capture, an empty KV cache).
+//
+// The hold-down keeps a pod that passes probes but breaks requests from
+// returning after every probe. A single crash incurs none. With failures less
+// than a minute apart, the fifth incurs 8 s and later ones 10 s.
 func DefaultPolicy() Policy {
 	return Policy{
 		Every:      500 * time.Millisecond,
@@ -71,84 +66,87 @@ func DefaultPolicy() Policy {
 		Hold:       time.Second,
 		HoldMax:    10 * time.Second,
 		FallMemory: time.Minute,
-		Canaries:   2, // one may have met a hiccup, of which readiness says nothing
+		Canaries:   2, // a single failure may be transient
 	}
 }
 
-// outFraction is the part of its time out after which a pod is asked again.
+// outFraction divides a pod's downtime to give its probe interval.
 const outFraction = 8
 
-// State is what is known of one pod and model. The zero value is a pod of which
-// nothing was seen.
+// State is the probe state of one model on one pod. The zero value means not
+// yet observed.
 type State struct {
-	pod      regions.PodState
-	since    time.Time // when pod was entered, or the first sight
-	why      string    // what led to pod
-	down     bool      // was seen not to serve, ever
-	failed   time.Time // the newest sight that speaks against the pod
-	doubted  time.Time // since when an answer is wanted at once; zero if not
-	lost     time.Time // the newest lost request that no probe has explained
-	aborted  time.Time // the newest aborted request that no probe has followed
-	timeouts int       // in a row
-	falls    int       // out of rotation, each within FallMemory of the one before
-	fell     time.Time // the newest fall
-	served   time.Time // the newest request that was served
-	canaries int       // failed in a row, with no request served meanwhile
-	barred   bool      // out by its canaries, until one of them is good
+	pod        regions.PodState
+	since      time.Time // last state change, or the first observation
+	why        string    // reason for the current state
+	down       bool      // has ever been seen down
+	failed     time.Time // latest failed observation
+	recheck    time.Time // when an immediate probe was requested; zero if none
+	lost       time.Time // latest lost request not yet followed by a probe
+	aborted    time.Time // the newest aborted request that no probe has followed
+	timeouts   int       // consecutive
+	falls      int       // removals from rotation, each within FallMemory of the previous
+	fell       time.Time // latest removal from rotation
+	served     time.Time // latest completed request
+	canaries   int       // consecutive canary failures with no request completed between
+	canaryDown bool      // out of rotation until a canary succeeds
 }
 
-// Pod is the state by which requests are given to the pod.
+// Pod returns the pod's health state.
 func (s State) Pod() regions.PodState { return s.pod }
 
-// Since is when the pod entered its state, zero if nothing was seen of it.
+// Since returns when the pod entered its state, or zero before the first
+// observation.
 func (s State) Since() time.Time { return s.since }
 
-// Why is what led to the pod's state, in words; empty if nothing was seen.
+// Why returns a human-readable reason for the state, or "" before the first
+// observation.
 func (s State) Why() string { return s.why }
 
-// Suspect reports whether the pod lost or aborted a request or timed out and has not
-// answered a probe since. A suspect pod still takes requests, after the others.
+// Suspect reports whether the pod has lost or aborted a request or timed out,
+// and has not passed a probe since. A suspect pod stays in rotation with the
+// lowest preference.
 func (s State) Suspect() bool {
 	return s.pod.Takes() && (s.timeouts > 0 || !s.lost.IsZero() || !s.aborted.IsZero())
 }
 
-// Step is what is known of a pod and model after one more observation, made at
-// now. An observation of a probe carries in Took how long ago it began.
+// Step returns the state after an observation made at now. For a probe,
+// obs.Took is its duration.
 //
-//	sight              pod takes requests               pod is out
-//	ready              doubts end; warming may end      ready if never seen down, else warming after its hold
-//	not ready, refused gone                             gone
-//	closed             draining: may finish streams     as it was
-//	timeout            suspect; gone at the second      gone, after the second
-//	lost               suspect; ejected at the second   as it was
-//	aborted            suspect until a probe decides    as it was
-//	served             as it was                        as it was
+//	observation         pod in rotation                 pod out of rotation
+//	ready               not suspect; warming may end    ready if never down, else warming after hold-down
+//	not ready, refused  gone                            gone
+//	closed              draining: may finish streams    draining if ejected, else unchanged
+//	timeout             suspect; gone on the second     gone on the second
+//	lost                suspect; ejected on the second  unchanged
+//	aborted             suspect until the next probe    unchanged
+//	served              unchanged                       unchanged
 //
-// A ready answer is void if its probe began before the newest sight that speaks
-// against the pod: it may have been given before the crash. It also brings back no
-// pod that its canaries took out; see [Policy.StepCanary]. A served request
-// says nothing of readiness, because a server that no longer takes new connections
-// still finishes those it has; it does speak against a canary that failed.
+// A ready result is ignored if the probe began before the latest failure,
+// because it may predate a crash. Nor does it restore a pod that failed its
+// canaries; see [Policy.StepCanary]. A completed request resets the canary
+// failure count, but does not prove readiness: a server that refuses new
+// connections still finishes existing requests.
 func (p Policy) Step(s State, obs regions.Observation, now time.Time) State {
 	if s.since.IsZero() {
 		s.since = now
 	}
 	switch obs.Sight {
 	case regions.SawReady:
-		return p.ready(s, now.Add(-obs.Took), now)
+		return p.onReady(s, now.Add(-obs.Took), now)
 	case regions.SawNotReady:
-		return p.leave(s, regions.PodGone, "the model is not ready", now)
+		return p.markDown(s, regions.PodGone, "the model is not ready", now)
 	case regions.SawRefused:
-		return p.leave(s, regions.PodGone, "connection refused", now)
+		return p.markDown(s, regions.PodGone, "connection refused", now)
 	case regions.SawClosed:
-		return p.closed(s, now)
+		return p.onClosed(s, now)
 	case regions.SawTimeout:
-		return p.timeout(s, now)
+		return p.onTimeout(s, now)
 	case regions.SawLost:
-		return p.loses(s, now)
+		return p.onLost(s, now)
 	case regions.SawAborted:
 		if s.pod.Takes() {
-			s.aborted, s.doubted = now, now
+			s.aborted, s.recheck = now, now
 		}
 		return s
 	case regions.SawServed:
@@ -159,15 +157,15 @@ func (p Policy) Step(s State, obs regions.Observation, now time.Time) State {
 	}
 }
 
-// ready takes in a probe's good answer.
-func (p Policy) ready(s State, began, now time.Time) State {
+// onReady handles a successful probe.
+func (p Policy) onReady(s State, began, now time.Time) State {
 	if began.Before(s.failed) {
 		return s
 	}
 	if !began.Before(s.aborted) {
 		s.aborted = time.Time{}
 	}
-	s.timeouts, s.lost, s.doubted = 0, time.Time{}, s.aborted
+	s.timeouts, s.lost, s.recheck = 0, time.Time{}, s.aborted
 	switch {
 	case s.pod == regions.PodReady:
 		return s
@@ -176,12 +174,12 @@ func (p Policy) ready(s State, began, now time.Time) State {
 			return s
 		}
 		return s.enter(regions.PodReady, "slow start finished", now)
-	case s.barred:
+	case s.canaryDown:
 		return s
 	case !s.down:
-		// An agent that restarts finds pods that have long been warm. Were they
-		// all warming, the region would report a fraction of its slots and its
-		// clients would be sent away.
+		// Skip slow start, since a restarted agent finds pods that are already
+		// warm. Otherwise the region would report a fraction of its slots and
+		// lose clients.
 		return s.enter(regions.PodReady, "ready when first seen", now)
 	case now.Before(s.fell.Add(p.hold(s.falls))):
 		return s
@@ -192,8 +190,8 @@ func (p Policy) ready(s State, began, now time.Time) State {
 	}
 }
 
-// closed takes in a fresh connection that was closed without a byte.
-func (p Policy) closed(s State, now time.Time) State {
+// onClosed handles a new connection that was closed without a response.
+func (p Policy) onClosed(s State, now time.Time) State {
 	if !s.pod.Takes() && s.pod != regions.PodEjected {
 		s.down, s.failed, s.timeouts = true, now, 0
 		if s.why == "" {
@@ -201,21 +199,21 @@ func (p Policy) closed(s State, now time.Time) State {
 		}
 		return s
 	}
-	return p.leave(s, regions.PodDraining, "connection closed without a response: draining or dead", now)
+	return p.markDown(s, regions.PodDraining, "connection closed without a response: draining or dead", now)
 }
 
-// timeout takes in an answer that did not come.
-func (p Policy) timeout(s State, now time.Time) State {
+// onTimeout handles a probe or connection attempt that timed out.
+func (p Policy) onTimeout(s State, now time.Time) State {
 	s.timeouts++
 	switch {
 	case !s.lost.IsZero():
-		return p.leave(s, regions.PodGone, "lost a request, then timed out", now)
+		return p.markDown(s, regions.PodGone, "lost a request, then timed out", now)
 	case s.timeouts >= p.Timeouts:
-		return p.leave(s, regions.PodGone, "timed out repeatedly", now)
+		return p.markDown(s, regions.PodGone, "timed out repeatedly", now)
 	}
 	s.failed = now
 	if s.pod.Takes() {
-		s.doubted = now
+		s.recheck = now
 	}
 	if s.why == "" {
 		s.why = "timed out"
@@ -223,22 +221,22 @@ func (p Policy) timeout(s State, now time.Time) State {
 	return s
 }
 
-// loses takes in a request that lost its connection.
-func (p Policy) loses(s State, now time.Time) State {
+// onLost handles a request that lost its connection.
+func (p Policy) onLost(s State, now time.Time) State {
 	switch {
 	case !s.pod.Takes():
 		return s
 	case s.timeouts > 0:
-		return p.leave(s, regions.PodEjected, "timed out, then lost a request", now)
+		return p.markDown(s, regions.PodEjected, "timed out, then lost a request", now)
 	case !s.lost.IsZero() && now.Sub(s.lost) <= p.LostWithin:
-		return p.leave(s, regions.PodEjected, "lost two requests in quick succession", now)
+		return p.markDown(s, regions.PodEjected, "lost two requests in quick succession", now)
 	}
-	s.lost, s.failed, s.doubted = now, now, now
+	s.lost, s.failed, s.recheck = now, now, now
 	return s
 }
 
-// leave takes the pod out of rotation, or notes that it is still out.
-func (p Policy) leave(s State, to regions.PodState, why string, now time.Time) State {
+// markDown takes the pod out of rotation, or records that it is still down.
+func (p Policy) markDown(s State, to regions.PodState, why string, now time.Time) State {
 	if s.pod.Takes() {
 		if now.Sub(s.fell) > p.FallMemory {
 			s.falls = 0
@@ -247,9 +245,9 @@ func (p Policy) leave(s State, to regions.PodState, why string, now time.Time) S
 		s.fell = now
 	}
 	s.down, s.failed, s.aborted = true, now, time.Time{}
-	s.timeouts, s.canaries, s.lost, s.doubted = 0, 0, time.Time{}, time.Time{}
+	s.timeouts, s.canaries, s.lost, s.recheck = 0, 0, time.Time{}, time.Time{}
 	if to == regions.PodEjected {
-		s.doubted = now // dead, or only rude? The answer decides what it is next.
+		s.recheck = now // probe at once to find out whether the pod is dead
 	}
 	if s.pod == to {
 		if s.why == "" {
@@ -266,7 +264,7 @@ func (s State) enter(to regions.PodState, why string, now time.Time) State {
 	return s
 }
 
-// hold is how long a pod stays out after its latest fall.
+// hold returns the hold-down time after the given number of recent failures.
 func (p Policy) hold(falls int) time.Duration {
 	if falls < 2 || p.Hold <= 0 {
 		return 0
@@ -280,17 +278,17 @@ func (p Policy) hold(falls int) time.Duration {
 	return hold
 }
 
-// Due is when the next probe should begin, given when the newest one did; zero
-// for none. The result may be in the past, which means at once.
+// Due returns when the next probe should start. probed is the start of the
+// previous one, or zero. A result in the past means immediately.
 func (p Policy) Due(s State, probed time.Time) time.Time {
 	if probed.IsZero() {
 		return time.Time{}
 	}
-	if s.doubted.After(probed) {
-		if soonest := probed.Add(p.Spacing); soonest.After(s.doubted) {
+	if s.recheck.After(probed) {
+		if soonest := probed.Add(p.Spacing); soonest.After(s.recheck) {
 			return soonest
 		}
-		return s.doubted
+		return s.recheck
 	}
 	every := p.Every
 	if !s.pod.Takes() {

@@ -11,40 +11,40 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// jitter is the largest part of a wait by which a probe comes early. A tenth
-// spreads the probes of pods that were set together over their whole interval
-// within a few seconds; early, so that no promise of time is broken by it.
+// jitter is the maximum fraction by which a probe interval is shortened. It
+// desynchronizes pods within a few seconds. Probes are never delayed, so
+// detection time bounds still hold.
 const jitter = 0.1
 
-// Runner probes pods and keeps their states. Each pod and model is probed by a
-// goroutine of its own, one probe at a time, so that a slow pod delays nobody.
+// Runner probes pods and tracks their states. Each pod and model has its own
+// goroutine with one probe at a time, so a slow pod does not delay the others.
 type Runner struct {
-	options Options
-	prober  Prober
-	metrics *metrics
-	running chan struct{} // a token per probe in flight
-	singing chan struct{} // and per canary
-	added   chan struct{} // capacity 1: fresh is not empty
+	options   Options
+	prober    Prober
+	metrics   *metrics
+	probeSem  chan struct{} // limits concurrent probes
+	canarySem chan struct{} // limits concurrent canaries
+	added     chan struct{} // signals new entries in fresh; capacity 1
 
-	mu      sync.Mutex // guards what follows; taken before a watch's
+	mu      sync.Mutex // guards the fields below; acquire before watch.mu
 	watches map[regions.Seat]*watch
 	fresh   []*watch // not yet started
 }
 
-// watch is one pod and model under watch.
+// watch holds the probe loop's state for one model on one pod.
 type watch struct {
-	seat  regions.Seat
-	wake  chan struct{} // capacity 1: look at the state again
+	key   regions.Seat
+	wake  chan struct{} // signals that the state may have changed; capacity 1
 	ended chan struct{}
 
-	mu    sync.Mutex // guards what follows, and orders calls of OnChange
-	pod   regions.Pod
-	state State
-	seen  bool
-	over  bool
+	mu      sync.Mutex // guards the fields below and serializes OnChange
+	pod     regions.Pod
+	state   State
+	seen    bool
+	stopped bool
 }
 
-// NewRunner makes a runner that asks pods through prober. It does nothing until
+// NewRunner returns a runner that uses prober. Probing starts with
 // [Runner.Run].
 func NewRunner(o Options, prober Prober) *Runner {
 	if o.Logger == nil {
@@ -73,15 +73,15 @@ func NewRunner(o Options, prober Prober) *Runner {
 	}
 	return &Runner{
 		options: o, prober: prober, metrics: newMetrics(o.Registry),
-		running: make(chan struct{}, o.Concurrency),
-		singing: make(chan struct{}, o.CanaryConcurrency),
-		added:   make(chan struct{}, 1),
-		watches: map[regions.Seat]*watch{},
+		probeSem:  make(chan struct{}, o.Concurrency),
+		canarySem: make(chan struct{}, o.CanaryConcurrency),
+		added:     make(chan struct{}, 1),
+		watches:   map[regions.Seat]*watch{},
 	}
 }
 
-// Run probes the pods that are set until ctx is done and all probes have ended.
-// It returns nil and can be called once.
+// Run probes pods until ctx is canceled, waits for running probes and returns
+// nil. Call it only once.
 func (r *Runner) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -93,7 +93,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		for _, w := range fresh {
 			all.Go(func() { r.watch(ctx, w) })
 			if r.options.Canary != nil && r.options.Policy.Canary > 0 {
-				all.Go(func() { r.canaries(ctx, w) })
+				all.Go(func() { r.runCanaries(ctx, w) })
 			}
 		}
 		select {
@@ -104,10 +104,9 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 }
 
-// SetPods replaces the set of pods. What is known of a pod is kept while its ID,
-// HTTP address and model stay; a known ID at another address is another server,
-// of which nothing is known. Give a set to whoever OnChange tells before giving
-// it here.
+// SetPods replaces the pod set. State is kept while a pod's ID, address and
+// model stay the same; a known ID at a new address starts afresh. Update the
+// receiver of OnChange with the set first.
 func (r *Runner) SetPods(pods []regions.Pod) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,12 +115,12 @@ func (r *Runner) SetPods(pods []regions.Pod) {
 		for _, m := range pod.Models {
 			k := regions.Seat{Pod: pod.ID, Model: m.Name}
 			wanted[k] = true
-			if w := r.watches[k]; w != nil && w.keep(pod) {
+			if w := r.watches[k]; w != nil && w.updateIfSame(pod) {
 				continue
 			} else if w != nil {
 				w.end()
 			}
-			w := &watch{seat: k, pod: pod, wake: make(chan struct{}, 1), ended: make(chan struct{})}
+			w := &watch{key: k, pod: pod, wake: make(chan struct{}, 1), ended: make(chan struct{})}
 			r.watches[k] = w
 			r.fresh = append(r.fresh, w)
 		}
@@ -136,10 +135,10 @@ func (r *Runner) SetPods(pods []regions.Pod) {
 	notify(r.added)
 }
 
-// Observe takes in what a request saw of a pod: refused, closed or timed out
-// while connecting, lost, or served. An answer with an error status is no sight
-// of the pod's state, nor is a request that took too long. Pods that are not
-// set are ignored.
+// Observe records a client request's observation of a pod: a connection that
+// was refused, closed or timed out, or a request that was lost, aborted or
+// served. Do not report error responses or slow requests. Unknown pods are
+// ignored.
 func (r *Runner) Observe(obs regions.Observation) {
 	r.mu.Lock()
 	w := r.watches[regions.Seat{Pod: obs.Pod, Model: obs.Model}]
@@ -147,8 +146,8 @@ func (r *Runner) Observe(obs regions.Observation) {
 	if w == nil {
 		return
 	}
-	r.take(w, obs)
-	if obs.Sight != regions.SawServed { // most requests are, and it changes nothing
+	r.apply(w, obs)
+	if obs.Sight != regions.SawServed { // the common case, which never makes a probe due
 		notify(w.wake)
 	}
 }
@@ -168,7 +167,7 @@ func (r *Runner) watch(ctx context.Context, w *watch) {
 		case <-w.wake:
 		case <-timer.C:
 		}
-		pod, state := w.now()
+		pod, state := w.snapshot()
 		due := r.options.Policy.Due(state, probed)
 		if !probed.IsZero() {
 			due = due.Add(-time.Duration(early * float64(due.Sub(probed))))
@@ -182,20 +181,20 @@ func (r *Runner) watch(ctx context.Context, w *watch) {
 			return
 		case <-w.ended:
 			return
-		case r.running <- struct{}{}:
+		case r.probeSem <- struct{}{}:
 		}
 		probed, early = time.Now(), rand.Float64()*jitter
-		obs := r.probe(ctx, pod, w.seat.Model)
-		<-r.running
+		obs := r.probe(ctx, pod, w.key.Model)
+		<-r.probeSem
 		if ctx.Err() != nil {
-			return // the sight is of our own end
+			return // the result reflects our shutdown, not the pod
 		}
-		r.take(w, obs)
+		r.apply(w, obs)
 		timer.Reset(0)
 	}
 }
 
-// probe asks once.
+// probe runs one readiness probe.
 func (r *Runner) probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
 	began := time.Now()
 	obs := probeWithin(ctx, r.options.Timeout, r.prober, pod, model)
@@ -208,37 +207,38 @@ func (r *Runner) probe(ctx context.Context, pod regions.Pod, model regions.Model
 }
 
 func probeWithin(ctx context.Context, timeout time.Duration, p Prober, pod regions.Pod, model regions.ModelName) regions.Observation {
-	ctx, cancel := await(ctx, timeout)
+	ctx, cancel := withAdaptiveTimeout(ctx, timeout)
 	defer cancel()
 	obs := p.Probe(ctx, pod, model)
-	if obs.Sight == 0 && errors.Is(context.Cause(ctx), errSilent) {
+	if obs.Sight == 0 && errors.Is(context.Cause(ctx), errTimeout) {
 		obs.Sight = regions.SawTimeout
 	}
 	return obs
 }
 
-// take takes in what a probe or a request saw.
-func (r *Runner) take(w *watch, obs regions.Observation) {
-	r.step(w, obs, r.options.Policy.Step, r.metrics.saw)
+// apply records an observation from a probe or a request.
+func (r *Runner) apply(w *watch, obs regions.Observation) {
+	r.step(w, obs, r.options.Policy.Step, r.metrics.countObservation)
 }
 
-// step steps a watch's state and tells of the change, if there is one.
+// step advances w's state with the given transition function and reports any
+// change.
 func (r *Runner) step(w *watch, obs regions.Observation, by func(State, regions.Observation, time.Time) State, count func(regions.Observation)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.over {
+	if w.stopped {
 		return
 	}
 	count(obs)
 	if obs.Sight == 0 {
-		r.options.Logger.Debug("probe was inconclusive", "pod", w.seat.Pod, "model", w.seat.Model)
+		r.options.Logger.Debug("probe was inconclusive", "pod", w.key.Pod, "model", w.key.Model)
 		return
 	}
 	old := w.state
 	w.state = by(old, obs, time.Now())
 	from, to, why := old.Pod(), w.state.Pod(), w.state.Why()
 	if suspect := w.state.Suspect(); suspect != old.Suspect() {
-		defer r.options.OnSuspect(w.seat.Pod, w.seat.Model, suspect) // behind OnChange: who is gone is not cleared before
+		defer r.options.OnSuspect(w.key.Pod, w.key.Model, suspect) // after OnChange, so that a dead pod never looks healthy
 	}
 	first := !w.seen
 	w.seen = true
@@ -246,26 +246,25 @@ func (r *Runner) step(w *watch, obs regions.Observation, by func(State, regions.
 		return
 	}
 	if from != to {
-		r.metrics.changed(w.seat.Pod, w.seat.Model, to)
+		r.metrics.changed(w.key.Pod, w.key.Model, to)
 	}
 	was := from.String()
 	if first {
 		was = "new"
 	}
-	r.options.Logger.Info("pod state", "pod", w.seat.Pod, "model", w.seat.Model, "from", was, "to", to, "why", why)
-	r.options.OnChange(w.seat.Pod, w.seat.Model, from, to, why)
+	r.options.Logger.Info("pod state", "pod", w.key.Pod, "model", w.key.Model, "from", was, "to", to, "why", why)
+	r.options.OnChange(w.key.Pod, w.key.Model, from, to, why)
 }
 
-// now is what the next probe needs.
-func (w *watch) now() (regions.Pod, State) {
+// snapshot returns the current pod and state.
+func (w *watch) snapshot() (regions.Pod, State) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.pod, w.state
 }
 
-// keep takes over what discovery says anew of the same server, and reports
-// whether it is the same.
-func (w *watch) keep(pod regions.Pod) bool {
+// updateIfSame stores pod if it is the same server, and reports whether it is.
+func (w *watch) updateIfSame(pod regions.Pod) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.pod.SameServer(&pod) {
@@ -275,15 +274,15 @@ func (w *watch) keep(pod regions.Pod) bool {
 	return true
 }
 
-// end stops a watch: nothing more is told of it.
+// end stops the watch and its callbacks.
 func (w *watch) end() {
 	w.mu.Lock()
-	w.over = true
+	w.stopped = true
 	w.mu.Unlock()
 	close(w.ended)
 }
 
-// notify leaves a token in a channel of capacity 1.
+// notify signals c without blocking.
 func notify(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -25,8 +25,8 @@ func TestPatience(t *testing.T) {
 			now := began
 			p := newPatience(400*ms, began)
 			for i := 0; ; i++ {
-				now = now.Add(p.piece + x.late[min(i, len(x.late)-1)])
-				if p.passed(now) {
+				now = now.Add(p.step + x.late[min(i, len(x.late)-1)])
+				if p.advance(now) {
 					break
 				}
 			}

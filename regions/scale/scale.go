@@ -1,12 +1,10 @@
-// Package scale says how many slots a region's own clients keep busy or wait
-// for: the number that an autoscaler divides by the slots of a pod to find how
-// many pods the region should have.
+// Package scale computes a region's demand in slots. An autoscaler divides it
+// by the slots per pod to get a replica count.
 //
-// It is absolute, not per pod: a region that has no pod yet has a demand, by what
-// it sends on to others, by what waits where there is nobody to send it to, and by
-// what was refused because too many wait. Dividing by the pods that there are would
-// feed the autoscaler's answer back into its question. And it is an error where it is
-// not known: a zero would take pods away from a region whose agent does not see.
+// Demand is absolute rather than per pod, which would feed the autoscaler's
+// output back into its input. A region without pods still has demand, from
+// spilled, queued and refused requests. Unknown demand is an error rather than
+// zero, so that a stuck agent does not scale its region down.
 package scale
 
 import (
@@ -17,10 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// MaxAge is how old facts may be. They are renewed every [regions.StatusEvery],
-// so that ten renewals in a row were missed: the agent is stuck, not slow. An
-// autoscaler that asks every 15 s, as Kubernetes does, asks no second time before
-// it is told.
+// MaxAge is the maximum age of [Facts]. Ten missed updates mean that the agent
+// is stuck, not slow. It is shorter than Kubernetes' 15 s autoscaler period, so
+// stale demand is read at most once.
 const MaxAge = 10 * regions.StatusEvery
 
 // The errors of [Demand].
@@ -29,50 +26,50 @@ var (
 	ErrStale   = errors.New("demand is out of date")
 )
 
-// Facts are what one agent counts at one moment.
+// Facts is a snapshot of one agent's request counts.
 type Facts struct {
-	// At is when they were counted.
+	// At is the time of the snapshot.
 	At time.Time
-	// Complete says that every source of pods has told what it finds. Before, an
-	// agent that has just started would take what it does not know for nothing.
+	// Complete is true once every discovery source has reported. Until then, a
+	// new agent would mistake missing data for zero demand.
 	Complete bool
 	Models   []Model
 }
 
-// Model is one model's requests at one agent, each of which takes or wants one
-// slot.
+// Model holds one agent's request counts for one model. Each request stands for
+// one slot.
 type Model struct {
 	Name regions.ModelName
-	// InFlight and Queued requests are on pods of this region, or wait for one,
-	// wherever they came from.
+	// InFlight and Queued count the requests running and waiting in this region,
+	// from any origin.
 	InFlight, Queued uint32
-	// Refused is how many were lately refused that could not wait.
+	// Refused counts requests recently rejected because they could not be
+	// queued.
 	Refused uint32
-	// SpilledOut is what the agent has sent on to other regions that is there now.
+	// SpilledOut is the load that this agent has in flight in other regions.
 	SpilledOut regions.MilliSlots
 	// SpilledIn is how many of InFlight and Queued came from another region's
 	// gateway.
 	SpilledIn uint32
 }
 
-// Slots is what one model demands.
+// Slots is the demand for one model.
 type Slots struct {
 	Model  regions.ModelName
 	Demand regions.MilliSlots
 }
 
-// Demand is what the region's own clients demand of each model, wherever they
-// are served at the moment: on its pods, waiting, or in the regions to which
-// they were sent for want of pods; and of those that were lately refused. Requests taken over from other regions do not
-// count: their own regions count them, and if both did, a shortage in one place
-// would raise pods in two.
+// Demand returns the slots per model that the region's own clients need:
+// running, queued, spilled-out and recently refused requests. Spilled-in
+// requests count only in their origin region, or one shortage would scale up
+// two regions.
 //
-// Several agents of a region each tell their own part, which add up.
+// Each agent reports its own share. Their sum is the region's demand.
 func Demand(f *Facts, now time.Time) ([]Slots, error) {
 	if f == nil || !f.Complete {
 		return nil, ErrUnknown
 	}
-	// A clock that was set back makes an age as unknown as one that was set ahead.
+	// A clock step in either direction makes the age unreliable.
 	if age := now.Sub(f.At).Abs(); age > MaxAge {
 		return nil, fmt.Errorf("%w: counted %v ago, the maximum age is %v", ErrStale, age, MaxAge)
 	}
@@ -83,8 +80,8 @@ func Demand(f *Facts, now time.Time) ([]Slots, error) {
 	return out, nil
 }
 
-// demand counts a model's requests. The counts are not of one instant, so that
-// a request which has just ended may still be among those from elsewhere.
+// demand totals a model's requests. The counts are not read atomically, so
+// SpilledIn may exceed InFlight plus Queued.
 func (m *Model) demand() regions.MilliSlots {
 	here := int(m.InFlight) + int(m.Queued)
 	own := here - min(here, int(m.SpilledIn))

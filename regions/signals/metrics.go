@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// metrics are what pods say of themselves, read when they are asked for: a pod
-// that is gone or silent has no series, and never a zero that nobody measured.
+// metrics exports pod readings at collection time. A removed or unresponsive
+// pod has no series, rather than a false zero.
 type metrics struct {
 	signals *Signals
 	busy, memory, age, pending, wait,
@@ -66,7 +66,8 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	m.failed.Collect(out)
 	m.unread.Collect(out)
-	// A name that is no UTF-8 can't be shown; the rest is.
+	// Skip a series whose labels are not valid UTF-8 instead of failing the
+	// scrape.
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		if metric, err := prometheus.NewConstMetric(d, prometheus.GaugeValue, value, labels...); err == nil {
 			out <- metric
@@ -77,7 +78,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		if x.age >= 0 {
 			gauge(m.age, x.age.Seconds(), pod)
 		}
-		if x.age >= 0 && x.age <= stale {
+		if x.age >= 0 && x.age <= staleAfter {
 			if x.page.GPUs > 0 {
 				gauge(m.busy, x.page.Utilization, pod)
 			}
@@ -86,13 +87,13 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 			}
 		}
 		for name, r := range x.readings {
-			m.model(gauge, pod, string(name), &r)
+			m.collectModel(gauge, pod, string(name), &r)
 		}
 	}
 }
 
-// model shows a reading. What is known of slots and fingerprint does not grow old.
-func (m *metrics) model(gauge func(*prometheus.Desc, float64, ...string), pod, name string, r *Reading) {
+// collectModel exports one reading. Slots and fingerprint never go stale.
+func (m *metrics) collectModel(gauge func(*prometheus.Desc, float64, ...string), pod, name string, r *Reading) {
 	f := &r.Facts
 	gauge(m.slots, float64(r.Slots), pod, name, r.SlotsSource())
 	if f.Fingerprint != (regions.Fingerprint{}) {
@@ -107,7 +108,7 @@ func (m *metrics) model(gauge func(*prometheus.Desc, float64, ...string), pod, n
 	if r.Full >= 0 {
 		gauge(m.kv, float64(r.Full)/float64(regions.Whole), pod, name)
 	}
-	if m.signals.options.Now().Sub(f.At) > stale { // also if it never said anything
+	if m.signals.options.Now().Sub(f.At) > staleAfter { // also true if the pod has never reported
 		return
 	}
 	if f.Waiting >= 0 {

@@ -12,63 +12,60 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
-// Asker asks pods, as [triton.Client] does.
+// Asker fetches metrics and fingerprints from pods. [triton.Client] implements
+// it.
 type Asker interface {
-	// Metrics reads the page of the metrics server at an address.
+	// Metrics scrapes the metrics server at an address.
 	Metrics(ctx context.Context, at netip.AddrPort) (triton.Metrics, error)
-	// Fingerprint tells which load of a model the server at an address has.
+	// Fingerprint identifies the version and configuration of a model on the
+	// server at an address.
 	Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error)
 }
 
 // Options configure [Signals]. Start from [DefaultOptions].
 type Options struct {
-	// Busy is how often the metrics of a pod with requests are read, and Idle those
-	// of the others.
+	// Busy and Idle are the scrape intervals for pods with and without requests.
 	Busy, Idle time.Duration
-	// Timeout bounds one reading.
+	// Timeout bounds one scrape or fingerprint fetch.
 	Timeout time.Duration
-	// Concurrency is how many readings are made at a time.
+	// Concurrency limits how many pods are scraped at once.
 	Concurrency int
-	// Renew is how often it is asked anew which load of a model a pod has.
+	// Renew is how often fingerprints are refreshed.
 	Renew time.Duration
-	// Slots is how many sequences a pod is taken to run at a time where nobody says,
-	// and Learn has better numbers learnt from then on.
+	// Slots is the assumed slot count if none is reported or configured. Learn
+	// enables estimating a better one from latency.
 	Slots int
 	Learn bool
-	// InFlight is how many requests each pod has; nil takes every pod for busy.
+	// InFlight returns the request count of each pod. If nil, every pod counts
+	// as busy.
 	InFlight func() map[regions.PodID]int
 	// ReportedSlots returns the slots that a pod reports outside its metrics, or 0.
 	// It must not block or call the Signals. It may be nil.
 	ReportedSlots func(regions.PodID) int
-	// OnFacts is told what is known of a pod and model whenever that has changed
-	// or was said anew. Calls for one pod are in order and never overlap; after the
-	// SetPods that removes it there are none. It must be quick and must not call the
-	// Signals.
+	// OnFacts is called when the facts for a pod and model change or are
+	// refreshed. Calls for one pod are serialized, and stop once SetPods removes
+	// it. OnFacts must be fast and must not call the Signals.
 	OnFacts func(pod regions.PodID, model regions.ModelName, facts regions.Facts)
-	// Now is the clock; nil uses the system's.
+	// Now returns the current time. Nil means time.Now.
 	Now func() time.Time
-	// Logger gets a line when a pod can't be read, and when it can again. Nil
-	// discards it.
+	// Logger, if not nil, logs scrape failures and recoveries.
 	Logger *slog.Logger
-	// Registry gets the metrics. Nil keeps them to the Signals.
+	// Registry, if not nil, receives the pod metrics.
 	Registry *prometheus.Registry
 }
 
-// DefaultOptions reads a pod with requests each second, and an idle one each 5 s.
+// DefaultOptions scrapes busy pods every second and idle pods every 5 s.
 //
-// What is read is a hint. What this agent has on a pod it counts itself, to the
-// request; a page adds what others have there and how full the KV cache is, which
-// moves by tokens, a percent or so in a second. Routers that know of pods only by
-// their metrics read them each 50 ms, and herd between readings all the same. A
-// page takes a Triton under a millisecond and 2 KB per model, on a connection of
-// its own, so that a second is a thousandth of one core also with several agents.
-// Triton renews its GPU gauges every 2 s.
+// The agent counts its own requests exactly. Scrapes add only other senders'
+// load and KV cache utilization, which moves by about 1% per second. (Routers
+// that rely on metrics alone scrape every 50 ms and still herd between
+// scrapes.) A scrape costs Triton under 1 ms and 2 KB per model, about 0.1% of
+// a core at this rate. Triton updates its GPU gauges every 2 s.
 //
-// A page is there within milliseconds, also on a GPU that is full: 2 s are a pod
-// that hangs. 32 at a time read 10,000 pods a second if each takes 3 ms. A model
-// that comes back is asked for its fingerprint at once; the 30 s are for one that
-// was loaded anew without ever being away. Eight sequences are what an inference
-// server batches with its defaults on one GPU.
+// Scrapes take milliseconds even on a saturated GPU, so 2 s means a hung pod.
+// At 3 ms each, a concurrency of 32 covers 10,000 pods per second. A recovered
+// model is fingerprinted immediately; the 30 s refresh catches reloads without
+// downtime. Eight slots is a typical default batch size on one GPU.
 func DefaultOptions() Options {
 	return Options{
 		Busy: time.Second, Idle: 5 * time.Second, Timeout: 2 * time.Second, Concurrency: 32, Renew: 30 * time.Second,

@@ -9,29 +9,29 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
-// stale is the age at which a page no longer says how a pod does: two readings of
-// an idle pod may fail, the third is due. Its weight has fallen to an eighth.
-const stale = 15 * time.Second
+// staleAfter is the age at which scraped metrics are dropped. It tolerates two
+// failed scrapes of an idle pod.
+const staleAfter = 15 * time.Second
 
-// Reading is what is known of one pod and model, for people to read.
+// Reading is the latest data on one model on one pod, for metrics and the admin
+// API.
 type Reading struct {
 	Facts regions.Facts
-	// Age is how old the pod's newest metrics page is; -1 if it has none.
+	// Age is the time since the last successful scrape, or -1 if there was none.
 	Age time.Duration
-	// Slots is how many sequences the pod runs at a time, as far as anybody knows, and
-	// Learned what was learnt of that, 0 if nothing was. Beside a configured number it
-	// tells whether that is about right: at most half and twice as many are learnt.
+	// Slots is the effective slot count. Learned is the estimate from latency,
+	// or 0. With a configured count, Learned is only a sanity check, and stays
+	// between half and twice that count.
 	Slots, Learned int
-	// Full is how full its KV cache is; -1 if not known.
+	// Full is the KV cache utilization, or -1 if unknown.
 	Full regions.Permille
-	// Pending are the requests in Triton's own queue, and Wait how long those
-	// had been there that were served between the two newest pages. Both are -1 if
-	// not known.
+	// Pending is the length of Triton's queue. Wait is the mean queue time of
+	// the requests served between the last two scrapes. Each is -1 if unknown.
 	Pending int64
 	Wait    regions.Micros
 }
 
-// SlotsSource is where the number of slots comes from, in words.
+// SlotsSource names the origin of the slot count.
 func (r *Reading) SlotsSource() string {
 	if r.Facts.Source == 0 {
 		return "assumed"
@@ -39,7 +39,8 @@ func (r *Reading) SlotsSource() string {
 	return r.Facts.Source.String()
 }
 
-// Reading is what is known of a pod and model; false if the set does not have it.
+// Reading returns the latest data for a pod and model, or false if either is
+// unknown.
 func (s *Signals) Reading(pod regions.PodID, model regions.ModelName) (Reading, bool) {
 	w := s.find(pod)
 	if w == nil {
@@ -63,27 +64,27 @@ func (w *watch) readingLocked(name regions.ModelName, m *model, now time.Time) R
 	if r.Facts.Slots > 0 {
 		r.Slots = r.Facts.Slots
 	}
-	full, at := w.fullLocked(name, m)
-	if now.Sub(at) <= stale {
+	full, at := w.kvUsageLocked(name, m)
+	if now.Sub(at) <= staleAfter {
 		r.Full = full
 	}
 	if w.at.IsZero() {
 		return r
 	}
 	r.Age = max(0, now.Sub(w.at))
-	if r.Age <= stale {
-		r.Pending, r.Wait = w.saidLocked(name).Pending, m.wait
+	if r.Age <= staleAfter {
+		r.Pending, r.Wait = w.modelMetricsLocked(name).Pending, m.wait
 	}
 	return r
 }
 
-// factsLocked is what is known of a model on the pod. A pod's own word on its slots
-// goes first: it is what it does, whatever was configured. An operator's goes before
-// what was learnt.
+// factsLocked builds the facts for a model. Reported slots reflect what the pod
+// actually runs, so they take precedence over configured slots, and those over
+// estimates.
 func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
-	f := regions.Facts{Fingerprint: m.print, Waiting: -1, Active: -1, At: w.at}
-	if m.heard.After(w.at) {
-		f.At = m.heard
+	f := regions.Facts{Fingerprint: m.fingerprint, Waiting: -1, Active: -1, At: w.at}
+	if m.kvReported.After(w.at) {
+		f.At = m.kvReported
 	}
 	switch prior := m.slots.Prior(); {
 	case m.reported > 0:
@@ -93,42 +94,42 @@ func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	case m.slots.Learned():
 		f.Slots, f.Source = m.slots.Slots(), regions.SlotsLearned
 	}
-	// What is told together is about of one time: of two sources the one that has
-	// fallen silent is left out.
-	if full, at := w.fullLocked(name, m); full > 0 && f.At.Sub(at) <= stale {
+	// Facts have a single timestamp, so omit data that is much older than it.
+	if full, at := w.kvUsageLocked(name, m); full > 0 && f.At.Sub(at) <= staleAfter {
 		f.KV = full
 	}
-	if w.at.IsZero() || f.At.Sub(w.at) > stale {
+	if w.at.IsZero() || f.At.Sub(w.at) > staleAfter {
 		return f
 	}
-	said := w.saidLocked(name)
-	if b := said.Batch; b != nil {
-		f.Waiting, f.Active = int(min(b.Waiting, mostReported)), int(min(b.Active, mostReported))
+	reported := w.modelMetricsLocked(name)
+	if b := reported.Batch; b != nil {
+		f.Waiting, f.Active = int(min(b.Waiting, maxReported)), int(min(b.Active, maxReported))
 	}
-	// Without a gauge of the backend Triton's own queue is all there is to know, and
-	// that it is empty means something only of a model that uses it.
+	// Triton's queue length is meaningful only for a model that has been seen to
+	// use that queue.
 	if m.queues {
-		f.Waiting = max(f.Waiting, int(min(said.Pending, mostReported)))
+		f.Waiting = max(f.Waiting, int(min(reported.Pending, maxReported)))
 	}
 	return f
 }
 
-// fullLocked is how full the model's KV cache is by the newest word on it, and when
-// that was said; -1 if it never was.
-func (w *watch) fullLocked(name regions.ModelName, m *model) (regions.Permille, time.Time) {
-	if full, known := w.saidLocked(name).KV.Full(); known && !w.at.Before(m.heard) {
+// kvUsageLocked returns the latest KV cache utilization and its time, or -1 if
+// never reported.
+func (w *watch) kvUsageLocked(name regions.ModelName, m *model) (regions.Permille, time.Time) {
+	if full, known := w.modelMetricsLocked(name).KV.Full(); known && !w.at.Before(m.kvReported) {
 		return full, w.at
 	}
-	if m.heard.IsZero() {
+	if m.kvReported.IsZero() {
 		return -1, time.Time{}
 	}
-	return m.full, m.heard
+	return m.kvUsage, m.kvReported
 }
 
-// saidLocked is what the newest page says of a model. Clients ask for an ensemble
-// by its own name, while the backend reports as the model that does the work: on a
-// pod that serves one model, the only engine of the page is that model's.
-func (w *watch) saidLocked(name regions.ModelName) triton.ModelMetrics {
+// modelMetricsLocked returns a model's metrics from the last scrape. An
+// ensemble's backend reports under the inner model's name, so if the pod serves
+// one model and has one set of backend metrics, they are attributed to that
+// model.
+func (w *watch) modelMetricsLocked(name regions.ModelName) triton.ModelMetrics {
 	on, met := w.page.Models[name]
 	if !met {
 		on.Pending = -1
@@ -142,7 +143,7 @@ func (w *watch) saidLocked(name regions.ModelName) triton.ModelMetrics {
 			continue
 		}
 		if engine != nil {
-			return on // which of them is not known
+			return on // ambiguous: several models have backend metrics
 		}
 		engine = &m
 	}
@@ -152,8 +153,8 @@ func (w *watch) saidLocked(name regions.ModelName) triton.ModelMetrics {
 	return on
 }
 
-// saysBusyLocked reports whether the pod itself says that it has requests.
-func (w *watch) saysBusyLocked() bool {
+// reportsBusyLocked reports whether the pod's own metrics show any requests.
+func (w *watch) reportsBusyLocked() bool {
 	for _, m := range w.page.Models {
 		if m.Pending > 0 || m.Batch != nil && m.Batch.Active > 0 {
 			return true
@@ -162,15 +163,15 @@ func (w *watch) saysBusyLocked() bool {
 	return false
 }
 
-// state is a pod as its metrics show it.
+// state is a snapshot of one pod for the metrics collector.
 type state struct {
 	pod      regions.PodID
-	age      time.Duration // of its page; -1 if there is none
+	age      time.Duration // time since the last successful scrape; -1 if none
 	page     triton.Metrics
 	readings map[regions.ModelName]Reading
 }
 
-// states are those of the pods that are set, sorted by ID.
+// states returns a snapshot of every pod, sorted by ID.
 func (s *Signals) states() []state {
 	now := s.options.Now()
 	s.mu.Lock()

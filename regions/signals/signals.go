@@ -1,7 +1,7 @@
-// Package signals keeps what is known of pods beyond whether they serve: what
-// their metrics pages and the load reports beside their answers say, which load of
-// a model they have, and how many sequences they run at once. All of it is a hint
-// for balancing, for people and for autoscalers; none of it is health.
+// Package signals collects load and capacity data from pods: scraped metrics,
+// load reports in response headers, model fingerprints and slot counts. The
+// data informs balancing, operators and autoscalers, and never affects pod
+// health.
 package signals
 
 import (
@@ -15,32 +15,32 @@ import (
 )
 
 const (
-	// jitter is the largest part of a wait by which a reading comes early, so that
-	// pods which were set together are not read together.
+	// jitter is the maximum fraction by which a scrape interval is shortened, to
+	// desynchronize pods.
 	jitter = 0.1
 
-	// countsFor is how long the counts of requests in flight are used: they only
-	// tell busy pods from idle ones, and to count takes the pool's lock.
-	countsFor = 500 * time.Millisecond
+	// countsTTL is how long in-flight counts are cached. They only distinguish
+	// busy from idle pods, and fetching them takes the pool's lock.
+	countsTTL = 500 * time.Millisecond
 
-	// reportsApart is the least time between two tellings of load reports of one pod
-	// and model. A pod that answers a thousand requests a second sends as many.
-	reportsApart = 100 * time.Millisecond
+	// reportInterval rate-limits load reports per pod and model, which could
+	// otherwise come with every response.
+	reportInterval = 100 * time.Millisecond
 
 	// retryReports is how often a pod that has never sent a load report is asked for one.
 	retryReports = time.Minute
 )
 
-// Signals reads pods and keeps what they said. Each pod is read by a goroutine of
-// its own, so that one that hangs delays nobody.
+// Signals scrapes pods and stores the results. Each pod has its own goroutine,
+// so a hung pod does not delay the others.
 type Signals struct {
-	options Options
-	asker   Asker
-	metrics *metrics
-	reading chan struct{} // a token per reading under way
-	added   chan struct{} // capacity 1: fresh is not empty
+	options   Options
+	asker     Asker
+	metrics   *metrics
+	scrapeSem chan struct{} // limits concurrent scrapes
+	added     chan struct{} // signals new entries in fresh; capacity 1
 
-	mu      sync.Mutex // guards what follows; taken before a watch's
+	mu      sync.Mutex // guards the fields below; acquire before watch.mu
 	watches map[regions.PodID]*watch
 	fresh   []*watch // not yet started
 
@@ -49,12 +49,12 @@ type Signals struct {
 	counted time.Time             // guarded by countMu
 }
 
-// New makes one that asks pods through asker. It does nothing until
+// New returns a Signals that queries pods through asker. Scraping starts with
 // [Signals.Run].
 func New(o Options, asker Asker) *Signals {
 	o.complete()
 	s := &Signals{
-		options: o, asker: asker, reading: make(chan struct{}, o.Concurrency), added: make(chan struct{}, 1),
+		options: o, asker: asker, scrapeSem: make(chan struct{}, o.Concurrency), added: make(chan struct{}, 1),
 		watches: map[regions.PodID]*watch{},
 	}
 	s.metrics = newMetrics(s)
@@ -64,8 +64,8 @@ func New(o Options, asker Asker) *Signals {
 	return s
 }
 
-// Run reads the pods that are set until ctx is done and all readings have ended.
-// It returns nil and can be called once.
+// Run scrapes pods until ctx is canceled, waits for running scrapes and returns
+// nil. Call it only once.
 func (s *Signals) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -85,20 +85,19 @@ func (s *Signals) Run(ctx context.Context) error {
 	}
 }
 
-// SetPods replaces the set of pods. What is known of a pod is kept while its ID
-// and HTTP address stay, and what its metrics said while that address stays too; a
-// known ID at another address is another server, of which nothing is known. Give a
-// set here before those who call [Signals.Changed] have it.
+// SetPods replaces the pod set. State is kept while a pod's ID and address stay
+// the same, and scraped data while its metrics address does too. Call SetPods
+// before [Signals.Changed] can be called for the new pods.
 func (s *Signals) SetPods(pods []regions.Pod) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := make(map[regions.PodID]*watch, len(pods))
 	for _, pod := range pods {
 		if next[pod.ID] != nil {
-			continue // discovery refuses twins; the first is as good as the second
+			continue // duplicate ID, which discovery rejects; keep the first
 		}
 		w := s.watches[pod.ID]
-		if w == nil || !w.keep(pod, s.options.Slots) {
+		if w == nil || !w.updateIfSame(pod, s.options.Slots) {
 			w = newWatch(pod, s.options.Slots)
 			s.fresh = append(s.fresh, w)
 		}
@@ -113,9 +112,9 @@ func (s *Signals) SetPods(pods []regions.Pod) {
 	wake(s.added)
 }
 
-// Changed takes in a pod's state for a model: one that begins to take requests is
-// asked which load of the model it has. That of before is forgotten at once when it
-// stops, since it may come back with another.
+// Changed records a health state change. The model's fingerprint is fetched
+// when the pod enters rotation. It is cleared when the pod leaves, because the
+// pod may return with a different version.
 func (s *Signals) Changed(pod regions.PodID, model regions.ModelName, to regions.PodState) {
 	w := s.find(pod)
 	if w == nil {
@@ -131,18 +130,18 @@ func (s *Signals) Changed(pod regions.PodID, model regions.ModelName, to regions
 	if takes == m.taking {
 		return
 	}
-	m.taking, m.marked = takes, time.Time{}
+	m.taking, m.fetched = takes, time.Time{}
 	switch {
 	case takes:
 		wake(w.wake)
-	case m.print != (regions.Fingerprint{}):
-		m.last, m.print = m.print, regions.Fingerprint{}
-		s.tellLocked(w, model, m, s.options.Now())
+	case m.fingerprint != (regions.Fingerprint{}):
+		m.last, m.fingerprint = m.fingerprint, regions.Fingerprint{}
+		s.publishLocked(w, model, m, s.options.Now())
 	}
 }
 
-// Heard takes in a load report that came beside an answer of a pod; see
-// [triton.ParseLoad]. One that can't be read is counted, and changes nothing.
+// Heard records a load report from a response header; see [triton.ParseLoad].
+// Malformed reports are counted and ignored.
 func (s *Signals) Heard(pod regions.PodID, model regions.ModelName, header string, now time.Time) {
 	w := s.find(pod)
 	if w == nil {
@@ -157,12 +156,12 @@ func (s *Signals) Heard(pod regions.PodID, model regions.ModelName, header strin
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := w.models[model]
-	if w.over || m == nil || load.KV < 0 {
+	if w.stopped || m == nil || load.KV < 0 {
 		return
 	}
-	m.full, m.heard = load.KV, now
-	if now.Sub(m.told) >= reportsApart {
-		s.tellLocked(w, model, m, now)
+	m.kvUsage, m.kvReported = load.KV, now
+	if now.Sub(m.published) >= reportInterval {
+		s.publishLocked(w, model, m, now)
 	}
 }
 
@@ -181,23 +180,22 @@ func (s *Signals) WantsReport(pod regions.PodID, model regions.ModelName) bool {
 	if m == nil || !w.pod.HTTP.IsValid() {
 		return false
 	}
-	able := !m.heard.IsZero()
+	able := !m.kvReported.IsZero()
 	for _, metrics := range w.page.Models {
 		able = able || metrics.KV != nil
 	}
-	since := now.Sub(m.asked)
-	wanted := able && since >= reportsApart || w.at.IsZero() && since >= retryReports
+	since := now.Sub(m.reportRequested)
+	wanted := able && since >= reportInterval || w.at.IsZero() && since >= retryReports
 	if wanted {
-		m.asked = now
+		m.reportRequested = now
 	}
 	return wanted
 }
 
-// Observe takes in how a request on a pod ended: inFlight is how many requests of
-// the model were on the pod when it was claimed, this one included, and ahead how
-// many more wanted a slot, at the gateway or inside of the pod beyond its slots.
-// Pods that are not set are ignored. It must not be called with a lock that
-// OnFacts takes.
+// Observe feeds a finished request to the slot estimator. inFlight is the
+// model's request count on the pod at assignment, including this one. ahead is
+// the number queued at the gateway or inside the pod. Unknown pods are ignored.
+// The caller must not hold any lock that OnFacts takes.
 func (s *Signals) Observe(now time.Time, pod regions.PodID, model regions.ModelName, inFlight, ahead int, out regions.Outcome) {
 	w := s.find(pod)
 	if w == nil {
@@ -206,14 +204,14 @@ func (s *Signals) Observe(now time.Time, pod regions.PodID, model regions.ModelN
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := w.models[model]
-	if w.over || m == nil || m.reported > 0 || !s.options.Learn {
+	if w.stopped || m == nil || m.reported > 0 || !s.options.Learn {
 		return
 	}
 	before := m.slots.Slots()
 	m.observe(now, inFlight, ahead, out)
 	if after := m.slots.Slots(); after != before {
 		s.options.Logger.Debug("slot estimate changed", "pod", pod, "model", model, "from", before, "to", after)
-		s.tellLocked(w, model, m, now)
+		s.publishLocked(w, model, m, now)
 	}
 }
 
@@ -223,27 +221,26 @@ func (s *Signals) find(pod regions.PodID) *watch {
 	return s.watches[pod]
 }
 
-// tellLocked tells what is known of a model on a pod. The watch is locked.
-func (s *Signals) tellLocked(w *watch, name regions.ModelName, m *model, now time.Time) {
-	m.told = now
+// publishLocked calls OnFacts for a model. The caller holds w.mu.
+func (s *Signals) publishLocked(w *watch, name regions.ModelName, m *model, now time.Time) {
+	m.published = now
 	s.options.OnFacts(w.pod.ID, name, w.factsLocked(name, m))
 }
 
-// busy reports whether a pod has requests, of this agent or, by its own word, of
-// others.
+// busy reports whether this agent has requests on a pod.
 func (s *Signals) busy(id regions.PodID) bool {
 	if s.options.InFlight == nil {
 		return true
 	}
 	s.countMu.Lock()
 	defer s.countMu.Unlock()
-	if now := s.options.Now(); s.counts == nil || now.Sub(s.counted) >= countsFor {
+	if now := s.options.Now(); s.counts == nil || now.Sub(s.counted) >= countsTTL {
 		s.counts, s.counted = s.options.InFlight(), now
 	}
 	return s.counts[id] > 0
 }
 
-// watch reads one pod whenever it is due.
+// watch runs the scrape loop for one pod.
 func (s *Signals) watch(ctx context.Context, w *watch) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -261,12 +258,12 @@ func (s *Signals) watch(ctx context.Context, w *watch) {
 			return
 		case <-w.ended:
 			return
-		case s.reading <- struct{}{}:
+		case s.scrapeSem <- struct{}{}:
 		}
 		s.scrape(ctx, w)
-		s.mark(ctx, w)
+		s.refreshFingerprints(ctx, w)
 		s.updateSlots(w)
-		<-s.reading
+		<-s.scrapeSem
 		if ctx.Err() != nil {
 			return
 		}
@@ -274,7 +271,7 @@ func (s *Signals) watch(ctx context.Context, w *watch) {
 	}
 }
 
-// wake leaves one wake-up, if none waits.
+// wake signals c without blocking.
 func wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -11,51 +11,50 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
-// watch is one pod and what is known of it.
+// watch holds the scrape state of one pod.
 type watch struct {
 	wake  chan struct{} // capacity 1: a fingerprint is due
 	ended chan struct{}
 
-	mu      sync.Mutex // guards what follows, and orders calls of OnFacts
+	mu      sync.Mutex // guards the fields below and serializes OnFacts
 	pod     regions.Pod
 	page    triton.Metrics
-	at      time.Time // of the page; zero before the first
-	tried   time.Time // the newest reading, good or not
+	at      time.Time // last successful scrape; zero if none
+	tried   time.Time // last scrape attempt
 	failing bool
 	models  map[regions.ModelName]*model
-	over    bool
+	stopped bool
 }
 
-// model is what is known of one model on a pod.
+// model holds the data for one model on one pod.
 type model struct {
-	slots    slots.State
-	reported int // by the pod, 0 if it does not
-	taking   bool
-	print    regions.Fingerprint
-	last     regions.Fingerprint // before it stopped to take requests
-	marked   time.Time           // when the fingerprint was asked for; zero to ask at once
-	unmarked int                 // how often in a row it could not be had, at most 10
-	full     regions.Permille    // of the KV cache, by the newest load report
-	heard    time.Time           // of that report; zero if there was none
-	told     time.Time
-	asked    time.Time      // when a load report was last requested
-	queues   bool           // it has had requests in Triton's own queue
-	wait     regions.Micros // there, between the two newest pages; -1 if not known
+	slots           slots.State
+	reported        int // slots reported by the pod; 0 if none
+	taking          bool
+	fingerprint     regions.Fingerprint
+	last            regions.Fingerprint // previous fingerprint, to detect a change
+	fetched         time.Time           // last fingerprint fetch; zero to fetch immediately
+	fetchFailures   int                 // consecutive failed fetches, capped at 10
+	kvUsage         regions.Permille    // from the latest load report
+	kvReported      time.Time           // time of that report; zero if none
+	published       time.Time
+	reportRequested time.Time      // when a load report was last requested
+	queues          bool           // the model has been seen to use Triton's queue
+	wait            regions.Micros // mean queue time between the last two scrapes; -1 if unknown
 }
 
-// mostReported is far above what any server batches; more is nonsense, and not to
-// be believed of a pod.
-const mostReported = 1 << 16
+// maxReported caps the counts that a pod reports. It is far above any real
+// batch size.
+const maxReported = 1 << 16
 
 func newWatch(pod regions.Pod, assumed int) *watch {
 	w := &watch{wake: make(chan struct{}, 1), ended: make(chan struct{}), models: map[regions.ModelName]*model{}}
-	w.takeLocked(pod, assumed)
+	w.setPodLocked(pod, assumed)
 	return w
 }
 
-// keep takes over what discovery says anew of the same server, and reports whether
-// it is the same.
-func (w *watch) keep(pod regions.Pod, assumed int) bool {
+// updateIfSame stores pod if it is the same server, and reports whether it is.
+func (w *watch) updateIfSame(pod regions.Pod, assumed int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.pod.SameServer(&pod) {
@@ -67,13 +66,13 @@ func (w *watch) keep(pod regions.Pod, assumed int) bool {
 			m.reported, m.queues, m.wait = 0, false, -1
 		}
 	}
-	w.takeLocked(pod, assumed)
+	w.setPodLocked(pod, assumed)
 	return true
 }
 
-// takeLocked takes over what discovery says. Where it does not say how many slots a
-// model has, they are as many as assumed.
-func (w *watch) takeLocked(pod regions.Pod, assumed int) {
+// setPodLocked stores pod and syncs its models. Those without configured slots
+// start with assumed.
+func (w *watch) setPodLocked(pod regions.Pod, assumed int) {
 	w.pod = pod
 	next := make(map[regions.ModelName]*model, len(pod.Models))
 	for _, spec := range pod.Models {
@@ -93,10 +92,10 @@ func (w *watch) takeLocked(pod regions.Pod, assumed int) {
 	w.models = next
 }
 
-// end stops a watch: nothing more is told of it.
+// end stops the watch and its callbacks.
 func (w *watch) end() {
 	w.mu.Lock()
-	w.over = true
+	w.stopped = true
 	w.mu.Unlock()
 	close(w.ended)
 }
@@ -108,32 +107,32 @@ func (m *model) observe(now time.Time, inFlight, ahead int, out regions.Outcome)
 // scrape reads the pod's metrics, if it has any and they are due.
 func (s *Signals) scrape(ctx context.Context, w *watch) {
 	w.mu.Lock()
-	pod, tried, failing, said := w.pod, w.tried, w.failing, w.saysBusyLocked()
+	pod, tried, failing, reported := w.pod, w.tried, w.failing, w.reportsBusyLocked()
 	w.mu.Unlock()
 	now := s.options.Now()
 	switch {
 	case pod.Metrics == (netip.AddrPort{}):
 		return
 	case tried.IsZero():
-	case now.Sub(tried) < s.options.Busy*8/10: // woken for something else
+	case now.Sub(tried) < s.options.Busy*8/10: // woken early, to fetch a fingerprint
 		return
-	case now.Sub(tried) < s.options.Idle*9/10 && (failing || !said && !s.busy(pod.ID)):
+	case now.Sub(tried) < s.options.Idle*9/10 && (failing || !reported && !s.busy(pod.ID)):
 		return
 	}
 	within, cancel := context.WithTimeout(ctx, s.options.Timeout)
 	defer cancel()
 	page, err := s.asker.Metrics(within, pod.Metrics)
 	if ctx.Err() != nil {
-		return // the agent ends
+		return // shutting down
 	}
-	s.took(w, pod.Metrics, page, err, now)
+	s.applyScrape(w, pod.Metrics, page, err, now)
 }
 
-// took takes in a reading of an address that began at now.
-func (s *Signals) took(w *watch, at netip.AddrPort, page triton.Metrics, err error, now time.Time) {
+// applyScrape records the result of a scrape that began at now.
+func (s *Signals) applyScrape(w *watch, at netip.AddrPort, page triton.Metrics, err error, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.over || w.pod.Metrics != at {
+	if w.stopped || w.pod.Metrics != at {
 		return
 	}
 	was := w.failing
@@ -151,15 +150,15 @@ func (s *Signals) took(w *watch, at netip.AddrPort, page triton.Metrics, err err
 	before, again := w.page, !w.at.IsZero()
 	w.page, w.at = page, now
 	for name, m := range w.models {
-		on := w.saidLocked(name)
+		on := w.modelMetricsLocked(name)
 		m.queues = m.queues || on.Pending > 0
 		if on.Batch != nil && on.Batch.Max > 0 {
-			m.reported = int(min(on.Batch.Max, mostReported))
+			m.reported = int(min(on.Batch.Max, maxReported))
 		}
 		if wait, known := on.Wait(before.Models[name]); known && again {
 			m.wait = wait
 		}
-		s.tellLocked(w, name, m, now)
+		s.publishLocked(w, name, m, now)
 	}
 }
 
@@ -167,27 +166,27 @@ func (s *Signals) took(w *watch, at netip.AddrPort, page triton.Metrics, err err
 func (s *Signals) updateSlots(w *watch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.over || s.options.ReportedSlots == nil {
+	if w.stopped || s.options.ReportedSlots == nil {
 		return
 	}
-	n := min(s.options.ReportedSlots(w.pod.ID), mostReported)
+	n := min(s.options.ReportedSlots(w.pod.ID), maxReported)
 	for name, m := range w.models {
 		if n > 0 && m.reported != n {
 			m.reported = n
-			s.tellLocked(w, name, m, s.options.Now())
+			s.publishLocked(w, name, m, s.options.Now())
 		}
 	}
 }
 
-// mark asks which load of each model the pod has, where that is due.
-func (s *Signals) mark(ctx context.Context, w *watch) {
+// refreshFingerprints fetches the model fingerprints that are due.
+func (s *Signals) refreshFingerprints(ctx context.Context, w *watch) {
 	now := s.options.Now()
 	w.mu.Lock()
 	at, id := w.pod.Addr(), w.pod.ID
 	var due []regions.ModelName
 	for name, m := range w.models {
-		if m.taking && (m.marked.IsZero() || now.Sub(m.marked) >= s.options.Renew) {
-			m.marked = now
+		if m.taking && (m.fetched.IsZero() || now.Sub(m.fetched) >= s.options.Renew) {
+			m.fetched = now
 			due = append(due, name)
 		}
 	}
@@ -199,43 +198,43 @@ func (s *Signals) mark(ctx context.Context, w *watch) {
 		if ctx.Err() != nil {
 			return
 		}
-		s.tookMark(w, id, name, got, err, now)
+		s.applyFingerprint(w, id, name, got, err, now)
 	}
 }
 
-// askAgain is how soon a pod is asked again that did not answer which load of a model it
-// has, the first time; each further time it takes twice as long. Without it the pod's
-// streams are not resumed.
-const askAgain = time.Second
+// fingerprintRetry is the initial backoff after a failed fingerprint fetch. It
+// is short because streams cannot be resumed without a fingerprint.
+const fingerprintRetry = time.Second
 
-// tookMark takes in a fingerprint. Another load of a model has slots of its own.
-func (s *Signals) tookMark(w *watch, id regions.PodID, name regions.ModelName, got regions.Fingerprint, err error, now time.Time) {
+// applyFingerprint records a fetched fingerprint. A changed one resets the slot
+// count.
+func (s *Signals) applyFingerprint(w *watch, id regions.PodID, name regions.ModelName, got regions.Fingerprint, err error, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := w.models[name]
-	if w.over || m == nil {
+	if w.stopped || m == nil {
 		return
 	}
-	if !m.marked.Equal(now) {
-		return // it has stopped to take requests since it was asked
+	if !m.fetched.Equal(now) {
+		return // the pod left rotation during the fetch
 	}
 	if err != nil {
-		if m.unmarked == 0 {
+		if m.fetchFailures == 0 {
 			s.options.Logger.Warn("failed to fingerprint model; this pod's streams may not be resumable", "pod", id, "model", name, "error", err)
 		}
-		m.marked = now.Add(min(askAgain<<m.unmarked, s.options.Renew) - s.options.Renew)
-		m.unmarked = min(m.unmarked+1, 10)
+		m.fetched = now.Add(min(fingerprintRetry<<m.fetchFailures, s.options.Renew) - s.options.Renew)
+		m.fetchFailures = min(m.fetchFailures+1, 10)
 		return
 	}
-	if m.unmarked = 0; got != m.print {
-		if m.print != (regions.Fingerprint{}) {
-			m.last = m.print
+	if m.fetchFailures = 0; got != m.fingerprint {
+		if m.fingerprint != (regions.Fingerprint{}) {
+			m.last = m.fingerprint
 		}
 		if m.last != (regions.Fingerprint{}) && m.last != got {
 			s.options.Logger.Info("model fingerprint changed", "pod", id, "model", name, "from", m.last, "to", got)
 			m.slots, m.reported = slots.Start(m.slots.Prior()), 0
 		}
-		m.print = got
-		s.tellLocked(w, name, m, now)
+		m.fingerprint = got
+		s.publishLocked(w, name, m, now)
 	}
 }

@@ -1,13 +1,13 @@
-// Package spelling finds the name that a misspelt one was meant to be.
+// Package spelling suggests corrections for misspelled names.
 package spelling
 
 import "strings"
 
-// Nearest is the known name that name was probably meant to be, whatever its case; empty
-// if none is near.
+// Nearest returns the known name closest to name, ignoring case, or "" if none
+// is close.
 func Nearest(name string, known []string) string {
-	// Two edits catch a slip of the finger (two letters swapped, one missing); of
-	// a short word they would make a different one.
+	// Two edits cover common typos such as swapped letters. Short names get
+	// fewer, or unrelated words would match.
 	near := min(2, (len(name)+1)/3)
 	best, bestEdits := "", near+1
 	for _, k := range known {

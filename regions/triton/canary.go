@@ -14,28 +14,26 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// busyWords are what Triton says of a request that its own scheduler turned away
-// before it ran: a full queue says nothing of the backend behind it.
-var busyWords = []string{"Exceeds maximum queue size", "Request timeout expired"}
+// queueErrors are the messages with which Triton's scheduler rejects a request
+// before running it. They do not indicate an unhealthy backend.
+var queueErrors = []string{"Exceeds maximum queue size", "Request timeout expired"}
 
-// Canary asks the server at an address to generate one token from a text, and
-// says what was seen and how long that took. It finds a server whose core is well,
-// and says so, while the process that computes is not. The error explains every
-// sight but [regions.SawReady]:
+// Canary sends a synthetic inference probe that generates one token from text,
+// and returns the result and duration. It detects a server that reports ready
+// while its backend has failed. Every result except [regions.SawReady] comes
+// with an error:
 //
-//   - [regions.SawNotReady]: the model did not generate: an answer of 5xx, or one
-//     of 200 with an error in it.
-//   - [regions.SawRefused], [regions.SawClosed], [regions.SawTimeout]: as with
+//   - [regions.SawNotReady]: status 5xx, or 200 with an error in the body.
+//   - [regions.SawRefused], [regions.SawClosed], [regions.SawTimeout]: as for
 //     [Client.ModelReady].
-//   - zero: nothing was learnt of the pod. Besides the reasons of
-//     [Client.ModelReady]: the model takes no text, the server understood the
-//     question otherwise than it was meant (any 4xx, or 501), or Triton's own queue
-//     turned it away. A backend that has died is answered by 400, too: who knows that
-//     the question is a good one, knows better.
+//   - zero: inconclusive. Besides the causes in [Client.ModelReady], the model
+//     has no text input, the status was 4xx or 501, or Triton's queue rejected
+//     the request. A dead backend also yields 400, which a caller that knows
+//     the request to be valid can treat as a failure.
 //
-// How a model is asked depends on its backend and is taken from its inputs: with
-// max_tokens it is an ensemble of TensorRT-LLM, with sampling_param_max_tokens its
-// LLM API, else vLLM.
+// The model's inputs determine the request format: max_tokens means a
+// TensorRT-LLM ensemble, sampling_param_max_tokens its LLM API, and neither
+// vLLM.
 func (c *Client) Canary(ctx context.Context, at netip.AddrPort, model regions.ModelName, text string) (regions.Sight, time.Duration, error) {
 	began := time.Now()
 	sight, err := c.canary(ctx, at, "/v2/models/"+url.PathEscape(string(model)), text)
@@ -47,66 +45,67 @@ func (c *Client) Canary(ctx context.Context, at netip.AddrPort, model regions.Mo
 }
 
 func (c *Client) canary(ctx context.Context, at netip.AddrPort, path, text string) (regions.Sight, error) {
-	about, err := c.metadata(ctx, at, path)
+	meta, err := c.metadata(ctx, at, path)
 	if err != nil {
-		// A refusal of metadata is for the readiness probe to see.
-		return sightOf(err), err
+		// An error status for metadata is inconclusive; the readiness probe
+		// covers it.
+		return classifyError(err), err
 	}
-	question, err := canaryBody(about, text)
+	payload, err := canaryBody(meta, text)
 	if err != nil {
 		return 0, err
 	}
-	got, err := c.exchange(ctx, at, call{method: http.MethodPost, path: path + "/generate", body: question})
+	got, err := c.exchange(ctx, at, call{method: http.MethodPost, path: path + "/generate", body: payload})
 	if err != nil {
-		return sightOf(err), err
+		return classifyError(err), err
 	}
-	return canarySight(got)
+	return classifyCanary(got)
 }
 
-// canarySight classes the answer to a canary.
-func canarySight(got answer) (regions.Sight, error) {
-	var said struct {
+// classifyCanary converts a canary response to a health observation.
+func classifyCanary(got response) (regions.Sight, error) {
+	var decoded struct {
 		Error *string `json:"error"`
 	}
-	isJSON := json.Unmarshal(got.body, &said) == nil
+	isJSON := json.Unmarshal(got.body, &decoded) == nil
 	switch {
-	case got.status == http.StatusOK && (got.cut || isJSON && said.Error == nil):
-		return regions.SawReady, nil // also with far more text than was asked for
+	case got.status == http.StatusOK && (got.truncated || isJSON && decoded.Error == nil):
+		return regions.SawReady, nil // an oversized response still proves generation
 	case got.status == http.StatusOK && isJSON:
-		return regions.SawNotReady, fmt.Errorf("server returned the error %.200q", *said.Error)
+		return regions.SawNotReady, fmt.Errorf("server returned the error %.200q", *decoded.Error)
 	case got.status == http.StatusOK:
 		return regions.SawNotReady, errors.New("response is not valid JSON")
 	case got.status < http.StatusInternalServerError, got.status == http.StatusNotImplemented:
-		return 0, got.refusal()
+		return 0, got.statusError()
 	}
-	for _, words := range busyWords {
-		if said.Error != nil && strings.Contains(*said.Error, words) {
-			return 0, got.refusal()
+	for _, words := range queueErrors {
+		if decoded.Error != nil && strings.Contains(*decoded.Error, words) {
+			return 0, got.statusError()
 		}
 	}
-	return regions.SawNotReady, got.refusal()
+	return regions.SawNotReady, got.statusError()
 }
 
-// canaryBody is the question, in the form that the model takes.
-func canaryBody(about *metadata, text string) (string, error) {
-	if !about.takes("text_input") {
+// canaryBody builds the request in the format that the model expects.
+func canaryBody(meta *metadata, text string) (string, error) {
+	if !meta.hasInput("text_input") {
 		return "", errors.New("the model has no text_input, which the probe needs; turn the canary off")
 	}
-	question := map[string]any{"text_input": text}
+	payload := map[string]any{"text_input": text}
 	switch {
-	case about.takes("max_tokens"):
-		question["max_tokens"] = 1
-		// Older ensembles want these, be they empty.
+	case meta.hasInput("max_tokens"):
+		payload["max_tokens"] = 1
+		// Older ensembles require these inputs, even if empty.
 		for _, input := range []string{"bad_words", "stop_words"} {
-			if about.takes(input) {
-				question[input] = ""
+			if meta.hasInput(input) {
+				payload[input] = ""
 			}
 		}
-	case about.takes("sampling_param_max_tokens"):
-		question["sampling_param_max_tokens"] = 1
+	case meta.hasInput("sampling_param_max_tokens"):
+		payload["sampling_param_max_tokens"] = 1
 	default:
-		question["parameters"] = map[string]any{"stream": false, "temperature": 0, "max_tokens": 1}
+		payload["parameters"] = map[string]any{"stream": false, "temperature": 0, "max_tokens": 1}
 	}
-	body, err := json.Marshal(question)
+	body, err := json.Marshal(payload)
 	return string(body), err
 }

@@ -1,13 +1,10 @@
-// Package triton asks a Triton server for its state over the KServe v2 HTTP
-// protocol: whether a model is ready, whether the server is, what its repository
-// holds, which load of a model it has, whether it generates at all, and what its
-// metrics say of queues, caches and GPUs. It speaks to one server at a time and
-// keeps nothing between calls; who asks when, and what follows, is the caller's.
+// Package triton is a stateless client for a Triton server's KServe v2 HTTP API
+// and metrics. It checks readiness, lists the repository, fingerprints models,
+// sends canary requests and parses queue, cache and GPU metrics.
 //
-// Every call uses a fresh connection. A Triton that drains goes on serving the
-// connections it has, answering that it is ready, while it accepts new ones
-// only to close them without a byte: an answer on a kept connection says
-// nothing about what the next client will meet.
+// Every call opens a new connection. A draining Triton keeps reporting ready on
+// existing connections while closing new ones without a response, so a reused
+// connection would hide the drain.
 package triton
 
 import (
@@ -27,31 +24,31 @@ type Options struct {
 	// Dial opens a connection to a pod; nil dials TCP. It must return when ctx
 	// is done.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// Timeout bounds each call beside the caller's context, so that no call
-	// hangs for ever. Zero means no bound of its own.
+	// Timeout bounds each call, in addition to the caller's context. Zero means
+	// no timeout.
 	Timeout time.Duration
 	// Header is sent with every request, such as the key of a Triton that runs
 	// with --http-restricted-api.
 	Header http.Header
 	// Prepare may change the Host and Header of each request. It may be nil.
 	Prepare func(*http.Request)
-	// MaxBody is the largest answer that is read, in bytes.
+	// MaxBody is the maximum response body size in bytes.
 	MaxBody int64
 }
 
-// DefaultOptions gives 5 s per call, far above what a health answer takes and
-// short enough for a person who waits for an index; and 4 MiB per answer, an
-// index of some 40,000 model versions.
+// DefaultOptions allows 5 s per call, ample for a health check and acceptable
+// for interactive use, and 4 MiB per response, enough for an index of about
+// 40,000 model versions.
 func DefaultOptions() Options {
 	return Options{Timeout: 5 * time.Second, MaxBody: 4 << 20}
 }
 
-// Client asks Triton servers over HTTP/1.1. It is safe for concurrent use.
+// Client queries Triton servers over HTTP/1.1. It is safe for concurrent use.
 type Client struct {
 	options Options
 }
 
-// New makes a client. A field of o that must not be zero takes its default.
+// New returns a client. Unset Dial and MaxBody get their defaults.
 func New(o Options) *Client {
 	if o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext
@@ -63,20 +60,20 @@ func New(o Options) *Client {
 	return &Client{options: o}
 }
 
-// ModelReady asks the server at an address whether it serves a model, any
-// version of it, and says what was seen and how long that took. The error
-// explains every sight but [regions.SawReady]:
+// ModelReady checks whether any version of a model is ready, and returns the
+// result and duration. Every result except [regions.SawReady] comes with an
+// error:
 //
-//   - [regions.SawNotReady]: an answer other than 200, whatever it was. Triton
-//     says 400 for a version that is not ready, 404 for a model that is unknown,
-//     unloaded or still loading, 503 while it starts or exits.
-//   - [regions.SawRefused]: no connection could be had.
-//   - [regions.SawClosed]: the connection was had, and closed or reset before
-//     the first byte of an answer.
-//   - [regions.SawTimeout]: no answer before the context's deadline or
+//   - [regions.SawNotReady]: any status other than 200. Triton returns 400 for
+//     a version that is not ready, 404 for an unknown, unloaded or loading
+//     model, and 503 while starting or exiting.
+//   - [regions.SawRefused]: the connection could not be established.
+//   - [regions.SawClosed]: it was closed or reset before the first response
+//     byte.
+//   - [regions.SawTimeout]: no response within ctx's deadline or
 //     [Options.Timeout].
-//   - zero: nothing was learnt of the pod, because ctx was cancelled or this
-//     machine lacks file descriptors, ports or memory for a connection.
+//   - zero: inconclusive, because ctx was canceled or this machine ran out of
+//     file descriptors, ports or memory.
 func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Sight, time.Duration, error) {
 	sight, took, err := c.ready(ctx, at, "/v2/models/"+url.PathEscape(string(model))+"/ready")
 	if err != nil {
@@ -85,9 +82,9 @@ func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model region
 	return sight, took, nil
 }
 
-// ServerReady asks whether the server as a whole is ready, with the sights of
-// [Client.ModelReady]. It is a poor measure of whether a model is served: it
-// fails while any model loads, and holds with every model unloaded.
+// ServerReady checks server-wide readiness, with the results of
+// [Client.ModelReady]. It is a poor check for a model: it fails while any model
+// is loading, and passes when all are unloaded.
 func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (regions.Sight, time.Duration, error) {
 	sight, took, err := c.ready(ctx, at, "/v2/health/ready")
 	if err != nil {
@@ -96,8 +93,9 @@ func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (regions.Si
 	return sight, took, nil
 }
 
-// Fetch sends a GET request, or a POST request if body is not empty, and returns
-// the body of a 200 response. The sights are those of [Client.ModelReady].
+// Fetch sends a GET request, or a POST request if body is not empty, and
+// returns the body of a 200 response. Results are classified as in
+// [Client.ModelReady].
 func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string) ([]byte, regions.Sight, error) {
 	method := http.MethodGet
 	if body != "" {
@@ -107,10 +105,10 @@ func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string
 	sight := regions.SawNotReady
 	switch {
 	case err != nil:
-		sight = sightOf(err)
+		sight = classifyError(err)
 	case got.status != http.StatusOK:
-		err = got.refusal()
-	case got.cut:
+		err = got.statusError()
+	case got.truncated:
 		err = fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
 	default:
 		return got.body, regions.SawReady, nil
@@ -118,17 +116,17 @@ func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string
 	return nil, sight, fmt.Errorf("%s %s%s: %w", method, at, path, err)
 }
 
-// ready makes one GET and reads its answer as a sight.
+// ready sends one GET request and classifies the result.
 func (c *Client) ready(ctx context.Context, at netip.AddrPort, path string) (regions.Sight, time.Duration, error) {
 	began := time.Now()
-	got, err := c.exchange(ctx, at, call{method: http.MethodGet, path: path, bare: true})
+	got, err := c.exchange(ctx, at, call{method: http.MethodGet, path: path, statusOnly: true})
 	took := time.Since(began)
 	switch {
 	case err != nil:
-		return sightOf(err), took, err
+		return classifyError(err), took, err
 	case got.status == http.StatusOK:
 		return regions.SawReady, took, nil
 	default:
-		return regions.SawNotReady, took, got.refusal()
+		return regions.SawNotReady, took, got.statusError()
 	}
 }

@@ -20,33 +20,32 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// The exchange is written out on a connection of its own, instead of through
-// http.Transport, because how a fresh connection fails is the finding here, and
-// the transport hides it: a connection that closes before the request was
-// written and one that closes after it come back as different unexported errors.
+// Requests are written directly to a connection instead of through
+// http.Transport. The way a new connection fails is the probe's result, and the
+// transport obscures it: a close before and a close after the write yield
+// different unexported errors.
 
-// headerLimit is the most that is read before an answer's body, in bytes. Triton
-// sends some 200.
+// headerLimit is the allowance for response headers, in bytes. Triton sends
+// about 200.
 const headerLimit = 64 << 10
 
 // messageLimit is how much of an error's text is kept, in bytes.
 const messageLimit = 512
 
-// answer is what a server said.
-type answer struct {
-	status int
-	body   []byte
-	cut    bool // the body was longer than the limit
+type response struct {
+	status    int
+	body      []byte
+	truncated bool // the body was longer than the limit
 }
 
-// refusal is the error that an answer other than 200 stands for.
-func (a answer) refusal() error {
-	var said struct {
+// statusError converts a non-200 response to a [*StatusError].
+func (a response) statusError() error {
+	var decoded struct {
 		Error string `json:"error"`
 	}
 	message := ""
-	if json.Unmarshal(a.body, &said) == nil {
-		message = said.Error
+	if json.Unmarshal(a.body, &decoded) == nil {
+		message = decoded.Error
 	}
 	if message == "" {
 		message = strings.ToValidUTF8(string(a.body), "?")
@@ -58,13 +57,13 @@ func (a answer) refusal() error {
 	return &StatusError{Status: a.status, Message: message}
 }
 
-// StatusError is an answer other than 200.
+// StatusError is the error for a response with a status other than 200.
 type StatusError struct {
 	Status  int    // HTTP status code
-	Message string // Triton's own words, cut at 512 bytes; often empty
+	Message string // the server's message, truncated to 512 bytes; often empty
 }
 
-// Error names the status, Triton's words, and the remedy where one is known.
+// Error returns the status, the server's message and any known remedy.
 func (e *StatusError) Error() string {
 	text := fmt.Sprintf("server returned %d %s", e.Status, http.StatusText(e.Status))
 	if e.Message != "" {
@@ -76,7 +75,7 @@ func (e *StatusError) Error() string {
 	return text
 }
 
-// failure is an exchange without an answer, and what that tells of the pod.
+// failure is a transport error with its health classification.
 type failure struct {
 	sight regions.Sight
 	err   error
@@ -85,8 +84,8 @@ type failure struct {
 func (f *failure) Error() string { return f.err.Error() }
 func (f *failure) Unwrap() error { return f.err }
 
-// sightOf is the sight that an error of exchange stands for.
-func sightOf(err error) regions.Sight {
+// classifyError returns the health observation for an error from exchange.
+func classifyError(err error) regions.Sight {
 	var f *failure
 	if errors.As(err, &f) {
 		return f.sight
@@ -94,16 +93,15 @@ func sightOf(err error) regions.Sight {
 	return 0
 }
 
-// call is what a server is asked.
+// call describes one HTTP request.
 type call struct {
 	method, path string
-	body         string // of a POST
-	bare         bool   // a status of 200 says it all: the body is not read
+	body         string // POST only
+	statusOnly   bool   // skip the body of a 200 response
 }
 
-// exchange sends one request on a fresh connection and reads the answer's
-// status and, unless the status says it all, its body.
-func (c *Client) exchange(ctx context.Context, at netip.AddrPort, ask call) (answer, error) {
+// exchange sends one request on a new connection and reads the response.
+func (c *Client) exchange(ctx context.Context, at netip.AddrPort, req call) (response, error) {
 	if c.options.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, c.options.Timeout)
@@ -111,64 +109,64 @@ func (c *Client) exchange(ctx context.Context, at netip.AddrPort, ask call) (ans
 	}
 	conn, err := c.options.Dial(ctx, "tcp", at.String())
 	if err != nil {
-		return answer{}, dialFailure(ctx, err)
+		return response{}, dialFailure(ctx, err)
 	}
-	defer func() { _ = conn.Close() }() // nothing is left to lose on it
-	// The past as a deadline ends reads and writes at once, whatever ended ctx.
+	defer func() { _ = conn.Close() }()
+	// A deadline in the past interrupts blocked I/O as soon as ctx is done.
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 
-	if _, err := conn.Write(c.request(at, ask)); err != nil {
-		return answer{}, silentFailure(ctx, fmt.Errorf("send the request: %w", err))
+	if _, err := conn.Write(c.request(at, req)); err != nil {
+		return response{}, noResponseFailure(ctx, fmt.Errorf("send the request: %w", err))
 	}
 	counted := &countingReader{r: io.LimitReader(conn, headerLimit+c.options.MaxBody)}
-	resp, err := http.ReadResponse(bufio.NewReader(counted), &http.Request{Method: ask.method})
+	resp, err := http.ReadResponse(bufio.NewReader(counted), &http.Request{Method: req.method})
 	if err != nil && counted.n == 0 {
-		return answer{}, silentFailure(ctx, fmt.Errorf("read response: %w", err))
+		return response{}, noResponseFailure(ctx, fmt.Errorf("read response: %w", err))
 	}
 	if err != nil {
-		return answer{}, spokenFailure(ctx, fmt.Errorf("read response after %d bytes: %w", counted.n, err))
+		return response{}, badResponseFailure(ctx, fmt.Errorf("read response after %d bytes: %w", counted.n, err))
 	}
 	defer func() { _ = resp.Body.Close() }()
-	got := answer{status: resp.StatusCode}
-	if ask.bare && got.status == http.StatusOK {
+	got := response{status: resp.StatusCode}
+	if req.statusOnly && got.status == http.StatusOK {
 		return got, nil
 	}
 	limit := c.options.MaxBody
 	got.body, err = io.ReadAll(io.LimitReader(resp.Body, limit+1))
 	if int64(len(got.body)) > limit {
-		got.body, got.cut = got.body[:limit], true
+		got.body, got.truncated = got.body[:limit], true
 	}
 	if err != nil && got.status == http.StatusOK {
-		return answer{}, spokenFailure(ctx, fmt.Errorf("read response body after %d bytes: %w", len(got.body), err))
+		return response{}, badResponseFailure(ctx, fmt.Errorf("read response body after %d bytes: %w", len(got.body), err))
 	}
-	return got, nil // an error's text is a courtesy: its status counts
+	return got, nil // for an error status, an incomplete body is acceptable
 }
 
-// request is the request's bytes. The connection is closed after the answer.
-func (c *Client) request(at netip.AddrPort, ask call) []byte {
-	host := netip.AddrPortFrom(at.Addr().WithZone(""), at.Port()) // RFC 6874 section 1: a zone has no meaning elsewhere
-	r := &http.Request{Method: ask.method, URL: &url.URL{Host: at.String()}, Host: host.String(), Header: http.Header{}}
+// request serializes an HTTP/1.1 request with Connection: close.
+func (c *Client) request(at netip.AddrPort, req call) []byte {
+	host := netip.AddrPortFrom(at.Addr().WithZone(""), at.Port()) // a zone is meaningful only locally (RFC 6874 section 1)
+	r := &http.Request{Method: req.method, URL: &url.URL{Host: at.String()}, Host: host.String(), Header: http.Header{}}
 	maps.Copy(r.Header, c.options.Header)
 	if c.options.Prepare != nil {
 		c.options.Prepare(r)
 	}
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "%s %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: rhumb\r\nConnection: close\r\n", ask.method, ask.path, r.Host)
-	if ask.method == http.MethodPost {
-		fmt.Fprintf(&b, "Content-Type: application/json\r\nContent-Length: %d\r\n", len(ask.body))
+	fmt.Fprintf(&b, "%s %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: rhumb\r\nConnection: close\r\n", req.method, req.path, r.Host)
+	if req.method == http.MethodPost {
+		fmt.Fprintf(&b, "Content-Type: application/json\r\nContent-Length: %d\r\n", len(req.body))
 	}
 	_ = r.Header.Write(&b) // a bytes.Buffer does not fail
 	b.WriteString("\r\n")
-	b.WriteString(ask.body)
+	b.WriteString(req.body)
 	return b.Bytes()
 }
 
-// dialFailure classes a connection that could not be had.
+// dialFailure classifies a failure to connect.
 func dialFailure(ctx context.Context, err error) error {
 	sight := regions.SawRefused
 	switch {
-	case cancelled(ctx), ours(err):
+	case cancelled(ctx), isLocalError(err):
 		sight = 0
 	case timedOut(ctx, err):
 		sight = regions.SawTimeout
@@ -176,21 +174,21 @@ func dialFailure(ctx context.Context, err error) error {
 	return &failure{sight, fmt.Errorf("connect: %w", err)}
 }
 
-// silentFailure classes a connection that ended before the first byte of an
-// answer. A reset counts as a close: Linux resets a connection that is closed
-// with the request still unread in its buffer, so which of the two a draining
-// server's client sees is a race between its request and the close.
-func silentFailure(ctx context.Context, err error) error {
-	return &failure{lateSight(ctx, err, regions.SawClosed), err}
+// noResponseFailure classifies a connection that ended before the first
+// response byte. A reset counts as a close: Linux sends one if the server
+// closes with the request unread, so a draining server produces either,
+// depending on timing.
+func noResponseFailure(ctx context.Context, err error) error {
+	return &failure{classifyIOError(ctx, err, regions.SawClosed), err}
 }
 
-// spokenFailure classes an answer that began and then broke off, or is no HTTP:
-// somebody is there, but nobody who says that the model is ready.
-func spokenFailure(ctx context.Context, err error) error {
-	return &failure{lateSight(ctx, err, regions.SawNotReady), err}
+// badResponseFailure classifies a truncated or non-HTTP response. The server is
+// reachable but has not confirmed readiness.
+func badResponseFailure(ctx context.Context, err error) error {
+	return &failure{classifyIOError(ctx, err, regions.SawNotReady), err}
 }
 
-func lateSight(ctx context.Context, err error, otherwise regions.Sight) regions.Sight {
+func classifyIOError(ctx context.Context, err error, otherwise regions.Sight) regions.Sight {
 	switch {
 	case cancelled(ctx):
 		return 0
@@ -201,8 +199,8 @@ func lateSight(ctx context.Context, err error, otherwise regions.Sight) regions.
 	}
 }
 
-// cancelled reports whether the caller lost interest, which says nothing of the
-// pod, unlike a deadline.
+// cancelled reports whether the caller canceled ctx. Unlike a deadline, that
+// implies nothing about the pod.
 func cancelled(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }
 
 func timedOut(ctx context.Context, err error) bool {
@@ -210,10 +208,10 @@ func timedOut(ctx context.Context, err error) bool {
 	return ctx.Err() != nil || errors.As(err, &network) && network.Timeout()
 }
 
-// ours reports whether a connection failed for want of something on this
-// machine. Counting that against pods would empty every pool at once when the
-// agent runs out of file descriptors.
-func ours(err error) bool {
+// isLocalError reports whether err is due to resource exhaustion on this
+// machine. Counting it against pods would empty every pool when the agent runs
+// out of file descriptors.
+func isLocalError(err error) bool {
 	for _, lack := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.EADDRNOTAVAIL} {
 		if errors.Is(err, lack) {
 			return true
@@ -222,7 +220,7 @@ func ours(err error) bool {
 	return false
 }
 
-// countingReader counts the bytes that came.
+// countingReader counts the bytes read.
 type countingReader struct {
 	r io.Reader
 	n int64

@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// metadata is what a server says of a model beside its configuration.
+// metadata holds the fields used from a KServe model metadata response.
 type metadata struct {
 	Versions []string `json:"versions"`
 	Inputs   []struct {
@@ -23,8 +23,8 @@ type metadata struct {
 	} `json:"inputs"`
 }
 
-// takes reports whether a model has an input.
-func (m *metadata) takes(input string) bool {
+// hasInput reports whether the model has the named input.
+func (m *metadata) hasInput(input string) bool {
 	for _, i := range m.Inputs {
 		if i.Name == input {
 			return true
@@ -33,7 +33,7 @@ func (m *metadata) takes(input string) bool {
 	return false
 }
 
-// version is the one that Triton serves to those who name none: the highest.
+// version returns the highest version, which Triton serves by default.
 func (m *metadata) version() (uint32, error) {
 	if len(m.Versions) == 0 {
 		return 0, errors.New("the model has no versions")
@@ -49,21 +49,19 @@ func (m *metadata) version() (uint32, error) {
 	return uint32(highest), nil
 }
 
-// Fingerprint tells which load of a model a server has: its highest version, and
-// a hash of its configuration by which two pods agree if they serve the same.
+// Fingerprint returns a model's highest version and a hash of its
+// configuration, as auto-completed by Triton. Pods that serve the same model
+// get the same fingerprint.
 //
-// The hash is of the configuration as Triton completes it. Left out are the
-// settings by which pods on different machines do the same thing: how many
-// instances run on which GPUs (instance_group, the parameter gpu_device_ids), how
-// requests are batched and scheduled (dynamic_batching), what is warmed up or
-// cached (model_warmup, response_cache, optimization), and which versions are kept
-// (version_policy). Settings with the value that they have when nobody sets them
-// are left out too, so that a later Triton with one more setting agrees. All else
-// counts, and above all parameters, in which backends have their engine and its
-// options. The weights are not in a configuration: two that differ under one
-// version and one configuration look the same.
+// The hash omits settings that vary between machines without affecting output:
+// placement (instance_group, the parameter gpu_device_ids), batching
+// (dynamic_batching), warm-up and caching (model_warmup, response_cache,
+// optimization) and version_policy. It also omits default values, so a newer
+// Triton with more settings still matches. Everything else counts, notably
+// parameters, which holds the backend's engine and options. Different weights
+// under the same version and configuration are not detected.
 //
-// The hash is never 0. An answer other than 200 is a [*StatusError].
+// The hash is never 0. A status other than 200 yields a [*StatusError].
 func (c *Client) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
 	mark, err := c.fingerprint(ctx, at, "/v2/models/"+url.PathEscape(string(model)))
 	if err != nil {
@@ -73,11 +71,11 @@ func (c *Client) Fingerprint(ctx context.Context, at netip.AddrPort, model regio
 }
 
 func (c *Client) fingerprint(ctx context.Context, at netip.AddrPort, path string) (regions.Fingerprint, error) {
-	about, err := c.metadata(ctx, at, path)
+	meta, err := c.metadata(ctx, at, path)
 	if err != nil {
 		return regions.Fingerprint{}, err
 	}
-	version, err := about.version()
+	version, err := meta.version()
 	if err != nil {
 		return regions.Fingerprint{}, err
 	}
@@ -92,43 +90,44 @@ func (c *Client) fingerprint(ctx context.Context, at netip.AddrPort, path string
 	return regions.Fingerprint{Version: version, ConfigHash: hash}, nil
 }
 
-// metadata asks for a model's metadata.
+// metadata fetches a model's metadata.
 func (c *Client) metadata(ctx context.Context, at netip.AddrPort, path string) (*metadata, error) {
 	body, err := c.get(ctx, at, path)
 	if err != nil {
 		return nil, err
 	}
-	about := &metadata{}
-	if err := json.Unmarshal(body, about); err != nil {
+	meta := &metadata{}
+	if err := json.Unmarshal(body, meta); err != nil {
 		return nil, fmt.Errorf("decode model metadata as JSON: %w", err)
 	}
-	return about, nil
+	return meta, nil
 }
 
-// get is the body of an answer of 200.
+// get sends a GET request and returns the body of a 200 response.
 func (c *Client) get(ctx context.Context, at netip.AddrPort, path string) ([]byte, error) {
 	got, err := c.exchange(ctx, at, call{method: http.MethodGet, path: path})
 	switch {
 	case err != nil:
 		return nil, err
 	case got.status != http.StatusOK:
-		return nil, got.refusal()
-	case got.cut:
+		return nil, got.statusError()
+	case got.truncated:
 		return nil, fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
 	default:
 		return got.body, nil
 	}
 }
 
-// placement are the settings that may differ between pods that serve the same.
+// placement lists the settings that may differ between pods serving the same
+// model.
 var placement = []string{"instance_group", "dynamic_batching", "model_warmup", "response_cache", "optimization", "version_policy"}
 
-// hashConfig is the hash of a configuration: FNV-1a of its JSON with sorted keys
-// and without white space. It is for telling loads apart, not against forgery.
+// hashConfig returns the FNV-1a hash of a configuration's JSON, with sorted
+// keys and no whitespace. It is not cryptographic.
 func hashConfig(text []byte) (uint64, error) {
 	var config map[string]any
 	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber() // a number is hashed as it is written, not as a float64 rounds it
+	d.UseNumber() // hash numbers as written, without float64 rounding
 	if err := d.Decode(&config); err != nil {
 		return 0, fmt.Errorf("decode model configuration as JSON: %w", err)
 	}
@@ -146,13 +145,12 @@ func hashConfig(text []byte) (uint64, error) {
 		return 0, err
 	}
 	h := fnv.New64a()
-	_, _ = h.Write(canonical) // a hash does not fail
+	_, _ = h.Write(canonical) // never fails
 	return max(1, h.Sum64()), nil
 }
 
-// withoutDefaults drops members that have the value of a setting that nobody sets,
-// as protobuf defines it (proto3, default values). Items of lists stay, since
-// their places count.
+// withoutDefaults removes object members that have their proto3 default value.
+// List items are kept, because their positions matter.
 func withoutDefaults(v any) any {
 	switch v := v.(type) {
 	case map[string]any:

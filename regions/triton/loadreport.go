@@ -10,29 +10,28 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// The fields by which a Triton tells its load with each generation: a client asks
-// for it with the first, "text" or "json" being its formats, and reads it in the
-// second (Open Request Cost Aggregation; Triton's http_server.cc).
+// Headers for per-response load reports (Open Request Cost Aggregation; see
+// Triton's http_server.cc). A request sets LoadFormatField to "text" or "json",
+// and the response carries the report in LoadField.
 const (
 	LoadFormatField = "Endpoint-Load-Metrics-Format"
 	LoadField       = "Endpoint-Load-Metrics"
 )
 
-// maxLoad bounds a report in bytes. Triton's has 90; an Envoy sends no header
-// beyond 60 KiB, and 64 metrics of 60 bytes are more than anybody names.
+// maxLoad limits a load report's size in bytes. Triton's has 90, and this fits
+// 64 metrics of 60 bytes, well below Envoy's 60 KiB header limit.
 const maxLoad = 4 << 10
 
-// Load is what a pod says of its load beside an answer. Triton says it of the
-// last model that has a KV cache, whatever model was asked.
+// Load is the load report from a response header. Triton reports on the last
+// model that has a KV cache, whichever model was requested.
 type Load struct {
-	KV       regions.Permille // of the KV cache, in use; -1 if not told
-	Capacity int64            // of the KV cache, in tokens; 0 if not told
+	KV       regions.Permille // KV cache utilization; -1 if not reported
+	Capacity int64            // KV cache size in tokens; 0 if not reported
 }
 
-// ParseLoad reads the value of an [LoadField] field: "TEXT k=v, k=v" or "JSON
-// {...}", metrics of that name at the top or in named_metrics. Metrics that are
-// not known are skipped; one that is and has an impossible value is an error, as
-// is a report with neither.
+// ParseLoad parses a [LoadField] header: "TEXT k=v, k=v" or "JSON {...}", with
+// metrics at the top level or under named_metrics. It skips unknown metrics,
+// and returns an error if a known one is out of range or none is present.
 func ParseLoad(header string) (Load, error) {
 	out := Load{KV: -1}
 	if len(header) > maxLoad {
@@ -57,7 +56,7 @@ func ParseLoad(header string) (Load, error) {
 	return out, nil
 }
 
-// namedPrefix is that of metrics which are not of the standard's own.
+// namedPrefix marks application-defined metrics in a load report.
 const namedPrefix = "named_metrics."
 
 func (l *Load) text(list string) error {
@@ -86,14 +85,14 @@ func (l *Load) json(text string) error {
 		KV       *float64 `json:"kv_cache_utilization"`
 		Capacity *float64 `json:"max_token_capacity"`
 	}
-	var said struct {
+	var decoded struct {
 		metrics
 		Named metrics `json:"named_metrics"`
 	}
-	if err := json.Unmarshal([]byte(text), &said); err != nil {
+	if err := json.Unmarshal([]byte(text), &decoded); err != nil {
 		return fmt.Errorf("decode load report as JSON: %w", err)
 	}
-	for _, m := range []metrics{said.metrics, said.Named} {
+	for _, m := range []metrics{decoded.metrics, decoded.Named} {
 		for _, x := range []struct {
 			name  string
 			value *float64
@@ -123,7 +122,7 @@ func (l *Load) set(name string, v float64) error {
 		l.KV = regions.Permille(v * float64(regions.Whole))
 	case name == tokenCapacity && v >= 0 && v <= maxValue:
 		l.Capacity = int64(v)
-	default: // not a number too
+	default: // includes NaN
 		return fmt.Errorf("load report metric %s is %v, which is out of range", name, v)
 	}
 	return nil

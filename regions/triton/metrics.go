@@ -14,51 +14,50 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Metrics are what a Triton server's metrics page says of its GPUs, queues and
-// backends. What a page does not have is absent here too, not zero.
+// Metrics holds the GPU, queue and backend metrics of a Triton server. Missing
+// metrics are distinguishable from zero.
 type Metrics struct {
-	// GPUs is how many tell their utilisation, and Utilization its mean, from 0
-	// to 1. Without GPUs it means nothing.
+	// GPUs is the number of GPUs that report utilization. Utilization is their
+	// mean, from 0 to 1, and is valid only if GPUs is positive.
 	GPUs        int
 	Utilization float64
-	// MemoryUsed and MemoryTotal are the GPUs' together, in bytes; MemoryTotal is 0
-	// if not told.
+	// MemoryUsed and MemoryTotal are in bytes, summed over GPUs. MemoryTotal is
+	// 0 if not reported.
 	MemoryUsed, MemoryTotal int64
 	Models                  map[regions.ModelName]ModelMetrics
 }
 
-// ModelMetrics are what it says of one model, its versions and GPUs together.
-// Triton counts a request when it is over, and knows of its own queue only: what
-// waits inside a backend, as all does with vLLM, is not in it, nor what waits for
-// an ensemble.
+// ModelMetrics holds one model's metrics, summed over versions and GPUs. Triton
+// counts a request when it finishes and sees only its own queue, not requests
+// waiting for an ensemble or inside a backend such as vLLM.
 type ModelMetrics struct {
-	Pending int64          // requests that wait in Triton's queue; -1 if not told (before Triton 23.09)
-	Queued  regions.Micros // total time that requests have waited there
-	Served  int64          // requests that succeeded, over which Queued adds up
+	Pending int64          // requests in Triton's queue; -1 if not reported (before Triton 23.09)
+	Queued  regions.Micros // cumulative time spent in that queue
+	Served  int64          // successful requests, which Queued is summed over
 	Failed  int64          // requests that failed, for whatever reason
-	// Batch, KV and Tokens are nil for a model whose backend does not tell.
+	// Batch, KV and Tokens are nil if the backend does not report them.
 	Batch  *Batch
 	KV     *KVCache
 	Tokens *Tokens
 }
 
-// Batch is what the TensorRT-LLM backend says of its in-flight batching: a request
-// waits, is scheduled with its context phase first, and is active from its arrival
-// to its end. Each is -1 if not told.
+// Batch holds TensorRT-LLM's in-flight batching gauges. A request waits and is
+// then scheduled, starting with its context phase. It is active from arrival to
+// completion. Fields are -1 if not reported.
 type Batch struct {
 	Waiting, Active, Scheduled, Context int64
-	Max                                 int64 // the most requests that it takes into a batch
+	Max                                 int64 // maximum batch size
 }
 
-// KVCache is what the TensorRT-LLM backend says of its KV cache, in blocks.
+// KVCache holds TensorRT-LLM's KV cache gauges, in blocks.
 type KVCache struct {
 	Used, Max int64
 	PerBlock  int64   // tokens in a block
-	Fraction  float64 // in use, from 0 to 1, by the backend's own count; -1 if not told
+	Fraction  float64 // reported utilization from 0 to 1; -1 if not reported
 }
 
-// Full is how full the cache is; false if the page does not say. Used and Max go
-// first, since of two versions they add up and the fractions don't.
+// Full returns the cache utilization, or false if unknown. It prefers Used/Max
+// to Fraction, because only counts can be summed over model versions.
 func (k *KVCache) Full() (regions.Permille, bool) {
 	switch {
 	case k == nil:
@@ -72,8 +71,8 @@ func (k *KVCache) Full() (regions.Permille, bool) {
 	}
 }
 
-// Tokens are the counters of the vLLM backend, which it has if the model's
-// parameter REPORT_CUSTOM_METRICS is true.
+// Tokens holds the vLLM backend's counters, exported if the model parameter
+// REPORT_CUSTOM_METRICS is true.
 type Tokens struct {
 	Prompt, Generated int64
 	// TTFT and PerToken are total times, over FirstTokens and LaterTokens.
@@ -81,9 +80,9 @@ type Tokens struct {
 	FirstTokens, LaterTokens int64
 }
 
-// Wait is how long the requests that succeeded between two pages of one server
-// had waited in Triton's queue, on average; false if none did, or if the server
-// began to count anew.
+// Wait returns the mean time in Triton's queue of the requests that succeeded
+// between two scrapes. It returns false if there were none or the counters were
+// reset.
 func (m ModelMetrics) Wait(before ModelMetrics) (regions.Micros, bool) {
 	served, queued := m.Served-before.Served, m.Queued-before.Queued
 	if served <= 0 || queued < 0 {
@@ -93,13 +92,12 @@ func (m ModelMetrics) Wait(before ModelMetrics) (regions.Micros, bool) {
 }
 
 const (
-	// maxPage bounds a metrics page in bytes. Triton writes some 2 KB per model, so
-	// that it holds 500 of them; a GPU serves a dozen at most.
+	// maxPage limits a metrics page's size in bytes. At about 2 KB per model it
+	// fits 500 models; a GPU serves a dozen at most.
 	maxPage = 1 << 20
 
-	// maxSeries bounds the series that are read: 7 for each model and version, and
-	// 9 more with TensorRT-LLM. It holds two versions of 128 models; more means that
-	// something counts wild.
+	// maxSeries limits the series parsed. At 7 per model version, plus 9 with
+	// TensorRT-LLM, it fits two versions of 128 models.
 	maxSeries = 4096
 
 	// maxValue bounds a value, so that no sum of maxSeries overflows: 35 years in
@@ -107,18 +105,18 @@ const (
 	maxValue = 1 << 50
 )
 
-// Metrics asks the metrics server at an address, which is a port of its own. An
-// answer other than 200 is a [*StatusError].
+// Metrics scrapes Triton's metrics port. A status other than 200 yields a
+// [*StatusError].
 func (c *Client) Metrics(ctx context.Context, at netip.AddrPort) (Metrics, error) {
 	got, err := c.exchange(ctx, at, call{method: http.MethodGet, path: "/metrics"})
 	switch {
 	case err != nil:
 	case got.status != http.StatusOK:
-		err = got.refusal()
-	case got.cut:
+		err = got.statusError()
+	case got.truncated:
 		err = fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
 	case len(got.body) == 0:
-		// What Triton's metrics server answers to any path but its own.
+		// Triton's metrics server returns an empty 200 for unknown paths.
 		err = errors.New("the response is empty; check that this is Triton's metrics port")
 	}
 	if err != nil {
@@ -131,9 +129,9 @@ func (c *Client) Metrics(ctx context.Context, at netip.AddrPort) (Metrics, error
 	return m, nil
 }
 
-// DecodeMetrics reads a metrics page in the Prometheus text format. Metrics that
-// are not for us are skipped unread, since backends write what they like; one that
-// is, but can't be read, spoils the page: half a sum would be believed.
+// DecodeMetrics parses the Prometheus text format. Unused metrics are skipped
+// unparsed, since backends may emit anything. A malformed metric that is used
+// fails the whole page, because a partial sum would be misleading.
 func DecodeMetrics(page []byte) (Metrics, error) {
 	wanted, err := wantedLines(page)
 	if err != nil {
@@ -162,14 +160,14 @@ func DecodeMetrics(page []byte) (Metrics, error) {
 	return m, nil
 }
 
-// wantedLines are the lines of a page that hold metrics for us. The lines that say
-// their types are left out too: what each is, is known.
+// wantedLines returns the sample lines of the metrics that are used. TYPE lines
+// are dropped, since the types are known.
 func wantedLines(page []byte) ([]byte, error) {
 	if len(page) > maxPage {
 		return nil, fmt.Errorf("the metrics page has %d bytes, more than %d", len(page), maxPage)
 	}
 	if len(page) > 0 && page[len(page)-1] != '\n' {
-		return nil, errors.New("the metrics page is truncated in the middle of a line") // within a number, perhaps
+		return nil, errors.New("the metrics page is truncated in the middle of a line") // the last value may be cut short
 	}
 	var out []byte
 	n := 0

@@ -10,8 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// ModelState is the state of one version of a model in a repository, in
-// Triton's words.
+// ModelState is Triton's state of one model version in a repository.
 type ModelState string
 
 // The states of a model version, from Triton's model repository extension of
@@ -32,15 +31,15 @@ type IndexEntry struct {
 	Reason  string            `json:"reason"`  // why it is unavailable, such as "unloaded"
 }
 
-// Index lists what the repository of the server at an address holds, loaded or
-// not, in the server's order. An answer other than 200 is a [*StatusError].
+// Index lists the models in a server's repository, loaded or not, in the
+// server's order. A status other than 200 yields a [*StatusError].
 func (c *Client) Index(ctx context.Context, at netip.AddrPort) ([]IndexEntry, error) {
 	got, err := c.exchange(ctx, at, call{method: http.MethodPost, path: "/v2/repository/index", body: "{}"})
 	switch {
 	case err != nil:
 	case got.status != http.StatusOK:
-		err = got.refusal()
-	case got.cut:
+		err = got.statusError()
+	case got.truncated:
 		err = fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
 	}
 	if err != nil {
@@ -53,8 +52,8 @@ func (c *Client) Index(ctx context.Context, at netip.AddrPort) ([]IndexEntry, er
 	return entries, nil
 }
 
-// decodeIndex reads a repository index. A member that is not known is skipped,
-// since Triton adds some between releases; an entry without a name is refused.
+// decodeIndex parses a repository index. It ignores unknown fields, which
+// Triton adds between releases, and rejects entries without a name.
 func decodeIndex(body []byte) ([]IndexEntry, error) {
 	var entries []IndexEntry
 	if err := json.Unmarshal(body, &entries); err != nil {

@@ -8,8 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// The metrics that are read: those of Triton as core/metrics.cc names them, and
-// those that its TensorRT-LLM and vLLM backends add.
+// Metric names from Triton's core/metrics.cc and its TensorRT-LLM backend.
 const (
 	metricGPU         = "nv_gpu_utilization"
 	metricMemoryUsed  = "nv_gpu_memory_used_bytes"
@@ -18,7 +17,8 @@ const (
 	metricKV          = "nv_trt_llm_kv_cache_block_metrics"
 )
 
-// counters are the metrics of a model that are sums.
+// counters maps each summed per-model metric to the function that accumulates
+// it.
 var counters = map[string]func(*ModelMetrics, float64){
 	"nv_inference_pending_request_count": func(m *ModelMetrics, v float64) { m.Pending = max(m.Pending, 0) + int64(v) },
 	"nv_inference_queue_duration_us":     func(m *ModelMetrics, v float64) { m.Queued += regions.Micros(v) },
@@ -33,7 +33,7 @@ var counters = map[string]func(*ModelMetrics, float64){
 	"vllm:time_per_output_token_seconds_count": func(m *ModelMetrics, v float64) { m.tokens().LaterTokens += int64(v) },
 }
 
-// micros converts seconds, of which a page can claim more than there are.
+// micros converts seconds to microseconds, capping implausible values.
 func micros(seconds float64) regions.Micros {
 	return regions.Micros(min(seconds*1e6, maxValue))
 }
@@ -48,22 +48,22 @@ func known(name string) bool {
 	}
 }
 
-// add takes in one sample.
+// add accumulates one sample.
 func (m *Metrics) add(s *model.Sample) error {
 	metric, value := string(s.Metric[model.MetricNameLabel]), float64(s.Value)
 	if metric == metricGPU {
-		// A driver that can't tell writes something huge, or not a number.
+		// A driver without utilization data reports a huge value or NaN.
 		if value >= 0 && value <= 1 {
 			m.GPUs++
 			m.Utilization += value
 		}
 		return nil
 	}
-	fine := value >= 0 && value <= maxValue // not a number, it is neither
+	fine := value >= 0 && value <= maxValue // false for NaN
 	switch metric {
 	case metricMemoryUsed, metricMemoryTotal:
 		if fine {
-			m.memory(metric, int64(value))
+			m.addMemory(metric, int64(value))
 		}
 		return nil
 	}
@@ -72,7 +72,7 @@ func (m *Metrics) add(s *model.Sample) error {
 		return fmt.Errorf("%s has no model label", metric)
 	}
 	if metric == metricKV && s.Metric["kv_cache_block_type"] == "fraction" && !(value >= 0 && value <= 1) {
-		return nil // of a cache without blocks, by a division by 0
+		return nil // the backend divides by zero for a cache without blocks
 	}
 	if !fine {
 		return fmt.Errorf("%s of model %q is %v, which is out of range", metric, string(name), value)
@@ -83,9 +83,9 @@ func (m *Metrics) add(s *model.Sample) error {
 	}
 	switch metric {
 	case metricBatch:
-		of.batch(string(s.Metric["request_type"]), int64(value))
+		of.addBatch(string(s.Metric["request_type"]), int64(value))
 	case metricKV:
-		of.cache(string(s.Metric["kv_cache_block_type"]), value)
+		of.addCache(string(s.Metric["kv_cache_block_type"]), value)
 	default:
 		counters[metric](&of, value)
 	}
@@ -93,8 +93,8 @@ func (m *Metrics) add(s *model.Sample) error {
 	return nil
 }
 
-// memory takes in what a GPU says of its memory.
-func (m *Metrics) memory(metric string, bytes int64) {
+// addMemory accumulates a GPU memory gauge.
+func (m *Metrics) addMemory(metric string, bytes int64) {
 	if metric == metricMemoryUsed {
 		m.MemoryUsed += bytes
 	} else {
@@ -102,8 +102,8 @@ func (m *Metrics) memory(metric string, bytes int64) {
 	}
 }
 
-// batch takes in one of the gauges of in-flight batching.
-func (m *ModelMetrics) batch(kind string, n int64) {
+// addBatch accumulates an in-flight batching gauge.
+func (m *ModelMetrics) addBatch(kind string, n int64) {
 	if m.Batch == nil {
 		m.Batch = &Batch{Waiting: -1, Active: -1, Scheduled: -1, Context: -1, Max: -1}
 	}
@@ -116,8 +116,8 @@ func (m *ModelMetrics) batch(kind string, n int64) {
 	}
 }
 
-// cache takes in one of the gauges of a KV cache.
-func (m *ModelMetrics) cache(kind string, value float64) {
+// addCache accumulates a KV cache gauge.
+func (m *ModelMetrics) addCache(kind string, value float64) {
 	if m.KV == nil {
 		m.KV = &KVCache{Fraction: -1}
 	}

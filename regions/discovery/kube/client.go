@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// namespaceFile is where a pod finds the namespace that it is in.
+// namespaceFile holds the namespace of the current Kubernetes pod.
 const namespaceFile = "/var/run/secrets/kubernetes.io/serviceaccount/namespace"
 
 // client lists and watches the EndpointSlices of a namespace.
@@ -28,8 +28,8 @@ type client struct {
 	namespace string
 }
 
-// inCluster makes the client of a pod, by its ServiceAccount. The token is read again
-// as the kubelet renews it.
+// inCluster returns a client that uses the pod's ServiceAccount. It rereads the
+// token as the kubelet rotates it.
 func inCluster(namespace string) (*client, error) {
 	config, err := rest.InClusterConfig()
 	switch {
@@ -49,11 +49,11 @@ func inCluster(namespace string) (*client, error) {
 	return newClient(config, namespace)
 }
 
-// newClient makes a client that knows one group of the API, and waits and repeats
-// only as its caller does.
+// newClient returns a client for the discovery.k8s.io API group. Rate limiting
+// and retries are left to the caller.
 func newClient(config *rest.Config, namespace string) (*client, error) {
 	scheme := runtime.NewScheme()
-	metav1.AddToGroupVersion(scheme, schema.GroupVersion{Version: "v1"}) // the server's refusals
+	metav1.AddToGroupVersion(scheme, schema.GroupVersion{Version: "v1"}) // to decode Status errors
 	if err := discoveryv1.AddToScheme(scheme); err != nil {
 		return nil, err
 	}
@@ -78,24 +78,24 @@ func newClient(config *rest.Config, namespace string) (*client, error) {
 
 func (c *client) close() { c.http.CloseIdleConnections() }
 
-// slices is the request for those of a Service.
+// slices builds a request for a Service's EndpointSlices.
 func (c *client) slices(service string) *rest.Request {
 	return c.rest.Get().MaxRetries(0).Namespace(c.namespace).Resource("endpointslices").Param("labelSelector", discoveryv1.LabelServiceName+"="+service)
 }
 
-// list asks for all of them, as they are now: without a version the API server does
-// not answer from a past that it remembers.
+// list fetches a Service's EndpointSlices. Omitting resourceVersion prevents a
+// stale response from the API server's cache.
 func (c *client) list(ctx context.Context, service string) (*discoveryv1.EndpointSliceList, error) {
 	list := new(discoveryv1.EndpointSliceList)
 	return list, c.slices(service).Do(ctx).Into(list)
 }
 
-// watch asks for all changes since a version, until ctx is done.
+// watch streams the changes after a resource version until ctx is canceled.
 func (c *client) watch(ctx context.Context, service, version string) (watch.Interface, error) {
 	return c.slices(service).Param("watch", "true").Param("allowWatchBookmarks", "true").Param("resourceVersion", version).Watch(ctx)
 }
 
-// explain says what to do about an error.
+// explain adds guidance to authentication and authorization errors.
 func (c *client) explain(err error) error {
 	switch {
 	case apierrors.IsForbidden(err):

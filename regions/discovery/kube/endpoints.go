@@ -14,24 +14,23 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
 
-// sight is a pod as an endpoint of some slice shows it.
-type sight struct {
+// podEndpoint is a pod as described by one endpoint of one slice.
+type podEndpoint struct {
 	pod   regions.Pod
 	v6    bool
 	ready bool
 }
 
-// read makes a Service's pods of its slices, which come in a fixed order. left says
-// what was left out and why, each reason once.
+// read converts sorted slices to pods. left lists the distinct reasons for
+// ignoring endpoints.
 //
-// An endpoint may be in two slices while the controller moves it, and has one in each
-// family: those are one pod, known by its UID. Slices are read independently, so that
-// two pods at one address can show for a moment, an old one that ends and the new one
-// that was given its address: the one that goes on stays.
+// Endpoints are merged by UID, because a pod appears once per address family,
+// and twice while the controller moves it between slices. A terminating pod can
+// also briefly share its address with a new pod; the new one wins.
 func (o *Options) read(all []*discoveryv1.EndpointSlice) (pods []regions.Pod, left string) {
-	seen := map[string]sight{}
+	seen := map[string]podEndpoint{}
 	var reasons []string
-	leave := func(format string, args ...any) {
+	ignore := func(format string, args ...any) {
 		if why := fmt.Sprintf(format, args...); !slices.Contains(reasons, why) {
 			reasons = append(reasons, why)
 		}
@@ -42,14 +41,14 @@ func (o *Options) read(all []*discoveryv1.EndpointSlice) (pods []regions.Pod, le
 		}
 		if o.port(o.Ports.HTTP, slice) == 0 && o.port(o.Ports.OpenAI, slice) == 0 {
 			if len(slice.Endpoints) > 0 {
-				leave("the service has no port named %s for HTTP, only %s", o.Ports.HTTP.Name, names(slice.Ports))
+				ignore("the service has no port named %s for HTTP, only %s", o.Ports.HTTP.Name, names(slice.Ports))
 			}
 			continue
 		}
 		for i := range slice.Endpoints {
 			key, s, err := o.endpoint(slice, &slice.Endpoints[i])
 			if err != nil {
-				leave("%v", err)
+				ignore("%v", err)
 				continue
 			}
 			if old, twice := seen[key]; twice {
@@ -60,14 +59,14 @@ func (o *Options) read(all []*discoveryv1.EndpointSlice) (pods []regions.Pod, le
 	}
 	pods = unique(seen)
 	if n := len(pods) - discovery.MaxPods; n > 0 {
-		leave("%d pods over the limit of %d per source", n, discovery.MaxPods)
+		ignore("%d pods over the limit of %d per source", n, discovery.MaxPods)
 		pods = pods[:discovery.MaxPods]
 	}
 	return pods, strings.Join(reasons, "; ")
 }
 
-// wants reports whether a slice's addresses are of use. Names are not: what is at a
-// name may change unseen.
+// wants reports whether slices of an address type are used. FQDN slices are
+// not, because the addresses behind a name can change unnoticed.
 func (o *Options) wants(t discoveryv1.AddressType) bool {
 	switch t {
 	case discoveryv1.AddressTypeIPv4:
@@ -79,8 +78,8 @@ func (o *Options) wants(t discoveryv1.AddressType) bool {
 	}
 }
 
-// port is the number of a port, 0 if the slice does not have it. A Service with a
-// single port may leave it without a name: it is the HTTP port.
+// port returns the number of a port, or 0 if the slice lacks it. A single
+// unnamed port is taken as the HTTP port.
 func (o *Options) port(want Port, slice *discoveryv1.EndpointSlice) uint16 {
 	if want.Number != 0 || want.Name == "" {
 		return want.Number
@@ -108,7 +107,7 @@ func names(ports []discoveryv1.EndpointPort) string {
 	return strings.Join(out, ", ")
 }
 
-// value is what a field says, or what it means to leave it out.
+// value returns *p, or otherwise if p is nil.
 func value[T any](p *T, otherwise T) T {
 	if p == nil {
 		return otherwise
@@ -116,12 +115,12 @@ func value[T any](p *T, otherwise T) T {
 	return *p
 }
 
-// endpoint reads one endpoint and the key by which it is known in other slices.
-func (o *Options) endpoint(slice *discoveryv1.EndpointSlice, e *discoveryv1.Endpoint) (key string, s sight, err error) {
+// endpoint converts one endpoint. key identifies the same pod across slices.
+func (o *Options) endpoint(slice *discoveryv1.EndpointSlice, e *discoveryv1.Endpoint) (key string, s podEndpoint, err error) {
 	if len(e.Addresses) == 0 {
 		return "", s, fmt.Errorf("an endpoint of %s has no address", slice.Name)
 	}
-	// Of several addresses the first is meant; there are no others any more.
+	// Kubernetes gives meaning only to the first address.
 	addr, err := netip.ParseAddr(e.Addresses[0])
 	if err != nil || addr.Is4() != (slice.AddressType == discoveryv1.AddressTypeIPv4) {
 		return "", s, fmt.Errorf("address %q in %s is not valid for the slice's address type", e.Addresses[0], slice.Name)
@@ -144,12 +143,13 @@ func (o *Options) endpoint(slice *discoveryv1.EndpointSlice, e *discoveryv1.Endp
 	}
 	c := e.Conditions
 	p.Terminating = value(c.Terminating, false)
-	return key, sight{pod: p, v6: addr.Is6(), ready: value(c.Ready, true)}, nil
+	return key, podEndpoint{pod: p, v6: addr.Is6(), ready: value(c.Ready, true)}, nil
 }
 
-// merge is one pod of two sights of it. Slices are not renewed together: a pod that
-// has begun to end never stops to, and one that was ready a moment ago may be tried.
-func merge(a, b sight) sight {
+// merge combines two endpoints of one pod, whose slices may be updated at
+// different times. The pod is terminating if either is, since termination is
+// irreversible, and ready if either is.
+func merge(a, b podEndpoint) podEndpoint {
 	out := a
 	if a.v6 && !b.v6 {
 		out = b
@@ -159,10 +159,10 @@ func merge(a, b sight) sight {
 	return out
 }
 
-// unique are the pods in the order of their IDs, one at each ID and address: the one
-// that takes requests if there is one, and the ready one of those.
-func unique(seen map[string]sight) []regions.Pod {
-	rank := func(s sight) int {
+// unique returns one pod per ID and address, sorted by ID. It prefers pods that
+// are not terminating, then those that are ready.
+func unique(seen map[string]podEndpoint) []regions.Pod {
+	rank := func(s podEndpoint) int {
 		n := 0
 		if s.pod.Terminating {
 			n += 2

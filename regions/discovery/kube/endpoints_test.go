@@ -229,7 +229,7 @@ func TestReadWhatever(t *testing.T) {
 			t.Fatalf("not in order: %s", show(pods))
 		}
 		again, _ := o.read(all)
-		if !slices.EqualFunc(again, pods, same) {
+		if !slices.EqualFunc(again, pods, equalPod) {
 			t.Fatalf("%s, then %s of the same", show(pods), show(again))
 		}
 		for _, s := range all {

@@ -1,7 +1,7 @@
-// Package kube finds the pods behind a Service of Kubernetes by its EndpointSlices,
-// which say at once when a pod comes, goes or begins to end. It asks the API server
-// by client-go's REST client alone: a list and a watch need no more, and a reflector
-// would never look at the whole again by itself.
+// Package kube discovers the pods of a Kubernetes Service from its
+// EndpointSlices, which show at once when a pod is added, terminating or
+// removed. It uses client-go's REST client directly: list and watch need no
+// more, and a reflector would not relist periodically.
 package kube
 
 import (
@@ -27,70 +27,68 @@ import (
 )
 
 const (
-	// relistEvery is how often everything is listed anew and compared, give or take a
-	// tenth so that agents take turns. A watch can be cut without a word, or miss an
-	// event; five minutes bound that, and a list of one Service's slices is 10 kB.
+	// relistEvery is the interval between full lists, with 10% jitter. It bounds
+	// the effect of a watch that stalls silently or misses an event. One
+	// Service's list is about 10 kB.
 	relistEvery = 5 * time.Minute
 
-	// listTime bounds one list. An API server that is busy answers within its own
-	// limit of a minute; who has no answer in half of that asks again elsewhere.
-	listTime = 30 * time.Second
+	// listTimeout bounds one list. It is half the API server's own limit, so
+	// that a retry can reach a less busy server.
+	listTimeout = 30 * time.Second
 
-	// firstWait and mostWait bound the waits after a failure, which double: an API
-	// server that restarts is back within seconds, and the agents of a large fleet must
-	// not keep it down.
-	firstWait = time.Second
-	mostWait  = 30 * time.Second
+	// minBackoff and maxBackoff bound the exponential backoff after failures. A
+	// restarted API server is back within seconds, but a large fleet must not
+	// overload it.
+	minBackoff = time.Second
+	maxBackoff = 30 * time.Second
 
-	// shortWatch is how long a watch must last to count as one. Shorter ones are waited
-	// after as if they had failed.
+	// shortWatch is the duration below which an ended watch triggers backoff
+	// like a failure.
 	shortWatch = 5 * time.Second
 )
 
-// Options are what a [Source] is made from. Start with [DefaultOptions].
+// Options configure a [Source]. Start with [DefaultOptions].
 type Options struct {
-	// Service is the Service's name, and Namespace where it is; empty is where this
-	// pod is.
+	// Service and Namespace identify the Service. Namespace defaults to the
+	// agent's own.
 	Service, Namespace string
-	// Family is the one family that is used, "ip4" or "ip6". Empty takes a pod's IPv4
-	// address, and IPv6 if it has no other.
+	// Family restricts addresses to "ip4" or "ip6". Empty prefers IPv4 and falls
+	// back to IPv6.
 	Family string
 	Ports  Ports
-	// Models are what each pod may serve.
+	// Models lists the models that each pod may serve.
 	Models []regions.PodModel
 
-	connect func(namespace string) (*client, error) // for tests; nil is the cluster's
+	connect func(namespace string) (*client, error) // for tests; nil means inCluster
 }
 
-// Ports are those of a pod's frontends and metrics.
+// Ports selects the pods' protocol and metrics ports.
 type Ports struct{ HTTP, GRPC, OpenAI, Metrics Port }
 
-// Port is a port by its number, or by its name in the Service if the number is 0. A
-// name that the Service does not have is not offered.
+// Port selects a port by number or, if Number is 0, by its name in the Service.
+// If the Service lacks that name, the protocol is not used.
 type Port struct {
 	Name   string
 	Number uint16
 }
 
-// DefaultOptions are those of a Service whose ports are named for what they are.
+// DefaultOptions uses the ports named http, grpc, openai and metrics.
 func DefaultOptions(service string) Options {
 	return Options{Service: service, Ports: Ports{Port{Name: "http"}, Port{Name: "grpc"}, Port{Name: "openai"}, Port{Name: "metrics"}}}
 }
 
-// Source is a [discovery.Source] of the pods behind a Service. A pod's ID is its
-// namespace and name, so that every agent of a region, and the next run of this one,
-// knows it by the same ID.
+// Source is a [discovery.Source] for the pods of a Service. A pod's ID is
+// namespace/name, which is the same across agents and restarts.
 //
-// A pod that is ending is reported as such for as long as the slices have it. One
-// that is not ready is reported like one that is: the agents probe the models
-// themselves, sooner than the kubelet, and a kubelet or a node that does not report
-// must not take away pods that serve.
+// A terminating pod is reported as such until it leaves the slices. Kubernetes
+// readiness is ignored: agents probe each model faster than the kubelet does,
+// and an unresponsive kubelet or node must not remove working pods.
 type Source struct {
 	*discovery.Journal
 	opts Options
 }
 
-// New makes a source. It asks nothing yet.
+// New validates o and returns a source. It does not contact the API server.
 func New(o Options) (*Source, error) {
 	name := o.Service
 	if o.Namespace != "" {
@@ -107,8 +105,8 @@ func New(o Options) (*Source, error) {
 	case o.Ports.HTTP == Port{}:
 		return fail("the HTTP port needs a name or a number")
 	}
-	// Any pod of the source shows whether numbers and models make sense. Ports by name
-	// are whatever they are.
+	// Validate port numbers and models on a sample pod, with placeholders for
+	// named ports.
 	at := func(p Port, other uint16) netip.AddrPort {
 		return netip.AddrPortFrom(netip.MustParseAddr("192.0.2.1"), cmp.Or(p.Number, other))
 	}
@@ -122,33 +120,33 @@ func New(o Options) (*Source, error) {
 	return &Source{discovery.NewJournal(name), o}, nil
 }
 
-// bridge makes client-go log where this program does. Its logger is the process's, so
-// that the first source's stays.
-var bridge sync.Once
+// klogOnce redirects client-go's logs. Its logger is global, so the first
+// source sets it.
+var klogOnce sync.Once
 
 // Report gives the source a logger and metrics. Call it before Run.
 func (s *Source) Report(log *slog.Logger, m *discovery.Metrics) {
 	s.Journal.Report(log, m)
-	bridge.Do(func() { klog.SetSlogLogger(log.With("component", "discovery", "library", "client-go")) })
+	klogOnce.Do(func() { klog.SetSlogLogger(log.With("component", "discovery", "library", "client-go")) })
 }
 
-// run is what one run of a source knows.
+// run holds the state of one call to [Source.Run].
 type run struct {
 	*Source
-	client  *client
-	emit    func([]regions.Pod)
-	slices  map[string]*discoveryv1.EndpointSlice // by name
-	listed  bool
-	whole   bool // the watch seemed to be well until it was time to list
-	begun   bool
-	emitted []regions.Pod
-	left    string // what was said about endpoints that are left out
+	client       *client
+	emit         func([]regions.Pod)
+	slices       map[string]*discoveryv1.EndpointSlice // by name
+	listed       bool
+	watchHealthy bool // the watch ran without error until the scheduled relist
+	begun        bool
+	emitted      []regions.Pod
+	ignored      string // last logged reasons for ignoring endpoints
 }
 
-// Run lists the Service's slices and watches them until ctx is done, and then returns
-// nil. It emits nothing before the first list, nothing while the pods stay as they
-// were, and no empty set but by a list's word. The error is that this process is in no
-// cluster.
+// Run lists and watches the Service's slices, and emits the pod set after the
+// first list and on every change. It emits an empty set only after a list
+// confirms it. It returns nil when ctx is canceled, or an error if there is no
+// in-cluster configuration.
 func (s *Source) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	defer s.End()
 	c, err := s.opts.connect(s.opts.Namespace)
@@ -159,7 +157,7 @@ func (s *Source) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	r := &run{Source: s, client: c, emit: emit}
 	for failures := 0; ; {
 		began := time.Now()
-		err := r.cycle(ctx)
+		err := r.listAndWatch(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -169,7 +167,7 @@ func (s *Source) Run(ctx context.Context, emit func([]regions.Pod)) error {
 				continue
 			}
 		}
-		wait := time.NewTimer(pause(failures, err))
+		wait := time.NewTimer(backoff(failures, err))
 		failures++
 		select {
 		case <-ctx.Done():
@@ -180,47 +178,48 @@ func (s *Source) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	}
 }
 
-// pause is how long to wait after failures in a row, or as long as the server asks.
-func pause(failures int, err error) time.Duration {
-	wait := min(firstWait<<min(failures, 10), mostWait)
+// backoff returns the delay after consecutive failures, honoring the server's
+// Retry-After.
+func backoff(failures int, err error) time.Duration {
+	wait := min(minBackoff<<min(failures, 10), maxBackoff)
 	wait = wait/2 + rand.N(wait/2+1)
 	if seconds, ok := apierrors.SuggestsClientDelay(err); ok {
-		wait = max(wait, min(time.Duration(seconds)*time.Second, 2*mostWait))
+		wait = max(wait, min(time.Duration(seconds)*time.Second, 2*maxBackoff))
 	}
 	return wait
 }
 
-// cycle lists, and watches from there on until it is time to list again, the watch
-// ends, or the list has to confirm something.
-func (r *run) cycle(ctx context.Context) error {
+// listAndWatch lists, then watches until a relist is due, the watch ends or the
+// set becomes empty.
+func (r *run) listAndWatch(ctx context.Context) error {
 	version, err := r.list(ctx)
 	if err != nil {
-		return r.failed(ctx, err)
+		return r.recordFailure(ctx, err)
 	}
 	within, cancel := context.WithTimeout(ctx, relistEvery-relistEvery/10+rand.N(relistEvery/5))
 	defer cancel()
 	w, err := r.client.watch(within, r.opts.Service, version)
 	if err != nil {
-		return r.failed(ctx, err)
+		return r.recordFailure(ctx, err)
 	}
 	defer w.Stop()
 	r.Away(nil)
 	return r.follow(within, w)
 }
 
-// failed notes that the API server did not list or watch.
-func (r *run) failed(ctx context.Context, err error) error {
-	r.whole = false
+// recordFailure marks the source unavailable and returns err.
+func (r *run) recordFailure(ctx context.Context, err error) error {
+	r.watchHealthy = false
 	if ctx.Err() == nil {
 		r.Away(r.client.explain(err))
 	}
 	return err
 }
 
-// list takes the whole set from the API server and notes what the watch before had
-// not told, if it had gone on until now.
+// list replaces all slices. If the previous watch appeared healthy, it counts
+// the changes that the watch missed.
 func (r *run) list(ctx context.Context) (version string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, listTime)
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	list, err := r.client.list(ctx, r.opts.Service)
 	if err != nil {
@@ -230,18 +229,18 @@ func (r *run) list(ctx context.Context) (version string, err error) {
 	for i := range list.Items {
 		now[list.Items[i].Name] = &list.Items[i]
 	}
-	if r.listed && r.whole {
+	if r.listed && r.watchHealthy {
 		r.Healed(differences(r.slices, now))
 	}
 	if len(now) == 0 && (!r.listed || len(r.slices) > 0) {
 		r.Log().Warn("the service has no EndpointSlice; check its name and namespace", "label", discoveryv1.LabelServiceName, "service", r.opts.Service, "namespace", r.client.namespace)
 	}
 	r.slices, r.listed = now, true
-	r.tell(r.pods())
+	r.emitIfChanged(r.pods())
 	return list.ResourceVersion, nil
 }
 
-// differences counts the slices that are in one of two sets only, or not the same.
+// differences counts the slices added, removed or changed between a and b.
 func differences(a, b map[string]*discoveryv1.EndpointSlice) int {
 	n := 0
 	for name, x := range a {
@@ -257,14 +256,14 @@ func differences(a, b map[string]*discoveryv1.EndpointSlice) int {
 	return n
 }
 
-// follow takes the events of a watch, until it is time to list, the watch ends, or a
-// list has to confirm what it told.
+// follow applies watch events until ctx is done, the watch ends or the set
+// becomes empty.
 func (r *run) follow(ctx context.Context, w watch.Interface) error {
-	r.whole = false
+	r.watchHealthy = false
 	for {
 		select {
 		case <-ctx.Done():
-			r.whole = true
+			r.watchHealthy = true
 			return nil
 		case e, ok := <-w.ResultChan():
 			if !ok {
@@ -276,41 +275,41 @@ func (r *run) follow(ctx context.Context, w watch.Interface) error {
 				return err
 			}
 			if slice, ok := e.Object.(*discoveryv1.EndpointSlice); ok {
-				r.take(e.Type, slice)
+				r.applyEvent(e.Type, slice)
 			}
 			pods := r.pods()
 			if len(pods) == 0 && len(r.emitted) > 0 {
-				return nil // that there are none is a list's to say
+				return nil // confirm an empty set with a list
 			}
-			r.tell(pods)
+			r.emitIfChanged(pods)
 		}
 	}
 }
 
-func (r *run) take(t watch.EventType, slice *discoveryv1.EndpointSlice) {
+func (r *run) applyEvent(t watch.EventType, slice *discoveryv1.EndpointSlice) {
 	switch t {
 	case watch.Added, watch.Modified:
 		r.slices[slice.Name] = slice
 	case watch.Deleted:
 		delete(r.slices, slice.Name)
-	default: // bookmarks have nothing to tell
+	default: // bookmarks carry no changes
 	}
 }
 
-// pods are those of the slices, and the log says what of them is left out.
+// pods converts the slices to pods and logs why any endpoints are ignored.
 func (r *run) pods() []regions.Pod {
 	all := slices.SortedFunc(maps.Values(r.slices), func(a, b *discoveryv1.EndpointSlice) int { return cmp.Compare(a.Name, b.Name) })
 	pods, left := r.opts.read(all)
-	if left != r.left && left != "" {
+	if left != r.ignored && left != "" {
 		r.Log().Warn("ignoring unusable endpoints", "why", left)
 	}
-	r.left = left
+	r.ignored = left
 	return pods
 }
 
-// tell emits a set that differs from the one before.
-func (r *run) tell(pods []regions.Pod) {
-	if r.begun && slices.EqualFunc(pods, r.emitted, same) {
+// emitIfChanged emits pods unless they equal the previous set.
+func (r *run) emitIfChanged(pods []regions.Pod) {
+	if r.begun && slices.EqualFunc(pods, r.emitted, equalPod) {
 		return
 	}
 	r.begun, r.emitted = true, pods
@@ -322,7 +321,7 @@ func (r *run) tell(pods []regions.Pod) {
 	r.emit(out)
 }
 
-// same leaves the models out, which are those of the source.
-func same(a, b regions.Pod) bool {
+// equalPod ignores Models, which is the same for all pods of a source.
+func equalPod(a, b regions.Pod) bool {
 	return a.ID == b.ID && a.HTTP == b.HTTP && a.GRPC == b.GRPC && a.OpenAI == b.OpenAI && a.Metrics == b.Metrics && a.Terminating == b.Terminating
 }

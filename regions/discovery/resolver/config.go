@@ -10,7 +10,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// What resolv.conf(5) says where the file does not, and the bounds that it sets.
+// Defaults and limits from resolv.conf(5).
 const (
 	defaultTimeout  = 5 * time.Second
 	maxTimeout      = 30 * time.Second
@@ -20,18 +20,18 @@ const (
 	maxServers      = 3
 )
 
-// config is what resolv.conf says.
+// config is a parsed resolv.conf.
 type config struct {
 	servers  []string // IP:port
-	search   []string // complete names of domains
+	search   []string // fully qualified search domains
 	ndots    int
-	timeout  time.Duration // of one question to one server
+	timeout  time.Duration // per query and server
 	attempts int           // rounds through the servers
 	tcp      bool
 }
 
-// readConfig reads resolv.conf. Without the file the server is this machine, as
-// the manual has it.
+// readConfig reads resolv.conf. If the file is missing, the server is
+// localhost, as resolv.conf(5) specifies.
 func readConfig(path string) config {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -40,7 +40,7 @@ func readConfig(path string) config {
 	return parseConfig(string(text))
 }
 
-// parseConfig never fails: lines that it does not know are those of others.
+// parseConfig parses resolv.conf and ignores unknown lines.
 func parseConfig(text string) config {
 	c := config{ndots: 1, timeout: defaultTimeout, attempts: defaultAttempts}
 	for line := range strings.Lines(text) {
@@ -94,7 +94,7 @@ func (c *config) option(text string) {
 	}
 }
 
-// candidates are the complete names by which a name is looked up, in order.
+// candidates returns the fully qualified names to try for name, in order.
 func (c *config) candidates(name string) []string {
 	if dns.IsFqdn(name) {
 		return []string{name}
@@ -112,14 +112,15 @@ func (c *config) candidates(name string) []string {
 	return append(out, whole)
 }
 
-// isName reports whether a text can be a name. Escapes are for names that no pod has.
+// isName reports whether text is a domain name without escapes, which pod names
+// never need.
 func isName(text string) bool {
 	_, ok := dns.IsDomainName(text)
 	return ok && !strings.Contains(text, `\`)
 }
 
-// maxName is the longest name in text, with the dot at its end (RFC 1035, section
-// 3.1: 255 bytes on the wire, which has one more length and the root).
+// maxName is the maximum length of a name in text form, including the trailing
+// dot. It corresponds to 255 bytes on the wire (RFC 1035, section 3.1).
 const maxName = 254
 
 // hosts finds a name's addresses in a hosts file.

@@ -61,7 +61,7 @@ func FuzzReply(f *testing.F) {
 		{"a.example. 5 IN A 10.0.0.1"}, {"a.example. 5 IN CNAME b.example.", "b.example. 3 IN A 10.0.0.2"}, {"a.example. 5 IN SRV 1 2 3 b.example."}, {},
 	} {
 		m := new(dns.Msg)
-		m.SetReply(question("a.example.", A))
+		m.SetReply(newQuery("a.example.", A))
 		for _, text := range records {
 			rr, err := dns.NewRR(text)
 			if err != nil {
@@ -78,14 +78,14 @@ func FuzzReply(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, wire []byte, typ uint16) {
 		m := new(dns.Msg)
-		q := question("a.example.", Type(typ))
+		q := newQuery("a.example.", Type(typ))
 		if len(wire) > 1 {
 			q.Id = uint16(wire[0])<<8 | uint16(wire[1])
 		}
-		if m.Unpack(wire) != nil || !answers(m, q) {
+		if m.Unpack(wire) != nil || !matchesQuery(m, q) {
 			return
 		}
-		a, _, err := read(m, Type(typ))
+		a, _, err := parseReply(m, Type(typ))
 		if err != nil {
 			return
 		}

@@ -13,16 +13,16 @@ import (
 	"github.com/miekg/dns"
 )
 
-// udpSize is what an answer by UDP may have: what fits a packet on every path
-// (DNS flag day 2020). Larger ones come by TCP.
+// udpSize is the advertised EDNS buffer size, which avoids fragmentation (DNS
+// flag day 2020). Larger responses use TCP.
 const udpSize = 1232
 
-// maxStrays bounds the packets that are not the answer: a few may be late ones,
-// more are somebody's guesses.
-const maxStrays = 16
+// maxMismatches limits the non-matching packets read per query. A few may be
+// late responses; more suggest spoofing.
+const maxMismatches = 16
 
-// exchange asks one server one question, by UDP, and by TCP where the answer does
-// not fit. A server that does not know EDNS is asked without (RFC 6891, section
+// exchange sends one query to one server. It retries over TCP if the response
+// is truncated, and without EDNS if the server lacks support (RFC 6891, section
 // 6.2.2).
 func (r *Resolver) exchange(ctx context.Context, c *config, server, name string, t Type) (*dns.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
@@ -31,15 +31,15 @@ func (r *Resolver) exchange(ctx context.Context, c *config, server, name string,
 	if c.tcp {
 		network = "tcp"
 	}
-	q := question(name, t)
-	reply, err := r.once(ctx, network, server, q)
+	q := newQuery(name, t)
+	reply, err := r.queryOnce(ctx, network, server, q)
 	if err == nil && (reply.Rcode == dns.RcodeFormatError || reply.Rcode == dns.RcodeNotImplemented) {
-		q = question(name, t)
+		q = newQuery(name, t)
 		q.Extra = nil
-		reply, err = r.once(ctx, network, server, q)
+		reply, err = r.queryOnce(ctx, network, server, q)
 	}
 	if err == nil && reply.Truncated && network == "udp" {
-		reply, err = r.once(ctx, "tcp", server, q)
+		reply, err = r.queryOnce(ctx, "tcp", server, q)
 	}
 	switch {
 	case err != nil:
@@ -50,36 +50,35 @@ func (r *Resolver) exchange(ctx context.Context, c *config, server, name string,
 	return reply, nil
 }
 
-// question is a question with a random ID, from a source port that is the system's
-// choice: together what a forger has to guess.
-func question(name string, t Type) *dns.Msg {
+// newQuery builds a query with a random ID. A spoofer must guess both the ID
+// and the ephemeral source port.
+func newQuery(name string, t Type) *dns.Msg {
 	q := new(dns.Msg)
 	q.SetQuestion(name, uint16(t))
 	q.SetEdns0(udpSize, false)
 	return q
 }
 
-// once asks by one connection of its own. A connected socket takes packets from
-// the server's address only.
-func (r *Resolver) once(ctx context.Context, network, server string, q *dns.Msg) (*dns.Msg, error) {
+// queryOnce sends q on a new connection. A connected socket accepts packets
+// only from the server's address.
+func (r *Resolver) queryOnce(ctx context.Context, network, server string, q *dns.Msg) (*dns.Msg, error) {
 	conn, err := r.opts.Dial(ctx, network, server)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }()
-	// Neither a time-out nor a stop waits for a server that says nothing.
+	// Interrupt blocked I/O when ctx is done.
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-	reply, err := talk(conn, network == "tcp", q)
+	reply, err := roundTrip(conn, network == "tcp", q)
 	if err != nil && ctx.Err() != nil {
 		return nil, fmt.Errorf("no response over %s: %w", network, context.Cause(ctx))
 	}
 	return reply, err
 }
 
-// talk sends the question and reads up to its answer. On a stream there is nothing
-// else to read; packets that do not fit the question are passed over, since anybody
-// can send them who guesses the port.
-func talk(conn net.Conn, stream bool, q *dns.Msg) (*dns.Msg, error) {
+// roundTrip sends q and reads its response. Over UDP it skips packets that do
+// not match, since anyone who guesses the port can send them.
+func roundTrip(conn net.Conn, stream bool, q *dns.Msg) (*dns.Msg, error) {
 	out, err := q.Pack()
 	if err != nil {
 		return nil, err
@@ -90,13 +89,13 @@ func talk(conn net.Conn, stream bool, q *dns.Msg) (*dns.Msg, error) {
 	if _, err := conn.Write(out); err != nil {
 		return nil, err
 	}
-	for range maxStrays {
+	for range maxMismatches {
 		packet, err := receive(conn, stream)
 		if err != nil {
 			return nil, err
 		}
 		reply := new(dns.Msg)
-		if err := reply.Unpack(packet); err == nil && answers(reply, q) {
+		if err := reply.Unpack(packet); err == nil && matchesQuery(reply, q) {
 			return reply, nil
 		}
 		if stream {
@@ -108,7 +107,7 @@ func talk(conn net.Conn, stream bool, q *dns.Msg) (*dns.Msg, error) {
 
 func receive(conn net.Conn, stream bool) ([]byte, error) {
 	if !stream {
-		packet := make([]byte, 2*udpSize) // some send more than they were asked to
+		packet := make([]byte, 2*udpSize) // some servers exceed the advertised size
 		n, err := conn.Read(packet)
 		return packet[:n], err
 	}
@@ -121,10 +120,9 @@ func receive(conn net.Conn, stream bool) ([]byte, error) {
 	return packet, err
 }
 
-// answers reports whether a message is the answer to a question: it has the ID and
-// repeats the question (RFC 5452, section 9.1). A server that can't read the
-// question may leave it out.
-func answers(reply, q *dns.Msg) bool {
+// matchesQuery reports whether reply has the ID and question of q (RFC 5452,
+// section 9.1). A server that could not parse the query may omit the question.
+func matchesQuery(reply, q *dns.Msg) bool {
 	if reply.Id != q.Id || !reply.Response || reply.Opcode != dns.OpcodeQuery {
 		return false
 	}

@@ -1,7 +1,7 @@
-// Package resolver asks DNS as a stub does (RFC 1034, section 5.3.1): the servers
-// of resolv.conf, which do the work. Go's own resolver hides how long an answer
-// holds and does not tell "there is none" from "nobody knows" for every name; a
-// source of pods needs both.
+// Package resolver is a DNS stub resolver (RFC 1034, section 5.3.1) that
+// queries the servers in resolv.conf. Discovery needs TTLs and must distinguish
+// negative answers from failures. Go's resolver hides the former and does not
+// always do the latter.
 package resolver
 
 import (
@@ -14,10 +14,10 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Type is a type of records.
+// Type is a DNS record type.
 type Type uint16
 
-// The types that name pods.
+// Record types used for discovery.
 const (
 	A    = Type(dns.TypeA)
 	AAAA = Type(dns.TypeAAAA)
@@ -27,67 +27,64 @@ const (
 // String is the type's name.
 func (t Type) String() string { return dns.Type(t).String() }
 
-// Answer is what is known of a name, as of now. Without addresses and targets the
-// answer is that there are none.
+// Answer is the result of a lookup. A negative answer has no Addrs or Targets.
 type Answer struct {
-	Addrs   []netip.Addr // of type A or AAAA
-	Targets []Target     // of type SRV
-	// TTL is how long the answer holds: the least of the records that it is made
-	// of, or what RFC 2308 says of an answer without records.
+	Addrs   []netip.Addr // from A or AAAA records
+	Targets []Target     // from SRV records
+	// TTL is the smallest TTL of the records used, or the negative TTL (RFC
+	// 2308).
 	TTL time.Duration
 }
 
-// Target is a server by an SRV record (RFC 2782).
+// Target is the target of an SRV record (RFC 2782).
 type Target struct {
-	Name             string // complete, with the dot at its end
+	Name             string // fully qualified, with a trailing dot
 	Port             uint16
 	Priority, Weight uint16
-	// Addrs are those that the answer gave along, which need not be all of them; none
-	// means that they were not given.
+	// Addrs come from the additional section, and may be incomplete or absent.
 	Addrs []netip.Addr
 }
 
-// Options are what a [Resolver] is made from. Start with [DefaultOptions].
+// Options configure a [Resolver]. Start with [DefaultOptions].
 type Options struct {
-	// Config and Hosts are the files, which are read at each lookup, so that a change
-	// needs no restart. A missing file says nothing.
+	// Config and Hosts are the paths of resolv.conf and the hosts file. They are
+	// read on every lookup, so changes need no restart. A missing file counts as
+	// empty.
 	Config, Hosts string
-	// Servers are asked instead of those of Config, IP:port.
+	// Servers (IP:port), if set, replace those in Config.
 	Servers []string
 	// Dial opens connections to servers.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// DefaultOptions are this machine's.
+// DefaultOptions uses the system's resolv.conf and hosts file.
 func DefaultOptions() Options {
 	return Options{Config: "/etc/resolv.conf", Hosts: "/etc/hosts", Dial: new(net.Dialer).DialContext}
 }
 
-// hostsTTL is how long an answer from the hosts file holds. Reading it again costs
-// nothing, and who edits it wants to see the effect.
+// hostsTTL is the TTL of answers from the hosts file. Rereading it is cheap,
+// and edits should take effect quickly.
 const hostsTTL = 5 * time.Second
 
-// Resolver asks the servers of a configuration. It keeps nothing between two
-// lookups and may be used at the same time by many.
+// Resolver is a stub resolver without a cache. It is safe for concurrent use.
 type Resolver struct{ opts Options }
 
 // New makes a resolver.
 func New(o Options) *Resolver { return &Resolver{o} }
 
-// Lookup finds what a name has of a type. A name without a dot at its end is
-// looked up in the search domains too, up to the first in which there is such a
-// name, whatever it has: the records of one family must not be mixed with those
-// that a later domain has of the other.
+// Lookup returns the records of type t for name. A name without a trailing dot
+// is also tried in the search domains. The search stops at the first name that
+// exists, even without records of type t, so that A and AAAA results never come
+// from different domains.
 //
-// An answer says what the name's own servers say, be it that there is nothing. An
-// error means that nobody could say: a time-out, a server that fails or refuses,
-// an answer that makes no sense. It ends the search, since the name may be in the
-// domain that could not be asked.
+// A negative answer is not an error. A timeout, server failure, refusal or
+// malformed response is, and it ends the search, because the name may exist in
+// the domain that failed.
 func (r *Resolver) Lookup(ctx context.Context, name string, t Type) (Answer, error) {
 	if !isName(name) {
 		return Answer{}, fmt.Errorf("look up %q: invalid domain name", name)
 	}
-	if a, ok := r.local(name, t); ok {
+	if a, ok := r.lookupHosts(name, t); ok {
 		return a, nil
 	}
 	c := readConfig(r.opts.Config)
@@ -96,7 +93,7 @@ func (r *Resolver) Lookup(ctx context.Context, name string, t Type) (Answer, err
 	}
 	var none Answer
 	for i, full := range c.candidates(name) {
-		a, exists, err := r.ask(ctx, &c, full, t)
+		a, exists, err := r.queryServers(ctx, &c, full, t)
 		if err != nil {
 			return Answer{}, fmt.Errorf("look up %s %s: %w", full, t, err)
 		}
@@ -110,9 +107,9 @@ func (r *Resolver) Lookup(ctx context.Context, name string, t Type) (Answer, err
 	return none, nil
 }
 
-// local answers from the hosts file: a name that is there has no more than what
-// is there.
-func (r *Resolver) local(name string, t Type) (Answer, bool) {
+// lookupHosts answers from the hosts file. A name listed there is not looked up
+// in DNS, even for the other address family.
+func (r *Resolver) lookupHosts(name string, t Type) (Answer, bool) {
 	if t == SRV {
 		return Answer{}, false
 	}
@@ -126,14 +123,14 @@ func (r *Resolver) local(name string, t Type) (Answer, bool) {
 	return a, len(all) > 0
 }
 
-// ask asks each server in turn for one complete name, as often as the
-// configuration says. exists is whether there is such a name.
-func (r *Resolver) ask(ctx context.Context, c *config, name string, t Type) (a Answer, exists bool, err error) {
+// queryServers tries each server in turn for a fully qualified name, for the
+// configured number of attempts. exists reports whether the name exists.
+func (r *Resolver) queryServers(ctx context.Context, c *config, name string, t Type) (a Answer, exists bool, err error) {
 	for range c.attempts {
 		for _, server := range c.servers {
 			var reply *dns.Msg
 			if reply, err = r.exchange(ctx, c, server, name, t); err == nil {
-				a, exists, err = read(reply, t)
+				a, exists, err = parseReply(reply, t)
 			}
 			if err == nil {
 				return a, exists, nil

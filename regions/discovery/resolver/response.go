@@ -9,30 +9,29 @@ import (
 	"github.com/miekg/dns"
 )
 
-// maxAliases bounds a chain of aliases; resolvers themselves follow no more.
+// maxAliases limits the length of a CNAME chain, as recursive resolvers do.
 const maxAliases = 16
 
-// read takes what a reply says of its question. exists is whether there is such a
-// name. The error is of a reply that says nothing: the server failed, refused, or
-// left the answer to others.
-func read(reply *dns.Msg, t Type) (a Answer, exists bool, err error) {
+// parseReply extracts the answer from a reply. exists reports whether the name
+// exists. Server failures, refusals and referrals are errors.
+func parseReply(reply *dns.Msg, t Type) (a Answer, exists bool, err error) {
 	if reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {
 		return a, false, fmt.Errorf("response code %s", dns.RcodeToString[reply.Rcode])
 	}
-	name, ttl, aliases, err := follow(reply)
+	name, ttl, aliases, err := followCNAMEs(reply)
 	if err != nil {
 		return a, false, err
 	}
 	found := false
 	for _, rr := range reply.Answer {
-		if h := rr.Header(); same(h.Name, name) && h.Rrtype == uint16(t) && h.Class == dns.ClassINET {
+		if h := rr.Header(); equalNames(h.Name, name) && h.Rrtype == uint16(t) && h.Class == dns.ClassINET {
 			found, ttl = true, min(ttl, lifetime(h.Ttl))
-			a.take(rr)
+			a.addRecord(rr)
 		}
 	}
 	a.TTL = ttl
 	if found {
-		a.addresses(reply.Extra)
+		a.addTargetAddrs(reply.Extra)
 		return a, true, nil
 	}
 	negative, ok := negativeTTL(reply.Ns)
@@ -40,14 +39,16 @@ func read(reply *dns.Msg, t Type) (a Answer, exists bool, err error) {
 		return a, false, errors.New("got a referral; use a recursive name server")
 	}
 	a.TTL = min(ttl, negative)
-	// Of an alias to nowhere the code is "no such name", but it is there (RFC 6604).
+	// A dangling CNAME yields NXDOMAIN although the queried name exists (RFC
+	// 6604).
 	return a, reply.Rcode == dns.RcodeSuccess || aliases > 0, nil
 }
 
-// forever is longer than any record holds (RFC 2181, section 8: 31 bits of seconds).
+// forever exceeds any valid TTL, which has 31 bits (RFC 2181, section 8).
 const forever = time.Duration(1<<31) * time.Second
 
-// lifetime is a TTL; with the highest bit set it is none (RFC 2181, section 8).
+// lifetime converts a TTL. One with the top bit set counts as zero (RFC 2181,
+// section 8).
 func lifetime(seconds uint32) time.Duration {
 	if seconds > 1<<31-1 {
 		return 0
@@ -55,13 +56,13 @@ func lifetime(seconds uint32) time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
-// follow follows the aliases within an answer, to the name that has the records.
-func follow(reply *dns.Msg) (name string, ttl time.Duration, aliases int, err error) {
+// followCNAMEs returns the name at the end of the reply's CNAME chain.
+func followCNAMEs(reply *dns.Msg) (name string, ttl time.Duration, aliases int, err error) {
 	name, ttl = reply.Question[0].Name, forever
 	for {
 		var alias *dns.CNAME
 		for _, rr := range reply.Answer {
-			if c, ok := rr.(*dns.CNAME); ok && same(c.Hdr.Name, name) {
+			if c, ok := rr.(*dns.CNAME); ok && equalNames(c.Hdr.Name, name) {
 				alias = c
 				break
 			}
@@ -76,9 +77,9 @@ func follow(reply *dns.Msg) (name string, ttl time.Duration, aliases int, err er
 	}
 }
 
-// take adds a record of the type that was asked for. A target "." says that there
-// is no such service.
-func (a *Answer) take(rr dns.RR) {
+// addRecord adds an A, AAAA or SRV record. The SRV target "." means that the
+// service is unavailable, and is skipped.
+func (a *Answer) addRecord(rr dns.RR) {
 	switch x := rr.(type) {
 	case *dns.A:
 		if addr, ok := netip.AddrFromSlice(x.A); ok {
@@ -95,16 +96,16 @@ func (a *Answer) take(rr dns.RR) {
 	}
 }
 
-// addresses gives targets the addresses that came along. They hold no longer than
-// the answer that they make part of.
-func (a *Answer) addresses(extra []dns.RR) {
+// addTargetAddrs attaches addresses from the additional section to the SRV
+// targets, and lowers the answer's TTL to theirs.
+func (a *Answer) addTargetAddrs(extra []dns.RR) {
 	if len(a.Targets) == 0 {
 		return
 	}
 	of := map[string][]netip.Addr{}
 	for _, rr := range extra {
 		one := Answer{}
-		if one.take(rr); len(one.Addrs) > 0 {
+		if one.addRecord(rr); len(one.Addrs) > 0 {
 			name := dns.CanonicalName(rr.Header().Name)
 			of[name] = append(of[name], one.Addrs...)
 			a.TTL = min(a.TTL, lifetime(rr.Header().Ttl))
@@ -115,9 +116,9 @@ func (a *Answer) addresses(extra []dns.RR) {
 	}
 }
 
-// negativeTTL is how long "there is none" holds: by the SOA record that comes with
-// it, the lesser of its TTL and its last field (RFC 2308, section 5); without one,
-// not at all.
+// negativeTTL returns the TTL of a negative answer: the smaller of the SOA
+// record's TTL and MINIMUM field (RFC 2308, section 5). It returns false
+// without an SOA record.
 func negativeTTL(ns []dns.RR) (time.Duration, bool) {
 	for _, rr := range ns {
 		if soa, ok := rr.(*dns.SOA); ok {
@@ -127,4 +128,4 @@ func negativeTTL(ns []dns.RR) (time.Duration, bool) {
 	return 0, false
 }
 
-func same(a, b string) bool { return dns.CanonicalName(a) == dns.CanonicalName(b) }
+func equalNames(a, b string) bool { return dns.CanonicalName(a) == dns.CanonicalName(b) }
