@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"flag"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strconv"
@@ -25,7 +24,7 @@ func claims(p pool.PodInfo) uint64 { return p.Served + p.Failed + uint64(p.InFli
 
 // load asks a site 100 times a second until stop is called. What goes wrong is no error:
 // a pod that is lost cuts some.
-func (s *site) load(tokens int, answered func(*http.Response)) (stop func()) {
+func (s *site) load(run, tokens int, answered func(*http.Response)) (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var clients sync.WaitGroup
 	clients.Go(func() {
@@ -47,8 +46,8 @@ func (s *site) load(tokens int, answered func(*http.Response)) (stop func()) {
 	regionstest.Eventually(s.t, patience, func() bool {
 		return !slices.ContainsFunc(s.pool.Pods(), func(p pool.PodInfo) bool { return p.Served == 0 })
 	}, "all pods have served")
-	// What follows is at no certain time after a probe, of which there are two a second.
-	<-time.After(rand.N(500 * time.Millisecond))
+	// Spread repeated runs evenly over the 500 ms probe interval. The first does not wait.
+	<-time.After(500 * time.Millisecond * time.Duration(run) / time.Duration(*claimRuns))
 	return func() {
 		cancel()
 		clients.Wait()
@@ -56,11 +55,12 @@ func (s *site) load(tokens int, answered func(*http.Response)) (stop func()) {
 }
 
 // lastClaim loses a pod under load, and is how long it was still given requests.
-func (s *site) lastClaim(k int, lose func(*tritontest.Pod)) time.Duration {
+func (s *site) lastClaim(run int, lose func(*tritontest.Pod)) time.Duration {
+	k := run % len(s.pods)
 	// A third of what the pods could do, and room on each for more than comes in two
 	// seconds: no pod is full before it is found out.
 	var answers atomic.Int64
-	stop := s.load(20, func(*http.Response) { answers.Add(1) })
+	stop := s.load(run, 20, func(*http.Response) { answers.Add(1) })
 	var lost sync.WaitGroup
 	defer func() {
 		lost.Wait()
@@ -116,7 +116,7 @@ func TestTimeToTheLastClaim(t *testing.T) {
 				m.slots = 100
 				o, pods := m.options("eu-west", "llama")
 				o.Balance = c.balance
-				took = append(took, m.start(o, pods).lastClaim(run%len(pods), c.lose))
+				took = append(took, m.start(o, pods).lastClaim(run, c.lose))
 			})
 		}
 		tellSpread(t, name+": the last claim", took)
@@ -133,7 +133,7 @@ func TestTimeToTheFirstForward(t *testing.T) {
 			eu, us := m.start(m.options("eu-west", "llama")), m.start(m.options("us-east", "llama"))
 			m.sends(us, rowFrom("us-east", "llama", eu.target(100)))
 			forwarded := make(chan time.Time, 1)
-			stop := us.load(1, func(res *http.Response) {
+			stop := us.load(run, 1, func(res *http.Response) {
 				if res.Header.Get(proxy.RegionHeader) == "eu-west" {
 					select {
 					case forwarded <- time.Now():

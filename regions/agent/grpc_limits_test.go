@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
@@ -365,10 +366,13 @@ func TestNoPingsToPods(t *testing.T) {
 	if before > 2 || calls != cancelled+1 {
 		t.Errorf("%d pings went to the pod with %d calls", before, calls)
 	}
-	// Another region would be pinged after three seconds without a frame.
-	<-time.After(4 * time.Second)
-	if n := watch.n.Load(); n != before {
-		t.Errorf("%d pings went to the pod over a silent connection", n-before)
+	// Only connections to other regions are pinged when idle.
+	links := link.New(link.Options{Dial: watch.dial, Now: time.Now})
+	for _, to := range []link.Target{{GRPC: true}, {GRPC: true, Fresh: true}, {GRPC: true, Region: true}} {
+		h2 := links.To(to).HTTP2
+		if enabled := h2 != nil && h2.SendPingTimeout > 0; enabled != to.Region {
+			t.Errorf("idle pings to %+v: got %v, want %v", to, enabled, to.Region)
+		}
 	}
 	pods[0].Zombie("llama", tritontest.Alive)
 	if err := quiet.Send(asking("llama", "again", "hi", 1)); err != nil {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net"
@@ -67,6 +68,7 @@ func (s *site) full() bool {
 // TestAgentsSeeEachOthersLoad: the slots that one agent has taken are not free for the
 // other, until they are, or until the first has died.
 func TestAgentsSeeEachOthersLoad(t *testing.T) {
+	t.Parallel()
 	m := newMembers(t)
 	one, two := twoAgents(t, m)
 	for _, p := range one.pods {
@@ -98,6 +100,7 @@ func TestAgentsSeeEachOthersLoad(t *testing.T) {
 
 // TestLoadOfStrangers: another region's agent can't take slots here.
 func TestLoadOfStrangers(t *testing.T) {
+	t.Parallel()
 	m := newMembers(t)
 	eu, us := m.start(m.options("eu-west", "llama")), m.start(m.options("us-east", "llama"))
 	regionstest.Eventually(t, patience, func() bool {
@@ -145,6 +148,37 @@ func together(sites ...*site) []int {
 	return out
 }
 
+// heldConn passes on the first event that a pod sends, and holds back all later
+// ones until release is closed. Other responses pass unchanged.
+type heldConn struct {
+	net.Conn
+	release <-chan struct{}
+	pending []byte
+	events  int
+}
+
+func (c *heldConn) Read(b []byte) (int, error) {
+	if len(c.pending) == 0 {
+		n, err := c.Conn.Read(b)
+		if n == 0 {
+			return 0, err
+		}
+		c.pending = bytes.Clone(b[:n])
+	}
+	line := c.pending
+	if i := bytes.IndexByte(line, '\n'); i >= 0 {
+		line = line[:i+1]
+	}
+	if bytes.HasPrefix(line, []byte("data: ")) {
+		if c.events++; c.events > 1 {
+			<-c.release
+		}
+	}
+	n := copy(b, line)
+	c.pending = c.pending[n:]
+	return n, nil
+}
+
 // TestTwoAgentsOverTheSamePods: 500 streams begin within 100 ms at two agents of a
 // region, over ten pods of 32 slots. What they have together on any pod is even, the
 // pods are full, and all streams end as they should.
@@ -155,7 +189,16 @@ func together(sites ...*site) []int {
 func TestTwoAgentsOverTheSamePods(t *testing.T) {
 	const slots, each, tokens = 32, 250, 4
 	m := newMembers(t)
-	m.count, m.slots, m.token = 10, slots, 500*time.Millisecond
+	m.count, m.slots = 10, slots
+	// No stream ends before all pods are full, so the poll below cannot miss it.
+	held, release := context.WithCancel(t.Context())
+	m.dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		c, err := new(net.Dialer).DialContext(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return &heldConn{Conn: c, release: held.Done()}, nil
+	}
 	one, two := twoAgents(t, m)
 	var clients sync.WaitGroup
 	for i := range each {
@@ -173,31 +216,14 @@ func TestTwoAgentsOverTheSamePods(t *testing.T) {
 			})
 		}
 	}
-	ended := make(chan struct{})
-	go func() {
-		clients.Wait()
-		close(ended)
-	}()
-	var fullest []int // when a pod had the most
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for full := false; ; {
-		select {
-		case <-tick.C:
-			on := together(one, two)
-			if fullest == nil || on[9] > fullest[9] {
-				fullest = on
-			}
-			full = full || on[0] >= slots
-			continue
-		case <-ended:
-		}
-		if !full {
-			t.Error("the pods were never full")
-		}
-		break
-	}
-	t.Log("when a pod had the most:", fullest)
+	defer clients.Wait()
+	defer release()
+	var fullest []int
+	regionstest.Eventually(t, patience, func() bool {
+		fullest = together(one, two)
+		return fullest[0] >= slots
+	}, "all pods are full")
+	t.Log("requests per pod:", fullest)
 	sum := 0
 	for _, n := range fullest {
 		sum += n

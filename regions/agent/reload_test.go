@@ -201,13 +201,13 @@ func TestReloadChangesNothing(t *testing.T) {
 		"can change queue limits":                    func(o *Options) { o.Admit.Bound++ },
 		"can change canaries":                        func(o *Options) { o.Canary.Every++ },
 		"can change slot learning":                   func(o *Options) { o.FixedSlots = true },
-		"can change its name in the fleet":           func(o *Options) { o.Gossip.Name = "eu-west/agent-2" },
+		"can change the member name":                 func(o *Options) { o.Gossip.Name = "eu-west/agent-2" },
 		"can change the gossip addresses":            func(o *Options) { o.Gossip.Bind = netip.MustParseAddrPort("127.0.0.1:1") },
-		"can change whether gossip is encrypted":     func(o *Options) { o.Gossip.Keys = nil },
+		"can change gossip encryption":               func(o *Options) { o.Gossip.Keys = nil },
 		"can change the gossip label":                func(o *Options) { o.Gossip.Label = "other" },
-		"can change how long statuses":               func(o *Options) { o.Gossip.Forget++ },
-		"can change the fleet's certificate":         func(o *Options) { o.Gossip.Roots = fleet.NewRoots(another.fleet) },
-		"can change whose certificate it has": func(o *Options) {
+		"can change the status retention period":     func(o *Options) { o.Gossip.Forget++ },
+		"can change the fleet CA certificate":        func(o *Options) { o.Gossip.Roots = fleet.NewRoots(another.fleet) },
+		"can change the certificate's role or name": func(o *Options) {
 			o.Gossip.Identity = another.gossip("x", fleet.Request{Role: fleet.RoleRegion, Name: "x", Grant: fleet.Grant{Endpoints: o.Endpoints}}).Identity
 		},
 	} {

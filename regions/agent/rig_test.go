@@ -5,12 +5,15 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/netip"
+	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -30,7 +33,14 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(gossiptest.Patient{M: m}) }
+func TestMain(m *testing.M) {
+	// These tests mostly wait for probes and heartbeats, so run more of them than a
+	// small machine has CPUs. A -parallel flag is parsed later and takes precedence.
+	if err := flag.Set("test.parallel", strconv.Itoa(max(6, runtime.GOMAXPROCS(0)))); err != nil {
+		panic(err)
+	}
+	goleak.VerifyTestMain(gossiptest.Patient{M: m})
+}
 
 // patience bounds waiting on a loaded machine.
 const patience = 20 * time.Second
@@ -63,6 +73,8 @@ type members struct {
 	count      int           // of pods of a region
 	token      time.Duration // between two of a pod's
 	checkpoint string        // of the models of pods from now on, unless it is the usual one
+
+	dial func(ctx context.Context, network, addr string) (net.Conn, error) // for Options.Dial
 }
 
 func newMembers(t *testing.T) *members {
@@ -154,6 +166,7 @@ func (m *members) options(id regions.ID, models ...string) (Options, []*tritonte
 	o.ListenStream = func(context.Context, string, string) (net.Listener, error) { return l, nil }
 	o.Gossip = m.gossip(string(id)+"/agent-1", fleet.Request{Role: fleet.RoleRegion, Name: string(id), Grant: fleet.Grant{Endpoints: o.Endpoints}})
 	o.Linger, o.Grace = 300*time.Millisecond, patience
+	o.Dial = m.dial
 	o.Registry = prometheus.NewRegistry()
 	pods, found := m.pods(id, models...)
 	for _, name := range models {

@@ -6,12 +6,14 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/scale"
@@ -199,6 +201,8 @@ func TestDemandWithoutPods(t *testing.T) {
 	o, _ := m.options("us-east", "llama")
 	finds(t, &o, nil)
 	o.Admit.Bound = 3
+	var skipped atomic.Int64
+	o.Now = func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
 	s := m.start(o, nil)
 	s.wants(0)
 	asking, stop := context.WithCancel(t.Context())
@@ -227,5 +231,6 @@ func TestDemandWithoutPods(t *testing.T) {
 	stop()
 	clients.Wait()
 	s.wants(2)
-	s.wants(0) // nobody has asked for ten seconds
+	skipped.Store(int64(admit.RefusedFor))
+	s.wants(0)
 }

@@ -27,15 +27,7 @@ import (
 // records of the question's type, or a code.
 func serve(t *testing.T, rcode int, records ...string) discovery.Resolver {
 	t.Helper()
-	var config net.ListenConfig
-	l, err := config.Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := config.ListenPacket(t.Context(), "udp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	l, p := listenPair(t)
 	answer := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		m := new(dns.Msg)
 		m.SetRcode(q, rcode)
@@ -291,5 +283,26 @@ func TestSRVGivenAlong(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// listenPair binds TCP and UDP on the same loopback port. It retries, because a
+// free TCP port may be in use for UDP.
+func listenPair(t *testing.T) (net.Listener, net.PacketConn) {
+	t.Helper()
+	var config net.ListenConfig
+	for attempt := 1; ; attempt++ {
+		l, err := config.Listen(t.Context(), "tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := config.ListenPacket(t.Context(), "udp", l.Addr().String())
+		if err == nil {
+			return l, p
+		}
+		_ = l.Close()
+		if attempt == 20 {
+			t.Fatal(err)
+		}
 	}
 }

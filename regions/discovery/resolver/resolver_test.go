@@ -36,16 +36,8 @@ func (s *server) asked() []string {
 // serve starts a server. Without tcp there is nobody at the TCP port.
 func serve(t *testing.T, tcp bool, answer dns.HandlerFunc) *server {
 	t.Helper()
-	var config net.ListenConfig
-	l, err := config.Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l, p := listenPair(t)
 	s := &server{addr: l.Addr().String()}
-	p, err := config.ListenPacket(t.Context(), "udp", s.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
 	handler := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		s.mu.Lock()
 		s.got = append(s.got, q.Question[0].Name+" "+dns.TypeToString[q.Question[0].Qtype]+" "+w.LocalAddr().Network())
@@ -434,5 +426,26 @@ func TestOnlyTCP(t *testing.T) {
 	}
 	if asked := s.asked(); len(asked) != 1 || !strings.HasSuffix(asked[0], "tcp") {
 		t.Errorf("asked for %v", asked)
+	}
+}
+
+// listenPair binds TCP and UDP on the same loopback port. It retries, because a
+// free TCP port may be in use for UDP.
+func listenPair(t *testing.T) (net.Listener, net.PacketConn) {
+	t.Helper()
+	var config net.ListenConfig
+	for attempt := 1; ; attempt++ {
+		l, err := config.Listen(t.Context(), "tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := config.ListenPacket(t.Context(), "udp", l.Addr().String())
+		if err == nil {
+			return l, p
+		}
+		_ = l.Close()
+		if attempt == 20 {
+			t.Fatal(err)
+		}
 	}
 }
