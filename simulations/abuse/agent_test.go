@@ -6,55 +6,17 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 )
-
-// tests are all tests with the removal of what they share.
-type tests struct{ *testing.M }
-
-// Run runs them.
-func (t tests) Run() int {
-	dir, err := os.MkdirTemp("", "rhumb-abuse-")
-	if err != nil {
-		_, _ = os.Stderr.WriteString(err.Error() + "\n")
-		return 1
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	built.dir = dir
-	return t.M.Run()
-}
-
-// built is the binary that all tests run, and the keys that all agents have.
-var built struct {
-	sync.Once
-	dir string
-	err error
-}
-
-func build() error {
-	bin := filepath.Join(built.dir, "rhumb")
-	for _, args := range [][]string{
-		{"go", "build", "-o", bin, "../../cmd/rhumb"},
-		{bin, "keygen", "fleet"}, {bin, "keygen", "gossip"},
-		{bin, "keygen", "region", "here", "--endpoint", "http://127.0.0.1:80=127.0.0.1"},
-	} {
-		cmd := exec.CommandContext(context.Background(), args[0], args[1:]...)
-		if args[0] == bin {
-			cmd.Dir = built.dir
-		}
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("%v: %w: %s", args, err, out)
-		}
-	}
-	return nil
-}
 
 // agent is an agent as a process.
 type agent struct {
@@ -91,12 +53,13 @@ agent:
 
 func startAgent(t *testing.T, pod string, l limits) *agent {
 	t.Helper()
-	built.Do(func() { built.err = build() })
-	if built.err != nil {
-		t.Fatal(built.err)
+	bin := regionstest.Binary(t)
+	c := cluster.New(bin, t.TempDir())
+	if err := c.GenerateKeys(t.Context(), nil, map[string]netip.AddrPort{"here": netip.MustParseAddrPort("127.0.0.1:80")}); err != nil {
+		t.Fatal(err)
 	}
 	a := &agent{addr: free(t), admin: free(t)}
-	file := filepath.Join(built.dir, strings.NewReplacer("/", "-", ":", "-").Replace(t.Name()+a.addr)+".yaml")
+	file := c.Path("agent.yaml")
 	text := fmt.Sprintf(configuration, free(t), a.admin, pod, a.addr, l.body, l.head.Size, l.head.Time, l.head.Idle, l.clientStall,
 		l.connections.Connections, l.connections.PerClient, l.connections.Age)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -106,7 +69,8 @@ func startAgent(t *testing.T, pod string, l limits) *agent {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(context.Background(), filepath.Join(built.dir, "rhumb"), "agent", "-c", file)
+	// Package process does not report the exit status of a graceful stop, which is checked below.
+	cmd := exec.CommandContext(context.Background(), bin, "agent", "-c", file)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {

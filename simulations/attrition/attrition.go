@@ -11,13 +11,11 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"strings"
 	"text/template"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
@@ -101,7 +99,7 @@ type region struct {
 	agent   *process.Process
 	gateway netip.AddrPort
 	control netip.AddrPort // of the agent
-	strays  chan *process.Stray
+	cluster *cluster.Cluster
 	// progress is told what goes, and what the agent said of it.
 	progress io.Writer
 }
@@ -114,7 +112,7 @@ func Run(ctx context.Context, o Options, progress io.Writer) (Report, error) {
 		return Report{}, err
 	}
 	report, err := r.run(ctx)
-	return report, errors.Join(err, r.close(ctx))
+	return report, errors.Join(err, r.close())
 }
 
 // firstPort is where the ports of a run begin. The system gives out higher ones.
@@ -127,7 +125,7 @@ func anywhere() netip.Addr {
 
 // open writes the files and starts the processes.
 func open(ctx context.Context, o Options, progress io.Writer) (*region, error) {
-	r := &region{opts: o, progress: progress, strays: make(chan *process.Stray, o.Pods+1)}
+	r := &region{opts: o, progress: progress, cluster: cluster.New(o.Bin, o.Dir)}
 	host, port := anywhere(), uint16(firstPort)
 	next := func() netip.AddrPort {
 		port++
@@ -138,32 +136,19 @@ func open(ctx context.Context, o Options, progress io.Writer) (*region, error) {
 	for i := range o.Pods {
 		p := podSetting{Name: fmt.Sprintf("pod-%d", i), HTTP: next(), Metrics: next(), GRPC: next()}
 		c.Hosts = append(c.Hosts, p)
-		r.pods = append(r.pods, r.process(p.Name, "pod", "--name", p.Name, "--listen", p.HTTP.String(),
+		r.pods = append(r.pods, r.cluster.Process(p.Name, o.Bin, "pod", "--name", p.Name, "--listen", p.HTTP.String(),
 			"--metrics-listen", p.Metrics.String(), "--grpc", p.GRPC.String(), "--slots", fmt.Sprint(o.Slots),
 			"--inter-token", o.InterToken.String(), "--exit-timeout", o.Drain.String()))
 	}
-	r.agent = r.process("agent", "agent", "-c", r.path("agent.yaml"))
+	r.agent = r.cluster.Daemon("agent", "agent")
 	if err := r.write(ctx, c); err != nil {
 		return nil, err
 	}
-	for _, p := range append(r.pods, r.agent) {
-		if err := p.Start(); err != nil {
-			return nil, errors.Join(err, r.close(ctx))
-		}
+	if err := cluster.StartAll(append(r.pods, r.agent)); err != nil {
+		return nil, errors.Join(err, r.close())
 	}
 	return r, nil
 }
-
-func (r *region) process(name string, args ...string) *process.Process {
-	return &process.Process{Name: name, Bin: r.opts.Bin, Args: args, Log: r.path(name + ".log"), Failed: func(s *process.Stray) {
-		select {
-		case r.strays <- s:
-		default:
-		}
-	}}
-}
-
-func (r *region) path(name string) string { return filepath.Join(r.opts.Dir, name) }
 
 // setting is what the agent's configuration is made from.
 type setting struct {
@@ -205,19 +190,10 @@ agent:
 
 // write makes keys and configuration.
 func (r *region) write(ctx context.Context, c setting) error {
-	for _, args := range [][]string{
-		{"keygen", "fleet"}, {"keygen", "gossip"},
-		{"keygen", "region", "here", "--endpoint", fmt.Sprintf("http://%s=%s", c.Gateway, c.Gateway.Addr())},
-	} {
-		if err := process.Run(ctx, r.opts.Dir, r.opts.Bin, args...); err != nil {
-			return err
-		}
-	}
-	var text strings.Builder
-	if err := config.Execute(&text, c); err != nil {
+	if err := r.cluster.GenerateKeys(ctx, nil, map[string]netip.AddrPort{"here": c.Gateway}); err != nil {
 		return err
 	}
-	return os.WriteFile(r.path("agent.yaml"), []byte(text.String()), 0o600)
+	return r.cluster.WriteConfig("agent", config, c)
 }
 
 // words prints what the agent says of streams that it could not go on with.
@@ -234,21 +210,8 @@ func (r *region) words() {
 }
 
 // close ends all processes.
-func (r *region) close(ctx context.Context) error {
+func (r *region) close() error {
 	r.words()
-	ctx = context.WithoutCancel(ctx)
-	var g errgroup.Group
-	for _, p := range append([]*process.Process{r.agent}, r.pods...) {
-		g.Go(func() error {
-			_ = p.Kill() // it may have ended
-			return nil
-		})
-	}
-	_ = g.Wait()
-	select {
-	case s := <-r.strays:
-		return s
-	default:
-		return ctx.Err()
-	}
+	cluster.KillAll(append([]*process.Process{r.agent}, r.pods...))
+	return r.cluster.PollExit()
 }

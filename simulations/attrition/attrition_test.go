@@ -2,12 +2,11 @@ package attrition
 
 import (
 	"flag"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 var (
@@ -18,23 +17,11 @@ var (
 	whole    = flag.Bool("whole", false, "a minute with 300 streams instead of a few seconds with 30")
 )
 
-// binary builds the binary that the processes run.
-func binary(t *testing.T) string {
-	t.Helper()
-	bin := filepath.Join(t.TempDir(), "rhumb")
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "github.com/rhumb-lb/rhumb/cmd/rhumb")
-	cmd.Stderr = os.Stderr
-	if err := cmd.Run(); err != nil {
-		t.Fatal(err)
-	}
-	return bin
-}
-
 // options are what the flags say, small unless a whole run is asked for.
 func options(t *testing.T) Options {
 	t.Helper()
 	o := DefaultOptions()
-	if o.Bin, o.Dir = binary(t), *dir; o.Dir == "" {
+	if o.Bin, o.Dir = regionstest.Binary(t), *dir; o.Dir == "" {
 		o.Dir = t.TempDir()
 	}
 	o.Fault, o.Frontend, o.Resume = *fault, *frontend, *resumes

@@ -25,7 +25,7 @@ func (r *region) ready(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case s := <-r.strays:
+		case s := <-r.cluster.Exits():
 			return s
 		case <-ctx.Done():
 			return fmt.Errorf("%d of %d pods are ready: %w", n, r.opts.Pods, err)

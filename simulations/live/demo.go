@@ -6,8 +6,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
@@ -67,7 +71,7 @@ func (w *World) attend(ctx context.Context, out io.Writer) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case gone := <-w.failed:
+		case gone := <-w.cluster.Exits():
 			_, _ = fmt.Fprintf(out, "%s ended (%s); it is started again in %v\n", gone.Name, gone.State, reviveAfter)
 			revive.Reset(reviveAfter)
 		case <-revive.C:
@@ -82,4 +86,18 @@ func (w *World) attend(ctx context.Context, out io.Writer) error {
 			}
 		}
 	}
+}
+
+// Welcome prints what runs where and what to try.
+func (w *World) Welcome(out io.Writer) {
+	l := w.opts.Layout
+	say := func(format string, args ...any) { _, _ = fmt.Fprintf(out, format+"\n", args...) }
+	say("A Rhumb world of %d processes runs on this machine. Keys, configuration, state and logs: %s\n", len(w.all()), w.opts.Dir)
+	for _, p := range w.all() {
+		say("  pid %-8d %s %s", p.PID(), filepath.Base(p.Bin), strings.Join(p.Args, " "))
+	}
+	say("\nAsk as a client in London; kill -9 or kill -STOP a process and ask again:")
+	say("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, regions.Unit(client.Homes[0].Addr))
+	say("  curl -s http://%s/api/v1/regions", l.Admin(0))
+	say("\nA process that ends is started again after %v. Ctrl-C ends the world.", reviveAfter)
 }

@@ -2,20 +2,12 @@ package live
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"net/netip"
 	"syscall"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/simulations/client"
-	"github.com/rhumb-lb/rhumb/simulations/layout"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
-
-// continued lets a stopped process go on.
-const continued = syscall.SIGCONT
 
 // crew are the processes of a region: its agent and its pods.
 func (w *World) crew(id regions.ID) []*process.Process {
@@ -50,66 +42,9 @@ func (w *World) Heal(ctx context.Context) error {
 		if err := p.Start(); err != nil {
 			return err
 		}
-		if _, err := p.Signal(continued, false); err != nil {
+		if _, err := p.Signal(syscall.SIGCONT, false); err != nil {
 			return err
 		}
 	}
 	return w.Ready(ctx)
-}
-
-// Ready waits until both directors see every region ready with all of its pods.
-func (w *World) Ready(ctx context.Context) error {
-	err := client.Until(ctx, func() error {
-		for d := range layout.Directors {
-			if err := w.complete(ctx, d); err != nil {
-				return fmt.Errorf("%s: %w", layout.DirectorName(d), err)
-			}
-		}
-		return nil
-	})
-	return errors.Join(err, w.strayed())
-}
-
-// seen is a region in a director's admin API.
-type seen struct {
-	ID     regions.ID `json:"id"`
-	State  string     `json:"state"`
-	Models []struct {
-		Name string `json:"name"`
-		Pods int    `json:"pods_taking"`
-	} `json:"models"`
-}
-
-// complete is nil when a director sees all of the world.
-func (w *World) complete(ctx context.Context, d int) error {
-	if err := get(ctx, w.opts.Layout.Admin(d), "/healthz", nil); err != nil {
-		return err
-	}
-	var have []seen
-	if err := get(ctx, w.opts.Layout.Admin(d), "/api/v1/regions", &have); err != nil {
-		return err
-	}
-	if len(have) != len(layout.Places) {
-		return fmt.Errorf("it sees %d regions, want %d", len(have), len(layout.Places))
-	}
-	for _, s := range have {
-		if s.State != "ready" || len(s.Models) != len(layout.Places[region(s.ID)].Models) {
-			return fmt.Errorf("%s is %s with %d models", s.ID, s.State, len(s.Models))
-		}
-		for _, m := range s.Models {
-			if m.Pods != layout.PodsPerRegion {
-				return fmt.Errorf("%s has %d pods for %s, want %d", s.ID, m.Pods, m.Name, layout.PodsPerRegion)
-			}
-		}
-	}
-	return nil
-}
-
-// get reads a value of an admin API, or only that all is well if into is nil.
-func get(ctx context.Context, at netip.AddrPort, path string, into any) error {
-	body, err := process.Get(ctx, at, path)
-	if err != nil || into == nil {
-		return err
-	}
-	return json.Unmarshal(body, into)
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 	"github.com/rhumb-lb/rhumb/simulations/process"
@@ -23,7 +24,7 @@ var kills = flag.Int("kills", 5, "how often TestKills kills a director")
 // changed that it keeps in its state file. Started again it must answer for a
 // learnt name, and never find its file torn.
 func TestKills(t *testing.T) {
-	w, err := NewAnywhere(t.Context(), Options{Bin: binary(t), Dir: t.TempDir()})
+	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +52,7 @@ func TestKills(t *testing.T) {
 			t.Fatalf("kill %d: %v", k+1, err)
 		}
 		slowest = max(slowest, took)
-		aside, err := filepath.Glob(w.path("ns1.state*refused*"))
+		aside, err := filepath.Glob(w.cluster.Path("ns1.state*refused*"))
 		if err != nil || len(aside) > 0 {
 			t.Fatalf("kill %d: the state was refused: %v, %v", k+1, aside, err)
 		}

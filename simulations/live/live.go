@@ -7,18 +7,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
+	"syscall"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/deploy/example"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
+	"github.com/rhumb-lb/rhumb/simulations/internal/tour"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
@@ -39,7 +41,8 @@ type World struct {
 	agents    []*process.Process
 	pods      [][]*process.Process // by region
 	client    *client.Client
-	failed    chan *process.Stray // ends that nobody asked for
+	check     tour.Checker
+	cluster   *cluster.Cluster
 }
 
 // New writes the files of a world and starts its processes. What has started
@@ -48,15 +51,14 @@ func New(ctx context.Context, o Options) (*World, error) {
 	if err := errors.Join(o.Layout.Check(), o.Layout.TryAll(ctx)); err != nil {
 		return nil, err
 	}
-	w := &World{opts: o, client: client.New(o.Layout), failed: make(chan *process.Stray, (layout.PodsPerRegion+1)*len(layout.Places)+layout.Directors)}
+	w := &World{opts: o, client: client.New(o.Layout), cluster: cluster.New(o.Bin, o.Dir)}
+	w.check = tour.Checker{Client: w.client, Layout: o.Layout}
 	if err := errors.Join(w.writeConfigs(), w.writeKeys(ctx)); err != nil {
 		return nil, err
 	}
 	w.makeProcesses()
-	for _, p := range w.all() {
-		if err := p.Start(); err != nil {
-			return nil, errors.Join(err, w.End(ctx))
-		}
+	if err := cluster.StartAll(w.all()); err != nil {
+		return nil, errors.Join(err, w.End(ctx))
 	}
 	return w, nil
 }
@@ -97,29 +99,24 @@ func (w *World) writeConfigs() error {
 
 // writeKeys makes the fleet's keys by the commands that people use.
 func (w *World) writeKeys(ctx context.Context) error {
-	commands := [][]string{{"keygen", "fleet"}, {"keygen", "gossip"}}
+	var directors []string
 	for d := range layout.Directors {
-		commands = append(commands, []string{"keygen", "director", layout.DirectorName(d)})
+		directors = append(directors, layout.DirectorName(d))
 	}
+	gateways := map[string]netip.AddrPort{}
 	for r, p := range layout.Places {
-		at := w.opts.Layout.Gateway(r)
-		commands = append(commands, []string{"keygen", "region", string(p.ID), "--endpoint", fmt.Sprintf("http://%s=%s", at, at.Addr())})
+		gateways[string(p.ID)] = w.opts.Layout.Gateway(r)
 	}
-	for _, args := range commands {
-		if err := process.Run(ctx, w.opts.Dir, w.opts.Bin, args...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return w.cluster.GenerateKeys(ctx, directors, gateways)
 }
 
 func (w *World) makeProcesses() {
 	l := w.opts.Layout
 	for d := range layout.Directors {
-		w.directors = append(w.directors, w.daemon("director", layout.DirectorName(d)))
+		w.directors = append(w.directors, w.cluster.Daemon("director", layout.DirectorName(d)))
 	}
 	for r, p := range layout.Places {
-		w.agents = append(w.agents, w.daemon("agent", string(p.ID)))
+		w.agents = append(w.agents, w.cluster.Daemon("agent", string(p.ID)))
 		var pods []*process.Process
 		for k := range layout.PodsPerRegion {
 			args := []string{"pod", "--name", layout.PodName(p.ID, k), "--listen", l.PodHTTP(r, k).String(), "--metrics-listen", l.PodMetrics(r, k).String(),
@@ -127,27 +124,9 @@ func (w *World) makeProcesses() {
 			for _, m := range p.Models {
 				args = append(args, "--model", m)
 			}
-			pods = append(pods, w.process(layout.PodName(p.ID, k), args...))
+			pods = append(pods, w.cluster.Process(layout.PodName(p.ID, k), w.opts.Bin, args...))
 		}
 		w.pods = append(w.pods, pods)
-	}
-}
-
-func (w *World) daemon(role, name string) *process.Process {
-	return w.process(name, role, "-c", w.path(name+".yaml"))
-}
-
-func (w *World) process(name string, args ...string) *process.Process {
-	return &process.Process{Name: name, Bin: w.opts.Bin, Args: args, Log: w.path(name + ".log"), Failed: w.fail}
-}
-
-func (w *World) path(name string) string { return filepath.Join(w.opts.Dir, name) }
-
-// fail keeps ends that nobody asked for, at most one of each process.
-func (w *World) fail(s *process.Stray) {
-	select {
-	case w.failed <- s:
-	default:
 	}
 }
 
@@ -169,22 +148,12 @@ func (w *World) End(ctx context.Context) error {
 	for _, group := range [][]*process.Process{w.agents, w.directors, w.all()} {
 		var g errgroup.Group
 		for _, p := range group {
-			_, _ = p.Signal(continued, false) // one that is stopped can't end
+			_, _ = p.Signal(syscall.SIGCONT, false) // one that is stopped can't end
 			g.Go(func() error { return p.Stop(ctx) })
 		}
 		errs = append(errs, g.Wait())
 	}
-	return errors.Join(append(errs, w.strayed())...)
-}
-
-// strayed is the error of a process that ended by itself, if any did.
-func (w *World) strayed() error {
-	select {
-	case err := <-w.failed:
-		return err
-	default:
-		return nil
-	}
+	return errors.Join(append(errs, w.cluster.PollExit())...)
 }
 
 // region is the index of a region.
@@ -195,18 +164,4 @@ func region(id regions.ID) int {
 		}
 	}
 	panic("no region " + id)
-}
-
-// Welcome prints what runs where and what to try.
-func (w *World) Welcome(out io.Writer) {
-	l := w.opts.Layout
-	say := func(format string, args ...any) { _, _ = fmt.Fprintf(out, format+"\n", args...) }
-	say("A Rhumb world of %d processes runs on this machine. Keys, configuration, state and logs: %s\n", len(w.all()), w.opts.Dir)
-	for _, p := range w.all() {
-		say("  pid %-8d %s %s", p.PID(), filepath.Base(p.Bin), strings.Join(p.Args, " "))
-	}
-	say("\nAsk as a client in London; kill -9 or kill -STOP a process and ask again:")
-	say("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, regions.Unit(client.Homes[0].Addr))
-	say("  curl -s http://%s/api/v1/regions", l.Admin(0))
-	say("\nA process that ends is started again after %v. Ctrl-C ends the world.", reviveAfter)
 }

@@ -13,87 +13,37 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/simulations/internal/tour"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// step is one stop of the tour; it says in a few words what it saw.
-type step struct {
-	name string
-	run  func(*World, context.Context) (string, error)
-}
-
-var steps = []step{
-	{"the processes are up: both directors see all regions and pods", (*World).up},
-	{"asked from three continents, both directors, UDP and TCP", (*World).continents},
-	{"a completion through the redirect, streamed", (*World).streamed},
-	{"kill -9 of a pod under ten streams; it is started again", (*World).podKilled},
-	{"kill -9 of an agent; it is started again", (*World).agentKilled},
-	{"SIGSTOP of an agent; SIGCONT", (*World).agentStopped},
-	{"SIGTERM of an agent under a stream; it is started again", (*World).agentEnded},
-	{"kill -9 of a region; it is started again", (*World).regionKilled},
-	{"kill -9 of a director; it is started again", (*World).directorKilled},
-	{"kill -9 of everything but the pods; one director starts, with its state file alone", (*World).alone},
-	{"a director starts with an empty disk beside the other", (*World).empty},
-	{"a new configuration by SIGHUP, and a broken one", (*World).reloaded},
-}
-
 // Check runs the tour and reports to out: each step with its time. The error
 // joins the steps that failed.
 func (w *World) Check(ctx context.Context, out io.Writer) error {
-	var failed []error
-	begun := time.Now()
-	for i, s := range steps {
-		at := time.Now()
-		saw, err := s.run(w, ctx)
-		mark := "ok    "
-		if err != nil {
-			mark, saw = "FAILED", err.Error()
-			failed = append(failed, fmt.Errorf("%s: %w", s.name, err))
-		}
-		_, _ = fmt.Fprintf(out, "%2d  %s %6.2f s  %s\n               %s\n", i+1, mark, time.Since(at).Seconds(), s.name, saw)
-		if err := ctx.Err(); err != nil {
-			return errors.Join(append(failed, err)...)
-		}
-	}
-	_, _ = fmt.Fprintf(out, "%d of %d steps passed in %.1f s\n", len(steps)-len(failed), len(steps), time.Since(begun).Seconds())
-	return errors.Join(failed...)
+	return tour.Run(ctx, out, []tour.Step{
+		{Name: "both directors see all regions and pods", Run: w.up},
+		{Name: "clients on three continents query both directors over UDP and TCP", Run: w.check.GeoRouting},
+		{Name: "a streamed completion follows the redirect", Run: w.streamed},
+		{Name: "kill -9 a pod during ten streams, then restart it", Run: w.podKilled},
+		{Name: "kill -9 an agent, then restart it", Run: w.agentKilled},
+		{Name: "SIGSTOP an agent, then SIGCONT", Run: w.agentStopped},
+		{Name: "SIGTERM an agent during a stream, then restart it", Run: w.agentEnded},
+		{Name: "kill -9 a region, then restart it", Run: w.regionKilled},
+		{Name: "kill -9 a director, then restart it", Run: w.directorKilled},
+		{Name: "kill -9 all agents and directors, then start one director from its state file", Run: w.alone},
+		{Name: "restart one director without its state file", Run: w.empty},
+		{Name: "reload a valid and an invalid configuration with SIGHUP", Run: w.reloaded},
+	})
 }
 
 func (w *World) up(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%d processes", len(w.all())), w.Ready(ctx)
 }
 
-func (w *World) continents(ctx context.Context) (string, error) {
-	saw := ""
-	for _, h := range client.Homes {
-		if err := client.Until(ctx, func() error { return w.sent(ctx, h) }); err != nil {
-			return "", err
-		}
-		saw += fmt.Sprintf("%s → %s   ", h.Name, h.Nearest)
-	}
-	return saw, nil
-}
-
-// sent is nil when both directors send a client to its nearest region, by DNS
-// over both transports and by redirect.
-func (w *World) sent(ctx context.Context, from client.Home) error {
-	for d := range layout.Directors {
-		for _, tcp := range []bool{false, true} {
-			if got, err := w.client.Ask(ctx, d, tcp, layout.Zone, from); err != nil || got != from.Nearest {
-				return errors.Join(fmt.Errorf("%s sends %s to %q by DNS, want %s", layout.DirectorName(d), from.Name, got, from.Nearest), err)
-			}
-		}
-		if got, err := w.client.Redirected(ctx, d, from); err != nil || got != from.Nearest {
-			return errors.Join(fmt.Errorf("%s redirects %s to %q, want %s", layout.DirectorName(d), from.Name, got, from.Nearest), err)
-		}
-	}
-	return nil
-}
-
 // home waits until London is sent to the victim.
 func (w *World) home(ctx context.Context) error {
-	return client.Until(ctx, func() error { return w.sent(ctx, client.Homes[0]) })
+	return w.check.WaitNearest(ctx, client.Homes[0])
 }
 
 // healed brings back what does not run.
@@ -179,23 +129,15 @@ func (w *World) busiest(ctx context.Context, r int) (pod, inFlight int, err erro
 
 // lost strikes and says how long new answers named the victim, then heals.
 func (w *World) lost(ctx context.Context, strike func() error) (string, error) {
-	took, err := w.client.Failover(ctx, strike, client.Heir)
+	saw, err := w.check.Failover(ctx, strike)
 	if err != nil {
 		return "", err
-	}
-	saw := "new answers to " + client.Heir + " after"
-	for _, m := range took {
-		saw += fmt.Sprintf(" %.2f s (%s)", m.After.Seconds(), m.By)
-	}
-	got, err := w.client.Generate(ctx, w.opts.Layout.RedirectURL(1), client.Question{Model: "llama", Tokens: 4, From: client.Homes[0]}, nil)
-	if err != nil || got.Region != client.Heir {
-		return "", errors.Join(fmt.Errorf("a completion came from %q, want %s", got.Region, client.Heir), err)
 	}
 	at := time.Now()
 	if err := w.healed(ctx); err != nil {
 		return "", err
 	}
-	return saw + fmt.Sprintf("\n               back after %.2f s", time.Since(at).Seconds()), nil
+	return saw + fmt.Sprintf("\nback after %.2f s", time.Since(at).Seconds()), nil
 }
 
 func (w *World) agentKilled(ctx context.Context) (string, error) {
@@ -299,7 +241,7 @@ func (w *World) empty(ctx context.Context) (string, error) {
 	if err := w.directors[1].Kill(); err != nil {
 		return "", err
 	}
-	if err := os.Remove(w.path(layout.DirectorName(1) + ".state")); err != nil {
+	if err := os.Remove(w.cluster.Path(layout.DirectorName(1) + ".state")); err != nil {
 		return "", err
 	}
 	if err := w.directors[1].Start(); err != nil {
@@ -335,7 +277,7 @@ func (w *World) empty(ctx context.Context) (string, error) {
 
 // reloaded changes a static record of the first director, then breaks its file.
 func (w *World) reloaded(ctx context.Context) (string, error) {
-	path := w.path(layout.DirectorName(0) + ".yaml")
+	path := w.cluster.Path(layout.DirectorName(0) + ".yaml")
 	old, err := os.ReadFile(path)
 	if err != nil {
 		return "", err

@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"strings"
 	"text/template"
 
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/crowd"
-	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
 // zone is under a name that is never delegated (RFC 6761).
@@ -132,7 +130,7 @@ func (w *world) writeConfigs(who []crowd.Override) error {
 			return err
 		}
 		s.Gateway, s.Models = w.at(s.Name, gatewayPort), r.Models
-		if err := w.write(s.Name+".yaml", agentText, s); err != nil {
+		if err := w.cluster.WriteConfig(s.Name, agentText, s); err != nil {
 			return err
 		}
 	}
@@ -147,40 +145,24 @@ func (w *world) writeConfigs(who []crowd.Override) error {
 			return err
 		}
 		s.DNS, s.Redirect, s.Overrides = w.at(s.Name, dnsPort), w.at(s.Name, gatewayPort), overrides
-		if err := w.write(s.Name+".yaml", directorText, s); err != nil {
+		if err := w.cluster.WriteConfig(s.Name, directorText, s); err != nil {
 			return err
 		}
 	}
 	return nil
 }
-
-func (w *world) write(name string, text *template.Template, s setting) error {
-	var b strings.Builder
-	if err := text.Execute(&b, s); err != nil {
-		return err
-	}
-	return os.WriteFile(w.path(name), []byte(b.String()), 0o600)
-}
-
-func (w *world) path(name string) string { return filepath.Join(w.opts.Dir, name) }
 
 // writeKeys makes the fleet's keys by the commands that people use.
 func (w *world) writeKeys(ctx context.Context) error {
-	commands := [][]string{{"keygen", "fleet"}, {"keygen", "gossip"}}
-	for i := range w.drill.World.Directors {
-		commands = append(commands, []string{"keygen", "director", w.drill.World.Directors[i].Name})
+	var directors []string
+	for _, p := range w.directors {
+		directors = append(directors, p.Name)
 	}
-	for i := range w.drill.World.Regions {
-		name := string(w.drill.World.Regions[i].Name)
-		at := w.at(name, gatewayPort)
-		commands = append(commands, []string{"keygen", "region", name, "--endpoint", fmt.Sprintf("http://%s=%s", at, at.Addr())})
+	gateways := map[string]netip.AddrPort{}
+	for _, r := range w.regions {
+		gateways[r.name] = w.at(r.name, gatewayPort)
 	}
-	for _, args := range commands {
-		if err := process.Run(ctx, w.opts.Dir, w.opts.Bin, args...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return w.cluster.GenerateKeys(ctx, directors, gateways)
 }
 
 // writePods tells an agent which pods there are, all at once.
@@ -195,7 +177,7 @@ func (w *world) writePods(r *site) error {
 			p.name, p.at(podPort), p.at(metricsPort), p.model.Name, p.leaves)
 	}
 	b.WriteByte('\n')
-	file := w.path(r.name + ".pods")
+	file := w.cluster.Path(r.name + ".pods")
 	if err := os.WriteFile(file+".new", []byte(b.String()), 0o600); err != nil {
 		return err
 	}

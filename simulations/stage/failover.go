@@ -302,7 +302,7 @@ func (t *times) calm(ctx context.Context) error {
 	begun := time.Now()
 	for time.Since(begun) < most {
 		client.Pause(ctx, 200*time.Millisecond)
-		if err := errors.Join(ctx.Err(), t.world.strayed()); err != nil {
+		if err := errors.Join(ctx.Err(), t.world.cluster.PollExit()); err != nil {
 			return err
 		}
 		if t.world.staff.whole(ctx) == nil && t.isCalm(time.Since(t.began)-still) {

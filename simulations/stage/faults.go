@@ -198,7 +198,7 @@ func (r *site) scale(ctx context.Context, f *simulations.Fault) error {
 
 // breakConfig breaks a daemon's configuration, which it watches.
 func (w *world) breakConfig(name string) error {
-	file := w.path(name + ".yaml")
+	file := w.cluster.Path(name + ".yaml")
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err

@@ -80,7 +80,7 @@ const (
 func (p *pod) start(loads bool) error {
 	if w := p.site.world; w.opts.Triton != "" {
 		s := triton.Server{
-			Dir: w.opts.Triton, Repository: w.path(p.name + ".models"), Model: string(p.model.Name), Token: p.kind.Token,
+			Dir: w.opts.Triton, Repository: w.cluster.Path(p.name + ".models"), Model: string(p.model.Name), Token: p.kind.Token,
 			HTTP: p.at(podPort), Metrics: p.at(metricsPort), Memory: w.memory() + p.name,
 		}
 		bin, args, err := s.Command()

@@ -226,7 +226,7 @@ func (s *show) run(ctx context.Context, progress func(time.Duration)) (*simulati
 	s.world.crowd.Run(faults, s.began)
 	wasOver := faults.Err()
 	over()
-	if err := errors.Join(g.Wait(), s.world.strayed()); err != nil {
+	if err := errors.Join(g.Wait(), s.world.cluster.PollExit()); err != nil {
 		return nil, err
 	}
 	if wasOver != nil {
@@ -280,7 +280,7 @@ func (s *show) attend(ctx context.Context, progress func(time.Duration)) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case stray := <-s.world.strays:
+		case stray := <-s.world.cluster.Exits():
 			return stray
 		case <-tick.C:
 			if progress != nil {

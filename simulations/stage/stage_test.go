@@ -11,29 +11,18 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
-	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && fakes[os.Args[1]] != nil {
 		panic(fakes[os.Args[1]](os.Args[2]))
 	}
-	dir, err := os.MkdirTemp("", "rhumb-stage-")
-	if err != nil {
-		panic(err)
-	}
-	binary = filepath.Join(dir, "rhumb")
-	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
-		_ = os.RemoveAll(dir)
-		os.Exit(code)
-	}))
+	goleak.VerifyTestMain(m)
 }
-
-// binary is where the first test that needs it puts the one that this tree makes.
-var binary string
 
 // small is a drill of ten seconds: all pods of a region crash, and its gateway forwards.
 const small = `
@@ -67,12 +56,7 @@ func parse(t *testing.T, text string) *simulations.Drill {
 func options(t *testing.T) Options {
 	t.Helper()
 	o := DefaultOptions()
-	o.Net, o.Bin, o.Dir = "loopback", binary, filepath.Join(t.TempDir(), "world")
-	if _, err := os.Stat(binary); err != nil {
-		if err := process.Run(t.Context(), "../..", "go", "build", "-o", binary, "./cmd/rhumb"); err != nil {
-			t.Fatal(err)
-		}
-	}
+	o.Net, o.Bin, o.Dir = "loopback", regionstest.Binary(t), filepath.Join(t.TempDir(), "world")
 	if err := os.Mkdir(o.Dir, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -152,10 +152,10 @@ func (w *world) startCaches() error {
 	for i, c := range w.caches.all {
 		name, site := fmt.Sprintf("resolver-%d", i), placeSite(w.drill, c.Place)
 		text, err := w.unboundConfig(c)
-		if err := errors.Join(err, os.WriteFile(w.path(name+".conf"), []byte(text), 0o600)); err != nil {
+		if err := errors.Join(err, os.WriteFile(w.cluster.Path(name+".conf"), []byte(text), 0o600)); err != nil {
 			return err
 		}
-		p := w.process(name, site, bin, "-d", "-p", "-c", w.path(name+".conf"))
+		p := w.process(name, site, bin, "-d", "-p", "-c", w.cluster.Path(name+".conf"))
 		w.resolvers = append(w.resolvers, p)
 		if err := p.Start(); err != nil {
 			return err

@@ -104,7 +104,7 @@ func TestUnbound(t *testing.T) {
 			if err == nil && len(got.Addrs) == 1 && got.Addrs[0] == netip.MustParseAddr("127.0.0.1") {
 				break
 			}
-			if err := w.strayed(); err != nil || ctx.Err() != nil {
+			if err := w.cluster.PollExit(); err != nil || ctx.Err() != nil {
 				log, _ := os.ReadFile(filepath.Join(w.opts.Dir, w.resolvers[i].Name+".log"))
 				t.Fatalf("%s: %+v, %v, %v\n%s", c.Kind.Kind, got, err, ctx.Err(), log)
 			}

@@ -24,10 +24,7 @@ import (
 // TestBinary is what needs the command: it is built once for all.
 func TestBinary(t *testing.T) {
 	needsRoot(t)
-	bin := filepath.Join(t.TempDir(), "rhumb")
-	if err := process.Run(t.Context(), "../..", "go", "build", "-o", bin, "./cmd/rhumb"); err != nil {
-		t.Fatal(err)
-	}
+	bin := regionstest.Binary(t)
 	t.Run("kill -9", func(t *testing.T) { testKill(t, bin) })
 	t.Run("pod", func(t *testing.T) { testPod(t, bin) })
 	t.Run("clients", func(t *testing.T) { testClients(t, bin) })

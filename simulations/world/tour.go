@@ -9,170 +9,51 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/simulations/internal/tour"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
 // tour visits a running world and checks what it promises.
-type tour struct {
+type smokeTest struct {
 	w      *World
 	l      layout.Layout
 	client *client.Client
-}
-
-// step is one stop of the tour; it says in a few words what it saw.
-type step struct {
-	name string
-	run  func(*tour, context.Context) (string, error)
-}
-
-var steps = []step{
-	{"the world is up: both directors see three regions", (*tour).up},
-	{"asked from three continents, both directors, UDP and TCP", (*tour).continents},
-	{"a completion through the redirect, streamed", (*tour).streamed},
-	{"a pod crashes under 50 generate and 50 generate_stream", (*tour).crashed},
-	{"a region becomes a black hole", (*tour).darkened},
-	{"and comes back", (*tour).healed},
-	{"a region is killed", (*tour).killed},
-	{"and is brought back", (*tour).healed},
-	{"every pod of a region crashes, its agent does not", (*tour).emptied},
-	{"and they are brought back", (*tour).healed},
-	{"a region is drained under a stream", (*tour).drained},
-	{"and undrained", (*tour).undrained},
-	{"a model that lives in two regions only", (*tour).scarce},
-	{"all regions are killed", (*tour).allLost},
-	{"all regions are drained", (*tour).allDrained},
-	{"a storm between members only: 100 ms delay, 10 % loss", (*tour).stormy},
+	check  tour.Checker
 }
 
 // Check runs the tour on a running world and reports to out: each step with its
 // time. The error joins the steps that failed.
 func (w *World) Check(ctx context.Context, out io.Writer) error {
-	t := &tour{w: w, l: w.opts.Layout, client: client.New(w.opts.Layout)}
+	t := &smokeTest{w: w, l: w.opts.Layout, client: client.New(w.opts.Layout)}
 	defer t.client.Close()
-	var failed []error
-	begun := time.Now()
-	for i, s := range steps {
-		at := time.Now()
-		saw, err := s.run(t, ctx)
-		mark := "ok    "
-		if err != nil {
-			mark, saw = "FAILED", err.Error()
-			failed = append(failed, fmt.Errorf("%s: %w", s.name, err))
-		}
-		_, _ = fmt.Fprintf(out, "%2d  %s %6.2f s  %s\n               %s\n", i+1, mark, time.Since(at).Seconds(), s.name, saw)
-		if ctx.Err() != nil {
-			return errors.Join(append(failed, ctx.Err())...)
-		}
-	}
-	_, _ = fmt.Fprintf(out, "%d of %d steps passed in %.1f s\n", len(steps)-len(failed), len(steps), time.Since(begun).Seconds())
-	return errors.Join(failed...)
+	t.check = tour.Checker{Client: t.client, Layout: t.l}
+	return tour.Run(ctx, out, []tour.Step{
+		{Name: "both directors see three regions", Run: t.up},
+		{Name: "clients on three continents query both directors over UDP and TCP", Run: t.check.GeoRouting},
+		{Name: "a streamed completion follows the redirect", Run: t.streamed},
+		{Name: "a pod crashes during 50 generate and 50 generate_stream requests", Run: t.crashed},
+		{Name: "a region is black-holed", Run: t.darkened},
+		{Name: "the region recovers", Run: t.healed},
+		{Name: "a region is killed", Run: t.killed},
+		{Name: "the region is restarted", Run: t.healed},
+		{Name: "every pod of a region crashes while its agent stays up", Run: t.emptied},
+		{Name: "the pods are restarted", Run: t.healed},
+		{Name: "a region is drained during a stream", Run: t.drained},
+		{Name: "the region is undrained", Run: t.undrained},
+		{Name: "a model is served by only two regions", Run: t.scarce},
+		{Name: "all regions are killed", Run: t.allLost},
+		{Name: "all regions are drained", Run: t.allDrained},
+		{Name: "gossip links get 100 ms of delay and 10% packet loss", Run: t.stormy},
+	})
 }
 
-// settled is nil when every director's table has every region in the wanted
-// state, with pods for all of its models.
-func (w *World) settled(want func(regions.ID) director.State) error {
-	for d, n := range w.directors {
-		if err := n.Ready(); err != nil {
-			return fmt.Errorf("%s: %w", layout.DirectorName(d), err)
-		}
-		t := n.Table()
-		for _, p := range layout.Places {
-			have := t.Place(p.ID)
-			if have == nil || have.Verdict.State != want(p.ID) {
-				return fmt.Errorf("%s does not see %s %s", layout.DirectorName(d), p.ID, want(p.ID))
-			}
-			for _, m := range p.Models {
-				if want(p.ID) == director.Ready && !fits(t, regions.ModelName(m), p.ID) {
-					return fmt.Errorf("%s sees no pod of %s for %s", layout.DirectorName(d), p.ID, m)
-				}
-			}
-		}
-	}
-	return nil
-}
-
-func fits(t *director.Table, m regions.ModelName, id regions.ID) bool {
-	s := t.Services[m]
-	for i, p := range t.Regions {
-		if p.ID == id {
-			return s != nil && s.Supply[i].Tier == director.Fit
-		}
-	}
-	return false
-}
-
-func allReady(regions.ID) director.State { return director.Ready }
-
-// Ready waits until both directors see all of the world.
-func (w *World) Ready(ctx context.Context) error {
-	return client.Until(ctx, func() error { return w.settled(allReady) })
-}
-
-func (t *tour) up(ctx context.Context) (string, error) {
+func (t *smokeTest) up(ctx context.Context) (string, error) {
 	return "three regions, nine pods, two directors", t.w.Ready(ctx)
 }
 
-// everywhere asks both directors over both transports for a name, and fails
-// unless all say the same region.
-func (t *tour) everywhere(ctx context.Context, name string, from client.Home, want regions.ID) error {
-	for d := range layout.Directors {
-		for _, tcp := range []bool{false, true} {
-			got, err := t.client.Ask(ctx, d, tcp, name, from)
-			if err != nil {
-				return err
-			}
-			if got != want {
-				return fmt.Errorf("%s sends %s to %s for %s, want %s", layout.DirectorName(d), from.Name, got, name, want)
-			}
-		}
-	}
-	return nil
-}
-
-func (t *tour) continents(ctx context.Context) (string, error) {
-	saw := ""
-	for _, h := range client.Homes {
-		if err := t.everywhere(ctx, layout.Zone, h, h.Nearest); err != nil {
-			return "", err
-		}
-		if err := t.referred(ctx, h, h.Nearest); err != nil {
-			return "", err
-		}
-		saw += fmt.Sprintf("%s → %s   ", h.Name, h.Nearest)
-	}
-	return saw, nil
-}
-
-// referred fails unless both directors redirect to the region.
-func (t *tour) referred(ctx context.Context, from client.Home, want regions.ID) error {
-	for d := range layout.Directors {
-		got, err := t.client.Redirected(ctx, d, from)
-		if err != nil {
-			return err
-		}
-		if got != want {
-			return fmt.Errorf("%s redirects %s to %s, want %s", layout.DirectorName(d), from.Name, got, want)
-		}
-	}
-	return nil
-}
-
-// whole fails unless all of a completion comes from the region.
-func (t *tour) whole(ctx context.Context, base string, q client.Question, want regions.ID) error {
-	g, err := t.client.Generate(ctx, base, q, nil)
-	if err == nil && g.Region != want {
-		err = fmt.Errorf("answered by %q, want %s", g.Region, want)
-	}
-	if err != nil {
-		return fmt.Errorf("%s from %s by %s: %w", q.Model, q.From.Name, base, err)
-	}
-	return nil
-}
-
-func (t *tour) streamed(ctx context.Context) (string, error) {
+func (t *smokeTest) streamed(ctx context.Context) (string, error) {
 	const tokens = 8
 	s, err := t.w.site(client.Victim)
 	if err != nil {
@@ -239,16 +120,16 @@ func idle(s *site) error {
 	return nil
 }
 
-func (t *tour) scarce(ctx context.Context) (string, error) {
+func (t *smokeTest) scarce(ctx context.Context) (string, error) {
 	// From Tokyo, Dublin is nearer than Ashburn over the pole, but not by cable.
 	tokyo, want := client.Homes[1], regions.ID("us-east")
-	if err := t.everywhere(ctx, "mistral."+layout.Zone, tokyo, want); err != nil {
+	if err := t.check.DNS(ctx, "mistral."+layout.Zone, tokyo, want); err != nil {
 		return "", err
 	}
 	// Who asks Tokyo's gateway all the same is forwarded one hop, soon after the plan has changed:
 	// gateways hear of it by gossip.
 	for end := time.Now().Add(3 * time.Second); ; {
-		err := t.whole(ctx, t.l.GatewayURL(2), client.Question{Model: "mistral", Tokens: 4, From: tokyo}, want)
+		err := t.check.Completion(ctx, t.l.GatewayURL(2), client.Question{Model: "mistral", Tokens: 4, From: tokyo}, want)
 		if err == nil {
 			break
 		}

@@ -3,7 +3,6 @@ package stage
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -15,10 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/crowd"
+	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 	"github.com/rhumb-lb/rhumb/simulations/stage/triton"
 )
@@ -34,53 +32,23 @@ type world struct {
 	directors []*process.Process
 	caches    *caches
 	resolvers []*process.Process
-	strays    chan *process.Stray // ends that nobody asked for
+	cluster   *cluster.Cluster
 }
 
 // staff directs clients to regions and receives them there: Rhumb's own directors and
 // agents, or others' servers in their places.
 type staff interface {
-	daemons
-	duties
-}
-
-type daemons interface {
 	// prepare writes the files of all daemons, before they start.
 	prepare(ctx context.Context) error
 	// command runs the one of a director's or a region's site.
 	command(site string) (bin string, args []string)
 	// whole is nil when all daemons see all regions with all of their pods.
 	whole(ctx context.Context) error
-}
-
-type duties interface {
 	// drain is an operator's word on a region.
 	drain(ctx context.Context, r *site, on bool) error
 	// capacity is what runs or waits in a region, and the slots of its pods that take
 	// requests.
 	capacity(ctx context.Context, r *site) (load, slots float64)
-}
-
-// own is Rhumb's.
-type own struct{ world *world }
-
-func (o own) prepare(ctx context.Context) error {
-	where, err := o.world.caches.overrides()
-	return errors.Join(err, o.world.writeConfigs(append(where, o.world.crowd.Overrides()...)), o.world.writeKeys(ctx))
-}
-
-func (o own) command(site string) (string, []string) {
-	daemon := "agent"
-	if slices.ContainsFunc(o.world.drill.World.Directors, func(d simulations.Director) bool { return d.Name == site }) {
-		daemon = "director"
-	}
-	return o.world.opts.Bin, []string{daemon, "-c", o.world.path(site + ".yaml")}
-}
-
-// drain tells the region's agent.
-func (o own) drain(ctx context.Context, r *site, on bool) error {
-	return call(ctx, r.http, http.MethodPost, o.world.ground.admin(r.name), "/api/v1/drain",
-		map[string]any{"draining": on, "reason": "a drill"}, nil)
 }
 
 // site is a region: its agent, and its pods.
@@ -99,7 +67,7 @@ type site struct {
 
 // newWorld is a world of which nothing runs yet.
 func newWorld(o Options, d *simulations.Drill, g ground, c *crowd.Crowd) *world {
-	w := &world{opts: o, drill: d, ground: g, crowd: c, strays: make(chan *process.Stray, 100)}
+	w := &world{opts: o, drill: d, ground: g, crowd: c, cluster: cluster.New(o.Bin, o.Dir)}
 	w.staff = own{w}
 	if o.Rival != nil {
 		w.staff = &others{own: own{w}, rival: o.Rival}
@@ -135,12 +103,7 @@ func (w *world) from(site string) func(ctx context.Context, network, address str
 
 func (w *world) process(name, site, bin string, args ...string) *process.Process {
 	bin, args = w.ground.command(site, bin, args)
-	return &process.Process{Name: name, Bin: bin, Args: args, Log: w.path(name + ".log"), Failed: func(s *process.Stray) {
-		select {
-		case w.strays <- s:
-		default:
-		}
-	}}
+	return w.cluster.Process(name, bin, args...)
 }
 
 // start writes the files and starts all processes, the pods first. What has started when it
@@ -154,10 +117,8 @@ func (w *world) start(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, p := range w.directors {
-		if err := p.Start(); err != nil {
-			return err
-		}
+	if err := cluster.StartAll(w.directors); err != nil {
+		return err
 	}
 	for _, r := range w.regions {
 		if err := r.agent.Start(); err != nil {
@@ -185,7 +146,7 @@ func (w *world) ready(ctx context.Context) error {
 			return w.begin(ctx)
 		}
 		select {
-		case s := <-w.strays:
+		case s := <-w.cluster.Exits():
 			return s
 		case <-ctx.Done():
 			return fmt.Errorf("the world is not whole after %v: %w", patience, err)
@@ -201,59 +162,6 @@ func (w *world) begin(ctx context.Context) error {
 			if err := w.staff.drain(ctx, r, true); err != nil {
 				return err
 			}
-		}
-	}
-	return nil
-}
-
-// seen is a region in a director's admin API.
-type seen struct {
-	ID     string `json:"id"`
-	Models []struct {
-		Name string `json:"name"`
-		Pods int    `json:"pods_taking"`
-	} `json:"models"`
-}
-
-func (o own) whole(ctx context.Context) error {
-	w := o.world
-	for i := range w.drill.World.Directors {
-		name := w.drill.World.Directors[i].Name
-		var have []seen
-		c := w.client(name)
-		// Until it is sure of the fleet it knows regions, and answers nobody.
-		err := call(ctx, c, http.MethodGet, w.ground.admin(name), "/healthz", nil, nil)
-		if err == nil {
-			err = call(ctx, c, http.MethodGet, w.ground.admin(name), "/api/v1/regions", nil, &have)
-		}
-		c.CloseIdleConnections()
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		for k := range w.drill.World.Regions {
-			if err := complete(&w.drill.World.Regions[k], have); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-		}
-	}
-	return nil
-}
-
-// complete is nil if a director sees all pods of a region.
-func complete(r *simulations.Region, have []seen) error {
-	i := slices.IndexFunc(have, func(s seen) bool { return s.ID == string(r.Name) })
-	if i < 0 {
-		return fmt.Errorf("%s is not heard of", r.Name)
-	}
-	for _, m := range r.Models {
-		pods := 0
-		for _, s := range have[i].Models {
-			if s.Name == string(m.Name) {
-				pods = s.Pods
-			}
-		}
-		if pods != m.Pods {
-			return fmt.Errorf("%s has %d pods for %s, want %d", r.Name, pods, m.Name, m.Pods)
 		}
 	}
 	return nil
@@ -291,38 +199,19 @@ func call(ctx context.Context, c *http.Client, method string, at netip.AddrPort,
 
 // end kills all processes: nothing that they have is worth waiting for.
 func (w *world) end() {
-	var g errgroup.Group
-	kill := func(p *process.Process) {
-		g.Go(func() error {
-			_ = p.Kill() // it may have ended
-			return nil
-		})
-	}
+	all := slices.Concat(w.directors, w.resolvers)
 	for _, r := range w.regions {
-		kill(r.agent)
+		all = append(all, r.agent)
 		r.mu.Lock()
 		for _, p := range r.pods {
-			kill(p.process)
+			all = append(all, p.process)
 		}
 		r.mu.Unlock()
 		r.http.CloseIdleConnections()
 	}
-	for _, p := range slices.Concat(w.directors, w.resolvers) {
-		kill(p)
-	}
-	_ = g.Wait()
+	cluster.KillAll(all)
 	triton.Sweep(w.memory())
 }
 
 // memory begins the names of what shared memory the world's processes have.
 func (w *world) memory() string { return filepath.Base(w.opts.Dir) + "_" }
-
-// strayed is the error of a process that ended by itself, if any did.
-func (w *world) strayed() error {
-	select {
-	case err := <-w.strays:
-		return err
-	default:
-		return nil
-	}
-}

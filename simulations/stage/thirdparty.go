@@ -97,7 +97,7 @@ func (o *others) prepare(ctx context.Context) error {
 
 func (o *others) writeProxy(r *site) error {
 	p := rival.Place{
-		Dir: o.world.path(r.name), Listen: o.world.at(r.name, gatewayPort), Health: health,
+		Dir: o.world.cluster.Path(r.name), Listen: o.world.at(r.name, gatewayPort), Health: health,
 		Region: r.spec.Name, Slots: r.spec.Models[0].Slots, Header: proxy.RegionHeader,
 	}
 	for i := range r.spec.Models[0].Pods {
@@ -155,7 +155,7 @@ func (o *others) writeNames() error {
 	for i := range o.world.drill.World.Directors {
 		name := o.world.drill.World.Directors[i].Name
 		if err := o.rival.Names.Write(&rival.Place{
-			Dir: o.world.path(name), Listen: o.world.at(name, dnsPort), Health: health,
+			Dir: o.world.cluster.Path(name), Listen: o.world.at(name, dnsPort), Health: health,
 			Zone: zone, Model: o.model(), Regions: o.regions, Groups: o.groups,
 		}); err != nil {
 			return err
@@ -168,9 +168,9 @@ func (o *others) command(site string) (string, []string) {
 	isRegion := slices.ContainsFunc(o.world.drill.World.Regions, func(r simulations.Region) bool { return string(r.Name) == site })
 	switch {
 	case !isRegion:
-		return o.rival.Names.Start.In(o.world.path(site))
+		return o.rival.Names.Start.In(o.world.cluster.Path(site))
 	case o.rival.Proxy != nil:
-		return o.rival.Proxy.Start.In(o.world.path(site))
+		return o.rival.Proxy.Start.In(o.world.cluster.Path(site))
 	default:
 		return o.own.command(site)
 	}
@@ -227,7 +227,7 @@ func (o *others) drain(ctx context.Context, r *site, on bool) error {
 		if o.rival.Names.Reload == nil || p.PID() == 0 {
 			continue
 		}
-		bin, args := o.rival.Names.Reload.In(o.world.path(name))
+		bin, args := o.rival.Names.Reload.In(o.world.cluster.Path(name))
 		bin, args = o.world.ground.command(name, bin, args)
 		if err := process.Run(ctx, o.world.opts.Dir, bin, args...); err != nil {
 			return err

@@ -80,7 +80,7 @@ func (w *World) watchSky(storm context.Context) (barometer, error) {
 	return all, nil
 }
 
-func (t *tour) stormy(ctx context.Context) (string, error) {
+func (t *smokeTest) stormy(ctx context.Context) (string, error) {
 	if err := t.w.Weather(stormDelay, stormLoss); err != nil {
 		return "", err
 	}
@@ -99,7 +99,7 @@ func (t *tour) stormy(ctx context.Context) (string, error) {
 	for i, h := range client.Homes {
 		g.Go(func() error {
 			for storm.Err() == nil {
-				if err := t.whole(ctx, t.l.RedirectURL(i%layout.Directors), client.Question{Model: "llama", Tokens: 50, From: h}, h.Nearest); err != nil {
+				if err := t.check.Completion(ctx, t.l.RedirectURL(i%layout.Directors), client.Question{Model: "llama", Tokens: 50, From: h}, h.Nearest); err != nil {
 					return err
 				}
 				streams.Add(1)

@@ -18,7 +18,7 @@ const crashSlow = 10
 
 // load is requests that are sent to one region and what became of each.
 type load struct {
-	tour    *tour
+	test    *smokeTest
 	site    *site
 	started int64  // of the model on the region's pods, before the load
 	arrived uint64 // at the region's gateway, likewise
@@ -36,8 +36,8 @@ type fate struct {
 	err error
 }
 
-func (t *tour) newLoad(s *site) *load {
-	l := &load{tour: t, site: s, fates: map[string]fate{}}
+func (t *smokeTest) newLoad(s *site) *load {
+	l := &load{test: t, site: s, fates: map[string]fate{}}
 	l.started, l.arrived = l.onPods(), l.arrivals()
 	return l
 }
@@ -54,7 +54,7 @@ func (l *load) onPods() int64 {
 // arrivals is how many requests for the model a director knows to have come to the
 // region.
 func (l *load) arrivals() uint64 {
-	for _, r := range l.tour.w.directors[0].Regions() {
+	for _, r := range l.test.w.directors[0].Regions() {
 		if m := r.Model("llama"); r.ID == l.site.ID && m != nil {
 			return m.Arrivals - l.arrived
 		}
@@ -83,7 +83,7 @@ func (l *load) ask(ctx context.Context, n int, atOnce bool) error {
 }
 
 func (l *load) follow(ctx context.Context, q client.Question) {
-	got, err := l.tour.client.Generate(ctx, l.tour.l.GatewayURL(l.site.index), q, func() {
+	got, err := l.test.client.Generate(ctx, l.test.l.GatewayURL(l.site.index), q, func() {
 		if !q.AtOnce {
 			l.begun.Add(1)
 		}
@@ -142,7 +142,7 @@ func (l *load) check(crashed *tritontest.Pod) (int, error) {
 	return cut, nil
 }
 
-func (t *tour) crashed(ctx context.Context) (string, error) {
+func (t *smokeTest) crashed(ctx context.Context) (string, error) {
 	s, err := t.w.site(client.Victim)
 	if err != nil {
 		return "", err

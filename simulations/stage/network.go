@@ -12,26 +12,14 @@ import (
 
 // ground is what the processes stand on: sites with addresses, and ways between them.
 type ground interface {
-	addresses
-	reach
-	life
-}
-
-type addresses interface {
 	// addr is a site's nth address, 1 to 254.
 	addr(site string, n int) netip.Addr
 	// admin is where the admin API of a site's daemon listens.
 	admin(site string) netip.AddrPort
-}
-
-type reach interface {
 	// command is how a program is started at a site.
 	command(site, bin string, args []string) (string, []string)
 	// dial connects from a site.
 	dial(ctx context.Context, site, network, address string) (net.Conn, error)
-}
-
-type life interface {
 	// run lets packets move until ctx ends.
 	run(ctx context.Context) error
 	close() error

@@ -5,7 +5,6 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"slices"
 	"strconv"
 	"time"
 
@@ -14,19 +13,6 @@ import (
 
 // watchEvery is how often agents are asked how much load there is, as in virtual time.
 const watchEvery = 200 * time.Millisecond
-
-// model is one in an agent's admin API.
-type model struct {
-	Name   string `json:"name"`
-	Queued int    `json:"queued"`
-}
-
-// busy is a pod there.
-type busy struct {
-	ID       string `json:"id"`
-	State    string `json:"state"`
-	InFlight int    `json:"in_flight"`
-}
 
 // watch records a region's load and slots, as its agent counts them, and how often it sent
 // requests to pods again.
@@ -55,33 +41,6 @@ func (s *show) watch(ctx context.Context, i int) error {
 		case <-tick.C:
 		}
 	}
-}
-
-// capacity is what runs or waits in the region, and the slots of pods that can take requests;
-// nothing of a region that does not answer. What pods that are to end still have is in
-// nobody's way.
-func (o own) capacity(ctx context.Context, r *site) (load, slots float64) {
-	var models []model
-	var pods []busy
-	at := o.world.ground.admin(r.name)
-	if call(ctx, r.http, http.MethodGet, at, "/api/v1/models", nil, &models) != nil || call(ctx, r.http, http.MethodGet, at, "/api/v1/pods", nil, &pods) != nil {
-		return 0, 0
-	}
-	for _, m := range models {
-		load += float64(m.Queued)
-	}
-	for _, b := range pods {
-		p := r.staying(b.ID)
-		if p == nil {
-			continue
-		}
-		load += float64(b.InFlight)
-		// One that its agent holds to be bad has its slots, as in virtual time.
-		if p.process.PID() != 0 && slices.Contains([]string{"ready", "warming", "ejected"}, b.State) {
-			slots += float64(p.model.Slots)
-		}
-	}
-	return load, slots
 }
 
 // staying finds a pod that is there, and was not told to end.

@@ -34,7 +34,7 @@ import (
 
 var heavy = flag.Bool("heavy", false, "attack an agent's process, at full strength")
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(tests{m}) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // patience bounds waiting on a loaded machine.
 const patience = 2 * time.Minute

@@ -18,36 +18,16 @@ import (
 // endless is a stream of London's that outlasts every step: 100 s and more.
 var endless = client.Question{Model: "llama", Tokens: 5000, From: client.Homes[0]}
 
-// moved is what every loss of a region must do: new answers leave it for the next
-// nearest, by DNS and redirect, at both directors, and completions come whole from
-// there.
-func (t *tour) moved(ctx context.Context, strike func() error) (string, error) {
-	took, err := t.client.Failover(ctx, strike, client.Heir)
-	if err != nil {
-		return "", err
-	}
-	saw := "new answers to " + client.Heir + " after"
-	for _, m := range took {
-		saw += fmt.Sprintf(" %.2f s (%s)", m.After.Seconds(), m.By)
-	}
-	for d := range layout.Directors {
-		if err := t.whole(ctx, t.l.RedirectURL(d), client.Question{Model: "llama", Tokens: 8, From: client.Homes[0]}, client.Heir); err != nil {
-			return "", err
-		}
-	}
-	return saw, nil
-}
-
 // lost loses the client.Victim under a stream, which must not end as if it were
 // complete. Where the client is told, the stream must end before it leaves.
-func (t *tour) lost(ctx context.Context, told bool, strike func() error) (string, error) {
+func (t *smokeTest) lost(ctx context.Context, told bool, strike func() error) (string, error) {
 	here, leave := context.WithCancel(ctx)
 	defer leave()
 	s, err := t.client.Open(here, t.l.RedirectURL(1), endless)
 	if err != nil {
 		return "", err
 	}
-	saw, err := t.moved(ctx, strike)
+	saw, err := t.check.Failover(ctx, strike)
 	if err != nil {
 		return "", err
 	}
@@ -66,17 +46,17 @@ func (t *tour) lost(ctx context.Context, told bool, strike func() error) (string
 	return saw, nil
 }
 
-func (t *tour) darkened(ctx context.Context) (string, error) {
+func (t *smokeTest) darkened(ctx context.Context) (string, error) {
 	saw, err := t.lost(ctx, false, func() error { return t.w.Darken(client.Victim) })
-	return saw + "\n               the stream under way stalled, and its client was not told that it was complete", err
+	return saw + "\nthe stream under way stalled, and its client was not told that it was complete", err
 }
 
-func (t *tour) killed(ctx context.Context) (string, error) {
+func (t *smokeTest) killed(ctx context.Context) (string, error) {
 	saw, err := t.lost(ctx, true, func() error { return t.w.Kill(client.Victim) })
-	return saw + "\n               the stream under way was cut, and its client was told so", err
+	return saw + "\nthe stream under way was cut, and its client was told so", err
 }
 
-func (t *tour) healed(ctx context.Context) (string, error) {
+func (t *smokeTest) healed(ctx context.Context) (string, error) {
 	if err := t.w.Heal(ctx, client.Victim); err != nil {
 		return "", err
 	}
@@ -84,34 +64,29 @@ func (t *tour) healed(ctx context.Context) (string, error) {
 }
 
 // normal waits until the world is whole and London is sent to its nearest region.
-func (t *tour) normal(ctx context.Context) error {
+func (t *smokeTest) normal(ctx context.Context) error {
 	if err := t.w.Ready(ctx); err != nil {
 		return err
 	}
-	return client.Until(ctx, func() error {
-		if err := t.everywhere(ctx, layout.Zone, client.Homes[0], client.Victim); err != nil {
-			return err
-		}
-		return t.referred(ctx, client.Homes[0], client.Victim)
-	})
+	return t.check.WaitNearest(ctx, client.Homes[0])
 }
 
 // emptied crashes all pods of the client.Victim at once. Its gateway stays and forwards
 // what still comes, from the first request on.
-func (t *tour) emptied(ctx context.Context) (string, error) {
+func (t *smokeTest) emptied(ctx context.Context) (string, error) {
 	s, err := t.w.site(client.Victim)
 	if err != nil {
 		return "", err
 	}
 	forwarded := make(chan error, 1)
-	saw, err := t.moved(ctx, func() error {
+	saw, err := t.check.Failover(ctx, func() error {
 		var crashes sync.WaitGroup
 		for _, p := range s.pods {
 			crashes.Go(p.Crash)
 		}
 		crashes.Wait()
 		go func() {
-			forwarded <- t.whole(ctx, t.l.GatewayURL(s.index), client.Question{Model: "llama", Tokens: 8, From: client.Homes[0]}, client.Heir)
+			forwarded <- t.check.Completion(ctx, t.l.GatewayURL(s.index), client.Question{Model: "llama", Tokens: 8, From: client.Homes[0]}, client.Heir)
 		}()
 		return nil
 	})
@@ -126,16 +101,16 @@ func (t *tour) emptied(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("%s does not see %s ready, though its agent is well", layout.DirectorName(d), client.Victim)
 		}
 	}
-	return saw + "\n               who asks its gateway is forwarded one hop to " + client.Heir, nil
+	return saw + "\nwho asks its gateway is forwarded one hop to " + client.Heir, nil
 }
 
-func (t *tour) drained(ctx context.Context) (string, error) {
+func (t *smokeTest) drained(ctx context.Context) (string, error) {
 	const tokens = 150 // 3 s, and new answers must be elsewhere for one second
 	s, err := t.client.Open(ctx, t.l.RedirectURL(1), client.Question{Model: "llama", Tokens: tokens, From: client.Homes[0]})
 	if err != nil {
 		return "", err
 	}
-	saw, err := t.moved(ctx, func() error { return t.w.Drain(client.Victim, true) })
+	saw, err := t.check.Failover(ctx, func() error { return t.w.Drain(client.Victim, true) })
 	if err != nil {
 		return "", err
 	}
@@ -148,10 +123,10 @@ func (t *tour) drained(ctx context.Context) (string, error) {
 	if s.Err != nil || s.Got.Region != client.Victim {
 		return "", errors.Join(fmt.Errorf("the stream under way came from %s, %d of %d events", s.Got.Region, s.Got.Events, tokens), s.Err)
 	}
-	return saw + "\n               the stream under way went on and was whole", nil
+	return saw + "\nthe stream under way went on and was whole", nil
 }
 
-func (t *tour) undrained(ctx context.Context) (string, error) {
+func (t *smokeTest) undrained(ctx context.Context) (string, error) {
 	if err := t.w.Drain(client.Victim, false); err != nil {
 		return "", err
 	}
@@ -159,7 +134,7 @@ func (t *tour) undrained(ctx context.Context) (string, error) {
 }
 
 // all does something to every region.
-func (t *tour) all(do func(region string) error) error {
+func (t *smokeTest) all(do func(region string) error) error {
 	var errs []error
 	for _, p := range layout.Places {
 		errs = append(errs, do(string(p.ID)))
@@ -169,7 +144,7 @@ func (t *tour) all(do func(region string) error) error {
 
 // referrals waits until both directors' redirectors answer as cond wants. All the
 // while both name servers must answer everybody with a region, lost or not.
-func (t *tour) referrals(ctx context.Context, cond func(status int, head http.Header) bool) (time.Duration, error) {
+func (t *smokeTest) referrals(ctx context.Context, cond func(status int, head http.Header) bool) (time.Duration, error) {
 	at := time.Now()
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
@@ -194,7 +169,7 @@ func (t *tour) referrals(ctx context.Context, cond func(status int, head http.He
 	return time.Since(at), err
 }
 
-func (t *tour) allLost(ctx context.Context) (string, error) {
+func (t *smokeTest) allLost(ctx context.Context) (string, error) {
 	if err := t.all(t.w.Kill); err != nil {
 		return "", err
 	}
@@ -220,7 +195,7 @@ func (t *tour) allLost(ctx context.Context) (string, error) {
 	return fmt.Sprintf("DNS never empty, redirects say all-lost after %.2f s; all are brought back", took.Seconds()), nil
 }
 
-func (t *tour) allDrained(ctx context.Context) (string, error) {
+func (t *smokeTest) allDrained(ctx context.Context) (string, error) {
 	if err := t.all(func(region string) error { return t.w.Drain(region, true) }); err != nil {
 		return "", err
 	}
@@ -230,7 +205,7 @@ func (t *tour) allDrained(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := t.whole(ctx, t.l.GatewayURL(1), client.Question{Model: "llama", Tokens: 8, From: client.Homes[0]}, client.Victim); err != nil {
+	if err := t.check.Completion(ctx, t.l.GatewayURL(1), client.Question{Model: "llama", Tokens: 8, From: client.Homes[0]}, client.Victim); err != nil {
 		return "", fmt.Errorf("who still comes to a drained region must be served: %w", err)
 	}
 	err = t.all(func(region string) error { return t.w.Drain(region, false) })

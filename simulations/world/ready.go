@@ -1,0 +1,51 @@
+package world
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/simulations/layout"
+)
+
+// Ready waits until both directors see all of the world.
+func (w *World) Ready(ctx context.Context) error {
+	return client.Until(ctx, func() error { return w.settled(allReady) })
+}
+
+// settled is nil when every director's table has every region in the wanted
+// state, with pods for all of its models.
+func (w *World) settled(want func(regions.ID) director.State) error {
+	for d, n := range w.directors {
+		if err := n.Ready(); err != nil {
+			return fmt.Errorf("%s: %w", layout.DirectorName(d), err)
+		}
+		t := n.Table()
+		for _, p := range layout.Places {
+			have := t.Place(p.ID)
+			if have == nil || have.Verdict.State != want(p.ID) {
+				return fmt.Errorf("%s does not see %s %s", layout.DirectorName(d), p.ID, want(p.ID))
+			}
+			for _, m := range p.Models {
+				if want(p.ID) == director.Ready && !fits(t, regions.ModelName(m), p.ID) {
+					return fmt.Errorf("%s sees no pod of %s for %s", layout.DirectorName(d), p.ID, m)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func fits(t *director.Table, m regions.ModelName, id regions.ID) bool {
+	s := t.Services[m]
+	for i, p := range t.Regions {
+		if p.ID == id {
+			return s != nil && s.Supply[i].Tier == director.Fit
+		}
+	}
+	return false
+}
+
+func allReady(regions.ID) director.State { return director.Ready }
