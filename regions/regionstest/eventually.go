@@ -22,7 +22,7 @@ func Eventually(tb testing.TB, within time.Duration, cond func() bool, what stri
 	for !cond() {
 		select {
 		case <-deadline.C:
-			tb.Fatalf("not within %v: %s", within, what)
+			tb.Fatalf("timed out after %v waiting for: %s", within, what)
 		case <-tick.C:
 		}
 	}

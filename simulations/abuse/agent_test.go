@@ -83,7 +83,7 @@ func startAgent(t *testing.T, pod string, l limits) *agent {
 		err := cmd.Wait()
 		text, _ := os.ReadFile(file + ".log")
 		if err != nil || strings.Contains(string(text), "panic") || strings.Contains(string(text), "goroutine ") {
-			t.Errorf("the agent ended with %v: %s", err, text[max(0, len(text)-2000):])
+			t.Errorf("agent exited with %v: %s", err, text[max(0, len(text)-2000):])
 		}
 	})
 	eventually(t, func() bool {

@@ -58,15 +58,15 @@ func (v *victim) metric(name string) (sum float64) {
 func (v *victim) blameless() {
 	v.t.Helper()
 	if all := blame(v.metrics()); len(all) > 0 {
-		v.t.Errorf("what clients did wrong is held against a pod, or was tried again:\n%s", strings.Join(all, ""))
+		v.t.Errorf("client errors were counted as pod failures or retried:\n%s", strings.Join(all, ""))
 	}
 	if status, _ := v.exchange(post+"Content-Length: 6\r\n\r\n\"fine\"", false); status != http.StatusOK {
-		v.t.Errorf("afterwards a request is answered with %d", status)
+		v.t.Errorf("request after the attack returned %d", status)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if len(v.seen) > 0 {
-		v.t.Errorf("saw %d times something of a pod that did nothing wrong, first %v", len(v.seen), v.seen[0])
+		v.t.Errorf("%d failures recorded for a healthy pod, first %v", len(v.seen), v.seen[0])
 	}
 }
 
@@ -91,7 +91,7 @@ func TestBlame(t *testing.T) {
 			answer, _ := io.ReadAll(c)
 			_ = c.Close()
 			if n := v.pod.heard.Load() - before; n != 1 || !strings.HasPrefix(string(answer), fmt.Sprintf("HTTP/1.1 %d ", http.StatusBadGateway)) {
-				t.Errorf("%q: the pod heard it %d times, answered %.40q", urge, n, answer)
+				t.Errorf("%q: pod received the request %d times, response %.40q", urge, n, answer)
 			}
 			v.pod.dies.Store(false)
 			eventually(t, func() bool {
@@ -101,7 +101,7 @@ func TestBlame(t *testing.T) {
 		}
 		if all := strings.Join(blame(v.metrics()), ""); !strings.Contains(all, "rhumb_proxy_requests_total") || !strings.Contains(all, "rhumb_pool_requests_total") ||
 			v.agent != nil && (!strings.Contains(all, "rhumb_probe_sights_total") || !strings.Contains(all, "rhumb_probe_state_changes_total")) {
-			t.Errorf("a pod that hangs up is blamed by:\n%s", all)
+			t.Errorf("unexpected failure metrics for a pod that drops connections:\n%s", all)
 		}
 	}
 }

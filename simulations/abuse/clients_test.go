@@ -102,10 +102,10 @@ func TestSlowClients(t *testing.T) {
 			v := attack(t, short)
 			b := v.beside(fmt.Sprintf("%d %s", n, x.name))
 			longest, answers := v.many(n, x.words, x.again, 500*time.Millisecond, x.read)
-			b.name += fmt.Sprintf(" (the last cut after %v, answers %s)", longest.Round(time.Second/2), answers)
+			b.name += fmt.Sprintf(" (last closed after %v, responses %s)", longest.Round(time.Second/2), answers)
 			b.done(float64(64 + n/5)) // some 100 KiB for each that is served
 			v.freed(0)
-			eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod is let go")
+			eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod has no open requests")
 			v.blameless()
 		})
 	}
@@ -128,7 +128,7 @@ func TestSlowClientsOfAllKinds(t *testing.T) {
 	all.Wait()
 	b.done(float64(64 + 3*n/5))
 	v.freed(0)
-	eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod is let go")
+	eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod has no open requests")
 	v.blameless()
 }
 
@@ -170,7 +170,7 @@ func TestIdleConnections(t *testing.T) {
 			}
 			open = append(open, c)
 		}
-		eventually(t, func() bool { return int(v.metric("rhumb_guard_closed_total")) == n-limit }, "those beyond the limit are closed")
+		eventually(t, func() bool { return int(v.metric("rhumb_guard_closed_total")) == n-limit }, "connections over the limit are closed")
 		b.done(64)
 		for _, c := range open {
 			_ = c.Close()
@@ -201,12 +201,12 @@ func TestEndlessBodies(t *testing.T) {
 						defer close(answered)
 						res, err := http.ReadResponse(bufio.NewReader(c), nil)
 						if err != nil {
-							t.Errorf("no answer: %v", err)
+							t.Errorf("no response: %v", err)
 							return
 						}
 						_ = res.Body.Close()
 						if res.StatusCode != http.StatusRequestEntityTooLarge || !res.Close {
-							t.Errorf("got %s, closed %v, want 413 and the end", res.Status, res.Close)
+							t.Errorf("got %s, closed %v, want 413 and a closed connection", res.Status, res.Close)
 						}
 					}()
 					_, err := io.WriteString(c, post+framing)
@@ -228,7 +228,7 @@ func TestEndlessBodies(t *testing.T) {
 			b.name += fmt.Sprintf(" (%d MiB sent)", sent.Load()>>20)
 			b.done(64)
 			v.freed(0)
-			eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod is let go")
+			eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod has no open requests")
 			v.blameless()
 		})
 	}
@@ -245,7 +245,7 @@ func TestPayloads(t *testing.T) {
 			t.Errorf("%s: %d, closed %v; want %d, closed %v", p.Name, status, closed, p.Status, p.Closed)
 		}
 		if heard := v.pod.heard.Load() > before; heard != (p.Heard != "") {
-			t.Errorf("%s: the pod heard it %v", p.Name, heard)
+			t.Errorf("%s: reached the pod: %v", p.Name, heard)
 		}
 	}
 	v.blameless()
@@ -335,13 +335,13 @@ func TestBadBodies(t *testing.T) {
 	all.Wait()
 	for status := range statuses {
 		if status != http.StatusBadRequest && status != http.StatusRequestEntityTooLarge {
-			t.Errorf("answers by status: %v", statuses)
+			t.Errorf("responses by status: %v", statuses)
 		}
 	}
-	b.name += fmt.Sprintf(" (answers %v)", statuses)
+	b.name += fmt.Sprintf(" (responses %v)", statuses)
 	b.done(256)
 	v.freed(0)
-	eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod is let go")
+	eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod has no open requests")
 	v.blameless()
 }
 

@@ -32,7 +32,7 @@ func TestDocs(t *testing.T) {
 		rows++
 		named := proofs.FindAllStringSubmatch(line, -1)
 		if len(named) == 0 || strings.Count(line, "\"") != 2*len(cases.FindAllString(strings.Join(flat(named), ""), -1)) {
-			t.Errorf("a row without proof, or with a case of no test: %s", line)
+			t.Errorf("row cites no test, or a case without its test: %s", line)
 		}
 		for _, n := range named {
 			text := sources(t, n[1])

@@ -132,8 +132,8 @@ func TestFloods(t *testing.T) {
 			b.done(64)
 			_ = f.conn.Close()
 			v.freed(0)
-			eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod is let go")
-			t.Logf("%34s pod heard %d of it", "", v.pod.heard.Load()-int64(len(b.took))-1)
+			eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod has no open requests")
+			t.Logf("%34s %d requests reached the pod", "", v.pod.heard.Load()-int64(len(b.took))-1)
 			v.blameless()
 		})
 	}
@@ -167,7 +167,7 @@ func TestDeafFloods(t *testing.T) {
 			select {
 			case err = <-ended:
 			case <-time.After(time.Duration(times(5, 60)) * time.Second):
-				err = errors.New("still at it")
+				err = errors.New("still sending")
 				_ = f.conn.Close()
 				<-ended //nolint:errcheck // it was told to end
 			}

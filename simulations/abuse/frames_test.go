@@ -130,7 +130,7 @@ func (f *frames) hangUp() []http2.ErrCode {
 	defer f.mu.Unlock()
 	var late net.Error
 	if errors.As(f.failed, &late) && late.Timeout() {
-		f.t.Error("the gateway does not hang up")
+		f.t.Error("the gateway did not close the connection")
 	}
 	return f.away
 }

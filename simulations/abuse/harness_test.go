@@ -32,7 +32,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-var heavy = flag.Bool("heavy", false, "attack an agent's process, at full strength")
+var heavy = flag.Bool("heavy", false, "run at full scale against an agent process")
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -273,7 +273,7 @@ func (v *victim) beside(name string) *bystanders {
 				select {
 				case <-b.stop:
 				default:
-					v.t.Errorf("the stream beside was cut after %d events: %v", b.events.Load(), err)
+					v.t.Errorf("bystander stream was interrupted after %d events: %v", b.events.Load(), err)
 					b.cut.Store(true)
 				}
 				return
@@ -334,13 +334,13 @@ func (b *bystanders) done(most float64) {
 		line += fmt.Sprintf(" memory %3.0f, peak %3.0f MiB, CPU %4.1f s,", b.before, peak, b.v.agent.cpu()-b.cpu)
 	}
 	events := b.events.Load()
-	eventually(b.v.t, func() bool { return b.cut.Load() || b.events.Load() > events+2 }, "the stream beside goes on")
+	eventually(b.v.t, func() bool { return b.cut.Load() || b.events.Load() > events+2 }, "the bystander stream continues")
 	b.end()
 	slices.Sort(b.took)
 	if len(b.took) == 0 {
 		b.v.t.Fatal("no normal client was served")
 	}
-	b.v.t.Logf("%s beside: %d served, median %v, worst %v; %d events", line, len(b.took),
+	b.v.t.Logf("%s bystanders: %d served, median %v, worst %v; %d events", line, len(b.took),
 		b.took[len(b.took)/2].Round(10*time.Microsecond), b.took[len(b.took)-1].Round(time.Millisecond), events)
 	if peak-b.before > most {
 		b.v.t.Errorf("memory grew by %.0f MiB, %.0f allowed", peak-b.before, most)
@@ -352,7 +352,7 @@ func eventually(t *testing.T, cond func() bool, what string) {
 	t.Helper()
 	for deadline := time.Now().Add(patience); !cond(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", patience, what)
+			t.Fatalf("timed out after %v waiting for: %s", patience, what)
 		}
 		<-time.After(5 * time.Millisecond)
 	}
@@ -362,7 +362,7 @@ func eventually(t *testing.T, cond func() bool, what string) {
 // bystanders.
 func (v *victim) freed(but int) {
 	v.t.Helper()
-	eventually(v.t, func() bool { return v.connections() <= but }, "the gateway lets go of all connections")
+	eventually(v.t, func() bool { return v.connections() <= but }, "the gateway releases all connections")
 }
 
 func (v *victim) connections() int { return int(v.metric("rhumb_guard_connections")) }

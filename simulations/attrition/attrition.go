@@ -82,13 +82,13 @@ func (t Tally) Seen() int { return t.Errors + t.Typed + t.Wrong }
 
 // String is the report in a line.
 func (r Report) String() string {
-	return fmt.Sprintf("%d pods went, %d requests began again; streams: %v, longest pause %v; short requests: %v",
+	return fmt.Sprintf("%d pods taken down, %d requests retried; streams: %v, longest pause %v; short requests: %v",
 		r.Gone, r.Again, r.Streams, r.Streams.Slowest.Round(10*time.Millisecond), r.Beside)
 }
 
 // String is the tally in a phrase.
 func (t Tally) String() string {
-	return fmt.Sprintf("%d ended, %d resumed, %d errors, %d cut with a typed event, %d with another text",
+	return fmt.Sprintf("%d finished, %d resumed, %d errors, %d ended with stream_interrupted, %d with wrong text",
 		t.Ended, t.Resumed, t.Errors, t.Typed, t.Wrong)
 }
 

@@ -10,11 +10,11 @@ import (
 )
 
 var (
-	fault    = flag.String("fault", "kill", "how pods go: kill, term or stop")
-	frontend = flag.String("frontend", "stream", "what clients speak: stream, unary or grpc")
-	resumes  = flag.Bool("resume", true, "whether streams are resumed")
-	dir      = flag.String("dir", "", "a folder for keys, configuration and logs that stays; a temporary one if empty")
-	whole    = flag.Bool("whole", false, "a minute with 300 streams instead of a few seconds with 30")
+	fault    = flag.String("fault", "kill", "pod fault: kill, term or stop")
+	frontend = flag.String("frontend", "stream", "client protocol: stream, unary or grpc")
+	resumes  = flag.Bool("resume", true, "resume interrupted streams")
+	dir      = flag.String("dir", "", "directory in which to keep keys, configuration and logs (default: temporary)")
+	whole    = flag.Bool("whole", false, "run 300 streams for a minute instead of 30 for a few seconds")
 )
 
 // options are what the flags say, small unless a whole run is asked for.
@@ -45,10 +45,10 @@ func attrite(t *testing.T, o Options) Report {
 		t.Log(err)
 	}
 	if report.Gone == 0 || report.Streams.Ended == 0 || report.Beside.Ended == 0 {
-		t.Error("nothing went, so that nothing is shown")
+		t.Error("no fault was injected or no request finished")
 	}
 	if n := report.Beside.Seen(); n > 0 {
-		t.Errorf("%d short requests have seen that pods went", n)
+		t.Errorf("%d short requests failed", n)
 	}
 	return report
 }
@@ -60,23 +60,23 @@ func TestAttrition(t *testing.T) {
 	r := attrite(t, o).Streams
 	switch {
 	case o.Resume && r.Seen() > 0:
-		t.Error("clients have seen that pods went")
+		t.Error("pod failures reached clients")
 	case !o.Resume && o.Frontend != "unary" && r.Seen() > r.Typed:
-		t.Error("something else than a cut stream was seen")
+		t.Error("requests failed without a stream_interrupted event")
 	}
 }
 
 // TestWithoutResumes does so on a small scale, whatever the flags say.
 func TestWithoutResumes(t *testing.T) {
 	if *whole {
-		t.Skip("not in a whole run: -resume=false is the same")
+		t.Skip("with -whole, use -resume=false instead")
 	}
 	for _, ask := range []string{"stream", "grpc"} {
 		t.Run(ask, func(t *testing.T) {
 			o := options(t)
 			o.Fault, o.Frontend, o.Resume, o.For = "kill", ask, false, 3*time.Second
 			if r := attrite(t, o).Streams; r.Typed == 0 || r.Seen() > r.Typed {
-				t.Errorf("%d streams end with the words that say so, %d otherwise; want all that were cut, and none", r.Typed, r.Seen()-r.Typed)
+				t.Errorf("%d streams ended with stream_interrupted and %d failed otherwise; want some and none", r.Typed, r.Seen()-r.Typed)
 			}
 		})
 	}

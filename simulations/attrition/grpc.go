@@ -122,7 +122,7 @@ func textOf(r *inferencepb.ModelInferResponse) (string, error) {
 		case i < len(raw) && len(raw[i]) >= prefix:
 			return string(raw[i][prefix:]), nil
 		default:
-			return "", fmt.Errorf("text_output without one text: %v", out)
+			return "", fmt.Errorf("text_output must contain exactly one string, got %v", out)
 		}
 	}
 	return "", nil // the mark of the end alone

@@ -91,7 +91,7 @@ func (a *answer) read(body io.Reader) error {
 			Code  string `json:"code"`
 		}
 		if err := json.Unmarshal([]byte(strings.TrimPrefix(lines.Text(), "data: ")), &e); err != nil {
-			return fmt.Errorf("%q: %w", lines.Text(), err)
+			return fmt.Errorf("decode event %q: %w", lines.Text(), err)
 		}
 		if e.Error != "" {
 			a.typed = e.Code == "stream_interrupted"

@@ -31,7 +31,7 @@ func newLoad(o Options, gateway netip.AddrPort) (load, error) {
 	case "stream", "unary":
 		l.streams.ask = newHTTPAsker(gateway, o.Streams, o.Frontend == "stream")
 	default:
-		err = fmt.Errorf("no frontend %q; there are stream, unary and grpc", o.Frontend)
+		err = fmt.Errorf("unknown frontend %q: must be stream, unary or grpc", o.Frontend)
 	}
 	return l, err
 }

@@ -28,7 +28,7 @@ func (r *region) ready(ctx context.Context) error {
 		case s := <-r.cluster.Exits():
 			return s
 		case <-ctx.Done():
-			return fmt.Errorf("%d of %d pods are ready: %w", n, r.opts.Pods, err)
+			return fmt.Errorf("timed out with %d of %d pods ready: %w", n, r.opts.Pods, err)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
@@ -44,7 +44,7 @@ func (r *region) taking(ctx context.Context) (int, error) {
 		Pods int `json:"pods_taking"`
 	}
 	if err := json.Unmarshal(page, &models); err != nil || len(models) != 1 {
-		return 0, fmt.Errorf("%d models: %w", len(models), err)
+		return 0, fmt.Errorf("agent lists %d models, want 1: %w", len(models), err)
 	}
 	return models[0].Pods, nil
 }
@@ -136,6 +136,6 @@ func (r *region) take(p *process.Process) (giveBack func() error, err error) {
 			return err
 		}, err
 	default:
-		return nil, fmt.Errorf("no fault %q; there are kill, term and stop", r.opts.Fault)
+		return nil, fmt.Errorf("unknown fault %q: must be kill, term or stop", r.opts.Fault)
 	}
 }

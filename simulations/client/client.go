@@ -60,11 +60,11 @@ func (c *Client) Ask(ctx context.Context, director int, tcp bool, name string, f
 		return "", err
 	}
 	if reply.Rcode != "NOERROR" || len(reply.Addrs) != 1 {
-		return "", fmt.Errorf("%s %s from %s: %s with addresses %v", layout.DirectorName(director), name, from.Name, reply.Rcode, reply.Addrs)
+		return "", fmt.Errorf("query %s for %s from %s: got %s with addresses %v, want one address", layout.DirectorName(director), name, from.Name, reply.Rcode, reply.Addrs)
 	}
 	id, err := c.layout.RegionAt(reply.Addrs[0])
 	if err != nil {
-		return "", fmt.Errorf("%s %s from %s: %w", layout.DirectorName(director), name, from.Name, err)
+		return "", fmt.Errorf("query %s for %s from %s: %w", layout.DirectorName(director), name, from.Name, err)
 	}
 	return id, nil
 }
@@ -93,7 +93,7 @@ func (c *Client) Redirected(ctx context.Context, director int, from Home) (regio
 	}
 	id, err := c.regionIn(head.Get("Location"))
 	if status != http.StatusTemporaryRedirect || err != nil {
-		return "", errors.Join(fmt.Errorf("%s redirects %s with status %d to %q", layout.DirectorName(director), from.Name, status, head.Get("Location")), err)
+		return "", errors.Join(fmt.Errorf("%s did not redirect a client in %s to a gateway: status %d, location %q", layout.DirectorName(director), from.Name, status, head.Get("Location")), err)
 	}
 	return id, nil
 }

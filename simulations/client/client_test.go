@@ -28,8 +28,8 @@ func TestGone(t *testing.T) {
 		{"at once", []regions.ID{Heir}, nil, 0, ""},
 		{"later", []regions.ID{Victim, Victim, Heir}, nil, 2 * PollEvery, ""},
 		{"back once", []regions.ID{Heir, Heir, Victim, Heir}, nil, 3 * PollEvery, ""},
-		{"never", []regions.ID{Victim}, nil, 0, "not out of the answers"},
-		{"to a third region", []regions.ID{Victim, "ap-northeast"}, nil, 0, "gave ap-northeast"},
+		{"never", []regions.ID{Victim}, nil, 0, "still routing to"},
+		{"to a third region", []regions.ID{Victim, "ap-northeast"}, nil, 0, "failed over to ap-northeast"},
 		{"no answer", []regions.ID{Victim, ""}, broken, 0, "SERVFAIL"},
 	} {
 		synctest.Test(t, func(t *testing.T) {

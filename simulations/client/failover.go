@@ -59,10 +59,10 @@ func (c *Client) Failover(ctx context.Context, strike func() error, heirs ...reg
 	for _, x := range ways {
 		got, err := x.ask(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("before the loss: %w", err)
+			return nil, fmt.Errorf("before the fault: %w", err)
 		}
 		if got != Victim {
-			return nil, fmt.Errorf("before the loss %s gave %s, want %s", x.by, got, Victim)
+			return nil, fmt.Errorf("before the fault, %s returned %s, want %s", x.by, got, Victim)
 		}
 	}
 	at := time.Now()
@@ -101,7 +101,7 @@ func gone(ctx context.Context, at time.Time, ask func(context.Context) (regions.
 		case got == Victim:
 			without = 0
 		case !slices.Contains(heirs, got):
-			return 0, fmt.Errorf("gave %s in place of %s, want one of %v", got, Victim, heirs)
+			return 0, fmt.Errorf("failed over to %s from %s, want one of %v", got, Victim, heirs)
 		default:
 			if without == 0 {
 				first = asked
@@ -110,7 +110,7 @@ func gone(ctx context.Context, at time.Time, ask func(context.Context) (regions.
 		}
 		select {
 		case <-ctx.Done():
-			return 0, fmt.Errorf("%s not out of the answers: %w", Victim, context.Cause(ctx))
+			return 0, fmt.Errorf("still routing to %s: %w", Victim, context.Cause(ctx))
 		case <-tick.C:
 		}
 	}
@@ -148,7 +148,7 @@ func (all Losses) Table(ctx context.Context, runs int, out io.Writer) error {
 		}
 		_, _ = fmt.Fprintf(out, "run %d of %d done\n", run+1, runs)
 	}
-	_, _ = fmt.Fprintf(out, "\nseconds from the loss of a region to the first of %d polls, %v apart, without it\n%-38s %6s %6s %6s  (%d runs)\n",
+	_, _ = fmt.Fprintf(out, "\nseconds from the fault to the first of %d consecutive polls, %v apart, that avoid the region\n%-38s %6s %6s %6s  (%d runs)\n",
 		pollsWithout, PollEvery, "", "min", "median", "max", runs)
 	for _, k := range slices.Sorted(maps.Keys(took)) {
 		v := took[k]

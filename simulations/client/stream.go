@@ -53,7 +53,7 @@ type Generation struct {
 
 // ErrShort is a completion that ended as if it were complete, but is not: the one
 // thing that must never happen to a client.
-var ErrShort = errors.New("ended as if complete")
+var ErrShort = errors.New("response silently truncated")
 
 // Generate asks for a completion and reads it to its end. The error is nil only
 // if all of it came. onFirst, if not nil, is called at the first event.
@@ -71,7 +71,7 @@ func (c *Client) Generate(ctx context.Context, base string, q Question, onFirst 
 	g.Region = regions.ID(resp.Header.Get(proxy.RegionHeader))
 	if resp.StatusCode != http.StatusOK {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
-		return g, fmt.Errorf("refused: %s: %s", resp.Status, text)
+		return g, fmt.Errorf("request rejected: %s: %s", resp.Status, text)
 	}
 	lines := bufio.NewScanner(resp.Body)
 	for lines.Scan() {
@@ -79,14 +79,14 @@ func (c *Client) Generate(ctx context.Context, base string, q Question, onFirst 
 			continue
 		}
 		if !strings.Contains(lines.Text(), `"text_output":`) {
-			return g, fmt.Errorf("after %d of %d events: %s", g.Events, q.Events(), lines.Text())
+			return g, fmt.Errorf("unexpected event after %d of %d events: %s", g.Events, q.Events(), lines.Text())
 		}
 		if g.Events++; g.Events == 1 && onFirst != nil {
 			onFirst()
 		}
 	}
 	if err := lines.Err(); err != nil {
-		return g, fmt.Errorf("after %d of %d events: %w", g.Events, q.Events(), err)
+		return g, fmt.Errorf("read failed after %d of %d events: %w", g.Events, q.Events(), err)
 	}
 	if g.Events != q.Events() {
 		return g, fmt.Errorf("%w after %d of %d events", ErrShort, g.Events, q.Events())
@@ -121,7 +121,7 @@ func (c *Client) Open(ctx context.Context, base string, q Question) (*Stream, er
 func (s *Stream) Wait(ctx context.Context) error {
 	return Until(ctx, func() error {
 		if s.Under() {
-			return errors.New("the stream under way has not ended")
+			return errors.New("stream is still in flight")
 		}
 		return nil
 	})

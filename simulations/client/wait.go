@@ -29,7 +29,7 @@ func Until(ctx context.Context, cond func() error) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("waited for up to %v: %w", Patience, err)
+			return fmt.Errorf("condition not met within %v: %w", Patience, err)
 		case <-tick.C:
 		}
 	}

@@ -90,32 +90,32 @@ const (
 )
 
 // ErrAborted ends a day on which too much failed.
-var ErrAborted = errors.New("too many requests failed: all is put back")
+var ErrAborted = errors.New("too many requests failed; rolling back the drill's overrides")
 
 // ErrStopped ends a day of which somebody has ended an order.
-var ErrStopped = errors.New("somebody else has ended it: all is put back")
+var ErrStopped = errors.New("removed by another operator; rolling back the drill's overrides")
 
 // errNoEffect ends a day of which an order changes nothing.
-var errNoEffect = errors.New("it has no effect")
+var errNoEffect = errors.New("override has no effect")
 
 // Can says what of a drill can't be done to a real fleet.
 func Can(d *simulations.Drill) error {
 	var errs []error
 	for i, f := range d.Timeline {
 		if f.Do != simulations.Drain && f.Do != simulations.Weight {
-			errs = append(errs, fmt.Errorf("timeline[%d]: %s would strike real clients: only drains and weights are done to a real fleet", i, f.Do))
+			errs = append(errs, fmt.Errorf("timeline[%d]: %s would harm real clients; only drain and weight are allowed on a real fleet", i, f.Do))
 		}
 		if f.Do == simulations.Weight && f.Share >= regions.Whole {
-			errs = append(errs, fmt.Errorf("timeline[%d]: a weight of 100%% changes nothing", i))
+			errs = append(errs, fmt.Errorf("timeline[%d]: weight must be below 100%%", i))
 		}
 		for j, g := range d.Timeline[:i] {
 			if f.Do == g.Do && f.Region == g.Region && f.At < g.At+lasts(d, &g) && g.At < f.At+lasts(d, &f) {
-				errs = append(errs, fmt.Errorf("timeline[%d]: %s of %s begins before that of timeline[%d] has ended", i, f.Do, f.Region, j))
+				errs = append(errs, fmt.Errorf("timeline[%d]: %s of %s must not overlap timeline[%d]", i, f.Do, f.Region, j))
 			}
 		}
 	}
 	if len(d.Timeline) == 0 {
-		errs = append(errs, errors.New("it has no timeline: nothing would happen"))
+		errs = append(errs, errors.New("timeline is empty; add a drain or a weight"))
 	}
 	return errors.Join(errs...)
 }
@@ -227,7 +227,7 @@ func (d *day) run(until context.Context) (err error) {
 		select {
 		case <-ctx.Done():
 			if d.now() < d.Drill.For-time.Second {
-				return fmt.Errorf("ended after %s: %w", d.now().Round(time.Second), context.Cause(ctx))
+				return fmt.Errorf("drill interrupted after %s: %w", d.now().Round(time.Second), context.Cause(ctx))
 			}
 			return nil
 		case <-next.C:
@@ -289,7 +289,7 @@ func (d *day) restore(ctx context.Context) error {
 	var errs []error
 	for o := range d.orders {
 		if err := d.Fleet.Lift(ctx, o); err != nil {
-			errs = append(errs, fmt.Errorf("%s still holds, and will until it ends by itself: %w", o, err))
+			errs = append(errs, fmt.Errorf("failed to remove %s, which stays active until it expires: %w", o, err))
 		}
 	}
 	return errors.Join(errs...)
@@ -300,7 +300,7 @@ func (d *day) look(ctx context.Context) error {
 	seen, err := d.Fleet.Look(ctx)
 	if err != nil {
 		if d.sent == nil {
-			return fmt.Errorf("before anything is done: %w", err)
+			return fmt.Errorf("read initial fleet state: %w", err)
 		}
 		return nil // the drill's bounds on loads will say that nobody measured
 	}
@@ -328,9 +328,9 @@ func (d *day) effect(o Order, e *effect) error {
 	case e.shown || e.before == 0:
 	case now == 0, o.Do == simulations.Weight && now < e.before:
 		e.shown = true
-		d.tell("%s: directors send %.0f %% of all people there, %.0f %% before", o, 100*now, 100*e.before)
+		d.tell("%s: directors route %.0f%% of clients to the region (was %.0f%%)", o, 100*now, 100*e.before)
 	case d.now()-e.given > takes:
-		return fmt.Errorf("%s: %w: after %s directors still send %.0f %% of all people there", o, errNoEffect, takes, 100*now)
+		return fmt.Errorf("%s: %w: after %s directors still route %.0f%% of clients to the region", o, errNoEffect, takes, 100*now)
 	}
 	return nil
 }

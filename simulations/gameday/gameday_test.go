@@ -36,7 +36,7 @@ func (f *fleet) note(what string, o Order) {
 
 func (f *fleet) Order(_ context.Context, o Order, ends time.Duration) error {
 	if ends < time.Minute {
-		f.t.Errorf("the order ends after %s", ends)
+		f.t.Errorf("override expires after %s", ends)
 	}
 	f.note("", o)
 	f.holds = append(f.holds, o)
@@ -71,7 +71,7 @@ func (f *fleet) ask(ctx context.Context) Answer {
 		return Answer{Err: ctx.Err()}
 	}
 	if f.strict && f.down.Load() {
-		return Answer{Err: errors.New("nobody is there")}
+		return Answer{Err: errors.New("region unavailable")}
 	}
 	return Answer{First: 40 * time.Millisecond, Region: "eu"}
 }
@@ -93,11 +93,11 @@ func TestRun(t *testing.T) {
 		err     error
 		atLeast int // requests
 	}{
-		{"all is well", &fleet{}, 0, []string{"10s weight eu 50%", "20s drain us", "50s end drain us", "1m30s end weight eu 50%"}, nil, 400},
+		{"no failures", &fleet{}, 0, []string{"10s weight eu 50%", "20s drain us", "50s end drain us", "1m30s end weight eu 50%"}, nil, 400},
 		{"requests fail", &fleet{strict: true}, 0, []string{"10s weight eu 50%", "11s end weight eu 50%"}, ErrAborted, 45},
 		{"interrupted", &fleet{}, 15 * time.Second, []string{"10s weight eu 50%", "15s end weight eu 50%"}, context.Canceled, 65},
-		{"somebody else ends it", &fleet{others: 12 * time.Second}, 0, []string{"10s weight eu 50%", "13s end weight eu 50%"}, ErrStopped, 55},
-		{"nobody heeds it", &fleet{deaf: true}, 0, []string{"10s weight eu 50%", "20s drain us", "26s end drain us", "26s end weight eu 50%"}, errNoEffect, 120},
+		{"removed by another operator", &fleet{others: 12 * time.Second}, 0, []string{"10s weight eu 50%", "13s end weight eu 50%"}, ErrStopped, 55},
+		{"override has no effect", &fleet{deaf: true}, 0, []string{"10s weight eu 50%", "20s drain us", "26s end drain us", "26s end weight eu 50%"}, errNoEffect, 120},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -119,7 +119,7 @@ func TestRun(t *testing.T) {
 				slices.Sort(f.said) // what is put back at the end is in no order
 				slices.Sort(c.said)
 				if !slices.Equal(f.said, c.said) {
-					t.Errorf("ordered %q, want %q", f.said, c.said)
+					t.Errorf("overrides %q, want %q", f.said, c.said)
 				}
 				if result.Held() != (c.err == nil) || result.Requests < c.atLeast { // a day that was cut short proves nothing
 					t.Errorf("%d requests, held: %v", result.Requests, result.Checks)
@@ -132,9 +132,9 @@ func TestRun(t *testing.T) {
 // TestCan: what strikes clients is not done, nor what would end another step.
 func TestCan(t *testing.T) {
 	for old, c := range map[string]struct{ with, want string }{
-		"do: drain":             {"do: lose-region", "timeline[1]: lose-region would strike real clients"},
-		"share: 50%":            {"share: 100%", "timeline[0]: a weight of 100% changes nothing"},
-		"do: drain, region: us": {"do: weight, share: 10%, region: eu", "timeline[1]: weight of eu begins before that of timeline[0] has ended"},
+		"do: drain":             {"do: lose-region", "timeline[1]: lose-region would harm real clients"},
+		"share: 50%":            {"share: 100%", "timeline[0]: weight must be below 100%"},
+		"do: drain, region: us": {"do: weight, share: 10%, region: eu", "timeline[1]: weight of eu must not overlap timeline[0]"},
 	} {
 		d, err := simulations.Parse("x", []byte(strings.Replace(text, old, c.with, 1)))
 		if err != nil {

@@ -63,11 +63,11 @@ func Default() Layout {
 // Check refuses a layout that is not on loopback or has no room.
 func (l Layout) Check() error {
 	if !l.Net.IsValid() || !l.Net.Addr().Is4() || l.Net.Bits() != 16 || !l.Net.Addr().IsLoopback() || l.Net != l.Net.Masked() {
-		return fmt.Errorf("net %s: want a /16 of loopback, like 127.9.0.0/16", l.Net)
+		return fmt.Errorf("invalid net %s: must be a loopback /16, such as 127.9.0.0/16", l.Net)
 	}
 	lowest, highest := dnsPort-defaultPort, openaiPort-defaultPort
 	if p := int(l.Port); p+lowest < 1024 || p+highest > 65535 {
-		return fmt.Errorf("port %d: want %d to %d, so that all ports that move with it are free for users", l.Port, 1024-lowest, 65535-highest)
+		return fmt.Errorf("invalid port %d: must be %d to %d, so that all derived ports are valid and unprivileged", l.Port, 1024-lowest, 65535-highest)
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func (l Layout) RegionAt(addr netip.Addr) (regions.ID, error) {
 			return p.ID, nil
 		}
 	}
-	return "", fmt.Errorf("%s is the gateway of no region", addr)
+	return "", fmt.Errorf("%s is not the gateway address of any region", addr)
 }
 
 // RedirectURL is the base of a director's redirector.
@@ -161,7 +161,7 @@ func (l Layout) TryAll(ctx context.Context) error {
 		what     string
 		udp, tcp bool
 	}
-	uses := []use{{l.Control(), "the demo's control", false, true}}
+	uses := []use{{l.Control(), "demo control API", false, true}}
 	for d := range Directors {
 		name := DirectorName(d)
 		uses = append(uses, use{l.DNS(d), name + " DNS", true, true}, use{l.Redirect(d), name + " redirect", false, true},
@@ -182,7 +182,7 @@ func (l Layout) TryAll(ctx context.Context) error {
 	var errs []error
 	for _, u := range uses {
 		if err := try(ctx, u.at, u.udp, u.tcp); err != nil {
-			errs = append(errs, fmt.Errorf("%w: %s (%s): %w; stop what uses it, or move the demo with --net 127.9.0.0/16 or --port 18080", ErrTaken, u.at, u.what, err))
+			errs = append(errs, fmt.Errorf("%w: %s (%s): %w; stop the process using it, or move the demo with --net 127.9.0.0/16 or --port 18080", ErrTaken, u.at, u.what, err))
 		}
 	}
 	return errors.Join(errs...)

@@ -72,7 +72,7 @@ func (w *World) attend(ctx context.Context, out io.Writer) error {
 		case <-ctx.Done():
 			return nil
 		case gone := <-w.cluster.Exits():
-			_, _ = fmt.Fprintf(out, "%s ended (%s); it is started again in %v\n", gone.Name, gone.State, reviveAfter)
+			_, _ = fmt.Fprintf(out, "%s exited (%s); restarting in %v\n", gone.Name, gone.State, reviveAfter)
 			revive.Reset(reviveAfter)
 		case <-revive.C:
 			for _, p := range w.all() {
@@ -82,7 +82,7 @@ func (w *World) attend(ctx context.Context, out io.Writer) error {
 				if err := p.Start(); err != nil {
 					return err
 				}
-				_, _ = fmt.Fprintf(out, "%s runs again, pid %d\n", p.Name, p.PID())
+				_, _ = fmt.Fprintf(out, "%s restarted, pid %d\n", p.Name, p.PID())
 			}
 		}
 	}
@@ -92,12 +92,12 @@ func (w *World) attend(ctx context.Context, out io.Writer) error {
 func (w *World) Welcome(out io.Writer) {
 	l := w.opts.Layout
 	say := func(format string, args ...any) { _, _ = fmt.Fprintf(out, format+"\n", args...) }
-	say("A Rhumb world of %d processes runs on this machine. Keys, configuration, state and logs: %s\n", len(w.all()), w.opts.Dir)
+	say("Rhumb demo running as %d processes. Keys, configuration, state and logs are in %s\n", len(w.all()), w.opts.Dir)
 	for _, p := range w.all() {
 		say("  pid %-8d %s %s", p.PID(), filepath.Base(p.Bin), strings.Join(p.Args, " "))
 	}
-	say("\nAsk as a client in London; kill -9 or kill -STOP a process and ask again:")
+	say("\nQuery as a client in London, then kill -9 or kill -STOP a process and query again:")
 	say("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, regions.Unit(client.Homes[0].Addr))
 	say("  curl -s http://%s/api/v1/regions", l.Admin(0))
-	say("\nA process that ends is started again after %v. Ctrl-C ends the world.", reviveAfter)
+	say("\nA process that exits is restarted after %v. Press Ctrl-C to stop the demo.", reviveAfter)
 }

@@ -73,7 +73,7 @@ func digPath(t *testing.T) string {
 		t.Logf("with %s", at)
 		return path
 	}
-	t.Log("there is no dig (Debian: dnsutils); the test asks in its place")
+	t.Log("dig is not installed (Debian: dnsutils); using a substitute")
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

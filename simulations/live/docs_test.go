@@ -71,7 +71,7 @@ func TestOperatingPage(t *testing.T) {
 	at := freeLayout(t)
 	all := blocks(hostAt.ReplaceAllString(string(page), fmt.Sprintf("127.%d$1", at.Net.Addr().As4()[1])))
 	if len(all) < 10 {
-		t.Fatalf("%d blocks of commands: is this still the page?", len(all))
+		t.Fatalf("found only %d shell blocks, want at least 10", len(all))
 	}
 	home := t.TempDir()
 	root := clone(t)
@@ -92,7 +92,7 @@ func TestOperatingPage(t *testing.T) {
 	stop.Stop()
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		t.Errorf("the page stops: %v", err)
+		t.Errorf("script failed: %v", err)
 	}
 	judge(t, all, out.String(), errs.String())
 }
@@ -107,7 +107,7 @@ func judge(t *testing.T, all []block, out, errs string) {
 		case !ran:
 			t.Fatalf("docs/operating.md:%d was never reached; before it:\n%s\n%s", x.line, out, errs)
 		case x.output != "" && got != x.output:
-			t.Errorf("docs/operating.md:%d shows\n%s\nbut there came\n%s\n%s", x.line, x.output, got, errs)
+			t.Errorf("docs/operating.md:%d: want\n%s\ngot\n%s\n%s", x.line, x.output, got, errs)
 		}
 	}
 	if !strings.HasSuffix(out, "@@ end\n") {
@@ -123,7 +123,7 @@ func freeLayout(t *testing.T) layout.Layout {
 			return l
 		}
 	}
-	t.Fatal("no network of loopback is free")
+	t.Fatal("no free loopback network")
 	return layout.Layout{}
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-var kills = flag.Int("kills", 5, "how often TestKills kills a director")
+var kills = flag.Int("kills", 5, "number of times TestKills kills a director")
 
 // TestKills kills -9 a director again and again, a random moment after something
 // changed that it keeps in its state file. Started again it must answer for a
@@ -54,7 +54,7 @@ func TestKills(t *testing.T) {
 		slowest = max(slowest, took)
 		aside, err := filepath.Glob(w.cluster.Path("ns1.state*refused*"))
 		if err != nil || len(aside) > 0 {
-			t.Fatalf("kill %d: the state was refused: %v, %v", k+1, aside, err)
+			t.Fatalf("kill %d: state file was rejected: %v, %v", k+1, aside, err)
 		}
 	}
 	t.Logf("%d kills; the slowest first answer came after %v", *kills, slowest)
@@ -67,7 +67,7 @@ func TestKills(t *testing.T) {
 func (w *World) outlives(t *testing.T) {
 	t.Helper()
 	const region = "ap-northeast"
-	order := []string{"drain", region, "--as", "alice", "--reason", "it must outlive all", "--admin", w.opts.Layout.Admin(0).String()}
+	order := []string{"drain", region, "--as", "alice", "--reason", "persistence test", "--admin", w.opts.Layout.Admin(0).String()}
 	for _, args := range [][]string{{"keygen", "operator", "alice"}, order} {
 		if err := process.Run(t.Context(), w.opts.Dir, w.opts.Bin, args...); err != nil {
 			t.Fatal(err)
@@ -91,7 +91,7 @@ func (w *World) outlives(t *testing.T) {
 				return err
 			}
 			if i := slices.IndexFunc(have, func(s seen) bool { return s.ID == region }); len(have) != len(layout.Places) || have[i].State != "draining" {
-				return fmt.Errorf("%s knows %+v", layout.DirectorName(d), have)
+				return fmt.Errorf("%s reports %+v", layout.DirectorName(d), have)
 			}
 		}
 		return nil
@@ -103,7 +103,7 @@ func (w *World) outlives(t *testing.T) {
 			}
 		}
 		if err := client.Until(t.Context(), drained); err != nil {
-			t.Fatalf("after all were killed, with %d processes back: %v", len(back), err)
+			t.Fatalf("after restarting %d processes: %v", len(back), err)
 		}
 	}
 }

@@ -81,7 +81,7 @@ var hostAt = regexp.MustCompile(`\b127\.0(\.\d+\.\d+\b[^/])`)
 // writeConfigs copies the example's files, moved to the layout's network.
 func (w *World) writeConfigs() error {
 	if w.opts.Layout.Port != layout.Default().Port {
-		return errors.New("a world of processes has the example's ports; only its network can be moved")
+		return errors.New("the multi-process demo does not support --port; use --net to avoid address conflicts")
 	}
 	b := w.opts.Layout.Net.Addr().As4()
 	return fs.WalkDir(example.Files, ".", func(name string, d fs.DirEntry, err error) error {
@@ -163,5 +163,5 @@ func region(id regions.ID) int {
 			return r
 		}
 	}
-	panic("no region " + id)
+	panic("unknown region " + id)
 }

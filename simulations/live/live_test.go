@@ -55,7 +55,7 @@ func TestStrays(t *testing.T) {
 	if err := exec.CommandContext(t.Context(), "kill", "-9", strconv.Itoa(w.agents[0].PID())).Run(); err != nil {
 		t.Fatal(err)
 	}
-	if gone := <-w.cluster.Exits(); !strings.Contains(gone.Error(), "us-east ended by itself (signal: killed)") {
+	if gone := <-w.cluster.Exits(); !strings.Contains(gone.Error(), "us-east exited unexpectedly (signal: killed)") {
 		t.Errorf("got %v", gone)
 	}
 	if err := w.End(t.Context()); err != nil {

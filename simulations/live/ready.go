@@ -46,7 +46,7 @@ func (w *World) complete(ctx context.Context, d int) error {
 		return err
 	}
 	if len(have) != len(layout.Places) {
-		return fmt.Errorf("it sees %d regions, want %d", len(have), len(layout.Places))
+		return fmt.Errorf("sees %d regions, want %d", len(have), len(layout.Places))
 	}
 	for _, s := range have {
 		if s.State != "ready" || len(s.Models) != len(layout.Places[region(s.ID)].Models) {

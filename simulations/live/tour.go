@@ -59,9 +59,9 @@ func (w *World) streamed(ctx context.Context) (string, error) {
 	// A token takes 20 ms and more. The first event must have come before the last
 	// was made.
 	if spread := time.Since(first); got.Region != client.Victim || spread < tokens/2*20*time.Millisecond {
-		return "", fmt.Errorf("%d events from %s within %v of the first: not streamed", got.Events, got.Region, spread)
+		return "", fmt.Errorf("response was buffered or misrouted: %d events from %s arrived within %v", got.Events, got.Region, spread)
 	}
-	return fmt.Sprintf("%d events, one by one", got.Events), nil
+	return fmt.Sprintf("%d events, delivered incrementally", got.Events), nil
 }
 
 // long is a stream of London's that outlasts a fault: 4 s and more.
@@ -90,13 +90,13 @@ func (w *World) podKilled(ctx context.Context) (string, error) {
 			return "", err
 		}
 		if s.Err != nil {
-			return "", fmt.Errorf("a stream was cut with its pod: %w", s.Err)
+			return "", fmt.Errorf("stream did not survive the loss of its pod: %w", s.Err)
 		}
 	}
 	if _, err := w.client.Generate(ctx, w.opts.Layout.GatewayURL(r), client.Question{Model: "llama", Tokens: 4, From: client.Homes[0]}, nil); err != nil {
-		return "", fmt.Errorf("after the loss of one pod: %w", err)
+		return "", fmt.Errorf("request after the loss of one pod: %w", err)
 	}
-	return fmt.Sprintf("all %d whole; %d were on that pod, and went on at another", streams, has), w.healed(ctx)
+	return fmt.Sprintf("all %d streams completed; %d were resumed on another pod", streams, has), w.healed(ctx)
 }
 
 // busiest is the pod of a region with the most requests in flight, and how many.
@@ -122,7 +122,7 @@ func (w *World) busiest(ctx context.Context, r int) (pod, inFlight int, err erro
 		}
 	}
 	if inFlight == 0 {
-		return 0, 0, errors.New("no pod has a stream")
+		return 0, 0, errors.New("no pod has a request in flight")
 	}
 	return pod, inFlight, nil
 }
@@ -137,7 +137,7 @@ func (w *World) lost(ctx context.Context, strike func() error) (string, error) {
 	if err := w.healed(ctx); err != nil {
 		return "", err
 	}
-	return saw + fmt.Sprintf("\nback after %.2f s", time.Since(at).Seconds()), nil
+	return saw + fmt.Sprintf("\nrecovered after %.2f s", time.Since(at).Seconds()), nil
 }
 
 func (w *World) agentKilled(ctx context.Context) (string, error) {
@@ -170,9 +170,9 @@ func (w *World) agentEnded(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if s.Err != nil {
-		return "", fmt.Errorf("the stream under way: %w", s.Err)
+		return "", fmt.Errorf("in-flight stream: %w", s.Err)
 	}
-	return fmt.Sprintf("the stream under way was whole; the agent ended after %.1f s", took.Seconds()), w.healed(ctx)
+	return fmt.Sprintf("the in-flight stream completed; the agent exited after %.1f s", took.Seconds()), w.healed(ctx)
 }
 
 // query asks a director's name server for an address without judging the answer.
@@ -205,14 +205,14 @@ func (w *World) directorKilled(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("the other answered; started again it answered after %.2f s", took.Seconds()), w.healed(ctx)
+	return fmt.Sprintf("the other director kept answering; the restarted one answered after %.2f s", took.Seconds()), w.healed(ctx)
 }
 
 // sentBy is nil when one director sends London to the victim.
 func (w *World) sentBy(ctx context.Context, d int) error {
 	got, err := w.client.Ask(ctx, d, false, layout.Zone, client.Homes[0])
 	if err == nil && got != client.Victim {
-		err = fmt.Errorf("%s sends London to %s, want %s", layout.DirectorName(d), got, client.Victim)
+		err = fmt.Errorf("%s routes London to %s, want %s", layout.DirectorName(d), got, client.Victim)
 	}
 	return err
 }
@@ -232,7 +232,7 @@ func (w *World) alone(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("it answered a learnt name after %.2f s", took.Seconds()), w.healed(ctx)
+	return fmt.Sprintf("resolved a model name from saved state after %.2f s", took.Seconds()), w.healed(ctx)
 }
 
 // empty starts a director without its file while it is asked for a learnt name:
@@ -266,13 +266,13 @@ func (w *World) empty(ctx context.Context) (string, error) {
 			return errors.New("SERVFAIL")
 		default:
 			giveUp() // once is too often
-			return fmt.Errorf("it denied a name that exists: %s with %d addresses", reply.Rcode, len(reply.Addrs))
+			return fmt.Errorf("negative answer for an existing name: %s with %d addresses", reply.Rcode, len(reply.Addrs))
 		}
 	})
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("silent for %d queries, then answered a learnt name after %.2f s; never denied it", unready, time.Since(at).Seconds()), w.healed(ctx)
+	return fmt.Sprintf("resolved a model name after %d unanswered queries and %.2f s, with no negative answer", unready, time.Since(at).Seconds()), w.healed(ctx)
 }
 
 // reloaded changes a static record of the first director, then breaks its file.
@@ -300,14 +300,14 @@ func (w *World) reloaded(ctx context.Context) (string, error) {
 	}
 	err = client.Until(ctx, func() error {
 		if said := w.directors[0].LastWords(); !strings.Contains(said, "zoen") {
-			return fmt.Errorf("it does not say what is wrong: %s", said)
+			return fmt.Errorf("director log does not name the invalid key: %s", said)
 		}
 		return nil
 	})
 	if err != nil {
 		return "", err
 	}
-	return "the new record was served; the broken file was refused by name and line, and the record stayed", swap(string(old), "all is well")
+	return "the new record was served; the invalid file was rejected and the record was kept", swap(string(old), "all is well")
 }
 
 // says is nil when the first director's static record has the text.
@@ -317,7 +317,7 @@ func (w *World) says(ctx context.Context, want string) error {
 		return err
 	}
 	if got := strings.Join(reply.TXT, " "); got != want {
-		return fmt.Errorf("the record says %q, want %q", got, want)
+		return fmt.Errorf("TXT record is %q, want %q", got, want)
 	}
 	return nil
 }

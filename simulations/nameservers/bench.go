@@ -140,7 +140,7 @@ func (o *Options) start(ctx context.Context, l layout.Layout) (all []*runner, er
 		}}
 		args, there := s.command(&r.place, o.Programs, ofServers)
 		if !there {
-			_, _ = fmt.Fprintf(o.Log, "%s is not installed and left out\n", s.name)
+			_, _ = fmt.Fprintf(o.Log, "skipping %s: not installed\n", s.name)
 			continue
 		}
 		if err := errors.Join(os.MkdirAll(r.place.Dir, 0o755), s.write(&r.place)); err != nil {
@@ -155,7 +155,7 @@ func (o *Options) start(ctx context.Context, l layout.Layout) (all []*runner, er
 			return all, err
 		}
 		if s.name == "rhumb" {
-			all = append(all, &runner{server: s, place: r.place, process: r.process, Result: Result{Name: changing, About: "the same while an operator changes a region's weight each second"}})
+			all = append(all, &runner{server: s, place: r.place, process: r.process, Result: Result{Name: changing, About: "rhumb while an operator changes a region's weight every second"}})
 		}
 	}
 	return all, nil
@@ -166,7 +166,7 @@ const restFor = 10 * time.Second
 
 // rest measures what servers use while nobody asks them.
 func (o *Options) rest(ctx context.Context, all []*runner) error {
-	_, _ = fmt.Fprintln(o.Log, "nobody asks for a while")
+	_, _ = fmt.Fprintln(o.Log, "measuring idle CPU usage")
 	for _, wait := range []time.Duration{restFor, restFor} { // after the first they have settled
 		begun := time.Now()
 		for _, r := range all {
@@ -204,7 +204,7 @@ func (o *Options) ready(ctx context.Context, r *runner) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s does not answer: %s", r.name, r.process.LastWords())
+	return fmt.Errorf("%s did not answer queries within a minute: %s", r.name, r.process.LastWords())
 }
 
 // said is what the asker says.
@@ -227,7 +227,7 @@ func (o *Options) ask(ctx context.Context, r *runner, time time.Duration, rate i
 		err = json.Unmarshal(out, &s)
 	}
 	if err != nil {
-		return s, fmt.Errorf("ask %s: %w", r.name, err)
+		return s, fmt.Errorf("run load generator against %s: %w", r.name, err)
 	}
 	return s, nil
 }
@@ -268,7 +268,7 @@ func (o *Options) change(ctx context.Context, r *runner) (stop func()) {
 		defer tick.Stop()
 		for weight := 50; ; weight = 110 - weight {
 			// That it is cut off at the end is no failure, and what else fails shows in the count of changes.
-			if process.Run(ctx, r.place.Dir, o.Programs["rhumb"], "weight", "eu-west", fmt.Sprint(weight, "%"), "--as", "ann", "--reason", "to measure", "--force", "--admin", r.place.Listen.Addr().String()+":8088") == nil {
+			if process.Run(ctx, r.place.Dir, o.Programs["rhumb"], "weight", "eu-west", fmt.Sprint(weight, "%"), "--as", "ann", "--reason", "DNS benchmark", "--force", "--admin", r.place.Listen.Addr().String()+":8088") == nil {
 				r.Changes++
 			}
 			select {

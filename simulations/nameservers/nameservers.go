@@ -34,18 +34,18 @@ type server struct {
 
 // DIR, ADDR and PORT stand for where a server's files are, and where it listens.
 var servers = []server{
-	{"limit", "what the kernel leaves: a C program that answers anything with one address", "", []string{"limit", "ADDR", "PORT"}},
-	{"rhumb", "three regions by distance and load, as an agent of each says", "rhumb", []string{"rhumb", "director", "-c", "DIR/bench.yaml"}},
-	{signed, "the same with each answer signed (DNSSEC, ECDSA P-256), for who asks for that", "", []string{
+	{"limit", "upper bound set by the kernel: a C program that returns a fixed address", "", []string{"limit", "ADDR", "PORT"}},
+	{"rhumb", "three regions, chosen by distance and agent-reported load", "rhumb", []string{"rhumb", "director", "-c", "DIR/bench.yaml"}},
+	{signed, "rhumb with DNSSEC-signed answers (ECDSA P-256)", "", []string{
 		"rhumb", "director", "-c", "DIR/bench.yaml", "--set", "zone.dnssec.key_dir=DIR/keys", "--set", "director.dns.listen=ADDR:PORT",
 		"--set", "director.redirect.listen=ADDR:8080", "--set", "director.state_file=DIR/signed.state", "--set", "admin.listen=ADDR:8088",
 		"--set", "gossip.bind=ADDR:7946", "--set", "fleet.cert_file=DIR/rhumb-signed.pem", "--set", "fleet.key_file=DIR/rhumb-signed.key",
 	}},
-	{"gdnsd", "three places by distance", "gdnsd", []string{"gdnsd", "-c", "DIR", "start"}},
-	{"knot", "three places by continent", "knot", []string{"knotd", "-c", "DIR/knot.conf"}},
-	{"pdns", "three places by continent", "pdns", []string{"pdns_server", "--config-dir=DIR"}},
-	{"coredns", "three places by continent", "coredns", []string{"coredns", "-conf", "DIR/Corefile"}},
-	{"nsd", "one address, without geography", "nsd", []string{"nsd", "-d", "-c", "DIR/nsd.conf"}},
+	{"gdnsd", "three regions, chosen by distance", "gdnsd", []string{"gdnsd", "-c", "DIR", "start"}},
+	{"knot", "three regions, chosen by continent", "knot", []string{"knotd", "-c", "DIR/knot.conf"}},
+	{"pdns", "three regions, chosen by continent", "pdns", []string{"pdns_server", "--config-dir=DIR"}},
+	{"coredns", "three regions, chosen by continent", "coredns", []string{"coredns", "-conf", "DIR/Corefile"}},
+	{"nsd", "a fixed address, no geolocation", "nsd", []string{"nsd", "-d", "-c", "DIR/nsd.conf"}},
 }
 
 // signed is Rhumb with a signed zone, another director by the files of the first, and only beside it.

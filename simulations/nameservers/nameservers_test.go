@@ -22,11 +22,11 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var (
-	rhumb   = flag.String("rhumb", "", "the binary; without it only the asker is tried")
-	coredns = flag.String("coredns", "", "its binary, if there is one")
-	city    = flag.String("city", "", "a GeoIP database in MaxMind's City format; else one is made")
-	rounds  = flag.Int("rounds", 10, "how often each server is measured")
-	peers   = flag.String("peers", "", "servers to measure, with commas between; else all that are installed")
+	rhumb   = flag.String("rhumb", "", "path of the rhumb binary; the benchmark is skipped without it")
+	coredns = flag.String("coredns", "", "path of the CoreDNS binary (optional)")
+	city    = flag.String("city", "", "GeoIP database in MaxMind's City format (default: generated)")
+	rounds  = flag.Int("rounds", 10, "number of measurements per server")
+	peers   = flag.String("peers", "", "comma-separated servers to measure (default: all installed)")
 )
 
 // TestAsker has the C programs ask and answer each other.
@@ -57,7 +57,7 @@ func TestAsker(t *testing.T) {
 		}
 	}
 	if used, err := usageOf(r.process.PID()); err != nil || used.memory == 0 {
-		t.Errorf("it used %+v, %v", used, err)
+		t.Errorf("usage = %+v, %v", used, err)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestMedian(t *testing.T) {
 // TestBench is make bench-dns.
 func TestBench(t *testing.T) {
 	if *rhumb == "" {
-		t.Skip("it takes minutes: make bench-dns")
+		t.Skip("takes minutes; run make bench-dns")
 	}
 	dir := t.TempDir()
 	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil { // servers that give up root read their files

@@ -69,7 +69,7 @@ func besides(one, other *Result) []float64 {
 // Write prints results as a table, beside those of one of them, round by round.
 func Write(w io.Writer, results []Result, beside string) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "| server | answers per CPU-second | 95 %% interval | beside %s | 95 %% interval | idle | p50, ms | p99, ms | MiB |\n|---|---|---|---|---|---|---|---|---|\n", beside)
+	fmt.Fprintf(&b, "| server | answers per CPU-second | 95 %% interval | ratio to %s | 95 %% interval | idle | p50, ms | p99, ms | MiB |\n|---|---|---|---|---|---|---|---|---|\n", beside)
 	other := slices.IndexFunc(results, func(r Result) bool { return r.Name == beside })
 	for _, r := range results {
 		rate, low, high := Median(r.PerSecond)
@@ -88,11 +88,11 @@ func Write(w io.Writer, results []Result, beside string) error {
 	find := func(name string) int { return slices.IndexFunc(results, func(r Result) bool { return r.Name == name }) }
 	if plain, with := find("rhumb"), find(signed); plain >= 0 && with >= 0 {
 		rate, low, high := Median(besides(&results[with], &results[plain]))
-		fmt.Fprintf(&b, "signed answers beside unsigned ones: %.2f (%.2f to %.2f)\n", rate, low, high)
+		fmt.Fprintf(&b, "ratio of signed to unsigned throughput: %.2f (%.2f to %.2f)\n", rate, low, high)
 	}
 	for _, r := range results {
 		share, _, _ := Median(r.Share)
-		fmt.Fprintf(&b, "%s: %s; %d answers, %d lost, %d wrong; it had %.0f %% of its processor", r.Name, r.About, r.Answered, r.Lost, r.Wrong, 100*share)
+		fmt.Fprintf(&b, "%s: %s; %d answers, %d lost, %d wrong; used %.0f%% of its CPU", r.Name, r.About, r.Answered, r.Lost, r.Wrong, 100*share)
 		if r.Changes > 0 {
 			fmt.Fprintf(&b, "; %d changes", r.Changes)
 		}

@@ -53,7 +53,7 @@ func usageOf(pid int) (usage, error) {
 		}
 	}
 	if _, there := of[pid]; !there {
-		return sum, fmt.Errorf("process %d has ended", pid)
+		return sum, fmt.Errorf("process %d has exited", pid)
 	}
 	return sum, nil
 }

@@ -42,7 +42,7 @@ type Stray struct {
 
 // Error says what ended, how, and with which words.
 func (s *Stray) Error() string {
-	return fmt.Sprintf("%s ended by itself (%s): %s", s.Name, s.State, s.words)
+	return fmt.Sprintf("%s exited unexpectedly (%s): %s", s.Name, s.State, s.words)
 }
 
 // Find is the path of an installed program, or its name and false if it is not there.
@@ -122,7 +122,7 @@ func (p *Process) PID() int {
 }
 
 // ErrNotRunning is the error for a signal to a process that does not run.
-var ErrNotRunning = errors.New("does not run")
+var ErrNotRunning = errors.New("process is not running")
 
 // Signal sends a signal. One that ends the process must be said to be asked for.
 func (p *Process) Signal(s syscall.Signal, asked bool) (ended <-chan struct{}, err error) {
@@ -176,7 +176,7 @@ func (p *Process) Stop(ctx context.Context) error {
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return errors.Join(fmt.Errorf("%s did not end within %v of SIGTERM: %s", p.Name, patience, p.LastWords()), p.Kill())
+	return errors.Join(fmt.Errorf("%s did not exit within %v of SIGTERM: %s", p.Name, patience, p.LastWords()), p.Kill())
 }
 
 // Run runs a command to its end in a folder.

@@ -32,26 +32,26 @@ const dir = "DIR"
 
 var nameServers = []*Server{
 	{
-		Name: "gdnsd", About: "DNS by distance among the regions that answer, by checks of which one must fail; TTL 5 s",
+		Name: "gdnsd", About: "DNS to the nearest healthy region, marked down after one failed check; TTL 5 s",
 		Files: files("gdnsd"), Start: Command{"gdnsd", "-c", dir, "start"},
 	},
 	{
-		Name: "pdns", About: "DNS by distance among the regions that answer, by Lua records with checks each second; TTL 5 s",
+		Name: "pdns", About: "DNS to the nearest healthy region, using Lua records with a check every second; TTL 5 s",
 		Files: files("pdns"), Start: Command{"pdns_server", "--config-dir=" + dir}, Reload: Command{"pdns_control", "--config-dir=" + dir, "reload"},
 	},
 	{
-		Name: "knot", About: "DNS by distance alone, without checks; TTL 5 s",
+		Name: "knot", About: "DNS to the nearest region, without health checks; TTL 5 s",
 		Files: files("knot"), Start: Command{"knotd", "-c", dir + "/knot.conf"}, Reload: Command{"knotc", "-c", dir + "/knot.conf", "reload"},
 	},
 }
 
 var proxies = []*Server{
 	{
-		Name: "haproxy", About: "least connections, a line before full pods, checks each second, retries, full regions send on to others",
+		Name: "haproxy", About: "least connections, queueing when pods are full, a health check every second, retries, spillover",
 		Files: files("haproxy"), Start: Command{"haproxy", "-db", "-f", dir + "/haproxy.cfg"},
 	},
 	{
-		Name: "nginx", About: "least connections, pods judged by their answers, retries, full regions send on to others",
+		Name: "nginx", About: "least connections, passive health checks, retries, spillover",
 		Files: files("nginx"), Start: Command{"nginx", "-e", "stderr", "-c", dir + "/nginx.conf"},
 	},
 }
@@ -80,7 +80,7 @@ func ByName(name string) (*Rival, error) {
 	names, proxy, both := strings.Cut(name, "+")
 	r := &Rival{find(nameServers, names), find(proxies, proxy)}
 	if r.Names == nil || both && r.Proxy == nil {
-		return nil, fmt.Errorf("no rival is called %q: want one of %s, alone or with one of %s, as gdnsd+haproxy",
+		return nil, fmt.Errorf("unknown third-party server %q: must be one of %s, optionally with one of %s, as in gdnsd+haproxy",
 			name, known(nameServers), known(proxies))
 	}
 	return r, nil
@@ -112,7 +112,7 @@ func (r *Rival) String() string {
 // About says in a line what the rival does.
 func (r *Rival) About() string {
 	if r.Proxy == nil {
-		return r.Names.About + "; Rhumb's gateways, each by itself"
+		return r.Names.About + "; Rhumb's gateways, without spillover"
 	}
 	return r.Names.About + "; " + r.Proxy.About
 }

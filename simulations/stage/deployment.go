@@ -149,7 +149,7 @@ func (w *world) ready(ctx context.Context) error {
 		case s := <-w.cluster.Exits():
 			return s
 		case <-ctx.Done():
-			return fmt.Errorf("the world is not whole after %v: %w", patience, err)
+			return fmt.Errorf("cluster not ready after %v: %w", patience, err)
 		case <-tick.C:
 		}
 	}

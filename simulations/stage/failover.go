@@ -37,7 +37,7 @@ const everyRequest = time.Millisecond // shorter than any pause between two
 
 var ways = []way{
 	{name: "DNS, cached", by: "dns"},
-	{name: "DNS, asked anew", by: "dns", resolver: simulations.Resolver{Cap: everyRequest}},
+	{name: "DNS, uncached", by: "dns", resolver: simulations.Resolver{Cap: everyRequest}},
 	{name: "redirect", by: "redirect"},
 	{name: "forwarded", by: "dns", resolver: simulations.Resolver{Floor: time.Hour}, stays: true},
 }
@@ -97,9 +97,9 @@ func (s seenRequest) String() string {
 	case !s.bad:
 		return "nothing"
 	case s.first == 0:
-		return "it failed"
+		return "request failed"
 	}
-	return fmt.Sprintf("its first byte took %.2f s", s.first.Seconds())
+	return fmt.Sprintf("first byte took %.2f s", s.first.Seconds())
 }
 
 func (s seenRequest) isBad() bool   { return s.bad }
@@ -238,13 +238,13 @@ func (t *times) run(ctx context.Context) error {
 	defer all.Wait()
 	defer over()
 	client.Pause(ctx, t.TTL)
-	_, _ = fmt.Fprintf(t.out, "seconds from a fault to the last of 20 requests a second that failed or took more than %v: least, median, p99 of %d runs; TTL %v\n", slow, t.Runs, t.TTL)
+	_, _ = fmt.Fprintf(t.out, "seconds from the fault to the last request that failed or took over %v, at 20 requests/s: min, median, p99 of %d runs; TTL %v\n", slow, t.Runs, t.TTL)
 	for _, x := range trials(t.TTL) {
 		if !strings.Contains(x.name, t.Only) {
 			continue
 		}
 		if _, has := t.world.ground.(weather); x.needsWAN && !has {
-			_, _ = fmt.Fprintf(t.out, "\n%s: needs --net wan\n", x.name)
+			_, _ = fmt.Fprintf(t.out, "\n%s: skipped, requires --net wan\n", x.name)
 			continue
 		}
 		if err := t.try(ctx, x); err != nil {
@@ -283,7 +283,7 @@ func (t *times) try(ctx context.Context, x trial) error {
 		t.print(l.name, took[i])
 	}
 	if x.moves {
-		t.print("answers that still name the region", took[len(t.lanes)])
+		t.print("DNS still returns the region", took[len(t.lanes)])
 	}
 	return nil
 }
@@ -309,7 +309,7 @@ func (t *times) calm(ctx context.Context) error {
 			return client.OutOfStep(ctx)
 		}
 	}
-	return fmt.Errorf("clients are not at home and well %v after the last fault", most)
+	return fmt.Errorf("clients have not recovered %v after the last fault", most)
 }
 
 // isCalm reports that all requests since a moment were answered well by the victim.

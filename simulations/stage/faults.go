@@ -93,7 +93,7 @@ func (r *site) strike(ctx context.Context, f *simulations.Fault) (ending, error)
 	case simulations.Scale:
 		return nil, r.scale(ctx, f)
 	}
-	return nil, fmt.Errorf("no way to %s live", f.Do) // it was checked
+	return nil, fmt.Errorf("fault %s is not supported in a live run", f.Do) // it was checked
 }
 
 // kill kills all processes of the region.

@@ -64,7 +64,7 @@ type loopback struct {
 func newLoopback(names []string) (*loopback, error) {
 	l := &loopback{net: layout.Random().Net.Addr().As4()[1], index: map[string]byte{}}
 	if len(names) > 250 {
-		return nil, fmt.Errorf("%d regions, directors and places of resolvers are more than a /16 has networks for", len(names))
+		return nil, fmt.Errorf("drill has %d sites (regions, directors and resolver locations); loopback supports at most 250", len(names))
 	}
 	for i, name := range names {
 		l.index[name] = byte(i + 1)

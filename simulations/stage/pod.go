@@ -57,7 +57,7 @@ func (r *site) newPod(m *simulations.Model, loads bool) error {
 	r.made++
 	r.mu.Unlock()
 	if p.n > lastPod {
-		return fmt.Errorf("%s: more than %d pods in all", r.name, lastPod-firstPod+1)
+		return fmt.Errorf("region %s: a live run can create at most %d pods, including replacements", r.name, lastPod-firstPod+1)
 	}
 	p.process = r.world.process(p.name, r.name, r.world.opts.Bin)
 	if err := p.start(loads); err != nil {

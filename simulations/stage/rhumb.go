@@ -69,7 +69,7 @@ func (o own) whole(ctx context.Context) error {
 func complete(r *simulations.Region, have []seen) error {
 	i := slices.IndexFunc(have, func(s seen) bool { return s.ID == string(r.Name) })
 	if i < 0 {
-		return fmt.Errorf("%s is not heard of", r.Name)
+		return fmt.Errorf("region %s has not been discovered", r.Name)
 	}
 	for _, m := range r.Models {
 		pods := 0

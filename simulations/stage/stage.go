@@ -234,7 +234,7 @@ func (s *show) run(ctx context.Context, progress func(time.Duration)) (*simulati
 	}
 	result := s.recorder.Result(s.world.opts.policy(), true)
 	for _, said := range s.world.crowd.Errors(mostErrors) {
-		result.Notes = append(result.Notes, "clients were told: "+said)
+		result.Notes = append(result.Notes, "client error: "+said)
 	}
 	return result, nil
 }

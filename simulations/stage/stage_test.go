@@ -101,7 +101,7 @@ func TestEndsEarly(t *testing.T) {
 	}
 	for _, file := range left {
 		if text, err := os.ReadFile(file); err == nil && strings.HasPrefix(string(text), o.Bin) {
-			t.Errorf("%s runs on: %q", file, text)
+			t.Errorf("%s is still running: %q", file, text)
 		}
 	}
 }

@@ -48,26 +48,26 @@ func (o Options) canRival(d *simulations.Drill) error {
 	}
 	var errs []error
 	refuse := func(why string, args ...any) {
-		errs = append(errs, fmt.Errorf("%w by %s: %s", ErrCannot, o.Rival, fmt.Sprintf(why, args...)))
+		errs = append(errs, fmt.Errorf("%w with %s: %s", ErrCannot, o.Rival, fmt.Sprintf(why, args...)))
 	}
 	if missing := o.Rival.Missing(); len(missing) > 0 {
 		refuse("%s is not installed", strings.Join(missing, " and "))
 	}
 	if o.Resolvers == unbound || o.Triton != "" {
-		refuse("real resolvers and pods are tried with Rhumb's own daemons")
+		refuse("--resolvers unbound and --triton require Rhumb's own daemons")
 	}
 	for i := range d.Timeline {
 		if f := &d.Timeline[i]; !slices.Contains(struckAlike, f.Do) {
-			refuse("timeline[%d] (%s) is for Rhumb's own daemons", i, f)
+			refuse("timeline[%d] (%s) requires Rhumb's own daemons", i, f)
 		}
 	}
 	for i := range d.World.Regions {
 		if m := d.World.Regions[i].Models; len(m) != 1 || m[0].Name != d.World.Regions[0].Models[0].Name {
-			refuse("world.regions[%d].models: all regions must have one and the same", i)
+			refuse("world.regions[%d].models: every region must serve the same single model", i)
 		}
 	}
 	if d.Clients.SDK.By != "dns" {
-		refuse("clients.sdk.by: only dns is everybody's")
+		refuse("clients.sdk.by must be dns")
 	}
 	return errors.Join(errs...)
 }
@@ -192,7 +192,7 @@ func (o *others) whole(ctx context.Context) error {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 			if want := g.Open()[0]; !slices.Contains(got, want.Gateway.Addr()) {
-				return fmt.Errorf("%s names %v to %v, and not %s", name, got, g.Nets[0], want.Name)
+				return fmt.Errorf("%s returned %v for client subnet %v, want the gateway of %s", name, got, g.Nets[0], want.Name)
 			}
 		}
 	}

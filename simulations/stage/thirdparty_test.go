@@ -104,7 +104,7 @@ func TestRival(t *testing.T) {
 			}
 			got, err := others.named(ctx, "ns1", home.Nets[0])
 			if err != nil || slices.Contains(got, home.Order[0].Gateway.Addr()) == drained {
-				t.Errorf("drained %v: named %v, %v", drained, got, err)
+				t.Errorf("drained %v: resolved to %v, %v", drained, got, err)
 			}
 		}
 		return nil
@@ -125,7 +125,7 @@ func TestCanRival(t *testing.T) {
 		"well":    {fake(), small, ""},
 		"absent":  {absent, small, "no-such-program is not installed"},
 		"rollout": {fake(), strings.Replace(small, "do: slow, region: eu-west, pods: 1, by: 2, for: 2s", "do: rollout, region: eu-west, every: 1s", 1), "Rhumb's own"},
-		"models":  {fake(), strings.Replace(small, "llama", "gemma", 1), "one and the same"},
+		"models":  {fake(), strings.Replace(small, "llama", "gemma", 1), "the same single model"},
 		"route":   {fake(), strings.Replace(small, "prefixes: 60", "prefixes: 60, sdk: {by: route}", 1), "sdk.by"},
 	} {
 		o := Options{Net: "loopback", Rival: x.rival}

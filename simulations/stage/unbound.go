@@ -181,5 +181,5 @@ func checkResolvers(who string) error {
 		_, err := findUnbound()
 		return err
 	}
-	return fmt.Errorf("resolvers %q: want %s or %s", who, played, unbound)
+	return fmt.Errorf("unknown resolver type %q: must be %s or %s", who, played, unbound)
 }

@@ -76,12 +76,12 @@ func TestResolversOfEachKind(t *testing.T) {
 			}
 		}
 		if n != len(want[c.Kind.Kind]) {
-			t.Errorf("%s has more than it should:\n%s", c.Kind.Kind, text)
+			t.Errorf("%s has unexpected settings:\n%s", c.Kind.Kind, text)
 		}
 	}
 	where, err := w.caches.overrides()
 	if err != nil || len(where) != 1 || !where[0].CIDR.Contains(w.caches.all[0].At.Addr()) {
-		t.Errorf("directors are told %v, %v", where, err)
+		t.Errorf("overrides = %v, %v", where, err)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestUnbound(t *testing.T) {
 func TestChoiceOfResolvers(t *testing.T) {
 	o := DefaultOptions()
 	o.Net, o.Resolvers = "loopback", "bind"
-	if err := Check(o, parse(t, asked)); err == nil || !strings.Contains(err.Error(), "want played or unbound") {
+	if err := Check(o, parse(t, asked)); err == nil || !strings.Contains(err.Error(), "must be played or unbound") {
 		t.Error(err)
 	}
 }

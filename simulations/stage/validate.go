@@ -26,7 +26,7 @@ var (
 )
 
 // ErrCannot is the error for a drill that can't be run live.
-var ErrCannot = errors.New("can't be done live")
+var ErrCannot = errors.New("not supported in a live run")
 
 // can names what of a drill can't be done live, before anything starts.
 func can(d *simulations.Drill, o Options, net string) error {
@@ -37,40 +37,40 @@ func can(d *simulations.Drill, o Options, net string) error {
 		switch {
 		case slices.Contains(far, f.Do):
 			if net != "wan" {
-				refuse(path, "it needs a network: run with --net wan, as root")
+				refuse(path, "network faults require --net wan and root")
 			}
 		case !slices.Contains(anywhere, f.Do):
-			refuse(path, "it exists in virtual time only")
+			refuse(path, "this fault exists only in virtual time; run without --live")
 		case o.Triton != "" && slices.Contains(onlySimulated, f.Do):
-			refuse(path, "a real Triton has no switch for it: run without --triton")
+			refuse(path, "this fault cannot be injected into a real Triton; run without --triton")
 		case f.Do == simulations.Slow && f.By != math.Trunc(f.By):
-			refuse(path, "pods become slower by whole factors")
+			refuse(path, "the slowdown factor must be an integer")
 		}
 	}
 	for i := range d.World.Regions {
 		r, path := &d.World.Regions[i], fmt.Sprintf("world.regions[%d]", i)
 		if r.Agents > 1 {
-			refuse(path+".agents", "a region has one agent")
+			refuse(path+".agents", "a region must have exactly one agent")
 		}
 		for j, m := range r.Models {
 			if m.Balance != "" {
-				refuse(fmt.Sprintf("%s.models[%d].balance", path, j), "it is compared in virtual time only")
+				refuse(fmt.Sprintf("%s.models[%d].balance", path, j), "balancing policies can be compared only in virtual time")
 			}
 		}
 		if r.Autoscale != nil {
-			refuse(path+".autoscale", "there is no Kubernetes")
+			refuse(path+".autoscale", "autoscaling is modeled only in virtual time")
 		}
 	}
 	for i := range d.Load {
 		if s := &d.Load[i].Shared; s.Prompts > 0 || s.Turns > 1 {
-			refuse(fmt.Sprintf("load[%d].shared", i), "simulated pods keep no prompts")
+			refuse(fmt.Sprintf("load[%d].shared", i), "simulated pods have no prompt cache")
 		}
 	}
 	if n := len(clientPlaces(d)); net == "wan" && n > mostPlaces {
-		refuse("clients.places", fmt.Sprintf("%d places are more than the %d that a network may have: run with --net loopback", n, mostPlaces))
+		refuse("clients.places", fmt.Sprintf("%d client locations exceed the WAN limit of %d; run with --net loopback", n, mostPlaces))
 	}
 	if !d.World.Forward {
-		refuse("world.forward", "gateways always forward")
+		refuse("world.forward", "spillover cannot be disabled")
 	}
 	return errors.Join(errs...)
 }
@@ -88,7 +88,7 @@ func chooseNet(net string, d *simulations.Drill) (string, error) {
 		}
 		return "loopback", nil
 	}
-	return "", fmt.Errorf("net %q: want loopback, wan or auto", net)
+	return "", fmt.Errorf("unknown network %q: must be loopback, wan or auto", net)
 }
 
 // open makes the ground of a drill.
@@ -108,22 +108,22 @@ func open(ctx context.Context, o Options, d *simulations.Drill) (ground, error) 
 // notes say what of a live run is otherwise than in virtual time by its making.
 func notes(o Options, d *simulations.Drill) []string {
 	out := []string{
-		fmt.Sprintf("scale %g: so many times the slots to a pod, the clients and the load", cmp.Or(o.Scale, size.Affordable(d))),
-		"gateways without TLS, which saves a round trip to each connection; clients' networks are told by ECS and X-Forwarded-For",
+		fmt.Sprintf("scale %g: slots per pod, clients and load are multiplied by this factor", cmp.Or(o.Scale, size.Affordable(d))),
+		"gateways run without TLS, which saves one round trip per connection; client networks are passed in ECS and X-Forwarded-For",
 	}
 	if o.Rival == nil || o.Rival.Proxy == nil {
-		out = append(out, "load and slots as agents count them")
+		out = append(out, "load and slots are reported by the agents")
 	} else {
-		out = append(out, "load as clients count it")
+		out = append(out, "load is counted by the clients")
 	}
 	if o.Triton != "" {
-		out = append(out, "pods are real Triton servers, whose answers are no slower beside others and whose prompts take no time")
+		out = append(out, "pods are real Triton servers, with no batching slowdown and no prefill time")
 	}
 	if o.Resolvers == unbound {
-		out = append(out, "resolvers are processes of unbound")
+		out = append(out, "resolvers are Unbound processes")
 	}
 	if o.Net == "wan" {
-		return append(out, "net wan: one namespace to a region, a director and a place of clients; last miles are evenly drawn")
+		return append(out, "net wan: one namespace per region, director and client location; last-mile delay is uniformly distributed")
 	}
-	return append(out, "net loopback: no delays, no loss, no last mile")
+	return append(out, "net loopback: no network delay, packet loss or last mile")
 }

@@ -36,7 +36,7 @@ func TestWeather(t *testing.T) {
 	home := placeSite(d, "GB")
 	before := shape(home, "eu-west")
 	if before.Delay <= 0 || before.Jitter != d.World.Network.Jitter {
-		t.Errorf("a client's way: %v", before)
+		t.Errorf("client link: %v", before)
 	}
 	for _, x := range []struct {
 		fault    simulations.Fault

@@ -46,13 +46,13 @@ func (o Options) checkNetworks() error {
 		for _, n := range s.Networks {
 			switch first := n.Addr(); {
 			case !n.IsValid() || n != n.Masked() || n.Bits() == 0:
-				return fmt.Errorf("site %s: network %v: want one like 133.242.0.0/16, with nothing after its prefix", s.Name, n)
+				return fmt.Errorf("site %s: network %v must be a CIDR prefix without host bits, such as 133.242.0.0/16", s.Name, n)
 			case first.IsLoopback(), first.IsMulticast(), first.IsLinkLocalUnicast(), first.IsUnspecified(), n.Overlaps(all4), n.Overlaps(all6):
-				return fmt.Errorf("site %s: network %v is not the world's: take another", s.Name, n)
+				return fmt.Errorf("site %s: network %v is reserved; use a public unicast range", s.Name, n)
 			}
 			for _, other := range seen {
 				if n.Overlaps(other) {
-					return fmt.Errorf("site %s: network %v overlaps %v: give each address to one site", s.Name, n, other)
+					return fmt.Errorf("site %s: network %v overlaps %v; each address must belong to one site", s.Name, n, other)
 				}
 			}
 			seen = append(seen, n)

@@ -46,7 +46,7 @@ func up(t *testing.T, bin, socket, file string) (*process.Process, State) {
 		var err error
 		s, err = Client{socket}.State(t.Context())
 		return err == nil
-	}, "it takes orders")
+	}, "the control socket responds")
 	return p, s
 }
 
@@ -64,8 +64,8 @@ func testKill(t *testing.T, bin string) {
 	for _, site := range s.Sites {
 		inodes = append(inodes, inode(t, site.Namespace))
 	}
-	if _, err := Listen(t.Context(), sock); err == nil || !strings.Contains(err.Error(), "runs already") {
-		t.Errorf("a second one at the same socket: %v", err)
+	if _, err := Listen(t.Context(), sock); err == nil || !strings.Contains(err.Error(), "already running") {
+		t.Errorf("second WAN on the same socket: %v", err)
 	}
 	if err := p.Kill(); err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func testKill(t *testing.T, bin string) {
 		}
 	}
 	if _, err := (Client{sock}).State(t.Context()); err == nil || !strings.Contains(err.Error(), "rhumb wan up") {
-		t.Errorf("nobody is there: %v", err)
+		t.Errorf("call to a killed WAN: %v", err)
 	}
 	p, _ = up(t, bin, sock, file)
 	done, err := Client{sock}.Do(t.Context(), Order{Do: "cut", From: "a"})
@@ -175,12 +175,12 @@ func testPage(t *testing.T, bin string) {
 	stop.Stop()
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 	if err != nil || len(wants) < 5 {
-		t.Errorf("the page stops: %v; it has %d blocks of commands", err, len(wants))
+		t.Errorf("script error: %v; %d shell blocks", err, len(wants))
 	}
 	for i, want := range wants {
 		_, rest, _ := strings.Cut(out.String(), fmt.Sprintf("@@ %d\n", i))
 		if got, _, whole := strings.Cut(rest, "@@ "); !whole || (want != "" && got != want) {
-			t.Errorf("block %d shows\n%s\nbut there came\n%s\n%s", i, want, got, errs.String())
+			t.Errorf("block %d: want\n%s\ngot\n%s\n%s", i, want, got, errs.String())
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (c Client) Site(ctx context.Context, name string) (Site, error) {
 		}
 		names = append(names, site.Name)
 	}
-	return Site{}, fmt.Errorf("%w: there is no site %q; there are %s", ErrRefused, name, strings.Join(names, ", "))
+	return Site{}, fmt.Errorf("%w: unknown site %q: must be one of %s", ErrRefused, name, strings.Join(names, ", "))
 }
 
 // Do gives an order. The error is an [ErrRefused] if the WAN said no.
@@ -75,7 +75,7 @@ func (c Client) call(ctx context.Context, method, path string, body []byte, into
 	}}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return fmt.Errorf("no WAN answers at %s; start one with rhumb wan up FILE, or name its --socket: %w", c.Socket, err)
+		return fmt.Errorf("cannot reach a WAN at %s; start one with rhumb wan up FILE, or pass its --socket: %w", c.Socket, err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
@@ -91,7 +91,7 @@ func (c Client) call(ctx context.Context, method, path string, body []byte, into
 	if json.Unmarshal(text, &said) == nil && said.Error != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, strings.TrimPrefix(said.Error, ErrRefused.Error()+": "))
 	}
-	return fmt.Errorf("the WAN answers %s: %s", resp.Status, text)
+	return fmt.Errorf("WAN control API returned %s: %s", resp.Status, text)
 }
 
 // String lists the sites, then the links, and says how punctual they are.

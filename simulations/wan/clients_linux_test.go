@@ -300,9 +300,9 @@ func testClients(t *testing.T, bin string) {
 		}
 	}
 	slices.Sort(scouts)
-	t.Logf("Taiwan's scouts are sent to Singapore after %v, and the others after %v to %v", scouts, slices.Min(others), slices.Max(others))
+	t.Logf("Taiwan's exploration traffic moved to Singapore after %v, and the rest after %v to %v", scouts, slices.Min(others), slices.Max(others))
 	if scouts[2] >= slices.Min(others) {
-		t.Error("others were sent before three scouts")
+		t.Error("other networks moved before three had explored")
 	}
 	if len(japan.answers) != 1 || japan.answers[0].region != f.at("tokyo") {
 		t.Errorf("the office's neighbours were answered %v", japan.answers)

@@ -39,11 +39,11 @@ type LinkState struct {
 func (w *WAN) Apply(o Order) ([]LinkState, error) {
 	for _, name := range [...]string{o.From, o.To} {
 		if _, known := w.index[name]; !known && name != "" {
-			return nil, fmt.Errorf("%w: there is no site %q; there are %s", ErrRefused, name, strings.Join(w.names(), ", "))
+			return nil, fmt.Errorf("%w: unknown site %q: must be one of %s", ErrRefused, name, strings.Join(w.names(), ", "))
 		}
 	}
 	if o.From == o.To && o.From != "" {
-		return nil, fmt.Errorf("%w: %s has no link to itself; name another site, or none for all others", ErrRefused, o.From)
+		return nil, fmt.Errorf("%w: %s has no link to itself; name another site, or omit it to match all", ErrRefused, o.From)
 	}
 	change := o.Change
 	switch o.Do {
@@ -52,7 +52,7 @@ func (w *WAN) Apply(o Order) ([]LinkState, error) {
 		yes := true
 		change = link.Change{Cut: &yes}
 	default:
-		return nil, fmt.Errorf("%w: no order %q; there are shape, cut and heal", ErrRefused, o.Do)
+		return nil, fmt.Errorf("%w: unknown command %q: must be shape, cut or heal", ErrRefused, o.Do)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

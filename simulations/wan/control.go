@@ -64,7 +64,7 @@ func Listen(ctx context.Context, socket string) (net.Listener, error) {
 	c, err := d.DialContext(ctx, "unix", socket)
 	switch {
 	case err == nil:
-		return nil, errors.Join(fmt.Errorf("a WAN runs already at %s: stop it, or give this one another --socket", socket), c.Close())
+		return nil, errors.Join(fmt.Errorf("a WAN is already running at %s; stop it or use another --socket", socket), c.Close())
 	case errors.Is(err, syscall.ECONNREFUSED):
 		if err := os.Remove(socket); err != nil {
 			return nil, err
@@ -73,7 +73,7 @@ func Listen(ctx context.Context, socket string) (net.Listener, error) {
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "unix", socket)
 	if err != nil {
-		return nil, fmt.Errorf("%w: run it as root (sudo), with a --socket in a folder that exists", err)
+		return nil, fmt.Errorf("%w; run as root (sudo), with --socket in an existing directory", err)
 	}
 	if err := os.Chmod(socket, 0o600); err != nil {
 		return nil, errors.Join(err, l.Close())

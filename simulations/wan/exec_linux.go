@@ -86,7 +86,7 @@ func Enter(s Site, resolver netip.Addr, command []string) error {
 // resolveBy gives the thread an /etc/resolv.conf of its own.
 func resolveBy(resolver netip.Addr) error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		return remedy("make a mount namespace", err)
+		return remedy("create mount namespace", err)
 	}
 	// Else the mount would be seen by everybody.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {

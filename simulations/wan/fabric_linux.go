@@ -29,7 +29,7 @@ func Open(ctx context.Context, o Options) (*WAN, error) {
 	}
 	clock, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
-		return nil, fmt.Errorf("wan: make a timer: %w", err)
+		return nil, fmt.Errorf("wan: create timer: %w", err)
 	}
 	w.fabric.clock = os.NewFile(uintptr(clock), "timer")
 	for i := range w.sites {

@@ -47,14 +47,14 @@ type Fail func(path, what, remedy string)
 func (f File) Options(dir string, fail Fail) Options {
 	o := DefaultOptions()
 	if f.Seed < 0 {
-		fail("seed", fmt.Sprintf("%d is below 0", f.Seed), "write any whole number from 0 on")
+		fail("seed", fmt.Sprintf("%d is negative", f.Seed), "use a non-negative integer")
 	} else if f.Seed > 0 {
 		o.Seed = uint64(f.Seed)
 	}
 	if f.Matrix != "" {
 		var err error
 		if o.Matrix, err = f.matrix(dir); err != nil {
-			fail("matrix", err.Error(), "name a CSV file of from,to,rtt_ms, from this file's folder on")
+			fail("matrix", err.Error(), "use a CSV file with the columns from,to,rtt_ms; the path is relative to this file")
 		}
 	}
 	for i, s := range f.Sites {
@@ -67,7 +67,7 @@ func (f File) Options(dir string, fail Fail) Options {
 		o.Links = append(o.Links, Override{From: x.From, To: x.To, OneWay: x.OneWay, Change: x.Shape})
 	}
 	if _, err := o.shapes(); err != nil {
-		fail("", err.Error(), "mend this file, or the matrix")
+		fail("", err.Error(), "correct this file or the matrix")
 	}
 	return o
 }
@@ -90,7 +90,7 @@ func (s FileSite) place(fail Fail) Place {
 	for i, text := range s.Networks {
 		n, err := netip.ParsePrefix(text)
 		if err != nil {
-			fail(fmt.Sprintf("networks[%d]", i), fmt.Sprintf("%q is no network", text), "write one like 133.242.0.0/16")
+			fail(fmt.Sprintf("networks[%d]", i), fmt.Sprintf("%q is not a valid network", text), "use CIDR notation, such as 133.242.0.0/16")
 			continue
 		}
 		p.Networks = append(p.Networks, n)
@@ -103,7 +103,7 @@ func (s FileSite) place(fail Fail) Place {
 	y, okY := microdegrees(lat, 90)
 	x, okX := microdegrees(lon, 180)
 	if !okY || !okX {
-		fail("at", fmt.Sprintf("%q is no place", s.At), `write latitude and longitude in degrees, like "53.35,-6.26", or the place's name in the matrix`)
+		fail("at", fmt.Sprintf("%q is not a valid location", s.At), `use latitude and longitude in degrees, such as "53.35,-6.26", or a location name from the matrix`)
 	}
 	p.At = &regions.Location{Lat: y, Lon: x}
 	return p

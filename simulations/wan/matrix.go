@@ -34,10 +34,10 @@ func ReadMatrix(in io.Reader) (Matrix, error) {
 	r.FieldsPerRecord, r.TrimLeadingSpace = len(matrixHead), true
 	head, err := r.Read()
 	if err != nil {
-		return nil, fmt.Errorf("matrix: %w; want lines of from,to,rtt_ms", err)
+		return nil, fmt.Errorf("matrix: %w; expected CSV with the columns from,to,rtt_ms", err)
 	}
 	if !slices.Equal(head, matrixHead) {
-		return nil, fmt.Errorf("matrix: line 1 is %q: want from,to,rtt_ms", head)
+		return nil, fmt.Errorf("matrix: line 1 is %q: header must be from,to,rtt_ms", head)
 	}
 	m := Matrix{}
 	for {
@@ -52,11 +52,11 @@ func ReadMatrix(in io.Reader) (Matrix, error) {
 		most := float64(2 * link.MaxDelay / time.Millisecond)
 		ms, err := strconv.ParseFloat(row[2], 64)
 		if err != nil || !(ms >= 0 && ms <= most) {
-			return nil, fmt.Errorf("matrix: line %d: rtt_ms %q: want a number from 0 to %g", line, row[2], most)
+			return nil, fmt.Errorf("matrix: line %d: rtt_ms %q must be a number from 0 to %g", line, row[2], most)
 		}
 		pair := [2]string{row[0], row[1]}
 		if _, twice := m[pair]; twice {
-			return nil, fmt.Errorf("matrix: line %d: %s to %s is there twice: keep one of the two", line, row[0], row[1])
+			return nil, fmt.Errorf("matrix: line %d: duplicate entry for %s to %s; remove one", line, row[0], row[1])
 		}
 		m[pair] = time.Duration(ms * float64(time.Millisecond))
 	}

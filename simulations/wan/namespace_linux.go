@@ -20,7 +20,7 @@ const threadSpace = "/proc/thread-self/ns/net"
 func elsewhere(enter, f func() error) error {
 	done := make(chan error, 1)
 	go func() {
-		err := errors.New("the function ended its goroutine") // as t.Fatal does
+		err := errors.New("function called runtime.Goexit") // as t.Fatal does
 		runtime.LockOSThread()
 		home, failed := os.Open(threadSpace)
 		if failed != nil {
@@ -35,7 +35,7 @@ func elsewhere(enter, f func() error) error {
 		}
 		defer func() {
 			if back := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); back != nil {
-				err = errors.Join(err, fmt.Errorf("return from a namespace: %w", back))
+				err = errors.Join(err, fmt.Errorf("restore network namespace: %w", back))
 			} else {
 				runtime.UnlockOSThread() // else the thread ends with this goroutine
 			}
@@ -50,7 +50,7 @@ func elsewhere(enter, f func() error) error {
 func newSpace(f func() error) (space *os.File, err error) {
 	err = elsewhere(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return remedy("make a network namespace", err)
+			return remedy("create network namespace", err)
 		}
 		return nil
 	}, func() (err error) {
@@ -66,11 +66,11 @@ func newSpace(f func() error) (space *os.File, err error) {
 func remedy(what string, err error) error {
 	switch {
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
-		return fmt.Errorf("%s: %w: run it as root (sudo), in a container with CAP_SYS_ADMIN and CAP_NET_ADMIN", what, err)
+		return fmt.Errorf("%s: %w; run as root (sudo); a container needs CAP_SYS_ADMIN and CAP_NET_ADMIN", what, err)
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
 		return fmt.Errorf("%s: %w: load the module (modprobe tun); in a container pass the device (--device %s)", what, err, tunPath)
 	case errors.Is(err, unix.ENOSYS), errors.Is(err, unix.EINVAL):
-		return fmt.Errorf("%s: %w: this kernel has none; it must be built with CONFIG_NET_NS and CONFIG_TUN", what, err)
+		return fmt.Errorf("%s: %w; the kernel must be built with CONFIG_NET_NS and CONFIG_TUN", what, err)
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }
@@ -92,7 +92,7 @@ func openTUN() (*os.File, error) {
 		err = unix.IoctlIfreq(fd, unix.TUNSETIFF, ifr)
 	}
 	if err != nil {
-		return nil, errors.Join(remedy("make the TUN device", err), unix.Close(fd))
+		return nil, errors.Join(remedy("create TUN device", err), unix.Close(fd))
 	}
 	// Only now: the runtime's poller takes a TUN without a device for broken.
 	return os.NewFile(uintptr(fd), device), nil
@@ -137,7 +137,7 @@ func furnish(ctx context.Context, sites []Site, i int) error {
 	// IPv6 binds to an address of a local route only where this is set; IPv4 always does.
 	const bind = "/proc/sys/net/ipv6/ip_nonlocal_bind"
 	if err := os.WriteFile(bind, []byte("1"), 0o600); err != nil {
-		return fmt.Errorf("%w: IPv6 is needed in the kernel, and a /proc/sys that can be written", err)
+		return fmt.Errorf("%w; the WAN requires IPv6 support in the kernel and a writable /proc/sys", err)
 	}
 	return nil
 }

@@ -116,7 +116,7 @@ func (o Options) shapes() ([][]link.Shape, error) {
 			if i != j {
 				delay, known := o.delay(from, to)
 				if !known && !o.says(from.Name, to.Name) && err == nil { // one says how to mend all
-					err = fmt.Errorf("%s to %s: how far? give both places coordinates, the matrix the pair, or the link a delay", from.Name, to.Name)
+					err = fmt.Errorf("%s to %s: unknown delay; set coordinates for both sites, add the pair to the matrix, or set the link's delay", from.Name, to.Name)
 				}
 				shapes[i][j] = o.All.Of(link.Shape{Delay: delay})
 			}
@@ -125,7 +125,7 @@ func (o Options) shapes() ([][]link.Shape, error) {
 	for _, x := range o.Links {
 		for _, name := range [...]string{x.From, x.To} {
 			if _, known := index[name]; !known {
-				return nil, errors.Join(err, fmt.Errorf("link %s to %s: there is no site %q", x.From, x.To, name))
+				return nil, errors.Join(err, fmt.Errorf("link %s to %s: unknown site %q", x.From, x.To, name))
 			}
 		}
 		if x.From == x.To {
@@ -150,7 +150,7 @@ func (o Options) shapes() ([][]link.Shape, error) {
 // index finds sites by their names.
 func (o Options) index() (map[string]int, error) {
 	if n := len(o.Sites); n < 2 || n > MaxSites {
-		return nil, fmt.Errorf("%d sites: want 2 to %d", n, MaxSites)
+		return nil, fmt.Errorf("%d sites configured: must be 2 to %d", n, MaxSites)
 	}
 	index := make(map[string]int, len(o.Sites))
 	for i, s := range o.Sites {
@@ -158,7 +158,7 @@ func (o Options) index() (map[string]int, error) {
 			return nil, fmt.Errorf("site: %w", err)
 		}
 		if _, twice := index[s.Name]; twice {
-			return nil, fmt.Errorf("site %s is given twice: name each differently", s.Name)
+			return nil, fmt.Errorf("duplicate site %s: names must be unique", s.Name)
 		}
 		index[s.Name] = i
 	}

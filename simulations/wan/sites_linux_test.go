@@ -144,7 +144,7 @@ func TestDelay(t *testing.T) {
 				t.Errorf("got %q", got)
 			}
 			if took := time.Since(began); took < x.least {
-				t.Errorf("%s to %s and back took %v, configured are %v", x.from, to[i], took, x.least)
+				t.Errorf("round trip from %s to %s took %v, want at least %v", x.from, to[i], took, x.least)
 			}
 		}
 	}
@@ -212,7 +212,7 @@ func TestCut(t *testing.T) {
 	a, b := socket(t, w, "a", addresses(t, w, "a")[0]), socket(t, w, "b", addresses(t, w, "b")[0])
 	cut := Order{Do: "cut", From: "a", To: "b", OneWay: true}
 	send(t, a, addrOf(b), "before")
-	regionstest.Eventually(t, time.Minute, func() bool { return counts(w, "a", "b").Packets == 1 }, "it is under way")
+	regionstest.Eventually(t, time.Minute, func() bool { return counts(w, "a", "b").Packets == 1 }, "the packet is in flight")
 	if _, err := w.Apply(cut); err != nil {
 		t.Fatal(err)
 	}
@@ -284,7 +284,7 @@ func TestTCP(t *testing.T) {
 		}
 	}
 	if c := counts(w, "a", "b"); c.Lost == 0 || c.Duplicated == 0 || c.Reordered == 0 {
-		t.Errorf("nothing happened on the way: %+v", c)
+		t.Errorf("impairments had no effect: %+v", c)
 	}
 }
 
@@ -299,11 +299,11 @@ func TestCommand(t *testing.T) {
 			t.Errorf("no %s in\n%s", want, out)
 		}
 	}
-	if err := w.Command("mars", "true").Run(); err == nil || !strings.Contains(err.Error(), "there are a, b, c") {
-		t.Errorf("in no site: %v", err)
+	if err := w.Command("mars", "true").Run(); err == nil || !strings.Contains(err.Error(), "must be one of a, b, c") {
+		t.Errorf("command in an unknown site: %v", err)
 	}
 	if _, err := w.Dial(t.Context(), "a", "tcp", "b.test:80"); err == nil {
-		t.Error("a name was dialed")
+		t.Error("Dial accepted a host name")
 	}
 }
 
@@ -334,7 +334,7 @@ func TestDeviceDown(t *testing.T) {
 // TestRemedies says what to do on a machine that lacks something.
 func TestRemedies(t *testing.T) {
 	for err, want := range map[error]string{
-		unix.EPERM: "run it as root", unix.ENOENT: "modprobe tun", unix.ENOSYS: "CONFIG_NET_NS", unix.EBUSY: "busy",
+		unix.EPERM: "run as root", unix.ENOENT: "modprobe tun", unix.ENOSYS: "CONFIG_NET_NS", unix.EBUSY: "busy",
 	} {
 		if got := remedy("do it", err); !errors.Is(got, err) || !strings.Contains(got.Error(), want) {
 			t.Errorf("%v: %v", err, got)
@@ -382,13 +382,13 @@ func TestNothingIsLeft(t *testing.T) {
 			inodes = append(inodes, inode(t, s.Namespace))
 		}
 		if n := len(held(t, inodes[0])); n == 0 {
-			t.Error("a namespace is not found while it is there")
+			t.Error("open namespace not found")
 		}
 		if err := w.Do("a", func() error { return fs.ErrExist }); !errors.Is(err, fs.ErrExist) {
 			t.Errorf("%v", err)
 		}
 		if err := w.Do("a", func() error { runtime.Goexit(); return nil }); err == nil {
-			t.Error("a function that never returned did well")
+			t.Error("no error for a function that called runtime.Goexit")
 		}
 	}) {
 		return

@@ -14,7 +14,7 @@ import (
 // fabric is Linux's.
 type fabric struct{}
 
-var errLinux = fmt.Errorf("wan: %w: network namespaces are Linux's", errors.ErrUnsupported)
+var errLinux = fmt.Errorf("wan: %w: network namespaces require Linux", errors.ErrUnsupported)
 
 // Open is for Linux.
 func Open(context.Context, Options) (*WAN, error) { return nil, errLinux }

@@ -57,7 +57,7 @@ const LateBy = time.Millisecond
 
 // String is a sentence.
 func (p Punctuality) String() string {
-	return fmt.Sprintf("%d packets delivered, %d of them more than %v late, by %v at most", p.Delivered, p.Late, LateBy, p.Latest.Round(time.Microsecond))
+	return fmt.Sprintf("%d packets delivered, %d more than %v late (maximum %v)", p.Delivered, p.Late, LateBy, p.Latest.Round(time.Microsecond))
 }
 
 // newWAN is the WAN of the options, without namespaces.
@@ -89,7 +89,7 @@ func newWAN(o Options) (*WAN, error) {
 func (w *WAN) Site(name string) (Site, error) {
 	i, known := w.index[name]
 	if !known {
-		return Site{}, fmt.Errorf("wan: there is no site %q; there are %s", name, strings.Join(w.names(), ", "))
+		return Site{}, fmt.Errorf("wan: unknown site %q: must be one of %s", name, strings.Join(w.names(), ", "))
 	}
 	return w.sites[i], nil
 }

@@ -63,18 +63,18 @@ func TestOptionsRefused(t *testing.T) {
 		change func(*Options)
 		want   string
 	}{
-		{"one site", func(o *Options) { o.Sites = o.Sites[:1] }, "1 sites: want 2 to 254"},
-		{"a name", func(o *Options) { o.Sites[0].Name = "US East" }, `"US East"`},
-		{"twice", func(o *Options) { o.Sites[0].Name = "moon" }, "moon is given twice"},
-		{"no place", func(o *Options) { o.Matrix = nil }, "us-east to moon: how far?"},
-		{"no such site", func(o *Options) { o.Links = []Override{{From: "us-east", To: "mars"}} }, `there is no site "mars"`},
+		{"one site", func(o *Options) { o.Sites = o.Sites[:1] }, "1 sites configured: must be 2 to 254"},
+		{"invalid name", func(o *Options) { o.Sites[0].Name = "US East" }, `"US East"`},
+		{"twice", func(o *Options) { o.Sites[0].Name = "moon" }, "duplicate site moon"},
+		{"no location", func(o *Options) { o.Matrix = nil }, "us-east to moon: unknown delay"},
+		{"no such site", func(o *Options) { o.Links = []Override{{From: "us-east", To: "mars"}} }, `unknown site "mars"`},
 		{"to itself", func(o *Options) { o.Links = []Override{{From: "moon", To: "moon"}} }, "moon has no link to itself"},
-		{"a network of two", func(o *Options) {
+		{"overlapping networks", func(o *Options) {
 			o.Sites[0].Networks, o.Sites[2].Networks = world("133.242.7.0/24"), world("133.242.0.0/16")
 		}, "133.242.0.0/16 overlaps 133.242.7.0/24"},
-		{"a network with more", func(o *Options) { o.Sites[0].Networks = world("133.242.7.9/16") }, "nothing after its prefix"},
-		{"a network of sites", func(o *Options) { o.Sites[0].Networks = world("198.0.0.0/8") }, "is not the world's"},
-		{"a shape", func(o *Options) { o.All.Delay = ptr(-ms) }, "delay -1ms: want 0s to"},
+		{"host bits set", func(o *Options) { o.Sites[0].Networks = world("133.242.7.9/16") }, "without host bits"},
+		{"reserved network", func(o *Options) { o.Sites[0].Networks = world("198.0.0.0/8") }, "is reserved"},
+		{"negative delay", func(o *Options) { o.All.Delay = ptr(-ms) }, "delay -1ms: must be 0s to"},
 	}
 	for _, test := range tests {
 		o := three()
@@ -87,7 +87,7 @@ func TestOptionsRefused(t *testing.T) {
 	o.Matrix = nil
 	o.All.Delay = ptr(ms)
 	if _, err := newWAN(o); err != nil {
-		t.Errorf("a delay for all needs no places: %v", err)
+		t.Errorf("a global delay should not require locations: %v", err)
 	}
 }
 
@@ -105,13 +105,13 @@ func TestReadMatrix(t *testing.T) {
 		t.Error("a and c were never measured")
 	}
 	for text, want := range map[string]string{
-		"":                           "want lines of from,to,rtt_ms",
+		"":                           "columns from,to,rtt_ms",
 		"a,b,80\n":                   "line 1 is",
 		"from,to,rtt_ms\na,b\n":      "line 2",
-		"from,to,rtt_ms\na,b,fast\n": `line 2: rtt_ms "fast": want a number`,
-		"from,to,rtt_ms\na,b,-1\n":   "want a number from 0",
-		"from,to,rtt_ms\na,b,NaN\n":  "want a number from 0",
-		"from,to,rtt_ms\na,b,80\nc,d,1\na,b,90\n": "line 4: a to b is there twice",
+		"from,to,rtt_ms\na,b,fast\n": `line 2: rtt_ms "fast" must be a number`,
+		"from,to,rtt_ms\na,b,-1\n":   "must be a number from 0",
+		"from,to,rtt_ms\na,b,NaN\n":  "must be a number from 0",
+		"from,to,rtt_ms\na,b,80\nc,d,1\na,b,90\n": "line 4: duplicate entry for a to b",
 	} {
 		if _, err := ReadMatrix(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", text, err)
@@ -181,14 +181,14 @@ func TestMoves(t *testing.T) {
 	}
 	moon, east := packetTo(w.sites[2].Addr6()), packetTo(w.sites[0].Addr4())
 	if !w.takeLocked(0, moon, 0) {
-		t.Error("the first packet wakes nobody")
+		t.Error("the first packet did not rearm the timer")
 	}
 	due := w.dueLocked(10*ms, make([]link.Parcel, 0, 4))
 	if len(due) != 0 || w.until != 40*ms {
 		t.Errorf("%d due, next %v", len(due), w.until)
 	}
 	if w.takeLocked(1, east, 20*ms) {
-		t.Error("a later packet wakes somebody")
+		t.Error("a later packet rearmed the timer")
 	}
 	w.takeLocked(0, packetTo(w.sites[0].Addr4()), 20*ms)                // to itself
 	w.takeLocked(0, packetTo(netip.MustParseAddr("198.18.9.1")), 20*ms) // nobody's
@@ -197,7 +197,7 @@ func TestMoves(t *testing.T) {
 		t.Fatalf("due: %+v", due)
 	}
 	if w.takeLocked(0, moon, 60*ms) {
-		t.Error("who delivers is awake, and is woken")
+		t.Error("timer rearmed while the delivery loop is running")
 	}
 	if want := (Punctuality{Delivered: 2, Late: 1, Latest: 20 * ms}); w.State().Clock != want {
 		t.Errorf("%v, want %v", w.State().Clock, want)
@@ -238,10 +238,10 @@ func TestApply(t *testing.T) {
 		t.Error(got)
 	}
 	for want, o := range map[string]Order{
-		`no site "mars"; there are us-east, eu-west, moon`: {Do: "cut", From: "us-east", To: "mars"},
-		"moon has no link to itself":                       {Do: "cut", From: "moon", To: "moon"},
-		`no order "mend"`:                                  {Do: "mend"},
-		"delay 1h0m0s: want 0s to":                         {Do: "shape", Change: link.Change{Delay: ptr(time.Hour)}},
+		`unknown site "mars": must be one of us-east, eu-west, moon`: {Do: "cut", From: "us-east", To: "mars"},
+		"moon has no link to itself":                                 {Do: "cut", From: "moon", To: "moon"},
+		`unknown command "mend"`:                                     {Do: "mend"},
+		"delay 1h0m0s: must be 0s to":                                {Do: "shape", Change: link.Change{Delay: ptr(time.Hour)}},
 	} {
 		if _, err := w.Apply(o); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v", o, err)

@@ -50,7 +50,7 @@ func (w *World) Do(ctx context.Context, o Order) error {
 	case "weather":
 		return w.Weather(o.Delay, o.Loss)
 	default:
-		return fmt.Errorf("no order %q", o.Do)
+		return fmt.Errorf("unknown command %q: must be crash, lose, darken, mute, heal, drain, undrain or weather", o.Do)
 	}
 }
 
@@ -91,7 +91,7 @@ func Send(ctx context.Context, l layout.Layout, o Order) error {
 	transport := &http.Transport{DisableKeepAlives: true}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return fmt.Errorf("no demo answers at %s; start one with rhumb demo, or name its --net and --port: %w", l.Control(), err)
+		return fmt.Errorf("cannot reach a demo at %s; start one with rhumb demo, or pass its --net and --port: %w", l.Control(), err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode == http.StatusOK {
@@ -104,5 +104,5 @@ func Send(ctx context.Context, l layout.Layout, o Order) error {
 	if json.Unmarshal(text, &said) == nil && said.Error != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, said.Error)
 	}
-	return fmt.Errorf("the demo answers %s: %s", resp.Status, text)
+	return fmt.Errorf("demo control API returned %s: %s", resp.Status, text)
 }

@@ -42,7 +42,7 @@ func Demo(ctx context.Context, o Options, check bool, out io.Writer) error {
 	g.Go(func() error {
 		if !check {
 			if err := w.Ready(parts); err == nil {
-				tell("both directors answer")
+				tell("both directors are ready")
 			}
 			w.Watch(parts, tell)
 			return nil
@@ -64,7 +64,7 @@ func (w *World) Welcome(out io.Writer) {
 		move += fmt.Sprintf(" --port %d", l.Port)
 	}
 	say := func(format string, args ...any) { _, _ = fmt.Fprintf(out, format+"\n", args...) }
-	say("A Rhumb world runs on this machine: zone %s, %d regions, %d directors.\n", layout.Zone, len(layout.Places), layout.Directors)
+	say("Rhumb demo running: zone %s, %d regions, %d directors.\n", layout.Zone, len(layout.Places), layout.Directors)
 	for i, p := range layout.Places {
 		say("  %-13s gateway %-22s %d pods serving %v", p.ID, l.Gateway(i), layout.PodsPerRegion, p.Models)
 	}
@@ -72,27 +72,27 @@ func (w *World) Welcome(out io.Writer) {
 		say("  %-13s DNS %s, redirect %s, admin http://%s", layout.DirectorName(d), l.DNS(d), l.Redirect(d), l.Admin(d))
 	}
 	if at, ok := l.DNS6(); ok {
-		say("  %-13s DNS %s too", layout.DirectorName(0), at)
+		say("  %-13s DNS %s (IPv6)", layout.DirectorName(0), at)
 	}
-	say("\nAsk as a client in London, Tokyo, California:")
+	say("\nQuery as a client in London, Tokyo and California:")
 	for _, h := range client.Homes {
 		say("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, regions.Unit(h.Addr))
 	}
-	say("Why there:")
+	say("Explain the routing decision:")
 	say("  dig @%s -p %d _why.%s TXT +subnet=%s +short", l.DNS(1).Addr(), l.DNS(1).Port(), layout.Zone, regions.Unit(client.Homes[0].Addr))
 	say("Stream a completion from the nearest region:")
 	say(`  curl -sN -L -H 'X-Forwarded-For: %s' http://%s/v2/models/llama/generate_stream -d '{"text_input":"hi","parameters":{"stream":true,"max_tokens":8}}'`, client.Homes[0].Addr, l.Redirect(0))
-	say("Play with it, from another terminal:")
+	say("Inject a fault from another terminal:")
 	say("  bin/rhumb demo%s lose eu-west      (or: crash, darken, mute, heal, drain, undrain, weather)", move)
-	say("\nWhat the directors see from here on (Ctrl-C ends the world):")
+	say("\nState changes seen by the directors (press Ctrl-C to stop):")
 }
 
 // Line is an event in one line for people.
 func (e Event) Line() string {
 	if e.Before == 0 {
-		return fmt.Sprintf("%s hears of %s: %s", e.Director, e.Region, e.State)
+		return fmt.Sprintf("%s: discovered %s (%s)", e.Director, e.Region, e.State)
 	}
-	return fmt.Sprintf("%s: %s was %s, is %s (%s)", e.Director, e.Region, e.Before, e.State, e.Reason)
+	return fmt.Sprintf("%s: %s changed from %s to %s (%s)", e.Director, e.Region, e.Before, e.State, e.Reason)
 }
 
 // watchEvery is how often pods are counted for who watches.
@@ -113,7 +113,7 @@ func (w *World) Watch(ctx context.Context, tell func(string)) {
 			}
 			for _, m := range r.Models {
 				if n, known := was[m.Name]; known && n != m.Pods.Taking() {
-					tell(fmt.Sprintf("%s: pods for %s in %s: %d, were %d", layout.DirectorName(0), m.Name, r.ID, m.Pods.Taking(), n))
+					tell(fmt.Sprintf("%s: serving pods for %s in %s: %d (was %d)", layout.DirectorName(0), m.Name, r.ID, m.Pods.Taking(), n))
 				}
 				was[m.Name] = m.Pods.Taking()
 			}

@@ -18,7 +18,7 @@ type loss struct {
 var losses = client.Losses{
 	{Name: "killed", Run: loss{false, func(w *World) error { return w.Kill(client.Victim) }}.once},
 	{Name: "black hole", Run: loss{false, func(w *World) error { return w.Darken(client.Victim) }}.once},
-	{Name: "black hole in a storm", Run: loss{true, func(w *World) error { return w.Darken(client.Victim) }}.once},
+	{Name: "black hole, lossy gossip", Run: loss{true, func(w *World) error { return w.Darken(client.Victim) }}.once},
 }
 
 // Failover loses a region so many times in each of three ways, each time in a

@@ -18,7 +18,7 @@ func (w *World) Crash(region string, pod int) error {
 		return err
 	}
 	if pod < 0 || pod >= len(s.pods) {
-		return fmt.Errorf("no pod %d in %s; there are 0 to %d", pod, region, len(s.pods)-1)
+		return fmt.Errorf("no pod %d in %s: index must be 0 to %d", pod, region, len(s.pods)-1)
 	}
 	s.pods[pod].Crash()
 	return nil
@@ -73,7 +73,7 @@ func (w *World) Drain(region string, on bool) error {
 // Weather sets the delay and loss of all links between members.
 func (w *World) Weather(delay time.Duration, loss regions.Permille) error {
 	if delay < 0 || delay > time.Second || loss < 0 || loss > regions.Whole {
-		return errors.New("want a delay of 0s to 1s and a loss of 0 to 1000 permille")
+		return errors.New("delay must be 0s to 1s and loss must be 0 to 1000 permille")
 	}
 	w.weather.Store(&gossip.Impairment{Delay: delay, Loss: loss})
 	return nil

@@ -26,11 +26,11 @@ func (w *World) settled(want func(regions.ID) director.State) error {
 		for _, p := range layout.Places {
 			have := t.Place(p.ID)
 			if have == nil || have.Verdict.State != want(p.ID) {
-				return fmt.Errorf("%s does not see %s %s", layout.DirectorName(d), p.ID, want(p.ID))
+				return fmt.Errorf("%s does not see %s as %s", layout.DirectorName(d), p.ID, want(p.ID))
 			}
 			for _, m := range p.Models {
 				if want(p.ID) == director.Ready && !fits(t, regions.ModelName(m), p.ID) {
-					return fmt.Errorf("%s sees no pod of %s for %s", layout.DirectorName(d), p.ID, m)
+					return fmt.Errorf("%s sees no serving pod in %s for model %s", layout.DirectorName(d), p.ID, m)
 				}
 			}
 		}

@@ -57,7 +57,7 @@ type site struct {
 }
 
 // errEnded is the error for what comes after the end of the world.
-var errEnded = errors.New("the world has ended; start another one")
+var errEnded = errors.New("the demo has shut down; start a new one")
 
 func (s *site) endpoint() regions.Endpoint {
 	at := s.where.Gateway(s.index)
@@ -113,7 +113,7 @@ func (s *site) start(ctx context.Context) error {
 	go func() {
 		err := a.Run(run)
 		if err != nil && run.Err() == nil {
-			err = fmt.Errorf("region %s ended by itself: %w", s.ID, err)
+			err = fmt.Errorf("region %s stopped unexpectedly: %w", s.ID, err)
 			select {
 			case s.failed <- err:
 			default: // one is enough to end the world
@@ -152,7 +152,7 @@ func (s *site) options() agent.Options {
 	}
 	source, err := discovery.NewStatic(pods)
 	if err != nil {
-		panic(fmt.Sprintf("the demo's own pods: %v", err))
+		panic(fmt.Sprintf("invalid demo pod list: %v", err))
 	}
 	o.Sources, o.Countries = []discovery.Source{source}, geo.CountryOf
 	o.Listen = []string{s.where.Gateway(s.index).String()}
@@ -191,7 +191,7 @@ func (s *site) darken() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return fmt.Errorf("darken region %s: %w", s.ID, errEnded)
+		return fmt.Errorf("black-hole region %s: %w", s.ID, errEnded)
 	}
 	s.gate.set(true)
 	return nil
@@ -226,7 +226,7 @@ func (s *site) drain(on bool) error {
 	case s.closed:
 		return fmt.Errorf("drain region %s: %w", s.ID, errEnded)
 	case s.agent == nil:
-		return fmt.Errorf("region %s is killed; heal it first", s.ID)
+		return fmt.Errorf("region %s is down; heal it first", s.ID)
 	}
 	s.agent.Drain(on, "by rhumb demo")
 	return nil

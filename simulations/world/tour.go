@@ -71,18 +71,18 @@ func (t *smokeTest) streamed(ctx context.Context) (string, error) {
 		case err != nil:
 			return "", err
 		case g.Region != client.Victim:
-			return "", fmt.Errorf("answered by %s, want %s", g.Region, client.Victim)
+			return "", fmt.Errorf("served by %s, want %s", g.Region, client.Victim)
 		case !running:
-			return "", errors.New("the first event came after the last was made")
+			return "", errors.New("response was buffered: the first event arrived after generation finished")
 		}
 		if want := []hop{{t.l.Redirect(0).String(), again}, {t.l.Gateway(s.index).String(), again}}; !slices.Equal(hops, want) {
-			return "", fmt.Errorf("went over %v, want %v", hops, want)
+			return "", fmt.Errorf("request used connections %v, want %v", hops, want)
 		}
 		if err := client.Until(ctx, func() error { return idle(s) }); err != nil {
 			return "", err
 		}
 	}
-	return fmt.Sprintf("%d events, the first before the last was made; twice, over the same two connections", tokens), nil
+	return fmt.Sprintf("%d events, delivered incrementally; a second request reused both connections", tokens), nil
 }
 
 // hop is a connection that a request went over.
@@ -138,5 +138,5 @@ func (t *smokeTest) scarce(ctx context.Context) (string, error) {
 		}
 		client.Pause(ctx, 100*time.Millisecond)
 	}
-	return "mistral from Tokyo → us-east by DNS, and by one hop from ap-northeast's gateway", nil
+	return "mistral from Tokyo → us-east, by DNS and by spillover from ap-northeast", nil
 }

@@ -111,8 +111,8 @@ func (t *smokeTest) stormy(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if due := sky.came + sky.missed; sky.missed*int(regions.Whole) < due*stormProof {
-		return "", fmt.Errorf("only %d of %d statuses were lost: there was no storm, so nothing is proven", sky.missed, due)
+		return "", fmt.Errorf("impairment had no effect: only %d of %d statuses were lost", sky.missed, due)
 	}
-	return fmt.Sprintf("no region withdrawn in %v, with %d of %d statuses lost and one up to %v old; %d streams whole",
+	return fmt.Sprintf("no region withdrawn in %v; %d of %d statuses lost, maximum status age %v; %d streams completed",
 		stormFor, sky.missed, sky.came+sky.missed, sky.oldest.Round(10*time.Millisecond), streams.Load()), nil
 }

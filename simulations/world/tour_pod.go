@@ -76,7 +76,7 @@ func (l *load) ask(ctx context.Context, n int, atOnce bool) error {
 	l.send(ctx, n, atOnce)
 	return client.Until(ctx, func() error {
 		if n := l.onPods(); n < int64(len(l.asked)) {
-			return fmt.Errorf("%d of %d requests are on pods", n, len(l.asked))
+			return fmt.Errorf("only %d of %d requests reached a pod", n, len(l.asked))
 		}
 		return nil
 	})
@@ -104,7 +104,7 @@ func (l *load) fill(ctx context.Context) error {
 	}
 	err := client.Until(ctx, func() error {
 		if n := l.begun.Load(); n < streams {
-			return fmt.Errorf("%d of %d streams have begun", n, streams)
+			return fmt.Errorf("only %d of %d streams started", n, streams)
 		}
 		return nil
 	})
@@ -116,7 +116,7 @@ func (l *load) fill(ctx context.Context) error {
 	l.send(ctx, each-(slots-streams), true)
 	return errors.Join(err, client.Until(ctx, func() error {
 		if n := l.arrivals(); n < 2*each {
-			return fmt.Errorf("%d of %d requests have come to the gateway", n, 2*each)
+			return fmt.Errorf("only %d of %d requests reached the gateway", n, 2*each)
 		}
 		return nil
 	}))
@@ -137,7 +137,7 @@ func (l *load) check(crashed *tritontest.Pod) (int, error) {
 		}
 	}
 	if cut == 0 || len(l.fates) != len(l.asked) {
-		return 0, fmt.Errorf("%d of %d requests ended, the crash met %d streams; want all, and some", len(l.fates), len(l.asked), cut)
+		return 0, fmt.Errorf("%d of %d requests finished and the crash interrupted %d streams; want all finished and at least one interrupted", len(l.fates), len(l.asked), cut)
 	}
 	return cut, nil
 }
@@ -165,5 +165,5 @@ func (t *smokeTest) crashed(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("all %d whole; %d of them had begun to come from that pod, and went on from another", len(l.asked), cut), t.normal(ctx)
+	return fmt.Sprintf("all %d requests completed; %d were resumed on another pod", len(l.asked), cut), t.normal(ctx)
 }

@@ -39,21 +39,21 @@ func (t *smokeTest) lost(ctx context.Context, told bool, strike func() error) (s
 	}
 	switch {
 	case s.Got.Region != client.Victim:
-		return "", fmt.Errorf("the stream under way came from %s, want %s", s.Got.Region, client.Victim)
+		return "", fmt.Errorf("in-flight stream was served by %s, want %s", s.Got.Region, client.Victim)
 	case s.Err == nil || errors.Is(s.Err, client.ErrShort):
-		return "", fmt.Errorf("the stream under way %w after %d events", client.ErrShort, s.Got.Events)
+		return "", fmt.Errorf("in-flight stream: %w after %d events", client.ErrShort, s.Got.Events)
 	}
 	return saw, nil
 }
 
 func (t *smokeTest) darkened(ctx context.Context) (string, error) {
 	saw, err := t.lost(ctx, false, func() error { return t.w.Darken(client.Victim) })
-	return saw + "\nthe stream under way stalled, and its client was not told that it was complete", err
+	return saw + "\nthe in-flight stream stalled and was not reported as complete", err
 }
 
 func (t *smokeTest) killed(ctx context.Context) (string, error) {
 	saw, err := t.lost(ctx, true, func() error { return t.w.Kill(client.Victim) })
-	return saw + "\nthe stream under way was cut, and its client was told so", err
+	return saw + "\nthe in-flight stream was interrupted and the client received an error", err
 }
 
 func (t *smokeTest) healed(ctx context.Context) (string, error) {
@@ -98,10 +98,10 @@ func (t *smokeTest) emptied(ctx context.Context) (string, error) {
 	}
 	for d, n := range t.w.directors {
 		if p := n.Table().Place(client.Victim); p == nil || p.Verdict.State != director.Ready {
-			return "", fmt.Errorf("%s does not see %s ready, though its agent is well", layout.DirectorName(d), client.Victim)
+			return "", fmt.Errorf("%s does not see %s as ready although its agent is healthy", layout.DirectorName(d), client.Victim)
 		}
 	}
-	return saw + "\nwho asks its gateway is forwarded one hop to " + client.Heir, nil
+	return saw + "\nrequests to its gateway spill over to " + client.Heir, nil
 }
 
 func (t *smokeTest) drained(ctx context.Context) (string, error) {
@@ -115,15 +115,15 @@ func (t *smokeTest) drained(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if !s.Under() {
-		return "", errors.New("the stream under way ended before the drain was through")
+		return "", errors.New("in-flight stream ended before the drain took effect")
 	}
 	if err := s.Wait(ctx); err != nil {
 		return "", err
 	}
 	if s.Err != nil || s.Got.Region != client.Victim {
-		return "", errors.Join(fmt.Errorf("the stream under way came from %s, %d of %d events", s.Got.Region, s.Got.Events, tokens), s.Err)
+		return "", errors.Join(fmt.Errorf("in-flight stream failed or was misrouted: served by %s, %d of %d events", s.Got.Region, s.Got.Events, tokens), s.Err)
 	}
-	return saw + "\nthe stream under way went on and was whole", nil
+	return saw + "\nthe in-flight stream completed", nil
 }
 
 func (t *smokeTest) undrained(ctx context.Context) (string, error) {
@@ -161,7 +161,7 @@ func (t *smokeTest) referrals(ctx context.Context, cond func(status int, head ht
 				return err
 			}
 			if !cond(status, head) {
-				return fmt.Errorf("%s redirects with status %d and %v", layout.DirectorName(d), status, head)
+				return fmt.Errorf("unexpected response from the redirector of %s: status %d, headers %v", layout.DirectorName(d), status, head)
 			}
 		}
 		return nil
@@ -185,14 +185,14 @@ func (t *smokeTest) allLost(ctx context.Context) (string, error) {
 			return "", err
 		}
 		if len(reply.EDE) == 0 {
-			return "", fmt.Errorf("%s does not say in its answer that it is a guess", layout.DirectorName(d))
+			return "", fmt.Errorf("DNS answer from %s has no Extended DNS Error although all regions are down", layout.DirectorName(d))
 		}
 	}
 	err = t.all(func(region string) error { return t.w.Heal(ctx, region) })
 	if err := errors.Join(err, t.normal(ctx)); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("DNS never empty, redirects say all-lost after %.2f s; all are brought back", took.Seconds()), nil
+	return fmt.Sprintf("DNS kept answering; redirects reported all-lost after %.2f s; all regions recovered", took.Seconds()), nil
 }
 
 func (t *smokeTest) allDrained(ctx context.Context) (string, error) {
@@ -206,11 +206,11 @@ func (t *smokeTest) allDrained(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if err := t.check.Completion(ctx, t.l.GatewayURL(1), client.Question{Model: "llama", Tokens: 8, From: client.Homes[0]}, client.Victim); err != nil {
-		return "", fmt.Errorf("who still comes to a drained region must be served: %w", err)
+		return "", fmt.Errorf("a drained region must still serve direct requests: %w", err)
 	}
 	err = t.all(func(region string) error { return t.w.Drain(region, false) })
 	if err := errors.Join(err, t.normal(ctx)); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("DNS never empty, redirects refused with Retry-After after %.2f s; all are undrained", took.Seconds()), nil
+	return fmt.Sprintf("DNS kept answering; redirectors returned 503 with Retry-After after %.2f s; all regions undrained", took.Seconds()), nil
 }

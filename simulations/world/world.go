@@ -212,7 +212,7 @@ func (w *World) Run(ctx context.Context) error {
 	orders, err := new(net.ListenConfig).Listen(ctx, "tcp", w.opts.Layout.Control().String())
 	if err != nil {
 		w.killDirectors()
-		return errors.Join(fmt.Errorf("listen for orders: %w", err), w.end())
+		return errors.Join(fmt.Errorf("listen on the control address: %w", err), w.end())
 	}
 	g, parts := errgroup.WithContext(ctx)
 	g.Go(func() error { return w.control(parts, orders) })
@@ -266,5 +266,5 @@ func (w *World) site(id string) (*site, error) {
 		}
 		known = append(known, string(s.ID))
 	}
-	return nil, fmt.Errorf("no region %q; there are %v", id, known)
+	return nil, fmt.Errorf("unknown region %q: must be one of %v", id, known)
 }

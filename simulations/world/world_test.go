@@ -93,20 +93,20 @@ func TestMutedRegionStaysIn(t *testing.T) {
 			}, what)
 		}
 	}
-	known("it is in, and heard of when gossip would be forgotten", func(r *regions.Region, v director.Verdict) bool {
+	known("the region is ready after its gossiped status has gone stale", func(r *regions.Region, v director.Verdict) bool {
 		return r.Heard.After(since.Add(director.StaleAfter)) && v.State == director.Ready && v.Confidence == regions.Whole
 	})
 	if err := w.Crash(muted, 0); err != nil {
 		t.Fatal(err)
 	}
-	known("a pod of it that crashed", func(r *regions.Region, _ director.Verdict) bool {
+	known("the pod crash is seen", func(r *regions.Region, _ director.Verdict) bool {
 		m := r.Model("llama")
 		return m != nil && m.Pods.Ready == layout.PodsPerRegion-1
 	})
 	if err := w.Drain(muted, true); err != nil {
 		t.Fatal(err)
 	}
-	known("its drain", func(_ *regions.Region, v director.Verdict) bool { return v.State == director.Draining })
+	known("the drain is seen", func(_ *regions.Region, v director.Verdict) bool { return v.State == director.Draining })
 }
 
 func TestOrders(t *testing.T) {
@@ -120,9 +120,9 @@ func TestOrders(t *testing.T) {
 		want  string // in the error; empty for none
 	}{
 		{Order{Do: "crash", Region: "eu-west", Pod: 1}, ""},
-		{Order{Do: "crash", Region: "eu-west", Pod: 9}, "there are 0 to 2"},
-		{Order{Do: "crash", Region: "mars"}, "there are [us-east eu-west ap-northeast]"},
-		{Order{Do: "dance", Region: "eu-west"}, "no order"},
+		{Order{Do: "crash", Region: "eu-west", Pod: 9}, "must be 0 to 2"},
+		{Order{Do: "crash", Region: "mars"}, "must be one of [us-east eu-west ap-northeast]"},
+		{Order{Do: "dance", Region: "eu-west"}, "unknown command"},
 		{Order{Do: "lose", Region: "eu-west"}, ""},
 		{Order{Do: "drain", Region: "eu-west"}, "heal it first"},
 		{Order{Do: "heal", Region: "eu-west"}, ""},
@@ -197,7 +197,7 @@ func TestCancelWhileItStarts(t *testing.T) {
 		nothingRuns(t, w.opts.Layout)
 		for _, o := range []Order{{Do: "heal", Region: "eu-west"}, {Do: "darken", Region: "eu-west"}, {Do: "drain", Region: "eu-west"}} {
 			if err := w.Do(t.Context(), o); !errors.Is(err, errEnded) {
-				t.Errorf("%s after the end: %v", o.Do, err)
+				t.Errorf("%s after shutdown: %v", o.Do, err)
 			}
 		}
 		nothingRuns(t, w.opts.Layout)
@@ -215,7 +215,7 @@ func TestNoControl(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = w.Run(t.Context())
-	if err == nil || !strings.Contains(err.Error(), "listen for orders") {
+	if err == nil || !strings.Contains(err.Error(), "listen on the control address") {
 		t.Errorf("got %v", err)
 	}
 	if err := taken.Close(); err != nil {
@@ -246,7 +246,7 @@ func TestRegionEndsByItself(t *testing.T) {
 	if err := (<-doors).Close(); err != nil {
 		t.Error(err)
 	}
-	if err := <-done; err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "region eu-west ended by itself: gateway on ") {
+	if err := <-done; err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "region eu-west stopped unexpectedly: gateway on ") {
 		t.Errorf("got %v", err)
 	}
 	nothingRuns(t, w.opts.Layout)

@@ -23,7 +23,7 @@ const (
 func Check(dir string) error {
 	for _, name := range []string{server, model + "/config.pbtxt", model + "/1/model.py"} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
-			return fmt.Errorf("%s has no real Triton: %w; make one with regions/triton/conformance/setup %s", dir, err, dir)
+			return fmt.Errorf("no Triton installation in %s: %w; create one with regions/triton/conformance/setup %s", dir, err, dir)
 		}
 	}
 	return nil

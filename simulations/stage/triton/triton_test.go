@@ -34,7 +34,7 @@ func TestCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := Check(dir); err == nil || !strings.Contains(err.Error(), "conformance/setup "+dir) {
-		t.Errorf("%v, which does not say what to do", err)
+		t.Errorf("error %v does not name the setup command", err)
 	}
 }
 

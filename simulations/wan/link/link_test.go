@@ -48,12 +48,12 @@ func TestSteps(t *testing.T) {
 			{now: 5 * ms, want: 30 * ms, n: 1},
 		}},
 		{"a slow line takes a packet when idle", Shape{Rate: kbit, Queue: ms}, []step{{now: 0, want: 10 * time.Second, n: 1}, {now: 0, n: 0}}},
-		{"a cut lets arrive what is under way", Shape{Delay: 40 * ms}, []step{
+		{"packets in flight survive a cut", Shape{Delay: 40 * ms}, []step{
 			{now: 0, want: 40 * ms, n: 1},
 			{now: ms, set: &Shape{Delay: 40 * ms, Cut: true}, n: 0},
 			{now: 2 * ms, set: &Shape{Delay: 40 * ms}, want: 42 * ms, n: 1},
 		}},
-		{"a shorter way keeps the order", Shape{Delay: 40 * ms}, []step{
+		{"a shorter delay keeps the order", Shape{Delay: 40 * ms}, []step{
 			{now: 0, want: 40 * ms, n: 1},
 			{now: ms, set: &Shape{Delay: 10 * ms}, want: 40 * ms, n: 1},
 			{now: 35 * ms, want: 45 * ms, n: 1},
@@ -214,6 +214,6 @@ func TestSameSeed(t *testing.T) {
 		}
 	}
 	if different == 0 {
-		t.Error("another seed gives the same")
+		t.Error("a different seed gave the same outcomes")
 	}
 }

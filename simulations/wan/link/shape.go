@@ -48,7 +48,7 @@ func (s Shape) Check() error {
 		d    time.Duration
 	}{{"delay", s.Delay}, {"jitter", s.Jitter}, {"queue", s.Queue}} {
 		if d.d < 0 || d.d > MaxDelay {
-			errs = append(errs, fmt.Errorf("%s %v: want 0s to %v", d.name, d.d, MaxDelay))
+			errs = append(errs, fmt.Errorf("%s %v: must be 0s to %v", d.name, d.d, MaxDelay))
 		}
 	}
 	for _, p := range [...]struct {
@@ -56,11 +56,11 @@ func (s Shape) Check() error {
 		share Share
 	}{{"loss", s.Loss}, {"duplicate", s.Duplicate}, {"reorder", s.Reorder}} {
 		if p.share < 0 || p.share > Whole {
-			errs = append(errs, fmt.Errorf("%s %v: want 0%% to 100%%", p.name, p.share))
+			errs = append(errs, fmt.Errorf("%s %v: must be 0%% to 100%%", p.name, p.share))
 		}
 	}
 	if s.Rate < 0 || s.Rate > maxRate {
-		errs = append(errs, fmt.Errorf("rate %v: want 0bit to %v", s.Rate, maxRate))
+		errs = append(errs, fmt.Errorf("rate %v: must be 0bit to %v", s.Rate, maxRate))
 	}
 	return errors.Join(errs...)
 }

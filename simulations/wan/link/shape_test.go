@@ -26,12 +26,12 @@ func TestAmounts(t *testing.T) {
 	}
 	for _, text := range []string{"", "5", "%", "-1%", "101%", "NaN%", "1e99%"} {
 		if err := new(Share).UnmarshalText([]byte(text)); err == nil {
-			t.Errorf("share %q was read", text)
+			t.Errorf("invalid share %q was accepted", text)
 		}
 	}
 	for _, text := range []string{"", "5", "bit", "5 Mbit", "-1bit", "NaNbit", "101Gbit", "10mbit"} {
 		if err := new(Rate).UnmarshalText([]byte(text)); err == nil {
-			t.Errorf("rate %q was read", text)
+			t.Errorf("invalid rate %q was accepted", text)
 		}
 	}
 }
@@ -55,7 +55,7 @@ func TestShapeSays(t *testing.T) {
 		t.Error(err)
 	}
 	err := Shape{Delay: 2 * time.Minute, Jitter: -1, Loss: -1, Duplicate: Whole + 1, Reorder: -5, Rate: -1, Queue: time.Hour}.Check()
-	if err == nil || strings.Count(err.Error(), "want 0") != 7 {
+	if err == nil || strings.Count(err.Error(), "must be 0") != 7 {
 		t.Errorf("%v", err)
 	}
 }

@@ -20,7 +20,7 @@ func (p Share) String() string {
 }
 
 // Sample says what a share looks like, for remedies.
-func (Share) Sample() string { return "a share, like 0.5%" }
+func (Share) Sample() string { return "a percentage, such as 0.5%" }
 
 // MarshalText is String.
 func (p Share) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
@@ -30,7 +30,7 @@ func (p *Share) UnmarshalText(text []byte) error {
 	number, isPercent := strings.CutSuffix(string(text), "%")
 	f, err := strconv.ParseFloat(number, 64)
 	if !isPercent || err != nil || !(f >= 0 && f <= 100) {
-		return fmt.Errorf("%q is not a share from 0%% to 100%%, like 0.5%%", text)
+		return fmt.Errorf("%q is not a percentage from 0%% to 100%%, such as 0.5%%", text)
 	}
 	*p = Share(math.Round(f * 1e4))
 	return nil
