@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Certificate is a server's configuration with a self-signed certificate that a
-// test knows by its serial number.
+// Certificate returns a server TLS configuration with a self-signed certificate, which
+// tests can identify by its serial number.
 func Certificate(tb testing.TB, serial int64) *tls.Config {
 	tb.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

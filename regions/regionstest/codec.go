@@ -1,14 +1,14 @@
 package regionstest
 
-// BytesCodec is a codec of gRPC that sends the bytes that it is given, a *[]byte, and
-// receives into one: for messages that are none.
+// BytesCodec is a gRPC codec that passes a *[]byte through unchanged. Tests use it to
+// send malformed messages.
 type BytesCodec struct{}
 
-// Name is that of the messages that it is in place of.
+// Name returns the name of the protobuf codec, which this one replaces.
 func (BytesCodec) Name() string { return "proto" }
 
-// Marshal gives the bytes.
+// Marshal returns the bytes that v points to.
 func (BytesCodec) Marshal(v any) ([]byte, error) { return *v.(*[]byte), nil }
 
-// Unmarshal takes them.
+// Unmarshal stores data in v.
 func (BytesCodec) Unmarshal(data []byte, v any) error { *v.(*[]byte) = data; return nil }

@@ -1,4 +1,4 @@
-// Package regionstest holds what tests of every package share.
+// Package regionstest provides test helpers shared by all packages.
 package regionstest
 
 import (
@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// pollEvery is how often Eventually looks. 5 ms keeps a test that waits for a
-// loopback exchange fast without spending a core on polling.
+// pollEvery is the polling interval of Eventually: short enough for loopback tests
+// without occupying a core.
 const pollEvery = 5 * time.Millisecond
 
 // Eventually waits until cond holds and fails the test if it does not within

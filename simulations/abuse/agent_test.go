@@ -18,14 +18,14 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 )
 
-// agent is an agent as a process.
+// agent is a running agent process.
 type agent struct {
 	addr, admin string
 	pid         int
 }
 
-// configuration has an address that nobody clients by; where the gateway listens
-// comes by flag.
+// configuration advertises an endpoint that no client uses, so that the certificate does
+// not depend on the listen address.
 const configuration = `
 gossip: {bind: "%s", seeds: ["%[1]s"], key_file: gossip.key}
 fleet: {ca_file: fleet.pem, cert_file: here.pem, key_file: here.key}
@@ -102,7 +102,7 @@ func startAgent(t *testing.T, pod string, l limits) *agent {
 	return a
 }
 
-// free is an address that was free a moment ago.
+// free returns a loopback address that was free a moment ago.
 func free(t *testing.T) string {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -113,16 +113,16 @@ func free(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// proc reads a file of the process's in /proc.
+// proc reads one of the process's files in /proc.
 func (a *agent) proc(name string) string {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", a.pid, name))
 	if err != nil {
-		return "" // it is gone, which its end tells
+		return "" // the process has exited, which the cleanup reports
 	}
 	return string(text)
 }
 
-// memory is a figure of /proc/PID/status in MiB.
+// memory returns a field of /proc/PID/status in MiB.
 func (a *agent) memory(figure string) float64 {
 	for line := range strings.Lines(a.proc("status")) {
 		if rest, ok := strings.CutPrefix(line, figure+":"); ok {
@@ -133,7 +133,7 @@ func (a *agent) memory(figure string) float64 {
 	return 0
 }
 
-// begin forgets the peak and tells what is held now.
+// begin resets the peak memory counter and returns the current RSS.
 func (a *agent) begin() float64 {
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", a.pid), []byte("5"), 0o200)
 	return a.memory("VmRSS")
@@ -141,8 +141,7 @@ func (a *agent) begin() float64 {
 
 func (a *agent) peak() float64 { return a.memory("VmHWM") }
 
-// cpu is the time on a processor in seconds, of which the kernel counts
-// hundredths.
+// cpu returns the CPU time in seconds. The kernel counts in units of 10 ms.
 func (a *agent) cpu() float64 {
 	_, rest, _ := strings.Cut(a.proc("stat"), ") ")
 	fields := strings.Fields(rest)
@@ -154,7 +153,7 @@ func (a *agent) cpu() float64 {
 	return (user + system) / 100
 }
 
-// metrics are the agent's, as it shows them.
+// metrics returns the agent's /metrics page.
 func (a *agent) metrics(t *testing.T) string {
 	t.Helper()
 	r, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+a.admin+"/metrics", http.NoBody)

@@ -9,10 +9,9 @@ import (
 	"testing"
 )
 
-// accounts are the metrics that say what is held against pods, and what was sent more
-// than once or elsewhere. Each value of a label that is no blame is named; a series
-// with none of them must be 0.
-var accounts = map[string][]string{
+// failureMetrics lists the metrics that count pod failures, retries and spillover, each with
+// its harmless label values. All other series must be 0.
+var failureMetrics = map[string][]string{
 	"rhumb_pool_requests_total":        {`end="served"`, `end="client-gone"`},
 	"rhumb_pool_ejections_total":       nil,
 	"rhumb_pool_double_releases_total": nil,
@@ -20,17 +19,17 @@ var accounts = map[string][]string{
 	"rhumb_proxy_replays_total":        nil,
 	"rhumb_proxy_resumes_total":        nil,
 	"rhumb_proxy_spilled_total":        nil,
-	// Of an agent; a probe that is late on a busy machine does no harm alone.
+	// Agent only. One late probe on a busy machine is harmless.
 	"rhumb_probe_sights_total":        {`sight="ready"`, `sight="served"`, `sight="timeout"`},
 	"rhumb_probe_state_changes_total": {`state="ready"`},
 }
 
-// blame is what metrics say that should not be.
+// blame returns the failure series that are not zero.
 func blame(metrics string) (all []string) {
 	for line := range strings.Lines(metrics) {
 		series, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		name, labels, _ := strings.Cut(series, "{")
-		good, counts := accounts[name]
+		good, counts := failureMetrics[name]
 		for _, label := range good {
 			counts = counts && !strings.Contains(labels, label)
 		}
@@ -41,7 +40,7 @@ func blame(metrics string) (all []string) {
 	return all
 }
 
-// metric is the sum of a metric's series.
+// metric returns the sum of a metric's series.
 func (v *victim) metric(name string) (sum float64) {
 	for line := range strings.Lines(v.metrics()) {
 		series, value, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -53,8 +52,8 @@ func (v *victim) metric(name string) (sum float64) {
 	return sum
 }
 
-// blameless checks that nothing was held against the pod, which takes requests as
-// ever, and nothing sent twice.
+// blameless checks that the pod has no recorded failure and still serves, and that no
+// request was retried.
 func (v *victim) blameless() {
 	v.t.Helper()
 	if all := blame(v.metrics()); len(all) > 0 {
@@ -70,27 +69,28 @@ func (v *victim) blameless() {
 	}
 }
 
-// urges are fields by which clients ask of other servers, or of this one's parts, to
-// send a request again, to send it elsewhere, or to think ill of a pod.
-var urges = []string{
+// retryHeaders are headers with which a client might try to trigger a retry, spillover or a pod
+// failure.
+var retryHeaders = []string{
 	"Idempotency-Key: x", "X-Idempotency-Key: x", "Retry-After: 0", "X-Envoy-Retry-On: 5xx,reset", "X-Envoy-Max-Retries: 9",
 	"X-Retry: 9", "X-Retries: 9", "Grpc-Retry-Pushback-Ms: 0", "Rhumb-Not-Started: true", "Rhumb-Resumed: 1", "Rhumb-Region: elsewhere",
 	"Rhumb-Reason: pod-lost", "Rhumb-Max-Wait: 5s", "Rhumb-Priority: high", "Early-Data: 1",
 }
 
-// TestBlame: a pod that hangs up is blamed, so that [victim.blameless] can fail; and
-// what is no stateless generation is heard by it once, whatever the client asks for.
+// TestBlame checks that a pod that drops connections is blamed, which shows that
+// [victim.blameless] can fail. It also checks that no header makes the gateway retry a
+// request other than a stateless generation.
 func TestBlame(t *testing.T) {
-	for _, urge := range append(urges, strings.Join(urges, "\r\n")) {
+	for _, urge := range append(retryHeaders, strings.Join(retryHeaders, "\r\n")) {
 		v := attack(t, nil)
 		for _, body := range []string{"Content-Length: 3\r\n\r\ndie", "Content-Length: 0\r\n\r\n"} {
 			v.pod.dies.Store(true)
-			before := v.pod.heard.Load()
+			before := v.pod.received.Load()
 			c := v.dial()
 			_, _ = fmt.Fprintf(c, "POST /v2/models/llama/infer HTTP/1.1\r\nHost: h\r\nConnection: close\r\n%s\r\n%s", urge, body)
 			answer, _ := io.ReadAll(c)
 			_ = c.Close()
-			if n := v.pod.heard.Load() - before; n != 1 || !strings.HasPrefix(string(answer), fmt.Sprintf("HTTP/1.1 %d ", http.StatusBadGateway)) {
+			if n := v.pod.received.Load() - before; n != 1 || !strings.HasPrefix(string(answer), fmt.Sprintf("HTTP/1.1 %d ", http.StatusBadGateway)) {
 				t.Errorf("%q: pod received the request %d times, response %.40q", urge, n, answer)
 			}
 			v.pod.dies.Store(false)

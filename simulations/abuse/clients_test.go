@@ -19,10 +19,10 @@ import (
 
 const post = "POST " + generate + " HTTP/1.1\r\nHost: h\r\n"
 
-// many opens connections, says something on each, goes on saying something every so
-// often, and waits until the gateway has closed all. If read is false nothing is
-// read before. It tells how long the longest lived, and what was answered.
-func (v *victim) many(n int, words, again string, every time.Duration, read bool) (longest time.Duration, answers string) {
+// holdConnections opens n connections, writes an initial payload and then periodic ones, and waits
+// until the gateway has closed them all. If read is false, it reads nothing until then.
+// It returns the longest connection lifetime and the responses.
+func (v *victim) holdConnections(n int, words, again string, every time.Duration, read bool) (longest time.Duration, answers string) {
 	v.t.Helper()
 	var all sync.WaitGroup
 	var mu sync.Mutex
@@ -31,7 +31,7 @@ func (v *victim) many(n int, words, again string, every time.Duration, read bool
 		c, err := v.tryDial()
 		if err != nil {
 			v.t.Error(err)
-			break // the others are waited for
+			break // still wait for the other connections
 		}
 		if tcp, ok := c.(*net.TCPConn); ok && !read {
 			_ = tcp.SetReadBuffer(2 << 10)
@@ -63,7 +63,7 @@ func (v *victim) many(n int, words, again string, every time.Duration, read bool
 					}
 					over = !read && (err != nil || v.pod.open.Load() <= 1)
 				}
-				if time.Since(began) > patience {
+				if time.Since(began) > waitTimeout {
 					v.t.Error("the gateway does not close the connection")
 					_ = c.Close()
 					over = true
@@ -79,10 +79,10 @@ func (v *victim) many(n int, words, again string, every time.Duration, read bool
 	return longest, fmt.Sprint(statuses)
 }
 
-// TestSlowClients: slow heads, slow bodies and slow readers are cut, while others
-// are served.
+// TestSlowClients checks that clients with slow headers, bodies or reads are disconnected
+// while others are served.
 func TestSlowClients(t *testing.T) {
-	n := times(50, 1000)
+	n := scaled(50, 1000)
 	short := func(l *limits) {
 		l.clientStall = 10 * time.Second
 		if !*heavy {
@@ -100,42 +100,44 @@ func TestSlowClients(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			v := attack(t, short)
-			b := v.beside(fmt.Sprintf("%d %s", n, x.name))
-			longest, answers := v.many(n, x.words, x.again, 500*time.Millisecond, x.read)
+			b := v.startBystanders(fmt.Sprintf("%d %s", n, x.name))
+			longest, answers := v.holdConnections(n, x.words, x.again, 500*time.Millisecond, x.read)
 			b.name += fmt.Sprintf(" (last closed after %v, responses %s)", longest.Round(time.Second/2), answers)
-			b.done(float64(64 + n/5)) // some 100 KiB for each that is served
-			v.freed(0)
+			b.done(float64(64 + n/5)) // about 100 KiB per connection
+			v.waitReleased(0)
 			eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod has no open requests")
 			v.blameless()
 		})
 	}
 }
 
-// TestSlowClientsOfAllKinds: a third each of slow heads, bodies and readers at once.
+// TestSlowClientsOfAllKinds mixes slow headers, bodies and readers in equal parts.
 func TestSlowClientsOfAllKinds(t *testing.T) {
-	n := times(20, 333)
+	n := scaled(20, 333)
 	v := attack(t, func(l *limits) {
 		l.clientStall = 10 * time.Second
 		if !*heavy {
 			l.head.Time, l.bodyStall, l.clientStall = time.Second, time.Second, 5*time.Second
 		}
 	})
-	b := v.beside(fmt.Sprintf("%d slow heads, bodies and readers", 3*n))
+	b := v.startBystanders(fmt.Sprintf("%d slow heads, bodies and readers", 3*n))
 	var all sync.WaitGroup
-	all.Go(func() { v.many(n, post+"X: ", "x", 500*time.Millisecond, true) })
-	all.Go(func() { v.many(n, post+"Content-Length: 100000\r\n\r\n", "x", 500*time.Millisecond, true) })
-	all.Go(func() { v.many(n, post+"Content-Length: 6\r\n\r\n\"pour\"", "", 500*time.Millisecond, false) })
+	all.Go(func() { v.holdConnections(n, post+"X: ", "x", 500*time.Millisecond, true) })
+	all.Go(func() { v.holdConnections(n, post+"Content-Length: 100000\r\n\r\n", "x", 500*time.Millisecond, true) })
+	all.Go(func() {
+		v.holdConnections(n, post+"Content-Length: 6\r\n\r\n\"pour\"", "", 500*time.Millisecond, false)
+	})
 	all.Wait()
 	b.done(float64(64 + 3*n/5))
-	v.freed(0)
+	v.waitReleased(0)
 	eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod has no open requests")
 	v.blameless()
 }
 
-// TestIdleConnections: thousands of connections that say nothing or nothing more
-// hold little, and are closed; of one client only so many are let in.
+// TestIdleConnections checks that idle connections use little memory, time out and are
+// limited per client.
 func TestIdleConnections(t *testing.T) {
-	n := times(300, 5000)
+	n := scaled(300, 5000)
 	for _, x := range []struct{ name, words string }{
 		{"silent connections", ""},
 		{"connections idle after a request", "GET /v2/health/live HTTP/1.1\r\nHost: h\r\n\r\n"},
@@ -149,19 +151,20 @@ func TestIdleConnections(t *testing.T) {
 					l.head.Time, l.head.Idle = time.Second, time.Second
 				}
 			})
-			b := v.beside(fmt.Sprintf("%d %s", n, x.name))
-			longest, _ := v.many(n, x.words, "", time.Second, true)
+			b := v.startBystanders(fmt.Sprintf("%d %s", n, x.name))
+			longest, _ := v.holdConnections(n, x.words, "", time.Second, true)
 			b.name += fmt.Sprintf(" (the last closed after %v)", longest.Round(time.Second/2))
 			b.done(float64(64 + n/20)) // 50 KiB for each
-			v.freed(0)
+			v.waitReleased(0)
 		})
 	}
 	t.Run("one client's limit", func(t *testing.T) {
 		limit := n * 2 / 5
 		v := attack(t, func(l *limits) { l.connections.PerClient = limit })
-		b := v.beside(fmt.Sprintf("%d connections, %d allowed", n, limit))
-		// Who is at the limit makes room among its own connections: the bystanders must be somebody else.
-		other := net.Dialer{Timeout: patience, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+		b := v.startBystanders(fmt.Sprintf("%d connections, %d allowed", n, limit))
+		// A client at its limit evicts its own connections, so the bystanders need another
+		// address.
+		other := net.Dialer{Timeout: waitTimeout, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 		var open []net.Conn
 		for range n {
 			c, err := other.DialContext(t.Context(), "tcp", v.addr)
@@ -175,21 +178,21 @@ func TestIdleConnections(t *testing.T) {
 		for _, c := range open {
 			_ = c.Close()
 		}
-		v.freed(0)
+		v.waitReleased(0)
 	})
 }
 
-// TestEndlessBodies: a body that does not end is refused when it is too large, and
-// is not kept in memory meanwhile.
+// TestEndlessBodies checks that an endless body is rejected at the size limit and is not
+// held in memory.
 func TestEndlessBodies(t *testing.T) {
-	limit := int64(times(4<<20, 100<<20))
+	limit := int64(scaled(4<<20, 100<<20))
 	for name, framing := range map[string]string{
 		"chunked": "Transfer-Encoding: chunked\r\n\r\n", "announced": fmt.Sprintf("Content-Length: %d\r\n\r\n", limit+1),
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := attack(t, func(l *limits) { l.body = limit })
 			const senders = 8
-			b := v.beside(fmt.Sprintf("%d endless bodies, %s", senders, name))
+			b := v.startBystanders(fmt.Sprintf("%d endless bodies, %s", senders, name))
 			var all sync.WaitGroup
 			var sent atomic.Int64
 			for range senders {
@@ -227,24 +230,23 @@ func TestEndlessBodies(t *testing.T) {
 			all.Wait()
 			b.name += fmt.Sprintf(" (%d MiB sent)", sent.Load()>>20)
 			b.done(64)
-			v.freed(0)
+			v.waitReleased(0)
 			eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod has no open requests")
 			v.blameless()
 		})
 	}
 }
 
-// TestPayloads: each of what deceives or is malformed is answered as it must be, by
-// the whole daemon too.
+// TestPayloads checks the response to each malformed or ambiguous request.
 func TestPayloads(t *testing.T) {
 	v := attack(t, nil)
 	for _, p := range gatewaytest.Payloads() {
-		before := v.pod.heard.Load()
+		before := v.pod.received.Load()
 		status, closed := v.exchange(p.Text, p.Closed)
 		if status != p.Status || closed != p.Closed {
 			t.Errorf("%s: %d, closed %v; want %d, closed %v", p.Name, status, closed, p.Status, p.Closed)
 		}
-		if heard := v.pod.heard.Load() > before; heard != (p.Heard != "") {
+		if heard := v.pod.received.Load() > before; heard != (p.Heard != "") {
 			t.Errorf("%s: reached the pod: %v", p.Name, heard)
 		}
 	}
@@ -252,12 +254,13 @@ func TestPayloads(t *testing.T) {
 	t.Logf("%d payloads", len(gatewaytest.Payloads()))
 }
 
-// exchange sends bytes and reads one answer, and whether the connection ends then.
+// exchange sends raw bytes, reads one response and reports whether the connection was
+// then closed.
 func (v *victim) exchange(words string, closes bool) (status int, closed bool) {
 	v.t.Helper()
 	c := v.dial()
 	defer func() { _ = c.Close() }()
-	_, _ = io.WriteString(c, words) // it may be refused in the middle
+	_, _ = io.WriteString(c, words) // the gateway may reject the request mid-write
 	in := bufio.NewReader(c)
 	res, err := http.ReadResponse(in, nil)
 	for ; err == nil && res.StatusCode == http.StatusContinue; res, err = http.ReadResponse(in, nil) {
@@ -275,16 +278,15 @@ func (v *victim) exchange(words string, closes bool) (status int, closed bool) {
 	return res.StatusCode, res.Close
 }
 
-// TestBadBodies: bodies that are malformed, too long, cut or given up, by the
-// thousand: the answer is the client's fault, if it is there for one, and no pod
-// suffers for it.
+// TestBadBodies sends many malformed, oversized, truncated and abandoned bodies. Any
+// response must be a client error, and no pod may be blamed.
 func TestBadBodies(t *testing.T) {
 	v := attack(t, func(l *limits) { l.body = 2 << 20 })
-	b := v.beside(fmt.Sprintf("%d bad bodies", times(300, 10_000)))
+	b := v.startBystanders(fmt.Sprintf("%d bad bodies", scaled(300, 10_000)))
 	long := strings.Repeat("x", 1<<20+1) // streams through
 	kinds := []struct {
 		words string
-		stays bool // for an answer
+		stays bool // wait for a response
 	}{
 		{post + "Transfer-Encoding: chunked\r\n\r\nzz\r\n", true},
 		{post + "Transfer-Encoding: chunked\r\n\r\n6\r\n\"hang\"", false},
@@ -328,7 +330,7 @@ func TestBadBodies(t *testing.T) {
 			}
 		})
 	}
-	for i := range times(300, 10_000) {
+	for i := range scaled(300, 10_000) {
 		work <- i
 	}
 	close(work)
@@ -340,19 +342,19 @@ func TestBadBodies(t *testing.T) {
 	}
 	b.name += fmt.Sprintf(" (responses %v)", statuses)
 	b.done(256)
-	v.freed(0)
+	v.waitReleased(0)
 	eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod has no open requests")
 	v.blameless()
 }
 
-// TestTenMinutes: a stream of ten minutes lives, and normal clients are served,
-// while slow clients come in thousands, again and again.
+// TestTenMinutes checks that a ten-minute stream and a normal client survive repeated
+// waves of slow clients.
 func TestTenMinutes(t *testing.T) {
 	if !*heavy {
 		t.Skip("ten minutes; run with -args -heavy")
 	}
 	v := attack(t, func(l *limits) { l.clientStall = 10 * time.Second })
-	b := v.beside("ten minutes")
+	b := v.startBystanders("ten minutes")
 	rounds := 0
 	for began := time.Now(); time.Since(began) < 10*time.Minute; rounds++ {
 		var all sync.WaitGroup
@@ -362,12 +364,12 @@ func TestTenMinutes(t *testing.T) {
 		}{
 			{post + "X: ", "x", true}, {post + "Content-Length: 100000\r\n\r\n", "x", true}, {post + "Transfer-Encoding: chunked\r\n\r\n", "1\r\nx\r\n", true},
 		} {
-			all.Go(func() { _, _ = v.many(333, x.words, x.again, time.Second, x.read) })
+			all.Go(func() { _, _ = v.holdConnections(333, x.words, x.again, time.Second, x.read) })
 		}
 		all.Wait()
 	}
 	b.name += fmt.Sprintf(" (%d rounds of 999 slow clients)", rounds)
 	b.done(256)
-	v.freed(0)
+	v.waitReleased(0)
 	v.blameless()
 }

@@ -1,9 +1,8 @@
-// Package abuse is what hostile clients do to a region's gateway, as tests: slow
-// ones, floods of frames and connections, endless and malformed bodies, all over
-// raw TCP. Beside each attack a normal client is served and a stream lives.
+// Package abuse tests a gateway against hostile clients over raw TCP: slow clients, frame
+// and connection floods, and endless or malformed bodies. During each attack a normal
+// client and a long stream must be unaffected.
 //
-// By default each runs at a small scale against the gateway's own parts in this
-// process. With -heavy, as make abuse does, each runs at full strength against an
-// agent that is a process of its own, whose peak of memory and time of CPU are
-// printed.
+// By default the tests run at small scale against an in-process gateway. With -heavy
+// ("make abuse") they run at full scale against an agent process and print its peak
+// memory and CPU time.
 package abuse

@@ -8,16 +8,17 @@ import (
 	"testing"
 )
 
-// root is the repository's.
+// root is the repository root.
 const root = "../.."
 
-// proofs finds a test in the page's tables with the cases behind it, up to the next.
+// proofs matches a test name in the page's tables and the quoted case names that follow
+// it.
 var (
 	proofs = regexp.MustCompile("`([a-z/]+)\\.((?:Test|Fuzz)[A-Za-z0-9]+)`((?: \"[^\"]+\",?)*)")
 	cases  = regexp.MustCompile(`"[^"]+"`)
 )
 
-// TestDocs: the tests and cases that docs/limits.md gives as proof are there.
+// TestDocs checks that the tests and cases cited in docs/limits.md exist.
 func TestDocs(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs", "limits.md"))
 	if err != nil {
@@ -54,7 +55,7 @@ func TestDocs(t *testing.T) {
 	}
 }
 
-// flat are the cases of some proofs.
+// flat returns the case lists of the matches.
 func flat(named [][]string) (all []string) {
 	for _, n := range named {
 		all = append(all, n[3])
@@ -62,7 +63,7 @@ func flat(named [][]string) (all []string) {
 	return all
 }
 
-// sources is the text of a package's tests, and of what holds them.
+// sources returns the concatenated Go files of a package.
 func sources(t *testing.T, dir string) string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(root, dir, "*.go"))

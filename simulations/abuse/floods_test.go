@@ -13,52 +13,52 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// flood is one kind of frames, repeated.
+// flood is an attack that repeats one kind of HTTP/2 frame.
 type flood struct {
 	name string
-	// settings are the client's.
+	// settings are the client's SETTINGS.
 	settings []http2.Setting
 	// begin is sent once, then n times each.
 	begin func(*frames)
 	each  func(f *frames, i int)
 	n     int
-	// What becomes of the connection: it is cut, it is of no more use to who did
-	// this, or it still serves.
+	// The expected state of the connection: closed, unusable for the attacker, or still
+	// serving.
 	cut, spent bool
-	// slow: it takes half a minute until it is cut; in virtual time that is tested in
-	// the gateway's package.
+	// slow marks floods that take 30 s to be cut off. Package gateway tests them in virtual
+	// time.
 	slow bool
 }
 
-// floods are attacks by frames that are small, or that the protocol allows.
+// floods lists attacks that use small or protocol-legal frames.
 func floods() []flood {
-	many := times(5_000, 100_000)
+	many := scaled(5_000, 100_000)
 	return []flood{
 		{name: "rapid reset", n: many, cut: true, each: func(f *frames, _ int) {
 			_ = f.WriteRSTStream(f.open(true), http2.ErrCodeCancel)
 		}},
 		{name: "rapid reset of hung requests", n: many, cut: true, each: func(f *frames, _ int) {
-			_ = f.WriteRSTStream(f.ask("hang"), http2.ErrCodeCancel)
+			_ = f.WriteRSTStream(f.request("hang"), http2.ErrCodeCancel)
 		}},
 		{name: "made you reset: window of 0", n: many, cut: true, each: func(f *frames, _ int) {
-			_ = f.WriteWindowUpdate(f.ask("hang"), 0)
+			_ = f.WriteWindowUpdate(f.request("hang"), 0)
 		}},
 		{name: "made you reset: window overflows", n: many, cut: true, each: func(f *frames, _ int) {
-			_ = f.WriteWindowUpdate(f.ask("hang"), 1<<31-1)
+			_ = f.WriteWindowUpdate(f.request("hang"), 1<<31-1)
 		}},
 		{name: "made you reset: data after the end", n: many, cut: true, each: func(f *frames, _ int) {
-			_ = f.WriteData(f.ask("hang"), true, []byte("x"))
+			_ = f.WriteData(f.request("hang"), true, []byte("x"))
 		}},
 		{name: "made you reset: head after the end", n: many, cut: true, each: func(f *frames, _ int) {
-			_ = f.WriteHeaders(http2.HeadersFrameParam{StreamID: f.ask("hang"), BlockFragment: f.head("POST", generate), EndStream: true, EndHeaders: true})
+			_ = f.WriteHeaders(http2.HeadersFrameParam{StreamID: f.request("hang"), BlockFragment: f.head("POST", generate), EndStream: true, EndHeaders: true})
 		}},
 		{name: "made you reset: own dependency", n: many, cut: true, each: func(f *frames, _ int) {
-			id := f.ask("hang")
+			id := f.request("hang")
 			_ = f.WritePriority(id, http2.PriorityParam{StreamDep: id})
 		}},
 		{name: "more streams than allowed", n: many, spent: true, each: func(f *frames, i int) {
 			if i < 100 {
-				f.ask("hang")
+				f.request("hang")
 			} else {
 				f.open(true)
 			}
@@ -74,7 +74,7 @@ func floods() []flood {
 		{name: "priority", n: many, each: func(f *frames, i int) {
 			_ = f.WritePriority(uint32(2*i+1), http2.PriorityParam{StreamDep: uint32(2*i + 3), Weight: 7})
 		}},
-		{name: "small windows", n: many, begin: func(f *frames) { f.ask("drip") }, each: func(f *frames, _ int) { _ = f.WriteWindowUpdate(f.id, 1) }},
+		{name: "small windows", n: many, begin: func(f *frames) { f.request("drip") }, each: func(f *frames, _ int) { _ = f.WriteWindowUpdate(f.id, 1) }},
 		{name: "unknown frames", n: many, each: func(f *frames, _ int) { _ = f.WriteRawFrame(0xbe, 0, 0, make([]byte, 100)) }},
 		{name: "1 MiB of continuation", n: 64, cut: true, begin: func(f *frames) {
 			_ = f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: f.head("POST", generate), EndStream: true})
@@ -88,7 +88,7 @@ func floods() []flood {
 		{name: "empty continuation", n: many, cut: true, slow: true, begin: func(f *frames) {
 			_ = f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: f.head("POST", generate), EndStream: true})
 		}, each: func(f *frames, _ int) { _ = f.WriteContinuation(1, false, nil) }},
-		{name: "compressed bomb", n: times(50, 1000), begin: func(f *frames) {
+		{name: "compressed bomb", n: scaled(50, 1000), begin: func(f *frames) {
 			f.block.Reset()
 			_ = f.fields.WriteField(hpack.HeaderField{Name: "x", Value: strings.Repeat("~", 3<<10)})
 			f.id = 1
@@ -98,7 +98,7 @@ func floods() []flood {
 			f.id += 2
 			_ = f.WriteHeaders(http2.HeadersFrameParam{StreamID: f.id, BlockFragment: append(f.head("GET", "/v2/health/live"), bytes.Repeat([]byte{0xbe}, 8<<10)...), EndStream: true, EndHeaders: true})
 		}},
-		{name: "no window", settings: []http2.Setting{{ID: http2.SettingInitialWindowSize, Val: 0}}, n: 100, spent: true, each: func(f *frames, _ int) { f.ask("pour") }},
+		{name: "no window", settings: []http2.Setting{{ID: http2.SettingInitialWindowSize, Val: 0}}, n: 100, spent: true, each: func(f *frames, _ int) { f.request("pour") }},
 	}
 }
 
@@ -109,7 +109,7 @@ func TestFloods(t *testing.T) {
 		}
 		t.Run(x.name, func(t *testing.T) {
 			v := attack(t, nil)
-			b := v.beside(x.name)
+			b := v.startBystanders(x.name)
 			f := v.http2(false, x.settings...)
 			if x.begin != nil {
 				x.begin(f)
@@ -124,22 +124,22 @@ func TestFloods(t *testing.T) {
 			f.flush()
 			note := fmt.Sprintf("%d sent", sent)
 			if x.cut {
-				note += fmt.Sprintf(", cut with %v", f.hangUp())
+				note += fmt.Sprintf(", cut with %v", f.waitClosed())
 			} else if !x.spent {
 				f.alive()
 			}
 			b.name += " (" + note + ")"
 			b.done(64)
 			_ = f.conn.Close()
-			v.freed(0)
+			v.waitReleased(0)
 			eventually(t, func() bool { return v.pod.open.Load() == 0 }, "the pod has no open requests")
-			t.Logf("%34s %d requests reached the pod", "", v.pod.heard.Load()-int64(len(b.took))-1)
+			t.Logf("%34s %d requests reached the pod", "", v.pod.received.Load()-int64(len(b.took))-1)
 			v.blameless()
 		})
 	}
 }
 
-// TestDeafFloods: frames that want an answer, from who reads none.
+// TestDeafFloods sends frames that require a reply and never reads the replies.
 func TestDeafFloods(t *testing.T) {
 	for _, x := range floods() {
 		if x.name != "ping" && x.name != "settings" && !strings.HasPrefix(x.name, "made you") {
@@ -147,7 +147,7 @@ func TestDeafFloods(t *testing.T) {
 		}
 		t.Run(x.name, func(t *testing.T) {
 			v := attack(t, nil)
-			b := v.beside(x.name + ", not read")
+			b := v.startBystanders(x.name + ", not read")
 			f := v.http2(true)
 			if tcp, ok := f.conn.(*net.TCPConn); ok {
 				_ = tcp.SetReadBuffer(4 << 10)
@@ -156,7 +156,7 @@ func TestDeafFloods(t *testing.T) {
 			n := 0
 			go func() {
 				var err error
-				for err == nil && n < times(2_000_000, 5_000_000) {
+				for err == nil && n < scaled(2_000_000, 5_000_000) {
 					x.each(f, n)
 					err = f.out.Flush()
 					n++
@@ -166,15 +166,15 @@ func TestDeafFloods(t *testing.T) {
 			var err error
 			select {
 			case err = <-ended:
-			case <-time.After(time.Duration(times(5, 60)) * time.Second):
+			case <-time.After(time.Duration(scaled(5, 60)) * time.Second):
 				err = errors.New("still sending")
 				_ = f.conn.Close()
-				<-ended //nolint:errcheck // it was told to end
+				<-ended //nolint:errcheck // the sender was stopped on purpose
 			}
 			b.name += fmt.Sprintf(" (%d sent, then %v)", n, err)
 			b.done(64)
 			_ = f.conn.Close()
-			v.freed(0)
+			v.waitReleased(0)
 		})
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// frames is a client of HTTP/2 that writes whatever frames it likes.
+// frames is an HTTP/2 client that writes arbitrary frames.
 type frames struct {
 	*http2.Framer
 	t      *testing.T
@@ -21,24 +21,24 @@ type frames struct {
 	out    *bufio.Writer
 	fields *hpack.Encoder
 	block  bytes.Buffer
-	id     uint32 // of the last stream
+	id     uint32 // ID of the most recent stream
 
-	ended  chan struct{} // its connection has ended, or nobody reads
-	mu     sync.Mutex
-	heard  map[http2.FrameType]int // under mu, like the following
-	resets map[http2.ErrCode]int
-	status map[string]int
-	away   []http2.ErrCode
-	text   int // bytes
-	failed error
+	ended    chan struct{} // the connection has ended or is not being read
+	mu       sync.Mutex
+	received map[http2.FrameType]int // guarded by mu, as are the fields below
+	resets   map[http2.ErrCode]int
+	status   map[string]int
+	away     []http2.ErrCode
+	text     int // bytes
+	failed   error
 }
 
-// http2 opens a connection; a deaf one is not read from.
+// http2 opens a connection, and optionally never reads from it.
 func (v *victim) http2(deaf bool, settings ...http2.Setting) *frames {
 	v.t.Helper()
 	f := &frames{
 		t: v.t, conn: v.dial(), ended: make(chan struct{}),
-		heard: map[http2.FrameType]int{}, resets: map[http2.ErrCode]int{}, status: map[string]int{},
+		received: map[http2.FrameType]int{}, resets: map[http2.ErrCode]int{}, status: map[string]int{},
 	}
 	f.out = bufio.NewWriterSize(f.conn, 64<<10)
 	f.Framer = http2.NewFramer(f.out, bufio.NewReader(f.conn))
@@ -59,7 +59,7 @@ func (v *victim) http2(deaf bool, settings ...http2.Setting) *frames {
 	return f
 }
 
-// listen notes all that comes.
+// listen records all incoming frames.
 func (f *frames) listen() {
 	defer close(f.ended)
 	table := hpack.NewDecoder(4096, nil)
@@ -71,7 +71,7 @@ func (f *frames) listen() {
 			f.mu.Unlock()
 			return
 		}
-		f.heard[x.Header().Type]++
+		f.received[x.Header().Type]++
 		switch x := x.(type) {
 		case *http2.RSTStreamFrame:
 			f.resets[x.ErrCode]++
@@ -91,10 +91,10 @@ func (f *frames) listen() {
 	}
 }
 
-// flush sends what was written. That the gateway has hung up is well.
+// flush sends the buffered frames. A closed connection is not an error.
 func (f *frames) flush() bool { return f.out.Flush() == nil }
 
-// head is the block of a request's head.
+// head returns an encoded request header block.
 func (f *frames) head(method, path string, more ...hpack.HeaderField) []byte {
 	f.block.Reset()
 	for _, h := range append([]hpack.HeaderField{
@@ -107,23 +107,22 @@ func (f *frames) head(method, path string, more ...hpack.HeaderField) []byte {
 
 const generate = "/v2/models/llama/generate"
 
-// open sends a request's head, as the whole of it or not.
+// open sends a request's headers, optionally ending the stream.
 func (f *frames) open(whole bool) uint32 {
 	f.id += 1 + f.id%2 // 1, 3, 5
 	_ = f.WriteHeaders(http2.HeadersFrameParam{StreamID: f.id, BlockFragment: f.head("POST", generate), EndStream: whole, EndHeaders: true})
 	return f.id
 }
 
-// ask sends a request with a word.
-func (f *frames) ask(word string) uint32 {
+// request sends a request whose body is a command for the pod.
+func (f *frames) request(word string) uint32 {
 	id := f.open(false)
 	_ = f.WriteData(id, true, []byte(`"`+word+`"`))
 	return id
 }
 
-// hangUp waits until the gateway has ended the connection, and tells with which
-// codes of GOAWAY.
-func (f *frames) hangUp() []http2.ErrCode {
+// waitClosed waits for the gateway to close the connection and returns its GOAWAY codes.
+func (f *frames) waitClosed() []http2.ErrCode {
 	f.t.Helper()
 	<-f.ended
 	f.mu.Lock()
@@ -139,7 +138,7 @@ func (f *frames) hangUp() []http2.ErrCode {
 func (f *frames) alive() {
 	f.t.Helper()
 	before := f.answered("200")
-	f.ask("fine")
+	f.request("fine")
 	if !f.flush() {
 		f.t.Fatal("the connection is closed")
 	}

@@ -36,22 +36,22 @@ var heavy = flag.Bool("heavy", false, "run at full scale against an agent proces
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience bounds waiting on a loaded machine.
-const patience = 2 * time.Minute
+// waitTimeout bounds waiting on a loaded machine.
+const waitTimeout = 2 * time.Minute
 
-// times is how much of something there is.
-func times(quick, full int) int {
+// scaled returns full with -heavy and quick otherwise.
+func scaled(quick, full int) int {
 	if *heavy {
 		return full
 	}
 	return quick
 }
 
-// limits are those that tests change.
+// limits holds the gateway limits that tests adjust.
 type limits struct {
 	head        gateway.HeadLimits
 	connections guard.Limits
-	bodyStall   time.Duration // in this process only: an agent's is fixed
+	bodyStall   time.Duration // in-process only; not configurable in an agent
 	clientStall time.Duration
 	body        int64
 }
@@ -63,9 +63,9 @@ type victim struct {
 	pod   *pod
 	agent *agent // nil if the gateway is in this process
 
-	registry *prometheus.Registry // nil if it is not
+	registry *prometheus.Registry // nil with an agent process
 	mu       sync.Mutex
-	seen     []regions.Sight // of the pod, that were not well; under mu
+	seen     []regions.Sight // recorded pod failures; guarded by mu
 }
 
 // attack starts a gateway. tune may be nil.
@@ -117,7 +117,7 @@ func (v *victim) observe(o regions.Observation) {
 	}
 }
 
-// metrics are those of the agent, or of the parts in this process, as text.
+// metrics returns the gateway's metrics in text format.
 func (v *victim) metrics() string {
 	v.t.Helper()
 	if v.agent != nil {
@@ -139,20 +139,20 @@ func (v *victim) dial() net.Conn {
 }
 
 func (v *victim) tryDial() (net.Conn, error) {
-	c, err := (&net.Dialer{Timeout: patience}).DialContext(context.Background(), "tcp", v.addr)
+	c, err := (&net.Dialer{Timeout: waitTimeout}).DialContext(context.Background(), "tcp", v.addr)
 	if err != nil {
 		return nil, err
 	}
-	return c, c.SetDeadline(time.Now().Add(2 * patience))
+	return c, c.SetDeadline(time.Now().Add(2 * waitTimeout))
 }
 
-// pod is a pod that does as it is told by the request's body.
+// pod is a fake backend controlled by the request body.
 type pod struct {
-	addr  string
-	heard atomic.Int64 // requests for inference
-	open  atomic.Int64 // of these those that are not answered yet
-	dies  atomic.Bool  // it hangs up on all of them
-	quit  chan struct{}
+	addr     string
+	received atomic.Int64 // inference requests received
+	open     atomic.Int64 // inference requests in flight
+	dies     atomic.Bool  // drop every connection
+	quit     chan struct{}
 }
 
 func newPod(t *testing.T) *pod {
@@ -169,13 +169,14 @@ func newPod(t *testing.T) *pod {
 	return p
 }
 
-// ServeHTTP answers as it is told, in JSON: "hang" never, "drip" an event now and then,
-// "pour" without end, else with the number of bytes that came.
+// ServeHTTP obeys the JSON string in the body: "hang" never responds, "drip" sends
+// periodic events and "pour" sends data endlessly. Otherwise it returns the body's
+// length.
 func (p *pod) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet {
-		return // a probe: it is ready
+		return // health probe
 	}
-	p.heard.Add(1)
+	p.received.Add(1)
 	p.open.Add(1)
 	defer p.open.Add(-1)
 	if p.dies.Load() {
@@ -188,7 +189,7 @@ func (p *pod) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch strings.Trim(head.String(), `"`) {
 	case "hang":
-		p.pause(r, patience*5)
+		p.pause(r, waitTimeout*5)
 	case "drip":
 		w.Header().Set("Content-Type", "text/event-stream")
 		for p.pause(r, 20*time.Millisecond) {
@@ -196,8 +197,8 @@ func (p *pod) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			_ = http.NewResponseController(w).Flush()
 		}
 	case "pour":
-		for p.pause(r, time.Duration(times(0, 100))*time.Millisecond) {
-			if _, err := w.Write(pouring); err != nil {
+		for p.pause(r, time.Duration(scaled(0, 100))*time.Millisecond) {
+			if _, err := w.Write(pourChunk); err != nil {
 				return
 			}
 		}
@@ -206,13 +207,12 @@ func (p *pod) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// pouring is what a pod pours each time. At full strength it does so ten times a second,
-// 160 kB/s, sixteen times a generation's: a thousand that pour as fast as they can starve
-// this process, which has the pod in it, so that probes go without an answer for
-// seconds and the agent is right to take the pod out.
-var pouring = make([]byte, 16<<10)
+// pourChunk is the chunk that "pour" writes. With -heavy it is limited to ten per second
+// (160 kB/s, 16 times a real generation). A thousand unthrottled streams would starve
+// this process, and the agent would rightly eject the pod for missed probes.
+var pourChunk = make([]byte, 16<<10)
 
-// pause waits, unless it is all over.
+// pause waits for d. It returns false if the request or the test ends first.
 func (p *pod) pause(r *http.Request, d time.Duration) bool {
 	select {
 	case <-r.Context().Done():
@@ -224,7 +224,7 @@ func (p *pod) pause(r *http.Request, d time.Duration) bool {
 	}
 }
 
-// capped keeps no more than a word.
+// capped keeps the first 8 bytes written to it.
 type capped struct{ *bytes.Buffer }
 
 func (c *capped) Write(p []byte) (int, error) {
@@ -232,13 +232,13 @@ func (c *capped) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// bystanders are a normal client and a stream that see nothing of an attack.
+// bystanders are a normal client and a stream that an attack must not affect.
 type bystanders struct {
 	v      *victim
 	name   string
 	client *http.Client
 	stop   chan struct{}
-	cut    atomic.Bool // the stream, before its time
+	cut    atomic.Bool // the stream ended early
 	end    func()      // stops them and waits for them, once
 	all    sync.WaitGroup
 
@@ -246,15 +246,15 @@ type bystanders struct {
 	took   []time.Duration // under mu
 	events atomic.Int64
 
-	before, cpu float64 // of an agent's process: MiB and seconds
+	before, cpu float64 // the agent's initial memory in MiB and CPU time in seconds
 	routines    int
 }
 
-// beside starts them; name is the attack's in the report.
-func (v *victim) beside(name string) *bystanders {
+// startBystanders starts the bystanders. name identifies the attack in the report.
+func (v *victim) startBystanders(name string) *bystanders {
 	v.t.Helper()
 	b := &bystanders{v: v, name: name, stop: make(chan struct{}), client: &http.Client{Transport: &http.Transport{}}}
-	stream := b.ask("/v2/models/llama/generate_stream", "drip")
+	stream := b.request("/v2/models/llama/generate_stream", "drip")
 	if stream == nil {
 		v.t.FailNow()
 	}
@@ -264,7 +264,7 @@ func (v *victim) beside(name string) *bystanders {
 		b.all.Wait()
 		b.client.CloseIdleConnections()
 	})
-	v.t.Cleanup(b.end) // a test that fails must not leave them behind
+	v.t.Cleanup(b.end) // stop them even if the test fails
 	b.all.Go(func() {
 		defer stream.Body.Close()
 		part := make([]byte, 1<<10)
@@ -282,9 +282,9 @@ func (v *victim) beside(name string) *bystanders {
 		}
 	})
 	b.all.Go(func() {
-		for { // once at least, however soon the attack is over
+		for { // at least once, however short the attack
 			began := time.Now()
-			res := b.ask("/v2/models/llama/generate", "fine")
+			res := b.request("/v2/models/llama/generate", "fine")
 			if res == nil {
 				return
 			}
@@ -310,7 +310,7 @@ func (v *victim) beside(name string) *bystanders {
 	return b
 }
 
-func (b *bystanders) ask(path, word string) *http.Response {
+func (b *bystanders) request(path, word string) *http.Response {
 	r, err := http.NewRequestWithContext(context.Background(), http.MethodPost, "http://"+b.v.addr+path, strings.NewReader(`"`+word+`"`))
 	if err != nil {
 		panic(err)
@@ -323,9 +323,9 @@ func (b *bystanders) ask(path, word string) *http.Response {
 	return res
 }
 
-// done ends them once they have seen something, and reports. The most that an
-// agent's memory may have grown by is given in MiB.
-func (b *bystanders) done(most float64) {
+// done checks that the bystanders still make progress, stops them and logs a report. The
+// agent's memory may have grown by at most limit MiB.
+func (b *bystanders) done(limit float64) {
 	b.v.t.Helper()
 	peak := 0.0
 	line := fmt.Sprintf("%-34s", b.name)
@@ -342,25 +342,24 @@ func (b *bystanders) done(most float64) {
 	}
 	b.v.t.Logf("%s bystanders: %d served, median %v, worst %v; %d events", line, len(b.took),
 		b.took[len(b.took)/2].Round(10*time.Microsecond), b.took[len(b.took)-1].Round(time.Millisecond), events)
-	if peak-b.before > most {
-		b.v.t.Errorf("memory grew by %.0f MiB, %.0f allowed", peak-b.before, most)
+	if peak-b.before > limit {
+		b.v.t.Errorf("memory grew by %.0f MiB, %.0f allowed", peak-b.before, limit)
 	}
 }
 
 // eventually waits for a condition.
 func eventually(t *testing.T, cond func() bool, what string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !cond(); {
+	for deadline := time.Now().Add(waitTimeout); !cond(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("timed out after %v waiting for: %s", patience, what)
+			t.Fatalf("timed out after %v waiting for: %s", waitTimeout, what)
 		}
 		<-time.After(5 * time.Millisecond)
 	}
 }
 
-// freed waits until the gateway has let go of all connections but those of the
-// bystanders.
-func (v *victim) freed(but int) {
+// waitReleased waits until the gateway holds at most the given number of connections.
+func (v *victim) waitReleased(but int) {
 	v.t.Helper()
 	eventually(v.t, func() bool { return v.connections() <= but }, "the gateway releases all connections")
 }

@@ -1,6 +1,6 @@
-// Package attrition takes the pods of a region away, one after another, while the
-// region's clients stream: what is lost must not be seen. One agent and its pods run
-// as processes; each pod that went is started again a little later.
+// Package attrition is a pod churn test. It takes a region's pods down one at a time
+// under streaming load and counts the failures that reach clients. One agent and its pods
+// run as processes, and each pod is restored after a short delay.
 package attrition
 
 import (
@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"os"
+	"regexp"
 	"strings"
 	"text/template"
 	"time"
@@ -19,37 +20,37 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// Options are what a run is made from. Start with [DefaultOptions].
+// Options configures a run. Start with [DefaultOptions].
 type Options struct {
-	// Bin is the binary that all processes run, and Dir an existing folder for their
-	// keys, configuration and logs.
+	// Bin is the rhumb binary. Dir is an existing directory for keys, configuration and
+	// logs.
 	Bin, Dir string
-	// Fault is how pods go: kill (SIGKILL), term (SIGTERM, a drain), or stop (SIGSTOP,
-	// a black hole).
+	// Fault is "kill" (SIGKILL), "term" (SIGTERM, a graceful drain) or "stop" (SIGSTOP, a
+	// black hole).
 	Fault string
-	// Frontend is what the clients speak: stream, unary or grpc.
+	// Frontend is the client protocol: "stream", "unary" or "grpc".
 	Frontend string
-	// Resume is whether the agent resumes streams.
+	// Resume enables stream resumption in the agent.
 	Resume bool
-	// Pods is how many there are, and Slots how many sequences each runs at once.
+	// Pods is the number of pods, and Slots the number of concurrent sequences per pod.
 	Pods, Slots int
-	// Streams is how many the clients keep open, each of Tokens tokens that come every
-	// InterToken.
+	// Streams is the number of concurrent streams. Each has Tokens tokens, InterToken apart.
 	Streams, Tokens int
 	InterToken      time.Duration
-	// Beside is how many clients ask for BesideTokens in one piece all the while, half of
-	// their time, which is to look as if no pod had gone, with resumes and without: they have nothing yet
-	// when their pod goes, and start over.
+	// Beside is the number of additional clients that send unary requests for BesideTokens
+	// tokens, at a 50% duty cycle. These must succeed even without Resume, because a request
+	// that has received nothing can be retried.
 	Beside, BesideTokens int
-	// A pod goes each Every, for as long as For, and comes back after Back.
+	// Every is the interval between faults, Back the delay before a pod restarts, and For
+	// the duration of the run.
 	Every, Back, For time.Duration
-	// Drain is how long a pod that is told to end waits for its streams.
+	// Drain is how long a pod waits for its streams after SIGTERM.
 	Drain time.Duration
 }
 
-// DefaultOptions are nine pods that have room for 300 streams of 8 s and 20 short requests
-// of half a second when two of them are away, one of which goes every five seconds for a
-// minute.
+// DefaultOptions returns a one-minute run that kills one of nine pods every 5 s. Seven
+// pods have enough slots for the load of 300 8-second streams and 20 half-second
+// requests.
 func DefaultOptions() Options {
 	return Options{
 		Fault: "kill", Frontend: "stream", Resume: true,
@@ -58,54 +59,55 @@ func DefaultOptions() Options {
 	}
 }
 
-// Report is how a run went.
+// Report is the result of a run.
 type Report struct {
-	Gone            int   // pods that went
-	Streams, Beside Tally // of the streams, and of the short requests beside them
-	Again           int   // attempts that the agent began again, for clients who had nothing yet
+	Gone            int   // pods taken down
+	Streams, Beside Tally // outcomes of the streams and of the short unary requests
+	Again           int   // requests that the agent retried from the start
 	Took            time.Duration
 }
 
-// Tally is how the requests of one kind ended.
+// Tally counts the outcomes of one kind of request.
 type Tally struct {
-	Ended   int // all
-	Resumed int // that went on at another pod
-	// Errors are those that were refused or broke, Typed those that ended with the event
-	// that says so, and Wrong those whose text was not the model's.
+	Ended   int // all finished requests
+	Resumed int // requests resumed on another pod
+	// Errors counts rejected or broken requests, Typed those that ended with a
+	// stream_interrupted event, and Wrong those with unexpected text.
 	Errors, Typed, Wrong int
-	First                []error       // the first few of each
-	Slowest              time.Duration // between two events
+	First                []error       // the first three errors of each category
+	Slowest              time.Duration // longest gap between two events
 }
 
-// Seen is how many clients saw that a pod went.
+// Seen returns the number of failures visible to clients.
 func (t Tally) Seen() int { return t.Errors + t.Typed + t.Wrong }
 
-// String is the report in a line.
+// String formats the report as one line.
 func (r Report) String() string {
 	return fmt.Sprintf("%d pods taken down, %d requests retried; streams: %v, longest pause %v; short requests: %v",
 		r.Gone, r.Again, r.Streams, r.Streams.Slowest.Round(10*time.Millisecond), r.Beside)
 }
 
-// String is the tally in a phrase.
+// String formats the counts.
 func (t Tally) String() string {
 	return fmt.Sprintf("%d finished, %d resumed, %d errors, %d ended with stream_interrupted, %d with wrong text",
 		t.Ended, t.Resumed, t.Errors, t.Typed, t.Wrong)
 }
 
-// region is the processes of a run.
+// region holds the processes of a run.
 type region struct {
 	opts    Options
 	pods    []*process.Process
 	agent   *process.Process
 	gateway netip.AddrPort
-	control netip.AddrPort // of the agent
+	control netip.AddrPort // the agent's admin API
 	cluster *cluster.Cluster
-	// progress is told what goes, and what the agent said of it.
+	// progress receives a line per fault and the agent's log lines about interrupted
+	// streams.
 	progress io.Writer
 }
 
-// Run runs it to its end. What goes wrong with streams is in the report; the error is
-// of a run that did not come about.
+// Run runs the test to completion. Failed requests are counted in the report; an error
+// means that the test itself could not run.
 func Run(ctx context.Context, o Options, progress io.Writer) (Report, error) {
 	r, err := open(ctx, o, progress)
 	if err != nil {
@@ -115,33 +117,33 @@ func Run(ctx context.Context, o Options, progress io.Writer) (Report, error) {
 	return report, errors.Join(err, r.close())
 }
 
-// firstPort is where the ports of a run begin. The system gives out higher ones.
+// firstPort is the start of a run's ports, below the ephemeral range.
 const firstPort = 21000
 
-// anywhere is an address of loopback that nobody else is likely to use.
-func anywhere() netip.Addr {
+// randomLoopback returns a loopback address that is unlikely to be in use.
+func randomLoopback() netip.Addr {
 	return netip.AddrFrom4([4]byte{127, byte(1 + rand.IntN(254)), byte(rand.IntN(256)), 1})
 }
 
 // open writes the files and starts the processes.
 func open(ctx context.Context, o Options, progress io.Writer) (*region, error) {
 	r := &region{opts: o, progress: progress, cluster: cluster.New(o.Bin, o.Dir)}
-	host, port := anywhere(), uint16(firstPort)
+	host, port := randomLoopback(), uint16(firstPort)
 	next := func() netip.AddrPort {
 		port++
 		return netip.AddrPortFrom(host, port)
 	}
-	c := setting{Options: o, Gateway: next(), Admin: next(), Gossip: next()}
+	c := configData{Options: o, Gateway: next(), Admin: next(), Gossip: next()}
 	r.gateway, r.control = c.Gateway, c.Admin
 	for i := range o.Pods {
-		p := podSetting{Name: fmt.Sprintf("pod-%d", i), HTTP: next(), Metrics: next(), GRPC: next()}
+		p := podConfig{Name: fmt.Sprintf("pod-%d", i), HTTP: next(), Metrics: next(), GRPC: next()}
 		c.Hosts = append(c.Hosts, p)
 		r.pods = append(r.pods, r.cluster.Process(p.Name, o.Bin, "pod", "--name", p.Name, "--listen", p.HTTP.String(),
 			"--metrics-listen", p.Metrics.String(), "--grpc", p.GRPC.String(), "--slots", fmt.Sprint(o.Slots),
 			"--inter-token", o.InterToken.String(), "--exit-timeout", o.Drain.String()))
 	}
 	r.agent = r.cluster.Daemon("agent", "agent")
-	if err := r.write(ctx, c); err != nil {
+	if err := r.writeFiles(ctx, c); err != nil {
 		return nil, err
 	}
 	if err := cluster.StartAll(append(r.pods, r.agent)); err != nil {
@@ -150,22 +152,22 @@ func open(ctx context.Context, o Options, progress io.Writer) (*region, error) {
 	return r, nil
 }
 
-// setting is what the agent's configuration is made from.
-type setting struct {
+// configData is the input of the agent's configuration template.
+type configData struct {
 	Options
 	Gateway, Admin, Gossip netip.AddrPort
-	Hosts                  []podSetting
+	Hosts                  []podConfig
 }
 
-type podSetting struct {
+type podConfig struct {
 	Name                string
 	HTTP, Metrics, GRPC netip.AddrPort
 }
 
-// config is the agent's configuration. The clients open connections ahead, as Go's do when
-// many ask at once; on those the agent hangs up when nothing came for header_timeout, and
-// who asks at that very moment sees it. Five seconds, the default, is just when the next
-// pod goes and many ask.
+// config renders the agent's configuration. Go clients open spare connections under load.
+// The agent closes those after header_timeout, which fails any request sent at that
+// instant. The timeout is raised because the default of 5 s coincides with the burst of
+// requests at the next fault.
 var config = template.Must(template.New("agent").Parse(`
 log: {level: debug}
 admin: {listen: "{{.Admin}}"}
@@ -188,30 +190,34 @@ agent:
   limits: {drain_timeout: 1s, header_timeout: 30s}
 `))
 
-// write makes keys and configuration.
-func (r *region) write(ctx context.Context, c setting) error {
+// writeFiles generates the keys and the agent's configuration.
+func (r *region) writeFiles(ctx context.Context, c configData) error {
 	if err := r.cluster.GenerateKeys(ctx, nil, map[string]netip.AddrPort{"here": c.Gateway}); err != nil {
 		return err
 	}
 	return r.cluster.WriteConfig("agent", config, c)
 }
 
-// words prints what the agent says of streams that it could not go on with.
-func (r *region) words() {
+// interruptionLog matches the proxy's warnings about a request by their attribute keys,
+// which are more stable than their wording.
+var interruptionLog = regexp.MustCompile(`WARN.*\bmodel"?[=:].*\bat"?[=:].*\berr"?[=:]`)
+
+// printInterruptions prints the agent's log lines about streams that it could not resume.
+func (r *region) printInterruptions() {
 	text, err := os.ReadFile(r.agent.Log)
 	if err != nil {
 		return
 	}
 	for line := range strings.Lines(string(text)) {
-		if strings.Contains(line, "ended before its time") {
+		if interruptionLog.MatchString(line) {
 			_, _ = io.WriteString(r.progress, line)
 		}
 	}
 }
 
-// close ends all processes.
+// close kills all processes and returns the first unexpected exit, if any.
 func (r *region) close() error {
-	r.words()
+	r.printInterruptions()
 	cluster.KillAll(append([]*process.Process{r.agent}, r.pods...))
 	return r.cluster.PollExit()
 }

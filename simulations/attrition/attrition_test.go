@@ -17,7 +17,7 @@ var (
 	whole    = flag.Bool("whole", false, "run 300 streams for a minute instead of 30 for a few seconds")
 )
 
-// options are what the flags say, small unless a whole run is asked for.
+// options builds the options from the flags. The run is small unless -whole is set.
 func options(t *testing.T) Options {
 	t.Helper()
 	o := DefaultOptions()
@@ -33,8 +33,8 @@ func options(t *testing.T) Options {
 	return o
 }
 
-// attrite runs, and prints how it went.
-func attrite(t *testing.T, o Options) Report {
+// runAndLog runs the test and logs the report.
+func runAndLog(t *testing.T, o Options) Report {
 	t.Helper()
 	report, err := Run(t.Context(), o, t.Output())
 	if err != nil {
@@ -53,11 +53,11 @@ func attrite(t *testing.T, o Options) Report {
 	return report
 }
 
-// TestAttrition: pods go under streams, and no client sees it. Without resumes the
-// streams that were cut say so, each of them, and nothing else goes wrong.
+// TestAttrition checks that pod failures are invisible to clients. Without resumption,
+// the only allowed failure is a stream_interrupted event.
 func TestAttrition(t *testing.T) {
 	o := options(t)
-	r := attrite(t, o).Streams
+	r := runAndLog(t, o).Streams
 	switch {
 	case o.Resume && r.Seen() > 0:
 		t.Error("pod failures reached clients")
@@ -66,16 +66,16 @@ func TestAttrition(t *testing.T) {
 	}
 }
 
-// TestWithoutResumes does so on a small scale, whatever the flags say.
+// TestWithoutResumes runs a small test with resumption off, regardless of the flags.
 func TestWithoutResumes(t *testing.T) {
 	if *whole {
 		t.Skip("with -whole, use -resume=false instead")
 	}
-	for _, ask := range []string{"stream", "grpc"} {
-		t.Run(ask, func(t *testing.T) {
+	for _, protocol := range []string{"stream", "grpc"} {
+		t.Run(protocol, func(t *testing.T) {
 			o := options(t)
-			o.Fault, o.Frontend, o.Resume, o.For = "kill", ask, false, 3*time.Second
-			if r := attrite(t, o).Streams; r.Typed == 0 || r.Seen() > r.Typed {
+			o.Fault, o.Frontend, o.Resume, o.For = "kill", protocol, false, 3*time.Second
+			if r := runAndLog(t, o).Streams; r.Typed == 0 || r.Seen() > r.Typed {
 				t.Errorf("%d streams ended with stream_interrupted and %d failed otherwise; want some and none", r.Typed, r.Seen()-r.Typed)
 			}
 		})

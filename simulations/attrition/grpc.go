@@ -17,19 +17,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// callConns is how many connections the clients of gRPC share. The gateway takes 100
-// streams at once on each, and 300 are not spread evenly.
-const callConns = 4
+// grpcConns is the number of connections that the gRPC clients share. The gateway allows
+// 100 concurrent streams on each, and 300 streams do not spread evenly over three.
+const grpcConns = 4
 
-// callAsker asks by ModelStreamInfer, each time on a stream of its own.
-type callAsker struct {
+// grpcRequester sends each request on a new ModelStreamInfer stream.
+type grpcRequester struct {
 	conns []*grpc.ClientConn
-	next  chan *grpc.ClientConn // one after the other
+	next  chan *grpc.ClientConn // round-robin queue
 }
 
-func newCallAsker(gateway netip.AddrPort) (*callAsker, error) {
-	c := &callAsker{next: make(chan *grpc.ClientConn, callConns)}
-	for range callConns {
+func newGRPCRequester(gateway netip.AddrPort) (*grpcRequester, error) {
+	c := &grpcRequester{next: make(chan *grpc.ClientConn, grpcConns)}
+	for range grpcConns {
 		conn, err := grpc.NewClient("passthrough:///"+gateway.String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
 			c.close()
@@ -41,32 +41,32 @@ func newCallAsker(gateway netip.AddrPort) (*callAsker, error) {
 	return c, nil
 }
 
-func (c *callAsker) close() {
+func (c *grpcRequester) close() {
 	for _, conn := range c.conns {
 		_ = conn.Close()
 	}
 }
 
-func (c *callAsker) ask(ctx context.Context, prompt string, tokens int) (answer, error) {
-	a := answer{want: strings.Join(tritontest.Tokens("llama", prompt, tokens), "")}
+func (c *grpcRequester) generate(ctx context.Context, prompt string, tokens int) (response, error) {
+	a := response{want: strings.Join(tritontest.Tokens("llama", prompt, tokens), "")}
 	conn := <-c.next
 	c.next <- conn
-	ctx, leave := context.WithCancel(ctx)
-	defer leave()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	stream, err := inferencepb.NewGRPCInferenceServiceClient(conn).ModelStreamInfer(ctx)
 	if err != nil {
 		return a, err
 	}
-	if err := errors.Join(stream.Send(question(prompt, tokens)), stream.CloseSend()); err != nil && !errors.Is(err, io.EOF) {
-		return a, err // io.EOF: the status says why
+	if err := errors.Join(stream.Send(newInferRequest(prompt, tokens)), stream.CloseSend()); err != nil && !errors.Is(err, io.EOF) {
+		return a, err // after io.EOF, Recv returns the actual status
 	}
-	err = a.hear(stream)
+	err = a.readStream(stream)
 	a.resumed = len(stream.Trailer().Get(proxy.ResumedHeader)) > 0
 	return a, err
 }
 
-// question asks for tokens as a stream.
-func question(prompt string, tokens int) *inferencepb.ModelInferRequest {
+// newInferRequest builds a streaming inference request.
+func newInferRequest(prompt string, tokens int) *inferencepb.ModelInferRequest {
 	return &inferencepb.ModelInferRequest{
 		ModelName: "llama", Id: "1",
 		Inputs: []*inferencepb.ModelInferRequest_InferInputTensor{
@@ -79,8 +79,8 @@ func question(prompt string, tokens int) *inferencepb.ModelInferRequest {
 	}
 }
 
-// hear reads responses to the end of the stream.
-func (a *answer) hear(stream grpc.BidiStreamingClient[inferencepb.ModelInferRequest, inferencepb.ModelStreamInferResponse]) error {
+// readStream reads responses to the end of the stream.
+func (a *response) readStream(stream grpc.BidiStreamingClient[inferencepb.ModelInferRequest, inferencepb.ModelStreamInferResponse]) error {
 	var text strings.Builder
 	last := time.Time{}
 	for {
@@ -90,16 +90,16 @@ func (a *answer) hear(stream grpc.BidiStreamingClient[inferencepb.ModelInferRequ
 			return nil
 		}
 		if err != nil {
-			a.typed = strings.Contains(err.Error(), "stream_interrupted")
+			a.interrupted = strings.Contains(err.Error(), "stream_interrupted")
 			return err
 		}
 		if now := time.Now(); !last.IsZero() {
 			a.pause = max(a.pause, now.Sub(last))
 		}
 		last = time.Now()
-		if said := r.GetErrorMessage(); said != "" {
-			a.typed = strings.Contains(said, "stream_interrupted")
-			return errors.New(said)
+		if msg := r.GetErrorMessage(); msg != "" {
+			a.interrupted = strings.Contains(msg, "stream_interrupted")
+			return errors.New(msg)
 		}
 		part, err := textOf(r.GetInferResponse())
 		if err != nil {
@@ -109,21 +109,21 @@ func (a *answer) hear(stream grpc.BidiStreamingClient[inferencepb.ModelInferRequ
 	}
 }
 
-// prefix is the length of what stands before a text in a raw tensor: its length.
-const prefix = 4
+// lengthPrefix is the size of the length field before each string in a raw BYTES tensor.
+const lengthPrefix = 4
 
-// textOf is the text that a response has.
+// textOf returns the text_output of a response.
 func textOf(r *inferencepb.ModelInferResponse) (string, error) {
 	for i, out := range r.GetOutputs() {
 		switch raw, typed := r.GetRawOutputContents(), out.GetContents().GetBytesContents(); {
 		case out.GetName() != "text_output":
 		case len(typed) == 1:
 			return string(typed[0]), nil
-		case i < len(raw) && len(raw[i]) >= prefix:
-			return string(raw[i][prefix:]), nil
+		case i < len(raw) && len(raw[i]) >= lengthPrefix:
+			return string(raw[i][lengthPrefix:]), nil
 		default:
 			return "", fmt.Errorf("text_output must contain exactly one string, got %v", out)
 		}
 	}
-	return "", nil // the mark of the end alone
+	return "", nil // an empty final response
 }

@@ -16,38 +16,38 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// asker asks for a completion.
-type asker interface {
-	ask(ctx context.Context, prompt string, tokens int) (answer, error)
+// requester requests completions over one protocol.
+type requester interface {
+	generate(ctx context.Context, prompt string, tokens int) (response, error)
 	close()
 }
 
-// answer is what came.
-type answer struct {
-	text, want string
-	resumed    bool
-	typed      bool          // it ended with the event that says that it was cut
-	pause      time.Duration // the longest between two events
+// response is the outcome of one request.
+type response struct {
+	text, want  string
+	resumed     bool
+	interrupted bool          // ended with a stream_interrupted event
+	pause       time.Duration // longest gap between two events
 }
 
-// newHTTPAsker makes one that keeps a connection for each of its clients.
-func newHTTPAsker(gateway netip.AddrPort, clients int, stream bool) *httpAsker {
-	return &httpAsker{base: "http://" + gateway.String(), stream: stream, http: &http.Client{
+// newHTTPRequester returns a requester that keeps one idle connection per client.
+func newHTTPRequester(gateway netip.AddrPort, clients int, stream bool) *httpRequester {
+	return &httpRequester{base: "http://" + gateway.String(), stream: stream, http: &http.Client{
 		Transport: &http.Transport{MaxIdleConnsPerHost: clients},
 	}}
 }
 
-// httpAsker asks by generate_stream or by generate.
-type httpAsker struct {
+// httpRequester calls generate_stream or generate.
+type httpRequester struct {
 	base   string
 	stream bool
 	http   *http.Client
 }
 
-func (h *httpAsker) close() { h.http.CloseIdleConnections() }
+func (h *httpRequester) close() { h.http.CloseIdleConnections() }
 
-func (h *httpAsker) ask(ctx context.Context, prompt string, tokens int) (answer, error) {
-	a := answer{want: strings.Join(tritontest.Tokens("llama", prompt, tokens), "")}
+func (h *httpRequester) generate(ctx context.Context, prompt string, tokens int) (response, error) {
+	a := response{want: strings.Join(tritontest.Tokens("llama", prompt, tokens), "")}
 	verb := "generate"
 	if h.stream {
 		verb = "generate_stream"
@@ -71,8 +71,8 @@ func (h *httpAsker) ask(ctx context.Context, prompt string, tokens int) (answer,
 	return a, err
 }
 
-// read reads events, or the one JSON object.
-func (a *answer) read(body io.Reader) error {
+// read reads a body of server-sent events or a single JSON object.
+func (a *response) read(body io.Reader) error {
 	var text strings.Builder
 	last := time.Time{}
 	lines := bufio.NewScanner(body)
@@ -94,7 +94,7 @@ func (a *answer) read(body io.Reader) error {
 			return fmt.Errorf("decode event %q: %w", lines.Text(), err)
 		}
 		if e.Error != "" {
-			a.typed = e.Code == "stream_interrupted"
+			a.interrupted = e.Code == "stream_interrupted"
 			return errors.New(e.Error)
 		}
 		text.WriteString(e.Text)

@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// load is what the clients ask for: streams, and short requests beside them.
+// load is the test traffic: long streams and short unary requests.
 type load struct {
-	streams, beside *clients
+	streams, short *clients
 }
 
 func newLoad(o Options, gateway netip.AddrPort) (load, error) {
 	l := load{
 		streams: &clients{name: "client", n: o.Streams, tokens: o.Tokens, interToken: o.InterToken},
-		beside: &clients{
+		short: &clients{
 			name: "short client", n: o.Beside, tokens: o.BesideTokens, interToken: o.InterToken,
-			// Who asks at once again finds the pod that has just become free, and would be
-			// on the pod that came back last at all times.
-			pause: time.Duration(o.BesideTokens) * o.InterToken,
-			ask:   newHTTPAsker(gateway, o.Beside, false),
+			// Without a pause, a client would take the slot that it just freed, and so always stay
+			// on the most recently restarted pod.
+			pause:     time.Duration(o.BesideTokens) * o.InterToken,
+			requester: newHTTPRequester(gateway, o.Beside, false),
 		},
 	}
 	var err error
 	switch o.Frontend {
 	case "grpc":
-		l.streams.ask, err = newCallAsker(gateway)
+		l.streams.requester, err = newGRPCRequester(gateway)
 	case "stream", "unary":
-		l.streams.ask = newHTTPAsker(gateway, o.Streams, o.Frontend == "stream")
+		l.streams.requester = newHTTPRequester(gateway, o.Streams, o.Frontend == "stream")
 	default:
 		err = fmt.Errorf("unknown frontend %q: must be stream, unary or grpc", o.Frontend)
 	}
@@ -37,40 +37,40 @@ func newLoad(o Options, gateway netip.AddrPort) (load, error) {
 }
 
 func (l load) close() {
-	l.streams.ask.close()
-	l.beside.ask.close()
+	l.streams.requester.close()
+	l.short.requester.close()
 }
 
-// run asks until done, and waits for what is open then.
+// run sends requests until done is closed, then waits for those in flight.
 func (l load) run(ctx context.Context, done <-chan struct{}) {
 	var all sync.WaitGroup
 	all.Go(func() { l.streams.run(ctx, done) })
-	all.Go(func() { l.beside.run(ctx, done) })
+	all.Go(func() { l.short.run(ctx, done) })
 	all.Wait()
 }
 
-// clients are a number of them that ask the same kind of request again and again.
+// clients is a group of clients that repeat the same kind of request.
 type clients struct {
 	name       string
-	ask        asker
+	requester  requester
 	n, tokens  int
 	interToken time.Duration
-	pause      time.Duration // of a client between two requests
+	pause      time.Duration // between two requests of one client
 
 	mu    sync.Mutex
 	tally Tally // guarded by mu until run has returned
 }
 
-// run keeps n requests open until done, and waits for those that are open then.
+// run runs n clients until done is closed, then waits for their last requests.
 func (c *clients) run(ctx context.Context, done <-chan struct{}) {
 	var all sync.WaitGroup
 	for i := range c.n {
 		all.Go(func() {
-			// They begin one by one, so that they are at every part of their lives.
+			// Stagger the clients, so that a fault hits streams at every stage of progress.
 			each := time.Duration(c.tokens) * c.interToken
 			wait := each * time.Duration(i) / time.Duration(c.n)
-			for n := 0; waited(wait, done); n++ {
-				c.note(c.ask.ask(ctx, fmt.Sprintf("%s %d asks for the %dth time", c.name, i, n), c.tokens))
+			for n := 0; sleep(wait, done); n++ {
+				c.record(c.requester.generate(ctx, fmt.Sprintf("%s %d asks for the %dth time", c.name, i, n), c.tokens))
 				wait = c.pause
 			}
 		})
@@ -78,8 +78,8 @@ func (c *clients) run(ctx context.Context, done <-chan struct{}) {
 	all.Wait()
 }
 
-// waited waits, and reports that it is not done.
-func waited(d time.Duration, done <-chan struct{}) bool {
+// sleep waits for d and returns true, or returns false once done is closed.
+func sleep(d time.Duration, done <-chan struct{}) bool {
 	select {
 	case <-time.After(d):
 	case <-done:
@@ -92,8 +92,8 @@ func waited(d time.Duration, done <-chan struct{}) bool {
 	}
 }
 
-// note counts the end of a request.
-func (c *clients) note(a answer, err error) {
+// record counts the outcome of a request.
+func (c *clients) record(a response, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := &c.tally
@@ -104,7 +104,7 @@ func (c *clients) note(a answer, err error) {
 	t.Slowest = max(t.Slowest, a.pause)
 	var of *int
 	switch {
-	case a.typed:
+	case a.interrupted:
 		of = &t.Typed
 	case err != nil:
 		of = &t.Errors

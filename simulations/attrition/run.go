@@ -15,12 +15,12 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// ready waits until the agent has all pods.
-func (r *region) ready(ctx context.Context) error {
+// waitReady waits until the agent reports all pods as serving.
+func (r *region) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	for {
-		n, err := r.taking(ctx)
+		n, err := r.servingPods(ctx)
 		if err == nil && n == r.opts.Pods {
 			return nil
 		}
@@ -34,8 +34,8 @@ func (r *region) ready(ctx context.Context) error {
 	}
 }
 
-// taking is how many pods take requests.
-func (r *region) taking(ctx context.Context) (int, error) {
+// servingPods returns the number of pods that accept requests.
+func (r *region) servingPods(ctx context.Context) (int, error) {
 	page, err := process.Get(ctx, r.control, "/api/v1/models")
 	if err != nil {
 		return 0, err
@@ -49,8 +49,8 @@ func (r *region) taking(ctx context.Context) (int, error) {
 	return models[0].Pods, nil
 }
 
-// replayed is how many attempts at answers the agent has begun again.
-func (r *region) replayed(ctx context.Context) (int, error) {
+// retryCount returns the agent's retry count.
+func (r *region) retryCount(ctx context.Context) (int, error) {
 	page, err := process.Get(ctx, r.control, "/metrics")
 	if err != nil {
 		return 0, err
@@ -63,9 +63,9 @@ func (r *region) replayed(ctx context.Context) (int, error) {
 	return int(n), err
 }
 
-// run takes pods away while clients stream.
+// run injects faults while the clients send requests.
 func (r *region) run(ctx context.Context) (Report, error) {
-	if err := r.ready(ctx); err != nil {
+	if err := r.waitReady(ctx); err != nil {
 		return Report{}, err
 	}
 	begun := time.Now()
@@ -74,26 +74,26 @@ func (r *region) run(ctx context.Context) (Report, error) {
 		return Report{}, err
 	}
 	defer c.close()
-	faults, over := context.WithTimeout(ctx, r.opts.For)
-	defer over()
-	g, asking := errgroup.WithContext(ctx)
-	g.Go(func() error { c.run(asking, faults.Done()); return nil })
+	faults, stop := context.WithTimeout(ctx, r.opts.For)
+	defer stop()
+	g, loadCtx := errgroup.WithContext(ctx)
+	g.Go(func() error { c.run(loadCtx, faults.Done()); return nil })
 	gone := 0
 	g.Go(func() (err error) {
-		gone, err = r.attrite(faults)
-		over()
+		gone, err = r.churnPods(faults)
+		stop()
 		return err
 	})
 	if err := g.Wait(); err != nil {
 		return Report{}, err
 	}
-	again, err := r.replayed(ctx)
-	return Report{Gone: gone, Streams: c.streams.tally, Beside: c.beside.tally, Again: again, Took: time.Since(begun)}, err
+	again, err := r.retryCount(ctx)
+	return Report{Gone: gone, Streams: c.streams.tally, Beside: c.short.tally, Again: again, Took: time.Since(begun)}, err
 }
 
-// attrite takes one pod after another away until faults is done, and gives each back
-// later.
-func (r *region) attrite(faults context.Context) (int, error) {
+// churnPods takes pods down in turn, restoring each later, until the context ends. It
+// returns the number of faults.
+func (r *region) churnPods(faults context.Context) (int, error) {
 	var back errgroup.Group
 	tick := time.NewTicker(r.opts.Every)
 	defer tick.Stop()
@@ -105,16 +105,16 @@ func (r *region) attrite(faults context.Context) (int, error) {
 		}
 		p := r.pods[n%len(r.pods)]
 		_, _ = fmt.Fprintf(r.progress, "%s: %s\n", r.opts.Fault, p.Name)
-		give, err := r.take(p)
+		restore, err := r.takeDown(p)
 		if err != nil {
 			return n, err
 		}
-		back.Go(give)
+		back.Go(restore)
 	}
 }
 
-// take takes a pod away, and gives what gives it back.
-func (r *region) take(p *process.Process) (giveBack func() error, err error) {
+// takeDown applies the fault to a pod. The returned function waits, then restores the pod.
+func (r *region) takeDown(p *process.Process) (restore func() error, err error) {
 	switch r.opts.Fault {
 	case "kill":
 		return func() error {

@@ -1,5 +1,5 @@
-// Package client is what a user of a small world does, at loopback addresses
-// that its layout gives: ask for names, follow redirects, stream completions.
+// Package client is a test client for the demo cluster. It resolves names, follows
+// redirects, streams completions and times failovers.
 package client
 
 import (
@@ -17,43 +17,42 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// Home is where clients live.
+// Home is a simulated client location.
 type Home struct {
 	Name    string
 	Addr    netip.Addr
 	Nearest regions.ID
 }
 
-// Homes are clients on three continents.
+// Homes lists client locations on three continents.
 var Homes = []Home{
 	{"London", netip.MustParseAddr("81.2.69.1"), "eu-west"},
 	{"Tokyo", netip.MustParseAddr("133.242.0.1"), "ap-northeast"},
 	{"California", netip.MustParseAddr("8.8.8.8"), "us-east"},
 }
 
-// Client keeps its connections and follows redirects.
+// Client sends requests to a demo cluster. It reuses connections and follows redirects.
 type Client struct {
 	layout layout.Layout
 	http   *http.Client
 }
 
-// New makes a client of the world at l.
+// New returns a client for the cluster at l.
 func New(l layout.Layout) *Client {
 	return &Client{l, &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 200}}}
 }
 
-// Close closes the connections that are kept.
+// Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// answerTime is how long a question waits for its answer, as resolvers do: a director
-// that knows nothing yet gives none.
-const answerTime = 2 * time.Second
+// queryTimeout bounds a DNS query. A director that has no routing state yet does not
+// respond.
+const queryTimeout = 2 * time.Second
 
-// Ask asks a director's name server for a name as a client of the given home
-// would, through a resolver that tells the client's network. Anything but the
-// address of one region is an error.
+// Ask resolves name at a director, passing the client's location in EDNS Client Subnet,
+// and returns the region. The answer must contain exactly one gateway address.
 func (c *Client) Ask(ctx context.Context, director int, tcp bool, name string, from Home) (regions.ID, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	reply, err := dnstest.Ask(ctx, dnstest.Query{Server: c.layout.DNS(director), TCP: tcp, Name: name, Subnet: regions.Unit(from.Addr)})
 	if err != nil {
@@ -69,7 +68,8 @@ func (c *Client) Ask(ctx context.Context, director int, tcp bool, name string, f
 	return id, nil
 }
 
-// Refer asks a director's redirector where a request goes, without following.
+// Refer sends a request to a director's redirector and returns the response without
+// following it.
 func (c *Client) Refer(ctx context.Context, director int, from Home) (status int, head http.Header, err error) {
 	req, err := Question{Model: "llama", Tokens: 1, From: from}.request(ctx, c.layout.RedirectURL(director))
 	if err != nil {
@@ -84,22 +84,22 @@ func (c *Client) Refer(ctx context.Context, director int, from Home) (status int
 	return resp.StatusCode, resp.Header, nil
 }
 
-// Redirected is the region that a director redirects a request to. Anything but
-// a redirect to one is an error.
+// Redirected returns the region to which a director redirects the client. Any response
+// other than a 307 to a gateway is an error.
 func (c *Client) Redirected(ctx context.Context, director int, from Home) (regions.ID, error) {
 	status, head, err := c.Refer(ctx, director, from)
 	if err != nil {
 		return "", err
 	}
-	id, err := c.regionIn(head.Get("Location"))
+	id, err := c.regionFromURL(head.Get("Location"))
 	if status != http.StatusTemporaryRedirect || err != nil {
 		return "", errors.Join(fmt.Errorf("%s did not redirect a client in %s to a gateway: status %d, location %q", layout.DirectorName(director), from.Name, status, head.Get("Location")), err)
 	}
 	return id, nil
 }
 
-// regionIn is the region whose gateway a URL names.
-func (c *Client) regionIn(location string) (regions.ID, error) {
+// regionFromURL returns the region whose gateway a URL points to.
+func (c *Client) regionFromURL(location string) (regions.ID, error) {
 	to, err := url.Parse(location)
 	if err != nil {
 		return "", err

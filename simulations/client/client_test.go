@@ -15,15 +15,16 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestGone polls a director that gives these answers in turn, and then its last.
-func TestGone(t *testing.T) {
+// TestWaitForFailover polls a fake director that returns the given answers in order and then repeats
+// the last.
+func TestWaitForFailover(t *testing.T) {
 	broken := errors.New("SERVFAIL")
 	for _, tt := range []struct {
 		name    string
 		answers []regions.ID
 		err     error
 		after   time.Duration
-		want    string // in the error; empty for none
+		want    string // error substring; empty for success
 	}{
 		{"at once", []regions.ID{Heir}, nil, 0, ""},
 		{"later", []regions.ID{Victim, Victim, Heir}, nil, 2 * PollEvery, ""},
@@ -34,7 +35,7 @@ func TestGone(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			left := tt.answers
-			after, err := gone(t.Context(), time.Now(), func(context.Context) (regions.ID, error) {
+			after, err := waitForFailover(t.Context(), time.Now(), func(context.Context) (regions.ID, error) {
 				id := left[0]
 				left = left[min(1, len(left)-1):]
 				if id == "" {

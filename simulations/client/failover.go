@@ -15,49 +15,53 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// pollsWithout is how many answers in a row must be without a lost region: one
-// could be luck, twenty are a second.
-const pollsWithout = 20
+// stablePolls is the number of consecutive answers, one second's worth, that must avoid
+// the failed region. A single one could be chance.
+const stablePolls = 20
 
-// Victim is the region that faults strike, the nearest to London, where the
-// clients who are watched live. Heir is their next nearest.
+// Victim is the region in which faults are injected. It is the nearest to London, where
+// the observed clients are. Heir is their fallback region.
 const (
 	Victim = "eu-west"
 	Heir   = "us-east"
 )
 
-// Measurement is how long one way of asking gave the lost region.
+// Measurement is how long one director kept routing to a failed region.
 type Measurement struct {
-	By    string // director and way
+	By    string // director and routing method, such as "ns1 DNS"
 	After time.Duration
 }
 
-// way is one way of asking.
-type way struct {
-	by  string
-	ask func(context.Context) (regions.ID, error)
+// lookup looks up a region at one director, by DNS or by redirect.
+type lookup struct {
+	by      string
+	resolve func(context.Context) (regions.ID, error)
 }
 
-func (c *Client) ways() []way {
-	var out []way
+func (c *Client) lookups() []lookup {
+	var out []lookup
 	for d := range layout.Directors {
 		name := layout.DirectorName(d)
 		out = append(out,
-			way{name + " DNS", func(ctx context.Context) (regions.ID, error) {
+			lookup{name + " DNS", func(ctx context.Context) (regions.ID, error) {
 				return c.Ask(ctx, d, false, layout.Zone, Homes[0])
 			}},
-			way{name + " redirect", func(ctx context.Context) (regions.ID, error) { return c.Redirected(ctx, d, Homes[0]) }})
+			lookup{name + " redirect", func(ctx context.Context) (regions.ID, error) { return c.Redirected(ctx, d, Homes[0]) }})
 	}
 	return out
 }
 
-// Failover strikes and times, for each director by DNS and by redirect, from the
-// strike to the first of 20 polls in a row that give one of the heirs instead of
-// the victim.
-func (c *Client) Failover(ctx context.Context, strike func() error, heirs ...regions.ID) ([]Measurement, error) {
-	ways := c.ways()
-	for _, x := range ways {
-		got, err := x.ask(ctx)
+// Failover injects a fault and measures, per director and for both DNS and redirects, the
+// time to the first of 20 consecutive polls that return a fallback region instead of
+// [Victim].
+//
+// It polls directors directly, so it measures failure detection alone ("rhumb demo
+// --failover"). For the impact on clients, which includes DNS caching and spillover, see
+// FailoverTimes in package stage ("rhumb drill failover").
+func (c *Client) Failover(ctx context.Context, inject func() error, fallbacks ...regions.ID) ([]Measurement, error) {
+	lookups := c.lookups()
+	for _, x := range lookups {
+		got, err := x.resolve(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("before the fault: %w", err)
 		}
@@ -66,14 +70,14 @@ func (c *Client) Failover(ctx context.Context, strike func() error, heirs ...reg
 		}
 	}
 	at := time.Now()
-	if err := strike(); err != nil {
+	if err := inject(); err != nil {
 		return nil, err
 	}
-	out := make([]Measurement, len(ways))
+	out := make([]Measurement, len(lookups))
 	g, ctx := errgroup.WithContext(ctx)
-	for i, x := range ways {
+	for i, x := range lookups {
 		g.Go(func() error {
-			after, err := gone(ctx, at, x.ask, heirs)
+			after, err := waitForFailover(ctx, at, x.resolve, fallbacks)
 			if err != nil {
 				return fmt.Errorf("%s: %w", x.by, err)
 			}
@@ -84,24 +88,24 @@ func (c *Client) Failover(ctx context.Context, strike func() error, heirs ...reg
 	return out, g.Wait()
 }
 
-// gone polls until the victim stays out of the answers, and gives the time from
-// at to the first answer without it. An error of the director is a failure, since
-// it must always answer, and so is every region but the victim and its heirs.
-func gone(ctx context.Context, at time.Time, ask func(context.Context) (regions.ID, error), heirs []regions.ID) (time.Duration, error) {
+// waitForFailover polls until Victim stays out of the answers and returns the time from at to the
+// first such answer. A failed lookup or an unexpected region is an error, because
+// directors must keep answering during a failover.
+func waitForFailover(ctx context.Context, at time.Time, resolve func(context.Context) (regions.ID, error), fallbacks []regions.ID) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
 	tick := time.NewTicker(PollEvery)
 	defer tick.Stop()
 	var first time.Time
-	for without := 0; without < pollsWithout; {
+	for without := 0; without < stablePolls; {
 		asked := time.Now()
-		switch got, err := ask(ctx); {
+		switch got, err := resolve(ctx); {
 		case err != nil:
 			return 0, err
 		case got == Victim:
 			without = 0
-		case !slices.Contains(heirs, got):
-			return 0, fmt.Errorf("failed over to %s from %s, want one of %v", got, Victim, heirs)
+		case !slices.Contains(fallbacks, got):
+			return 0, fmt.Errorf("failed over to %s from %s, want one of %v", got, Victim, fallbacks)
 		default:
 			if without == 0 {
 				first = asked
@@ -117,22 +121,22 @@ func gone(ctx context.Context, at time.Time, ask func(context.Context) (regions.
 	return first.Sub(at), nil
 }
 
-// OutOfStep waits for a random part of a second: a region is not lost in step with its
-// statuses.
+// OutOfStep waits for a random fraction of a second, so that faults are not synchronized
+// with the status interval.
 func OutOfStep(ctx context.Context) error {
 	Pause(ctx, rand.N(time.Second))
 	return ctx.Err()
 }
 
-// Losses are ways to lose a region, each of which gives the measurements of one
+// Losses is a list of region failure scenarios. Each Run returns the measurements of one
 // run.
 type Losses []struct {
 	Name string
 	Run  func(context.Context) ([]Measurement, error)
 }
 
-// Table runs all losses so many times and prints how long new answers went on
-// naming the lost region: least, median and most.
+// Table runs every scenario runs times and prints the minimum, median and maximum
+// failover time.
 func (all Losses) Table(ctx context.Context, runs int, out io.Writer) error {
 	took := map[string][]time.Duration{}
 	for run := range runs {
@@ -149,7 +153,7 @@ func (all Losses) Table(ctx context.Context, runs int, out io.Writer) error {
 		_, _ = fmt.Fprintf(out, "run %d of %d done\n", run+1, runs)
 	}
 	_, _ = fmt.Fprintf(out, "\nseconds from the fault to the first of %d consecutive polls, %v apart, that avoid the region\n%-38s %6s %6s %6s  (%d runs)\n",
-		pollsWithout, PollEvery, "", "min", "median", "max", runs)
+		stablePolls, PollEvery, "", "min", "median", "max", runs)
 	for _, k := range slices.Sorted(maps.Keys(took)) {
 		v := took[k]
 		slices.Sort(v)

@@ -13,16 +13,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-// Question is a completion to ask for.
+// Question is a completion request.
 type Question struct {
 	Model  string
-	ID     string // the pods' ledger has it; may be empty
+	ID     string // optional; recorded in the pod's request log
 	Tokens int
-	AtOnce bool // by generate, in one answer, instead of token by token
+	AtOnce bool // use generate instead of generate_stream
 	From   Home
 }
 
-// Events are how many a whole answer has.
+// Events returns the number of events in a complete response.
 func (q Question) Events() int {
 	if q.AtOnce {
 		return 1
@@ -45,18 +45,18 @@ func (q Question) request(ctx context.Context, base string) (*http.Request, erro
 	return req, nil
 }
 
-// Generation is how a completion went, as its client saw it.
+// Generation summarizes a response as the client received it.
 type Generation struct {
-	Region regions.ID // whose pod answered
+	Region regions.ID // the region that served the request
 	Events int
 }
 
-// ErrShort is a completion that ended as if it were complete, but is not: the one
-// thing that must never happen to a client.
+// ErrShort indicates a truncated response that ended like a complete one. Rhumb must
+// never let this happen.
 var ErrShort = errors.New("response silently truncated")
 
-// Generate asks for a completion and reads it to its end. The error is nil only
-// if all of it came. onFirst, if not nil, is called at the first event.
+// Generate requests a completion and reads the response. It returns an error unless the
+// response is complete. onFirst, if not nil, is called at the first event.
 func (c *Client) Generate(ctx context.Context, base string, q Question, onFirst func()) (Generation, error) {
 	var g Generation
 	req, err := q.request(ctx, base)
@@ -94,15 +94,15 @@ func (c *Client) Generate(ctx context.Context, base string, q Question, onFirst 
 	return g, nil
 }
 
-// Stream is a completion under way.
+// Stream is a completion in flight.
 type Stream struct {
-	// Got and Err are set when it has ended.
+	// Got and Err are valid once the stream has ended.
 	Got   Generation
 	Err   error
-	ended chan struct{} // closed at its end
+	ended chan struct{} // closed when the stream ends
 }
 
-// Open begins a completion and waits for its first event.
+// Open starts a completion and waits for its first event.
 func (c *Client) Open(ctx context.Context, base string, q Question) (*Stream, error) {
 	s, begun := &Stream{ended: make(chan struct{})}, make(chan struct{})
 	go func() {
@@ -113,11 +113,11 @@ func (c *Client) Open(ctx context.Context, base string, q Question) (*Stream, er
 	case <-begun:
 		return s, nil
 	case <-s.ended:
-		return s, s.Err // it may have been whole already
+		return s, s.Err // nil if the stream has already completed
 	}
 }
 
-// Wait waits for the stream's end, whole or not, and fails if it never comes.
+// Wait waits up to [Patience] for the stream to end. The stream's own outcome is in Err.
 func (s *Stream) Wait(ctx context.Context) error {
 	return Until(ctx, func() error {
 		if s.Under() {
@@ -127,7 +127,7 @@ func (s *Stream) Wait(ctx context.Context) error {
 	})
 }
 
-// Under reports whether the stream has not ended yet.
+// Under reports whether the stream is still in flight.
 func (s *Stream) Under() bool {
 	select {
 	case <-s.ended:

@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	// PollEvery is how often a client asks while it waits for something.
+	// PollEvery is the polling interval of [Until] and [Client.Failover].
 	PollEvery = 50 * time.Millisecond
 
-	// Patience bounds each wait: several times what is promised, so that a slow
-	// machine fails nothing. Times are printed, not judged.
+	// Patience is the timeout of each wait. It is several times the expected duration so
+	// that slow machines pass; durations are reported, not asserted.
 	Patience = 20 * time.Second
 )
 
-// Until waits until cond holds, asking every 50 ms for up to 20 s; cond's last
-// error says why it never did.
+// Until calls cond every 50 ms until it returns nil. After 20 s, or when ctx is canceled,
+// it returns cond's last error.
 func Until(ctx context.Context, cond func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
@@ -35,7 +35,7 @@ func Until(ctx context.Context, cond func() error) error {
 	}
 }
 
-// Pause waits for a while, or until ctx ends.
+// Pause sleeps for d or until ctx is canceled.
 func Pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -1,6 +1,6 @@
-// Package gameday runs a drill against a real fleet, in real time. It does only what an operator
-// may do at any time, which is to drain regions and to weigh them, and sees what comes of it by what
-// directors answer and by requests of its own.
+// Package gameday runs a drill against a real fleet in real time. It uses only routine
+// operator overrides (drains and weights), and observes their effect through the
+// directors' answers and its own probe requests.
 package gameday
 
 import (
@@ -16,17 +16,17 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// Load is what a region has in flight and in line, and its slots.
+// Load holds a region's number of running and queued requests, and its slots.
 type Load struct{ Load, Slots float64 }
 
-// Order is an operator's word on a region.
+// Order is an operator override for a region.
 type Order struct {
 	Do     simulations.Do // Drain or Weight
 	Region regions.ID
-	Share  regions.Permille // of a weight
+	Share  regions.Permille // the weight, if Do is Weight
 }
 
-// String is the order as people say it.
+// String formats the override like the equivalent CLI command.
 func (o Order) String() string {
 	if o.Do == simulations.Weight {
 		return fmt.Sprintf("weight %s %g%%", o.Region, float64(o.Share)/10)
@@ -34,71 +34,72 @@ func (o Order) String() string {
 	return fmt.Sprintf("%s %s", o.Do, o.Region)
 }
 
-// Sight is what is seen of a fleet.
+// Sight is a snapshot of the fleet's state.
 type Sight struct {
 	Loads map[regions.ID]Load
-	// Sent is which part of all people directors send to each region by now.
+	// Sent is the share of the client population that directors route to each region.
 	Sent map[regions.ID]float64
-	// Holds are the orders of the day that hold: anybody can end them.
+	// Holds lists the drill's overrides that are still active. Any operator can remove one.
 	Holds []Order
 }
 
-// Fleet is what is drilled.
+// Fleet controls and observes the fleet under test.
 type Fleet interface {
-	// Order gives an order, which ends by itself after a time, whatever becomes of who gave it.
-	// Where somebody else's of the kind holds, it is refused.
+	// Order applies an override that expires after the given duration, even if the caller
+	// dies. It fails if another operator's override of the same kind is active.
 	Order(ctx context.Context, o Order, ends time.Duration) error
-	// Lift ends it, if it has not ended.
+	// Lift removes the override if it is still active.
 	Lift(ctx context.Context, o Order) error
 	Look(ctx context.Context) (Sight, error)
 }
 
-// Answer is what came of a request.
+// Answer is the outcome of a probe request.
 type Answer struct {
-	First  time.Duration // until the first byte; 0 if none came
-	Region regions.ID    // that answered; empty if it did not say
+	First  time.Duration // time to first byte; 0 if none arrived
+	Region regions.ID    // serving region; empty if unknown
 	Err    error
-	Cut    bool // it broke off
+	Cut    bool // the response was interrupted
 }
 
-// Options say what is run, and how.
+// Options configures [Run].
 type Options struct {
 	Drill *simulations.Drill
 	Fleet Fleet
-	// Ask makes a request as a client would, with a connection of its own.
+	// Ask sends one probe request on a new connection.
 	Ask func(context.Context) Answer
-	// Every is the time between two requests.
+	// Every is the interval between probe requests.
 	Every time.Duration
-	// Abort is the share of the last requests that may fail before all is put back.
+	// Abort is the failure ratio, over the last 20 probes, above which the drill is rolled
+	// back.
 	Abort float64
-	// Say is told what happens.
+	// Say receives progress messages.
 	Say func(string)
 }
 
 const (
-	// lastRequests are those that Abort counts: with fewer one that fails by chance ends the day.
-	lastRequests = 20
-	// besides is how many requests may be under way: a fleet that hangs gets no more.
-	besides = 100
-	// slack is how much longer an order holds than it is to: its end is ordered, too.
-	slack = time.Minute
-	// takes is how long an order may have no effect on what directors answer: they hear of it within a
-	// second, and plan each second.
-	takes = 15 * time.Second
-	// restoring bounds the calls that put all back.
-	restoring = 30 * time.Second
+	// abortWindow is the number of probes that Abort considers. With fewer, one chance
+	// failure would abort the drill.
+	abortWindow = 20
+	// maxProbes limits concurrent probes, so that they do not pile up on a hung fleet.
+	maxProbes = 100
+	// expiryMargin is added to an override's expiry, which is only a fallback for explicit removal.
+	expiryMargin = time.Minute
+	// effectTimeout is how long an override may take to change the directors' answers. They normally
+	// receive it within a second and replan every second.
+	effectTimeout = 15 * time.Second
+	// rollbackTimeout bounds the removal of the remaining overrides.
+	rollbackTimeout = 30 * time.Second
 )
 
-// ErrAborted ends a day on which too much failed.
+// ErrAborted indicates that the probe failure ratio exceeded Options.Abort.
 var ErrAborted = errors.New("too many requests failed; rolling back the drill's overrides")
 
-// ErrStopped ends a day of which somebody has ended an order.
+// ErrStopped indicates that another operator removed one of the drill's overrides.
 var ErrStopped = errors.New("removed by another operator; rolling back the drill's overrides")
 
-// errNoEffect ends a day of which an order changes nothing.
 var errNoEffect = errors.New("override has no effect")
 
-// Can says what of a drill can't be done to a real fleet.
+// Can returns an error for each part of the drill that cannot run against a real fleet.
 func Can(d *simulations.Drill) error {
 	var errs []error
 	for i, f := range d.Timeline {
@@ -109,7 +110,7 @@ func Can(d *simulations.Drill) error {
 			errs = append(errs, fmt.Errorf("timeline[%d]: weight must be below 100%%", i))
 		}
 		for j, g := range d.Timeline[:i] {
-			if f.Do == g.Do && f.Region == g.Region && f.At < g.At+lasts(d, &g) && g.At < f.At+lasts(d, &f) {
+			if f.Do == g.Do && f.Region == g.Region && f.At < g.At+faultDuration(d, &g) && g.At < f.At+faultDuration(d, &f) {
 				errs = append(errs, fmt.Errorf("timeline[%d]: %s of %s must not overlap timeline[%d]", i, f.Do, f.Region, j))
 			}
 		}
@@ -120,25 +121,25 @@ func Can(d *simulations.Drill) error {
 	return errors.Join(errs...)
 }
 
-// lasts is how long a fault does.
-func lasts(d *simulations.Drill, f *simulations.Fault) time.Duration {
+// faultDuration returns a fault's duration, by default the rest of the drill.
+func faultDuration(d *simulations.Drill, f *simulations.Fault) time.Duration {
 	return cmp.Or(f.For, d.For-f.At)
 }
 
-// step is an order's beginning or end.
+// step applies or removes an override.
 type step struct {
 	at time.Duration
 	Order
-	ends time.Duration // after which the order ends by itself; 0 ends it
+	ends time.Duration // expiry of the override; 0 removes it
 }
 
 func steps(d *simulations.Drill) []step {
 	var out []step
 	for i := range d.Timeline {
 		f := &d.Timeline[i]
-		o, last := Order{f.Do, f.Region, f.Share}, lasts(d, f)
-		out = append(out, step{f.At, o, last + slack})
-		if f.At+last < d.For { // what lasts to the end is put back with all else
+		o, last := Order{f.Do, f.Region, f.Share}, faultDuration(d, f)
+		out = append(out, step{f.At, o, last + expiryMargin})
+		if f.At+last < d.For { // otherwise the final rollback removes it
 			out = append(out, step{f.At + last, o, 0})
 		}
 	}
@@ -146,80 +147,82 @@ func steps(d *simulations.Drill) []step {
 	return out
 }
 
-// day is one that is under way.
-type day struct {
+// runner is the state of a running drill.
+type runner struct {
 	Options
-	began  time.Time
-	record *simulations.Recorder
-	index  map[regions.ID]int
-	orders map[Order]*effect // those that hold
-	sent   map[regions.ID]float64
-	failed []bool // of the last requests
+	began     time.Time
+	record    *simulations.Recorder
+	index     map[regions.ID]int
+	overrides map[Order]*effect // active overrides
+	sent      map[regions.ID]float64
+	failed    []bool // outcomes of the most recent probes
 }
 
-// effect is what came of an order.
+// effect tracks whether an override has changed routing.
 type effect struct {
 	given  time.Duration
-	before float64 // which part of all people was sent to the region
+	before float64 // the region's share of clients before the override
 	shown  bool
 }
 
-// Run runs the drill until its end, until ctx ends or until too much fails, and puts all back.
-// What was measured until then is the result, also beside an error; but nothing has held then.
+// Run runs the drill until it finishes, ctx is canceled or too many probes fail, then
+// removes its overrides. If the drill ends early, Run returns the partial result along
+// with the error and marks every check as failed.
 func Run(ctx context.Context, o Options) (*simulations.Result, error) {
 	if err := Can(o.Drill); err != nil {
 		return nil, err
 	}
-	d := &day{Options: o, began: time.Now(), index: map[regions.ID]int{}, orders: map[Order]*effect{}}
+	d := &runner{Options: o, began: time.Now(), index: map[regions.ID]int{}, overrides: map[Order]*effect{}}
 	var ids []regions.ID
 	for i, r := range o.Drill.World.Regions {
 		ids, d.index[r.Name] = append(ids, r.Name), i
 	}
 	d.record = simulations.NewRecorder(o.Drill, ids)
-	err := d.look(ctx) // how it is before anything is done
+	err := d.pollFleet(ctx) // baseline, before any override
 	if err == nil {
 		err = d.run(ctx)
 	}
 	cut, ended := err != nil, d.now()
-	err = errors.Join(err, d.restore(ctx))
+	err = errors.Join(err, d.rollBack(ctx))
 	result := d.record.Result("rhumb", true)
 	for i := range result.Checks {
-		if c := &result.Checks[i]; cut && c.Held { // what was to hold for longer is not known to
+		if c := &result.Checks[i]; cut && c.Held { // a partial run cannot confirm a check
 			c.Held, c.Note = false, fmt.Sprintf("the drill ended after %s", ended.Round(time.Second))
 		}
 	}
 	return result, err
 }
 
-// now is the time since it began.
-func (d *day) now() time.Duration { return time.Since(d.began) }
+// now returns the time since the drill started.
+func (d *runner) now() time.Duration { return time.Since(d.began) }
 
-// asked is a request that has ended.
-type asked struct {
+// probeResult is a finished probe and its start time.
+type probeResult struct {
 	at time.Duration
 	Answer
 }
 
-func (d *day) run(until context.Context) (err error) {
+func (d *runner) run(until context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(until, d.Drill.For)
 	defer cancel()
-	asking, stop := context.WithCancel(until)
+	probeCtx, stop := context.WithCancel(until)
 	defer stop()
-	// Who takes an answer makes room for a request, so that each that is under way can end.
-	ended, room := make(chan asked, besides), make(chan struct{}, besides)
+	// A semaphore slot is released only when its result is consumed, so sending a result
+	// never blocks.
+	ended, sem := make(chan probeResult, maxProbes), make(chan struct{}, maxProbes)
 	var requests sync.WaitGroup
 	defer func() {
 		if err != nil {
-			stop() // nobody waits for answers before all is put back
+			stop() // do not delay the rollback for probes in flight
 		}
 		requests.Wait()
 		for len(ended) > 0 && err == nil {
 			d.count(<-ended)
 		}
 	}()
-	ask, look := time.NewTicker(d.Every), time.NewTicker(time.Second)
-	defer ask.Stop()
-	defer look.Stop()
+	probe, poll := time.NewTicker(d.Every), time.NewTicker(time.Second)
+	defer probe.Stop()
+	defer poll.Stop()
 	todo := steps(d.Drill)
 	next := time.NewTimer(todo[0].at)
 	defer next.Stop()
@@ -231,63 +234,63 @@ func (d *day) run(until context.Context) (err error) {
 			}
 			return nil
 		case <-next.C:
-			if err := d.do(ctx, todo[0]); err != nil {
+			if err := d.applyStep(ctx, todo[0]); err != nil {
 				return err
 			}
 			if todo = todo[1:]; len(todo) > 0 {
 				next.Reset(max(0, todo[0].at-d.now()))
 			}
-		case <-look.C:
-			if err := d.look(ctx); err != nil {
+		case <-poll.C:
+			if err := d.pollFleet(ctx); err != nil {
 				return err
 			}
-		case <-ask.C:
+		case <-probe.C:
 			select {
-			case room <- struct{}{}:
+			case sem <- struct{}{}:
 				at := d.now()
-				requests.Go(func() { ended <- asked{at, d.Ask(asking)} })
-			default: // as many as may be are under way
+				requests.Go(func() { ended <- probeResult{at, d.Ask(probeCtx)} })
+			default: // at the concurrency limit; skip this probe
 			}
 		case a := <-ended:
-			<-room
-			if d.count(a); d.tooMany() {
+			<-sem
+			if d.count(a); d.shouldAbort() {
 				return ErrAborted
 			}
 		}
 	}
 }
 
-// do gives an order, or ends it.
-func (d *day) do(ctx context.Context, s step) (err error) {
+// applyStep applies or removes an override.
+func (d *runner) applyStep(ctx context.Context, s step) (err error) {
 	what := s.String()
 	if s.ends > 0 {
-		d.orders[s.Order] = &effect{given: d.now(), before: d.sent[s.Region]}
+		d.overrides[s.Order] = &effect{given: d.now(), before: d.sent[s.Region]}
 		err = d.Fleet.Order(ctx, s.Order, s.ends)
 	} else {
 		what = "end of " + what
 		if err = d.Fleet.Lift(ctx, s.Order); err == nil {
-			delete(d.orders, s.Order)
+			delete(d.overrides, s.Order)
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
-	d.tell("%s", what)
+	d.logEvent("%s", what)
 	return nil
 }
 
-// tell says what happens, and keeps it with the result.
-func (d *day) tell(format string, args ...any) {
+// logEvent reports an event and records it in the result.
+func (d *runner) logEvent(format string, args ...any) {
 	d.record.Event(d.now(), format, args...)
 	d.Say(fmt.Sprintf(format, args...))
 }
 
-// restore ends what is still ordered, also when its caller has been told to stop.
-func (d *day) restore(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoring)
+// rollBack removes the remaining overrides, even if ctx is canceled.
+func (d *runner) rollBack(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
 	defer cancel()
 	var errs []error
-	for o := range d.orders {
+	for o := range d.overrides {
 		if err := d.Fleet.Lift(ctx, o); err != nil {
 			errs = append(errs, fmt.Errorf("failed to remove %s, which stays active until it expires: %w", o, err))
 		}
@@ -295,14 +298,14 @@ func (d *day) restore(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// look samples the regions' loads, and sees what became of the orders.
-func (d *day) look(ctx context.Context) error {
+// pollFleet records the regions' load and checks that the overrides are active and effective.
+func (d *runner) pollFleet(ctx context.Context) error {
 	seen, err := d.Fleet.Look(ctx)
 	if err != nil {
 		if d.sent == nil {
 			return fmt.Errorf("read initial fleet state: %w", err)
 		}
-		return nil // the drill's bounds on loads will say that nobody measured
+		return nil // the drill's load checks report missing samples
 	}
 	for id, x := range seen.Loads {
 		if i, ok := d.index[id]; ok {
@@ -310,32 +313,33 @@ func (d *day) look(ctx context.Context) error {
 		}
 	}
 	d.sent = seen.Sent
-	for o, e := range d.orders {
+	for o, e := range d.overrides {
 		if !slices.Contains(seen.Holds, o) {
 			return fmt.Errorf("%s: %w", o, ErrStopped)
 		}
-		if err := d.effect(o, e); err != nil {
+		if err := d.checkEffect(o, e); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// effect looks whether directors answer by an order. One on a region to which they sent nobody has none.
-func (d *day) effect(o Order, e *effect) error {
+// checkEffect returns an error if an override has not changed routing in time. Regions that
+// had no traffic are exempt.
+func (d *runner) checkEffect(o Order, e *effect) error {
 	now := d.sent[o.Region]
 	switch {
 	case e.shown || e.before == 0:
 	case now == 0, o.Do == simulations.Weight && now < e.before:
 		e.shown = true
-		d.tell("%s: directors route %.0f%% of clients to the region (was %.0f%%)", o, 100*now, 100*e.before)
-	case d.now()-e.given > takes:
-		return fmt.Errorf("%s: %w: after %s directors still route %.0f%% of clients to the region", o, errNoEffect, takes, 100*now)
+		d.logEvent("%s: directors route %.0f%% of clients to the region (was %.0f%%)", o, 100*now, 100*e.before)
+	case d.now()-e.given > effectTimeout:
+		return fmt.Errorf("%s: %w: after %s directors still route %.0f%% of clients to the region", o, errNoEffect, effectTimeout, 100*now)
 	}
 	return nil
 }
 
-func (d *day) count(a asked) {
+func (d *runner) count(a probeResult) {
 	region, known := d.index[a.Region]
 	if !known {
 		region = -1
@@ -344,17 +348,17 @@ func (d *day) count(a asked) {
 	if a.Err != nil {
 		d.record.Event(a.at, "a request failed: %v", a.Err)
 	}
-	if d.failed = append(d.failed, a.Err != nil); len(d.failed) > lastRequests {
+	if d.failed = append(d.failed, a.Err != nil); len(d.failed) > abortWindow {
 		d.failed = d.failed[1:]
 	}
 }
 
-func (d *day) tooMany() bool {
+func (d *runner) shouldAbort() bool {
 	n := 0
 	for _, failed := range d.failed {
 		if failed {
 			n++
 		}
 	}
-	return len(d.failed) == lastRequests && float64(n) > d.Abort*lastRequests
+	return len(d.failed) == abortWindow && float64(n) > d.Abort*abortWindow
 }

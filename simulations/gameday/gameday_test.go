@@ -18,20 +18,21 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fleet writes down what is ordered. Requests fail while a region is drained, if it says so.
+// fleet is a fake that records overrides. If strict is set, an active override makes
+// requests fail.
 type fleet struct {
-	t      *testing.T
-	began  time.Time
-	said   []string
-	holds  []Order
-	down   atomic.Bool
-	strict bool
-	deaf   bool          // orders change nothing
-	others time.Duration // when somebody else ends all orders; 0 is never
+	t       *testing.T
+	began   time.Time
+	log     []string
+	holds   []Order
+	down    atomic.Bool
+	strict  bool
+	ignores bool          // overrides have no effect
+	others  time.Duration // when another operator removes all overrides; 0 for never
 }
 
 func (f *fleet) note(what string, o Order) {
-	f.said = append(f.said, time.Since(f.began).Round(time.Second).String()+" "+what+o.String())
+	f.log = append(f.log, time.Since(f.began).Round(time.Second).String()+" "+what+o.String())
 }
 
 func (f *fleet) Order(_ context.Context, o Order, ends time.Duration) error {
@@ -57,8 +58,8 @@ func (f *fleet) Look(context.Context) (Sight, error) {
 	}
 	s := Sight{Loads: map[regions.ID]Load{"eu": {4, 8}}, Sent: map[regions.ID]float64{"eu": 0.6, "us": 0.4}, Holds: slices.Clone(f.holds)}
 	for _, o := range f.holds {
-		if !f.deaf {
-			s.Sent[o.Region] *= float64(o.Share) / 1000 // 0 of a drain
+		if !f.ignores {
+			s.Sent[o.Region] *= float64(o.Share) / 1000 // 0 for a drain
 		}
 	}
 	return s, nil
@@ -88,8 +89,8 @@ func TestRun(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		fleet   *fleet
-		stop    time.Duration // somebody interrupts it
-		said    []string
+		stop    time.Duration // when to cancel the run
+		log     []string
 		err     error
 		atLeast int // requests
 	}{
@@ -97,7 +98,7 @@ func TestRun(t *testing.T) {
 		{"requests fail", &fleet{strict: true}, 0, []string{"10s weight eu 50%", "11s end weight eu 50%"}, ErrAborted, 45},
 		{"interrupted", &fleet{}, 15 * time.Second, []string{"10s weight eu 50%", "15s end weight eu 50%"}, context.Canceled, 65},
 		{"removed by another operator", &fleet{others: 12 * time.Second}, 0, []string{"10s weight eu 50%", "13s end weight eu 50%"}, ErrStopped, 55},
-		{"override has no effect", &fleet{deaf: true}, 0, []string{"10s weight eu 50%", "20s drain us", "26s end drain us", "26s end weight eu 50%"}, errNoEffect, 120},
+		{"override has no effect", &fleet{ignores: true}, 0, []string{"10s weight eu 50%", "20s drain us", "26s end drain us", "26s end weight eu 50%"}, errNoEffect, 120},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -116,12 +117,12 @@ func TestRun(t *testing.T) {
 				if !errors.Is(err, c.err) || err == nil != (c.err == nil) {
 					t.Errorf("error %v, want %v", err, c.err)
 				}
-				slices.Sort(f.said) // what is put back at the end is in no order
-				slices.Sort(c.said)
-				if !slices.Equal(f.said, c.said) {
-					t.Errorf("overrides %q, want %q", f.said, c.said)
+				slices.Sort(f.log) // the rollback order is unspecified
+				slices.Sort(c.log)
+				if !slices.Equal(f.log, c.log) {
+					t.Errorf("overrides %q, want %q", f.log, c.log)
 				}
-				if result.Held() != (c.err == nil) || result.Requests < c.atLeast { // a day that was cut short proves nothing
+				if result.Held() != (c.err == nil) || result.Requests < c.atLeast { // a drill that ends early must not pass
 					t.Errorf("%d requests, held: %v", result.Requests, result.Checks)
 				}
 			})
@@ -129,7 +130,7 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// TestCan: what strikes clients is not done, nor what would end another step.
+// TestCan checks that harmful, ineffective and overlapping steps are rejected.
 func TestCan(t *testing.T) {
 	for old, c := range map[string]struct{ with, want string }{
 		"do: drain":             {"do: lose-region", "timeline[1]: lose-region would harm real clients"},

@@ -1,5 +1,5 @@
-// Package layout says what a small world consists of and where it listens:
-// three regions of pods, each with an agent, and two directors, on loopback.
+// Package layout defines the demo cluster's topology and loopback addresses: two
+// directors and three regions, each with an agent and pods.
 package layout
 
 import (
@@ -12,10 +12,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Zone is the demo's zone, under a name that is never delegated (RFC 6761).
+// Zone is the demo's DNS zone. The .test domain is never delegated (RFC 6761).
 const Zone = "inference.test"
 
-// The ports of a world at the default port; all move with it.
+// Default ports. Changing Layout.Port shifts them all by the same offset.
 const (
 	defaultPort = 8080 // gateways and redirectors
 	dnsPort     = 5300
@@ -28,10 +28,11 @@ const (
 	controlPort = 8089
 )
 
-// Directors is how many directors there are; the first also answers on [::1].
+// Directors is the number of directors. The first also serves DNS on [::1].
 const Directors = 2
 
-// PodsPerRegion are enough to lose one and still balance.
+// PodsPerRegion is the number of pods in a region, enough to lose one and still balance
+// load.
 const PodsPerRegion = 3
 
 // Place is one of the demo's regions.
@@ -41,26 +42,27 @@ type Place struct {
 	Models []string
 }
 
-// Places are the demo's regions, in the order of their networks.
+// Places lists the demo's regions in subnet order.
 var Places = []Place{
 	{"us-east", regions.Location{Lat: 38_940_000, Lon: -77_450_000}, []string{"llama", "mistral"}},
 	{"eu-west", regions.Location{Lat: 53_350_000, Lon: -6_260_000}, []string{"llama", "mistral"}},
 	{"ap-northeast", regions.Location{Lat: 35_680_000, Lon: 139_690_000}, []string{"llama"}},
 }
 
-// Layout says where a world's parts listen: a /16 of loopback and the port of
-// its gateways, by which all other ports move.
+// Layout determines a cluster's addresses. Net is a loopback /16. Port is the gateway
+// port, from which all other ports are derived.
 type Layout struct {
 	Net  netip.Prefix
 	Port uint16
 }
 
-// Default is 127.0.0.0/16 at port 8080.
+// Default returns the layout for 127.0.0.0/16 and port 8080.
 func Default() Layout {
 	return Layout{Net: netip.MustParsePrefix("127.0.0.0/16"), Port: defaultPort}
 }
 
-// Check refuses a layout that is not on loopback or has no room.
+// Check verifies that Net is a loopback /16 and that all derived ports are valid and
+// unprivileged.
 func (l Layout) Check() error {
 	if !l.Net.IsValid() || !l.Net.Addr().Is4() || l.Net.Bits() != 16 || !l.Net.Addr().IsLoopback() || l.Net != l.Net.Masked() {
 		return fmt.Errorf("invalid net %s: must be a loopback /16, such as 127.9.0.0/16", l.Net)
@@ -72,59 +74,60 @@ func (l Layout) Check() error {
 	return nil
 }
 
-// at is host a.b.x.y of the layout's network at a port that moves with Port.
+// at returns host a.b.x.y of the layout's network, with port shifted by the layout's
+// offset.
 func (l Layout) at(x, y int, port int) netip.AddrPort {
 	b := l.Net.Addr().As4()
 	b[2], b[3] = byte(x), byte(y)
 	return netip.AddrPortFrom(netip.AddrFrom4(b), uint16(port-defaultPort+int(l.Port)))
 }
 
-// Gateway is the address of a region's gateway; regions count from 0.
+// Gateway returns the gateway address of a region, indexed from 0.
 func (l Layout) Gateway(region int) netip.AddrPort { return l.at(region+1, 1, defaultPort) }
 
-// Redirect is the address of a director's redirector; directors count from 0.
+// Redirect returns the redirector address of a director, indexed from 0.
 func (l Layout) Redirect(director int) netip.AddrPort { return l.at(0, director+1, defaultPort) }
 
-// DNS is the address of a director's name server.
+// DNS returns the address of a director's name server.
 func (l Layout) DNS(director int) netip.AddrPort { return l.at(0, director+1, dnsPort) }
 
-// Admin is the address of a director's admin API.
+// Admin returns the address of a director's admin API.
 func (l Layout) Admin(director int) netip.AddrPort { return l.at(0, director+1, adminPort) }
 
-// Control is where the running demo takes orders.
+// Control returns the address of the demo's control API.
 func (l Layout) Control() netip.AddrPort { return l.at(0, 1, controlPort) }
 
-// DNS6 is the IPv6 address of the first director's name server; only the
-// default network has one, since loopback has a single IPv6 address.
+// DNS6 returns the IPv6 address of the first director's name server, and whether it is
+// used. Only the default network uses it, because loopback has a single IPv6 address.
 func (l Layout) DNS6() (netip.AddrPort, bool) {
 	at := netip.AddrPortFrom(netip.IPv6Loopback(), l.DNS(0).Port())
 	return at, l.Net == Default().Net && hasIPv6()
 }
 
-// AgentAdmin is the address of an agent's admin API.
+// AgentAdmin returns the address of an agent's admin API.
 func (l Layout) AgentAdmin(region int) netip.AddrPort { return l.at(region+1, 1, adminPort) }
 
-// AgentGossip is where an agent gossips.
+// AgentGossip returns an agent's gossip address.
 func (l Layout) AgentGossip(region int) netip.AddrPort { return l.at(region+1, 1, gossipPort) }
 
-// DirectorGossip is where a director gossips.
+// DirectorGossip returns a director's gossip address.
 func (l Layout) DirectorGossip(director int) netip.AddrPort { return l.at(0, director+1, gossipPort) }
 
-// PodHTTP is the address of a pod of a region.
+// PodHTTP returns the address of a pod's HTTP frontend.
 func (l Layout) PodHTTP(region, pod int) netip.AddrPort { return l.at(region+1, 11+pod, podPort) }
 
-// PodGRPC is the address of a pod's gRPC frontend.
+// PodGRPC returns the address of a pod's gRPC frontend.
 func (l Layout) PodGRPC(region, pod int) netip.AddrPort { return l.at(region+1, 11+pod, grpcPort) }
 
-// PodOpenAI is the address of a pod's OpenAI frontend.
+// PodOpenAI returns the address of a pod's OpenAI frontend.
 func (l Layout) PodOpenAI(region, pod int) netip.AddrPort { return l.at(region+1, 11+pod, openaiPort) }
 
-// PodMetrics is the address of a pod's metrics.
+// PodMetrics returns the address of a pod's metrics endpoint.
 func (l Layout) PodMetrics(region, pod int) netip.AddrPort {
 	return l.at(region+1, 11+pod, metricsPort)
 }
 
-// RegionAt is the region whose gateway has an address.
+// RegionAt returns the region whose gateway has the given address.
 func (l Layout) RegionAt(addr netip.Addr) (regions.ID, error) {
 	for r, p := range Places {
 		if l.Gateway(r).Addr() == addr {
@@ -134,10 +137,10 @@ func (l Layout) RegionAt(addr netip.Addr) (regions.ID, error) {
 	return "", fmt.Errorf("%s is not the gateway address of any region", addr)
 }
 
-// RedirectURL is the base of a director's redirector.
+// RedirectURL returns the base URL of a director's redirector.
 func (l Layout) RedirectURL(director int) string { return "http://" + l.Redirect(director).String() }
 
-// GatewayURL is the base of a region's gateway.
+// GatewayURL returns the base URL of a region's gateway.
 func (l Layout) GatewayURL(region int) string { return "http://" + l.Gateway(region).String() }
 
 // hasIPv6 reports whether this machine has ::1.
@@ -150,11 +153,11 @@ func hasIPv6() bool {
 	return true
 }
 
-// ErrTaken is the error for addresses that something else uses.
+// ErrTaken indicates that an address of the layout is already in use.
 var ErrTaken = errors.New("address in use")
 
-// TryAll binds every address of the layout for a moment and names those that
-// are taken, so that a world never starts by half.
+// TryAll briefly binds every address of the layout and reports those in use, so that a
+// cluster does not fail halfway through startup.
 func (l Layout) TryAll(ctx context.Context) error {
 	type use struct {
 		at       netip.AddrPort
@@ -181,14 +184,14 @@ func (l Layout) TryAll(ctx context.Context) error {
 	}
 	var errs []error
 	for _, u := range uses {
-		if err := try(ctx, u.at, u.udp, u.tcp); err != nil {
+		if err := tryBind(ctx, u.at, u.udp, u.tcp); err != nil {
 			errs = append(errs, fmt.Errorf("%w: %s (%s): %w; stop the process using it, or move the demo with --net 127.9.0.0/16 or --port 18080", ErrTaken, u.at, u.what, err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func try(ctx context.Context, at netip.AddrPort, udp, tcp bool) error {
+func tryBind(ctx context.Context, at netip.AddrPort, udp, tcp bool) error {
 	var lc net.ListenConfig
 	if udp {
 		c, err := lc.ListenPacket(ctx, "udp", at.String())
@@ -207,8 +210,8 @@ func try(ctx context.Context, at netip.AddrPort, udp, tcp bool) error {
 	return nil
 }
 
-// DirectorName is the name of a director; they count from 0.
+// DirectorName returns the name of a director, indexed from 0.
 func DirectorName(director int) string { return fmt.Sprintf("ns%d", director+1) }
 
-// PodName is the name of a region's pod; they count from 0.
+// PodName returns the name of a region's pod, indexed from 0.
 func PodName(region regions.ID, pod int) string { return fmt.Sprintf("%s-%d", region, pod) }

@@ -26,7 +26,7 @@ func TestNoNetIsDrawnWhileItIsClaimed(t *testing.T) {
 	drawn := map[netip.Prefix]int{}
 	for i := range 1000 {
 		l := Random()
-		if before, was := drawn[l.Net]; was && i-before < mostClaims || l.Check() != nil {
+		if before, was := drawn[l.Net]; was && i-before < maxClaims || l.Check() != nil {
 			t.Fatalf("draw %d is %v, as was draw %d: %v", i, l.Net, before, l.Check())
 		}
 		drawn[l.Net] = i

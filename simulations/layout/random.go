@@ -8,26 +8,27 @@ import (
 )
 
 const (
-	// claimPort is taken at the last address of a /16 by the process that has drawn it. That a world's own
-	// ports are free says nothing: it may be about to start, or have killed a region for a while.
+	// claimPort is bound on the last address of a /16 to reserve that network. Probing a
+	// cluster's own ports is not enough: it may be about to start, or have a region down.
 	claimPort = 7945
-	// mostClaims is how many a process holds, the latest: more than it has worlds at once, and few enough for
-	// fifteen processes.
-	mostClaims = 16
+	// maxClaims is the number of most recent reservations that a process keeps. It exceeds
+	// the clusters that one process runs at once, and leaves room for 15 processes.
+	maxClaims = 16
 )
 
-// claims end with the process, however that ends.
+// claims holds the reserving sockets. The kernel releases them however the process exits.
 var claims struct {
 	sync.Mutex
 	held []*net.UDPConn
 }
 
-// Random is a random /16 of loopback that nobody else on this machine has drawn, so that worlds can run beside
-// each other. If none can be claimed it is any, and who listens there learns why.
+// Random reserves a random loopback /16, so that several clusters can run on one machine.
+// If none can be reserved it returns an arbitrary one, and any conflict surfaces when the
+// caller listens.
 func Random() Layout {
 	claims.Lock()
 	defer claims.Unlock()
-	if len(claims.held) == mostClaims {
+	if len(claims.held) == maxClaims {
 		_ = claims.held[0].Close() // nothing was written
 		claims.held = claims.held[1:]
 	}

@@ -15,17 +15,17 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// Task is what to do with a world before it ends.
+// Task selects what [Demo] does with the cluster.
 type Task struct {
-	// Check runs the tour; Failover, if above zero, loses a region so many times.
-	// With neither the world runs until ctx is done.
+	// Check runs the smoke test. A positive Failover is the number of failover measurements
+	// to run. With neither set, the cluster runs until ctx is canceled.
 	Check    bool
 	Failover int
 }
 
-// Demo makes a world of processes of this binary, does the task with it and ends
-// it. Its folder is removed again, unless something went wrong: then the error
-// names it, for the logs in it.
+// Demo starts a cluster from the current executable, runs the task and stops the cluster.
+// On failure it keeps the working directory and names it in the error, so that the logs
+// can be read.
 func Demo(ctx context.Context, at layout.Layout, task Task, out io.Writer) error {
 	bin, err := os.Executable()
 	if err != nil {
@@ -37,7 +37,7 @@ func Demo(ctx context.Context, at layout.Layout, task Task, out io.Writer) error
 	}
 	w, err := New(ctx, Options{Bin: bin, Dir: dir, Layout: at})
 	if err == nil {
-		err = errors.Join(w.do(ctx, task, out), w.End(ctx))
+		err = errors.Join(w.runTask(ctx, task, out), w.End(ctx))
 	}
 	if err != nil {
 		return fmt.Errorf("%w\n(configuration and logs are in %s)", err, dir)
@@ -45,7 +45,7 @@ func Demo(ctx context.Context, at layout.Layout, task Task, out io.Writer) error
 	return os.RemoveAll(dir)
 }
 
-func (w *World) do(ctx context.Context, task Task, out io.Writer) error {
+func (w *World) runTask(ctx context.Context, task Task, out io.Writer) error {
 	switch {
 	case task.Check:
 		return w.Check(ctx, out)
@@ -56,24 +56,24 @@ func (w *World) do(ctx context.Context, task Task, out io.Writer) error {
 		return err
 	}
 	w.Welcome(out)
-	return w.attend(ctx, out)
+	return w.supervise(ctx, out)
 }
 
-// reviveAfter is how long a process that ended by itself, or by a visitor's kill,
-// stays away: long enough to see what its loss does, and that it is noticed.
-const reviveAfter = 10 * time.Second
+// restartDelay is the delay before an exited process is restarted. It is long enough for
+// the user to observe the failover.
+const restartDelay = 10 * time.Second
 
-// attend starts processes that ended again until ctx is done, as Kubernetes would.
-func (w *World) attend(ctx context.Context, out io.Writer) error {
+// supervise restarts exited processes, as Kubernetes would, until ctx is canceled.
+func (w *World) supervise(ctx context.Context, out io.Writer) error {
 	revive := time.NewTimer(0)
 	defer revive.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case gone := <-w.cluster.Exits():
-			_, _ = fmt.Fprintf(out, "%s exited (%s); restarting in %v\n", gone.Name, gone.State, reviveAfter)
-			revive.Reset(reviveAfter)
+		case exit := <-w.cluster.Exits():
+			_, _ = fmt.Fprintf(out, "%s exited (%s); restarting in %v\n", exit.Name, exit.State, restartDelay)
+			revive.Reset(restartDelay)
 		case <-revive.C:
 			for _, p := range w.all() {
 				if p.PID() != 0 {
@@ -88,16 +88,16 @@ func (w *World) attend(ctx context.Context, out io.Writer) error {
 	}
 }
 
-// Welcome prints what runs where and what to try.
+// Welcome prints the running processes and some commands to try.
 func (w *World) Welcome(out io.Writer) {
 	l := w.opts.Layout
-	say := func(format string, args ...any) { _, _ = fmt.Fprintf(out, format+"\n", args...) }
-	say("Rhumb demo running as %d processes. Keys, configuration, state and logs are in %s\n", len(w.all()), w.opts.Dir)
+	printf := func(format string, args ...any) { _, _ = fmt.Fprintf(out, format+"\n", args...) }
+	printf("Rhumb demo running as %d processes. Keys, configuration, state and logs are in %s\n", len(w.all()), w.opts.Dir)
 	for _, p := range w.all() {
-		say("  pid %-8d %s %s", p.PID(), filepath.Base(p.Bin), strings.Join(p.Args, " "))
+		printf("  pid %-8d %s %s", p.PID(), filepath.Base(p.Bin), strings.Join(p.Args, " "))
 	}
-	say("\nQuery as a client in London, then kill -9 or kill -STOP a process and query again:")
-	say("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, regions.Unit(client.Homes[0].Addr))
-	say("  curl -s http://%s/api/v1/regions", l.Admin(0))
-	say("\nA process that exits is restarted after %v. Press Ctrl-C to stop the demo.", reviveAfter)
+	printf("\nQuery as a client in London, then kill -9 or kill -STOP a process and query again:")
+	printf("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, regions.Unit(client.Homes[0].Addr))
+	printf("  curl -s http://%s/api/v1/regions", l.Admin(0))
+	printf("\nA process that exits is restarted after %v. Press Ctrl-C to stop the demo.", restartDelay)
 }

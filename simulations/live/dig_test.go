@@ -16,12 +16,11 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 )
 
-// asDig in the environment makes this test's binary answer as dig would, for
-// machines without it: as much of it as the pages use.
+// asDig is the environment variable that makes the test binary act as a minimal dig, for
+// machines without one.
 const asDig = "RHUMB_TEST_AS_DIG"
 
-// dig is dig @ADDR -p PORT NAME TYPE [+subnet=NET] [+short]: it prints what +short
-// prints.
+// dig implements "dig @ADDR -p PORT NAME TYPE [+subnet=NET] +short".
 func dig(out io.Writer, args []string) error {
 	var q dnstest.Query
 	var port uint16
@@ -39,7 +38,7 @@ func dig(out io.Writer, args []string) error {
 			port = uint16(n)
 		case strings.HasPrefix(a, "+subnet="):
 			q.Subnet, err = netip.ParsePrefix(strings.TrimPrefix(a, "+subnet="))
-		case strings.HasPrefix(a, "+"): // of no effect here
+		case strings.HasPrefix(a, "+"): // ignored
 		case q.Name == "":
 			q.Name = a
 		default:
@@ -65,7 +64,7 @@ func dig(out io.Writer, args []string) error {
 	return nil
 }
 
-// digPath is a PATH that has dig, the real one or this.
+// digPath returns a PATH that contains dig or its substitute.
 func digPath(t *testing.T) string {
 	t.Helper()
 	path := os.Getenv("PATH")

@@ -16,15 +16,14 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// block is a fenced part of a page: commands, and the output that the page shows
-// for them, if it does.
+// block is a fenced shell block of a page and its documented output, if any.
 type block struct {
 	line   int
 	shell  string
 	output string
 }
 
-// blocks are the sh blocks of a page, each with the text block that follows it.
+// blocks returns a page's sh blocks, each with the text block that follows it.
 func blocks(page string) []block {
 	var out []block
 	var kind, text string
@@ -50,7 +49,7 @@ func blocks(page string) []block {
 	return out
 }
 
-// script is one bash program of all blocks, each between marks in its output.
+// script joins the blocks into one bash script that prints a marker before each.
 func script(all []block) string {
 	var b strings.Builder
 	b.WriteString("set -eo pipefail\n")
@@ -61,29 +60,29 @@ func script(all []block) string {
 	return b.String()
 }
 
-// TestOperatingPage pastes docs/operating.md into a bash, moved to a network of
-// its own, and compares what the page shows with what comes.
+// TestOperatingPage runs the commands of docs/operating.md on a private loopback network
+// and compares their output with the page.
 func TestOperatingPage(t *testing.T) {
 	page, err := os.ReadFile("../../docs/operating.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	at := freeLayout(t)
-	all := blocks(hostAt.ReplaceAllString(string(page), fmt.Sprintf("127.%d$1", at.Net.Addr().As4()[1])))
+	all := blocks(exampleHost.ReplaceAllString(string(page), fmt.Sprintf("127.%d$1", at.Net.Addr().As4()[1])))
 	if len(all) < 10 {
 		t.Fatalf("found only %d shell blocks, want at least 10", len(all))
 	}
 	home := t.TempDir()
 	root := clone(t)
 	moveExample(t, filepath.Join(root, "deploy/example"), at)
-	// Without a context: its whole group is killed below.
+	// No context is needed: the process group is killed below.
 	cmd := exec.Command("bash", "-c", script(all))
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "PATH="+digPath(t), "HOME="+home, "GOCACHE="+goEnv(t, "GOCACHE"), "GOMODCACHE="+goEnv(t, "GOMODCACHE"))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
-	cmd.WaitDelay = 5 * time.Second // daemons that the page leaves hold the pipes
+	cmd.WaitDelay = 5 * time.Second // leftover daemons keep the pipes open
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -94,11 +93,11 @@ func TestOperatingPage(t *testing.T) {
 	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		t.Errorf("script failed: %v", err)
 	}
-	judge(t, all, out.String(), errs.String())
+	compareOutput(t, all, out.String(), errs.String())
 }
 
-// judge compares the output of each block with what the page shows.
-func judge(t *testing.T, all []block, out, errs string) {
+// compareOutput compares the output of each block with what the page shows.
+func compareOutput(t *testing.T, all []block, out, errs string) {
 	t.Helper()
 	for i, x := range all {
 		_, rest, ran := strings.Cut(out, fmt.Sprintf("@@ %d\n", i))
@@ -115,7 +114,7 @@ func judge(t *testing.T, all []block, out, errs string) {
 	}
 }
 
-// freeLayout is a layout whose addresses nobody uses.
+// freeLayout returns a layout whose addresses are unused.
 func freeLayout(t *testing.T) layout.Layout {
 	t.Helper()
 	for range 20 {
@@ -138,7 +137,7 @@ func clone(t *testing.T) string {
 	return dir
 }
 
-// moveExample moves the example's files to the layout, as the page is moved.
+// moveExample writes the example configuration with the layout's addresses.
 func moveExample(t *testing.T, dir string, at layout.Layout) {
 	t.Helper()
 	if err := (&World{opts: Options{Dir: dir, Layout: at}}).writeConfigs(); err != nil {

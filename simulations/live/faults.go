@@ -9,34 +9,34 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// crew are the processes of a region: its agent and its pods.
-func (w *World) crew(id regions.ID) []*process.Process {
-	r := region(id)
+// regionProcesses returns a region's agent and pods.
+func (w *World) regionProcesses(id regions.ID) []*process.Process {
+	r := regionIndex(id)
 	return append([]*process.Process{w.agents[r]}, w.pods[r]...)
 }
 
-// Kill kills -9 all of a region.
+// Kill sends SIGKILL to a region's agent and pods.
 func (w *World) Kill(id regions.ID) error {
 	var errs []error
-	for _, p := range w.crew(id) {
+	for _, p := range w.regionProcesses(id) {
 		errs = append(errs, p.Kill())
 	}
 	return errors.Join(errs...)
 }
 
-// Freeze stops all of a region by SIGSTOP: connections are still made, by the
-// kernel, and nothing answers.
+// Freeze sends SIGSTOP to a region's agent and pods. The kernel still accepts
+// connections, but nothing responds.
 func (w *World) Freeze(id regions.ID) error {
 	var errs []error
-	for _, p := range w.crew(id) {
+	for _, p := range w.regionProcesses(id) {
 		_, err := p.Signal(syscall.SIGSTOP, false)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
-// Heal starts and lets go on whatever does not run of a world, and waits until
-// both directors see all of it.
+// Heal restarts exited processes, resumes stopped ones and waits until the cluster is
+// ready.
 func (w *World) Heal(ctx context.Context) error {
 	for _, p := range w.all() {
 		if err := p.Start(); err != nil {

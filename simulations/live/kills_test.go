@@ -20,9 +20,9 @@ import (
 
 var kills = flag.Int("kills", 5, "number of times TestKills kills a director")
 
-// TestKills kills -9 a director again and again, a random moment after something
-// changed that it keeps in its state file. Started again it must answer for a
-// learnt name, and never find its file torn.
+// TestKills repeatedly kills a director shortly after a change to its persisted state.
+// After each restart the state file must be intact and the director must resolve a model
+// name.
 func TestKills(t *testing.T) {
 	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
 	if err != nil {
@@ -47,7 +47,7 @@ func TestKills(t *testing.T) {
 		if err := w.directors[0].Start(); err != nil {
 			t.Fatal(err)
 		}
-		took, err := w.answers(t.Context(), 0, "mistral."+layout.Zone)
+		took, err := w.waitResolves(t.Context(), 0, "mistral."+layout.Zone)
 		if err != nil {
 			t.Fatalf("kill %d: %v", k+1, err)
 		}
@@ -58,13 +58,12 @@ func TestKills(t *testing.T) {
 		}
 	}
 	t.Logf("%d kills; the slowest first answer came after %v", *kills, slowest)
-	w.outlives(t)
+	w.checkFullRestart(t)
 }
 
-// outlives kills -9 every process at once, right after an operator was told that a region is
-// drained. The directors alone must then know the regions and the order, and the whole world
-// when it is back.
-func (w *World) outlives(t *testing.T) {
+// checkFullRestart kills every process right after a drain is acknowledged. The directors must
+// recover the regions and the drain on their own, and keep them when the agents return.
+func (w *World) checkFullRestart(t *testing.T) {
 	t.Helper()
 	const region = "ap-northeast"
 	order := []string{"drain", region, "--as", "alice", "--reason", "persistence test", "--admin", w.opts.Layout.Admin(0).String()}
@@ -87,7 +86,7 @@ func (w *World) outlives(t *testing.T) {
 	drained := func() error {
 		for d := range layout.Directors {
 			var have []seen
-			if err := get(t.Context(), w.opts.Layout.Admin(d), "/api/v1/regions", &have); err != nil {
+			if err := getJSON(t.Context(), w.opts.Layout.Admin(d), "/api/v1/regions", &have); err != nil {
 				return err
 			}
 			if i := slices.IndexFunc(have, func(s seen) bool { return s.ID == region }); len(have) != len(layout.Places) || have[i].State != "draining" {
@@ -108,11 +107,11 @@ func (w *World) outlives(t *testing.T) {
 	}
 }
 
-// setDrain sets the drain of the victim by its agent's admin API.
+// setDrain drains or undrains the victim through its agent's admin API.
 func (w *World) setDrain(t *testing.T, on bool) {
 	t.Helper()
 	body := fmt.Sprintf(`{"draining":%t,"reason":"to change something"}`, on)
-	at := "http://" + w.opts.Layout.AgentAdmin(region(client.Victim)).String() + "/api/v1/drain"
+	at := "http://" + w.opts.Layout.AgentAdmin(regionIndex(client.Victim)).String() + "/api/v1/drain"
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, at, bytes.NewBufferString(body))
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
-// Package live is a whole Rhumb world as people run it: every pod, agent and
-// director a process of the one binary, with certificates, keys and
-// configuration in files, to be killed, stopped and restarted.
+// Package live runs the demo cluster with every pod, agent and director as a separate
+// process. Keys and configuration are in files, as in production, and faults are injected
+// with signals. Package world runs the same cluster in a single process.
 package live
 
 import (
@@ -25,16 +25,17 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// Options are what a world is made from.
+// Options configures a [World].
 type Options struct {
-	// Bin is the binary that all processes run.
+	// Bin is the path of the rhumb binary.
 	Bin string
-	// Dir is an existing folder for keys, configuration, state and logs.
+	// Dir is an existing directory for keys, configuration, state and logs.
 	Dir    string
 	Layout layout.Layout
 }
 
-// World is a world of processes. Make it with [New], end it with [World.End].
+// World is a multi-process demo cluster. Create it with [New] and stop it with
+// [World.End].
 type World struct {
 	opts      Options
 	directors []*process.Process
@@ -45,8 +46,8 @@ type World struct {
 	cluster   *cluster.Cluster
 }
 
-// New writes the files of a world and starts its processes. What has started
-// when it fails is ended again. Taken addresses are a [layout.ErrTaken].
+// New writes the cluster's files and starts its processes. On failure it stops those
+// already started. The error wraps [layout.ErrTaken] if an address is in use.
 func New(ctx context.Context, o Options) (*World, error) {
 	if err := errors.Join(o.Layout.Check(), o.Layout.TryAll(ctx)); err != nil {
 		return nil, err
@@ -63,9 +64,10 @@ func New(ctx context.Context, o Options) (*World, error) {
 	return w, nil
 }
 
-// NewAnywhere makes a world on a random /16 that is free, whatever o says of it.
+// NewAnywhere is like [New], but ignores o.Layout and picks a free loopback /16 at
+// random.
 func NewAnywhere(ctx context.Context, o Options) (*World, error) {
-	const attempts = 20 // of 254 networks
+	const attempts = 20 // out of 254 possible networks
 	for attempt := 1; ; attempt++ {
 		o.Layout = layout.Random()
 		w, err := New(ctx, o)
@@ -75,10 +77,11 @@ func NewAnywhere(ctx context.Context, o Options) (*World, error) {
 	}
 }
 
-// hostAt is an address of the example in its text, but for networks.
-var hostAt = regexp.MustCompile(`\b127\.0(\.\d+\.\d+\b[^/])`)
+// exampleHost matches host addresses in 127.0.0.0/16, but not CIDR prefixes.
+var exampleHost = regexp.MustCompile(`\b127\.0(\.\d+\.\d+\b[^/])`)
 
-// writeConfigs copies the example's files, moved to the layout's network.
+// writeConfigs copies the example configuration, rewriting its addresses to the layout's
+// network.
 func (w *World) writeConfigs() error {
 	if w.opts.Layout.Port != layout.Default().Port {
 		return errors.New("the multi-process demo does not support --port; use --net to avoid address conflicts")
@@ -92,12 +95,11 @@ func (w *World) writeConfigs() error {
 		if err != nil {
 			return err
 		}
-		moved := hostAt.ReplaceAllString(string(text), fmt.Sprintf("127.%d$1", b[1]))
+		moved := exampleHost.ReplaceAllString(string(text), fmt.Sprintf("127.%d$1", b[1]))
 		return os.WriteFile(filepath.Join(w.opts.Dir, name), []byte(moved), 0o600)
 	})
 }
 
-// writeKeys makes the fleet's keys by the commands that people use.
 func (w *World) writeKeys(ctx context.Context) error {
 	var directors []string
 	for d := range layout.Directors {
@@ -130,7 +132,7 @@ func (w *World) makeProcesses() {
 	}
 }
 
-// all are the processes in the order in which they start: pods first.
+// all returns every process in start order, pods first.
 func (w *World) all() []*process.Process {
 	var out []*process.Process
 	for _, pods := range w.pods {
@@ -139,8 +141,8 @@ func (w *World) all() []*process.Process {
 	return append(append(out, w.directors...), w.agents...)
 }
 
-// End ends all processes, the agents first, as a careful operator would. What
-// does not end in time is killed and named.
+// End stops the agents, then the directors, then the pods. A process that does not exit
+// in time is killed and named in the error.
 func (w *World) End(ctx context.Context) error {
 	w.client.Close()
 	ctx = context.WithoutCancel(ctx)
@@ -148,7 +150,7 @@ func (w *World) End(ctx context.Context) error {
 	for _, group := range [][]*process.Process{w.agents, w.directors, w.all()} {
 		var g errgroup.Group
 		for _, p := range group {
-			_, _ = p.Signal(syscall.SIGCONT, false) // one that is stopped can't end
+			_, _ = p.Signal(syscall.SIGCONT, false) // a stopped process cannot handle SIGTERM
 			g.Go(func() error { return p.Stop(ctx) })
 		}
 		errs = append(errs, g.Wait())
@@ -156,8 +158,8 @@ func (w *World) End(ctx context.Context) error {
 	return errors.Join(append(errs, w.cluster.PollExit())...)
 }
 
-// region is the index of a region.
-func region(id regions.ID) int {
+// regionIndex returns the index of a region in layout.Places.
+func regionIndex(id regions.ID) int {
 	for r, p := range layout.Places {
 		if p.ID == id {
 			return r

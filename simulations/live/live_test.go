@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// TestTour is the whole world as processes: see steps.
+// TestTour runs the smoke test of the multi-process demo.
 func TestTour(t *testing.T) {
 	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
 	if err != nil {
@@ -45,9 +45,8 @@ func TestTour(t *testing.T) {
 	}
 }
 
-// TestStrays: a process that can't go on ends the wait for the world, with its
-// last words.
-func TestStrays(t *testing.T) {
+// TestUnexpectedExit checks that an unexpected process exit is reported.
+func TestUnexpectedExit(t *testing.T) {
 	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
@@ -55,8 +54,8 @@ func TestStrays(t *testing.T) {
 	if err := exec.CommandContext(t.Context(), "kill", "-9", strconv.Itoa(w.agents[0].PID())).Run(); err != nil {
 		t.Fatal(err)
 	}
-	if gone := <-w.cluster.Exits(); !strings.Contains(gone.Error(), "us-east exited unexpectedly (signal: killed)") {
-		t.Errorf("got %v", gone)
+	if exit := <-w.cluster.Exits(); !strings.Contains(exit.Error(), "us-east exited unexpectedly (signal: killed)") {
+		t.Errorf("got %v", exit)
 	}
 	if err := w.End(t.Context()); err != nil {
 		t.Error(err)

@@ -17,7 +17,7 @@ import (
 func (w *World) Ready(ctx context.Context) error {
 	err := client.Until(ctx, func() error {
 		for d := range layout.Directors {
-			if err := w.complete(ctx, d); err != nil {
+			if err := w.checkDirector(ctx, d); err != nil {
 				return fmt.Errorf("%s: %w", layout.DirectorName(d), err)
 			}
 		}
@@ -36,20 +36,20 @@ type seen struct {
 	} `json:"models"`
 }
 
-// complete is nil when a director sees all of the world.
-func (w *World) complete(ctx context.Context, d int) error {
-	if err := get(ctx, w.opts.Layout.Admin(d), "/healthz", nil); err != nil {
+// checkDirector returns an error unless director d sees every region and pod as ready.
+func (w *World) checkDirector(ctx context.Context, d int) error {
+	if err := getJSON(ctx, w.opts.Layout.Admin(d), "/healthz", nil); err != nil {
 		return err
 	}
 	var have []seen
-	if err := get(ctx, w.opts.Layout.Admin(d), "/api/v1/regions", &have); err != nil {
+	if err := getJSON(ctx, w.opts.Layout.Admin(d), "/api/v1/regions", &have); err != nil {
 		return err
 	}
 	if len(have) != len(layout.Places) {
 		return fmt.Errorf("sees %d regions, want %d", len(have), len(layout.Places))
 	}
 	for _, s := range have {
-		if s.State != "ready" || len(s.Models) != len(layout.Places[region(s.ID)].Models) {
+		if s.State != "ready" || len(s.Models) != len(layout.Places[regionIndex(s.ID)].Models) {
 			return fmt.Errorf("%s is %s with %d models", s.ID, s.State, len(s.Models))
 		}
 		for _, m := range s.Models {
@@ -61,8 +61,8 @@ func (w *World) complete(ctx context.Context, d int) error {
 	return nil
 }
 
-// get reads a value of an admin API, or only that all is well if into is nil.
-func get(ctx context.Context, at netip.AddrPort, path string, into any) error {
+// getJSON decodes an admin API response. With a nil target it checks only the HTTP status.
+func getJSON(ctx context.Context, at netip.AddrPort, path string, into any) error {
 	body, err := process.Get(ctx, at, path)
 	if err != nil || into == nil {
 		return err

@@ -18,74 +18,75 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// Check runs the tour and reports to out: each step with its time. The error
-// joins the steps that failed.
+// Check runs the smoke test and prints each step's result and duration to out. It returns
+// the joined errors of the failed steps.
 func (w *World) Check(ctx context.Context, out io.Writer) error {
 	return tour.Run(ctx, out, []tour.Step{
-		{Name: "both directors see all regions and pods", Run: w.up},
+		{Name: "both directors see all regions and pods", Run: w.checkReady},
 		{Name: "clients on three continents query both directors over UDP and TCP", Run: w.check.GeoRouting},
-		{Name: "a streamed completion follows the redirect", Run: w.streamed},
-		{Name: "kill -9 a pod during ten streams, then restart it", Run: w.podKilled},
-		{Name: "kill -9 an agent, then restart it", Run: w.agentKilled},
-		{Name: "SIGSTOP an agent, then SIGCONT", Run: w.agentStopped},
-		{Name: "SIGTERM an agent during a stream, then restart it", Run: w.agentEnded},
-		{Name: "kill -9 a region, then restart it", Run: w.regionKilled},
-		{Name: "kill -9 a director, then restart it", Run: w.directorKilled},
-		{Name: "kill -9 all agents and directors, then start one director from its state file", Run: w.alone},
-		{Name: "restart one director without its state file", Run: w.empty},
-		{Name: "reload a valid and an invalid configuration with SIGHUP", Run: w.reloaded},
+		{Name: "a streamed completion follows the redirect", Run: w.checkStreaming},
+		{Name: "kill -9 a pod during ten streams, then restart it", Run: w.killPod},
+		{Name: "kill -9 an agent, then restart it", Run: w.killAgent},
+		{Name: "SIGSTOP an agent, then SIGCONT", Run: w.pauseAgent},
+		{Name: "SIGTERM an agent during a stream, then restart it", Run: w.terminateAgent},
+		{Name: "kill -9 a region, then restart it", Run: w.killRegion},
+		{Name: "kill -9 a director, then restart it", Run: w.killDirector},
+		{Name: "kill -9 all agents and directors, then start one director from its state file", Run: w.restartFromState},
+		{Name: "restart one director without its state file", Run: w.restartWithoutState},
+		{Name: "reload a valid and an invalid configuration with SIGHUP", Run: w.reloadConfig},
 	})
 }
 
-func (w *World) up(ctx context.Context) (string, error) {
+func (w *World) checkReady(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%d processes", len(w.all())), w.Ready(ctx)
 }
 
-// home waits until London is sent to the victim.
-func (w *World) home(ctx context.Context) error {
+// waitNearest waits until London is routed to its nearest region.
+func (w *World) waitNearest(ctx context.Context) error {
 	return w.check.WaitNearest(ctx, client.Homes[0])
 }
 
-// healed brings back what does not run.
-func (w *World) healed(ctx context.Context) error { return errors.Join(w.Heal(ctx), w.home(ctx)) }
+// restore restarts every process that is down and waits for routing to recover.
+func (w *World) restore(ctx context.Context) error {
+	return errors.Join(w.Heal(ctx), w.waitNearest(ctx))
+}
 
-func (w *World) streamed(ctx context.Context) (string, error) {
+func (w *World) checkStreaming(ctx context.Context) (string, error) {
 	const tokens = 8
 	first := time.Time{}
 	got, err := w.client.Generate(ctx, w.opts.Layout.RedirectURL(0), client.Question{Model: "llama", Tokens: tokens, From: client.Homes[0]}, func() { first = time.Now() })
 	if err != nil {
 		return "", err
 	}
-	// A token takes 20 ms and more. The first event must have come before the last
-	// was made.
+	// A token takes at least 20 ms, so events that arrive much faster were buffered.
 	if spread := time.Since(first); got.Region != client.Victim || spread < tokens/2*20*time.Millisecond {
 		return "", fmt.Errorf("response was buffered or misrouted: %d events from %s arrived within %v", got.Events, got.Region, spread)
 	}
 	return fmt.Sprintf("%d events, delivered incrementally", got.Events), nil
 }
 
-// long is a stream of London's that outlasts a fault: 4 s and more.
-var long = client.Question{Model: "llama", Tokens: 200, From: client.Homes[0]}
+// longStream runs for at least 4 s, long enough to span a fault.
+var longStream = client.Question{Model: "llama", Tokens: 200, From: client.Homes[0]}
 
-func (w *World) podKilled(ctx context.Context) (string, error) {
+func (w *World) killPod(ctx context.Context) (string, error) {
 	const streams = 10
-	r := region(client.Victim)
-	var under []*client.Stream
+	r := regionIndex(client.Victim)
+	var open []*client.Stream
 	for range streams {
-		s, err := w.client.Open(ctx, w.opts.Layout.GatewayURL(r), long)
+		s, err := w.client.Open(ctx, w.opts.Layout.GatewayURL(r), longStream)
 		if err != nil {
 			return "", err
 		}
-		under = append(under, s)
+		open = append(open, s)
 	}
-	victim, has, err := w.busiest(ctx, r)
+	victim, has, err := w.busiestPod(ctx, r)
 	if err != nil {
 		return "", err
 	}
 	if err := w.pods[r][victim].Kill(); err != nil {
 		return "", err
 	}
-	for _, s := range under {
+	for _, s := range open {
 		if err := s.Wait(ctx); err != nil {
 			return "", err
 		}
@@ -96,20 +97,20 @@ func (w *World) podKilled(ctx context.Context) (string, error) {
 	if _, err := w.client.Generate(ctx, w.opts.Layout.GatewayURL(r), client.Question{Model: "llama", Tokens: 4, From: client.Homes[0]}, nil); err != nil {
 		return "", fmt.Errorf("request after the loss of one pod: %w", err)
 	}
-	return fmt.Sprintf("all %d streams completed; %d were resumed on another pod", streams, has), w.healed(ctx)
+	return fmt.Sprintf("all %d streams completed; %d were resumed on another pod", streams, has), w.restore(ctx)
 }
 
-// busiest is the pod of a region with the most requests in flight, and how many.
-func (w *World) busiest(ctx context.Context, r int) (pod, inFlight int, err error) {
+// busiestPod returns the pod of region r with the most requests in flight, and their number.
+func (w *World) busiestPod(ctx context.Context, r int) (pod, inFlight int, err error) {
 	var pods []struct {
 		ID       string `json:"id"`
 		InFlight int    `json:"in_flight"`
 	}
-	if err := get(ctx, w.opts.Layout.AgentAdmin(r), "/api/v1/pods", &pods); err != nil {
+	if err := getJSON(ctx, w.opts.Layout.AgentAdmin(r), "/api/v1/pods", &pods); err != nil {
 		return 0, 0, err
 	}
 	sum := make([]int, layout.PodsPerRegion)
-	for _, p := range pods { // once for each of its models
+	for _, p := range pods { // one entry per pod and model
 		for k := range sum {
 			if p.ID == layout.PodName(layout.Places[r].ID, k) {
 				sum[k] += p.InFlight
@@ -127,37 +128,37 @@ func (w *World) busiest(ctx context.Context, r int) (pod, inFlight int, err erro
 	return pod, inFlight, nil
 }
 
-// lost strikes and says how long new answers named the victim, then heals.
-func (w *World) lost(ctx context.Context, strike func() error) (string, error) {
-	saw, err := w.check.Failover(ctx, strike)
+// failAndRestore injects a fault, times the failover and restores the cluster.
+func (w *World) failAndRestore(ctx context.Context, inject func() error) (string, error) {
+	summary, err := w.check.Failover(ctx, inject)
 	if err != nil {
 		return "", err
 	}
 	at := time.Now()
-	if err := w.healed(ctx); err != nil {
+	if err := w.restore(ctx); err != nil {
 		return "", err
 	}
-	return saw + fmt.Sprintf("\nrecovered after %.2f s", time.Since(at).Seconds()), nil
+	return summary + fmt.Sprintf("\nrecovered after %.2f s", time.Since(at).Seconds()), nil
 }
 
-func (w *World) agentKilled(ctx context.Context) (string, error) {
-	return w.lost(ctx, w.agents[region(client.Victim)].Kill)
+func (w *World) killAgent(ctx context.Context) (string, error) {
+	return w.failAndRestore(ctx, w.agents[regionIndex(client.Victim)].Kill)
 }
 
-func (w *World) agentStopped(ctx context.Context) (string, error) {
-	return w.lost(ctx, func() error {
-		_, err := w.agents[region(client.Victim)].Signal(syscall.SIGSTOP, false)
+func (w *World) pauseAgent(ctx context.Context) (string, error) {
+	return w.failAndRestore(ctx, func() error {
+		_, err := w.agents[regionIndex(client.Victim)].Signal(syscall.SIGSTOP, false)
 		return err
 	})
 }
 
-func (w *World) regionKilled(ctx context.Context) (string, error) {
-	return w.lost(ctx, func() error { return w.Kill(client.Victim) })
+func (w *World) killRegion(ctx context.Context) (string, error) {
+	return w.failAndRestore(ctx, func() error { return w.Kill(client.Victim) })
 }
 
-func (w *World) agentEnded(ctx context.Context) (string, error) {
-	r := region(client.Victim)
-	s, err := w.client.Open(ctx, w.opts.Layout.GatewayURL(r), long)
+func (w *World) terminateAgent(ctx context.Context) (string, error) {
+	r := regionIndex(client.Victim)
+	s, err := w.client.Open(ctx, w.opts.Layout.GatewayURL(r), longStream)
 	if err != nil {
 		return "", err
 	}
@@ -172,17 +173,16 @@ func (w *World) agentEnded(ctx context.Context) (string, error) {
 	if s.Err != nil {
 		return "", fmt.Errorf("in-flight stream: %w", s.Err)
 	}
-	return fmt.Sprintf("the in-flight stream completed; the agent exited after %.1f s", took.Seconds()), w.healed(ctx)
+	return fmt.Sprintf("the in-flight stream completed; the agent exited after %.1f s", took.Seconds()), w.restore(ctx)
 }
 
-// query asks a director's name server for an address without judging the answer.
+// query sends an A query to director d and returns the reply unchecked.
 func (w *World) query(ctx context.Context, d int, name string) (dnstest.Reply, error) {
 	return dnstest.Ask(ctx, dnstest.Query{Server: w.opts.Layout.DNS(d), Name: name, Subnet: regions.Unit(client.Homes[0].Addr)})
 }
 
-// answers waits until a director answers a name with an address, and says how
-// long that took.
-func (w *World) answers(ctx context.Context, d int, name string) (time.Duration, error) {
+// waitResolves waits until director d resolves name and returns the time that took.
+func (w *World) waitResolves(ctx context.Context, d int, name string) (time.Duration, error) {
 	at := time.Now()
 	err := client.Until(ctx, func() error {
 		_, err := w.client.Ask(ctx, d, false, name, client.Homes[0])
@@ -191,25 +191,25 @@ func (w *World) answers(ctx context.Context, d int, name string) (time.Duration,
 	return time.Since(at), err
 }
 
-func (w *World) directorKilled(ctx context.Context) (string, error) {
+func (w *World) killDirector(ctx context.Context) (string, error) {
 	if err := w.directors[0].Kill(); err != nil {
 		return "", err
 	}
-	if err := w.sentBy(ctx, 1); err != nil {
+	if err := w.checkRoute(ctx, 1); err != nil {
 		return "", err
 	}
 	if err := w.directors[0].Start(); err != nil {
 		return "", err
 	}
-	took, err := w.answers(ctx, 0, layout.Zone)
+	took, err := w.waitResolves(ctx, 0, layout.Zone)
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("the other director kept answering; the restarted one answered after %.2f s", took.Seconds()), w.healed(ctx)
+	return fmt.Sprintf("the other director kept answering; the restarted one answered after %.2f s", took.Seconds()), w.restore(ctx)
 }
 
-// sentBy is nil when one director sends London to the victim.
-func (w *World) sentBy(ctx context.Context, d int) error {
+// checkRoute checks that director d routes London to its nearest region.
+func (w *World) checkRoute(ctx context.Context, d int) error {
 	got, err := w.client.Ask(ctx, d, false, layout.Zone, client.Homes[0])
 	if err == nil && got != client.Victim {
 		err = fmt.Errorf("%s routes London to %s, want %s", layout.DirectorName(d), got, client.Victim)
@@ -217,9 +217,9 @@ func (w *World) sentBy(ctx context.Context, d int) error {
 	return err
 }
 
-// alone restarts one director with nothing but its file: no other director and no
-// agent is there. It must answer, for the names that it learnt too.
-func (w *World) alone(ctx context.Context) (string, error) {
+// restartFromState restarts one director while no other director or agent is running. It must
+// resolve model names that it can know only from its state file.
+func (w *World) restartFromState(ctx context.Context) (string, error) {
 	for _, p := range append(append([]*process.Process{}, w.directors...), w.agents...) {
 		if err := p.Kill(); err != nil {
 			return "", err
@@ -228,16 +228,17 @@ func (w *World) alone(ctx context.Context) (string, error) {
 	if err := w.directors[0].Start(); err != nil {
 		return "", err
 	}
-	took, err := w.answers(ctx, 0, "mistral."+layout.Zone)
+	took, err := w.waitResolves(ctx, 0, "mistral."+layout.Zone)
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("resolved a model name from saved state after %.2f s", took.Seconds()), w.healed(ctx)
+	return fmt.Sprintf("resolved a model name from saved state after %.2f s", took.Seconds()), w.restore(ctx)
 }
 
-// empty starts a director without its file while it is asked for a learnt name:
-// it may be silent or fail, but must not deny the name.
-func (w *World) empty(ctx context.Context) (string, error) {
+// restartWithoutState restarts a director without its state file and polls it for a model name. Until
+// it has learned the name it may time out or return SERVFAIL, but never a negative
+// answer.
+func (w *World) restartWithoutState(ctx context.Context) (string, error) {
 	if err := w.directors[1].Kill(); err != nil {
 		return "", err
 	}
@@ -249,10 +250,10 @@ func (w *World) empty(ctx context.Context) (string, error) {
 	}
 	var unready int
 	at := time.Now()
-	asking, giveUp := context.WithCancel(ctx)
+	polling, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	err := client.Until(asking, func() error {
-		short, cancel := context.WithTimeout(asking, 200*time.Millisecond)
+	err := client.Until(polling, func() error {
+		short, cancel := context.WithTimeout(polling, 200*time.Millisecond)
 		defer cancel()
 		reply, err := w.query(short, 1, "mistral."+layout.Zone)
 		switch {
@@ -265,18 +266,19 @@ func (w *World) empty(ctx context.Context) (string, error) {
 			unready++
 			return errors.New("SERVFAIL")
 		default:
-			giveUp() // once is too often
+			giveUp() // a single negative answer fails the step
 			return fmt.Errorf("negative answer for an existing name: %s with %d addresses", reply.Rcode, len(reply.Addrs))
 		}
 	})
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("resolved a model name after %d unanswered queries and %.2f s, with no negative answer", unready, time.Since(at).Seconds()), w.healed(ctx)
+	return fmt.Sprintf("resolved a model name after %d unanswered queries and %.2f s, with no negative answer", unready, time.Since(at).Seconds()), w.restore(ctx)
 }
 
-// reloaded changes a static record of the first director, then breaks its file.
-func (w *World) reloaded(ctx context.Context) (string, error) {
+// reloadConfig changes a static record of the first director, then makes its configuration
+// invalid.
+func (w *World) reloadConfig(ctx context.Context) (string, error) {
 	path := w.cluster.Path(layout.DirectorName(0) + ".yaml")
 	old, err := os.ReadFile(path)
 	if err != nil {
@@ -289,7 +291,7 @@ func (w *World) reloaded(ctx context.Context) (string, error) {
 		if _, err := w.directors[0].Signal(syscall.SIGHUP, false); err != nil {
 			return err
 		}
-		return client.Until(ctx, func() error { return w.says(ctx, want) })
+		return client.Until(ctx, func() error { return w.checkTXT(ctx, want) })
 	}
 	renewed := strings.Replace(string(old), "all is well", "all is new", 1)
 	if err := swap(renewed, "all is new"); err != nil {
@@ -299,8 +301,8 @@ func (w *World) reloaded(ctx context.Context) (string, error) {
 		return "", err
 	}
 	err = client.Until(ctx, func() error {
-		if said := w.directors[0].LastWords(); !strings.Contains(said, "zoen") {
-			return fmt.Errorf("director log does not name the invalid key: %s", said)
+		if tail := w.directors[0].LastWords(); !strings.Contains(tail, "zoen") {
+			return fmt.Errorf("director log does not name the invalid key: %s", tail)
 		}
 		return nil
 	})
@@ -310,8 +312,8 @@ func (w *World) reloaded(ctx context.Context) (string, error) {
 	return "the new record was served; the invalid file was rejected and the record was kept", swap(string(old), "all is well")
 }
 
-// says is nil when the first director's static record has the text.
-func (w *World) says(ctx context.Context, want string) error {
+// checkTXT checks the first director's static TXT record.
+func (w *World) checkTXT(ctx context.Context, want string) error {
 	reply, err := dnstest.Ask(ctx, dnstest.Query{Server: w.opts.Layout.DNS(0), Name: "status." + layout.Zone, Type: "TXT"})
 	if err != nil {
 		return err

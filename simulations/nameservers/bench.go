@@ -20,43 +20,47 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// Options are how to measure.
+// Options configures [Bench].
 type Options struct {
-	// Programs are where programs are that are not where the system looks: rhumb, coredns.
+	// Programs maps program names to paths, for programs that are not on PATH (rhumb,
+	// coredns).
 	Programs map[string]string
-	// Dir is an existing folder for all files.
+	// Dir is an existing working directory.
 	Dir string
-	// Database is one in MaxMind's City format, and Clients a file of addresses in it, a line each.
+	// Database is a GeoIP file in MaxMind's City format. Clients is a file of addresses from
+	// that database, one per line.
 	Database, Clients string
-	// Only names the servers to measure; none is all that are installed.
+	// Only names the servers to measure. Empty means all that are installed.
 	Only []string
-	// Rounds is how often each is measured, in turn, for Each at full load and at Rate a second.
+	// Rounds is the number of measurements per server. A round runs for Each at full load,
+	// then for Each at Rate queries per second.
 	Rounds int
 	Each   time.Duration
 	Rate   int
-	// Log is told what happens.
+	// Log receives progress messages.
 	Log io.Writer
 }
 
-// The processors of servers and of who asks them. With two, what else runs is where it finds room.
-const ofServers, ofLoad = "0", "1"
+// The CPUs to which servers and the load generator are pinned. On a two-core machine,
+// other processes share them.
+const serverCPU, loadCPU = "0", "1"
 
-// runner is a server that runs.
+// runner is a running server and its results.
 type runner struct {
 	*server
-	place   place
+	config  configData
 	process *process.Process
-	idle    time.Duration // processor time when its rest began
+	idle    time.Duration // CPU time at the start of the idle measurement
 	Result
 }
 
-// Bench measures all servers in turn, round by round, so that what else happens on the machine
-// happens to all of them.
+// Bench measures the servers in interleaved rounds, so that background noise affects them
+// equally.
 func Bench(ctx context.Context, o Options) (results []Result, err error) {
 	if err := o.compile(ctx); err != nil {
 		return nil, err
 	}
-	world, l, err := startWorld(ctx, &o)
+	world, l, err := startCluster(ctx, &o)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +74,7 @@ func Bench(ctx context.Context, o Options) (results []Result, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := o.rest(ctx, all); err != nil {
+	if err := o.measureIdle(ctx, all); err != nil {
 		return nil, err
 	}
 	for round := range o.Rounds {
@@ -87,7 +91,7 @@ func Bench(ctx context.Context, o Options) (results []Result, err error) {
 	return results, nil
 }
 
-// compile makes the C programs: who asks, and the limit.
+// compile builds the two C programs: the load generator and the minimal reference server.
 func (o *Options) compile(ctx context.Context) error {
 	for _, program := range []string{"load", "limit"} {
 		source, err := data.ReadFile("data/load/" + program + ".c")
@@ -106,9 +110,9 @@ func (o *Options) compile(ctx context.Context) error {
 	return nil
 }
 
-// startWorld starts the agents and pods of three regions, of whom the director that is measured
-// hears, and makes keys for it and for an operator.
-func startWorld(ctx context.Context, o *Options) (*live.World, layout.Layout, error) {
+// startCluster starts the demo cluster that the measured directors join, and generates keys
+// for them and for an operator.
+func startCluster(ctx context.Context, o *Options) (*live.World, layout.Layout, error) {
 	l := layout.Random()
 	dir := filepath.Join(o.Dir, "rhumb")
 	if err := os.MkdirAll(filepath.Join(dir, "keys"), 0o755); err != nil {
@@ -126,7 +130,7 @@ func startWorld(ctx context.Context, o *Options) (*live.World, layout.Layout, er
 	return world, l, nil
 }
 
-// start starts all servers that are wanted and installed.
+// start starts the selected servers that are installed.
 func (o *Options) start(ctx context.Context, l layout.Layout) (all []*runner, err error) {
 	for i := range servers {
 		s := &servers[i]
@@ -135,15 +139,15 @@ func (o *Options) start(ctx context.Context, l layout.Layout) (all []*runner, er
 		}
 		b := l.Net.Addr().As4()
 		b[2], b[3] = 53, byte(i+1)
-		r := &runner{server: s, Result: Result{Name: s.name, About: s.about}, place: place{
+		r := &runner{server: s, Result: Result{Name: s.name, About: s.about}, config: configData{
 			Dir: filepath.Join(o.Dir, strings.TrimSuffix(s.name, "-signed")), Listen: netip.AddrPortFrom(netip.AddrFrom4(b), 5300), Database: o.Database, Seed: l.DirectorGossip(0),
 		}}
-		args, there := s.command(&r.place, o.Programs, ofServers)
+		args, there := s.command(&r.config, o.Programs, serverCPU)
 		if !there {
 			_, _ = fmt.Fprintf(o.Log, "skipping %s: not installed\n", s.name)
 			continue
 		}
-		if err := errors.Join(os.MkdirAll(r.place.Dir, 0o755), s.write(&r.place)); err != nil {
+		if err := errors.Join(os.MkdirAll(r.config.Dir, 0o755), s.write(&r.config)); err != nil {
 			return all, err
 		}
 		r.process = &process.Process{Name: s.name, Bin: "taskset", Args: args, Log: filepath.Join(o.Dir, s.name+".log"), Failed: func(*process.Stray) {}}
@@ -151,23 +155,23 @@ func (o *Options) start(ctx context.Context, l layout.Layout) (all []*runner, er
 			return all, err
 		}
 		all = append(all, r)
-		if err := o.ready(ctx, r); err != nil {
+		if err := o.waitReady(ctx, r); err != nil {
 			return all, err
 		}
 		if s.name == "rhumb" {
-			all = append(all, &runner{server: s, place: r.place, process: r.process, Result: Result{Name: changing, About: "rhumb while an operator changes a region's weight every second"}})
+			all = append(all, &runner{server: s, config: r.config, process: r.process, Result: Result{Name: changing, About: "rhumb while an operator changes a region's weight every second"}})
 		}
 	}
 	return all, nil
 }
 
-// restFor is long enough for everything that a server does by the clock.
-const restFor = 10 * time.Second
+// idlePeriod is long enough to include every periodic task of a server.
+const idlePeriod = 10 * time.Second
 
-// rest measures what servers use while nobody asks them.
-func (o *Options) rest(ctx context.Context, all []*runner) error {
+// measureIdle measures the servers' CPU usage without queries.
+func (o *Options) measureIdle(ctx context.Context, all []*runner) error {
 	_, _ = fmt.Fprintln(o.Log, "measuring idle CPU usage")
-	for _, wait := range []time.Duration{restFor, restFor} { // after the first they have settled
+	for _, wait := range []time.Duration{idlePeriod, idlePeriod} { // the first pass is a warm-up
 		begun := time.Now()
 		for _, r := range all {
 			used, err := usageOf(r.process.PID())
@@ -192,33 +196,33 @@ func (o *Options) rest(ctx context.Context, all []*runner) error {
 	return nil
 }
 
-// ready waits until a server answers.
-func (o *Options) ready(ctx context.Context, r *runner) error {
-	const patience = time.Minute
-	for begun := time.Now(); time.Since(begun) < patience && ctx.Err() == nil; {
-		said, err := o.ask(ctx, r, time.Second/2, 100)
+// waitReady waits until a server answers.
+func (o *Options) waitReady(ctx context.Context, r *runner) error {
+	const timeout = time.Minute
+	for begun := time.Now(); time.Since(begun) < timeout && ctx.Err() == nil; {
+		report, err := o.runLoad(ctx, r, time.Second/2, 100)
 		if err != nil {
 			return err
 		}
-		if said.Answered > 0 && said.Wrong == 0 {
+		if report.Answered > 0 && report.Wrong == 0 {
 			return nil
 		}
 	}
 	return fmt.Errorf("%s did not answer queries within a minute: %s", r.name, r.process.LastWords())
 }
 
-// said is what the asker says.
-type said struct {
+// loadReport is the load generator's JSON output.
+type loadReport struct {
 	Seconds               float64
 	Answered, Lost, Wrong int64
 	P50, P99              int64 // microseconds
 	Told                  map[string]int64
 }
 
-// ask has a server be asked for a time, at a rate, or as fast as it answers.
-func (o *Options) ask(ctx context.Context, r *runner, time time.Duration, rate int) (said, error) {
-	var s said
-	args := []string{"-c", ofLoad, o.Programs["load"], r.place.Listen.Addr().String(), strconv.Itoa(int(r.place.Listen.Port())), question, o.Clients, fmt.Sprint(time.Seconds()), strconv.Itoa(rate)}
+// runLoad runs the load generator against a server. A rate of 0 means full load.
+func (o *Options) runLoad(ctx context.Context, r *runner, time time.Duration, rate int) (loadReport, error) {
+	var s loadReport
+	args := []string{"-c", loadCPU, o.Programs["load"], r.config.Listen.Addr().String(), strconv.Itoa(int(r.config.Listen.Port())), queryName, o.Clients, fmt.Sprint(time.Seconds()), strconv.Itoa(rate)}
 	if r.Name == signed {
 		args = append(args, "signed")
 	}
@@ -232,17 +236,17 @@ func (o *Options) ask(ctx context.Context, r *runner, time time.Duration, rate i
 	return s, nil
 }
 
-// measure adds one round of a server.
+// measure runs one round for a server and records the result.
 func (o *Options) measure(ctx context.Context, r *runner) error {
 	if r.Name == changing {
-		stop := o.change(ctx, r)
+		stop := o.varyWeight(ctx, r)
 		defer stop()
 	}
 	before, err := usageOf(r.process.PID())
 	if err != nil {
 		return err
 	}
-	full, err := o.ask(ctx, r, o.Each, 0)
+	full, err := o.runLoad(ctx, r, o.Each, 0)
 	if err != nil {
 		return err
 	}
@@ -250,7 +254,7 @@ func (o *Options) measure(ctx context.Context, r *runner) error {
 	if err != nil {
 		return err
 	}
-	steady, err := o.ask(ctx, r, o.Each, o.Rate)
+	steady, err := o.runLoad(ctx, r, o.Each, o.Rate)
 	if err != nil {
 		return err
 	}
@@ -258,8 +262,8 @@ func (o *Options) measure(ctx context.Context, r *runner) error {
 	return nil
 }
 
-// change has an operator give a region another weight each second, until it is stopped.
-func (o *Options) change(ctx context.Context, r *runner) (stop func()) {
+// varyWeight changes a region's weight every second until stop is called.
+func (o *Options) varyWeight(ctx context.Context, r *runner) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
@@ -267,8 +271,8 @@ func (o *Options) change(ctx context.Context, r *runner) (stop func()) {
 		tick := time.NewTicker(time.Second)
 		defer tick.Stop()
 		for weight := 50; ; weight = 110 - weight {
-			// That it is cut off at the end is no failure, and what else fails shows in the count of changes.
-			if process.Run(ctx, r.place.Dir, o.Programs["rhumb"], "weight", "eu-west", fmt.Sprint(weight, "%"), "--as", "ann", "--reason", "DNS benchmark", "--force", "--admin", r.place.Listen.Addr().String()+":8088") == nil {
+			// Cancellation at the end is expected. Other failures show up as a low change count.
+			if process.Run(ctx, r.config.Dir, o.Programs["rhumb"], "weight", "eu-west", fmt.Sprint(weight, "%"), "--as", "ann", "--reason", "DNS benchmark", "--force", "--admin", r.config.Listen.Addr().String()+":8088") == nil {
 				r.Changes++
 			}
 			select {

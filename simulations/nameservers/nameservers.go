@@ -1,6 +1,6 @@
-// Package nameservers measures how much name servers answer with a processor's second, side by
-// side: the same question, the address of a model for a client's network, by the same database of
-// places, from the same asker. `make bench-dns` runs it.
+// Package nameservers benchmarks name servers in answers per CPU-second. All get the same
+// query (a model's address for a client subnet), GeoIP database and load generator. Run
+// it with "make bench-dns".
 package nameservers
 
 import (
@@ -19,20 +19,21 @@ import (
 //go:embed data
 var data embed.FS
 
-// question is what all are asked, of their zone.
+// The zone that all servers serve, and the name that is queried.
 const (
-	zone     = "inference.test"
-	question = "llama." + zone
+	zone      = "inference.test"
+	queryName = "llama." + zone
 )
 
-// server is a program that is measured.
+// server describes a name server under test.
 type server struct {
 	name, about string
-	files       string   // folder of templates in data; none for a program without files
-	start       []string // program and arguments, in which DIR is the folder of its files
+	files       string   // template directory under data; empty if none is needed
+	start       []string // command line
 }
 
-// DIR, ADDR and PORT stand for where a server's files are, and where it listens.
+// In command lines, DIR, ADDR and PORT are replaced with the server's directory and
+// listen address.
 var servers = []server{
 	{"limit", "upper bound set by the kernel: a C program that returns a fixed address", "", []string{"limit", "ADDR", "PORT"}},
 	{"rhumb", "three regions, chosen by distance and agent-reported load", "rhumb", []string{"rhumb", "director", "-c", "DIR/bench.yaml"}},
@@ -48,22 +49,23 @@ var servers = []server{
 	{"nsd", "a fixed address, no geolocation", "nsd", []string{"nsd", "-d", "-c", "DIR/nsd.conf"}},
 }
 
-// signed is Rhumb with a signed zone, another director by the files of the first, and only beside it.
+// signed names a second director with a signed zone. It reuses the files of "rhumb",
+// which must also be selected.
 const signed = "rhumb-signed"
 
-// changing is Rhumb while its plan changes each second.
+// changing names the measurement of Rhumb while its plan changes every second.
 const changing = "rhumb, changing"
 
-// place is what a server's files are made from.
-type place struct {
+// configData is the input of a server's configuration templates.
+type configData struct {
 	Dir      string
 	Listen   netip.AddrPort
 	Database string
-	Seed     netip.AddrPort // of Rhumb: another member's gossip
+	Seed     netip.AddrPort // gossip seed, for Rhumb only
 }
 
-// write makes the server's files in its folder.
-func (s *server) write(p *place) error {
+// write renders the server's configuration into its directory.
+func (s *server) write(p *configData) error {
 	if s.files == "" {
 		return nil
 	}
@@ -71,7 +73,7 @@ func (s *server) write(p *place) error {
 	return fs.WalkDir(data, root, func(name string, entry fs.DirEntry, err error) error {
 		at := filepath.Join(p.Dir, strings.TrimPrefix(name, root))
 		if err != nil || entry.IsDir() {
-			return errors.Join(err, os.MkdirAll(at, 0o755)) // some servers give up root
+			return errors.Join(err, os.MkdirAll(at, 0o755)) // world-readable because some servers drop privileges
 		}
 		t, err := template.ParseFS(data, name)
 		if err != nil {
@@ -85,8 +87,9 @@ func (s *server) write(p *place) error {
 	})
 }
 
-// command is what starts the server on one processor. It is false if its program is not there.
-func (s *server) command(p *place, programs map[string]string, processor string) (args []string, ok bool) {
+// command returns the taskset arguments that run the server on one CPU, and whether the
+// server is installed.
+func (s *server) command(p *configData, programs map[string]string, processor string) (args []string, ok bool) {
 	bin, ok := programs[s.start[0]]
 	if !ok {
 		bin, ok = process.Find(s.start[0])

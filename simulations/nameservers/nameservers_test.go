@@ -29,8 +29,8 @@ var (
 	peers   = flag.String("peers", "", "comma-separated servers to measure (default: all installed)")
 )
 
-// TestAsker has the C programs ask and answer each other.
-func TestAsker(t *testing.T) {
+// TestLoadGenerator runs the load generator against the reference server.
+func TestLoadGenerator(t *testing.T) {
 	if _, there := process.Find("cc"); !there {
 		t.Skip("no C compiler is installed")
 	}
@@ -41,19 +41,19 @@ func TestAsker(t *testing.T) {
 	if err := os.WriteFile(o.Clients, []byte("192.0.2.0\n198.51.100.0\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r := &runner{server: &servers[0], place: place{Listen: netip.MustParseAddrPort("127.53.1.1:5300")}}
+	r := &runner{server: &servers[0], config: configData{Listen: netip.MustParseAddrPort("127.53.1.1:5300")}}
 	r.process = &process.Process{Name: "limit", Bin: o.Programs["limit"], Args: []string{"127.53.1.1", "5300"}, Log: filepath.Join(o.Dir, "log"), Failed: func(s *process.Stray) { t.Error(s) }}
 	if err := r.process.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = r.process.Kill() }()
-	if err := o.ready(t.Context(), r); err != nil {
+	if err := o.waitReady(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
 	for _, rate := range []int{0, 1000} {
-		said, err := o.ask(t.Context(), r, 200*time.Millisecond, rate)
-		if err != nil || said.Answered == 0 || said.Wrong > 0 || len(said.Told) != 1 || said.Told["192.0.2.1"] != said.Answered {
-			t.Errorf("at a rate of %d: %+v, %v", rate, said, err)
+		report, err := o.runLoad(t.Context(), r, 200*time.Millisecond, rate)
+		if err != nil || report.Answered == 0 || report.Wrong > 0 || len(report.Told) != 1 || report.Told["192.0.2.1"] != report.Answered {
+			t.Errorf("at a rate of %d: %+v, %v", rate, report, err)
 		}
 	}
 	if used, err := usageOf(r.process.PID()); err != nil || used.memory == 0 {
@@ -65,7 +65,7 @@ func TestMedian(t *testing.T) {
 	for _, c := range []struct {
 		n         int
 		low, high float64
-	}{{1, 1, 1}, {5, 1, 5}, {6, 1, 6}, {10, 2, 9}, {20, 6, 15}} { // the usual tables
+	}{{1, 1, 1}, {5, 1, 5}, {6, 1, 6}, {10, 2, 9}, {20, 6, 15}} { // from standard statistical tables
 		var all []float64
 		for i := range c.n {
 			all = append(all, float64(c.n-i))
@@ -76,13 +76,13 @@ func TestMedian(t *testing.T) {
 	}
 }
 
-// TestBench is make bench-dns.
+// TestBench implements "make bench-dns".
 func TestBench(t *testing.T) {
 	if *rhumb == "" {
 		t.Skip("takes minutes; run make bench-dns")
 	}
 	dir := t.TempDir()
-	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil { // servers that give up root read their files
+	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil { // some servers drop privileges before reading their files
 		t.Fatal(err)
 	}
 	o := Options{
@@ -112,8 +112,8 @@ func TestBench(t *testing.T) {
 	}
 }
 
-// clients writes a thousand networks of which a database knows the place, and the database, if
-// there is none.
+// clients writes 1,000 client networks that the database can locate, and generates the
+// database if none was given.
 func (o *Options) clients() error {
 	const count = 1000
 	var units []netip.Prefix

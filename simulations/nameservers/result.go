@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-// Result is what was measured of a server, by round.
+// Result holds one server's measurements. Slices have one entry per round.
 type Result struct {
 	Name, About string
-	// Idle is the part of a processor that the server has while nobody asks.
+	// Idle is the fraction of a CPU that the server uses without queries.
 	Idle float64
-	// PerSecond are answers by second of the server's processor time beyond that, Share is how much
-	// of its processor it had, P50 and P99 the latency at a fixed rate.
+	// PerSecond is answers per CPU-second, excluding idle usage. Share is the fraction of a
+	// CPU used at full load. P50 and P99 are latencies at the fixed rate.
 	PerSecond, Share []float64
 	P50, P99         []time.Duration
 	Answered, Lost   int64
 	Wrong            int64
-	Memory           int64 // the most that was resident, in bytes
-	Changes          int   // of the plan
+	Memory           int64 // peak resident bytes
+	Changes          int   // number of weight changes applied
 }
 
-func (r *Result) add(full, steady *said, cpu time.Duration, memory int64) {
+func (r *Result) add(full, steady *loadReport, cpu time.Duration, memory int64) {
 	r.PerSecond = append(r.PerSecond, float64(full.Answered)/max(cpu.Seconds()-r.Idle*full.Seconds, tick.Seconds()))
 	r.Share = append(r.Share, cpu.Seconds()/full.Seconds)
 	r.P50 = append(r.P50, time.Duration(steady.P50)*time.Microsecond)
@@ -34,14 +34,14 @@ func (r *Result) add(full, steady *said, cpu time.Duration, memory int64) {
 	r.Memory = max(r.Memory, memory)
 }
 
-// Median is the middle of what was measured, and the interval in which the median of endless
-// rounds is with 95 % of certainty or more, by the ranks of the binomial distribution; with fewer
-// than six rounds there is none, and it is all that was measured.
+// Median returns the median and its confidence interval of at least 95%, from binomial
+// order statistics. With fewer than six samples no such interval exists, and it returns
+// the full range.
 func Median[T ~int64 | ~float64](all []T) (median, low, high T) {
 	s := slices.Sorted(slices.Values(all))
 	n := len(s)
 	median = (s[(n-1)/2] + s[n/2]) / 2
-	// Of n rounds, k or fewer are below the true median with this chance.
+	// chance is the probability that at most k of n samples are below the true median.
 	cut, chance, term := 0, 0.0, 1.0
 	for range n {
 		term /= 2
@@ -57,8 +57,8 @@ func Median[T ~int64 | ~float64](all []T) (median, low, high T) {
 	return median, s[cut-1], s[n-cut]
 }
 
-// besides is what one answers by what another does, round by round.
-func besides(one, other *Result) []float64 {
+// throughputRatios returns the per-round throughput of one server relative to another.
+func throughputRatios(one, other *Result) []float64 {
 	ratios := make([]float64, len(one.PerSecond))
 	for i, x := range one.PerSecond {
 		ratios[i] = x / other.PerSecond[i]
@@ -66,16 +66,17 @@ func besides(one, other *Result) []float64 {
 	return ratios
 }
 
-// Write prints results as a table, beside those of one of them, round by round.
-func Write(w io.Writer, results []Result, beside string) error {
+// Write prints the results as a Markdown table, with per-round ratios to the named
+// baseline server.
+func Write(w io.Writer, results []Result, baseline string) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "| server | answers per CPU-second | 95 %% interval | ratio to %s | 95 %% interval | idle | p50, ms | p99, ms | MiB |\n|---|---|---|---|---|---|---|---|---|\n", beside)
-	other := slices.IndexFunc(results, func(r Result) bool { return r.Name == beside })
+	fmt.Fprintf(&b, "| server | answers per CPU-second | 95 %% interval | ratio to %s | 95 %% interval | idle | p50, ms | p99, ms | MiB |\n|---|---|---|---|---|---|---|---|---|\n", baseline)
+	other := slices.IndexFunc(results, func(r Result) bool { return r.Name == baseline })
 	for _, r := range results {
 		rate, low, high := Median(r.PerSecond)
 		fmt.Fprintf(&b, "| %s | %.0f | %.0f to %.0f ", r.Name, rate, low, high)
 		if other >= 0 {
-			rate, low, high = Median(besides(&r, &results[other]))
+			rate, low, high = Median(throughputRatios(&r, &results[other]))
 			fmt.Fprintf(&b, "| %.2f | %.2f to %.2f ", rate, low, high)
 		} else {
 			b.WriteString("| | ")
@@ -87,7 +88,7 @@ func Write(w io.Writer, results []Result, beside string) error {
 	b.WriteByte('\n')
 	find := func(name string) int { return slices.IndexFunc(results, func(r Result) bool { return r.Name == name }) }
 	if plain, with := find("rhumb"), find(signed); plain >= 0 && with >= 0 {
-		rate, low, high := Median(besides(&results[with], &results[plain]))
+		rate, low, high := Median(throughputRatios(&results[with], &results[plain]))
 		fmt.Fprintf(&b, "ratio of signed to unsigned throughput: %.2f (%.2f to %.2f)\n", rate, low, high)
 	}
 	for _, r := range results {

@@ -11,16 +11,16 @@ import (
 	"time"
 )
 
-// tick is the unit of Linux's times of processes.
+// tick is the unit of CPU times in /proc (USER_HZ).
 const tick = 10 * time.Millisecond
 
-// usage is what a process and its children have used.
+// usage is the resource usage of a process and its descendants.
 type usage struct {
 	cpu    time.Duration
-	memory int64 // bytes that are resident now
+	memory int64 // resident bytes
 }
 
-// usageOf reads it from /proc.
+// usageOf reads the usage of a process tree from /proc.
 func usageOf(pid int) (usage, error) {
 	all, err := filepath.Glob("/proc/[0-9]*/stat")
 	if err != nil {
@@ -30,9 +30,9 @@ func usageOf(pid int) (usage, error) {
 	for _, path := range all {
 		text, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) || len(text) == 0 {
-			continue // it has ended since
+			continue // the process has exited
 		}
-		// proc(5): the name in brackets may have anything in it.
+		// The command name in parentheses may contain any character; see proc(5).
 		fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
 		if err != nil || len(fields) < 22 {
 			return usage{}, fmt.Errorf("read %s: %q, %w", path, text, err)

@@ -1,4 +1,5 @@
-// Package process runs daemons as people do, to be killed, stopped and started again.
+// Package process runs daemons as child processes that can be killed, paused and
+// restarted.
 package process
 
 import (
@@ -18,35 +19,35 @@ import (
 	"time"
 )
 
-// Process is one daemon. It may live several times.
+// Process is a restartable child process.
 type Process struct {
 	Name string
 	Bin  string
 	Args []string
-	Log  string // file for its output, of all its lives
-	// Failed is told of ends that nobody asked for.
+	Log  string // file to which stdout and stderr are appended
+	// Failed is called after an unexpected exit. It must not be nil.
 	Failed func(*Stray)
 
-	mu    sync.Mutex
-	cmd   *exec.Cmd     // nil while it does not run
-	ended chan struct{} // closed when cmd has ended
-	asked bool          // its end was asked for
+	mu         sync.Mutex
+	cmd        *exec.Cmd     // nil while not running
+	exited     chan struct{} // closed when cmd has exited
+	expectExit bool          // set once the caller has requested the exit
 }
 
-// Stray is the end of a process that nobody asked for.
+// Stray is the error for an unexpected process exit.
 type Stray struct {
-	Name  string
-	State string // how it ended: its exit status or the signal
-	words string // the last of its log
+	Name    string
+	State   string // exit status or signal
+	logTail string
 }
 
-// Error says what ended, how, and with which words.
+// Error returns the process name, its exit status and the tail of its log.
 func (s *Stray) Error() string {
-	return fmt.Sprintf("%s exited unexpectedly (%s): %s", s.Name, s.State, s.words)
+	return fmt.Sprintf("%s exited unexpectedly (%s): %s", s.Name, s.State, s.logTail)
 }
 
-// Find is the path of an installed program, or its name and false if it is not there.
-// Daemons are where not everybody's PATH leads.
+// Find returns the path of an installed program, or its name and false. It also searches
+// the sbin directories, which are often missing from PATH.
 func Find(name string) (string, bool) {
 	for _, at := range []string{name, "/usr/sbin/" + name, "/usr/local/sbin/" + name} {
 		if bin, err := exec.LookPath(at); err == nil {
@@ -56,7 +57,7 @@ func Find(name string) (string, bool) {
 	return name, false
 }
 
-// Start starts the process, if it does not run, and returns at once.
+// Start starts the process unless it is already running. It does not wait for readiness.
 func (p *Process) Start() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,51 +68,51 @@ func (p *Process) Start() error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = out.Close() }() // the process has its own
-	//nolint:noctx // it outlives whatever starts it, and is ended by signals
+	defer func() { _ = out.Close() }() // the child has its own descriptor
+	//nolint:noctx // the process outlives the caller and is stopped by signals
 	cmd := exec.Command(p.Bin, p.Args...)
 	cmd.Stdout, cmd.Stderr = out, out
-	// In a group of its own a Ctrl-C is the parent's to pass on, in its order; and
-	// should the parent be killed, the process goes with it.
+	// A separate process group keeps Ctrl-C from reaching the child, so the parent controls
+	// the shutdown order. Pdeathsig kills the child if the parent dies.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", p.Name, err)
 	}
-	ended := make(chan struct{})
-	p.cmd, p.ended, p.asked = cmd, ended, false
-	go p.follow(cmd, ended)
+	exited := make(chan struct{})
+	p.cmd, p.exited, p.expectExit = cmd, exited, false
+	go p.wait(cmd, exited)
 	return nil
 }
 
-// follow waits for the end of one life.
-func (p *Process) follow(cmd *exec.Cmd, ended chan struct{}) {
-	_ = cmd.Wait() // how it ended is in its state
+// wait waits for cmd to exit and reports the exit if it was unexpected.
+func (p *Process) wait(cmd *exec.Cmd, exited chan struct{}) {
+	_ = cmd.Wait() // the outcome is in cmd.ProcessState
 	p.mu.Lock()
-	asked := p.asked
+	expectExit := p.expectExit
 	p.cmd = nil
 	p.mu.Unlock()
-	if !asked {
+	if !expectExit {
 		p.Failed(&Stray{p.Name, cmd.ProcessState.String(), p.LastWords()})
 	}
-	close(ended)
+	close(exited)
 }
 
-// LastWords are the ends of what it wrote.
+// LastWords returns the last few lines of the process's log.
 func (p *Process) LastWords() string {
 	text, err := os.ReadFile(p.Log)
 	if err != nil {
 		return err.Error()
 	}
-	const enough = 600 // bytes: some lines
+	const tailSize = 600 // bytes
 	text = bytes.TrimSpace(text)
-	if cut := len(text) - enough; cut > 0 {
+	if cut := len(text) - tailSize; cut > 0 {
 		text = text[cut:]
-		text = text[bytes.IndexByte(text, '\n')+1:] // whole ones, unless it is one long one
+		text = text[bytes.IndexByte(text, '\n')+1:] // drop the partial first line, unless it is the only one
 	}
 	return string(text)
 }
 
-// PID is its process ID, 0 if it does not run.
+// PID returns the process ID, or 0 if the process is not running.
 func (p *Process) PID() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,19 +122,20 @@ func (p *Process) PID() int {
 	return p.cmd.Process.Pid
 }
 
-// ErrNotRunning is the error for a signal to a process that does not run.
+// ErrNotRunning is returned when signaling a process that is not running.
 var ErrNotRunning = errors.New("process is not running")
 
-// Signal sends a signal. One that ends the process must be said to be asked for.
-func (p *Process) Signal(s syscall.Signal, asked bool) (ended <-chan struct{}, err error) {
+// Signal sends s and returns a channel that is closed when the process exits. Set
+// expectExit for a signal that terminates the process, or the exit is reported to Failed.
+func (p *Process) Signal(s syscall.Signal, expectExit bool) (exited <-chan struct{}, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cmd == nil {
 		return nil, fmt.Errorf("%s: %w", p.Name, ErrNotRunning)
 	}
-	p.asked = p.asked || asked
-	// What it has started itself is killed and stopped with it, as with a container; told to end
-	// is the first process only.
+	p.expectExit = p.expectExit || expectExit
+	// As in a container, SIGTERM goes to the main process only, while killing and pausing
+	// affect the whole process group.
 	send := p.cmd.Process.Signal
 	if s != syscall.SIGTERM {
 		send = func(os.Signal) error { return syscall.Kill(-p.cmd.Process.Pid, s) }
@@ -141,45 +143,45 @@ func (p *Process) Signal(s syscall.Signal, asked bool) (ended <-chan struct{}, e
 	if err := send(s); err != nil {
 		return nil, fmt.Errorf("signal %s: %w", p.Name, err)
 	}
-	return p.ended, nil
+	return p.exited, nil
 }
 
-// Kill is kill -9; it returns when the process has ended.
+// Kill sends SIGKILL and waits for the process to exit.
 func (p *Process) Kill() error {
-	ended, err := p.Signal(syscall.SIGKILL, true)
+	exited, err := p.Signal(syscall.SIGKILL, true)
 	if err != nil {
 		return err
 	}
-	<-ended
+	<-exited
 	return nil
 }
 
-// patience bounds a graceful end: an agent's streams may take as long as their
-// example's drain_timeout of 30 s.
-const patience = 40 * time.Second
+// stopTimeout bounds a graceful stop. It exceeds the 30 s drain_timeout of the example
+// agents.
+const stopTimeout = 40 * time.Second
 
-// Stop is kill -TERM; it waits for the graceful end, and kills a process that
-// has none.
+// Stop sends SIGTERM and waits for the process to exit. After 40 s, or when ctx is
+// canceled, it kills the process and returns an error.
 func (p *Process) Stop(ctx context.Context) error {
-	ended, err := p.Signal(syscall.SIGTERM, true)
+	exited, err := p.Signal(syscall.SIGTERM, true)
 	if errors.Is(err, ErrNotRunning) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(stopTimeout)
 	defer timer.Stop()
 	select {
-	case <-ended:
+	case <-exited:
 		return nil
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return errors.Join(fmt.Errorf("%s did not exit within %v of SIGTERM: %s", p.Name, patience, p.LastWords()), p.Kill())
+	return errors.Join(fmt.Errorf("%s did not exit within %v of SIGTERM: %s", p.Name, stopTimeout, p.LastWords()), p.Kill())
 }
 
-// Run runs a command to its end in a folder.
+// Run runs a command in dir to completion. The error includes the command's output.
 func Run(ctx context.Context, dir, bin string, args ...string) error {
 	cmd := exec.CommandContext(ctx, bin, args...)
 	cmd.Dir = dir
@@ -189,11 +191,11 @@ func Run(ctx context.Context, dir, bin string, args ...string) error {
 	return nil
 }
 
-// maxPage bounds what a daemon says on its admin port, in bytes; its metrics are longest.
-const maxPage = 1 << 20
+// maxResponse limits an admin API response, in bytes. The largest is /metrics.
+const maxResponse = 1 << 20
 
-// Get asks a daemon's admin port, on a connection of its own: one that is kept may be from
-// its last life.
+// Get fetches path from a daemon's admin API. It always opens a new connection, because a
+// pooled one may predate a restart.
 func Get(ctx context.Context, at netip.AddrPort, path string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at.String()+path, http.NoBody)
 	if err != nil {
@@ -205,7 +207,7 @@ func Get(ctx context.Context, at netip.AddrPort, path string) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = res.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(res.Body, maxPage))
+	body, err := io.ReadAll(io.LimitReader(res.Body, maxResponse))
 	if err == nil && res.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s", res.Status, body)
 	}

@@ -17,29 +17,30 @@ import (
 //go:embed data
 var data embed.FS
 
-// files are the templates of a server.
+// files returns a server's configuration templates.
 func files(name string) fs.FS {
 	sub, err := fs.Sub(data, "data/"+name)
 	if err != nil {
-		panic(err) // the name is no path
+		panic(err) // only if name is not a valid path
 	}
 	return sub
 }
 
-// Place is what a server's files are made from.
+// Place is the input of a server's configuration templates.
 type Place struct {
-	Dir    string // an existing folder for them
+	Dir    string // output directory
 	Listen netip.AddrPort
-	Health string // path that a gateway answers with 200 while it takes requests
+	Health string // readiness path of the gateways
 
-	// Of name servers: the zone, the model, whose name in it is asked for, and who is where.
+	// For name servers: the zone, the model whose name is queried, the regions and the
+	// client groups.
 	Zone    string
 	Model   regions.ModelName
 	Regions []*Region
 	Groups  []Group
 
-	// Of proxies: their region, its pods, how many requests each runs at a time, the other
-	// regions, the nearest first, and the header that says which one has answered.
+	// For proxies: the local region, its pods, the slots per pod, the other regions (nearest
+	// first) and the response header that names the serving region.
 	Region regions.ID
 	Pods   []netip.AddrPort
 	Slots  int
@@ -47,26 +48,27 @@ type Place struct {
 	Header string
 }
 
-// Room is how many requests a proxy may have at each other region: a third of its slots.
+// Room returns the limit on concurrent requests spilled to each other region: a third of
+// the local slots.
 func (p *Place) Room() int { return max(1, len(p.Pods)*p.Slots/3) }
 
-// Variable is the header in the name of one of NGINX's variables.
+// Variable returns Header in the form used in NGINX variable names.
 func (p *Place) Variable() string { return strings.ReplaceAll(strings.ToLower(p.Header), "-", "_") }
 
-// Region is one of those that a name server chooses from.
+// Region is a region that a name server can return.
 type Region struct {
 	Name    regions.ID
 	Gateway netip.AddrPort
-	Drained bool // by an operator
+	Drained bool
 }
 
-// Group is networks of clients to which regions are near in the same order.
+// Group is a set of client networks that rank the regions in the same order of distance.
 type Group struct {
 	Nets  []netip.Prefix
 	Order []*Region // the nearest first
 }
 
-// Open are the group's regions that are not drained, or all if all are.
+// Open returns the group's undrained regions, or all regions if every one is drained.
 func (g Group) Open() []*Region {
 	var out []*Region
 	for _, r := range g.Order {
@@ -80,10 +82,11 @@ func (g Group) Open() []*Region {
 	return out
 }
 
-// zoneFile stands for the zone's name in names of files.
+// zoneFile is the placeholder for the zone name in template file names.
 const zoneFile = "ZONE"
 
-// Write writes the server's files, those of one that runs too: each is whole at any moment.
+// Write renders the server's configuration. Each file is replaced atomically, so the
+// server may be running.
 func (s *Server) Write(p *Place) error {
 	return fs.WalkDir(s.Files, ".", func(name string, e fs.DirEntry, err error) error {
 		if err != nil {
@@ -108,7 +111,7 @@ func (s *Server) Write(p *Place) error {
 	})
 }
 
-// In is the command for files in a folder.
+// In returns the command line with DIR replaced by folder.
 func (c Command) In(folder string) (bin string, args []string) {
 	for _, word := range c[1:] {
 		args = append(args, strings.ReplaceAll(word, dir, folder))

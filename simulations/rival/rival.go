@@ -1,7 +1,6 @@
-// Package rival has other people's servers that can take the places of Rhumb's in a drill on
-// live processes: name servers those of its directors, and proxies those of its agents. They
-// run as Debian packages them, each with the settings that are best for this job; the files
-// in data are these, and say why.
+// Package rival configures third-party servers for comparison in live drills: name
+// servers replace Rhumb's directors, and proxies replace its agents. It uses the Debian
+// packages, tuned for this workload. The templates in data explain each setting.
 package rival
 
 import (
@@ -13,19 +12,19 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// Server is a program that others have made.
+// Server describes a third-party name server or proxy.
 type Server struct {
 	Name string
-	// About says in a line what it does and how it is set.
+	// About is a one-line summary of its behavior and settings.
 	About string
-	// Files are templates of its files, which are made from a [Place].
+	// Files holds the configuration templates, which are rendered with a [Place].
 	Files fs.FS
-	// Start runs it until it is killed, and Reload tells it that its files have changed; none
-	// for one that looks itself.
+	// Start runs the server in the foreground. Reload makes it reread its files, and is nil
+	// if it watches them itself.
 	Start, Reload Command
 }
 
-// Command is a program and its arguments, in which DIR stands for the folder of its files.
+// Command is a command line in which DIR stands for the configuration directory.
 type Command []string
 
 const dir = "DIR"
@@ -56,13 +55,14 @@ var proxies = []*Server{
 	},
 }
 
-// Rival directs a drill's clients in Rhumb's place.
+// Rival is a third-party stack that replaces Rhumb in a drill.
 type Rival struct {
-	Names *Server // answers names in the places of directors
-	Proxy *Server // stands before a region's pods; nil for Rhumb's gateways, each by itself
+	Names *Server // replaces the directors
+	Proxy *Server // replaces the agents; nil keeps Rhumb's gateways, without spillover
 }
 
-// All are the rivals that show each server beside the best of the other kind.
+// All returns every proxy paired with the best name server, and every name server paired
+// with the best proxy.
 func All() []*Rival {
 	gdnsd, haproxy := nameServers[0], proxies[0]
 	out := []*Rival{{gdnsd, haproxy}}
@@ -75,7 +75,8 @@ func All() []*Rival {
 	return out
 }
 
-// ByName finds a rival by its name server, or by that and a proxy, as gdnsd+haproxy.
+// ByName parses a stack name: a name server, optionally with a proxy, as in
+// "gdnsd+haproxy".
 func ByName(name string) (*Rival, error) {
 	names, proxy, both := strings.Cut(name, "+")
 	r := &Rival{find(nameServers, names), find(proxies, proxy)}
@@ -101,7 +102,7 @@ func known(among []*Server) string {
 	return strings.Join(out, ", ")
 }
 
-// String is the rival's name.
+// String returns the name that [ByName] accepts.
 func (r *Rival) String() string {
 	if r.Proxy == nil {
 		return r.Names.Name
@@ -109,7 +110,7 @@ func (r *Rival) String() string {
 	return r.Names.Name + "+" + r.Proxy.Name
 }
 
-// About says in a line what the rival does.
+// About returns a one-line description of the stack.
 func (r *Rival) About() string {
 	if r.Proxy == nil {
 		return r.Names.About + "; Rhumb's gateways, without spillover"
@@ -117,7 +118,7 @@ func (r *Rival) About() string {
 	return r.Names.About + "; " + r.Proxy.About
 }
 
-// Missing are the programs of the rival that are not installed.
+// Missing returns the stack's programs that are not installed.
 func (r *Rival) Missing() []string {
 	var out []string
 	for _, s := range []*Server{r.Names, r.Proxy} {

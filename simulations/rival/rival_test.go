@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// place is a world of two regions, of which an operator has drained the first.
+// place returns two regions, the first of them drained.
 func place(dir string) *Place {
 	near := &Region{Name: "eu-west", Gateway: netip.MustParseAddrPort("127.9.1.1:8080"), Drained: true}
 	far := &Region{Name: "us-east", Gateway: netip.MustParseAddrPort("127.9.2.1:8080")}
@@ -25,7 +25,7 @@ func place(dir string) *Place {
 	}
 }
 
-// TestAccepted: the programs accept the files that are made for them.
+// TestAccepted checks that each installed server accepts its generated configuration.
 func TestAccepted(t *testing.T) {
 	for name, check := range map[string]string{
 		"gdnsd":   "gdnsd -c DIR checkconf",

@@ -12,22 +12,22 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/crowd"
 )
 
-// zone is under a name that is never delegated (RFC 6761).
+// zone is under the reserved .test domain, which is never delegated (RFC 6761).
 const zone = "inference.test"
 
-// common is what a daemon of either kind is told.
-const common = `
+// commonConfig is the configuration shared by agents and directors.
+const commonConfig = `
 log: {level: info}
 admin: {listen: "{{.Admin}}"}
 gossip: {bind: "{{.Gossip}}", label: drill, key_file: gossip.key, seeds: [{{range .Seeds}}"{{.}}", {{end}}]}
 fleet: {ca_file: fleet.pem, cert_file: {{.Name}}.pem, key_file: {{.Name}}.key}
-# All packets come from here: clients say themselves who they are.
+# All traffic is local, so clients state their simulated address in a header.
 trusted_proxies: [127.0.0.0/8, 198.18.0.0/16]
 `
 
-// agentText is an agent's configuration. Clients open connections ahead, as Go's do when
-// many ask at once, so header_timeout is no shorter than their patience.
-var agentText = template.Must(template.New("agent").Parse(common + `
+// agentTemplate renders an agent's configuration. Go clients open spare connections under
+// load, so header_timeout must be at least as long as the clients' own timeout.
+var agentTemplate = template.Must(template.New("agent").Parse(commonConfig + `
 agent:
   name: agent-1
   region: {{.Name}}
@@ -43,7 +43,7 @@ agent:
   limits: {drain_timeout: 30s, header_timeout: 30s}
 `))
 
-var directorText = template.Must(template.New("director").Parse(common + `
+var directorTemplate = template.Must(template.New("director").Parse(commonConfig + `
 zone:
   name: {{.Zone}}
   serial: 1
@@ -56,7 +56,7 @@ director:
   dns: {listen: ["{{.DNS}}"], rate: {answers: 0, denials: 0}}
   redirect: {listen: ["{{.Redirect}}"], location: endpoint}
   state_file: {{.Name}}.state
-{{- if .AtOnce}}
+{{- if .NoHoldDown}}
   hold: 0s
 {{- end}}
   geo:
@@ -66,8 +66,8 @@ director:
 {{- end}}
 `))
 
-// setting is what a configuration is made from.
-type setting struct {
+// configData is the input of the configuration templates.
+type configData struct {
 	Name, Zone    string
 	Admin, Gossip netip.AddrPort
 	Seeds         []netip.AddrPort
@@ -78,7 +78,7 @@ type setting struct {
 	Resume  bool
 
 	TTL           string
-	AtOnce        bool
+	NoHoldDown    bool
 	NS            []nameServer
 	DNS, Redirect netip.AddrPort
 	Overrides     []override
@@ -96,24 +96,24 @@ type override struct {
 
 func degrees(microdegrees int32) string { return fmt.Sprintf("%.6f", float64(microdegrees)/1e6) }
 
-// at is a port of a site's first address.
-func (w *world) at(site string, port uint16) netip.AddrPort {
-	return netip.AddrPortFrom(w.ground.addr(site, 1), port)
+// at returns a site's first address with the given port.
+func (w *deployment) at(site string, port uint16) netip.AddrPort {
+	return netip.AddrPortFrom(w.network.addr(site, 1), port)
 }
 
-// setting is what daemons of both kinds have in common.
-func (w *world) setting(name, at string) (setting, error) {
+// configData returns the template input shared by agents and directors.
+func (w *deployment) configData(name, at string) (configData, error) {
 	where, err := w.drill.Locate(at)
 	if err != nil {
-		return setting{}, err
+		return configData{}, err
 	}
-	s := setting{
-		Name: name, Zone: zone, Admin: w.ground.admin(name), Gossip: w.at(name, gossipPort),
-		Lat: degrees(where.Lat), Lon: degrees(where.Lon), Resume: w.drill.World.Resume, TTL: w.drill.World.TTL.String(), AtOnce: w.opts.atOnce,
+	s := configData{
+		Name: name, Zone: zone, Admin: w.network.admin(name), Gossip: w.at(name, gossipPort),
+		Lat: degrees(where.Lat), Lon: degrees(where.Lon), Resume: w.drill.World.Resume, TTL: w.drill.World.TTL.String(), NoHoldDown: w.opts.noHoldDown,
 	}
 	for i := range w.drill.World.Directors {
 		d := &w.drill.World.Directors[i]
-		s.NS = append(s.NS, nameServer{d.Name, w.ground.addr(d.Name, 1)})
+		s.NS = append(s.NS, nameServer{d.Name, w.network.addr(d.Name, 1)})
 		if d.Name != name {
 			s.Seeds = append(s.Seeds, w.at(d.Name, gossipPort))
 		}
@@ -122,38 +122,37 @@ func (w *world) setting(name, at string) (setting, error) {
 }
 
 // writeConfigs writes the configuration of each daemon.
-func (w *world) writeConfigs(who []crowd.Override) error {
+func (w *deployment) writeConfigs(clients []crowd.Override) error {
 	for i := range w.drill.World.Regions {
 		r := &w.drill.World.Regions[i]
-		s, err := w.setting(string(r.Name), r.At)
+		s, err := w.configData(string(r.Name), r.At)
 		if err != nil {
 			return err
 		}
 		s.Gateway, s.Models = w.at(s.Name, gatewayPort), r.Models
-		if err := w.cluster.WriteConfig(s.Name, agentText, s); err != nil {
+		if err := w.cluster.WriteConfig(s.Name, agentTemplate, s); err != nil {
 			return err
 		}
 	}
 	var overrides []override
-	for _, o := range who {
+	for _, o := range clients {
 		overrides = append(overrides, override{o, degrees(o.Location.Lat), degrees(o.Location.Lon)})
 	}
 	for i := range w.drill.World.Directors {
 		d := &w.drill.World.Directors[i]
-		s, err := w.setting(d.Name, d.At)
+		s, err := w.configData(d.Name, d.At)
 		if err != nil {
 			return err
 		}
 		s.DNS, s.Redirect, s.Overrides = w.at(s.Name, dnsPort), w.at(s.Name, gatewayPort), overrides
-		if err := w.cluster.WriteConfig(s.Name, directorText, s); err != nil {
+		if err := w.cluster.WriteConfig(s.Name, directorTemplate, s); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// writeKeys makes the fleet's keys by the commands that people use.
-func (w *world) writeKeys(ctx context.Context) error {
+func (w *deployment) writeKeys(ctx context.Context) error {
 	var directors []string
 	for _, p := range w.directors {
 		directors = append(directors, p.Name)
@@ -165,8 +164,8 @@ func (w *world) writeKeys(ctx context.Context) error {
 	return w.cluster.GenerateKeys(ctx, directors, gateways)
 }
 
-// writePods tells an agent which pods there are, all at once.
-func (w *world) writePods(r *site) error {
+// writePods atomically replaces a region's discovery file. The caller must hold r.mu.
+func (w *deployment) writePods(r *site) error {
 	var b strings.Builder
 	b.WriteString("pods:")
 	if len(r.pods) == 0 {
@@ -174,7 +173,7 @@ func (w *world) writePods(r *site) error {
 	}
 	for _, p := range r.pods {
 		fmt.Fprintf(&b, "\n  - {name: %s, http: \"%s\", metrics: \"%s\", models: [%s], terminating: %v}",
-			p.name, p.at(podPort), p.at(metricsPort), p.model.Name, p.leaves)
+			p.name, p.at(podPort), p.at(metricsPort), p.model.Name, p.terminating)
 	}
 	b.WriteByte('\n')
 	file := w.cluster.Path(r.name + ".pods")

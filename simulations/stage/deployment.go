@@ -21,13 +21,13 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/stage/triton"
 )
 
-// world is a drill's processes.
-type world struct {
+// deployment is the set of processes that a drill runs on.
+type deployment struct {
 	opts      Options
 	drill     *simulations.Drill
-	ground    ground
+	network   network
 	crowd     *crowd.Crowd
-	staff     staff
+	stack     routingStack
 	regions   []*site
 	directors []*process.Process
 	caches    *caches
@@ -35,50 +35,50 @@ type world struct {
 	cluster   *cluster.Cluster
 }
 
-// staff directs clients to regions and receives them there: Rhumb's own directors and
-// agents, or others' servers in their places.
-type staff interface {
+// routingStack is the routing software under test: Rhumb's directors and agents, or third-party
+// servers in their place.
+type routingStack interface {
 	// prepare writes the files of all daemons, before they start.
 	prepare(ctx context.Context) error
-	// command runs the one of a director's or a region's site.
+	// command returns the command line of the daemon at a director's or region's site.
 	command(site string) (bin string, args []string)
-	// whole is nil when all daemons see all regions with all of their pods.
-	whole(ctx context.Context) error
-	// drain is an operator's word on a region.
+	// checkReady returns an error unless the daemons see every region and pod.
+	checkReady(ctx context.Context) error
+	// drain drains or undrains a region as an operator would.
 	drain(ctx context.Context, r *site, on bool) error
-	// capacity is what runs or waits in a region, and the slots of its pods that take
-	// requests.
+	// capacity returns a region's running and queued requests, and the slots of its serving
+	// pods.
 	capacity(ctx context.Context, r *site) (load, slots float64)
 }
 
-// site is a region: its agent, and its pods.
+// site is a region with its agent and pods.
 type site struct {
-	world *world
-	name  string
-	spec  *simulations.Region
-	agent *process.Process
-	http  *http.Client // asks the agent's admin API
+	deployment *deployment
+	name       string
+	spec       *simulations.Region
+	agent      *process.Process
+	http       *http.Client // client for the agent's admin API
 
-	mu   sync.Mutex // over the fields below
+	mu   sync.Mutex // guards the fields below
 	pods []*pod
-	made int  // pods so far
-	down bool // all of it is killed
+	made int  // number of pods created so far
+	down bool // the whole region has been killed
 }
 
-// newWorld is a world of which nothing runs yet.
-func newWorld(o Options, d *simulations.Drill, g ground, c *crowd.Crowd) *world {
-	w := &world{opts: o, drill: d, ground: g, crowd: c, cluster: cluster.New(o.Bin, o.Dir)}
-	w.staff = own{w}
+// newDeployment creates a deployment without starting any process.
+func newDeployment(o Options, d *simulations.Drill, g network, c *crowd.Crowd) *deployment {
+	w := &deployment{opts: o, drill: d, network: g, crowd: c, cluster: cluster.New(o.Bin, o.Dir)}
+	w.stack = rhumbStack{w}
 	if o.Rival != nil {
-		w.staff = &others{own: own{w}, rival: o.Rival}
+		w.stack = &thirdPartyStack{rhumbStack: rhumbStack{w}, rival: o.Rival}
 	}
 	daemon := func(site string) *process.Process {
-		bin, args := w.staff.command(site)
+		bin, args := w.stack.command(site)
 		return w.process(site, site, bin, args...)
 	}
 	for i := range d.World.Regions {
 		spec := &d.World.Regions[i]
-		r := &site{world: w, name: string(spec.Name), spec: spec}
+		r := &site{deployment: w, name: string(spec.Name), spec: spec}
 		r.agent = daemon(r.name)
 		r.http = w.client(r.name)
 		w.regions = append(w.regions, r)
@@ -89,31 +89,31 @@ func newWorld(o Options, d *simulations.Drill, g ground, c *crowd.Crowd) *world 
 	return w
 }
 
-// client asks what listens at a site, from there.
-func (w *world) client(site string) *http.Client {
-	return &http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{DialContext: w.from(site)}}
+// client returns an HTTP client that connects from inside a site.
+func (w *deployment) client(site string) *http.Client {
+	return &http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{DialContext: w.dialerFrom(site)}}
 }
 
-// from connects from a site.
-func (w *world) from(site string) func(ctx context.Context, network, address string) (net.Conn, error) {
+// dialerFrom returns a dial function that connects from inside a site.
+func (w *deployment) dialerFrom(site string) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		return w.ground.dial(ctx, site, network, address)
+		return w.network.dial(ctx, site, network, address)
 	}
 }
 
-func (w *world) process(name, site, bin string, args ...string) *process.Process {
-	bin, args = w.ground.command(site, bin, args)
+func (w *deployment) process(name, site, bin string, args ...string) *process.Process {
+	bin, args = w.network.command(site, bin, args)
 	return w.cluster.Process(name, bin, args...)
 }
 
-// start writes the files and starts all processes, the pods first. What has started when it
-// fails is for [world.end].
-func (w *world) start(ctx context.Context) error {
-	if err := w.staff.prepare(ctx); err != nil {
+// start writes the files and starts all processes, pods first. The caller must call
+// killAll even if start fails.
+func (w *deployment) start(ctx context.Context) error {
+	if err := w.stack.prepare(ctx); err != nil {
 		return err
 	}
 	for _, r := range w.regions {
-		if err := r.furnish(); err != nil {
+		if err := r.startPods(); err != nil {
 			return err
 		}
 	}
@@ -125,41 +125,40 @@ func (w *world) start(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := w.ready(ctx); err != nil {
+	if err := w.waitReady(ctx); err != nil {
 		return err
 	}
-	return w.startCaches() // who asks before there is an answer remembers that
+	return w.startCaches() // last, so that resolvers do not cache startup failures
 }
 
-// patience bounds the wait for a world to be whole.
-const patience = 60 * time.Second
+const readyTimeout = 60 * time.Second
 
-// ready waits until each director sees every region with all of its pods.
-func (w *world) ready(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// waitReady waits until each director sees every region with all of its pods.
+func (w *deployment) waitReady(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		err := w.staff.whole(ctx)
+		err := w.stack.checkReady(ctx)
 		if err == nil {
-			return w.begin(ctx)
+			return w.applyInitialDrains(ctx)
 		}
 		select {
 		case s := <-w.cluster.Exits():
 			return s
 		case <-ctx.Done():
-			return fmt.Errorf("cluster not ready after %v: %w", patience, err)
+			return fmt.Errorf("cluster not ready after %v: %w", readyTimeout, err)
 		case <-tick.C:
 		}
 	}
 }
 
-// begin puts the world into the state in which its drill begins.
-func (w *world) begin(ctx context.Context) error {
+// applyInitialDrains drains the regions that the drill marks as initially drained.
+func (w *deployment) applyInitialDrains(ctx context.Context) error {
 	for _, r := range w.regions {
 		if r.spec.Drained {
-			if err := w.staff.drain(ctx, r, true); err != nil {
+			if err := w.stack.drain(ctx, r, true); err != nil {
 				return err
 			}
 		}
@@ -167,8 +166,8 @@ func (w *world) begin(ctx context.Context) error {
 	return nil
 }
 
-// call sends an order, or asks for a value, in JSON.
-func call(ctx context.Context, c *http.Client, method string, at netip.AddrPort, path string, in, out any) error {
+// callJSON sends in as JSON and decodes the response into out. Either may be nil.
+func callJSON(ctx context.Context, c *http.Client, method string, at netip.AddrPort, path string, in, out any) error {
 	var body io.Reader = http.NoBody
 	if in != nil {
 		text, err := json.Marshal(in)
@@ -197,8 +196,8 @@ func call(ctx context.Context, c *http.Client, method string, at netip.AddrPort,
 	return json.Unmarshal(text, out)
 }
 
-// end kills all processes: nothing that they have is worth waiting for.
-func (w *world) end() {
+// killAll kills every process. None has state that needs a graceful stop.
+func (w *deployment) killAll() {
 	all := slices.Concat(w.directors, w.resolvers)
 	for _, r := range w.regions {
 		all = append(all, r.agent)
@@ -210,8 +209,8 @@ func (w *world) end() {
 		r.http.CloseIdleConnections()
 	}
 	cluster.KillAll(all)
-	triton.Sweep(w.memory())
+	triton.Sweep(w.shmPrefix())
 }
 
-// memory begins the names of what shared memory the world's processes have.
-func (w *world) memory() string { return filepath.Base(w.opts.Dir) + "_" }
+// shmPrefix returns the name prefix of the deployment's shared memory segments.
+func (w *deployment) shmPrefix() string { return filepath.Base(w.opts.Dir) + "_" }

@@ -17,71 +17,72 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/crowd"
 )
 
-// victim is the region that is struck, the nearest to the clients who are watched.
+// victim is the region in which faults are injected, the nearest to the observed clients.
 const victim = "eu-west"
 
-// slow is from when on a request counts as failed: its client has noticed. A resolver that
-// asks another name server after 0.8 s is not worth noticing.
-const slow = time.Second
+// slowThreshold is the time to first byte above which a request counts as affected. It tolerates a
+// resolver that tries another name server after 0.8 s.
+const slowThreshold = time.Second
 
-// way is how some of the clients find a region.
-type way struct {
+// routingMethod is how a group of clients finds a region.
+type routingMethod struct {
 	name     string
 	by       string
 	resolver simulations.Resolver
-	// stays: it has the victim's gateway for good, and is of no use when that is lost.
-	stays bool
+	// pinned clients keep using the victim's gateway, so they are not reported for faults
+	// that take it down.
+	pinned bool
 }
 
-const everyRequest = time.Millisecond // shorter than any pause between two
+const everyRequest = time.Millisecond // a TTL cap shorter than the gap between requests
 
-var ways = []way{
+var routingMethods = []routingMethod{
 	{name: "DNS, cached", by: "dns"},
 	{name: "DNS, uncached", by: "dns", resolver: simulations.Resolver{Cap: everyRequest}},
 	{name: "redirect", by: "redirect"},
-	{name: "forwarded", by: "dns", resolver: simulations.Resolver{Floor: time.Hour}, stays: true},
+	{name: "forwarded", by: "dns", resolver: simulations.Resolver{Floor: time.Hour}, pinned: true},
 }
 
-// seenRequest is one request of a way.
-type seenRequest struct {
-	at    time.Duration
-	first time.Duration // to the first byte, 0 if it failed
-	bad   bool
-	there bool // it was the victim that was asked, as far as can be told
-	home  bool // the victim answered
+// sample is the outcome of one request.
+type sample struct {
+	at       time.Duration
+	first    time.Duration // time to first byte; 0 if the request failed
+	bad      bool
+	toVictim bool // sent to the victim, as far as the client can tell
+	byVictim bool // served by the victim
 }
 
-// lane is a way with its clients and what they saw.
-type lane struct {
-	way
+// clientGroup holds the clients that use one routing method, and their results.
+type clientGroup struct {
+	routingMethod
 	crowd *crowd.Crowd
 
-	mu   sync.Mutex
-	seen []seenRequest
+	mu      sync.Mutex
+	samples []sample
 }
 
-func (l *lane) note(r simulations.Request) {
+func (l *clientGroup) record(r simulations.Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := seenRequest{at: r.Arrived, first: r.First, bad: r.Failed || r.First > slow, there: r.Region <= 0 || r.Forwarded, home: r.Region == 0}
+	s := sample{at: r.Arrived, first: r.First, bad: r.Failed || r.First > slowThreshold, toVictim: r.Region <= 0 || r.Forwarded, byVictim: r.Region == 0}
 	if r.Failed {
 		s.first = 0
 	}
-	l.seen = append(l.seen, s)
+	l.samples = append(l.samples, s)
 }
 
-// since are what was seen from a moment on, in the order of arrival.
-func (l *lane) since(at time.Duration) []seenRequest {
+// since returns the requests that arrived at or after the given time, in arrival order.
+func (l *clientGroup) since(at time.Duration) []sample {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out := slices.DeleteFunc(slices.Clone(l.seen), func(s seenRequest) bool { return s.at < at })
-	slices.SortFunc(out, func(a, b seenRequest) int { return int(a.at - b.at) })
+	out := slices.DeleteFunc(slices.Clone(l.samples), func(s sample) bool { return s.at < at })
+	slices.SortFunc(out, func(a, b sample) int { return int(a.at - b.at) })
 	return out
 }
 
-// last is the last request of a kind after a moment, from which its time counts.
-func (l *lane) last(from time.Duration, kind func(seenRequest) bool) seenRequest {
-	var out seenRequest
+// last returns the last matching request after from, with its time made relative to from.
+func (l *clientGroup) last(from time.Duration, kind func(sample) bool) sample {
+	var out sample
 	for _, s := range l.since(from) {
 		if kind(s) {
 			out = s
@@ -91,8 +92,8 @@ func (l *lane) last(from time.Duration, kind func(seenRequest) bool) seenRequest
 	return out
 }
 
-// String says what was wrong with the request.
-func (s seenRequest) String() string {
+// String describes how the request was affected.
+func (s sample) String() string {
 	switch {
 	case !s.bad:
 		return "nothing"
@@ -102,39 +103,40 @@ func (s seenRequest) String() string {
 	return fmt.Sprintf("first byte took %.2f s", s.first.Seconds())
 }
 
-func (s seenRequest) isBad() bool   { return s.bad }
-func (s seenRequest) isThere() bool { return s.there }
+func (s sample) isBad() bool        { return s.bad }
+func (s sample) sentToVictim() bool { return s.toVictim }
 
-// trial is a kind of fault that is timed.
+// trial is a fault whose impact is timed.
 type trial struct {
 	name     string
-	gateway  bool // the gateway is lost, too
-	moves    bool // answers are to name another region
+	gateway  bool // the fault takes down the gateway
+	moves    bool // directors are expected to route to another region
 	needsWAN bool
 	watch    time.Duration
-	strike   func(context.Context, *world) (ending, error)
+	inject   func(context.Context, *deployment) (revertFunc, error)
 }
 
-// trials are timed for as long as it takes; ttl is that of answers.
+// trials returns the faults to time. The DNS TTL determines how long the loss of a region
+// must be observed.
 func trials(ttl time.Duration) []trial {
 	const short = 4 * time.Second
-	fault := func(f simulations.Fault) func(context.Context, *world) (ending, error) {
-		return func(ctx context.Context, w *world) (ending, error) { return w.strike(ctx, &f) }
+	fault := func(f simulations.Fault) func(context.Context, *deployment) (revertFunc, error) {
+		return func(ctx context.Context, w *deployment) (revertFunc, error) { return w.inject(ctx, &f) }
 	}
 	return []trial{
-		{name: "a pod crashes", watch: short, strike: fault(simulations.Fault{Do: simulations.Crash, Region: victim, Pods: 1})},
-		{name: "all pods of a model crash", moves: true, watch: short, strike: fault(simulations.Fault{Do: simulations.Crash, Region: victim})},
-		{name: "a region is killed", gateway: true, moves: true, watch: ttl + short, strike: fault(simulations.Fault{Do: simulations.LoseRegion, Region: victim})},
-		{name: "directors are cut off from a region", moves: true, needsWAN: true, watch: 2 * short, strike: cutOff},
-		{name: "a director is killed", watch: short, strike: fault(simulations.Fault{Do: simulations.LoseDirector, Director: "ns1"})},
+		{name: "a pod crashes", watch: short, inject: fault(simulations.Fault{Do: simulations.Crash, Region: victim, Pods: 1})},
+		{name: "all pods of a model crash", moves: true, watch: short, inject: fault(simulations.Fault{Do: simulations.Crash, Region: victim})},
+		{name: "a region is killed", gateway: true, moves: true, watch: ttl + short, inject: fault(simulations.Fault{Do: simulations.LoseRegion, Region: victim})},
+		{name: "directors are cut off from a region", moves: true, needsWAN: true, watch: 2 * short, inject: partitionDirectors},
+		{name: "a director is killed", watch: short, inject: fault(simulations.Fault{Do: simulations.LoseDirector, Director: "ns1"})},
 	}
 }
 
-// cutOff cuts all directors off from the victim, whose clients still reach it.
-func cutOff(_ context.Context, w *world) (ending, error) {
-	var ends []ending
+// partitionDirectors partitions all directors from the victim. Clients can still reach it.
+func partitionDirectors(_ context.Context, w *deployment) (revertFunc, error) {
+	var ends []revertFunc
 	for i := range w.drill.World.Directors {
-		end, err := w.ground.(weather).strike(&simulations.Fault{Do: simulations.Partition, Region: victim, To: w.drill.World.Directors[i].Name})
+		end, err := w.network.(faultInjector).inject(&simulations.Fault{Do: simulations.Partition, Region: victim, To: w.drill.World.Directors[i].Name})
 		if err != nil {
 			return nil, err
 		}
@@ -149,45 +151,49 @@ func cutOff(_ context.Context, w *world) (ending, error) {
 	}, nil
 }
 
-// times is what is timed.
-type times struct {
-	world *world
-	lanes []*lane
-	began time.Time
+// failoverRun is the state of one FailoverTimes call.
+type failoverRun struct {
+	deployment *deployment
+	groups     []*clientGroup
+	began      time.Time
 	Times
 	out io.Writer
 }
 
-// Times say what is timed.
+// Times configures [FailoverTimes].
 type Times struct {
-	TTL  time.Duration // of answers
-	Runs int           // of each fault
-	// Only, if not empty, is a part of the names of the faults that are wanted.
+	TTL  time.Duration // TTL of DNS answers
+	Runs int           // runs per fault
+	// Only, if not empty, selects the faults whose name contains it.
 	Only string
 }
 
-// FailoverTimes strikes a small world so many times in each of five ways, and prints how
-// long its clients noticed, by how they find a region.
+// FailoverTimes injects each of five faults into a small cluster and prints, per routing
+// method, how long clients saw failed or slow requests.
+//
+// It measures the impact on clients, including DNS caching and spillover ("rhumb drill
+// failover"). [client.Client.Failover] measures only how soon directors change their
+// answers ("rhumb demo --failover").
 func FailoverTimes(ctx context.Context, o Options, x Times, out io.Writer) error {
-	d := timed(x.TTL, ways[0])
+	d := failoverDrill(x.TTL, routingMethods[0])
 	_, net, err := o.plan(d)
 	if err != nil {
 		return err
 	}
-	if o, err = o.complete(); err != nil {
+	if o, err = o.withDefaults(); err != nil {
 		return err
 	}
-	o.Net, o.atOnce = net, true
-	err = inWorld(ctx, o, d, nil, func(ctx context.Context, w *world) error {
-		t := &times{world: w, Times: x, out: out}
+	o.Net, o.noHoldDown = net, true
+	err = withDeployment(ctx, o, d, nil, func(ctx context.Context, w *deployment) error {
+		t := &failoverRun{deployment: w, Times: x, out: out}
 		return t.run(ctx)
 	})
-	return o.clear(ctx, err)
+	return o.cleanUp(ctx, err)
 }
 
-// timed is the drill of a way's clients: forty networks near the victim, who ask for an
-// answer of two tokens twenty times a second, once.
-func timed(ttl time.Duration, x way) *simulations.Drill {
+// failoverDrill returns the drill for one routing method: 40 client prefixes near the victim send
+// 20 two-token requests per second in total, without retries.
+func failoverDrill(ttl time.Duration, x routingMethod) *simulations.Drill {
 	d := simulations.DefaultDrill()
 	d.Name, d.For, d.World.TTL = "failover-times", 24*time.Hour, ttl
 	d.World.Regions = nil
@@ -211,113 +217,114 @@ func timed(ttl time.Duration, x way) *simulations.Drill {
 	return d
 }
 
-// open makes the clients of each way.
-func (t *times) open() error {
-	for _, x := range ways {
-		l := &lane{way: x}
-		c, err := newCrowd(&caches{drill: timed(t.TTL, x), ground: t.world.ground}, l.note)
+// createClients creates a client group for each routing method.
+func (t *failoverRun) createClients() error {
+	for _, x := range routingMethods {
+		l := &clientGroup{routingMethod: x}
+		c, err := newCrowd(&caches{drill: failoverDrill(t.TTL, x), network: t.deployment.network}, l.record)
 		if err != nil {
 			return err
 		}
 		l.crowd = c
-		t.lanes = append(t.lanes, l)
+		t.groups = append(t.groups, l)
 	}
 	return nil
 }
 
-func (t *times) run(ctx context.Context) error {
-	if err := t.open(); err != nil {
+func (t *failoverRun) run(ctx context.Context) error {
+	if err := t.createClients(); err != nil {
 		return err
 	}
 	t.began = time.Now()
-	asking, over := context.WithCancel(ctx)
+	loadCtx, stop := context.WithCancel(ctx)
 	var all sync.WaitGroup
-	for _, l := range t.lanes {
-		all.Go(func() { l.crowd.Run(asking, t.began) })
+	for _, l := range t.groups {
+		all.Go(func() { l.crowd.Run(loadCtx, t.began) })
 	}
 	defer all.Wait()
-	defer over()
+	defer stop()
 	client.Pause(ctx, t.TTL)
-	_, _ = fmt.Fprintf(t.out, "seconds from the fault to the last request that failed or took over %v, at 20 requests/s: min, median, p99 of %d runs; TTL %v\n", slow, t.Runs, t.TTL)
+	_, _ = fmt.Fprintf(t.out, "seconds from the fault to the last request that failed or took over %v, at 20 requests/s: min, median, p99 of %d runs; TTL %v\n", slowThreshold, t.Runs, t.TTL)
 	for _, x := range trials(t.TTL) {
 		if !strings.Contains(x.name, t.Only) {
 			continue
 		}
-		if _, has := t.world.ground.(weather); x.needsWAN && !has {
+		if _, has := t.deployment.network.(faultInjector); x.needsWAN && !has {
 			_, _ = fmt.Fprintf(t.out, "\n%s: skipped, requires --net wan\n", x.name)
 			continue
 		}
-		if err := t.try(ctx, x); err != nil {
+		if err := t.runTrial(ctx, x); err != nil {
 			return fmt.Errorf("%s: %w", x.name, err)
 		}
 	}
 	return nil
 }
 
-// try strikes so many times, and prints what was seen.
-func (t *times) try(ctx context.Context, x trial) error {
-	took := make([][]seenRequest, len(t.lanes)+1)
+// runTrial injects one fault t.Runs times and prints the results.
+func (t *failoverRun) runTrial(ctx context.Context, x trial) error {
+	took := make([][]sample, len(t.groups)+1)
 	for range t.Runs {
-		if err := t.calm(ctx); err != nil {
+		if err := t.waitRecovered(ctx); err != nil {
 			return err
 		}
 		at := time.Since(t.began)
-		end, err := x.strike(ctx, t.world)
+		end, err := x.inject(ctx, t.deployment)
 		if err != nil {
 			return err
 		}
 		client.Pause(ctx, x.watch)
-		for i, l := range t.lanes {
-			took[i] = append(took[i], l.last(at, seenRequest.isBad))
+		for i, l := range t.groups {
+			took[i] = append(took[i], l.last(at, sample.isBad))
 		}
-		took[len(t.lanes)] = append(took[len(t.lanes)], t.lanes[1].last(at, seenRequest.isThere))
+		took[len(t.groups)] = append(took[len(t.groups)], t.groups[1].last(at, sample.sentToVictim))
 		if err := end(ctx); err != nil {
 			return err
 		}
 	}
 	_, _ = fmt.Fprintf(t.out, "\n%s\n", x.name)
-	for i, l := range t.lanes {
-		if l.stays && x.gateway {
+	for i, l := range t.groups {
+		if l.pinned && x.gateway {
 			continue
 		}
 		t.print(l.name, took[i])
 	}
 	if x.moves {
-		t.print("DNS still returns the region", took[len(t.lanes)])
+		t.print("DNS still returns the region", took[len(t.groups)])
 	}
 	return nil
 }
 
-func (t *times) print(name string, last []seenRequest) {
-	slices.SortFunc(last, func(a, b seenRequest) int { return cmp.Compare(a.at, b.at) })
+func (t *failoverRun) print(name string, last []sample) {
+	slices.SortFunc(last, func(a, b sample) int { return cmp.Compare(a.at, b.at) })
 	const p99 = 0.99
 	most := last[int(p99*float64(len(last)))]
 	_, _ = fmt.Fprintf(t.out, "  %-36s %6.2f %6.2f %6.2f  (%s)\n", name, last[0].at.Seconds(), last[len(last)/2].at.Seconds(), most.at.Seconds(), most)
 }
 
-// calm waits until the world is whole, its clients are at home and well, and a random part
-// of a second more.
-func (t *times) calm(ctx context.Context) error {
+// waitRecovered waits until the cluster is ready and the victim serves all clients normally, then
+// for a random fraction of a second.
+func (t *failoverRun) waitRecovered(ctx context.Context) error {
 	const most, still = 90 * time.Second, 2 * time.Second
 	begun := time.Now()
 	for time.Since(begun) < most {
 		client.Pause(ctx, 200*time.Millisecond)
-		if err := errors.Join(ctx.Err(), t.world.cluster.PollExit()); err != nil {
+		if err := errors.Join(ctx.Err(), t.deployment.cluster.PollExit()); err != nil {
 			return err
 		}
-		if t.world.staff.whole(ctx) == nil && t.isCalm(time.Since(t.began)-still) {
+		if t.deployment.stack.checkReady(ctx) == nil && t.recoveredSince(time.Since(t.began)-still) {
 			return client.OutOfStep(ctx)
 		}
 	}
 	return fmt.Errorf("clients have not recovered %v after the last fault", most)
 }
 
-// isCalm reports that all requests since a moment were answered well by the victim.
-func (t *times) isCalm(since time.Duration) bool {
-	for _, l := range t.lanes {
+// recoveredSince reports whether the victim has served every request promptly since the given
+// time.
+func (t *failoverRun) recoveredSince(since time.Duration) bool {
+	for _, l := range t.groups {
 		seen := l.since(since)
 		const enough = 10
-		if len(seen) < enough || slices.ContainsFunc(seen, func(s seenRequest) bool { return s.bad || !s.home }) {
+		if len(seen) < enough || slices.ContainsFunc(seen, func(s sample) bool { return s.bad || !s.byVictim }) {
 			return false
 		}
 	}

@@ -20,11 +20,12 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// ending ends a fault; nil for one that does not end.
-type ending func(context.Context) error
+// revertFunc reverts a fault. It is nil if there is nothing to revert.
+type revertFunc func(context.Context) error
 
-// strike does what a fault does, and gives what ends it. It may take as long as the fault.
-func (w *world) strike(ctx context.Context, f *simulations.Fault) (ending, error) {
+// inject applies a fault and returns the function that reverts it. It may block for the
+// duration of the fault.
+func (w *deployment) inject(ctx context.Context, f *simulations.Fault) (revertFunc, error) {
 	switch f.Do {
 	case simulations.LoseDirector:
 		p := w.directors[slices.IndexFunc(w.drill.World.Directors, func(d simulations.Director) bool { return d.Name == f.Director })]
@@ -40,24 +41,24 @@ func (w *world) strike(ctx context.Context, f *simulations.Fault) (ending, error
 	case simulations.Upgrade:
 		return nil, w.upgrade(ctx, string(f.Region)+f.Director)
 	case simulations.HideRegion, simulations.Weather, simulations.Partition:
-		return w.ground.(weather).strike(f)
+		return w.network.(faultInjector).inject(f)
 	}
 	r := w.region(f.Region)
 	switch f.Do {
 	case simulations.LoseRegion:
-		return func(context.Context) error { return r.revive() }, r.kill()
+		return func(context.Context) error { return r.restart() }, r.kill()
 	case simulations.Drain:
-		return func(ctx context.Context) error { return w.staff.drain(ctx, r, false) }, w.staff.drain(ctx, r, true)
+		return func(ctx context.Context) error { return w.stack.drain(ctx, r, false) }, w.stack.drain(ctx, r, true)
 	}
-	return r.strike(ctx, f)
+	return r.inject(ctx, f)
 }
 
-func (w *world) region(id regions.ID) *site {
+func (w *deployment) region(id regions.ID) *site {
 	return w.regions[slices.IndexFunc(w.regions, func(r *site) bool { return r.name == string(id) })]
 }
 
-// each does something to pods at once.
-func each(pods []*pod, do func(*pod) error) error {
+// forEachPod calls do for all pods concurrently.
+func forEachPod(pods []*pod, do func(*pod) error) error {
 	var g errgroup.Group
 	for _, p := range pods {
 		g.Go(func() error { return do(p) })
@@ -65,35 +66,35 @@ func each(pods []*pod, do func(*pod) error) error {
 	return g.Wait()
 }
 
-// strike are the faults of pods.
-func (r *site) strike(ctx context.Context, f *simulations.Fault) (ending, error) {
-	pods := r.struck(f)
-	suffer := func(s tritontest.Switches) ending {
+// inject applies a fault to the region's pods.
+func (r *site) inject(ctx context.Context, f *simulations.Fault) (revertFunc, error) {
+	pods := r.targetPods(f)
+	setFaults := func(s tritontest.Switches) revertFunc {
 		return func(ctx context.Context) error {
-			return each(pods, func(p *pod) error { return p.suffer(ctx, s) })
+			return forEachPod(pods, func(p *pod) error { return p.setFaults(ctx, s) })
 		}
 	}
 	switch f.Do {
 	case simulations.Crash:
-		return func(context.Context) error { return each(pods, (*pod).back) }, each(pods, (*pod).kill)
+		return func(context.Context) error { return forEachPod(pods, (*pod).restart) }, forEachPod(pods, (*pod).kill)
 	case simulations.CrashLoop:
-		return nil, r.loop(ctx, f, pods)
+		return nil, r.crashLoop(ctx, f, pods)
 	case simulations.Hang:
 		return func(context.Context) error {
-			return each(pods, func(p *pod) error { return p.signal(syscall.SIGCONT) })
-		}, each(pods, func(p *pod) error { return p.signal(syscall.SIGSTOP) })
+			return forEachPod(pods, func(p *pod) error { return p.signal(syscall.SIGCONT) })
+		}, forEachPod(pods, func(p *pod) error { return p.signal(syscall.SIGSTOP) })
 	case simulations.Slow:
-		return suffer(tritontest.Switches{}), suffer(tritontest.Switches{Slow: int(math.Round(f.By))})(ctx)
+		return setFaults(tritontest.Switches{}), setFaults(tritontest.Switches{Slow: int(math.Round(f.By))})(ctx)
 	case simulations.Fail:
-		return suffer(tritontest.Switches{}), suffer(tritontest.Switches{ErrorPermille: int(f.Share)})(ctx)
+		return setFaults(tritontest.Switches{}), setFaults(tritontest.Switches{ErrorPermille: int(f.Share)})(ctx)
 	case simulations.Preempt:
-		return func(context.Context) error { return r.replace(pods) }, each(pods, func(p *pod) error { return p.end(ctx, f.Grace) })
+		return func(context.Context) error { return r.replace(pods) }, forEachPod(pods, func(p *pod) error { return p.terminate(ctx, f.Grace) })
 	case simulations.Rollout:
 		return nil, r.rollout(ctx, f, pods)
 	case simulations.Scale:
 		return nil, r.scale(ctx, f)
 	}
-	return nil, fmt.Errorf("fault %s is not supported in a live run", f.Do) // it was checked
+	return nil, fmt.Errorf("fault %s is not supported in a live run", f.Do) // unreachable after validation
 }
 
 // kill kills all processes of the region.
@@ -102,24 +103,24 @@ func (r *site) kill() error {
 	r.down = true
 	pods := slices.Clone(r.pods)
 	r.mu.Unlock()
-	// First: nobody goes on with what the pods had.
-	return errors.Join(r.agent.Kill(), each(pods, (*pod).kill))
+	// Kill the agent first, so that it cannot retry the pods' requests elsewhere.
+	return errors.Join(r.agent.Kill(), forEachPod(pods, (*pod).kill))
 }
 
-// revive starts them again, with models that take their time to load.
-func (r *site) revive() error {
+// restart restarts a killed region. Its pods incur the model load delay.
+func (r *site) restart() error {
 	r.mu.Lock()
 	r.down = false
 	pods := slices.Clone(r.pods)
 	r.mu.Unlock()
-	return errors.Join(each(pods, func(p *pod) error { return p.start(true) }), r.agent.Start())
+	return errors.Join(forEachPod(pods, func(p *pod) error { return p.start(true) }), r.agent.Start())
 }
 
-// restart is how long the kubelet takes to start a container again at first.
-const restart = time.Second
+// restartDelay models the kubelet's initial delay before it restarts a container.
+const restartDelay = time.Second
 
-// loop kills pods again and again until the fault ends.
-func (r *site) loop(ctx context.Context, f *simulations.Fault, pods []*pod) error {
+// crashLoop kills and restarts pods repeatedly until the fault ends.
+func (r *site) crashLoop(ctx context.Context, f *simulations.Fault, pods []*pod) error {
 	if f.For > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, f.For)
@@ -128,11 +129,11 @@ func (r *site) loop(ctx context.Context, f *simulations.Fault, pods []*pod) erro
 	tick := time.NewTicker(f.Every)
 	defer tick.Stop()
 	for {
-		if err := each(pods, (*pod).kill); err != nil {
+		if err := forEachPod(pods, (*pod).kill); err != nil {
 			return err
 		}
-		client.Pause(ctx, restart)
-		if err := each(pods, (*pod).back); err != nil {
+		client.Pause(ctx, restartDelay)
+		if err := forEachPod(pods, (*pod).restart); err != nil {
 			return err
 		}
 		select {
@@ -143,31 +144,30 @@ func (r *site) loop(ctx context.Context, f *simulations.Fault, pods []*pod) erro
 	}
 }
 
-// replace puts new pods in the place of those that were taken away.
+// replace starts a new pod for each preempted one.
 func (r *site) replace(pods []*pod) error {
 	for _, p := range pods {
 		if err := r.newPod(p.model, true); err != nil {
 			return err
 		}
 	}
-	return r.found()
+	return r.publishPods()
 }
 
-// rollout replaces pods one after another: the new one first, the old one when that is
-// ready.
+// rollout replaces pods one at a time, terminating each when its replacement is ready.
 func (r *site) rollout(ctx context.Context, f *simulations.Fault, pods []*pod) error {
 	for _, old := range pods {
 		if err := r.newPod(old.model, true); err != nil {
 			return err
 		}
-		if err := r.found(); err != nil {
+		if err := r.publishPods(); err != nil {
 			return err
 		}
 		if client.Pause(ctx, old.kind.Load); ctx.Err() != nil {
 			return ctx.Err()
 		}
-		// As much grace as in virtual time.
-		if err := old.end(ctx, max(f.Grace, time.Second)); err != nil {
+		// Use the same grace period as the simulator.
+		if err := old.terminate(ctx, max(f.Grace, time.Second)); err != nil {
 			return err
 		}
 		client.Pause(ctx, f.Every)
@@ -175,29 +175,29 @@ func (r *site) rollout(ctx context.Context, f *simulations.Fault, pods []*pod) e
 	return nil
 }
 
-// scale makes the pods of a model as many as wanted.
+// scale adds or terminates pods of a model to reach the count in f.To.
 func (r *site) scale(ctx context.Context, f *simulations.Fault) error {
 	to, err := strconv.Atoi(f.To)
 	if err != nil {
 		return err
 	}
-	have := r.struck(&simulations.Fault{Model: f.Model})
-	have = slices.DeleteFunc(have, func(p *pod) bool { return p.leaves })
+	have := r.targetPods(&simulations.Fault{Model: f.Model})
+	have = slices.DeleteFunc(have, func(p *pod) bool { return p.terminating })
 	i := slices.IndexFunc(r.spec.Models, func(m simulations.Model) bool { return f.Model == "" || m.Name == f.Model })
 	for n := len(have); n < to; n++ {
 		if err := r.newPod(&r.spec.Models[i], true); err != nil {
 			return err
 		}
 	}
-	if err := r.found(); err != nil || len(have) <= to {
+	if err := r.publishPods(); err != nil || len(have) <= to {
 		return err
 	}
-	// The newest first, as Kubernetes does.
-	return each(have[to:], func(p *pod) error { return p.end(ctx, long) })
+	// Terminate the newest pods, as Kubernetes does.
+	return forEachPod(have[to:], func(p *pod) error { return p.terminate(ctx, exitTimeout) })
 }
 
-// breakConfig breaks a daemon's configuration, which it watches.
-func (w *world) breakConfig(name string) error {
+// breakConfig appends invalid YAML to the configuration file that a daemon watches.
+func (w *deployment) breakConfig(name string) error {
 	file := w.cluster.Path(name + ".yaml")
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -206,14 +206,14 @@ func (w *world) breakConfig(name string) error {
 	return os.WriteFile(file, append(text, "\nno_such_key: [\n"...), 0o600)
 }
 
-// upgrade lets a daemon begin anew.
-func (w *world) upgrade(ctx context.Context, name string) error {
+// upgrade restarts a daemon gracefully.
+func (w *deployment) upgrade(ctx context.Context, name string) error {
 	p := w.daemon(name)
 	return errors.Join(p.Stop(ctx), p.Start())
 }
 
-// daemon is the process of a region's agent or of a director.
-func (w *world) daemon(name string) *process.Process {
+// daemon returns the agent of the named region, or the named director.
+func (w *deployment) daemon(name string) *process.Process {
 	for _, r := range w.regions {
 		if r.name == name {
 			return r.agent

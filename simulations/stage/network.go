@@ -10,24 +10,24 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// ground is what the processes stand on: sites with addresses, and ways between them.
-type ground interface {
-	// addr is a site's nth address, 1 to 254.
+// network is the network that a drill runs on: loopback or an emulated WAN.
+type network interface {
+	// addr returns a site's nth address, for n from 1 to 254.
 	addr(site string, n int) netip.Addr
-	// admin is where the admin API of a site's daemon listens.
+	// admin returns the admin API address of a site's daemon.
 	admin(site string) netip.AddrPort
-	// command is how a program is started at a site.
+	// command wraps a command line so that it runs inside a site.
 	command(site, bin string, args []string) (string, []string)
 	// dial connects from a site.
 	dial(ctx context.Context, site, network, address string) (net.Conn, error)
-	// run lets packets move until ctx ends.
+	// run forwards packets until ctx is canceled.
 	run(ctx context.Context) error
 	close() error
 }
 
-// The ports of all worlds: each process has an address of its own.
+// Ports can be fixed because every process has its own address.
 const (
-	gatewayPort = 8080 // redirectors', too
+	gatewayPort = 8080 // also used by redirectors
 	adminPort   = 8088
 	dnsPort     = 5300
 	gossipPort  = 7946
@@ -36,13 +36,13 @@ const (
 	controlPort = 8003
 )
 
-// firstPod is the number of a region's first pod among the addresses of its site.
+// The range of host numbers that pods use within their site's /24.
 const (
 	firstPod = 11
 	lastPod  = 254
 )
 
-// sites are the names of a drill's sites: regions, directors, and the places of clients.
+// sites returns the names of a drill's regions and directors.
 func sites(d *simulations.Drill) []string {
 	var out []string
 	for i := range d.World.Regions {
@@ -54,8 +54,7 @@ func sites(d *simulations.Drill) []string {
 	return out
 }
 
-// loopback is a /16 of loopback, in which each site has a /24. Nothing is far from
-// anything.
+// loopback gives each site a /24 within a loopback /16. It adds no latency.
 type loopback struct {
 	net   byte
 	index map[string]byte

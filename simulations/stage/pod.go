@@ -17,25 +17,25 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/stage/triton"
 )
 
-// pod is a simulated Triton of a region.
+// pod is a simulated or real Triton process.
 type pod struct {
-	site    *site
-	name    string
-	n       int // of its address
-	model   *simulations.Model
-	kind    gpu.Kind
-	process *process.Process
-	leaves  bool      // its discovery says that it goes; guarded by the site's mu
-	loaded  time.Time // when its model is there; guarded by the site's mu
+	site        *site
+	name        string
+	n           int // host number within the site
+	model       *simulations.Model
+	kind        gpu.Kind
+	process     *process.Process
+	terminating bool      // as published to discovery; guarded by site.mu
+	loaded      time.Time // when the model finishes loading; guarded by site.mu
 }
 
-// at is a port of the pod's.
+// at returns the pod's address with the given port.
 func (p *pod) at(port uint16) netip.AddrPort {
-	return netip.AddrPortFrom(p.site.world.ground.addr(p.site.name, p.n), port)
+	return netip.AddrPortFrom(p.site.deployment.network.addr(p.site.name, p.n), port)
 }
 
-// furnish makes and starts the pods that a region begins with.
-func (r *site) furnish() error {
+// startPods starts the region's initial pods.
+func (r *site) startPods() error {
 	for i := range r.spec.Models {
 		for range r.spec.Models[i].Pods {
 			if err := r.newPod(&r.spec.Models[i], false); err != nil {
@@ -43,10 +43,10 @@ func (r *site) furnish() error {
 			}
 		}
 	}
-	return r.found()
+	return r.publishPods()
 }
 
-// newPod starts a pod more, whose model loads for as long as it takes, or is there.
+// newPod adds and starts a pod. If loads is true, the pod incurs the model load delay.
 func (r *site) newPod(m *simulations.Model, loads bool) error {
 	kind, err := gpu.ByName(m.GPU)
 	if err != nil {
@@ -59,7 +59,7 @@ func (r *site) newPod(m *simulations.Model, loads bool) error {
 	if p.n > lastPod {
 		return fmt.Errorf("region %s: a live run can create at most %d pods, including replacements", r.name, lastPod-firstPod+1)
 	}
-	p.process = r.world.process(p.name, r.name, r.world.opts.Bin)
+	p.process = r.deployment.process(p.name, r.name, r.deployment.opts.Bin)
 	if err := p.start(loads); err != nil {
 		return err
 	}
@@ -69,28 +69,29 @@ func (r *site) newPod(m *simulations.Model, loads bool) error {
 	return nil
 }
 
-// whole is the permille of a batch penalty, and long for how long a pod that is told to
-// end may take at most: its drill kills it earlier.
+// permille is the scale of --batch-penalty. exitTimeout is effectively unlimited, because
+// the drill kills a terminating pod when its grace period ends.
 const (
-	whole = 1000
-	long  = time.Hour
+	permille    = 1000
+	exitTimeout = time.Hour
 )
 
-// start starts the pod, if it does not run: as fast as its kind in virtual time.
+// start starts the pod unless it is running, with the speed that its GPU type has in the
+// simulator.
 func (p *pod) start(loads bool) error {
-	if w := p.site.world; w.opts.Triton != "" {
+	if w := p.site.deployment; w.opts.Triton != "" {
 		s := triton.Server{
 			Dir: w.opts.Triton, Repository: w.cluster.Path(p.name + ".models"), Model: string(p.model.Name), Token: p.kind.Token,
-			HTTP: p.at(podPort), Metrics: p.at(metricsPort), Memory: w.memory() + p.name,
+			HTTP: p.at(podPort), Metrics: p.at(metricsPort), Memory: w.shmPrefix() + p.name,
 		}
 		bin, args, err := s.Command()
 		if err != nil {
 			return err
 		}
-		p.process.Bin, p.process.Args = w.ground.command(p.site.name, bin, args)
+		p.process.Bin, p.process.Args = w.network.command(p.site.name, bin, args)
 		return p.process.Start()
 	}
-	crowd := int64(p.model.Slots-1) * int64(p.kind.Crowd) * whole / int64(p.kind.Token)
+	crowd := int64(p.model.Slots-1) * int64(p.kind.Crowd) * permille / int64(p.kind.Token)
 	load := time.Duration(0)
 	if loads {
 		load = p.kind.Load
@@ -99,23 +100,23 @@ func (p *pod) start(loads bool) error {
 		"pod", "--name", p.name, "--model", string(p.model.Name), "--listen", p.at(podPort).String(),
 		"--metrics-listen", p.at(metricsPort).String(), "--control", p.at(controlPort).String(),
 		"--slots", fmt.Sprint(p.model.Slots), "--continuous", "--inter-token", p.kind.Token.String(), "--batch-penalty", fmt.Sprint(crowd),
-		"--prefill", time.Duration(float64(time.Second) / p.kind.Prompt).String(), "--load-delay", load.String(), "--exit-timeout", long.String(),
+		"--prefill", time.Duration(float64(time.Second) / p.kind.Prompt).String(), "--load-delay", load.String(), "--exit-timeout", exitTimeout.String(),
 	}
 	p.site.mu.Lock()
 	p.loaded = time.Now().Add(load)
 	p.site.mu.Unlock()
-	_, p.process.Args = p.site.world.ground.command(p.site.name, p.site.world.opts.Bin, args)
+	_, p.process.Args = p.site.deployment.network.command(p.site.name, p.site.deployment.opts.Bin, args)
 	return p.process.Start()
 }
 
-// found tells the agent which pods there are.
-func (r *site) found() error {
+// publishPods writes the current pod list for the agent to discover.
+func (r *site) publishPods() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.world.writePods(r)
+	return r.deployment.writePods(r)
 }
 
-// kill kills the pod, if it runs.
+// kill kills the pod if it is running.
 func (p *pod) kill() error {
 	if err := p.process.Kill(); !errors.Is(err, process.ErrNotRunning) {
 		return err
@@ -123,10 +124,10 @@ func (p *pod) kill() error {
 	return nil
 }
 
-// back starts the pod as it was, at once: it was restarted in the meantime.
-func (p *pod) back() error {
+// restart restarts a crashed pod without a load delay, unless it is terminating.
+func (p *pod) restart() error {
 	p.site.mu.Lock()
-	gone := p.leaves
+	gone := p.terminating
 	p.site.mu.Unlock()
 	if gone {
 		return nil
@@ -134,26 +135,26 @@ func (p *pod) back() error {
 	return p.start(false)
 }
 
-// signal sends a signal that does not end it.
+// signal sends a non-terminating signal.
 func (p *pod) signal(s syscall.Signal) error {
 	_, err := p.process.Signal(s, false)
 	return err
 }
 
-// suffer sets the pod's faults.
-func (p *pod) suffer(ctx context.Context, s tritontest.Switches) error {
-	c := p.site.world.client(p.site.name)
+// setFaults sets the simulated pod's fault switches.
+func (p *pod) setFaults(ctx context.Context, s tritontest.Switches) error {
+	c := p.site.deployment.client(p.site.name)
 	defer c.CloseIdleConnections()
-	return call(ctx, c, http.MethodPut, p.at(controlPort), "/faults", s, nil)
+	return callJSON(ctx, c, http.MethodPut, p.at(controlPort), "/faults", s, nil)
 }
 
-// end tells the pod to end, as Kubernetes does: its discovery says so at once, it has
-// grace to finish what it has, and is killed after that.
-func (p *pod) end(ctx context.Context, grace time.Duration) error {
+// terminate stops the pod as Kubernetes does: it marks the pod as terminating, sends SIGTERM,
+// and kills it after the grace period.
+func (p *pod) terminate(ctx context.Context, grace time.Duration) error {
 	p.site.mu.Lock()
-	p.leaves = true
+	p.terminating = true
 	p.site.mu.Unlock()
-	if err := p.site.found(); err != nil {
+	if err := p.site.publishPods(); err != nil {
 		return err
 	}
 	ended, err := p.process.Signal(syscall.SIGTERM, true)
@@ -173,31 +174,31 @@ func (p *pod) end(ctx context.Context, grace time.Duration) error {
 	return p.remove()
 }
 
-// remove takes the pod out of the world.
+// remove kills the pod and removes it from discovery.
 func (p *pod) remove() error {
 	err := p.kill()
 	r := p.site
 	r.mu.Lock()
 	r.pods = slices.DeleteFunc(r.pods, func(x *pod) bool { return x == p })
 	r.mu.Unlock()
-	return errors.Join(err, r.found())
+	return errors.Join(err, r.publishPods())
 }
 
-// running is how many pods can take requests.
+// running returns the number of pods that can serve requests.
 func (r *site) running() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := 0
 	for _, p := range r.pods {
-		if p.process.PID() != 0 && !p.leaves && time.Now().After(p.loaded) {
+		if p.process.PID() != 0 && !p.terminating && time.Now().After(p.loaded) {
 			n++
 		}
 	}
 	return n
 }
 
-// struck are the pods that a fault strikes.
-func (r *site) struck(f *simulations.Fault) []*pod {
+// targetPods returns the pods that a fault applies to.
+func (r *site) targetPods(f *simulations.Fault) []*pod {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []*pod

@@ -10,25 +10,25 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// own is Rhumb's.
-type own struct{ world *world }
+// rhumbStack routes with Rhumb's own directors and agents.
+type rhumbStack struct{ deployment *deployment }
 
-func (o own) prepare(ctx context.Context) error {
-	where, err := o.world.caches.overrides()
-	return errors.Join(err, o.world.writeConfigs(append(where, o.world.crowd.Overrides()...)), o.world.writeKeys(ctx))
+func (o rhumbStack) prepare(ctx context.Context) error {
+	where, err := o.deployment.caches.overrides()
+	return errors.Join(err, o.deployment.writeConfigs(append(where, o.deployment.crowd.Overrides()...)), o.deployment.writeKeys(ctx))
 }
 
-func (o own) command(site string) (string, []string) {
+func (o rhumbStack) command(site string) (string, []string) {
 	daemon := "agent"
-	if slices.ContainsFunc(o.world.drill.World.Directors, func(d simulations.Director) bool { return d.Name == site }) {
+	if slices.ContainsFunc(o.deployment.drill.World.Directors, func(d simulations.Director) bool { return d.Name == site }) {
 		daemon = "director"
 	}
-	return o.world.opts.Bin, []string{daemon, "-c", o.world.cluster.Path(site + ".yaml")}
+	return o.deployment.opts.Bin, []string{daemon, "-c", o.deployment.cluster.Path(site + ".yaml")}
 }
 
-// drain tells the region's agent.
-func (o own) drain(ctx context.Context, r *site, on bool) error {
-	return call(ctx, r.http, http.MethodPost, o.world.ground.admin(r.name), "/api/v1/drain",
+// drain sets the drain through the agent's admin API.
+func (o rhumbStack) drain(ctx context.Context, r *site, on bool) error {
+	return callJSON(ctx, r.http, http.MethodPost, o.deployment.network.admin(r.name), "/api/v1/drain",
 		map[string]any{"draining": on, "reason": "a drill"}, nil)
 }
 
@@ -41,23 +41,23 @@ type seen struct {
 	} `json:"models"`
 }
 
-func (o own) whole(ctx context.Context) error {
-	w := o.world
+func (o rhumbStack) checkReady(ctx context.Context) error {
+	w := o.deployment
 	for i := range w.drill.World.Directors {
 		name := w.drill.World.Directors[i].Name
 		var have []seen
 		c := w.client(name)
-		// Until it is sure of the fleet it knows regions, and answers nobody.
-		err := call(ctx, c, http.MethodGet, w.ground.admin(name), "/healthz", nil, nil)
+		// A starting director lists regions before it answers queries, so check its health too.
+		err := callJSON(ctx, c, http.MethodGet, w.network.admin(name), "/healthz", nil, nil)
 		if err == nil {
-			err = call(ctx, c, http.MethodGet, w.ground.admin(name), "/api/v1/regions", nil, &have)
+			err = callJSON(ctx, c, http.MethodGet, w.network.admin(name), "/api/v1/regions", nil, &have)
 		}
 		c.CloseIdleConnections()
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		for k := range w.drill.World.Regions {
-			if err := complete(&w.drill.World.Regions[k], have); err != nil {
+			if err := checkPods(&w.drill.World.Regions[k], have); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
@@ -65,8 +65,8 @@ func (o own) whole(ctx context.Context) error {
 	return nil
 }
 
-// complete is nil if a director sees all pods of a region.
-func complete(r *simulations.Region, have []seen) error {
+// checkPods returns an error unless have includes all pods of region r.
+func checkPods(r *simulations.Region, have []seen) error {
 	i := slices.IndexFunc(have, func(s seen) bool { return s.ID == string(r.Name) })
 	if i < 0 {
 		return fmt.Errorf("region %s has not been discovered", r.Name)
@@ -85,39 +85,39 @@ func complete(r *simulations.Region, have []seen) error {
 	return nil
 }
 
-// model is one in an agent's admin API.
-type model struct {
+// modelStatus is an entry of the agent's /api/v1/models.
+type modelStatus struct {
 	Name   string `json:"name"`
 	Queued int    `json:"queued"`
 }
 
-// busy is a pod there.
-type busy struct {
+// podStatus is an entry of the agent's /api/v1/pods.
+type podStatus struct {
 	ID       string `json:"id"`
 	State    string `json:"state"`
 	InFlight int    `json:"in_flight"`
 }
 
-// capacity is what runs or waits in the region, and the slots of pods that can take requests;
-// nothing of a region that does not answer. What pods that are to end still have is in
-// nobody's way.
-func (o own) capacity(ctx context.Context, r *site) (load, slots float64) {
-	var models []model
-	var pods []busy
-	at := o.world.ground.admin(r.name)
-	if call(ctx, r.http, http.MethodGet, at, "/api/v1/models", nil, &models) != nil || call(ctx, r.http, http.MethodGet, at, "/api/v1/pods", nil, &pods) != nil {
+// capacity reads a region's load and slots from its agent, and returns zeros if the agent
+// is unreachable. Requests on terminating pods are excluded because they occupy no usable
+// slot.
+func (o rhumbStack) capacity(ctx context.Context, r *site) (load, slots float64) {
+	var models []modelStatus
+	var pods []podStatus
+	at := o.deployment.network.admin(r.name)
+	if callJSON(ctx, r.http, http.MethodGet, at, "/api/v1/models", nil, &models) != nil || callJSON(ctx, r.http, http.MethodGet, at, "/api/v1/pods", nil, &pods) != nil {
 		return 0, 0
 	}
 	for _, m := range models {
 		load += float64(m.Queued)
 	}
 	for _, b := range pods {
-		p := r.staying(b.ID)
+		p := r.activePod(b.ID)
 		if p == nil {
 			continue
 		}
 		load += float64(b.InFlight)
-		// One that its agent holds to be bad has its slots, as in virtual time.
+		// An ejected pod's slots still count, as in the simulator.
 		if p.process.PID() != 0 && slices.Contains([]string{"ready", "warming", "ejected"}, b.State) {
 			slots += float64(p.model.Slots)
 		}

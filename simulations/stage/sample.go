@@ -11,24 +11,23 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// watchEvery is how often agents are asked how much load there is, as in virtual time.
-const watchEvery = 200 * time.Millisecond
+// sampleInterval is the interval between load samples, the same as in the simulator.
+const sampleInterval = 200 * time.Millisecond
 
-// watch records a region's load and slots, as its agent counts them, and how often it sent
-// requests to pods again.
-func (s *show) watch(ctx context.Context, i int) error {
-	r := s.world.regions[i]
-	tick := time.NewTicker(watchEvery)
+// sampleRegion records the load, slots and retries of region i until ctx is canceled.
+func (s *drillRun) sampleRegion(ctx context.Context, i int) error {
+	r := s.deployment.regions[i]
+	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 	again := 0
 	for {
-		load, slots := s.world.staff.capacity(ctx, r)
+		load, slots := s.deployment.stack.capacity(ctx, r)
 		if ctx.Err() != nil {
 			return nil
 		}
-		n := r.replayed(ctx)
+		n := r.retryCount(ctx)
 		at := time.Since(s.began)
-		s.note(func(to *simulations.Recorder) {
+		s.record(func(to *simulations.Recorder) {
 			to.Load(at, i, load, slots)
 			to.Again(at, max(0, n-again))
 		})
@@ -43,24 +42,24 @@ func (s *show) watch(ctx context.Context, i int) error {
 	}
 }
 
-// staying finds a pod that is there, and was not told to end.
-func (r *site) staying(name string) *pod {
+// activePod returns the named pod, or nil if it is unknown or terminating.
+func (r *site) activePod(name string) *pod {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range r.pods {
-		if p.name == name && !p.leaves {
+		if p.name == name && !p.terminating {
 			return p
 		}
 	}
 	return nil
 }
 
-// replays is the metric of attempts that were begun again.
-var replays = []byte("\nrhumb_proxy_replays_total")
+// retryMetric starts each sample line of the agent's retry counter.
+var retryMetric = []byte("\nrhumb_proxy_replays_total")
 
-// replayed is how many attempts the agent has begun again in its life, 0 if it does not say.
-func (r *site) replayed(ctx context.Context) int {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.world.ground.admin(r.name).String()+"/metrics", http.NoBody)
+// retryCount returns the agent's retry count since it started, or 0 if unavailable.
+func (r *site) retryCount(ctx context.Context) int {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.deployment.network.admin(r.name).String()+"/metrics", http.NoBody)
 	if err != nil {
 		return 0
 	}
@@ -75,7 +74,7 @@ func (r *site) replayed(ctx context.Context) int {
 	}
 	sum := 0.0
 	for rest := page; ; {
-		at := bytes.Index(rest, replays)
+		at := bytes.Index(rest, retryMetric)
 		if at < 0 {
 			return int(sum)
 		}

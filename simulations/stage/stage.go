@@ -1,8 +1,7 @@
-// Package stage runs a drill on live processes: the same file as in virtual time, on
-// agents, directors and simulated pods that each are a process of the one binary, with
-// certificates, keys and configuration in files, and with clients who ask real name
-// servers. They stand on loopback, where nothing is far from anything, or, as root, in a
-// network of namespaces with the drill's distances.
+// Package stage is the multi-process drill runner. It runs the same drill files as the
+// virtual-time engine, but every agent, director and pod is a process, keys and
+// configuration are files, and clients send real DNS queries. The processes run on
+// loopback without latency or, as root, in network namespaces with the drill's latencies.
 package stage
 
 import (
@@ -25,61 +24,64 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/stage/triton"
 )
 
-// Options say how drills are run live. Start with [DefaultOptions].
+// Options configures a live run. Start with [DefaultOptions].
 type Options struct {
-	// Bin is the binary that all processes run, and Dir an existing folder for their files.
+	// Bin is the rhumb binary; empty means the current executable. Dir is an existing
+	// working directory; empty means a temporary one. Dir is removed unless the run fails.
 	Bin, Dir string
-	// Net is "loopback", "wan" (Linux, root), or "auto": wan where that is possible.
+	// Net is "loopback", "wan" (requires Linux and root) or "auto", which prefers wan.
 	Net string
-	// Resolvers are "played" by the drill, as in virtual time, or "unbound": processes of that
-	// program, one to each cache that clients share.
+	// Resolvers is "played" to simulate resolvers as in virtual time, or "unbound" to run
+	// one Unbound process per shared cache.
 	Resolvers string
-	// Triton is a folder with a real server, which all pods are then; none if it is empty.
+	// Triton, if not empty, is the directory of a real Triton server to use for all pods.
 	Triton string
-	// Scale is by how much load, clients and slots to a pod are smaller than the drill's;
-	// 0 is as large as the machine affords.
+	// Scale multiplies the drill's load, clients and slots per pod. Zero selects the largest
+	// scale that the machine can sustain.
 	Scale float64
-	// Rival, if not nil, directs the clients in Rhumb's place.
+	// Rival, if not nil, is the third-party software to run instead of Rhumb.
 	Rival *rival.Rival
-	// atOnce has regions that were lost get their clients back at once, however often it was.
-	atOnce bool
-	// Progress, if not nil, is told how far the drill is, now and then.
+	// noHoldDown disables flap damping, so that a region that fails repeatedly gets its traffic
+	// back immediately.
+	noHoldDown bool
+	// Progress, if not nil, is called every second with the elapsed drill time.
 	Progress func(time.Duration)
 }
 
-// DefaultOptions run this binary.
+// DefaultOptions returns options that run the current executable with simulated
+// resolvers.
 func DefaultOptions() Options { return Options{Net: "auto", Resolvers: played} }
 
-// Run runs a drill, until ctx ends. It gives the drill as it was played, to be compared
-// with the same in virtual time, and what was measured.
+// Run runs a drill until it finishes or ctx is canceled. It returns the scaled drill, for
+// comparison with a run in virtual time, and the result.
 func Run(ctx context.Context, o Options, d *simulations.Drill) (*simulations.Drill, *simulations.Result, error) {
-	played, net, err := o.plan(d)
+	scaled, net, err := o.plan(d)
 	if err != nil {
 		return nil, nil, err
 	}
 	o.Net = net
-	if o, err = o.complete(); err != nil {
+	if o, err = o.withDefaults(); err != nil {
 		return nil, nil, err
 	}
-	result, err := play(ctx, o, played)
-	if err = o.clear(ctx, err); err != nil {
+	result, err := runDrill(ctx, o, scaled)
+	if err = o.cleanUp(ctx, err); err != nil {
 		return nil, nil, fmt.Errorf("drill %s, live: %w", d.Name, err)
 	}
 	result.Notes = append(notes(o, d), result.Notes...)
-	return played, result, nil
+	return scaled, result, nil
 }
 
-// clear removes the folder, unless something went wrong: then the error names it, for the
-// logs in it.
-func (o Options) clear(ctx context.Context, err error) error {
+// cleanUp removes the working directory. After a failure it keeps the directory for its
+// logs and names it in the error.
+func (o Options) cleanUp(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("%w\n(configuration and logs are in %s)", err, o.Dir)
 	}
 	return errors.Join(err, os.RemoveAll(o.Dir))
 }
 
-// complete finds a binary and a folder.
-func (o Options) complete() (Options, error) {
+// withDefaults fills in Bin and Dir if they are empty.
+func (o Options) withDefaults() (Options, error) {
 	var err error
 	if o.Dir == "" {
 		if o.Dir, err = os.MkdirTemp("", "rhumb-drill-"); err != nil {
@@ -92,51 +94,52 @@ func (o Options) complete() (Options, error) {
 	return o, err
 }
 
-// Check says what of a drill can't be done live.
+// Check returns an error for each part of the drill that cannot run live.
 func Check(o Options, d *simulations.Drill) error {
 	_, _, err := o.plan(d)
 	return err
 }
 
-// plan is a drill as it is played, and the ground that it stands on.
+// plan validates and scales the drill, and selects its network.
 func (o Options) plan(d *simulations.Drill) (*simulations.Drill, string, error) {
 	by := o.Scale
 	if by == 0 {
 		by = size.Affordable(d)
 	}
-	played, err := size.Scaled(d, by)
+	scaled, err := size.Scaled(d, by)
 	if err != nil {
 		return nil, "", err
 	}
-	net, err := chooseNet(o.Net, played)
+	net, err := chooseNet(o.Net, scaled)
 	if err != nil {
 		return nil, "", err
 	}
 	if o.Triton != "" {
 		err = triton.Check(o.Triton)
 	}
-	return played, net, errors.Join(can(played, o, net), checkResolvers(o.Resolvers), o.canRival(played), err)
+	return scaled, net, errors.Join(validate(scaled, o, net), checkResolvers(o.Resolvers), o.validateThirdParty(scaled), err)
 }
 
-// play makes the world, runs the drill, and ends the world again.
-func play(ctx context.Context, o Options, d *simulations.Drill) (result *simulations.Result, err error) {
+// runDrill runs the drill in a new deployment.
+func runDrill(ctx context.Context, o Options, d *simulations.Drill) (result *simulations.Result, err error) {
 	ids := make([]regions.ID, len(d.World.Regions))
 	for i := range ids {
 		ids[i] = d.World.Regions[i].Name
 	}
-	s := &show{recorder: simulations.NewRecorder(d, ids)}
-	record := func(r simulations.Request) { s.note(func(to *simulations.Recorder) { to.Request(r) }) }
-	err = inWorld(ctx, o, d, record, func(ctx context.Context, w *world) error {
-		s.world = w
+	s := &drillRun{recorder: simulations.NewRecorder(d, ids)}
+	record := func(r simulations.Request) { s.record(func(to *simulations.Recorder) { to.Request(r) }) }
+	err = withDeployment(ctx, o, d, record, func(ctx context.Context, w *deployment) error {
+		s.deployment = w
 		result, err = s.run(ctx, o.Progress)
 		return err
 	})
 	return result, err
 }
 
-// inWorld does something in a drill's world, whose clients tell record of their requests.
-func inWorld(ctx context.Context, o Options, d *simulations.Drill, record func(simulations.Request), do func(context.Context, *world) error) (err error) {
-	g, err := open(ctx, o, d)
+// withDeployment starts a deployment, calls do and tears the deployment down. Clients report
+// each request to record.
+func withDeployment(ctx context.Context, o Options, d *simulations.Drill, record func(simulations.Request), do func(context.Context, *deployment) error) (err error) {
+	g, err := openNetwork(ctx, o, d)
 	if err != nil {
 		return err
 	}
@@ -148,23 +151,23 @@ func inWorld(ctx context.Context, o Options, d *simulations.Drill, record func(s
 		cancel()
 		err = errors.Join(err, <-moving)
 	}()
-	resolvers := &caches{drill: d, ground: g, real: o.Resolvers == unbound}
+	resolvers := &caches{drill: d, network: g, real: o.Resolvers == unbound}
 	c, err := newCrowd(resolvers, record)
 	if err != nil {
 		return err
 	}
-	w := newWorld(o, d, g, c)
+	w := newDeployment(o, d, g, c)
 	w.caches = resolvers
-	defer w.end()
+	defer w.killAll()
 	if err := w.start(ctx); err != nil {
 		return err
 	}
 	return do(ctx, w)
 }
 
-// newCrowd makes the drill's clients, who tell record of their requests.
+// newCrowd creates the load generator, which reports each request to record.
 func newCrowd(resolvers *caches, record func(simulations.Request)) (*crowd.Crowd, error) {
-	d, g := resolvers.drill, resolvers.ground
+	d, g := resolvers.drill, resolvers.network
 	o := crowd.Options{
 		Drill: d, Zone: zone, Record: record,
 		Dial: func(ctx context.Context, place, network, address string) (net.Conn, error) {
@@ -174,7 +177,7 @@ func newCrowd(resolvers *caches, record func(simulations.Request)) (*crowd.Crowd
 	if resolvers.real {
 		o.Server = resolvers.server
 	}
-	w := &world{ground: g}
+	w := &deployment{network: g}
 	for i := range d.World.Regions {
 		o.Regions = append(o.Regions, crowd.Region{Gateway: w.at(string(d.World.Regions[i].Name), gatewayPort)})
 	}
@@ -185,77 +188,78 @@ func newCrowd(resolvers *caches, record func(simulations.Request)) (*crowd.Crowd
 	return crowd.New(o)
 }
 
-// show is a drill while it runs.
-type show struct {
-	world *world
-	began time.Time
+// drillRun is the state of a running drill.
+type drillRun struct {
+	deployment *deployment
+	began      time.Time
 
 	mu       sync.Mutex
 	recorder *simulations.Recorder // guarded by mu
 }
 
-// note tells the recorder something.
-func (s *show) note(do func(*simulations.Recorder)) {
+// record calls do with the recorder locked.
+func (s *drillRun) record(do func(*simulations.Recorder)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	do(s.recorder)
 }
 
-// afterwards is how long what is under way at the end is waited for, as in virtual time.
-const afterwards = 5 * time.Minute
+// finishTimeout bounds the wait for requests still in flight when the drill ends, as in the
+// simulator.
+const finishTimeout = 5 * time.Minute
 
-// mostErrors is how many kinds of errors a result tells of.
-const mostErrors = 6
+// maxErrors is the maximum number of distinct client errors listed in a result.
+const maxErrors = 6
 
-// run runs the drill in a world that is whole.
-func (s *show) run(ctx context.Context, progress func(time.Duration)) (*simulations.Result, error) {
-	d := s.world.drill
-	ctx, cancel := context.WithTimeout(ctx, d.For+afterwards)
+// run runs the drill on a deployment that is ready.
+func (s *drillRun) run(ctx context.Context, progress func(time.Duration)) (*simulations.Result, error) {
+	d := s.deployment.drill
+	ctx, cancel := context.WithTimeout(ctx, d.For+finishTimeout)
 	defer cancel()
 	s.began = time.Now()
-	faults, over := context.WithCancel(ctx)
-	defer over()
+	faults, stop := context.WithCancel(ctx)
+	defer stop()
 	g, faults := errgroup.WithContext(faults)
 	for i := range d.Timeline {
-		g.Go(func() error { return s.perform(faults, &d.Timeline[i]) })
+		g.Go(func() error { return s.runFault(faults, &d.Timeline[i]) })
 	}
-	for i := range s.world.regions {
-		g.Go(func() error { return s.watch(faults, i) })
+	for i := range s.deployment.regions {
+		g.Go(func() error { return s.sampleRegion(faults, i) })
 	}
-	g.Go(func() error { return s.attend(faults, progress) })
-	s.world.crowd.Run(faults, s.began)
+	g.Go(func() error { return s.supervise(faults, progress) })
+	s.deployment.crowd.Run(faults, s.began)
 	wasOver := faults.Err()
-	over()
-	if err := errors.Join(g.Wait(), s.world.cluster.PollExit()); err != nil {
+	stop()
+	if err := errors.Join(g.Wait(), s.deployment.cluster.PollExit()); err != nil {
 		return nil, err
 	}
 	if wasOver != nil {
 		return nil, context.Cause(ctx)
 	}
-	result := s.recorder.Result(s.world.opts.policy(), true)
-	for _, said := range s.world.crowd.Errors(mostErrors) {
-		result.Notes = append(result.Notes, "client error: "+said)
+	result := s.recorder.Result(s.deployment.opts.policy(), true)
+	for _, msg := range s.deployment.crowd.Errors(maxErrors) {
+		result.Notes = append(result.Notes, "client error: "+msg)
 	}
 	return result, nil
 }
 
-// until waits for a moment of the drill, and reports whether it came.
-func (s *show) until(ctx context.Context, at time.Duration) bool {
+// sleepUntil sleeps until the given drill time. It returns false if ctx is canceled.
+func (s *drillRun) sleepUntil(ctx context.Context, at time.Duration) bool {
 	client.Pause(ctx, at-time.Since(s.began))
 	return ctx.Err() == nil
 }
 
-// perform lets a fault happen, and end when its time is over.
-func (s *show) perform(ctx context.Context, f *simulations.Fault) error {
-	if !s.until(ctx, f.At) {
+// runFault injects a fault at its start time and reverts it after its duration.
+func (s *drillRun) runFault(ctx context.Context, f *simulations.Fault) error {
+	if !s.sleepUntil(ctx, f.At) {
 		return nil
 	}
 	s.event("%s", f)
-	end, err := s.world.strike(ctx, f)
+	end, err := s.deployment.inject(ctx, f)
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("%s: %w", f, err)
 	}
-	if f.For == 0 || !s.until(ctx, f.At+f.For) {
+	if f.For == 0 || !s.sleepUntil(ctx, f.At+f.For) {
 		return nil
 	}
 	s.event("end of %s", f)
@@ -267,24 +271,24 @@ func (s *show) perform(ctx context.Context, f *simulations.Fault) error {
 	return nil
 }
 
-func (s *show) event(format string, args ...any) {
+func (s *drillRun) event(format string, args ...any) {
 	at := time.Since(s.began)
-	s.note(func(r *simulations.Recorder) { r.Event(at, format, args...) })
+	s.record(func(r *simulations.Recorder) { r.Event(at, format, args...) })
 }
 
-// attend tells of progress, and ends the drill if a process ends by itself.
-func (s *show) attend(ctx context.Context, progress func(time.Duration)) error {
+// supervise reports progress and fails the drill if a process exits unexpectedly.
+func (s *drillRun) supervise(ctx context.Context, progress func(time.Duration)) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case stray := <-s.world.cluster.Exits():
-			return stray
+		case exit := <-s.deployment.cluster.Exits():
+			return exit
 		case <-tick.C:
 			if progress != nil {
-				progress(min(time.Since(s.began), s.world.drill.For))
+				progress(min(time.Since(s.began), s.deployment.drill.For))
 			}
 		}
 	}

@@ -24,7 +24,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// small is a drill of ten seconds: all pods of a region crash, and its gateway forwards.
+// small is a ten-second drill in which all pods of a region crash and its gateway spills
+// over.
 const small = `
 for: 10s
 warm: 3s
@@ -52,7 +53,7 @@ func parse(t *testing.T, text string) *simulations.Drill {
 	return d
 }
 
-// options are for processes of that binary.
+// options returns options for a run on loopback.
 func options(t *testing.T) Options {
 	t.Helper()
 	o := DefaultOptions()
@@ -63,13 +64,13 @@ func options(t *testing.T) Options {
 	return o
 }
 
-// TestLive: a drill holds on live processes, and the same clients came as in virtual time.
+// TestLive checks that a drill passes live and sends as many requests as in virtual time.
 func TestLive(t *testing.T) {
-	played, live, err := Run(t.Context(), options(t), parse(t, small))
+	scaled, live, err := Run(t.Context(), options(t), parse(t, small))
 	if err != nil {
 		t.Fatal(err)
 	}
-	virtual, err := engine.Run(t.Context(), played, &engine.Rhumb{}, nil)
+	virtual, err := engine.Run(t.Context(), scaled, &engine.Rhumb{}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +88,7 @@ func TestLive(t *testing.T) {
 	}
 }
 
-// TestEndsEarly: nothing is left of a drill that is given up.
+// TestEndsEarly checks that a canceled drill leaves no process behind.
 func TestEndsEarly(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 	defer cancel()
@@ -106,8 +107,8 @@ func TestEndsEarly(t *testing.T) {
 	}
 }
 
-// TestCan names what can't be done, before anything starts.
-func TestCan(t *testing.T) {
+// TestCheck checks that unsupported drills are rejected up front.
+func TestCheck(t *testing.T) {
 	for name, want := range map[string]string{
 		"region-loss": "", "lying-region": "lie", "region-flap": "--net wan", "mixed-versions": "agents", "clock-skew": "skew",
 	} {

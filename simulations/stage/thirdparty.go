@@ -20,29 +20,30 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/rival"
 )
 
-// others are a rival's servers: in the places of all directors, and, if it has a proxy, in
-// those of all agents. Agents without Rhumb's directors hear of no region but their own.
-type others struct {
-	own
+// thirdPartyStack replaces the directors with a third-party name server and, optionally, the
+// agents with a third-party proxy. Without Rhumb's directors, an agent knows only its own
+// region.
+type thirdPartyStack struct {
+	rhumbStack
 	rival *rival.Rival
 
-	mu      sync.Mutex // over the regions' drains, and the files that tell of them
+	mu      sync.Mutex // guards the drain flags and the files rendered from them
 	regions []*rival.Region
-	at      []regions.Location // of the regions
+	at      []regions.Location // location of each region
 	groups  []rival.Group
 }
 
-// health is the path at which gateways and pods say whether they take requests.
-const health = "/v2/health/ready"
+// healthPath is the readiness endpoint of gateways and pods.
+const healthPath = "/v2/health/ready"
 
-// struckAlike are the faults that need nothing of Rhumb's.
-var struckAlike = []simulations.Do{
+// thirdPartyFaults can be injected without Rhumb's daemons.
+var thirdPartyFaults = []simulations.Do{
 	simulations.LoseRegion, simulations.HideRegion, simulations.Crash, simulations.CrashLoop, simulations.Hang, simulations.Slow, simulations.Fail,
 	simulations.Drain, simulations.Surge, simulations.LoseDirector, simulations.LoseResolver, simulations.Weather, simulations.Partition,
 }
 
-// canRival names what of a drill a rival can't be tried with.
-func (o Options) canRival(d *simulations.Drill) error {
+// validateThirdParty returns an error for each setting that cannot run with o.Rival.
+func (o Options) validateThirdParty(d *simulations.Drill) error {
 	if o.Rival == nil {
 		return nil
 	}
@@ -57,7 +58,7 @@ func (o Options) canRival(d *simulations.Drill) error {
 		refuse("--resolvers unbound and --triton require Rhumb's own daemons")
 	}
 	for i := range d.Timeline {
-		if f := &d.Timeline[i]; !slices.Contains(struckAlike, f.Do) {
+		if f := &d.Timeline[i]; !slices.Contains(thirdPartyFaults, f.Do) {
 			refuse("timeline[%d] (%s) requires Rhumb's own daemons", i, f)
 		}
 	}
@@ -72,7 +73,7 @@ func (o Options) canRival(d *simulations.Drill) error {
 	return errors.Join(errs...)
 }
 
-// policy is the name of who directs.
+// policy returns the name under which results are reported.
 func (o Options) policy() string {
 	if o.Rival == nil {
 		return "rhumb"
@@ -80,40 +81,41 @@ func (o Options) policy() string {
 	return o.Rival.String()
 }
 
-func (o *others) prepare(ctx context.Context) error {
-	if err := o.survey(); err != nil {
+func (o *thirdPartyStack) prepare(ctx context.Context) error {
+	if err := o.groupClients(); err != nil {
 		return err
 	}
 	if o.rival.Proxy == nil {
-		return errors.Join(o.own.prepare(ctx), o.writeNames())
+		return errors.Join(o.rhumbStack.prepare(ctx), o.writeNameServers())
 	}
-	for _, r := range o.world.regions {
+	for _, r := range o.deployment.regions {
 		if err := o.writeProxy(r); err != nil {
 			return err
 		}
 	}
-	return o.writeNames()
+	return o.writeNameServers()
 }
 
-func (o *others) writeProxy(r *site) error {
+func (o *thirdPartyStack) writeProxy(r *site) error {
 	p := rival.Place{
-		Dir: o.world.cluster.Path(r.name), Listen: o.world.at(r.name, gatewayPort), Health: health,
+		Dir: o.deployment.cluster.Path(r.name), Listen: o.deployment.at(r.name, gatewayPort), Health: healthPath,
 		Region: r.spec.Name, Slots: r.spec.Models[0].Slots, Header: proxy.RegionHeader,
 	}
 	for i := range r.spec.Models[0].Pods {
-		p.Pods = append(p.Pods, netip.AddrPortFrom(o.world.ground.addr(r.name, firstPod+i), podPort))
+		p.Pods = append(p.Pods, netip.AddrPortFrom(o.deployment.network.addr(r.name, firstPod+i), podPort))
 	}
-	here, err := o.world.drill.Locate(r.spec.At)
+	here, err := o.deployment.drill.Locate(r.spec.At)
 	if err != nil {
 		return err
 	}
-	p.Others = o.order(here)[1:]
+	p.Others = o.regionsByDistance(here)[1:]
 	return o.rival.Proxy.Write(&p)
 }
 
-// survey finds which regions are near to whom: all rivals are told the truth.
-func (o *others) survey() error {
-	d := o.world.drill
+// groupClients groups client networks by their order of nearest regions, which gives
+// third-party servers exact geolocation.
+func (o *thirdPartyStack) groupClients() error {
+	d := o.deployment.drill
 	for i := range d.World.Regions {
 		r := &d.World.Regions[i]
 		at, err := d.Locate(r.At)
@@ -121,28 +123,28 @@ func (o *others) survey() error {
 			return err
 		}
 		o.at = append(o.at, at)
-		o.regions = append(o.regions, &rival.Region{Name: r.Name, Gateway: o.world.at(string(r.Name), gatewayPort)})
+		o.regions = append(o.regions, &rival.Region{Name: r.Name, Gateway: o.deployment.at(string(r.Name), gatewayPort)})
 	}
-	for _, who := range o.world.crowd.Overrides() {
-		at := who.Location
-		if who.Country != "" {
+	for _, clients := range o.deployment.crowd.Overrides() {
+		at := clients.Location
+		if clients.Country != "" {
 			var err error
-			if at, err = d.Locate(who.Country); err != nil {
+			if at, err = d.Locate(clients.Country); err != nil {
 				return err
 			}
 		}
-		order := o.order(at)
+		order := o.regionsByDistance(at)
 		i := slices.IndexFunc(o.groups, func(g rival.Group) bool { return slices.Equal(g.Order, order) })
 		if i < 0 {
 			i, o.groups = len(o.groups), append(o.groups, rival.Group{Order: order})
 		}
-		o.groups[i].Nets = append(o.groups[i].Nets, who.CIDR)
+		o.groups[i].Nets = append(o.groups[i].Nets, clients.CIDR)
 	}
 	return nil
 }
 
-// order is the regions by their distance from somewhere, the nearest first.
-func (o *others) order(from regions.Location) []*rival.Region {
+// regionsByDistance returns the regions sorted by distance, nearest first.
+func (o *thirdPartyStack) regionsByDistance(from regions.Location) []*rival.Region {
 	far := map[*rival.Region]regions.Micros{}
 	for i, r := range o.regions {
 		far[r] = regions.MicrosOf(globe.RTT(from, o.at[i]))
@@ -150,12 +152,12 @@ func (o *others) order(from regions.Location) []*rival.Region {
 	return slices.SortedStableFunc(slices.Values(o.regions), func(a, b *rival.Region) int { return cmp.Compare(far[a], far[b]) })
 }
 
-// writeNames writes the files of all name servers.
-func (o *others) writeNames() error {
-	for i := range o.world.drill.World.Directors {
-		name := o.world.drill.World.Directors[i].Name
+// writeNameServers writes the files of all name servers.
+func (o *thirdPartyStack) writeNameServers() error {
+	for i := range o.deployment.drill.World.Directors {
+		name := o.deployment.drill.World.Directors[i].Name
 		if err := o.rival.Names.Write(&rival.Place{
-			Dir: o.world.cluster.Path(name), Listen: o.world.at(name, dnsPort), Health: health,
+			Dir: o.deployment.cluster.Path(name), Listen: o.deployment.at(name, dnsPort), Health: healthPath,
 			Zone: zone, Model: o.model(), Regions: o.regions, Groups: o.groups,
 		}); err != nil {
 			return err
@@ -164,30 +166,30 @@ func (o *others) writeNames() error {
 	return nil
 }
 
-func (o *others) command(site string) (string, []string) {
-	isRegion := slices.ContainsFunc(o.world.drill.World.Regions, func(r simulations.Region) bool { return string(r.Name) == site })
+func (o *thirdPartyStack) command(site string) (string, []string) {
+	isRegion := slices.ContainsFunc(o.deployment.drill.World.Regions, func(r simulations.Region) bool { return string(r.Name) == site })
 	switch {
 	case !isRegion:
-		return o.rival.Names.Start.In(o.world.cluster.Path(site))
+		return o.rival.Names.Start.In(o.deployment.cluster.Path(site))
 	case o.rival.Proxy != nil:
-		return o.rival.Proxy.Start.In(o.world.cluster.Path(site))
+		return o.rival.Proxy.Start.In(o.deployment.cluster.Path(site))
 	default:
-		return o.own.command(site)
+		return o.rhumbStack.command(site)
 	}
 }
 
-// whole is nil when each region is ready, and each name server names the nearest to each
-// group of networks.
-func (o *others) whole(ctx context.Context) error {
-	for _, r := range o.world.regions {
-		if err := call(ctx, r.http, http.MethodGet, o.world.at(r.name, gatewayPort), health, nil, nil); err != nil {
+// checkReady returns an error unless every region is ready and every name server returns the
+// nearest region for each client group.
+func (o *thirdPartyStack) checkReady(ctx context.Context) error {
+	for _, r := range o.deployment.regions {
+		if err := callJSON(ctx, r.http, http.MethodGet, o.deployment.at(r.name, gatewayPort), healthPath, nil, nil); err != nil {
 			return err
 		}
 	}
-	for i := range o.world.drill.World.Directors {
-		name := o.world.drill.World.Directors[i].Name
+	for i := range o.deployment.drill.World.Directors {
+		name := o.deployment.drill.World.Directors[i].Name
 		for _, g := range o.groups {
-			got, err := o.named(ctx, name, g.Nets[0])
+			got, err := o.resolve(ctx, name, g.Nets[0])
 			if err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
@@ -199,19 +201,21 @@ func (o *others) whole(ctx context.Context) error {
 	return nil
 }
 
-// named is what a name server answers to a network.
-func (o *others) named(ctx context.Context, server string, client netip.Prefix) ([]netip.Addr, error) {
+// resolve returns the addresses that a name server gives a client subnet.
+func (o *thirdPartyStack) resolve(ctx context.Context, server string, client netip.Prefix) ([]netip.Addr, error) {
 	reply, err := dnstest.Ask(ctx, dnstest.Query{
-		Server: o.world.at(server, dnsPort), Name: fmt.Sprintf("%s.%s", o.model(), zone), Subnet: client, Dial: o.world.from(server),
+		Server: o.deployment.at(server, dnsPort), Name: fmt.Sprintf("%s.%s", o.model(), zone), Subnet: client, Dial: o.deployment.dialerFrom(server),
 	})
 	return reply.Addrs, err
 }
 
-// model is the one that all regions have.
-func (o *others) model() regions.ModelName { return o.world.drill.World.Regions[0].Models[0].Name }
+// model returns the single model that all regions serve.
+func (o *thirdPartyStack) model() regions.ModelName {
+	return o.deployment.drill.World.Regions[0].Models[0].Name
+}
 
-// drain tells the name servers, in the files that their operators would change.
-func (o *others) drain(ctx context.Context, r *site, on bool) error {
+// drain rewrites and reloads the name servers' configuration, as an operator would.
+func (o *thirdPartyStack) drain(ctx context.Context, r *site, on bool) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, x := range o.regions {
@@ -219,27 +223,27 @@ func (o *others) drain(ctx context.Context, r *site, on bool) error {
 			x.Drained = on
 		}
 	}
-	if err := o.writeNames(); err != nil {
+	if err := o.writeNameServers(); err != nil {
 		return err
 	}
-	for i, p := range o.world.directors {
-		name := o.world.drill.World.Directors[i].Name
+	for i, p := range o.deployment.directors {
+		name := o.deployment.drill.World.Directors[i].Name
 		if o.rival.Names.Reload == nil || p.PID() == 0 {
 			continue
 		}
-		bin, args := o.rival.Names.Reload.In(o.world.cluster.Path(name))
-		bin, args = o.world.ground.command(name, bin, args)
-		if err := process.Run(ctx, o.world.opts.Dir, bin, args...); err != nil {
+		bin, args := o.rival.Names.Reload.In(o.deployment.cluster.Path(name))
+		bin, args = o.deployment.network.command(name, bin, args)
+		if err := process.Run(ctx, o.deployment.opts.Dir, bin, args...); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// capacity is counted by clients where no agent does.
-func (o *others) capacity(ctx context.Context, r *site) (load, slots float64) {
+// capacity uses client-side counts when a third-party proxy replaces the agent.
+func (o *thirdPartyStack) capacity(ctx context.Context, r *site) (load, slots float64) {
 	if o.rival.Proxy == nil {
-		return o.own.capacity(ctx, r)
+		return o.rhumbStack.capacity(ctx, r)
 	}
-	return float64(o.world.crowd.Asking(slices.Index(o.world.regions, r))), float64(r.running() * r.spec.Models[0].Slots)
+	return float64(o.deployment.crowd.Asking(slices.Index(o.deployment.regions, r))), float64(r.running() * r.spec.Models[0].Slots)
 }

@@ -22,8 +22,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/rival"
 )
 
-// fake is a rival whose programs are this test: a name server that reads for each question
-// which network has which region, and a proxy before a region's first pod.
+// fake returns a third-party stack implemented by this test binary: a name server that
+// rereads its network-to-region map on each query, and a proxy to a region's first pod.
 func fake() *rival.Rival {
 	server := func(kind, text string) *rival.Server {
 		return &rival.Server{
@@ -36,7 +36,7 @@ func fake() *rival.Rival {
 	}
 }
 
-// fakes are the programs, which run until they are killed.
+// fakes holds the fake servers, which run until killed.
 var fakes = map[string]func(file string) error{
 	"fake-names": func(file string) error {
 		return dns.ListenAndServe(lines(file)[0], "udp", dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { _ = w.WriteMsg(answer(lines(file)[1:], q)) }))
@@ -48,7 +48,7 @@ var fakes = map[string]func(file string) error{
 			return err
 		}
 		proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(pod) }, FlushInterval: -1}
-		return http.ListenAndServe(text[0], proxy) //nolint:gosec // for as long as a test runs
+		return http.ListenAndServe(text[0], proxy) //nolint:gosec // a test server needs no timeouts
 	},
 }
 
@@ -60,7 +60,7 @@ func lines(file string) []string {
 	return strings.Split(string(text), "\n")
 }
 
-// answer has the address of the region in whose networks the client is.
+// answer returns the address of the region that the client subnet maps to.
 func answer(nets []string, q *dns.Msg) *dns.Msg {
 	m := new(dns.Msg).SetReply(q)
 	client := q.IsEdns0().Option[0].(*dns.EDNS0_SUBNET).Address
@@ -73,8 +73,8 @@ func answer(nets []string, q *dns.Msg) *dns.Msg {
 	return m
 }
 
-// TestRival: others' servers stand in the places of Rhumb's. Clients find pods through them,
-// and an operator's drain reaches them.
+// TestRival checks that clients reach pods through third-party servers, and that drains
+// take effect.
 func TestRival(t *testing.T) {
 	o, d := options(t), parse(t, small)
 	o.Rival = fake()
@@ -85,24 +85,24 @@ func TestRival(t *testing.T) {
 			once.Do(func() { close(answered) })
 		}
 	}
-	err := inWorld(t.Context(), o, d, record, func(ctx context.Context, w *world) error {
-		asking, enough := context.WithCancel(ctx)
+	err := withDeployment(t.Context(), o, d, record, func(ctx context.Context, w *deployment) error {
+		loadCtx, enough := context.WithCancel(ctx)
 		var clients sync.WaitGroup
-		clients.Go(func() { w.crowd.Run(asking, time.Now()) })
+		clients.Go(func() { w.crowd.Run(loadCtx, time.Now()) })
 		<-answered
 		enough()
 		clients.Wait()
 
-		others, near := w.staff.(*others), w.regions[0]
-		if _, slots := others.capacity(ctx, near); slots != 32 {
+		stack, near := w.stack.(*thirdPartyStack), w.regions[0]
+		if _, slots := stack.capacity(ctx, near); slots != 32 {
 			t.Errorf("%v slots, want those of all pods", slots)
 		}
-		home := others.groups[slices.IndexFunc(others.groups, func(g rival.Group) bool { return string(g.Order[0].Name) == near.name })]
+		home := stack.groups[slices.IndexFunc(stack.groups, func(g rival.Group) bool { return string(g.Order[0].Name) == near.name })]
 		for _, drained := range []bool{false, true, false} {
-			if err := others.drain(ctx, near, drained); err != nil {
+			if err := stack.drain(ctx, near, drained); err != nil {
 				return err
 			}
-			got, err := others.named(ctx, "ns1", home.Nets[0])
+			got, err := stack.resolve(ctx, "ns1", home.Nets[0])
 			if err != nil || slices.Contains(got, home.Order[0].Gateway.Addr()) == drained {
 				t.Errorf("drained %v: resolved to %v, %v", drained, got, err)
 			}
@@ -114,13 +114,14 @@ func TestRival(t *testing.T) {
 	}
 }
 
-// TestCanRival: what a rival can't be tried with is said before anything starts.
-func TestCanRival(t *testing.T) {
+// TestCheckThirdParty checks that drills unsuitable for third-party servers are rejected up
+// front.
+func TestCheckThirdParty(t *testing.T) {
 	absent := fake()
 	absent.Names.Start = rival.Command{"no-such-program"}
 	for name, x := range map[string]struct {
-		rival      *rival.Rival
-		drill, say string
+		rival       *rival.Rival
+		drill, want string
 	}{
 		"well":    {fake(), small, ""},
 		"absent":  {absent, small, "no-such-program is not installed"},
@@ -130,10 +131,10 @@ func TestCanRival(t *testing.T) {
 	} {
 		o := Options{Net: "loopback", Rival: x.rival}
 		switch err := Check(o, parse(t, x.drill)); {
-		case x.say == "" && err != nil:
+		case x.want == "" && err != nil:
 			t.Errorf("%s: %v", name, err)
-		case x.say != "" && (!errors.Is(err, ErrCannot) || !strings.Contains(err.Error(), x.say)):
-			t.Errorf("%s: %v, want %q", name, err, x.say)
+		case x.want != "" && (!errors.Is(err, ErrCannot) || !strings.Contains(err.Error(), x.want)):
+			t.Errorf("%s: %v, want %q", name, err, x.want)
 		}
 	}
 }

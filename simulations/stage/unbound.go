@@ -16,31 +16,31 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// Who the clients' resolvers are.
+// Values of Options.Resolvers.
 const (
-	played  = "played"  // by the drill, as in virtual time
-	unbound = "unbound" // processes of NLnet Labs' resolver
+	played  = "played"  // simulated, as in virtual time
+	unbound = "unbound" // NLnet Labs' Unbound
 )
 
-// caches are the drill's resolvers as processes, one to each cache that clients share.
+// caches lists a drill's resolver processes, one per cache that clients share.
 type caches struct {
-	drill  *simulations.Drill
-	ground ground
-	real   bool // or the crowd plays them
-	all    []cache
+	drill   *simulations.Drill
+	network network
+	real    bool // false if the load generator simulates the resolvers
+	all     []cache
 }
 
-// cache is one of them.
+// cache describes one resolver process.
 type cache struct {
 	Kind  *simulations.Resolver
 	Place string
 	At    netip.AddrPort
 }
 
-// firstCache is the number of the first cache among the addresses of its place.
+// firstCache is the host number of the first resolver in a site.
 const firstCache = 11
 
-// server says where a cache will listen.
+// server registers a resolver and returns the address that it will listen on.
 func (c *caches) server(kind *simulations.Resolver, place string) (netip.AddrPort, error) {
 	n := firstCache
 	for _, x := range c.all {
@@ -51,21 +51,22 @@ func (c *caches) server(kind *simulations.Resolver, place string) (netip.AddrPor
 	if n > lastPod {
 		return netip.AddrPort{}, fmt.Errorf("%s has more than %d resolvers; use a smaller --scale", place, lastPod-firstCache+1)
 	}
-	at := netip.AddrPortFrom(c.ground.addr(placeSite(c.drill, place), n), dnsPort)
+	at := netip.AddrPortFrom(c.network.addr(placeSite(c.drill, place), n), dnsPort)
 	c.all = append(c.all, cache{kind, place, at})
 	return at, nil
 }
 
-// plain reports that a resolver asks without client subnets at all. Unbound neither fetches
-// ahead nor serves what has ended where they are.
-func (c cache) plain() bool { return !crowd.TellsNetwork(c.Kind) }
+// withoutECS reports whether the resolver omits EDNS Client Subnet. Unbound neither prefetches
+// nor serves stale answers when ECS is in use.
+func (c cache) withoutECS() bool { return !crowd.TellsNetwork(c.Kind) }
 
-// overrides tell directors where those are that are known by their own addresses only.
+// overrides returns geolocation overrides for resolvers without ECS, which directors can
+// locate only by source address.
 func (c *caches) overrides() ([]crowd.Override, error) {
 	var out []crowd.Override
 	for _, x := range c.all {
 		o := crowd.Override{CIDR: netip.PrefixFrom(x.At.Addr(), regions.UnitBits4).Masked()}
-		if !x.plain() || slices.ContainsFunc(out, func(have crowd.Override) bool { return have.CIDR == o.CIDR }) {
+		if !x.withoutECS() || slices.ContainsFunc(out, func(have crowd.Override) bool { return have.CIDR == o.CIDR }) {
 			continue
 		}
 		var err error
@@ -77,9 +78,9 @@ func (c *caches) overrides() ([]crowd.Override, error) {
 	return out, nil
 }
 
-// unboundText is a resolver's configuration. All that is not its kind's is as it comes, but
-// for what a zone that is nowhere delegated needs, on addresses that are nobody's.
-var unboundText = template.Must(template.New("unbound").Parse(`server:
+// unboundTemplate renders a resolver's configuration. It keeps Unbound's defaults, except as
+// needed for the resolver kind and for an undelegated zone on reserved addresses.
+var unboundTemplate = template.Must(template.New("unbound").Parse(`server:
   directory: ""
   chroot: ""
   username: ""
@@ -123,25 +124,24 @@ stub-zone:
 {{- end}}
 `))
 
-// unboundConfig is a cache's configuration.
-func (w *world) unboundConfig(c cache) (string, error) {
+func (w *deployment) unboundConfig(c cache) (string, error) {
 	var directors []netip.AddrPort
 	for i := range w.drill.World.Directors {
 		directors = append(directors, w.at(w.drill.World.Directors[i].Name, dnsPort))
 	}
 	var b strings.Builder
-	err := unboundText.Execute(&b, struct {
+	err := unboundTemplate.Execute(&b, struct {
 		cache
 		Plain             bool
 		Zone              string
 		Directors         []netip.AddrPort
 		Cap, Floor, Stale int // seconds
-	}{c, c.plain(), zone, directors, int(c.Kind.Cap.Seconds()), int(c.Kind.Floor.Seconds()), int(c.Kind.Stale.Seconds())})
+	}{c, c.withoutECS(), zone, directors, int(c.Kind.Cap.Seconds()), int(c.Kind.Floor.Seconds()), int(c.Kind.Stale.Seconds())})
 	return b.String(), err
 }
 
-// startCaches starts the resolvers that are processes.
-func (w *world) startCaches() error {
+// startCaches starts the Unbound processes, if there are any.
+func (w *deployment) startCaches() error {
 	if len(w.caches.all) == 0 {
 		return nil
 	}
@@ -164,7 +164,6 @@ func (w *world) startCaches() error {
 	return nil
 }
 
-// findUnbound finds the program.
 func findUnbound() (string, error) {
 	if bin, ok := process.Find(unbound); ok {
 		return bin, nil
@@ -172,14 +171,14 @@ func findUnbound() (string, error) {
 	return "", errors.New("unbound is not installed: apt-get install unbound, or run with --resolvers " + played)
 }
 
-// checkResolvers says what is wrong with the choice of resolvers.
-func checkResolvers(who string) error {
-	switch cmp.Or(who, played) {
+// checkResolvers validates Options.Resolvers.
+func checkResolvers(kind string) error {
+	switch cmp.Or(kind, played) {
 	case played:
 		return nil
 	case unbound:
 		_, err := findUnbound()
 		return err
 	}
-	return fmt.Errorf("unknown resolver type %q: must be %s or %s", who, played, unbound)
+	return fmt.Errorf("unknown resolver type %q: must be %s or %s", kind, played, unbound)
 }

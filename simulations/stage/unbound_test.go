@@ -13,8 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// asked is a drill whose clients have a resolver of each kind.
-const asked = `
+// resolverDrill is a drill whose clients have a resolver of each kind.
+const resolverDrill = `
 world:
   regions: [{name: eu-west, at: aws/eu-west-1}]
   directors: [{name: ns1, at: eu-west}]
@@ -29,28 +29,28 @@ clients:
     - {kind: prefetching, share: 20%, clients: 0}
 `
 
-// resolversOf are the caches of a drill on loopback.
-func resolversOf(t *testing.T, d *simulations.Drill) *world {
+// resolversOf returns an unstarted loopback deployment with the drill's resolvers.
+func resolversOf(t *testing.T, d *simulations.Drill) *deployment {
 	t.Helper()
 	o := Options{Net: "loopback", Resolvers: unbound, Dir: t.TempDir()}
-	g, err := open(t.Context(), o, d)
+	g, err := openNetwork(t.Context(), o, d)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &caches{drill: d, ground: g, real: true}
-	people, err := newCrowd(c, nil)
+	c := &caches{drill: d, network: g, real: true}
+	clients, err := newCrowd(c, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWorld(o, d, g, people)
+	w := newDeployment(o, d, g, clients)
 	w.caches = c
 	return w
 }
 
-// TestResolversOfEachKind: what a kind does is set, and nothing else; directors are told where
-// those are that don't speak of networks.
+// TestResolversOfEachKind checks that each resolver kind gets exactly its settings, and
+// that resolvers without ECS get geolocation overrides.
 func TestResolversOfEachKind(t *testing.T) {
-	w := resolversOf(t, parse(t, asked))
+	w := resolversOf(t, parse(t, resolverDrill))
 	want := map[string][]string{
 		"isp": {"subnetcache"}, "public-ecs": {"subnetcache"}, "capping": {"subnetcache", "cache-max-ttl: 5\n"},
 		"ignoring": {"subnetcache", "cache-min-ttl: 300\n"}, "prefetching": {"prefetch: yes", "serve-expired-ttl: 3600\n"},
@@ -85,13 +85,14 @@ func TestResolversOfEachKind(t *testing.T) {
 	}
 }
 
-// TestUnbound: the real program takes the configurations, and answers that no name server does.
+// TestUnbound checks that Unbound starts with each configuration and answers a local
+// query.
 func TestUnbound(t *testing.T) {
 	if _, err := findUnbound(); err != nil {
 		t.Skip(err)
 	}
-	w := resolversOf(t, parse(t, asked))
-	defer w.end()
+	w := resolversOf(t, parse(t, resolverDrill))
+	defer w.killAll()
 	if err := w.startCaches(); err != nil {
 		t.Fatal(err)
 	}
@@ -112,11 +113,11 @@ func TestUnbound(t *testing.T) {
 	}
 }
 
-// TestChoiceOfResolvers is refused before anything starts.
+// TestChoiceOfResolvers checks that an unknown resolver type is rejected.
 func TestChoiceOfResolvers(t *testing.T) {
 	o := DefaultOptions()
 	o.Net, o.Resolvers = "loopback", "bind"
-	if err := Check(o, parse(t, asked)); err == nil || !strings.Contains(err.Error(), "must be played or unbound") {
+	if err := Check(o, parse(t, resolverDrill)); err == nil || !strings.Contains(err.Error(), "must be played or unbound") {
 		t.Error(err)
 	}
 }

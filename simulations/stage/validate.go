@@ -13,33 +13,33 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/size"
 )
 
-// anywhere are the faults that any ground lets happen, and far those that need a network.
+// processFaults work on any network; wanFaults need the emulated WAN.
 var (
-	anywhere = []simulations.Do{
+	processFaults = []simulations.Do{
 		simulations.LoseRegion, simulations.Crash, simulations.CrashLoop, simulations.Hang, simulations.Slow, simulations.Fail, simulations.Preempt,
 		simulations.Rollout, simulations.Drain, simulations.Scale, simulations.Surge, simulations.LoseDirector, simulations.LoseResolver,
 		simulations.BadConfig, simulations.Upgrade,
 	}
-	far = []simulations.Do{simulations.HideRegion, simulations.Weather, simulations.Partition}
-	// onlySimulated are those that a real Triton has no switch for.
+	wanFaults = []simulations.Do{simulations.HideRegion, simulations.Weather, simulations.Partition}
+	// onlySimulated cannot be injected into a real Triton server.
 	onlySimulated = []simulations.Do{simulations.Slow, simulations.Fail}
 )
 
-// ErrCannot is the error for a drill that can't be run live.
+// ErrCannot indicates that a drill uses a feature that live runs do not support.
 var ErrCannot = errors.New("not supported in a live run")
 
-// can names what of a drill can't be done live, before anything starts.
-func can(d *simulations.Drill, o Options, net string) error {
+// validate returns an error for each setting of the drill that cannot run live.
+func validate(d *simulations.Drill, o Options, net string) error {
 	var errs []error
 	refuse := func(path, why string) { errs = append(errs, fmt.Errorf("%s: %w: %s", path, ErrCannot, why)) }
 	for i := range d.Timeline {
 		f, path := &d.Timeline[i], fmt.Sprintf("timeline[%d] (%s)", i, &d.Timeline[i])
 		switch {
-		case slices.Contains(far, f.Do):
+		case slices.Contains(wanFaults, f.Do):
 			if net != "wan" {
 				refuse(path, "network faults require --net wan and root")
 			}
-		case !slices.Contains(anywhere, f.Do):
+		case !slices.Contains(processFaults, f.Do):
 			refuse(path, "this fault exists only in virtual time; run without --live")
 		case o.Triton != "" && slices.Contains(onlySimulated, f.Do):
 			refuse(path, "this fault cannot be injected into a real Triton; run without --triton")
@@ -66,8 +66,8 @@ func can(d *simulations.Drill, o Options, net string) error {
 			refuse(fmt.Sprintf("load[%d].shared", i), "simulated pods have no prompt cache")
 		}
 	}
-	if n := len(clientPlaces(d)); net == "wan" && n > mostPlaces {
-		refuse("clients.places", fmt.Sprintf("%d client locations exceed the WAN limit of %d; run with --net loopback", n, mostPlaces))
+	if n := len(clientPlaces(d)); net == "wan" && n > maxLocations {
+		refuse("clients.places", fmt.Sprintf("%d client locations exceed the WAN limit of %d; run with --net loopback", n, maxLocations))
 	}
 	if !d.World.Forward {
 		refuse("world.forward", "spillover cannot be disabled")
@@ -75,13 +75,13 @@ func can(d *simulations.Drill, o Options, net string) error {
 	return errors.Join(errs...)
 }
 
-// chooseNet says which ground a drill is to stand on.
+// chooseNet validates the network name and resolves "auto".
 func chooseNet(net string, d *simulations.Drill) (string, error) {
 	switch net {
 	case "loopback", "wan":
 		return net, nil
 	case "auto":
-		if os.Geteuid() == 0 && len(clientPlaces(d)) <= mostPlaces {
+		if os.Geteuid() == 0 && len(clientPlaces(d)) <= maxLocations {
 			if _, err := os.Stat("/dev/net/tun"); err == nil {
 				return "wan", nil
 			}
@@ -91,13 +91,13 @@ func chooseNet(net string, d *simulations.Drill) (string, error) {
 	return "", fmt.Errorf("unknown network %q: must be loopback, wan or auto", net)
 }
 
-// open makes the ground of a drill.
-func open(ctx context.Context, o Options, d *simulations.Drill) (ground, error) {
+// openNetwork creates the network for a drill.
+func openNetwork(ctx context.Context, o Options, d *simulations.Drill) (network, error) {
 	if o.Net == "wan" {
 		return openWAN(ctx, d)
 	}
 	names := sites(d)
-	if o.Resolvers == unbound { // which are where their clients are
+	if o.Resolvers == unbound { // resolvers run at their clients' locations
 		for _, at := range clientPlaces(d) {
 			names = append(names, placeSite(d, at))
 		}
@@ -105,7 +105,7 @@ func open(ctx context.Context, o Options, d *simulations.Drill) (ground, error) 
 	return newLoopback(names)
 }
 
-// notes say what of a live run is otherwise than in virtual time by its making.
+// notes returns report notes on how a live run differs from virtual time.
 func notes(o Options, d *simulations.Drill) []string {
 	out := []string{
 		fmt.Sprintf("scale %g: slots per pod, clients and load are multiplied by this factor", cmp.Or(o.Scale, size.Affordable(d))),

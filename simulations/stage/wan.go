@@ -14,16 +14,16 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// weather is a ground with faults of its own.
-type weather interface {
-	strike(f *simulations.Fault) (ending, error)
+// faultInjector is implemented by networks that support network faults.
+type faultInjector interface {
+	inject(f *simulations.Fault) (revertFunc, error)
 }
 
-// mostPlaces is how many places of clients a network may have: each is a namespace, with a
-// link to each other one.
-const mostPlaces = 40
+// maxLocations limits the client locations on a WAN. Each is a namespace with a link to
+// every other site.
+const maxLocations = 40
 
-// clientPlaces are the places of a drill's clients and resolvers.
+// clientPlaces returns the distinct locations of a drill's clients and resolvers.
 func clientPlaces(d *simulations.Drill) []string {
 	var out []string
 	for _, p := range d.Clients.Places {
@@ -34,19 +34,20 @@ func clientPlaces(d *simulations.Drill) []string {
 	return out
 }
 
-// placeSite is the site of a place of clients.
+// placeSite returns the site name of a client location.
 func placeSite(d *simulations.Drill, place string) string {
 	return fmt.Sprintf("clients-%d", slices.Index(clientPlaces(d), place))
 }
 
-// overland is a ground of namespaces, as far from each other as the drill's places.
-type overland struct {
+// wanNetwork runs each site in a network namespace, with latencies derived from the drill's
+// locations.
+type wanNetwork struct {
 	*wan.WAN
 	drill *simulations.Drill
 	base  map[[2]string]link.Shape
 }
 
-func openWAN(ctx context.Context, d *simulations.Drill) (*overland, error) {
+func openWAN(ctx context.Context, d *simulations.Drill) (*wanNetwork, error) {
 	clients := clientPlaces(d)
 	o := wan.DefaultOptions()
 	o.Seed = d.Seed
@@ -81,7 +82,8 @@ func openWAN(ctx context.Context, d *simulations.Drill) (*overland, error) {
 	}
 	lossy := link.Share(int64(d.World.Network.Loss) * int64(link.Whole) / 1000)
 	o.All = link.Change{Loss: &lossy}
-	// A last mile's median round trip: each way is drawn below as much.
+	// Network.Jitter is the median last-mile RTT. Each direction adds a uniform delay below
+	// that value.
 	mile := d.World.Network.Jitter
 	for _, at := range clients {
 		for _, to := range sites(d) {
@@ -92,14 +94,14 @@ func openWAN(ctx context.Context, d *simulations.Drill) (*overland, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &overland{WAN: w, drill: d, base: map[[2]string]link.Shape{}}
+	g := &wanNetwork{WAN: w, drill: d, base: map[[2]string]link.Shape{}}
 	for _, l := range w.Links() {
 		g.base[[2]string{l.From, l.To}] = l.Shape
 	}
 	return g, nil
 }
 
-// codeOf is a place's name in a matrix.
+// codeOf returns a location's name in the RTT matrix.
 func codeOf(d *simulations.Drill, at string) string {
 	for i := range d.World.Regions {
 		if string(d.World.Regions[i].Name) == at {
@@ -109,7 +111,7 @@ func codeOf(d *simulations.Drill, at string) string {
 	return at
 }
 
-func (g *overland) addr(site string, n int) netip.Addr {
+func (g *wanNetwork) addr(site string, n int) netip.Addr {
 	s, err := g.Site(site)
 	if err != nil {
 		return netip.Addr{}
@@ -117,27 +119,28 @@ func (g *overland) addr(site string, n int) netip.Addr {
 	return s.Host4(byte(n))
 }
 
-// admin is on loopback of the site's own: elsewhere it would want TLS and a token.
-func (g *overland) admin(string) netip.AddrPort {
+// admin returns an address on the namespace's loopback. Any other address would require
+// TLS and a token.
+func (g *wanNetwork) admin(string) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), adminPort)
 }
 
-func (g *overland) command(site, bin string, args []string) (string, []string) {
+func (g *wanNetwork) command(site, bin string, args []string) (string, []string) {
 	cmd := g.Command(site, bin, args...)
 	return cmd.Path, cmd.Args[1:]
 }
 
-// dial makes the socket in the site at once, and waits for the connection anywhere.
-func (g *overland) dial(ctx context.Context, site, network, address string) (net.Conn, error) {
+// dial connects from inside the site's namespace.
+func (g *wanNetwork) dial(ctx context.Context, site, network, address string) (net.Conn, error) {
 	return g.Dial(ctx, site, network, address)
 }
 
-func (g *overland) run(ctx context.Context) error { return g.Run(ctx) }
+func (g *wanNetwork) run(ctx context.Context) error { return g.Run(ctx) }
 
-func (g *overland) close() error { return g.Close() }
+func (g *wanNetwork) close() error { return g.Close() }
 
-// strike lets a fault of the network happen.
-func (g *overland) strike(f *simulations.Fault) (ending, error) {
+// inject applies a network fault and returns the function that reverts it.
+func (g *wanNetwork) inject(f *simulations.Fault) (revertFunc, error) {
 	from, to := string(f.Region)+f.Director, ""
 	if f.Do == simulations.Partition {
 		to = f.To
@@ -147,7 +150,7 @@ func (g *overland) strike(f *simulations.Fault) (ending, error) {
 		return func(context.Context) error { return g.heal(from, to) }, err
 	}
 	for pair, base := range g.base {
-		if !g.hasWeather(pair, string(f.Region)) {
+		if !g.touchesRegion(pair, string(f.Region)) {
 			continue
 		}
 		loss := base.Loss + link.Share(int64(f.Loss)*int64(link.Whole)/1000)
@@ -159,8 +162,9 @@ func (g *overland) strike(f *simulations.Fault) (ending, error) {
 	return func(context.Context) error { return g.heal(from, "") }, nil
 }
 
-// hasWeather reports whether a link is a path of a region, of any with none.
-func (g *overland) hasWeather(pair [2]string, region string) bool {
+// touchesRegion reports whether a link starts or ends at the region, or at any region if
+// region is empty.
+func (g *wanNetwork) touchesRegion(pair [2]string, region string) bool {
 	for i := range g.drill.World.Regions {
 		name := string(g.drill.World.Regions[i].Name)
 		if (region == "" || region == name) && slices.Contains(pair[:], name) {
@@ -170,13 +174,13 @@ func (g *overland) hasWeather(pair [2]string, region string) bool {
 	return false
 }
 
-func (g *overland) set(pair [2]string, to link.Change) error {
+func (g *wanNetwork) set(pair [2]string, to link.Change) error {
 	_, err := g.Apply(wan.Order{Do: "shape", From: pair[0], To: pair[1], OneWay: true, Change: to})
 	return err
 }
 
-// heal lets links be as they were.
-func (g *overland) heal(from, to string) error {
+// heal restores links to their initial settings.
+func (g *wanNetwork) heal(from, to string) error {
 	_, err := g.Apply(wan.Order{Do: "heal", From: from, To: to})
 	return err
 }

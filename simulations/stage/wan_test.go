@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// TestWeather: faults of the network come and go, each on the links that it means.
-func TestWeather(t *testing.T) {
+// TestNetworkFaults checks that network faults affect only the intended links and are reverted.
+func TestNetworkFaults(t *testing.T) {
 	if _, err := os.Stat("/dev/net/tun"); os.Geteuid() != 0 || err != nil {
 		t.Skip("needs root and /dev/net/tun")
 	}
@@ -39,10 +39,10 @@ func TestWeather(t *testing.T) {
 		t.Errorf("client link: %v", before)
 	}
 	for _, x := range []struct {
-		fault    simulations.Fault
-		from, to string
-		is       func(link.Shape) bool
-		spared   [2]string
+		fault          simulations.Fault
+		dialerFrom, to string
+		is             func(link.Shape) bool
+		spared         [2]string
 	}{
 		{simulations.Fault{Do: simulations.HideRegion, Region: "eu-west"}, home, "eu-west", func(s link.Shape) bool { return s.Cut }, [2]string{home, "us-east"}},
 		{simulations.Fault{Do: simulations.Partition, Director: "ns1", To: "us-east"}, "us-east", "ns1", func(s link.Shape) bool { return s.Cut }, [2]string{home, "ns1"}},
@@ -50,16 +50,16 @@ func TestWeather(t *testing.T) {
 			return s.Loss == link.Whole/10 && s.Delay == before.Delay+50*time.Millisecond
 		}, [2]string{home, "us-east"}},
 	} {
-		was, spared := shape(x.from, x.to), shape(x.spared[0], x.spared[1])
-		end, err := g.strike(&x.fault)
+		was, spared := shape(x.dialerFrom, x.to), shape(x.spared[0], x.spared[1])
+		end, err := g.inject(&x.fault)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s := shape(x.from, x.to); !x.is(s) || shape(x.spared[0], x.spared[1]) != spared {
+		if s := shape(x.dialerFrom, x.to); !x.is(s) || shape(x.spared[0], x.spared[1]) != spared {
 			t.Errorf("%s: %v, and %v", &x.fault, s, shape(x.spared[0], x.spared[1]))
 		}
-		if err := end(t.Context()); err != nil || shape(x.from, x.to) != was {
-			t.Errorf("%s has ended: %v, %v", &x.fault, shape(x.from, x.to), err)
+		if err := end(t.Context()); err != nil || shape(x.dialerFrom, x.to) != was {
+			t.Errorf("%s has ended: %v, %v", &x.fault, shape(x.dialerFrom, x.to), err)
 		}
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 )
 
-// destination is the index of the site that an IP packet is for; false for any other
-// place, and for what is no packet.
+// destination returns the index of the site that an IP packet is addressed to. It returns
+// false for other destinations and for malformed packets.
 func (w *WAN) destination(packet []byte) (int, bool) {
 	const head4, head6 = 20, 40
 	switch {
@@ -26,8 +26,8 @@ func (w *WAN) destination(packet []byte) (int, bool) {
 	return 0, false
 }
 
-// owner is the index of the site among whose further networks an address is. They are a
-// handful, if there are any.
+// owner returns the index of the site whose additional networks contain the address.
+// There are few, so a linear search suffices.
 func (w *WAN) owner(to netip.Addr) (int, bool) {
 	for _, i := range w.owners {
 		for _, n := range w.sites[i].Networks {
@@ -39,7 +39,7 @@ func (w *WAN) owner(to netip.Addr) (int, bool) {
 	return 0, false
 }
 
-// checkNetworks refuses networks that are not the world's, or of two sites.
+// checkNetworks rejects additional networks that are invalid, reserved or overlapping.
 func (o Options) checkNetworks() error {
 	var seen []netip.Prefix
 	for _, s := range o.Sites {

@@ -13,8 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// BenchmarkAdded sends a datagram each so often and reports by how much later than
-// configured they come. Sender, receiver and the WAN share this machine's cores.
+// BenchmarkAdded sends datagrams at a fixed rate and reports the latency beyond the
+// configured delay. Sender, receiver and WAN share the machine's cores.
 func BenchmarkAdded(b *testing.B) {
 	for _, perSecond := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprintf("%d-per-second", perSecond), func(b *testing.B) {
@@ -61,8 +61,8 @@ func BenchmarkAdded(b *testing.B) {
 	}
 }
 
-// BenchmarkDatagrams sends datagrams as fast as they arrive: so many are under way that
-// the receiver's buffer holds them all, so that none is lost.
+// BenchmarkDatagrams measures datagram throughput. The window fits the receiver's buffer,
+// so nothing is lost.
 func BenchmarkDatagrams(b *testing.B) {
 	for _, size := range []int{100, 1400} {
 		b.Run(fmt.Sprintf("%d-bytes", size), func(b *testing.B) {
@@ -95,7 +95,7 @@ func BenchmarkDatagrams(b *testing.B) {
 	}
 }
 
-// BenchmarkTCP copies bytes over one connection, both ways 1 ms long.
+// BenchmarkTCP measures the throughput of one connection with 1 ms of delay each way.
 func BenchmarkTCP(b *testing.B) {
 	w := open(b, link.Change{Delay: ptr(ms)})
 	var l net.Listener

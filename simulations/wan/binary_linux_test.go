@@ -21,7 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// TestBinary is what needs the command: it is built once for all.
+// TestBinary groups the tests that run the rhumb binary.
 func TestBinary(t *testing.T) {
 	needsRoot(t)
 	bin := regionstest.Binary(t)
@@ -31,7 +31,7 @@ func TestBinary(t *testing.T) {
 	t.Run("page", func(t *testing.T) { testPage(t, bin) })
 }
 
-// up starts rhumb wan up, and waits until it takes orders.
+// up starts "rhumb wan up" and waits for its control socket.
 func up(t *testing.T, bin, socket, file string) (*process.Process, State) {
 	t.Helper()
 	p := &process.Process{
@@ -50,8 +50,8 @@ func up(t *testing.T, bin, socket, file string) (*process.Process, State) {
 	return p, s
 }
 
-// testKill kills -9 a WAN: nothing is left of its sites, and the next one takes its
-// place, and leaves not even its socket.
+// testKill checks that a killed WAN leaves no namespace behind, and that its successor
+// replaces the socket and removes it on exit.
 func testKill(t *testing.T, bin string) {
 	dir := t.TempDir()
 	file, sock := filepath.Join(dir, "wan.yaml"), filepath.Join(dir, "sock")
@@ -94,7 +94,7 @@ func testKill(t *testing.T, bin string) {
 	}
 }
 
-// testPod runs a pod in one site and asks it from another, 100 ms away.
+// testPod runs a pod in one site and calls it from another, 100 ms away.
 func testPod(t *testing.T, bin string) {
 	w := open(t, link.Change{Delay: ptr(100 * ms)})
 	site, err := w.Site("b")
@@ -128,7 +128,7 @@ func testPod(t *testing.T, bin string) {
 		began := time.Now()
 		got, err := ask()
 		if err != nil {
-			return false // it starts yet
+			return false // still starting
 		}
 		if took := time.Since(began); took < 400*ms || !strings.Contains(got, "text_output") {
 			t.Errorf("after %v: %s; a connection and a request take two round trips of 200 ms", took, got)
@@ -140,7 +140,7 @@ func testPod(t *testing.T, bin string) {
 	}
 }
 
-// testPage pastes docs/wan.md into a bash and compares what it shows with what comes.
+// testPage runs the commands of docs/wan.md and compares their output with the page.
 func testPage(t *testing.T, bin string) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("the page needs curl")
@@ -160,13 +160,13 @@ func testPage(t *testing.T, bin string) {
 			wants[len(wants)-1] = text + "\n"
 		}
 	}
-	cmd := exec.Command("bash", "-c", script+"echo '@@ end'\n") // without a context: its whole group is killed below
+	cmd := exec.Command("bash", "-c", script+"echo '@@ end'\n") // no context: the process group is killed below
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(bin)+string(os.PathListSeparator)+os.Getenv("PATH"))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
-	cmd.WaitDelay = 5 * time.Second // what the page leaves holds the pipes
+	cmd.WaitDelay = 5 * time.Second // leftover processes keep the pipes open
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

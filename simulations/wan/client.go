@@ -13,23 +13,23 @@ import (
 	"time"
 )
 
-// Client gives orders to a WAN that another process runs.
+// Client controls a WAN in another process through its Unix socket.
 type Client struct {
 	Socket string
 }
 
-// Outcome is what an order has done.
+// Outcome lists the links that a command affected.
 type Outcome struct {
 	Links []LinkState `json:"links"`
 }
 
-// State asks how the WAN is.
+// State returns the WAN's current state.
 func (c Client) State(ctx context.Context) (State, error) {
 	var s State
 	return s, c.call(ctx, http.MethodGet, statePath, nil, &s)
 }
 
-// Site asks for one site.
+// Site returns the named site.
 func (c Client) Site(ctx context.Context, name string) (Site, error) {
 	s, err := c.State(ctx)
 	if err != nil {
@@ -45,7 +45,7 @@ func (c Client) Site(ctx context.Context, name string) (Site, error) {
 	return Site{}, fmt.Errorf("%w: unknown site %q: must be one of %s", ErrRefused, name, strings.Join(names, ", "))
 }
 
-// Do gives an order. The error is an [ErrRefused] if the WAN said no.
+// Do sends a command. The error wraps [ErrRefused] if the WAN rejects it.
 func (c Client) Do(ctx context.Context, o Order) (Outcome, error) {
 	body, err := json.Marshal(o)
 	if err != nil {
@@ -55,14 +55,15 @@ func (c Client) Do(ctx context.Context, o Order) (Outcome, error) {
 	return done, c.call(ctx, http.MethodPost, orderPath, body, &done)
 }
 
-// patience bounds a call: the WAN answers at once, unless it is stopped.
-const patience = 10 * time.Second
+// callTimeout bounds a call. The WAN responds immediately unless its process is stopped.
+const callTimeout = 10 * time.Second
 
-// maxAnswer bounds an answer: 254 sites have 64,262 links of about 300 bytes each.
-const maxAnswer = 64 << 20
+// maxResponse limits the response size: 254 sites have 64,262 links of about 300 bytes
+// each.
+const maxResponse = 64 << 20
 
 func (c Client) call(ctx context.Context, method, path string, body []byte, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, "http://localhost"+path, bytes.NewReader(body))
 	if err != nil {
@@ -78,23 +79,23 @@ func (c Client) call(ctx context.Context, method, path string, body []byte, into
 		return fmt.Errorf("cannot reach a WAN at %s; start one with rhumb wan up FILE, or pass its --socket: %w", c.Socket, err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
 		return err
 	}
 	if resp.StatusCode == http.StatusOK {
 		return json.Unmarshal(text, into)
 	}
-	var said struct {
+	var reply struct {
 		Error string `json:"error"`
 	}
-	if json.Unmarshal(text, &said) == nil && said.Error != "" {
-		return fmt.Errorf("%w: %s", ErrRefused, strings.TrimPrefix(said.Error, ErrRefused.Error()+": "))
+	if json.Unmarshal(text, &reply) == nil && reply.Error != "" {
+		return fmt.Errorf("%w: %s", ErrRefused, strings.TrimPrefix(reply.Error, ErrRefused.Error()+": "))
 	}
 	return fmt.Errorf("WAN control API returned %s: %s", resp.Status, text)
 }
 
-// String lists the sites, then the links, and says how punctual they are.
+// String formats the sites, the links and the delivery timing statistics.
 func (s State) String() string {
 	return table(func(out io.Writer) {
 		_, _ = fmt.Fprintln(out, "SITE\tIPV4\tIPV6\tNAMESPACE")
@@ -104,7 +105,7 @@ func (s State) String() string {
 	}) + "\n\n" + Outcome{s.Links}.String() + "\n\n" + s.Clock.String()
 }
 
-// String lists links with their shapes, and what became of their packets.
+// String formats the links with their packet counters and settings.
 func (o Outcome) String() string {
 	return table(func(out io.Writer) {
 		_, _ = fmt.Fprintln(out, "FROM\tTO\tPACKETS\tLOST\tFULL\tCUT\tSHAPE")
@@ -115,7 +116,7 @@ func (o Outcome) String() string {
 	})
 }
 
-// table lines up what write prints with tabs.
+// table aligns the tab-separated output of write.
 func table(write func(io.Writer)) string {
 	var b strings.Builder
 	out := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)

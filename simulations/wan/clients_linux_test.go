@@ -22,7 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// The configurations of a fleet in sites: what is common, an agent's and a director's.
+// Configuration templates: the shared part, the agent and the director.
 const (
 	memberText = `
 log: {level: info}
@@ -49,14 +49,15 @@ director:
 `
 )
 
-// fleet is a director and agents, each with a pod, as processes in sites of their names.
+// fleet is a director and several agents with one pod each. Every member runs in the site
+// of the same name.
 type fleet struct {
 	t        *testing.T
 	w        *WAN
 	bin, dir string
 }
 
-// start starts a daemon in a site, which ends with the test.
+// start runs a daemon in a site until the test ends.
 func (f fleet) start(site, name string, args ...string) {
 	f.t.Helper()
 	cmd := f.w.Command(site, f.bin, args...)
@@ -71,7 +72,7 @@ func (f fleet) start(site, name string, args ...string) {
 	})
 }
 
-// director and region each make a member's keys, and start it.
+// director and region each generate a member's keys and start it.
 func (f fleet) director(name string) {
 	f.run("keygen", "director", name)
 	f.start(name, name, "director", "-c", f.write(name, directorText))
@@ -84,7 +85,7 @@ func (f fleet) region(name, place, seed string) {
 	f.start(name, name, "agent", "-c", f.write(name, agentText, "PLACE", place, "SEEDS", fmt.Sprintf("%q", f.at(seed).String()+":7946")))
 }
 
-// run runs a command of the binary in the fleet's folder.
+// run runs a rhumb command in the fleet's directory.
 func (f fleet) run(args ...string) {
 	f.t.Helper()
 	if err := process.Run(f.t.Context(), f.dir, f.bin, args...); err != nil {
@@ -92,7 +93,7 @@ func (f fleet) run(args ...string) {
 	}
 }
 
-// write writes a member's configuration: the text with words replaced.
+// write renders a member's configuration.
 func (f fleet) write(name, text string, words ...string) (file string) {
 	f.t.Helper()
 	file = filepath.Join(f.dir, name+".yaml")
@@ -103,7 +104,7 @@ func (f fleet) write(name, text string, words ...string) (file string) {
 	return file
 }
 
-// at is a site's first address.
+// at returns a site's first address.
 func (f fleet) at(site string) netip.Addr {
 	s, err := f.w.Site(site)
 	if err != nil {
@@ -112,17 +113,17 @@ func (f fleet) at(site string) netip.Addr {
 	return s.Addr4()
 }
 
-// people are the clients of one network: each second they send a request to the region that the name
-// server has named to them, which they ask every five.
-type people struct {
+// clientGroup models the clients of one network. They send a request every second and repeat
+// the DNS lookup every five.
+type clientGroup struct {
 	w    *WAN
 	site string
 	at   netip.Addr
 	ns   netip.Addr
-	also netip.Addr // where they send another one, whatever is answered, if that is valid
+	also netip.Addr // if valid, also gets a request regardless of DNS
 
 	mu      sync.Mutex
-	answers []answer // each that is another one than that before
+	answers []answer // each change of the DNS answer
 }
 
 type answer struct {
@@ -130,8 +131,8 @@ type answer struct {
 	region netip.Addr
 }
 
-// dial connects from their own address.
-func (p *people) dial(ctx context.Context, network, address string) (c net.Conn, err error) {
+// dial connects from the clients' own address.
+func (p *clientGroup) dial(ctx context.Context, network, address string) (c net.Conn, err error) {
 	from := net.Addr(&net.TCPAddr{IP: p.at.AsSlice()})
 	if network == "udp" {
 		from = &net.UDPAddr{IP: p.at.AsSlice()}
@@ -143,15 +144,15 @@ func (p *people) dial(ctx context.Context, network, address string) (c net.Conn,
 	return c, err
 }
 
-// live goes on until ctx ends.
-func (p *people) live(ctx context.Context) {
+// run sends requests until ctx is canceled.
+func (p *clientGroup) run(ctx context.Context) {
 	way := &http.Transport{DialContext: p.dial}
 	defer way.CloseIdleConnections()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for n := 0; ; n++ {
 		if n%5 == 0 {
-			p.ask(ctx)
+			p.resolve(ctx)
 		}
 		for _, to := range []netip.Addr{p.last().region, p.also} {
 			if to.IsValid() {
@@ -166,8 +167,8 @@ func (p *people) live(ctx context.Context) {
 	}
 }
 
-// ask asks the name server as a resolver does that says for whom it asks. A question that is lost is asked again later.
-func (p *people) ask(ctx context.Context) {
+// resolve queries the director with EDNS Client Subnet. A lost query is repeated later.
+func (p *clientGroup) resolve(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	r, err := dnstest.Ask(ctx, dnstest.Query{Server: netip.AddrPortFrom(p.ns, 53), Name: "llama.inference.test", Subnet: regions.Unit(p.at), Dial: p.dial})
@@ -179,7 +180,7 @@ func (p *people) ask(ctx context.Context) {
 	p.answers = append(p.answers, answer{time.Now(), r.Addrs[0]})
 }
 
-func (p *people) last() answer {
+func (p *clientGroup) last() answer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.answers) == 0 {
@@ -188,8 +189,9 @@ func (p *people) last() answer {
 	return p.answers[len(p.answers)-1]
 }
 
-// send sends a request. What becomes of it is the agents' business: they count it.
-func (p *people) send(ctx context.Context, way http.RoundTripper, to netip.Addr) {
+// send sends a request and ignores the outcome. It only needs to appear in the agent's
+// statistics.
+func (p *clientGroup) send(ctx context.Context, way http.RoundTripper, to netip.Addr) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+to.String()+":8080/v2/models/llama/generate",
 		strings.NewReader(`{"text_input": "hello", "parameters": {"max_tokens": 1}}`))
 	if err != nil {
@@ -201,8 +203,8 @@ func (p *people) send(ctx context.Context, way http.RoundTripper, to netip.Addr)
 	}
 }
 
-// newFleet is a fleet of four regions, in a world where some clients are elsewhere than the built-in
-// database has them, or nearer to a region than their distance says.
+// newFleet starts four regions on a WAN where some clients are mislocated by the built-in
+// database, or have RTTs that distance does not predict.
 func newFleet(t *testing.T, bin string) fleet {
 	o := DefaultOptions()
 	for _, s := range []struct {
@@ -215,11 +217,11 @@ func newFleet(t *testing.T, bin string) fleet {
 		{"singapore", 1, 104, nil},
 		{"oregon", 46, -120, nil},
 		{"virginia", 39, -77, nil},
-		{"seattle", 47, -122, world("73.1.1.0/24")},
-		{"boston", 42, -71, world("73.1.2.0/24")},
-		{"office", 46, -120, world("133.243.7.0/24")},
-		{"japan", 36, 140, world("133.243.8.0/24")},
-		{"taiwan", 24, 121, world("1.160.0.0/16")},
+		{"seattle", 47, -122, prefixes("73.1.1.0/24")},
+		{"boston", 42, -71, prefixes("73.1.2.0/24")},
+		{"office", 46, -120, prefixes("133.243.7.0/24")},
+		{"japan", 36, 140, prefixes("133.243.8.0/24")},
+		{"taiwan", 24, 121, prefixes("1.160.0.0/16")},
 	} {
 		o.Sites = append(o.Sites, Place{Name: s.name, At: &regions.Location{Lat: s.lat * 1e6, Lon: s.lon * 1e6}, Networks: s.networks})
 	}
@@ -253,35 +255,36 @@ func newFleet(t *testing.T, bin string) fleet {
 	return f
 }
 
-// people are those of a site's network.
-func (f fleet) people(site, at string) *people {
-	return &people{w: f.w, site: site, at: netip.MustParseAddr(at), ns: f.at("ns1")}
+// startClients starts the clients of a site's network.
+func (f fleet) startClients(site, at string) *clientGroup {
+	return &clientGroup{w: f.w, site: site, at: netip.MustParseAddr(at), ns: f.at("ns1")}
 }
 
-// testClients: an office has a network of Japan's in Oregon, and half of its requests come to the region there.
-// Within a minute of the tenth all do, and nobody else's. Taiwan is nearer to Tokyo by the map and to
-// Singapore by cable: its few scouts find out, and the others follow. Of two networks of the United States the one
-// that is far from Virginia finds Oregon.
+// testClients checks three geolocation corrections. An office in Oregon uses a Japanese
+// prefix and sends half its requests to Oregon; within a minute of the tenth, it alone
+// must be routed there. Taiwan is nearer to Tokyo on the map but to Singapore by cable;
+// exploration traffic must discover this and the rest follow. Of two US networks, only
+// the one far from Virginia must move to Oregon.
 func testClients(t *testing.T, bin string) {
 	f := newFleet(t, bin)
-	office, japan, taiwan := f.people("office", "133.243.7.9"), f.people("japan", "133.243.8.9"), []*people(nil)
-	seattle, boston := f.people("seattle", "73.1.1.9"), f.people("boston", "73.1.2.9")
+	office, japan, taiwan := f.startClients("office", "133.243.7.9"), f.startClients("japan", "133.243.8.9"), []*clientGroup(nil)
+	seattle, boston := f.startClients("seattle", "73.1.1.9"), f.startClients("boston", "73.1.2.9")
 	office.also = f.at("oregon")
 	for i := range 256 {
-		taiwan = append(taiwan, f.people("taiwan", fmt.Sprintf("1.160.%d.9", i)))
+		taiwan = append(taiwan, f.startClients("taiwan", fmt.Sprintf("1.160.%d.9", i)))
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	var living sync.WaitGroup
 	defer living.Wait()
 	defer stop()
 	began := time.Now()
-	for _, p := range append([]*people{office, japan, seattle, boston}, taiwan...) {
-		living.Go(func() { p.live(ctx) })
+	for _, p := range append([]*clientGroup{office, japan, seattle, boston}, taiwan...) {
+		living.Go(func() { p.run(ctx) })
 	}
 	regionstest.Eventually(t, 10*time.Second+time.Minute, func() bool { return office.last().region == f.at("oregon") }, "the office is sent to Oregon")
 	t.Logf("the office is sent to Oregon after %v", office.last().since.Sub(began))
 	regionstest.Eventually(t, 5*time.Minute, func() bool {
-		return !slices.ContainsFunc(taiwan, func(p *people) bool { return p.last().region != f.at("singapore") })
+		return !slices.ContainsFunc(taiwan, func(p *clientGroup) bool { return p.last().region != f.at("singapore") })
 	}, "Taiwan is sent to Singapore")
 	regionstest.Eventually(t, time.Minute, func() bool { return seattle.last().region == f.at("oregon") }, "Seattle is sent to Oregon")
 	stop()

@@ -9,24 +9,24 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// Order changes links of a running WAN, for the packets to come; what is under way
-// arrives.
+// Order is a command that changes links of a running WAN. Packets in flight are
+// unaffected.
 type Order struct {
-	// Do is shape (make the Change), cut, or heal (be again as when opened).
+	// Do is "shape" (apply Change), "cut" or "heal" (restore the initial settings).
 	Do string `json:"do"`
-	// From and To are sites, or empty for all. Both directions between them change,
-	// unless OneWay: then only from From to To.
+	// From and To name sites; empty matches all. Both directions change unless OneWay is
+	// set.
 	From   string `json:"from,omitempty"`
 	To     string `json:"to,omitempty"`
 	OneWay bool   `json:"one_way,omitempty"`
-	// Change is what becomes different; durations are in nanoseconds.
+	// Change holds the settings to modify. In JSON, durations are in nanoseconds.
 	Change link.Change `json:"change,omitzero"`
 }
 
-// ErrRefused is the error for an order that can't be carried out.
+// ErrRefused indicates an invalid command.
 var ErrRefused = errors.New("refused")
 
-// LinkState is one direction between two sites.
+// LinkState holds the settings and counters of one direction between two sites.
 type LinkState struct {
 	From   string      `json:"from"`
 	To     string      `json:"to"`
@@ -34,8 +34,8 @@ type LinkState struct {
 	Counts link.Counts `json:"counts"`
 }
 
-// Apply carries out an order, wholly or, with an [ErrRefused], not at all. It returns the
-// links that the order meant.
+// Apply executes a command atomically and returns the links it matched. On failure
+// nothing changes and the error wraps [ErrRefused].
 func (w *WAN) Apply(o Order) ([]LinkState, error) {
 	for _, name := range [...]string{o.From, o.To} {
 		if _, known := w.index[name]; !known && name != "" {
@@ -60,7 +60,7 @@ func (w *WAN) Apply(o Order) ([]LinkState, error) {
 	for i, j := range w.pairs(o) {
 		s := change.Of(w.links[i][j].Shape())
 		if o.Do == "heal" {
-			s = w.asOpened[i][j]
+			s = w.initial[i][j]
 		}
 		if err := s.Check(); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrRefused, err)
@@ -79,15 +79,15 @@ func (w *WAN) Apply(o Order) ([]LinkState, error) {
 	return changed, nil
 }
 
-// pairs are the links that an order means.
+// pairs iterates over the site index pairs that a command matches.
 func (w *WAN) pairs(o Order) func(yield func(i, j int) bool) {
-	means := func(from, to int) bool {
+	matches := func(from, to int) bool {
 		return (o.From == "" || w.sites[from].Name == o.From) && (o.To == "" || w.sites[to].Name == o.To)
 	}
 	return func(yield func(i, j int) bool) {
 		for i := range w.sites {
 			for j := range w.sites {
-				if i != j && (means(i, j) || !o.OneWay && means(j, i)) && !yield(i, j) {
+				if i != j && (matches(i, j) || !o.OneWay && matches(j, i)) && !yield(i, j) {
 					return
 				}
 			}
@@ -95,7 +95,7 @@ func (w *WAN) pairs(o Order) func(yield func(i, j int) bool) {
 	}
 }
 
-// Links are all links as they are now.
+// Links returns the current state of all links.
 func (w *WAN) Links() []LinkState {
 	w.mu.Lock()
 	defer w.mu.Unlock()

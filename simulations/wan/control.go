@@ -16,10 +16,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
-// DefaultSocket is where a WAN takes orders.
+// DefaultSocket is the default path of the control socket.
 const DefaultSocket = "/run/rhumb-wan.sock"
 
-// State is a running WAN.
+// State is a snapshot of a running WAN.
 type State struct {
 	PID   int         `json:"pid"`
 	Sites []Site      `json:"sites"`
@@ -27,7 +27,7 @@ type State struct {
 	Clock Punctuality `json:"clock"`
 }
 
-// State is the WAN as it is now.
+// State returns a snapshot of the WAN.
 func (w *WAN) State() State {
 	s := State{PID: os.Getpid(), Sites: w.Sites(), Links: w.Links()}
 	w.mu.Lock()
@@ -36,14 +36,14 @@ func (w *WAN) State() State {
 	return s
 }
 
-// Up opens a WAN, tells ready of it, and runs it, with orders taken at a socket, until ctx
-// is done.
+// Up opens a WAN and calls ready, then forwards packets and serves the control socket
+// until ctx is canceled.
 func Up(ctx context.Context, o Options, socket string, ready func(State) error) error {
 	l, err := Listen(ctx, socket)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = l.Close() }() // Serve has closed it, unless it never began
+	defer func() { _ = l.Close() }() // in case Serve is never reached
 	w, err := Open(ctx, o)
 	if err != nil {
 		return err
@@ -57,8 +57,8 @@ func Up(ctx context.Context, o Options, socket string, ready func(State) error) 
 	return errors.Join(g.Wait(), w.Close())
 }
 
-// Listen listens at a socket that is this user's only. What a dead WAN left there is
-// removed; a living one is an error.
+// Listen opens a Unix socket that only the current user can access. It replaces a stale
+// socket, and fails if another WAN is listening there.
 func Listen(ctx context.Context, socket string) (net.Listener, error) {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "unix", socket)
@@ -81,13 +81,13 @@ func Listen(ctx context.Context, socket string) (net.Listener, error) {
 	return l, nil
 }
 
-// The calls of the socket, HTTP with JSON.
+// Routes of the control API, which is JSON over HTTP.
 const (
 	statePath = "/api/v1/wan"
 	orderPath = "/api/v1/orders"
 )
 
-// Serve takes orders at a socket until ctx is done.
+// Serve serves the control API on l until ctx is canceled.
 func (w *WAN) Serve(ctx context.Context, l net.Listener) error {
 	m := admin.NewMux(prometheus.NewRegistry(), func() error { return nil }, slog.New(slog.DiscardHandler))
 	m.Handle("GET "+statePath, func(*http.Request) (any, error) { return w.State(), nil })

@@ -13,28 +13,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Do runs f on a thread that is in a site's namespace. Sockets that it makes itself
-// belong to the site for good, and processes that it starts are in it; goroutines that
-// it starts are not there.
+// Do runs f on a thread in a site's namespace. Sockets and processes that f creates stay
+// in that namespace. Goroutines that f starts run outside it.
 func (w *WAN) Do(site string, f func() error) error {
 	i, known := w.index[site]
-	if !known || i >= len(w.fabric.spaces) {
+	if !known || i >= len(w.fabric.namespaces) {
 		_, err := w.Site(site)
 		if err == nil {
 			err = fmt.Errorf("wan: site %s: %w", site, os.ErrClosed)
 		}
 		return err
 	}
-	return elsewhere(func() error {
-		if err := unix.Setns(int(w.fabric.spaces[i].Fd()), unix.CLONE_NEWNET); err != nil {
+	return inNamespace(func() error {
+		if err := unix.Setns(int(w.fabric.namespaces[i].Fd()), unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("wan: enter site %s: %w", site, err)
 		}
 		return nil
 	}, f)
 }
 
-// Dial connects from a site. The address is an IP and a port: names would be asked of
-// this machine's resolver, from outside.
+// Dial connects from a site. The address must be a literal IP and port, because a name
+// would be resolved outside the namespace.
 func (w *WAN) Dial(ctx context.Context, site, network, address string) (c net.Conn, err error) {
 	if _, err := netip.ParseAddrPort(address); err != nil {
 		return nil, fmt.Errorf("wan: dial from %s: %w", site, err)
@@ -47,11 +46,11 @@ func (w *WAN) Dial(ctx context.Context, site, network, address string) (c net.Co
 	return c, err
 }
 
-// Command is a command that runs in a site, by nsenter(1), which becomes it: its process
-// is the command's, and signals reach it. It is killed when this process ends.
+// Command returns a command that runs in a site. nsenter(1) execs the program, so signals
+// reach it directly. It is killed when this process exits.
 func (w *WAN) Command(site, name string, args ...string) *exec.Cmd {
 	s, err := w.Site(site)
-	//nolint:noctx // its life is the caller's business, as that of exec.Command is
+	//nolint:noctx // as with exec.Command, the caller manages the process's lifetime
 	cmd := exec.Command("nsenter", append([]string{"--net=" + s.Namespace, "--", name}, args...)...)
 	if err != nil {
 		cmd.Err = err
@@ -60,8 +59,9 @@ func (w *WAN) Command(site, name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// Enter becomes a command in a site of another process's WAN. A valid resolver is the one
-// name server in what the command sees as /etc/resolv.conf. It returns only errors.
+// Enter replaces the current process with command, inside a site of another process's
+// WAN. If resolver is valid, it becomes the only name server in the command's
+// /etc/resolv.conf. Enter returns only on error.
 func Enter(s Site, resolver netip.Addr, command []string) error {
 	path, err := exec.LookPath(command[0])
 	if err != nil {
@@ -71,24 +71,24 @@ func Enter(s Site, resolver netip.Addr, command []string) error {
 	if err != nil {
 		return fmt.Errorf("enter site %s: %w", s.Name, err)
 	}
-	runtime.LockOSThread() // for good: the thread becomes the command, or the program ends
+	runtime.LockOSThread() // never unlocked: the thread execs, or the program exits
 	if err := unix.Setns(int(space.Fd()), unix.CLONE_NEWNET); err != nil {
 		return remedy("enter site "+s.Name, err)
 	}
 	if resolver.IsValid() {
-		if err := resolveBy(resolver); err != nil {
+		if err := mountResolvConf(resolver); err != nil {
 			return err
 		}
 	}
 	return fmt.Errorf("%s: %w", path, unix.Exec(path, command, os.Environ()))
 }
 
-// resolveBy gives the thread an /etc/resolv.conf of its own.
-func resolveBy(resolver netip.Addr) error {
+// mountResolvConf gives the current thread a private /etc/resolv.conf.
+func mountResolvConf(resolver netip.Addr) error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return remedy("create mount namespace", err)
 	}
-	// Else the mount would be seen by everybody.
+	// Keep the bind mount from propagating to the host.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
 	}
@@ -96,7 +96,7 @@ func resolveBy(resolver netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(own.Name()) }() // the mount keeps it
+	defer func() { _ = os.Remove(own.Name()) }() // the bind mount keeps the file alive
 	if _, err := fmt.Fprintf(own, "nameserver %s\n", resolver); err != nil {
 		return err
 	}

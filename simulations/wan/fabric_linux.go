@@ -14,14 +14,15 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// fabric is what a WAN has of the kernel.
+// fabric holds a WAN's kernel resources.
 type fabric struct {
-	spaces []*os.File // the sites' namespaces
-	tuns   []*os.File // their devices
-	clock  *os.File   // a timerfd that wakes who delivers
+	namespaces []*os.File // the sites' namespaces
+	tuns       []*os.File // one TUN device per site
+	clock      *os.File   // a timerfd that wakes the delivery loop
 }
 
-// Open makes the sites. Packets move while [WAN.Run] runs; [WAN.Close] ends the sites.
+// Open creates the sites. Call [WAN.Run] to forward packets and [WAN.Close] to remove the
+// sites.
 func Open(ctx context.Context, o Options) (*WAN, error) {
 	w, err := newWAN(o)
 	if err != nil {
@@ -33,24 +34,24 @@ func Open(ctx context.Context, o Options) (*WAN, error) {
 	}
 	w.fabric.clock = os.NewFile(uintptr(clock), "timer")
 	for i := range w.sites {
-		if err := w.found(ctx, i); err != nil {
+		if err := w.createSite(ctx, i); err != nil {
 			return nil, errors.Join(fmt.Errorf("wan: site %s: %w", w.sites[i].Name, err), w.Close())
 		}
 	}
 	return w, nil
 }
 
-// found makes a site's namespace and its device.
-func (w *WAN) found(ctx context.Context, i int) error {
+// createSite creates a site's namespace and TUN device.
+func (w *WAN) createSite(ctx context.Context, i int) error {
 	var tun *os.File
-	space, err := newSpace(func() (err error) {
+	space, err := newNamespace(func() (err error) {
 		if tun, err = openTUN(); err == nil {
-			err = furnish(ctx, w.sites, i)
+			err = configureNetwork(ctx, w.sites, i)
 		}
 		return err
 	})
 	if space != nil {
-		w.fabric.spaces = append(w.fabric.spaces, space)
+		w.fabric.namespaces = append(w.fabric.namespaces, space)
 		w.sites[i].Namespace = fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), space.Fd())
 	}
 	if tun != nil {
@@ -59,19 +60,19 @@ func (w *WAN) found(ctx context.Context, i int) error {
 	return err
 }
 
-// Close ends the sites: it is for after Run. A process that is still in a site lives on,
-// in a namespace without network that ends with it.
+// Close removes the sites. Call it after Run has returned. A process still in a site
+// keeps running without a network, and the namespace disappears when it exits.
 func (w *WAN) Close() error {
 	var errs []error
-	for _, f := range slices.Concat(w.fabric.tuns, w.fabric.spaces, []*os.File{w.fabric.clock}) {
+	for _, f := range slices.Concat(w.fabric.tuns, w.fabric.namespaces, []*os.File{w.fabric.clock}) {
 		errs = append(errs, f.Close())
 	}
 	w.fabric = fabric{clock: w.fabric.clock}
 	return errors.Join(errs...)
 }
 
-// Run moves packets until ctx is done. What is under way then arrives only if Run is
-// called again.
+// Run forwards packets until ctx is canceled. Packets still in flight are delivered only
+// if Run is called again.
 func (w *WAN) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	files := append(slices.Clone(w.fabric.tuns), w.fabric.clock)
@@ -93,7 +94,7 @@ func (w *WAN) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// unlessDone is the error by which something ended, nil if it had to.
+// unlessDone returns err, or nil if err is the read deadline that cancellation triggers.
 func unlessDone(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, os.ErrDeadlineExceeded) {
 		return nil
@@ -101,10 +102,10 @@ func unlessDone(ctx context.Context, err error) error {
 	return err
 }
 
-// mtu of all sites' devices: Ethernet's, as almost all of the internet's.
+// mtu is the MTU of every TUN device. It matches Ethernet and most Internet paths.
 const mtu = 1500
 
-// read takes what a site sends.
+// read queues the packets that a site sends.
 func (w *WAN) read(site int) error {
 	buffer := make([]byte, mtu)
 	for {
@@ -113,9 +114,9 @@ func (w *WAN) read(site int) error {
 			return fmt.Errorf("wan: site %s: %w", w.sites[site].Name, err)
 		}
 		w.mu.Lock()
-		now := w.sinceBegan()
-		if w.takeLocked(site, buffer[:n], now) {
-			err = w.fabric.arm(w.until - now)
+		now := w.elapsed()
+		if w.enqueueLocked(site, buffer[:n], now) {
+			err = w.fabric.arm(w.wakeAt - now)
 		}
 		w.mu.Unlock()
 		if err != nil {
@@ -124,31 +125,31 @@ func (w *WAN) read(site int) error {
 	}
 }
 
-// batch is how many packets are delivered between two looks at the clock: at 4 µs each an
-// eighth of a millisecond, so that no later one waits long for its turn.
+// batch is the number of packets delivered between clock reads. At 4 µs each, a batch
+// delays later packets by at most 0.13 ms.
 const batch = 32
 
-// deliver hands packets to sites when they arrive. It sleeps on a timer of the kernel's
-// that is a file to Go's poller: Go's own timers wake up to a millisecond late there, and
-// a thread that sleeps in the kernel keeps a share of the scheduler from the others.
+// deliver writes packets to their destination sites when they are due. It waits on a
+// timerfd through the runtime's poller: Go timers can fire up to 1 ms late, and sleeping
+// in a system call would hold a scheduler slot that other goroutines need.
 func (w *WAN) deliver() error {
 	due := make([]link.Parcel, 0, batch)
 	var rung [8]byte
 	for {
 		w.mu.Lock()
 		w.flight.Reuse(due)
-		now := w.sinceBegan()
+		now := w.elapsed()
 		due = w.dueLocked(now, due[:0])
 		var err error
-		if w.until != awake {
-			err = w.fabric.arm(w.until - now)
+		if w.wakeAt != awake {
+			err = w.fabric.arm(w.wakeAt - now)
 		}
 		w.mu.Unlock()
 		if err != nil {
 			return err
 		}
 		for _, p := range due {
-			// A site refuses packets while somebody has set its device down.
+			// The write fails while the site's device is down, which drops the packet.
 			_, _ = w.fabric.tuns[p.To].Write(p.Packet)
 		}
 		if len(due) == 0 {
@@ -159,8 +160,8 @@ func (w *WAN) deliver() error {
 	}
 }
 
-// arm lets the timer ring after a time. Whoever calls it holds the WAN's lock, so that
-// the timer is set as the last of them wants it.
+// arm sets the delivery timer. The caller must hold WAN.mu, so that the most recent
+// deadline wins.
 func (f *fabric) arm(after time.Duration) error {
 	raw, err := f.clock.SyscallConn()
 	if err != nil {

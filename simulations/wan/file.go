@@ -13,10 +13,10 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// File is a WAN as people write it; see docs/wan.md.
+// File is the configuration file of a WAN; see docs/wan.md.
 type File struct {
 	Seed int `mapstructure:"seed"`
-	// Matrix is a path, from the file's folder on.
+	// Matrix is the path of an RTT matrix, relative to the file's directory.
 	Matrix string      `mapstructure:"matrix"`
 	Sites  []FileSite  `mapstructure:"sites"`
 	All    link.Change `mapstructure:"all"`
@@ -26,9 +26,9 @@ type File struct {
 // FileSite is a site of a [File].
 type FileSite struct {
 	Name string `mapstructure:"name"`
-	// At is "latitude,longitude" in degrees, or the place's name in the matrix.
+	// At is "latitude,longitude" in degrees, or a location name from the matrix.
 	At string `mapstructure:"at"`
-	// Networks are more of the site's own, like 133.242.0.0/16.
+	// Networks lists additional prefixes routed to the site, such as 133.242.0.0/16.
 	Networks []string `mapstructure:"networks"`
 }
 
@@ -40,10 +40,11 @@ type FileLink struct {
 	Shape  link.Change `mapstructure:"shape"`
 }
 
-// Fail is told of each mistake in a file: where, what, and what to do.
+// Fail receives each validation error: the key path, the problem and the remedy.
 type Fail func(path, what, remedy string)
 
-// Options are what the file says. It stands in dir.
+// Options converts the file to [Options], reporting errors to fail. Relative paths are
+// resolved against dir.
 func (f File) Options(dir string, fail Fail) Options {
 	o := DefaultOptions()
 	if f.Seed < 0 {
@@ -81,7 +82,7 @@ func (f File) matrix(dir string) (Matrix, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = in.Close() }() // it was only read
+	defer func() { _ = in.Close() }() // read-only
 	return ReadMatrix(in)
 }
 
@@ -109,10 +110,10 @@ func (s FileSite) place(fail Fail) Place {
 	return p
 }
 
-// microdegrees reads degrees of at most so many either way.
-func microdegrees(text string, most float64) (int32, bool) {
+// microdegrees parses an angle in degrees whose magnitude must not exceed limit.
+func microdegrees(text string, limit float64) (int32, bool) {
 	f, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
-	if err != nil || !(math.Abs(f) <= most) {
+	if err != nil || !(math.Abs(f) <= limit) {
 		return 0, false
 	}
 	return int32(math.Round(f * 1e6)), true

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FuzzReadMatrix holds every matrix that is read to what a delay can be.
+// FuzzReadMatrix checks that every accepted RTT is within range.
 func FuzzReadMatrix(f *testing.F) {
 	for _, text := range []string{"from,to,rtt_ms\na,b,80.5\n", "from,to,rtt_ms\na,b,-0\n", "from,to,rtt_ms\n\"a\n", "", "from,to,rtt_ms\na,b,1e5\n"} {
 		f.Add([]byte(text))
@@ -24,7 +24,8 @@ func FuzzReadMatrix(f *testing.F) {
 	})
 }
 
-// FuzzDestination holds what is found in any bytes to what an address says.
+// FuzzDestination checks that a packet is routed only to the site that owns its
+// destination.
 func FuzzDestination(f *testing.F) {
 	for _, a := range []string{"198.18.1.1", "198.18.0.0", "2001:2:0:fe::1", "ff02::1"} {
 		f.Add(packetTo(netip.MustParseAddr(a)))

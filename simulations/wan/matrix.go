@@ -12,11 +12,11 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// Matrix is measured round trips by the names of two places. One that has only the way
-// back serves for both.
+// Matrix holds measured RTTs by pair of location names. An entry also serves for the
+// reverse direction if that has none.
 type Matrix map[[2]string]time.Duration
 
-// RTT is the round trip between two places; false if none is known.
+// RTT returns the round-trip time between two locations, and whether it is known.
 func (m Matrix) RTT(from, to string) (time.Duration, bool) {
 	if rtt, ok := m[[2]string{from, to}]; ok {
 		return rtt, true
@@ -25,18 +25,17 @@ func (m Matrix) RTT(from, to string) (time.Duration, bool) {
 	return rtt, ok
 }
 
-// matrixHead is the first line of a matrix.
-var matrixHead = []string{"from", "to", "rtt_ms"}
+var matrixHeader = []string{"from", "to", "rtt_ms"}
 
-// ReadMatrix reads a CSV of from, to and rtt_ms, with these names in its first line.
+// ReadMatrix parses a CSV file with the header from,to,rtt_ms.
 func ReadMatrix(in io.Reader) (Matrix, error) {
 	r := csv.NewReader(in)
-	r.FieldsPerRecord, r.TrimLeadingSpace = len(matrixHead), true
+	r.FieldsPerRecord, r.TrimLeadingSpace = len(matrixHeader), true
 	head, err := r.Read()
 	if err != nil {
 		return nil, fmt.Errorf("matrix: %w; expected CSV with the columns from,to,rtt_ms", err)
 	}
-	if !slices.Equal(head, matrixHead) {
+	if !slices.Equal(head, matrixHeader) {
 		return nil, fmt.Errorf("matrix: line 1 is %q: header must be from,to,rtt_ms", head)
 	}
 	m := Matrix{}
@@ -49,10 +48,10 @@ func ReadMatrix(in io.Reader) (Matrix, error) {
 			return nil, fmt.Errorf("matrix: %w", err)
 		}
 		line, _ := r.FieldPos(0)
-		most := float64(2 * link.MaxDelay / time.Millisecond)
+		limit := float64(2 * link.MaxDelay / time.Millisecond)
 		ms, err := strconv.ParseFloat(row[2], 64)
-		if err != nil || !(ms >= 0 && ms <= most) {
-			return nil, fmt.Errorf("matrix: line %d: rtt_ms %q must be a number from 0 to %g", line, row[2], most)
+		if err != nil || !(ms >= 0 && ms <= limit) {
+			return nil, fmt.Errorf("matrix: line %d: rtt_ms %q must be a number from 0 to %g", line, row[2], limit)
 		}
 		pair := [2]string{row[0], row[1]}
 		if _, twice := m[pair]; twice {

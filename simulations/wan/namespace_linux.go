@@ -12,17 +12,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// threadSpace is the network namespace of the thread that opens it.
-const threadSpace = "/proc/thread-self/ns/net"
+// threadNamespace is the network namespace of the thread that opens it.
+const threadNamespace = "/proc/thread-self/ns/net"
 
-// elsewhere runs f on a thread that enter moves to another namespace, and back after.
-// New threads and goroutines that f starts are not there.
-func elsewhere(enter, f func() error) error {
+// inNamespace runs f on a locked thread that enter has moved to another namespace, then
+// moves the thread back. Goroutines that f starts run outside the namespace.
+func inNamespace(enter, f func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		err := errors.New("function called runtime.Goexit") // as t.Fatal does
 		runtime.LockOSThread()
-		home, failed := os.Open(threadSpace)
+		home, failed := os.Open(threadNamespace)
 		if failed != nil {
 			runtime.UnlockOSThread()
 			done <- failed
@@ -37,7 +37,7 @@ func elsewhere(enter, f func() error) error {
 			if back := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); back != nil {
 				err = errors.Join(err, fmt.Errorf("restore network namespace: %w", back))
 			} else {
-				runtime.UnlockOSThread() // else the thread ends with this goroutine
+				runtime.UnlockOSThread() // on failure it stays locked, so the runtime discards the thread
 			}
 			done <- errors.Join(err, home.Close())
 		}()
@@ -46,15 +46,15 @@ func elsewhere(enter, f func() error) error {
 	return <-done
 }
 
-// newSpace makes a namespace, and runs f in it.
-func newSpace(f func() error) (space *os.File, err error) {
-	err = elsewhere(func() error {
+// newNamespace creates a network namespace and runs f in it.
+func newNamespace(f func() error) (space *os.File, err error) {
+	err = inNamespace(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return remedy("create network namespace", err)
 		}
 		return nil
 	}, func() (err error) {
-		if space, err = os.Open(threadSpace); err == nil {
+		if space, err = os.Open(threadNamespace); err == nil {
 			err = f()
 		}
 		return err
@@ -62,7 +62,8 @@ func newSpace(f func() error) (space *os.File, err error) {
 	return space, err
 }
 
-// remedy says what to do about the errors of a machine that lacks something.
+// remedy wraps err with advice if it indicates a missing privilege, device or kernel
+// feature.
 func remedy(what string, err error) error {
 	switch {
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
@@ -80,7 +81,7 @@ const (
 	device  = "wan0" // in each namespace
 )
 
-// openTUN makes the device of the namespace that the thread is in.
+// openTUN creates the TUN device in the current thread's namespace.
 func openTUN() (*os.File, error) {
 	fd, err := unix.Open(tunPath, unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -94,20 +95,21 @@ func openTUN() (*os.File, error) {
 	if err != nil {
 		return nil, errors.Join(remedy("create TUN device", err), unix.Close(fd))
 	}
-	// Only now: the runtime's poller takes a TUN without a device for broken.
+	// Wrap the descriptor only after TUNSETIFF. The runtime's poller treats an unattached
+	// one as broken.
 	return os.NewFile(uintptr(fd), device), nil
 }
 
-// sendQueue is how many packets a device holds for this process: those of 40 ms at 100,000
-// a second, for as long as a machine with two cores may let it wait. 500 is the default.
+// sendQueue is the device queue length in packets (the kernel default is 500). It covers
+// a 40 ms scheduling stall, as seen on two cores, at 100,000 packets per second.
 const sendQueue = 4000
 
-// furnish gives the namespace that the thread is in its addresses and routes. All of a
-// site's networks are local to it (a route of type local), so that each of its
-// daemons can have an address of its own; the other sites are behind the device.
-func furnish(ctx context.Context, sites []Site, i int) error {
+// configureNetwork sets up addresses and routes in the current thread's namespace. The site's own
+// networks get routes of type local, so that each daemon can bind its own address. Other
+// sites are routed through the TUN device.
+func configureNetwork(ctx context.Context, sites []Site, i int) error {
 	s := sites[i]
-	orders := []string{
+	commands := []string{
 		"link set lo up",
 		fmt.Sprintf("link set %s mtu %d txqueuelen %d addrgenmode none", device, mtu, sendQueue),
 		fmt.Sprintf("link set %s up", device),
@@ -119,14 +121,14 @@ func furnish(ctx context.Context, sites []Site, i int) error {
 	for j, other := range sites {
 		for _, n := range other.Networks {
 			if j == i {
-				orders = append(orders, fmt.Sprintf("route add local %s dev lo", n))
+				commands = append(commands, fmt.Sprintf("route add local %s dev lo", n))
 			} else {
-				orders = append(orders, fmt.Sprintf("route add %s dev %s", n, device))
+				commands = append(commands, fmt.Sprintf("route add %s dev %s", n, device))
 			}
 		}
 	}
-	cmd := exec.CommandContext(ctx, "ip", "-batch", "-") // it starts on this thread, hence here
-	cmd.Stdin = strings.NewReader(strings.Join(orders, "\n") + "\n")
+	cmd := exec.CommandContext(ctx, "ip", "-batch", "-") // inherits this thread's namespace
+	cmd.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
 	out, err := cmd.CombinedOutput()
 	if errors.Is(err, exec.ErrNotFound) {
 		return fmt.Errorf("%w: install it (Debian: iproute2)", err)
@@ -134,7 +136,8 @@ func furnish(ctx context.Context, sites []Site, i int) error {
 	if err != nil {
 		return fmt.Errorf("ip: %w: %s", err, strings.TrimSpace(string(out)))
 	}
-	// IPv6 binds to an address of a local route only where this is set; IPv4 always does.
+	// Unlike IPv4, IPv6 needs this setting to bind an address that only a local route
+	// covers.
 	const bind = "/proc/sys/net/ipv6/ip_nonlocal_bind"
 	if err := os.WriteFile(bind, []byte("1"), 0o600); err != nil {
 		return fmt.Errorf("%w; the WAN requires IPv6 support in the kernel and a writable /proc/sys", err)

@@ -14,96 +14,99 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// Options are what a WAN is made of.
+// Options configures a WAN.
 type Options struct {
 	Sites []Place
-	// Matrix is of measured round trips, by the sites' names or codes. What it lacks is
-	// estimated by distance.
+	// Matrix holds measured RTTs by site name or code. Missing pairs are estimated from
+	// distance.
 	Matrix Matrix
-	// All is what every link is besides its delay, and Links what some are: a later one
-	// changes what an earlier one left.
+	// All applies to every link. Links are applied after it, in order.
 	All   link.Change
 	Links []Override
-	// Seed draws every loss and jitter: a link's depend on it and the link's two names.
+	// Seed seeds packet loss and jitter. A link's random sequence depends only on Seed and
+	// the names of its two sites.
 	Seed   uint64
 	Logger *slog.Logger
 }
 
-// DefaultOptions is a WAN without sites that says nothing.
+// DefaultOptions returns options with no sites and no logging.
 func DefaultOptions() Options {
 	return Options{Seed: 1, Logger: slog.New(slog.DiscardHandler)}
 }
 
-// Place is a site and where it stands.
+// Place describes a site and its location.
 type Place struct {
 	Name string
-	// Code is its name in the matrix, if that is another, like "aws/eu-west-1".
+	// Code is the site's name in the matrix if that differs from Name, such as
+	// "aws/eu-west-1".
 	Code string
-	// At is where it is; nil if only the matrix knows how far it is from others.
+	// At is the site's location. It may be nil if the matrix provides the RTTs.
 	At *regions.Location
-	// Networks are the site's besides those that all sites have.
+	// Networks lists additional prefixes routed to the site.
 	Networks []netip.Prefix
 }
 
-// Override changes the links between two sites, or only those that go From To.
+// Override changes the link between two sites, in both directions unless OneWay is set.
 type Override struct {
 	From, To string
 	OneWay   bool
 	Change   link.Change
 }
 
-// MaxSites is how many a WAN can have: one for each value of an address's third byte,
-// but the lowest and the highest, which look like a network and a broadcast.
+// MaxSites is the maximum number of sites: one per value of the third address byte,
+// excluding 0 and 255, which resemble network and broadcast addresses.
 const MaxSites = 254
 
-// The networks of all sites. Both are reserved for tests of network devices (RFC 2544
-// and RFC 5180), so that they never are those of a real host, and they are no private
-// ones, which programs may treat in other ways than the world's.
+// The ranges from which sites get their addresses. Both are reserved for benchmarking
+// (RFC 2544, RFC 5180), so they never collide with real hosts. Private ranges are avoided
+// because programs may treat them specially.
 var (
 	all4 = netip.MustParsePrefix("198.18.0.0/16")
 	all6 = netip.MustParsePrefix("2001:2::/48")
 )
 
-// Site is a namespace and its addresses: every address of its two networks is its own.
+// Site is a network namespace. Every address in Net4 and Net6 is local to it.
 type Site struct {
 	Name string       `json:"name"`
 	Net4 netip.Prefix `json:"net4"`
 	Net6 netip.Prefix `json:"net6"`
-	// Networks are more of its own: addresses of the world's, which a geographic database knows.
+	// Networks lists additional local prefixes, typically public ones that a GeoIP database
+	// can locate.
 	Networks []netip.Prefix `json:"networks,omitempty"`
-	// Namespace is the path of its network namespace, while the WAN runs; nsenter(1)
-	// takes it.
+	// Namespace is the path of the network namespace, for nsenter(1). It is valid while the
+	// WAN is open.
 	Namespace string `json:"namespace"`
 }
 
-// Addr4 and Addr6 are the addresses that a program has as its source unless it chooses.
+// Addr4 returns the site's default IPv4 source address.
 func (s Site) Addr4() netip.Addr { return s.Host4(1) }
 
-// Addr6 is like [Site.Addr4].
+// Addr6 returns the site's default IPv6 source address.
 func (s Site) Addr6() netip.Addr { return s.Host6(1) }
 
-// Host4 is the site's nth address, 1 to 254.
+// Host4 returns the site's nth IPv4 address, for n from 1 to 254.
 func (s Site) Host4(n byte) netip.Addr {
 	b := s.Net4.Addr().As4()
 	b[3] = n
 	return netip.AddrFrom4(b)
 }
 
-// Host6 is the site's nth address.
+// Host6 returns the site's nth IPv6 address.
 func (s Site) Host6(n byte) netip.Addr {
 	b := s.Net6.Addr().As16()
 	b[15] = n
 	return netip.AddrFrom16(b)
 }
 
-// siteAt is the site with an index, without its namespace.
+// siteAt returns the addressing of site i, with Namespace unset.
 func siteAt(i int, name string) Site {
 	b4, b6 := all4.Addr().As4(), all6.Addr().As16()
 	b4[2], b6[7] = byte(i+1), byte(i+1)
 	return Site{Name: name, Net4: netip.PrefixFrom(netip.AddrFrom4(b4), 24), Net6: netip.PrefixFrom(netip.AddrFrom16(b6), 64)}
 }
 
-// shapes are those of all links by index of from and to, as the options say.
+// shapes validates the options and returns the settings of every link, indexed by source
+// and destination.
 func (o Options) shapes() ([][]link.Shape, error) {
 	index, err := o.index()
 	if err != nil {
@@ -115,7 +118,7 @@ func (o Options) shapes() ([][]link.Shape, error) {
 		for j, to := range o.Sites {
 			if i != j {
 				delay, known := o.delay(from, to)
-				if !known && !o.says(from.Name, to.Name) && err == nil { // one says how to mend all
+				if !known && !o.hasExplicitDelay(from.Name, to.Name) && err == nil { // report only the first pair
 					err = fmt.Errorf("%s to %s: unknown delay; set coordinates for both sites, add the pair to the matrix, or set the link's delay", from.Name, to.Name)
 				}
 				shapes[i][j] = o.All.Of(link.Shape{Delay: delay})
@@ -147,7 +150,7 @@ func (o Options) shapes() ([][]link.Shape, error) {
 	return shapes, err
 }
 
-// index finds sites by their names.
+// index validates the sites and maps their names to indexes.
 func (o Options) index() (map[string]int, error) {
 	if n := len(o.Sites); n < 2 || n > MaxSites {
 		return nil, fmt.Errorf("%d sites configured: must be 2 to %d", n, MaxSites)
@@ -165,8 +168,8 @@ func (o Options) index() (map[string]int, error) {
 	return index, o.checkNetworks()
 }
 
-// delay is one way between two places: half of what was measured there and back, else
-// of the estimate.
+// delay returns the one-way delay between two sites: half the measured RTT, or half the
+// estimate if there is no measurement.
 func (o Options) delay(from, to Place) (time.Duration, bool) {
 	for _, pair := range [...][2]string{{from.Name, to.Name}, {from.Code, to.Code}} {
 		if rtt, measured := o.Matrix.RTT(pair[0], pair[1]); measured {
@@ -179,8 +182,8 @@ func (o Options) delay(from, to Place) (time.Duration, bool) {
 	return globe.RTT(*from.At, *to.At) / 2, true
 }
 
-// says reports whether the options give a link its delay outright.
-func (o Options) says(from, to string) bool {
+// hasExplicitDelay reports whether the options set a link's delay directly.
+func (o Options) hasExplicitDelay(from, to string) bool {
 	for _, x := range o.Links {
 		there, back := x.From == from && x.To == to, x.From == to && x.To == from
 		if x.Change.Delay != nil && (there || back && !x.OneWay) {
@@ -190,9 +193,9 @@ func (o Options) says(from, to string) bool {
 	return o.All.Delay != nil
 }
 
-// chance is the source of a link's draws: by the names, so that a site more changes
-// nothing between others.
-func (o Options) chance(from, to string) *rand.Rand {
+// linkRand returns a link's random source. It is seeded from the site names, so that adding
+// a site does not affect other links.
+func (o Options) linkRand(from, to string) *rand.Rand {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(from + ">" + to)) // never fails
 	return rand.New(rand.NewPCG(o.Seed, h.Sum64()))

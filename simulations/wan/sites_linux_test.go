@@ -25,7 +25,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// needsRoot skips a test where no site can be made.
+// needsRoot skips the test if namespaces cannot be created.
 func needsRoot(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -36,7 +36,7 @@ func needsRoot(t testing.TB) {
 	}
 }
 
-// open runs a WAN of three sites a, b and c while the test does.
+// open runs a WAN with sites a, b and c until the test ends.
 func open(t testing.TB, all link.Change, links ...Override) *WAN {
 	t.Helper()
 	needsRoot(t)
@@ -48,7 +48,7 @@ func open(t testing.TB, all link.Change, links ...Override) *WAN {
 	return openWith(t, o)
 }
 
-// openWith runs a WAN while the test does.
+// openWith runs a WAN until the test ends.
 func openWith(t testing.TB, o Options) *WAN {
 	t.Helper()
 	w, err := Open(t.Context(), o)
@@ -67,7 +67,7 @@ func openWith(t testing.TB, o Options) *WAN {
 	return w
 }
 
-// socket is a UDP socket of a site, at an address of it.
+// socket opens a UDP socket in a site.
 func socket(t testing.TB, w *WAN, site string, at netip.Addr) *net.UDPConn {
 	t.Helper()
 	var c *net.UDPConn
@@ -87,7 +87,7 @@ func socket(t testing.TB, w *WAN, site string, at netip.Addr) *net.UDPConn {
 
 func addrOf(c net.PacketConn) netip.AddrPort { return c.LocalAddr().(*net.UDPAddr).AddrPort() }
 
-// echo sends back all that comes to a socket, until it is closed.
+// echo echoes datagrams until the socket is closed.
 func echo(c *net.UDPConn) {
 	buffer := make([]byte, mtu)
 	for {
@@ -116,7 +116,7 @@ func receive(t testing.TB, c *net.UDPConn) string {
 	return string(buffer[:n])
 }
 
-// addresses are a site's own and another of each of its networks.
+// addresses returns a site's default address and one more, for each IP version.
 func addresses(t testing.TB, w *WAN, site string) []netip.Addr {
 	t.Helper()
 	s, err := w.Site(site)
@@ -126,7 +126,8 @@ func addresses(t testing.TB, w *WAN, site string) []netip.Addr {
 	return []netip.Addr{s.Addr4(), s.Addr6(), s.Host4(200), s.Host6(200)}
 }
 
-// TestDelay sends to and fro between all sites: no round trip is shorter than both ways.
+// TestDelay checks that no round trip between sites is shorter than the configured
+// delays.
 func TestDelay(t *testing.T) {
 	w := open(t, link.Change{Delay: ptr(10 * ms)}, Override{From: "a", To: "c", Change: link.Change{Delay: ptr(60 * ms)}},
 		Override{From: "c", To: "a", OneWay: true, Change: link.Change{Delay: ptr(20 * ms)}})
@@ -150,8 +151,8 @@ func TestDelay(t *testing.T) {
 	}
 }
 
-// TestDatagrams sends many over links that jitter and lose: those that are not lost
-// arrive, once, in order.
+// TestDatagrams checks that, with jitter and loss, surviving datagrams arrive once and in
+// order.
 func TestDatagrams(t *testing.T) {
 	w := open(t, link.Change{Delay: ptr(5 * ms), Jitter: ptr(5 * ms), Loss: ptr(link.Share(100_000))})
 	from, to := socket(t, w, "a", addresses(t, w, "a")[1]), socket(t, w, "b", addresses(t, w, "b")[1])
@@ -186,7 +187,7 @@ func TestDatagrams(t *testing.T) {
 			}, "all but the lost arrive")
 		}
 	}
-	// Five standard deviations, of a fixed seed.
+	// Five standard deviations; the seed is fixed.
 	if lost := counts(w, "a", "b").Lost; lost < 300-82 || lost > 300+82 {
 		t.Errorf("%d of %d lost, want about 300", lost, n)
 	}
@@ -206,7 +207,7 @@ func counts(w *WAN, from, to string) link.Counts {
 	return link.Counts{}
 }
 
-// TestCut cuts one direction while a packet is under way in it.
+// TestCut cuts one direction while a packet is in flight.
 func TestCut(t *testing.T) {
 	w := open(t, link.Change{Delay: ptr(300 * ms)})
 	a, b := socket(t, w, "a", addresses(t, w, "a")[0]), socket(t, w, "b", addresses(t, w, "b")[0])
@@ -237,7 +238,7 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// TestTCP sends a file through loss, disorder and a narrow line, over both protocols.
+// TestTCP transfers a file over IPv4 and IPv6 with loss, reordering and a rate limit.
 func TestTCP(t *testing.T) {
 	w := open(t, link.Change{
 		Delay: ptr(5 * ms), Loss: ptr(link.Share(10_000)), Duplicate: ptr(link.Share(10_000)), Reorder: ptr(link.Share(10_000)), Rate: ptr(link.Rate(20_000_000)),
@@ -331,7 +332,7 @@ func TestDeviceDown(t *testing.T) {
 	}
 }
 
-// TestRemedies says what to do on a machine that lacks something.
+// TestRemedies checks the advice given for missing privileges and kernel features.
 func TestRemedies(t *testing.T) {
 	for err, want := range map[error]string{
 		unix.EPERM: "run as root", unix.ENOENT: "modprobe tun", unix.ENOSYS: "CONFIG_NET_NS", unix.EBUSY: "busy",
@@ -342,7 +343,7 @@ func TestRemedies(t *testing.T) {
 	}
 }
 
-// inode is that of a namespace.
+// inode returns a namespace's inode.
 func inode(t *testing.T, path string) uint64 {
 	t.Helper()
 	info, err := os.Stat(path)
@@ -352,8 +353,8 @@ func inode(t *testing.T, path string) uint64 {
 	return info.Sys().(*syscall.Stat_t).Ino
 }
 
-// held are the places where a namespace is in use or open: in any process of this
-// machine. A namespace that is held nowhere is no more.
+// held returns the /proc entries that refer to a namespace. A namespace with none no
+// longer exists.
 func held(t *testing.T, inode uint64) []string {
 	t.Helper()
 	want := fmt.Sprintf("net:[%d]", inode)

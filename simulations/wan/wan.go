@@ -1,16 +1,15 @@
-// Package wan is a wide-area network on one machine: sites that are Linux network
-// namespaces, and between them a program that delays, loses and cuts as the world does,
-// for drills on live processes. It needs root and no kernel module but tun; tc netem,
-// which many kernels lack, is not used.
+// Package wan emulates a wide-area network on one machine, for drills on live processes.
+// Each site is a Linux network namespace, and this process forwards packets between them
+// with delay, loss and partitions. It needs root and the tun module, but not tc netem,
+// which many kernels lack.
 //
-// A site's only way out is a TUN device, from which this process reads IP packets, and
-// into which it writes those that have arrived. With a TUN there is no link layer: no
-// ARP or neighbour discovery to answer, and no offload to switch off, since the kernel
-// sums and cuts packets before it hands them to a program that did not ask otherwise.
+// A site's only external interface is a TUN device. TUN has no link layer, so there is no
+// ARP or neighbor discovery to answer. There is no offload to disable either: by default
+// the kernel checksums and segments packets before handing them over.
 //
-// Namespaces have no names: they live as long as a process is in them or has them open.
-// So whatever ends this process, kill -9 too, leaves nothing behind, worlds can run
-// beside each other, and no name is too long.
+// The namespaces are anonymous and exist only while a process is in them or holds them
+// open. Even kill -9 therefore leaves nothing behind, several WANs can run at once, and
+// site names are not subject to kernel length limits.
 package wan
 
 import (
@@ -24,49 +23,49 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// WAN is an open one: between Open and Close.
+// WAN is an emulated network. Create it with [Open].
 type WAN struct {
-	log      *slog.Logger
-	sites    []Site
-	index    map[string]int
-	owners   []int // the sites that have further networks
-	asOpened [][]link.Shape
-	began    time.Time
-	fabric   fabric
+	log     *slog.Logger
+	sites   []Site
+	index   map[string]int
+	owners  []int // indexes of the sites with additional networks
+	initial [][]link.Shape
+	began   time.Time
+	fabric  fabric
 
-	mu     sync.Mutex     // over the fields below
-	links  [][]*link.Link // by from and to; nil from a site to itself
+	mu     sync.Mutex     // guards the fields below
+	links  [][]*link.Link // by source and destination; nil on the diagonal
 	flight link.Flight
-	until  time.Duration // when who delivers looks again by himself
+	wakeAt time.Duration // when the delivery loop next wakes
 	clock  Punctuality
 }
 
-// Punctuality is how well the machine keeps the network's times. A drill whose packets
-// come late has measured the machine.
+// Punctuality holds delivery timing statistics. Many late packets mean that the machine
+// was overloaded and a drill's results are unreliable.
 type Punctuality struct {
-	// Delivered are all packets that have arrived, and Late those that did more than
-	// [LateBy] after their time; Latest is the most.
+	// Delivered counts all delivered packets, and Late those more than [LateBy] behind
+	// schedule. Latest is the maximum lateness.
 	Delivered uint64        `json:"delivered"`
 	Late      uint64        `json:"late"`
 	Latest    time.Duration `json:"latest"` // ns
 }
 
-// LateBy is the error that is not worth a word: a fiftieth of the shortest delay between
-// continents, and a tenth of that between neighbouring regions.
+// LateBy is the tolerated delivery error: 2% of the shortest delay between continents,
+// and 10% of that between neighboring regions.
 const LateBy = time.Millisecond
 
-// String is a sentence.
+// String formats the statistics as one line.
 func (p Punctuality) String() string {
 	return fmt.Sprintf("%d packets delivered, %d more than %v late (maximum %v)", p.Delivered, p.Late, LateBy, p.Latest.Round(time.Microsecond))
 }
 
-// newWAN is the WAN of the options, without namespaces.
+// newWAN builds the sites and links without creating namespaces.
 func newWAN(o Options) (*WAN, error) {
 	shapes, err := o.shapes()
 	if err != nil {
 		return nil, fmt.Errorf("wan: %w", err)
 	}
-	w := &WAN{log: o.Logger, index: make(map[string]int), asOpened: shapes, began: time.Now()}
+	w := &WAN{log: o.Logger, index: make(map[string]int), initial: shapes, began: time.Now()}
 	for i, p := range o.Sites {
 		w.index[p.Name] = i
 		site := siteAt(i, p.Name)
@@ -77,7 +76,7 @@ func newWAN(o Options) (*WAN, error) {
 		row := make([]*link.Link, len(o.Sites))
 		for j, to := range o.Sites {
 			if i != j {
-				row[j] = link.New(shapes[i][j], o.chance(p.Name, to.Name))
+				row[j] = link.New(shapes[i][j], o.linkRand(p.Name, to.Name))
 			}
 		}
 		w.links = append(w.links, row)
@@ -85,7 +84,7 @@ func newWAN(o Options) (*WAN, error) {
 	return w, nil
 }
 
-// Site is the site with a name.
+// Site returns the named site.
 func (w *WAN) Site(name string) (Site, error) {
 	i, known := w.index[name]
 	if !known {
@@ -94,25 +93,25 @@ func (w *WAN) Site(name string) (Site, error) {
 	return w.sites[i], nil
 }
 
-// Sites are all sites, in the order of the options.
+// Sites returns all sites in the order of Options.Sites.
 func (w *WAN) Sites() []Site { return slices.Clone(w.sites) }
 
-// sinceBegan is the time that links and flight count in.
-func (w *WAN) sinceBegan() time.Duration { return time.Since(w.began) }
+// elapsed returns the time since the WAN was created, the clock used for all packet
+// times.
+func (w *WAN) elapsed() time.Duration { return time.Since(w.began) }
 
-// until, where it is no time: whoever delivers is awake, and where there is nothing to
-// wait for.
+// Special values of WAN.wakeAt: the delivery loop is running, or no packet is in flight.
 const (
 	awake time.Duration = -1
 	never time.Duration = 1<<63 - 1
 )
 
-// takeLocked takes a packet from a site. It reports whether it arrives before until,
-// which is then its arrival: whoever delivers must be told.
-func (w *WAN) takeLocked(from int, packet []byte, now time.Duration) (earlier bool) {
+// enqueueLocked schedules a packet sent by a site. If the packet is due before w.wakeAt, it
+// updates w.wakeAt and returns true, and the caller must rearm the timer.
+func (w *WAN) enqueueLocked(from int, packet []byte, now time.Duration) (earlier bool) {
 	to, ok := w.destination(packet)
 	if !ok || to >= len(w.sites) || to == from {
-		return false // multicast, or an address of nobody
+		return false // multicast or unroutable
 	}
 	l := w.links[from][to]
 	fate := l.Send(len(packet), now)
@@ -121,15 +120,15 @@ func (w *WAN) takeLocked(from int, packet []byte, now time.Duration) (earlier bo
 			l.Refused()
 			continue
 		}
-		if fate.At < w.until {
-			w.until, earlier = fate.At, true
+		if fate.At < w.wakeAt {
+			w.wakeAt, earlier = fate.At, true
 		}
 	}
 	return earlier
 }
 
-// dueLocked appends to into what has arrived by now. If that is nothing it sets until to
-// the next arrival.
+// dueLocked appends the packets that are due to into. If there are none, it sets w.wakeAt
+// to the next arrival.
 func (w *WAN) dueLocked(now time.Duration, into []link.Parcel) []link.Parcel {
 	into = w.flight.Due(now, into)
 	for _, p := range into {
@@ -139,13 +138,13 @@ func (w *WAN) dueLocked(now time.Duration, into []link.Parcel) []link.Parcel {
 			w.clock.Late++
 		}
 	}
-	w.until = awake
+	w.wakeAt = awake
 	if len(into) == 0 {
 		next, ok := w.flight.Next()
 		if !ok {
 			next = never
 		}
-		w.until = next
+		w.wakeAt = next
 	}
 	return into
 }

@@ -15,7 +15,7 @@ const ms = time.Millisecond
 
 func ptr[T any](v T) *T { return &v }
 
-// three are sites of which the first two have places, and the third is in the matrix.
+// three returns two sites with coordinates and a third that is only in the matrix.
 func three() Options {
 	o := DefaultOptions()
 	o.Sites = []Place{
@@ -54,8 +54,8 @@ func TestShapes(t *testing.T) {
 	}
 }
 
-// world is a site's one further network.
-func world(n string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(n)} }
+// prefixes returns a list of one additional network.
+func prefixes(n string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(n)} }
 
 func TestOptionsRefused(t *testing.T) {
 	tests := []struct {
@@ -70,10 +70,10 @@ func TestOptionsRefused(t *testing.T) {
 		{"no such site", func(o *Options) { o.Links = []Override{{From: "us-east", To: "mars"}} }, `unknown site "mars"`},
 		{"to itself", func(o *Options) { o.Links = []Override{{From: "moon", To: "moon"}} }, "moon has no link to itself"},
 		{"overlapping networks", func(o *Options) {
-			o.Sites[0].Networks, o.Sites[2].Networks = world("133.242.7.0/24"), world("133.242.0.0/16")
+			o.Sites[0].Networks, o.Sites[2].Networks = prefixes("133.242.7.0/24"), prefixes("133.242.0.0/16")
 		}, "133.242.0.0/16 overlaps 133.242.7.0/24"},
-		{"host bits set", func(o *Options) { o.Sites[0].Networks = world("133.242.7.9/16") }, "without host bits"},
-		{"reserved network", func(o *Options) { o.Sites[0].Networks = world("198.0.0.0/8") }, "is reserved"},
+		{"host bits set", func(o *Options) { o.Sites[0].Networks = prefixes("133.242.7.9/16") }, "without host bits"},
+		{"reserved network", func(o *Options) { o.Sites[0].Networks = prefixes("198.0.0.0/8") }, "is reserved"},
 		{"negative delay", func(o *Options) { o.All.Delay = ptr(-ms) }, "delay -1ms: must be 0s to"},
 	}
 	for _, test := range tests {
@@ -119,7 +119,7 @@ func TestReadMatrix(t *testing.T) {
 	}
 }
 
-// packetTo is the head of an IP packet for an address, and nothing in it.
+// packetTo returns a bare IP header with the given destination.
 func packetTo(to netip.Addr) []byte {
 	if to.Is4() {
 		b := make([]byte, 20)
@@ -176,27 +176,27 @@ func TestMoves(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w.dueLocked(0, nil); w.until != never {
-		t.Errorf("nothing to do until %v", w.until)
+	if w.dueLocked(0, nil); w.wakeAt != never {
+		t.Errorf("nothing to do until %v", w.wakeAt)
 	}
 	moon, east := packetTo(w.sites[2].Addr6()), packetTo(w.sites[0].Addr4())
-	if !w.takeLocked(0, moon, 0) {
+	if !w.enqueueLocked(0, moon, 0) {
 		t.Error("the first packet did not rearm the timer")
 	}
 	due := w.dueLocked(10*ms, make([]link.Parcel, 0, 4))
-	if len(due) != 0 || w.until != 40*ms {
-		t.Errorf("%d due, next %v", len(due), w.until)
+	if len(due) != 0 || w.wakeAt != 40*ms {
+		t.Errorf("%d due, next %v", len(due), w.wakeAt)
 	}
-	if w.takeLocked(1, east, 20*ms) {
+	if w.enqueueLocked(1, east, 20*ms) {
 		t.Error("a later packet rearmed the timer")
 	}
-	w.takeLocked(0, packetTo(w.sites[0].Addr4()), 20*ms)                // to itself
-	w.takeLocked(0, packetTo(netip.MustParseAddr("198.18.9.1")), 20*ms) // nobody's
+	w.enqueueLocked(0, packetTo(w.sites[0].Addr4()), 20*ms)                // to itself
+	w.enqueueLocked(0, packetTo(netip.MustParseAddr("198.18.9.1")), 20*ms) // unroutable
 	due = w.dueLocked(60*ms, due)
 	if len(due) != 2 || due[0].To != 2 || due[1].To != 0 || due[0].At != 40*ms || due[1].At != 60*ms {
 		t.Fatalf("due: %+v", due)
 	}
-	if w.takeLocked(0, moon, 60*ms) {
+	if w.enqueueLocked(0, moon, 60*ms) {
 		t.Error("timer rearmed while the delivery loop is running")
 	}
 	if want := (Punctuality{Delivered: 2, Late: 1, Latest: 20 * ms}); w.State().Clock != want {
@@ -249,7 +249,7 @@ func TestApply(t *testing.T) {
 	}
 	apply(Order{Do: "heal"}, 6)
 	for _, l := range w.Links() {
-		if s := w.asOpened[w.index[l.From]][w.index[l.To]]; l.Shape != s {
+		if s := w.initial[w.index[l.From]][w.index[l.To]]; l.Shape != s {
 			t.Errorf("%s to %s: %v, opened with %v", l.From, l.To, l.Shape, s)
 		}
 	}

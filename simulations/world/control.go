@@ -19,18 +19,18 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// Order is one thing to do to a running demo.
+// Order is a command for a running demo.
 type Order struct {
 	// Do is crash, lose, darken, mute, heal, drain, undrain or weather.
 	Do     string `json:"do"`
 	Region string `json:"region,omitempty"`
 	Pod    int    `json:"pod,omitempty"`
-	// Delay and Loss are the weather's, for all links between members.
+	// Delay and Loss apply to all gossip links. Only "weather" uses them.
 	Delay time.Duration    `json:"delay,omitempty"` // ns
 	Loss  regions.Permille `json:"loss,omitempty"`
 }
 
-// Do carries out an order.
+// Do executes a command.
 func (w *World) Do(ctx context.Context, o Order) error {
 	switch o.Do {
 	case "crash":
@@ -54,15 +54,15 @@ func (w *World) Do(ctx context.Context, o Order) error {
 	}
 }
 
-// control serves orders to the running demo until ctx is done.
-func (w *World) control(ctx context.Context, l net.Listener) error {
+// serveControl serves the demo's control API until ctx is canceled.
+func (w *World) serveControl(ctx context.Context, l net.Listener) error {
 	m := admin.NewMux(prometheus.NewRegistry(), func() error { return nil }, slog.New(slog.DiscardHandler))
 	m.Handle("POST /api/v1/orders", func(r *http.Request) (any, error) {
 		var o Order
 		if err := admin.Read(r, &o); err != nil {
 			return nil, err
 		}
-		// The order outlives its caller: what it starts is the world's.
+		// Pods and agents started by the command must outlive this request.
 		if err := w.Do(context.WithoutCancel(r.Context()), o); err != nil {
 			return nil, admin.Invalid("%w", err)
 		}
@@ -71,11 +71,11 @@ func (w *World) control(ctx context.Context, l net.Listener) error {
 	return m.Serve(ctx, l)
 }
 
-// ErrRefused is the error for an order that the running demo can't carry out.
+// ErrRefused indicates that the running demo rejected a command.
 var ErrRefused = errors.New("refused")
 
-// Send gives an order to the demo that runs in the layout. The error is an
-// [ErrRefused] if it said no.
+// Send sends a command to the demo running at l. The error wraps [ErrRefused] if the demo
+// rejects it.
 func Send(ctx context.Context, l layout.Layout, o Order) error {
 	body, err := json.Marshal(o)
 	if err != nil {
@@ -97,12 +97,12 @@ func Send(ctx context.Context, l layout.Layout, o Order) error {
 	if resp.StatusCode == http.StatusOK {
 		return nil
 	}
-	var said struct {
+	var reply struct {
 		Error string `json:"error"`
 	}
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
-	if json.Unmarshal(text, &said) == nil && said.Error != "" {
-		return fmt.Errorf("%w: %s", ErrRefused, said.Error)
+	if json.Unmarshal(text, &reply) == nil && reply.Error != "" {
+		return fmt.Errorf("%w: %s", ErrRefused, reply.Error)
 	}
 	return fmt.Errorf("demo control API returned %s: %s", resp.Status, text)
 }

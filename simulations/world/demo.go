@@ -14,19 +14,19 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// Demo runs a world for people: it prints where everything is and what to try,
-// then what it sees as things change, until ctx is done. With check it runs the
-// tour instead and ends after it.
+// Demo runs the interactive demo until ctx is canceled. It prints the addresses and some
+// commands to try, then each state change. If check is set, it runs the smoke test
+// instead and returns.
 func Demo(ctx context.Context, o Options, check bool, out io.Writer) error {
 	var mu sync.Mutex
 	begun := time.Now()
-	tell := func(line string) {
+	report := func(line string) {
 		mu.Lock()
 		defer mu.Unlock()
 		_, _ = fmt.Fprintf(out, "%8.2f s  %s\n", time.Since(begun).Seconds(), line)
 	}
 	if !check {
-		o.Tell = func(e Event) { tell(e.Line()) }
+		o.Tell = func(e Event) { report(e.Line()) }
 	}
 	w, err := New(ctx, o)
 	if err != nil {
@@ -42,9 +42,9 @@ func Demo(ctx context.Context, o Options, check bool, out io.Writer) error {
 	g.Go(func() error {
 		if !check {
 			if err := w.Ready(parts); err == nil {
-				tell("both directors are ready")
+				report("both directors are ready")
 			}
-			w.Watch(parts, tell)
+			w.Watch(parts, report)
 			return nil
 		}
 		defer cancel()
@@ -53,7 +53,7 @@ func Demo(ctx context.Context, o Options, check bool, out io.Writer) error {
 	return g.Wait()
 }
 
-// Welcome prints what runs where and what to try.
+// Welcome prints the cluster's addresses and some commands to try.
 func (w *World) Welcome(out io.Writer) {
 	l := w.opts.Layout
 	move := ""
@@ -63,31 +63,31 @@ func (w *World) Welcome(out io.Writer) {
 	if l.Port != layout.Default().Port {
 		move += fmt.Sprintf(" --port %d", l.Port)
 	}
-	say := func(format string, args ...any) { _, _ = fmt.Fprintf(out, format+"\n", args...) }
-	say("Rhumb demo running: zone %s, %d regions, %d directors.\n", layout.Zone, len(layout.Places), layout.Directors)
+	printf := func(format string, args ...any) { _, _ = fmt.Fprintf(out, format+"\n", args...) }
+	printf("Rhumb demo running: zone %s, %d regions, %d directors.\n", layout.Zone, len(layout.Places), layout.Directors)
 	for i, p := range layout.Places {
-		say("  %-13s gateway %-22s %d pods serving %v", p.ID, l.Gateway(i), layout.PodsPerRegion, p.Models)
+		printf("  %-13s gateway %-22s %d pods serving %v", p.ID, l.Gateway(i), layout.PodsPerRegion, p.Models)
 	}
 	for d := range layout.Directors {
-		say("  %-13s DNS %s, redirect %s, admin http://%s", layout.DirectorName(d), l.DNS(d), l.Redirect(d), l.Admin(d))
+		printf("  %-13s DNS %s, redirect %s, admin http://%s", layout.DirectorName(d), l.DNS(d), l.Redirect(d), l.Admin(d))
 	}
 	if at, ok := l.DNS6(); ok {
-		say("  %-13s DNS %s (IPv6)", layout.DirectorName(0), at)
+		printf("  %-13s DNS %s (IPv6)", layout.DirectorName(0), at)
 	}
-	say("\nQuery as a client in London, Tokyo and California:")
+	printf("\nQuery as a client in London, Tokyo and California:")
 	for _, h := range client.Homes {
-		say("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, regions.Unit(h.Addr))
+		printf("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, regions.Unit(h.Addr))
 	}
-	say("Explain the routing decision:")
-	say("  dig @%s -p %d _why.%s TXT +subnet=%s +short", l.DNS(1).Addr(), l.DNS(1).Port(), layout.Zone, regions.Unit(client.Homes[0].Addr))
-	say("Stream a completion from the nearest region:")
-	say(`  curl -sN -L -H 'X-Forwarded-For: %s' http://%s/v2/models/llama/generate_stream -d '{"text_input":"hi","parameters":{"stream":true,"max_tokens":8}}'`, client.Homes[0].Addr, l.Redirect(0))
-	say("Inject a fault from another terminal:")
-	say("  bin/rhumb demo%s lose eu-west      (or: crash, darken, mute, heal, drain, undrain, weather)", move)
-	say("\nState changes seen by the directors (press Ctrl-C to stop):")
+	printf("Explain the routing decision:")
+	printf("  dig @%s -p %d _why.%s TXT +subnet=%s +short", l.DNS(1).Addr(), l.DNS(1).Port(), layout.Zone, regions.Unit(client.Homes[0].Addr))
+	printf("Stream a completion from the nearest region:")
+	printf(`  curl -sN -L -H 'X-Forwarded-For: %s' http://%s/v2/models/llama/generate_stream -d '{"text_input":"hi","parameters":{"stream":true,"max_tokens":8}}'`, client.Homes[0].Addr, l.Redirect(0))
+	printf("Inject a fault from another terminal:")
+	printf("  bin/rhumb demo%s lose eu-west      (or: crash, darken, mute, heal, drain, undrain, weather)", move)
+	printf("\nState changes seen by the directors (press Ctrl-C to stop):")
 }
 
-// Line is an event in one line for people.
+// Line formats the event as one human-readable line.
 func (e Event) Line() string {
 	if e.Before == 0 {
 		return fmt.Sprintf("%s: discovered %s (%s)", e.Director, e.Region, e.State)
@@ -95,12 +95,12 @@ func (e Event) Line() string {
 	return fmt.Sprintf("%s: %s changed from %s to %s (%s)", e.Director, e.Region, e.Before, e.State, e.Reason)
 }
 
-// watchEvery is how often pods are counted for who watches.
+// watchEvery is the interval at which Watch polls pod counts.
 const watchEvery = 200 * time.Millisecond
 
-// Watch tells when the number of pods that take requests changes
-// anywhere, as the first director sees it, until ctx is done.
-func (w *World) Watch(ctx context.Context, tell func(string)) {
+// Watch reports every change in the number of serving pods, as seen by the first
+// director, until ctx is canceled.
+func (w *World) Watch(ctx context.Context, report func(string)) {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	seen := map[regions.ID]map[regions.ModelName]int{}
@@ -113,7 +113,7 @@ func (w *World) Watch(ctx context.Context, tell func(string)) {
 			}
 			for _, m := range r.Models {
 				if n, known := was[m.Name]; known && n != m.Pods.Taking() {
-					tell(fmt.Sprintf("%s: serving pods for %s in %s: %d (was %d)", layout.DirectorName(0), m.Name, r.ID, m.Pods.Taking(), n))
+					report(fmt.Sprintf("%s: serving pods for %s in %s: %d (was %d)", layout.DirectorName(0), m.Name, r.ID, m.Pods.Taking(), n))
 				}
 				was[m.Name] = m.Pods.Taking()
 			}

@@ -9,25 +9,25 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/client"
 )
 
-// loss is a way to lose a region.
-type loss struct {
-	storm  bool // with 100 ms of delay and 10 % of loss between members
-	strike func(*World) error
+// scenario is a region failure scenario.
+type scenario struct {
+	lossy  bool // add 100 ms of delay and 10% loss to gossip links
+	inject func(*World) error
 }
 
-var losses = client.Losses{
-	{Name: "killed", Run: loss{false, func(w *World) error { return w.Kill(client.Victim) }}.once},
-	{Name: "black hole", Run: loss{false, func(w *World) error { return w.Darken(client.Victim) }}.once},
-	{Name: "black hole, lossy gossip", Run: loss{true, func(w *World) error { return w.Darken(client.Victim) }}.once},
+var scenarios = client.Losses{
+	{Name: "killed", Run: scenario{false, func(w *World) error { return w.Kill(client.Victim) }}.run},
+	{Name: "black hole", Run: scenario{false, func(w *World) error { return w.Darken(client.Victim) }}.run},
+	{Name: "black hole, lossy gossip", Run: scenario{true, func(w *World) error { return w.Darken(client.Victim) }}.run},
 }
 
-// Failover loses a region so many times in each of three ways, each time in a
-// fresh world, and prints how long new answers went on naming it.
+// Failover injects each of three region faults runs times, each time in a new cluster,
+// and prints how long directors kept routing to the region.
 func Failover(ctx context.Context, runs int, out io.Writer) error {
-	return losses.Table(ctx, runs, out)
+	return scenarios.Table(ctx, runs, out)
 }
 
-func (x loss) once(ctx context.Context) ([]client.Measurement, error) {
+func (x scenario) run(ctx context.Context) ([]client.Measurement, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	w, err := NewAnywhere(ctx, Options{})
@@ -41,12 +41,12 @@ func (x loss) once(ctx context.Context) ([]client.Measurement, error) {
 	return all, errors.Join(err, <-running)
 }
 
-func (x loss) measure(ctx context.Context, w *World) ([]client.Measurement, error) {
+func (x scenario) measure(ctx context.Context, w *World) ([]client.Measurement, error) {
 	if err := w.Ready(ctx); err != nil {
 		return nil, err
 	}
-	if x.storm {
-		if err := w.Weather(stormDelay, stormLoss); err != nil {
+	if x.lossy {
+		if err := w.Weather(lossyDelay, lossyDropRate); err != nil {
 			return nil, err
 		}
 	}
@@ -55,11 +55,11 @@ func (x loss) measure(ctx context.Context, w *World) ([]client.Measurement, erro
 	}
 	c := client.New(w.opts.Layout)
 	defer c.Close()
-	heirs := []regions.ID{client.Heir}
-	if x.storm {
-		// As soon as the members measure it, all regions are equally far from each other, so
-		// that either of the two others is next.
-		heirs = append(heirs, "ap-northeast")
+	fallbacks := []regions.ID{client.Heir}
+	if x.lossy {
+		// Once members have measured the added delay, all regions are equally far apart, so
+		// either remaining region is a valid fallback.
+		fallbacks = append(fallbacks, "ap-northeast")
 	}
-	return c.Failover(ctx, func() error { return x.strike(w) }, heirs...)
+	return c.Failover(ctx, func() error { return x.inject(w) }, fallbacks...)
 }

@@ -24,7 +24,7 @@ func (w *World) Crash(region string, pod int) error {
 	return nil
 }
 
-// Kill ends a region as a power cut would.
+// Kill stops a region's agent and pods abruptly, like a power failure.
 func (w *World) Kill(region string) error {
 	s, err := w.site(region)
 	if err != nil {
@@ -33,16 +33,16 @@ func (w *World) Kill(region string) error {
 	return s.kill()
 }
 
-// Darken makes a region a black hole: nothing is refused, nothing answers.
+// Darken black-holes a region: connections are not refused, but nothing responds.
 func (w *World) Darken(region string) error {
 	s, err := w.site(region)
 	if err != nil {
 		return err
 	}
-	return s.darken()
+	return s.blackHole()
 }
 
-// Mute cuts a region off from gossip. It serves on.
+// Mute partitions a region from gossip. The region keeps serving requests.
 func (w *World) Mute(region string) error {
 	s, err := w.site(region)
 	if err != nil {
@@ -52,7 +52,7 @@ func (w *World) Mute(region string) error {
 	return nil
 }
 
-// Heal undoes every fault and drain of a region.
+// Heal clears a region's faults and undrains it.
 func (w *World) Heal(ctx context.Context, region string) error {
 	s, err := w.site(region)
 	if err != nil {
@@ -61,7 +61,7 @@ func (w *World) Heal(ctx context.Context, region string) error {
 	return s.start(ctx)
 }
 
-// Drain drains a region, or ends its drain.
+// Drain drains or undrains a region.
 func (w *World) Drain(region string, on bool) error {
 	s, err := w.site(region)
 	if err != nil {
@@ -70,23 +70,24 @@ func (w *World) Drain(region string, on bool) error {
 	return s.drain(on)
 }
 
-// Weather sets the delay and loss of all links between members.
+// Weather sets the delay and packet loss of all gossip links.
 func (w *World) Weather(delay time.Duration, loss regions.Permille) error {
 	if delay < 0 || delay > time.Second || loss < 0 || loss > regions.Whole {
 		return errors.New("delay must be 0s to 1s and loss must be 0 to 1000 permille")
 	}
-	w.weather.Store(&gossip.Impairment{Delay: delay, Loss: loss})
+	w.impairment.Store(&gossip.Impairment{Delay: delay, Loss: loss})
 	return nil
 }
 
-// impair is what the links of a member suffer: the weather, and the gates at
-// both ends.
+// impair returns the impairment function for a member's gossip links. It applies the
+// global delay and loss, and cuts a link if the gate at either end blocks gossip.
+// Directors pass a nil gate.
 func (w *World) impair(own *gate) func(netip.Addr) gossip.Impairment {
 	return func(peer netip.Addr) gossip.Impairment {
-		i := *w.weather.Load()
-		i.Cut = own != nil && !own.gossips()
+		i := *w.impairment.Load()
+		i.Cut = own != nil && !own.allowsGossip()
 		for _, s := range w.sites {
-			i.Cut = i.Cut || s.where.Gateway(s.index).Addr() == peer && !s.gate.gossips()
+			i.Cut = i.Cut || s.where.Gateway(s.index).Addr() == peer && !s.gate.allowsGossip()
 		}
 		return i
 	}

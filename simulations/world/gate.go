@@ -8,15 +8,14 @@ import (
 	"sync/atomic"
 )
 
-// gate stands between a region and the rest of the world. While it is shut the
-// region is a black hole: the kernel still completes handshakes, as it does for
-// a stopped process, but nothing is accepted, read or written, and datagrams
-// vanish.
+// gate intercepts a region's network traffic. While it is shut the region is a black
+// hole: the kernel still completes handshakes, as it does for a stopped process, but
+// nothing is accepted, read or written, and datagrams are dropped.
 type gate struct {
 	mu   sync.Mutex
 	open chan struct{} // closed while the gate is open
 	shut bool
-	mute atomic.Bool // only gossip does not pass
+	mute atomic.Bool // block gossip only
 }
 
 func newGate() *gate {
@@ -39,18 +38,17 @@ func (g *gate) set(shut bool) {
 	}
 }
 
-// isShut reports whether the region is a black hole now.
 func (g *gate) isShut() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.shut
 }
 
-// gossips reports whether what members say to each other passes now.
-func (g *gate) gossips() bool { return !g.isShut() && !g.mute.Load() }
+// allowsGossip reports whether gossip traffic may pass.
+func (g *gate) allowsGossip() bool { return !g.isShut() && !g.mute.Load() }
 
-// pass blocks while the gate is shut, and reports false if done is closed first.
-func (g *gate) pass(done <-chan struct{}) bool {
+// waitOpen blocks while the gate is shut, and reports false if done is closed first.
+func (g *gate) waitOpen(done <-chan struct{}) bool {
 	g.mu.Lock()
 	open := g.open
 	g.mu.Unlock()
@@ -74,7 +72,7 @@ func (g *gate) listen(ctx context.Context, network, address string) (net.Listene
 
 // dial opens a connection out of the region, through the gate.
 func (g *gate) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if !g.pass(ctx.Done()) {
+	if !g.waitOpen(ctx.Done()) {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: context.Cause(ctx)}
 	}
 	var d net.Dialer
@@ -96,27 +94,26 @@ type gatedListener struct {
 	once sync.Once
 }
 
-// Accept takes a connection while the gate is open.
+// Accept returns the next connection once the gate is open.
 func (l *gatedListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	if !l.gate.pass(l.done) {
+	if !l.gate.waitOpen(l.done) {
 		return nil, errors.Join(net.ErrClosed, c.Close())
 	}
 	return l.gate.wrap(c), nil
 }
 
-// Close closes the listener and wakes who waits at the gate.
+// Close closes the listener and unblocks Accept.
 func (l *gatedListener) Close() error {
 	l.once.Do(func() { close(l.done) })
 	return l.Listener.Close()
 }
 
-// gatedConn reads and writes only while its gate is open. Its deadlines are
-// those of the socket: a stopped process does not notice that they have passed
-// until it goes on.
+// gatedConn reads and writes only while its gate is open. Deadlines do not interrupt the
+// wait, just as a stopped process sees no timeout until it resumes.
 type gatedConn struct {
 	net.Conn
 	gate *gate
@@ -124,31 +121,31 @@ type gatedConn struct {
 	once sync.Once
 }
 
-// Read reads when the gate is open, before and after: bytes that arrived just
-// before it shut wait as well.
+// Read holds back received data until the gate is open, even if the call began before the
+// gate was shut.
 func (c *gatedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if !c.gate.pass(c.done) {
+	if !c.gate.waitOpen(c.done) {
 		return 0, net.ErrClosed
 	}
 	return n, err
 }
 
-// Write writes when the gate is open.
+// Write blocks until the gate is open, then writes.
 func (c *gatedConn) Write(b []byte) (int, error) {
-	if !c.gate.pass(c.done) {
+	if !c.gate.waitOpen(c.done) {
 		return 0, net.ErrClosed
 	}
 	return c.Conn.Write(b)
 }
 
-// Close closes the connection and wakes who waits at the gate.
+// Close closes the connection and unblocks Read and Write.
 func (c *gatedConn) Close() error {
 	c.once.Do(func() { close(c.done) })
 	return c.Conn.Close()
 }
 
-// SetLinger makes closing a reset, where the socket can.
+// SetLinger forwards to the TCP connection, so that callers can close with a reset.
 func (c *gatedConn) SetLinger(seconds int) error {
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
 		return tcp.SetLinger(seconds)
@@ -156,7 +153,7 @@ func (c *gatedConn) SetLinger(seconds int) error {
 	return errors.ErrUnsupported
 }
 
-// CloseWrite ends the sending side, where the socket can.
+// CloseWrite half-closes the connection, or closes it if that is unsupported.
 func (c *gatedConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()

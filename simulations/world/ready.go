@@ -10,14 +10,14 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// Ready waits until both directors see all of the world.
+// Ready waits until both directors see every region as ready.
 func (w *World) Ready(ctx context.Context) error {
-	return client.Until(ctx, func() error { return w.settled(allReady) })
+	return client.Until(ctx, func() error { return w.checkStates(allReady) })
 }
 
-// settled is nil when every director's table has every region in the wanted
-// state, with pods for all of its models.
-func (w *World) settled(want func(regions.ID) director.State) error {
+// checkStates checks that every director sees each region in the wanted state, and that ready
+// regions have pods for all their models.
+func (w *World) checkStates(want func(regions.ID) director.State) error {
 	for d, n := range w.directors {
 		if err := n.Ready(); err != nil {
 			return fmt.Errorf("%s: %w", layout.DirectorName(d), err)
@@ -29,7 +29,7 @@ func (w *World) settled(want func(regions.ID) director.State) error {
 				return fmt.Errorf("%s does not see %s as %s", layout.DirectorName(d), p.ID, want(p.ID))
 			}
 			for _, m := range p.Models {
-				if want(p.ID) == director.Ready && !fits(t, regions.ModelName(m), p.ID) {
+				if want(p.ID) == director.Ready && !servesModel(t, regions.ModelName(m), p.ID) {
 					return fmt.Errorf("%s sees no serving pod in %s for model %s", layout.DirectorName(d), p.ID, m)
 				}
 			}
@@ -38,7 +38,7 @@ func (w *World) settled(want func(regions.ID) director.State) error {
 	return nil
 }
 
-func fits(t *director.Table, m regions.ModelName, id regions.ID) bool {
+func servesModel(t *director.Table, m regions.ModelName, id regions.ID) bool {
 	s := t.Services[m]
 	for i, p := range t.Regions {
 		if p.ID == id {

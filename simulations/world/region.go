@@ -25,16 +25,17 @@ import (
 // podSlots is how many sequences a simulated pod runs at a time.
 const podSlots = 8
 
-// vllm is how the pods talk, so that streams that one of them has cut go on at another.
+// vllm is the resume profile of the simulated pods. It lets an interrupted stream
+// continue on another pod.
 var vllm = func() resume.Profile {
 	p, err := resume.NewProfile("vllm")
 	if err != nil {
-		panic(err) // there is one
+		panic(err) // the profile is built in
 	}
 	return p
 }()
 
-// site is one region of the world: pods, an agent and the gate to the rest.
+// site is one demo region: its pods, its agent and the gate that their traffic passes.
 type site struct {
 	layout.Place
 	index    int
@@ -46,25 +47,25 @@ type site struct {
 	log      *slog.Logger
 	world    *Options
 	epochs   *epochs
-	listen   func(ctx context.Context, network, address string) (net.Listener, error) // for the gateway
-	failed   chan error                                                               // holds one end that nobody asked for
+	listen   func(ctx context.Context, network, address string) (net.Listener, error) // opens the gateway's listener
+	failed   chan error                                                               // buffers one unexpected agent exit
 
-	mu      sync.Mutex   // held for a start or an end; guards the fields below
-	closed  bool         // ended: nothing starts any more
+	mu      sync.Mutex   // held during start and stop; guards the fields below
+	closed  bool         // shut down; cannot be restarted
 	agent   *agent.Agent // nil while the region is killed
 	stop    context.CancelFunc
 	stopped chan error
 }
 
-// errEnded is the error for what comes after the end of the world.
-var errEnded = errors.New("the demo has shut down; start a new one")
+// errShutDown is returned for commands that arrive after shutdown.
+var errShutDown = errors.New("the demo has shut down; start a new one")
 
 func (s *site) endpoint() regions.Endpoint {
 	at := s.where.Gateway(s.index)
 	return regions.Endpoint{Scheme: "http", Host: at.Addr().String(), Port: at.Port(), Addrs: []netip.Addr{at.Addr()}}
 }
 
-// makePods makes the region's pods; they start with the region.
+// makePods creates the region's pods without starting them.
 func (s *site) makePods() {
 	for k := range layout.PodsPerRegion {
 		o := tritontest.DefaultOptions()
@@ -81,13 +82,13 @@ func (s *site) makePods() {
 	}
 }
 
-// start starts what of the region does not run, and undoes its faults and drain.
-// After end it fails with errEnded.
+// start starts the pods and the agent if they are down, and clears faults and any drain.
+// It returns errShutDown after shutdown.
 func (s *site) start(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return fmt.Errorf("start region %s: %w", s.ID, errEnded)
+		return fmt.Errorf("start region %s: %w", s.ID, errShutDown)
 	}
 	s.gate.set(false)
 	s.gate.mute.Store(false)
@@ -116,7 +117,7 @@ func (s *site) start(ctx context.Context) error {
 			err = fmt.Errorf("region %s stopped unexpectedly: %w", s.ID, err)
 			select {
 			case s.failed <- err:
-			default: // one is enough to end the world
+			default: // the first error already stops the demo
 			}
 		}
 		stopped <- err
@@ -124,7 +125,7 @@ func (s *site) start(ctx context.Context) error {
 	return nil
 }
 
-// watch waits until the region ends by itself, which is an error, or ctx is done.
+// watch blocks until the agent fails, returning its error, or until ctx is canceled.
 func (s *site) watch(ctx context.Context) error {
 	select {
 	case err := <-s.failed:
@@ -157,7 +158,7 @@ func (s *site) options() agent.Options {
 	o.Sources, o.Countries = []discovery.Source{source}, geo.CountryOf
 	o.Listen = []string{s.where.Gateway(s.index).String()}
 	o.Admin.Listen = s.where.AgentAdmin(s.index).String()
-	// A client's place can be played from this machine.
+	// Let local clients simulate their location with X-Forwarded-For.
 	o.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
 	o.ListenStream, o.Dial = s.listen, s.gate.dial
 	o.Gossip = s.gossip
@@ -168,8 +169,7 @@ func (s *site) options() agent.Options {
 	return o
 }
 
-// kill ends the region as a power cut would: agent and pods at once, nobody is
-// told.
+// kill stops the agent and pods at once, without notifying peers.
 func (s *site) kill() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -186,19 +186,18 @@ func (s *site) kill() error {
 	return err
 }
 
-// darken makes the region a black hole.
-func (s *site) darken() error {
+func (s *site) blackHole() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return fmt.Errorf("black-hole region %s: %w", s.ID, errEnded)
+		return fmt.Errorf("black-hole region %s: %w", s.ID, errShutDown)
 	}
 	s.gate.set(true)
 	return nil
 }
 
-// end ends the region gracefully and for good, whether or not it was started.
-func (s *site) end() error {
+// shutdown stops the region gracefully and permanently. The region need not have been started.
+func (s *site) shutdown() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
@@ -218,13 +217,12 @@ func (s *site) end() error {
 	return err
 }
 
-// drain sets the region's drain.
 func (s *site) drain(on bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.closed:
-		return fmt.Errorf("drain region %s: %w", s.ID, errEnded)
+		return fmt.Errorf("drain region %s: %w", s.ID, errShutDown)
 	case s.agent == nil:
 		return fmt.Errorf("region %s is down; heal it first", s.ID)
 	}
@@ -232,7 +230,7 @@ func (s *site) drain(on bool) error {
 	return nil
 }
 
-// epochs keeps an agent's epoch over its restarts, as its disk would.
+// epochs keeps an agent's epoch across restarts, in place of a file on disk.
 type epochs struct {
 	mu  sync.Mutex
 	now uint64

@@ -14,91 +14,90 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// A storm is a bad day between continents.
+// The impairment models a badly degraded intercontinental path.
 const (
-	stormDelay                  = 100 * time.Millisecond
-	stormLoss  regions.Permille = 100
+	lossyDelay                     = 100 * time.Millisecond
+	lossyDropRate regions.Permille = 100
 )
 
-// stormFor is how long the storm lasts: eight times as long as the silence that
-// makes a status stale, and about two hundred statuses between three regions and
-// two directors.
-const stormFor = 16 * time.Second
+// lossyDuration is eight times the silence after which a status is stale. It covers about 200
+// statuses from three regions to two directors.
+const lossyDuration = 16 * time.Second
 
-// stormProof is how much of the statuses due must be seen to be lost, in permille,
-// for the storm to be there. Of 192 at 10 % loss fewer than 4 are lost in one of
-// 500,000 storms; without a storm none is.
-const stormProof = 20
+// minObservedLoss is the share of statuses, in permille, that must be lost to show that the
+// impairment took effect. At 10% loss, fewer than 4 of 192 are lost in one of 500,000
+// runs. Without impairment none is lost.
+const minObservedLoss = 20
 
-// barometer counts the statuses that a director heard by gossip and those that it missed,
-// by the gaps between them.
-type barometer struct {
-	heard        map[regions.ID]time.Time
-	came, missed int
-	oldest       time.Duration
+// statusCounter counts the statuses that a director received by gossip, and infers missed
+// ones from the gaps between them.
+type statusCounter struct {
+	lastSent         map[regions.ID]time.Time
+	received, missed int
+	oldest           time.Duration
 }
 
-// read takes in what the director knows now.
-func (b *barometer) read(n *node.Node) {
+// read samples the director's current view.
+func (b *statusCounter) read(n *node.Node) {
 	_, age := n.OldestStatus()
 	b.oldest = max(b.oldest, age)
 	for _, r := range n.Regions() {
-		last, ok := b.heard[r.ID]
-		b.heard[r.ID] = r.Said
+		last, ok := b.lastSent[r.ID]
+		b.lastSent[r.ID] = r.Said
 		if gap := r.Said.Sub(last); ok && gap > 0 {
-			b.came++
+			b.received++
 			b.missed += max(0, int((gap+regions.StatusEvery/2)/regions.StatusEvery)-1)
 		}
 	}
 }
 
-// watchSky reads a barometer at each director until the storm is over, and fails
-// as soon as a director does not see every region ready. It adds all up.
-func (w *World) watchSky(storm context.Context) (barometer, error) {
-	var all barometer
-	each := make([]barometer, layout.Directors)
+// countStatuses samples every director until the context ends and returns the totals. It fails
+// as soon as a director sees a region that is not ready.
+func (w *World) countStatuses(period context.Context) (statusCounter, error) {
+	var all statusCounter
+	each := make([]statusCounter, layout.Directors)
 	for d := range each {
-		each[d].heard = map[regions.ID]time.Time{}
+		each[d].lastSent = map[regions.ID]time.Time{}
 	}
 	tick := time.NewTicker(client.PollEvery)
 	defer tick.Stop()
-	for storm.Err() == nil {
+	for period.Err() == nil {
 		for d, n := range w.directors {
 			each[d].read(n)
 		}
-		if err := w.settled(allReady); err != nil {
+		if err := w.checkStates(allReady); err != nil {
 			return all, err
 		}
 		select {
-		case <-storm.Done():
+		case <-period.Done():
 		case <-tick.C:
 		}
 	}
 	for _, b := range each {
-		all.came, all.missed, all.oldest = all.came+b.came, all.missed+b.missed, max(all.oldest, b.oldest)
+		all.received, all.missed, all.oldest = all.received+b.received, all.missed+b.missed, max(all.oldest, b.oldest)
 	}
 	return all, nil
 }
 
-func (t *smokeTest) stormy(ctx context.Context) (string, error) {
-	if err := t.w.Weather(stormDelay, stormLoss); err != nil {
+func (t *smokeTest) impairGossip(ctx context.Context) (string, error) {
+	if err := t.w.Weather(lossyDelay, lossyDropRate); err != nil {
 		return "", err
 	}
 	defer func() { _ = t.w.Weather(0, 0) }()
 	var (
-		sky     barometer
+		counts  statusCounter
 		streams atomic.Int64
 	)
 	g, ctx := errgroup.WithContext(ctx)
-	storm, over := context.WithTimeout(ctx, stormFor)
+	period, over := context.WithTimeout(ctx, lossyDuration)
 	defer over()
 	g.Go(func() (err error) {
-		sky, err = t.w.watchSky(storm)
+		counts, err = t.w.countStatuses(period)
 		return err
 	})
 	for i, h := range client.Homes {
 		g.Go(func() error {
-			for storm.Err() == nil {
+			for period.Err() == nil {
 				if err := t.check.Completion(ctx, t.l.RedirectURL(i%layout.Directors), client.Question{Model: "llama", Tokens: 50, From: h}, h.Nearest); err != nil {
 					return err
 				}
@@ -110,9 +109,9 @@ func (t *smokeTest) stormy(ctx context.Context) (string, error) {
 	if err := g.Wait(); err != nil {
 		return "", err
 	}
-	if due := sky.came + sky.missed; sky.missed*int(regions.Whole) < due*stormProof {
-		return "", fmt.Errorf("impairment had no effect: only %d of %d statuses were lost", sky.missed, due)
+	if due := counts.received + counts.missed; counts.missed*int(regions.Whole) < due*minObservedLoss {
+		return "", fmt.Errorf("impairment had no effect: only %d of %d statuses were lost", counts.missed, due)
 	}
 	return fmt.Sprintf("no region withdrawn in %v; %d of %d statuses lost, maximum status age %v; %d streams completed",
-		stormFor, sky.missed, sky.came+sky.missed, sky.oldest.Round(10*time.Millisecond), streams.Load()), nil
+		lossyDuration, counts.missed, counts.received+counts.missed, counts.oldest.Round(10*time.Millisecond), streams.Load()), nil
 }

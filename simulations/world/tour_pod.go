@@ -12,37 +12,36 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// crashSlow is by how much the pods are slowed down until the crash: 200 ms and
-// more for a token, so that no answer ends before it.
-const crashSlow = 10
+// podSlowdown slows pods to at least 200 ms per token, so that no response finishes before
+// a fault is injected.
+const podSlowdown = 10
 
-// load is requests that are sent to one region and what became of each.
+// load tracks a batch of requests to one region and their outcomes.
 type load struct {
 	test    *smokeTest
 	site    *site
-	started int64  // of the model on the region's pods, before the load
-	arrived uint64 // at the region's gateway, likewise
+	started int64  // requests started on the pods before this batch
+	arrived uint64 // requests received by the gateway before this batch
 
-	wg    sync.WaitGroup
-	asked []client.Question
-	begun atomic.Int64 // streams of which the client saw an event
-	mu    sync.Mutex
-	fates map[string]fate // by the request's ID
+	wg       sync.WaitGroup
+	sent     []client.Question
+	begun    atomic.Int64 // streams that have delivered an event
+	mu       sync.Mutex
+	outcomes map[string]outcome // by request ID
 }
 
-// fate is what became of a request.
-type fate struct {
+type outcome struct {
 	client.Generation
 	err error
 }
 
 func (t *smokeTest) newLoad(s *site) *load {
-	l := &load{test: t, site: s, fates: map[string]fate{}}
+	l := &load{test: t, site: s, outcomes: map[string]outcome{}}
 	l.started, l.arrived = l.onPods(), l.arrivals()
 	return l
 }
 
-// onPods is how many requests were given to the region's pods.
+// onPods returns the number of the batch's requests that have reached a pod.
 func (l *load) onPods() int64 {
 	n := -l.started
 	for _, p := range l.site.pods {
@@ -51,8 +50,8 @@ func (l *load) onPods() int64 {
 	return n
 }
 
-// arrivals is how many requests for the model a director knows to have come to the
-// region.
+// arrivals returns the number of the batch's requests that have reached the gateway, as
+// reported to the first director.
 func (l *load) arrivals() uint64 {
 	for _, r := range l.test.w.directors[0].Regions() {
 		if m := r.Model("llama"); r.ID == l.site.ID && m != nil {
@@ -65,24 +64,24 @@ func (l *load) arrivals() uint64 {
 // send sends n more requests to the region.
 func (l *load) send(ctx context.Context, n int, atOnce bool) {
 	for range n {
-		q := client.Question{Model: "llama", ID: fmt.Sprintf("load-%d", len(l.asked)), Tokens: 30, AtOnce: atOnce, From: client.Homes[0]}
-		l.asked = append(l.asked, q)
-		l.wg.Go(func() { l.follow(ctx, q) })
+		q := client.Question{Model: "llama", ID: fmt.Sprintf("load-%d", len(l.sent)), Tokens: 30, AtOnce: atOnce, From: client.Homes[0]}
+		l.sent = append(l.sent, q)
+		l.wg.Go(func() { l.runRequest(ctx, q) })
 	}
 }
 
-// ask sends n more requests to the region and waits until its pods have them.
-func (l *load) ask(ctx context.Context, n int, atOnce bool) error {
+// sendAndWait sends n more requests to the region and waits until its pods have them.
+func (l *load) sendAndWait(ctx context.Context, n int, atOnce bool) error {
 	l.send(ctx, n, atOnce)
 	return client.Until(ctx, func() error {
-		if n := l.onPods(); n < int64(len(l.asked)) {
-			return fmt.Errorf("only %d of %d requests reached a pod", n, len(l.asked))
+		if n := l.onPods(); n < int64(len(l.sent)) {
+			return fmt.Errorf("only %d of %d requests reached a pod", n, len(l.sent))
 		}
 		return nil
 	})
 }
 
-func (l *load) follow(ctx context.Context, q client.Question) {
+func (l *load) runRequest(ctx context.Context, q client.Question) {
 	got, err := l.test.client.Generate(ctx, l.test.l.GatewayURL(l.site.index), q, func() {
 		if !q.AtOnce {
 			l.begun.Add(1)
@@ -90,16 +89,16 @@ func (l *load) follow(ctx context.Context, q client.Question) {
 	})
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.fates[q.ID] = fate{got, err}
+	l.outcomes[q.ID] = outcome{got, err}
 }
 
-// fill puts 50 requests of each kind on the region so that streams run on every
-// pod and none is about to begin: one stream more than two pods have slots for,
-// other requests for the slots that are left, and the rest waits at the gateway, or
-// has gone on to another region.
+// fill sends 50 streaming and 50 unary requests such that every pod has a running stream
+// and no stream is just starting. It opens one more stream than two pods can hold and
+// fills the remaining slots with unary requests. The rest queue at the gateway or spill
+// over.
 func (l *load) fill(ctx context.Context) error {
 	const each, streams, slots = 50, (layout.PodsPerRegion-1)*podSlots + 1, layout.PodsPerRegion * podSlots
-	if err := l.ask(ctx, streams, false); err != nil {
+	if err := l.sendAndWait(ctx, streams, false); err != nil {
 		return err
 	}
 	err := client.Until(ctx, func() error {
@@ -111,7 +110,7 @@ func (l *load) fill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = l.ask(ctx, slots-streams, true)
+	err = l.sendAndWait(ctx, slots-streams, true)
 	l.send(ctx, each-streams, false)
 	l.send(ctx, each-(slots-streams), true)
 	return errors.Join(err, client.Until(ctx, func() error {
@@ -122,8 +121,8 @@ func (l *load) fill(ctx context.Context) error {
 	}))
 }
 
-// check fails unless every request has its whole answer, those included that the
-// crashed pod was in the middle of. It gives how many these are.
+// check verifies that every request completed, and returns the number of streams that the
+// crash interrupted.
 func (l *load) check(crashed *tritontest.Pod) (int, error) {
 	cut := 0
 	for _, r := range crashed.Requests() {
@@ -131,18 +130,18 @@ func (l *load) check(crashed *tritontest.Pod) (int, error) {
 			cut++
 		}
 	}
-	for id, f := range l.fates {
+	for id, f := range l.outcomes {
 		if f.err != nil {
 			return 0, fmt.Errorf("%s failed after %d events: %w", id, f.Events, f.err)
 		}
 	}
-	if cut == 0 || len(l.fates) != len(l.asked) {
-		return 0, fmt.Errorf("%d of %d requests finished and the crash interrupted %d streams; want all finished and at least one interrupted", len(l.fates), len(l.asked), cut)
+	if cut == 0 || len(l.outcomes) != len(l.sent) {
+		return 0, fmt.Errorf("%d of %d requests finished and the crash interrupted %d streams; want all finished and at least one interrupted", len(l.outcomes), len(l.sent), cut)
 	}
 	return cut, nil
 }
 
-func (t *smokeTest) crashed(ctx context.Context) (string, error) {
+func (t *smokeTest) crashPod(ctx context.Context) (string, error) {
 	s, err := t.w.site(client.Victim)
 	if err != nil {
 		return "", err
@@ -152,7 +151,7 @@ func (t *smokeTest) crashed(ctx context.Context) (string, error) {
 			p.Slow(n)
 		}
 	}
-	pace(crashSlow)
+	pace(podSlowdown)
 	l := t.newLoad(s)
 	err = l.fill(ctx)
 	s.pods[0].Crash()
@@ -165,5 +164,5 @@ func (t *smokeTest) crashed(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("all %d requests completed; %d were resumed on another pod", len(l.asked), cut), t.normal(ctx)
+	return fmt.Sprintf("all %d requests completed; %d were resumed on another pod", len(l.sent), cut), t.waitRecovered(ctx)
 }

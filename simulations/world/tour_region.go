@@ -15,23 +15,24 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// endless is a stream of London's that outlasts every step: 100 s and more.
-var endless = client.Question{Model: "llama", Tokens: 5000, From: client.Homes[0]}
+// endlessStream runs for at least 100 s, longer than any step.
+var endlessStream = client.Question{Model: "llama", Tokens: 5000, From: client.Homes[0]}
 
-// lost loses the client.Victim under a stream, which must not end as if it were
-// complete. Where the client is told, the stream must end before it leaves.
-func (t *smokeTest) lost(ctx context.Context, told bool, strike func() error) (string, error) {
+// failDuringStream takes the region down during a stream, which must not appear to complete. If
+// resets is true, the fault must end the stream. Otherwise the stream stalls until the
+// client cancels it.
+func (t *smokeTest) failDuringStream(ctx context.Context, resets bool, inject func() error) (string, error) {
 	here, leave := context.WithCancel(ctx)
 	defer leave()
-	s, err := t.client.Open(here, t.l.RedirectURL(1), endless)
+	s, err := t.client.Open(here, t.l.RedirectURL(1), endlessStream)
 	if err != nil {
 		return "", err
 	}
-	saw, err := t.check.Failover(ctx, strike)
+	summary, err := t.check.Failover(ctx, inject)
 	if err != nil {
 		return "", err
 	}
-	if !told {
+	if !resets {
 		leave()
 	}
 	if err := s.Wait(ctx); err != nil {
@@ -43,43 +44,43 @@ func (t *smokeTest) lost(ctx context.Context, told bool, strike func() error) (s
 	case s.Err == nil || errors.Is(s.Err, client.ErrShort):
 		return "", fmt.Errorf("in-flight stream: %w after %d events", client.ErrShort, s.Got.Events)
 	}
-	return saw, nil
+	return summary, nil
 }
 
-func (t *smokeTest) darkened(ctx context.Context) (string, error) {
-	saw, err := t.lost(ctx, false, func() error { return t.w.Darken(client.Victim) })
-	return saw + "\nthe in-flight stream stalled and was not reported as complete", err
+func (t *smokeTest) blackHoleRegion(ctx context.Context) (string, error) {
+	summary, err := t.failDuringStream(ctx, false, func() error { return t.w.Darken(client.Victim) })
+	return summary + "\nthe in-flight stream stalled and was not reported as complete", err
 }
 
-func (t *smokeTest) killed(ctx context.Context) (string, error) {
-	saw, err := t.lost(ctx, true, func() error { return t.w.Kill(client.Victim) })
-	return saw + "\nthe in-flight stream was interrupted and the client received an error", err
+func (t *smokeTest) killRegion(ctx context.Context) (string, error) {
+	summary, err := t.failDuringStream(ctx, true, func() error { return t.w.Kill(client.Victim) })
+	return summary + "\nthe in-flight stream was interrupted and the client received an error", err
 }
 
-func (t *smokeTest) healed(ctx context.Context) (string, error) {
+func (t *smokeTest) healRegion(ctx context.Context) (string, error) {
 	if err := t.w.Heal(ctx, client.Victim); err != nil {
 		return "", err
 	}
-	return "London → eu-west again", t.normal(ctx)
+	return "London → eu-west again", t.waitRecovered(ctx)
 }
 
-// normal waits until the world is whole and London is sent to its nearest region.
-func (t *smokeTest) normal(ctx context.Context) error {
+// waitRecovered waits until all regions are ready and London is routed to its nearest one.
+func (t *smokeTest) waitRecovered(ctx context.Context) error {
 	if err := t.w.Ready(ctx); err != nil {
 		return err
 	}
 	return t.check.WaitNearest(ctx, client.Homes[0])
 }
 
-// emptied crashes all pods of the client.Victim at once. Its gateway stays and forwards
-// what still comes, from the first request on.
-func (t *smokeTest) emptied(ctx context.Context) (string, error) {
+// crashAllPods crashes all pods of one region at once. Its gateway stays up and must spill
+// over from the very first request.
+func (t *smokeTest) crashAllPods(ctx context.Context) (string, error) {
 	s, err := t.w.site(client.Victim)
 	if err != nil {
 		return "", err
 	}
 	forwarded := make(chan error, 1)
-	saw, err := t.check.Failover(ctx, func() error {
+	summary, err := t.check.Failover(ctx, func() error {
 		var crashes sync.WaitGroup
 		for _, p := range s.pods {
 			crashes.Go(p.Crash)
@@ -101,16 +102,16 @@ func (t *smokeTest) emptied(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("%s does not see %s as ready although its agent is healthy", layout.DirectorName(d), client.Victim)
 		}
 	}
-	return saw + "\nrequests to its gateway spill over to " + client.Heir, nil
+	return summary + "\nrequests to its gateway spill over to " + client.Heir, nil
 }
 
-func (t *smokeTest) drained(ctx context.Context) (string, error) {
-	const tokens = 150 // 3 s, and new answers must be elsewhere for one second
+func (t *smokeTest) drainRegion(ctx context.Context) (string, error) {
+	const tokens = 150 // 3 s at normal speed
 	s, err := t.client.Open(ctx, t.l.RedirectURL(1), client.Question{Model: "llama", Tokens: tokens, From: client.Homes[0]})
 	if err != nil {
 		return "", err
 	}
-	saw, err := t.check.Failover(ctx, func() error { return t.w.Drain(client.Victim, true) })
+	summary, err := t.check.Failover(ctx, func() error { return t.w.Drain(client.Victim, true) })
 	if err != nil {
 		return "", err
 	}
@@ -123,18 +124,17 @@ func (t *smokeTest) drained(ctx context.Context) (string, error) {
 	if s.Err != nil || s.Got.Region != client.Victim {
 		return "", errors.Join(fmt.Errorf("in-flight stream failed or was misrouted: served by %s, %d of %d events", s.Got.Region, s.Got.Events, tokens), s.Err)
 	}
-	return saw + "\nthe in-flight stream completed", nil
+	return summary + "\nthe in-flight stream completed", nil
 }
 
-func (t *smokeTest) undrained(ctx context.Context) (string, error) {
+func (t *smokeTest) undrainRegion(ctx context.Context) (string, error) {
 	if err := t.w.Drain(client.Victim, false); err != nil {
 		return "", err
 	}
-	return t.healed(ctx)
+	return t.healRegion(ctx)
 }
 
-// all does something to every region.
-func (t *smokeTest) all(do func(region string) error) error {
+func (t *smokeTest) forEachRegion(do func(region string) error) error {
 	var errs []error
 	for _, p := range layout.Places {
 		errs = append(errs, do(string(p.ID)))
@@ -142,9 +142,9 @@ func (t *smokeTest) all(do func(region string) error) error {
 	return errors.Join(errs...)
 }
 
-// referrals waits until both directors' redirectors answer as cond wants. All the
-// while both name servers must answer everybody with a region, lost or not.
-func (t *smokeTest) referrals(ctx context.Context, cond func(status int, head http.Header) bool) (time.Duration, error) {
+// waitForRedirects waits until the responses of both redirectors satisfy cond. Meanwhile every
+// DNS query must still return a region, even one that is down.
+func (t *smokeTest) waitForRedirects(ctx context.Context, cond func(status int, head http.Header) bool) (time.Duration, error) {
 	at := time.Now()
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
@@ -152,7 +152,7 @@ func (t *smokeTest) referrals(ctx context.Context, cond func(status int, head ht
 		for d := range layout.Directors {
 			for _, h := range client.Homes {
 				if _, err := t.client.Ask(ctx, d, false, layout.Zone, h); err != nil {
-					giveUp() // once is too often
+					giveUp() // a single failed query fails the step
 					return err
 				}
 			}
@@ -169,11 +169,11 @@ func (t *smokeTest) referrals(ctx context.Context, cond func(status int, head ht
 	return time.Since(at), err
 }
 
-func (t *smokeTest) allLost(ctx context.Context) (string, error) {
-	if err := t.all(t.w.Kill); err != nil {
+func (t *smokeTest) killAllRegions(ctx context.Context) (string, error) {
+	if err := t.forEachRegion(t.w.Kill); err != nil {
 		return "", err
 	}
-	took, err := t.referrals(ctx, func(status int, head http.Header) bool {
+	took, err := t.waitForRedirects(ctx, func(status int, head http.Header) bool {
 		return status == http.StatusTemporaryRedirect && head.Get("Rhumb-Degraded") == "all-lost"
 	})
 	if err != nil {
@@ -188,18 +188,18 @@ func (t *smokeTest) allLost(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("DNS answer from %s has no Extended DNS Error although all regions are down", layout.DirectorName(d))
 		}
 	}
-	err = t.all(func(region string) error { return t.w.Heal(ctx, region) })
-	if err := errors.Join(err, t.normal(ctx)); err != nil {
+	err = t.forEachRegion(func(region string) error { return t.w.Heal(ctx, region) })
+	if err := errors.Join(err, t.waitRecovered(ctx)); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("DNS kept answering; redirects reported all-lost after %.2f s; all regions recovered", took.Seconds()), nil
 }
 
-func (t *smokeTest) allDrained(ctx context.Context) (string, error) {
-	if err := t.all(func(region string) error { return t.w.Drain(region, true) }); err != nil {
+func (t *smokeTest) drainAllRegions(ctx context.Context) (string, error) {
+	if err := t.forEachRegion(func(region string) error { return t.w.Drain(region, true) }); err != nil {
 		return "", err
 	}
-	took, err := t.referrals(ctx, func(status int, head http.Header) bool {
+	took, err := t.waitForRedirects(ctx, func(status int, head http.Header) bool {
 		return status == http.StatusServiceUnavailable && head.Get("Retry-After") != ""
 	})
 	if err != nil {
@@ -208,8 +208,8 @@ func (t *smokeTest) allDrained(ctx context.Context) (string, error) {
 	if err := t.check.Completion(ctx, t.l.GatewayURL(1), client.Question{Model: "llama", Tokens: 8, From: client.Homes[0]}, client.Victim); err != nil {
 		return "", fmt.Errorf("a drained region must still serve direct requests: %w", err)
 	}
-	err = t.all(func(region string) error { return t.w.Drain(region, false) })
-	if err := errors.Join(err, t.normal(ctx)); err != nil {
+	err = t.forEachRegion(func(region string) error { return t.w.Drain(region, false) })
+	if err := errors.Join(err, t.waitRecovered(ctx)); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("DNS kept answering; redirectors returned 503 with Retry-After after %.2f s; all regions undrained", took.Seconds()), nil

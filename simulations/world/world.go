@@ -1,6 +1,7 @@
-// Package world is a whole Rhumb world on one machine: three regions of
-// simulated Triton pods, each with its agent, and two directors, all the daemons'
-// own code over real loopback sockets in one process, with faults to play with.
+// Package world runs the demo cluster in a single process: two directors and three
+// regions, each with an agent and simulated Triton pods. It uses the production daemon
+// code over loopback sockets and supports fault injection. Package live runs the same
+// cluster as separate processes.
 package world
 
 import (
@@ -29,23 +30,22 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// fleetLife is how long the demo's certificates are valid.
-const fleetLife = 24 * time.Hour
+// certLifetime is how long the demo's certificates are valid.
+const certLifetime = 24 * time.Hour
 
-// Options are what a world is made from.
+// Options configures a [World].
 type Options struct {
 	Layout layout.Layout
-	// Logger gets the daemons' own logs; nil discards them.
+	// Logger receives the daemons' logs. Nil discards them.
 	Logger *slog.Logger
-	// Tell is called with each change that a director sees; nil for nobody.
+	// Tell, if not nil, is called for each region state change that a director sees.
 	Tell func(Event)
-	// Registry makes a registry for each daemon; nil makes empty ones.
+	// Registry returns a new metrics registry for each daemon. Nil uses empty registries.
 	Registry func() *prometheus.Registry
-	// Version is the program's, as daemons tell it.
+	// Version is the version that the agents report.
 	Version string
 }
 
-// registry is a registry for one daemon.
 func (o *Options) registry() *prometheus.Registry {
 	if o.Registry == nil {
 		return prometheus.NewRegistry()
@@ -53,23 +53,23 @@ func (o *Options) registry() *prometheus.Registry {
 	return o.Registry()
 }
 
-// Event is one thing that a director saw change.
+// Event is a region state change seen by one director.
 type Event struct {
 	Director string
 	mind.VerdictChange
 }
 
-// World is a running or not yet running world.
+// World is an in-process demo cluster.
 type World struct {
-	opts      Options
-	sites     []*site
-	directors []*node.Node
-	weather   atomic.Pointer[gossip.Impairment] // of all links between members
+	opts       Options
+	sites      []*site
+	directors  []*node.Node
+	impairment atomic.Pointer[gossip.Impairment] // applies to all gossip links
 }
 
-// New makes a world and binds the directors' addresses; the regions start in
-// [World.Run], which also ends what New has made. Taken addresses are an
-// [layout.ErrTaken].
+// New creates a cluster and binds the directors' addresses. Call [World.Run] to start the
+// regions and, eventually, to release the addresses. The error wraps [layout.ErrTaken] if
+// an address is in use.
 func New(ctx context.Context, o Options) (*World, error) {
 	if err := o.Layout.Check(); err != nil {
 		return nil, err
@@ -81,9 +81,9 @@ func New(ctx context.Context, o Options) (*World, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	w := &World{opts: o}
-	w.weather.Store(&gossip.Impairment{})
+	w.impairment.Store(&gossip.Impairment{})
 	now := time.Now()
-	authority, err := fleet.NewAuthority("demo", now, fleetLife)
+	authority, err := fleet.NewAuthority("demo", now, certLifetime)
 	if err != nil {
 		return nil, err
 	}
@@ -98,9 +98,9 @@ func New(ctx context.Context, o Options) (*World, error) {
 	return w, nil
 }
 
-// NewAnywhere makes a world on a random /16 that is free.
+// NewAnywhere is like [New], but picks a free loopback /16 at random.
 func NewAnywhere(ctx context.Context, o Options) (*World, error) {
-	const attempts = 20 // of 254 networks
+	const attempts = 20 // out of 254 possible networks
 	for attempt := 1; ; attempt++ {
 		o.Layout = layout.Random()
 		w, err := New(ctx, o)
@@ -110,7 +110,7 @@ func NewAnywhere(ctx context.Context, o Options) (*World, error) {
 	}
 }
 
-// gossipOptions are what all members have in common.
+// gossipOptions returns the gossip options shared by all members.
 func (w *World) gossipOptions(authority *fleet.Authority) gossip.Options {
 	key := make([]byte, gossip.KeySize)
 	_, _ = rand.Read(key) // never fails
@@ -181,8 +181,8 @@ func (w *World) directorOptions(d int) node.Options {
 	if at, ok := l.DNS6(); ok && d == 0 {
 		o.DNS = append(o.DNS, at.String())
 	}
-	o.Hold = 2 * time.Second // regions are lost for play here, again and again
-	o.Rate = rrl.Options{}   // all clients share the loopback's address
+	o.Hold = 2 * time.Second // short hold-down, because demo users fail regions repeatedly
+	o.Rate = rrl.Options{}   // no rate limit: all clients share a loopback address
 	o.Redirect, o.Admin.Listen = []string{l.Redirect(d).String()}, l.Admin(d).String()
 	o.Location, o.Scheme, o.Port, o.Why = redirect.ByEndpoint, "http", l.Port, true
 	o.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
@@ -198,24 +198,24 @@ func (w *World) directorOptions(d int) node.Options {
 	return o
 }
 
-// killDirectors closes what the directors have bound.
+// killDirectors closes the directors' sockets.
 func (w *World) killDirectors() {
 	for _, n := range w.directors {
 		n.Kill()
 	}
 }
 
-// Run runs the world until ctx is done, then ends it gracefully, also where it
-// has not started all of it yet. The error names the region or director that
-// could not start or ended by itself. Run it once.
+// Run runs the cluster until ctx is canceled, then shuts it down gracefully, even if
+// startup is incomplete. The error names the region or director that failed. Call Run
+// only once.
 func (w *World) Run(ctx context.Context) error {
-	orders, err := new(net.ListenConfig).Listen(ctx, "tcp", w.opts.Layout.Control().String())
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", w.opts.Layout.Control().String())
 	if err != nil {
 		w.killDirectors()
-		return errors.Join(fmt.Errorf("listen on the control address: %w", err), w.end())
+		return errors.Join(fmt.Errorf("listen on the control address: %w", err), w.shutdown())
 	}
 	g, parts := errgroup.WithContext(ctx)
-	g.Go(func() error { return w.control(parts, orders) })
+	g.Go(func() error { return w.serveControl(parts, listener) })
 	for d, n := range w.directors {
 		g.Go(func() error {
 			if err := n.Run(parts); err != nil {
@@ -230,17 +230,17 @@ func (w *World) Run(ctx context.Context) error {
 	g.Go(func() error { return w.start(parts) })
 	g.Go(func() error {
 		<-parts.Done()
-		return w.end()
+		return w.shutdown()
 	})
 	return g.Wait()
 }
 
-// start starts the regions. That ctx ends meanwhile is no error.
+// start starts the regions. Cancellation during startup is not an error.
 func (w *World) start(ctx context.Context) error {
 	for _, s := range w.sites {
 		if err := s.start(ctx); err != nil {
 			if ctx.Err() != nil {
-				return nil //nolint:nilerr // it was told to stop, and what has started ends with the rest
+				return nil //nolint:nilerr // canceled; Run stops whatever has started
 			}
 			return err
 		}
@@ -248,16 +248,16 @@ func (w *World) start(ctx context.Context) error {
 	return nil
 }
 
-// end ends the regions, for good.
-func (w *World) end() error {
+// shutdown stops all regions permanently.
+func (w *World) shutdown() error {
 	var ends errgroup.Group
 	for _, s := range w.sites {
-		ends.Go(s.end)
+		ends.Go(s.shutdown)
 	}
 	return ends.Wait()
 }
 
-// site finds a region.
+// site returns the region with the given ID.
 func (w *World) site(id string) (*site, error) {
 	var known []string
 	for _, s := range w.sites {

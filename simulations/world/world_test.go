@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(gossiptest.Patient{M: m}) }
 
-// run runs a world on a random network until the test ends.
+// run runs a cluster on a random network until the test ends.
 func run(t *testing.T) *World {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -41,7 +41,7 @@ func run(t *testing.T) *World {
 	return w
 }
 
-// TestTour is the whole main path: see steps.
+// TestTour runs the smoke test of the in-process demo.
 func TestTour(t *testing.T) {
 	w := run(t)
 	var out strings.Builder
@@ -52,11 +52,10 @@ func TestTour(t *testing.T) {
 	}
 }
 
-// TestFailover bounds generously what `make failover` measures: new answers
-// leave a lost region within seconds, on any machine.
+// TestFailover puts a generous bound on the times that "make failover" measures.
 func TestFailover(t *testing.T) {
 	const bound = 10 * time.Second
-	for _, x := range losses {
+	for _, x := range scenarios {
 		all, err := x.Run(t.Context())
 		if err != nil {
 			t.Fatalf("%s: %v", x.Name, err)
@@ -70,9 +69,9 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestMutedRegionStaysIn cuts a region off from gossip: the directors go on hearing how it
-// does, since they ask it, and give it clients as before. (That none turns away meanwhile is
-// the drill gossip-partition's to show, where no machine stalls.)
+// TestMutedRegionStaysIn checks that directors keep a region that is partitioned from
+// gossip in service, by probing its status. That no traffic moves in the meantime is
+// checked in virtual time, by the gossip-partition drill.
 func TestMutedRegionStaysIn(t *testing.T) {
 	w := run(t)
 	if err := w.Ready(t.Context()); err != nil {
@@ -117,7 +116,7 @@ func TestOrders(t *testing.T) {
 	l := w.opts.Layout
 	for _, tt := range []struct {
 		order Order
-		want  string // in the error; empty for none
+		want  string // error substring; empty for success
 	}{
 		{Order{Do: "crash", Region: "eu-west", Pod: 1}, ""},
 		{Order{Do: "crash", Region: "eu-west", Pod: 9}, "must be 0 to 2"},
@@ -172,8 +171,8 @@ func nothingRuns(t *testing.T, l layout.Layout) {
 	}
 }
 
-// TestCancelWhileItStarts ends a world before its start, and at the start of each
-// of its regions: then nothing may be left, and nothing may start any more.
+// TestCancelWhileItStarts cancels a cluster before startup and as each region starts.
+// Nothing may keep running or start afterwards.
 func TestCancelWhileItStarts(t *testing.T) {
 	for at := -1; at < len(layout.Places); at++ {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -196,7 +195,7 @@ func TestCancelWhileItStarts(t *testing.T) {
 		}
 		nothingRuns(t, w.opts.Layout)
 		for _, o := range []Order{{Do: "heal", Region: "eu-west"}, {Do: "darken", Region: "eu-west"}, {Do: "drain", Region: "eu-west"}} {
-			if err := w.Do(t.Context(), o); !errors.Is(err, errEnded) {
+			if err := w.Do(t.Context(), o); !errors.Is(err, errShutDown) {
 				t.Errorf("%s after shutdown: %v", o.Do, err)
 			}
 		}
@@ -204,7 +203,7 @@ func TestCancelWhileItStarts(t *testing.T) {
 	}
 }
 
-// TestNoControl has the address for orders taken between New and Run.
+// TestNoControl occupies the control address between New and Run.
 func TestNoControl(t *testing.T) {
 	w, err := NewAnywhere(t.Context(), Options{})
 	if err != nil {
@@ -224,16 +223,16 @@ func TestNoControl(t *testing.T) {
 	nothingRuns(t, w.opts.Layout)
 }
 
-// TestRegionEndsByItself takes the listener of a region's gateway away.
+// TestRegionEndsByItself closes a gateway's listener, which must fail the run.
 func TestRegionEndsByItself(t *testing.T) {
 	w, err := NewAnywhere(t.Context(), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, doors := w.sites[1], make(chan net.Listener, 1)
+	s, listeners := w.sites[1], make(chan net.Listener, 1)
 	s.listen = func(ctx context.Context, network, address string) (net.Listener, error) {
 		l, err := s.gate.listen(ctx, network, address)
-		doors <- l
+		listeners <- l
 		return l, err
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*client.Patience)
@@ -243,7 +242,7 @@ func TestRegionEndsByItself(t *testing.T) {
 	if err := w.Ready(ctx); err != nil {
 		t.Error(err)
 	}
-	if err := (<-doors).Close(); err != nil {
+	if err := (<-listeners).Close(); err != nil {
 		t.Error(err)
 	}
 	if err := <-done; err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "region eu-west stopped unexpectedly: gateway on ") {
@@ -252,8 +251,8 @@ func TestRegionEndsByItself(t *testing.T) {
 	nothingRuns(t, w.opts.Layout)
 }
 
-// TestWelcomeWorks runs what the welcome offers for the redirect, and that a
-// client's place is believed from loopback.
+// TestWelcomeWorks sends the request that the welcome text suggests, and checks that
+// X-Forwarded-For is trusted from loopback.
 func TestWelcomeWorks(t *testing.T) {
 	w := run(t)
 	var out strings.Builder

@@ -1,4 +1,4 @@
-// A module of its own, so that the product has none of its dependencies.
+// A separate module keeps CoreDNS's dependencies out of Rhumb.
 module github.com/rhumb-lb/rhumb/simulations/nameservers/coredns
 
 go 1.26.0

@@ -1,5 +1,5 @@
-// CoreDNS with those of its plugins that answer by geography: the whole of it is a hundred
-// packages of cloud providers more, and answers the same.
+// Command coredns is CoreDNS with only the plugins needed for geographic answers. The
+// full build adds about 100 cloud provider packages and answers the same way.
 package main
 
 import (

@@ -1,6 +1,6 @@
 about: >-
-  A region's only pod is killed while it streams, and comes back; later the other region is drained.
-  With one pod to a region two processors run it on real Triton servers, too.
+  A region's only pod is killed while streaming and restarts; later the other region is drained.
+  With one pod per region, two cores can run this drill on real Triton servers.
 for: 45s
 warm: 5s
 world:

@@ -1,5 +1,5 @@
-// Package triton starts real Triton servers as the pods of a drill, with a model that talks as
-// the simulated ones do.
+// Package triton runs real Triton servers as the pods of a drill, with a model that
+// behaves like the simulated one.
 package triton
 
 import (
@@ -12,14 +12,13 @@ import (
 	"time"
 )
 
-// What a folder has that regions/triton/conformance/setup makes: the server for this machine's
-// processor, and the model.
+// Paths within the directory created by regions/triton/conformance/setup.
 const (
 	server = "tritonserver"
 	model  = "models/llama"
 )
 
-// Check says what is missing of a folder with a real Triton.
+// Check verifies that dir contains a Triton server and the test model.
 func Check(dir string) error {
 	for _, name := range []string{server, model + "/config.pbtxt", model + "/1/model.py"} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
@@ -29,22 +28,24 @@ func Check(dir string) error {
 	return nil
 }
 
-// Server is one that is to be started. All fields are required.
+// Server describes a Triton server to start. All fields are required.
 type Server struct {
-	Dir        string // where it is installed, see [Check]
-	Repository string // a folder for its model, which is made at the first start
-	Model      string // what the model is called
+	Dir        string // installation directory; see [Check]
+	Repository string // model repository, created on first start
+	Model      string // model name
 	Token      time.Duration
 	HTTP       netip.AddrPort
 	Metrics    netip.AddrPort
-	// Memory begins the names of its shared memory; one that is killed leaves that to [Sweep].
+	// Memory is the name prefix of the server's shared memory segments. Call [Sweep] to
+	// remove them after killing the server.
 	Memory string
 }
 
-// Command is how it is started. It ends an hour after it was told to, if it still has requests.
+// Command creates the model repository if needed and returns the server's command line.
+// After SIGTERM the server waits up to an hour for requests in flight.
 func (s *Server) Command() (bin string, args []string, err error) {
 	if _, err := os.Stat(s.Repository); errors.Is(err, os.ErrNotExist) {
-		if err := s.furnish(); err != nil {
+		if err := s.createRepository(); err != nil {
 			return "", nil, err
 		}
 	}
@@ -58,8 +59,8 @@ func (s *Server) Command() (bin string, args []string, err error) {
 	}, err
 }
 
-// furnish makes a repository of its own, which says how fast the model talks.
-func (s *Server) furnish() error {
+// createRepository copies the model into the server's repository and sets its inter-token delay.
+func (s *Server) createRepository() error {
 	to := filepath.Join(s.Repository, s.Model)
 	if err := os.CopyFS(to, os.DirFS(filepath.Join(s.Dir, model))); err != nil {
 		return err
@@ -72,7 +73,8 @@ func (s *Server) furnish() error {
 	return errors.Join(err, config.Close())
 }
 
-// Sweep removes the shared memory that servers which were killed have left.
+// Sweep removes the shared memory segments, by name prefix, that killed servers left
+// behind.
 func Sweep(memory string) {
 	left, _ := filepath.Glob("/dev/shm/" + memory + "*") // the pattern is well formed
 	for _, file := range left {

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// installed is a folder as the setup leaves it, without what is in its files.
+// installed returns a directory laid out like a Triton installation, with placeholder
+// files.
 func installed(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -38,8 +39,8 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// TestCommand: a server that is started again has the same model, which is told once how fast
-// it talks.
+// TestCommand checks that a restart reuses the model repository and sets the token delay
+// only once.
 func TestCommand(t *testing.T) {
 	s := Server{
 		Dir: installed(t), Repository: filepath.Join(t.TempDir(), "models"), Model: "mistral", Token: 18600 * time.Microsecond,

@@ -6,57 +6,58 @@ import (
 	"time"
 )
 
-// Link is one direction between two sites. It remembers what is needed to keep a line's
-// pace and order, and counts. It is not safe for concurrent use.
+// Link models one direction between two sites. It enforces the rate limit and packet
+// order, and keeps counters. It is not safe for concurrent use.
 type Link struct {
 	shape Shape
 	rng   *rand.Rand
-	// free is when the line has sent all that was taken in, and last when the last
-	// packet arrives that keeps the order.
+	// free is when the link finishes transmitting its backlog. last is the arrival time of
+	// the latest in-order packet.
 	free, last time.Duration
 	counts     Counts
 }
 
-// Counts are of a link's whole life.
+// Counts holds a link's cumulative counters.
 type Counts struct {
-	// Packets and Bytes came to the link.
+	// Packets and Bytes count all traffic offered to the link.
 	Packets uint64 `json:"packets"`
 	Bytes   uint64 `json:"bytes"`
-	// Cut, Full and Lost vanished: at a cut, before a full queue, and by chance.
+	// Cut, Full and Lost count packets dropped by a partition, a full queue and random loss.
 	Cut  uint64 `json:"cut"`
 	Full uint64 `json:"full"`
 	Lost uint64 `json:"lost"`
-	// Duplicated arrive twice, Reordered were held back.
+	// Duplicated counts packets delivered twice, and Reordered those held back.
 	Duplicated uint64 `json:"duplicated"`
 	Reordered  uint64 `json:"reordered"`
 }
 
-// New is a link that nothing has passed yet. All its chances are drawn from rng.
+// New returns an idle link that takes all its randomness from rng.
 func New(s Shape, rng *rand.Rand) *Link { return &Link{shape: s, rng: rng} }
 
-// Shape is the one that the next packet meets.
+// Shape returns the current settings.
 func (l *Link) Shape() Shape { return l.shape }
 
-// Set changes the shape for the packets to come. What is under way arrives as was
-// decided; later packets don't overtake it, even if the way became shorter.
+// Set changes the settings for future packets. Packets in flight keep their arrival times
+// and are not overtaken, even if the delay shrinks.
 func (l *Link) Set(s Shape) { l.shape = s }
 
-// Counts are those so far.
+// Counts returns the current counters.
 func (l *Link) Counts() Counts { return l.counts }
 
-// Refused counts a packet that [Link.Send] let pass and for which there was no room.
+// Refused counts a packet that [Link.Send] accepted but the caller had no room to queue.
 func (l *Link) Refused() { l.counts.Full++ }
 
-// Fate is what becomes of a packet: it arrives Copies times, at At.
+// Fate is the outcome for a packet: Copies copies arrive at time At. Zero copies is a
+// drop.
 type Fate struct {
 	At     time.Duration
 	Copies int
 }
 
-// Send decides on a packet of size bytes that comes to the link at now, a time since
-// any fixed moment that never goes back.
+// Send decides the outcome for a packet of size bytes sent at now, a monotonic time with
+// any origin.
 func (l *Link) Send(size int, now time.Duration) Fate {
-	chance := l.draw()
+	drawn := l.draw()
 	l.counts.Packets++
 	l.counts.Bytes += uint64(size)
 	if l.shape.Cut {
@@ -68,32 +69,32 @@ func (l *Link) Send(size int, now time.Duration) Fate {
 		l.counts.Full++
 		return Fate{}
 	}
-	if chance.loss < l.shape.Loss { // on the line: it has taken its time there
+	if drawn.loss < l.shape.Loss { // lost after transmission, so it still used bandwidth
 		l.counts.Lost++
 		return Fate{}
 	}
-	at := max(sent+l.shape.Delay+chance.jitterOf(l.shape.Jitter), l.last)
-	if chance.reorder < l.shape.Reorder {
+	at := max(sent+l.shape.Delay+drawn.jitterOf(l.shape.Jitter), l.last)
+	if drawn.reorder < l.shape.Reorder {
 		l.counts.Reordered++
-		at += heldBack(l.shape.Delay)
+		at += reorderDelay(l.shape.Delay)
 	} else {
 		l.last = at
 	}
-	if chance.duplicate < l.shape.Duplicate {
+	if drawn.duplicate < l.shape.Duplicate {
 		l.counts.Duplicated++
 		return Fate{At: at, Copies: 2}
 	}
 	return Fate{At: at, Copies: 1}
 }
 
-// heldBack is by how much a packet that is overtaken comes late: by half the delay, which
-// is about the quarter of a round trip for which TCP waits before it takes a hole for a
-// loss (RFC 8985, section 6.2), so that both kinds of reaction are seen; and by a
-// millisecond at least, or nothing could overtake.
-func heldBack(delay time.Duration) time.Duration { return max(delay/2, time.Millisecond) }
+// reorderDelay returns the extra delay of a reordered packet. Half the one-way delay is about
+// the quarter RTT that TCP waits before treating a gap as loss (RFC 8985, section 6.2),
+// so both reactions occur. The 1 ms minimum lets other packets overtake on fast links.
+func reorderDelay(delay time.Duration) time.Duration { return max(delay/2, time.Millisecond) }
 
-// transmit is when the line has sent a packet: a token bucket as deep as one packet, as a
-// serial line is, behind a queue that drops at its tail. An idle line takes any packet.
+// transmit returns when a packet finishes transmission, or false if it is dropped. It
+// models a serial line (a token bucket one packet deep) behind a tail-drop queue. An idle
+// link accepts any packet.
 func (l *Link) transmit(size int, now time.Duration) (sent time.Duration, ok bool) {
 	if l.shape.Rate == 0 {
 		return now, true
@@ -111,25 +112,25 @@ func (l *Link) transmit(size int, now time.Duration) (sent time.Duration, ok boo
 	return l.free, true
 }
 
-// chances are drawn for each packet, whatever the shape: so the same packets of a seed
-// are lost whether or not there is jitter too.
-type chances struct {
+// draws holds a packet's random values. All are drawn regardless of the settings, so
+// that a seed loses the same packets with or without jitter.
+type draws struct {
 	loss, duplicate, reorder Share
-	jitter                   uint64 // of 2^64
+	jitter                   uint64 // fraction of 2^64
 }
 
-func (l *Link) draw() chances {
-	return chances{share(l.rng), share(l.rng), share(l.rng), l.rng.Uint64()}
+func (l *Link) draw() draws {
+	return draws{share(l.rng), share(l.rng), share(l.rng), l.rng.Uint64()}
 }
 
-// share is uniform from 0 to below [Whole].
+// share returns a uniform value in [0, Whole).
 func share(rng *rand.Rand) Share {
 	high, _ := bits.Mul64(rng.Uint64(), uint64(Whole))
 	return Share(high)
 }
 
-// jitterOf is uniform from 0 to below most.
-func (c chances) jitterOf(most time.Duration) time.Duration {
-	high, _ := bits.Mul64(c.jitter, uint64(most))
+// jitterOf returns a uniform duration in [0, limit).
+func (c draws) jitterOf(limit time.Duration) time.Duration {
+	high, _ := bits.Mul64(c.jitter, uint64(limit))
 	return time.Duration(high)
 }

@@ -15,7 +15,7 @@ const (
 
 func seeded(s Shape, seed uint64) *Link { return New(s, rand.New(rand.NewPCG(seed, 0))) }
 
-// TestSteps sends packets at times and compares when they arrive.
+// TestSteps checks the arrival times of scripted packet sequences.
 func TestSteps(t *testing.T) {
 	type step struct {
 		now  time.Duration
@@ -86,8 +86,8 @@ func shapes() *rapid.Generator[Shape] {
 	})
 }
 
-// TestOrder holds whatever the shape becomes on the way: no packet comes before its
-// delay, none overtakes another, and every one is counted once.
+// TestOrder checks, under changing settings, that no packet arrives early or out of order
+// and that each is counted once.
 func TestOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := seeded(Shape{}, rapid.Uint64().Draw(t, "seed"))
@@ -114,8 +114,8 @@ func TestOrder(t *testing.T) {
 	})
 }
 
-// TestRate holds for any pace of sending: over any span from the first packet on, no
-// more passes than the rate allows, and one packet.
+// TestRate checks that, for any sending pattern, throughput since the first packet
+// exceeds the rate by at most one packet.
 func TestRate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := seeded(Shape{Rate: mbit}, 1)
@@ -140,8 +140,8 @@ func TestRate(t *testing.T) {
 	})
 }
 
-// TestChances compares shares over many packets with what was asked for: within five
-// standard deviations, of a fixed seed.
+// TestChances checks that observed frequencies are within five standard deviations of the
+// settings. The seed is fixed.
 func TestChances(t *testing.T) {
 	const n = 200_000
 	l := seeded(Shape{Delay: 10 * ms, Jitter: 10 * ms, Loss: 10_000, Duplicate: 20_000, Reorder: 50_000}, 7)
@@ -149,7 +149,7 @@ func TestChances(t *testing.T) {
 	overtaken, arrived := 0, 0
 	var last time.Duration
 	for range n {
-		now += 30 * ms // so far apart that jitter makes none wait
+		now += 30 * ms // spaced so that jitter never queues a packet
 		fate := l.Send(packet, now)
 		if fate.Copies == 0 {
 			continue
@@ -179,7 +179,7 @@ func TestChances(t *testing.T) {
 	}
 }
 
-// TestReorder sees packets overtake those that are held back, and no others.
+// TestReorder checks that only held-back packets are overtaken.
 func TestReorder(t *testing.T) {
 	l := seeded(Shape{Delay: 40 * ms, Reorder: 100_000}, 3)
 	arrivals := make([]time.Duration, 0, 1000)
@@ -197,7 +197,8 @@ func TestReorder(t *testing.T) {
 	}
 }
 
-// TestSameSeed gives the same fates, and the same losses whatever else the shape does.
+// TestSameSeed checks that a seed determines the outcomes, and that losses are
+// independent of other settings.
 func TestSameSeed(t *testing.T) {
 	plain, same := seeded(Shape{Loss: 100_000}, 9), seeded(Shape{Loss: 100_000}, 9)
 	other := seeded(Shape{Loss: 100_000, Delay: 40 * ms, Jitter: 20 * ms, Reorder: 300_000, Duplicate: 300_000}, 9)

@@ -2,30 +2,30 @@ package link
 
 import "time"
 
-// Parcel is a packet under way.
+// Parcel is a packet in flight.
 type Parcel struct {
 	At     time.Duration
-	To     int // whom to hand it to
+	To     int // destination index
 	Packet []byte
-	order  uint64 // of those that arrive at one time, the first sent is first
+	seq    uint64 // send order, to break ties in At
 }
 
-// Flight is what is under way, by the time of arrival. It keeps the packets' bytes in
-// buffers of its own, which it uses again. The zero Flight is empty; it is not safe for
-// concurrent use.
+// Flight is a priority queue of packets in flight, ordered by arrival time. It copies
+// packets into pooled buffers. The zero value is empty. It is not safe for concurrent
+// use.
 type Flight struct {
-	heap   []Parcel
-	orders uint64
-	bytes  int
-	spare  [][]byte
+	heap    []Parcel
+	lastSeq uint64
+	bytes   int
+	spare   [][]byte
 }
 
-// maxFlight bounds the bytes under way. Two cores move about 100 MB/s of full packets:
-// 256 MiB are two and a half seconds of that, longer than any path's delay.
+// maxFlight limits the bytes in flight. Two cores forward about 100 MB/s of full-size
+// packets, so 256 MiB covers 2.5 s, more than any real path's delay.
 const maxFlight = 256 << 20
 
-// Add takes a copy of a packet that arrives at a time. It reports false when there is too
-// much under way already.
+// Add queues a copy of packet to arrive at the given time. It returns false if the queue
+// is full.
 func (f *Flight) Add(packet []byte, to int, at time.Duration) bool {
 	if f.bytes+len(packet) > maxFlight {
 		return false
@@ -35,13 +35,13 @@ func (f *Flight) Add(packet []byte, to int, at time.Duration) bool {
 		buffer, f.spare = f.spare[n-1][:0], f.spare[:n-1]
 	}
 	f.bytes += len(packet)
-	f.orders++
-	f.heap = append(f.heap, Parcel{At: at, To: to, Packet: append(buffer, packet...), order: f.orders})
+	f.lastSeq++
+	f.heap = append(f.heap, Parcel{At: at, To: to, Packet: append(buffer, packet...), seq: f.lastSeq})
 	f.up(len(f.heap) - 1)
 	return true
 }
 
-// Next is when the next packet arrives; false if none is under way.
+// Next returns the next arrival time, or false if the queue is empty.
 func (f *Flight) Next() (time.Duration, bool) {
 	if len(f.heap) == 0 {
 		return 0, false
@@ -49,8 +49,8 @@ func (f *Flight) Next() (time.Duration, bool) {
 	return f.heap[0].At, true
 }
 
-// Due appends to into, up to its capacity, what has arrived by now, in order. The
-// packets are the caller's until it gives them back by [Flight.Reuse].
+// Due appends the packets due by now to into, in order and up to its capacity. The caller
+// owns them until it calls [Flight.Reuse].
 func (f *Flight) Due(now time.Duration, into []Parcel) []Parcel {
 	for len(f.heap) > 0 && f.heap[0].At <= now && len(into) < cap(into) {
 		into = append(into, f.heap[0])
@@ -62,10 +62,10 @@ func (f *Flight) Due(now time.Duration, into []Parcel) []Parcel {
 	return into
 }
 
-// maxSpare bounds the buffers that are kept for later, with 1,500 bytes each some 6 MB.
+// maxSpare limits the buffer pool to about 6 MB, at 1,500 bytes per buffer.
 const maxSpare = 4096
 
-// Reuse takes back packets that were delivered.
+// Reuse returns the buffers of delivered packets to the pool.
 func (f *Flight) Reuse(parcels []Parcel) {
 	for _, p := range parcels {
 		f.bytes -= len(p.Packet)
@@ -75,11 +75,11 @@ func (f *Flight) Reuse(parcels []Parcel) {
 	}
 }
 
-// The heap is written out: container/heap would allocate for each packet.
+// The heap is implemented here because container/heap would allocate for each packet.
 
 func (f *Flight) less(i, j int) bool {
 	a, b := &f.heap[i], &f.heap[j]
-	return a.At < b.At || (a.At == b.At && a.order < b.order)
+	return a.At < b.At || (a.At == b.At && a.seq < b.seq)
 }
 
 func (f *Flight) up(i int) {

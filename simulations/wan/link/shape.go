@@ -1,6 +1,6 @@
-// Package link decides how packets fare between sites: when each arrives, how often,
-// or that it does not. It is pure: time and chance are arguments, so that the same
-// seed and the same packets at the same times give the same answer.
+// Package link models a network link: it decides when each packet arrives and whether it
+// is dropped or duplicated. Time and randomness are arguments, so the same seed and
+// traffic always give the same result.
 package link
 
 import (
@@ -10,37 +10,36 @@ import (
 	"time"
 )
 
-// Shape is how one direction between two sites treats packets. The zero Shape
-// delivers everything at once.
+// Shape holds the impairment settings of one direction of a link. The zero value delivers
+// every packet immediately.
 type Shape struct {
-	// Delay is one way; Jitter adds to it a time drawn for each packet, below Jitter.
-	// Packets that jitter does not let arrive in order wait for those before them.
+	// Delay is the one-way delay. Each packet gets a random extra delay below Jitter. Jitter
+	// never reorders packets: they wait for their predecessors.
 	Delay  time.Duration `json:"delay"`
 	Jitter time.Duration `json:"jitter,omitempty"`
-	// Loss, Duplicate and Reorder are shares of the packets: that vanish, that arrive
-	// twice, that are held back so that later ones overtake them.
+	// Loss, Duplicate and Reorder are the fractions of packets that are dropped, delivered
+	// twice, and held back so that later ones overtake them.
 	Loss      Share `json:"loss,omitempty"`
 	Duplicate Share `json:"duplicate,omitempty"`
 	Reorder   Share `json:"reorder,omitempty"`
-	// Rate is of the line, 0 for no limit. Queue is for how long a packet may wait for
-	// it at most, [DefaultQueue] with 0; who would wait longer is dropped.
+	// Rate is the bandwidth; 0 is unlimited. A packet that would wait longer than Queue is
+	// dropped. A zero Queue means [DefaultQueue].
 	Rate  Rate          `json:"rate,omitempty"`
 	Queue time.Duration `json:"queue,omitempty"`
-	// Cut lets nothing in. What is under way arrives.
+	// Cut drops all new packets. Packets in flight still arrive.
 	Cut bool `json:"cut,omitempty"`
 }
 
-// DefaultQueue is the depth of a line's buffer. Router buffers are sized by the rule
-// of one round trip's worth of the rate (RFC 3439, section 4.2), and 100 ms is that of
-// a path within a continent or across one ocean. Less starves a TCP connection of the
-// rate; more is bufferbloat, which can be asked for.
+// DefaultQueue is the default buffer depth. Router buffers conventionally hold one RTT of
+// traffic (RFC 3439, section 4.2), and 100 ms is the RTT across a continent or an ocean.
+// Less keeps TCP from reaching the rate; more simulates bufferbloat.
 const DefaultQueue = 100 * time.Millisecond
 
-// MaxDelay bounds delays: a minute is four times what any real path takes, and what
-// is under way is held in memory.
+// MaxDelay limits delays, because packets in flight are held in memory. It is four times
+// the delay of any real path.
 const MaxDelay = time.Minute
 
-// Check refuses a shape that no line can have.
+// Check returns an error for each setting that is out of range.
 func (s Shape) Check() error {
 	var errs []error
 	for _, d := range [...]struct {
@@ -65,7 +64,7 @@ func (s Shape) Check() error {
 	return errors.Join(errs...)
 }
 
-// String lists what the shape does, "none" if nothing.
+// String lists the non-zero settings, or returns "none".
 func (s Shape) String() string {
 	var parts []string
 	add := func(on bool, format string, args ...any) {
@@ -87,7 +86,7 @@ func (s Shape) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// Change is what becomes different of a shape; nil leaves what is.
+// Change is a partial update of a [Shape]. Nil fields are left unchanged.
 type Change struct {
 	Delay     *time.Duration `json:"delay,omitempty" mapstructure:"delay"`
 	Jitter    *time.Duration `json:"jitter,omitempty" mapstructure:"jitter"`
@@ -99,7 +98,7 @@ type Change struct {
 	Cut       *bool          `json:"cut,omitempty" mapstructure:"cut"`
 }
 
-// Of is the shape with the change made.
+// Of returns s with the change applied.
 func (c Change) Of(s Shape) Shape {
 	set(&s.Delay, c.Delay)
 	set(&s.Jitter, c.Jitter)

@@ -60,7 +60,7 @@ func TestShapeSays(t *testing.T) {
 	}
 }
 
-// FuzzAmounts reads what it printed: the same again.
+// FuzzAmounts checks that formatted shares and rates parse back to the same value.
 func FuzzAmounts(f *testing.F) {
 	for _, text := range []string{"0.5%", "100%", "1.5Mbit", "100Gbit", "1e3kbit", "0x1p3bit"} {
 		f.Add(text)

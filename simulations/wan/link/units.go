@@ -7,25 +7,25 @@ import (
 	"strings"
 )
 
-// Share is a part of all packets, in millionths: a good backbone loses fewer than one
-// in a thousand.
+// Share is a fraction of packets in parts per million. Permille would be too coarse for a
+// good backbone's loss rate.
 type Share int32
 
-// Whole is the share of everything.
+// Whole is 100%.
 const Whole Share = 1_000_000
 
-// String is the share in percent, like "0.5%".
+// String formats the share as a percentage, such as "0.5%".
 func (p Share) String() string {
 	return strconv.FormatFloat(float64(p)/1e4, 'f', -1, 64) + "%"
 }
 
-// Sample says what a share looks like, for remedies.
+// Sample describes the syntax for error messages.
 func (Share) Sample() string { return "a percentage, such as 0.5%" }
 
-// MarshalText is String.
+// MarshalText implements [encoding.TextMarshaler].
 func (p Share) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
-// UnmarshalText reads percent, like "0.5%".
+// UnmarshalText parses a percentage, such as "0.5%".
 func (p *Share) UnmarshalText(text []byte) error {
 	number, isPercent := strings.CutSuffix(string(text), "%")
 	f, err := strconv.ParseFloat(number, 64)
@@ -36,11 +36,11 @@ func (p *Share) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Rate is in bits per second.
+// Rate is a bandwidth in bits per second.
 type Rate int64
 
-// maxRate is far above what a program moves packet by packet, and keeps the products
-// of sizes and times within 64 bits.
+// maxRate is far above what user-space forwarding can reach, and keeps products of sizes
+// and times within 64 bits.
 const maxRate Rate = 100 * gbit
 
 const (
@@ -49,14 +49,13 @@ const (
 	gbit      = 1000 * mbit
 )
 
-// units are those that a rate can be said in, the largest first.
+// units lists the rate suffixes, largest first.
 var units = [...]struct {
 	name string
 	is   Rate
 }{{"Gbit", gbit}, {"Mbit", mbit}, {"kbit", kbit}, {"bit", 1}}
 
-// String is the rate in the largest unit of which it is a whole number, like
-// "100Mbit".
+// String formats the rate in the largest unit that divides it, such as "100Mbit".
 func (r Rate) String() string {
 	for _, u := range units {
 		if r >= u.is && r%u.is == 0 {
@@ -66,13 +65,13 @@ func (r Rate) String() string {
 	return strconv.FormatInt(int64(r), 10) + "bit"
 }
 
-// Sample says what a rate looks like, for remedies.
+// Sample describes the syntax for error messages.
 func (Rate) Sample() string { return "a rate in bits per second, like 100Mbit" }
 
-// MarshalText is String.
+// MarshalText implements [encoding.TextMarshaler].
 func (r Rate) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
-// UnmarshalText reads a number with bit, kbit, Mbit or Gbit, like "1.5Mbit".
+// UnmarshalText parses a number followed by bit, kbit, Mbit or Gbit, such as "1.5Mbit".
 func (r *Rate) UnmarshalText(text []byte) error {
 	for _, u := range units {
 		number, ok := strings.CutSuffix(string(text), u.name)

@@ -1,10 +1,10 @@
-// limit answers every DNS question with one address, as fast as the kernel takes and gives
-// datagrams: what a name server costs beyond it is its own.
+// limit answers every DNS query with a fixed address as fast as the kernel can move datagrams. It
+// is the upper bound against which name servers are compared.
 //
 //	limit ADDRESS PORT
 //
-// The reply has the octets that a name server's has: question, one record, and the query's OPT
-// with its client subnet. It reads nothing that it does not need for that.
+// The reply is as large as a real one: the question, one record and the query's OPT record with its
+// client subnet. Only what is needed for that is parsed.
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <stdint.h>
@@ -13,9 +13,9 @@
 #include <string.h>
 #include <sys/socket.h>
 
-enum { MOST = 32, ROOM = 1024, HEADER = 12 };
+enum { BATCH = 32, ROOM = 1024, HEADER = 12 };
 
-// One A record, owned by the question's name, for 20 s.
+// One A record for the query name, with a TTL of 20 s.
 static const uint8_t record[] = {0xc0, HEADER, 0, 1, 0, 1, 0, 0, 0, 20, 0, 4, 192, 0, 2, 1};
 
 static size_t answer(uint8_t *message, size_t size) {
@@ -46,20 +46,20 @@ int main(int count, char **args) {
 		perror("bind");
 		return 1;
 	}
-	static uint8_t data[MOST][ROOM + 64];
-	static struct sockaddr_in from[MOST];
-	static struct iovec at_data[MOST];
-	static struct mmsghdr all[MOST];
-	for (int i = 0; i < MOST; i++) {
+	static uint8_t data[BATCH][ROOM + 64];
+	static struct sockaddr_in from[BATCH];
+	static struct iovec at_data[BATCH];
+	static struct mmsghdr all[BATCH];
+	for (int i = 0; i < BATCH; i++) {
 		at_data[i].iov_base = data[i];
 		all[i].msg_hdr = (struct msghdr){.msg_name = &from[i], .msg_iov = &at_data[i], .msg_iovlen = 1};
 	}
 	for (;;) {
-		for (int i = 0; i < MOST; i++) {
+		for (int i = 0; i < BATCH; i++) {
 			at_data[i].iov_len = ROOM;
 			all[i].msg_hdr.msg_namelen = sizeof from[i];
 		}
-		int n = recvmmsg(fd, all, MOST, MSG_WAITFORONE, NULL);
+		int n = recvmmsg(fd, all, BATCH, MSG_WAITFORONE, NULL);
 		for (int i = 0; i < n; i++)
 			at_data[i].iov_len = answer(data[i], all[i].msg_len);
 		for (int sent = 0, now; sent < n; sent += now)

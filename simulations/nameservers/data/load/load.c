@@ -1,12 +1,11 @@
-// load asks a name server one question for many clients, and prints what it did as a line of JSON.
+// load sends one DNS query on behalf of many clients and prints the results as a line of JSON.
 //
 //	load ADDRESS PORT NAME CLIENTS SECONDS RATE [signed]
 //
-// With the last it asks for signatures, too (RFC 3225).
-// CLIENTS is a file of IPv4 addresses, a line each, whose /24 the queries name as client subnet
-// (RFC 7871), one after the other. With a RATE of 0 a fixed number of queries is always under way,
-// so that the server is never without; else RATE a second are sent, whatever comes back, and
-// latency counts from when each was due.
+// The optional last argument requests DNSSEC signatures (RFC 3225). CLIENTS is a file of IPv4
+// addresses, one per line, whose /24s are sent in turn as the client subnet (RFC 7871). A RATE of 0
+// keeps a fixed number of queries in flight to saturate the server. Otherwise RATE queries per
+// second are sent open-loop, and latency is measured from each scheduled send time.
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <poll.h>
@@ -19,21 +18,21 @@
 #include <time.h>
 
 enum {
-	SOCKETS = 16,    // resolvers, for whoever tells them apart by address and port
-	WINDOW = 16,     // queries under way by each, if there is no rate
-	MOST = 32,       // messages with one call
-	IDS = 1 << 12,   // queries of a socket that are remembered
+	SOCKETS = 16,    // simulated resolvers, each with its own source port
+	WINDOW = 16,     // queries in flight per socket at full load
+	BATCH = 32,       // messages per system call
+	IDS = 1 << 12,   // query IDs tracked per socket
 	ROOM = 1500,
 	HEADER = 12,
-	LONGEST = 500000 // microseconds that are told apart; a query without reply by then is lost
+	MAX_LATENCY = 500000 // range of the latency histogram in microseconds
 };
 
 typedef struct {
 	int fd;
 	unsigned next;         // id of the next query
-	int under_way;
-	uint64_t due[IDS];     // nanoseconds, 0 if it was answered
-	uint64_t heard;        // when it last was answered
+	int in_flight;
+	uint64_t due[IDS];     // scheduled send time in nanoseconds; 0 once answered
+	uint64_t last_reply;        // time of the last reply
 } resolver;
 
 static resolver all[SOCKETS];
@@ -41,9 +40,9 @@ static uint32_t *clients;
 static size_t client_count, client;
 static uint8_t query[512];
 static size_t query_size, question_end;
-static int records = 1; // that an answer has at least
+static int records = 1; // minimum number of records in an answer
 static uint64_t sent, answered, lost, wrong;
-static uint32_t latency[LONGEST + 1];
+static uint32_t latency[MAX_LATENCY + 1];
 static struct { uint32_t address; uint64_t times; } told[8];
 
 static uint64_t now(void) {
@@ -72,12 +71,12 @@ static void read_clients(const char *path) {
 	}
 	fclose(f);
 	if (!client_count) {
-		fprintf(stderr, "%s: no address in it\n", path);
+		fprintf(stderr, "%s: file contains no IPv4 address\n", path);
 		exit(1);
 	}
 }
 
-// make_query makes the query that all are copies of: A, EDNS with 1232 octets, an IPv4 /24 at the end.
+// make_query builds the query template: type A, EDNS size 1232, and an IPv4 /24 at the end.
 static void make_query(char *name, int is_signed) {
 	uint8_t *at = query + HEADER;
 	query[5] = query[11] = 1;
@@ -95,16 +94,16 @@ static void make_query(char *name, int is_signed) {
 	query_size = at + sizeof rest + 3 - query;
 }
 
-// ask sends so many queries of a resolver, the first of which was due then and each next so much later.
-static void ask(resolver *r, int count, uint64_t due, double apart) {
-	static uint8_t data[MOST][sizeof query];
-	static struct iovec at[MOST];
-	static struct mmsghdr messages[MOST];
+// send_queries sends count queries, scheduled from due at intervals of apart nanoseconds.
+static void send_queries(resolver *r, int count, uint64_t due, double apart) {
+	static uint8_t data[BATCH][sizeof query];
+	static struct iovec at[BATCH];
+	static struct mmsghdr messages[BATCH];
 	for (int i = 0; i < count; i++) {
 		unsigned id = r->next++ % IDS;
 		if (r->due[id]) {
 			lost++;
-			r->under_way--;
+			r->in_flight--;
 		}
 		r->due[id] = due + (uint64_t)(i * apart);
 		memcpy(data[i], query, query_size);
@@ -114,28 +113,28 @@ static void ask(resolver *r, int count, uint64_t due, double apart) {
 		at[i] = (struct iovec){data[i], query_size};
 		messages[i].msg_hdr = (struct msghdr){.msg_iov = &at[i], .msg_iovlen = 1};
 	}
-	r->under_way += count;
+	r->in_flight += count;
 	sent += count;
 	for (int done = 0, n; done < count; done += n)
 		if ((n = sendmmsg(r->fd, messages + done, count - done, 0)) <= 0)
-			break; // those are lost
+			break; // the unsent queries count as lost
 }
 
 static void take(resolver *r, const uint8_t *reply, size_t size, uint64_t when) {
 	unsigned id = reply[0] << 8 | reply[1];
 	if (size < question_end || id >= IDS || !r->due[id])
-		return; // it was given up
+		return; // already counted as lost
 	uint64_t took = (when - r->due[id]) / 1000;
 	r->due[id] = 0;
-	r->under_way--;
-	r->heard = when;
+	r->in_flight--;
+	r->last_reply = when;
 	if ((reply[3] & 15) || reply[7] < records || size < question_end + 16) {
 		wrong++;
 		return;
 	}
 	answered++;
-	latency[took < LONGEST ? took : LONGEST]++;
-	// The address of the first record, whose owner is a pointer or spelt out.
+	latency[took < MAX_LATENCY ? took : MAX_LATENCY]++;
+	// Find the address of the first record, whose owner name may be compressed.
 	const uint8_t *at = reply + question_end;
 	if ((*at & 0xc0) == 0xc0)
 		at += 2;
@@ -151,24 +150,24 @@ static void take(resolver *r, const uint8_t *reply, size_t size, uint64_t when) 
 		}
 }
 
-// listen_to takes the replies that are there, and reports whether there were any.
-static int listen_to(resolver *r) {
-	static uint8_t data[MOST][ROOM];
-	static struct iovec at[MOST];
-	static struct mmsghdr messages[MOST];
-	for (int i = 0; i < MOST && !at[i].iov_base; i++) {
+// read_replies reads the pending replies and reports whether there were any.
+static int read_replies(resolver *r) {
+	static uint8_t data[BATCH][ROOM];
+	static struct iovec at[BATCH];
+	static struct mmsghdr messages[BATCH];
+	for (int i = 0; i < BATCH && !at[i].iov_base; i++) {
 		at[i] = (struct iovec){data[i], ROOM};
 		messages[i].msg_hdr = (struct msghdr){.msg_iov = &at[i], .msg_iovlen = 1};
 	}
-	int n = recvmmsg(r->fd, messages, MOST, MSG_DONTWAIT, NULL);
+	int n = recvmmsg(r->fd, messages, BATCH, MSG_DONTWAIT, NULL);
 	uint64_t when = n > 0 ? now() : 0;
 	for (int i = 0; i < n; i++)
 		take(r, data[i], messages[i].msg_len, when);
 	return n > 0;
 }
 
-// rest waits for a reply, or for so many nanoseconds.
-static void rest(uint64_t time) {
+// wait_reply waits up to time nanoseconds for a reply.
+static void wait_reply(uint64_t time) {
 	struct pollfd on[SOCKETS];
 	for (int i = 0; i < SOCKETS; i++)
 		on[i] = (struct pollfd){.fd = all[i].fd, .events = POLLIN};
@@ -177,46 +176,46 @@ static void rest(uint64_t time) {
 }
 
 static void run(uint64_t start, uint64_t end, double rate) {
-	const uint64_t patience = 250000000;
+	const uint64_t timeout = 250000000;
 	double apart = rate > 0 ? 1e9 / rate : 0;
-	uint64_t due = 0; // queries so far, with a rate
+	uint64_t due = 0; // queries scheduled so far, in fixed-rate mode
 	int turn = 0;
 	for (uint64_t t; (t = now()) < end;) {
 		int busy = 0;
 		for (int i = 0; i < SOCKETS; i++) {
 			resolver *r = &all[i];
-			busy |= listen_to(r);
+			busy |= read_replies(r);
 			if (rate > 0)
 				continue;
-			if (r->under_way && t > r->heard + patience) { // what it asked is lost
-				lost += r->under_way;
-				r->under_way = 0;
+			if (r->in_flight && t > r->last_reply + timeout) { // its outstanding queries are lost
+				lost += r->in_flight;
+				r->in_flight = 0;
 				memset(r->due, 0, sizeof r->due);
-				r->heard = t;
+				r->last_reply = t;
 			}
-			if (r->under_way <= WINDOW / 2) {
-				ask(r, WINDOW - r->under_way, t, 0);
+			if (r->in_flight <= WINDOW / 2) {
+				send_queries(r, WINDOW - r->in_flight, t, 0);
 				busy = 1;
 			}
 		}
-		// With a rate a resolver asks for what is due, a few at a time.
+		// In fixed-rate mode, send the queries that are due in small batches.
 		for (; rate > 0 && start + due * apart <= now(); turn++) {
 			uint64_t behind = (now() - start) / apart + 1 - due;
 			int count = behind < 4 ? behind : 4;
-			ask(&all[turn % SOCKETS], count, start + due * apart, apart);
+			send_queries(&all[turn % SOCKETS], count, start + due * apart, apart);
 			due += count;
 			busy = 1;
 		}
 		if (!busy)
-			rest(rate > 0 && apart < 1e6 ? apart : 1e6);
+			wait_reply(rate > 0 && apart < 1e6 ? apart : 1e6);
 	}
 }
 
 static unsigned quantile(double q) {
 	uint64_t total = 0, seen = 0;
-	for (int i = 0; i <= LONGEST; i++)
+	for (int i = 0; i <= MAX_LATENCY; i++)
 		total += latency[i];
-	for (int i = 0; i <= LONGEST; i++)
+	for (int i = 0; i <= MAX_LATENCY; i++)
 		if ((seen += latency[i]) >= q * total && seen)
 			return i;
 	return 0;
@@ -241,7 +240,7 @@ int main(int count, char **args) {
 	}
 	uint64_t start = now();
 	for (int i = 0; i < SOCKETS; i++)
-		all[i].heard = start;
+		all[i].last_reply = start;
 	run(start, start + (uint64_t)(atof(args[5]) * 1e9), atof(args[6]));
 	printf("{\"seconds\":%.6f,\"sent\":%lu,\"answered\":%lu,\"lost\":%lu,\"wrong\":%lu,\"p50\":%u,\"p99\":%u,\"told\":{", (now() - start) / 1e9, sent, answered, lost, wrong, quantile(.5), quantile(.99));
 	for (size_t i = 0; i < sizeof told / sizeof *told && told[i].times; i++)

@@ -1,4 +1,4 @@
-# A third director of the example's world (deploy/example), which has its keys here.
+# A third director for the cluster in deploy/example, whose keys are in this directory.
 log:
   level: warn
 admin:
@@ -20,7 +20,7 @@ zone:
 director:
   dns:
     listen: ["{{.Listen}}"]
-    rate: {answers: 0, denials: 0}  # one address asks for all; the others have no limit, either
+    rate: {answers: 0, denials: 0}  # all queries share one address; the other servers are unlimited too
   redirect:
     listen: ["{{.Listen.Addr}}:8080"]
     location: endpoint
