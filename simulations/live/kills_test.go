@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
@@ -85,11 +86,11 @@ func (w *World) checkFullRestart(t *testing.T) {
 	}
 	drained := func() error {
 		for d := range layout.Directors {
-			var have []seen
+			var have []adminapi.Region
 			if err := getJSON(t.Context(), w.opts.Layout.Admin(d), "/api/v1/regions", &have); err != nil {
 				return err
 			}
-			if i := slices.IndexFunc(have, func(s seen) bool { return s.ID == region }); len(have) != len(layout.Places) || have[i].State != "draining" {
+			if i := slices.IndexFunc(have, func(s adminapi.Region) bool { return s.ID == region }); len(have) != len(layout.Places) || have[i].State != "draining" {
 				return fmt.Errorf("%s reports %+v", layout.DirectorName(d), have)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
@@ -26,22 +27,12 @@ func (w *World) Ready(ctx context.Context) error {
 	return errors.Join(err, w.cluster.PollExit())
 }
 
-// seen is a region in a director's admin API.
-type seen struct {
-	ID     regions.ID `json:"id"`
-	State  string     `json:"state"`
-	Models []struct {
-		Name string `json:"name"`
-		Pods int    `json:"pods_taking"`
-	} `json:"models"`
-}
-
 // checkDirector returns an error unless director d sees every region and pod as ready.
 func (w *World) checkDirector(ctx context.Context, d int) error {
 	if err := getJSON(ctx, w.opts.Layout.Admin(d), "/healthz", nil); err != nil {
 		return err
 	}
-	var have []seen
+	var have []adminapi.Region
 	if err := getJSON(ctx, w.opts.Layout.Admin(d), "/api/v1/regions", &have); err != nil {
 		return err
 	}
@@ -49,7 +40,7 @@ func (w *World) checkDirector(ctx context.Context, d int) error {
 		return fmt.Errorf("sees %d regions, want %d", len(have), len(layout.Places))
 	}
 	for _, s := range have {
-		if s.State != "ready" || len(s.Models) != len(layout.Places[regionIndex(s.ID)].Models) {
+		if s.State != "ready" || len(s.Models) != len(layout.Places[regionIndex(regions.ID(s.ID))].Models) {
 			return fmt.Errorf("%s is %s with %d models", s.ID, s.State, len(s.Models))
 		}
 		for _, m := range s.Models {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -32,20 +33,11 @@ func (o rhumbStack) drain(ctx context.Context, r *site, on bool) error {
 		map[string]any{"draining": on, "reason": "a drill"}, nil)
 }
 
-// seen is a region in a director's admin API.
-type seen struct {
-	ID     string `json:"id"`
-	Models []struct {
-		Name string `json:"name"`
-		Pods int    `json:"pods_taking"`
-	} `json:"models"`
-}
-
 func (o rhumbStack) checkReady(ctx context.Context) error {
 	w := o.deployment
 	for i := range w.drill.World.Directors {
 		name := w.drill.World.Directors[i].Name
-		var have []seen
+		var have []adminapi.Region
 		c := w.client(name)
 		// A starting director lists regions before it answers queries, so check its health too.
 		err := callJSON(ctx, c, http.MethodGet, w.network.admin(name), "/healthz", nil, nil)
@@ -66,8 +58,8 @@ func (o rhumbStack) checkReady(ctx context.Context) error {
 }
 
 // checkPods returns an error unless have includes all pods of region r.
-func checkPods(r *simulations.Region, have []seen) error {
-	i := slices.IndexFunc(have, func(s seen) bool { return s.ID == string(r.Name) })
+func checkPods(r *simulations.Region, have []adminapi.Region) error {
+	i := slices.IndexFunc(have, func(s adminapi.Region) bool { return s.ID == string(r.Name) })
 	if i < 0 {
 		return fmt.Errorf("region %s has not been discovered", r.Name)
 	}
