@@ -56,6 +56,7 @@ func runAndLog(t *testing.T, o Options) Report {
 // TestAttrition checks that pod failures are invisible to clients. Without resumption,
 // the only allowed failure is a stream_interrupted event.
 func TestAttrition(t *testing.T) {
+	t.Parallel()
 	o := options(t)
 	r := runAndLog(t, o).Streams
 	switch {
@@ -68,6 +69,7 @@ func TestAttrition(t *testing.T) {
 
 // TestWithoutResumes runs a small test with resumption off, regardless of the flags.
 func TestWithoutResumes(t *testing.T) {
+	t.Parallel()
 	if *whole {
 		t.Skip("with -whole, use -resume=false instead")
 	}

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
-	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
 // block is a fenced shell block of a page and its documented output, if any.
@@ -53,6 +53,9 @@ func blocks(page string) []block {
 func script(all []block) string {
 	var b strings.Builder
 	b.WriteString("set -eo pipefail\n")
+	// "grep -q" exits at the first match. With pipefail, the writer's SIGPIPE would then fail
+	// the pipeline at random, so read the rest of the input.
+	b.WriteString(`grep() { local rc=0; command grep "$@" || rc=$?; cat >/dev/null; return $rc; }` + "\n")
 	for i, x := range all {
 		fmt.Fprintf(&b, "echo '@@ %d'\n%s", i, x.shell)
 	}
@@ -63,6 +66,7 @@ func script(all []block) string {
 // TestOperatingPage runs the commands of docs/operating.md on a private loopback network
 // and compares their output with the page.
 func TestOperatingPage(t *testing.T) {
+	t.Parallel()
 	page, err := os.ReadFile("../../docs/operating.md")
 	if err != nil {
 		t.Fatal(err)
@@ -73,12 +77,11 @@ func TestOperatingPage(t *testing.T) {
 		t.Fatalf("found only %d shell blocks, want at least 10", len(all))
 	}
 	home := t.TempDir()
-	root := clone(t)
-	moveExample(t, filepath.Join(root, "deploy/example"), at)
+	root := fakeCheckout(t, at)
 	// No context is needed: the process group is killed below.
 	cmd := exec.Command("bash", "-c", script(all))
 	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "PATH="+digPath(t), "HOME="+home, "GOCACHE="+goEnv(t, "GOCACHE"), "GOMODCACHE="+goEnv(t, "GOMODCACHE"))
+	cmd.Env = append(os.Environ(), "PATH="+digPath(t), "HOME="+home)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
@@ -126,31 +129,20 @@ func freeLayout(t *testing.T) layout.Layout {
 	return layout.Layout{}
 }
 
-// clone copies what is committed and what is not yet, so that the page can do as
-// it likes in its checkout.
-func clone(t *testing.T) string {
+// fakeCheckout returns a directory with the parts of the repository that the page uses:
+// the example configuration, moved to the layout's addresses, and a "make build" that
+// installs the test binary instead of linking another.
+func fakeCheckout(t *testing.T, at layout.Layout) string {
 	t.Helper()
-	dir := t.TempDir()
-	if err := process.Run(t.Context(), "../..", "cp", "-r", "cmd", "director", "dnsserver", "gossip", "regions", "deploy", "simulations", "go.mod", "go.sum", "Makefile", dir); err != nil {
+	root := t.TempDir()
+	example := filepath.Join(root, "deploy", "example")
+	makefile := fmt.Sprintf("build:\n\tmkdir bin && ln -s %q bin/rhumb\n", regionstest.Binary(t))
+	if err := errors.Join(
+		os.MkdirAll(example, 0o700),
+		(&World{opts: Options{Dir: example, Layout: at}}).writeConfigs(),
+		os.WriteFile(filepath.Join(root, "Makefile"), []byte(makefile), 0o600),
+	); err != nil {
 		t.Fatal(err)
 	}
-	return dir
-}
-
-// moveExample writes the example configuration with the layout's addresses.
-func moveExample(t *testing.T, dir string, at layout.Layout) {
-	t.Helper()
-	if err := (&World{opts: Options{Dir: dir, Layout: at}}).writeConfigs(); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// goEnv is a setting of the go command, which depends on HOME.
-func goEnv(t *testing.T, name string) string {
-	t.Helper()
-	out, err := exec.CommandContext(t.Context(), "go", "env", name).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.TrimSpace(string(out))
+	return root
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -25,6 +24,7 @@ var kills = flag.Int("kills", 5, "number of times TestKills kills a director")
 // After each restart the state file must be intact and the director must resolve a model
 // name.
 func TestKills(t *testing.T) {
+	t.Parallel()
 	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
@@ -40,8 +40,8 @@ func TestKills(t *testing.T) {
 	var slowest time.Duration
 	for k := range *kills {
 		w.setDrain(t, k%2 == 0)
-		rest := time.NewTimer(rand.N(2 * time.Second))
-		<-rest.C
+		// Spread the kills evenly over the 2 s after the change.
+		client.Pause(t.Context(), 2*time.Second*time.Duration(k)/time.Duration(*kills))
 		if err := w.directors[0].Kill(); err != nil {
 			t.Fatal(err)
 		}

@@ -25,6 +25,7 @@ func TestMain(m *testing.M) {
 
 // TestTour runs the smoke test of the multi-process demo.
 func TestTour(t *testing.T) {
+	t.Parallel()
 	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
@@ -47,6 +48,7 @@ func TestTour(t *testing.T) {
 
 // TestUnexpectedExit checks that an unexpected process exit is reported.
 func TestUnexpectedExit(t *testing.T) {
+	t.Parallel()
 	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)

@@ -52,7 +52,7 @@ func (w *World) restore(ctx context.Context) error {
 }
 
 func (w *World) checkStreaming(ctx context.Context) (string, error) {
-	const tokens = 8
+	const tokens = 50 // at least 1 s, so that a scheduling delay is not mistaken for buffering
 	first := time.Time{}
 	got, err := w.client.Generate(ctx, w.opts.Layout.RedirectURL(0), client.Question{Model: "llama", Tokens: tokens, From: client.Homes[0]}, func() { first = time.Now() })
 	if err != nil {

@@ -66,6 +66,7 @@ func options(t *testing.T) Options {
 
 // TestLive checks that a drill passes live and sends as many requests as in virtual time.
 func TestLive(t *testing.T) {
+	t.Parallel()
 	scaled, live, err := Run(t.Context(), options(t), parse(t, small))
 	if err != nil {
 		t.Fatal(err)
@@ -90,9 +91,10 @@ func TestLive(t *testing.T) {
 
 // TestEndsEarly checks that a canceled drill leaves no process behind.
 func TestEndsEarly(t *testing.T) {
+	t.Parallel()
+	o := options(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 	defer cancel()
-	o := options(t)
 	if _, _, err := Run(ctx, o, parse(t, small)); err == nil {
 		t.Error("no error")
 	}

@@ -76,6 +76,7 @@ func answer(nets []string, q *dns.Msg) *dns.Msg {
 // TestRival checks that clients reach pods through third-party servers, and that drains
 // take effect.
 func TestRival(t *testing.T) {
+	t.Parallel()
 	o, d := options(t), parse(t, small)
 	o.Rival = fake()
 	answered := make(chan struct{})

@@ -230,6 +230,13 @@ func (s *site) drain(on bool) error {
 	return nil
 }
 
+// slowPods slows all pods by a factor. A factor of 1 restores normal speed.
+func (s *site) slowPods(factor int) {
+	for _, p := range s.pods {
+		p.Slow(factor)
+	}
+}
+
 // epochs keeps an agent's epoch across restarts, in place of a file on disk.
 type epochs struct {
 	mu  sync.Mutex

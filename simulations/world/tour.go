@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http/httptrace"
 	"slices"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/client"
@@ -54,7 +53,7 @@ func (t *smokeTest) checkReady(ctx context.Context) (string, error) {
 }
 
 func (t *smokeTest) checkStreaming(ctx context.Context) (string, error) {
-	const tokens = 8
+	const tokens = 50 // at least 1 s, so that a scheduling delay is not mistaken for buffering
 	s, err := t.w.site(client.Victim)
 	if err != nil {
 		return "", err
@@ -128,15 +127,11 @@ func (t *smokeTest) checkPartialModel(ctx context.Context) (string, error) {
 	}
 	// A request sent to Tokyo's gateway anyway spills over, once the gateway has received
 	// the current plan by gossip.
-	for end := time.Now().Add(3 * time.Second); ; {
-		err := t.check.Completion(ctx, t.l.GatewayURL(2), client.Question{Model: "mistral", Tokens: 4, From: tokyo}, want)
-		if err == nil {
-			break
-		}
-		if time.Now().After(end) || ctx.Err() != nil {
-			return "", err
-		}
-		client.Pause(ctx, 100*time.Millisecond)
+	err := client.Until(ctx, func() error {
+		return t.check.Completion(ctx, t.l.GatewayURL(2), client.Question{Model: "mistral", Tokens: 4, From: tokyo}, want)
+	})
+	if err != nil {
+		return "", err
 	}
 	return "mistral from Tokyo → us-east, by DNS and by spillover from ap-northeast", nil
 }

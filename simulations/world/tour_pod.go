@@ -146,16 +146,11 @@ func (t *smokeTest) crashPod(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	pace := func(n int) {
-		for _, p := range s.pods {
-			p.Slow(n)
-		}
-	}
-	pace(podSlowdown)
+	s.slowPods(podSlowdown)
 	l := t.newLoad(s)
 	err = l.fill(ctx)
 	s.pods[0].Crash()
-	pace(1)
+	s.slowPods(1)
 	l.wg.Wait()
 	if err := errors.Join(err, t.w.Heal(ctx, client.Victim)); err != nil {
 		return "", err

@@ -106,7 +106,14 @@ func (t *smokeTest) crashAllPods(ctx context.Context) (string, error) {
 }
 
 func (t *smokeTest) drainRegion(ctx context.Context) (string, error) {
-	const tokens = 150 // 3 s at normal speed
+	victim, err := t.w.site(client.Victim)
+	if err != nil {
+		return "", err
+	}
+	// While the pods are slowed the stream needs 20 s, as long as a failover may take.
+	const tokens = 100
+	victim.slowPods(podSlowdown)
+	defer victim.slowPods(1)
 	s, err := t.client.Open(ctx, t.l.RedirectURL(1), client.Question{Model: "llama", Tokens: tokens, From: client.Homes[0]})
 	if err != nil {
 		return "", err
@@ -118,6 +125,7 @@ func (t *smokeTest) drainRegion(ctx context.Context) (string, error) {
 	if !s.Under() {
 		return "", errors.New("in-flight stream ended before the drain took effect")
 	}
+	victim.slowPods(1)
 	if err := s.Wait(ctx); err != nil {
 		return "", err
 	}

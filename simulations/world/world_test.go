@@ -43,6 +43,7 @@ func run(t *testing.T) *World {
 
 // TestTour runs the smoke test of the in-process demo.
 func TestTour(t *testing.T) {
+	t.Parallel()
 	w := run(t)
 	var out strings.Builder
 	err := w.Check(t.Context(), &out)
@@ -54,6 +55,7 @@ func TestTour(t *testing.T) {
 
 // TestFailover puts a generous bound on the times that "make failover" measures.
 func TestFailover(t *testing.T) {
+	t.Parallel()
 	const bound = 10 * time.Second
 	for _, x := range scenarios {
 		all, err := x.Run(t.Context())
@@ -73,6 +75,7 @@ func TestFailover(t *testing.T) {
 // gossip in service, by probing its status. That no traffic moves in the meantime is
 // checked in virtual time, by the gossip-partition drill.
 func TestMutedRegionStaysIn(t *testing.T) {
+	t.Parallel()
 	w := run(t)
 	if err := w.Ready(t.Context()); err != nil {
 		t.Fatal(err)
@@ -109,6 +112,7 @@ func TestMutedRegionStaysIn(t *testing.T) {
 }
 
 func TestOrders(t *testing.T) {
+	t.Parallel()
 	w := run(t)
 	if err := w.Ready(t.Context()); err != nil {
 		t.Fatal(err)
@@ -225,6 +229,7 @@ func TestNoControl(t *testing.T) {
 
 // TestRegionEndsByItself closes a gateway's listener, which must fail the run.
 func TestRegionEndsByItself(t *testing.T) {
+	t.Parallel()
 	w, err := NewAnywhere(t.Context(), Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -254,6 +259,7 @@ func TestRegionEndsByItself(t *testing.T) {
 // TestWelcomeWorks sends the request that the welcome text suggests, and checks that
 // X-Forwarded-For is trusted from loopback.
 func TestWelcomeWorks(t *testing.T) {
+	t.Parallel()
 	w := run(t)
 	var out strings.Builder
 	w.Welcome(&out)
