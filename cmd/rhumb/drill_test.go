@@ -19,7 +19,7 @@ func TestDrillFuzz(t *testing.T) {
 		t.Errorf("exit %d, %+v, %q", code, report, stderr)
 	}
 	const known = "../../simulations/hunt/testdata/impatient-clients.yaml"
-	if code, stdout, _ := rhumb(t, "drill", "fuzz", "--again", known); code != exitFailed || !strings.Contains(stdout, "1 not converged") {
+	if code, stdout, _ := rhumb(t, "drill", "fuzz", "--again", known); code != exitFailed || !strings.Contains(stdout, "1 violated converged") {
 		t.Errorf("exit %d with %q of a drill that fails", code, stdout)
 	}
 	for _, wrong := range []string{"--for -1s", "--for 0", "--drills -1", "--except clam", "--again absent.yaml", "now"} {

@@ -70,14 +70,14 @@ func TestKeygen(t *testing.T) {
 
 	for _, tt := range []struct{ args, want string }{
 		{"keygen revoke " + key + " --fleet " + ca + " --fleet-key " + key + " --list " + list, "not a certificate of this fleet"},
-		{"keygen revoke " + ca + " --fleet " + ca + " --fleet-key " + key + " --list " + shared, "not a list"},
-		{"keygen fleet --out " + dir, "it exists"},
+		{"keygen revoke " + ca + " --fleet " + ca + " --fleet-key " + key + " --list " + shared, "parse revocation list"},
+		{"keygen fleet --out " + dir, "file exists"},
 		{"keygen fleet --days 0 --out " + t.TempDir(), "--days 0: must be 1"},
 		{"keygen region us --fleet " + dir + "/none --fleet-key " + key + " --endpoint http://192.0.2.1 --out " + dir, "rhumb keygen fleet"},
 		{"keygen region us --fleet " + ca + " --fleet-key " + key + " --out " + dir, "endpoint"},
 		{"keygen region US --fleet " + ca + " --fleet-key " + key + " --endpoint http://192.0.2.1 --out " + dir, "label"},
 		{"keygen region us --fleet " + ca + " --fleet-key " + key + " --endpoint us=x --out " + dir, "address"},
-		{"keygen gossip --out " + shared, "it exists"},
+		{"keygen gossip --out " + shared, "file exists"},
 		{"keygen operator alice --max-slots 5", "max-slots"},
 		{"keygen gardener x", "no such command"},
 	} {
@@ -177,7 +177,7 @@ func TestKeygenKeyRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct{ args, want string }{
-		{"keygen pepper --out " + pepper, "it exists"},
+		{"keygen pepper --out " + pepper, "file exists"},
 		{"keygen key team-a --pepper " + pepper + " --keys " + keys, `already has a key "team-a"`},
 		{"keygen key Team-A --pepper " + pepper + " --keys " + keys, "write at most 32 of a-z"},
 		{"keygen key team-b --burst 5 --pepper " + pepper + " --keys " + keys, "a burst without a rate"},

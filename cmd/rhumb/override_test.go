@@ -74,7 +74,7 @@ func TestOverrideCommands(t *testing.T) {
 		{"overrides", exitOK, "no active overrides"},
 		{"freeze", exitUsage, "rhumb keygen operator"},
 		{"freeze --as carol", exitUsage, "carol.pem: no such file or directory; create the certificate and key with rhumb keygen operator"},
-		{"freeze --as ns1 --reason audit", exitUsage, "only an operator's can sign"},
+		{"freeze --as ns1 --reason audit", exitUsage, "overrides require an operator certificate"},
 		{"freeze --as alice", exitUsage, "needs a reason"},
 		{"freeze --as alice --reason audit --for 800h", exitUsage, "at most 31 days"},
 		{"unfreeze --as alice", exitUsage, "no matching override"},

@@ -176,7 +176,7 @@ func (c *checker) roots(file string) *fleet.Roots {
 	}
 	roots, err := fleet.ParseRoots(text)
 	if err != nil {
-		c.fail(path, fmt.Sprintf("%s is not a fleet CA certificate: %s", file, reason(err)), "use the fleet.pem created by rhumb keygen fleet")
+		c.fail(path, fmt.Sprintf("cannot use %s: %s", file, reason(err)), "use the fleet.pem created by rhumb keygen fleet")
 		return nil
 	}
 	last := first

@@ -125,7 +125,7 @@ func TestKubernetesDiscovery(t *testing.T) {
 		"{type: kubernetes, name: triton-llama, namespace: inference, family: ipv6, http_port: 8000, port_names: {grpc: rpc, openai: chat, metrics: prom}, models: [llama], slots: 4}",
 	} {
 		err := sourceOf(t, item).Run(t.Context(), func([]regions.Pod) { t.Error("found pods") })
-		if err == nil || !strings.Contains(err.Error(), "this is no pod of Kubernetes") {
+		if err == nil || !strings.Contains(err.Error(), "not running in Kubernetes") {
 			t.Errorf("%s: %v", item, err)
 		}
 	}

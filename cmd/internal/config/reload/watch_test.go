@@ -122,7 +122,7 @@ func TestRefused(t *testing.T) {
 		"a geography cut short": {mappedFile, func(r *rig) { r.Write("world.mmdb", string(geoDatabase(r.t)[:5000])) }, func(r *rig) { r.Write("world.mmdb", string(geoDatabase(r.t))) },
 			"rhumb.yaml:10: director.geo.file: load the GeoIP database"},
 		"another fleet":      {agentFile, another, nil, "eu-west.pem was not signed by the CA in"},
-		"no gossip key":      {agentFile, func(r *rig) { r.Write("gossip.key", "short") }, func(r *rig) { r.Write("gossip.key", configtest.Secret("other")) }, "gossip.key: line 1 does not hold 32 bytes"},
+		"no gossip key":      {agentFile, func(r *rig) { r.Write("gossip.key", "short") }, func(r *rig) { r.Write("gossip.key", configtest.Secret("other")) }, "gossip.key: line 1 must contain 32 bytes"},
 		"the daemon refuses": {agentFile, func(r *rig) { r.applyErr = errApply; r.edit("linger: 25s", "linger: 5s") }, func(r *rig) { r.applyErr = nil; r.edit("linger: 25s", "linger: 6s") }, errApply.Error()},
 	} {
 		t.Run(what, func(t *testing.T) {
