@@ -8,7 +8,7 @@ import (
 )
 
 // scouting is why scouts go where they do.
-var scouting = fmt.Sprintf("one network in %d is sent here until it is known how near it is", regions.Scouts)
+var scouting = fmt.Sprintf("1 in %d client networks is sent here to measure its RTT", regions.Scouts)
 
 // reason is why the client gets this region.
 func (d *Drawn) reason(t *Table) string {
@@ -17,13 +17,13 @@ func (d *Drawn) reason(t *Table) string {
 	}
 	reason := drawReason(t, d.service, d.row, d.first)
 	if d.scout {
-		reason = "it may be the nearest: " + scouting
+		reason = "possibly the nearest region: " + scouting
 	}
 	if o := t.Orders.Frozen(); o != nil {
 		reason += "; the plan is frozen " + o.By()
 	}
 	if d.pin != nil {
-		reason += fmt.Sprintf("; the client is pinned to %s, which is not fit, %s", d.pin.Region, d.pin.By())
+		reason += fmt.Sprintf("; the client is pinned to %s (unavailable) %s", d.pin.Region, d.pin.By())
 	}
 	return reason
 }
@@ -33,23 +33,23 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 	weighed := t.Orders.Weighed(t.Regions[near].ID)
 	switch {
 	case s.Barred:
-		return "drained, as all others are"
+		return "all regions are drained"
 	case s.AllLost:
-		return "no region is fit, this is the best guess"
+		return "no region is healthy; this is a best guess"
 	case s.pinned >= 0:
 		return "the model is pinned here " + t.Orders.Pinned(s.Model).By()
 	case s.steered():
-		return "by the policy of the host " + s.host.Label
+		return "selected by the policy of host " + s.host.Label
 	case weighed != nil && near != first:
-		return fmt.Sprintf("the nearest has a weight of %g%% %s", float64(weighed.Weight)/10, weighed.By())
+		return fmt.Sprintf("the nearest region has a weight of %g%% %s", float64(weighed.Weight)/10, weighed.By())
 	case r.rtt[near] < r.rtt[first]:
-		return "the nearest is full, this is the client's share of the rest"
+		return "the nearest is full; this client overflows here"
 	case r.apart(first):
-		return "as near as others as far as is known, the client's share"
+		return "clients are split among regions with equal estimated RTT"
 	case !r.pure && weighed != nil:
 		return fmt.Sprintf("nearest, with a weight of %g%% %s", float64(weighed.Weight)/10, weighed.By())
 	case !r.pure:
-		return "nearest, shared with others for capacity"
+		return "nearest; some clients overflow to other regions"
 	default:
 		return "nearest that can serve"
 	}
@@ -76,13 +76,13 @@ func rankReason(t *Table, s *Service, i uint16) string {
 	switch s.Supply[i].Tier {
 	case Fit:
 		if s.steered() {
-			return "next by the policy of the host " + s.host.Label
+			return "next in the policy of host " + s.host.Label
 		}
-		return "next in distance and wait"
+		return "next by RTT and queue wait"
 	case Closed:
 		return t.Regions[i].Verdict.Reason
 	case Empty:
-		return "no pod takes requests for the model"
+		return "no pod accepts requests for the model"
 	default:
 		return t.Regions[i].Verdict.State.String() + ": " + t.Regions[i].Verdict.Reason
 	}

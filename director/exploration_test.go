@@ -78,7 +78,7 @@ func TestScoutsGoWhereItMayPay(t *testing.T) {
 					if got != tt.want {
 						t.Fatalf("scouts go to %s (%s), want %s", got, reason, tt.want)
 					}
-					if says := strings.Contains(reason, "one network in 64"); says != (got != "a" && !strings.Contains(reason, "pinned")) {
+					if says := strings.Contains(reason, "1 in 64 client networks"); says != (got != "a" && !strings.Contains(reason, "pinned")) {
 						t.Errorf("scouts go to %s since %q", got, reason)
 					}
 				} else if got != "a" && !strings.Contains(reason, "pinned") {

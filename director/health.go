@@ -163,13 +163,13 @@ func judgeSince(old *Verdict, r *regions.Region, probe Probe, now time.Time) Ver
 	switch {
 	case !untried(r, probe, now):
 	case old == nil || old.State == Unknown:
-		v = Verdict{Region: r.ID, Reason: "heard of by others only, and not yet probed"}
+		v = Verdict{Region: r.ID, Reason: "status only relayed by other members, not yet probed"}
 	default:
 		v = *old
-		v.Reason = "silent and not yet probed, held as it was"
+		v.Reason = "no status and not yet probed, previous state kept"
 	}
 	if old != nil && old.State == Lost && v.State < Leaving && probe.Answered < returnProbes {
-		v = Verdict{Region: r.ID, State: Lost, Reason: "was lost, not yet answering steadily"}
+		v = Verdict{Region: r.ID, State: Lost, Reason: "was lost, waiting for consecutive successful probes"}
 	}
 	return v
 }
@@ -192,9 +192,9 @@ func judgeRegion(r *regions.Region, probe Probe, now time.Time) Verdict {
 		v.State, v.Confidence = Lost, 0
 		v.Reason = fmt.Sprintf("no status, endpoint failed %d probes in a row", probe.Failed)
 	case r.Draining:
-		v.State, v.Reason = Draining, "an operator drains the region"
+		v.State, v.Reason = Draining, "drained by an operator"
 	case r.Stopping:
-		v.State, v.Reason = Leaving, "its agents are ending"
+		v.State, v.Reason = Leaving, "its agents are shutting down"
 	case fresh && !failed:
 		v.State, v.Reason = Ready, "status fresh, endpoint answers"
 	case fresh:
@@ -216,15 +216,15 @@ func judgeRegion(r *regions.Region, probe Probe, now time.Time) Verdict {
 func JudgeRelayed(s regions.Snapshot, now time.Time, within time.Duration) []Verdict {
 	var out []Verdict
 	for _, r := range s.Regions() {
-		v := Verdict{Region: r.ID, State: Lost, Reason: "not heard of lately"}
+		v := Verdict{Region: r.ID, State: Lost, Reason: "no recent status"}
 		switch {
 		case now.Sub(r.Heard) >= within:
 		case r.Draining:
-			v.State, v.Reason = Draining, "an operator drains the region"
+			v.State, v.Reason = Draining, "drained by an operator"
 		case r.Stopping:
-			v.State, v.Reason = Leaving, "its agents are ending"
+			v.State, v.Reason = Leaving, "its agents are shutting down"
 		default:
-			v.State, v.Confidence, v.Reason = Ready, fadedConfidence, "heard of by relay"
+			v.State, v.Confidence, v.Reason = Ready, fadedConfidence, "status relayed by other members"
 		}
 		out = append(out, v)
 	}

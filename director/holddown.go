@@ -28,10 +28,10 @@ func (v *Verdict) remember(old *Verdict, now time.Time, first time.Duration, ste
 	case v.State >= Leaving || steady || since < 0 || held == 0:
 	case since < held:
 		v.Aside = regions.Whole
-		v.Reason += ", held after being lost"
+		v.Reason += ", in hold-down after being lost"
 	case since < held+returnOver:
 		v.Aside = min(regions.Whole-1, regions.Whole-regions.Permille(mulDiv(int64(since-held), int64(regions.Whole), int64(returnOver))))
-		v.Reason += ", its clients come back by and by after it was lost"
+		v.Reason += ", traffic is ramping up after hold-down"
 	}
 }
 

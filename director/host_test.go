@@ -40,15 +40,15 @@ func TestHostsWithRules(t *testing.T) {
 	}{
 		{"none", Host{}, 10, "", "a:256 b:0 c:0", "nearest that can serve"},
 		{"only two", Host{Only: []regions.ID{"b", "c"}}, 10, "", "a:0 b:256 c:0", "nearest that can serve"},
-		{"only one, which is lost", Host{Only: []regions.ID{"c"}}, 10, "c", "a:0 b:0 c:256", "no region is fit, this is the best guess"},
-		{"weights", Host{Policy: thirds}, 10, "", "a:0 b:171 c:85", "by the policy of the host eu"},
-		{"weights, one is lost", Host{Policy: thirds}, 10, "b", "a:0 b:0 c:256", "by the policy of the host eu"},
-		{"weights, both are barred", Host{Policy: thirds, Only: []regions.ID{"a"}}, 10, "", "a:256 b:0 c:0", "by the policy of the host eu"},
-		{"order", Host{Policy: order}, 10, "", "a:0 b:0 c:256", "by the policy of the host eu"},
-		{"order, the first is lost", Host{Policy: order}, 10, "c", "a:0 b:256 c:0", "by the policy of the host eu"},
-		{"order, the second shows that it works", Host{Policy: standby}, 10, "", "a:0 b:5 c:251", "by the policy of the host eu"},
-		{"order, the first of these is lost", Host{Policy: standby}, 10, "c", "a:0 b:256 c:0", "by the policy of the host eu"},
-		{"the nearest is dear", Host{Policy: dear}, 10, "", "a:0 b:256 c:0", "by the policy of the host eu"},
+		{"only one, which is lost", Host{Only: []regions.ID{"c"}}, 10, "c", "a:0 b:0 c:256", "no region is healthy; this is a best guess"},
+		{"weights", Host{Policy: thirds}, 10, "", "a:0 b:171 c:85", "selected by the policy of host eu"},
+		{"weights, one is lost", Host{Policy: thirds}, 10, "b", "a:0 b:0 c:256", "selected by the policy of host eu"},
+		{"weights, both are barred", Host{Policy: thirds, Only: []regions.ID{"a"}}, 10, "", "a:256 b:0 c:0", "selected by the policy of host eu"},
+		{"order", Host{Policy: order}, 10, "", "a:0 b:0 c:256", "selected by the policy of host eu"},
+		{"order, the first is lost", Host{Policy: order}, 10, "c", "a:0 b:256 c:0", "selected by the policy of host eu"},
+		{"order, the second shows that it works", Host{Policy: standby}, 10, "", "a:0 b:5 c:251", "selected by the policy of host eu"},
+		{"order, the first of these is lost", Host{Policy: standby}, 10, "c", "a:0 b:256 c:0", "selected by the policy of host eu"},
+		{"the nearest is dear", Host{Policy: dear}, 10, "", "a:0 b:256 c:0", "selected by the policy of host eu"},
 	} {
 		tt.host.Label, tt.host.Model = "eu", "llama"
 		w := onALine(tt.load)
@@ -83,7 +83,7 @@ func TestNextByPolicy(t *testing.T) {
 	w := onALine(10)
 	w.in.Hosts = []Host{{Label: "eu", Model: "llama", Policy: tree(t, policy.Failover, policy.Choice{Region: "c"}, policy.Choice{Region: "b"}, policy.Choice{Region: "a"})}}
 	d, _ := Decide(w.plan(epoch).At("eu"), "llama", client(0, 0))
-	if next := d.Candidates[1]; next.Region != "b" || next.Reason != "next by the policy of the host eu" {
+	if next := d.Candidates[1]; next.Region != "b" || next.Reason != "next in the policy of host eu" {
 		t.Errorf("%s: %q", next.Region, next.Reason)
 	}
 }

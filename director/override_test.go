@@ -55,8 +55,8 @@ func TestOverriddenPlans(t *testing.T) {
 		{"drain", []override.Override{drain}, "a:0 b:256 c:0", "nearest that can serve"},
 		{"half", []override.Override{weigh("a", 500)}, "a:128 b:128 c:0", ""},
 		{"nearly whole", []override.Override{weigh("a", 990)}, "a:253 b:3 c:0", "nearest, with a weight of 99% by alice: a test"},
-		{"a tenth", []override.Override{weigh("a", 100)}, "a:26 b:230 c:0", "the nearest has a weight of 10% by alice: a test"},
-		{"nothing at all", []override.Override{weigh("a", 0)}, "a:0 b:256 c:0", "the nearest has a weight of 0% by alice: a test"},
+		{"a tenth", []override.Override{weigh("a", 100)}, "a:26 b:230 c:0", "the nearest region has a weight of 10% by alice: a test"},
+		{"nothing at all", []override.Override{weigh("a", 0)}, "a:0 b:256 c:0", "the nearest region has a weight of 0% by alice: a test"},
 		{"the next is weighed too", []override.Override{weigh("a", 500), weigh("b", 500)}, "a:128 b:0 c:128", ""},
 		{"all alike are whole", []override.Override{weigh("a", 0), weigh("b", 0), weigh("c", 0)}, "a:256 b:0 c:0", "nearest that can serve"},
 		{"pinned", []override.Override{pin}, "a:0 b:0 c:256", "the model is pinned here by alice: a test"},
@@ -187,7 +187,7 @@ func TestPinnedClients(t *testing.T) {
 	}
 	w.status("c").Models[0].Pods = regions.PodCounts{Gone: 1}
 	d, _ = Decide(w.plan(epoch), "llama", us)
-	if want := "nearest that can serve; the client is pinned to c, which is not fit, by alice: a test"; d.Candidates[0].Reason != want {
+	if want := "nearest that can serve; the client is pinned to c (unavailable) by alice: a test"; d.Candidates[0].Reason != want {
 		t.Errorf("c has no pods: %s, because %s", d.Candidates[0].Region, d.Candidates[0].Reason)
 	}
 }

@@ -84,7 +84,7 @@ func (p *planner) verdict(id regions.ID) Verdict {
 			return v
 		}
 	}
-	return Verdict{Region: id, State: Lost, Reason: "not judged"}
+	return Verdict{Region: id, State: Lost, Reason: "health not evaluated"}
 }
 
 func (p *planner) models() []regions.ModelName {

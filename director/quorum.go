@@ -29,7 +29,7 @@ func (v *Verdict) confirm(old *Verdict, in *Inputs, now time.Time) {
 		v.Left = old.Left
 	}
 	if has, _ := in.have(v.Region, v.Gone.Add(confirmed)); 2*has > len(in.Others)+1 {
-		v.told(fmt.Sprintf(", but %d of %d other directors have it", has, len(in.Others)))
+		v.told(fmt.Sprintf(", but %d of %d other directors reach it", has, len(in.Others)))
 	}
 }
 
@@ -37,7 +37,7 @@ func (v *Verdict) confirm(old *Verdict, in *Inputs, now time.Time) {
 func (v *Verdict) told(reason string) {
 	from := "lost from here"
 	if v.State != Lost {
-		from = "can't be connected to from here"
+		from = "unreachable from here"
 	}
 	*v = Verdict{Region: v.Region, State: Degraded, Confidence: fadedConfidence, Gone: v.Gone, Told: true, Reason: from + reason}
 }
@@ -100,9 +100,9 @@ func (in *Inputs) witness(v *Verdict, r *regions.Region, now time.Time) string {
 	case r.Draining || r.Stopping || not > 0 && not+1 > has:
 		return ""
 	case has > 0:
-		return "another director has it"
+		return "another director reaches it"
 	case passed && r.Heard.After(since) && now.Sub(r.Heard) < passedOn:
-		return "other members hear of it"
+		return "other members still receive its status"
 	default:
 		return ""
 	}

@@ -69,11 +69,11 @@ var value = regexp.MustCompile(`^[A-Za-z0-9_-]{43}$`)
 func (c Change) Check() error {
 	switch {
 	case c.Name != Label && !strings.HasPrefix(c.Name, Label+".") || len(c.Name) > longest:
-		return fmt.Errorf("%q is no name that begins with %s", c.Name, Label)
+		return fmt.Errorf("invalid challenge name %q: must be a DNS name that begins with %s", c.Name, Label)
 	case c.Remove && c.Value == "", value.MatchString(c.Value):
 		return nil
 	}
-	return errors.New("the value is not the digest of a challenge, 43 characters of base64url")
+	return errors.New("invalid challenge value: must be 43 characters of base64url")
 }
 
 // Options are what a book needs. All are required.
@@ -150,7 +150,7 @@ func (b *Book) Change(ctx context.Context, changes []Change) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("not known yet to %s", strings.Join(missing, ", "))
+			return fmt.Errorf("challenge record not yet acknowledged by %s", strings.Join(missing, ", "))
 		case <-heard:
 		case <-ask.C:
 			if err := b.say(true); err != nil {
@@ -182,7 +182,7 @@ func (b *Book) change(changes []Change) error {
 		}
 	}
 	if len(next) > most {
-		return fmt.Errorf("there are %d records for certificates already; wait until some are removed", len(b.records))
+		return fmt.Errorf("too many ACME challenge records (%d); remove some or wait until they expire", len(b.records))
 	}
 	b.records = next
 	return nil
@@ -214,10 +214,10 @@ func (b *Book) missing() (heard <-chan struct{}, out []string) {
 func (b *Book) Hear(director string, payload []byte) error {
 	var s said
 	if err := json.Unmarshal(payload, &s); err != nil {
-		return fmt.Errorf("records for certificates: %w", err)
+		return fmt.Errorf("ACME challenge records: %w", err)
 	}
 	if len(s.Records) > most {
-		return fmt.Errorf("%d records for certificates, at most %d are said", len(s.Records), most)
+		return fmt.Errorf("received %d ACME challenge records, the limit is %d", len(s.Records), most)
 	}
 	for _, r := range s.Records {
 		if err := (Change{Name: r.Name, Value: r.Value}).Check(); err != nil {
@@ -249,7 +249,7 @@ func (b *Book) say(asks bool) error {
 	b.mu.Unlock()
 	payload, err := json.Marshal(said{all, asks})
 	if err != nil {
-		return fmt.Errorf("records for certificates: %w", err)
+		return fmt.Errorf("ACME challenge records: %w", err)
 	}
 	return b.opts.Publish(payload)
 }

@@ -50,11 +50,11 @@ func (m Move) Gone() bool { return m.Cell == "" }
 
 // String is for who is to be warned.
 func (m Move) String() string {
-	name := cmp.Or(m.Name, "the zone itself")
+	name := cmp.Or(m.Name, "the zone apex")
 	if m.Gone() {
-		return name + " would be gone"
+		return name + " would be removed"
 	}
-	return fmt.Sprintf("%s: %.0f %% of all people would be answered otherwise, most of them in %s, who go to %s now and would go to %s", name, 100*m.Part, m.Cell, m.From, m.To)
+	return fmt.Sprintf("%s: %.0f %% of clients would be rerouted; the largest group is in %s, moving from %s to %s", name, 100*m.Part, m.Cell, m.From, m.To)
 }
 
 // Compare gives for each name that has an answer now whom the other view answers otherwise, those

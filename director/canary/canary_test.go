@@ -56,10 +56,10 @@ func TestCompare(t *testing.T) {
 		want string
 	}{
 		{"the same", view([2]regions.CellID{"A", "B"}), "[]"},
-		{"a host keeps to one region", view([2]regions.CellID{"A", "B"}, "a"), "[chat: 25 % of all people would be answered otherwise, most of them in B, who go to b now and would go to a]"},
-		{"a network is elsewhere", view([2]regions.CellID{"B", "B"}), "[chat: 75 % of all people would be answered otherwise, most of them in A, who go to a now and would go to b " +
-			"llama: 75 % of all people would be answered otherwise, most of them in A, who go to a now and would go to b]"},
-		{"a name is gone", gone, "[llama would be gone]"},
+		{"a host keeps to one region", view([2]regions.CellID{"A", "B"}, "a"), "[chat: 25 % of clients would be rerouted; the largest group is in B, moving from b to a]"},
+		{"a network is elsewhere", view([2]regions.CellID{"B", "B"}), "[chat: 75 % of clients would be rerouted; the largest group is in A, moving from a to b " +
+			"llama: 75 % of clients would be rerouted; the largest group is in A, moving from a to b]"},
+		{"a name is gone", gone, "[llama would be removed]"},
 	} {
 		if got := fmt.Sprint(Compare(now, c.then, places)); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", c.name, got, c.want)

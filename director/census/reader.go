@@ -91,7 +91,7 @@ func (r *Reader) Run(ctx context.Context) error {
 			names = append(names, a.Name)
 			g.Go(func() error {
 				if err := r.read(ctx, a); err != nil && ctx.Err() == nil {
-					r.opts.Log.Debug("who an agent's clients are can't be read", "agent", a.Name, "error", err)
+					r.opts.Log.Debug("failed to read client statistics from agent", "agent", a.Name, "error", err)
 				}
 				return nil
 			})

@@ -65,7 +65,7 @@ func eachPlace(rows []byte, take func(country regions.CellID, at regions.Locatio
 		return err
 	}
 	if len(records) == 0 {
-		return errors.New("there are none")
+		return errors.New("the table is empty")
 	}
 	for _, rec := range records[1:] {
 		var lat, lon, people int64
@@ -75,7 +75,7 @@ func eachPlace(rows []byte, take func(country regions.CellID, at regions.Locatio
 			}
 		}
 		if !isCountry(rec[0]) || max(lat, -lat) > 90_000_000 || max(lon, -lon) > 180_000_000 || people < 0 {
-			return fmt.Errorf("%v is not a country on the globe", rec)
+			return fmt.Errorf("row %v has an invalid country code, location or population", rec)
 		}
 		take(regions.CellID(rec[0]), regions.Location{Lat: int32(lat), Lon: int32(lon)}, people)
 	}

@@ -88,7 +88,7 @@ func Load(path string, wanted ...regions.CellID) (*Map, error) {
 		return nil, fmt.Errorf("load the GeoIP database: %w", err)
 	}
 	if info.Size() > maxFile {
-		return nil, fmt.Errorf("load the GeoIP database %s: it has %d bytes, at most %d are read", path, info.Size(), maxFile)
+		return nil, fmt.Errorf("load the GeoIP database %s: it has %d bytes, the limit is %d", path, info.Size(), maxFile)
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -206,9 +206,9 @@ func (m *Map) Source(addr netip.Addr) string {
 	}
 	switch id := m.cells[cell].ID; {
 	case id.Nearer() != "":
-		return m.before.Source(addr) + "; the network itself is measured to be nearer to " + string(id.Nearer()) + ", or is being tried there"
+		return m.before.Source(addr) + "; this network has a lower measured RTT to " + string(id.Nearer()) + ", or is being measured there"
 	case id.Home() != id:
-		return "round trips, which are too short for " + string(id.Home()) + ", where " + m.before.Source(addr) + " has it"
+		return "measured RTTs, which are too low for " + string(id.Home()) + ", where " + m.before.Source(addr) + " places it"
 	}
 	base, at := &m.base4, number(unit.Addr())
 	if unit.Addr().Is6() {

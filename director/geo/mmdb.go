@@ -75,13 +75,13 @@ const keepOffsets = 1 << 16
 func (m *Map) read(data []byte, wanted []regions.CellID) error {
 	db, err := maxminddb.OpenBytes(data)
 	if err != nil {
-		return fmt.Errorf("not a sound MaxMind DB file: %w", err)
+		return fmt.Errorf("invalid MaxMind DB file: %w", err)
 	}
 	if err := checkTree(data, db.Metadata); err != nil {
-		return fmt.Errorf("not a sound MaxMind DB file: %w", err)
+		return fmt.Errorf("invalid MaxMind DB file: %w", err)
 	}
 	if uint64(db.Metadata.BuildEpoch) > maxBuilt {
-		return fmt.Errorf("not a sound MaxMind DB file: its build time, %d s, is not within the next millennia", db.Metadata.BuildEpoch)
+		return fmt.Errorf("invalid MaxMind DB file: build time %d s is after the year 9999", db.Metadata.BuildEpoch)
 	}
 	if err := checkType(data, db); err != nil {
 		return err
@@ -100,14 +100,14 @@ func checkType(data []byte, db *maxminddb.Reader) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("not a sound MaxMind DB file: %w", err)
+		return fmt.Errorf("invalid MaxMind DB file: %w", err)
 	}
 	var other geoip2.InvalidMethodError
 	if _, err := typed.Country(netip.IPv4Unspecified()); errors.As(err, &other) {
 		return fmt.Errorf("a database of type %s does not name countries; want a City or Country database", other.DatabaseType)
 	}
 	if err := db.Verify(); err != nil {
-		return fmt.Errorf("not a sound MaxMind DB file: %w", err)
+		return fmt.Errorf("invalid MaxMind DB file: %w", err)
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (m *Map) readNetworks(db *maxminddb.Reader, wanted []regions.CellID) error 
 	left := db.Metadata.NodeCount + 1 // a binary tree has one leaf more than nodes
 	for network := range db.Networks(maxminddb.IncludeNetworksWithoutData()) {
 		if left == 0 {
-			return errors.New("not a sound MaxMind DB file: its search tree has a loop")
+			return errors.New("invalid MaxMind DB file: its search tree has a loop")
 		}
 		left--
 		where, err := codes.spot(network)

@@ -212,8 +212,8 @@ func TestOpenRefusesWhatNamesNoCountry(t *testing.T) {
 		{"no country in any record", "no record", makeDB(t, flatType, entry{"11.0.0.0/8", number})},
 		{"no record", "no record", makeDB(t, flatType)},
 		{"a code that is a number", "read network 11.0.0.0/8", makeDB(t, flatType, entry{"11.0.0.0/8", mmdbtype.Map{"country_code": mmdbtype.Uint32(1)}})},
-		{"empty", "not a sound MaxMind DB", nil},
-		{"text", "not a sound MaxMind DB", []byte("<html>try later</html>")},
+		{"empty", "invalid MaxMind DB", nil},
+		{"text", "invalid MaxMind DB", []byte("<html>try later</html>")},
 	} {
 		if _, err := Open(c.data); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want an error with %q", c.name, err, c.want)

@@ -50,7 +50,7 @@ func TestMovesYieldToTheOperator(t *testing.T) {
 		t.Errorf("the cell of those who are moved is %+v", c)
 	}
 	addr := prefix("11.65.0.0/24").Addr()
-	if got, want := moved.Source(addr), "round trips, which are too short for US, where "+m.Source(addr)+" has it"; got != want {
+	if got, want := moved.Source(addr), "measured RTTs, which are too low for US, where "+m.Source(addr)+" places it"; got != want {
 		t.Errorf("it is there by %q, want %q", got, want)
 	}
 	if cell, declared := moved.Home(addr); cell != "US" || declared {

@@ -111,13 +111,13 @@ func checkPrefix(p netip.Prefix) (netip.Prefix, error) {
 		p = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
 	}
 	if p.Masked() != p {
-		return p, fmt.Errorf("the prefix has bits set behind its length; write %s", p.Masked())
+		return p, fmt.Errorf("the prefix has host bits set; write %s", p.Masked())
 	}
 	if p.Addr().Is4() && p.Bits() > regions.UnitBits4 {
-		return p, fmt.Errorf("the prefix is longer than /%d, and all of a /%d is decided alike; widen it", regions.UnitBits4, regions.UnitBits4)
+		return p, fmt.Errorf("the prefix is longer than /%d, but clients are routed per /%d; widen it", regions.UnitBits4, regions.UnitBits4)
 	}
 	if p.Bits() > regions.UnitBits6 {
-		return p, fmt.Errorf("the prefix is longer than /%d, and all of a /%d is decided alike; widen it", regions.UnitBits6, regions.UnitBits6)
+		return p, fmt.Errorf("the prefix is longer than /%d, but clients are routed per /%d; widen it", regions.UnitBits6, regions.UnitBits6)
 	}
 	return p, nil
 }
@@ -129,7 +129,7 @@ func (b *overrider) cell(o Override, p netip.Prefix) (uint16, error) {
 	}
 	if o.Country != "" {
 		if o.Cell != "" || o.Location != (regions.Location{}) || o.Weight != 0 {
-			return 0, errors.New("a country comes without cell, location and weight; leave them out, or leave out the country")
+			return 0, errors.New("country cannot be combined with cell, location or weight; remove those or the country")
 		}
 		i, ok := b.index[regions.CellID(strings.ToUpper(o.Country))]
 		if !ok || !isCountry(o.Country) {
@@ -143,7 +143,7 @@ func (b *overrider) cell(o Override, p netip.Prefix) (uint16, error) {
 	}
 	if id == regions.UnknownCell {
 		if o.Location != (regions.Location{}) || o.Weight != 0 {
-			return 0, fmt.Errorf("cell %q has no place; leave out location and weight", id)
+			return 0, fmt.Errorf("cell %q cannot have a location or weight; remove them", id)
 		}
 		return unknown, nil
 	}
@@ -164,13 +164,13 @@ func (b *overrider) own(id regions.CellID, o Override) (uint16, error) {
 	if i, ok := b.index[id]; ok {
 		c := &b.cells[i]
 		if c.Location != o.Location {
-			return 0, fmt.Errorf("cell %q is already at %s; give it one place, or another name here", id, degrees(c.Location))
+			return 0, fmt.Errorf("cell %q is already at %s; use the same location or another cell name", id, degrees(c.Location))
 		}
 		c.Weight += o.Weight
 		return i, nil
 	}
 	if len(b.cells) > math.MaxUint16 {
-		return 0, fmt.Errorf("there are more than %d cells; let overrides share some", math.MaxUint16)
+		return 0, fmt.Errorf("there are more than %d cells; use the same cell for several overrides", math.MaxUint16)
 	}
 	i := uint16(len(b.cells))
 	b.cells = append(b.cells, regions.Cell{ID: id, Location: o.Location, Known: true, Weight: o.Weight})
@@ -183,7 +183,7 @@ func checkCellID(id regions.CellID) error {
 		return fmt.Errorf("cell %q: want at most %d printable ASCII characters without a space", id, maxCellID)
 	}
 	if id.Home() != id {
-		return fmt.Errorf("cell %q: what is behind an @ or a ~ is the region near which somebody is measured to be; choose another name", id)
+		return fmt.Errorf("cell %q: @ and ~ are reserved for cells derived from RTT measurements; choose another name", id)
 	}
 	if isCountry(string(id)) {
 		return fmt.Errorf("cell %q: two letters name a country; put it under country, or choose a longer name", id)
@@ -196,7 +196,7 @@ func checkLocation(l regions.Location) error {
 		return errors.New("the location is missing; give latitude and longitude, or a country")
 	}
 	if max(l.Lat, -l.Lat) > 90_000_000 || max(l.Lon, -l.Lon) > 180_000_000 {
-		return fmt.Errorf("the location %s is not on the globe; want latitude -90 to 90, longitude -180 to 180", degrees(l))
+		return fmt.Errorf("the location %s is out of range; want latitude -90 to 90, longitude -180 to 180", degrees(l))
 	}
 	return nil
 }

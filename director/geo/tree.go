@@ -24,7 +24,7 @@ func checkTree(data []byte, meta maxminddb.Metadata) error {
 	}
 	size := meta.RecordSize / 4
 	if meta.NodeCount == 0 || meta.NodeCount > uint(len(data))/size {
-		return fmt.Errorf("a file of %d bytes can't have the %d nodes that it claims", len(data), meta.NodeCount)
+		return fmt.Errorf("a file of %d bytes is too small for its declared %d nodes", len(data), meta.NodeCount)
 	}
 	tree := tree{nodes: data, size: size, count: meta.NodeCount}
 	alias := tree.count // of nothing
@@ -40,7 +40,7 @@ func checkTree(data []byte, meta maxminddb.Metadata) error {
 				continue
 			}
 			if reached[child] {
-				return errors.New("its search tree reaches a node on two ways")
+				return errors.New("its search tree has two paths to one node")
 			}
 			reached[child] = true
 		}

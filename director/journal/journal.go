@@ -35,7 +35,7 @@ func (p *Plan) Again() (*director.Table, error) {
 	p.In.Latency = m
 	t, _ := director.Plan(p.In, p.Made)
 	if t.Hash != p.Table {
-		return t, fmt.Errorf("made again, plan %016x is %016x: was it made by another version?", p.Table, t.Hash)
+		return t, fmt.Errorf("replay of plan %016x produced %016x; it may have been recorded by another version", p.Table, t.Hash)
 	}
 	return t, nil
 }
@@ -144,12 +144,12 @@ func (j *Journal) writeLocked() {
 	}
 	if broken := err != nil; broken != j.broken {
 		j.broken = broken
-		j.log.Warn("journal of decisions", "broken", broken, "error", err)
+		j.log.Warn("decision journal write status changed", "broken", broken, "error", err)
 	}
 }
 
 // ErrNone says that the journal does not reach back to what is asked for, or never had it.
-var ErrNone = errors.New("the journal does not have it")
+var ErrNone = errors.New("not found in the journal")
 
 // Find gives a decision by its ID, and the plan that it was made by.
 func (j *Journal) Find(id string) (Decision, Plan, error) {

@@ -96,7 +96,7 @@ func again(t *testing.T, d *simulations.Drill) (scouts int) {
 	tables = make([]*director.Table, len(journals))
 	decide := func(t *director.Table, m regions.ModelName, c regions.Client) (id, order string) {
 		x, _ := director.Decide(t, m, c)
-		if strings.Contains(x.Candidates[0].Reason, "it may be the nearest") {
+		if strings.Contains(x.Candidates[0].Reason, "possibly the nearest") {
 			scouts++
 		}
 		for _, y := range x.Candidates {
@@ -229,7 +229,7 @@ func TestRing(t *testing.T) {
 	if err := os.WriteFile(other, []byte("dear sir or madam"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := journal.Open(other, most, slog.New(slog.DiscardHandler), nil); err == nil || !strings.Contains(err.Error(), "is no journal") {
+	if _, err := journal.Open(other, most, slog.New(slog.DiscardHandler), nil); err == nil || !strings.Contains(err.Error(), "is not a journal") {
 		t.Errorf("a letter is written over: %v", err)
 	}
 

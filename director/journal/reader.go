@@ -61,7 +61,7 @@ func (s spot) content(into any) error {
 		return fmt.Errorf("journal: an entry is damaged: %w", err)
 	}
 	if err := json.Unmarshal(text, into); err != nil {
-		return fmt.Errorf("journal: an entry can't be read: %w", err)
+		return fmt.Errorf("journal: decode entry: %w", err)
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ func (r *reader) plan(want func(entry) bool) (Plan, error) {
 		}
 	}
 	if found == nil {
-		return Plan{}, fmt.Errorf("the plan of that time: %w", ErrNone)
+		return Plan{}, fmt.Errorf("look up plan: %w", ErrNone)
 	}
 	var text planText
 	if err := found.content(&text); err != nil {
@@ -145,5 +145,5 @@ func (r *reader) plan(want func(entry) bool) (Plan, error) {
 			return p, s.content(&p.In.Cells)
 		}
 	}
-	return Plan{}, fmt.Errorf("its cells: %w", ErrNone)
+	return Plan{}, fmt.Errorf("look up the plan's cells: %w", ErrNone)
 }

@@ -106,7 +106,7 @@ func begin(f *os.File) (int64, error) {
 		return 0, err
 	}
 	if !strings.HasPrefix(magic, string(have[:n])) {
-		return 0, fmt.Errorf("%s is no journal; name another file", f.Name())
+		return 0, fmt.Errorf("%s is not a journal file; choose another path", f.Name())
 	}
 	_, err = f.WriteAt([]byte(magic), 0)
 	return int64(len(magic)), err

@@ -65,7 +65,7 @@ func (n *Node) adminChallenge(r *http.Request) (any, error) {
 		return nil, admin.Invalid("%s", err)
 	}
 	if err := n.acme.Change(r.Context(), []acme.Change{change}); err != nil {
-		return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: fmt.Errorf("%w: repeat it", err)}
+		return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: fmt.Errorf("%w; retry the request", err)}
 	}
 	return n.adminChallenges(), nil
 }

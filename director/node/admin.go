@@ -57,7 +57,7 @@ func (n *Node) adminMux() *admin.Mux {
 // file, and so answers.
 func (n *Node) Ready() error {
 	if !n.worlds.world.Load().synced {
-		return errors.New("no region heard of yet")
+		return errors.New("no region status received yet")
 	}
 	return nil
 }

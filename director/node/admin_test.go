@@ -66,13 +66,13 @@ func TestAdminAPI(t *testing.T) {
 		{"/api/v1/explain?client=81.2.69.160&model=llama", http.StatusOK, `{
 			"decision":"ID","client":"81.2.69.0/24","cell":"GB","found":"MAP","planned":"TIME","bucket":32,"shares_of_256":{"eu-west":256},"candidates":[
 				{"region":"eu-west","state":"ready","rtt_ms":RTT,"rtt_by":"map","wait_ms":0,"load":2,"capacity":24,"target":20.4,"reason":"nearest that can serve"},
-				{"region":"us-east","state":"ready","rtt_ms":RTT,"rtt_by":"map","wait_ms":0,"load":0,"capacity":24,"target":20.4,"reason":"next in distance and wait"}]}`},
+				{"region":"us-east","state":"ready","rtt_ms":RTT,"rtt_by":"map","wait_ms":0,"load":0,"capacity":24,"target":20.4,"reason":"next by RTT and queue wait"}]}`},
 		{"/api/v1/explain?client=2003::1&model=mistral", http.StatusOK, `{
 			"decision":"ID","client":"2003::/48","cell":"DE","found":"MAP","planned":"TIME","bucket":9,"shares_of_256":{"us-east":256},"candidates":[
 				{"region":"us-east","state":"ready","rtt_ms":RTT,"rtt_by":"map","wait_ms":0,"load":0,"capacity":16,"target":13.6,"reason":"nearest that can serve"}]}`},
 		{"/api/v1/explain?client=8.8.8.0/24", http.StatusOK, `"cell":"US"`},
 		{"/api/v1/explain?client=8.8.8.8", http.StatusOK, `"cell":"US"`}, // the zone itself
-		{"/api/v1/explain?client=81.2.69.160&model=gpt", http.StatusNotFound, `{"error":"no region has ever had the model \"gpt\""}`},
+		{"/api/v1/explain?client=81.2.69.160&model=gpt", http.StatusNotFound, `{"error":"no region serves the model \"gpt\""}`},
 		{"/api/v1/explain?client=britain", http.StatusBadRequest, `an IP address, like client=192.0.2.1, or its /24`},
 		{"/api/v1/explain?client=81.2.69.160&resolver=perhaps", http.StatusBadRequest, `want true or false`},
 		{"/api/v1/explain?client=81.2.69.160&host=chat", http.StatusNotFound, `{"error":"no host \"chat\" in the zone"}`},

@@ -44,7 +44,7 @@ func (s *said) take() []director.Shared {
 func (n *Node) heard(r gossip.Received) {
 	if r.Body.GetKind() == wire.Kind_RECORD && r.Body.GetKey() == certificates && r.From.Role == fleet.RoleDirector {
 		if err := n.acme.Hear(r.Body.GetOrigin(), r.Body.GetPayload()); err != nil {
-			n.log.Warn("what another director says of certificates is not understood", "from", r.From.Name, "error", err)
+			n.log.Warn("failed to decode ACME challenge records from peer director", "from", r.From.Name, "error", err)
 		}
 		return
 	}
@@ -53,7 +53,7 @@ func (n *Node) heard(r gossip.Received) {
 	}
 	c, err := wire.DecodeControl(r.Body.GetPayload())
 	if err != nil {
-		n.log.Warn("what another director says of its plan is not understood", "from", r.From.Name, "error", err)
+		n.log.Warn("failed to decode planner state from peer director", "from", r.From.Name, "error", err)
 		return
 	}
 	n.worlds.said.add(sharedOf(c, r.From.Name, n.opts.Now()))
@@ -83,6 +83,6 @@ func (n *Node) tell(control *director.Control, frozen bool) {
 		err = n.gossip.Publish(gossip.Record{Kind: wire.Kind_CONTROL, Payload: payload, Audience: gossip.Audience{Role: gossip.RoleDirector}})
 	}
 	if err != nil {
-		n.log.Error("the other directors are not told of the plan", "error", err)
+		n.log.Error("failed to publish planner state to peer directors", "error", err)
 	}
 }

@@ -62,14 +62,14 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	host := w.ruling(table, label, model)
 	e, ok := director.Explain(table.At(host), model, where)
 	if !ok {
-		return nil, admin.NotFound("no region has ever had the model %q", model)
+		return nil, admin.NotFound("no region serves the model %q", model)
 	}
 	out := explained(&e, table, in)
 	if !q.Has("at") {
 		n.answerer.tell(w, host, &e.Decision)
 		out.Found = w.geo.Source(client)
 	} else if home := where.Cell.Home(); slices.ContainsFunc(in.Cells, func(c regions.Cell) bool { return c.ID != home && c.ID.Home() == home }) {
-		out.Found = "today's map. Some networks of " + string(home) + " went by their own round trips then, and the journal does not say which: only a decision's ID is sure"
+		out.Found = "the current GeoIP map. Some networks of " + string(home) + " were routed by measured RTT at that time, and the journal does not record which; replay a decision ID for an exact result"
 	}
 	return out, nil
 }
@@ -102,7 +102,7 @@ func (n *Node) adminReplay(r *http.Request) (any, error) {
 	}
 	e, ok := director.Explain(table.At(d.Host), d.Model, d.Client)
 	if !ok || e.Decision.ID != d.ID || e.Decision.Candidates[0].Region != d.Region {
-		return nil, fmt.Errorf("made again, decision %s is another: it led to %s", d.ID, d.Region)
+		return nil, fmt.Errorf("replay of decision %s does not match the original, which selected %s", d.ID, d.Region)
 	}
 	out := explained(&e, table, &p.In)
 	out.Told = d.At

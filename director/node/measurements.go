@@ -29,9 +29,9 @@ func doubt(by director.Latency, region regions.ID) string {
 	if !refused(by, region) {
 		return ""
 	}
-	return "most of its clients seem nearer to it than light allows, so that it is left to the map how far they are. " +
-		"Is its location right (agent.location)? Else a load balancer ends their connections before it, and measures the way to itself: " +
-		"have it pass TCP through, or leave it as it is"
+	return "most of its client RTTs are lower than the speed of light allows, so distance estimates are used instead. " +
+		"Check agent.location. If it is correct, a load balancer probably terminates client connections: " +
+		"enable TCP passthrough there, or accept the estimates"
 }
 
 // agents are those that can be asked who their clients are.

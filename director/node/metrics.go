@@ -27,30 +27,30 @@ type metrics struct {
 func newMetrics(r *prometheus.Registry) *metrics {
 	factory := promauto.With(r)
 	m := &metrics{
-		plans: factory.NewCounter(prometheus.CounterOpts{Name: "rhumb_director_plans_total", Help: "Plans made."}),
+		plans: factory.NewCounter(prometheus.CounterOpts{Name: "rhumb_director_plans_total", Help: "Routing plans computed."}),
 		built: factory.NewGauge(prometheus.GaugeOpts{
-			Name: "rhumb_director_geo_built_timestamp_seconds", Help: "When the geographic database was made, by its own word, in seconds since 1970."}),
+			Name: "rhumb_director_geo_built_timestamp_seconds", Help: "Build time of the GeoIP database, in seconds since the Unix epoch."}),
 		moved: factory.NewGauge(prometheus.GaugeOpts{
-			Name: "rhumb_director_moved_networks", Help: "Networks that are answered by their own round trips, and not as their country is."}),
+			Name: "rhumb_director_moved_networks", Help: "Client networks routed by measured RTT instead of their GeoIP location."}),
 		broken: factory.NewCounter(prometheus.CounterOpts{
-			Name: "rhumb_director_plans_failed_total", Help: "Plans that could not be made: the last one stayed."}),
+			Name: "rhumb_director_plans_failed_total", Help: "Planning attempts that failed, leaving the previous plan in use."}),
 		verdict: factory.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "rhumb_director_region_state", Help: "Verdict of a region: 1 in its state, 0 in the others."}, []string{"region", "state"}),
+			Name: "rhumb_director_region_state", Help: "Health of a region: 1 for its current state, 0 for the others."}, []string{"region", "state"}),
 		unsaved: factory.NewCounter(prometheus.CounterOpts{
-			Name: "rhumb_director_state_saves_failed_total", Help: "Times that the state could not be written to disk."}),
+			Name: "rhumb_director_state_saves_failed_total", Help: "Failed writes of the state file or journal, including decisions dropped from the journal."}),
 		probes: factory.NewCounterVec(prometheus.CounterOpts{
-			Name: "rhumb_director_probes_total", Help: "Probes of a region's endpoint, by reply: account (signed by the region's agent, with its status), stranger (anything else), silence.",
+			Name: "rhumb_director_probes_total", Help: "Probes of a region's endpoint, by reply: account (status signed by the region's agent), stranger (any other response), silence (no response).",
 		}, []string{"region", "reply"}),
 		spilling: factory.NewCounter(prometheus.CounterOpts{
-			Name: "rhumb_director_spill_rows_sent_total", Help: "Spill rows sent to regions."}),
+			Name: "rhumb_director_spill_rows_sent_total", Help: "Spillover target lists sent to regions."}),
 	}
 	planned := factory.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "rhumb_director_planned_load_slots", Help: "Load that the plan gives a region, in slots."}, []string{"region", "model"})
+		Name: "rhumb_director_planned_load_slots", Help: "Load that the plan expects in a region, in slots."}, []string{"region", "model"})
 	capacity := factory.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "rhumb_director_capacity_slots", Help: "Capacity that the plan counts on, in slots."}, []string{"region", "model"})
+		Name: "rhumb_director_capacity_slots", Help: "Usable capacity of a region in the plan, in slots."}, []string{"region", "model"})
 	doubted := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_region_doubted",
-		Help: "1 for a region that is not believed how far its clients are, since most seem nearer than light allows: a load balancer ends their connections before it, or its location is wrong.",
+		Help: "1 if a region's client RTTs are ignored as impossibly low, because a load balancer terminates client connections or the region's location is wrong.",
 	}, []string{"region"})
 	var shape string
 	m.planned = func(t *director.Table, by director.Latency) {

@@ -140,7 +140,7 @@ func TestMovesOutliveARestart(t *testing.T) {
 	m.agent("eu-west", dublin, serves("llama", 24, 0))
 	m.agent("us-east", virginia, serves("llama", 24, 0))
 	for client, want := range map[string]string{
-		"81.2.69.160": `"cell":"GB@us-east","found":"round trips, which are too short for GB, where database`,
+		"81.2.69.160": `"cell":"GB@us-east","found":"measured RTTs, which are too low for GB, where database`,
 		"81.2.71.160": `"cell":"GB~us-east","found":"database`,
 		"81.2.70.160": `"cell":"GB","found":"database`,
 	} {

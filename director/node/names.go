@@ -141,7 +141,7 @@ func (l *labels) refuse(label string) (why string) {
 	other, taken := l.byLabel[label]
 	switch {
 	case label != regions.ModelName(label).Label():
-		return fmt.Sprintf("the host %q that its agent gives is not a DNS label", label)
+		return fmt.Sprintf("the host %q configured on its agent is not a DNS label", label)
 	case label == "":
 		return "its name has no letter or digit: configure a host for it"
 	case use != "":
@@ -149,7 +149,7 @@ func (l *labels) refuse(label string) (why string) {
 	case taken && other == regions.Apex:
 		return fmt.Sprintf("the label %s is a host of the zone: configure another host for it", label)
 	case taken:
-		return fmt.Sprintf("the label %s is that of model %s: configure a host for one of them", label, other)
+		return fmt.Sprintf("the label %s is already used by model %s: configure a host for one of them", label, other)
 	default:
 		return ""
 	}

@@ -72,7 +72,7 @@ func TestLabels(t *testing.T) {
 				{heard: []regions.Report{report("ap/a", "llama"), report("us/a", "LLAMA")}, refused: "LLAMA"},
 			},
 			want: map[string]regions.ModelName{"llama": "Llama"},
-			why:  map[regions.ModelName]string{"llama": "that of model Llama", "LLAMA": "that of model Llama"},
+			why:  map[regions.ModelName]string{"llama": "used by model Llama", "LLAMA": "used by model Llama"},
 		},
 		{
 			what: "a new host does not rename a model",

@@ -218,7 +218,7 @@ func (n *Node) Run(ctx context.Context) error {
 			return errKilled
 		}
 	})
-	n.log.Info("director runs", "zone", n.opts.Zone.Name, "dns", n.dns.Addrs())
+	n.log.Info("director started", "zone", n.opts.Zone.Name, "dns", n.dns.Addrs())
 	err := g.Wait()
 	if n.isKilled() {
 		return nil

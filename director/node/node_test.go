@@ -456,9 +456,9 @@ func TestNewRefuses(t *testing.T) {
 	}{
 		{"TTL too short", func(o *Options) { o.TTL = time.Second }, "between 5s and 60s"},
 		{"TTL too long", func(o *Options) { o.TTL = time.Hour }, "between 5s and 60s"},
-		{"no DNS", func(o *Options) { o.DNS = nil }, "no address for DNS"},
-		{"a shadow that answers", func(o *Options) { o.Shadow.Name = "chat.example.com" }, "answers nobody"},
-		{"a shadow of nobody", func(o *Options) { o.Shadow.Name, o.DNS, o.Redirect = "chat.example.com", nil, nil }, "whom to ask"},
+		{"no DNS", func(o *Options) { o.DNS = nil }, "DNS listen address"},
+		{"a shadow that answers", func(o *Options) { o.Shadow.Name = "chat.example.com" }, "does not serve clients"},
+		{"a shadow of nobody", func(o *Options) { o.Shadow.Name, o.DNS, o.Redirect = "chat.example.com", nil, nil }, "servers to query"},
 		{"admin for all", func(o *Options) { o.Admin.Listen = "0.0.0.0:8088" }, "loopback"},
 		{"no gossip key", func(o *Options) { o.Gossip.Keys = nil }, "key"},
 		{"no name server", func(o *Options) { o.Zone.NS = nil }, "name server"},

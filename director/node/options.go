@@ -137,25 +137,25 @@ func (o *Options) complete() error {
 		errs = append(errs, errors.New("the TTL must be between 5s and 60s"))
 	}
 	if o.Moves < 0 || o.Moves > 1 {
-		errs = append(errs, errors.New("a reload can answer none to all of the people otherwise: want 0 to 1"))
+		errs = append(errs, errors.New("the fraction of clients that a reload may reroute (moves) must be between 0 and 1"))
 	}
 	if o.Rollout < 0 {
-		errs = append(errs, errors.New("a zone can't be tried out for less than no time"))
+		errs = append(errs, errors.New("rollout duration must not be negative"))
 	}
 	if o.Hold < 0 {
-		errs = append(errs, errors.New("a region can't be held for less than no time"))
+		errs = append(errs, errors.New("hold-down duration must not be negative"))
 	}
 	switch {
 	case o.shadows():
 		o.Moves, o.Rollout = 1, 0 // nobody is answered otherwise by what it takes over
 		if len(o.DNS)+len(o.DNSOverTLS)+len(o.Redirect) > 0 {
-			errs = append(errs, errors.New("a shadow answers nobody, and so has no address for DNS or redirects"))
+			errs = append(errs, errors.New("shadow mode does not serve clients; remove the DNS and redirect listeners"))
 		}
 		if len(o.Shadow.Servers) == 0 || o.Shadow.Every <= 0 {
-			errs = append(errs, errors.New("a shadow needs to know whom to ask, and how long to take for it"))
+			errs = append(errs, errors.New("shadow mode requires servers to query and a positive comparison interval"))
 		}
 	case len(o.DNS) == 0:
-		errs = append(errs, errors.New("no address for DNS"))
+		errs = append(errs, errors.New("a DNS listen address is required"))
 	}
 	if len(o.DNSOverTLS) > 0 && o.RedirectTLS == nil {
 		errs = append(errs, errors.New("DNS over TLS needs the redirector's certificate"))

@@ -37,20 +37,20 @@ func (n *Node) adminOverride(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if len(in.Cert) == 0 || len(in.Record) == 0 {
-		return nil, admin.Invalid("want an operator's certificate and signed record; rhumb drain, weight, pin and freeze make them")
+		return nil, admin.Invalid("an operator certificate and a signed record are required; use rhumb drain, weight, pin or freeze")
 	}
 	o, err := n.gossip.Submit(in.Cert, in.Record, func(o *override.Override) error {
 		if err := n.meant(o); err != nil || in.Force || o.Lifts || o.Do == override.Freeze {
 			return err
 		}
 		if strains := n.strains(o); len(strains) > 0 {
-			return &admin.Error{Status: http.StatusConflict, Err: fmt.Errorf("%s; use --force to have it all the same", preflight.Text(strains))}
+			return &admin.Error{Status: http.StatusConflict, Err: fmt.Errorf("%s; use --force to apply it anyway", preflight.Text(strains))}
 		}
 		return nil
 	})
 	switch {
 	case errors.Is(err, gossip.ErrStale):
-		return nil, &admin.Error{Status: http.StatusConflict, Err: fmt.Errorf("%w: look again and repeat", err)}
+		return nil, &admin.Error{Status: http.StatusConflict, Err: fmt.Errorf("%w: check the current overrides and retry", err)}
 	case errors.As(err, new(*admin.Error)):
 		return nil, err
 	case err != nil:
@@ -98,7 +98,7 @@ func unknown(what, name string, known []string) error {
 		return admin.Invalid("no %s %q; did you mean %s?", what, name, near)
 	}
 	if len(known) == 0 {
-		return admin.Invalid("no %s %q: this director has heard of none yet", what, name)
+		return admin.Invalid("no %s %q: this director has not discovered any yet", what, name)
 	}
-	return admin.Invalid("no %s %q; there are %s", what, name, strings.Join(known, ", "))
+	return admin.Invalid("no %s %q; choose one of %s", what, name, strings.Join(known, ", "))
 }

@@ -104,7 +104,7 @@ func (ws *worlds) survive(step func()) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			ws.metrics.broken.Inc()
-			ws.log.Error("a plan failed, the last one stays", "cause", cause, "stack", string(debug.Stack()))
+			ws.log.Error("planning failed; keeping the previous plan", "cause", cause, "stack", string(debug.Stack()))
 		}
 	}()
 	step()
@@ -144,7 +144,7 @@ func (ws *worlds) change(s *settings) {
 	ws.set = s.with(ws.moves)
 	ws.mind.Configure(ws.set.mind())
 	for _, model := range ws.labels.configure(s.hosts) {
-		ws.log.Warn("model not served by name any more: a host of the zone has its label", "model", model)
+		ws.log.Warn("model lost its DNS name to a configured host with the same label", "model", model)
 	}
 	ws.fresh = true
 }
@@ -164,7 +164,7 @@ func (ws *worlds) place(s regions.Snapshot) {
 	ws.set, ws.fresh = ws.set.with(ws.moves), true
 	// Networks come and go all the time, cells seldom: only for these is the earth measured anew.
 	if !slices.EqualFunc(cells, ws.set.geo.Cells(), func(a, b regions.Cell) bool { return a.ID == b.ID && a.Location == b.Location }) {
-		ws.log.Info("networks are answered by their own round trips", "networks", len(ws.moves))
+		ws.log.Info("routing client networks by measured RTT", "networks", len(ws.moves))
 		ws.mind.Configure(ws.set.mind())
 	}
 }
@@ -174,7 +174,7 @@ func (ws *worlds) publish(s regions.Snapshot, change *mind.Change) {
 	table := change.Table
 	ws.labels.forget(table)
 	for _, model := range ws.labels.learn(s) {
-		ws.log.Warn("model not served by name", "model", model, "why", ws.labels.refused[model])
+		ws.log.Warn("model has no DNS name", "model", model, "why", ws.labels.refused[model])
 	}
 	w := &world{
 		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: ws.set.geo, labels: maps.Clone(ws.labels.byLabel),

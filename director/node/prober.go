@@ -29,7 +29,7 @@ import (
 const maxReply = 2*challenge.MaxAnswer + 16<<10
 
 // errStranger is the error for a reply that can't be the region's.
-var errStranger = errors.New("something answers that is no agent of the fleet; does what stands before the region's agents pass " + challenge.Path + " on?")
+var errStranger = errors.New("the response is not from a fleet agent; check that the region's load balancer forwards " + challenge.Path + " to the agents")
 
 // prober asks the endpoints of all regions how these do, each by a request on a connection
 // of its own: an old connection can outlive the listener that accepted it. What a region's
@@ -175,7 +175,7 @@ func (p *prober) get(ctx context.Context, at regions.Endpoint, path string) ([]b
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxReply)), req)
 	if err != nil {
-		return nil, fmt.Errorf("read the answer: %w", err)
+		return nil, fmt.Errorf("read the probe response: %w", err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
@@ -183,7 +183,7 @@ func (p *prober) get(ctx context.Context, at regions.Endpoint, path string) ([]b
 	}
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, challenge.MaxAnswer+1))
 	if err != nil {
-		return nil, fmt.Errorf("read the answer: %w", err)
+		return nil, fmt.Errorf("read the probe response: %w", err)
 	}
 	return answer, nil
 }
@@ -219,7 +219,7 @@ func (p *prober) record(r *regions.Region, began time.Time, reply mind.Reply, er
 	now := outcome{endpoint: r.Endpoints[0].URL(), reply: reply, untrusted: errors.As(err, &certificate)}
 	news, changed := p.count(r, began, now)
 	if changed && err != nil {
-		p.log.Info("a region's endpoint does not answer for it", "region", r.ID, "endpoint", now.endpoint, "reply", reply, "error", err)
+		p.log.Info("probe of region endpoint failed", "region", r.ID, "endpoint", now.endpoint, "reply", reply, "error", err)
 	}
 	if news {
 		p.wake()

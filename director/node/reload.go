@@ -94,7 +94,7 @@ func (n *Node) Review() error {
 		return err
 	}
 	n.stage.TakenBack(back.digest(), now)
-	return fmt.Errorf("director: back to the configuration before, with serial %d, by which %w", back.Zone.Serial, why)
+	return fmt.Errorf("director: rolled back to the previous configuration (serial %d); difference from the new one: %w", back.Zone.Serial, why)
 }
 
 // take changes over to options.
@@ -123,14 +123,14 @@ func (n *Node) take(o *Options) error {
 func (n *Node) fixed(o *Options) error {
 	names := n.opts.Gossip.Fixed(&o.Gossip)
 	for name, differs := range map[string]bool{
-		"the zone's name":         canonical(o.Zone.Name) != canonical(n.opts.Zone.Name),
-		"DNS listeners":           !slices.Equal(o.DNS, n.opts.DNS) || !slices.Equal(o.DNSOverTLS, n.opts.DNSOverTLS) || o.DNSOverHTTPS != n.opts.DNSOverHTTPS,
-		"redirect listeners":      !slices.Equal(o.Redirect, n.opts.Redirect),
-		"the admin listener":      o.Admin.Listen != n.opts.Admin.Listen,
-		"the collector of dnstap": o.Tap != n.opts.Tap,
-		"the shadow":              !reflect.DeepEqual(o.Shadow, n.opts.Shadow),
-		"the state file":          o.StateFile != n.opts.StateFile,
-		"the journal":             o.Journal != n.opts.Journal || o.JournalSize != n.opts.JournalSize,
+		"the zone's name":      canonical(o.Zone.Name) != canonical(n.opts.Zone.Name),
+		"DNS listeners":        !slices.Equal(o.DNS, n.opts.DNS) || !slices.Equal(o.DNSOverTLS, n.opts.DNSOverTLS) || o.DNSOverHTTPS != n.opts.DNSOverHTTPS,
+		"redirect listeners":   !slices.Equal(o.Redirect, n.opts.Redirect),
+		"the admin listener":   o.Admin.Listen != n.opts.Admin.Listen,
+		"the dnstap collector": o.Tap != n.opts.Tap,
+		"the shadow settings":  !reflect.DeepEqual(o.Shadow, n.opts.Shadow),
+		"the state file":       o.StateFile != n.opts.StateFile,
+		"the journal":          o.Journal != n.opts.Journal || o.JournalSize != n.opts.JournalSize,
 	} {
 		if differs {
 			names = append(names, name)
@@ -185,5 +185,5 @@ func tooMany(moves []canary.Move, most float64) error {
 	if len(moves) == 0 || moves[0].Part <= most {
 		return nil
 	}
-	return fmt.Errorf("%v; if that is meant, set director.moves to %.2f or more in the same configuration", moves[0], math.Ceil(moves[0].Part*100)/100)
+	return fmt.Errorf("%v; if this is intended, set director.moves to %.2f or more in the same configuration", moves[0], math.Ceil(moves[0].Part*100)/100)
 }

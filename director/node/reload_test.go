@@ -208,7 +208,7 @@ func TestReloadChangesNothing(t *testing.T) {
 	another := newMembers(t)
 	for want, spoil := range map[string]func(*Options){
 		"TTL must be between":              func(o *Options) { o.TTL = time.Hour },
-		"no address for DNS":               func(o *Options) { o.DNS = nil },
+		"DNS listen address":               func(o *Options) { o.DNS = nil },
 		"only a restart can switch TLS on": func(o *Options) { o.RedirectTLS = nil },
 		"without TLS and a token":          func(o *Options) { o.Admin.Listen = "0.0.0.0:8088" },
 		"no name server":                   func(o *Options) { o.Zone.NS = nil },
@@ -265,8 +265,8 @@ func TestReloadMovesNoMoreThanAllowed(t *testing.T) {
 		o    Options
 		want string
 	}{
-		"a name is gone":    {before, "chat would be gone"},
-		"half of the world": {turned, "who go to eu-west now and would go to us-east; if that is meant, set director.moves to 0."},
+		"a name is gone":    {before, "chat would be removed"},
+		"half of the world": {turned, "moving from eu-west to us-east; if this is intended, set director.moves to 0."},
 	} {
 		if err := r.Reload(c.o); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", what, err, c.want)

@@ -38,7 +38,7 @@ func TestOneDirectorFirst(t *testing.T) {
 
 	later := func(err error) bool { var l *rollout.Later; return errors.As(err, &l) }
 	o1.TTL, o2.TTL = 30*time.Second, 30*time.Second
-	if err := two.Reload(o2); !later(err) || !strings.Contains(err.Error(), "first") {
+	if err := two.Reload(o2); !later(err) || !strings.Contains(err.Error(), "waiting for") {
 		t.Fatalf("the second director: %v", err)
 	}
 	if err := one.Reload(o1); err != nil {
@@ -66,12 +66,12 @@ func TestOneDirectorFirst(t *testing.T) {
 	pods(3)
 	var why error
 	regionstest.Eventually(t, patience, func() bool { why = one.Review(); return why != nil }, "the first director goes back")
-	if !strings.Contains(why.Error(), "the configuration before") || !strings.Contains(why.Error(), "chat") {
+	if !strings.Contains(why.Error(), "the previous configuration") || !strings.Contains(why.Error(), "chat") {
 		t.Errorf("it says %v", why)
 	}
 	regionstest.Eventually(t, patience, func() bool {
 		err := two.Reload(o2)
-		return later(err) && strings.Contains(err.Error(), "ns1 has gone back")
+		return later(err) && strings.Contains(err.Error(), "ns1 rolled back")
 	}, "the second director knows")
 	o1.Hosts, o2.Hosts = []Host{{Label: "chat", Model: "llama"}}, []Host{{Label: "chat", Model: "llama"}}
 	if err := errors.Join(one.Reload(o1), two.Reload(o2)); err != nil {

@@ -22,12 +22,12 @@ func (n *Node) adminAnswers(r *http.Request) (any, error) {
 // adminShadow is what a shadow has found last.
 func (n *Node) adminShadow(*http.Request) (any, error) {
 	if n.shadow == nil {
-		return nil, admin.NotFound("this director answers by itself: set director.shadow to compare it with another")
+		return nil, admin.NotFound("this director is not in shadow mode: set director.shadow to compare it with an existing DNS service")
 	}
 	if a := n.shadow.Last(); a != nil {
 		return a, nil
 	}
-	return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: fmt.Errorf("the first comparison is under way, which takes %v", n.opts.Shadow.Every)}
+	return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: fmt.Errorf("the first comparison is still running; it takes %v", n.opts.Shadow.Every)}
 }
 
 // spread is about how many networks stand for all clients, beside one of each cell: of a country with a
@@ -42,7 +42,7 @@ func (n *Node) would(label string, turn int) (*today.Answers, error) {
 	case !known:
 		return nil, admin.NotFound("no host %q in the zone", label)
 	case w.table.Services[t.model] == nil || len(w.table.Regions) == 0:
-		return nil, admin.NotFound("no region has ever had what %q stands for", label)
+		return nil, admin.NotFound("no region serves the model of host %q", label)
 	}
 	out := &today.Answers{Regions: map[string][]netip.Addr{}, Cells: []today.Cell{}}
 	for _, p := range w.table.Regions {

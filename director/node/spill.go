@@ -44,7 +44,7 @@ func (n *Node) spillTo(w *world, region regions.ID) {
 			})
 		}
 		if err != nil {
-			n.log.Error("spill row not sent", "region", region, "model", row.Model, "error", err)
+			n.log.Error("failed to send spillover targets", "region", region, "model", row.Model, "error", err)
 			continue
 		}
 		n.worlds.metrics.spilling.Inc()

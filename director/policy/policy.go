@@ -93,12 +93,12 @@ func build(all []Policy, name string, above []string, left *int) (*Tree, error) 
 	case i < 0:
 		return nil, fmt.Errorf("there is no policy %q", name)
 	case slices.Contains(above, name):
-		return nil, fmt.Errorf("policy %q leads back to itself", name)
+		return nil, fmt.Errorf("policy %q refers back to itself", name)
 	case len(all[i].To) == 0:
-		return nil, fmt.Errorf("policy %q leads nowhere", name)
+		return nil, fmt.Errorf("policy %q has no choices", name)
 	}
 	if *left -= len(all[i].To); *left < 0 {
-		return nil, fmt.Errorf("policy %q leads to more than %d choices", name, maxChoices)
+		return nil, fmt.Errorf("policy %q expands to more than %d choices", name, maxChoices)
 	}
 	t := &Tree{Kind: all[i].Kind, Standby: all[i].Standby}
 	for _, c := range all[i].To {
@@ -130,9 +130,9 @@ const (
 func (p *Policy) Check() error {
 	switch {
 	case p.Standby != 0 && p.Kind != Failover:
-		return fmt.Errorf("a standby is for the kind %s", Failover)
+		return fmt.Errorf("standby requires kind %s", Failover)
 	case p.Standby < 0 || p.Standby > maxStandby:
-		return fmt.Errorf("a standby of %g: want 0 to %g", float64(p.Standby)/whole, float64(maxStandby)/whole)
+		return fmt.Errorf("standby %g must be between 0 and %g", float64(p.Standby)/whole, float64(maxStandby)/whole)
 	}
 	return nil
 }
@@ -143,19 +143,19 @@ func (c *Choice) Check(of Kind) error {
 	case (c.Region == "") == (c.Policy == ""):
 		return errors.New("want either a region or a policy")
 	case c.Weight != 0 && of != Weighted:
-		return fmt.Errorf("a weight is for the kind %s", Weighted)
+		return fmt.Errorf("weight requires kind %s", Weighted)
 	case c.Weight < 0 || c.Weight > 1000:
-		return fmt.Errorf("a weight of %d: want 0 to 1000", c.Weight)
+		return fmt.Errorf("weight %d must be between 0 and 1000", c.Weight)
 	case c.Bias != 0 && of != Geoproximity:
-		return fmt.Errorf("a bias is for the kind %s", Geoproximity)
+		return fmt.Errorf("bias requires kind %s", Geoproximity)
 	case c.Bias < -maxBias || c.Bias > maxBias:
-		return fmt.Errorf("a bias of %d: want -%d to %d", c.Bias, maxBias, maxBias)
+		return fmt.Errorf("bias %d must be between -%d and %d", c.Bias, maxBias, maxBias)
 	case c.Price != 0 && of != Latency && of != Geoproximity:
-		return fmt.Errorf("a price is for the kinds %s and %s", Latency, Geoproximity)
+		return fmt.Errorf("price requires kind %s or %s", Latency, Geoproximity)
 	case c.Price < 0 || c.Price > maxPrice:
-		return fmt.Errorf("a price of %v: want 0 to %v", c.Price.Duration(), maxPrice.Duration())
+		return fmt.Errorf("price %v must be between 0 and %v", c.Price.Duration(), maxPrice.Duration())
 	case len(c.Places) > 0 && of != Geo:
-		return fmt.Errorf("places are for the kind %s", Geo)
+		return fmt.Errorf("places requires kind %s", Geo)
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func Place(name string, own func(string) bool) error {
 	if known(name) || own(name) {
 		return nil
 	}
-	return fmt.Errorf("%q is no state (US-CA), country (US), continent (north-america) or cell of director.geo.overrides", name)
+	return fmt.Errorf("%q is not a state (US-CA), country (US), continent (north-america) or cell of director.geo.overrides", name)
 }
 
 // Part is what of a cell's clients a region gets.

@@ -110,7 +110,7 @@ func TestBadPolicies(t *testing.T) {
 		want string
 	}{
 		{all, "nobody", `there is no policy "nobody"`}, {all, "lost", `there is no policy "nobody"`},
-		{all, "loop", `policy "loop" leads back to itself`}, {all, "empty", "leads nowhere"},
+		{all, "loop", `policy "loop" refers back to itself`}, {all, "empty", "has no choices"},
 		{wide, "20", "more than 1000 choices"},
 	} {
 		if err := Check(tt.in, tt.name); err == nil || !strings.Contains(err.Error(), tt.want) {
@@ -124,10 +124,10 @@ func TestBadPolicies(t *testing.T) {
 	}{
 		{Latency, Choice{Region: "eu"}, ""}, {Weighted, Choice{Policy: "near", Weight: 1000}, ""},
 		{Latency, Choice{}, "either"}, {Latency, Choice{Region: "eu", Policy: "near"}, "either"},
-		{Latency, Choice{Region: "eu", Weight: 1}, "weighted"}, {Weighted, Choice{Region: "eu", Weight: -1}, "0 to 1000"},
-		{Weighted, Choice{Region: "eu", Bias: 1}, "geoproximity"}, {Geoproximity, Choice{Region: "eu", Bias: 100}, "-99 to 99"},
-		{Latency, Choice{Region: "eu", Price: 40_000}, ""}, {Geoproximity, Choice{Region: "eu", Price: -1}, "0 to 1s"},
-		{Failover, Choice{Region: "eu", Price: 1}, "latency and geoproximity"},
+		{Latency, Choice{Region: "eu", Weight: 1}, "weighted"}, {Weighted, Choice{Region: "eu", Weight: -1}, "0 and 1000"},
+		{Weighted, Choice{Region: "eu", Bias: 1}, "geoproximity"}, {Geoproximity, Choice{Region: "eu", Bias: 100}, "-99 and 99"},
+		{Latency, Choice{Region: "eu", Price: 40_000}, ""}, {Geoproximity, Choice{Region: "eu", Price: -1}, "0 and 1s"},
+		{Failover, Choice{Region: "eu", Price: 1}, "latency or geoproximity"},
 		{Failover, Choice{Region: "eu", Places: []string{"US"}}, "geo"},
 	} {
 		if err := tt.choice.Check(tt.kind); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {

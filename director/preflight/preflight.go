@@ -26,13 +26,13 @@ type Strain struct {
 func (s Strain) String() string {
 	switch {
 	case s.Host != "":
-		return fmt.Sprintf("no region would be left for the host %s: its clients would go on to drained ones", s.Host)
+		return fmt.Sprintf("no region would be left for the host %s: its clients would still go to drained regions", s.Host)
 	case s.Region == "":
-		return fmt.Sprintf("no region would be left for %s: its clients would go on to drained ones", s.Model)
+		return fmt.Sprintf("no region would be left for %s: its clients would still go to drained regions", s.Model)
 	case s.Capacity == 0:
-		return fmt.Sprintf("%s would have clients for %s and nothing that serves them", s.Region, s.Model)
+		return fmt.Sprintf("%s would receive requests for %s but has no capacity for it", s.Region, s.Model)
 	default:
-		return fmt.Sprintf("%s would have %d %% of what it can do of %s", s.Region, (100*s.Planned+s.Capacity/2)/s.Capacity, s.Model)
+		return fmt.Sprintf("%s would be at %d %% of its capacity for %s", s.Region, (100*s.Planned+s.Capacity/2)/s.Capacity, s.Model)
 	}
 }
 

@@ -45,7 +45,7 @@ func TestPinned(t *testing.T) {
 	}{
 		{"eu", 0, ""},
 		{"eu", 0.08, ""},
-		{"eu", 0.5, "eu would have 160 % of what it can do of llama"},
+		{"eu", 0.5, "eu would be at 160 % of its capacity for llama"},
 		{"mars", 0.5, ""},
 	} {
 		if got := Text(Pinned(in, noon, tt.to, map[regions.ModelName]float64{"llama": tt.part})); got != tt.want {
@@ -75,12 +75,12 @@ func TestTry(t *testing.T) {
 		want  string
 	}{
 		{"there is room", fleet(50, 50, 50), drain, ""},
-		{"there is none", fleet(80, 80, 80), drain, "ap would have 120 % of what it can do of llama; us would have 120 % of what it can do of llama"},
-		{"the last one", fleet(10), drain, "no region would be left for llama: its clients would go on to drained ones"},
+		{"there is none", fleet(80, 80, 80), drain, "ap would be at 120 % of its capacity for llama; us would be at 120 % of its capacity for llama"},
+		{"the last one", fleet(10), drain, "no region would be left for llama: its clients would still go to drained regions"},
 		{"it is too much already", fleet(150, 150, 150), say(override.Override{Do: override.Freeze}), ""},
-		{"the plan rests on a quieter time", frozen(fleet(10, 10, 10), fleet(80, 80, 80)), drain, "us would have 240 % of what it can do of llama"},
-		{"the last one of a host", bound(fleet(10, 10, 10), "eu"), drain, "no region would be left for the host here: its clients would go on to drained ones"},
-		{"all to one", fleet(50, 50, 50), say(override.Override{Do: override.Pin, Model: "llama", Region: "us"}), "us would have 150 % of what it can do of llama"},
+		{"the plan rests on a quieter time", frozen(fleet(10, 10, 10), fleet(80, 80, 80)), drain, "us would be at 240 % of its capacity for llama"},
+		{"the last one of a host", bound(fleet(10, 10, 10), "eu"), drain, "no region would be left for the host here: its clients would still go to drained regions"},
+		{"all to one", fleet(50, 50, 50), say(override.Override{Do: override.Pin, Model: "llama", Region: "us"}), "us would be at 150 % of its capacity for llama"},
 	} {
 		if got := Text(Try(tt.in, noon, tt.order)); got != tt.want {
 			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)

@@ -44,14 +44,14 @@ func newMetrics(registry *prometheus.Registry) (*metrics, error) {
 	}
 	requests, err := register(registry, prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_redirect_requests_total",
-		Help: "Requests to the redirector, by what became of them and by what named the model.",
+		Help: "Requests to the redirector, by result and by the part of the request that named the model.",
 	}, []string{"result", "named_by"}))
 	if err != nil {
 		return nil, err
 	}
 	seconds, err := register[prometheus.Histogram](registry, prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "rhumb_redirect_seconds",
-		Help: "Time to an answer of the redirector; where the body names the model, with the wait for it.",
+		Help: "Redirector response time, including time spent reading the model name from the body.",
 		// A decision takes microseconds; what takes longer waits for a body.
 		Buckets: []float64{.0001, .0003, .001, .003, .01, .03, .1, .3, 1, 3, 10},
 	}))

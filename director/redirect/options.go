@@ -17,7 +17,7 @@ func checkOptions(o Options) (zone string, err error) {
 	zone = strings.ToLower(strings.TrimSuffix(o.Zone, "."))
 	switch {
 	case o.Decider == nil:
-		return "", errors.New("redirect: there is no decider")
+		return "", errors.New("redirect: a decider is required")
 	case zone == "" || strings.ContainsFunc(zone, notInName):
 		return "", fmt.Errorf("redirect: the zone %q is not a domain name", o.Zone)
 	case o.Location != ByName && o.Location != ByEndpoint:

@@ -49,7 +49,7 @@ var (
 	// serve.
 	ErrBarred = errors.New("every region is drained or barred")
 	// ErrNotReady says that nothing is known of the regions yet.
-	ErrNotReady = errors.New("nothing is known of the regions yet")
+	ErrNotReady = errors.New("no region status received yet")
 )
 
 // Location is the form of the address that a client is sent to.
@@ -201,7 +201,7 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) answer {
 	model, namedBy, err := h.model(w, r, t)
 	if err != nil {
 		return failed(http.StatusRequestTimeout, resultNoBody,
-			"the body, which is to name the model, did not arrive; name it in the path or in the header "+modelHeader)
+			"timed out reading the model name from the body; name it in the path or in the header "+modelHeader)
 	}
 	client := h.Client(r)
 	d, err := h.opts.Decider.Decide(h.label(r.Host), model, client)
@@ -277,10 +277,10 @@ func (h *Handler) refusal(err error, model regions.ModelName, namedBy string) an
 		text = "every region is drained; retry later"
 	default:
 		if !errors.Is(err, ErrNotReady) {
-			h.opts.Logger.Error("no region to send a client to", "model", model, "error", err)
+			h.opts.Logger.Error("failed to select a region for client", "model", model, "error", err)
 		}
 		a.result, a.retryAfter = resultNotReady, jitter(retryNotReady)
-		text = "nothing is known of the regions yet; retry later"
+		text = "no region status received yet; retry later"
 	}
 	a.problem.Text = text
 	return a
@@ -314,7 +314,7 @@ func (h *Handler) write(w http.ResponseWriter, r *http.Request, a answer, start 
 		a.problem.WriteFor(&out, h.errorFormat(r), r)
 		out.body.WriteByte('\n')
 	} else if err := json.NewEncoder(&out).Encode(a.content); err != nil { // all contents are strings, numbers and addresses
-		h.opts.Logger.Error("encode an answer", "error", err)
+		h.opts.Logger.Error("failed to encode response", "error", err)
 	}
 	h.metrics.count(a, time.Since(start))
 	send(w, r, out.status, out.body.Bytes())

@@ -268,10 +268,10 @@ func TestRefusals(t *testing.T) {
 	}{
 		{"unknown model", &asked{err: fmt.Errorf("decide: %w", ErrUnknownModel)}, ByName, 404, `Request for unknown model: 'a"b' is not found`, 0, 0},
 		{"drained", &asked{err: ErrBarred}, ByName, 503, "every region is drained; retry later", retryBarred, 3 * retryBarred},
-		{"not ready", &asked{err: ErrNotReady}, ByName, 503, "nothing is known of the regions yet; retry later", retryNotReady, 3 * retryNotReady},
-		{"another error", &asked{err: errors.New("disk on fire")}, ByName, 503, "nothing is known of the regions yet; retry later", retryNotReady, 3 * retryNotReady},
-		{"a region that is no name", noRegion, ByName, 503, "nothing is known of the regions yet; retry later", retryNotReady, 3 * retryNotReady},
-		{"a region without an endpoint", noEndpoint, ByEndpoint, 503, "nothing is known of the regions yet; retry later", retryNotReady, 3 * retryNotReady},
+		{"not ready", &asked{err: ErrNotReady}, ByName, 503, "no region status received yet; retry later", retryNotReady, 3 * retryNotReady},
+		{"another error", &asked{err: errors.New("disk on fire")}, ByName, 503, "no region status received yet; retry later", retryNotReady, 3 * retryNotReady},
+		{"a region that is no name", noRegion, ByName, 503, "no region status received yet; retry later", retryNotReady, 3 * retryNotReady},
+		{"a region without an endpoint", noEndpoint, ByEndpoint, 503, "no region status received yet; retry later", retryNotReady, 3 * retryNotReady},
 	} {
 		o := options(c.decider)
 		o.Location = c.location
@@ -422,7 +422,7 @@ func TestHandlersShareMetrics(t *testing.T) {
 	}
 	ask(t, serve(t, o), "GET /nowhere HTTP/1.1\r\nHost: x\r\n\r\n")
 	want := `
-# HELP rhumb_redirect_requests_total Requests to the redirector, by what became of them and by what named the model.
+# HELP rhumb_redirect_requests_total Requests to the redirector, by result and by the part of the request that named the model.
 # TYPE rhumb_redirect_requests_total counter
 rhumb_redirect_requests_total{named_by="nothing",result="not_found"} 1
 rhumb_redirect_requests_total{named_by="path",result="redirected"} 2

@@ -54,7 +54,7 @@ func (h *Handler) route(r *http.Request) answer {
 	// What can't be read may be the model, so nothing is made of the rest.
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return failed(http.StatusBadRequest, resultBadQuery, "the query can't be read: "+err.Error())
+		return failed(http.StatusBadRequest, resultBadQuery, "invalid query string: "+err.Error())
 	}
 	client := h.Client(r)
 	if query.Has("client") {
@@ -98,13 +98,13 @@ func ParseClient(text string) (netip.Addr, error) {
 func (h *Handler) refuseStranger(r *http.Request) (a answer, ok bool) {
 	if h.token == nil {
 		return failed(http.StatusForbidden, resultForbidden,
-			"client: only one's own address can be asked for, since the director has no admin token to ask for others with (admin.token_file)"), true
+			"client: looking up another address requires an admin token, and this director has none (admin.token_file)"), true
 	}
 	if h.token.Shown(r.Header.Get("Authorization")) {
 		return answer{}, false
 	}
 	a = failed(http.StatusUnauthorized, resultForbidden,
-		"client: to ask for another address than one's own, send the director's admin token as Authorization: Bearer TOKEN")
+		"client: to look up another address, send the director's admin token as Authorization: Bearer TOKEN")
 	a.authenticate = "Bearer"
 	return a, true
 }
@@ -132,7 +132,7 @@ func (h *Handler) ranked(d *director.Decision, namedBy string) answer {
 		})
 	}
 	if len(out.Endpoints) == 0 {
-		return h.refusal(fmt.Errorf("no candidate can be named: %w", errors.Join(errs...)), d.Model, namedBy)
+		return h.refusal(fmt.Errorf("no candidate region has a usable URL: %w", errors.Join(errs...)), d.Model, namedBy)
 	}
 	a := answer{status: http.StatusOK, result: resultRanked, namedBy: namedBy, decision: d.ID}
 	if d.AllLost {

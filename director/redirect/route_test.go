@@ -186,8 +186,8 @@ func TestWhoMayAskForWhom(t *testing.T) {
 		{"a small network", "?client=81.2.69.0/25", bearer, false, 400, "", "/24 or /48"},
 		{"an address of a network", "?client=81.2.69.160/24", bearer, false, 400, "", "/24 or /48"},
 		{"a network in IPv6 form", "?client=::ffff:81.2.69.0/120", bearer, false, 400, "", "/24 or /48"},
-		{"a bad query", "?client=8.8.8.8%zz", bearer, false, 400, "", "the query can't be read"},
-		{"a semicolon", "?model=a;client=8.8.8.8", bearer, false, 400, "", "the query can't be read"},
+		{"a bad query", "?client=8.8.8.8%zz", bearer, false, 400, "", "invalid query string"},
+		{"a semicolon", "?model=a;client=8.8.8.8", bearer, false, 400, "", "invalid query string"},
 	} {
 		d := world()
 		o := routeOptions(d)
@@ -226,9 +226,9 @@ func TestRefusalsOfARoute(t *testing.T) {
 	}{
 		{"unknown model", &asked{err: fmt.Errorf("decide: %w", ErrUnknownModel)}, 404, `Request for unknown model: 'a"b' is not found`, 0, 0},
 		{"drained", &asked{err: ErrBarred}, 503, "every region is drained; retry later", retryBarred, 3 * retryBarred},
-		{"not ready", &asked{err: ErrNotReady}, 503, "nothing is known of the regions yet; retry later", retryNotReady, 3 * retryNotReady},
-		{"no region has an endpoint", unnamed, 503, "nothing is known of the regions yet; retry later", retryNotReady, 3 * retryNotReady},
-		{"only drained ones", drained, 503, "nothing is known of the regions yet; retry later", retryNotReady, 3 * retryNotReady},
+		{"not ready", &asked{err: ErrNotReady}, 503, "no region status received yet; retry later", retryNotReady, 3 * retryNotReady},
+		{"no region has an endpoint", unnamed, 503, "no region status received yet; retry later", retryNotReady, 3 * retryNotReady},
+		{"only drained ones", drained, 503, "no region status received yet; retry later", retryNotReady, 3 * retryNotReady},
 	} {
 		addr, drawn := serve(t, routeOptions(c.decider)), map[int]bool{}
 		for range 30 {
@@ -363,7 +363,7 @@ func TestRoutesAreCounted(t *testing.T) {
 	d.mu.Unlock()
 	ask(t, addr, route("GET", "?model=gpt", ""))
 	want := `
-# HELP rhumb_redirect_requests_total Requests to the redirector, by what became of them and by what named the model.
+# HELP rhumb_redirect_requests_total Requests to the redirector, by result and by the part of the request that named the model.
 # TYPE rhumb_redirect_requests_total counter
 rhumb_redirect_requests_total{named_by="header",result="ranked"} 1
 rhumb_redirect_requests_total{named_by="nothing",result="bad_method"} 1

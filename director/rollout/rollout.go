@@ -117,11 +117,11 @@ func (s *Stage) Turn(settings uint64, alive []string, trial time.Duration, now t
 		age := other.Age + max(0, now.Sub(other.at))
 		switch {
 		case other.TakenBack == settings:
-			return &Later{trial, name + " has gone back from the changed configuration: mend it on all directors"}
+			return &Later{trial, name + " rolled back the new configuration: fix it on all directors"}
 		case other.Settings == settings && age >= trial:
 			ready = true
 		case other.Settings == settings:
-			later = &Later{trial - age, fmt.Sprintf("%s answers by the changed configuration first, for %v", name, trial)}
+			later = &Later{trial - age, fmt.Sprintf("waiting for %s to run the new configuration for %v", name, trial)}
 		case name < s.name && said:
 			before += trial
 		case !said:
@@ -135,7 +135,7 @@ func (s *Stage) Turn(settings uint64, alive []string, trial time.Duration, now t
 	case later != nil:
 		return later
 	case left > 0:
-		return &Later{min(left, trial), fmt.Sprintf("other directors are to answer by the changed configuration first, for %v", trial)}
+		return &Later{min(left, trial), fmt.Sprintf("waiting for another director to run the new configuration for %v", trial)}
 	}
 	return nil
 }

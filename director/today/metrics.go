@@ -17,14 +17,14 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	return &metrics{
 		share: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_shadow_share_ratio",
-			Help: "Which part of all clients gets a region today and would get the same or another, counted by people or by requests of late.",
+			Help: "Fraction of clients by the region that the existing DNS service returns (today) and the one this director would return, weighted by population or recent requests.",
 		}, []string{"by", "today", "would"}),
 		change: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_shadow_rtt_change_seconds",
-			Help: "By how much the mean round trip of clients would be longer than today, counted by people or by requests of late.",
+			Help: "Change in mean client RTT if this director replaced the existing DNS service, weighted by population or recent requests.",
 		}, []string{"by"}),
 		questions: factory.NewCounterVec(prometheus.CounterOpts{
-			Name: "rhumb_shadow_questions_total", Help: "Networks that today's name servers were asked for, by result: answered, silence.",
+			Name: "rhumb_shadow_questions_total", Help: "Client networks looked up in the existing DNS service, by result: answered, silence (no response).",
 		}, []string{"result"}),
 	}
 }

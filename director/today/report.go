@@ -60,10 +60,10 @@ func (a *Answers) measured() bool {
 
 // say is a sum in words.
 func (s *Sum) say(whose string) string {
-	text := fmt.Sprintf("Of all %s %.0f %% would be answered as today, %.0f %% with a region that is nearer, by %.0f ms on average, and %.0f %% with one that is further, by %.0f ms.",
+	text := fmt.Sprintf("Of all %s, %.0f %% would keep their region, %.0f %% would get a nearer one (by %.0f ms on average), and %.0f %% a farther one (by %.0f ms).",
 		whose, 100*s.Alike, 100*s.Nearer, s.Less, 100*s.Further, s.More)
 	if other := s.Other(); other >= 0.005 {
-		text += fmt.Sprintf("\nFor %.0f %% today's answer is no region of the fleet.", 100*other)
+		text += fmt.Sprintf("\nFor %.0f %% the existing answer is not a region of the fleet.", 100*other)
 	}
 	return text
 }
@@ -76,13 +76,13 @@ func (a *Answers) String() string {
 	all := sum(moves, people)
 	b.WriteString(all.say("people"))
 	if asked := sum(moves, requests); a.measured() {
-		b.WriteString("\n" + asked.say("requests of late"))
+		b.WriteString("\n" + asked.say("recent requests"))
 	}
 	if a.Blind {
-		b.WriteString("\nNo answer was for the client's network alone: whoever was asked tells no clients apart, or is not told of them.")
+		b.WriteString("\nNo answer was specific to the client's network: the servers ignore or do not receive EDNS Client Subnet.")
 	}
 	if a.Unanswered > 0 {
-		fmt.Fprintf(&b, "\n%d questions were not answered.", a.Unanswered)
+		fmt.Fprintf(&b, "\n%d queries were not answered.", a.Unanswered)
 	}
 	table(&b, "", pairs(moves))
 	table(&b, "PLACE\t", slices.DeleteFunc(moves, func(m Move) bool { return m.Today == m.Would }))
@@ -111,6 +111,6 @@ func table(b *strings.Builder, place string, moves []Move) {
 	}
 	_ = w.Flush() // into memory
 	if n := len(moves) - shown; n > 0 {
-		fmt.Fprintf(b, "and %d more; -o json has all\n", n)
+		fmt.Fprintf(b, "and %d more; use -o json to list all\n", n)
 	}
 }

@@ -56,7 +56,7 @@ func (s *Shadow) Run(ctx context.Context) error {
 	for turn := 0; ctx.Err() == nil; turn++ {
 		if err := s.compare(ctx, turn); err != nil {
 			if failed++; failed == 2 {
-				s.log.Warn("nothing to compare with today's answers", "name", s.opts.Name, "error", err)
+				s.log.Warn("shadow comparison failed", "name", s.opts.Name, "error", err)
 			}
 			pause(ctx, again)
 			continue
@@ -92,9 +92,9 @@ func (s *Shadow) compare(ctx context.Context, turn int) error {
 	s.metrics.show(a, by)
 	s.last.Store(a)
 	if a.Blind {
-		s.log.Warn("today's answers are for no client's network alone: whoever is asked tells no clients apart, or is not told of them", "name", s.opts.Name)
+		s.log.Warn("existing DNS service ignores or does not receive EDNS Client Subnet", "name", s.opts.Name)
 	}
-	s.log.Info("beside today's answers", found...)
+	s.log.Info("shadow comparison finished", found...)
 	return nil
 }
 

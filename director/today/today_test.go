@@ -92,8 +92,8 @@ func TestAsk(t *testing.T) {
 	}
 	text := a.String()
 	for _, want := range []string{
-		"Of all people 45 % would be answered as today, 45 % with a region that is nearer, by 73 ms on average, and 0 % with one that is further, by 0 ms.\nFor 10 % today's answer is no region",
-		"Of all requests of late 8 % would be answered as today, 92 % with a region that is nearer, by 70 ms",
+		"Of all people, 45 % would keep their region, 45 % would get a nearer one (by 73 ms on average), and 0 % a farther one (by 0 ms).\nFor 10 % the existing answer is not a region",
+		"Of all recent requests, 8 % would keep their region, 92 % would get a nearer one (by 70 ms",
 		"eu     us        30.0 %  90.0 %    -70 ms",
 		"other  us        9.0 %   0.0 %     ?",
 		"GB     us            eu        15.0 %  2.5 %     -80 ms", "198.51.100.9", "NXDOMAIN",

@@ -56,7 +56,7 @@ func Lookup(at string) (regions.Location, error) {
 	if p, ok := all[at]; ok {
 		return p.Location, nil
 	}
-	return regions.Location{}, fmt.Errorf("%q is no place that is known; write a cloud region like aws/eu-west-1, a country like IE, or degrees like \"53.35,-6.26\"", at)
+	return regions.Location{}, fmt.Errorf("unknown location %q; write a cloud region like aws/eu-west-1, a country like IE, or degrees like \"53.35,-6.26\"", at)
 }
 
 func degrees(at, lat, lon string) (regions.Location, error) {
@@ -64,7 +64,7 @@ func degrees(at, lat, lon string) (regions.Location, error) {
 	x, errX := strconv.ParseFloat(strings.TrimSpace(lon), 64)
 	// The comparisons are false for what is no number.
 	if errY != nil || errX != nil || !(math.Abs(y) <= 90 && math.Abs(x) <= 180) {
-		return regions.Location{}, fmt.Errorf("%q is no point on the globe; write latitude (-90 to 90) and longitude (-180 to 180) in degrees, like \"53.35,-6.26\"", at)
+		return regions.Location{}, fmt.Errorf("invalid coordinates %q; write latitude (-90 to 90) and longitude (-180 to 180) in degrees, like \"53.35,-6.26\"", at)
 	}
 	return regions.Location{Lat: int32(math.Round(y * 1e6)), Lon: int32(math.Round(x * 1e6))}, nil
 }
@@ -90,7 +90,7 @@ func index() (map[string]Place, error) {
 func countries() ([]Place, error) {
 	cells, err := geo.Countries()
 	if err != nil {
-		return nil, fmt.Errorf("read where people live: %w", err)
+		return nil, fmt.Errorf("read country populations: %w", err)
 	}
 	var all []Place
 	for _, c := range cells {
@@ -109,7 +109,7 @@ func parseClouds(rows []byte) ([]Place, error) {
 		return nil, fmt.Errorf("read the cloud regions: %w", err)
 	}
 	if len(records) == 0 {
-		return nil, fmt.Errorf("read the cloud regions: there are none")
+		return nil, fmt.Errorf("read the cloud regions: the table is empty")
 	}
 	var all []Place
 	for _, rec := range records[1:] {

@@ -17,13 +17,13 @@ func TestLookup(t *testing.T) {
 		{at: "aws/eu-west-1", want: regions.Location{Lat: 53_349_800, Lon: -6_260_300}},
 		{at: "53.35,-6.26", want: regions.Location{Lat: 53_350_000, Lon: -6_260_000}},
 		{at: "-90, 180", want: regions.Location{Lat: -90_000_000, Lon: 180_000_000}},
-		{at: "aws/eu-west-9", err: "no place that is known"},
-		{at: "", err: "no place that is known"},
-		{at: "ie", err: "no place that is known"},
-		{at: "91,0", err: "no point on the globe"},
-		{at: "nan,0", err: "no point on the globe"},
-		{at: "1,2,3", err: "no point on the globe"},
-		{at: ",", err: "no point on the globe"},
+		{at: "aws/eu-west-9", err: "unknown location"},
+		{at: "", err: "unknown location"},
+		{at: "ie", err: "unknown location"},
+		{at: "91,0", err: "invalid coordinates"},
+		{at: "nan,0", err: "invalid coordinates"},
+		{at: "1,2,3", err: "invalid coordinates"},
+		{at: ",", err: "invalid coordinates"},
 	} {
 		got, err := Lookup(c.at)
 		if c.err == "" && (err != nil || got != c.want) || c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err)) {
@@ -54,10 +54,10 @@ func TestTables(t *testing.T) {
 
 func TestBrokenTables(t *testing.T) {
 	for rows, want := range map[string]string{
-		"":                                     "there are none",
+		"":                                     "table is empty",
 		"code,place,lat\n":                     "wrong number of fields",
 		"code,place,lat,lon\na/b,c,91,0\n":     "a/b",
-		"code,place,lat,lon\na/b,c,x,0\n":      "no point",
+		"code,place,lat,lon\na/b,c,x,0\n":      "invalid coordinates",
 		"code,place,lat,lon\n\"a/b,c,91,0\n\n": "quote",
 	} {
 		if _, err := parseClouds([]byte(rows)); err == nil || !strings.Contains(err.Error(), want) {

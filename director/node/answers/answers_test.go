@@ -137,7 +137,7 @@ func TestAnswersAreDecisions(t *testing.T) {
 				if scope != want.Scope().Bits() || got.TTL != want.TTL || got.Stale != want.AllLost {
 					t.Fatalf("%s of %v: scope %d, TTL %v; decided is %v, %v", addr, key, scope, got.TTL, want.Scope(), want.TTL)
 				}
-				if strings.Contains(want.Candidates[0].Reason, "it may be the nearest") {
+				if strings.Contains(want.Candidates[0].Reason, "possibly the nearest") {
 					scouts++
 				}
 				if want.Wide {

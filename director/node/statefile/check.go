@@ -36,22 +36,22 @@ func (s *State) fits(o Owner) error {
 // the file is what somebody wrote.
 func (s *State) check() error {
 	if len(s.Names) > maxNames || len(s.Control.Known) > maxNames || len(s.Control.Short) > maxNames || len(s.Gossip.Records)+len(s.Gossip.Marks)+len(s.Gossip.Certs) > maxRecords {
-		return fmt.Errorf("it has %d names and %d records, more than any fleet", len(s.Names), len(s.Gossip.Records))
+		return fmt.Errorf("too many entries: %d names and %d records", len(s.Names), len(s.Gossip.Records))
 	}
 	for _, n := range s.Names {
 		if n.Label == "" || n.Label != regions.ModelName(n.Label).Label() || n.Model == regions.Apex {
-			return fmt.Errorf("it gives the name %q to the model %q", n.Label, n.Model)
+			return fmt.Errorf("invalid label %q for model %q", n.Label, n.Model)
 		}
 		if why := regions.ReservedLabel(n.Label); why != "" {
-			return fmt.Errorf("it gives the name %q to the model %q, which is reserved for %s", n.Label, n.Model, why)
+			return fmt.Errorf("label %q of model %q is reserved for %s", n.Label, n.Model, why)
 		}
 	}
 	if len(s.Credit) > maxRecords {
-		return fmt.Errorf("it has accounts of %d models, more than any fleet", len(s.Credit))
+		return fmt.Errorf("too many trusted capacity entries: %d", len(s.Credit))
 	}
 	for _, a := range s.Credit {
 		if err := a.Region.Validate(); err != nil || a.Granted < 0 || slices.Min(a.Most[:]) < 0 || a.Day < 0 {
-			return fmt.Errorf("account of %q in %q: granted %d for %v", a.Model, a.Region, a.Granted, a.Most)
+			return fmt.Errorf("invalid trusted capacity for model %q in region %q: granted %d, daily peaks %v", a.Model, a.Region, a.Granted, a.Most)
 		}
 	}
 	return checkControl(&s.Control)
@@ -60,10 +60,10 @@ func (s *State) check() error {
 func checkControl(c *director.Control) error {
 	for _, v := range c.Verdicts {
 		if err := v.Region.Validate(); err != nil {
-			return fmt.Errorf("verdict: %w", err)
+			return fmt.Errorf("region health: %w", err)
 		}
 		if v.State > director.Lost || v.Confidence < 0 || v.Confidence > regions.Whole {
-			return fmt.Errorf("verdict of %s: state %d with confidence %d", v.Region, v.State, v.Confidence)
+			return fmt.Errorf("invalid health of region %s: state %d with confidence %d", v.Region, v.State, v.Confidence)
 		}
 	}
 	for _, k := range c.Known {
@@ -73,11 +73,11 @@ func checkControl(c *director.Control) error {
 	}
 	for _, t := range c.Short {
 		if err := t.Region.Validate(); err != nil || t.TTL <= 0 {
-			return fmt.Errorf("TTL of %s for %q in %q", t.TTL, t.Model, t.Region)
+			return fmt.Errorf("invalid TTL entry: %s for model %q in region %q", t.TTL, t.Model, t.Region)
 		}
 	}
 	if !c.Asked.Sane() || c.Basis != nil && !c.Basis.Demand.Sane() {
-		return errors.New("a demand below zero")
+		return errors.New("demand is out of range")
 	}
 	// Planning searches these; a file that somebody edited may not be sorted.
 	slices.SortFunc(c.Verdicts, func(a, b director.Verdict) int { return cmp.Compare(a.Region, b.Region) })

@@ -101,7 +101,7 @@ func Load(path string, o Owner) (State, error) {
 func read(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err == nil && !info.Mode().IsRegular() {
-		err = &fs.PathError{Op: "read", Path: path, Err: errors.New("it is no regular file")}
+		err = &fs.PathError{Op: "read", Path: path, Err: errors.New("not a regular file")}
 	}
 	if err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func read(path string) ([]byte, error) {
 	defer func() { _ = f.Close() }()
 	text, err := io.ReadAll(io.LimitReader(f, maxHead+maxBody+1))
 	if err == nil && len(text) > maxHead+maxBody {
-		err = fmt.Errorf("it is larger than %d MiB, which no state is", maxBody>>20)
+		err = fmt.Errorf("it is larger than the limit of %d MiB", maxBody>>20)
 	}
 	return text, err
 }
@@ -138,7 +138,7 @@ func keepAside(path string, why error) error {
 		to = fmt.Sprintf("%s.refused-%d", path, keptAside)
 	}
 	if err := os.Rename(path, to); err != nil {
-		return fmt.Errorf("state file %s %w: %w; it could not be put aside: %w", path, ErrRefused, why, err)
+		return fmt.Errorf("state file %s %w: %w; renaming it failed: %w", path, ErrRefused, why, err)
 	}
 	return fmt.Errorf("state file %s %w: %w; it is kept as %s", path, ErrRefused, why, to)
 }
@@ -154,7 +154,7 @@ func encode(s State) ([]byte, error) {
 // encodeBody puts the line before the content.
 func encodeBody(body []byte) ([]byte, error) {
 	if len(body) > maxBody {
-		return nil, fmt.Errorf("%d bytes, at most %d are kept", len(body), maxBody)
+		return nil, fmt.Errorf("%d bytes exceed the limit of %d", len(body), maxBody)
 	}
 	sum := sha256.Sum256(body)
 	return append(fmt.Appendf(nil, "%s %d %x %d\n", magic, format, sum, len(body)), body...), nil
@@ -165,7 +165,7 @@ func decode(text []byte) (State, error) {
 	head, _, ok := bytes.Cut(text[:min(len(text), maxHead)], []byte{'\n'})
 	fields := strings.Fields(string(head))
 	if !ok || len(fields) != 4 || fields[0] != magic {
-		return State{}, errors.New("it does not begin as a state file does: it is torn or something else")
+		return State{}, errors.New("invalid header: truncated or not a state file")
 	}
 	body := text[len(head)+1:]
 	switch n, err := strconv.Atoi(fields[1]); {
@@ -177,14 +177,14 @@ func decode(text []byte) (State, error) {
 		return State{}, fmt.Errorf("it is of format %d, written by an older program; this one reads format %d", n, format)
 	}
 	if n, err := strconv.Atoi(fields[3]); err != nil || n != len(body) {
-		return State{}, fmt.Errorf("it is torn: %d bytes of %s", len(body), fields[3])
+		return State{}, fmt.Errorf("wrong length (truncated?): %d bytes, but the header declares %s", len(body), fields[3])
 	}
 	if sum := sha256.Sum256(body); hex.EncodeToString(sum[:]) != fields[2] {
-		return State{}, errors.New("it is damaged: the checksum is that of other content")
+		return State{}, errors.New("it is damaged: checksum mismatch")
 	}
 	var s State
 	if err := json.Unmarshal(body, &s); err != nil {
-		return State{}, fmt.Errorf("its content can't be read: %w", err)
+		return State{}, fmt.Errorf("decode content: %w", err)
 	}
 	return s, s.check()
 }

@@ -90,9 +90,9 @@ func (k *Keeper) writeLocked() {
 	switch {
 	case said == k.said:
 	case said == "":
-		k.log.Info("the state is saved again", "file", k.path)
+		k.log.Info("state file is writable again", "file", k.path)
 	default:
-		k.log.Error("the state can't be saved; after a restart this director knows what it knew before", "error", err)
+		k.log.Error("failed to save state; a restart will use the last saved state", "error", err)
 	}
 	k.said = said
 }

@@ -114,18 +114,18 @@ func TestRefused(t *testing.T) {
 		return seal(strings.Replace(body, old, renewed, 1))
 	}
 	for name, tt := range map[string]struct{ text, zone, want string }{
-		"empty":        {"", "", "does not begin"},
-		"torn":         {string(good[:len(good)/2]), "", "torn"},
-		"longer":       {string(good) + " ", "", "torn"},
+		"empty":        {"", "", "invalid header"},
+		"truncated":    {string(good[:len(good)/2]), "", "truncated"},
+		"longer":       {string(good) + " ", "", "wrong length"},
 		"damaged":      {strings.Replace(string(good), "told so", "tolt so", 1), "", "checksum"},
 		"newer":        {strings.Replace(string(good), "rhumb-state 1", "rhumb-state 2", 1), "", "newer program"},
 		"older":        {strings.Replace(string(good), "rhumb-state 1", "rhumb-state 0", 1), "", "older program"},
 		"other zone":   {string(good), "example.com", `zone "inference.test"`},
-		"a YAML file":  {"zone:\n  name: x\n", "", "something else"},
+		"a YAML file":  {"zone:\n  name: x\n", "", "not a state file"},
 		"bad verdict":  {reseal(`"State":4`, `"State":99`), "", "state 99"},
 		"bad region":   {reseal(`"Region":"eu-west"`, `"Region":"EU west"`), "", "EU west"},
 		"bad label":    {reseal(`"Label":"llama"`, `"Label":"a.b"`), "", `"a.b"`},
-		"no JSON":      {seal("{"), "", "can't be read"},
+		"no JSON":      {seal("{"), "", "decode content"},
 		"wrong member": {reseal(`"Member":"ns1"`, `"Member":"ns2"`), "", `director "ns2"`},
 		"other fleet":  {reseal(`"Fleet":["aa","bb"]`, `"Fleet":["cc"]`), "", "another fleet, with the certificate cc; this one's is bb"},
 		"reserved":     {reseal(`"Label":"llama"`, `"Label":"route"`), "", "reserved"},

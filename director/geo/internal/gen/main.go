@@ -94,7 +94,7 @@ func (s source) fetch(ctx context.Context) ([]byte, error) {
 	}
 	lines := strings.Fields(string(out))
 	if len(lines) == 0 {
-		return nil, fmt.Errorf("npm pack %s: it named no file", s.pkg)
+		return nil, fmt.Errorf("npm pack %s: no file name in the output", s.pkg)
 	}
 	f, err := os.Open(filepath.Join(dir, filepath.Base(lines[len(lines)-1])))
 	if err != nil {
@@ -103,7 +103,7 @@ func (s source) fetch(ctx context.Context) ([]byte, error) {
 	defer f.Close()
 	data, err := extract(f, "package/"+s.file)
 	if err != nil {
-		return nil, fmt.Errorf("take %s out of %s: %w", s.file, s.pkg, err)
+		return nil, fmt.Errorf("extract %s from %s: %w", s.file, s.pkg, err)
 	}
 	if sum := sha256.Sum256(data); hex.EncodeToString(sum[:]) != s.sha256 {
 		return nil, fmt.Errorf("%s of %s has the checksum %x, want %s", s.file, s.pkg, sum, s.sha256)
