@@ -9,46 +9,39 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Control is what is carried from one plan to the next and is not an input from
-// outside: it holds the memory of judging and planning.
+// Control is the planner state carried from one plan to the next.
 type Control struct {
-	// Verdicts are of the previous plan, sorted by region. They are this director's own,
-	// as its probes are.
+	// Verdicts are this director's health states from the previous plan, sorted by region. They are not shared.
 	Verdicts []Verdict
-	// Landings are what this director's plans should have brought to each region by the time
-	// Landed, sorted by region and model.
+	// Landings are the expected traffic shares as of Landed, sorted by region and model.
 	Landings []Landing
 	Landed   time.Time
 	Shared
 }
 
-// Shared is the part of the control that directors exchange, so that all remember the same
-// models and freeze the same plan.
+// Shared is the planner state that directors exchange, so that all know the same models and freeze the same plan.
 type Shared struct {
-	// Plan counts the plans that led to this one, and By is the director that made the
-	// last of them.
+	// Plan is the plan's sequence number, and By the director that computed it.
 	Plan uint64
 	By   string
-	// Known are the models that each region has had within [KnownFor], sorted by
-	// region and model: a name does not vanish because an agent restarts.
+	// Known lists the models each region reported within [KnownFor], sorted by region and model.
 	Known []Known
-	// Common are the models that the apex followed in the previous plan, sorted.
+	// Common lists, sorted, the popular models that a region needed in the previous plan to serve the apex.
 	Common []regions.ModelName
-	// Asked is what the director was asked up to the previous plan, in thousandths. All add
-	// up what each was asked, and take the mix of models from one.
+	// Asked is the director's query counts, in thousandths. Directors sum the per-cell counts and take the model
+	// mix from the leading director.
 	Asked Demand
-	// Steady are the regions that the director has not lost of late, sorted. One that any
-	// director says so of is not held: it is that director's way there that was lost.
+	// Steady lists, sorted, the regions this director has not recently lost. Peers skip hold-down for these,
+	// because a loss that only they saw was a failure of their own network path.
 	Steady []regions.ID
-	// Short are the TTLs that were shorter than the zone's within [calm], sorted by region and model: all
-	// directors have them for as long as any has needed them.
+	// Short lists the TTLs reduced within [shortTTLRetention], sorted by region and model. All directors keep a
+	// TTL short while any of them needs it.
 	Short []ShortTTL
-	// Basis is what the previous plan rested on, for the case that an operator freezes
-	// it; nil before the first.
+	// Basis is the previous plan's saved inputs, used if an operator freezes it. It is nil before the first plan.
 	Basis *Basis
 }
 
-// Sort brings what comes from outside into the order that planning searches it by.
+// Sort sorts decoded state for the planner's binary searches.
 func (s *Shared) Sort() {
 	slices.SortFunc(s.Known, Known.compare)
 	slices.SortFunc(s.Short, ShortTTL.compare)
@@ -58,14 +51,13 @@ func (s *Shared) Sort() {
 	}
 }
 
-// Known is one model that one region has, or had until Listed.
+// Known records that a region last reported a model at time Listed.
 type Known struct {
 	Region regions.ID
 	Model  regions.ModelName
 	Listed time.Time
 }
 
-// compare is the order of region and model.
 func (k Known) compare(l Known) int {
 	return cmp.Or(cmp.Compare(k.Region, l.Region), cmp.Compare(k.Model, l.Model))
 }
@@ -78,56 +70,50 @@ func (c Control) verdict(id regions.ID) *Verdict {
 	return &c.Verdicts[i]
 }
 
-// leads reports that all are to plan from s rather than from t: more plans led to it, or
-// as many and its director's name is lower.
-func (s *Shared) leads(t *Shared) bool {
+// supersedes reports whether s wins over t: it has the higher sequence number or, on a tie, the lower director
+// name.
+func (s *Shared) supersedes(t *Shared) bool {
 	return cmp.Or(cmp.Compare(t.Plan, s.Plan), cmp.Compare(s.By, t.By)) < 0
 }
 
-// Adopt is the control after another director has said its own: that one's where it
-// leads. What only one of two has known of the regions' models is known to both, and both
-// have the shorter TTLs of either.
-//
-// It reports whether it leads.
-func (c Control) Adopt(said Shared) (Control, bool) {
+// Adopt merges a peer's state into c and reports whether the peer's state superseded it. In either case the result
+// has the union of known models and the shorter of each TTL.
+func (c Control) Adopt(peer Shared) (Control, bool) {
 	known := slices.Clone(c.Known)
-	for _, k := range said.Known {
+	for _, k := range peer.Known {
 		if i, have := slices.BinarySearchFunc(known, k, Known.compare); !have {
 			known = slices.Insert(known, i, k)
 		}
 	}
 	short := slices.Clone(c.Short)
-	for _, s := range said.Short {
+	for _, s := range peer.Short {
 		if i, have := slices.BinarySearchFunc(short, s, ShortTTL.compare); have {
 			short[i] = short[i].shorter(s)
 		} else {
 			short = slices.Insert(short, i, s)
 		}
 	}
-	leads := said.leads(&c.Shared)
+	leads := peer.supersedes(&c.Shared)
 	if leads {
-		if said.Basis == nil { // not frozen there, or not yet
-			said.Basis = c.Basis
+		if peer.Basis == nil { // the peer is not frozen
+			peer.Basis = c.Basis
 		}
-		c.Shared = said
+		c.Shared = peer
 	}
 	c.Known, c.Short = known, short
 	return c, leads
 }
 
-// KnownFor is how long a model that a region does not list any more is still
-// one of its models, without a pod: as long as a silent region is remembered. A
-// name must not vanish because an agent has restarted and has not found its pods
-// yet.
+// KnownFor is how long a region keeps a model, with no pods, after it stops reporting it. It matches the retention
+// of silent regions. A DNS name must not vanish because a restarted agent has not yet found its pods.
 const KnownFor = 7 * 24 * time.Hour
 
-// maxKnown is how many models are remembered of a region, the most that a status
-// can list: who has a region's key can't fill the directors' memory with names.
+// maxKnown limits the models kept per region to the most a status can list, so a compromised region cannot exhaust
+// a director's memory.
 const maxKnown = 256
 
-// remember is what is known of the regions' models, given what was: the models
-// that are listed now, and those that were within KnownFor.
-func remember(before []Known, all []regions.Region, now time.Time) []Known {
+// updateKnown returns the models that regions report now or reported within KnownFor.
+func updateKnown(before []Known, all []regions.Region, now time.Time) []Known {
 	old := map[regions.ID][]Known{}
 	for _, k := range before {
 		old[k.Region] = append(old[k.Region], k)

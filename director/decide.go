@@ -10,28 +10,25 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// Decision is the answer for one client: regions in the order to try them, with
-// the reasons. The same table, service, cell and unit give the same decision
-// and the same ID.
+// Decision is the routing result for one client: regions in the order to try them, with reasons. The same table,
+// service, cell and client prefix give the same decision and ID.
 type Decision struct {
-	ID         string // 16 hex digits: hash of table, service, cell and unit
+	ID         string // 16 hex digits: hash of table, service, cell and client prefix
 	Model      regions.ModelName
 	Client     regions.Client
 	Candidates []Candidate // never empty; the first is the answer
 	TTL        time.Duration
-	// Wide is set where every client of the cell gets the same answer, so that
-	// it holds for the client's whole scope; else it holds for the unit.
+	// Wide is set if the whole cell gets this answer, which is then valid for Client.Scope, not just Client.Unit.
 	Wide bool
-	// Halved is set where a resolver is told of the first two candidates alike, so that half of its
-	// clients begin at each.
+	// Halved is set if the first two candidates have equal priority, so each gets half of a resolver's clients.
 	Halved bool
-	// AllLost is set where no region is fit and the answer is a guess.
+	// AllLost is set if no region is healthy and the answer is a best guess.
 	AllLost bool
-	// Barred is set where an operator drains every candidate.
+	// Barred is set if operators have drained every candidate.
 	Barred bool
 }
 
-// Scope is the block of clients for all of which the decision holds.
+// Scope returns the prefix for which the decision is valid.
 func (d *Decision) Scope() netip.Prefix {
 	if d.Wide {
 		return d.Client.Scope
@@ -45,31 +42,31 @@ type Candidate struct {
 	Endpoints []regions.Endpoint
 	RTT       regions.Micros
 	Wait      regions.Micros
-	State     State // of the region, as this director judges it
+	State     State // the region's health as seen by this director
 	Reason    string
 }
 
-// Drawn is the short form of a [Decision]: the answer, and for whom it holds.
+// Drawn is a [Decision] without failover candidates and reasons.
 type Drawn struct {
-	Client regions.Client // of a cell that the table knows
+	Client regions.Client // with its cell resolved to one in the table
 	Region regions.ID
-	Beside regions.ID // another one that the answer names alike; empty if there is none
-	Wide   bool       // as a decision's
+	Beside regions.ID // second region of equal priority, if any
+	Wide   bool       // see [Decision.Wide]
 	TTL    time.Duration
 
-	service *Service
-	row     *row
-	first   uint16
-	second  uint16             // that is told alike, or [None]
-	scout   bool               // the client goes where its cell's scouts do
-	pin     *override.Override // of this client; nil if there is none
-	led     bool               // the client goes where its pin leads
+	service    *Service
+	row        *row
+	first      uint16
+	second     uint16             // index of Beside, or [None]
+	exploring  bool               // the client is exploration traffic
+	pin        *override.Override // the pin that matches the client, or nil
+	pinApplied bool
 }
 
-// Led reports whether the client goes where an operator has pinned it to.
-func (d *Drawn) Led() bool { return d.led }
+// Led reports whether an operator's client pin selected the region.
+func (d *Drawn) Led() bool { return d.pinApplied }
 
-// Scope is the block of clients for all of which the answer holds.
+// Scope returns the prefix for which the answer is valid.
 func (d *Drawn) Scope() netip.Prefix {
 	if d.Wide {
 		return d.Client.Scope
@@ -77,9 +74,8 @@ func (d *Drawn) Scope() netip.Prefix {
 	return d.Client.Unit
 }
 
-// Draw is the region that a client gets, without those that would follow and the
-// reasons: whoever has them already, or needs none, is spared making them. It is false
-// where [Decide] is.
+// Draw selects a client's region. It is a cheaper [Decide] that builds no candidates or reasons, and returns false
+// in the same cases.
 func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool) {
 	s, ok := t.Services[model]
 	if !ok {
@@ -90,7 +86,7 @@ func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool
 	}
 	c, ok := t.cells[client.Cell]
 	if !ok {
-		if client.Cell, c, ok = t.instead(client.Cell); !ok {
+		if client.Cell, c, ok = t.fallbackCell(client.Cell); !ok {
 			return Drawn{}, false
 		}
 	}
@@ -103,13 +99,13 @@ func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool
 		split := s.Split(c)
 		drawn.first, drawn.second = split.Turn(TurnBucket(model, client.Unit, client.Turn))
 	}
-	if r.scouts > 0 && client.Turn == 0 { // who stands for many is no scout
-		drawn.scouts()
+	if r.exploreTo > 0 && client.Turn == 0 { // shared resolvers are never used for exploration
+		drawn.applyExploration()
 	}
 	if len(t.pins) > 0 {
 		drawn.pin, drawn.Client.Scope = override.PinOf(t.pins, client.Unit, drawn.Client.Scope)
-		if i, ok := t.leads(drawn.pin, s); ok {
-			drawn.first, drawn.second, drawn.led, drawn.Wide = i, None, true, true
+		if i, ok := t.pinTarget(drawn.pin, s); ok {
+			drawn.first, drawn.second, drawn.pinApplied, drawn.Wide = i, None, true, true
 		}
 	}
 	if drawn.second != None {
@@ -119,34 +115,34 @@ func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool
 	return drawn, true
 }
 
-// Split is how the clients of a cell are divided for a service, which is what [Draw] goes by:
-// for who keeps answers for whole cells. Regions are indices into [Table.Regions].
+// Split describes how [Draw] divides a cell's clients, for callers that cache answers per cell. Regions are
+// indices into [Table.Regions].
 type Split struct {
-	// Draw is by [Bucket]. It is nil where no region has the service.
+	// Draw is indexed by [Bucket]. It is nil if no region has the service.
 	Draw *[rowEntries]uint16
-	// Turns is by [TurnBucket], for clients with a turn; nil if they are drawn as others are. They are told of
-	// two regions: see [Split.Turn].
+	// Turns is the rotation table for shared resolvers, indexed by [TurnBucket]; see [Split.Turn]. If it is nil
+	// they use Draw.
 	Turns *[rowEntries]uint16
-	// Ranked are the regions of the service in the order of failover.
-	Ranked []uint16
-	Wide   bool // all clients get the same region, but for scouts: see [Split.Scout]
-	scouts uint16
+	// Ranked lists the service's regions in failover order.
+	Ranked    []uint16
+	Wide      bool // all clients get one region, except exploration traffic; see [Split.Scout]
+	exploreTo uint16
 }
 
-// Split is that of a cell of the service, by the cell's index in the plan's inputs.
+// Split returns the split of a cell, given its index in [Inputs.Cells].
 func (s *Service) Split(cell int) Split {
 	r := &s.rows[cell]
 	if len(r.ranked) == 0 {
 		return Split{}
 	}
-	return Split{(*[rowEntries]uint16)(r.buckets), (*[rowEntries]uint16)(r.turns), r.ranked, r.pure, r.scouts}
+	return Split{(*[rowEntries]uint16)(r.buckets), (*[rowEntries]uint16)(r.turns), r.ranked, r.pure, r.exploreTo}
 }
 
-// None is the index of no region.
+// None is the region index that means no region.
 const None = math.MaxUint16
 
-// Turn are the two regions that an answer in turn names alike: a resolver gives its clients the addresses in
-// any order, so that half of them begin at each. The second is [None] if all are for the first.
+// Turn returns the two regions of a rotating answer. Resolvers shuffle addresses, so each region gets half of
+// their clients. second is [None] if both halves go to the same region.
 func (s *Split) Turn(bucket int) (first, second uint16) {
 	if first, second = s.Turns[bucket], s.Turns[bucket^half]; first == second {
 		second = None
@@ -154,18 +150,18 @@ func (s *Split) Turn(bucket int) (first, second uint16) {
 	return first, second
 }
 
-// Cell is the index of a cell in the plan's inputs, or for cells that it did not have of where they are
-// at home, or of the unknown one; false if it had none of them.
+// Cell returns a cell's index in [Inputs.Cells], falling back to its home cell and then the unknown cell. It
+// returns false if the table has none of them.
 func (t *Table) Cell(id regions.CellID) (int, bool) {
 	c, ok := t.cells[id]
 	if !ok {
-		_, c, ok = t.instead(id)
+		_, c, ok = t.fallbackCell(id)
 	}
 	return c, ok
 }
 
-// instead is the cell that stands for one which the plan's inputs did not have.
-func (t *Table) instead(id regions.CellID) (regions.CellID, int, bool) {
+// fallbackCell returns the substitute for a cell that is not in the table.
+func (t *Table) fallbackCell(id regions.CellID) (regions.CellID, int, bool) {
 	if c, ok := t.cells[id.Home()]; ok {
 		return id.Home(), c, true
 	}
@@ -173,12 +169,11 @@ func (t *Table) instead(id regions.CellID) (regions.CellID, int, bool) {
 	return regions.UnknownCell, c, ok
 }
 
-// Pins are operators' words that send clients to a region, for whom splits do not hold.
+// Pins returns the client pins, which take precedence over splits.
 func (t *Table) Pins() []override.Override { return t.pins }
 
-// Decide reads a client's decision from the table. It is false for a model that
-// no region has had within [KnownFor], and while the table has no region that
-// serves anything. A cell that the table does not know counts as unknown.
+// Decide looks up a client's decision in the table. It returns false if no addressable region has reported the
+// model within [KnownFor]. Missing cells fall back as in [Table.Cell].
 func Decide(t *Table, model regions.ModelName, client regions.Client) (Decision, bool) {
 	drawn, ok := Draw(t, model, client)
 	if !ok {
@@ -187,7 +182,7 @@ func Decide(t *Table, model regions.ModelName, client regions.Client) (Decision,
 	return drawn.decision(t, model), true
 }
 
-// decision is the long form, with those that would follow and the reasons.
+// decision adds the failover candidates and reasons.
 func (d *Drawn) decision(t *Table, model regions.ModelName) Decision {
 	s, r := d.service, d.row
 	out := Decision{
@@ -204,8 +199,8 @@ func (d *Drawn) decision(t *Table, model regions.ModelName) Decision {
 			continue
 		}
 		reason := rankReason(t, s, i)
-		if i+1 == r.scouts {
-			reason += "; " + scouting
+		if i+1 == r.exploreTo {
+			reason += "; " + explorationReason
 		}
 		out.Candidates = append(out.Candidates, candidate(t, s, r, i, reason))
 	}
@@ -219,21 +214,21 @@ func candidate(t *Table, s *Service, r *row, i uint16, reason string) Candidate 
 	}
 }
 
-// Beside are the regions, by index into [Table.Regions], that clients of a service can be told of
-// beside the one that each is sent to. Who is told of two may begin with either, so it is for those alone
-// that are well and have room, and not where an operator or a policy says who goes where.
+// Beside reports, by index into [Table.Regions], which regions may be added to a multi-region answer. Clients may
+// try any listed address first, so these must be healthy, below target load, and not subject to a pin, weight or
+// policy.
 func (t *Table) Beside(s *Service) []bool {
 	out := make([]bool, len(t.Regions))
 	for i, have := range s.Supply {
 		p := &t.Regions[i]
 		well := have.Tier == Fit && p.Verdict.State == Ready && p.Verdict.Aside == 0 && have.Load < have.Target()
-		out[i] = well && s.pinned < 0 && !s.steered() && t.Orders.Weighed(p.ID) == nil
+		out[i] = well && s.pinned < 0 && !s.hasPolicy() && t.Orders.Weighed(p.ID) == nil
 	}
 	return out
 }
 
-// leads is where a pin of clients leads for a service, if the region is as fit as any.
-func (t *Table) leads(pin *override.Override, s *Service) (uint16, bool) {
+// pinTarget returns a client pin's region and whether it is usable: in the best tier, with pods for the service.
+func (t *Table) pinTarget(pin *override.Override, s *Service) (uint16, bool) {
 	if pin == nil {
 		return 0, false
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Sane reports that no count is below zero, and no part more than the whole.
+// Sane reports whether all counts are non-negative and all host shares are at most 100%.
 func (d Demand) Sane() bool {
 	ok := true
 	for _, n := range d.Mix {
@@ -24,14 +24,12 @@ func (d Demand) Sane() bool {
 	return ok
 }
 
-// priorDecisions is how many measured decisions the prior (where the world's
-// internet users live) is worth. After a few hundred decisions the measurement
-// rules; with none the prior keeps the split defined.
+// priorDecisions is the weight of the population prior, in decisions. It keeps the split defined without traffic;
+// after a few hundred decisions observed demand dominates.
 const priorDecisions = 20
 
-// spread gives each cell its part of a model's total load, in proportion to
-// where it was decided from of late and, while that is little, to where people
-// live. Amounts are at least a milli-slot so that every cell has fractions.
+// spread divides a model's total load among cells by observed demand plus the population prior. Every cell gets at
+// least one milli-slot, so that its split is defined.
 func (d Demand) spread(model regions.ModelName, cells []regions.Cell, total regions.MilliSlots) []microSlots {
 	var people int64
 	for _, c := range cells {
@@ -39,11 +37,10 @@ func (d Demand) spread(model regions.ModelName, cells []regions.Cell, total regi
 	}
 	people = max(1, people)
 	measured := d.Cells[model]
-	// Weights are in millionths of a decision, so that small countries round to
-	// something.
+	// Weights are in millionths of a decision, so small countries do not round to zero.
 	const unit = 1_000_000
 	weights := make([]int64, len(cells))
-	most := math.MaxInt64 / unit / int64(len(cells)+priorDecisions) // what an agent makes up can be added, too
+	most := math.MaxInt64 / unit / int64(len(cells)+priorDecisions) // keeps forged counts from overflowing the sum
 	var sum int64
 	for i, c := range cells {
 		weights[i] = min(measured[c.ID], most)*unit + mulDiv(c.Weight, priorDecisions*unit, people)
@@ -56,29 +53,24 @@ func (d Demand) spread(model regions.ModelName, cells []regions.Cell, total regi
 	return out
 }
 
-// leastMix is how many arrivals there must be before the apex follows their
-// mix. Below a hundred the share of a model with 10 % is known to within 6
-// points at best, and a single request would move the whole zone.
-const leastMix = 100
+// minMixSamples is the number of requests needed before the apex uses the model mix. With fewer, a 10% share is
+// uncertain by 6 points or more, and one request could move the whole zone.
+const minMixSamples = 100
 
-// A region must have the common models to stand for the apex, while another
-// region has them all. A model becomes common above commonAbove and stays so
-// until it is below commonBelow: about a tenth, with a band that a share which
-// wavers there does not cross at every plan, since each crossing moves whole
-// continents.
+// Apex traffic prefers regions that serve all common models. A model becomes common at commonAbove and stays so
+// until it falls below commonBelow. The hysteresis matters because each change can reroute whole continents.
 const (
 	commonAbove regions.Permille = 120
 	commonBelow regions.Permille = 80
 )
 
-// common lists the models that the apex follows, in order, given those that it
-// followed before; while too little was measured these stay.
+// common returns the common models, sorted. With too few samples it returns before.
 func (d Demand) common(before []regions.ModelName) []regions.ModelName {
 	var total int64
 	for _, n := range d.Mix {
 		total += n
 	}
-	if total < leastMix {
+	if total < minMixSamples {
 		return before
 	}
 	var out []regions.ModelName

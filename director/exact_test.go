@@ -8,9 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// exact is the least cost at which all demand fits into the regions, by successive shortest paths
-// (Ahuja, Magnanti and Orlin, Network Flows, 1993, section 9.7): right, and far too slow for a
-// world.
+// exact returns the minimum assignment cost by successive shortest paths (Ahuja, Magnanti and Orlin, Network
+// Flows, 1993, section 9.7). It is a slow reference solver.
 func exact(demand, room []int64, cost [][]regions.Micros) int64 {
 	type edge struct {
 		to, back   int
@@ -39,7 +38,7 @@ func exact(demand, room []int64, cost [][]regions.Micros) int64 {
 			far[i] = math.MaxInt64 / 2
 		}
 		far[source] = 0
-		for changed := true; changed; { // Bellman and Ford: what is taken back costs less than nothing
+		for changed := true; changed; { // Bellman-Ford, because residual arcs have negative cost
 			changed = false
 			for a := range graph {
 				for i, e := range graph[a] {
@@ -65,8 +64,7 @@ func exact(demand, room []int64, cost [][]regions.Micros) int64 {
 	}
 }
 
-// TestNearlyOptimal holds splits against the best there are, in worlds of places on a plane: what
-// all clients together wait for the way is at most 1 % more.
+// TestNearlyOptimal checks that total RTT is within 1% of the optimum on random planar layouts.
 func TestNearlyOptimal(t *testing.T) {
 	g := rand.New(rand.NewPCG(1, 2))
 	var ours, best, moved int64
@@ -74,9 +72,9 @@ func TestNearlyOptimal(t *testing.T) {
 	for range 1000 {
 		cells, n := 1+g.IntN(12), 2+g.IntN(5)
 		type point struct{ x, y float64 }
-		at := func() point { return point{g.Float64() * 200, g.Float64() * 100} } // ms of way
+		at := func() point { return point{g.Float64() * 200, g.Float64() * 100} } // RTT in ms
 		places := make([]point, n)
-		f := flow{usable: make([]bool, n), aside: make([]regions.Permille, n), cap: make([]microSlots, n), stray: make([]microSlots, n), also: make([]microSlots, n)}
+		f := flow{usable: make([]bool, n), reserved: make([]regions.Permille, n), cap: make([]microSlots, n), deviation: make([]microSlots, n), hostLoad: make([]microSlots, n)}
 		room, total := make([]int64, n), int64(0)
 		for r := range places {
 			places[r], f.usable[r], f.cap[r] = at(), true, microSlots(100+g.IntN(1000))*1_000_000

@@ -7,17 +7,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// scouting is why scouts go where they do.
-var scouting = fmt.Sprintf("1 in %d client networks is sent here to measure its RTT", regions.Scouts)
+var explorationReason = fmt.Sprintf("1 in %d client networks is sent here to measure its RTT", regions.Scouts)
 
-// reason is why the client gets this region.
+// reason explains the choice of the first region.
 func (d *Drawn) reason(t *Table) string {
-	if d.led {
+	if d.pinApplied {
 		return "the client is pinned here " + d.pin.By()
 	}
 	reason := drawReason(t, d.service, d.row, d.first)
-	if d.scout {
-		reason = "possibly the nearest region: " + scouting
+	if d.exploring {
+		reason = "possibly the nearest region: " + explorationReason
 	}
 	if o := t.Orders.Frozen(); o != nil {
 		reason += "; the plan is frozen " + o.By()
@@ -38,13 +37,13 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 		return "no region is healthy; this is a best guess"
 	case s.pinned >= 0:
 		return "the model is pinned here " + t.Orders.Pinned(s.Model).By()
-	case s.steered():
+	case s.hasPolicy():
 		return "selected by the policy of host " + s.host.Label
 	case weighed != nil && near != first:
 		return fmt.Sprintf("the nearest region has a weight of %g%% %s", float64(weighed.Weight)/10, weighed.By())
 	case r.rtt[near] < r.rtt[first]:
 		return "the nearest is full; this client overflows here"
-	case r.apart(first):
+	case r.hasTie(first):
 		return "clients are split among regions with equal estimated RTT"
 	case !r.pure && weighed != nil:
 		return fmt.Sprintf("nearest, with a weight of %g%% %s", float64(weighed.Weight)/10, weighed.By())
@@ -55,13 +54,12 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 	}
 }
 
-// apart reports whether another region is exactly as far as this one, as for clients
-// of whom no place is known, who are shared among all.
-func (r *row) apart(first uint16) bool {
+// hasTie reports whether another region has exactly the same RTT, as happens for clients of unknown location.
+func (r *row) hasTie(first uint16) bool {
 	return slices.ContainsFunc(r.ranked, func(i uint16) bool { return i != first && r.rtt[i] == r.rtt[first] })
 }
 
-// nearest is the nearest region of the best tier, whatever the wait there.
+// nearest returns the best-tier region with the lowest RTT, ignoring queue wait.
 func (s *Service) nearest(r *row) uint16 {
 	best := r.ranked[0]
 	for _, i := range r.ranked[1:] {
@@ -75,7 +73,7 @@ func (s *Service) nearest(r *row) uint16 {
 func rankReason(t *Table, s *Service, i uint16) string {
 	switch s.Supply[i].Tier {
 	case Fit:
-		if s.steered() {
+		if s.hasPolicy() {
 			return "next in the policy of host " + s.host.Label
 		}
 		return "next by RTT and queue wait"
@@ -88,24 +86,21 @@ func rankReason(t *Table, s *Service, i uint16) string {
 	}
 }
 
-// Explanation is a decision with the split that it was drawn from.
+// Explanation is a decision together with the split that produced it.
 type Explanation struct {
 	Decision Decision
-	// Bucket is the client's draw, and Shares how many of the row's 256 buckets
-	// each region has.
+	// Bucket is the client's hash bucket, and Shares the number of the 256 buckets assigned to each region.
 	Bucket int
 	Shares map[regions.ID]int
-	// Turns is set where the client is told the regions in turn, each as often as it has
-	// shares: it gets another bucket every [TurnEvery].
+	// Turns is set if the client's answers rotate: it moves to another bucket every [TurnEvery].
 	Turns bool
-	// Stays is set where load sends the client nowhere else: an operator has pinned it, or has frozen the plan.
+	// Stays is set if load cannot reroute the client, because of a pin or a freeze.
 	Stays bool
-	// Supply is what each region had for the model when the plan was made.
+	// Supply is each region's capacity and load at planning time.
 	Supply map[regions.ID]Supply
 }
 
-// Explain makes a client's decision and shows what it rests on. It is false
-// where [Decide] is.
+// Explain returns a client's decision and the data behind it. It returns false if [Decide] would.
 func Explain(t *Table, model regions.ModelName, client regions.Client) (Explanation, bool) {
 	drawn, ok := Draw(t, model, client)
 	if !ok {
@@ -113,8 +108,8 @@ func Explain(t *Table, model regions.ModelName, client regions.Client) (Explanat
 	}
 	d, s, r := drawn.decision(t, model), drawn.service, drawn.row
 	e := Explanation{Decision: d, Bucket: Bucket(model, client.Unit), Shares: map[regions.ID]int{}, Supply: map[regions.ID]Supply{}}
-	e.Stays = drawn.led || s.pinned >= 0 || t.Orders.Frozen() != nil
-	if e.Turns = client.Turn > 0 && r.turns != nil && !d.Wide; e.Turns { // a pin is wide
+	e.Stays = drawn.pinApplied || s.pinned >= 0 || t.Orders.Frozen() != nil
+	if e.Turns = client.Turn > 0 && r.turns != nil && !d.Wide; e.Turns { // pinned decisions are wide and do not rotate
 		e.Bucket = TurnBucket(model, client.Unit, client.Turn)
 	}
 	for _, i := range r.buckets {

@@ -6,20 +6,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// scout sends the few scouts of a cell ([regions.Scout]) to the region that may be nearer to it than the one
-// where all of its clients go, for all that is known, until they have measured how far it is. By the map alone
-// a region that seems a little further than another would never be tried, however near it is.
+// planExploration sends a cell's exploration prefixes ([regions.Scout]) to a region that may be nearer than its
+// current one, until the RTT is measured. Otherwise a region with a slightly worse estimate would never be tried.
 //
-// Both regions are to be as good as any, and the other one to have room for twice as much as the scouts are
-// of all networks. Where an operator or a policy has a say in where clients go, nobody is sent.
-func (p *planner) scout(s *Service, f *flow) {
-	if p.bounds == nil || p.frozen || s.steered() || s.pinned >= 0 || s.best() != Fit {
+// Both regions must be healthy, and the target needs room for twice the expected traffic. Overrides and policies
+// disable exploration.
+func (p *planner) planExploration(s *Service, f *flow) {
+	if p.bounds == nil || p.frozen || s.hasPolicy() || s.pinned >= 0 || s.best() != Fit {
 		return
 	}
 	able := make([]bool, len(p.places))
 	for i, x := range p.places {
 		have := &s.Supply[i]
-		able[i] = f.usable[i] && x.Verdict.State == Ready && x.Verdict.Aside == 0 && p.orders.Weighed(x.ID) == nil && have.Load < have.Target()
+		able[i] = f.usable[i] && x.Verdict.State == Ready && x.Verdict.Aside == 0 && p.overrides.Weighed(x.ID) == nil && have.Load < have.Target()
 	}
 	brought := make([]microSlots, len(p.places))
 	for c := range s.rows {
@@ -30,34 +29,35 @@ func (p *planner) scout(s *Service, f *flow) {
 		}
 		best, more := home, f.demand[c]/(regions.Scouts/2)
 		for i, ok := range able {
-			if ok && p.bounds[c][i] < p.bounds[c][best] && f.over(i, supplyTarget)+brought[i]+more <= 0 {
+			if ok && p.bounds[c][i] < p.bounds[c][best] && f.excess(i, supplyTarget)+brought[i]+more <= 0 {
 				best = uint16(i)
 			}
 		}
 		if best != home {
 			brought[best] += more
-			r.scouts = best + 1
+			r.exploreTo = best + 1
 		}
 	}
 }
 
-// Scout is where a client of the cell is sent whose unit is a scout, and whether it is one. For all others
-// scope is the length of the largest block around the unit without any.
+// Scout returns the cell's exploration target and whether unit is an exploration prefix. If it is not, scope is
+// the length of the largest enclosing prefix that contains none.
 func (s *Split) Scout(unit netip.Prefix) (region uint16, scope int, scout bool) {
-	if s.scouts == 0 {
+	if s.exploreTo == 0 {
 		return 0, 0, false
 	}
 	scout, scope = regions.Scout(unit)
-	return s.scouts - 1, scope, scout
+	return s.exploreTo - 1, scope, scout
 }
 
-// scouts sends a client where its cell's scouts go if it is one, else it has the answer hold for no scout.
-func (d *Drawn) scouts() {
+// applyExploration sends an exploration prefix to the cell's exploration target. For other clients it narrows the
+// scope to exclude all exploration prefixes.
+func (d *Drawn) applyExploration() {
 	scout, scope := regions.Scout(d.Client.Unit)
 	if scope > d.Client.Scope.Bits() {
-		d.Client.Scope, _ = d.Client.Unit.Addr().Prefix(scope) // no more than the unit has
+		d.Client.Scope, _ = d.Client.Unit.Addr().Prefix(scope) // scope never exceeds the prefix length
 	}
 	if scout {
-		d.first, d.scout = d.row.scouts-1, true
+		d.first, d.exploring = d.row.exploreTo-1, true
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// unsure is a line on which regions may be nearer to c0 than it has them.
+// unsure is a line with RTT lower bounds for c0 below its estimates.
 type unsure struct {
 	line
 	bounds map[regions.ID]regions.Micros
@@ -34,7 +34,8 @@ func (u unsure) Bounds() [][]regions.Micros {
 	return out
 }
 
-// TestScoutsGoWhereItMayPay: clients of c0 are beside a, and 40 and 90 ms further from b and c by the map.
+// TestScoutsGoWhereItMayPay checks exploration from c0, which is estimated to be 40 and 90 ms farther from b and c
+// than from a.
 func TestScoutsGoWhereItMayPay(t *testing.T) {
 	maybe := map[regions.ID]regions.Micros{"a": 1_000, "b": 500, "c": 800}
 	for _, tt := range []struct {
@@ -96,8 +97,7 @@ func TestScoutsGoWhereItMayPay(t *testing.T) {
 	}
 }
 
-// TestNoScoutsWhereAPolicyDecides: a host's policy says where its clients go, and what a host may use holds
-// for its scouts, too.
+// TestNoScoutsWhereAPolicyDecides checks that exploration respects a host's policy and region restriction.
 func TestNoScoutsWhereAPolicyDecides(t *testing.T) {
 	w := onALine(10)
 	w.in.Latency = unsure{w.in.Latency.(line), map[regions.ID]regions.Micros{"a": 1_000, "b": 500, "c": 800}}

@@ -10,19 +10,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// supplyTarget is the share of a region's capacity that the plan fills before it
-// spills: below it queues are short whatever the arrivals' burstiness, and what
-// is left takes the load that moves when a region fails.
+// supplyTarget is the utilization at which clients start to overflow to other regions. Below it queues stay short
+// under bursty arrivals, and the headroom absorbs failover traffic.
 const supplyTarget = 850_000 // millionths
 
-// microSlots are thousandths of a milli-slot: fine enough to split what a cell
-// with hardly any demand has over many regions.
+// microSlots are millionths of a slot, fine enough to split a tiny cell's demand over many regions.
 type microSlots int64
 
 func micro(m regions.MilliSlots) microSlots    { return microSlots(m) * 1000 }
 func (m microSlots) milli() regions.MilliSlots { return regions.MilliSlots(m / 1000) }
 
-// part is so many millionths of an amount, rounded up.
+// part returns the given fraction of m, rounded up.
 func (m microSlots) part(millionths int64) microSlots {
 	x := mulDiv(int64(m), millionths, million)
 	if int64(m)%million*(millionths%million)%million > 0 {
@@ -31,8 +29,8 @@ func (m microSlots) part(millionths int64) microSlots {
 	return microSlots(x)
 }
 
-// mulDiv is a*b/c for non-negative a and b and positive c without overflow in
-// between; a result beyond int64 saturates.
+// mulDiv returns a*b/c with a 128-bit intermediate, saturating at the largest int64. It requires a, b >= 0 and c >
+// 0.
 func mulDiv(a, b, c int64) int64 {
 	hi, lo := bits.Mul64(uint64(a), uint64(b))
 	const most = 1<<63 - 1
@@ -45,49 +43,47 @@ func mulDiv(a, b, c int64) int64 {
 
 // flow splits the demand of each cell over regions.
 type flow struct {
-	pace    pace               // of the regions' slots, by which cap, demand and load are alike
-	cost    [][]regions.Micros // per cell and region
-	closest []int              // per cell: the only cheapest region, -1 if there are several; nil if that is not known
-	usable  []bool             // per region: takes part at all
-	aside   []regions.Permille // per region: which part of its room is for what others have none for
-	last    regions.Permille   // the most of that of any
-	spared  bool               // held regions have nobody, since the others have room for all
-	cap     []microSlots       // per region
-	slots   []microSlots       // per region: the same while none sheds clients
-	demand  []microSlots       // per cell
-	stray   []microSlots       // per region: what is there beside what is sent there
-	also    []microSlots       // per region: what others send there
-	lead    [][]int64          // per cell and region: how clients begin where a policy says so, in millionths
-	x       [][]part
-	load    []microSlots // per region, the sum of x
-	home    []microSlots // per region, what it would have if all had room
-	free    []int        // the cells whose clients are as far from all regions
+	speed        relativeSpeed      // normalizes cap, demand and load
+	cost         [][]regions.Micros // per cell and region
+	closest      []int              // per cell: the cheapest region, or -1 on a tie; nil if not precomputed
+	usable       []bool             // per region: eligible for traffic
+	reserved     []regions.Permille // per region: fraction of capacity used only for overflow
+	maxReserved  regions.Permille
+	skipHeld     bool         // the other regions have room for all demand
+	cap          []microSlots // per region
+	slots        []microSlots // per region: cap before load shedding
+	demand       []microSlots // per cell
+	deviation    []microSlots // per region: observed minus expected load
+	hostLoad     []microSlots // per region: load assigned by hosts with their own rules
+	policyShares [][]int64    // per cell and region: initial split, in millionths
+	x            [][]part
+	load         []microSlots // per region, the sum of x
+	home         []microSlots // per region: its load if capacity were unlimited
+	equidistant  []int        // cells with the same cost to every region
 }
 
 type part = market.Part[microSlots]
 
-// solve sends every cell to its nearest regions that are not held, and then moves what is over a
-// region's target to where there is room, so that all clients together lose least, as Akamai does
-// with its load feedback.
+// solve assigns each cell to its nearest regions outside hold-down, then moves load above the targets at minimum
+// total cost, like Akamai's load feedback.
 //
-// It works on absolute demand, not on what was moved before, so that it gives
-// the same answer again once traffic has followed it. Demand is what is in flight
-// and queued, though, so that a backlog inflates it while it lasts.
+// It starts from absolute demand, not from the previous split, so the result is stable once traffic has followed
+// it. Demand includes queued requests, so a backlog inflates it temporarily.
 func (f *flow) solve() {
 	f.start()
 	f.home = slices.Clone(f.load)
-	f.even()
+	f.rebalance()
 }
 
-// even moves what is too much for a region. Clients who are as far from all of them have what the
-// others leave: if they took part, each of many regions would be next to all others.
-func (f *flow) even() {
-	split := market.Split[microSlots]{Parts: f.x, Cost: f.cost, Load: f.load, Most: f.rooms(), Open: f.usable}
+// rebalance moves excess load. Equidistant cells are placed last, in the remaining capacity: inside the solver
+// they would connect every region to every other.
+func (f *flow) rebalance() {
+	split := market.Split[microSlots]{Parts: f.x, Cost: f.cost, Load: f.load, Most: f.limits(), Open: f.usable}
 	if split.Most == nil {
 		return
 	}
-	free := make([][]part, len(f.free))
-	for i, c := range f.free {
+	free := make([][]part, len(f.equidistant))
+	for i, c := range f.equidistant {
 		free[i], f.x[c] = f.x[c], nil
 		for _, p := range free[i] {
 			f.load[p.Region] -= p.Amount
@@ -95,7 +91,7 @@ func (f *flow) even() {
 	}
 	split.Clear()
 	f.x, f.load = split.Parts, split.Load
-	for i, c := range f.free {
+	for i, c := range f.equidistant {
 		if f.x[c] = f.fill(f.demand[c], split.Most); f.x[c] == nil {
 			f.x[c] = free[i]
 		}
@@ -105,8 +101,8 @@ func (f *flow) even() {
 	}
 }
 
-// fill splits an amount by capacity, and no region gets more than it has room for. It is nil if
-// all of them have not enough.
+// fill splits amount in proportion to capacity without exceeding any region's limit. It returns nil if amount does
+// not fit.
 func (f *flow) fill(amount microSlots, most []microSlots) []part {
 	out := make([]part, 0, len(most))
 	var left []int
@@ -136,7 +132,7 @@ func (f *flow) fill(amount microSlots, most []microSlots) []part {
 			x := microSlots(mulDiv(int64(amount), int64(f.cap[r]), int64(all)))
 			out, rest = append(out, part{Region: r, Amount: x}), rest-x
 		}
-		for i, r := range left { // what rounding has left
+		for i, r := range left { // distribute the rounding remainder
 			x := min(rest, most[r]-f.load[r]-out[full+i].Amount)
 			out[full+i].Amount, rest = out[full+i].Amount+x, rest-x
 		}
@@ -145,22 +141,22 @@ func (f *flow) fill(amount microSlots, most []microSlots) []part {
 	return nil
 }
 
-// rooms are what regions can have: their targets, and more where all of them have not enough
-// with that, so that all are as full. Those that stand aside have less by that part, as far as the
-// others have room for it. It is nil if there is hardly any capacity.
-func (f *flow) rooms() []microSlots {
+// limits returns each region's load limit: its target, raised to equal utilization if demand exceeds the targets.
+// Reserved capacity is subtracted as far as other regions can make up for it. It returns nil if there is almost no
+// capacity.
+func (f *flow) limits() []microSlots {
 	var demand microSlots
 	for _, load := range f.load {
 		demand += load
 	}
-	f.last = 0
+	f.maxReserved = 0
 	for r, ok := range f.usable {
 		if ok {
-			f.last = max(f.last, f.aside[r])
+			f.maxReserved = max(f.maxReserved, f.reserved[r])
 		}
 	}
-	f.spared = f.spares(demand)
-	const most = 2000 * million // so many times overfull is as bad as any more
+	f.skipHeld = f.canSkipHeld(demand)
+	const most = 2000 * million // give up beyond 2000-fold overload
 	level := supplyTarget + int64(sort.Search(most-supplyTarget, func(more int) bool {
 		return f.fit(demand, supplyTarget+int64(more))
 	}))
@@ -170,7 +166,7 @@ func (f *flow) rooms() []microSlots {
 	out, back := make([]microSlots, len(f.cap)), make([]microSlots, len(f.cap))
 	for r := range out {
 		out[r] = f.room(r, level)
-		back[r] = microSlots(mulDiv(int64(out[r]), int64(f.aside[r]), int64(regions.Whole)))
+		back[r] = microSlots(mulDiv(int64(out[r]), int64(f.reserved[r]), int64(regions.Whole)))
 	}
 	spare, wanted := sum(out)-demand, sum(back)
 	for r := range out {
@@ -181,22 +177,22 @@ func (f *flow) rooms() []microSlots {
 	return out
 }
 
-// spares reports whether some regions are held and the others have room for a demand. One that is full just now and
-// sheds clients has as much as ever: its clients are for the others, and no reason to send them to a held one.
-func (f *flow) spares(demand microSlots) bool {
+// canSkipHeld reports whether some regions are in hold-down and the others can take all demand. It ignores load
+// shedding, which is no reason to use a region in hold-down.
+func (f *flow) canSkipHeld(demand microSlots) bool {
 	some := false
 	for r, ok := range f.usable {
 		some = some || ok && f.held(r)
 	}
 	for r, ok := range f.usable {
 		if some && ok && !f.held(r) {
-			demand -= min(demand, max(0, f.slots[r].part(f.first(r))-f.stray[r]-f.also[r]))
+			demand -= min(demand, max(0, f.slots[r].part(f.fillLevel(r))-f.deviation[r]-f.hostLoad[r]))
 		}
 	}
 	return some && demand == 0
 }
 
-// sum adds up amounts that are not negative; one beyond int64 saturates.
+// sum adds non-negative amounts, saturating at the largest int64.
 func sum(all []microSlots) microSlots {
 	var out microSlots
 	for _, x := range all {
@@ -205,8 +201,7 @@ func sum(all []microSlots) microSlots {
 	return out
 }
 
-// fit reports whether all regions have room for a demand when they are filled to a share of their
-// capacity.
+// fit reports whether demand fits when regions are filled to the given utilization.
 func (f *flow) fit(demand microSlots, level int64) bool {
 	for r := range f.cap {
 		demand -= min(demand, f.room(r, level))
@@ -214,32 +209,31 @@ func (f *flow) fit(demand microSlots, level int64) bool {
 	return demand == 0
 }
 
-// room is what a region can have when it is filled to a share of its capacity.
+// room returns the load that can be assigned to region r at the given utilization.
 func (f *flow) room(r int, level int64) microSlots {
-	if !f.usable[r] || f.spared && f.held(r) {
+	if !f.usable[r] || f.skipHeld && f.held(r) {
 		return 0
 	}
-	return max(0, f.cap[r].part(max(level, f.first(r)))-f.stray[r]-f.also[r])
+	return max(0, f.cap[r].part(max(level, f.fillLevel(r)))-f.deviation[r]-f.hostLoad[r])
 }
 
-// first is to which part of its capacity a region is filled, in millionths, before one that stands more aside
-// has any clients: up to the last slot for one that is held. Who comes to that is likely to be lost with it.
-func (f *flow) first(r int) int64 {
-	return supplyTarget + (million-supplyTarget)*int64(f.last-f.aside[r])/int64(regions.Whole)
+// fillLevel returns the utilization, in millionths, that r must reach before a more reserved region gets clients.
+// It is 100% if that region is in hold-down, since it is likely to fail again.
+func (f *flow) fillLevel(r int) int64 {
+	return supplyTarget + (million-supplyTarget)*int64(f.maxReserved-f.reserved[r])/int64(regions.Whole)
 }
 
-// start gives each cell to its cheapest region; where several are equally cheap
-// (a client of unknown place) they share by capacity.
+// start assigns each cell to its cheapest region. Ties are split by capacity.
 func (f *flow) start() {
 	f.x = make([][]part, len(f.demand))
-	f.load, f.free = make([]microSlots, len(f.cap)), nil
-	all := f.begun()
-	ones := make([]part, len(f.demand)) // most cells go to one
+	f.load, f.equidistant = make([]microSlots, len(f.cap)), nil
+	all := f.initialRegionCount()
+	ones := make([]part, len(f.demand)) // most cells use one region
 	for c, d := range f.demand {
 		f.x[c] = ones[c : c : c+1]
-		near, parts := f.begin(c)
-		if len(near) > 1 && len(near) == all && f.lead == nil {
-			f.free = append(f.free, c)
+		near, parts := f.initialSplit(c)
+		if len(near) > 1 && len(near) == all && f.policyShares == nil {
+			f.equidistant = append(f.equidistant, c)
 		}
 		var total int64
 		for _, part := range parts {
@@ -259,11 +253,11 @@ func (f *flow) start() {
 	}
 }
 
-// held reports whether a region has only what others have no room for.
-func (f *flow) held(r int) bool { return f.aside[r] == regions.Whole }
+// held reports whether r takes only overflow traffic.
+func (f *flow) held(r int) bool { return f.reserved[r] == regions.Whole }
 
-// begun is how many regions have clients before any has too much.
-func (f *flow) begun() int {
+// initialRegionCount returns the number of regions eligible for the initial assignment.
+func (f *flow) initialRegionCount() int {
 	all, held := 0, 0
 	for r, ok := range f.usable {
 		if ok {
@@ -279,10 +273,10 @@ func (f *flow) begun() int {
 	return all - held
 }
 
-// begin is where a cell's clients go while all have room, and in which proportion if that is several regions.
-func (f *flow) begin(c int) (to []int, parts []int64) {
-	if f.lead != nil {
-		for r, part := range f.lead[c] {
+// initialSplit returns a cell's regions, ignoring load limits, and their proportions if there are several.
+func (f *flow) initialSplit(c int) (to []int, parts []int64) {
+	if f.policyShares != nil {
+		for r, part := range f.policyShares[c] {
 			if part > 0 && f.usable[r] {
 				to, parts = append(to, r), append(parts, part)
 			}
@@ -299,7 +293,7 @@ func (f *flow) begin(c int) (to []int, parts []int64) {
 	return to, parts
 }
 
-// nearest are a cell's cheapest regions. Held ones are only where there are no others.
+// nearest returns a cell's cheapest regions, using those in hold-down only as a last resort.
 func (f *flow) nearest(c int) []int {
 	if f.closest != nil {
 		if r := f.closest[c]; r >= 0 && f.usable[r] && !f.held(r) {
@@ -326,9 +320,9 @@ func (f *flow) cheapest(c int, held bool) []int {
 	return near
 }
 
-// weigh leaves each region only its weight's share of what it was given; the highest
-// weight counts as the whole. The rest is split over the regions of that weight. Those of none stand aside.
-func (f *flow) weigh(weights []regions.Permille) {
+// applyWeights scales each region's load by its weight relative to the highest, and reassigns the rest to the
+// regions with the highest weight. Regions of weight zero take only overflow.
+func (f *flow) applyWeights(weights []regions.Permille) {
 	var top regions.Permille
 	for r, ok := range f.usable {
 		if ok {
@@ -355,7 +349,7 @@ func (f *flow) weigh(weights []regions.Permille) {
 		}
 	}
 	f.start()
-	f.even()
+	f.rebalance()
 	for c, parts := range kept {
 		for _, p := range parts {
 			f.x[c] = append(f.x[c], p)
@@ -365,24 +359,23 @@ func (f *flow) weigh(weights []regions.Permille) {
 	f.usable, f.demand = before.usable, before.demand
 }
 
-// planned is what each region will have: what it is given, and strays, who are missing
-// elsewhere.
+// planned returns each region's expected load: its assignment corrected by observed deviations, preserving the
+// total.
 func (f *flow) planned() []microSlots {
 	out := make([]microSlots, len(f.load))
 	var given, there microSlots
 	for r, load := range f.load {
-		out[r] = max(0, load+f.stray[r])
+		out[r] = max(0, load+f.deviation[r])
 		given += load
 		there += out[r]
 	}
 	for r := range out {
-		out[r] = f.also[r] + microSlots(mulDiv(int64(out[r]), int64(given), max(1, int64(there))))
+		out[r] = f.hostLoad[r] + microSlots(mulDiv(int64(out[r]), int64(given), max(1, int64(there))))
 	}
 	return out
 }
 
-// over is by how much a region's load exceeds the share of its capacity;
-// negative where there is room.
-func (f *flow) over(r int, level int64) microSlots {
-	return f.load[r] + f.stray[r] + f.also[r] - f.cap[r].part(level)
+// excess returns r's load above the given utilization. It is negative if r has room.
+func (f *flow) excess(r int, level int64) microSlots {
+	return f.load[r] + f.deviation[r] + f.hostLoad[r] - f.cap[r].part(level)
 }

@@ -11,29 +11,29 @@ func TestPace(t *testing.T) {
 	const s = regions.Micros(1_000_000)
 	for _, c := range []struct {
 		name string
-		in   []regions.Micros // residences
-		want pace
+		in   []regions.Micros // service times
+		want relativeSpeed
 	}{
-		{"alone", []regions.Micros{4 * s}, pace{1000}},
-		{"nobody knows", []regions.Micros{0, 0, 0}, pace{1000, 1000, 1000}},
-		{"all alike but for their clients", []regions.Micros{4 * s, 5 * s, 5*s - 1}, pace{1000, 1000, 1000}},
-		{"one twice as fast", []regions.Micros{4 * s, 2 * s, 4 * s}, pace{1000, 2000, 1000}},
-		{"one four times as slow", []regions.Micros{4 * s, 16 * s, 4 * s}, pace{1000, 250, 1000}},
-		{"of two the faster counts", []regions.Micros{4 * s, 16 * s}, pace{1000, 250}},
-		{"one is not known", []regions.Micros{4 * s, 0, 12 * s}, pace{1000, 1000, 333}},
-		{"absurd", []regions.Micros{1, 4 * s, 3600 * s}, pace{10_000, 1000, 100}},
+		{"alone", []regions.Micros{4 * s}, relativeSpeed{1000}},
+		{"nobody knows", []regions.Micros{0, 0, 0}, relativeSpeed{1000, 1000, 1000}},
+		{"all alike but for their clients", []regions.Micros{4 * s, 5 * s, 5*s - 1}, relativeSpeed{1000, 1000, 1000}},
+		{"one twice as fast", []regions.Micros{4 * s, 2 * s, 4 * s}, relativeSpeed{1000, 2000, 1000}},
+		{"one four times as slow", []regions.Micros{4 * s, 16 * s, 4 * s}, relativeSpeed{1000, 250, 1000}},
+		{"of two the faster counts", []regions.Micros{4 * s, 16 * s}, relativeSpeed{1000, 250}},
+		{"one is not known", []regions.Micros{4 * s, 0, 12 * s}, relativeSpeed{1000, 1000, 333}},
+		{"absurd", []regions.Micros{1, 4 * s, 3600 * s}, relativeSpeed{10_000, 1000, 100}},
 	} {
 		all := make([]Supply, len(c.in))
 		for i, r := range c.in {
 			all[i].Residence = r
 		}
-		if got := paceOf(all, Fit); !slices.Equal(got, c.want) {
+		if got := relativeSpeeds(all, Fit); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
 	last := regions.Permille(1000)
-	for r := s; r < 20*s; r += s / 100 { // no jump, and never up
-		x := paceBeside(r, s)
+	for r := s; r < 20*s; r += s / 100 { // speed is continuous and non-increasing
+		x := speedVersusMedian(r, s)
 		if x > last || last-x > 25 {
 			t.Fatalf("at %v it goes from %d to %d", r, last, x)
 		}
@@ -41,8 +41,8 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// TestASlowRegionGetsWhatItGetsDone: as many slots of a GPU that takes four times as long
-// are a quarter of the room.
+// TestASlowRegionGetsWhatItGetsDone checks that slots with four times the service time count as a quarter of the
+// capacity.
 func TestASlowRegionGetsWhatItGetsDone(t *testing.T) {
 	w := newWorld()
 	w.in.Settled = true
@@ -53,8 +53,7 @@ func TestASlowRegionGetsWhatItGetsDone(t *testing.T) {
 	}
 	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 1_000_000}}
 	table := w.plan(epoch)
-	// 10 and a quarter of 100 sequences of the fast one's, of which the slow one takes 85 % of
-	// a quarter of 100.
+	// In fast-GPU slots, demand is 10 + 100/4 and the slow region's target is 85% of 100/4.
 	if got, want := share(table, "llama", 0, "slow"), rowEntries*21/35; got < want-3 || got > want+3 {
 		t.Errorf("the slow one has %d of %d buckets, want %d", got, rowEntries, want)
 	}

@@ -13,7 +13,7 @@ import (
 // xxHash64 is fast and well mixed, and the same on every machine.
 type digest struct {
 	h *xxhash.Digest
-	// Numbers are gathered before they are hashed: a table has hundreds of thousands.
+	// Numbers are buffered, because a table has hundreds of thousands.
 	n   int
 	buf [512]byte
 }
@@ -44,11 +44,10 @@ func (d *digest) sum() uint64 {
 	return d.h.Sum64()
 }
 
-// key is a short sequence of values that is hashed in one go, to what a digest of the
-// same values has: for each client there are two.
+// key is a cheaper digest for short per-request inputs. Equal values hash the same in both.
 type key []byte
 
-// keySize holds most keys without asking for memory; longer ones grow.
+// keySize fits most keys without a heap allocation.
 const keySize = 128
 
 func (k key) num(n uint64) key { return binary.LittleEndian.AppendUint64(k, n) }
@@ -60,8 +59,8 @@ func (k key) unit(unit netip.Prefix) key {
 	return append(k, a[:]...).num(uint64(unit.Bits() + 1))
 }
 
-// Bucket draws a unit's bucket for a service. It depends on nothing else, so
-// that a client stays put while fractions are stable.
+// Bucket hashes a model and client prefix to a bucket. It has no other input, so a client keeps its region while
+// the split is stable.
 func Bucket(model regions.ModelName, unit netip.Prefix) int {
 	return int(make(key, 0, keySize).str(string(model)).unit(unit).sum() % rowEntries)
 }

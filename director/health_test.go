@@ -79,7 +79,7 @@ func TestJudgeOverTime(t *testing.T) {
 				if len(v) != 1 || v[0].State != s.want {
 					t.Fatalf("step %d: got %+v, want %v", i, v, s.want)
 				}
-				if faded := v[0].Confidence == fadedConfidence; faded != s.faded {
+				if faded := v[0].Confidence == reducedConfidence; faded != s.faded {
 					t.Fatalf("step %d: confidence %d, want faded %v", i, v[0].Confidence, s.faded)
 				}
 			}
@@ -87,7 +87,8 @@ func TestJudgeOverTime(t *testing.T) {
 	}
 }
 
-// TestEndpointThatNeverAnswered: a status alone brings nobody to where nobody was ever seen.
+// TestEndpointThatNeverAnswered checks that a region gets no clients on its status alone if probes only ever
+// failed.
 func TestEndpointThatNeverAnswered(t *testing.T) {
 	w := newWorld().region("eu", 5, model("llama", 8, 0, 0)).heard("eu", epoch)
 	for failed, want := range []regions.Permille{regions.Whole, regions.Whole, 0} {
@@ -98,7 +99,7 @@ func TestEndpointThatNeverAnswered(t *testing.T) {
 	}
 }
 
-// TestSecondHandIsStale: what others tell of a region is no sign of its life.
+// TestSecondHandIsStale checks that a relayed status does not count as fresh.
 func TestSecondHandIsStale(t *testing.T) {
 	if regions.SecondHand <= StaleAfter {
 		t.Errorf("a status by way of others is %v old at least, and stale after %v", regions.SecondHand, StaleAfter)
@@ -117,8 +118,7 @@ func TestJudgeRelayed(t *testing.T) {
 	}
 }
 
-// TestOthersHaveIt: a region that is lost from here alone is back as soon as it is clear that most
-// others still have it, and for as long as they do.
+// TestOthersHaveIt checks that a locally lost region stays in service while a majority of directors reach it.
 func TestOthersHaveIt(t *testing.T) {
 	has, not := []regions.ID{"a", "b"}, []regions.ID{"b"}
 	for _, c := range []struct {
@@ -137,7 +137,7 @@ func TestOthersHaveIt(t *testing.T) {
 		w.plan(epoch)
 		w.probe("a", 9, 0)
 		for _, step := range []struct {
-			after time.Duration // the loss
+			after time.Duration // since the loss
 			want  State
 		}{{0, Lost}, {500 * time.Millisecond, Lost}, {1500 * time.Millisecond, c.want}, {time.Minute, c.want}} {
 			now := epoch.Add(time.Minute + step.after)
@@ -157,15 +157,15 @@ func TestOthersHaveIt(t *testing.T) {
 	}
 }
 
-// TestMostOfTheFleetIsNotLostByOne: who loses its way to most of the fleet goes on sending clients
-// there as soon as anybody has heard of it since; what nobody has is lost, however much it is.
+// TestMostOfTheFleetIsNotLostByOne checks that a director cut off from most regions keeps using those that peers
+// still see.
 func TestMostOfTheFleetIsNotLostByOne(t *testing.T) {
 	const at = 5 * time.Second // after the loss
 	for _, c := range []struct {
 		name   string
 		lost   []regions.ID
-		others []regions.ID  // that another director has
-		heard  time.Duration // after the loss, by other members; 0 for never
+		others []regions.ID  // regions that a peer director reaches
+		heard  time.Duration // time of a relayed status after the loss; 0 for never
 		want   State         // of "a"
 	}{
 		{"two of three die", []regions.ID{"a", "b"}, []regions.ID{"c"}, 0, Lost},
@@ -202,17 +202,17 @@ func TestMostOfTheFleetIsNotLostByOne(t *testing.T) {
 	}
 }
 
-// TestGivenUpByAndBy: what a director loses alone, while another goes on having it, it gives up by
-// and by; what is lost by most it leaves at once.
+// TestGivenUpByAndBy checks that regions lost by one director are removed gradually, and those lost by most at
+// once.
 func TestGivenUpByAndBy(t *testing.T) {
 	const all = "abcde"
 	for _, c := range []struct {
 		name string
-		// slots are the regions', and others are which of them each other director has.
+		// slots is each region's capacity, and others lists the regions that each peer reaches.
 		slots  []int
 		others []string
-		// lost is which regions this director loses its way to at which second. They speak on if speaks
-		// is set, and have said that they are ending if ends is.
+		// lost maps a second to the regions that become unreachable. They keep sending statuses if speaks is set,
+		// and announce a shutdown if ends is set.
 		lost         map[int]string
 		speaks, ends bool
 		want         string // which regions have no clients from which second on
@@ -280,7 +280,7 @@ func TestGivenUpByAndBy(t *testing.T) {
 	}
 }
 
-// idsOf are the regions that are called by the letters of a text.
+// idsOf returns one region ID per letter.
 func idsOf(letters string) (out []regions.ID) {
 	for _, l := range letters {
 		out = append(out, regions.ID(l))

@@ -6,10 +6,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// remember counts losses and returns since the verdict before, and holds a region that is
-// back, unless others have had it all the time. One that ended by its own word was not lost
-// by accident.
-func (v *Verdict) remember(old *Verdict, now time.Time, first time.Duration, steady bool) {
+// applyHoldDown tracks losses and recoveries and puts a recovered region in hold-down, unless a peer reached it
+// throughout (steady). An announced shutdown does not count as a loss.
+func (v *Verdict) applyHoldDown(old *Verdict, now time.Time, first time.Duration, steady bool) {
 	if old == nil {
 		return
 	}
@@ -23,24 +22,24 @@ func (v *Verdict) remember(old *Verdict, now time.Time, first time.Duration, ste
 	case v.State < Leaving && old.State == Lost && v.Losses > 0:
 		v.Back = now
 	}
-	since, held := now.Sub(v.Back), hold(first, v.Losses)
+	since, held := now.Sub(v.Back), holdDuration(first, v.Losses)
 	switch {
 	case v.State >= Leaving || steady || since < 0 || held == 0:
 	case since < held:
 		v.Aside = regions.Whole
 		v.Reason += ", in hold-down after being lost"
-	case since < held+returnOver:
-		v.Aside = min(regions.Whole-1, regions.Whole-regions.Permille(mulDiv(int64(since-held), int64(regions.Whole), int64(returnOver))))
+	case since < held+slowStart:
+		v.Aside = min(regions.Whole-1, regions.Whole-regions.Permille(mulDiv(int64(since-held), int64(regions.Whole), int64(slowStart))))
 		v.Reason += ", traffic is ramping up after hold-down"
 	}
 }
 
-// Held reports whether the region has only what the others have no room for.
+// Held reports whether the region is in hold-down, where it takes only overflow traffic.
 func (v Verdict) Held() bool { return v.Aside == regions.Whole }
 
-// steady are the regions that were not lost of late, by this director's own witness: two that
-// believed each other would never lose one.
-func steady(all []Verdict) []regions.ID {
+// steadyRegions returns the regions that were not recently down. It uses only local signals: two directors
+// echoing each other's views would never detect a loss.
+func steadyRegions(all []Verdict) []regions.ID {
 	var out []regions.ID
 	for _, v := range all {
 		if v.usable() && v.Confidence > 0 && v.Aside == 0 && !v.Told {
@@ -50,9 +49,8 @@ func steady(all []Verdict) []regions.ID {
 	return out
 }
 
-// hold is for how long a region is held that was lost so often, given for how long after the
-// first time.
-func hold(first time.Duration, losses int) time.Duration {
+// holdDuration returns first, doubled for each further loss, up to longestHold.
+func holdDuration(first time.Duration, losses int) time.Duration {
 	if losses <= 0 {
 		return 0
 	}

@@ -8,8 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestARegionThatFlaps is gone and back again and again: clients follow its first loss and
-// come back to it once it has stayed for long enough.
+// TestARegionThatFlaps checks that clients leave at the first loss and return only once the region is stable.
 func TestARegionThatFlaps(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -49,7 +48,7 @@ func TestARegionThatFlaps(t *testing.T) {
 	}
 }
 
-// TestWhoLosesAllHoldsNone: then it was the director who was lost, or there is none to spare.
+// TestWhoLosesAllHoldsNone checks that losing all regions at once causes no hold-down.
 func TestWhoLosesAllHoldsNone(t *testing.T) {
 	w := newWorld().region("eu", 5, model("llama", 8, 0, 0)).region("us", 9, model("llama", 8, 0, 0))
 	for at, lost := range [][2]bool{{false, false}, {true, false}, {true, true}, {true, false}, {false, false}} {
@@ -70,7 +69,8 @@ func TestWhoLosesAllHoldsNone(t *testing.T) {
 	}
 }
 
-// TestAHeldRegionHasWhatOthersCantTake and everything where there are no others.
+// TestAHeldRegionHasWhatOthersCantTake checks that a region in hold-down takes only overflow, unless it is the
+// only one.
 func TestAHeldRegionHasWhatOthersCantTake(t *testing.T) {
 	const all = rowEntries
 	for _, c := range []struct {
@@ -101,13 +101,12 @@ func TestAHeldRegionHasWhatOthersCantTake(t *testing.T) {
 	}
 }
 
-// TestClientsComeBackByAndBy: a region that was held has its clients again within half a minute,
-// ever more of them, as far as the others have room for the rest.
+// TestClientsComeBackByAndBy checks that traffic ramps up over 30 s after hold-down.
 func TestClientsComeBackByAndBy(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		load uint32 // in the other region, of 100 slots
-		full bool   // so that clients can't wait there
+		full bool   // the other regions have no room
 	}{{name: "others have room", load: 50}, {name: "others are full", load: 150, full: true}} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld().region("eu", 0, model("llama", 100, 0, 0)).region("us", 9, model("llama", 100, c.load, 0))
@@ -115,11 +114,11 @@ func TestClientsComeBackByAndBy(t *testing.T) {
 			w.probe("eu", 0, 5).probe("us", 0, 5)
 			control := Control{Verdicts: []Verdict{{Region: "eu", State: Ready, Losses: 1, Back: epoch}}}
 			before := 0
-			for at := DefaultHold; at <= DefaultHold+returnOver; at += returnOver / 5 {
+			for at := DefaultHold; at <= DefaultHold+slowStart; at += slowStart / 5 {
 				now := epoch.Add(at)
 				w.in.Control = control
 				got := share(w.heard("eu", now).heard("us", now).plan(now), "llama", 0, "eu")
-				room := int(supplyTarget/10_000) * int(at-DefaultHold) / int(returnOver)
+				room := int(supplyTarget/10_000) * int(at-DefaultHold) / int(slowStart)
 				part := min(rowEntries, rowEntries*room/int(c.load))
 				switch {
 				case got < before:

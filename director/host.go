@@ -7,34 +7,32 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Host is a name of the zone, whose clients can go by rules of their own.
+// Host is a name in the zone, with optional routing rules.
 type Host struct {
 	Label string            // "@" for the zone itself
-	Model regions.ModelName // [regions.Apex] for all of them
-	// Only are the regions that its clients may be sent to, whatever happens: that of which
-	// others decide alone, such as the law. None is all of them.
+	Model regions.ModelName // [regions.Apex] for all models
+	// Only restricts clients to these regions even during failures, for example for data residency. Empty allows
+	// all regions.
 	Only []regions.ID
-	// Policy is where its clients go while there is room; nil is by distance.
+	// Policy selects regions while they have capacity. Nil routes by latency.
 	Policy *policy.Tree
-	// Places is how many regions DNS names at a time, for clients that try the next address when one
-	// does not answer; 0 is one. No plan depends on it.
+	// Places is the number of regions in a DNS answer, for clients that try several addresses; 0 means 1. It does
+	// not affect the plan.
 	Places int
-	// Speaks is set if its rules are the model's own: those for who asks for the model by its
-	// name alone.
+	// Speaks marks the model's primary host, whose rules also apply to requests that name only the model.
 	Speaks bool
 }
 
-// Ruled reports whether it has rules.
+// Ruled reports whether h has a region restriction or a policy.
 func (h *Host) Ruled() bool { return len(h.Only) > 0 || h.Policy != nil }
 
-// Key is what demand counts those under who ask for the host. A model's name is that of a
-// folder, and does not begin with a slash.
+// Key returns the host's key in demand counts. It cannot collide with a model, whose name is a directory name and
+// never starts with a slash.
 func (h *Host) Key() regions.ModelName { return regions.ModelName("/" + h.Label) }
 
-// steered reports whether a service's clients go by a policy.
-func (s *Service) steered() bool { return s.host != nil && s.host.Policy != nil }
+func (s *Service) hasPolicy() bool { return s.host != nil && s.host.Policy != nil }
 
-// At is the table as a host of the zone has it: that with the host's own rules if it has any.
+// At returns the table for a host, which is t itself if the host has no rules.
 func (t *Table) At(label string) *Table {
 	if own := t.hosts[label]; own != nil {
 		return own
@@ -42,18 +40,18 @@ func (t *Table) At(label string) *Table {
 	return t
 }
 
-// Ruling is the host whose rules hold for who asks a host for a model: that host, if it has some
-// and is for the model, else the one that speaks for the model; empty if there is none.
+// Ruling returns the host whose rules apply to a request for model m at label: label itself if it has rules and
+// serves m, otherwise the model's primary host, or "".
 func (t *Table) Ruling(label string, m regions.ModelName) string {
 	if own := t.hosts[label]; own != nil && own.Services[m] != nil {
 		return label
 	}
-	return t.speakers[m]
+	return t.primaryHosts[m]
 }
 
-// hosted plans for the hosts that have rules. Their clients have less of a choice than all
-// others, who make room for them: of one host after the other, and of those without rules.
-func (p *planner) hosted() map[string]*Table {
+// planHosts plans the hosts that have rules, in order. They get capacity first because their clients have fewer
+// choices.
+func (p *planner) planHosts() map[string]*Table {
 	out := map[string]*Table{}
 	for i := range p.in.Hosts {
 		h := &p.in.Hosts[i]
@@ -63,16 +61,16 @@ func (p *planner) hosted() map[string]*Table {
 			if h.Model != m && h.Model != regions.Apex {
 				continue
 			}
-			supply := p.within(h, p.supply(m))
-			if x := p.speaker(m); x != nil {
-				supply = p.within(x, supply) // what the model's own name may not, no other may
+			supply := p.restrict(h, p.supply(m))
+			if x := p.primaryHost(m); x != nil {
+				supply = p.restrict(x, supply) // the primary host's restriction applies to every host
 			}
 			s := p.service(m, supply, h)
-			if p.besides[m] == nil {
-				p.besides[m] = make([]regions.MilliSlots, len(p.places))
+			if p.hostLoad[m] == nil {
+				p.hostLoad[m] = make([]regions.MilliSlots, len(p.places))
 			}
 			for r, have := range s.Supply {
-				p.besides[m][r] += have.Given
+				p.hostLoad[m][r] += have.Given
 			}
 			own.Services[m] = s
 		}
@@ -80,8 +78,8 @@ func (p *planner) hosted() map[string]*Table {
 	return out
 }
 
-// speaker is the host that speaks for a model, nil if none with rules does.
-func (p *planner) speaker(m regions.ModelName) *Host {
+// primaryHost returns the model's primary host, or nil if none has rules.
+func (p *planner) primaryHost(m regions.ModelName) *Host {
 	for i := range p.in.Hosts {
 		if h := &p.in.Hosts[i]; h.Speaks && h.Model == m {
 			return h
@@ -90,16 +88,16 @@ func (p *planner) speaker(m regions.ModelName) *Host {
 	return nil
 }
 
-// complete gives the hosts' tables what they share with the whole one, and the apex to those
-// that are for any model.
-func (p *planner) complete(t *Table) {
+// finishTables plans the apex service of all-model hosts, computes hashes and copies shared fields into the host
+// tables.
+func (p *planner) finishTables(t *Table) {
 	for i := range p.in.Hosts {
 		h := &p.in.Hosts[i]
 		if h.Model == regions.Apex && t.Services[regions.Apex] != nil {
-			t.hosts[h.Label].Services[regions.Apex] = p.service(regions.Apex, p.within(h, p.apex(t)), h)
+			t.hosts[h.Label].Services[regions.Apex] = p.service(regions.Apex, p.restrict(h, p.apex(t)), h)
 		}
 		if h.Speaks {
-			t.speakers[h.Model] = h.Label
+			t.primaryHosts[h.Model] = h.Label
 		}
 	}
 	t.Hash = t.hash()
@@ -111,26 +109,24 @@ func (p *planner) complete(t *Table) {
 	}
 }
 
-// within leaves a host those regions alone that its clients may go to.
-func (p *planner) within(h *Host, all []Supply) []Supply {
+// restrict marks regions outside h.Only as absent.
+func (p *planner) restrict(h *Host, all []Supply) []Supply {
 	for i := range all {
 		if len(h.Only) > 0 && !slices.Contains(h.Only, p.places[i].ID) {
-			all[i].Tier = Absent // its load is the model's all the same
+			all[i].Tier = Absent // its load still counts toward the model's demand
 		}
 	}
 	return all
 }
 
-// step is what a region costs more that stands behind others by policy: more than any
-// distance, so that clients go there when the others are lost or full, and those first who
-// lose least by it.
-const step regions.Micros = 1e9
+// rankCost is the cost added per policy rank. It exceeds any RTT, so a lower rank is used only when higher ones
+// are lost or full, and RTT still decides which clients move.
+const rankCost regions.Micros = 1e9
 
-// steer has a host's policy say where each cell's clients begin, and what other regions cost
-// them. Held regions stand behind all others.
-func (p *planner) steer(h *Host, f *flow) {
+// applyPolicy sets each cell's initial split and costs from the host's policy. Regions in hold-down rank last.
+func (p *planner) applyPolicy(h *Host, f *flow) {
 	f.closest = nil
-	f.cost, f.lead = make([][]regions.Micros, len(p.in.Cells)), make([][]int64, len(p.in.Cells))
+	f.cost, f.policyShares = make([][]regions.Micros, len(p.in.Cells)), make([][]int64, len(p.in.Cells))
 	left, prices := make([]bool, len(p.places)), make([]regions.Micros, len(p.places))
 	for id, price := range h.Policy.Prices() {
 		if i := indexOf(p.places, id); i >= 0 {
@@ -161,18 +157,18 @@ func (p *planner) steer(h *Host, f *flow) {
 						f.cost[c][i] += behind
 					}
 				}
-				if f.lead[c] == nil && !others {
-					f.lead[c] = lead
+				if f.policyShares[c] == nil && !others {
+					f.policyShares[c] = lead
 				}
-				behind += step
+				behind += rankCost
 			}
-			for i := range left { // of which the policy says nothing
+			for i := range left { // regions that the policy omits
 				if left[i] {
 					f.cost[c][i] += behind
 					others = true
 				}
 			}
-			behind += step
+			behind += rankCost
 		}
 	}
 }

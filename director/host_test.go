@@ -20,8 +20,7 @@ func tree(t testing.TB, kind policy.Kind, to ...policy.Choice) *policy.Tree {
 	return out
 }
 
-// TestHostsWithRules: the shares of clients beside region a, by the host that they ask, which a
-// tenth of all do.
+// TestHostsWithRules checks the split of clients near region a for hosts with 10% of the demand.
 func TestHostsWithRules(t *testing.T) {
 	thirds := tree(t, policy.Weighted, policy.Choice{Region: "b", Weight: 2}, policy.Choice{Region: "c", Weight: 1})
 	order := tree(t, policy.Failover, policy.Choice{Region: "c"}, policy.Choice{Region: "b"})
@@ -77,8 +76,7 @@ func TestHostsWithRules(t *testing.T) {
 	}
 }
 
-// TestNextByPolicy: whoever asks why a region comes second is not told of a distance that does not
-// count. The nearest is the last here.
+// TestNextByPolicy checks that fallback reasons cite the policy, not distance.
 func TestNextByPolicy(t *testing.T) {
 	w := onALine(10)
 	w.in.Hosts = []Host{{Label: "eu", Model: "llama", Policy: tree(t, policy.Failover, policy.Choice{Region: "c"}, policy.Choice{Region: "b"}, policy.Choice{Region: "a"})}}
@@ -88,12 +86,12 @@ func TestNextByPolicy(t *testing.T) {
 	}
 }
 
-// TestOthersMakeRoom: those who can go anywhere leave a region to those who can't; and a first
-// choice that is full has its surplus go to the next.
+// TestOthersMakeRoom checks that unrestricted clients yield capacity to restricted ones, and that a full first
+// choice overflows to the next.
 func TestOthersMakeRoom(t *testing.T) {
 	w := onALine(60) // 180 of 300 slots
 	w.in.Hosts = []Host{{Label: "eu", Model: "llama", Only: []regions.ID{"a"}}}
-	w.in.Demand.Hosts = map[string]int64{"eu": million / 2} // 90, of which a takes 85 at its ease
+	w.in.Demand.Hosts = map[string]int64{"eu": million / 2} // 90 slots, of which a takes 85
 	table := w.plan(epoch)
 	if got := w.shares(table.At("eu"), 9); got != "a:256 b:0 c:0" {
 		t.Errorf("those bound to a are at %s", got)
@@ -114,7 +112,7 @@ func TestOthersMakeRoom(t *testing.T) {
 	}
 }
 
-// TestAnyModelByRules: a host for all models keeps its clients in, whichever they name.
+// TestAnyModelByRules checks that an all-model host's restriction applies to every model.
 func TestAnyModelByRules(t *testing.T) {
 	w := newWorld().region("a", 0, model("llama", 10, 1, 0), model("gpt", 10, 1, 0)).region("b", 9, model("llama", 10, 1, 0))
 	w.in.Hosts = []Host{{Label: "eu", Only: []regions.ID{"b"}}}
@@ -130,8 +128,7 @@ func TestAnyModelByRules(t *testing.T) {
 	}
 }
 
-// TestNobodyLeaves: whatever becomes of the regions, an answer by a host names none but those
-// that it may.
+// TestNobodyLeaves checks that a restricted host never returns another region, whatever their health.
 func TestNobodyLeaves(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()

@@ -8,49 +8,44 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// Inputs is everything that a plan is made from. All directors that hold equal
-// inputs make byte-equal tables.
+// Inputs is everything a plan depends on. Equal inputs give identical tables on all directors.
 type Inputs struct {
 	Snapshot regions.Snapshot
 	// Probes are this director's own probes of the regions' endpoints.
 	Probes []Probe
-	// Others are the last words of the other directors that were heard of late.
+	// Others are the recent health views of peer directors.
 	Others []Sight
-	// Verdicts are what [Judge] makes of the inputs. [Plan] needs one for each
-	// region of the snapshot.
+	// Verdicts is the result of [Judge]. [Plan] needs one for each region in the snapshot.
 	Verdicts []Verdict
 	// Cells are sorted by ID and hold at least the unknown cell.
 	Cells   []regions.Cell
 	Latency Latency
 	Demand  Demand
 	Control Control
-	// Hosts are those names of the zone that have rules of their own.
+	// Hosts are the zone's names that have routing rules.
 	Hosts []Host
-	// Overrides are the operators' words, whether they hold or not.
+	// Overrides are all operator overrides, active or not.
 	Overrides []override.Override
-	// TTL is how long an answer may be kept by the asker.
+	// TTL is the maximum TTL of answers.
 	TTL time.Duration
-	// Hold is for how long a region is held after it was lost once; 0 never holds one.
+	// Hold is the hold-down after a region's first loss; 0 disables hold-down.
 	Hold time.Duration
-	// Settled asks for the plan of later, when clients have followed: regions that are full now
-	// get as many new ones as others.
+	// Settled requests the steady-state plan, without load shedding.
 	Settled bool
 }
 
-// Latency tells how far clients are from regions.
+// Latency estimates RTTs between clients and regions.
 type Latency interface {
-	// RTT is the round-trip time between a cell's clients and a region, and how
-	// much it is to be trusted. Where the cell's place is not known it is the
-	// same for all regions.
+	// RTT returns the round-trip time between a cell and a region, and its confidence. A cell of unknown location
+	// has the same RTT to all regions.
 	RTT(cell regions.Cell, region regions.ID, at regions.Location) (regions.Micros, regions.Permille)
 }
 
-// matrix is a [Latency] that has all round-trip times at hand: asked for one by one, those of a
-// hundred regions take half of the time of a plan.
+// matrix is the optional bulk interface of a [Latency]. With 100 regions, single lookups take half of the planning
+// time.
 type matrix interface {
 	Rows(cells []regions.Cell, places []regions.ID, at []regions.Location) [][]regions.Micros
-	// Bounds are the shortest times that there may be in truth, in the same order; nil of cells where
-	// nobody could find out.
+	// Bounds returns lower bounds on the RTTs, in the order of Rows. A row is nil if its cell cannot be explored.
 	Bounds() [][]regions.Micros
 }
 
@@ -74,8 +69,8 @@ func (p *planner) measure() {
 	}
 }
 
-// closest finds the region at the least cost from each cell, -1 where there are several. It is the same
-// for all models, and to look for it takes half of the time of a plan for twenty.
+// closest returns each cell's cheapest region, or -1 on a tie. It is computed once per plan: repeating it for
+// twenty models takes half of the planning time.
 func closest(cost [][]regions.Micros) []int {
 	out := make([]int, len(cost))
 	for c, all := range cost {
@@ -92,34 +87,30 @@ func closest(cost [][]regions.Micros) []int {
 	return out
 }
 
-// Demand is where requests come from, as measured of late. The numbers are
-// weights: only their proportions matter, and a model's total load is taken
-// from the snapshot.
+// Demand describes where recent requests came from. Only proportions matter; total load comes from the snapshot.
 type Demand struct {
 	// Cells counts recent decisions per model and cell.
 	Cells map[regions.ModelName]map[regions.CellID]int64
-	// Mix counts recent arrivals per model over all regions. The apex follows
-	// it.
+	// Mix counts recent requests per model in all regions. It determines the common models.
 	Mix map[regions.ModelName]int64
-	// Hosts are which part of the questions for a model, in millionths, is asked for a host of
-	// the zone with rules of its own, by label. Cells has from where, under [Host.Key].
+	// Hosts maps each host with rules to its share of a model's queries, in millionths. Its per-cell counts are in
+	// Cells under [Host.Key].
 	Hosts map[string]int64
-	// Came counts recent arrivals per model and region, of clients and not of other regions.
+	// Came counts recent requests per model and region, excluding spillover.
 	Came map[regions.ModelName]map[regions.ID]int64
 }
 
-// Sight is how another director sees the regions.
+// Sight is a peer director's view of region health.
 type Sight struct {
 	Heard time.Time
-	Has   []regions.ID // and has not lost of late
+	Has   []regions.ID // regions it reaches and has not recently lost
 }
 
-// Probe is what this director's own probes of one region's endpoint say: whether the
-// region's agents answer there. How the region does they say in the same answer, which is in
-// the snapshot.
+// Probe summarizes this director's probes of a region's endpoint. The status in a probe response goes into the
+// snapshot.
 type Probe struct {
 	Region   regions.ID
-	Failed   int  // in a row, 0 after an answer
-	Answered int  // in a row, 0 after a failure
-	Ever     bool // it has answered at least once
+	Failed   int  // consecutive failures
+	Answered int  // consecutive successes
+	Ever     bool // at least one probe has succeeded
 }

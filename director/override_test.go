@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// orders has an operator say something at the epoch that holds for an hour.
+// orders adds overrides that start at the epoch and last an hour.
 func (w *world) orders(all ...override.Override) *world {
 	w.in.Overrides = nil
 	for i, o := range all {
@@ -24,7 +24,7 @@ func (w *world) orders(all ...override.Override) *world {
 	return w
 }
 
-// shares are a cell's, by region.
+// shares formats a cell's split by region.
 func (w *world) shares(t *Table, cell int) string {
 	var out []string
 	for _, p := range t.Regions {
@@ -33,12 +33,12 @@ func (w *world) shares(t *Table, cell int) string {
 	return strings.Join(out, " ")
 }
 
-// three regions on a line, of which a is at the left end.
+// onALine returns three regions on a line, with a at the left end.
 func onALine(load uint32) *world {
 	return newWorld().region("a", 0, model("llama", 100, load, 0)).region("b", 4, model("llama", 100, load, 0)).region("c", 9, model("llama", 100, load, 0))
 }
 
-// TestOverriddenPlans asks for the shares and the reason of clients beside region a.
+// TestOverriddenPlans checks the split and reason for clients near region a.
 func TestOverriddenPlans(t *testing.T) {
 	drain := override.Override{Do: override.Drain, Region: "a"}
 	weigh := func(id regions.ID, p regions.Permille) override.Override {
@@ -80,7 +80,7 @@ func TestOverriddenPlans(t *testing.T) {
 	}
 }
 
-// TestWeighedWithNothing: a region with a weight of 0 has what the others have no room for, and no more.
+// TestWeighedWithNothing checks that a region of weight 0 takes only overflow.
 func TestWeighedWithNothing(t *testing.T) {
 	for load, want := range map[uint32]regions.MilliSlots{50: 0, 80: regions.Slots(40), 100: regions.Slots(100)} {
 		w := onALine(load).orders(override.Override{Do: override.Weight, Region: "a"})
@@ -98,8 +98,8 @@ func TestWeighedWithNothing(t *testing.T) {
 	}
 }
 
-// TestGuestsByWeight: gateways send on to a region by its weight, and to one of none, or that was lost a moment
-// ago, what the others have no room for.
+// TestGuestsByWeight checks that spillover follows weights, with zero-weight and recently lost regions as a last
+// resort.
 func TestGuestsByWeight(t *testing.T) {
 	rows := func(w *world, now time.Time) (out string) {
 		for _, to := range SpillRows(w.plan(now), w.in.Latency, "a")[0].Targets {
@@ -124,8 +124,8 @@ func TestGuestsByWeight(t *testing.T) {
 	}
 }
 
-// TestAFullRegionIsNoWantOfRoom: a region that is full for a moment sends its clients to where there is room, and not
-// to a region that has only what others have no room for.
+// TestAFullRegionIsNoWantOfRoom checks that a briefly full region sheds clients to regular regions, not
+// overflow-only ones.
 func TestAFullRegionIsNoWantOfRoom(t *testing.T) {
 	w := newWorld().region("a", 0, model("llama", 100, 0, 0)).region("b", 4, model("llama", 100, 100, 0)).region("c", 9, model("llama", 100, 50, 0))
 	s := w.orders(override.Override{Do: override.Weight, Region: "a"}).plan(epoch).Services["llama"]
@@ -136,8 +136,7 @@ func TestAFullRegionIsNoWantOfRoom(t *testing.T) {
 	})
 }
 
-// TestDrainOverTime: a region gets fewer and fewer clients, and then none, not even those for whom
-// others have no room.
+// TestDrainOverTime checks that a gradual drain ends with no clients, not even overflow.
 func TestDrainOverTime(t *testing.T) {
 	w := onALine(10).orders(override.Override{Do: override.Drain, Region: "a", Over: 10 * time.Second})
 	for _, tt := range []struct {
@@ -153,8 +152,7 @@ func TestDrainOverTime(t *testing.T) {
 	}
 }
 
-// TestDrainOfTheLost: a region that an operator drains is not tried before others, dead or
-// not, and its old load does not count for ever.
+// TestDrainOfTheLost checks that a drained region ranks below lost ones and that its old load expires.
 func TestDrainOfTheLost(t *testing.T) {
 	w := onALine(10).orders(override.Override{Do: override.Drain, Region: "a"})
 	for _, id := range []regions.ID{"a", "b", "c"} {
@@ -167,7 +165,7 @@ func TestDrainOfTheLost(t *testing.T) {
 	}
 }
 
-// TestPinnedClients: a pin of clients holds for them alone, and so do the answers.
+// TestPinnedClients checks that a pin, and the scope of its answers, covers only the pinned prefix.
 func TestPinnedClients(t *testing.T) {
 	us := client(0, 1)
 	us.Scope = netip.MustParsePrefix("10.0.0.0/8")
@@ -192,8 +190,7 @@ func TestPinnedClients(t *testing.T) {
 	}
 }
 
-// TestFrozenPlan: load moves a frozen plan no more, a region's loss does, and its return
-// brings the plan of before.
+// TestFrozenPlan checks that a frozen plan ignores load but follows a region's loss and recovery.
 func TestFrozenPlan(t *testing.T) {
 	w := onALine(10)
 	before := w.plan(epoch)
@@ -220,7 +217,7 @@ func TestFrozenPlan(t *testing.T) {
 	}
 }
 
-// TestFrozenPlanStays wherever requests come from, when regions are near their target.
+// TestFrozenPlanStays checks that a frozen plan ignores shifts in demand near the target load.
 func TestFrozenPlanStays(t *testing.T) {
 	w := onALine(60)
 	before := w.plan(epoch)
@@ -233,8 +230,7 @@ func TestFrozenPlanStays(t *testing.T) {
 	}
 }
 
-// TestFrozenWithoutARegion: one that had nothing when the plan was frozen gets its clients once it is back,
-// all that it can have.
+// TestFrozenWithoutARegion checks that a region with no capacity at the freeze gets clients once it recovers.
 func TestFrozenWithoutARegion(t *testing.T) {
 	now := epoch.Add(time.Minute)
 	for _, tt := range []struct {
@@ -269,15 +265,15 @@ func TestFrozenWithoutARegion(t *testing.T) {
 		if got := w.shares(w.plan(now), 0); got != "a:256 b:0 c:0" {
 			t.Errorf("%s: %s once it is back", tt.name, got)
 		}
-		w.status("a").Models[0].Slots /= 2 // as learnt slots sway
+		w.status("a").Models[0].Slots /= 2 // learned capacity fluctuates
 		if got := w.shares(w.plan(now), 0); got != "a:256 b:0 c:0" {
 			t.Errorf("%s: %s when it can do less", tt.name, got)
 		}
 	}
 }
 
-// TestFrozenRows: gateways go on sending requests to where there is room now, and ask clients to leave only
-// while there are more of them than the plan has.
+// TestFrozenRows checks that spillover uses current load during a freeze, and that only excess clients are asked
+// to reconnect.
 func TestFrozenRows(t *testing.T) {
 	w := onALine(100).orders(override.Override{Do: override.Weight, Region: "a", Weight: 500})
 	w.plan(epoch)
@@ -293,8 +289,7 @@ func TestFrozenRows(t *testing.T) {
 	}
 }
 
-// TestAdopt: whoever speaks first, all end with the control of the longest line of plans,
-// and with all models that any has known.
+// TestAdopt checks that merging in any order yields the highest sequence number and all known models.
 func TestAdopt(t *testing.T) {
 	known := func(ids ...regions.ID) (out []Known) {
 		for _, id := range ids {
@@ -305,7 +300,7 @@ func TestAdopt(t *testing.T) {
 	a := Shared{Plan: 7, By: "ns1", Common: []regions.ModelName{"a"}, Known: known("eu")}
 	b := Shared{Plan: 7, By: "ns2", Common: []regions.ModelName{"b"}, Known: known("us")}
 	c := Shared{Plan: 8, By: "ns3", Common: []regions.ModelName{"c"}}
-	// The shorter TTL holds, and of equal ones that which was needed last.
+	// The shorter TTL wins, then the more recently needed.
 	ttl := func(id regions.ID, seconds, ago int) ShortTTL {
 		return ShortTTL{id, "llama", time.Duration(seconds) * time.Second, epoch.Add(-time.Duration(ago) * time.Second)}
 	}
@@ -328,8 +323,8 @@ func TestAdopt(t *testing.T) {
 	}
 }
 
-// TestExplainTurns: of a resolver that is told the regions in turn, each bucket that is said is the one that
-// was drawn, and in 256 turns each region comes as often as its shares say. One that is pinned has no turns.
+// TestExplainTurns checks that explanations match a resolver's rotation, that 256 intervals reproduce the shares,
+// and that pinned resolvers do not rotate.
 func TestExplainTurns(t *testing.T) {
 	w := onALine(10).orders(override.Override{Do: override.Weight, Region: "a", Weight: 500})
 	table := w.plan(epoch)

@@ -8,13 +8,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// Plan makes the routing table, and the state that the next judgement and plan
-// are made from.
+// Plan computes the routing table and the planner state for the next round.
 func Plan(in Inputs, now time.Time) (*Table, Control) {
-	p := planner{in: in, now: now, regions: in.Snapshot.Regions(), orders: override.Stand(in.Overrides, now), besides: map[regions.ModelName][]regions.MilliSlots{}}
+	p := planner{in: in, now: now, regions: in.Snapshot.Regions(), overrides: override.Stand(in.Overrides, now), hostLoad: map[regions.ModelName][]regions.MilliSlots{}}
 	t := &Table{
-		Made: now, TTL: in.TTL, Services: map[regions.ModelName]*Service{}, Orders: p.orders,
-		cells: make(map[regions.CellID]int, len(in.Cells)), pins: p.orders.Clients(), speakers: map[regions.ModelName]string{},
+		Made: now, TTL: in.TTL, Services: map[regions.ModelName]*Service{}, Orders: p.overrides,
+		cells: make(map[regions.CellID]int, len(in.Cells)), pins: p.overrides.Clients(), primaryHosts: map[regions.ModelName]string{},
 	}
 	ids := make([]regions.ID, len(p.regions))
 	for i := range p.regions {
@@ -26,24 +25,24 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 		t.cells[c.ID] = i
 	}
 	p.places, p.rows = t.Regions, newRowMaker(ids)
-	p.frozen = p.orders.Frozen() != nil && in.Control.Basis != nil
+	p.frozen = p.overrides.Frozen() != nil && in.Control.Basis != nil
 	if p.frozen {
-		p.rests = p.raised(in.Control.Basis)
+		p.base = p.raiseCapacity(in.Control.Basis)
 	} else {
-		p.rests = p.basis()
+		p.base = p.currentBasis()
 	}
 	p.control = Control{Verdicts: in.Verdicts, Shared: Shared{
-		Plan: in.Control.Plan, By: in.Control.By, Basis: p.rests,
-		Known:  remember(in.Control.Known, p.regions, now),
-		Common: p.rests.Demand.common(in.Control.Common),
-		Steady: steady(in.Verdicts),
+		Plan: in.Control.Plan, By: in.Control.By, Basis: p.base,
+		Known:  updateKnown(in.Control.Known, p.regions, now),
+		Common: p.base.Demand.common(in.Control.Common),
+		Steady: steadyRegions(in.Verdicts),
 	}}
-	if len(p.regions) > 0 { // what a director makes of nothing is not to be followed
+	if len(p.regions) > 0 { // a director that knows no regions must not supersede its peers
 		p.control.Plan++
 	}
 	p.measure()
-	p.closest, p.weights = closest(p.rtt), weights(p.places, &p.orders)
-	t.hosts = p.hosted()
+	p.closest, p.weights = closest(p.rtt), weights(p.places, &p.overrides)
+	t.hosts = p.planHosts()
 	for _, m := range p.models() {
 		t.Services[m] = p.service(m, p.supply(m), nil)
 	}
@@ -52,32 +51,32 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 	if len(t.Services) > 0 {
 		t.Services[regions.Apex] = p.service(regions.Apex, p.apex(t), nil)
 	}
-	p.complete(t)
+	p.finishTables(t)
 	slices.SortFunc(p.control.Short, ShortTTL.compare)
 	return t, p.control
 }
 
-// planner holds what the services of one plan share.
+// planner holds the working state of one call to Plan.
 type planner struct {
-	in      Inputs
-	now     time.Time
-	orders  override.Standing
-	rests   *Basis  // what it rests on
-	frozen  bool    // that is the previous plan's
-	control Control // the next one
-	regions []regions.Region
-	places  []Place
-	rows    *rowMaker
-	rtt     [][]regions.Micros // per cell and region
-	closest []int              // per cell: the nearest region, -1 if there are several
-	weights []regions.Permille // the regions' by operators' words
-	bounds  [][]regions.Micros // the shortest that they may be; nil if nobody can say
-	ranked  ranking            // of the service before
-	// besides is what hosts with rules of their own bring of each model to each region.
-	besides map[regions.ModelName][]regions.MilliSlots
+	in        Inputs
+	now       time.Time
+	overrides override.Standing
+	base      *Basis
+	frozen    bool    // base comes from the previous plan
+	control   Control // state for the next plan
+	regions   []regions.Region
+	places    []Place
+	rows      *rowMaker
+	rtt       [][]regions.Micros // per cell and region
+	closest   []int              // per cell: the nearest region, -1 if there are several
+	weights   []regions.Permille // per region, from operator overrides
+	bounds    [][]regions.Micros // lower bounds on rtt, or nil
+	ranked    ranking            // cached from the previous service
+	// hostLoad is the load, per model and region, assigned by hosts that have rules.
+	hostLoad map[regions.ModelName][]regions.MilliSlots
 }
 
-// verdict is a region's; one that nobody judged is lost.
+// verdict returns a region's health, defaulting to Lost.
 func (p *planner) verdict(id regions.ID) Verdict {
 	for _, v := range p.in.Verdicts {
 		if v.Region == id {
@@ -98,7 +97,7 @@ func (p *planner) models() []regions.ModelName {
 	return slices.Compact(out)
 }
 
-// supply is each region's part in a model's service before the split.
+// supply returns each region's tier, capacity and load for a model.
 func (p *planner) supply(m regions.ModelName) []Supply {
 	out := make([]Supply, len(p.regions))
 	for i := range p.regions {
@@ -119,16 +118,16 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 		}
 		return Supply{Tier: tier(v, false)}
 	}
-	have, can, now := p.rests.of(p.regions[i].ID, m), capacityOf(ms), loadOf(ms)
-	if p.frozen { // what lasts is each director's own memory, and all are to make the same of it
+	have, can, now := p.base.of(p.regions[i].ID, m), capacityOf(ms), loadOf(ms)
+	if p.frozen { // smoothed load is local to each director, and frozen plans must agree
 		have.Lasting = have.Load
 	}
-	believed := func(slots regions.MilliSlots) regions.MilliSlots {
+	scale := func(slots regions.MilliSlots) regions.MilliSlots {
 		return slots * regions.MilliSlots(v.Confidence) / regions.MilliSlots(regions.Whole)
 	}
 	return Supply{
-		Tier: tier(v, ms.Pods.Taking() > 0), Capacity: believed(have.Capacity), Load: have.Load, Lasting: have.Lasting,
-		Now: now, Free: max(0, believed(can)-now), Wait: have.Wait, Residence: have.Residence,
+		Tier: tier(v, ms.Pods.Taking() > 0), Capacity: scale(have.Capacity), Load: have.Load, Lasting: have.Lasting,
+		Now: now, Free: max(0, scale(can)-now), Wait: have.Wait, Residence: have.Residence,
 	}
 }
 
@@ -152,9 +151,8 @@ func tier(v Verdict, pods bool) Tier {
 	}
 }
 
-// apex is each region's part in the service of the zone's apex: all its models
-// together, in the best tier of any of them. Where another region has all common
-// models, a region that lacks one steps back.
+// apex returns each region's supply summed over its models, in the best tier of any. A region that lacks a common
+// model is demoted if another region has them all.
 func (p *planner) apex(t *Table) []Supply {
 	out := make([]Supply, len(p.regions))
 	lacks := make([]bool, len(p.regions))
@@ -175,8 +173,7 @@ func (p *planner) apex(t *Table) []Supply {
 	return out
 }
 
-// apexOf adds up a region's models. Models that share their pods share the slots
-// too: those count once.
+// apexOf sums a region's models. Slots of a pool that serves several models count once.
 func (p *planner) apexOf(t *Table, i int) Supply {
 	out := Supply{Tier: Absent}
 	pools := map[uint64]regions.MilliSlots{}
@@ -195,12 +192,11 @@ func (p *planner) apexOf(t *Table, i int) Supply {
 	return out
 }
 
-// service splits a model's load over the regions and draws every cell's row, by the rules of
-// a host if there is one.
+// service splits a model's load over the regions and builds each cell's row. h may be nil.
 func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Service {
 	s := &Service{Model: m, Supply: supply, pinned: -1, host: h}
 	best := s.best()
-	if pin := p.orders.Pinned(m); pin != nil && best <= Shaky {
+	if pin := p.overrides.Pinned(m); pin != nil && best <= Shaky {
 		if i := indexOf(p.places, pin.Region); i >= 0 && supply[i].Tier == best {
 			s.pinned = i
 		}
@@ -213,27 +209,27 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 	}
 	f := p.flow(s, best)
 	if h == nil && m != regions.Apex {
-		p.lands(m, &f)
+		p.updateExpectedShares(m, &f)
 	}
 	planned := f.planned()
 	for i := range supply {
-		own := func(common microSlots) regions.MilliSlots { return f.pace.of(i, common).milli() }
+		own := func(common microSlots) regions.MilliSlots { return f.speed.denormalize(i, common).milli() }
 		supply[i].Home, supply[i].Given, supply[i].Planned = own(f.home[i]), own(f.load[i]), own(planned[i])
 	}
-	s.ttl = p.ttl(s)
+	s.ttl = p.chooseTTLs(s)
 	ranked := p.rank(s, f.cost)
 	for c := range p.in.Cells {
 		b := p.divide(f.x[c])
 		s.rows[c] = row{buckets: b.draw, sum: b.sum, ranked: ranked[c], rtt: p.rtt[c], pure: b.turns == nil}
-		if p.in.Cells[c].Known { // elsewhere it is divided for want of a distance, not of room
+		if p.in.Cells[c].Known { // unlocated cells are split for lack of an RTT, not of capacity, and need no rotation
 			s.rows[c].turns = b.turns
 		}
 	}
-	p.scout(s, &f)
+	p.planExploration(s, &f)
 	return s
 }
 
-// divide is how the clients of a cell are divided that has so much in each region.
+// divide converts a cell's per-region amounts into buckets.
 func (p *planner) divide(parts []part) *split {
 	if len(parts) == 1 {
 		return p.rows.one(parts[0].Region)
@@ -248,73 +244,71 @@ func (p *planner) divide(parts []part) *split {
 // flow splits a service's load over the regions of a tier.
 func (p *planner) flow(s *Service, best Tier) flow {
 	n := len(s.Supply)
-	pace := paceOf(s.Supply, best)
-	f := flow{pace: pace, cost: p.rtt, closest: p.closest, usable: make([]bool, n), aside: p.asides(s.Supply, best), cap: make([]microSlots, n), also: make([]microSlots, n), stray: make([]microSlots, n), slots: make([]microSlots, n)}
+	speed := relativeSpeeds(s.Supply, best)
+	f := flow{speed: speed, cost: p.rtt, closest: p.closest, usable: make([]bool, n), reserved: p.reservedFractions(s.Supply, best), cap: make([]microSlots, n), hostLoad: make([]microSlots, n), deviation: make([]microSlots, n), slots: make([]microSlots, n)}
 	var total regions.MilliSlots
-	open := p.open(s.Supply, best, f.aside)
+	open := p.admitFractions(s.Supply, best, f.reserved)
 	for i, have := range s.Supply {
 		f.usable[i] = have.Tier == best && (s.pinned < 0 || s.pinned == i)
-		f.slots[i] = pace.common(i, micro(have.Capacity))
+		f.slots[i] = speed.normalize(i, micro(have.Capacity))
 		f.cap[i] = f.slots[i].part(open[i])
-		if p.counts(i) {
-			total += pace.common(i, micro(have.Load)).milli()
+		if p.countsAsDemand(i) {
+			total += speed.normalize(i, micro(have.Load)).milli()
 		}
 	}
 	if h := s.host; h != nil {
-		if s.steered() {
-			p.steer(h, &f)
+		if s.hasPolicy() {
+			p.applyPolicy(h, &f)
 		}
-		f.demand = p.rests.Demand.spread(h.Key(), p.in.Cells, regions.MilliSlots(mulDiv(int64(total), p.rests.Demand.Hosts[h.Label], million)))
+		f.demand = p.base.Demand.spread(h.Key(), p.in.Cells, regions.MilliSlots(mulDiv(int64(total), p.base.Demand.Hosts[h.Label], million)))
 	} else {
-		p.share(s, &f, total)
+		p.setDefaultDemand(s, &f, total)
 	}
-	for i, given := range p.besides[s.Model] {
-		f.also[i] = pace.common(i, micro(given))
+	for i, given := range p.hostLoad[s.Model] {
+		f.hostLoad[i] = speed.normalize(i, micro(given))
 	}
 	f.solve()
-	f.weigh(p.weights)
+	f.applyWeights(p.weights)
 	return f
 }
 
-// share is what of a model's load is split for all alike: what hosts with rules don't split
-// by these, and those whom no split moves.
-func (p *planner) share(s *Service, f *flow, total regions.MilliSlots) {
+// setDefaultDemand sets f's demand to the load not covered by host rules, and sets the per-region deviations.
+func (p *planner) setDefaultDemand(s *Service, f *flow, total regions.MilliSlots) {
 	left := int64(million)
 	for i := range p.in.Hosts {
 		if h := &p.in.Hosts[i]; (h.Model == s.Model || h.Model == regions.Apex) && s.Model != regions.Apex {
-			left -= p.rests.Demand.Hosts[h.Label]
+			left -= p.base.Demand.Hosts[h.Label]
 		}
 	}
-	f.demand = p.rests.Demand.spread(s.Model, p.in.Cells, regions.MilliSlots(mulDiv(int64(total), max(0, left), million)))
+	f.demand = p.base.Demand.spread(s.Model, p.in.Cells, regions.MilliSlots(mulDiv(int64(total), max(0, left), million)))
 	var all, missing microSlots
 	for i, ok := range f.usable {
 		if ok {
-			f.stray[i] = microSlots(int64(micro(total)) / million * p.rests.of(p.places[i].ID, s.Model).Stray)
-			all, missing = all+f.stray[i], missing+max(0, -f.stray[i])
+			f.deviation[i] = microSlots(int64(micro(total)) / million * p.base.of(p.places[i].ID, s.Model).Stray)
+			all, missing = all+f.deviation[i], missing+max(0, -f.deviation[i])
 		}
 	}
 	if all >= 0 {
 		return
 	}
-	for i, stray := range f.stray { // who strayed to a region that is out by now is missing nowhere
+	for i, stray := range f.deviation { // cancel deficits whose matching surplus was in a region that is now ineligible
 		if stray < 0 {
-			f.stray[i] += microSlots(mulDiv(int64(-stray), int64(-all), int64(missing)))
+			f.deviation[i] += microSlots(mulDiv(int64(-stray), int64(-all), int64(missing)))
 		}
 	}
 }
 
-// counts reports whether a region's load counts as demand. A lost region's does
-// for one TTL: its clients are on their way to the others, and what they had in
-// flight there is the best estimate of what they bring. In a frozen plan the others'
-// loads do not grow by them, so that it does all the time.
-func (p *planner) counts(i int) bool {
+// countsAsDemand reports whether a region's load counts as demand. A lost region's load counts for one TTL, as
+// the best estimate of what its clients will bring elsewhere. It always counts in a frozen plan, where the other
+// regions' loads are not updated.
+func (p *planner) countsAsDemand(i int) bool {
 	gone := []State{Unknown, Lost, Draining}
 	return p.frozen || !slices.Contains(gone, p.places[i].Verdict.State) || p.now.Sub(p.regions[i].Heard) < StaleAfter+p.in.TTL
 }
 
-// asides are which part of each region's room is for what the others have none for: of one that was lost of
-// late, and all of one whose weight is nothing, while another of the tier has some.
-func (p *planner) asides(all []Supply, best Tier) []regions.Permille {
+// reservedFractions returns the fraction of each region's capacity used only for overflow, because of a recent
+// loss or a zero weight. Zero weights are ignored if the whole tier has them.
+func (p *planner) reservedFractions(all []Supply, best Tier) []regions.Permille {
 	out, some := make([]regions.Permille, len(all)), false
 	for i, have := range all {
 		some = some || have.Tier == best && p.weights[i] > 0
@@ -327,19 +321,19 @@ func (p *planner) asides(all []Supply, best Tier) []regions.Permille {
 	return out
 }
 
-// weights are the regions' by operators' words.
-func weights(places []Place, orders *override.Standing) []regions.Permille {
+// weights returns each region's override weight, defaulting to 100%.
+func weights(places []Place, overrides *override.Standing) []regions.Permille {
 	out := make([]regions.Permille, len(places))
 	for i, x := range places {
 		out[i] = regions.Whole
-		if o := orders.Weighed(x.ID); o != nil {
+		if o := overrides.Weighed(x.ID); o != nil {
 			out[i] = o.Weight
 		}
 	}
 	return out
 }
 
-// best is the best tier that any region is in.
+// best returns the best tier of any region.
 func (s *Service) best() Tier {
 	best := Absent
 	for _, have := range s.Supply {

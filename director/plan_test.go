@@ -99,9 +99,8 @@ func TestWhoGetsNothing(t *testing.T) {
 }
 
 func TestOnlyTheExcessMoves(t *testing.T) {
-	// All clients are in cell 5, beside eu. 16 sequences want 8 slots there: 85 %
-	// of eu's slots are filled, the rest goes to ap, which is nearer than us, and
-	// what does not fit there to us.
+	// All clients are in cell 5, near eu: 16 requests for 8 slots. eu fills to 85%, then ap, then the more distant
+	// us.
 	w := three()
 	w.in.Settled = true
 	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c5": 1_000_000}}
@@ -117,13 +116,13 @@ func TestOnlyTheExcessMoves(t *testing.T) {
 		t.Fatalf("shares eu %d ap %d us %d of 256, want 6.8, 6.8 and 2.4 sixteenths", eu, ap, us)
 	}
 
-	// Who has come before that is asked to go, but for a tenth more than planned.
+	// Existing clients beyond 110% of the plan are asked to reconnect.
 	asked := func(t *Table) regions.Permille { return SpillRows(t, w.in.Latency, "eu")[0].Leave }
 	if got := asked(table); got < 520 || got > 540 {
 		t.Errorf("leave %d permille of eu's clients, want 8.5 of 16", got)
 	}
 
-	// Once the load has followed, the plan stays what it is: it does not hunt.
+	// Once load has followed, the plan is stable.
 	for id, n := range map[regions.ID]uint32{"eu": 7, "ap": 7, "us": 2} {
 		m := w.status(id).Model("llama")
 		m.InFlight, m.Queued = n, 0
@@ -162,8 +161,8 @@ func TestApexFollowsTheMix(t *testing.T) {
 	}
 }
 
-// TestABacklogDoesNotHoldRoomElsewhere: what waits in one region counts as demand, more
-// than all can do, while the others are half empty.
+// TestABacklogDoesNotHoldRoomElsewhere covers a backlog in one region that exceeds total capacity while the others
+// are half empty.
 func TestABacklogDoesNotHoldRoomElsewhere(t *testing.T) {
 	w := newWorld().
 		region("us", 0, model("llama", 48, 48, 160)).
@@ -266,8 +265,7 @@ func TestALostRegionsLoadComesToTheOthers(t *testing.T) {
 	}
 }
 
-// TestOverfullAlike: what is too much for all regions is shared in proportion to what they
-// have, wherever it comes from.
+// TestOverfullAlike checks that fleet-wide overload is shared in proportion to capacity.
 func TestOverfullAlike(t *testing.T) {
 	w := newWorld().region("a", 1, model("llama", 10, 10, 20)).region("b", 8, model("llama", 10, 10, 14)).region("c", 9, model("llama", 20, 6, 0))
 	w.in.Settled = true
@@ -278,7 +276,7 @@ func TestOverfullAlike(t *testing.T) {
 	}
 }
 
-// TestFullRegionsGetFewerNewClients, whatever the plan for later is.
+// TestFullRegionsGetFewerNewClients checks load shedding.
 func TestFullRegionsGetFewerNewClients(t *testing.T) {
 	for _, c := range []struct {
 		name       string
@@ -304,7 +302,7 @@ func TestFullRegionsGetFewerNewClients(t *testing.T) {
 	}
 }
 
-// TestAnswersLiveAsLongAsThereIsRoom, each by the region that it names.
+// TestAnswersLiveAsLongAsThereIsRoom checks that an answer's TTL follows its region's headroom.
 func TestAnswersLiveAsLongAsThereIsRoom(t *testing.T) {
 	for _, c := range []struct {
 		name      string
@@ -339,8 +337,7 @@ func TestAnswersLiveAsLongAsThereIsRoom(t *testing.T) {
 	}
 }
 
-// TestTTLsStayShort for some minutes after that was last needed, whatever another director's clock has, and in the
-// plans of all who hear of it.
+// TestTTLsStayShort checks that a reduced TTL is retained and shared with peers despite clock skew.
 func TestTTLsStayShort(t *testing.T) {
 	w := newWorld().region("a", 1, model("llama", 100, 0, 0))
 	step := func(after time.Duration, load uint32, want time.Duration) {
@@ -390,17 +387,17 @@ func TestEmptyWorldDecidesNothing(t *testing.T) {
 	}
 }
 
-// TestFlowMovesNoMoreThanFits: who gains is not made fuller than whole, or where there is
-// more than fits, than all together are; and nothing is lost or made.
+// TestFlowMovesNoMoreThanFits checks that load is conserved and that no receiving region exceeds its capacity or,
+// under overload, the fleet's utilization.
 func TestFlowMovesNoMoreThanFits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n, cells := rapid.IntRange(1, 6).Draw(t, "regions"), rapid.IntRange(1, 8).Draw(t, "cells")
-		f := flow{usable: make([]bool, n), aside: make([]regions.Permille, n), cap: make([]microSlots, n), stray: make([]microSlots, n), also: make([]microSlots, n), cost: make([][]regions.Micros, cells), demand: make([]microSlots, cells)}
+		f := flow{usable: make([]bool, n), reserved: make([]regions.Permille, n), cap: make([]microSlots, n), deviation: make([]microSlots, n), hostLoad: make([]microSlots, n), cost: make([][]regions.Micros, cells), demand: make([]microSlots, cells)}
 		f.usable[0], f.slots = true, f.cap
 		var capacity, demand microSlots
 		for r := range n {
 			f.usable[r] = f.usable[r] || rapid.Bool().Draw(t, "usable")
-			f.aside[r] = regions.Permille(rapid.IntRange(0, 4).Draw(t, "aside")) * regions.Whole / 4
+			f.reserved[r] = regions.Permille(rapid.IntRange(0, 4).Draw(t, "aside")) * regions.Whole / 4
 			f.cap[r] = microSlots(rapid.IntRange(0, 50_000_000).Draw(t, "cap"))
 			if f.usable[r] {
 				capacity += f.cap[r]
@@ -480,8 +477,8 @@ func TestPlanIsDeterministicAndConserves(t *testing.T) {
 	})
 }
 
-// TestACellOfLater: who has a cell by now that the plan does not know is decided as where the map has
-// him, and who has none there as one of whom nothing is known.
+// TestACellOfLater checks that a cell missing from the table falls back to its home cell, then to the unknown
+// cell.
 func TestACellOfLater(t *testing.T) {
 	table := newWorld().region("a", 1, model("llama", 8, 0, 0)).region("b", 8, model("llama", 8, 0, 0)).plan(epoch)
 	for cell, want := range map[regions.CellID]regions.CellID{"c9@a": "c9", "c9": "c9", "xx@a": regions.UnknownCell, "xx": regions.UnknownCell} {

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// anyWorld has up to so many regions, a first, with what chance gives them.
+// anyWorld generates up to most random regions, starting with a.
 func anyWorld(t *rapid.T, most int) *world {
 	w, at := newWorld(), rapid.Permutation([]int32{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}).Draw(t, "at")
 	for i, id := range []regions.ID{"a", "b", "c", "d", "e"}[:rapid.IntRange(1, most).Draw(t, "regions")] {
@@ -20,8 +20,7 @@ func anyWorld(t *rapid.T, most int) *world {
 	return w
 }
 
-// everyone calls each with what every client of every cell gets by a table's service, as an index
-// of its regions.
+// everyone calls each with the region index of every bucket of every cell.
 func everyone(s *Service, each func(cell, bucket int, region uint16)) {
 	for c := range s.rows {
 		split := s.Split(c)
@@ -36,9 +35,8 @@ func everyone(s *Service, each func(cell, bucket int, region uint16)) {
 	}
 }
 
-// TestANewRegionMovesOnlyWhatItTakes: no other region gets more by it, and where there is room for
-// all, nobody goes elsewhere but to the new one. Only clients of whom no place is known are divided
-// even then: some of them trade places, so that the regions' parts are exact.
+// TestANewRegionMovesOnlyWhatItTakes checks that adding a region increases no other region's load and, given
+// capacity, moves clients only to it. Unlocated clients may swap to keep shares exact.
 func TestANewRegionMovesOnlyWhatItTakes(t *testing.T) {
 	const trade = rowEntries / 8
 	rapid.Check(t, func(t *rapid.T) {
@@ -74,7 +72,7 @@ func TestANewRegionMovesOnlyWhatItTakes(t *testing.T) {
 	})
 }
 
-// TestADrainedRegionGetsNobody new, neither by answers nor from gateways, as long as any other has
+// TestADrainedRegionGetsNobody checks that a drained region gets neither answers nor spillover while another has
 // the model.
 func TestADrainedRegionGetsNobody(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -113,8 +111,7 @@ func TestADrainedRegionGetsNobody(t *testing.T) {
 	})
 }
 
-// TestNoNameVanishes whatever becomes of the regions: what was ever served has an answer, and of
-// the best that there are. The last one that can serve is never left out.
+// TestNoNameVanishes checks that a known model always resolves to a region of the best tier.
 func TestNoNameVanishes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w, now := anyWorld(t, 5), epoch
@@ -148,8 +145,8 @@ func TestNoNameVanishes(t *testing.T) {
 	})
 }
 
-// TestAbsurdFigures, as only a broken or hostile region has them, make no load less than none, and
-// each client is still sent to one of the best regions that there are.
+// TestAbsurdFigures checks that extreme reported values cause neither negative load nor routing outside the best
+// tier.
 func TestAbsurdFigures(t *testing.T) {
 	count := rapid.OneOf(rapid.Just(int64(0)), rapid.Int64Range(0, 1000), rapid.Int64Range(0, math.MaxInt64), rapid.Just(int64(math.MaxInt64)))
 	few := func(t *rapid.T, what string) uint32 { return uint32(min(count.Draw(t, what), math.MaxUint32)) }
@@ -169,7 +166,7 @@ func TestAbsurdFigures(t *testing.T) {
 			Mix:   map[regions.ModelName]int64{"llama": count.Draw(t, "mix"), "mistral": count.Draw(t, "mix")},
 			Came:  map[regions.ModelName]map[regions.ID]int64{"llama": came},
 		}
-		for n := range 3 { // each is made from what the one before has left
+		for n := range 3 { // each plan uses the previous one's state
 			table := w.plan(epoch.Add(time.Duration(n) * time.Second))
 			for m, s := range table.Services {
 				for i, have := range s.Supply {
@@ -188,8 +185,7 @@ func TestAbsurdFigures(t *testing.T) {
 	})
 }
 
-// TestMadeUpCounts: two agents that claim all the requests that can be claimed, from one cell, send
-// nobody else elsewhere.
+// TestMadeUpCounts checks that forged maximal counts for one cell do not reroute other cells.
 func TestMadeUpCounts(t *testing.T) {
 	w := newWorld().region("a", 1, model("llama", 100, 40, 0)).region("b", 5, model("llama", 100, 40, 0)).region("c", 9, model("llama", 100, 40, 0))
 	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 18_014_398_509_480, "c5": 1000, "c9": 1000}}

@@ -7,18 +7,18 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// In turns, each answer goes by stride buckets further along the row than the one before, and names the region
-// there and the one that is half a row away. So of any few answers each region has about its part: of all odd
-// strides this one errs least in 2 to 120 answers, for those who use both regions and for those who take the
-// first alone. (It and its double are far from all simple fractions of the row, as in Weyl's sequences.)
+// Each rotation advances stride buckets along the row and returns the regions at that bucket and half a row away,
+// so any short run of answers approximates the shares. Of all odd strides this one has the least error over 2 to
+// 120 answers, whether clients use both regions or only the first. As in a Weyl sequence, it and its double are
+// far from all simple fractions of the row.
 const (
 	stride = 69
 	half   = rowEntries / 2
 )
 
-// inTurn has the buckets in the order of the turns, from a row in which all regions stand with their shares:
-// when these change a little, most turns stay what they were.
-func inTurn(n counts) *buckets {
+// rotationOrder returns the buckets in rotation order. Regions occupy contiguous ranges before striding, so a
+// small change of shares leaves most intervals unchanged.
+func rotationOrder(n counts) *buckets {
 	var row, out buckets
 	at := 0
 	for r, c := range n {
@@ -33,17 +33,17 @@ func inTurn(n counts) *buckets {
 	return &out
 }
 
-// TurnEvery is for how long a resolver that stands for many clients gets the same answer,
-// where clients of its place are divided: as long as the least TTL that resolvers keep to.
+// TurnEvery is the rotation interval: how long a shared resolver (one that sends no client subnet) in a split cell
+// gets the same answer. It is the lowest TTL that resolvers honor.
 const TurnEvery = 5 * time.Second
 
-// Turn is which answer such a resolver gets at a time.
+// Turn returns the number of the rotation interval that contains now, starting at 1.
 func Turn(now time.Time) uint64 { return 1 + uint64(max(0, now.UnixNano())/int64(TurnEvery)) }
 
-// TurnBegan is when a turn began.
+// TurnBegan returns the start of a rotation interval.
 func TurnBegan(turn uint64) time.Time { return time.Unix(0, int64(turn-1)*int64(TurnEvery)) }
 
-// TurnBucket draws the bucket of a unit in a turn.
+// TurnBucket returns a client prefix's bucket in a rotation interval.
 func TurnBucket(model regions.ModelName, unit netip.Prefix, turn uint64) int {
 	return turnOf(Bucket(model, unit), turn)
 }

@@ -16,8 +16,7 @@ const rowEntries = 256
 // buckets maps each bucket of a row to an index into Table.Regions.
 type buckets [rowEntries]uint16
 
-// pure reports whether every bucket is the same region: then a whole cell gets
-// one answer.
+// pure reports whether all buckets map to one region.
 func (b *buckets) pure() bool {
 	for _, r := range b[1:] {
 		if r != b[0] {
@@ -48,7 +47,7 @@ func shares(amounts []microSlots) counts {
 	given := 0
 	for i, a := range amounts {
 		if a == 0 {
-			continue // nothing of it is left
+			continue // no remainder
 		}
 		out[i] = int(mulDiv(int64(a), rowEntries, int64(total)))
 		given += out[i]
@@ -67,25 +66,21 @@ func shares(amounts []microSlots) counts {
 	return out
 }
 
-// rowMaker fills buckets from counts; it remembers scores and rows because most
-// cells share a handful of rows.
+// rowMaker fills buckets from counts. It caches scores and rows, because most cells share a few rows.
 type rowMaker struct {
 	ids  []regions.ID
 	made map[string]*split
 	pure []*split // by region
-	// liked are the buckets' likings of the regions that were asked for so far, each in
-	// falling order.
-	liked map[int][]liking
+	// scoreCache caches each region's bucket scores in descending order.
+	scoreCache map[int][]bucketScore
 }
 
 func newRowMaker(ids []regions.ID) *rowMaker {
-	return &rowMaker{ids: ids, made: map[string]*split{}, pure: make([]*split, len(ids)), liked: map[int][]liking{}}
+	return &rowMaker{ids: ids, made: map[string]*split{}, pure: make([]*split, len(ids)), scoreCache: map[int][]bucketScore{}}
 }
 
-// row assigns buckets to regions so that each region has exactly its count and
-// as few buckets as possible move when counts change a little: pairs of bucket
-// and region are taken by falling rendezvous score while the bucket is free and
-// the region has room. That is a stable matching, in which one unit of change
+// row gives each region exactly its count of buckets, moving few buckets when counts change. It takes (bucket,
+// region) pairs by descending rendezvous score while both are available. In this stable matching, a change of one
 // displaces at most one bucket per region.
 func (m *rowMaker) row(n counts) *split {
 	key := make([]byte, 0, 4*len(n))
@@ -99,13 +94,13 @@ func (m *rowMaker) row(n counts) *split {
 	}
 	b := &split{draw: m.assign(n), sum: xxhash.Sum64(key)}
 	if !b.draw.pure() {
-		b.turns = inTurn(n)
+		b.turns = rotationOrder(n)
 	}
 	m.made[string(key)] = b
 	return b
 }
 
-// one is the row in which all go to one region, as most do.
+// one returns the row that sends all clients to one region, the common case.
 func (m *rowMaker) one(region int) *split {
 	if m.pure[region] == nil {
 		var b buckets
@@ -119,31 +114,29 @@ func (m *rowMaker) one(region int) *split {
 
 // split is how the clients of a cell are divided.
 type split struct {
-	draw  *buckets // by the unit
-	turns *buckets // by the unit and the time, nil if all get the same
-	sum   uint64   // a hash of how many buckets each region has, by which it has these
+	draw  *buckets // indexed by client prefix hash
+	turns *buckets // indexed by prefix hash and time; nil for a single region
+	sum   uint64   // hash of the bucket counts, which determine both tables
 }
 
-// liking is how much a bucket likes a region in rendezvous hashing (Thaler and
-// Ravishankar, 1998): a hash, whose lowest byte says which bucket, counted from the last,
-// so that of equal ones the lower bucket is first. Numbers are sorted several times as fast
-// as pairs.
-type liking uint64
+// bucketScore is a rendezvous hash score (Thaler and Ravishankar, 1998). The low byte holds the inverted bucket
+// index, so ties favor the lower bucket. Packed integers sort several times faster than pairs.
+type bucketScore uint64
 
-func (l liking) bucket() int { return rowEntries - 1 - int(l%rowEntries) }
+func (l bucketScore) bucket() int { return rowEntries - 1 - int(l%rowEntries) }
 
-// assign merges the regions' likings, each list in falling order, and stops when every
-// bucket has its region. Of equal ones the lower region is first.
+// assign merges the regions' sorted score lists until every bucket has a region. Ties favor the lower region
+// index.
 func (m *rowMaker) assign(n counts) *buckets {
 	type taker struct {
 		region uint16
 		room   int
-		likes  []liking
+		likes  []bucketScore
 	}
 	var all []taker
 	for i, c := range n {
 		if c > 0 {
-			all = append(all, taker{uint16(i), c, m.likes(i)})
+			all = append(all, taker{uint16(i), c, m.scores(i)})
 		}
 	}
 	var out buckets
@@ -152,7 +145,7 @@ func (m *rowMaker) assign(n counts) *buckets {
 		best := 0
 		for i := range all {
 			for taken[all[i].likes[0].bucket()] {
-				all[i].likes = all[i].likes[1:] // never the last: there is room, so a bucket is free
+				all[i].likes = all[i].likes[1:] // cannot run out: a region with room implies a free bucket
 			}
 			if all[i].likes[0] > all[best].likes[0] {
 				best = i
@@ -168,19 +161,19 @@ func (m *rowMaker) assign(n counts) *buckets {
 	return &out
 }
 
-// likes are all buckets by how much they like a region.
-func (m *rowMaker) likes(region int) []liking {
-	if s, ok := m.liked[region]; ok {
+// scores returns a region's score for every bucket, in descending order.
+func (m *rowMaker) scores(region int) []bucketScore {
+	if s, ok := m.scoreCache[region]; ok {
 		return s
 	}
-	s := make([]liking, rowEntries)
+	s := make([]bucketScore, rowEntries)
 	id := make(key, 0, keySize).str(string(m.ids[region]))
 	for b := range s {
 		score := id.num(uint64(b)).sum()
-		s[b] = liking(score - score%rowEntries + uint64(rowEntries-1-b))
+		s[b] = bucketScore(score - score%rowEntries + uint64(rowEntries-1-b))
 	}
 	slices.Sort(s)
 	slices.Reverse(s)
-	m.liked[region] = s
+	m.scoreCache[region] = s
 	return s
 }

@@ -88,23 +88,22 @@ func TestUnitsFillBucketsEvenly(t *testing.T) {
 	}
 }
 
-// TestAssignIsTheSortedMatching compares the merge of lists with what it stands for: all
-// pairs of bucket and region by falling score.
+// TestAssignIsTheSortedMatching compares assign with sorting all (bucket, region) pairs by score.
 func TestAssignIsTheSortedMatching(t *testing.T) {
 	ids := []regions.ID{"ap", "eu", "sa", "us"}
 	for _, n := range []counts{{64, 64, 64, 64}, {1, 0, 0, 255}, {0, 256, 0, 0}, {100, 3, 150, 3}} {
 		m := newRowMaker(ids)
 		type pair struct {
 			region uint16
-			liking
+			bucketScore
 		}
 		var pairs []pair
 		for i := range ids {
-			for _, l := range m.likes(i) {
+			for _, l := range m.scores(i) {
 				pairs = append(pairs, pair{uint16(i), l})
 			}
 		}
-		slices.SortStableFunc(pairs, func(a, b pair) int { return cmp.Compare(b.liking, a.liking) })
+		slices.SortStableFunc(pairs, func(a, b pair) int { return cmp.Compare(b.bucketScore, a.bucketScore) })
 		var want buckets
 		taken, room := map[int]bool{}, slices.Clone(n)
 		for _, p := range pairs {
@@ -119,8 +118,8 @@ func TestAssignIsTheSortedMatching(t *testing.T) {
 	}
 }
 
-// TestTurns: a resolver that stands for many clients is told of each region as often as is due to its place.
-// It is told of two at a time; so do those who take the first alone, if less evenly.
+// TestTurns checks that rotating answers approximate the cell's shares, whether clients use both regions or only
+// the first.
 func TestTurns(t *testing.T) {
 	n := shares([]microSlots{30, 50, 20})
 	split := Split{Turns: (*[rowEntries]uint16)(newRowMaker([]regions.ID{"a", "b", "c"}).row(n).turns)}

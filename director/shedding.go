@@ -8,27 +8,25 @@ import (
 
 // Load shedding parameters.
 const (
-	// shedWithin is from the load at which a region gets fewer new clients to that at which it gets none, in
-	// standard deviations of what chance makes of a full region: its slots' square root. What it does without
-	// grows with the square: whoever answers a little too much has clients go to and fro. The 144 slots for
-	// which it was chosen have 22 points: within 15 plans at rest turned more, and within 25 crowds waited for
-	// longer. shedMost bounds it, in millionths: who has lost most pods has a backlog, for a third longer without.
+	// shedWithin is the width of the shedding ramp, in standard deviations of a full region's load (the square
+	// root of its slots). The ramp is quadratic, because overreacting to a small excess causes oscillation. It was
+	// tuned on 144 slots, where it spans 22 points: at 15 steady-state plans changed more, and at 25 surges queued
+	// longer. shedMost caps the width, in millionths; without it the backlog after losing most pods lasts a third
+	// longer.
 	shedWithin, shedMost = 2.65, 300_000
 
-	// shedSlots is how many slots a region needs for it: in smaller ones the clients of one resolver
-	// are too much or nothing.
+	// shedSlots is the smallest capacity that sheds load. In smaller regions one resolver's clients are too coarse
+	// a step.
 	shedSlots = 40
 )
 
-// open is which part of each region's capacity is for new clients, in millionths: all of it up
-// to the target or, if that is more, to what the tier's regions have together; from there on less.
-// Those that stand aside are left out of that: others are to be fuller instead of sending clients to
-// and fro between them.
+// admitFractions returns the fraction of each region's capacity offered to new clients, in millionths. It falls
+// once utilization exceeds both the target and the tier's average. Capacity in hold-down is left out of that
+// average, so the other regions fill up instead of trading clients.
 //
-// The split is right for a load that stays and is known. This mends, within a TTL, what it can't
-// know: a crowd that has just come, a backlog from before GPUs were lost, clients that follow no
-// answer. NS1 sheds load by such a ramp, too, but wherever all are as full.
-func (p *planner) open(all []Supply, best Tier, aside []regions.Permille) []int64 {
+// The split assumes steady, known load. Shedding corrects the rest within a TTL: surges, backlogs after GPU loss,
+// and clients that ignore DNS. NS1 uses a similar ramp, but also sheds when all regions are equally full.
+func (p *planner) admitFractions(all []Supply, best Tier, aside []regions.Permille) []int64 {
 	var load, capacity int64
 	for i, have := range all {
 		if have.Tier != best {

@@ -15,7 +15,7 @@ import (
 // edge is a change from one state to another.
 type edge struct{ from, to State }
 
-// drawn reads the edges of docs/states.md. One of a group of states is one of each of them.
+// drawn reads the edges in docs/states.md, expanding the composite state.
 func drawn(t *testing.T) map[edge]bool {
 	page, err := os.ReadFile("../docs/states.md")
 	if err != nil {
@@ -40,14 +40,14 @@ func drawn(t *testing.T) map[edge]bool {
 	return out
 }
 
-// evidence is what is known of a region.
+// evidence is a region's health signals.
 type evidence struct {
 	talks, answers    bool
 	stopping, drained bool
-	others            bool // two other directors have it
+	others            bool // two peer directors reach it
 }
 
-// subject is a region that is judged over time, beside one that is well.
+// subject is a region evaluated over time, next to a healthy one.
 type subject struct {
 	*world
 	now              time.Time
@@ -60,7 +60,7 @@ func newSubject() *subject {
 	return &subject{world: w.heard("a", epoch.Add(-time.Hour)), now: epoch}
 }
 
-// after is the verdict after some time of the same evidence, with a probe each half second.
+// after returns the state after a period of constant signals, probing twice a second.
 func (s *subject) after(long time.Duration, e evidence) State {
 	state := Unknown
 	for end := s.now.Add(long); s.now.Before(end); {
@@ -93,14 +93,14 @@ func (s *subject) judged(e evidence, p Probe) State {
 	return s.in.Verdicts[0].State
 }
 
-// TestStatesAreAsDrawn has each edge of the drawing happen.
+// TestStatesAreAsDrawn checks that every documented transition can occur.
 func TestStatesAreAsDrawn(t *testing.T) {
-	// What leads to a state, from any other that has an edge to it but for those below.
+	// The signals that lead to each state.
 	leads := map[State]evidence{
 		Ready: {talks: true, answers: true}, Degraded: {talks: true}, Leaving: {talks: true, answers: true, stopping: true},
 		Draining: {talks: true, answers: true, drained: true}, Lost: {},
 	}
-	// What else has to be so before, for both witnesses don't change their word at once.
+	// Preconditions for some edges, since the two signals do not change at once.
 	first := map[edge]evidence{
 		{Ready, Lost}: {answers: true}, {Leaving, Degraded}: {talks: true, stopping: true},
 		{Draining, Degraded}: {talks: true, drained: true}, {Draining, Lost}: {drained: true},
@@ -125,7 +125,7 @@ func TestStatesAreAsDrawn(t *testing.T) {
 			}
 		}
 		by := leads[e.to]
-		if e == (edge{Lost, Degraded}) { // who is lost from here is there by others' word only
+		if e == (edge{Lost, Degraded}) { // possible only through peers
 			by = evidence{others: true}
 		}
 		before, reached := e.from, false
@@ -140,7 +140,7 @@ func TestStatesAreAsDrawn(t *testing.T) {
 	}
 }
 
-// TestNoOtherStatesFollow has regions live through whatever chance has for them.
+// TestNoOtherStatesFollow checks that random signals cause only documented transitions.
 func TestNoOtherStatesFollow(t *testing.T) {
 	edges, g := drawn(t), rand.New(rand.NewPCG(1, 2))
 	for range 200 {

@@ -7,12 +7,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestStrays has requests come for four minutes, a part of which no row of their own cell
-// steers: who answers half of the west for the east's clients, or clients that never ask
-// again. No region may be left over its target while another has room, whatever the plan
-// thinks of whom it moves.
+// TestStrays runs four minutes of partly unsteerable traffic (distant resolvers, clients that never resolve
+// again). No region may stay above its target while another has room.
 func TestStrays(t *testing.T) {
-	const sequences, slots = 200, 100 // in flight, and of each of three regions
+	const sequences, slots = 200, 100 // total load, and capacity per region
 	for _, c := range []struct {
 		name   string
 		follow [3]int // in percent, the cells whose answers the clients of each of the cells 0, 5 and 9 go by
@@ -31,7 +29,7 @@ func TestStrays(t *testing.T) {
 			for i, id := range ids {
 				w.region(id, int32(cells[i]), model("llama", slots, sequences/3, 0)).probe(id, 0, 2)
 			}
-			var there, counted [3]float64 // sequences now, and arrivals of late
+			var there, counted [3]float64 // current load and decayed arrivals
 			for second := range 240 {
 				now := epoch.Add(time.Duration(second) * time.Second)
 				came := map[regions.ID]int64{}
@@ -51,7 +49,7 @@ func TestStrays(t *testing.T) {
 					if i == 0 {
 						sent += float64(c.kept) / 100
 					}
-					there[i] += (sequences*sent - there[i]) / 20 // answers end within a TTL
+					there[i] += (sequences*sent - there[i]) / 20 // answers expire over a TTL
 					counted[i] += there[i] - counted[i]/29
 					if second >= 180 && there[i] > float64(c.most) {
 						t.Fatalf("after %d s %s has %.0f sequences of %d", second, id, there[i], sequences)

@@ -9,29 +9,28 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// Table is the routing table: every client cell's fractions over the regions,
-// for each service. It is immutable. DNS, the redirector and, by spill rows, the
-// gateways answer from the same one.
+// Table is the immutable routing table: each cell's split over the regions, for each service. DNS answers,
+// redirects and spill rows all derive from it.
 type Table struct {
-	// Hash names the table: equal hashes give every client the same regions in the
-	// same order. Waits and distances, which only explain, are not in it.
+	// Hash identifies the table: equal hashes give every client the same regions in the same order. It excludes
+	// explanatory data such as waits, RTTs and reasons.
 	Hash    uint64
 	Made    time.Time // not part of the hash
 	TTL     time.Duration
 	Regions []Place // sorted by ID
 	// Services are by model; regions.Apex is the zone's apex.
 	Services map[regions.ModelName]*Service
-	// Orders are the operators' words that it was made by.
+	// Orders are the overrides that were active at planning time.
 	Orders override.Standing
 
 	cells map[regions.CellID]int // index into Service.rows
-	pins  []override.Override    // of clients, the narrowest first
-	hosts map[string]*Table      // by label, of those with rules of their own
-	// speakers are the hosts whose rules are a model's own.
-	speakers map[regions.ModelName]string
+	pins  []override.Override    // client pins, longest prefix first
+	hosts map[string]*Table      // hosts that have rules, by label
+	// primaryHosts maps models to the label of their primary host.
+	primaryHosts map[regions.ModelName]string
 }
 
-// Place is a region as the table needs it.
+// Place is a region's entry in the table.
 type Place struct {
 	ID        regions.ID
 	Location  regions.Location
@@ -39,76 +38,76 @@ type Place struct {
 	Verdict   Verdict
 }
 
-// Service is how one model is served.
+// Service is the routing plan for one model.
 type Service struct {
 	Model regions.ModelName
-	// Supply is by index into Table.Regions.
+	// Supply is indexed like Table.Regions.
 	Supply []Supply
-	// AllLost is set where no region is fit and all are answered with as if
-	// they were: better an attempt than an empty answer.
+	// AllLost is set if no region is healthy. Routing then fails open, since an attempt is better than an empty
+	// answer.
 	AllLost bool
-	// Barred is set where an operator drains every region that has the model.
+	// Barred is set if operators have drained every region that has the model.
 	Barred bool
 
-	ttl    []time.Duration // by index into Table.Regions, of the answers that name it first
-	host   *Host           // whose rules hold, if it is not all alike
-	pinned int             // index into Table.Regions of where an operator sends all, -1 if nowhere
+	ttl    []time.Duration // by the index of an answer's first region
+	host   *Host           // the host whose rules apply, or nil
+	pinned int             // index of the region that the model is pinned to, or -1
 	rows   []row
 }
 
-// Tier ranks how fit a region is for a service; only the best tier that is not
-// empty gets fractions, the next ones are there to fail over to.
+// Tier ranks a region's ability to serve a model. Only the best non-empty tier gets traffic; the others are
+// failover candidates.
 type Tier uint8
 
 // The tiers, best first.
 const (
 	Fit    Tier = iota // ready, with pods for the model
-	Shaky              // with pods for the model, but leaving or not to be connected to
-	Empty              // there, but without a pod for the model
+	Shaky              // has pods for the model, but is leaving or unreachable
+	Empty              // up, but has no pod for the model
 	Silent             // lost
 	Closed             // drained by an operator
-	Absent             // has not had the model for long, or has no address
+	Absent             // has not recently reported the model, or has no address
 )
 
-// Supply is one region's part in a service.
+// Supply is one region's capacity and load for a service.
 type Supply struct {
 	Tier     Tier
-	Capacity regions.MilliSlots // slots that can be used, by confidence
-	Load     regions.MilliSlots // in-flight and queued that the plan rests on
-	Lasting  regions.MilliSlots // the same without what is gone before clients can be sent elsewhere for it
-	Now      regions.MilliSlots // load as last reported, also where a frozen plan rests on an earlier one
-	Free     regions.MilliSlots // what is left of the slots by that
-	Home     regions.MilliSlots // load whose nearest region of the best tier it is
-	Given    regions.MilliSlots // load that the plan gives it
-	Planned  regions.MilliSlots // load that it is to have by that, with those whom no plan moves
+	Capacity regions.MilliSlots // slots, scaled by health confidence
+	Load     regions.MilliSlots // in-flight plus queued requests, as used by the plan
+	Lasting  regions.MilliSlots // Load without short spikes
+	Now      regions.MilliSlots // latest reported load, even in a frozen plan
+	Free     regions.MilliSlots // current capacity minus Now
+	Home     regions.MilliSlots // load for which this is the nearest best-tier region
+	Given    regions.MilliSlots // load assigned by the plan
+	Planned  regions.MilliSlots // expected load, including traffic that the plan cannot steer
 	Wait     regions.Micros     // expected time in queue
-	// Residence is for how long a request has a slot, 0 if nobody knows.
+	// Residence is the service time: how long a request holds a slot. It is 0 if unknown.
 	Residence regions.Micros
 }
 
-// Target is the load from which on the plan has those clients go elsewhere who lose least by it.
+// Target returns the load at which clients start to overflow to other regions.
 func (s *Supply) Target() regions.MilliSlots {
 	return regions.MilliSlots(mulDiv(int64(s.Capacity), supplyTarget, million))
 }
 
-// row is one cell's fractions and, for failover, all candidates in order.
+// row is one cell's split and failover order.
 type row struct {
 	buckets *buckets
-	turns   *buckets         // of those who stand for many; nil if they are none of these
+	turns   *buckets         // rotation table for shared resolvers, or nil
 	sum     uint64           // a hash of the buckets
 	ranked  []uint16         // regions of the service, best first
 	rtt     []regions.Micros // by index into Table.Regions
 	pure    bool             // every bucket is the same region
-	// scouts is one more than the region to which the cell's scouts go, 0 if they go where all do.
-	scouts uint16
+	// exploreTo is the index of the exploration target plus one, or 0 for none.
+	exploreTo uint16
 }
 
-// addressable reports whether clients can be told where the region is.
+// addressable reports whether the region has an IP address to return.
 func (p *Place) addressable() bool {
 	return len(p.Endpoints) > 0 && len(p.Endpoints[0].Addrs) > 0
 }
 
-// Place finds a region of the table, nil if it is not there.
+// Place returns a region's entry, or nil.
 func (t *Table) Place(id regions.ID) *Place {
 	if i := indexOf(t.Regions, id); i >= 0 {
 		return &t.Regions[i]
@@ -116,8 +115,7 @@ func (t *Table) Place(id regions.ID) *Place {
 	return nil
 }
 
-// Away is how far a cell's clients are from each of the table's regions, as it was estimated; nil
-// of a cell or model that the table does not know.
+// Away returns the estimated RTT from a cell to each region, or nil for an unknown cell or model.
 func (t *Table) Away(m regions.ModelName, cell regions.CellID) []regions.Micros {
 	c, known := t.cells[cell]
 	if s := t.Services[m]; s != nil && known {
@@ -126,7 +124,7 @@ func (t *Table) Away(m regions.ModelName, cell regions.CellID) []regions.Micros 
 	return nil
 }
 
-// Split is how a cell's clients are divided for a model. It is false where nobody has the model.
+// Split returns a cell's split for a model, or false if no region has the model.
 func (t *Table) Split(m regions.ModelName, cell regions.CellID) (Split, bool) {
 	c, known := t.Cell(cell)
 	s := t.Services[m]
@@ -137,7 +135,7 @@ func (t *Table) Split(m regions.ModelName, cell regions.CellID) (Split, bool) {
 	return split, split.Draw != nil
 }
 
-// indexOf is a region's index among places, -1 if it is not there.
+// indexOf returns a region's index in places, or -1.
 func indexOf(places []Place, id regions.ID) int {
 	return slices.IndexFunc(places, func(p Place) bool { return p.ID == id })
 }
@@ -154,9 +152,9 @@ func (t *Table) Models() []regions.ModelName {
 	return out
 }
 
-// Choice are the regions among which single networks are sent by their own round trips, whatever they ask
-// for: those that have most of the common models, or of all while none are known to be. Open are those of them
-// that get whoever is nearest to them now: see [Table.Beside].
+// Choice returns the candidates for routing individual networks by measured RTT. serving lists the regions with
+// the most models in common (all models if common is empty). open lists those that currently accept all their
+// nearest clients; see [Table.Beside].
 func (t *Table) Choice(common []regions.ModelName) (serving, open []regions.ID) {
 	if len(common) == 0 {
 		common = t.Models()
@@ -187,7 +185,7 @@ func (t *Table) Choice(common []regions.ModelName) (serving, open []regions.ID) 
 	return serving, open
 }
 
-// hash sums up all that decisions depend on.
+// hash covers everything that affects routing.
 func (t *Table) hash() uint64 {
 	d := newDigest()
 	d.num(uint64(t.TTL))
@@ -240,11 +238,11 @@ func (s *Service) digest(d *digest) {
 	}
 	for _, r := range s.rows {
 		if r.buckets == nil {
-			continue // of a service that no region has
+			continue // no region has the service
 		}
 		d.num(r.sum)
 		d.num(uint64(len(r.ranked)))
-		var some uint64 // four at once
+		var some uint64 // packs four indices
 		for i, region := range r.ranked {
 			if some = some<<16 | uint64(region); i%4 == 3 {
 				d.num(some)
@@ -252,6 +250,6 @@ func (s *Service) digest(d *digest) {
 			}
 		}
 		d.num(some)
-		d.num(uint64(r.scouts))
+		d.num(uint64(r.exploreTo))
 	}
 }

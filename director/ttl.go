@@ -8,8 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// ShortTTL is for how long answers live that name a region first, by what room it had for a model, or for a
-// host's clients ([Host.Key]), when that was last needed.
+// ShortTTL is a TTL reduced because a region had little headroom for a model or host ([Host.Key]). Needed is the
+// last time the reduction was required.
 type ShortTTL struct {
 	Region regions.ID
 	Model  regions.ModelName
@@ -21,7 +21,7 @@ func (s ShortTTL) compare(t ShortTTL) int {
 	return cmp.Or(cmp.Compare(s.Region, t.Region), cmp.Compare(s.Model, t.Model))
 }
 
-// shorter is the one of two of the same region and model that holds for all who know both.
+// shorter returns the entry with the lower TTL or, on a tie, the more recently needed one.
 func (s ShortTTL) shorter(t ShortTTL) ShortTTL {
 	if cmp.Or(cmp.Compare(s.TTL, t.TTL), t.Needed.Compare(s.Needed)) <= 0 {
 		return s
@@ -31,24 +31,24 @@ func (s ShortTTL) shorter(t ShortTTL) ShortTTL {
 
 // TTL limits.
 const (
-	// restlessTTL is for how long answers live at most while clients may have to move soon.
-	restlessTTL = 10 * time.Second
+	// unstableTTL caps the TTL while clients may have to move soon.
+	unstableTTL = 10 * time.Second
 
-	// leastTTL is for how long they live at least: many resolvers keep to no shorter time.
-	leastTTL = TurnEvery
+	// minTTL is the lowest TTL. Many resolvers ignore lower ones.
+	minTTL = TurnEvery
 
-	// crowdIn is how soon a crowd can come. How long short requests take says nothing of that.
-	crowdIn = 10 * time.Second
+	// surgeTime is how fast a surge can build. It is the floor for service time in the headroom estimate.
+	surgeTime = 10 * time.Second
 )
 
-// ttl is for how long answers live that name a region, by region: no longer than its room would last if
-// requests came as they do and none ended. Who has an answer can't be told anything else, be it that the
-// region is full or that it is gone. All live shorter while a region is shaky or was lost of late.
-func (p *planner) ttl(s *Service) []time.Duration {
+// chooseTTLs returns the answer TTL for each region. A cached answer cannot be revoked, so the TTL is at most the
+// time that the region's headroom would last if no request finished. All TTLs are capped while any region is
+// degraded, leaving or recently lost.
+func (p *planner) chooseTTLs(s *Service) []time.Duration {
 	most := p.in.TTL
 	for i, have := range s.Supply {
 		if v := p.places[i].Verdict; have.Tier != Absent && (s.AllLost || v.State == Degraded || v.State == Leaving || v.Aside > 0) {
-			most = min(most, restlessTTL)
+			most = min(most, unstableTTL)
 		}
 	}
 	key := s.Model
@@ -57,21 +57,20 @@ func (p *planner) ttl(s *Service) []time.Duration {
 	}
 	out := make([]time.Duration, len(s.Supply))
 	for i := range s.Supply {
-		out[i] = min(most, p.short(p.places[i].ID, key, s.Supply[i].lasts(p.in.TTL)))
+		out[i] = min(most, p.retainShortTTL(p.places[i].ID, key, s.Supply[i].headroomTTL(p.in.TTL)))
 	}
 	return out
 }
 
-// calm is for how long answers go on living as short as was needed last. Loads sway: without it TTLs would
-// change with every other plan where a region is as full as a step needs, and with them the plan, the signed
-// answers, and what directors say. Somebody who needs 10 s once in five minutes can do without 20 s.
-const calm = 5 * time.Minute
+// shortTTLRetention is how long a reduced TTL stays in force after it was last needed. Without it, load near a
+// threshold would keep changing the TTL, and with it the table, signed answers and gossip.
+const shortTTLRetention = 5 * time.Minute
 
-// short is the TTL for a region that needs so much now, given what it needed of late.
-func (p *planner) short(region regions.ID, key regions.ModelName, needs time.Duration) time.Duration {
+// retainShortTTL returns the lower of needs and any recently needed TTL, and records it for the next plan.
+func (p *planner) retainShortTTL(region regions.ID, key regions.ModelName, needs time.Duration) time.Duration {
 	now := ShortTTL{region, key, needs, p.now}
 	if i, had := slices.BinarySearchFunc(p.in.Control.Short, now, ShortTTL.compare); had {
-		if before := p.in.Control.Short[i]; p.now.Sub(before.Needed).Abs() < calm { // who said it may be ahead
+		if before := p.in.Control.Short[i]; p.now.Sub(before.Needed).Abs() < shortTTLRetention { // a peer's clock may be ahead
 			now = now.shorter(before)
 		}
 	}
@@ -81,23 +80,23 @@ func (p *planner) short(region regions.ID, key regions.ModelName, needs time.Dur
 	return now.TTL
 }
 
-// lasts is for how long the region has room by that, most at the most. Each step is twice the one before:
-// if it changed with every request, so would the plan.
-func (s *Supply) lasts(most time.Duration) time.Duration {
+// headroomTTL returns how long the region's headroom lasts, capped at most. It is rounded down to minTTL times a
+// power of two, so the table does not change with every request.
+func (s *Supply) headroomTTL(most time.Duration) time.Duration {
 	load := max(s.Load, s.Planned)
 	if load == 0 || s.Capacity == 0 {
 		return most
 	}
-	room := time.Duration(mulDiv(int64(max(crowdIn, s.Residence.Duration())), int64(max(0, s.Capacity-load)), int64(load)))
-	step := leastTTL
+	room := time.Duration(mulDiv(int64(max(surgeTime, s.Residence.Duration())), int64(max(0, s.Capacity-load)), int64(load)))
+	step := minTTL
 	for step < most && step <= room/2 {
 		step *= 2
 	}
 	return min(most, step)
 }
 
-// AnswerTTL is for how long answers live that name a region first, by its index in [Table.Regions]; in
-// turns they are given to those who stand for many.
+// AnswerTTL returns the TTL of answers that list Table.Regions[region] first. Rotating answers (turns) are capped
+// at [TurnEvery].
 func (s *Service) AnswerTTL(region uint16, turns bool) time.Duration {
 	if turns {
 		return min(s.ttl[region], TurnEvery)

@@ -98,7 +98,7 @@ func (w *world) plan(now time.Time) *Table {
 	return t
 }
 
-// planned judges and plans.
+// planned evaluates health and plans.
 func planned(in Inputs, now time.Time) (*Table, Control) {
 	in.Verdicts = Judge(in, now)
 	return Plan(in, now)

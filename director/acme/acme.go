@@ -1,6 +1,5 @@
-// Package acme keeps the TXT records by which a certificate authority sees that who asks for a
-// certificate holds the zone (RFC 8555 section 8.4). Whichever director is told of one, all of
-// them answer with it before that is reported as done: the authority may ask any.
+// Package acme stores ACME DNS-01 challenge records (RFC 8555 section 8.4). The certificate authority may query
+// any director, so a change succeeds only once all directors have it.
 package acme
 
 import (
@@ -18,26 +17,23 @@ import (
 )
 
 const (
-	// Label is the first of every name that has such records.
+	// Label is the first label of every challenge name.
 	Label = "_acme-challenge"
-	// Lifetime is how long a record stays that nobody removes. Clients ask again for hours when
-	// an authority is slow, but set the record anew each time; the authority reads it within
-	// minutes.
+	// Lifetime is how long a record is kept unless removed. Authorities read it within minutes, and clients that
+	// retry set it again.
 	Lifetime = time.Hour
-	// most records are those of thirty regions whose certificates of four names are renewed in one
-	// hour. The longest ones fit a record of gossip.
-	most = 150
-	// longest is that of a name, and longer ones are no names.
-	longest = 253
-	// Wait is how long all other directors have to say that they know a change.
+	// maxRecords allows thirty regions to renew four-name certificates within an hour, and fits in one gossip
+	// record.
+	maxRecords    = 150
+	maxNameLength = 253
+	// Wait is the timeout for all peers to acknowledge a change.
 	Wait = 2 * time.Second
-	// again is how often a change is said meanwhile: packets get lost, and directors on the other
-	// side of the world need 300 ms to answer.
-	again = 350 * time.Millisecond
+	// resendInterval covers packet loss while allowing a distant peer 300 ms to respond.
+	resendInterval = 350 * time.Millisecond
 )
 
-// Record is one TXT record, or the word that it is gone. Of two about the same name and value
-// the later holds. Times are in microseconds since 1970.
+// Record is a TXT record or, if Gone is set, its tombstone. For each name and value the latest wins. Times are
+// Unix microseconds.
 type Record struct {
 	Name    string `json:"name"` // relative to the zone
 	Value   string `json:"value"`
@@ -48,27 +44,27 @@ type Record struct {
 
 type key struct{ name, value string }
 
-// said is what a director says: all records that it knows.
-type said struct {
+// syncMessage carries all of a director's records.
+type syncMessage struct {
 	Records []Record `json:"records"`
-	// Asks is set if the others are to say what they know.
+	// Asks requests that receivers reply with their own records.
 	Asks bool `json:"asks,omitempty"`
 }
 
 // Change adds or removes records of a name.
 type Change struct {
 	Name   string // relative to the zone
-	Value  string // empty removes all of the name
+	Value  string // with Remove, empty matches every value
 	Remove bool
 }
 
-// value is the form of a digest of 32 octets in base64url (RFC 8555 section 8.4).
+// value matches a base64url SHA-256 digest (RFC 8555 section 8.4).
 var value = regexp.MustCompile(`^[A-Za-z0-9_-]{43}$`)
 
-// Check says why a change is not one that a certificate authority could want.
+// Check validates the challenge name and value.
 func (c Change) Check() error {
 	switch {
-	case c.Name != Label && !strings.HasPrefix(c.Name, Label+".") || len(c.Name) > longest:
+	case c.Name != Label && !strings.HasPrefix(c.Name, Label+".") || len(c.Name) > maxNameLength:
 		return fmt.Errorf("invalid challenge name %q: must be a DNS name that begins with %s", c.Name, Label)
 	case c.Remove && c.Value == "", value.MatchString(c.Value):
 		return nil
@@ -76,31 +72,31 @@ func (c Change) Check() error {
 	return errors.New("invalid challenge value: must be 43 characters of base64url")
 }
 
-// Options are what a book needs. All are required.
+// Options configures a [Book]. All fields are required.
 type Options struct {
-	// Directors are the others that are alive.
+	// Directors returns the live peer directors.
 	Directors func() []string
-	// Publish says something to all of them.
+	// Publish sends a payload to all peer directors.
 	Publish func(payload []byte) error
 	Now     func() time.Time
 }
 
-// Book is what a director knows. Its methods are safe for concurrent use.
+// Book is a director's replica of the challenge records. It is safe for concurrent use.
 type Book struct {
 	opts Options
 
 	mu      sync.Mutex
 	records map[key]Record
-	others  map[string][]Record // what each director said last
-	heard   chan struct{}       // closed when one says something
+	peers   map[string][]Record // each peer's latest records
+	updated chan struct{}       // closed and replaced when a peer's message arrives
 }
 
-// New makes an empty book.
+// New returns an empty Book.
 func New(o Options) *Book {
-	return &Book{opts: o, records: map[key]Record{}, others: map[string][]Record{}, heard: make(chan struct{})}
+	return &Book{opts: o, records: map[key]Record{}, peers: map[string][]Record{}, updated: make(chan struct{})}
 }
 
-// Texts are the values of a name's records, sorted.
+// Texts returns the sorted TXT values of a name.
 func (b *Book) Texts(name string) []string {
 	now := b.opts.Now().UnixMicro()
 	b.mu.Lock()
@@ -115,56 +111,54 @@ func (b *Book) Texts(name string) []string {
 	return out
 }
 
-// All are the records that are there, sorted by name.
+// All returns the live records, sorted by name.
 func (b *Book) All() []Record {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.DeleteFunc(b.allLocked(), func(r Record) bool { return r.Gone })
 }
 
-// Change makes changes, all or none, and returns when every other director has said that it knows
-// them. An error after that they were made says who has not: the records are where they could be,
-// and to repeat the change is right.
+// Change applies changes atomically and waits for every peer to acknowledge them. On timeout the error names the
+// missing peers; the changes stay applied and the call is safe to retry.
 func (b *Book) Change(ctx context.Context, changes []Change) error {
 	for _, c := range changes {
 		if err := c.Check(); err != nil {
 			return err
 		}
 	}
-	if err := b.change(changes); err != nil {
+	if err := b.applyLocal(changes); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, Wait)
 	defer cancel()
-	ask := time.NewTicker(again)
+	ask := time.NewTicker(resendInterval)
 	defer ask.Stop()
 	for first := true; ; first = false {
-		heard, missing := b.missing()
+		updated, missing := b.missing()
 		if len(missing) == 0 {
 			return nil
 		}
 		if first {
-			if err := b.say(true); err != nil {
+			if err := b.publish(true); err != nil {
 				return err
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("challenge record not yet acknowledged by %s", strings.Join(missing, ", "))
-		case <-heard:
+		case <-updated:
 		case <-ask.C:
-			if err := b.say(true); err != nil {
+			if err := b.publish(true); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// change makes changes in this book.
-func (b *Book) change(changes []Change) error {
+func (b *Book) applyLocal(changes []Change) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.allLocked() // forgets what has expired
+	b.allLocked() // prunes expired records
 	now, next := b.opts.Now(), maps.Clone(b.records)
 	set := func(k key, gone bool) {
 		at := max(now.UnixMicro(), next[k].At+1) // another director's clock may be ahead
@@ -181,22 +175,22 @@ func (b *Book) change(changes []Change) error {
 			}
 		}
 	}
-	if len(next) > most {
+	if len(next) > maxRecords {
 		return fmt.Errorf("too many ACME challenge records (%d); remove some or wait until they expire", len(b.records))
 	}
 	b.records = next
 	return nil
 }
 
-// missing are the directors that have not said that they know all that this one does. Heard is
-// closed when one says something.
-func (b *Book) missing() (heard <-chan struct{}, out []string) {
+// missing returns the peers that have not acknowledged every local record, and a channel that is closed on the
+// next peer message.
+func (b *Book) missing() (updated <-chan struct{}, out []string) {
 	directors := b.opts.Directors()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, d := range directors {
 		known := map[key]int64{}
-		for _, r := range b.others[d] {
+		for _, r := range b.peers[d] {
 			known[key{r.Name, r.Value}] = r.At
 		}
 		for k, r := range b.records {
@@ -206,18 +200,18 @@ func (b *Book) missing() (heard <-chan struct{}, out []string) {
 			}
 		}
 	}
-	maps.DeleteFunc(b.others, func(name string, _ []Record) bool { return !slices.Contains(directors, name) })
-	return b.heard, out
+	maps.DeleteFunc(b.peers, func(name string, _ []Record) bool { return !slices.Contains(directors, name) })
+	return b.updated, out
 }
 
-// Hear takes what another director says, and answers if it asks.
+// Hear merges a peer's message and replies if it asks for a reply.
 func (b *Book) Hear(director string, payload []byte) error {
-	var s said
+	var s syncMessage
 	if err := json.Unmarshal(payload, &s); err != nil {
 		return fmt.Errorf("ACME challenge records: %w", err)
 	}
-	if len(s.Records) > most {
-		return fmt.Errorf("received %d ACME challenge records, the limit is %d", len(s.Records), most)
+	if len(s.Records) > maxRecords {
+		return fmt.Errorf("received %d ACME challenge records, the limit is %d", len(s.Records), maxRecords)
 	}
 	for _, r := range s.Records {
 		if err := (Change{Name: r.Name, Value: r.Value}).Check(); err != nil {
@@ -225,36 +219,36 @@ func (b *Book) Hear(director string, payload []byte) error {
 		}
 	}
 	b.mu.Lock()
-	latest := b.opts.Now().Add(Lifetime + time.Hour).UnixMicro() // nobody's clock is further ahead
+	latest := b.opts.Now().Add(Lifetime + time.Hour).UnixMicro() // allows an hour of clock skew
 	for _, r := range s.Records {
 		k := key{r.Name, r.Value}
-		if old, known := b.records[k]; r.At > old.At && r.Expires <= latest && (known || len(b.records) < most) {
+		if old, known := b.records[k]; r.At > old.At && r.Expires <= latest && (known || len(b.records) < maxRecords) {
 			b.records[k] = r
 		}
 	}
-	b.others[director] = s.Records
-	close(b.heard)
-	b.heard = make(chan struct{})
+	b.peers[director] = s.Records
+	close(b.updated)
+	b.updated = make(chan struct{})
 	b.mu.Unlock()
 	if s.Asks {
-		return b.say(false)
+		return b.publish(false)
 	}
 	return nil
 }
 
-// say tells the other directors all that this one knows.
-func (b *Book) say(asks bool) error {
+// publish sends all records to the peers.
+func (b *Book) publish(asks bool) error {
 	b.mu.Lock()
 	all := b.allLocked()
 	b.mu.Unlock()
-	payload, err := json.Marshal(said{all, asks})
+	payload, err := json.Marshal(syncMessage{all, asks})
 	if err != nil {
 		return fmt.Errorf("ACME challenge records: %w", err)
 	}
 	return b.opts.Publish(payload)
 }
 
-// allLocked are all records that matter, sorted. Others are forgotten.
+// allLocked prunes expired records and returns the rest, sorted, including tombstones.
 func (b *Book) allLocked() []Record {
 	now := b.opts.Now().UnixMicro()
 	maps.DeleteFunc(b.records, func(_ key, r Record) bool { return r.Expires <= now })

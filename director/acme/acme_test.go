@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// fleet is directors that hear each other after a while, or not.
+// fleet connects directors with delay and packet loss.
 type fleet struct {
 	mu    sync.Mutex
 	books map[string]*Book
 	deaf  map[string]bool
-	lost  int // so many of the next messages get lost
+	lost  int // number of upcoming messages to drop
 }
 
 func newFleet(names ...string) *fleet {
@@ -68,7 +68,7 @@ func (f *fleet) add(name string) *Book {
 
 func token(i int) string { return fmt.Sprintf("%043d", i) }
 
-// TestAllKnow: once a change is reported as done, every director answers with it.
+// TestAllKnow checks that every director serves a change once it succeeds.
 func TestAllKnow(t *testing.T) {
 	for _, lost := range []int{0, 1, 5} {
 		synctest.Test(t, func(t *testing.T) {
@@ -86,7 +86,7 @@ func TestAllKnow(t *testing.T) {
 					t.Errorf("%s has %v", name, got)
 				}
 			}
-			// Another one removes it, though its clock is behind by what was said.
+			// Another director removes it although its clock is behind.
 			if err := f.books["ns2"].Change(t.Context(), []Change{{Name: Label, Value: token(1), Remove: true}, {Name: Label + ".llama", Remove: true}}); err != nil {
 				t.Fatal(err)
 			}
@@ -103,7 +103,7 @@ func TestAllKnow(t *testing.T) {
 	}
 }
 
-// TestOneIsDeaf: no success is reported while a director that is alive does not know.
+// TestOneIsDeaf checks that a change fails while a live peer has not acknowledged it.
 func TestOneIsDeaf(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet("ns1", "ns2", "ns3")
@@ -122,7 +122,7 @@ func TestOneIsDeaf(t *testing.T) {
 		if err := f.books["ns1"].Change(t.Context(), change); err != nil {
 			t.Errorf("again: %v", err)
 		}
-		// One that comes later is told by what any other says.
+		// A late joiner learns the records from any peer's message.
 		late := f.add("ns4")
 		if err := f.books["ns2"].Change(t.Context(), []Change{{Name: Label, Value: token(2)}}); err != nil || len(late.Texts(Label)) != 2 {
 			t.Errorf("the newcomer has %v, error %v", late.Texts(Label), err)
@@ -135,7 +135,7 @@ func TestOneIsDeaf(t *testing.T) {
 		if err := f.books["ns2"].Change(ctx, []Change{{Name: Label, Value: token(3)}}); err == nil {
 			t.Error("no error after the end of a context")
 		}
-		<-time.After(time.Second) // what is on its way arrives
+		<-time.After(time.Second) // deliver messages in flight
 	})
 }
 
@@ -152,17 +152,17 @@ func TestRefused(t *testing.T) {
 	if got := alone.All(); len(got) != 0 {
 		t.Errorf("half a change was made: %v", got)
 	}
-	for i := range most {
+	for i := range maxRecords {
 		if err := alone.Change(t.Context(), []Change{{Name: Label, Value: token(i)}}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := alone.Change(t.Context(), []Change{{Name: Label, Value: token(most)}}); err == nil {
+	if err := alone.Change(t.Context(), []Change{{Name: Label, Value: token(maxRecords)}}); err == nil {
 		t.Error("there is no end to records")
 	}
 }
 
-// FuzzHear takes anything from another director.
+// FuzzHear feeds arbitrary peer messages.
 func FuzzHear(f *testing.F) {
 	f.Add([]byte(`{"records":[{"name":"_acme-challenge","value":"` + token(1) + `","at":1,"expires":9000000000000000}],"asks":true}`))
 	f.Add([]byte(`{"records":[{"name":"www"}]}`))
@@ -170,7 +170,7 @@ func FuzzHear(f *testing.F) {
 		b := newFleet("ns1").books["ns1"]
 		_ = b.Hear("ns2", payload)
 		for _, r := range b.All() {
-			if err := (Change{Name: r.Name, Value: r.Value}).Check(); err != nil || len(b.All()) > most {
+			if err := (Change{Name: r.Name, Value: r.Value}).Check(); err != nil || len(b.All()) > maxRecords {
 				t.Fatalf("it keeps %+v", r)
 			}
 		}

@@ -1,5 +1,5 @@
-// Package canary says whom a new configuration of a director would answer otherwise, before it is
-// taken over. It is pure.
+// Package canary checks the impact of a config change: it computes which clients the new configuration would
+// reroute. It does no I/O.
 package canary
 
 import (
@@ -13,34 +13,33 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// View is how a director answers by one configuration.
+// View is a director's routing under one configuration.
 type View struct {
 	Table  *director.Table
 	Locate func(netip.Addr) regions.Client
-	// Names are those of the zone that stand for services, without the zone: "" is the zone itself.
+	// Names are the routed names, relative to the zone; "" is the apex.
 	Names map[string]Name
 }
 
-// Name is what one of them stands for.
+// Name is the service that a DNS name maps to.
 type Name struct {
-	Host  string // whose rules hold, if there are some
+	Host  string // the host whose rules apply, if any
 	Model regions.ModelName
 }
 
-// Place is where people are, and an address that they have there.
+// Place is a cell with its population and a sample address.
 type Place struct {
 	Cell   regions.CellID
 	People int64
 	Addr   netip.Addr
 }
 
-// Move is who would be answered otherwise that asks for a name.
+// Move describes the clients of one name that would be rerouted.
 type Move struct {
 	Name string
-	// Part is which part of all people that is, at most 1.
+	// Part is the affected fraction of the population, from 0 to 1.
 	Part float64
-	// Most of them are in Cell, and would go from one region to another; all are empty if the name
-	// would be gone.
+	// Cell, From and To describe the largest rerouted group. They are empty if the name would be removed.
 	Cell     regions.CellID
 	From, To regions.ID
 }
@@ -48,7 +47,7 @@ type Move struct {
 // Gone reports whether the name would have no answer.
 func (m Move) Gone() bool { return m.Cell == "" }
 
-// String is for who is to be warned.
+// String formats the move as a warning for operators.
 func (m Move) String() string {
 	name := cmp.Or(m.Name, "the zone apex")
 	if m.Gone() {
@@ -57,8 +56,7 @@ func (m Move) String() string {
 	return fmt.Sprintf("%s: %.0f %% of clients would be rerouted; the largest group is in %s, moving from %s to %s", name, 100*m.Part, m.Cell, m.From, m.To)
 }
 
-// Compare gives for each name that has an answer now whom the other view answers otherwise, those
-// first for which that are the most.
+// Compare returns a Move for each name in now that is routed differently in then, largest first.
 func Compare(now, then *View, places []Place) []Move {
 	var out []Move
 	for _, label := range slices.Sorted(maps.Keys(now.Names)) {
@@ -82,7 +80,7 @@ func compare(now, then *View, before, after Name, places []Place) (m Move) {
 	for _, p := range places {
 		was := shares(now, before, p.Addr)
 		if was == nil {
-			continue // nobody has it
+			continue // no region has the model
 		}
 		all += p.People
 		is := shares(then, after, p.Addr)
@@ -109,17 +107,17 @@ func compare(now, then *View, before, after Name, places []Place) (m Move) {
 	return m
 }
 
-// buckets are what a cell's clients are divided into.
+// buckets is the number of hash buckets per cell.
 const buckets = 256
 
-// shares are how the clients around an address are divided, nil if nobody answers them.
+// shares returns the buckets per region for addr's cell, or nil if no region serves the name.
 func shares(v *View, n Name, addr netip.Addr) map[regions.ID]int {
 	table := v.Table.At(n.Host)
 	split, ok := table.Split(n.Model, v.Locate(addr).Cell)
 	if !ok {
 		return nil
 	}
-	if split.Wide { // as most are
+	if split.Wide { // the common case
 		return map[regions.ID]int{table.Regions[split.Draw[0]].ID: buckets}
 	}
 	out := map[regions.ID]int{}

@@ -11,9 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
-// BenchmarkSurvey is what a director does every five seconds with a hundred regions of as many networks as are
-// held, after each has told so many of them anew, one in twenty with another round trip. Three in four are of
-// the region's own country.
+// BenchmarkSurvey measures one survey of a hundred regions with full tables. One update in twenty changes an RTT,
+// and three in four networks are in the region's country.
 func BenchmarkSurvey(b *testing.B) {
 	countries := mapBy(func(a netip.Addr) (regions.CellID, bool) {
 		n := a.As4()[0]
@@ -59,7 +58,7 @@ func BenchmarkSurvey(b *testing.B) {
 	}
 }
 
-// drawnEarth has these countries, of thirty towns each, and the regions, so near each other that nobody is misplaced.
+// drawnEarth generates countries of thirty towns, and regions close enough that no network is mislocated.
 func drawnEarth(r *rand.Rand) Earth {
 	somewhere := func() regions.Location { return regions.Location{Lat: r.Int32N(18e6), Lon: r.Int32N(18e6)} }
 	cells, places := make([]regions.Cell, 250), make([]latency.Place, 100)

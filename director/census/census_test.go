@@ -25,7 +25,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var noon = time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// rule is a map by a function, which says, too, whether an operator has placed the address.
+// rule is a map defined by a function that also reports operator overrides.
 type rule func(netip.Addr) (regions.CellID, bool)
 
 func (r *rule) Cell(a netip.Addr) regions.CellID         { cell, _ := (*r)(a); return cell }
@@ -38,7 +38,7 @@ var home = mapBy(func(a netip.Addr) (regions.CellID, bool) {
 
 func mapBy(r rule) *rule { return &r }
 
-// page is a table of units that all asked for llama as often, in thousandths.
+// page returns prefixes with equal request counts for llama, in thousandths.
 func page(load int64, rtt regions.Micros, units ...string) clients.Page {
 	p := clients.Page{Cursor: clients.Cursor{Epoch: 1, Version: 7}, Models: []regions.ModelName{"llama"}}
 	for _, u := range units {
@@ -69,7 +69,7 @@ func TestSum(t *testing.T) {
 		t.Errorf("by a clock that was set back: %+v\nwant %+v", r, want)
 	}
 
-	// A little nearer is no news, much nearer is; what was read of before has faded.
+	// Small RTT changes are suppressed, large ones are not, and old counts decay.
 	later := noon.Add(clients.HalfLife)
 	c.Take(later, "us/a", "us", page(0, 0))
 	c.Take(later, "eu/a", "eu", page(64_000, 18_500, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24"))
@@ -82,7 +82,7 @@ func TestSum(t *testing.T) {
 		t.Errorf("on a better route: %+v", r.Reaches)
 	}
 
-	// The clients of one that is gone come to the others now; what it said fades.
+	// A departed agent's counts decay.
 	if r = c.Sum(later, []string{"us/a"}, home); r.Arrivals["llama"]["c1"] != 3*64+32 {
 		t.Errorf("without one of two: %+v", r)
 	}
@@ -96,8 +96,7 @@ func TestSum(t *testing.T) {
 	}
 }
 
-// TestClientsNextDoor: those who are a millisecond from a region are told as that, and not as if nobody had
-// measured them.
+// TestClientsNextDoor checks that a 1 ms RTT is not mistaken for a missing one.
 func TestClientsNextDoor(t *testing.T) {
 	c := New()
 	c.Take(noon, "eu/a", "eu", page(64_000, 1_000, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24"))
@@ -107,8 +106,7 @@ func TestClientsNextDoor(t *testing.T) {
 	}
 }
 
-// TestWaysAreRemembered: how far clients are is known for a day after their last request, but those
-// who come now go before those who don't.
+// TestWaysAreRemembered checks that idle networks' RTTs are kept for a day unless active networks need the space.
 func TestWaysAreRemembered(t *testing.T) {
 	c, there := New(), []string{"eu/a"}
 	c.Take(noon, "eu/a", "eu", page(64_000, 9_000, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24"))
@@ -130,9 +128,8 @@ func TestWaysAreRemembered(t *testing.T) {
 	}
 }
 
-// flat is an earth on which nobody in c1 is within 60 ms of a region, and of c2 within 9 ms. Who is
-// within 10 ms of a region is beside it, and two who have measured a network agree, but for 66 ms, which
-// rule it out.
+// flat is a latency model with minimum RTTs of 60 ms for c1 and 9 ms for c2. Within 10 ms a network is at a
+// region. Any second measurement corroborates that, except 66 ms, which rules it out.
 type flat struct{}
 
 func (flat) Least(cell regions.CellID, _ regions.ID) regions.Micros {
@@ -151,12 +148,12 @@ func (flat) Beside(cell regions.CellID, trips []regions.Reach) (region regions.I
 	return region, region != "" && len(trips) > 1
 }
 
-// TestMisplaced has regions measure networks of c1, every ten seconds, and looks which are moved.
+// TestMisplaced reports RTTs for networks of c1 every ten seconds and checks which are relocated.
 func TestMisplaced(t *testing.T) {
 	const one = "10.1.0.0/24"
 	const second, minute = time.Second, time.Minute
 	type step struct {
-		eu, us regions.Micros // what they measure from then on; -1 if they forget it
+		eu, us regions.Micros // RTT from then on; -1 removes it
 		want   string
 	}
 	for name, steps := range map[string]map[time.Duration]step{
@@ -198,8 +195,7 @@ func TestMisplaced(t *testing.T) {
 	}
 }
 
-// TestWhoIsNotMoved: nobody whom an operator has placed, and no more than a /16 beside one region. What is
-// moved is known over a restart.
+// TestWhoIsNotMoved checks the override exemption, the per-region limit and persistence.
 func TestWhoIsNotMoved(t *testing.T) {
 	c, units := New(), []string{"10.1.9.0/24", "10.2.0.0/24"}
 	for i := range 300 {
@@ -215,7 +211,7 @@ func TestWhoIsNotMoved(t *testing.T) {
 	})
 	c.Misplaced(noon, far, flat{})
 	var moved []Misplaced
-	for _, x := range c.Misplaced(noon.Add(settled), far, flat{}) {
+	for _, x := range c.Misplaced(noon.Add(moveDelay), far, flat{}) {
 		if x.Moved {
 			moved = append(moved, x)
 		}
@@ -223,12 +219,12 @@ func TestWhoIsNotMoved(t *testing.T) {
 			t.Error("a network is misplaced that the operator has placed")
 		}
 	}
-	if len(moved) != mostMoved {
-		t.Errorf("%d networks are moved, want %d", len(moved), mostMoved)
+	if len(moved) != maxMoved {
+		t.Errorf("%d networks are moved, want %d", len(moved), maxMoved)
 	}
 	later := New()
 	later.Recall(Memory{Misplaced: moved})
-	if again := later.Misplaced(noon.Add(settledAgain+time.Minute), far, flat{}); len(again) != mostMoved || !again[0].Moved {
+	if again := later.Misplaced(noon.Add(revertDelay+time.Minute), far, flat{}); len(again) != maxMoved || !again[0].Moved {
 		t.Errorf("after a restart %d are", len(again))
 	}
 }

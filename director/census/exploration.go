@@ -2,30 +2,34 @@ package census
 
 import "time"
 
-// enoughTime is after which time no more scouts are expected at a region.
-const enoughTime = time.Hour
+// explorationTimeout is how long to wait for exploration prefixes to reach a region.
+const explorationTimeout = time.Hour
 
-// tries notes since when scouts are sent over a way, given from how many of the cell requests come now. Once
-// their cell has followed them nobody could tell any more, and they go on speaking for it.
-func (w *way) tries(now time.Time, active int) {
+// trackExploration records when exploration of the path began, given the cell's number of active exploration
+// prefixes. This cannot be inferred later, once the whole cell uses the region.
+func (w *pathStats) trackExploration(now time.Time, active int) {
 	switch {
 	case w.scouts == 0:
 		w.since = time.Time{}
-	case w.since.IsZero() && w.sent(active):
+	case w.since.IsZero() && w.isExploring(active):
 		w.since = now
 	}
 }
 
-// sent reports whether scouts are at a region because they are sent there: most of those from which requests
-// come now, or far more of all who are there than by chance, of whom one in 64 is a scout.
-func (w *way) sent(active int) bool { return 2*w.scouts >= active || 8*w.scouts >= w.there }
-
-// tried reports whether a cell's scouts have been at a region: enough of them, or for so long that no more
-// will come, since most of their resolvers do not say for whom they ask.
-func (w *way) tried(now time.Time) bool {
-	return !w.since.IsZero() && (w.scouts >= blocks || now.Sub(w.since) > enoughTime)
+// isExploring reports whether exploration prefixes are being steered to the region: at least half of the active
+// ones are there, or they far exceed their natural share of 1 in 64.
+func (w *pathStats) isExploring(active int) bool {
+	return 2*w.scouts >= active || 8*w.scouts >= w.networks
 }
 
-// speak reports whether the scouts speak for their cell, whom nobody has chosen: not if they are too few, or
-// have come for reasons of their own.
-func (w *way) speak() bool { return !w.since.IsZero() && w.spoken.of >= blocks }
+// explored reports whether exploration is complete: enough prefixes arrived, or it timed out because their
+// resolvers send no client subnet.
+func (w *pathStats) explored(now time.Time) bool {
+	return !w.since.IsZero() && (w.scouts >= minBlocks || now.Sub(w.since) > explorationTimeout)
+}
+
+// representative reports whether the exploration prefixes are a fair sample of the cell: numerous enough, and
+// steered here instead of self-selected.
+func (w *pathStats) representative() bool {
+	return !w.since.IsZero() && w.exploration.count >= minBlocks
+}

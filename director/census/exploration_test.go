@@ -9,9 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestScoutsSpeakForAll: clients of c1 come to eu from 256 networks, and some of these to us, too. What those
-// few measure is each one's own, but for scouts who are sent there: they speak for all of c1, also when it
-// has begun to follow them.
+// TestScoutsSpeakForAll checks that a few of c1's 256 networks represent the cell only if exploration sent them,
+// even after the cell starts to follow.
 func TestScoutsSpeakForAll(t *testing.T) {
 	var all, scouts, others []string
 	for i := range 256 {

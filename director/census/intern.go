@@ -1,25 +1,24 @@
 package census
 
-// numbered gives what it is asked for numbers from 0 on, so that much can be said of it in slices. A number
-// is kept for as long as somebody holds it, and then until the next [numbered.sweep]: there are never more
-// than were held between two of those.
-type numbered[K comparable, V any] struct {
+// interner assigns dense, reference-counted indices to keys, so data about them can live in slices. Unreferenced
+// indices stay valid until the next [interner.sweep] and are then reused.
+type interner[K comparable, V any] struct {
 	of   map[K]uint32
 	rows []row[K, V]
-	// free are numbers to give again, and idle those that nobody held at some time since the last sweep.
+	// free lists reusable indices; idle lists those whose count reached zero since the last sweep.
 	free, idle []uint32
 }
 
 type row[K comparable, V any] struct {
 	key   K
-	held  int32 // by how many; gone if nobody has the number
+	refs  int32 // reference count, or gone for a free index
 	value V
 }
 
 const gone = -1
 
-// hold gives the number of a key, for as long as it is not released as often as it was held.
-func (t *numbered[K, V]) hold(key K) uint32 {
+// acquire returns key's index and increments its reference count.
+func (t *interner[K, V]) acquire(key K) uint32 {
 	n, known := t.of[key]
 	if !known {
 		if last := len(t.free) - 1; last >= 0 {
@@ -32,22 +31,22 @@ func (t *numbered[K, V]) hold(key K) uint32 {
 		}
 		t.of[key], t.rows[n] = n, row[K, V]{key: key}
 	}
-	t.rows[n].held++
+	t.rows[n].refs++
 	return n
 }
 
-func (t *numbered[K, V]) release(n uint32) {
-	if t.rows[n].held--; t.rows[n].held == 0 {
+func (t *interner[K, V]) release(n uint32) {
+	if t.rows[n].refs--; t.rows[n].refs == 0 {
 		t.idle = append(t.idle, n)
 	}
 }
 
-// sweep forgets what nobody holds.
-func (t *numbered[K, V]) sweep() {
+// sweep frees unreferenced indices.
+func (t *interner[K, V]) sweep() {
 	for _, n := range t.idle {
-		if t.rows[n].held == 0 {
+		if t.rows[n].refs == 0 {
 			delete(t.of, t.rows[n].key)
-			t.rows[n] = row[K, V]{held: gone}
+			t.rows[n] = row[K, V]{refs: gone}
 			t.free = append(t.free, n)
 		}
 	}

@@ -10,64 +10,61 @@ import (
 )
 
 const (
-	// settled is for how long regions must agree before a network is moved. No chance has it be nearer to one
-	// than light allows, but a busy line may have it seem far from another, until a request some seconds later
-	// is quicker. Answers are to follow within a minute, of which reading the agents takes up to 15 seconds.
-	settled = 20 * time.Second
-	// settledAgain is for how long measurements must speak against a move before it is undone, or another
-	// takes its place. Agents keep the shortest round trip of ten to twenty minutes, so that the truth comes
-	// no sooner, and whatever contradicts itself sends clients to and fro no more often than that.
-	settledAgain = 5 * time.Minute
-	// mostMoved is how many networks are moved to beside one region: a /16, which is about as much as a
-	// database has wrong at a time. A region that makes things up gets no more.
-	mostMoved = 256
+	// moveDelay is how long regions must agree before a network is relocated. Noise cannot make an RTT impossibly
+	// low, but congestion can briefly inflate another region's. With up to 15 s of polling, answers change within
+	// a minute.
+	moveDelay = 20 * time.Second
+	// revertDelay is how long measurements must contradict a relocation before it is undone or replaced, which
+	// limits flapping. Agents keep the minimum RTT over 10 to 20 minutes, so a shorter delay would gain little.
+	revertDelay = 5 * time.Minute
+	// maxMoved limits the networks relocated to one region, and so what a lying region can attract. It equals a
+	// /16, the typical size of a database error.
+	maxMoved = 256
 )
 
-// Corrected is a map that what is measured has corrected: [regions.CellID.Home] is where it had the clients of
-// a cell before.
+// Corrected is a [Map] with measured corrections applied. [regions.CellID.Home] gives a corrected cell's original.
 type Corrected interface {
 	Map
-	// Home is where it had an address before, and whether an operator has put it there.
+	// Home returns an address's cell before corrections, and whether an operator override set it.
 	Home(addr netip.Addr) (cell regions.CellID, declared bool)
 }
 
-// Limits are where networks can be, as round trips have it.
+// Limits checks network locations against physical limits on RTT.
 type Limits interface {
-	// Least is the shortest round trip that is possible from a cell to a region.
+	// Least returns the lowest possible RTT from a cell to a region.
 	Least(cell regions.CellID, region regions.ID) regions.Micros
-	// Beside is the region beside which a network is that can't be in its cell, by what regions have
-	// measured, and whether more than one of them says so.
+	// Beside returns the region nearest to a network whose RTTs rule out its cell, and whether a second region
+	// corroborates that.
 	Beside(cell regions.CellID, trips []regions.Reach) (region regions.ID, agreed bool)
 }
 
-// Misplaced is a network that is nearer to a region than anybody can be who lives where the map has it.
+// Misplaced is a network whose RTT to a region is impossibly low for its GeoIP location.
 type Misplaced struct {
 	Network netip.Prefix
-	Cell    regions.CellID // by the map
-	Region  regions.ID     // beside which it is
-	RTT     regions.Micros // to there, as measured last
-	// Moved is set where it is answered as one that is beside the region.
+	Cell    regions.CellID // according to the GeoIP map
+	Region  regions.ID     // the region it is close to
+	RTT     regions.Micros // latest RTT to Region
+	// Moved is set if the network is routed as if it were located at Region.
 	Moved bool
-	// Since is from when on all that is measured speaks for the opposite of Moved, and Known when the
-	// region's measurement was known last.
+	// Since is when measurements began to consistently contradict Moved. Known is when Region last had an RTT for
+	// the network.
 	Since, Known time.Time
 }
 
-// Misplaced finds the misplaced networks, in the order of their addresses, given where the map has them.
-// Those that an operator has put somewhere are there.
+// Misplaced returns the mislocated networks, sorted by address. Networks with an operator override are exempt.
 //
-// A network is moved after regions have agreed on it for [settled], and back when for [settledAgain] nobody
-// has found it too near, or another region has ruled it out. Once its clients go to the region beside it no
-// other measures them, so that its word alone has them stay.
-func (c *Census) Misplaced(now time.Time, by Corrected, earth Limits) []Misplaced {
-	c.follow(by)
+// A network is relocated once regions agree for [moveDelay], and restored once measurements contradict that for
+// [revertDelay]. After relocation only the new region measures it, so that region's reports suffice to keep it
+// there.
+func (c *Census) Misplaced(now time.Time, by Corrected, model Limits) []Misplaced {
+	c.setMap(by)
 	moved := map[regions.ID]int{}
 	for _, x := range c.misplaced {
 		if x.Moved {
 			moved[x.Region]++
 		}
 	}
-	for _, network := range c.suspects(earth) {
+	for _, network := range c.suspects(model) {
 		cell, declared := by.Home(network.Addr())
 		x, known := c.misplaced[network]
 		if declared {
@@ -75,7 +72,7 @@ func (c *Census) Misplaced(now time.Time, by Corrected, earth Limits) []Misplace
 			continue
 		}
 		trips := c.trips(network)
-		region, agreed := earth.Beside(cell, trips)
+		region, agreed := model.Beside(cell, trips)
 		if !known || !x.Moved && region != x.Region {
 			x = Misplaced{Network: network, Region: region, Since: now}
 		}
@@ -85,18 +82,18 @@ func (c *Census) Misplaced(now time.Time, by Corrected, earth Limits) []Misplace
 				x.RTT, x.Known = t.RTT, now
 			}
 		}
-		// What the region does not measure any more nobody has found to be otherwise.
-		stays, long := !agreed, settled
+		// A missing measurement is not evidence against a relocation.
+		stays, long := !agreed, moveDelay
 		if x.Moved {
-			stays, long = region == x.Region || x.Known != now || region != "" && !agreed, settledAgain
+			stays, long = region == x.Region || x.Known != now || region != "" && !agreed, revertDelay
 		}
 		if stays {
 			x.Since = now
 		}
-		if ripe := now.Sub(x.Since) >= long; ripe && region != "" && moved[region] < mostMoved {
+		if ripe := now.Sub(x.Since) >= long; ripe && region != "" && moved[region] < maxMoved {
 			x.Region, x.Moved, x.Since = region, true, now
 			moved[region]++
-		} else if region == "" && (ripe || !x.Moved) || now.Sub(x.Known) > remembered {
+		} else if region == "" && (ripe || !x.Moved) || now.Sub(x.Known) > rttRetention {
 			delete(c.misplaced, network)
 			continue
 		}
@@ -105,21 +102,21 @@ func (c *Census) Misplaced(now time.Time, by Corrected, earth Limits) []Misplace
 	return slices.SortedFunc(maps.Values(c.misplaced), func(a, b Misplaced) int { return a.Network.Compare(b.Network) })
 }
 
-// suspects are the networks that some region is too near to, and those that were before, in order.
-func (c *Census) suspects(earth Limits) []netip.Prefix {
+// suspects returns, sorted, the networks with an impossibly low RTT and those already flagged.
+func (c *Census) suspects(model Limits) []netip.Prefix {
 	out := map[netip.Prefix]bool{}
 	for network := range c.misplaced {
 		out[network] = true
 	}
-	least := make([]regions.Micros, len(c.ways.rows))
+	least := make([]regions.Micros, len(c.paths.rows))
 	for i := range least {
-		if w := &c.ways.rows[i]; w.held > 0 {
-			least[i] = earth.Least(w.key.cell.Home(), w.key.region)
+		if w := &c.paths.rows[i]; w.refs > 0 {
+			least[i] = model.Least(w.key.cell.Home(), w.key.region)
 		}
 	}
 	for _, a := range c.agents {
 		for i := range a.blocks {
-			if b := &a.blocks[i]; b.unit && b.rtt > 0 && b.rtt < least[b.way] {
+			if b := &a.blocks[i]; b.unit && b.rtt > 0 && b.rtt < least[b.path] {
 				out[c.networks.rows[b.network].key.prefix] = true
 			}
 		}
@@ -127,10 +124,10 @@ func (c *Census) suspects(earth Limits) []netip.Prefix {
 	return slices.SortedFunc(maps.Keys(out), netip.Prefix.Compare)
 }
 
-// trips are the round trips to a network, by region.
+// trips returns a network's RTT to each region.
 func (c *Census) trips(network netip.Prefix) (out []regions.Reach) {
 	for _, a := range c.agents {
-		if i, has := a.at[place{prefix: network}]; has && a.blocks[i].rtt > 0 {
+		if i, has := a.at[networkKey{prefix: network}]; has && a.blocks[i].rtt > 0 {
 			out = withTrip(out, a.region, a.blocks[i].rtt)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// On the flat earth all go to eu, and who is more than 50 ms from there may be nearer to us.
+// Nearer treats eu as the default. Networks over 50 ms from it may be nearer to us.
 func (flat) Nearer(_ regions.CellID, trips []regions.Reach, was regions.ID) regions.ID {
 	switch {
 	case len(trips) < 2:
@@ -30,7 +30,7 @@ func (flat) Promising(_ regions.CellID, trips []regions.Reach, tried func(region
 func (flat) Own(regions.CellID) []regions.ID { return []regions.ID{"eu"} }
 func (flat) Open() []regions.ID              { return []regions.ID{"eu", "us"} }
 
-// TestTrials has requests of a network come to regions, each minute, and looks where it is sent.
+// TestTrials reports a network's requests each minute and checks its routing.
 func TestTrials(t *testing.T) {
 	type trips = map[regions.ID]regions.Micros
 	type step struct {
@@ -58,7 +58,7 @@ func TestTrials(t *testing.T) {
 					comes = step.comes
 				}
 				for id, rtt := range comes {
-					c.Take(now, string(id), id, page(64_000, rtt, "10.3.0.0/24", "10.3.9.0/24")) // the latter is an operator's
+					c.Take(now, string(id), id, page(64_000, rtt, "10.3.0.0/24", "10.3.9.0/24")) // the second has an override
 				}
 				got := ""
 				for _, x := range c.Survey(now, []string{"eu", "us"}, home, flat{}).Nearer {
@@ -74,8 +74,8 @@ func TestTrials(t *testing.T) {
 	}
 }
 
-// TestFewAreOnTrial: of more networks than are looked at at once no more than a sixteenth is on trial, and all
-// have their turn. What they have shown outlives the process.
+// TestFewAreOnTrial checks that at most a sixteenth of networks are on trial, that all batches are scanned, and
+// that results persist.
 func TestFewAreOnTrial(t *testing.T) {
 	const cells, each = 100, 200
 	c := New()

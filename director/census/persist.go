@@ -7,16 +7,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
-// Memory is what was found out about single networks, for a later process: once they have gone elsewhere no agent
-// can tell any more why.
+// Memory is the per-network state persisted across restarts. Once a network is rerouted, agents no longer have the
+// measurements that justified it.
 type Memory struct {
-	// Misplaced are those that are answered as elsewhere than the map has them.
+	// Misplaced lists the relocated networks.
 	Misplaced []Misplaced
-	// Nearer are those that are measured to be nearer to another region, by their [regions.CellNearer].
+	// Nearer lists the networks measured to be nearer to another region, by [regions.CellNearer].
 	Nearer map[regions.CellID][]netip.Prefix
 }
 
-// Memory is what of a result is to be kept.
+// Memory returns the part of r to persist.
 func (r *Result) Memory() Memory {
 	m := Memory{Nearer: map[regions.CellID][]netip.Prefix{}}
 	for _, x := range r.Misplaced {
@@ -32,15 +32,15 @@ func (r *Result) Memory() Memory {
 	return m
 }
 
-// Recall goes on from what an earlier process knew, which is the result until there is another.
+// Recall restores persisted state and returns the result to use until the first survey.
 func (c *Census) Recall(m Memory) Result {
 	for _, x := range m.Misplaced {
 		c.misplaced[x.Network] = x
 	}
 	for id, networks := range m.Nearer {
 		for _, network := range networks {
-			if clients.IsUnit(network) && len(c.followed) < mostFollowed {
-				c.followed[network] = &followed{cell: id.Home(), nearer: id.Nearer()}
+			if clients.IsUnit(network) && len(c.tracked) < maxTracked {
+				c.tracked[network] = &trackedNetwork{cell: id.Home(), nearer: id.Nearer()}
 			}
 		}
 	}

@@ -16,39 +16,37 @@ import (
 )
 
 const (
-	// Every is the time between two readings of an agent: a quarter of that in which half of
-	// what it tells is over.
+	// Every is the polling interval, a quarter of the half-life of the agents' counts.
 	Every = 5 * time.Second
-	// atOnce is how many agents are read at a time, so that one that hangs holds up
-	// nobody, and a hundred are read in time.
-	atOnce = 8
-	// maxPages is how many pages are read of an agent at a time.
+	// maxConcurrentReads lets a hundred agents be polled in time even if one hangs.
+	maxConcurrentReads = 8
+	// maxPages limits the pages read per agent and poll.
 	maxPages = 8
-	// patience bounds the reading of one agent.
-	patience = 8 * time.Second
+	// readTimeout bounds one poll of an agent.
+	readTimeout = 8 * time.Second
 )
 
-// Agent is one to read.
+// Agent identifies an agent to poll.
 type Agent struct {
 	Name   string
 	Region regions.ID
 }
 
-// Options are what a reader needs. All are required.
+// Options configures a [Reader]. All fields are required.
 type Options struct {
-	// Agents are those that are alive.
+	// Agents returns the live agents.
 	Agents func() []Agent
 	// Dial opens a secure connection to an agent.
 	Dial func(ctx context.Context, name string) (net.Conn, error)
-	// Map is where addresses are by now.
+	// Map returns the current GeoIP map.
 	Map func() Corrected
-	// Earth is where networks can be.
+	// Earth returns the current latency model.
 	Earth func() Earth
 	Now   func() time.Time
 	Log   *slog.Logger
 }
 
-// Reader reads agents' tables. Make it with [NewReader], then [Reader.Run] it once.
+// Reader polls the agents' client tables. Create it with [NewReader] and call [Reader.Run] once.
 type Reader struct {
 	opts   Options
 	mu     sync.Mutex
@@ -57,23 +55,23 @@ type Reader struct {
 	every  time.Duration
 }
 
-// NewReader makes a reader that has read nothing.
+// NewReader returns a Reader with an empty result.
 func NewReader(o Options) *Reader {
 	r := &Reader{opts: o, census: New(), every: Every}
 	r.result.Store(&Result{})
 	return r
 }
 
-// Result is what is known by now. Readers must not change it.
+// Result returns the latest statistics. Callers must not modify them.
 func (r *Reader) Result() *Result { return r.result.Load() }
 
-// Recall goes on from what an earlier process knew. It is to be called before [Reader.Run].
+// Recall restores persisted state. Call it before [Reader.Run].
 func (r *Reader) Recall(m Memory) {
 	known := r.census.Recall(m)
 	r.result.Store(&known)
 }
 
-// Run reads all agents again and again, until ctx ends.
+// Run polls all agents until ctx is canceled.
 func (r *Reader) Run(ctx context.Context) error {
 	tick := time.NewTicker(r.every)
 	defer tick.Stop()
@@ -85,7 +83,7 @@ func (r *Reader) Run(ctx context.Context) error {
 		}
 		agents := r.opts.Agents()
 		var g errgroup.Group
-		g.SetLimit(atOnce)
+		g.SetLimit(maxConcurrentReads)
 		names := make([]string, 0, len(agents))
 		for _, a := range agents {
 			names = append(names, a.Name)
@@ -96,7 +94,7 @@ func (r *Reader) Run(ctx context.Context) error {
 				return nil
 			})
 		}
-		_ = g.Wait() // none fails
+		_ = g.Wait() // always nil
 		r.mu.Lock()
 		result := r.census.Survey(r.opts.Now(), names, r.opts.Map(), r.opts.Earth())
 		r.mu.Unlock()
@@ -104,17 +102,17 @@ func (r *Reader) Run(ctx context.Context) error {
 	}
 }
 
-// read reads what is new of one agent.
+// read fetches an agent's changes since the last poll.
 func (r *Reader) read(ctx context.Context, a Agent) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	way := &http.Transport{DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return r.opts.Dial(ctx, a.Name) }}
-	defer way.CloseIdleConnections()
+	transport := &http.Transport{DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return r.opts.Dial(ctx, a.Name) }}
+	defer transport.CloseIdleConnections()
 	for range maxPages {
 		r.mu.Lock()
 		cursor := r.census.Cursor(a.Name)
 		r.mu.Unlock()
-		page, err := clients.Read(ctx, &http.Client{Transport: way}, "https://agent", cursor)
+		page, err := clients.Read(ctx, &http.Client{Transport: transport}, "https://agent", cursor)
 		if err != nil {
 			return err
 		}

@@ -8,40 +8,40 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// way is what is known between a cell and a region, of networks that are known one by one.
-type way struct {
-	stale bool // a network has come, gone, or is as far as it was not before
-	// lines are gathered to measure the way: the last of so many agents tells them.
-	lines  []line
-	last   *agent
-	agents int
-	there  int // how many networks came, about: those of several agents count again
-	// trips are the round trips of those who have one, scouts how many of those there were, and spoken their
-	// round trips.
-	trips, spoken middle
-	scouts        int
-	told          regions.Reach // at the last sum; without blocks if nothing was
-	since         time.Time     // from when on scouts were sent; zero if none are
+// pathStats holds RTT statistics between a cell's client prefixes and a region.
+type pathStats struct {
+	stale bool // a sample was added, removed or changed
+	// samples is scratch space for measure. last and agents count the contributing agents.
+	samples  []rttSample
+	last     *agent
+	agents   int
+	networks int // approximate: counted once per reporting agent
+	// overall is the median over all measured networks, and exploration that over the exploration prefixes, of
+	// which there are scouts.
+	overall, exploration medianRTT
+	scouts               int
+	published            regions.Reach // result of the last Sum; Blocks is 0 if there was none
+	since                time.Time     // start of exploration, or zero
 }
 
-// line is what an agent says of a network.
-type line struct {
+// rttSample is one agent's RTT to one network.
+type rttSample struct {
 	network uint32
 	scout   bool
 	rtt     regions.Micros
 }
 
-// middle is the median of so many.
-type middle struct {
-	of  int
-	rtt regions.Micros
+// medianRTT is a median and its sample count.
+type medianRTT struct {
+	count int
+	rtt   regions.Micros
 }
 
-// middleOf halves the range in which the median is: of thousands, that takes a quarter of the time of sorting
-// them, whatever they are.
-func middleOf(all []regions.Micros) middle {
+// medianOf bisects the value range. For thousands of samples of any distribution, this is four times faster than
+// sorting.
+func medianOf(all []regions.Micros) medianRTT {
 	if len(all) == 0 {
-		return middle{}
+		return medianRTT{}
 	}
 	low, high := slices.Min(all), slices.Max(all)
 	for low < high {
@@ -57,10 +57,10 @@ func middleOf(all []regions.Micros) middle {
 			low = half + 1
 		}
 	}
-	return middle{len(all), low}
+	return medianRTT{len(all), low}
 }
 
-// measure looks at the ways that have changed.
+// measure recomputes the stale paths.
 func (c *Census) measure() {
 	if len(c.stale) == 0 {
 		return
@@ -68,34 +68,33 @@ func (c *Census) measure() {
 	for _, a := range c.agents {
 		for i := range a.blocks {
 			b := &a.blocks[i]
-			w := &c.ways.rows[b.way].value
+			w := &c.paths.rows[b.path].value
 			if !b.unit || !w.stale {
 				continue
 			}
 			if w.last != a {
 				w.last, w.agents = a, w.agents+1
 			}
-			w.lines = append(w.lines, line{b.network, b.scout, b.rtt})
+			w.samples = append(w.samples, rttSample{b.network, b.scout, b.rtt})
 		}
 	}
 	for _, n := range c.stale {
-		c.ways.rows[n].value.measure()
+		c.paths.rows[n].value.measure()
 	}
 	c.stale = c.stale[:0]
 }
 
-// measure sums up the lines. Of a network that several agents of the region know the shortest round trip
-// counts.
-func (w *way) measure() {
-	w.there, w.scouts = len(w.lines), 0
+// measure computes the medians. A network reported by several agents counts once, with its lowest RTT.
+func (w *pathStats) measure() {
+	w.networks, w.scouts = len(w.samples), 0
 	if w.agents > 1 {
-		slices.SortFunc(w.lines, func(a, b line) int {
-			return cmp.Or(cmp.Compare(a.network, b.network), cmp.Compare(uint64(a.rtt-1), uint64(b.rtt-1))) // 0, which is none, comes last
+		slices.SortFunc(w.samples, func(a, b rttSample) int {
+			return cmp.Or(cmp.Compare(a.network, b.network), cmp.Compare(uint64(a.rtt-1), uint64(b.rtt-1))) // 0 means unmeasured and sorts last
 		})
-		w.lines = slices.CompactFunc(w.lines, func(a, b line) bool { return a.network == b.network })
+		w.samples = slices.CompactFunc(w.samples, func(a, b rttSample) bool { return a.network == b.network })
 	}
-	trips, spoken := make([]regions.Micros, 0, len(w.lines)), []regions.Micros(nil)
-	for _, l := range w.lines {
+	trips, spoken := make([]regions.Micros, 0, len(w.samples)), []regions.Micros(nil)
+	for _, l := range w.samples {
 		if l.scout {
 			w.scouts++
 		}
@@ -106,22 +105,21 @@ func (w *way) measure() {
 			spoken = append(spoken, l.rtt)
 		}
 	}
-	w.trips, w.spoken = middleOf(trips), middleOf(spoken)
-	w.stale, w.lines, w.last, w.agents = false, w.lines[:0], nil, 0
+	w.overall, w.exploration = medianOf(trips), medianOf(spoken)
+	w.stale, w.samples, w.last, w.agents = false, w.samples[:0], nil, 0
 }
 
-// reaches are the medians of the networks' round trips, in a fixed order, given how many scouts' requests
-// come from each cell now.
+// reaches returns each path's median RTT, sorted. scouts is the number of active exploration prefixes per cell.
 func (c *Census) reaches(now time.Time, scouts map[regions.CellID]int) (out []regions.Reach) {
-	for i := range c.ways.rows {
-		if c.ways.rows[i].held == gone {
+	for i := range c.paths.rows {
+		if c.paths.rows[i].refs == gone {
 			continue
 		}
-		at, w := c.ways.rows[i].key, &c.ways.rows[i].value
-		w.tries(now, scouts[at.cell])
-		w.tell(at.cell, c.units[at.cell])
-		r := w.told
-		r.Cell, r.Region, r.Scouts, r.Tried = at.cell, at.region, r.Blocks > 0 && scouts[at.cell] >= blocks, w.tried(now)
+		at, w := c.paths.rows[i].key, &c.paths.rows[i].value
+		w.trackExploration(now, scouts[at.cell])
+		w.publish(at.cell, c.units[at.cell])
+		r := w.published
+		r.Cell, r.Region, r.Scouts, r.Tried = at.cell, at.region, r.Blocks > 0 && scouts[at.cell] >= minBlocks, w.explored(now)
 		if r.Blocks > 0 || r.Tried {
 			out = append(out, r)
 		}
@@ -132,26 +130,26 @@ func (c *Census) reaches(now time.Time, scouts map[regions.CellID]int) (out []re
 	return out
 }
 
-// tell makes out what to tell of a way, given how many networks are in its cell. A round trip that differs by
-// less than a tenth or 2 ms from what was told is told as it was, since each change is a new plan.
-func (w *way) tell(cell regions.CellID, units int) {
-	was := w.told.RTT
-	w.told = regions.Reach{}
-	few := w.trips.of < blocks && (cell.Country() || w.trips.of < units)
-	if few || w.trips.of == 0 || cell == regions.UnknownCell {
+// publish updates w.published, given the number of networks in the cell. RTT changes within 10% or 2 ms are
+// suppressed, because each change alters the plan.
+func (w *pathStats) publish(cell regions.CellID, units int) {
+	was := w.published.RTT
+	w.published = regions.Reach{}
+	few := w.overall.count < minBlocks && (cell.Country() || w.overall.count < units)
+	if few || w.overall.count == 0 || cell == regions.UnknownCell {
 		return
 	}
-	rtt, speak := w.trips.rtt, w.trips.of
-	if 2*speak < units && w.speak() {
-		rtt, speak = w.spoken.rtt, units
+	rtt, represented := w.overall.rtt, w.overall.count
+	if 2*represented < units && w.representative() {
+		rtt, represented = w.exploration.rtt, units
 	}
 	if was > 0 && max(was-rtt, rtt-was) <= max(was/10, 2000) {
 		rtt = was
 	}
-	w.told = regions.Reach{RTT: rtt, Blocks: weight(speak), Others: weight(units - speak)}
+	w.published = regions.Reach{RTT: rtt, Blocks: weight(represented), Others: weight(units - represented)}
 }
 
-// weight is a number of networks cut to a power of two, for the same reason.
+// weight rounds n down to a power of two, so that small changes do not alter the plan.
 func weight(n int) int {
 	if n <= 0 {
 		return 0

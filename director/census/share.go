@@ -9,9 +9,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
-// Elsewhere is which part of all requests for each model, at most 1, came of late from a block of addresses to
-// other regions than one: what that region gets if the block's clients are sent there. Of networks that agents
-// tell of together the block has as much as of their addresses.
+// Elsewhere returns, per model, the fraction of recent requests that came from the prefix and went to other
+// regions than the given one: the load that a pin would add to it. Aggregated blocks are prorated by address
+// count.
 func (r *Reader) Elsewhere(from netip.Prefix, than regions.ID) map[regions.ModelName]float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -24,7 +24,7 @@ func (c *Census) elsewhere(now time.Time, from netip.Prefix, than regions.ID) ma
 		for i := range a.blocks {
 			b := &a.blocks[i]
 			by := clients.Left(now.Sub(b.at))
-			part := common(c.networks.rows[b.network].key.prefix, from)
+			part := overlapFraction(c.networks.rows[b.network].key.prefix, from)
 			for _, l := range b.loads {
 				m, requests := c.sources.rows[l.source].key.model, float64(l.requests)*by
 				if all[m] += requests; a.region != than {
@@ -39,8 +39,8 @@ func (c *Census) elsewhere(now time.Time, from netip.Prefix, than regions.ID) ma
 	return out
 }
 
-// common is which part of a network's addresses is in a block.
-func common(network, block netip.Prefix) float64 {
+// overlapFraction returns the fraction of network's addresses that lie in block.
+func overlapFraction(network, block netip.Prefix) float64 {
 	if !network.Overlaps(block) {
 		return 0
 	}

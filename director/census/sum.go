@@ -8,30 +8,30 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
-// Earth is what round trips say of single networks.
+// Earth is the latency model used to evaluate individual networks.
 type Earth interface {
 	Limits
 	Distances
-	// Open are the regions to which the plan sends all who are nearest to them.
+	// Open returns the regions that accept all their nearest clients.
 	Open() []regions.ID
 }
 
-// Survey is [Census.Sum] with the networks that are [Census.Misplaced] and [Census.Nearer].
-func (c *Census) Survey(now time.Time, there []string, by Corrected, earth Earth) Result {
+// Survey combines [Census.Sum], [Census.Misplaced] and [Census.Nearer].
+func (c *Census) Survey(now time.Time, there []string, by Corrected, model Earth) Result {
 	r := c.Sum(now, there, by)
-	r.Misplaced = c.Misplaced(now, by, earth)
-	r.Nearer = c.Nearer(now, by, earth, earth.Open())
+	r.Misplaced = c.Misplaced(now, by, model)
+	r.Nearer = c.Nearer(now, by, model, model.Open())
 	return r
 }
 
-// Sum adds up what is known by now, given which agents are there and where addresses are. What others have
-// said fades: their clients come to the others now.
+// Sum aggregates request counts and RTTs, given the names of the live agents. Counts from departed agents decay as
+// their clients move to the others.
 func (c *Census) Sum(now time.Time, there []string, by Map) Result {
-	c.follow(by)
+	c.setMap(by)
 	r := Result{Arrivals: map[regions.ModelName]map[regions.CellID]int64{}, Came: map[regions.ModelName]map[regions.ID]int64{}}
 	for _, name := range there {
 		a := c.agents[name]
-		if a == nil || now.Sub(a.read) > fresh {
+		if a == nil || now.Sub(a.read) > maxReadAge {
 			r.Unread = append(r.Unread, name)
 		}
 	}
@@ -43,7 +43,7 @@ func (c *Census) Sum(now time.Time, there []string, by Map) Result {
 	scouts := map[regions.CellID]int{}
 	for name, a := range c.agents {
 		here := slices.Contains(there, name)
-		if c.fade(now, a, here, scouts); len(a.blocks) == 0 && !here {
+		if c.decay(now, a, here, scouts); len(a.blocks) == 0 && !here {
 			delete(c.agents, name)
 		}
 	}
@@ -54,17 +54,17 @@ func (c *Census) Sum(now time.Time, there []string, by Map) Result {
 	} else {
 		c.gather(&r)
 	}
-	c.ways.sweep()
+	c.paths.sweep()
 	c.networks.sweep()
 	return r
 }
 
-// fade counts an agent's requests, and forgets what is not to be remembered: of an agent that is not there
-// all that has faded. Scouts are how many there are by cell from whom requests come now.
-func (c *Census) fade(now time.Time, a *agent, there bool, scouts map[regions.CellID]int) {
-	var at time.Time // when those blocks were read that count by as much
+// decay accumulates an agent's decayed counts and drops expired blocks, including all idle blocks of a departed
+// agent. It counts active exploration prefixes per cell in scouts.
+func (c *Census) decay(now time.Time, a *agent, there bool, scouts map[regions.CellID]int) {
+	var at time.Time // read time for which the decay factor is cached
 	by := 0.0
-	for i := len(a.blocks) - 1; i >= 0; i-- { // the last takes the place of one that is dropped
+	for i := len(a.blocks) - 1; i >= 0; i-- { // backwards, because removal moves the last block
 		b := &a.blocks[i]
 		if b.loads != nil {
 			if by == 0 || b.at != at {
@@ -76,13 +76,13 @@ func (c *Census) fade(now time.Time, a *agent, there bool, scouts map[regions.Ce
 				sum += n
 				c.sources.rows[l.source].value += n
 			}
-			if sum < faint {
-				c.silence(b)
+			if sum < idleThreshold {
+				c.markIdle(b)
 			}
 		}
-		// That a scout came in vain is remembered, too, or it would be sent again.
-		if b.loads == nil && (!there || b.rtt == 0 && !b.scout || now.Sub(b.at) > remembered) {
-			c.drop(a, i)
+		// Keep exploration prefixes even without an RTT, or exploration would repeat.
+		if b.loads == nil && (!there || b.rtt == 0 && !b.scout || now.Sub(b.at) > rttRetention) {
+			c.removeBlock(a, i)
 			continue
 		}
 		if b.scout && b.loads != nil {
@@ -94,14 +94,14 @@ func (c *Census) fade(now time.Time, a *agent, there bool, scouts map[regions.Ce
 	}
 }
 
-// gather sums up the requests by cell and by region, in whole ones.
+// gather totals requests by cell and by region.
 func (c *Census) gather(to *Result) {
 	for i := range c.sources.rows {
 		s := &c.sources.rows[i]
-		if s.held == gone {
+		if s.refs == gone {
 			continue
 		}
-		at := c.ways.rows[s.key.way].key
+		at := c.paths.rows[s.key.path].key
 		if to.Arrivals[s.key.model] == nil {
 			to.Arrivals[s.key.model], to.Came[s.key.model] = map[regions.CellID]int64{}, map[regions.ID]int64{}
 		}
@@ -112,7 +112,7 @@ func (c *Census) gather(to *Result) {
 	round(to.Came)
 }
 
-// round makes thousandths of requests whole ones.
+// round converts thousandths to whole requests.
 func round[K comparable](counts map[regions.ModelName]map[K]int64) {
 	for _, all := range counts {
 		for key, n := range all {

@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
-// whole sums up all that is known each time, in maps: what a [Census] is to find by what has changed.
+// whole is a non-incremental reference implementation of [Census].
 type whole struct {
 	agents map[string]*teller
 	said   map[pair]regions.Micros
@@ -27,19 +27,19 @@ type teller struct {
 	region regions.ID
 	epoch  uint64
 	read   time.Time
-	blocks map[place]*saying
+	blocks map[networkKey]*saying
 }
 
 type saying struct {
 	at    time.Time
 	rtt   regions.Micros
-	loads map[regions.ModelName]int64 // nil once they have faded
+	loads map[regions.ModelName]int64 // nil when idle
 }
 
 func (w *whole) take(now time.Time, name string, region regions.ID, p clients.Page) {
 	a := w.agents[name]
 	if a == nil || a.epoch != p.Epoch {
-		a = &teller{region: region, epoch: p.Epoch, blocks: map[place]*saying{}}
+		a = &teller{region: region, epoch: p.Epoch, blocks: map[networkKey]*saying{}}
 		w.agents[name] = a
 	}
 	a.read = now
@@ -50,23 +50,23 @@ func (w *whole) take(now time.Time, name string, region regions.ID, p clients.Pa
 				x.loads[p.Models[i]] = n
 			}
 		}
-		a.blocks[place{b.Prefix, b.Country}] = x
+		a.blocks[networkKey{b.Prefix, b.Country}] = x
 	}
 }
 
-// tally is what a sum is made of.
+// tally holds the intermediate results of a sum.
 type tally struct {
 	rtts   map[pair]map[netip.Prefix]regions.Micros // the shortest to each network; 0 where there is none
 	came   map[pair]int                             // networks, by agent
 	units  map[regions.CellID]map[netip.Prefix]bool
-	active map[regions.CellID]map[netip.Prefix]bool // scouts
+	active map[regions.CellID]map[netip.Prefix]bool // exploration prefixes
 }
 
 func (w *whole) sum(now time.Time, there []string, by Map) Result {
 	r := Result{Arrivals: map[regions.ModelName]map[regions.CellID]int64{}, Came: map[regions.ModelName]map[regions.ID]int64{}}
 	t := tally{map[pair]map[netip.Prefix]regions.Micros{}, map[pair]int{}, map[regions.CellID]map[netip.Prefix]bool{}, map[regions.CellID]map[netip.Prefix]bool{}}
 	for _, name := range there {
-		if a := w.agents[name]; a == nil || now.Sub(a.read) > fresh {
+		if a := w.agents[name]; a == nil || now.Sub(a.read) > maxReadAge {
 			r.Unread = append(r.Unread, name)
 		}
 	}
@@ -94,7 +94,7 @@ func (w *whole) sum(now time.Time, there []string, by Map) Result {
 	return r
 }
 
-// add counts a block, and reports whether it is to be remembered.
+// add counts a block and reports whether to keep it.
 func (b *saying) add(now time.Time, at pair, network netip.Prefix, here bool, r *Result, t *tally) bool {
 	by, sum := math.Exp2(-max(0, now.Sub(b.at)).Seconds()/clients.HalfLife.Seconds()), int64(0)
 	for model, load := range b.loads {
@@ -106,12 +106,12 @@ func (b *saying) add(now time.Time, at pair, network netip.Prefix, here bool, r 
 		r.Arrivals[model][at.cell] += n
 		r.Came[model][at.region] += n
 	}
-	if sum < faint {
+	if sum < idleThreshold {
 		b.loads = nil
 	}
 	unit := clients.IsUnit(network)
 	scout := unit && isScout(network)
-	if b.loads == nil && (!here || b.rtt == 0 && !scout || now.Sub(b.at) > remembered) {
+	if b.loads == nil && (!here || b.rtt == 0 && !scout || now.Sub(b.at) > rttRetention) {
 		return false
 	}
 	if !unit {
@@ -159,15 +159,15 @@ func (w *whole) reaches(now time.Time, t *tally) (out []regions.Reach) {
 		} else if !sent && (2*scouts >= active || 8*scouts >= t.came[at]) {
 			w.since[at], since, sent = now, now, true
 		}
-		tried := sent && (scouts >= blocks || now.Sub(since) > enoughTime)
-		if len(trips) == 0 || at.cell == regions.UnknownCell || len(trips) < blocks && (at.cell.Country() || len(trips) < units) {
+		tried := sent && (scouts >= minBlocks || now.Sub(since) > explorationTimeout)
+		if len(trips) == 0 || at.cell == regions.UnknownCell || len(trips) < minBlocks && (at.cell.Country() || len(trips) < units) {
 			if tried {
 				out = append(out, regions.Reach{Cell: at.cell, Region: at.region, Tried: true})
 			}
 			continue
 		}
 		speak := len(trips)
-		if 2*speak < units && sent && len(spoken) >= blocks {
+		if 2*speak < units && sent && len(spoken) >= minBlocks {
 			trips, speak = spoken, units
 		}
 		slices.Sort(trips)
@@ -177,7 +177,7 @@ func (w *whole) reaches(now time.Time, t *tally) (out []regions.Reach) {
 		}
 		said[at] = rtt
 		out = append(out, regions.Reach{
-			Cell: at.cell, Region: at.region, RTT: rtt, Blocks: weight(speak), Others: weight(units - speak), Scouts: active >= blocks, Tried: tried,
+			Cell: at.cell, Region: at.region, RTT: rtt, Blocks: weight(speak), Others: weight(units - speak), Scouts: active >= minBlocks, Tried: tried,
 		})
 	}
 	w.said = said
@@ -187,9 +187,8 @@ func (w *whole) reaches(now time.Time, t *tally) (out []regions.Reach) {
 	return out
 }
 
-// TestSumIsTheWhole: after any history the sum is what it would be if all that agents have told were summed
-// up anew: while agents come and go, start anew, and know the same networks; while requests fade and ways are
-// forgotten; and while the map changes.
+// TestSumIsTheWhole compares incremental and full aggregation under agent churn, shared networks, decay, expiry
+// and map changes.
 func TestSumIsTheWhole(t *testing.T) {
 	agents := []struct {
 		name   string
@@ -204,7 +203,7 @@ func TestSumIsTheWhole(t *testing.T) {
 			for i, a := range agents {
 				if r.IntN(3) > 0 {
 					p := told(r, r.IntN(30))
-					p.Epoch = uint64((step + 5*i) / 20) // they start anew now and then
+					p.Epoch = uint64((step + 5*i) / 20) // agents restart occasionally
 					c.Take(now, a.name, a.region, p)
 					all.take(now, a.name, a.region, p)
 				}
@@ -212,7 +211,7 @@ func TestSumIsTheWhole(t *testing.T) {
 					there = append(there, a.name)
 				}
 			}
-			now = now.Add(steps[r.IntN(20)*r.IntN(20)/57]) // long ones seldom
+			now = now.Add(steps[r.IntN(20)*r.IntN(20)/57]) // long steps are rare
 			if r.IntN(10) == 0 {
 				kind := []string{"D", "c", "U"}[r.IntN(3)] // countries, or an operator's cells
 				by = mapBy(func(a netip.Addr) (regions.CellID, bool) {
@@ -226,7 +225,7 @@ func TestSumIsTheWhole(t *testing.T) {
 	}
 }
 
-// told is a page of so many blocks: units, a third of them scouts, wider ones, and the rest of countries.
+// told returns a page of n blocks: client prefixes (a third for exploration), wider blocks and country remainders.
 func told(r *rand.Rand, n int) clients.Page {
 	p := clients.Page{Models: []regions.ModelName{"llama", "mistral", "qwen"}}
 	r.Shuffle(len(p.Models), func(i, j int) { p.Models[i], p.Models[j] = p.Models[j], p.Models[i] })

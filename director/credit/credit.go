@@ -1,7 +1,6 @@
-// Package credit decides how much of the capacity that a region claims is believed. Its
-// certificate bounds a claim for good; below that, a slip in a configuration, a stolen key
-// or a faulty estimate must not draw the traffic of the world to one place before it has
-// shown that it can do the work.
+// Package credit computes trusted capacity: a cap on a region's reported capacity that grows with the work it has
+// done. The region's certificate sets a hard limit. Below that, this cap keeps a misconfiguration, stolen key or
+// bad estimate from attracting all traffic at once.
 package credit
 
 import (
@@ -12,64 +11,59 @@ import (
 )
 
 const (
-	// Delay is how long a change of plan takes until it shows in what a region does: cached
-	// answers live for 20 s, and statuses and plans add a few. With less, a slip could be
-	// granted several times over before its queue shows.
+	// Delay is the time for a plan change to show in a region's load: a 20 s TTL plus reporting and planning. With
+	// less, a false claim could be granted several doublings before its queue shows.
 	Delay = 25 * time.Second
-	// lately is how long a completed request is a sign of work: more than long answers take.
-	lately = time.Minute
-	// days is for how many days it counts what a region has done: the peak of each weekday.
+	// completionWindow is how long a completed request counts as evidence of work. It exceeds the duration of
+	// long responses.
+	completionWindow = time.Minute
+	// days is the length of the history, which covers every weekday's peak.
 	days = 7
-	// maxPod is the most slots that one pod is believed to have without having shown them.
-	// Engines for language models run 256 to 1,024 sequences at once.
+	// maxPod is the most slots trusted for one unproven pod. LLM engines run 256 to 1,024 sequences at once.
 	maxPod regions.MilliSlots = 1024 * 1000
-	// infancy is how long a director that remembers nothing believes what regions claim:
-	// they were there before it, and if it began all of them with one pod, a lost state
-	// file would be an outage. A minute is time for all agents of a fleet that starts whole.
-	infancy = time.Minute
+	// bootstrapPeriod is how long a director without saved state trusts all claims. Starting every region at one
+	// pod would turn a lost state file into an outage. A minute lets a whole fleet start.
+	bootstrapPeriod = time.Minute
 )
 
-// Account is what one region has done of one model, and what it is granted for that.
+// Account is a region's work history and trusted capacity for one model.
 type Account struct {
 	Region regions.ID
 	Model  regions.ModelName
-	// Most is the most that it has shown to do at once, of each of the last seven days, by
-	// the day since 1970 modulo seven.
+	// Most is the peak demonstrated concurrency of each of the last seven days, indexed by Unix day modulo 7.
 	Most [days]regions.MilliSlots
-	Day  int64 // the newest of them, since 1970
-	// Granted is how much of a claim is believed, and Risen when it last rose.
+	Day  int64 // latest Unix day in Most
+	// Granted is the trusted capacity, and Risen the time it last increased.
 	Granted regions.MilliSlots
 	Risen   time.Time
 }
 
-// Work is what a region says of one model.
+// Work is a region's report for one model.
 type Work struct {
 	Claimed  regions.MilliSlots
-	Pods     int // that take requests
+	Pods     int // pods that accept requests
 	InFlight regions.MilliSlots
 	Queued   regions.MilliSlots
-	// Completed is whether requests were completed there lately.
+	// Completed is set if the region recently completed a request.
 	Completed bool
 }
 
-// dayOf is the day since 1970.
+// dayOf returns the number of days since the Unix epoch.
 func dayOf(now time.Time) int64 { return now.Unix() / int64(24*time.Hour/time.Second) }
 
-// shown is how much a region has shown that it can do: what is in flight; or all that it is
-// granted, if it is at work on a fair part of that and next to nothing waits. Plans leave
-// room everywhere, so that no region is ever full that does well; and who does badly has a
-// queue.
-func (a *Account) shown(w Work) regions.MilliSlots {
-	const part = 4 // a quarter in flight is work, and a quarter of that in the queue is next to nothing
+// demonstrated returns the capacity that w proves: the whole grant if the region is reasonably busy with almost
+// no queue, otherwise its in-flight load. Plans leave headroom, so a healthy region is never full, while an
+// overrated one builds a queue.
+func (a *Account) demonstrated(w Work) regions.MilliSlots {
+	const part = 4 // busy is a quarter of the grant in flight; a short queue is a quarter of the in-flight load
 	if part*w.InFlight >= a.Granted && part*w.Queued <= w.InFlight {
 		return a.Granted
 	}
 	return min(w.InFlight, a.Granted)
 }
 
-// Next is the account after a further word of the region. A region is granted twice the most
-// that it has shown in seven days, and at least one pod. What is granted doubles once in a
-// Delay at most, so that work must follow each step.
+// Next returns the account updated with a report. The grant is twice the seven-day peak, and at least one pod. It
+// doubles at most once per [Delay], so each step must be backed by work.
 func (a Account) Next(w Work, now time.Time) Account {
 	day := dayOf(now)
 	for a.Day = max(a.Day, day-days); a.Day < day; {
@@ -78,7 +72,7 @@ func (a Account) Next(w Work, now time.Time) Account {
 	}
 	if w.Completed {
 		most := &a.Most[day%days]
-		*most = max(*most, a.shown(w))
+		*most = max(*most, a.demonstrated(w))
 	}
 	pod := min(w.Claimed/regions.MilliSlots(max(1, w.Pods)), maxPod)
 	earned := max(pod, 2*slices.Max(a.Most[:]))
@@ -91,13 +85,13 @@ func (a Account) Next(w Work, now time.Time) Account {
 	return a
 }
 
-// Past is the account of a region that has had as many slots at work within the week.
+// Past returns an account whose history justifies a grant of slots.
 func Past(id regions.ID, m regions.ModelName, slots regions.MilliSlots, now time.Time) Account {
-	return Account{Region: id, Model: m, Day: dayOf(now)}.believe(slots, now)
+	return Account{Region: id, Model: m, Day: dayOf(now)}.grant(slots, now)
 }
 
-// believe takes a claim for true, as if it had been worked for.
-func (a Account) believe(claimed regions.MilliSlots, now time.Time) Account {
+// grant trusts a claim without evidence.
+func (a Account) grant(claimed regions.MilliSlots, now time.Time) Account {
 	most := &a.Most[a.Day%days]
 	*most = max(*most, (claimed+1)/2)
 	a.Granted, a.Risen = max(a.Granted, claimed), now

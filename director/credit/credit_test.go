@@ -55,7 +55,7 @@ func TestNext(t *testing.T) {
 			{after: time.Hour, claimed: 24, pods: 1, inFlight: 20, want: 48},
 			{after: 24 * time.Hour, claimed: 24, pods: 1, inFlight: 3, want: 48},
 			{after: 5 * 24 * time.Hour, claimed: 960, pods: 40, inFlight: 3, want: 48},
-			{after: 24 * time.Hour, claimed: 960, pods: 40, inFlight: 3, want: 24}, // a pod; the peak is a week ago
+			{after: 24 * time.Hour, claimed: 960, pods: 40, inFlight: 3, want: 24}, // one pod: the peak has expired
 		},
 		"pods that turn out larger count at once": {
 			{claimed: 4, pods: 1, want: 4},
@@ -76,7 +76,7 @@ func TestNext(t *testing.T) {
 	}
 }
 
-// heard is a snapshot in which one agent of each region says what it has.
+// heard returns a snapshot with one agent per region.
 func heard(now time.Time, version uint64, slots map[regions.ID]int, inFlight uint32) regions.Snapshot {
 	var all []regions.Report
 	for id, n := range slots {
@@ -97,8 +97,8 @@ func slotsOf(s regions.Snapshot, id regions.ID) int {
 	return -1
 }
 
-// TestTake: who was there before a director that remembers nothing is believed, who comes
-// later has to show what it can, and a lie changes nobody else's slots.
+// TestTake checks that regions present at bootstrap are trusted, later ones must earn capacity, and a false claim
+// affects no other region.
 func TestTake(t *testing.T) {
 	l, now := New(nil), noon
 	claims := map[regions.ID]int{"eu-west": 144, "us-east": 144}
@@ -106,7 +106,7 @@ func TestTake(t *testing.T) {
 	if got := l.Take(first, now); slotsOf(got, "eu-west") != 144 || !same(got, first) {
 		t.Errorf("eu-west has %d slots, want its 144 in the same snapshot", slotsOf(got, "eu-west"))
 	}
-	now = now.Add(2 * infancy)
+	now = now.Add(2 * bootstrapPeriod)
 	l.Take(heard(now, 2, claims, 80), now)
 	now = now.Add(time.Second)
 	claims["us-east"], claims["ap-northeast"] = 1_000_000, 240
@@ -119,7 +119,7 @@ func TestTake(t *testing.T) {
 		t.Error("the shared status was changed")
 	}
 
-	// After a restart it goes on from there, also for who is silent for a while.
+	// Accounts survive a restart, even for a silent region.
 	l = New(l.Accounts())
 	if got := l.Take(heard(now, 4, map[regions.ID]int{"eu-west": 144}, 0), now); slotsOf(got, "eu-west") != 144 {
 		t.Errorf("after a restart eu-west has %d slots", slotsOf(got, "eu-west"))
@@ -129,7 +129,7 @@ func TestTake(t *testing.T) {
 	}
 }
 
-// TestLedgerIsBounded: who has a region's key can't fill it with names.
+// TestLedgerIsBounded checks that a region cannot grow the ledger without limit.
 func TestLedgerIsBounded(t *testing.T) {
 	l := New(nil)
 	for i := range 600 {

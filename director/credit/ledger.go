@@ -14,32 +14,32 @@ type pool struct {
 	model  regions.ModelName
 }
 
-// counter is how far one agent has counted.
+// counter tracks one agent's completion count.
 type counter struct {
 	epoch, completions uint64
 	risen              time.Time // when the count last rose
 }
 
-// Ledger is the accounts of all regions. Make it with [New].
+// Ledger holds the accounts of all regions. Create it with [New].
 type Ledger struct {
 	accounts map[pool]Account
 	counters map[regions.AgentID]map[regions.ModelName]counter
-	began    time.Time // without memory; zero if it has some, or nothing was heard yet
-	recalls  bool
+	began    time.Time // time of the first report; starts the bootstrap period
+	restored bool
 
-	from, to regions.Snapshot // the last that was taken, and what was made of it
+	from, to regions.Snapshot // cached input and result of the last Take
 }
 
-// New makes a ledger that remembers some accounts.
+// New returns a ledger initialized with saved accounts.
 func New(accounts []Account) *Ledger {
-	l := &Ledger{accounts: map[pool]Account{}, counters: map[regions.AgentID]map[regions.ModelName]counter{}, recalls: len(accounts) > 0}
+	l := &Ledger{accounts: map[pool]Account{}, counters: map[regions.AgentID]map[regions.ModelName]counter{}, restored: len(accounts) > 0}
 	for _, a := range accounts {
 		l.accounts[pool{a.Region, a.Model}] = a
 	}
 	return l
 }
 
-// Accounts are all accounts, sorted by region and model.
+// Accounts returns all accounts, sorted by region and model.
 func (l *Ledger) Accounts() []Account {
 	out := make([]Account, 0, len(l.accounts))
 	for _, a := range l.accounts {
@@ -51,17 +51,17 @@ func (l *Ledger) Accounts() []Account {
 	return out
 }
 
-// same reports whether two snapshots are one: they are never changed.
+// same compares snapshots by identity, which suffices because they are immutable.
 func same(a, b regions.Snapshot) bool {
 	return len(a.Reports) == len(b.Reports) && (len(a.Reports) == 0 || &a.Reports[0] == &b.Reports[0])
 }
 
-// maxModels is of how many models a region's work is remembered while it does not list
-// them, as when its agents start: who has its key can't fill the ledger with names.
+// maxModels bounds the accounts kept for models that a region no longer lists, so a compromised region cannot grow
+// the ledger without limit.
 const maxModels = 256
 
-// keep takes over the accounts of what is not listed now, for as long as they count.
-func (l *Ledger) keep(accounts map[pool]Account, now time.Time) {
+// retainUnlisted copies unexpired accounts of unlisted models into accounts, so that they survive agent restarts.
+func (l *Ledger) retainUnlisted(accounts map[pool]Account, now time.Time) {
 	listed := map[regions.ID]int{}
 	for p := range accounts {
 		listed[p.region]++
@@ -75,7 +75,7 @@ func (l *Ledger) keep(accounts map[pool]Account, now time.Time) {
 	}
 }
 
-// Take is a snapshot in which no region has more slots than it is granted.
+// Take updates the accounts from s and returns s with each region's slots capped at its grant.
 func (l *Ledger) Take(s regions.Snapshot, now time.Time) regions.Snapshot {
 	if l.to.Reports != nil && same(s, l.from) {
 		return l.to
@@ -92,13 +92,13 @@ func (l *Ledger) Take(s regions.Snapshot, now time.Time) regions.Snapshot {
 			a = Account{Region: p.region, Model: p.model}
 		}
 		a = a.Next(w, now)
-		if !l.recalls && now.Sub(l.began) < infancy {
-			a = a.believe(w.Claimed, now)
+		if !l.restored && now.Sub(l.began) < bootstrapPeriod {
+			a = a.grant(w.Claimed, now)
 		}
 		accounts[p] = a
 		capped = capped || w.Claimed > a.Granted
 	}
-	l.keep(accounts, now)
+	l.retainUnlisted(accounts, now)
 	l.accounts = accounts
 	l.from, l.to = s, s
 	if capped {
@@ -107,7 +107,7 @@ func (l *Ledger) Take(s regions.Snapshot, now time.Time) regions.Snapshot {
 	return l.to
 }
 
-// work adds up what the agents of each region say.
+// work merges the agents' reports by region and model.
 func (l *Ledger) work(s regions.Snapshot, now time.Time) map[pool]Work {
 	out := map[pool]Work{}
 	counters := make(map[regions.AgentID]map[regions.ModelName]counter, len(s.Reports))
@@ -131,7 +131,7 @@ func (l *Ledger) work(s regions.Snapshot, now time.Time) map[pool]Work {
 			}
 			w.InFlight += regions.Slots(int(m.InFlight))
 			w.Queued += regions.Slots(int(m.Queued))
-			w.Completed = w.Completed || !c.risen.IsZero() && now.Sub(c.risen) < lately
+			w.Completed = w.Completed || !c.risen.IsZero() && now.Sub(c.risen) < completionWindow
 			out[p] = w
 		}
 		counters[r.Status.Agent] = after
@@ -140,7 +140,7 @@ func (l *Ledger) work(s regions.Snapshot, now time.Time) map[pool]Work {
 	return out
 }
 
-// cap cuts what is claimed to what is granted, in copies: statuses are shared.
+// cap limits slots to the grants. It copies the statuses, which are shared.
 func (l *Ledger) cap(s regions.Snapshot) regions.Snapshot {
 	reports := slices.Clone(s.Reports)
 	for i := range reports {

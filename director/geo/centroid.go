@@ -19,24 +19,22 @@ var centroidRows []byte
 //go:embed data/towns.csv
 var townRows []byte
 
-// unknown is the number of the unknown cell in every map.
+// unknown is the index of the unknown cell in every map.
 const unknown = 0
 
-// unknownPerMille is the unknown cell's weight as a share of all countries'
-// people: the embedded database covers 99 % of IPv4's unicast space, so a
-// hundredth of the clients may be in none.
+// unknownPerMille is the unknown cell's weight relative to the world population. The embedded database covers 99%
+// of IPv4 unicast space.
 const unknownPerMille = 10
 
 var readCentroids = sync.OnceValues(func() ([]regions.Cell, error) { return parseCentroids(centroidRows, townRows) })
 
-// centroids are the cells that every map has, the unknown one first. The slice
-// is the caller's.
+// centroids returns a copy of the built-in cells, the unknown cell first.
 func centroids() ([]regions.Cell, error) {
 	cells, err := readCentroids()
 	return slices.Clone(cells), err
 }
 
-// parseCentroids makes cells of the tables of countries and of their towns.
+// parseCentroids builds cells from the country and town tables.
 func parseCentroids(countries, towns []byte) ([]regions.Cell, error) {
 	in := map[regions.CellID][]regions.Town{}
 	if err := eachPlace(towns, func(id regions.CellID, at regions.Location, share int64) {
@@ -55,8 +53,8 @@ func parseCentroids(countries, towns []byte) ([]regions.Cell, error) {
 	return cells, nil
 }
 
-// eachPlace reads rows of a country's code, latitude and longitude in microdegrees, and
-// people, under one line of headings.
+// eachPlace calls take for each CSV row after the header: country code, latitude and longitude in microdegrees,
+// and population.
 func eachPlace(rows []byte, take func(country regions.CellID, at regions.Location, people int64)) error {
 	r := csv.NewReader(bytes.NewReader(rows))
 	r.Comment, r.FieldsPerRecord = '#', 4
@@ -82,8 +80,8 @@ func eachPlace(rows []byte, take func(country regions.CellID, at regions.Locatio
 	return nil
 }
 
-// Countries are the cells of the countries that have a centroid, by code, weighted by
-// their people. It needs no database of addresses.
+// Countries returns the country cells, sorted by code and weighted by population. It does not load the GeoIP
+// database.
 func Countries() ([]regions.Cell, error) {
 	cells, err := centroids()
 	if err != nil {

@@ -29,11 +29,10 @@ var readDefault = sync.OnceValues(func() (*Map, error) {
 	return m, nil
 })
 
-// Default is the map that the binary carries. It is unpacked at the first call,
-// which takes some tenths of a second, and shared from then on.
+// Default returns the shared embedded map. The first call unpacks it, which takes a few hundred milliseconds.
 func Default() (*Map, error) { return readDefault() }
 
-// CountryOf gives the cell of an address by the [Default] map.
+// CountryOf returns a function that looks up cells in the [Default] map.
 func CountryOf() (func(netip.Addr) regions.CellID, error) {
 	m, err := Default()
 	if err != nil {

@@ -1,11 +1,9 @@
-// Package geo says where a client is: it maps an address to a cell, a set of
-// clients that are treated alike. A cell is a country, a state or province of one that
-// is large, or what an operator declares for a CIDR.
+// Package geo maps client addresses to cells: groups of clients that are routed together. A cell is a country, a
+// state or province of a large country, or an operator-defined set of prefixes.
 //
-// The binary carries a country by address and a population-weighted centroid by
-// country (data/NOTICE.md says from where). A database of the operator's own, in
-// MaxMind's format, takes the place of the former. A [Map] is made once, off to
-// the side, and never changes: to renew it, make another and swap the pointer.
+// The binary embeds a country database and population-weighted centroids (see data/NOTICE.md). Operators can
+// supply their own MaxMind-format database. A [Map] is immutable: to update it, build another and swap the
+// pointer.
 package geo
 
 import (
@@ -21,50 +19,44 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Map is where every address is. It is immutable and may be read by many
-// goroutines at once. It does not keep the database's file: what is needed of it
-// was taken out when it was read, per unit and not per address.
+// Map maps client prefixes (/24 or /48) to cells. It is immutable, safe for concurrent use, and keeps no reference
+// to the database file.
 type Map struct {
 	kind  string
 	built time.Time
-	cells []regions.Cell // cells[0] is the unknown one; a number in a table is an index into it
-	v4    table          // what is in force: the database under the overrides
+	cells []regions.Cell // indexed by the tables; cells[0] is the unknown cell
+	v4    table          // the database with overrides and moves applied
 	v6    table
 	base4 table // the database alone
 	base6 table
-	base  []regions.Cell // of the database alone
+	base  []regions.Cell // cells without overrides
 	parts []regions.CellID
 	// sorted is cells in order of ID.
 	sorted []regions.Cell
-	// declared4 and declared6 have 1 where the operator has placed a unit, and before is the map without
-	// moves, nil if it has none.
+	// declared4 and declared6 map overridden prefixes to 1. before is the map without moves, or nil if there are
+	// none.
 	declared4, declared6 table
 	before               *Map
 	moved                int
 }
 
-// The shortest scopes. A shorter one would let a resolver answer a part of the
-// world from one draw, however its clients are spread.
+// Minimum scope lengths. With shorter scopes a resolver could reuse one answer for a large part of the world.
 const (
 	// minScope4 is the largest block that IANA has given to one holder.
 	minScope4 = 8
-	// minScope6 is about the largest block that a provider holds (240e::/18 and
-	// 2001:8000::/19 are the largest in the embedded database, /20 the usual
-	// one for the largest). What is longer without a border is unallocated
-	// space or a registry's placeholder.
+	// minScope6 approximates the largest provider allocation, usually a /20 (the embedded database has 240e::/18
+	// and 2001:8000::/19). Larger uniform ranges are unallocated or registry placeholders.
 	minScope6 = 20
 )
 
-// maxFile bounds a database's size. The largest city databases have half of it.
+// maxFile is twice the size of the largest city databases.
 const maxFile = 1 << 30
 
-// Open reads a database in MaxMind's format: MaxMind's own City, Country and
-// Enterprise types and their likes, or a flat one whose records have a
-// country_code. It checks the whole file. A database without IPv6 leaves all of
-// IPv6 unknown. The data may be changed or dropped afterwards.
+// Open validates and reads a MaxMind-format database: City, Country, Enterprise and compatible types, or a flat
+// one with country_code. It does not retain data. Without IPv6 records, all IPv6 addresses are unknown.
 //
-// The wanted parts of countries ("DE-BY") are cells of their own if the database knows
-// them, the others where that makes answers better.
+// Subdivisions in wanted ("DE-BY") become cells if the database has them; others do if they are far from their
+// country's centroid.
 func Open(data []byte, wanted ...regions.CellID) (*Map, error) {
 	places, err := centroids()
 	if err != nil {
@@ -80,8 +72,7 @@ func Open(data []byte, wanted ...regions.CellID) (*Map, error) {
 	return m, nil
 }
 
-// Load is [Open] for a file. The file is read whole and closed: it may be
-// replaced or overwritten at any time.
+// Load is [Open] for a file. The file may be replaced once Load returns.
 func Load(path string, wanted ...regions.CellID) (*Map, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -101,24 +92,21 @@ func Load(path string, wanted ...regions.CellID) (*Map, error) {
 	return m, nil
 }
 
-// Kind is the type that the database gives itself, like "GeoLite2-Country".
+// Kind returns the database type, such as "GeoLite2-Country".
 func (m *Map) Kind() string { return m.kind }
 
-// Built is when the database was made, by its own word.
+// Built returns the build time from the database's metadata.
 func (m *Map) Built() time.Time { return m.built }
 
-// Parts are the states and provinces that the database tells, and what it tells within those, sorted, as
-// one asks for them: "GB-ENG", "GB-LND". They are not to be changed.
+// Parts returns the database's subdivisions, sorted and named as in policies: "GB-ENG", "GB-LND". Callers must not
+// modify the slice.
 func (m *Map) Parts() []regions.CellID { return m.parts }
 
-// Cells are all cells that [Map.Locate] can answer, sorted by ID: the countries
-// that have a centroid, far states of theirs ("US-CA") if the database tells cities, the
-// operator's, and [regions.UnknownCell]. Weights are
-// in people. The slice is the caller's.
+// Cells returns a copy of all cells, sorted by ID: countries, subdivisions ("US-CA"), operator-defined cells and
+// [regions.UnknownCell]. Weights are populations.
 func (m *Map) Cells() []regions.Cell { return slices.Clone(m.sorted) }
 
-// Digest tells maps apart that place any address, or weigh any cell, otherwise. Two files that say the
-// same of all addresses have the same one.
+// Digest returns a hash of the cells and the address mapping, independent of the file's encoding.
 func (m *Map) Digest() uint64 {
 	h := sha256.New()
 	var b []byte
@@ -130,7 +118,7 @@ func (m *Map) Digest() uint64 {
 	for _, t := range []*table{&m.v4, &m.v6} {
 		b = binary.BigEndian.AppendUint64(b, uint64(len(t.steps)))
 		for _, s := range t.steps {
-			if len(b) >= 1<<16 { // large enough to cost nothing each, and all at once would be 100 MB of a city database
+			if len(b) >= 1<<16 { // hash in chunks: a city database would need a 100 MB buffer
 				_, _ = h.Write(b) // never fails
 				b = b[:0]
 			}
@@ -141,8 +129,8 @@ func (m *Map) Digest() uint64 {
 	return binary.BigEndian.Uint64(h.Sum(nil))
 }
 
-// Samples gives IPv4 units of each cell that has any: as many as count says, evenly spread over the
-// cell's addresses. Each turn gives others.
+// Samples returns up to count(cell) IPv4 /24 prefixes per cell, evenly spread over its addresses. Each value of
+// turn selects different ones.
 func (m *Map) Samples(count func(regions.CellID) int, turn int) map[regions.CellID][]netip.Prefix {
 	type cell struct{ size, passed, given, want uint64 }
 	cells, out := make([]cell, len(m.cells)), map[regions.CellID][]netip.Prefix{}
@@ -151,12 +139,12 @@ func (m *Map) Samples(count func(regions.CellID) int, turn int) map[regions.Cell
 		c := &cells[number]
 		c.want = min(c.size, uint64(max(0, count(m.cells[number].ID))))
 	}
-	// Steps of the golden ratio, in thousandths, come near to no place twice for long.
+	// Golden-ratio steps, in thousandths, keep successive samples well apart.
 	phase := uint64(500+turn%1000*618) % 1000
 	m.v4.each(func(number uint16, start, end uint64) {
 		c := &cells[number]
 		for ; number != unknown && c.given < c.want; c.given++ {
-			at := c.size * (1000*c.given + phase) / (1000 * c.want) // among the cell's units
+			at := c.size * (1000*c.given + phase) / (1000 * c.want) // index among the cell's prefixes
 			if at >= c.passed+end-start {
 				break
 			}
@@ -170,35 +158,31 @@ func (m *Map) Samples(count func(regions.CellID) int, turn int) map[regions.Cell
 	return out
 }
 
-// Locate says which unit and cell an address is in, and the largest block
-// around it of which the same holds, within the limits for scopes. The scopes
-// of two addresses are equal or disjoint. An address that the database does not
-// know, or knows under a code that is no country's, is in the unknown cell; its
-// scope is the block around it of which nothing is known. Where networks are
-// finer than units, the network of the unit's first address speaks for it all.
+// Locate returns an address's client prefix, cell and scope. The scope is the largest enclosing block within one
+// cell, subject to the minimum lengths; any two scopes are equal or disjoint. Addresses without a country are in
+// the unknown cell. If the database splits a client prefix, its first address decides.
 //
-// IPv4 that is embedded in IPv6 by tunnels (6to4, Teredo, NAT64) is not looked
-// into: the address of a relay does not say where the client is.
+// IPv4 addresses embedded by 6to4, Teredo or NAT64 are not extracted: a relay's address does not locate the
+// client.
 func (m *Map) Locate(addr netip.Addr) regions.Client {
 	cell, unit, bits := m.Find(addr)
 	if !unit.IsValid() {
 		return regions.Client{Cell: regions.UnknownCell}
 	}
 	scope, err := unit.Addr().Prefix(bits)
-	if err != nil { // the table has no such bits
+	if err != nil { // unreachable: the table returns valid lengths
 		scope = unit
 	}
 	return regions.Client{Unit: unit, Cell: m.cells[cell].ID, Scope: scope}
 }
 
-// Cell is that of [Map.Locate], without the rest.
+// Cell returns the cell of an address.
 func (m *Map) Cell(addr netip.Addr) regions.CellID {
 	cell, _, _ := m.Find(addr)
 	return m.cells[cell].ID
 }
 
-// Source names who says where an address is: the database, or the operator where she says otherwise, or
-// what regions have measured.
+// Source describes where an address's location comes from: the database, an override or RTT measurements.
 func (m *Map) Source(addr netip.Addr) string {
 	cell, unit, _ := m.Find(addr)
 	if !unit.IsValid() {
@@ -220,8 +204,8 @@ func (m *Map) Source(addr netip.Addr) string {
 	return "database " + m.kind + " of " + m.built.UTC().Format(time.DateOnly)
 }
 
-// Find is [Map.Locate] in numbers: that of the cell in [Map.Numbered], and the length of the
-// scope. An address that is not valid has no unit.
+// Find is like [Map.Locate] but returns an index into [Map.Numbered] and the scope length. unit is invalid if addr
+// is.
 func (m *Map) Find(addr netip.Addr) (cell uint16, unit netip.Prefix, scope int) {
 	unit = regions.Unit(addr)
 	if !unit.IsValid() {
@@ -236,10 +220,10 @@ func (m *Map) Find(addr netip.Addr) (cell uint16, unit netip.Prefix, scope int) 
 	return cell, unit, scope
 }
 
-// Numbered are all cells by the numbers that [Map.Find] gives. They are not to be changed.
+// Numbered returns the cells as indexed by [Map.Find]. Callers must not modify the slice.
 func (m *Map) Numbered() []regions.Cell { return m.cells }
 
-// number is an address's unit as a number: its first 24 bits, or 48 for IPv6.
+// number returns the first 24 bits of an IPv4 address or the first 48 of an IPv6 address.
 func number(addr netip.Addr) uint64 {
 	if addr.Is4() {
 		b := addr.As4()

@@ -95,7 +95,7 @@ func TestCellsAreSortedAndWeighed(t *testing.T) {
 	}
 }
 
-// checkClient checks what holds for every answer.
+// checkClient checks the invariants of a lookup.
 func checkClient(tb testing.TB, addr netip.Addr, c regions.Client) {
 	tb.Helper()
 	shortest := minScope6
@@ -246,8 +246,7 @@ func checkLongest(t *testing.T, m *Map, r *rand.Rand, overrides []Override) {
 	}
 }
 
-// The library's own lookup of a unit's first address is the other way to the
-// same answer.
+// The reference is the library's lookup of the prefix's first address.
 func TestLocateAgreesWithTheLibrary(t *testing.T) {
 	data, err := inflate(countryDB)
 	if err != nil {
@@ -318,8 +317,7 @@ func BenchmarkOpen(b *testing.B) {
 	}
 }
 
-// TestSamples: each cell is stood for by as many units as were asked for, of its own, spread over its
-// addresses, and by others the next time.
+// TestSamples checks the number, cell and spread of samples, and that they vary by turn.
 func TestSamples(t *testing.T) {
 	m := embedded(t)
 	count := func(id regions.CellID) int { return map[regions.CellID]int{"US": 200, "DE": 40, "VA": 1 << 20}[id] }

@@ -16,13 +16,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// record is what is read of a network's data. A flat database has country_code,
-// MaxMind's types have country. Their registered_country is left alone: it says
-// where the holder has its papers, which for anycast and satellite networks is
-// not where the client is.
+// record holds the decoded fields of a network. Flat databases use country_code, MaxMind's use country.
+// registered_country is ignored: for anycast and satellite networks it does not locate the client.
 //
-// City databases say the state or province, too, and where the network is. Where they know
-// the country alone they say some place in its middle, where nobody lives: that is not used.
+// Coordinates are used only with a subdivision. Without one, city databases give an arbitrary point in the middle
+// of the country.
 type record struct {
 	Code    string `maxminddb:"country_code"`
 	Country struct {
@@ -43,12 +41,11 @@ type record struct {
 	} `maxminddb:"location"`
 }
 
-// country is its code, empty if it has none.
+// country returns the upper-case country code, or "".
 func (r *record) country() string { return strings.ToUpper(cmp.Or(r.Code, r.Country.Code)) }
 
-// part is the state or province, what is said of where in that, and the network's place; the state is
-// empty if it or the place is not said.
-func (r *record) part() (state, county string, at regions.Location) {
+// subdivision returns the state, county and coordinates. state is empty if it or the coordinates are missing.
+func (r *record) subdivision() (state, county string, at regions.Location) {
 	state, county, lat, lon := r.State, r.County, r.Lat, r.Lon
 	if n := len(r.Subdivisions); n > 0 {
 		state, county, lat, lon = r.Subdivisions[0].Code, r.Subdivisions[n-1].Code, r.Location.Lat, r.Location.Lon
@@ -62,16 +59,14 @@ func (r *record) part() (state, county string, at regions.Location) {
 	return state, county, regions.Location{Lat: int32(*lat * 1e6), Lon: int32(*lon * 1e6)}
 }
 
-// maxBuilt is the last second of the year 9999: what claims to be younger is
-// corrupt.
+// maxBuilt is the last second of the year 9999. A later build time indicates corruption.
 const maxBuilt = 253402300799
 
-// keepOffsets bounds the memory of which record means which cell. A country
-// database has some 250 records; a city database has millions, which are decoded
-// again now and then.
+// keepOffsets bounds the cache of decoded records. A country database has about 250; a city database has millions,
+// some of which are decoded repeatedly.
 const keepOffsets = 1 << 16
 
-// read takes a database's networks into the map's base tables.
+// read loads a database into the base tables.
 func (m *Map) read(data []byte, wanted []regions.CellID) error {
 	db, err := maxminddb.OpenBytes(data)
 	if err != nil {
@@ -90,9 +85,8 @@ func (m *Map) read(data []byte, wanted []regions.CellID) error {
 	return m.readNetworks(db, wanted)
 }
 
-// checkType lets databases pass that can name countries, and has MaxMind's own
-// kinds verified in full. The flat ones do not pass that verification, which
-// demands a description; reading every network checks those.
+// checkType rejects database types without countries and fully verifies MaxMind's own types. Flat databases lack
+// the description that Verify requires; reading every network validates them instead.
 func checkType(data []byte, db *maxminddb.Reader) error {
 	typed, err := geoip2.OpenBytes(data)
 	var flat geoip2.UnknownDatabaseTypeError
@@ -131,7 +125,7 @@ func (m *Map) readNetworks(db *maxminddb.Reader, wanted []regions.CellID) error 
 		case p.Addr().Is4():
 			into = &v4
 		case p.Addr() == netip.IPv6Unspecified() && p.Bits() <= 96:
-			// No border within ::/96, where these files keep IPv4.
+			// One record covers all of ::/96, where the format stores IPv4.
 			if err := v4.add(netip.PrefixFrom(netip.IPv4Unspecified(), 0), cell); err != nil {
 				return err
 			}
@@ -146,21 +140,21 @@ func (m *Map) readNetworks(db *maxminddb.Reader, wanted []regions.CellID) error 
 	if !codes.found {
 		return fmt.Errorf("no record of this database (type %q) has a country, in country_code or country.iso_code", m.kind)
 	}
-	cells, to := codes.parts.settle()
-	m.parts = slices.Sorted(maps.Keys(codes.parts.told))
+	cells, to := codes.parts.buildCells()
+	m.parts = slices.Sorted(maps.Keys(codes.parts.seen))
 	m.cells, m.base4, m.base6 = cells, v4.done().renumbered(to), v6.done().renumbered(to)
 	return nil
 }
 
-// codes finds the cell of a record.
+// codes maps database records to cells.
 type codes struct {
 	countries map[string]uint16 // by code
-	parts     *parts
-	offsets   map[uintptr]spot // by where the record is in the file
+	parts     *subdivisions
+	offsets   map[uintptr]spot // cache, by record offset
 	found     bool             // some record had a code
 }
 
-// spot is the number of a network's cell, and where the network is if that is a part's.
+// spot is a network's cell index and, for subdivisions, its coordinates.
 type spot struct {
 	cell uint16
 	at   regions.Location
@@ -192,10 +186,10 @@ func (c *codes) spot(network maxminddb.Result) (spot, error) {
 	}
 	code := r.country()
 	c.found = c.found || code != ""
-	// Codes that are no country's (EU, AP, ZZ, T1 and others) have no centroid.
+	// Non-country codes (EU, AP, ZZ, T1 and others) map to the unknown cell.
 	s := spot{cell: c.countries[code]}
-	if state, county, at := r.part(); state != "" && s.cell != unknown {
-		s = spot{c.parts.number(named{s.cell, state, county}), at}
+	if state, county, at := r.subdivision(); state != "" && s.cell != unknown {
+		s = spot{c.parts.number(subdivisionKey{s.cell, state, county}), at}
 	}
 	if len(c.offsets) < keepOffsets {
 		c.offsets[network.Offset()] = s

@@ -132,7 +132,7 @@ func TestOpenReadsBothForms(t *testing.T) {
 				{"11.2.128.1", "CA", "11.2.128.0/17"},
 				{"12.1.2.3", "US", "12.0.0.0/9"}, // lower case in the file
 				{"12.200.0.1", "unknown", "12.128.0.0/9"},
-				{"13.0.0.1", "unknown", "13.0.0.0/8"}, // a code that is no country's
+				{"13.0.0.1", "unknown", "13.0.0.0/8"}, // not a country code
 				{"99.0.0.1", "unknown", "99.0.0.0/8"},
 				{"2a00:0:1::1", "DE", "2a00::/32"},
 				{"2a00:1:ffff::1", "FR", "2a00:1::/32"},
@@ -242,8 +242,7 @@ func TestLoadReadsTheFileOnce(t *testing.T) {
 	}
 }
 
-// survive opens what may be corrupt: an error is fine, and so is a map that
-// answers; a panic or a hang is not.
+// survive opens possibly corrupt data, which must not panic or hang.
 func survive(tb testing.TB, data []byte) {
 	tb.Helper()
 	m, err := Open(data)
@@ -309,12 +308,12 @@ func TestTreesThatNobodyCanWalkAreRefused(t *testing.T) {
 	if _, err := Open(handmade([][2]uint32{{17, 17}})); err != nil {
 		t.Fatalf("the plain one: %v", err)
 	}
-	ladder := make([][2]uint32, n) // 2^100 ways
+	ladder := make([][2]uint32, n) // 2^100 paths
 	for i := range ladder {
 		ladder[i] = [2]uint32{uint32(i + 1), uint32(i + 1)}
 	}
 	ladder[n-1] = [2]uint32{data, data}
-	aliases := slices.Clone(ladder) // 2^99 ways, each to an alias of IPv4's root
+	aliases := slices.Clone(ladder) // 2^99 paths, each to an alias of the IPv4 root
 	for i := range 96 {
 		aliases[i][0] = uint32(i + 1)
 	}

@@ -8,16 +8,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Move has a unit be elsewhere than the rest of its cell, as round trips show.
+// Move reassigns a client prefix to another cell based on measured RTTs.
 type Move struct {
 	Unit netip.Prefix
-	Cell regions.CellID   // by [regions.CellBeside] or [regions.CellNearer]
-	At   regions.Location // where that is
+	Cell regions.CellID   // from [regions.CellBeside] or [regions.CellNearer]
+	At   regions.Location // location of Cell
 }
 
-// WithMoves is the map as it was configured with these moves, in place of any that m has; they are in
-// the order of their units. What the operator has placed stays where it is, and so does what is not at home
-// where the move has it: that was found by another map.
+// WithMoves returns a map with moves, which must be sorted by prefix, replacing any earlier ones. It skips
+// overridden prefixes, and moves whose home cell does not match because they were derived from another database.
 func (m *Map) WithMoves(moves []Move) *Map {
 	if m.before != nil {
 		m = m.before
@@ -38,7 +37,7 @@ func (m *Map) WithMoves(moves []Move) *Map {
 		if !known {
 			at = uint16(len(out.cells))
 			index[x.Cell] = at
-			// No people are taken to be there before some have come: how many they are nobody knows.
+			// The population is unknown, so only observed demand counts for this cell.
 			out.cells = append(out.cells, regions.Cell{ID: x.Cell, Location: x.At, Known: true})
 		}
 		start := number(x.Unit.Addr())
@@ -53,10 +52,10 @@ func (m *Map) WithMoves(moves []Move) *Map {
 	return &out
 }
 
-// Moved is how many units are.
+// Moved returns the number of moved prefixes.
 func (m *Map) Moved() int { return m.moved }
 
-// Home is the cell of an address before any moves, and whether the operator has placed it.
+// Home returns an address's cell before any moves, and whether an override set it.
 func (m *Map) Home(addr netip.Addr) (cell regions.CellID, declared bool) {
 	if m.before != nil {
 		m = m.before

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestInsertedIsOverlaid: for spans that are apart, both ways to lay them over a table give the same.
+// TestInsertedIsOverlaid checks that inserted and overlay agree on disjoint spans.
 func TestInsertedIsOverlaid(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		tab, all := smallTable.Draw(rt, "table"), smallSpans.Draw(rt, "spans")

@@ -11,37 +11,28 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Override puts a block of addresses into a cell, whatever the database says.
-// It either names a country, whose cell the block then joins, or it declares a
-// cell: an ID and a place.
+// Override assigns a prefix to a country or to an operator-defined cell, regardless of the database.
 type Override struct {
-	// Prefix has no bits set behind its length, and is no longer than a unit
-	// (/24, or /48 for IPv6).
+	// Prefix must have no host bits set and be no longer than /24 (IPv4) or /48 (IPv6).
 	Prefix netip.Prefix
-	// Country is the two-letter code of a country that has a centroid. Cell and
-	// Location are empty then.
+	// Country is a two-letter country code. If it is set, Cell and Location must be empty.
 	Country string
-	// Cell is the ID of a cell of the operator's own; several overrides may
-	// share one if they agree on its place. It is the prefix if it is empty.
-	// It can't be two letters, which name countries.
-	// [regions.UnknownCell] makes the block equally far from all; it has no
-	// Location.
+	// Cell names an operator-defined cell and defaults to the prefix. Overrides that share a cell must agree on
+	// its location. Two-letter names are reserved for countries. [regions.UnknownCell] is equidistant from all
+	// regions and takes no Location.
 	Cell regions.CellID
-	// Location is where the cell is. The zero location, in the open sea off
-	// Ghana, counts as forgotten, unless the cell is known: a state of the database's, or one
-	// of an override before.
+	// Location is the cell's position. It must be non-zero unless the database or an earlier override defines the
+	// cell.
 	Location regions.Location
-	// Weight is how many people are behind the prefix, to compare with
-	// countries; the weights of overrides that share a cell are added.
+	// Weight is the population behind the prefix. Weights of overrides that share a cell are summed.
 	Weight int64
 }
 
-// maxCellID keeps an ID short enough for a string of a TXT record and a label.
+// maxCellID keeps IDs short enough for TXT strings and labels.
 const maxCellID = 64
 
-// WithOverrides is a map of the same database with these overrides, in place of
-// any that m has. Of two that hold an address the longer prefix wins. It fails if
-// one is not as [Override] demands or if a prefix is given twice.
+// WithOverrides returns a map of the same database with these overrides, replacing any earlier ones. The longest
+// matching prefix wins. It fails on an invalid override or a duplicate prefix.
 func (m *Map) WithOverrides(overrides []Override) (*Map, error) {
 	b := overrider{cells: slices.Clone(m.base), index: make(map[regions.CellID]uint16), seen: make(map[netip.Prefix]bool)}
 	for i, c := range b.cells {
@@ -60,7 +51,7 @@ func (m *Map) WithOverrides(overrides []Override) (*Map, error) {
 	}, nil
 }
 
-// declared is 1 for the units in the spans, and 0 for all others.
+// declared returns a table that is 1 inside spans and 0 elsewhere.
 func declared(family int, spans []span) table {
 	nobody := newTable(family)
 	nobody.step(0, 0)
@@ -101,8 +92,7 @@ func (b *overrider) add(o Override) error {
 	return nil
 }
 
-// checkPrefix refuses what can't be an override's prefix, and turns IPv4 in IPv6
-// form into IPv4.
+// checkPrefix validates an override's prefix and unmaps IPv4-mapped IPv6.
 func checkPrefix(p netip.Prefix) (netip.Prefix, error) {
 	if !p.IsValid() {
 		return p, errors.New("the prefix is missing or not valid; write it like 192.0.2.0/24 or 2001:db8::/32")
@@ -122,7 +112,7 @@ func checkPrefix(p netip.Prefix) (netip.Prefix, error) {
 	return p, nil
 }
 
-// cell finds the cell that an override asks for, or makes it.
+// cell returns the index of an override's cell, creating it if needed.
 func (b *overrider) cell(o Override, p netip.Prefix) (uint16, error) {
 	if o.Weight < 0 {
 		return 0, fmt.Errorf("the weight %d is below 0", o.Weight)
@@ -147,16 +137,16 @@ func (b *overrider) cell(o Override, p netip.Prefix) (uint16, error) {
 		}
 		return unknown, nil
 	}
-	return b.own(id, o)
+	return b.customCell(id, o)
 }
 
-// own finds or makes a cell of the operator's own.
-func (b *overrider) own(id regions.CellID, o Override) (uint16, error) {
+// customCell finds or creates an operator-defined cell.
+func (b *overrider) customCell(id regions.CellID, o Override) (uint16, error) {
 	if err := checkCellID(id); err != nil {
 		return 0, err
 	}
 	if i, ok := b.index[id]; ok && o.Location == (regions.Location{}) && o.Weight == 0 {
-		return i, nil // it has its place
+		return i, nil // already defined
 	}
 	if err := checkLocation(o.Location); err != nil {
 		return 0, err
@@ -205,8 +195,7 @@ func degrees(l regions.Location) string {
 	return fmt.Sprintf("%.6f, %.6f", float64(l.Lat)/1e6, float64(l.Lon)/1e6)
 }
 
-// isCountry says whether a code has the form of ISO 3166-1 alpha-2, in either
-// case.
+// isCountry reports whether code has the form of ISO 3166-1 alpha-2, in either case.
 func isCountry(code string) bool {
 	return len(code) == 2 && !slices.ContainsFunc([]byte(code), func(c byte) bool { return c|0x20 < 'a' || c|0x20 > 'z' })
 }

@@ -49,7 +49,7 @@ func TestOverridesCutWhatSurroundsThem(t *testing.T) {
 		{"11.65.1.1", "US", "11.65.1.0/24"},
 		{"11.66.9.9", "11.66.0.0/16", "11.66.0.0/16"},
 		{"::ffff:11.66.9.9", "11.66.0.0/16", "11.66.0.0/16"},
-		{"11.140.0.1", "US", "11.128.0.0/9"}, // the override says what the database does
+		{"11.140.0.1", "US", "11.128.0.0/9"}, // the override matches the database
 		{"2a00:4::1", "unknown", "2a00:4::/48"},
 		{"2a00:4:1::1", "DE", "2a00:4:1::/48"},
 		{"2b00::1", "lab", "2b00::/20"},

@@ -9,61 +9,59 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// apart is how far, in metres, a part of a country must be from where the country's people
-// live on average to be a cell of its own: light needs 3 ms there and back, and routes twice
-// that. Nearer ones would make plans longer and no answer better. Of the world's states and
-// provinces some 700 are further away, most of them in a dozen countries. Those that somebody has rules
-// for are cells however near they are.
-const apart = 300_000
+// minSubdivisionDistance is how far, in metres, a subdivision must be from its country's centroid to become a
+// cell: an RTT of 3 ms in fibre, twice that in practice. Nearer ones would slow planning without improving
+// answers. About 700 qualify, most in a dozen countries. Subdivisions named in policies are always cells.
+const minSubdivisionDistance = 300_000
 
-// part is a state or province, as far as a database has been read.
-type part struct {
+// subdivision accumulates a state or province while the database is read.
+type subdivision struct {
 	country   uint16
 	id        regions.CellID
-	wanted    bool // a cell, however near it is
+	wanted    bool // becomes a cell regardless of distance
 	addresses int64
-	// How far its addresses are from the country's place, in microdegrees, added up.
+	// Summed offsets of its addresses from the country's centroid, in microdegrees.
 	north, east int64
 }
 
-// named is a part by the words of a database.
-type named struct {
+// subdivisionKey is a subdivision as the database names it.
+type subdivisionKey struct {
 	country       uint16
-	state, county string // the latter within the former, if it is known
+	state, county string // county may be empty
 }
 
-// parts are those of all countries. Their numbers follow those of the countries.
-type parts struct {
+// subdivisions collects the subdivisions of all countries. Their indices follow the countries'.
+type subdivisions struct {
 	cells     []regions.Cell // the countries, and the unknown cell
-	all       []part
-	numbers   map[named]uint16
+	all       []subdivision
+	numbers   map[subdivisionKey]uint16
 	byID      map[regions.CellID]uint16
-	addresses []int64 // of each country with all of its parts
+	addresses []int64 // per country, including its subdivisions
 
-	wanted []regions.CellID        // those that are to be cells of their own
-	told   map[regions.CellID]bool // all that the database names, as one would ask for them
+	wanted []regions.CellID        // subdivisions that must become cells
+	seen   map[regions.CellID]bool // every subdivision in the database, named as in policies
 }
 
-func newParts(cells []regions.Cell, wanted []regions.CellID) *parts {
-	return &parts{
-		cells: cells, numbers: map[named]uint16{}, byID: map[regions.CellID]uint16{}, addresses: make([]int64, len(cells)),
-		wanted: wanted, told: map[regions.CellID]bool{},
+func newParts(cells []regions.Cell, wanted []regions.CellID) *subdivisions {
+	return &subdivisions{
+		cells: cells, numbers: map[subdivisionKey]uint16{}, byID: map[regions.CellID]uint16{}, addresses: make([]int64, len(cells)),
+		wanted: wanted, seen: map[regions.CellID]bool{},
 	}
 }
 
-// number is that of a country's part, or the country's where there are too many. A county is a part of
-// its state, unless it is to be a cell of its own: then its ID has both, as in "GB-ENG/LND".
-func (p *parts) number(x named) uint16 {
+// number returns a subdivision's index, or its country's if a limit is exceeded. A county is merged into its state
+// unless it is wanted; its ID then has both, as in "GB-ENG/LND".
+func (p *subdivisions) number(x subdivisionKey) uint16 {
 	if n, ok := p.numbers[x]; ok {
 		return n
 	}
 	within := p.cells[x.country].ID + "-"
 	id := within + regions.CellID(printable(x.state))
-	p.told[id] = true
+	p.seen[id] = true
 	wanted := slices.Contains(p.wanted, id)
 	if x.county != "" {
 		county := within + regions.CellID(printable(x.county))
-		p.told[county] = true
+		p.seen[county] = true
 		if slices.Contains(p.wanted, county) {
 			id, wanted = id+"/"+regions.CellID(printable(x.county)), true
 		}
@@ -75,14 +73,14 @@ func (p *parts) number(x named) uint16 {
 		n = x.country
 	default:
 		n = uint16(len(p.cells) + len(p.all))
-		p.all = append(p.all, part{country: x.country, id: id, wanted: wanted})
+		p.all = append(p.all, subdivision{country: x.country, id: id, wanted: wanted})
 		p.byID[id] = n
 	}
 	p.numbers[x] = n
 	return n
 }
 
-// printable is a name with nothing in it that a part of a cell's ID can't have.
+// printable replaces characters that are not allowed in a cell ID.
 func printable(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r <= ' ' || r >= '~' || r == '/' || r == '@' {
@@ -92,8 +90,8 @@ func printable(name string) string {
 	}, name)
 }
 
-// count notes that so many addresses of a cell are at a place.
-func (p *parts) count(cell uint16, at regions.Location, addresses int64) {
+// count adds addresses at a location to a cell's totals.
+func (p *subdivisions) count(cell uint16, at regions.Location, addresses int64) {
 	if int(cell) < len(p.cells) {
 		p.addresses[cell] += addresses
 		return
@@ -103,11 +101,11 @@ func (p *parts) count(cell uint16, at regions.Location, addresses int64) {
 	p.addresses[x.country] += addresses
 	x.addresses += addresses
 	x.north += int64(at.Lat-home.Lat) * addresses
-	x.east += around(int64(at.Lon)-int64(home.Lon)) * addresses
+	x.east += wrapLongitude(int64(at.Lon)-int64(home.Lon)) * addresses
 }
 
-// around is a difference of longitudes the short way round.
-func around(microdegrees int64) int64 {
+// wrapLongitude normalizes an angle to between -180 and 180 degrees.
+func wrapLongitude(microdegrees int64) int64 {
 	const circle = 360_000_000
 	switch {
 	case microdegrees > circle/2:
@@ -118,9 +116,9 @@ func around(microdegrees int64) int64 {
 	return microdegrees
 }
 
-// settle gives the cells with those parts that are far from their country's place or wanted, each with
-// as many of its people as it has of its addresses, and for each number the cell's by then.
-func (p *parts) settle() (cells []regions.Cell, to []uint16) {
+// buildCells returns the countries plus the distant or wanted subdivisions, and a mapping from provisional to
+// final indices. Population is divided in proportion to addresses.
+func (p *subdivisions) buildCells() (cells []regions.Cell, to []uint16) {
 	cells = slices.Clone(p.cells)
 	for i := range p.cells {
 		to = append(to, uint16(i))
@@ -130,9 +128,9 @@ func (p *parts) settle() (cells []regions.Cell, to []uint16) {
 		at := home.Location
 		if x.addresses > 0 {
 			at.Lat += int32(x.north / x.addresses)
-			at.Lon = int32(around(int64(at.Lon) + x.east/x.addresses))
+			at.Lon = int32(wrapLongitude(int64(at.Lon) + x.east/x.addresses))
 		}
-		if !x.wanted && latency.Distance(at, home.Location) < apart {
+		if !x.wanted && latency.Distance(at, home.Location) < minSubdivisionDistance {
 			to = append(to, x.country)
 			continue
 		}

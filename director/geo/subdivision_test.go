@@ -36,8 +36,7 @@ func flatTown(country, state string, lat, lon float64) mmdbtype.Map {
 	return r
 }
 
-// TestFarStates: a city database tells clients in California from those in New York, and no
-// more than makes a difference.
+// TestFarStates checks that only distant subdivisions become cells.
 func TestFarStates(t *testing.T) {
 	for _, form := range []struct {
 		name   string
@@ -46,7 +45,7 @@ func TestFarStates(t *testing.T) {
 	}{{"MaxMind", cityType, town}, {"flat", flatType, flatTown}} {
 		t.Run(form.name, func(t *testing.T) {
 			m, err := Open(makeDB(t, form.opts,
-				entry{"11.0.0.0/8", form.record("US", "", 37.751, -97.822)}, // where nobody lives
+				entry{"11.0.0.0/8", form.record("US", "", 37.751, -97.822)}, // the country's default coordinates
 				entry{"11.1.0.0/16", form.record("US", "CA", 34, -118)},
 				entry{"11.2.0.0/17", form.record("US", "CA", 38, -122)},
 				entry{"11.3.0.0/16", form.record("US", "NY", 40.7, -74)},
@@ -92,8 +91,8 @@ func TestFarStates(t *testing.T) {
 	}
 }
 
-// TestWantedParts: Bavaria and London are too near for a cell of their own, unless somebody asks for it. London
-// is in England then, and nobody is said to be in Atlantis.
+// TestWantedParts checks that nearby subdivisions become cells only on request, including nested ones, and that
+// unknown ones do not.
 func TestWantedParts(t *testing.T) {
 	london := town("GB", "ENG", 51.5, -0.1)
 	london["subdivisions"] = mmdbtype.Slice{mmdbtype.Map{"iso_code": mmdbtype.String("ENG")}, mmdbtype.Map{"iso_code": mmdbtype.String("LND")}}
@@ -123,8 +122,7 @@ func TestWantedParts(t *testing.T) {
 	}
 }
 
-// TestMostParts: a database with more states than there are numbers leaves the rest to their
-// countries.
+// TestMostParts checks that subdivisions beyond the index limit fall back to their country.
 func TestMostParts(t *testing.T) {
 	cells, err := centroids()
 	if err != nil {
@@ -132,11 +130,11 @@ func TestMostParts(t *testing.T) {
 	}
 	p := newParts(cells, nil)
 	for i := range 1 << 17 {
-		if n := p.number(named{1, fmt.Sprint(i), ""}); i > 1<<16 && n != 1 {
+		if n := p.number(subdivisionKey{1, fmt.Sprint(i), ""}); i > 1<<16 && n != 1 {
 			t.Fatalf("part %d is number %d", i, n)
 		}
 	}
-	if _, to := p.settle(); len(to) != 1<<16 {
+	if _, to := p.buildCells(); len(to) != 1<<16 {
 		t.Errorf("%d numbers", len(to))
 	}
 }

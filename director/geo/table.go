@@ -11,34 +11,29 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// table is a step function from units to cells: each step reaches to the start
-// of the next. Neighbouring steps differ, and the first starts at 0, so that the
-// block around a unit that is all one cell can be read off the two ends of its
-// step.
+// table is a step function from units (client prefixes as integers) to cells. The first step starts at 0 and
+// adjacent steps differ, so a unit's scope follows from the bounds of its step.
 type table struct {
-	bits  int // of a unit
+	bits  int // length of a client prefix
 	min   int // bits of the shortest scope
 	steps []step
-	// index is, by a unit's first indexBits, the first step that starts there or later; nil
-	// before the table is in use.
+	// index maps a unit's top indexBits to the first step at or after them. It is nil until indexed is called.
 	index []uint32
 }
 
-// step is where a cell begins: the first unit, and behind it the cell in the last 16 bits, so that
-// one look at memory finds both. Units have 48 bits at most.
+// step packs a range's first unit (at most 48 bits) and its cell (the low 16 bits) into one word.
 type step uint64
 
 func (s step) start() uint64 { return uint64(s) >> 16 }
 func (s step) cell() uint16  { return uint16(s) }
 
-// indexBits leave a few steps to search among in the busiest part of IPv4, and an index of
-// 256 KiB that caches hold.
+// indexBits gives a cache-friendly 256 KiB index and leaves few steps to search even in dense IPv4 ranges.
 const indexBits = 16
 
-// rest is how many bits of a unit the index leaves.
+// rest returns the number of low bits that the index does not cover.
 func (t *table) rest() int { return max(0, t.bits-indexBits) }
 
-// indexed is the table with its index.
+// indexed returns t with its index built.
 func (t table) indexed() table {
 	t.index = make([]uint32, t.end()>>t.rest()+1)
 	at := 0
@@ -58,26 +53,24 @@ func newTable(family int) table {
 	return table{bits: regions.UnitBits6, min: minScope6}
 }
 
-// end is the first number behind the last unit.
+// end returns one past the last unit.
 func (t *table) end() uint64 { return 1 << t.bits }
 
-// each tells the steps in order, each with its end.
-func (t *table) each(tell func(cell uint16, start, end uint64)) {
+// each visits the ranges in order.
+func (t *table) each(visit func(cell uint16, start, end uint64)) {
 	for i, s := range t.steps {
 		end := t.end()
 		if i+1 < len(t.steps) {
 			end = t.steps[i+1].start()
 		}
-		tell(s.cell(), s.start(), end)
+		visit(s.cell(), s.start(), end)
 	}
 }
 
-// find gives the cell of a unit and the length of its scope.
+// find returns a unit's cell and scope length.
 //
-// Scopes are equal or disjoint: each is the largest aligned block around its
-// unit within one step, or the block of the shortest length. Of two aligned
-// blocks that meet, one holds the other; both lie in one step, so neither could
-// be the smaller one and the largest.
+// A scope is the largest aligned block around the unit within its step, limited by t.min. Scopes are equal or
+// disjoint: overlapping aligned blocks nest, and the inner one would not be the largest.
 func (t *table) find(unit uint64) (cell uint16, scope int) {
 	first := unit >> t.rest()
 	// The last step that starts at the unit or before it.
@@ -100,13 +93,12 @@ func (t *table) find(unit uint64) (cell uint16, scope int) {
 	return t.steps[i].cell(), t.bits - k
 }
 
-// at is the cell of a unit, also while the table has no index.
+// at returns a unit's cell without using the index.
 func (t *table) at(unit uint64) uint16 {
 	return t.steps[sort.Search(len(t.steps), func(i int) bool { return t.steps[i].start() > unit })-1].cell()
 }
 
-// step appends a step. Starts must rise; one that starts where the last does
-// replaces it.
+// step appends a step. Starts must not decrease; an equal start replaces the last step.
 func (t *table) step(start uint64, cell uint16) {
 	if n := len(t.steps); n > 0 && t.steps[n-1].start() == start {
 		t.steps = t.steps[:n-1]
@@ -116,7 +108,7 @@ func (t *table) step(start uint64, cell uint16) {
 	}
 }
 
-// renumbered is the table with other numbers for its cells.
+// renumbered returns t with each cell index i replaced by to[i].
 func (t table) renumbered(to []uint16) table {
 	out := table{bits: t.bits, min: t.min}
 	for _, s := range t.steps {
@@ -125,15 +117,13 @@ func (t table) renumbered(to []uint16) table {
 	return out
 }
 
-// filler builds a table from the networks of a database, which come in order of
-// address and leave gaps.
+// filler builds a table from networks in address order, filling gaps with the unknown cell.
 type filler struct {
 	table
-	next uint64 // the first unit that nothing was said of yet
+	next uint64 // first unassigned unit
 }
 
-// add says that a network is in a cell. Of a network that is finer than a unit,
-// only the unit's first address counts.
+// add assigns a network to a cell. A network smaller than a client prefix counts only if it starts that prefix.
 func (f *filler) add(p netip.Prefix, cell uint16) error {
 	start, size := number(p.Addr()), uint64(1)
 	if p.Bits() < f.bits {
@@ -161,16 +151,15 @@ func (f *filler) done() table {
 	return f.table
 }
 
-// span is a stretch of units that an override puts into a cell.
+// span assigns a range of client prefixes to a cell.
 type span struct {
 	start, end uint64
 	cell       uint16
 }
 
-// overlay lays spans over the table. Any two spans are disjoint or one holds the
-// other, as prefixes do; the inner one wins.
+// overlay returns t with spans applied. Spans must be disjoint or nested; the innermost wins.
 func (t *table) overlay(spans []span) table {
-	slices.SortFunc(spans, func(a, b span) int { // an outer one before its inner ones
+	slices.SortFunc(spans, func(a, b span) int { // enclosing spans first
 		return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(b.end, a.end))
 	})
 	var edges []uint64
@@ -185,7 +174,7 @@ func (t *table) overlay(spans []span) table {
 	}
 	slices.Sort(edges)
 	out := table{bits: t.bits, min: t.min}
-	var open []span // those that hold the edge, the innermost last
+	var open []span // spans that contain the edge, innermost last
 	below := 0
 	for _, edge := range slices.Compact(edges) {
 		for below+1 < len(t.steps) && t.steps[below+1].start() <= edge {
@@ -206,11 +195,10 @@ func (t *table) overlay(spans []span) table {
 	return out
 }
 
-// inserted is the table with some spans in it, which are in order and apart. It costs little more than
-// to copy the table, where [table.overlay] looks at each step.
+// inserted is a faster [table.overlay] for sorted, disjoint spans. It costs little more than a copy.
 func (t *table) inserted(spans []span) table {
 	out := table{bits: t.bits, min: t.min, steps: make([]step, 0, len(t.steps)+2*len(spans))}
-	at := 0 // the first step that is not yet in
+	at := 0 // first step not yet copied
 	from := func(unit uint64) int {
 		return at + sort.Search(len(t.steps)-at, func(i int) bool { return t.steps[at+i].start() >= unit })
 	}

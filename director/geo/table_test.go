@@ -6,7 +6,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Small tables, in which every unit can be looked at.
+// Tables small enough to check exhaustively.
 const (
 	fewBits = 9
 	fewMin  = 3
@@ -24,7 +24,7 @@ var smallTable = rapid.Custom(func(t *rapid.T) table {
 	}
 })
 
-// smallSpans are as prefixes are: disjoint or one in the other, none twice.
+// smallSpans generates distinct spans that are disjoint or nested.
 var smallSpans = rapid.Custom(func(t *rapid.T) []span {
 	var out []span
 	seen := map[[2]uint64]bool{}

@@ -7,12 +7,9 @@ import (
 	"github.com/oschwald/maxminddb-golang/v2"
 )
 
-// checkTree makes sure that a walk over the file's search tree ends: that no
-// node is reached on two ways, of which a corrupt file can have more than
-// anybody can walk. The one node that files have aliases to is the root of IPv4,
-// behind 96 zero bits of an IPv6 tree; the walk skips those aliases, and if they
-// loop within IPv4 it ends at the 128th bit. Layout: MaxMind DB File Format
-// Specification 2.0, "Binary Search Tree Section".
+// checkTree verifies that no search tree node has two parents; otherwise a corrupt file could make traversal take
+// exponential time. The IPv4 root, 96 zero bits into an IPv6 tree, may have aliases: traversal skips them, and a
+// loop within IPv4 ends at bit 128. See MaxMind DB File Format Specification 2.0, "Binary Search Tree Section".
 func checkTree(data []byte, meta maxminddb.Metadata) error {
 	switch meta.RecordSize {
 	case 24, 28, 32:
@@ -27,7 +24,7 @@ func checkTree(data []byte, meta maxminddb.Metadata) error {
 		return fmt.Errorf("a file of %d bytes is too small for its declared %d nodes", len(data), meta.NodeCount)
 	}
 	tree := tree{nodes: data, size: size, count: meta.NodeCount}
-	alias := tree.count // of nothing
+	alias := tree.count // no alias
 	if root := tree.rootOfIPv4(); meta.IPVersion == 6 && root != 0 {
 		alias = root
 	}
@@ -55,7 +52,7 @@ type tree struct {
 	count uint
 }
 
-// node is the pair of records of a node: numbers below count are nodes.
+// node returns a node's two records. Values below count refer to nodes.
 func (t tree) node(n uint) (left, right uint) {
 	b := t.nodes[n*t.size:][:t.size]
 	half := t.size / 2

@@ -1,6 +1,5 @@
-// Package journal keeps on disk what a director's plans were made from, and the decisions whose
-// IDs it has told, so that each can be made again: a decision is a function of a plan and a
-// client, and a plan one of its inputs.
+// Package journal records plan inputs and served decisions on disk for replay. A decision is a function of a plan
+// and a client, and a plan is a function of its inputs.
 package journal
 
 import (
@@ -16,19 +15,18 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Plan is what a plan was made from.
+// Plan records the inputs of one plan.
 type Plan struct {
 	Made time.Time
-	// Table is the hash of what came of it.
+	// Table is the hash of the resulting table.
 	Table uint64
-	// In are the inputs. Their Latency is made of what was measured, by [Plan.Again].
+	// In holds the inputs. [Plan.Again] rebuilds In.Latency from Trips and Reaches.
 	In      director.Inputs
 	Trips   []regions.Trip
 	Reaches []regions.Reach
 }
 
-// Again makes the plan again. It fails if something else comes of it, as by another version of
-// the program.
+// Again replays the plan. It fails if the table hash differs, as it may with another program version.
 func (p *Plan) Again() (*director.Table, error) {
 	m := latency.Estimates(p.In.Cells, latency.Places(p.In.Snapshot), p.Trips)
 	m.Reached(p.Reaches)
@@ -40,43 +38,43 @@ func (p *Plan) Again() (*director.Table, error) {
 	return t, nil
 }
 
-// Decision is one that was told to somebody by its ID.
+// Decision records a decision whose ID was returned to a client.
 type Decision struct {
 	ID     string
 	At     time.Time
-	Table  uint64            // of the plan
-	Host   string            // whose rules it went by; empty if none
-	Model  regions.ModelName // [regions.Apex] if none was asked for
+	Table  uint64            // table hash
+	Host   string            // the host whose rules applied, if any
+	Model  regions.ModelName // [regions.Apex] if the request named no model
 	Client regions.Client
 	Region regions.ID
 }
 
 const (
-	// writeEvery is how much of the journal a crash can take, and how long a decision waits.
+	// writeEvery is the flush interval, and so the most that a crash can lose.
 	writeEvery = time.Second
-	// maxPending bounds what waits to be written: a second of a busy redirector.
+	// maxPending bounds buffered decisions to one second of a busy redirector.
 	maxPending = 10_000
-	// maxPlans is the same of plans, of which there are ten a second at most, while a disk hangs.
+	// maxPlans bounds the plans buffered while the disk hangs. At most ten arrive per second.
 	maxPlans = 100
 )
 
-// Journal is written by one process. Its methods are safe for concurrent use.
+// Journal is safe for concurrent use, but only one process may write its files.
 type Journal struct {
 	log    *slog.Logger
 	failed func()
 
-	mu        sync.Mutex // of what waits; nobody who decides waits for a disk
+	mu        sync.Mutex // guards the buffers; never held during disk I/O
 	plans     []Plan
 	decisions []Decision
-	last      uint64 // table of the plan that was taken last
+	last      uint64 // table hash of the last buffered plan
 
-	disk   sync.Mutex // of the files; taken before mu
+	disk   sync.Mutex // guards the files; acquired before mu
 	ring   *ring
-	broken bool // the disk refuses
+	broken bool // the last write failed
 }
 
-// Open continues a journal of so many bytes at most, or begins it. failed is called for each
-// write that fails, and for each decision that is left out.
+// Open opens or creates a journal limited to most bytes. failed is called for each failed write and dropped
+// decision.
 func Open(path string, most int64, log *slog.Logger, failed func()) (*Journal, error) {
 	r, err := openRing(path, most)
 	if err != nil {
@@ -85,7 +83,7 @@ func Open(path string, most int64, log *slog.Logger, failed func()) (*Journal, e
 	return &Journal{ring: r, log: log, failed: failed}, nil
 }
 
-// Planned takes a plan, unless it is as the one before: then whatever is decided is the same.
+// Planned queues a plan for writing, unless its table equals the previous one.
 func (j *Journal) Planned(p Plan) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -96,7 +94,7 @@ func (j *Journal) Planned(p Plan) {
 	j.plans = append(j.plans, p)
 }
 
-// Told takes a decision.
+// Told queues a decision for writing, or drops it if the buffer is full.
 func (j *Journal) Told(d Decision) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -107,7 +105,7 @@ func (j *Journal) Told(d Decision) {
 	j.decisions = append(j.decisions, d)
 }
 
-// Run writes what comes, until ctx is done, and then the rest.
+// Run flushes periodically until ctx is canceled, then flushes and closes the journal.
 func (j *Journal) Run(ctx context.Context) error {
 	tick := time.NewTicker(writeEvery)
 	defer tick.Stop()
@@ -125,7 +123,7 @@ func (j *Journal) Run(ctx context.Context) error {
 	return j.ring.close()
 }
 
-// writeLocked writes what waits. A disk that refuses takes the memory, not the director.
+// writeLocked flushes the buffers. On failure the entries are lost and the director keeps running.
 func (j *Journal) writeLocked() {
 	j.mu.Lock()
 	plans, decisions := j.plans, j.decisions
@@ -148,10 +146,10 @@ func (j *Journal) writeLocked() {
 	}
 }
 
-// ErrNone says that the journal does not reach back to what is asked for, or never had it.
+// ErrNone means that an entry was never recorded or has been rotated out.
 var ErrNone = errors.New("not found in the journal")
 
-// Find gives a decision by its ID, and the plan that it was made by.
+// Find returns the decision with the given ID, and its plan.
 func (j *Journal) Find(id string) (Decision, Plan, error) {
 	r, err := j.read()
 	if err != nil {
@@ -166,7 +164,7 @@ func (j *Journal) Find(id string) (Decision, Plan, error) {
 	return d, p, err
 }
 
-// At gives the plan that was in force at a time.
+// At returns the plan that was in force at t.
 func (j *Journal) At(t time.Time) (Plan, error) {
 	r, err := j.read()
 	if err != nil {
@@ -176,7 +174,7 @@ func (j *Journal) At(t time.Time) (Plan, error) {
 	return r.plan(func(e entry) bool { return !e.at.After(t) })
 }
 
-// read writes what waits, and opens the files before they can change places.
+// read flushes and opens both files under the lock, so that rotation cannot intervene.
 func (j *Journal) read() (*reader, error) {
 	j.disk.Lock()
 	defer j.disk.Unlock()

@@ -35,7 +35,7 @@ func open(t *testing.T, path string, most int64) *journal.Journal {
 	return j
 }
 
-// stop ends a journal that runs nowhere.
+// stop closes a journal that is not running.
 func stop(t *testing.T, j *journal.Journal) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -45,8 +45,8 @@ func stop(t *testing.T, j *journal.Journal) {
 	}
 }
 
-// TestADrillAgain records a bad day of three directors, and makes each decision again from what
-// is on disk: it is what was answered, to its ID and to the last region that would be tried.
+// TestADrillAgain records a failure drill with three directors and checks that each replayed decision has the same
+// ID and candidates.
 func TestADrillAgain(t *testing.T) {
 	d, err := drills.Load("everything-at-once")
 	if err != nil {
@@ -55,7 +55,7 @@ func TestADrillAgain(t *testing.T) {
 	again(t, d)
 }
 
-// TestScoutsAgain does the same with a place whose scouts find out how near a region is.
+// TestScoutsAgain replays a drill with exploration traffic.
 func TestScoutsAgain(t *testing.T) {
 	d, err := simulations.Parse(t.Name(), []byte(`
 for: 3m
@@ -75,7 +75,7 @@ load: [{fill: 0.25}]
 	}
 }
 
-// again records a drill and makes its decisions again. It returns how many were for scouts.
+// again records and replays a drill, and returns the number of exploration decisions.
 func again(t *testing.T, d *simulations.Drill) (scouts int) {
 	t.Helper()
 	type told struct {
@@ -111,7 +111,7 @@ func again(t *testing.T, d *simulations.Drill) (scouts int) {
 			j := journals[p.Director]
 			j.Planned(journal.Plan{Made: p.Now, Table: p.Table.Hash, In: p.Inputs, Trips: p.Measured.Trips, Reaches: p.Measured.Reaches})
 			if made[p.Director]++; made[p.Director]%50 == 0 {
-				if _, err := j.At(p.Now); err != nil { // writes, as it does each second when it runs
+				if _, err := j.At(p.Now); err != nil { // forces a flush
 					t.Fatal(err)
 				}
 			}
@@ -165,7 +165,7 @@ func again(t *testing.T, d *simulations.Drill) (scouts int) {
 	return scouts
 }
 
-// plan is of one region at a longitude.
+// plan returns a plan with one region at the given longitude.
 func plan(at time.Time, lon int32) journal.Plan {
 	in := director.Inputs{
 		Snapshot: regions.NewSnapshot([]regions.Report{{Heard: at, Status: &regions.Status{
@@ -183,7 +183,7 @@ func plan(at time.Time, lon int32) journal.Plan {
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// TestRing: the newest are kept, in no more than was allowed, whatever a crash has torn.
+// TestRing checks rotation, the size limit and recovery from truncation.
 func TestRing(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "journal")
 	const most = 64 << 10
@@ -194,7 +194,7 @@ func TestRing(t *testing.T) {
 		id := fmt.Sprintf("%016x", n)
 		j.Planned(p)
 		j.Told(journal.Decision{ID: id, At: at, Table: p.Table, Model: "llama", Client: regions.Client{Cell: "GB"}, Region: "eu"})
-		if _, _, err := j.Find(id); err != nil { // writes
+		if _, _, err := j.Find(id); err != nil { // forces a flush
 			t.Fatal(err)
 		}
 		return id
@@ -255,7 +255,7 @@ func TestRing(t *testing.T) {
 	}
 }
 
-// TestWrittenInTime: a crash takes a second of it.
+// TestWrittenInTime checks that entries are flushed within a second.
 func TestWrittenInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "journal")

@@ -16,18 +16,18 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// spot is where an entry is.
-type spot struct {
+// entryRef locates an entry in a file.
+type entryRef struct {
 	entry
 	file *os.File
-	from int64 // of its content
+	from int64 // offset of the content
 }
 
-func (s spot) end() int64 { return s.from + int64(s.length) }
+func (s entryRef) end() int64 { return s.from + int64(s.length) }
 
-// entries are those of a file, up to where it is torn.
-func entries(f *os.File) iter.Seq[spot] {
-	return func(yield func(spot) bool) {
+// entries iterates over a file's entries up to the first incomplete or invalid one.
+func entries(f *os.File) iter.Seq[entryRef] {
+	return func(yield func(entryRef) bool) {
 		info, err := f.Stat()
 		if err != nil {
 			return
@@ -37,7 +37,7 @@ func entries(f *os.File) iter.Seq[spot] {
 			if _, err := f.ReadAt(head, at); err != nil {
 				return
 			}
-			s := spot{headOf(head), f, at + headSize}
+			s := entryRef{headOf(head), f, at + headSize}
 			if s.length > maxEntry || s.end() > info.Size() || s.kind != aPlan && s.kind != aBatch && s.kind != cellsTable || !yield(s) {
 				return
 			}
@@ -46,8 +46,8 @@ func entries(f *os.File) iter.Seq[spot] {
 	}
 }
 
-// content reads what an entry says.
-func (s spot) content(into any) error {
+// content verifies and decodes the entry.
+func (s entryRef) content(into any) error {
 	packed := make([]byte, s.length)
 	if _, err := s.file.ReadAt(packed, s.from); err != nil {
 		return fmt.Errorf("journal: %w", err)
@@ -55,7 +55,7 @@ func (s spot) content(into any) error {
 	if crc32.ChecksumIEEE(packed) != s.sum {
 		return errors.New("journal: an entry is damaged")
 	}
-	// JSON of numbers packs to a tenth; what claims more than a hundred times is no journal's.
+	// Real entries compress about tenfold. Limit expansion to a hundredfold.
 	text, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(packed)), 100*int64(len(packed))+1024))
 	if err != nil {
 		return fmt.Errorf("journal: an entry is damaged: %w", err)
@@ -66,8 +66,8 @@ func (s spot) content(into any) error {
 	return nil
 }
 
-// reader is the files as they are.
-type reader struct{ files []*os.File } // the older first
+// reader reads the journal files.
+type reader struct{ files []*os.File } // oldest first
 
 func openReader(path string) (*reader, error) {
 	r := &reader{}
@@ -87,13 +87,13 @@ func openReader(path string) (*reader, error) {
 
 func (r *reader) close() {
 	for _, f := range r.files {
-		_ = f.Close() // only read
+		_ = f.Close() // read-only
 	}
 }
 
-// each are the entries of a kind, the newest first.
-func (r *reader) each(k kind) iter.Seq[spot] {
-	return func(yield func(spot) bool) {
+// each iterates over the entries of a kind, newest first.
+func (r *reader) each(k kind) iter.Seq[entryRef] {
+	return func(yield func(entryRef) bool) {
 		for _, f := range slices.Backward(r.files) {
 			for _, s := range slices.Backward(slices.Collect(entries(f))) {
 				if s.kind == k && !yield(s) {
@@ -104,13 +104,13 @@ func (r *reader) each(k kind) iter.Seq[spot] {
 	}
 }
 
-// decision gives the newest of an ID: a plan can be in force again.
+// decision returns the newest decision with an ID. IDs repeat when a table recurs.
 func (r *reader) decision(id string) (Decision, error) {
 	var damaged error
 	for s := range r.each(aBatch) {
 		var all []Decision
 		if err := s.content(&all); err != nil {
-			damaged = err // what is in the others can be found yet
+			damaged = err // keep searching the other batches
 			continue
 		}
 		for _, d := range slices.Backward(all) {
@@ -122,9 +122,9 @@ func (r *reader) decision(id string) (Decision, error) {
 	return Decision{}, errors.Join(fmt.Errorf("decision %s: %w", id, ErrNone), damaged)
 }
 
-// plan gives the newest that is wanted.
+// plan returns the newest plan that matches want.
 func (r *reader) plan(want func(entry) bool) (Plan, error) {
-	var found *spot
+	var found *entryRef
 	for s := range r.each(aPlan) {
 		if want(s.entry) {
 			found = &s

@@ -20,24 +20,23 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// magic begins each file, so that no other is taken for one and written over.
+// magic starts each journal file and guards against overwriting unrelated files.
 const magic = "rhumb-journal 1\n"
 
-// A journal is two files: one that is written, and the one before, path and ".old". When the
-// first has half of the bytes that are allowed it takes the place of the second. Each is a row of
-// entries, a head and compressed JSON. A tail that a crash has torn is cut off.
+// A journal consists of the files path and path+".old". The first replaces the second on reaching half the size
+// limit. Each is a sequence of entries: a header followed by compressed JSON. An incomplete tail is truncated on
+// open.
 
-// kind is what an entry is.
+// kind is an entry's type tag.
 type kind byte
 
 const (
-	aPlan      kind = 'P' // key: its table
+	aPlan      kind = 'P' // keyed by table hash
 	aBatch     kind = 'D' // decisions
-	cellsTable kind = 'C' // what the plans after it have for cells; key: its hash
+	cellsTable kind = 'C' // cells used by the following plans, keyed by their hash
 )
 
-// entry is the head of one: kind, key, time in nanoseconds since 1970, length of the content and
-// its CRC-32.
+// entry is an entry header: kind, key, Unix nanoseconds, content length and CRC-32.
 type entry struct {
 	kind   kind
 	key    uint64
@@ -48,8 +47,7 @@ type entry struct {
 
 const (
 	headSize = 1 + 8 + 8 + 4 + 4
-	// maxEntry is far above the largest, a plan of a hundred regions and thousands of cells:
-	// some 200 KB.
+	// maxEntry is far above the roughly 200 KB of a plan with a hundred regions and thousands of cells.
 	maxEntry = 64 << 20
 )
 
@@ -66,14 +64,14 @@ func headOf(b []byte) entry {
 	return entry{kind(b[0]), le.Uint64(b[1:]), time.Unix(0, int64(le.Uint64(b[9:]))), le.Uint32(b[17:]), le.Uint32(b[21:])}
 }
 
-// ring is the files as their writer has them.
+// ring writes and rotates the journal files.
 type ring struct {
 	path  string
 	most  int64
 	file  *os.File
 	size  int64
-	cells uint64 // that the file has last
-	last  *Plan  // in force
+	cells uint64 // hash of the last cell table in the file
+	last  *Plan  // current plan
 }
 
 func openRing(path string, most int64) (*ring, error) {
@@ -81,7 +79,7 @@ func openRing(path string, most int64) (*ring, error) {
 	if err != nil {
 		return nil, err
 	}
-	whole, err := begin(f)
+	whole, err := writeMagic(f)
 	for e := range entries(f) {
 		whole = e.end()
 	}
@@ -97,9 +95,9 @@ func openRing(path string, most int64) (*ring, error) {
 	return &ring{path: path, most: most, file: f, size: whole}, nil
 }
 
-// begin writes the magic into a file that is new, or of which a crash has left a part of it, and
-// gives its length. Any other file must have it.
-func begin(f *os.File) (int64, error) {
+// writeMagic writes or completes the file's magic string and returns its length. It fails if the file starts with
+// anything else.
+func writeMagic(f *os.File) (int64, error) {
 	have := make([]byte, len(magic))
 	n, err := f.ReadAt(have, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -114,7 +112,7 @@ func begin(f *os.File) (int64, error) {
 
 func (r *ring) close() error { return r.file.Close() }
 
-// add writes an entry, and begins a new file before it if this one is full.
+// add appends an entry.
 func (r *ring) add(k kind, key uint64, at time.Time, v any) error {
 	var text bytes.Buffer
 	z, err := flate.NewWriter(&text, flate.DefaultCompression)
@@ -126,7 +124,7 @@ func (r *ring) add(k kind, key uint64, at time.Time, v any) error {
 	}
 	e := entry{k, key, at, uint32(text.Len()), crc32.ChecksumIEEE(text.Bytes())}
 	n, err := r.file.Write(append(e.append(nil), text.Bytes()...))
-	if err != nil { // half an entry would hide those after it
+	if err != nil { // a partial entry would hide all later ones
 		_, seek := r.file.Seek(r.size, io.SeekStart)
 		return errors.Join(err, r.file.Truncate(r.size), seek)
 	}
@@ -134,19 +132,19 @@ func (r *ring) add(k kind, key uint64, at time.Time, v any) error {
 	return nil
 }
 
-// turn begins a new file if this one is full, with the plan that is in force.
-func (r *ring) turn() error {
+// rotateIfFull starts a new file when the current one reaches half the size limit.
+func (r *ring) rotateIfFull() error {
 	if r.size < r.most/2 {
 		return nil
 	}
-	if err := os.Rename(r.path, r.path+".old"); err != nil && !errors.Is(err, fs.ErrNotExist) { // as after a try that failed behind here
+	if err := os.Rename(r.path, r.path+".old"); err != nil && !errors.Is(err, fs.ErrNotExist) { // a failed rotation may have renamed it already
 		return err
 	}
 	f, err := os.OpenFile(r.path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	size, err := begin(f)
+	size, err := writeMagic(f)
 	if err == nil {
 		_, err = f.Seek(size, io.SeekStart)
 	}
@@ -158,22 +156,22 @@ func (r *ring) turn() error {
 	if err := old.Close(); err != nil || r.last == nil {
 		return err
 	}
-	return r.plan(r.last) // decisions go on by it
+	return r.plan(r.last) // later decisions refer to this plan
 }
 
-// planText is a plan as it is written. What it shadows of the inputs is written in another way.
+// planText is the stored form of a plan. Its fields shadow the inputs that need another encoding.
 type planText struct {
 	director.Inputs
 
 	Latency  *struct{} `json:",omitempty"`
 	Snapshot []regions.Report
-	Cells    uint64 // their hash
+	Cells    uint64 // hash of the cell table
 	Trips    []regions.Trip
 	Reaches  []regions.Reach
 }
 
 func (r *ring) plan(p *Plan) error {
-	if err := r.turn(); err != nil {
+	if err := r.rotateIfFull(); err != nil {
 		return err
 	}
 	cells, err := json.Marshal(p.In.Cells)
@@ -192,7 +190,7 @@ func (r *ring) plan(p *Plan) error {
 }
 
 func (r *ring) decisions(all []Decision) error {
-	if err := r.turn(); err != nil {
+	if err := r.rotateIfFull(); err != nil {
 		return err
 	}
 	return r.add(aBatch, 0, all[0].At, all)

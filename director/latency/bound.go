@@ -2,21 +2,20 @@ package latency
 
 import "github.com/rhumb-lb/rhumb/regions"
 
-// tooLong is by how much an estimate by distance may be too long: fewer than one in ten round trips
-// between real regions are shorter still.
-const tooLong regions.Micros = 34_000
+// maxOverestimate is how far a distance estimate may exceed the true RTT. Fewer than one in ten real region pairs
+// are further off.
+const maxOverestimate regions.Micros = 34_000
 
-// Bounds are the shortest round trips that there may be from each cell to each of the places, in the order
-// of [Matrix.Rows]: what is measured, else the estimate less what it may be too long, but no less than a
-// region is believed. It is nil for cells that have no scouts who could find out. Readers must not change
-// them.
+// Bounds returns lower bounds on RTTs in the order of [Matrix.Rows]: the measured value, or the estimate minus its
+// error margin but no lower than is plausible. Rows are nil for cells without exploration prefixes. Callers must
+// not modify them.
 func (m *Matrix) Bounds() [][]regions.Micros { return m.bounds }
 
-// bound finds the bounds, given what is measured, which the rows have by now.
-func (m *Matrix) bound(reaches []regions.Reach) {
+// computeBounds must run after reaches have been applied to the rows.
+func (m *Matrix) computeBounds(reaches []regions.Reach) {
 	m.bounds = make([][]regions.Micros, len(m.of))
 	for k := range reaches {
-		scouts := reaches[k].Scouts && reaches[k].Cell.Nearer() == "" // those are tried one by one
+		scouts := reaches[k].Scouts && reaches[k].Cell.Nearer() == "" // rerouted networks have their own trials
 		if i, known := m.cells[reaches[k].Cell]; known && i < len(m.of) && m.of[i].Known && scouts && m.bounds[i] == nil {
 			m.bounds[i] = m.boundsOf(i)
 		}
@@ -31,12 +30,12 @@ func (m *Matrix) bound(reaches []regions.Reach) {
 	}
 }
 
-// boundsOf are a cell's while nothing is measured.
+// boundsOf returns a cell's bounds in the absence of measurements.
 func (m *Matrix) boundsOf(cell int) []regions.Micros {
 	out := make([]regions.Micros, len(m.at))
 	for j, rtt := range m.rows[cell] {
-		if out[j] = rtt; !m.refused[j] { // what a refused region measures does not count
-			out[j] = max(rtt-tooLong, min(rtt, nearest(m.ways[cell][j].metres)))
+		if out[j] = rtt; !m.refused[j] { // no point in exploring a region whose measurements are ignored
+			out[j] = max(rtt-maxOverestimate, min(rtt, plausibleFloor(m.paths[cell][j].metres)))
 		}
 	}
 	return out

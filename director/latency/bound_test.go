@@ -6,8 +6,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestBounds: what is not measured may be 34 ms shorter than by the map, but not shorter than a region is
-// believed; and it is told only where there are scouts who could find out.
+// TestBounds checks that unmeasured RTTs are bounded 34 ms below the estimate, above the plausible floor, and only
+// for explorable cells.
 func TestBounds(t *testing.T) {
 	sydney := at(-33, 147)
 	cells := []regions.Cell{{ID: "AU", Location: sydney, Known: true}, {ID: "JP", Location: at(35.7, 139.7), Known: true}, {ID: regions.UnknownCell}}
@@ -15,11 +15,11 @@ func TestBounds(t *testing.T) {
 	reach := func(r regions.Reach) regions.Reach { r.Cell = "AU"; return r }
 	home := reach(regions.Reach{Region: "singapore", RTT: 120_000, Blocks: 512, Scouts: true, Tried: true})
 	byMap := Estimates(cells, places, nil).rows[0]
-	near := nearest(Distance(sydney, places[2].Location))
+	near := plausibleFloor(Distance(sydney, places[2].Location))
 	for _, c := range []struct {
 		name  string
 		more  []regions.Reach
-		wants [3]regions.Micros // 0 is what the rows have
+		wants [3]regions.Micros // 0 means equal to the row
 	}{
 		{"one is measured", nil, [3]regions.Micros{0, byMap[1] - 34_000, near}},
 		{"a few came by themselves", []regions.Reach{reach(regions.Reach{Region: "melbourne", RTT: byMap[2], Blocks: 4, Others: 508})}, [3]regions.Micros{0, byMap[1] - 34_000, near}},

@@ -59,7 +59,8 @@ func TestReached(t *testing.T) {
 	}
 }
 
-// TestLeast: nobody in Japan is nearer to London than light over the way less 2,500 km; an office may be.
+// TestLeast checks that the minimum RTT allows for a country's 2,500 km radius and does not apply to
+// operator-defined cells.
 func TestLeast(t *testing.T) {
 	tokyo := at(35.7, 139.7)
 	m := Estimates([]regions.Cell{{ID: "JP", Location: tokyo, Known: true}, {ID: "office", Location: tokyo, Known: true}}, fleet, nil)
@@ -70,9 +71,8 @@ func TestLeast(t *testing.T) {
 	}
 }
 
-// TestALoneLiar: a region that says that it is nearer to everybody than real regions are gets nobody
-// by that, whatever it makes up, nor an office that another region measures to be near itself. One
-// that says what a region can be gets only those to whom it is little further than the next.
+// TestALoneLiar checks that implausible RTT reports attract no clients, and plausible ones only those that lose
+// little.
 func TestALoneLiar(t *testing.T) {
 	cells := []regions.Cell{{ID: "office", Location: at(48.9, 2.4), Known: true}} // in Paris
 	for id, place := range map[regions.CellID]regions.Location{
@@ -92,7 +92,7 @@ func TestALoneLiar(t *testing.T) {
 	}
 	truth := Estimates(cells, places, nil)
 	for _, liar := range places {
-		for percent := regions.Micros(0); percent <= 150; percent += 5 { // of what light takes
+		for percent := regions.Micros(0); percent <= 150; percent += 5 { // of the physical minimum
 			reaches := []regions.Reach{{Cell: "office", Region: "ireland", RTT: 18_000, Blocks: 64, Others: 64}}
 			if liar.ID == "ireland" {
 				reaches = nil

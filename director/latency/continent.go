@@ -2,8 +2,8 @@ package latency
 
 import "github.com/rhumb-lb/rhumb/regions"
 
-// continent is a part of the world as cables have it. Asia is three: no cable crosses its middle, so that what
-// goes from one end to the other goes round by Singapore.
+// continent is an area with similar cable routes. Asia is split in three because traffic across it detours through
+// Singapore.
 type continent uint8
 
 const (
@@ -18,10 +18,9 @@ const (
 	continents
 )
 
-// paces are how many microseconds a round trip takes for ten kilometres of great circle, within a continent
-// (the last of each row) and between two; light in fibre takes 100. Across the Pacific cables are nearly
-// straight, and between the southern continents all goes by the north. TestPacesAreTheFit makes them of the round
-// trips between 50 Azure regions (early 2026, CC BY 4.0).
+// paces is the RTT in microseconds per 10 km of great circle between two continents; ideal fibre is 100. Pacific
+// cables are nearly straight, while the southern continents connect through the north. TestPacesAreTheFit derives
+// the values from RTTs between 50 Azure regions (early 2026, CC BY 4.0).
 var paces = [continents][]regions.Micros{
 	northAmerica:  {171},
 	southAmerica:  {162, 165},
@@ -33,11 +32,11 @@ var paces = [continents][]regions.Micros{
 	oceania:       {123, 218, 149, 246, 153, 149, 144, 139},
 }
 
-// pace is that between two continents, in either direction.
+// pace returns the entry of paces for two continents in either order.
 func pace(a, b continent) regions.Micros { return paces[max(a, b)][min(a, b)] }
 
-// continentOf draws borders along whole degrees. That will do: only the pace changes at one, so that those who
-// are near each other across it are so still.
+// continentOf uses whole-degree borders. That suffices because only the slope changes at a border, so nearby
+// points stay near.
 func continentOf(at regions.Location) continent {
 	lat, lon := at.Lat/1_000_000, at.Lon/1_000_000
 	switch {

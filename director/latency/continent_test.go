@@ -28,8 +28,8 @@ func TestContinents(t *testing.T) {
 	}
 }
 
-// fit makes paces of the round trips between some places: all time over all distance. Each begins with 20,000 km
-// at the world's pace, so that a few short ways don't speak for a continent.
+// fit computes paces as total RTT over total distance. A prior of 20,000 km at worldPace keeps a few short paths
+// from dominating.
 func fit(places []Place, rtt map[[2]regions.ID]regions.Micros) (out [continents][]regions.Micros) {
 	const before = 20_000_000
 	var took, metres [continents][continents]float64
@@ -37,7 +37,7 @@ func fit(places []Place, rtt map[[2]regions.ID]regions.Micros) (out [continents]
 		for _, b := range places {
 			if is := rtt[[2]regions.ID{a.ID, b.ID}]; is > 0 {
 				x, y := continentOf(a.Location), continentOf(b.Location)
-				took[max(x, y)][min(x, y)] += float64(is - ends)
+				took[max(x, y)][min(x, y)] += float64(is - fixedOverhead)
 				metres[max(x, y)][min(x, y)] += float64(Distance(a.Location, b.Location))
 			}
 		}
@@ -50,8 +50,7 @@ func fit(places []Place, rtt map[[2]regions.ID]regions.Micros) (out [continents]
 	return out
 }
 
-// TestPacesAreTheFit also tells how wrong they are where nobody has measured: each region's round trips are
-// estimated by a fit that knows no region within 500 km of it.
+// TestPacesAreTheFit also cross-validates the fit, holding out all regions within 500 km.
 func TestPacesAreTheFit(t *testing.T) {
 	places, rtt := measured(t)
 	if want := fit(places, rtt); !reflect.DeepEqual(paces, want) {
@@ -64,7 +63,7 @@ func TestPacesAreTheFit(t *testing.T) {
 		for _, b := range places {
 			if is := float64(rtt[[2]regions.ID{a.ID, b.ID}]); is > 0 {
 				x, y := continentOf(a.Location), continentOf(b.Location)
-				by := is - float64(ends) - float64(Distance(a.Location, b.Location))*float64(blind[max(x, y)][min(x, y)])/tenKm
+				by := is - float64(fixedOverhead) - float64(Distance(a.Location, b.Location))*float64(blind[max(x, y)][min(x, y)])/tenKm
 				wrong, sum, squares, left = append(wrong, by/1000), sum+is, squares+is*is, left+by*by
 			}
 		}

@@ -1,47 +1,41 @@
-// Package latency says how far clients are from regions, in time: by the distance
-// on the globe, and by what the regions have measured between each other. It is
-// pure and computes in integers, so that every director estimates alike to the
-// microsecond.
+// Package latency estimates client-to-region RTTs from distance and measurements. It does no I/O and uses integer
+// arithmetic, so all directors compute identical results.
 package latency
 
 import "github.com/rhumb-lb/rhumb/regions"
 
-// The prior is a straight line for each pair of continents ([paces]), and knows two kinds of links: the backbone
-// between regions, and a client's own line before it. Tried on places that the fit did not know it explains 89 %
-// of the variance of real round trips, where one line for the world explains 78 %. A tenth is more than 25 ms
-// shorter, and a tenth more than 30 ms longer: where two regions differ by less, only a measurement tells them apart.
+// The prior is linear in distance for each pair of continents ([paces]), plus the client's last mile. On held-out
+// locations it explains 89% of RTT variance, against 78% for one global line. A tenth of RTTs are over 25 ms lower
+// and a tenth over 30 ms higher, so smaller differences need measurements.
 const (
-	// ends is what a round trip between regions takes beside the distance: those in one town have 3 to 8 ms.
-	ends regions.Micros = 6_000
-	// access is what a client's own line adds. It is assumed, about that of cable, and not fitted: it is the same to
-	// all regions, and only keeps one that is not measured from seeming nearer than one that is.
-	access regions.Micros = 17_400
-	// worldPace is the pace of all continents together.
+	// fixedOverhead is the distance-independent RTT. Regions in one city measure 3 to 8 ms.
+	fixedOverhead regions.Micros = 6_000
+	// lastMile is the assumed (not fitted) RTT of a cable access link. It is equal for all regions and only keeps
+	// unmeasured ones from looking nearer than measured ones.
+	lastMile regions.Micros = 17_400
+	// worldPace is the global slope, in the units of paces.
 	worldPace regions.Micros = 165
 )
 
 const tenKm = 10_000 // m
 
-// fibrePace is how many metres of distance a round trip in fibre covers per
-// microsecond: light goes 200 km per millisecond there (a refractive index of
-// 1.5), and has to come back.
+// fibrePace is metres of distance per microsecond of RTT. Light travels 200 km/ms in fibre (refractive index 1.5).
 const fibrePace = 100
 
-// Confidence of the values of this package: how much of the variance of
-// round-trip times they explain. A measurement goes up to [regions.Whole].
+// Confidence levels, as the fraction of RTT variance explained. Measurements reach up to [regions.Whole].
 const (
-	// OfEstimate is the confidence of an estimate by distance: what one line explains of four clouds. The fit
-	// explains more, but of one, and clients come over the cables of all.
+	// OfEstimate is the confidence of a distance estimate, from one linear fit across four clouds. The
+	// per-continent fit scores higher but covers only one provider.
 	OfEstimate regions.Permille = 760
-	// OfNothing is the confidence of the value for a cell that has no place.
+	// OfNothing is the confidence for a cell of unknown location.
 	OfNothing regions.Permille = 0
 )
 
-// Estimate is the round-trip time to expect between a client and a region, by their
-// places. It is never below [Floor].
+// Estimate returns the expected RTT between a client and a region at the given locations. It is never below
+// [Floor].
 func Estimate(a, b regions.Location) regions.Micros { return spotOf(a).to(spotOf(b)).estimate() }
 
-// spot is a place, ready to be measured from.
+// spot is a location with its precomputed vector and continent.
 type spot struct {
 	vector
 	on continent
@@ -49,86 +43,82 @@ type spot struct {
 
 func spotOf(at regions.Location) spot { return spot{vectorOf(at), continentOf(at)} }
 
-// way is how far two places are from each other.
-type way struct {
+// pathEstimate is the distance and expected RTT between two locations.
+type pathEstimate struct {
 	metres   int64
-	backbone regions.Micros // the round trip to expect without anybody's own line
+	backbone regions.Micros // RTT without the last mile
 }
 
-func (a spot) to(b spot) way {
+func (a spot) to(b spot) pathEstimate {
 	metres := distance(a.vector, b.vector)
-	return way{metres, ends + (regions.Micros(metres)*pace(a.on, b.on)+tenKm/2)/tenKm}
+	return pathEstimate{metres, fixedOverhead + (regions.Micros(metres)*pace(a.on, b.on)+tenKm/2)/tenKm}
 }
 
-func (a spot) toAll(all []spot) []way {
-	out := make([]way, len(all))
+func (a spot) toAll(all []spot) []pathEstimate {
+	out := make([]pathEstimate, len(all))
 	for j, b := range all {
 		out[j] = a.to(b)
 	}
 	return out
 }
 
-// estimate is the round trip to expect for a client.
-func (w way) estimate() regions.Micros { return access + w.backbone }
+// estimate returns the RTT including the last mile.
+func (w pathEstimate) estimate() regions.Micros { return lastMile + w.backbone }
 
-// town is a [regions.Town] with its ways to the regions.
+// town is a [regions.Town] with its path to each region.
 type town struct {
 	regions.Town
-	ways    []way
-	nearest int // the index of the shortest
+	paths   []pathEstimate
+	nearest int // index of the region with the lowest RTT
 }
 
-func townOf(t regions.Town, ways []way) town {
-	out := town{Town: t, ways: ways}
-	for j, w := range ways {
-		if w.backbone < ways[out.nearest].backbone {
+func townOf(t regions.Town, paths []pathEstimate) town {
+	out := town{Town: t, paths: paths}
+	for j, w := range paths {
+		if w.backbone < paths[out.nearest].backbone {
 			out.nearest = j
 		}
 	}
 	return out
 }
 
-// waysOf are those from a cell to regions: the distance from its middle, and the mean round trip of its people.
-// Next to nobody lives in the middle of the United States, and a region there is not next door to them. A cell
-// that has no towns is one.
-func waysOf(c regions.Cell, to []spot) (ways []way, towns []town) {
-	ways = spotOf(c.Location).toAll(to)
+// cellPaths returns a cell's path to each region: the distance from its centroid and the population-weighted mean
+// RTT of its towns. The centroid alone would mislead, since few people live in the middle of the United States. A
+// cell without towns counts as one town.
+func cellPaths(c regions.Cell, to []spot) (paths []pathEstimate, towns []town) {
+	paths = spotOf(c.Location).toAll(to)
 	if len(c.Towns) == 0 {
-		return ways, []town{townOf(regions.Town{At: c.Location, Share: regions.Whole}, ways)}
+		return paths, []town{townOf(regions.Town{At: c.Location, Share: regions.Whole}, paths)}
 	}
 	for _, t := range c.Towns {
 		towns = append(towns, townOf(t, spotOf(t.At).toAll(to)))
 	}
-	for j := range ways {
+	for j := range paths {
 		var sum, people regions.Micros
 		for _, t := range towns {
-			sum, people = sum+t.ways[j].backbone*regions.Micros(t.Share), people+regions.Micros(t.Share)
+			sum, people = sum+t.paths[j].backbone*regions.Micros(t.Share), people+regions.Micros(t.Share)
 		}
-		ways[j].backbone = sum / max(1, people)
+		paths[j].backbone = sum / max(1, people)
 	}
-	return ways, towns
+	return paths, towns
 }
 
-// Floor is the shortest round trip over a distance in metres that light
-// in fibre allows: 10 µs per kilometre. A measurement below it is wrong about
-// where one of its ends is.
+// Floor returns the lowest RTT possible in fibre over a distance: 10 µs per kilometre. A lower measurement means
+// that one end is mislocated.
 func Floor(metres int64) regions.Micros { return regions.Micros(metres / fibrePace) }
 
-// Nowhere is the round-trip time from the unknown cell to every region: the
-// estimate for a quarter of the globe's circumference, which is the mean
-// distance of two random points on a sphere.
-const Nowhere = access + ends + 10_008*worldPace/10
+// Nowhere is the RTT from the unknown cell to every region: the estimate for a quarter of the Earth's
+// circumference, the mean distance between random points.
+const Nowhere = lastMile + fixedOverhead + 10_008*worldPace/10
 
-// Prior estimates every pair afresh and knows no measurement. It serves where
-// there are few pairs; a [Matrix] holds many.
+// Prior estimates RTTs on demand from distance alone. Use a [Matrix] for many pairs.
 type Prior struct{}
 
-// RTT is the estimate between a cell and a region that stands at the given
-// place, with its confidence.
+// RTT returns the estimate between a cell and a region's location, and its confidence.
 func (Prior) RTT(cell regions.Cell, _ regions.ID, at regions.Location) (regions.Micros, regions.Permille) {
 	if !cell.Known {
 		return Nowhere, OfNothing
 	}
-	ways, _ := waysOf(cell, []spot{spotOf(at)})
-	return ways[0].estimate(), OfEstimate
+	paths, _ := cellPaths(cell, []spot{spotOf(at)})
+	return paths[0].estimate(), OfEstimate
 }

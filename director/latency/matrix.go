@@ -6,13 +6,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Place is where a region is.
+// Place is a region's location.
 type Place struct {
 	ID       regions.ID
 	Location regions.Location
 }
 
-// Places are where the regions of a snapshot are.
+// Places returns the locations of a snapshot's regions.
 func Places(s regions.Snapshot) []Place {
 	places := make([]Place, 0, len(s.Reports))
 	for _, r := range s.Regions() {
@@ -21,27 +21,26 @@ func Places(s regions.Snapshot) []Place {
 	return places
 }
 
-// Matrix is the round-trip time between every cell and every region, with the
-// confidence in each. It is immutable: a plan reads it while the next one is
-// made. [Estimates] fills one from distances.
+// Matrix holds the RTT and confidence for every cell and region. Build it with [Estimates] and [Matrix.Reached];
+// it is read-only afterwards.
 type Matrix struct {
-	earth
-	pairs []pair             // by index of the cell, then of the place; after these those of the cells at regions
-	rows  [][]regions.Micros // the same by cell, for who wants all of them
-	// refused are the regions whose clients' round trips don't count, by index of the place.
+	geometry
+	pairs []pair             // by cell, then region; followed by the region-to-region rows
+	rows  [][]regions.Micros // the RTTs of pairs, for bulk access
+	// refused marks, by index, the regions whose client RTTs are ignored.
 	refused []bool
-	bounds  [][]regions.Micros // like the rows
+	bounds  [][]regions.Micros // indexed like rows
 }
 
-// earth is what of a matrix no measurement changes.
-type earth struct {
+// geometry is the part of a Matrix that does not depend on measurements.
+type geometry struct {
 	cells  map[regions.CellID]int
 	places map[regions.ID]int
-	ids    []regions.ID // by index of the place, as are the next
+	ids    []regions.ID // ids, at and spots are indexed by region
 	at     []regions.Location
 	spots  []spot
-	of     []regions.Cell // by index of the cell, as are the next; none of those at regions
-	ways   [][]way
+	of     []regions.Cell // of, paths and towns are indexed by cell and exclude [regions.CellAt] cells
+	paths  [][]pathEstimate
 	towns  [][]town
 }
 
@@ -50,16 +49,14 @@ type pair struct {
 	confidence regions.Permille
 }
 
-// Estimates is the matrix by distance, corrected by what is measured between regions. A
-// cell that has no place gets [Nowhere] for every region. It also holds the cells of
-// clients at the regions themselves ([regions.CellAt]). If an ID is given twice the last one
-// counts.
+// Estimates builds a matrix from distances, corrected by region-to-region RTTs. Cells of unknown location get
+// [Nowhere]. The matrix includes a [regions.CellAt] cell for each region. Of duplicate IDs the last wins.
 func Estimates(cells []regions.Cell, places []Place, trips []regions.Trip) *Matrix {
-	m := &Matrix{earth: earth{
+	m := &Matrix{geometry: geometry{
 		cells:  make(map[regions.CellID]int, len(cells)+len(places)),
 		places: make(map[regions.ID]int, len(places)),
 		of:     cells,
-		ways:   make([][]way, len(cells)),
+		paths:  make([][]pathEstimate, len(cells)),
 		towns:  make([][]town, len(cells)),
 	}}
 	for j, p := range places {
@@ -68,7 +65,7 @@ func Estimates(cells []regions.Cell, places []Place, trips []regions.Trip) *Matr
 	}
 	for i, c := range cells {
 		m.cells[c.ID] = i
-		m.ways[i], m.towns[i] = waysOf(c, m.spots)
+		m.paths[i], m.towns[i] = cellPaths(c, m.spots)
 	}
 	for j, p := range places {
 		m.cells[regions.CellAt(p.ID)] = len(cells) + j
@@ -76,15 +73,14 @@ func Estimates(cells []regions.Cell, places []Place, trips []regions.Trip) *Matr
 	return m.Renewed(trips)
 }
 
-// Renewed is what [Estimates] makes of the same cells and places by other round trips between regions, without
-// measuring the earth anew, which takes most of its time.
+// Renewed is like [Estimates] with new region-to-region RTTs, but reuses m's distances, which dominate the cost.
 func (m *Matrix) Renewed(trips []regions.Trip) *Matrix {
 	n := len(m.at)
-	out := &Matrix{earth: m.earth, pairs: make([]pair, 0, (len(m.of)+n)*n)}
+	out := &Matrix{geometry: m.geometry, pairs: make([]pair, 0, (len(m.of)+n)*n)}
 	mesh := newMesh(m.places, m.spots, trips)
 	for i := range m.of {
 		if m.of[i].Known {
-			out.pairs = mesh.from(m.ways[i], out.pairs)
+			out.pairs = mesh.from(m.paths[i], out.pairs)
 			continue
 		}
 		for range n {
@@ -94,12 +90,11 @@ func (m *Matrix) Renewed(trips []regions.Trip) *Matrix {
 	for j := range n {
 		out.pairs = append(out.pairs, mesh.between(j)...)
 	}
-	out.line()
+	out.fillRows()
 	return out
 }
 
-// line fills the rows.
-func (m *Matrix) line() {
+func (m *Matrix) fillRows() {
 	n := len(m.at)
 	all := make([]regions.Micros, len(m.of)*n)
 	m.rows = make([][]regions.Micros, len(m.of))
@@ -111,8 +106,8 @@ func (m *Matrix) line() {
 	}
 }
 
-// Rows are the round-trip times from each cell to each of the places, as [Matrix.RTT] has them one
-// by one; nil if the matrix was not made of just these. Readers must not change them.
+// Rows returns all RTTs by cell and region, or nil if the matrix was built from other arguments. Callers must not
+// modify them.
 func (m *Matrix) Rows(cells []regions.Cell, places []regions.ID, at []regions.Location) [][]regions.Micros {
 	if len(cells) != len(m.of) || len(cells) == 0 || &cells[0] != &m.of[0] || !slices.Equal(at, m.at) {
 		return nil
@@ -125,9 +120,8 @@ func (m *Matrix) Rows(cells []regions.Cell, places []regions.ID, at []regions.Lo
 	return m.rows
 }
 
-// RTT is the round-trip time between a cell's clients and a region, with its
-// confidence. For a cell or region that the matrix does not hold, and for a
-// region that has moved since, it is the [Prior]'s answer.
+// RTT returns the RTT between a cell and a region, and its confidence. It falls back to [Prior] if either is
+// missing or the region has moved.
 func (m *Matrix) RTT(cell regions.Cell, region regions.ID, at regions.Location) (regions.Micros, regions.Permille) {
 	i, known := m.cells[cell.ID]
 	j, placed := m.places[region]
@@ -138,7 +132,7 @@ func (m *Matrix) RTT(cell regions.Cell, region regions.ID, at regions.Location) 
 	return p.rtt, p.confidence
 }
 
-// At is where a region is, if the matrix holds it.
+// At returns a region's location, if known.
 func (m *Matrix) At(region regions.ID) (regions.Location, bool) {
 	j, placed := m.places[region]
 	if !placed {

@@ -6,37 +6,33 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// What the regions of a fleet measure between each other says something of their clients'
-// ways too: those share the cables of the regions around them. With 3 to 20 of 50 real
-// regions as a fleet, and clients at the others, it changes little about which region is
-// nearest, since that depends on the clients' own lines. But when the nearest is lost or
-// full, a sixth to a quarter fewer are sent further than need be (real_test.go).
+// Region-to-region RTTs also correct estimates for nearby clients, which share the same cables. In fleets of 3 to
+// 20 out of 50 real regions this barely changes the nearest region, but reduces suboptimal failover choices by a
+// sixth to a quarter (real_test.go).
 const (
-	// reach is the distance in metres at which what a region measures counts half as much
-	// as next door. Half of it and twice as much are as good within a tenth.
-	reach = 2_000_000
-	// neighbours is how many regions are looked at for one that has measured the way.
+	// halfWeightDistance is the distance in metres at which a region's correction counts half. Halving or
+	// doubling it changes results by under 10%.
+	halfWeightDistance = 2_000_000
+	// neighbours is the number of nearby regions searched for a measurement.
 	neighbours = 3
-	// mostWrong is by how much a measurement may move an estimate: a region that lies about
-	// its distances moves those of the clients around it by no more.
-	mostWrong regions.Micros = 100_000
+	// maxCorrection bounds how far a measurement, or a lying region, can shift an estimate.
+	maxCorrection regions.Micros = 100_000
 )
 
-// mesh is what is measured between the regions of a matrix.
+// mesh holds region-to-region measurements.
 type mesh struct {
 	points   []spot
-	measured []pair           // by index of both; a confidence of 0 is nothing
-	wrong    []regions.Micros // by how much the estimate of the way by distance is too short
+	measured []pair           // n by n; confidence 0 means unmeasured
+	residual []regions.Micros // measured minus estimated RTT
 }
 
-// newMesh takes over what is possible, and surer than an estimate by distance: a round trip
-// in less time than light takes is wrong about where one of the two is, or it is made up,
-// and where two regions contradict each other one of them does that.
+// newMesh keeps measurements that are physically possible and at least as confident as an estimate. Impossible or
+// contradictory RTTs indicate a mislocated or lying region.
 func newMesh(places map[regions.ID]int, points []spot, trips []regions.Trip) *mesh {
 	n := len(points)
-	m := &mesh{points: points, measured: make([]pair, n*n), wrong: make([]regions.Micros, n*n)}
+	m := &mesh{points: points, measured: make([]pair, n*n), residual: make([]regions.Micros, n*n)}
 	for i := range points {
-		m.measured[i*n+i] = pair{0, regions.Whole} // no detour by itself
+		m.measured[i*n+i] = pair{0, regions.Whole} // a region needs no correction to itself
 	}
 	for _, t := range trips {
 		i, known := places[t.A]
@@ -44,19 +40,19 @@ func newMesh(places map[regions.ID]int, points []spot, trips []regions.Trip) *me
 		if !known || !too || i == j {
 			continue
 		}
-		way := points[i].to(points[j])
+		path := points[i].to(points[j])
 		p := pair{t.RTT, regions.Whole - t.Error}
-		if t.RTT < Floor(way.metres) || p.confidence < OfEstimate {
+		if t.RTT < Floor(path.metres) || p.confidence < OfEstimate {
 			continue
 		}
-		wrong := min(max(t.RTT-way.backbone, -mostWrong), mostWrong)
+		residual := min(max(t.RTT-path.backbone, -maxCorrection), maxCorrection)
 		m.measured[i*n+j], m.measured[j*n+i] = p, p
-		m.wrong[i*n+j], m.wrong[j*n+i] = wrong, wrong
+		m.residual[i*n+j], m.residual[j*n+i] = residual, residual
 	}
 	return m
 }
 
-// between are the round trips from one region to all.
+// between returns the RTTs from region i to all regions.
 func (m *mesh) between(i int) []pair {
 	n := len(m.points)
 	out := slices.Clone(m.measured[i*n : (i+1)*n])
@@ -68,21 +64,21 @@ func (m *mesh) between(i int) []pair {
 	return out
 }
 
-// near is a region around a place.
+// near is a neighbouring region and its distance.
 type near struct {
 	region int
 	metres int64
 }
 
-// from appends the round trips to all regions from a place that has these ways to them: the estimates by
-// distance, each as wrong as the same estimate is from a region close by that has measured it.
-func (m *mesh) from(ways []way, pairs []pair) []pair {
-	// One more than are looked at, since none is its own neighbour.
+// from appends a location's RTT to each region: the distance estimate, corrected by the residual of the nearest
+// region that measured the same destination.
+func (m *mesh) from(paths []pathEstimate, pairs []pair) []pair {
+	// One extra, since the destination may be among them.
 	var around [neighbours + 1]near
 	found, first := 0, len(pairs)
-	for j, way := range ways {
-		x := near{j, way.metres}
-		pairs = append(pairs, pair{way.estimate(), OfEstimate})
+	for j, path := range paths {
+		x := near{j, path.metres}
+		pairs = append(pairs, pair{path.estimate(), OfEstimate})
 		at := found
 		for at > 0 && around[at-1].metres > x.metres {
 			at--
@@ -97,7 +93,7 @@ func (m *mesh) from(ways []way, pairs []pair) []pair {
 		for _, x := range around[:found] {
 			if measured := m.measured[x.region*n+j]; measured.confidence > 0 {
 				p := &pairs[first+j]
-				p.rtt = max(p.rtt+m.wrong[x.region*n+j]*reach/regions.Micros(reach+x.metres), Floor(ways[j].metres))
+				p.rtt = max(p.rtt+m.residual[x.region*n+j]*halfWeightDistance/regions.Micros(halfWeightDistance+x.metres), Floor(paths[j].metres))
 				break
 			}
 		}

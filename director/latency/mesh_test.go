@@ -14,8 +14,8 @@ func TestRegionsAreAsFarAsMeasured(t *testing.T) {
 	m := Estimates(nil, fleet, []regions.Trip{
 		{A: "fra", B: "lon", RTT: 15_000, Error: 40},
 		{A: "lon", B: "nyc", RTT: 40_000, Error: 40},   // light takes 56 ms
-		{A: "fra", B: "nyc", RTT: 900_000, Error: 900}, // by one of the two
-		{A: "lon", B: "sea", RTT: 40_000, Error: 40},   // of nowhere
+		{A: "fra", B: "nyc", RTT: 900_000, Error: 900}, // disputed by one end
+		{A: "lon", B: "sea", RTT: 40_000, Error: 40},   // unknown region
 	})
 	for _, c := range []struct {
 		from, to   int
@@ -24,8 +24,8 @@ func TestRegionsAreAsFarAsMeasured(t *testing.T) {
 	}{
 		{0, 1, 15_000, 960},
 		{1, 0, 15_000, 960},
-		{1, 2, Estimate(fleet[1].Location, fleet[2].Location) - access, OfEstimate},
-		{0, 2, Estimate(fleet[0].Location, fleet[2].Location) - access, OfEstimate},
+		{1, 2, Estimate(fleet[1].Location, fleet[2].Location) - lastMile, OfEstimate},
+		{0, 2, Estimate(fleet[0].Location, fleet[2].Location) - lastMile, OfEstimate},
 	} {
 		from, to := fleet[c.from], fleet[c.to]
 		rtt, confidence := m.RTT(regions.Cell{ID: regions.CellAt(from.ID), Location: from.Location, Known: true}, to.ID, to.Location)
@@ -35,9 +35,8 @@ func TestRegionsAreAsFarAsMeasured(t *testing.T) {
 	}
 }
 
-// TestClientsShareTheirRegionsWays: what is wrong about a region's estimate is wrong about
-// those of the clients around it, by less the further they are, and never by more than
-// mostWrong.
+// TestClientsShareTheirRegionsWays checks that a region's residual corrects nearby clients, fading with distance
+// and capped at maxCorrection.
 func TestClientsShareTheirRegionsWays(t *testing.T) {
 	cells := []regions.Cell{
 		{ID: "at the region", Location: fleet[1].Location, Known: true},
@@ -49,9 +48,9 @@ func TestClientsShareTheirRegionsWays(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		rtt  regions.Micros
-		more [4]regions.Micros // than by distance, to New York
+		more [4]regions.Micros // correction of the RTT to New York
 	}{
-		{"a detour", ocean - access + 50_000, [4]regions.Micros{50_000, 42_671, 30_644, 0}},
+		{"a detour", ocean - lastMile + 50_000, [4]regions.Micros{50_000, 42_671, 30_644, 0}},
 		{"a lie", ocean + 900_000, [4]regions.Micros{100_000, 85_343, 61_288, 0}},
 		{"faster than light", 1_000, [4]regions.Micros{}},
 	} {
@@ -71,8 +70,7 @@ func TestClientsShareTheirRegionsWays(t *testing.T) {
 	}
 }
 
-// TestRenewed: a matrix that is renewed has nothing of what was measured before, neither by regions nor by
-// their clients.
+// TestRenewed checks that Renewed discards all earlier measurements.
 func TestRenewed(t *testing.T) {
 	cells := []regions.Cell{{ID: "FR", Location: at(48.86, 2.35), Known: true}, {ID: regions.UnknownCell}}
 	now := []regions.Trip{{A: "fra", B: "lon", RTT: 15_000, Error: 40}}

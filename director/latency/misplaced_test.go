@@ -6,7 +6,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestBeside has regions measure a network that the map has in a country.
+// TestBeside checks the detection of mislocated networks.
 func TestBeside(t *testing.T) {
 	places := []Place{{"singapore", at(1.35, 103.8)}, {"oregon", at(45.8, -119.7)}, {"virginia", at(38.9, -77.5)}, {"ireland", at(53.4, -6.3)}, {"tokyo", at(35.7, 139.7)}}
 	cells := []regions.Cell{{ID: "AU", Location: at(-33, 147), Known: true}, {ID: "GB", Location: at(52, -1), Known: true}, {ID: "office", Location: at(-33, 147), Known: true}}
@@ -39,7 +39,7 @@ func TestBeside(t *testing.T) {
 			t.Errorf("%s: beside %q, agreed %v; want %q, %v", c.name, got, agreed, c.want, c.agreed)
 		}
 	}
-	// A region is not asked that is near everybody by its own word.
+	// A region that reports implausible RTTs for everyone is ignored.
 	m := Estimates(cells, places, nil)
 	m.Reached([]regions.Reach{{Cell: "AU", Region: "oregon", RTT: 1_000, Blocks: 100}})
 	if got, _ := m.Beside("AU", []regions.Reach{{Region: "singapore", RTT: 170_000}, {Region: "oregon", RTT: 5_000}}); got != "" {

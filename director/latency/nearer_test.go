@@ -17,7 +17,7 @@ var (
 	coasts = []Place{{"east", at(38.9, -77.5)}, {"west", at(45.8, -119.7)}, {"canada", at(45.5, -73.6)}, {"ireland", at(53.4, -6.3)}}
 )
 
-// TestOneNetwork of a country whose others go east.
+// TestOneNetwork checks region selection for one network in a country whose default is east.
 func TestOneNetwork(t *testing.T) {
 	m := Estimates([]regions.Cell{states}, append([]Place{{"without the model", at(40, -83)}}, coasts...), nil).
 		Among(func(id regions.ID) bool { return id != "without the model" })
@@ -75,7 +75,8 @@ func TestAWideCountryIsWhereItsPeopleAre(t *testing.T) {
 	}
 }
 
-// TestSlowLinesStayAtTheirRegion: others that have not measured them seem no nearer, and keep their order.
+// TestSlowLinesStayAtTheirRegion checks that unmeasured regions keep their order and do not look nearer to a slow
+// network.
 func TestSlowLinesStayAtTheirRegion(t *testing.T) {
 	m := Estimates([]regions.Cell{{ID: "US~west", Location: losAngeles, Known: true}}, coasts, nil)
 	m.Reached([]regions.Reach{{Cell: "US~west", Region: "west", RTT: 120_000, Blocks: 1}})

@@ -55,10 +55,8 @@ func measured(t *testing.T) (places []Place, rtt map[[2]regions.ID]regions.Micro
 	return places, rtt
 }
 
-// TestWhatMeasuredDistancesAreWorth: fleets of some of the real regions, whose clients are
-// at the others. They are given the region that is nearest by the estimates, and the next
-// one when that is lost, with and without what the fleet has measured between its own
-// regions.
+// BenchmarkMeshCorrection draws fleets from real regions, with clients at the others, and reports the quality of
+// the first and second choice with and without region-to-region RTTs.
 func TestWhatMeasuredDistancesAreWorth(t *testing.T) {
 	places, rtt := measured(t)
 	for _, size := range []int{3, 5, 10, 20} {
@@ -91,12 +89,12 @@ func TestWhatMeasuredDistancesAreWorth(t *testing.T) {
 	}
 }
 
-// worth is how good choices are.
+// worth accumulates routing errors.
 type worth struct {
 	clients int
-	far     [2]int            // clients further away than need be: at first, and when that region is lost
-	loss    [2]regions.Micros // by that much in all
-	wrong   []regions.Micros  // how much further other regions are than the nearest, against the estimate
+	far     [2]int            // suboptimally routed clients: first choice and failover
+	loss    [2]regions.Micros // their total extra RTT
+	wrong   []regions.Micros  // estimation errors relative to the first choice
 }
 
 func (w *worth) add(m *Matrix, c regions.Cell, places []Place, rtt map[[2]regions.ID]regions.Micros) {

@@ -6,15 +6,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Distance is the length in metres of the great circle between two places on a
-// sphere with the Earth's mean radius. It is computed in integers: the same on
-// every machine, equal in both directions, 0 from a place to itself, and within
-// a metre of the exact value on that sphere. The Earth's flattening makes the
-// way on the ground up to 0.6 % longer or shorter.
+// Distance returns the great-circle distance in metres on a sphere of the Earth's mean radius. It uses integers,
+// so it is machine-independent, symmetric, zero for equal points and accurate to a metre on that sphere. Ignoring
+// the Earth's flattening causes up to 0.6% error.
 func Distance(a, b regions.Location) int64 { return distance(vectorOf(a), vectorOf(b)) }
 
-// Angles are in 1,024ths of a microdegree (6 mm of arc are 54 of them), sines
-// and coordinates in 2^30ths.
+// Angles are in units of 1/1024 microdegree (about 0.11 mm of arc). Sines and coordinates are fixed-point with 30
+// fractional bits.
 const (
 	unitsPerMicrodegree = 1 << 10
 	rightAngle          = 90_000_000 * unitsPerMicrodegree
@@ -38,9 +36,8 @@ func vectorOf(l regions.Location) vector {
 	return vector{times(cosLat, cosLon), times(cosLat, sinLon), sinLat}
 }
 
-// distance is twice the arc tangent of the difference over the sum: that holds
-// its accuracy for neighbours and antipodes alike, where the arc cosine of the
-// dot product loses it.
+// distance computes the angle as 2*atan(|a-b|/|a+b|), which unlike acos(a·b) stays accurate for both close and
+// antipodal points.
 func distance(a, b vector) int64 {
 	apart := root(square(a.x-b.x) + square(a.y-b.y) + square(a.z-b.z))
 	along := root(square(a.x+b.x) + square(a.y+b.y) + square(a.z+b.z))
@@ -48,13 +45,13 @@ func distance(a, b vector) int64 {
 	return (half*metresPerUnit + 1<<(metresShift-1)) >> metresShift
 }
 
-// times multiplies two 2^30ths and rounds.
+// times multiplies two fixed-point values and rounds.
 func times(a, b int64) int64 { return (a*b + one/2) >> 30 }
 
 func square(a int64) uint64 { return uint64(a * a) }
 
-// root is the integer square root of what is below 2^62. The float's root is off by one at most,
-// and what is made good is the same on every machine.
+// root returns the integer square root of n < 2^62. Correcting the float result, which is off by at most one,
+// makes it machine-independent.
 func root(n uint64) int64 {
 	r := uint64(math.Sqrt(float64(n)))
 	for r*r > n {
@@ -66,9 +63,8 @@ func root(n uint64) int64 {
 	return int64(r)
 }
 
-// sincos gives sine and cosine of an angle in microdegrees, at most 180 degrees
-// either way. It works on the first quadrant and mirrors, so that east and west
-// of the antimeridian are one.
+// sincos returns the sine and cosine of an angle within ±180 degrees. It mirrors the first quadrant, so both sides
+// of the antimeridian agree exactly.
 func sincos(microdegrees int64) (sin, cos int64) {
 	a := microdegrees * unitsPerMicrodegree
 	signSin, signCos := int64(1), int64(1)
@@ -95,8 +91,7 @@ func sincos(microdegrees int64) (sin, cos int64) {
 	return signSin * narrow(y), signCos * narrow(x)
 }
 
-// arctan is the angle, in units, whose tangent is y over x. Neither is negative
-// or above 2^31.
+// arctan returns atan(y/x) in angle units. Both arguments must be between 0 and 2^31.
 func arctan(y, x int64) int64 {
 	switch {
 	case y == 0:
@@ -107,22 +102,19 @@ func arctan(y, x int64) int64 {
 	x, y = x<<guardBits, y<<guardBits
 	angle := int64(0)
 	for i, step := range arctans {
-		// The step is added where y is not negative, else taken away. A processor guesses half of
-		// such branches wrong, and there are 31 for each cell and region.
+		// Add step if y >= 0, else subtract it. A branch would be mispredicted half the time, in 31 steps per cell
+		// and region.
 		sign := y >> 63
 		x, y, angle = x+(y>>i^sign)-sign, y-(x>>i^sign)+sign, angle+(step^sign)-sign
 	}
 	return max(0, min(angle, rightAngle))
 }
 
-// The rotations of CORDIC (Volder, The CORDIC Trigonometric Computing
-// Technique, 1959): by the angles whose tangents are powers of two, a vector is
-// turned with shifts and additions alone. Coordinates carry ten more bits on
-// the way, so that the rounding of 31 steps stays below the last one kept.
+// guardBits is the extra precision that keeps the rounding error of 31 CORDIC rotations below the last result bit
+// (Volder, The CORDIC Trigonometric Computing Technique, 1959).
 const guardBits = 10
 
-// cordicStart is the product of the cosines of all steps, in 2^40ths: what the
-// rotations stretch is shrunk beforehand.
+// cordicStart cancels the CORDIC gain. It is the product of the cosines of all steps, scaled by 2^40.
 const cordicStart = 667_681_663_043
 
 // arctans are the angles of the steps in units: the arc tangent of 2^-i.

@@ -7,99 +7,96 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// clients are those of a cell who are at home in one region.
+// clients is the part of a cell's demand that was initially assigned to one region, its home.
 type clients struct {
 	cell   int32
-	home   int32          // their region
-	cost   regions.Micros // of the cell's homes, the highest: where a policy has clients in several, one is as good as another; -1 is that of their own
+	home   int32          // region index
+	cost   regions.Micros // highest cost among the cell's homes, which a policy makes equivalent; -1 if it has only one
 	amount int64
 }
 
-// group is where clients are.
+// group is a demand node in the spanning tree.
 type group struct {
-	rest     int64 // so many are in one place
-	here     int64 // what they lose there
-	at       int32 // that; others may be in those that hang from the group
-	seen     int32 // in which turn
-	from, to int32 // the choices
+	rest     int64 // flow to the parent region
+	here     int64 // unit cost at the parent region
+	at       int32 // parent region; the remaining flow goes to the group's children
+	seen     int32 // visit mark for commonAncestor
+	from, to int32 // range in tree.choices
 }
 
-// choice is a place where a group may go.
+// choice is a candidate arc from a group to a region.
 type choice struct {
-	loss int64 // without the price
+	loss int64 // unit cost, excluding the region's price
 	at   int32
 }
 
 const (
-	// dearest is the most that a region costs, three days: as much as hundreds that a policy has one
-	// behind the other. Sums of hundreds of them can be counted.
-	dearest regions.Micros = 1 << 38
+	// maxCost caps costs at three days: enough for hundreds of policy ranks, yet hundreds can be summed without
+	// overflow.
+	maxCost regions.Micros = 1 << 38
 
-	// unit is a microsecond in what places cost. Fractions decide between equals: so small that they
-	// are less than one together, all around a circle of hundreds of places.
+	// unit is one microsecond of scaled cost. The fractional bits hold tie-breakers, which sum to less than one
+	// unit even around a cycle of hundreds of regions.
 	unit = 1 << 16
 
-	// stay is what it is worth to be at home where it makes no difference, so that nobody goes for
-	// nothing.
-	stay = 64
+	// stayBonus breaks ties in favor of the initial assignment.
+	stayBonus = 64
 )
 
-// nearer is what it is worth to clients who are as well off in several regions to be in one that is
-// nearer by so much: a little for every 16 ms, and less than to stay.
-func nearer(by regions.Micros) int64 { return min(15, int64(by)>>14) << 2 }
+// proximityBonus breaks ties among equivalent regions in favor of the nearer, in 16 ms steps. It is below
+// stayBonus.
+func proximityBonus(by regions.Micros) int64 { return min(15, int64(by)>>14) << 2 }
 
-// atHome is what it is worth to clients to be at home. Of cells in the same place some go first, and
-// always the same.
-func (w *clients) atHome() int64 { return stay + int64(w.cell&3) }
+// homeBonus varies stayBonus by cell, so that co-located cells move in a stable order.
+func (w *clients) homeBonus() int64 { return stayBonus + int64(w.cell&3) }
 
-// own is what it costs clients to be at home.
-func (w *clients) own(costs []regions.Micros) regions.Micros {
+func (w *clients) homeCost(costs []regions.Micros) regions.Micros {
 	if w.cost < 0 {
-		return min(costs[w.home], dearest)
+		return min(costs[w.home], maxCost)
 	}
 	return w.cost
 }
 
-// loss is what a group loses by being at a place instead of at home.
+// loss returns group i's unit cost at a region relative to its home.
 func (t *tree) loss(i, at int32) int64 {
 	w, r := &t.clients[i], t.regions[at]
 	costs := t.costs[w.cell]
-	more := min(costs[r], dearest) - w.own(costs)
+	more := min(costs[r], maxCost) - w.homeCost(costs)
 	out := int64(more) * unit
 	if more < 0 {
-		out = -nearer(-more)
+		out = -proximityBonus(-more)
 	}
 	if r == w.home {
-		out -= w.atHome()
+		out -= w.homeBonus()
 	}
 	return out
 }
 
-// look finds what a group loses at each place, with the price, and the least of that.
-func (t *tree) look(i int32) int64 {
+// priceArcs fills t.value with group i's cost plus price at each region, and returns the minimum.
+func (t *tree) priceArcs(i int32) int64 {
 	w := &t.clients[i]
 	costs, price, value := t.costs[w.cell], t.price[:len(t.regions)], t.value[:len(t.regions)]
-	own, least := w.own(costs), int64(math.MaxInt64)
+	own, least := w.homeCost(costs), int64(math.MaxInt64)
 	for at, r := range t.regions {
-		more := min(costs[r], dearest) - own
+		more := min(costs[r], maxCost) - own
 		v := int64(more)*unit + price[at]
 		if more < 0 {
-			v = price[at] - nearer(-more)
+			v = price[at] - proximityBonus(-more)
 		}
 		value[at] = v
 		least = min(least, v)
 	}
-	if at := t.place[w.home]; at >= 0 {
-		value[at] -= w.atHome()
+	if at := t.nodeOf[w.home]; at >= 0 {
+		value[at] -= w.homeBonus()
 		least = min(least, value[at])
 	}
 	return least
 }
 
-// choose notes the places where a group loses little more than in the best, and says by how much it
-// does in the second.
+// choose records as candidates the regions that cost at most more above group i's best. It returns the gap between
+// the best two.
 func (t *tree) choose(i int32, more int64) int64 {
-	least, g := t.look(i), &t.groups[i]
+	least, g := t.priceArcs(i), &t.groups[i]
 	bound := least + more
 	g.from, t.bound[i] = int32(len(t.choices)), bound
 	second, found := bound, false
@@ -118,9 +115,9 @@ func (t *tree) choose(i int32, more int64) int64 {
 	return second - least
 }
 
-// settle gives a group no choice but to stay at home: it loses nowhere less while that has no price.
-func (t *tree) settle(i, home int32) {
-	loss := -t.clients[i].atHome()
+// keepHome makes home the group's only candidate, which is optimal while its price is zero.
+func (t *tree) keepHome(i, home int32) {
+	loss := -t.clients[i].homeBonus()
 	if t.clients[i].cost >= 0 {
 		loss = t.loss(i, home)
 	}
@@ -130,13 +127,13 @@ func (t *tree) settle(i, home int32) {
 	g.to = int32(len(t.choices))
 }
 
-// rank is the lower the higher a number is, by its highest three bits.
+// rank maps n to a descending logarithmic sort key, using its top three bits.
 func rank(n int64) uint8 {
 	high := bits.Len64(uint64(n))
 	return uint8(math.MaxUint8 - 4*high - int(uint64(n)<<(65-high)>>62))
 }
 
-// sorted is the indices of ranks, the lowest first.
+// sorted returns the indices of ranks in ascending rank order, by counting sort.
 func sorted(ranks []uint8) []int32 {
 	out := make([]int32, len(ranks))
 	var from [257]int32

@@ -1,17 +1,15 @@
 package market
 
-// Nearest is how many regions are told apart of all that clients can go to. Whom so many have let
-// down the next does not help.
+// Nearest is the maximum length of a failover order. After this many failures another region is unlikely to help.
 const Nearest = 16
 
-// Least holds the lowest of many keys, each with a region as its last 16 bits, so that of equal
-// ones the first region is lower.
+// Least keeps the n smallest keys. The low 16 bits of a key are a region index, which breaks ties.
 type Least struct{ keys []uint64 }
 
-// NewLeast holds so many.
+// NewLeast returns a Least that keeps n keys.
 func NewLeast(n int) Least { return Least{make([]uint64, 0, n)} }
 
-// Add adds a key, and forgets the highest if there are too many.
+// Add inserts a key, dropping the largest if l is full.
 func (l *Least) Add(key uint64) {
 	if len(l.keys) < cap(l.keys) {
 		l.keys = append(l.keys, key)
@@ -25,7 +23,7 @@ func (l *Least) Add(key uint64) {
 	l.keys[i] = key
 }
 
-// Take appends the keys' regions, the lowest first, and forgets them.
+// Take appends the region indices in key order and resets l.
 func (l *Least) Take(to []uint16) []uint16 {
 	if to == nil {
 		to = make([]uint16, 0, len(l.keys))

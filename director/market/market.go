@@ -1,8 +1,7 @@
-// Package market makes room in regions that have too much: those clients go elsewhere who lose
-// least by it. It solves the transportation problem by the network simplex method (Ahuja, Magnanti
-// and Orlin, Network Flows, 1993, chapter 11). What it holds on to are the regions' prices: a full
-// region has one, and in the end all clients are where way and price together are least, so that no
-// other split costs all of them less. It is pure.
+// Package market is a min-cost flow solver that moves demand out of overloaded regions. It solves the
+// transportation problem by network simplex (Ahuja, Magnanti and Orlin, Network Flows, 1993, chapter 11). Each
+// full region has a price, its dual variable; at the optimum all demand is where cost plus price is lowest. The
+// package does no I/O.
 package market
 
 import (
@@ -11,26 +10,26 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Split is how the demand of cells is split over regions. [Split.Clear] changes Parts and Load.
+// Split is an assignment of cell demand to regions. [Split.Clear] updates Parts and Load.
 type Split[S ~int64] struct {
-	Parts [][]Part[S]        // by cell; to begin with where its clients are at home
+	Parts [][]Part[S]        // by cell; initially the preferred assignment
 	Cost  [][]regions.Micros // by cell and region
 	Load  []S                // by region, the sum of its parts
-	Most  []S                // by region, what it can have of them
-	Open  []bool             // by region: clients can come
+	Most  []S                // by region: load limit
+	Open  []bool             // by region: may receive demand
 }
 
-// Part is how much of a cell's demand is at a region.
+// Part is the amount of a cell's demand assigned to a region.
 type Part[S ~int64] struct {
 	Region int
 	Amount S
 }
 
-// Clear has clients go from regions with too much to where there is room. Nobody stays in a region
-// that can have nothing; what none has room for stays where it is too much.
+// Clear moves excess demand to regions with spare capacity at minimum total cost. Regions with no capacity are
+// emptied. Excess that fits nowhere stays in the overloaded regions.
 func (s *Split[S]) Clear() { s.clear() }
 
-// clear returns the tree, whose prices prove that nobody can lose less; nil if nobody had to go.
+// clear returns the final tree, whose prices prove optimality, or nil if there was nothing to solve.
 func (s *Split[S]) clear() *tree {
 	if !s.crowded() {
 		return nil
@@ -44,9 +43,9 @@ func (s *Split[S]) clear() *tree {
 		return nil
 	}
 	t := newTree(s.Cost, rooms)
-	t.split(all, order)
+	t.solve(all, order)
 	s.Parts, s.Load = stay, make([]S, len(s.Load))
-	s.take(t)
+	s.applySolution(t)
 	return t
 }
 
@@ -59,18 +58,17 @@ func (s *Split[S]) crowded() bool {
 	return false
 }
 
-// countless is more than there are: sums end there.
-const countless = math.MaxInt64 / 2
+// maxTotal is the value at which sums saturate.
+const maxTotal = math.MaxInt64 / 2
 
-// rooms are what regions can have. Where that is not enough, those have more that had too much, and what
-// is still missing the first has, so that there is room for all. It is nil if nobody can stay anywhere, or
-// there are more than can be counted.
+// rooms returns capacities that make the problem feasible. Any shortfall is added to the overloaded regions, then
+// to the first open one. It returns nil if no region has capacity or the total load overflows.
 func (s *Split[S]) rooms() []int64 {
 	var short S
 	for _, load := range s.Load {
-		short += min(load, countless-short)
+		short += min(load, maxTotal-short)
 	}
-	if short == countless {
+	if short == maxTotal {
 		return nil
 	}
 	out, first := make([]int64, len(s.Open)), -1
@@ -95,10 +93,9 @@ func (s *Split[S]) rooms() []int64 {
 	return out
 }
 
-// groups are the clients who may go, and in which order the largest groups are first by and large: by
-// the highest bits of their sizes. Where a policy has clients of a cell in several regions, those stay
-// that are not where it is too much, and take their room: it would make no difference to them where
-// they are, and they would be many groups.
+// groups returns the movable demand, its indices by roughly descending size, and the fixed demand. If a policy
+// splits a cell, its parts in regions that are not overloaded are fixed and deducted from rooms: moving them gains
+// nothing and would add many groups.
 func (s *Split[S]) groups(rooms []int64) (all []clients, order []int32, stay [][]Part[S]) {
 	full := make([]bool, len(rooms))
 	for r, load := range s.Load {
@@ -106,13 +103,13 @@ func (s *Split[S]) groups(rooms []int64) (all []clients, order []int32, stay [][
 	}
 	all, sizes := make([]clients, 0, len(s.Parts)), make([]uint8, 0, len(s.Parts))
 	stay = make([][]Part[S], len(s.Parts))
-	ones := make([]Part[S], len(s.Parts)) // most cells have one
+	ones := make([]Part[S], len(s.Parts)) // most cells have one part
 	for c, parts := range s.Parts {
 		home := regions.Micros(-1)
 		if stay[c] = ones[c : c : c+1]; len(parts) > 1 {
 			stay[c] = make([]Part[S], 0, len(parts))
 			for _, p := range parts {
-				home = max(home, min(s.Cost[c][p.Region], dearest))
+				home = max(home, min(s.Cost[c][p.Region], maxCost))
 			}
 		}
 		for _, p := range parts {
@@ -130,8 +127,8 @@ func (s *Split[S]) groups(rooms []int64) (all []clients, order []int32, stay [][
 	return all, sorted(sizes), stay
 }
 
-// take adds the clients where they are in the tree.
-func (s *Split[S]) take(t *tree) {
+// applySolution adds the tree's flows to s.
+func (s *Split[S]) applySolution(t *tree) {
 	for _, parts := range s.Parts {
 		for _, p := range parts {
 			s.Load[p.Region] += p.Amount
@@ -142,8 +139,8 @@ func (s *Split[S]) take(t *tree) {
 		s.add(t.clients[i].cell, t.regions[g.at], S(g.rest))
 	}
 	for at, r := range t.regions {
-		if p := &t.places[at]; p.up != t.root() && p.has > 0 {
-			s.add(t.clients[p.up].cell, r, S(p.has))
+		if p := &t.nodes[at]; p.parent != t.root() && p.flow > 0 {
+			s.add(t.clients[p.parent].cell, r, S(p.flow))
 		}
 	}
 }

@@ -44,8 +44,7 @@ func TestClear(t *testing.T) {
 	}
 }
 
-// TestClearFillsTheLast: clients who are all in one place go to the last region that has room, too,
-// however many there are.
+// TestClearFillsTheLast checks that demand from one cell can reach every region with capacity.
 func TestClearFillsTheLast(t *testing.T) {
 	for _, n := range []int{9, 10, 16, 17, 40, 64, 100} {
 		home, cost, most := make([]int64, n), make([]regions.Micros, n), make([]int64, n)
@@ -88,15 +87,13 @@ func amounts(s *Split[int64]) [][]int64 {
 	return out
 }
 
-// TestPricesProveIt holds splits of worlds on a plane against the least that any split can cost.
-// That is what clients pay who can choose between all regions, as the prices say: each client's way
-// and price together, where they are least, less what the room is worth, is never more than that.
+// TestPricesProveIt checks optimality by duality: the cost must match the lower bound given by the prices.
 func TestPricesProveIt(t *testing.T) {
 	g := rand.New(rand.NewPCG(1, 2))
 	for _, n := range []int{3, 30, 100} {
 		for _, fill := range []float64{0.3, 0.7, 0.95, 0.999, 1} {
 			cells := 500
-			if fill == 0.95 { // so many that large ones stand for others at first
+			if fill == 0.95 { // enough groups to trigger coarsening
 				cells = 2500
 			}
 			home, cost, most := plane(g, cells, n, fill)
@@ -118,8 +115,7 @@ func TestPricesProveIt(t *testing.T) {
 	}
 }
 
-// TestTies: in small worlds much is as good as something else, and regions are full to the last
-// client. Whatever is chosen, it comes to an end, and clients pay the least.
+// TestTies checks termination and optimality on degenerate problems.
 func TestTies(t *testing.T) {
 	g := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
@@ -168,12 +164,12 @@ func spent(all [][]Part[int64], cost [][]regions.Micros) (sum float64) {
 func worth(t *tree, home [][]int64, most []int64) (sum float64) {
 	price := make([]regions.Micros, len(most))
 	for at, r := range t.regions {
-		price[r] = regions.Micros((t.price[at] + unit/2) / unit) // without what decides between equals
+		price[r] = regions.Micros((t.price[at] + unit/2) / unit) // strip the tie-breakers
 		sum -= float64(price[r]) * float64(most[r])
 	}
 	for c, row := range t.costs {
 		best := regions.Micros(math.MaxInt64)
-		for _, r := range t.regions { // nobody can stay in others
+		for _, r := range t.regions { // the other regions have no capacity
 			best = min(best, row[r]+price[r])
 		}
 		sum += float64(slices.Max(home[c])) * float64(best)
@@ -181,11 +177,10 @@ func worth(t *tree, home [][]int64, most []int64) (sum float64) {
 	return sum
 }
 
-// plane is a world of cells, regions and the room in them, of which so much is taken. All
-// clients are at their nearest.
+// plane generates a planar problem at the given utilization, with all demand at its nearest region.
 func plane(g *rand.Rand, cells, n int, fill float64) (home [][]int64, cost [][]regions.Micros, most []int64) {
 	type point struct{ x, y float64 }
-	at := func() point { return point{g.Float64() * 200, g.Float64() * 100} } // ms of way
+	at := func() point { return point{g.Float64() * 200, g.Float64() * 100} } // RTT in ms
 	places, total := make([]point, n), 0.0
 	for r := range places {
 		places[r] = at()

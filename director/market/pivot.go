@@ -5,28 +5,28 @@ import (
 	"slices"
 )
 
-// improve has clients go where it costs them less, until there is nobody left who would.
+// improve pivots until the solution is optimal.
 func (t *tree) improve(more int64) {
 	before := slices.Clone(t.price)
-	t.tag(int32(len(t.price)), 0)
-	for t.fill() || t.pass() || t.widen(before, more) {
+	t.computePrices(int32(len(t.price)), 0)
+	for t.fixNegativePrices() || t.pass() || t.widen(before, more) {
 	}
 }
 
-// tag finds the prices of all that hangs from a place: whoever is in two of them is as well off in
-// one as in the other, and where room is left there is none.
-func (t *tree) tag(of int32, price int64) {
-	for at := t.places[of].first; at >= 0; at = t.places[at].next {
+// computePrices sets the prices below a region so that all tree arcs have zero reduced cost. Regions with spare
+// capacity have price zero.
+func (t *tree) computePrices(of int32, price int64) {
+	for at := t.nodes[of].first; at >= 0; at = t.nodes[at].next {
 		t.price[at] = 0
-		if up := t.places[at].up; up != t.root() {
+		if up := t.nodes[at].parent; up != t.root() {
 			t.price[at] = price + t.groups[up].here - t.loss(up, at)
 		}
-		t.tag(at, t.price[at])
+		t.computePrices(at, t.price[at])
 	}
 }
 
-// fill has no price be below nothing: room is left there no more.
-func (t *tree) fill() (moved bool) {
+// fixNegativePrices pivots on slack arcs until no price is negative.
+func (t *tree) fixNegativePrices() (moved bool) {
 	for {
 		at := 0
 		for i, price := range t.price {
@@ -42,7 +42,7 @@ func (t *tree) fill() (moved bool) {
 	}
 }
 
-// pass has each group go to the best of its choices.
+// pass pivots each group to its best candidate.
 func (t *tree) pass() (moved bool) {
 	for i := range t.root() {
 		g := &t.groups[i]
@@ -64,8 +64,8 @@ func (t *tree) pass() (moved bool) {
 	return moved
 }
 
-// widen looks for groups that are better off where they had no choice to go, and gives them one. Only
-// those are looked at for which that may be, by how far prices have fallen since they chose.
+// widen rebuilds the candidates of groups that have a better region outside them. It skips groups for which prices
+// have not fallen enough to allow that.
 func (t *tree) widen(before []int64, more int64) (found bool) {
 	fell := int64(0)
 	for at, price := range t.price {
@@ -74,77 +74,74 @@ func (t *tree) widen(before []int64, more int64) (found bool) {
 	for i := range t.root() {
 		g := &t.groups[i]
 		now := g.here + t.price[g.at]
-		if now > max(t.bound[i]-fell, -t.clients[i].atHome()) && now > t.look(i) {
+		if now > max(t.bound[i]-fell, -t.clients[i].homeBonus()) && now > t.priceArcs(i) {
 			t.choose(i, more)
-			t.bound[i], found = math.MinInt64/2, true // it chose by other prices than the rest: look each time
+			t.bound[i], found = math.MinInt64/2, true // the bound no longer relates to before, so always recheck
 		}
 	}
 	return found
 }
 
-// meeting is where the ways up from a group and from a place meet: a group or a place, the other is
-// -1.
-type meeting struct{ group, place int32 }
+// ancestor is the lowest common ancestor of two nodes: a group or a region. The other field is -1.
+type ancestor struct{ group, place int32 }
 
-// pivot has clients of a group go to a place, where they lose so much, and gain so much by it, which is
-// less than nothing. Others make room for them, all around the circle that this closes in the
-// tree, until somewhere there is nobody left to go: there the circle is opened again.
+// pivot adds the arc from group i to region to, with cost loss and negative reduced cost gain. It pushes flow
+// around the resulting cycle and removes the arc that drops to zero.
 func (t *tree) pivot(i, to int32, loss, gain int64) {
-	top := t.meet(i, to)
-	amount, place, group := t.limit(i, to, top)
-	t.carry(i, to, top, amount)
+	top := t.commonAncestor(i, to)
+	amount, place, group := t.leavingArc(i, to, top)
+	t.augment(i, to, top, amount)
 	if group >= 0 {
-		t.turnGroups(i, to, group, loss, amount)
-		for at := t.places[to].first; at >= 0; at = t.places[at].next {
-			if t.places[at].up == i {
+		t.reverseFromGroup(i, to, group, loss, amount)
+		for at := t.nodes[to].first; at >= 0; at = t.nodes[at].next {
+			if t.nodes[at].parent == i {
 				t.shift(at, gain)
 			}
 		}
 		return
 	}
-	t.turnPlaces(i, to, place, amount)
+	t.reverseFromRegion(i, to, place, amount)
 	t.shift(to, -gain)
 }
 
-func (t *tree) meet(i, to int32) meeting {
-	t.turn++
+func (t *tree) commonAncestor(i, to int32) ancestor {
+	t.visit++
 	for root := t.root(); ; {
 		g := &t.groups[i]
-		if g.seen = t.turn; i == root {
+		if g.seen = t.visit; i == root {
 			break
 		}
-		p := &t.places[g.at]
-		p.seen = t.turn
-		i = p.up
+		p := &t.nodes[g.at]
+		p.seen = t.visit
+		i = p.parent
 	}
 	for {
-		p := &t.places[to]
-		if p.seen == t.turn {
-			return meeting{-1, to}
+		p := &t.nodes[to]
+		if p.seen == t.visit {
+			return ancestor{-1, to}
 		}
-		g := &t.groups[p.up]
-		if g.seen == t.turn {
-			return meeting{p.up, -1}
+		g := &t.groups[p.parent]
+		if g.seen == t.visit {
+			return ancestor{p.parent, -1}
 		}
 		to = g.at
 	}
 }
 
-// limit is how many can go around, and where there is nobody left then: at a place that has clients
-// of the group that it hangs from, or of a group where it hangs. Of several it is that which comes
-// first on the way around from the top, so that each group keeps some where it hangs: without that
-// it could go on forever where nobody can go (Cunningham, Mathematical Programming 11, 1976).
-func (t *tree) limit(i, to int32, top meeting) (amount int64, place, group int32) {
+// leavingArc returns the most flow that the cycle allows, and the node whose parent arc blocks it. Ties go to the
+// first arc from the top of the cycle, which keeps the tree strongly feasible and prevents cycling on degenerate
+// pivots (Cunningham, Mathematical Programming 11, 1976).
+func (t *tree) leavingArc(i, to int32, top ancestor) (amount int64, place, group int32) {
 	amount, place, group = math.MaxInt64, -1, -1
 	for to != top.place {
-		p := &t.places[to]
-		if p.has < amount {
-			amount, place = p.has, to
+		p := &t.nodes[to]
+		if p.flow < amount {
+			amount, place = p.flow, to
 		}
-		if p.up == top.group {
+		if p.parent == top.group {
 			break
 		}
-		to = t.groups[p.up].at
+		to = t.groups[p.parent].at
 	}
 	for i != top.group {
 		g := &t.groups[i]
@@ -154,19 +151,19 @@ func (t *tree) limit(i, to int32, top meeting) (amount int64, place, group int32
 		if g.at == top.place {
 			break
 		}
-		i = t.places[g.at].up
+		i = t.nodes[g.at].parent
 	}
 	return amount, place, group
 }
 
-// carry has so many go around.
-func (t *tree) carry(i, to int32, top meeting, amount int64) {
+// augment pushes amount around the cycle.
+func (t *tree) augment(i, to int32, top ancestor, amount int64) {
 	for to != top.place {
-		p := &t.places[to]
-		if p.has -= amount; p.up == top.group {
+		p := &t.nodes[to]
+		if p.flow -= amount; p.parent == top.group {
 			break
 		}
-		g := &t.groups[p.up]
+		g := &t.groups[p.parent]
 		g.rest += amount
 		to = g.at
 	}
@@ -175,60 +172,60 @@ func (t *tree) carry(i, to int32, top meeting, amount int64) {
 		if g.rest -= amount; g.at == top.place {
 			break
 		}
-		p := &t.places[g.at]
-		p.has += amount
-		i = p.up
+		p := &t.nodes[g.at]
+		p.flow += amount
+		i = p.parent
 	}
 }
 
-// below is what a group loses at a place that hangs from it: it is as well off there as above.
-func (t *tree) below(i, at int32) int64 {
+// childCost returns group i's cost at a child region, derived from the prices.
+func (t *tree) childCost(i, at int32) int64 {
 	g := &t.groups[i]
 	return g.here + t.price[g.at] - t.price[at]
 }
 
-// turnGroups has a group hang from a place where so many came, and what it hung from hang from it,
-// and so on up to the last, which has nobody left where it hung.
-func (t *tree) turnGroups(i, to, last int32, loss, amount int64) {
+// reverseFromGroup attaches group i to region to and reverses the parent links up to group last, whose arc leaves
+// the tree.
+func (t *tree) reverseFromGroup(i, to, last int32, loss, amount int64) {
 	for {
 		g := &t.groups[i]
 		at, rest := g.at, g.rest
-		t.rehang(i, to)
+		t.reparent(i, to)
 		if g.rest, g.here = amount, loss; i == last {
 			return
 		}
-		p := &t.places[at]
-		up, has := p.up, p.has
-		t.unhang(at)
-		t.hang(at, i)
-		p.has = rest
+		p := &t.nodes[at]
+		up, has := p.parent, p.flow
+		t.detach(at)
+		t.attach(at, i)
+		p.flow = rest
 		i, to, amount = up, at, has
-		loss = t.below(i, to)
+		loss = t.childCost(i, to)
 	}
 }
 
-// turnPlaces does the same from the place on: it hangs from the group that came.
-func (t *tree) turnPlaces(i, to, last int32, amount int64) {
+// reverseFromRegion attaches region to below group i and reverses the parent links up to region last.
+func (t *tree) reverseFromRegion(i, to, last int32, amount int64) {
 	for {
-		p := &t.places[to]
-		up, has := p.up, p.has
-		t.unhang(to)
-		t.hang(to, i)
-		if p.has = amount; to == last {
+		p := &t.nodes[to]
+		up, has := p.parent, p.flow
+		t.detach(to)
+		t.attach(to, i)
+		if p.flow = amount; to == last {
 			return
 		}
 		g := &t.groups[up]
-		at, rest, loss := g.at, g.rest, t.below(up, to)
-		t.rehang(up, to)
+		at, rest, loss := g.at, g.rest, t.childCost(up, to)
+		t.reparent(up, to)
 		g.rest, g.here = has, loss
 		i, to, amount = up, at, rest
 	}
 }
 
-// shift changes the price of a place and of all that hangs from it.
+// shift adjusts the prices of a region and its descendants.
 func (t *tree) shift(at int32, by int64) {
 	t.price[at] += by
-	for at = t.places[at].first; at >= 0; at = t.places[at].next {
+	for at = t.nodes[at].first; at >= 0; at = t.nodes[at].next {
 		t.shift(at, by)
 	}
 }

@@ -7,78 +7,75 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// tree is a split in which as few groups as can be are in more than one place. Those, and the room
-// that is left, are what the places hang together by: each place hangs from a group that has
-// clients there, and that group from another place where it has some. At the root is the room that
-// is left, as a group that costs nothing anywhere.
+// tree is the simplex basis: a spanning tree in which demand groups and regions alternate, joined by the arcs that
+// may carry flow. The root is a zero-cost slack group that absorbs unused capacity.
 type tree struct {
 	costs   [][]regions.Micros // by cell and region
-	regions []int32            // that have room: the places
-	place   []int32            // by region, -1 if it has no room
-	room    []int64            // by place
-	left    []int64            // by place: what is left of that if all are at home
-	price   []int64            // by place: what it costs to make room there for one more
-	places  []place            // and one more, from which the root hangs
+	regions []int32            // region index of each node; only regions with capacity have one
+	nodeOf  []int32            // node of each region, or -1
+	room    []int64            // by node: capacity
+	left    []int64            // by node: capacity left under the initial assignment
+	price   []int64            // by node: marginal cost of one more unit
+	nodes   []regionNode       // plus a sentinel parent of the root
 	clients []clients          // by group
-	groups  []group            // and the root
-	bound   []int64            // by group: what it loses at places that are none of its choices, or more, by the prices when it chose
+	groups  []group            // the last is the root
+	bound   []int64            // by group: lower bound on non-candidate costs when its candidates were chosen
 	choices []choice
-	value   []int64 // by place, scratch
-	turn    int32
+	value   []int64 // by node: scratch space
+	visit   int32
 }
 
-// place is a region with room.
-type place struct {
-	up          int32 // the group that it hangs from
-	has         int64 // so many of that are here
-	first, next int32 // of the places that hang from groups here, -1 at the end
-	seen        int32 // in which turn
+// regionNode is a region in the spanning tree.
+type regionNode struct {
+	parent      int32 // group index
+	flow        int64 // from the parent
+	first, next int32 // first grandchild region and next sibling, or -1
+	seen        int32 // visit mark for commonAncestor
 }
 
 func newTree(costs [][]regions.Micros, rooms []int64) *tree {
-	t := &tree{costs: costs, place: make([]int32, len(rooms))}
+	t := &tree{costs: costs, nodeOf: make([]int32, len(rooms))}
 	for r, room := range rooms {
-		t.place[r] = -1
+		t.nodeOf[r] = -1
 		if room > 0 {
-			t.place[r] = int32(len(t.regions))
+			t.nodeOf[r] = int32(len(t.regions))
 			t.regions, t.room = append(t.regions, int32(r)), append(t.room, room)
 		}
 	}
 	n := len(t.regions)
-	t.price, t.value, t.places = make([]int64, n), make([]int64, n), make([]place, n+1)
+	t.price, t.value, t.nodes = make([]int64, n), make([]int64, n), make([]regionNode, n+1)
 	return t
 }
 
 func (t *tree) root() int32 { return int32(len(t.groups) - 1) }
 
-// split has all clients where they lose least. Unless there is plenty of room, only the largest groups
-// take part at first, each with smaller ones of the same home, which it stands for: that finds the
-// prices, or nearly, in a fraction of the time.
-func (t *tree) split(all []clients, order []int32) {
+// solve finds the optimal assignment. When capacity is tight it first solves coarser problems, with small groups
+// merged into large ones of the same home, which approximates the prices quickly.
+func (t *tree) solve(all []clients, order []int32) {
 	const ms = 1000 * unit
 	t.clients, t.choices = make([]clients, 0, len(all)), make([]choice, 0, 5*len(all))
 	t.groups, t.bound = make([]group, len(all)+1), make([]int64, len(all))
-	plenty := t.count(all)
+	plenty := t.computeSlack(all)
 	for _, level := range []struct {
-		part int   // of the groups
-		more int64 // so much more than the best may cost what they choose from: as far as prices may be off
+		part int   // use 1/part of the groups
+		more int64 // candidate margin: the expected price error
 	}{{25, 48 * ms}, {5, 16 * ms}, {1, 8 * ms}} {
-		const few = 50 // groups, which are split at once
+		const few = 50 // smaller levels are skipped
 		if n := len(all) / level.part; n >= few && !plenty || level.part == 1 {
-			t.stand(all, order, n)
-			t.begin(level.more)
+			t.coarsen(all, order, n)
+			t.buildInitial(level.more)
 			t.improve(level.more)
 		}
 	}
 }
 
-// count finds what is left of each place's room if all are at home, and reports whether that is
-// several times as much as is missing elsewhere: then few places have a price in the end.
-func (t *tree) count(all []clients) (plenty bool) {
+// computeSlack fills t.left and reports whether spare capacity far exceeds the overload, in which case few
+// regions end up with a price.
+func (t *tree) computeSlack(all []clients) (plenty bool) {
 	t.left = slices.Clone(t.room)
 	over, left := int64(0), int64(0)
 	for i := range all {
-		if home := t.place[all[i].home]; home >= 0 {
+		if home := t.nodeOf[all[i].home]; home >= 0 {
 			t.left[home] -= all[i].amount
 		} else {
 			over += all[i].amount
@@ -86,15 +83,15 @@ func (t *tree) count(all []clients) (plenty bool) {
 	}
 	for _, room := range t.left {
 		over += max(0, -room)
-		left += min(max(0, room), countless-left)
+		left += min(max(0, room), maxTotal-left)
 	}
 	return left/4 > over
 }
 
-// stand has the first so many groups take part, and the first of each home. The others are added to
-// those of their homes in turn.
-func (t *tree) stand(all []clients, order []int32, n int) {
-	next, last := make([]int32, len(all)), make([]int32, len(t.place))
+// coarsen keeps the first n groups and the first of each home, and merges the rest round-robin into groups of the
+// same home.
+func (t *tree) coarsen(all []clients, order []int32, n int) {
+	next, last := make([]int32, len(all)), make([]int32, len(t.nodeOf))
 	for r := range last {
 		last[r] = -1
 	}
@@ -116,24 +113,23 @@ func (t *tree) stand(all []clients, order []int32, n int) {
 	t.groups = t.groups[:len(t.clients)+1]
 }
 
-// begin has each group go where it is cheapest by the prices so far, and has room. Those come first
-// who are at home where there is room for all, then who lose most by going elsewhere. Whoever fills a
-// place has clients in the next, too: so it becomes a tree.
-func (t *tree) begin(more int64) {
+// buildInitial builds a feasible tree greedily at the current prices. Groups in uncongested homes go first, then
+// those with the most to lose. A group that fills a region continues in the next, which links the tree.
+func (t *tree) buildInitial(more int64) {
 	root := t.root()
 	ranks := make([]uint8, root)
 	t.choices = t.choices[:0]
 	for i := range ranks {
 		i := int32(i)
-		if home := t.place[t.clients[i].home]; home >= 0 && t.left[home] >= 0 && t.price[home] == 0 {
-			t.settle(i, home)
+		if home := t.nodeOf[t.clients[i].home]; home >= 0 && t.left[home] >= 0 && t.price[home] == 0 {
+			t.keepHome(i, home)
 		} else {
 			ranks[i] = rank(t.choose(i, more))
 		}
 	}
 	left := slices.Clone(t.room)
-	for at := range t.places {
-		t.places[at] = place{up: -1, first: -1}
+	for at := range t.nodes {
+		t.nodes[at] = regionNode{parent: -1, first: -1}
 	}
 	for _, i := range sorted(ranks) {
 		g := &t.groups[i]
@@ -143,67 +139,67 @@ func (t *tree) begin(more int64) {
 				left[g.at] -= g.rest
 				break
 			}
-			p := &t.places[g.at]
-			p.up, p.has = i, left[g.at]
-			g.rest -= p.has
+			p := &t.nodes[g.at]
+			p.parent, p.flow = i, left[g.at]
+			g.rest -= p.flow
 		}
 	}
 	t.groups[root].at = int32(len(left))
 	for at, room := range left {
-		p := &t.places[at]
-		if p.up < 0 {
-			p.up, p.has = root, room
+		p := &t.nodes[at]
+		if p.parent < 0 {
+			p.parent, p.flow = root, room
 		}
-		t.hang(int32(at), p.up)
+		t.attach(int32(at), p.parent)
 	}
 }
 
-// best is where a group loses least of the places that are not full, and what without the price.
+// best returns group i's cheapest region that is not full, and its cost excluding the price.
 func (t *tree) best(i int32) (at int32, loss int64) {
 	at = -1
 	least, g := int64(math.MaxInt64), &t.groups[i]
 	for _, c := range t.choices[g.from:g.to] {
-		if v := c.loss + t.price[c.at]; v < least && t.places[c.at].up < 0 {
+		if v := c.loss + t.price[c.at]; v < least && t.nodes[c.at].parent < 0 {
 			at, least, loss = c.at, v, c.loss
 		}
 	}
 	if at >= 0 {
 		return at, loss
 	}
-	t.look(i)
+	t.priceArcs(i)
 	for i, v := range t.value {
-		if v < least && t.places[i].up < 0 {
+		if v < least && t.nodes[i].parent < 0 {
 			at, least = int32(i), v
 		}
 	}
 	return at, least - t.price[at]
 }
 
-// hang has a place hang from a group.
-func (t *tree) hang(at, i int32) {
-	p, over := &t.places[at], &t.places[t.groups[i].at]
-	p.up, p.next, over.first = i, over.first, at
+// attach makes region at a child of group i.
+func (t *tree) attach(at, i int32) {
+	p, over := &t.nodes[at], &t.nodes[t.groups[i].at]
+	p.parent, p.next, over.first = i, over.first, at
 }
 
-// unhang takes a place from its group.
-func (t *tree) unhang(at int32) {
-	p := &t.places[at]
-	link := &t.places[t.groups[p.up].at].first
+// detach removes a region from its parent.
+func (t *tree) detach(at int32) {
+	p := &t.nodes[at]
+	link := &t.nodes[t.groups[p.parent].at].first
 	for *link != at {
-		link = &t.places[*link].next
+		link = &t.nodes[*link].next
 	}
 	*link = p.next
 }
 
-// rehang has a group hang from another place, with all that hangs from it.
-func (t *tree) rehang(i, to int32) {
-	link := &t.places[t.groups[i].at].first
+// reparent moves group i and its subtree below another region.
+func (t *tree) reparent(i, to int32) {
+	link := &t.nodes[t.groups[i].at].first
 	t.groups[i].at = to
 	for *link >= 0 {
 		at := *link
-		if p := &t.places[at]; p.up == i {
+		if p := &t.nodes[at]; p.parent == i {
 			*link = p.next
-			t.hang(at, i)
+			t.attach(at, i)
 		} else {
 			link = &p.next
 		}

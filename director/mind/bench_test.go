@@ -7,8 +7,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// BenchmarkStep is what a director does of each status that it hears, two hundred times a second with a
-// hundred regions, where there is nothing new to plan for. All of 250 cells are measured from everywhere.
+// BenchmarkStep measures a step that does not replan, which runs 200 times a second with a hundred regions. All
+// 250 cells have measured RTTs.
 func BenchmarkStep(b *testing.B) {
 	s := newScene()
 	var reports []regions.Report

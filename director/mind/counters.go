@@ -11,11 +11,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// tally counts decisions by model and cell, with what is old fading away.
+// decayingCounter counts decisions by model and cell with exponential decay. Its size is bounded by models ×
+// cells.
 //
-// Queries are counted without a lock, by add. All else is for who steps the
-// mind. Its size is bounded by models × cells, both of which the director knows.
-type tally struct {
+// add is lock-free and safe for concurrent use. The other methods belong to the controller's goroutine.
+type decayingCounter struct {
 	fresh  sync.Map // source → *atomic.Int64: since the last call of gather
 	counts counts
 }
@@ -23,7 +23,7 @@ type tally struct {
 // counts are by model and cell, in thousandths.
 type counts map[regions.ModelName]map[regions.CellID]int64
 
-// countScale keeps faded counts as integers with three digits below one.
+// countScale stores decayed counts as fixed-point integers.
 const countScale = 1000
 
 type source struct {
@@ -31,12 +31,11 @@ type source struct {
 	cell  regions.CellID
 }
 
-// retired is the value of a counter that is not used any more: so low that no
-// count makes it positive.
+// retired marks a removed counter. It is so negative that no addition makes it positive.
 const retired = math.MinInt64 / 2
 
-// add counts some more, at least one.
-func (t *tally) add(m regions.ModelName, c regions.CellID, times int64) {
+// add increments a counter. times must be positive.
+func (t *decayingCounter) add(m regions.ModelName, c regions.CellID, times int64) {
 	key := source{m, c}
 	for {
 		x, ok := t.fresh.Load(key)
@@ -46,15 +45,15 @@ func (t *tally) add(m regions.ModelName, c regions.CellID, times int64) {
 		if x.(*atomic.Int64).Add(times) > 0 {
 			return
 		}
-		t.fresh.CompareAndDelete(key, x) // retired in between: count on another
+		t.fresh.CompareAndDelete(key, x) // retired concurrently: retry with a new counter
 	}
 }
 
-// gather takes over what was counted since the last time.
-func (t *tally) gather() {
+// gather moves the concurrent counters into t.counts.
+func (t *decayingCounter) gather() {
 	t.fresh.Range(func(k, v any) bool {
 		counter := v.(*atomic.Int64)
-		if counter.CompareAndSwap(0, retired) { // nobody came since the last time
+		if counter.CompareAndSwap(0, retired) { // idle since the last call
 			t.fresh.CompareAndDelete(k, v)
 			return true
 		}
@@ -65,9 +64,8 @@ func (t *tally) gather() {
 	})
 }
 
-// fade has time pass.
-func (t *tally) fade(passed time.Duration) {
-	by := remains(passed)
+func (t *decayingCounter) decay(passed time.Duration) {
+	by := decayFactor(passed)
 	for m, cells := range t.counts {
 		for c, n := range cells {
 			cells[c] = int64(float64(n) * by)
@@ -79,13 +77,12 @@ func (t *tally) fade(passed time.Duration) {
 	}
 }
 
-// halfLife is how long it takes for what was counted to count half. A minute follows a flash
-// crowd within the time that cached answers take to turn over, and holds enough decisions to
-// split a country by.
+// halfLife is short enough to follow a surge as cached answers expire, and long enough to collect the samples
+// needed to split a country.
 const halfLife = time.Minute
 
-// remains is what is left of one after a time; all of it if a clock went back.
-func remains(passed time.Duration) float64 {
+// decayFactor returns the fraction left after passed, or 1 if the clock went backwards.
+func decayFactor(passed time.Duration) float64 {
 	return math.Exp2(-max(0, passed).Seconds() / halfLife.Seconds())
 }
 
@@ -96,7 +93,7 @@ func (x counts) add(m regions.ModelName, c regions.CellID, n int64) {
 	x[m][c] += n
 }
 
-// sum is what was counted of a model in all cells.
+// sum returns a model's count over all cells.
 func (x counts) sum(m regions.ModelName) (sum int64) {
 	for _, n := range x[m] {
 		sum += n
@@ -104,7 +101,7 @@ func (x counts) sum(m regions.ModelName) (sum int64) {
 	return sum
 }
 
-// total is what was counted of all models, and not again of hosts.
+// total returns the count over all models, skipping host keys, which duplicate them.
 func (x counts) total() (sum int64) {
 	for m := range x {
 		if !strings.HasPrefix(string(m), "/") {
@@ -114,8 +111,8 @@ func (x counts) total() (sum int64) {
 	return sum
 }
 
-// times are the counts multiplied.
-func (x counts) times(by float64) counts {
+// scaled returns a copy of x multiplied by a factor.
+func (x counts) scaled(by float64) counts {
 	out := make(counts, len(x))
 	for m, cells := range x {
 		out[m] = make(map[regions.CellID]int64, len(cells))

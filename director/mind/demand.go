@@ -9,29 +9,26 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// enough is how many requests of late say where they come from as well as can be: a cell
-// with a tenth of them is known to a third of that. While there are fewer decisions count, too.
-const enough = 100
+// minArrivals is the number of recent requests at which agent counts alone determine demand: a 10% share is then
+// known to within a third. Below it, query counts are blended in.
+const minArrivals = 100
 
-// demand knows from where, and for which model, requests come: as the regions' agents count
-// those that came, and, where these do not say or are few, as directors count whom they
-// answered. A cache asks as often for one client as for a thousand, and each director is asked
-// by those who are near it, so that decisions say it well only in the sum of all directors.
-//
-// It knows as well which models the regions' arrivals are for.
+// demand estimates requests per cell and model, and the overall model mix. It prefers the agents' request counts
+// and falls back to query counts summed over all directors. Those are less accurate: a resolver queries once for
+// many clients, and each director mostly sees nearby ones.
 type demand struct {
-	decided tally
-	others  map[string]told // by director
-	faded   time.Time
+	decided decayingCounter
+	others  map[string]peerCounts // by director
+	decayed time.Time
 
 	mix  map[regions.ModelName]int64
 	seen map[arrivalKey]uint64
 }
 
-// told is for whom another director was asked.
-type told struct {
-	counts counts
-	heard  time.Time
+// peerCounts holds a peer director's query counts.
+type peerCounts struct {
+	counts   counts
+	received time.Time
 }
 
 type arrivalKey struct {
@@ -42,16 +39,15 @@ type arrivalKey struct {
 
 func newDemand() *demand {
 	return &demand{
-		decided: tally{counts: counts{}},
-		others:  map[string]told{},
+		decided: decayingCounter{counts: counts{}},
+		others:  map[string]peerCounts{},
 		mix:     map[regions.ModelName]int64{},
 		seen:    map[arrivalKey]uint64{},
 	}
 }
 
-// arrived takes the arrivals that the snapshot's reports count since the last
-// call.
-func (d *demand) arrived(s regions.Snapshot) {
+// countArrivals adds the requests reported since the last call to the model mix.
+func (d *demand) countArrivals(s regions.Snapshot) {
 	seen := make(map[arrivalKey]uint64, len(d.seen))
 	for _, r := range s.Reports {
 		for _, m := range r.Status.Models {
@@ -65,22 +61,21 @@ func (d *demand) arrived(s regions.Snapshot) {
 	d.seen = seen
 }
 
-// now is the demand as a plan takes it, faded to the given time, given what agents have
-// counted of late, and which hosts have rules of their own.
-func (d *demand) now(now time.Time, arrivals map[regions.ModelName]map[regions.CellID]int64, hosts []director.Host) director.Demand {
-	if passed := now.Sub(d.faded); passed > 0 {
-		if !d.faded.IsZero() {
-			d.fade(passed)
+// estimate returns the planner's demand input, decayed to now.
+func (d *demand) estimate(now time.Time, arrivals map[regions.ModelName]map[regions.CellID]int64, hosts []director.Host) director.Demand {
+	if passed := now.Sub(d.decayed); passed > 0 {
+		if !d.decayed.IsZero() {
+			d.decay(passed)
 		}
-		d.faded = now
+		d.decayed = now
 	}
 	d.decided.gather()
-	all := d.decided.counts.times(1)
+	all := d.decided.counts.scaled(1)
 	for name, o := range d.others {
-		if now.Sub(o.heard) > 10*halfLife { // a thousandth is left
+		if now.Sub(o.received) > 10*halfLife { // decayed to a thousandth
 			delete(d.others, name)
 		}
-		for m, cells := range o.counts.times(remains(now.Sub(o.heard))) {
+		for m, cells := range o.counts.scaled(decayFactor(now.Sub(o.received))) {
 			for c, n := range cells {
 				all.add(m, c, n)
 			}
@@ -93,7 +88,7 @@ func (d *demand) now(now time.Time, arrivals map[regions.ModelName]map[regions.C
 		if h.Model == regions.Apex {
 			asked = all.total()
 		}
-		if asked > 0 { // a count fades by itself, and may round to more than the whole
+		if asked > 0 { // counts decay separately, so rounding can push the share above 100%
 			out.Hosts[h.Label] = min(million, all.sum(h.Key())*million/asked)
 		}
 	}
@@ -112,47 +107,46 @@ func (d *demand) now(now time.Time, arrivals map[regions.ModelName]map[regions.C
 	return out
 }
 
-// million is all, in the parts that a host's share is counted in.
+// million is 100% of a host's share.
 const million = 1_000_000
 
-// blend is what requests of a model say, and as much of what decisions say as is missing to
-// enough of them.
+// blend returns arrivals plus query counts, weighted by how far arrivals fall short of minArrivals.
 func blend(arrivals, decided map[regions.CellID]int64) map[regions.CellID]int64 {
 	var sum int64
 	for _, n := range arrivals {
 		sum += n
 	}
-	if sum >= enough {
+	if sum >= minArrivals {
 		return arrivals
 	}
 	out := maps.Clone(arrivals)
 	for c, n := range decided {
-		out[c] += n * (enough - sum) / enough
+		out[c] += n * (minArrivals - sum) / minArrivals
 	}
 	return out
 }
 
-// memory is all that was counted and that others are told.
-func (d *demand) memory() director.Demand {
-	return director.Demand{Cells: d.decided.counts.times(1), Mix: maps.Clone(d.mix)}
+// snapshot returns a copy of the local counts, to persist and to send to peers.
+func (d *demand) snapshot() director.Demand {
+	return director.Demand{Cells: d.decided.counts.scaled(1), Mix: maps.Clone(d.mix)}
 }
 
-// recall goes on from what an earlier process has counted.
-func (d *demand) recall(said director.Demand) {
-	d.decided.counts = counts(said.Cells).times(1)
-	d.follow(said.Mix)
+// restore loads persisted counts.
+func (d *demand) restore(state director.Demand) {
+	d.decided.counts = counts(state.Cells).scaled(1)
+	d.setMix(state.Mix)
 }
 
-// follow takes over how the models' arrivals compare, which all directors hear of.
-func (d *demand) follow(mix map[regions.ModelName]int64) {
+// setMix replaces the model mix. All directors observe the same requests, so it is not summed.
+func (d *demand) setMix(mix map[regions.ModelName]int64) {
 	d.mix = make(map[regions.ModelName]int64, len(mix))
 	maps.Copy(d.mix, mix)
 }
 
-func (d *demand) fade(passed time.Duration) {
-	d.decided.fade(passed)
+func (d *demand) decay(passed time.Duration) {
+	d.decided.decay(passed)
 	for m, n := range d.mix {
-		d.mix[m] = int64(float64(n) * remains(passed))
+		d.mix[m] = int64(float64(n) * decayFactor(passed))
 	}
 	maps.DeleteFunc(d.mix, func(_ regions.ModelName, n int64) bool { return n == 0 })
 }

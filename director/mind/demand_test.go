@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// near allows for what integers lose when they fade.
+// near allows for rounding in decay.
 func near(got, want int64) bool { return got >= want-1-want/50 && got <= want+want/50 }
 
 func TestDemandFades(t *testing.T) {
@@ -33,11 +33,11 @@ func TestDemandFades(t *testing.T) {
 		{halfLife, 400, 50},
 		{halfLife, 200, 25},
 		{0, 200, 25},
-		{-time.Hour, 200, 25}, // a clock that went back brings nothing back
+		{-time.Hour, 200, 25}, // a backwards clock does not undo decay
 		{3 * halfLife, 25, 3},
 	} {
 		now = now.Add(step.after)
-		cells := d.now(now, nil, nil).Cells["llama"]
+		cells := d.estimate(now, nil, nil).Cells["llama"]
 		if !near(cells["GB"], step.gb) || !near(cells["JP"], step.jp) {
 			t.Errorf("%v later: GB %d, JP %d, want %d and %d", step.after, cells["GB"], cells["JP"], step.gb, step.jp)
 		}
@@ -45,25 +45,24 @@ func TestDemandFades(t *testing.T) {
 			now = now.Add(-step.after)
 		}
 	}
-	if left := d.now(now.Add(time.Hour), nil, nil); len(left.Cells) != 0 || len(d.decided.counts) != 0 {
+	if left := d.estimate(now.Add(time.Hour), nil, nil); len(left.Cells) != 0 || len(d.decided.counts) != 0 {
 		t.Errorf("an hour later there are still %v", left.Cells)
 	}
 }
 
-// TestDemandFadesInSmallSteps asks as often as judgements can make plans: what
-// integers lose each time must not add up to a shorter memory.
+// TestDemandFadesInSmallSteps checks that rounding in frequent small steps does not shorten the half-life.
 func TestDemandFadesInSmallSteps(t *testing.T) {
 	d := newDemand()
 	for range 100 {
 		d.decided.add("llama", "GB", 1)
 	}
 	now := epoch
-	d.now(now, nil, nil)
+	d.estimate(now, nil, nil)
 	for range halfLife / (100 * time.Millisecond) {
 		now = now.Add(100 * time.Millisecond)
-		d.now(now, nil, nil)
+		d.estimate(now, nil, nil)
 	}
-	if got := d.now(now, nil, nil).Cells["llama"]["GB"]; !near(got, 50) {
+	if got := d.estimate(now, nil, nil).Cells["llama"]["GB"]; !near(got, 50) {
 		t.Errorf("%d of 100 decisions count after a half-life, want 50", got)
 	}
 }
@@ -81,43 +80,43 @@ func TestArrivalsByEpoch(t *testing.T) {
 	d := newDemand()
 	for i, step := range []struct {
 		heard []regions.Report
-		want  map[regions.ModelName]int64 // so far; nothing fades here
+		want  map[regions.ModelName]int64 // cumulative, without decay
 	}{
-		{[]regions.Report{arrivals("eu", 1, counts{"llama": 1000})}, nil}, // since when is not known
+		{[]regions.Report{arrivals("eu", 1, counts{"llama": 1000})}, nil}, // the first report is only a baseline
 		{[]regions.Report{arrivals("eu", 1, counts{"llama": 1010})}, map[regions.ModelName]int64{"llama": 10}},
 		{[]regions.Report{arrivals("eu", 1, counts{"llama": 1010})}, map[regions.ModelName]int64{"llama": 10}},
 		{[]regions.Report{arrivals("eu", 1, counts{"llama": 1015}), arrivals("us", 7, counts{"llama": 3, "mistral": 2})}, map[regions.ModelName]int64{"llama": 15}},
 		{[]regions.Report{arrivals("eu", 1, counts{"llama": 1015}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 16, "mistral": 7}},
-		// The agent starts again and counts from nothing.
+		// The agent restarts and counts from zero.
 		{[]regions.Report{arrivals("eu", 2, counts{"llama": 4}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 16, "mistral": 7}},
 		{[]regions.Report{arrivals("eu", 2, counts{"llama": 6}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 18, "mistral": 7}},
-		// It is forgotten, and its first word after that counts for nothing.
+		// After the agent is dropped, its next report is a new baseline.
 		{[]regions.Report{arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 18, "mistral": 7}},
 		{[]regions.Report{arrivals("eu", 2, counts{"llama": 600}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 18, "mistral": 7}},
-		// A count that goes back is no demand.
+		// A decreasing counter adds no demand.
 		{[]regions.Report{arrivals("eu", 2, counts{"llama": 5}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 18, "mistral": 7}},
 	} {
-		d.arrived(regions.NewSnapshot(step.heard))
-		got := d.now(epoch, nil, nil).Mix
+		d.countArrivals(regions.NewSnapshot(step.heard))
+		got := d.estimate(epoch, nil, nil).Mix
 		if !maps.Equal(got, step.want) {
 			t.Errorf("step %d: %v, want %v", i, got, step.want)
 		}
 	}
-	if got := d.now(epoch.Add(halfLife), nil, nil).Mix["llama"]; !near(got, 9) {
+	if got := d.estimate(epoch.Add(halfLife), nil, nil).Mix["llama"]; !near(got, 9) {
 		t.Errorf("%d arrivals count after a half-life, want 9", got)
 	}
 }
 
-// TestHostileArrivals has a count jump as far as it can.
+// TestHostileArrivals covers the largest possible counter jump.
 func TestHostileArrivals(t *testing.T) {
 	d := newDemand()
 	now := epoch
 	rapid.Check(t, func(t *rapid.T) {
 		for range rapid.IntRange(1, 20).Draw(t, "reports") {
 			n := rapid.Uint64().Draw(t, "arrivals")
-			d.arrived(regions.NewSnapshot([]regions.Report{arrivals("eu", 1, map[regions.ModelName]uint64{"llama": n})}))
+			d.countArrivals(regions.NewSnapshot([]regions.Report{arrivals("eu", 1, map[regions.ModelName]uint64{"llama": n})}))
 			now = now.Add(time.Second)
-			if got := d.now(now, nil, nil).Mix["llama"]; got < 0 {
+			if got := d.estimate(now, nil, nil).Mix["llama"]; got < 0 {
 				t.Fatalf("%d arrivals", got)
 			}
 		}
@@ -136,20 +135,20 @@ func TestDemandIsCountedByMany(t *testing.T) {
 	}
 	wg.Go(func() {
 		for range 100 {
-			d.now(epoch, nil, nil)
+			d.estimate(epoch, nil, nil)
 		}
 	})
 	wg.Wait()
-	if got := d.now(epoch, nil, nil).Cells["llama"]["GB"]; got != 4000 {
+	if got := d.estimate(epoch, nil, nil).Cells["llama"]["GB"]; got != 4000 {
 		t.Errorf("%d decisions, want 4000", got)
 	}
 }
 
-// TestWhereRequestsComeFrom: requests say it, and where there are few of them decisions, in
-// the sum of all directors.
+// TestWhereRequestsComeFrom checks that demand uses request counts and falls back to the query counts of all
+// directors.
 func TestWhereRequestsComeFrom(t *testing.T) {
 	d := newDemand()
-	d.now(epoch, nil, nil)
+	d.estimate(epoch, nil, nil)
 	for range 900 { // this director is near them
 		d.decided.add("llama", "GB", 1)
 	}
@@ -169,22 +168,22 @@ func TestWhereRequestsComeFrom(t *testing.T) {
 		{"half of enough requests", 1, 5, 45, 48},
 		{"enough requests", 1, 10, 90, 10},
 	} {
-		for range 3 * step.others { // it says all that it has counted each time
-			d.others["ns2"] = told{other, epoch}
+		for range 3 * step.others { // peers send cumulative counts
+			d.others["ns2"] = peerCounts{other, epoch}
 		}
 		var arrivals map[regions.ModelName]map[regions.CellID]int64
 		if step.gb > 0 {
 			arrivals = map[regions.ModelName]map[regions.CellID]int64{"llama": {"GB": step.gb, "JP": step.jp}}
 		}
-		cells := d.now(epoch, arrivals, nil).Cells["llama"]
+		cells := d.estimate(epoch, arrivals, nil).Cells["llama"]
 		if got := math.Round(100 * float64(cells["GB"]) / float64(cells["GB"]+cells["JP"])); got != step.want {
 			t.Errorf("by %s %v %%, want %v", step.what, got, step.want)
 		}
 	}
-	if got := d.now(epoch.Add(-time.Hour), nil, nil).Cells["llama"]["JP"]; got != 900 {
+	if got := d.estimate(epoch.Add(-time.Hour), nil, nil).Cells["llama"]["JP"]; got != 900 {
 		t.Errorf("by a clock that went back %d came from JP, want 900", got)
 	}
-	if d.now(epoch.Add(time.Hour), nil, nil); len(d.others) != 0 {
+	if d.estimate(epoch.Add(time.Hour), nil, nil); len(d.others) != 0 {
 		t.Errorf("an hour later %v is known", d.others)
 	}
 }

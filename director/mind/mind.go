@@ -1,6 +1,5 @@
-// Package mind is what one director keeps in mind from one judgement to the next: which
-// plan holds, what it rested on, and for whom it is asked. It judges and plans by package
-// director when it is time; what is heard and found, and what time it is, it is told.
+// Package mind implements a director's controller. It keeps the planner state and observed demand between health
+// evaluations, and decides when to replan. The caller supplies all inputs, including the time.
 package mind
 
 import (
@@ -19,199 +18,188 @@ import (
 )
 
 const (
-	// PlanEvery is how often the plan is made when nothing calls for it: load
-	// moves in seconds, and cached answers in tens of them.
+	// PlanEvery is the regular planning interval. Load changes over seconds, and cached answers over tens of
+	// seconds.
 	PlanEvery = time.Second
 
-	// JudgeEvery is how often the regions are judged: it adds at most a tenth of a
-	// second to the time in which a lost region is noticed, and costs microseconds.
+	// JudgeEvery is the health evaluation interval, and the most it adds to failure detection. An evaluation takes
+	// microseconds.
 	JudgeEvery = 100 * time.Millisecond
 )
 
-// Change is what differs between a plan and the one before.
+// Change describes a new plan.
 type Change struct {
 	Table *director.Table
-	// Inputs are what it was made from, and Measured what their latency was made from: with
-	// them it can be made again.
+	// Inputs and Measured are sufficient to replay the plan.
 	Inputs   director.Inputs
 	Measured Measured
-	// Urgent is set where the plan was made at once because something changed that
-	// can't wait for the next: a verdict, who has pods for what, or an endpoint.
+	// Urgent is set if a change of health, overrides, model availability or endpoints triggered the plan.
 	Urgent bool
-	// Verdicts are those that changed, with the state before (0 if new).
+	// Verdicts lists the health state changes. Before is Unknown for a new region.
 	Verdicts []VerdictChange
 }
 
-// VerdictChange is one region's change of verdict.
+// VerdictChange is one region's change of health state.
 type VerdictChange struct {
 	director.Verdict
 	Before director.State
 }
 
-// Settings are what of the configuration a mind goes by.
+// Settings configures a [Mind].
 type Settings struct {
-	// Name is the director's.
+	// Name is the director's name.
 	Name string
 	// Cells are sorted by ID and hold at least the unknown cell.
 	Cells []regions.Cell
-	// TTL is how long answers may be kept.
+	// TTL is the maximum TTL of answers.
 	TTL time.Duration
-	// Hold is for how long a region that was lost once is held.
+	// Hold is the hold-down after a region's first loss.
 	Hold time.Duration
-	// Hosts are the zone's names that have rules of their own.
+	// Hosts are the zone's names that have routing rules.
 	Hosts []director.Host
 }
 
-// Mind judges and plans. Make it with [New]. Only [Mind.Decided] is safe for concurrent
-// use; it starts nothing.
+// Mind is the controller: it evaluates health and computes plans. Create it with [New]. It starts no goroutines,
+// and only [Mind.Decided] is safe for concurrent use.
 type Mind struct {
-	set      Settings
-	demand   *demand
-	control  director.Control
-	credit   *credit.Ledger            // how much of the regions' claims is believed
-	needs    string                    // what the last plan rested on
-	planned  time.Time                 // when it was begun
-	made     bool                      // there is one
-	sights   map[string]director.Sight // by other director
-	matrix   *latency.Matrix           // nil for other cells than before
-	renew    bool                      // by what is measured now
-	places   []latency.Place
-	measured Measured
-	free     bool // a plan was made that was not frozen
-	held     bool // a freeze keeps the distances of before it
+	set             Settings
+	demand          *demand
+	control         director.Control
+	credit          *credit.Ledger // caps reported capacity
+	lastKey         string         // replanKey of the last plan
+	planned         time.Time      // start of the last planning attempt
+	hasPlan         bool
+	peerViews       map[string]director.Sight // by director name
+	matrix          *latency.Matrix           // nil after reconfiguration
+	matrixStale     bool
+	places          []latency.Place
+	measured        Measured
+	plannedUnfrozen bool
+	held            bool // a freeze is holding RTTs at their earlier values
 }
 
-// sightFor is for how long a sight holds: each director says its own with every plan, and
-// after three that were missed it may be dead.
-const sightFor = 3 * PlanEvery
+// peerViewTTL expires a peer's health view after three missed plans, when the peer may be dead.
+const peerViewTTL = 3 * PlanEvery
 
-// Measured is what the fleet has measured, which goes before what is estimated.
+// Measured holds the fleet's measurements, which take precedence over estimates.
 type Measured struct {
-	// Trips are the round trips between regions, and Reaches those from cells to regions.
+	// Trips are region-to-region RTTs, and Reaches are cell-to-region RTTs.
 	Trips   []regions.Trip
 	Reaches []regions.Reach
-	// Arrivals are where the requests for a model come from, as the regions count them;
-	// where there are few, decisions count, too.
+	// Arrivals are the agents' request counts by model and cell.
 	Arrivals map[regions.ModelName]map[regions.CellID]int64
-	// Came are the same by region.
+	// Came holds the same counts by model and region.
 	Came map[regions.ModelName]map[regions.ID]int64
 }
 
-// New makes a mind that remembers what control says of the plans before its first one.
+// New returns a controller that resumes from the given planner state.
 func New(s Settings, control director.Control) *Mind {
-	m := &Mind{set: s, control: control, demand: newDemand(), credit: credit.New(nil), sights: map[string]director.Sight{}}
-	m.demand.recall(control.Asked)
+	m := &Mind{set: s, control: control, demand: newDemand(), credit: credit.New(nil), peerViews: map[string]director.Sight{}}
+	m.demand.restore(control.Asked)
 	return m
 }
 
-// Configure changes over to other settings. The next step plans with them.
-func (m *Mind) Configure(s Settings) { m.set, m.matrix, m.needs = s, nil, "" }
+// Configure replaces the settings and makes the next step replan.
+func (m *Mind) Configure(s Settings) { m.set, m.matrix, m.lastKey = s, nil, "" }
 
-// Measured takes over what is measured by now, which is not to be changed. The next plan goes by it, but for
-// the distances while these are [Mind.Held].
+// Measured sets the measurements for the next plan. RTTs are ignored while [Mind.Held] is true. The caller must
+// not modify x afterwards.
 func (m *Mind) Measured(x Measured) {
 	if m.held {
 		x.Trips, x.Reaches = m.measured.Trips, m.measured.Reaches
 	}
 	if !same(x.Trips, m.measured.Trips) || !same(x.Reaches, m.measured.Reaches) {
-		m.renew = true
+		m.matrixStale = true
 	}
 	m.measured = x
 }
 
-// same is [slices.Equal], at once where it is the same slice: what is measured changes every few seconds, and is
-// taken over at each step. Of a hundred regions that are 30,000 round trips, hundreds of times a second.
+// same is [slices.Equal] with an identity fast path. With a hundred regions, 30,000 mostly unchanged RTTs are
+// compared hundreds of times a second.
 func same[T comparable](a, b []T) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
 }
 
-// Held reports whether where clients are, and how far from regions, is to stay as it was: since an operator has
-// frozen the plan. A mind that begins anew during that has nothing of before to go by, and follows what it finds.
+// Held reports whether a freeze is holding client locations and RTTs fixed. It is false for a controller started
+// during the freeze, which has no earlier values.
 func (m *Mind) Held() bool { return m.held }
 
-// Control is what the last plan hands to the next one, and to one after a restart.
+// Control returns the current planner state.
 func (m *Mind) Control() director.Control { return m.control }
 
-// Recall goes on from what an earlier process knew of the regions' work.
+// Recall restores persisted trusted capacity.
 func (m *Mind) Recall(accounts []credit.Account) { m.credit = credit.New(accounts) }
 
-// Accounts are what is known of the regions' work, for [Mind.Recall].
+// Accounts returns the trusted capacity accounts, for [Mind.Recall].
 func (m *Mind) Accounts() []credit.Account { return m.credit.Accounts() }
 
-// Heard takes what another director's last plan hands to its next one. All remember the
-// same models, follow the same at the apex and freeze the same plan: those of the director
-// whose plan the most have led to.
-//
-// A region that one has not lost of late the others don't hold either.
-//
-// Where requests come from is the sum of what all are asked: each is asked by those who are
-// near it.
-func (m *Mind) Heard(now time.Time, said director.Shared) {
-	control, leads := m.control.Adopt(said)
+// Heard merges a peer director's planner state (see [director.Control.Adopt]) and records its health view and
+// query counts.
+func (m *Mind) Heard(now time.Time, state director.Shared) {
+	control, leads := m.control.Adopt(state)
 	m.control = control
 	if leads {
-		m.demand.follow(said.Asked.Mix)
+		m.demand.setMix(state.Asked.Mix)
 	}
-	m.demand.others[said.By] = told{counts(said.Asked.Cells), now}
-	m.sights[said.By] = director.Sight{Heard: now, Has: said.Steady}
+	m.demand.others[state.By] = peerCounts{counts(state.Asked.Cells), now}
+	m.peerViews[state.By] = director.Sight{Heard: now, Has: state.Steady}
 }
 
-// Decided counts decisions as demand. It may be called beside all else.
+// Decided counts routing decisions as demand. It is safe for concurrent use.
 func (m *Mind) Decided(model regions.ModelName, cell regions.CellID, times int64) {
 	m.demand.decided.add(model, cell, times)
 }
 
-// Demand is the demand as a plan at that time would take it. Time does not go back.
+// Demand returns the demand estimate at now. Passing an earlier time does not undo decay.
 func (m *Mind) Demand(now time.Time) director.Demand {
-	return m.demand.now(now, m.measured.Arrivals, m.set.Hosts)
+	return m.demand.estimate(now, m.measured.Arrivals, m.set.Hosts)
 }
 
-// Step judges by what was heard of the regions, what probes found and what operators
-// say, and plans if it is time or something decisive changed; else it reports that there
-// is no change. It is to be called every [JudgeEvery], and when any of it is news.
+// Step evaluates health and replans if a plan is due or an urgent input changed. It reports whether it planned.
+// Call it every [JudgeEvery] and whenever an input changes.
 func (m *Mind) Step(now time.Time, snapshot regions.Snapshot, probes []director.Probe, overrides []override.Override) (Change, bool) {
 	orders := override.Stand(overrides, now)
 	frozen := orders.Frozen() != nil
-	m.held = frozen && m.free
+	m.held = frozen && m.plannedUnfrozen
 	in := m.inputs(snapshot, probes)
-	in.Overrides, in.Others = overrides, m.others(now)
+	in.Overrides, in.Others = overrides, m.recentPeerViews(now)
 	in.Verdicts = director.Judge(in, now)
-	needs := decisive(in, orders.Holds)
-	if needs == m.needs && now.Sub(m.planned) < PlanEvery && m.made {
+	key := replanKey(in, orders.Holds)
+	if key == m.lastKey && now.Sub(m.planned) < PlanEvery && m.hasPlan {
 		return Change{}, false
 	}
-	urgent := needs != m.needs
-	// Noted before it is made: one that fails is not tried again at each step.
-	m.needs, m.planned = needs, now
+	urgent := key != m.lastKey
+	// Record the attempt first, so a plan that panics is not retried on every step.
+	m.lastKey, m.planned = key, now
 	in.Snapshot = m.credit.Take(in.Snapshot, now)
-	m.demand.arrived(in.Snapshot)
+	m.demand.countArrivals(in.Snapshot)
 	in.Demand = m.Demand(now)
 	in.Demand.Came = m.measured.Came
 	table, control := director.Plan(in, now)
-	control.By, control.Asked = m.set.Name, m.demand.memory()
+	control.By, control.Asked = m.set.Name, m.demand.snapshot()
 	change := Change{Table: table, Inputs: in, Measured: m.measured, Urgent: urgent, Verdicts: changes(m.control, control)}
-	m.control, m.made, m.free = control, true, m.free || !frozen
+	m.control, m.hasPlan, m.plannedUnfrozen = control, true, m.plannedUnfrozen || !frozen
 	return change, true
 }
 
-// others are what the other directors have said of late, in the order of their names.
-func (m *Mind) others(now time.Time) []director.Sight {
-	maps.DeleteFunc(m.sights, func(_ string, s director.Sight) bool { return now.Sub(s.Heard) > sightFor })
+// recentPeerViews drops expired views and returns the rest, sorted by director name.
+func (m *Mind) recentPeerViews(now time.Time) []director.Sight {
+	maps.DeleteFunc(m.peerViews, func(_ string, s director.Sight) bool { return now.Sub(s.Heard) > peerViewTTL })
 	var out []director.Sight
-	for _, by := range slices.Sorted(maps.Keys(m.sights)) {
-		out = append(out, m.sights[by])
+	for _, by := range slices.Sorted(maps.Keys(m.peerViews)) {
+		out = append(out, m.peerViews[by])
 	}
 	return out
 }
 
-// Distances are what a plan for the regions of a snapshot would go by now.
+// Distances returns the current RTT matrix for a snapshot's regions.
 func (m *Mind) Distances(snapshot regions.Snapshot) *latency.Matrix {
 	places := latency.Places(snapshot)
 	if m.matrix == nil || !slices.Equal(places, m.places) {
-		m.matrix, m.places, m.renew = latency.Estimates(m.set.Cells, places, nil), places, true
+		m.matrix, m.places, m.matrixStale = latency.Estimates(m.set.Cells, places, nil), places, true
 	}
-	if m.renew {
-		m.matrix, m.renew = m.matrix.Renewed(m.measured.Trips), false
+	if m.matrixStale {
+		m.matrix, m.matrixStale = m.matrix.Renewed(m.measured.Trips), false
 		m.matrix.Reached(m.measured.Reaches)
 	}
 	return m.matrix
@@ -224,9 +212,9 @@ func (m *Mind) inputs(snapshot regions.Snapshot, probes []director.Probe) direct
 	}
 }
 
-// decisive sums up what can't wait for the next plan: verdicts with their
-// confidence, operators' words, who has pods for what, and endpoints. Load is not in it.
-func decisive(in director.Inputs, orders []override.Override) string {
+// replanKey encodes the inputs whose change requires an immediate plan: health, confidence, overrides, model
+// availability and endpoints, but not load.
+func replanKey(in director.Inputs, orders []override.Override) string {
 	var b strings.Builder
 	for _, o := range orders {
 		fmt.Fprintln(&b, o)

@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// epoch is when the worlds of these tests begin.
+// epoch is the start time of these tests.
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 var (
@@ -27,7 +27,7 @@ var (
 	virginia = regions.Location{Lat: 38_940_000, Lon: -77_450_000}
 )
 
-// scene is a mind and what it hears of two regions that serve one model.
+// scene is a controller and two regions that serve one model.
 type scene struct {
 	*Mind
 	now      time.Time
@@ -63,7 +63,7 @@ func newScene() *scene {
 	return s
 }
 
-// hear has a region say something now.
+// hear delivers a fresh status from a region.
 func (s *scene) hear(id regions.ID, change func(*regions.Status)) {
 	status := *s.statuses[id].Status
 	status.Models = slices.Clone(status.Models)
@@ -78,7 +78,7 @@ func (s *scene) step() (Change, bool) {
 	return s.Step(s.now, regions.NewSnapshot([]regions.Report{*s.statuses["eu"], *s.statuses["us"]}), s.found.Probes(), s.said)
 }
 
-// TestStepsOverTime walks a mind through time, with a word for what came of each step.
+// TestStepsOverTime checks which steps produce a plan.
 func TestStepsOverTime(t *testing.T) {
 	s := newScene()
 	both := func(change func(*regions.Status)) func() {
@@ -126,7 +126,7 @@ func TestStepsOverTime(t *testing.T) {
 	}
 }
 
-// TestARestartRemembers: what the control holds goes on where the last mind ended.
+// TestARestartRemembers checks that a new controller resumes from saved planner state.
 func TestARestartRemembers(t *testing.T) {
 	s := newScene()
 	s.found.Of("eu").Record(s.now, false)
@@ -143,8 +143,7 @@ func TestARestartRemembers(t *testing.T) {
 	}
 }
 
-// TestMindsAgree: two that hear the same make the same of it, hash by hash, whatever
-// order their maps have.
+// TestMindsAgree checks that equal inputs give equal table hashes regardless of map order.
 func TestMindsAgree(t *testing.T) {
 	live := func() (hashes []uint64, end director.Control) {
 		s, random := newScene(), rand.New(rand.NewPCG(3, 4))
@@ -180,8 +179,7 @@ func TestMindsAgree(t *testing.T) {
 	}
 }
 
-// TestWhatIsMeasuredCounts: clients go where they are near, whatever the map says, with the
-// next plan, and load is split by where it comes from.
+// TestWhatIsMeasuredCounts checks that the next plan uses measured RTTs and demand.
 func TestWhatIsMeasuredCounts(t *testing.T) {
 	s := newScene()
 	client := regions.Client{Unit: netip.MustParsePrefix("192.0.2.0/24"), Cell: "IE"}
@@ -218,8 +216,8 @@ func TestWhatIsMeasuredCounts(t *testing.T) {
 	}
 }
 
-// TestAFreezeKeepsDistances: what is measured later moves nobody until it ends, nor in a director that has
-// other cells meanwhile. One that begins anew knows none of before, and goes by what is measured then.
+// TestAFreezeKeepsDistances checks that a freeze ignores new RTTs, even after reconfiguration, unless the
+// controller started during it.
 func TestAFreezeKeepsDistances(t *testing.T) {
 	s := newScene()
 	near := func(id regions.ID) {
@@ -254,13 +252,12 @@ func TestAFreezeKeepsDistances(t *testing.T) {
 	want("after it", "us")
 }
 
-// TestOnlyWhatAllHaveLostIsHeld: a region that is back keeps its clients away for a while,
-// but not if another director, who speaks, has had it all the time.
+// TestOnlyWhatAllHaveLostIsHeld checks that hold-down is skipped if a live peer reached the region throughout.
 func TestOnlyWhatAllHaveLostIsHeld(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		said   bool
-		before time.Duration // the return
+		before time.Duration // before the recovery
 		held   bool
 	}{
 		{"nobody else speaks", false, 0, true},

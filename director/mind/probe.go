@@ -10,28 +10,26 @@ import (
 )
 
 const (
-	// ProbeEvery is how often each region's endpoint is probed: with two failures
-	// in a row and the timeout below, a region that went dark is known after
-	// 2.2 s at most, when its fourth status is missed.
+	// ProbeEvery is the probe interval. Two failures then detect an unreachable region within 2.2 s, about when
+	// its fourth status is missed.
 	ProbeEvery = 500 * time.Millisecond
 
-	// ProbeTimeout bounds one probe. A fresh connection, TLS and a request are
-	// three round trips, no two places on earth are more than 350 ms apart on a
-	// path that works, and the rest is for a busy machine.
+	// ProbeTimeout allows three round trips (TCP, TLS, request) of at most 350 ms each, plus slack for a busy
+	// machine.
 	ProbeTimeout = 1200 * time.Millisecond
 )
 
-// Reply is what came of one probe.
+// Reply is the outcome of a probe.
 type Reply uint8
 
-// The replies, from the least.
+// Probe outcomes, worst first.
 const (
-	Silence  Reply = iota + 1 // no HTTP answer in time
-	Stranger                  // one that no agent of the region has signed
-	Account                   // the region's own, with its status
+	Silence  Reply = iota + 1 // no HTTP response in time
+	Stranger                  // a response not signed by one of the region's agents
+	Account                   // a signed response with the region's status
 )
 
-// String is the reply's name in logs and metrics.
+// String returns the name used in logs and metrics.
 func (r Reply) String() string {
 	switch r {
 	case Silence:
@@ -45,19 +43,17 @@ func (r Reply) String() string {
 	}
 }
 
-// Counts reports whether a reply is an answer of the region, whose status was so old when it was
-// asked. What a
-// load balancer says whose agents are all dead is none, nor is a parking page. But while the
-// region speaks otherwise it shows that the way there is open: agents of the version before
-// sign no replies, and what stands before a gateway may pass only some paths on.
+// Counts reports whether r is a success, given the age of the region's status. An unsigned response may come from
+// a load balancer with no live agents, so it counts only while the status is fresh. It then proves reachability:
+// older agents do not sign, and a proxy may not forward the probe path.
 func (r Reply) Counts(age time.Duration) bool {
 	return r == Account || r == Stranger && age < director.StaleAfter
 }
 
-// Findings are what the probes of each region say. Make them with make.
+// Findings holds the probe results of each region. Create it with make.
 type Findings map[regions.ID]*Finding
 
-// Of is what the probes of a region say, nothing so far if there was none.
+// Of returns a region's entry, creating it if needed.
 func (f Findings) Of(id regions.ID) *Finding {
 	if f[id] == nil {
 		f[id] = &Finding{Probe: director.Probe{Region: id}}
@@ -65,14 +61,14 @@ func (f Findings) Of(id regions.ID) *Finding {
 	return f[id]
 }
 
-// Keep drops what is known of regions that are not there any more.
+// Keep removes the entries of regions that are not in all.
 func (f Findings) Keep(all []regions.Region) {
 	maps.DeleteFunc(f, func(id regions.ID, _ *Finding) bool {
 		return !slices.ContainsFunc(all, func(r regions.Region) bool { return r.ID == id })
 	})
 }
 
-// Probes is what [Mind.Step] wants to know of all of them, sorted by region.
+// Probes returns the results for [Mind.Step], sorted by region.
 func (f Findings) Probes() []director.Probe {
 	out := make([]director.Probe, 0, len(f))
 	for _, id := range slices.Sorted(maps.Keys(f)) {
@@ -81,15 +77,15 @@ func (f Findings) Probes() []director.Probe {
 	return out
 }
 
-// Finding is what the probes say of a region. Probes overlap: one that was begun
-// earlier says nothing any more after a later one has ended.
+// Finding accumulates a region's probe results. Probes overlap, so a result is ignored if a later probe has
+// already finished.
 type Finding struct {
 	director.Probe
-	newest time.Time // when the newest probe that has ended began
+	newest time.Time // start time of the newest finished probe
 }
 
-// Record counts a probe that began then and was answered or not, and reports that this
-// may change a verdict, so that the mind should not wait for its next step.
+// Record adds a probe result and reports whether it may change the region's health, in which case the caller
+// should step the controller at once.
 func (f *Finding) Record(began time.Time, answered bool) (news bool) {
 	if began.Before(f.newest) {
 		return false

@@ -9,8 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestCountsInARow has a probe be answered or not each second, and one that began before
-// it end after it, which counts for nothing.
+// TestCountsInARow checks consecutive counts, and that late results of earlier probes are ignored.
 func TestCountsInARow(t *testing.T) {
 	found := Findings{}
 	for i, step := range []struct {
@@ -36,8 +35,7 @@ func TestCountsInARow(t *testing.T) {
 	}
 }
 
-// TestWhatCountsAsAnAnswer: only the region itself is a sign of its life. Of one that speaks
-// by gossip anything shows that the way there is open.
+// TestWhatCountsAsAnAnswer checks that unsigned responses count only while the status is fresh.
 func TestWhatCountsAsAnAnswer(t *testing.T) {
 	for reply, counts := range map[Reply][2]bool{Silence: {false, false}, Stranger: {true, false}, Account: {true, true}} {
 		if got := [2]bool{reply.Counts(director.StaleAfter - 1), reply.Counts(director.StaleAfter)}; got != counts {
@@ -46,7 +44,7 @@ func TestWhatCountsAsAnAnswer(t *testing.T) {
 	}
 }
 
-// TestADarkRegionIsFoundInTime holds the numbers against what is promised.
+// TestADarkRegionIsFoundInTime checks the probe constants against the documented detection time.
 func TestADarkRegionIsFoundInTime(t *testing.T) {
 	if ProbeEvery+ProbeEvery+ProbeTimeout > 2200*time.Millisecond {
 		t.Error("a dark region is found later than promised")

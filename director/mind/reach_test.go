@@ -20,21 +20,21 @@ var (
 	oregon    = regions.Location{Lat: 45_840_000, Lon: -119_700_000}
 )
 
-// network is some units of a cell, and how far they really are from regions.
+// network is a set of client prefixes with their true RTTs.
 type network struct {
 	cell  regions.CellID
 	units int
 	ways  map[regions.ID]regions.Micros
-	also  regions.ID // where a few of its requests come, whatever is answered; "" for none
+	also  regions.ID // region that gets a few requests regardless of routing
 }
 
-// atlas has addresses be in the cell that their second byte numbers.
+// atlas maps an address to the cell numbered by its second byte.
 type atlas []regions.Cell
 
 func (cells *atlas) Cell(a netip.Addr) regions.CellID { return (*cells)[a.As4()[1]].ID }
 
-// journey has clients go where their cell is answered. Agents count them, a director reads that and
-// plans, and moved is told of each cell whose answer changes. It returns the last answers.
+// journey simulates the loop of routing, counting and planning. It calls moved when a cell's answer changes and
+// returns the final answers.
 func journey(t *testing.T, places map[regions.ID]regions.Location, cells []regions.Cell, span time.Duration,
 	networks func(at time.Duration) []network, moved func(at time.Duration, cell regions.CellID, from, to regions.ID),
 ) map[regions.CellID]regions.ID {
@@ -90,10 +90,8 @@ func journey(t *testing.T, places map[regions.ID]regions.Location, cells []regio
 	return answers
 }
 
-// TestANetworkNearerThanTheMap: an office in Tokyo, a network of addresses or four that the operator has
-// made a cell, is 20 ms from a region in Oregon by a line of its own, where the map has 140. A few of
-// its requests come there, whatever is answered. Within a minute the office is answered with that
-// region, and nobody else is answered otherwise.
+// TestANetworkNearerThanTheMap gives an office cell in Tokyo a 20 ms link to Oregon, estimated at 140 ms. It must
+// be routed there within a minute, and no other cell may move.
 func TestANetworkNearerThanTheMap(t *testing.T) {
 	for _, units := range []int{1, 4} {
 		t.Run(fmt.Sprint(units), func(t *testing.T) { nearerThanTheMap(t, units) })
@@ -101,7 +99,7 @@ func TestANetworkNearerThanTheMap(t *testing.T) {
 }
 
 func nearerThanTheMap(t *testing.T, units int) {
-	const line = 30 * time.Second // when the office's line is there
+	const line = 30 * time.Second // when the link comes up
 	near := map[regions.ID]regions.Micros{"singapore": 70_000, "oregon": 45_000}
 	var moved time.Duration
 	last := journey(t, map[regions.ID]regions.Location{"singapore": singapore, "oregon": oregon}, []regions.Cell{
@@ -127,10 +125,10 @@ func nearerThanTheMap(t *testing.T, units int) {
 	t.Logf("by the map %v; moved after %v", latency.Estimate(tokyo, oregon).Duration(), moved-line)
 }
 
-// TestNothingGoesToAndFro: what is measured of some, or was measured before clients went elsewhere,
-// moves a country once at most, or there and back where its new region is further than the map has it.
+// TestNothingGoesToAndFro checks that measurements move a country at most once, or there and back if the new
+// region proves farther than estimated.
 func TestNothingGoesToAndFro(t *testing.T) {
-	sydney := regions.Location{Lat: -33_000_000, Lon: 147_000_000} // the middle of Australia's people
+	sydney := regions.Location{Lat: -33_000_000, Lon: 147_000_000} // Australia's population centroid
 	cells := []regions.Cell{
 		{ID: "AU", Location: sydney, Known: true, Weight: 100},
 		{ID: "US", Location: regions.Location{Lat: 39_000_000, Lon: -98_000_000}, Known: true, Weight: 100},

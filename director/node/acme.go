@@ -14,17 +14,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
-// certificates is the key of what directors tell each other of records for certificates.
-const certificates = "director/certificates"
+// challengesKey is the gossip key for ACME challenge records.
+const challengesKey = "director/certificates"
 
-// spread says to the other directors which records for certificates this one has.
-func (n *Node) spread(payload []byte) error {
-	return n.gossip.Publish(gossip.Record{Kind: wire.Kind_RECORD, Key: certificates, Payload: payload, Audience: gossip.Audience{Role: gossip.RoleDirector}})
+func (n *Node) publishChallenges(payload []byte) error {
+	return n.gossip.Publish(gossip.Record{Kind: wire.Kind_RECORD, Key: challengesKey, Payload: payload, Audience: gossip.Audience{Role: gossip.RoleDirector}})
 }
 
-// certify makes the changes of an update of the zone, which can be of records for certificates
-// only.
-func (n *Node) certify(ctx context.Context, changes []update.Change) error {
+// applyDNSUpdate applies a dynamic update. Only ACME challenge records may change.
+func (n *Node) applyDNSUpdate(ctx context.Context, changes []update.Change) error {
 	all := make([]acme.Change, len(changes))
 	for i, c := range changes {
 		all[i] = acme.Change{Name: strings.TrimSuffix(c.Name, "."+n.answerer.zone), Value: c.Value, Remove: c.Remove}
@@ -35,7 +33,7 @@ func (n *Node) certify(ctx context.Context, changes []update.Change) error {
 	return n.acme.Change(ctx, all)
 }
 
-// adminChallenges are the records for certificates that are there.
+// adminChallenges returns the live ACME challenge records.
 func (n *Node) adminChallenges() any {
 	type challenge struct {
 		Name    string    `json:"name"`
@@ -49,10 +47,10 @@ func (n *Node) adminChallenges() any {
 	return out
 }
 
-// adminChallenge sets or removes a record for a certificate, as an update by DNS does.
+// adminChallenge adds or removes an ACME challenge record, like a dynamic DNS update.
 func (n *Node) adminChallenge(r *http.Request) (any, error) {
 	var in struct {
-		Name   string `json:"name"` // with the zone's or without
+		Name   string `json:"name"` // absolute or relative to the zone
 		Value  string `json:"value"`
 		Remove bool   `json:"remove"`
 	}

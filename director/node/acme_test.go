@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// texts are the TXT records that a director answers.
+// texts queries a director for TXT records.
 func texts(t *testing.T, d *running, name string) []string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -29,8 +29,8 @@ func texts(t *testing.T, d *running, name string) []string {
 	return reply.TXT
 }
 
-// TestChallenges sets records for certificates by nsupdate, over UDP and TCP, and by the admin
-// API, at one of two directors: as soon as that is done both answer with them.
+// TestChallenges sets ACME records through nsupdate (UDP and TCP) and the admin API, and checks that both
+// directors serve them at once.
 func TestChallenges(t *testing.T) {
 	t.Parallel()
 	nsupdate, err := exec.LookPath("nsupdate")

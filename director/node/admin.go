@@ -34,7 +34,7 @@ func (n *Node) adminMux() *admin.Mux {
 	m.Handle("GET /api/v1/decisions/{id}", n.adminReplay)
 	m.Handle("GET /api/v1/answers", n.adminAnswers)
 	m.Handle("GET /api/v1/shadow", n.adminShadow)
-	m.Handle("GET /api/v1/preflight", n.adminTry)
+	m.Handle("GET /api/v1/preflight", n.adminPreflight)
 	m.Handle("GET /api/v1/overrides", n.adminOverrides)
 	m.Handle("POST /api/v1/overrides", n.adminOverride)
 	m.Handle("GET /api/v1/challenges", func(*http.Request) (any, error) { return n.adminChallenges(), nil })
@@ -53,25 +53,24 @@ func (n *Node) adminMux() *admin.Mux {
 	return m
 }
 
-// Ready is nil once the director has heard of the fleet, or knows it from its state
-// file, and so answers.
+// Ready returns nil once the director can serve, having synced with the fleet or restored its state file.
 func (n *Node) Ready() error {
-	if !n.worlds.world.Load().synced {
+	if !n.loop.state.Load().synced {
 		return errors.New("no region status received yet")
 	}
 	return nil
 }
 
 func (n *Node) adminRegions() []adminapi.Region {
-	now, w := n.opts.Now(), n.worlds.world.Load()
+	now, w := n.opts.Now(), n.loop.state.Load()
 	out := []adminapi.Region{}
 	for _, r := range n.Regions() {
 		a := adminapi.Region{
 			ID: string(r.ID), Lat: degrees(r.Location.Lat), Lon: degrees(r.Location.Lon),
-			StatusAge: ms(regions.MicrosOf(max(0, now.Sub(r.Heard)))), Heard: n.way(&r, now), Models: []adminapi.Model{},
+			StatusAge: ms(regions.MicrosOf(max(0, now.Sub(r.Heard)))), Heard: n.statusSource(&r, now), Models: []adminapi.Model{},
 		}
 		if p := w.table.Place(r.ID); p != nil {
-			a.Doubt = doubt(w.latency, r.ID)
+			a.Doubt = rttWarning(w.latency, r.ID)
 			a.State, a.Reason, a.Confidence = p.Verdict.State.String(), p.Verdict.Reason, float64(p.Verdict.Confidence)/1000
 		}
 		for _, e := range r.Endpoints {
@@ -82,7 +81,7 @@ func (n *Node) adminRegions() []adminapi.Region {
 				Name: string(m.Name), Pods: m.Pods.Taking(), Slots: slots(m.Slots), InFlight: m.InFlight, Queued: m.Queued, Wait: ms(m.Wait),
 			})
 		}
-		if coming, drains := w.coming(r.ID, now); drains {
+		if coming, drains := w.drainArrivalWindow(r.ID, now); drains {
 			if left, known := preflight.Empties(r.Models, coming); known {
 				in := ms(regions.MicrosOf(left))
 				a.Empty = &in
@@ -93,9 +92,9 @@ func (n *Node) adminRegions() []adminapi.Region {
 	return out
 }
 
-// coming is for how long clients can still come to a region by answers of before an operator's drain, or
-// while that begins; false if there is none.
-func (w *world) coming(id regions.ID, now time.Time) (time.Duration, bool) {
+// drainArrivalWindow returns how long clients may still arrive at a drained region, because of the drain's ramp
+// and cached answers. It returns false if the region is not drained.
+func (w *routingState) drainArrivalWindow(id regions.ID, now time.Time) (time.Duration, bool) {
 	o := w.table.Orders.Drained(id)
 	if o == nil {
 		o = w.table.Orders.Weighed(id)
@@ -106,8 +105,7 @@ func (w *world) coming(id regions.ID, now time.Time) (time.Duration, bool) {
 	return max(0, o.At.Time().Add(o.Over+w.table.TTL).Sub(now)), true
 }
 
-// adminClients is where clients are, as agents count them, how far from the regions, and which of
-// their networks the map has in the wrong place.
+// adminClients returns request counts, client RTTs and the networks rerouted by measurement.
 func (n *Node) adminClients() any {
 	type reach struct {
 		Cell   string  `json:"cell"`
@@ -118,9 +116,9 @@ func (n *Node) adminClients() any {
 	type misplaced struct {
 		Network netip.Prefix `json:"network"`
 		Cell    string       `json:"cell"`
-		Region  string       `json:"region"` // the nearest
+		Region  string       `json:"region"` // nearest region
 		RTT     float64      `json:"rtt_ms"`
-		Moved   bool         `json:"moved"` // it is answered as one that is beside the region
+		Moved   bool         `json:"moved"` // routed as if located at Region
 	}
 	known, reaches, odd := n.census.Result(), []reach{}, []misplaced{}
 	for _, x := range known.Misplaced {
@@ -133,11 +131,11 @@ func (n *Node) adminClients() any {
 		}
 		reaches = append(reaches, reach{string(r.Cell), string(r.Region), ms(r.RTT), r.Blocks})
 	}
-	return map[string]any{"arrivals": known.Arrivals, "reaches": reaches, "misplaced": odd, "nearer": nearer(known, n.geography()), "unread": append([]string{}, known.Unread...)}
+	return map[string]any{"arrivals": known.Arrivals, "reaches": reaches, "misplaced": odd, "nearer": countRerouted(known, n.geography()), "unread": append([]string{}, known.Unread...)}
 }
 
-// nearer counts the networks that a map has nearer to another region than their country, by cell.
-func nearer(known *census.Result, by census.Map) any {
+// countRerouted counts, per cell, the networks routed to a different region than their country.
+func countRerouted(known *census.Result, by census.Map) any {
 	type counts struct {
 		Measured int `json:"measured"`
 		OnTrial  int `json:"on_trial"`
@@ -159,8 +157,8 @@ func nearer(known *census.Result, by census.Map) any {
 	return out
 }
 
-// way is how a region is heard of.
-func (n *Node) way(r *regions.Region, now time.Time) string {
+// statusSource returns how a region's status currently reaches this director.
+func (n *Node) statusSource(r *regions.Region, now time.Time) string {
 	switch {
 	case now.Sub(r.Heard) >= director.StaleAfter:
 		return "not"
@@ -174,7 +172,7 @@ func (n *Node) way(r *regions.Region, now time.Time) string {
 }
 
 func (n *Node) adminPlan() adminapi.Plan {
-	w := n.worlds.world.Load()
+	w := n.loop.state.Load()
 	byModel := map[regions.ModelName]string{}
 	for _, label := range slices.Sorted(maps.Keys(w.labels)) {
 		if m := w.labels[label]; byModel[m] == "" {

@@ -28,7 +28,7 @@ var volatile = []struct {
 	{regexp.MustCompile(`"(made|since|planned)":"[0-9T:.Z+-]+"`), `"$1":"TIME"`},
 	{regexp.MustCompile(`"table":"[0-9a-f]{16}"`), `"table":"HASH"`},
 	{regexp.MustCompile(`"found":"[^"]+ of 20[0-9-]+"`), `"found":"MAP"`},
-	{regexp.MustCompile(`"rtt_ms":[0-9.]+`), `"rtt_ms":RTT`}, // by where the people of a country live
+	{regexp.MustCompile(`"rtt_ms":[0-9.]+`), `"rtt_ms":RTT`}, // depends on population data
 	{regexp.MustCompile(`"decision":"[0-9a-f]{16}"`), `"decision":"ID"`},
 	{regexp.MustCompile(`127\.0\.0\.1:[0-9]+`), `ADDR`},
 }
@@ -92,7 +92,7 @@ func TestAdminAPI(t *testing.T) {
 					t.Logf("got %d\n%s\nwant %d\n%s", status, got, c.status, want)
 				}
 			})
-			// On a busy machine a status can be late, and then it says so.
+			// Retry, because a status can be late on a busy machine.
 			regionstest.Eventually(t, patience, func() bool {
 				status, got = d.call(t, c.call)
 				if strings.HasPrefix(want, "[") || strings.HasPrefix(want, "{") {
@@ -104,7 +104,7 @@ func TestAdminAPI(t *testing.T) {
 	}
 }
 
-// call asks the admin API, and takes out of the answer what is volatile.
+// call requests an admin path and masks volatile values.
 func (r *running) call(t *testing.T, path string) (status int, text string) {
 	t.Helper()
 	res, text := get(t, r.adminURL()+path)
@@ -114,7 +114,7 @@ func (r *running) call(t *testing.T, path string) (status int, text string) {
 	return res.StatusCode, strings.TrimSpace(text)
 }
 
-// TestReplay: what a director has told is made again, by its ID and by the time.
+// TestReplay replays decisions by ID and by time.
 func TestReplay(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -141,8 +141,8 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// TestExplainResolver: what a resolver is told that does not say for whom it asks is what is said of it, and
-// that it will be told something else. The clients of its place are divided by a policy.
+// TestExplainResolver checks that the explanation for a resolver without a client subnet matches its rotating
+// answer.
 func TestExplainResolver(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -164,7 +164,7 @@ func TestExplainResolver(t *testing.T) {
 	regionstest.Eventually(t, patience, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 2 }, "the director answers")
 	const explain = "/api/v1/explain?client=127.0.0.1&host=chat&resolver=true"
 	var e adminapi.Explanation
-	regionstest.Eventually(t, patience, func() bool { // a turn can end between the two
+	regionstest.Eventually(t, patience, func() bool { // the rotation may advance between the two requests
 		told, err := d.ask(dnstest.Query{Name: "_why.chat.inference.test", Type: "TXT"})
 		_, text := get(t, d.adminURL()+explain)
 		return err == nil && json.Unmarshal([]byte(text), &e) == nil && e.Turn != nil &&

@@ -33,7 +33,7 @@ func first(a *dnsserver.Answer) string {
 
 func TestLookup(t *testing.T) {
 	r := three(t, Host{Label: "chat", Model: "llama"}, Host{Label: "api", Model: regions.Apex})
-	r.everybody(func(s *regions.Status) { s.Models[0].InFlight = 0 }) // the more there is, the shorter answers live
+	r.everybody(func(s *regions.Status) { s.Models[0].InFlight = 0 }) // load would shorten the TTL
 	a := r.answers()
 	for _, c := range []struct {
 		name   string // relative to the zone
@@ -94,9 +94,8 @@ func TestLookup(t *testing.T) {
 	}
 }
 
-// TestAnswersNameFailovers is for HTTPS and SRV records: the next two regions follow by
-// priority, each by its own name with both families and its port, if there is a point in
-// going there.
+// TestAnswersNameFailovers checks that HTTPS and SRV answers list the next two usable regions by priority, with
+// names, addresses and ports.
 func TestAnswersNameFailovers(t *testing.T) {
 	r := three(t)
 	ask := func() string {
@@ -146,9 +145,8 @@ func TestWhy(t *testing.T) {
 	}
 }
 
-// TestBeforeTheFirstSync is a director that has heard of no region: it is silent
-// for a while, so that another is asked, then says what its configuration
-// says, and never denies what it can't know.
+// TestBeforeTheFirstSync checks that an unsynced director first withholds answers, then serves configured names,
+// and never denies unknown ones.
 func TestBeforeTheFirstSync(t *testing.T) {
 	r := newRig(t, Host{Label: "chat", Model: "llama"})
 	a := r.answers()
@@ -179,7 +177,7 @@ func TestBeforeTheFirstSync(t *testing.T) {
 			}
 		}
 	}
-	// A first sync within the wait ends it, but for denials.
+	// Syncing ends the wait early, except for denials.
 	early := newRig(t).region("eu-west", dublin, serves("llama", 8, 0))
 	complete := false
 	early.complete = func() bool { return complete }
@@ -196,8 +194,7 @@ func TestBeforeTheFirstSync(t *testing.T) {
 	}
 }
 
-// TestHealthNeverHidesAName goes through everything that can be wrong with
-// regions; a name that is known keeps its answer, with addresses in it.
+// TestHealthNeverHidesAName checks that a known name has addresses in every health state.
 func TestHealthNeverHidesAName(t *testing.T) {
 	names := []string{"", "llama.", "mistral.", "eu-west.region.", "ap-northeast.route.", "route.", "_why.", "_why.mistral."}
 	drained := func(s *regions.Status) { s.Draining = true }
@@ -267,7 +264,7 @@ func TestHealthNeverHidesAName(t *testing.T) {
 	}
 }
 
-// TestTheSameDecisionIsTheSameAnswer is what packed replies hang on.
+// TestTheSameDecisionIsTheSameAnswer checks answer identity, on which the packed reply cache relies.
 func TestTheSameDecisionIsTheSameAnswer(t *testing.T) {
 	r := three(t)
 	a := r.answers()

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 )
 
-// BenchmarkLookup is for clients from everywhere, who are named, and for one who is not.
+// BenchmarkLookup measures lookups with and without a client subnet.
 func BenchmarkLookup(b *testing.B) {
 	a := three(b).answers()
 	b.Run("by subnet", func(b *testing.B) {

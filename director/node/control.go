@@ -12,27 +12,27 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 )
 
-// maxSaid is how many other directors' controls wait for the mind, which takes them ten
-// times a second. Each says its own once a second, and more often while much changes.
-const maxSaid = 64
+// maxPeerQueue bounds queued peer states. The queue is drained ten times a second; each peer sends once a second,
+// or more during changes.
+const maxPeerQueue = 64
 
-// said is what other directors said of their plans since the mind last took it.
-type said struct {
+// peerQueue buffers planner states from peers until the next step.
+type peerQueue struct {
 	mu  sync.Mutex
 	all []director.Shared
 }
 
-// add keeps what one says. Of too many the oldest goes: it is said again.
-func (s *said) add(x director.Shared) {
+// add queues a state. If the queue is full it drops the oldest, which its peer will resend.
+func (s *peerQueue) add(x director.Shared) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.all) >= maxSaid {
+	if len(s.all) >= maxPeerQueue {
 		s.all = slices.Delete(s.all, 0, 1)
 	}
 	s.all = append(s.all, x)
 }
 
-func (s *said) take() []director.Shared {
+func (s *peerQueue) take() []director.Shared {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := s.all
@@ -40,9 +40,9 @@ func (s *said) take() []director.Shared {
 	return all
 }
 
-// heard takes a record from gossip.
-func (n *Node) heard(r gossip.Received) {
-	if r.Body.GetKind() == wire.Kind_RECORD && r.Body.GetKey() == certificates && r.From.Role == fleet.RoleDirector {
+// handleRecord handles ACME and planner state records from gossip.
+func (n *Node) handleRecord(r gossip.Received) {
+	if r.Body.GetKind() == wire.Kind_RECORD && r.Body.GetKey() == challengesKey && r.From.Role == fleet.RoleDirector {
 		if err := n.acme.Hear(r.Body.GetOrigin(), r.Body.GetPayload()); err != nil {
 			n.log.Warn("failed to decode ACME challenge records from peer director", "from", r.From.Name, "error", err)
 		}
@@ -56,13 +56,13 @@ func (n *Node) heard(r gossip.Received) {
 		n.log.Warn("failed to decode planner state from peer director", "from", r.From.Name, "error", err)
 		return
 	}
-	n.worlds.said.add(sharedOf(c, r.From.Name, n.opts.Now()))
+	n.loop.peers.add(decodeControl(c, r.From.Name, n.opts.Now()))
 	if z := c.GetZone(); z != nil {
 		n.stage.Hear(r.From.Name, rollout.Word{Settings: z.GetSettings(), Age: time.Duration(z.GetAge()) * time.Second, TakenBack: z.GetTakenBack()}, n.opts.Now())
 	}
 }
 
-// directors are the others that are alive.
+// directors returns the names of the live peer directors.
 func (n *Node) directors() []string {
 	var out []string
 	for _, m := range n.gossip.Members() {
@@ -73,10 +73,10 @@ func (n *Node) directors() []string {
 	return out
 }
 
-// tell says to all directors what the next plan is made from.
-func (n *Node) tell(control *director.Control, frozen bool) {
+// publishControl sends the planner state and rollout status to all directors.
+func (n *Node) publishControl(control *director.Control, frozen bool) {
 	now := n.opts.Now()
-	c, own := controlOf(&control.Shared, now, frozen), n.stage.Say(now)
+	c, own := encodeControl(&control.Shared, now, frozen), n.stage.Say(now)
 	c.Zone = &wire.Zone{Settings: own.Settings, Age: uint32(own.Age / time.Second), TakenBack: own.TakenBack}
 	payload, err := wire.EncodeControl(c)
 	if err == nil {

@@ -11,8 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestControlTravels: what a director says of its plan is what the others hear, and that of a fleet in which all
-// regions are nearly full fits into a message.
+// TestControlTravels checks that planner state survives encoding and fits in one message for a nearly full fleet.
 func TestControlTravels(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	said := director.Shared{
@@ -26,7 +25,7 @@ func TestControlTravels(t *testing.T) {
 	want := said
 	want.Short = slices.Clone(said.Short)
 	for i := range want.Short {
-		want.Short[i].Needed = said.Short[i].Needed.Add(-olderBy * time.Second)
+		want.Short[i].Needed = said.Short[i].Needed.Add(-agePadding * time.Second)
 	}
 	if heard := travel(t, &said, now, now); !reflect.DeepEqual(heard, want) {
 		t.Errorf("heard %+v\nwant  %+v", heard, want)
@@ -40,10 +39,10 @@ func TestControlTravels(t *testing.T) {
 	}
 }
 
-// travel is what another director hears of a control that was sent at one time and came at another.
+// travel encodes s at sent and decodes it at came.
 func travel(t *testing.T, s *director.Shared, sent, came time.Time) director.Shared {
 	t.Helper()
-	b, err := wire.EncodeControl(controlOf(s, sent, false))
+	b, err := wire.EncodeControl(encodeControl(s, sent, false))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,18 +50,17 @@ func travel(t *testing.T, s *director.Shared, sent, came time.Time) director.Sha
 	if err != nil {
 		t.Fatal(err)
 	}
-	return sharedOf(c, s.By, came)
+	return decodeControl(c, s.By, came)
 }
 
-// TestHearsayEnds: directors that tell each other of a short TTL, each second and with some delay, don't make it
-// younger than it is: it would never end.
+// TestHearsayEnds checks that exchanging a reduced TTL never lowers its age, which would keep it from expiring.
 func TestHearsayEnds(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	needed := now
 	a, b := director.Control{Shared: director.Shared{Plan: 1, By: "ns1"}}, director.Control{Shared: director.Shared{Plan: 1, By: "ns2"}}
 	a.Short = []director.ShortTTL{{Region: "eu-west", Model: "llama", TTL: 5 * time.Second, Needed: needed}}
 	for range 600 {
-		now = now.Add(990 * time.Millisecond) // the delay falls on any part of a second
+		now = now.Add(990 * time.Millisecond) // vary the sub-second phase
 		b, _ = b.Adopt(travel(t, &a.Shared, now, now.Add(300*time.Millisecond)))
 		a, _ = a.Adopt(travel(t, &b.Shared, now.Add(400*time.Millisecond), now.Add(700*time.Millisecond)))
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// index numbers names as they come.
+// index assigns consecutive numbers to names.
 type index[T ~string] struct {
 	names []string
 	of    map[T]uint32
@@ -30,18 +30,18 @@ func (x *index[T]) number(name T) uint32 {
 	return i
 }
 
-// names are those of a control on the wire.
-type names struct {
+// nameTables holds the string tables of an encoded planner state.
+type nameTables struct {
 	regions index[regions.ID]
 	models  index[regions.ModelName]
 	cells   index[regions.CellID]
 }
 
-// controlOf is the control as it travels. Of the regions' models only those that are not
-// listed any more are said: the others everybody hears. The basis matters in a freeze.
-func controlOf(s *director.Shared, now time.Time, frozen bool) *wire.Control {
-	var x names
-	c := &wire.Control{Plan: s.Plan, Asked: x.asked(&s.Asked)}
+// encodeControl converts planner state to its wire form. It omits currently listed models, which peers learn from
+// statuses, and includes the basis only during a freeze.
+func encodeControl(s *director.Shared, now time.Time, frozen bool) *wire.Control {
+	var x nameTables
+	c := &wire.Control{Plan: s.Plan, Asked: x.demand(&s.Asked)}
 	for _, m := range s.Common {
 		c.Common = append(c.Common, x.models.number(m))
 	}
@@ -61,16 +61,14 @@ func controlOf(s *director.Shared, now time.Time, frozen bool) *wire.Control {
 	return c
 }
 
-// maxShort is how many short TTLs are told: 16 KB of them. Those last needed longest ago are left out, if
-// there are more.
+// maxShort limits the reduced TTLs in a message to about 16 KB. The least recently needed are dropped.
 const maxShort = 1500
 
-// olderBy is by how many seconds a need is said to be older than the whole seconds that it is: more than what was
-// cut off and the way of the message take, so that nobody hears of a younger one than there was. Directors would tell
-// each other of it for ever.
-const olderBy = 2
+// agePadding is added to encoded ages, in seconds, to cover truncation and transit time. Otherwise an entry would
+// get younger with each exchange and never expire.
+const agePadding = 2
 
-func (x *names) short(all []director.ShortTTL, now time.Time) (out []*wire.ShortTTL) {
+func (x *nameTables) short(all []director.ShortTTL, now time.Time) (out []*wire.ShortTTL) {
 	if len(all) > maxShort {
 		all = slices.Clone(all)
 		slices.SortStableFunc(all, func(a, b director.ShortTTL) int { return b.Needed.Compare(a.Needed) })
@@ -78,14 +76,14 @@ func (x *names) short(all []director.ShortTTL, now time.Time) (out []*wire.Short
 	}
 	for _, t := range all {
 		out = append(out, &wire.ShortTTL{
-			Region: x.regions.number(t.Region), Model: x.models.number(t.Model), Seconds: uint32(t.TTL / time.Second), Ago: olderBy + uint32(max(0, now.Sub(t.Needed))/time.Second),
+			Region: x.regions.number(t.Region), Model: x.models.number(t.Model), Seconds: uint32(t.TTL / time.Second), Ago: agePadding + uint32(max(0, now.Sub(t.Needed))/time.Second),
 		})
 	}
 	return out
 }
 
-func (x *names) basis(b *director.Basis) *wire.Basis {
-	out := &wire.Basis{Asked: x.asked(&b.Demand)}
+func (x *nameTables) basis(b *director.Basis) *wire.Basis {
+	out := &wire.Basis{Asked: x.demand(&b.Demand)}
 	for _, f := range b.Figures {
 		out.Figures = append(out.Figures, &wire.Figures{
 			Region: x.regions.number(f.Region), Model: x.models.number(f.Model),
@@ -95,20 +93,19 @@ func (x *names) basis(b *director.Basis) *wire.Basis {
 	return out
 }
 
-// maxTold is how many cells' counts are told: 30 KB of them. Those who ask least are left
-// out, if there are more.
-const maxTold = 2500
+// maxCellCounts limits the query counts in a message to about 30 KB. The smallest are dropped.
+const maxCellCounts = 2500
 
-func (x *names) asked(d *director.Demand) *wire.Asked {
+func (x *nameTables) demand(d *director.Demand) *wire.Asked {
 	out := &wire.Asked{}
 	for _, m := range slices.Sorted(maps.Keys(d.Cells)) {
 		for _, cell := range slices.Sorted(maps.Keys(d.Cells[m])) {
 			out.Cells = append(out.Cells, &wire.Times{Model: x.models.number(m), Cell: x.cells.number(cell), Times: uint64(d.Cells[m][cell])})
 		}
 	}
-	if len(out.GetCells()) > maxTold {
+	if len(out.GetCells()) > maxCellCounts {
 		slices.SortStableFunc(out.GetCells(), func(a, b *wire.Times) int { return cmp.Compare(b.GetTimes(), a.GetTimes()) })
-		out.Cells = out.GetCells()[:maxTold]
+		out.Cells = out.GetCells()[:maxCellCounts]
 	}
 	for _, host := range slices.Sorted(maps.Keys(d.Hosts)) {
 		out.Hosts = append(out.Hosts, &wire.Part{Host: host, Millionths: uint32(d.Hosts[host])})
@@ -119,8 +116,8 @@ func (x *names) asked(d *director.Demand) *wire.Asked {
 	return out
 }
 
-// sharedOf is what a director has said by now.
-func sharedOf(c *wire.Control, by string, now time.Time) director.Shared {
+// decodeControl converts a peer's planner state from its wire form.
+func decodeControl(c *wire.Control, by string, now time.Time) director.Shared {
 	region := func(i uint32) regions.ID { return regions.ID(c.GetRegions()[i]) }
 	model := func(i uint32) regions.ModelName { return regions.ModelName(c.GetModels()[i]) }
 	asked := func(a *wire.Asked) director.Demand {

@@ -18,9 +18,8 @@ import (
 
 var whole = flag.Bool("whole", false, "cut directors off in every way for every time")
 
-// TestCuts: while members can't reach each other, nothing changes between those that can;
-// five seconds after the heal all directors have the same picture of the fleet and the same
-// plan, and the operators' words of all sides, of which a drain wins over its end.
+// TestCuts checks that each side of a partition stays stable, and that five seconds after healing all directors
+// agree on statuses, plans and overrides. A drain wins over a concurrent removal.
 func TestCuts(t *testing.T) {
 	for _, how := range []struct {
 		name   string
@@ -46,7 +45,7 @@ func TestCuts(t *testing.T) {
 					pass(3 * time.Second)
 					c.undrains(c.directors[2])
 					pass(100 * time.Millisecond)
-					c.drains(c.directors[0]) // which has not heard of that
+					c.drains(c.directors[0]) // unaware of the other side's change
 					for range (long - 3*time.Second) / (250 * time.Millisecond) {
 						pass(250 * time.Millisecond)
 						c.steady()
@@ -88,7 +87,7 @@ func newCutWorld(h *halves) *cutWorld {
 	return c
 }
 
-// elsewhere is a region that nobody has heard of yet: its drain changes no verdict.
+// elsewhere is an unknown region, so draining it changes no health state.
 const elsewhere = "sa-east"
 
 func (c *cutWorld) drains(to *Node) { c.say(c.alice, to, false) }
@@ -111,37 +110,37 @@ func (c *cutWorld) say(by *fleet.Identity, to *Node, lifts bool) {
 	}
 }
 
-// steady looks that each director finds the regions of its side ready.
+// steady checks that each director sees the regions on its side as ready.
 func (c *cutWorld) steady() {
 	c.t.Helper()
 	for _, d := range c.directors {
-		for _, v := range d.worlds.world.Load().control.Verdicts {
-			if c.sides[d.worlds.set.name] == c.sides[string(v.Region)] && v.State != director.Ready {
-				c.t.Fatalf("%s finds %s %v, which is on its side: %s", d.worlds.set.name, v.Region, v.State, v.Reason)
+		for _, v := range d.loop.state.Load().control.Verdicts {
+			if c.sides[d.loop.set.name] == c.sides[string(v.Region)] && v.State != director.Ready {
+				c.t.Fatalf("%s finds %s %v, which is on its side: %s", d.loop.set.name, v.Region, v.State, v.Reason)
 			}
 		}
 	}
 }
 
-// same looks that all directors know the same, and plan the same by it.
+// same checks that all directors have the same state and plan.
 func (c *cutWorld) same(when string) {
 	c.t.Helper()
 	first := c.directors[0]
 	for _, d := range c.directors {
 		if standing := override.Stand(d.gossip.Overrides(), time.Now()); standing.Drained(elsewhere) == nil || !reflect.DeepEqual(d.gossip.Overrides(), first.gossip.Overrides()) {
-			c.t.Errorf("%s %s holds %+v", when, d.worlds.set.name, d.gossip.Overrides())
+			c.t.Errorf("%s %s holds %+v", when, d.loop.set.name, d.gossip.Overrides())
 		}
 		reports := d.gossip.Snapshot().Reports
 		if len(reports) != 3 || slices.ContainsFunc(reports, func(r regions.Report) bool { return r.Age(time.Now()) > time.Second }) {
-			c.t.Errorf("%s %s has heard of %+v", when, d.worlds.set.name, reports)
+			c.t.Errorf("%s %s has heard of %+v", when, d.loop.set.name, reports)
 		}
 		if slices.ContainsFunc(d.gossip.Members(), func(m gossip.Member) bool { return m.State != gossip.MemberAlive }) {
-			c.t.Errorf("%s %s sees %+v", when, d.worlds.set.name, d.gossip.Members())
+			c.t.Errorf("%s %s sees %+v", when, d.loop.set.name, d.gossip.Members())
 		}
-		a, b := first.worlds.world.Load(), d.worlds.world.Load()
+		a, b := first.loop.state.Load(), d.loop.state.Load()
 		if a.table.Hash != b.table.Hash || !reflect.DeepEqual(a.control.Common, b.control.Common) {
-			c.t.Errorf("%s %s plans %016x and follows %v; %s %016x and %v", when, first.worlds.set.name, a.table.Hash, a.control.Common,
-				d.worlds.set.name, b.table.Hash, b.control.Common)
+			c.t.Errorf("%s %s plans %016x and follows %v; %s %016x and %v", when, first.loop.set.name, a.table.Hash, a.control.Common,
+				d.loop.set.name, b.table.Hash, b.control.Common)
 		}
 	}
 	if c.t.Failed() {

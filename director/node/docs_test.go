@@ -13,8 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 )
 
-// TestDigExamples runs what docs/dns.md has people type, against a director's name server, and
-// compares what comes back line by line. A star stands for what differs each time.
+// TestDigExamples runs the dig examples in docs/dns.md and compares the output by line. A star matches variable
+// text.
 func TestDigExamples(t *testing.T) {
 	dig, err := exec.LookPath("dig")
 	if err != nil {
@@ -52,7 +52,7 @@ func TestDigExamples(t *testing.T) {
 	}
 }
 
-// documented serves the zone of the documentation by a world of three regions that have room.
+// documented serves the documentation's zone with three lightly loaded regions.
 func documented(t *testing.T) netip.AddrPort {
 	t.Helper()
 	a := newRig(t, Host{Label: "llama", Model: "llama"}, Host{Label: "chat", Model: "llama", Places: 2}).
@@ -63,7 +63,7 @@ func documented(t *testing.T) netip.AddrPort {
 	return nameServer(t, a, `@ CAA 0 issue "ca.example.net"`)
 }
 
-// nameServer answers by an answerer's word until the test ends.
+// nameServer serves DNS from a until the test ends.
 func nameServer(t *testing.T, a *answerer, static ...string) netip.AddrPort {
 	t.Helper()
 	o := dnsserver.DefaultOptions()

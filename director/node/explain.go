@@ -20,20 +20,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// adminExplain explains a client's decision: ?client=ADDRESS[&model=NAME][&host=LABEL], as it
-// would be now or, with &at=TIME, as the journal has it. With &resolver=true the address is that of a
-// resolver that does not say for whom it asks.
+// adminExplain serves ?client=ADDRESS[&model=NAME][&host=LABEL]. With &at=TIME it uses the journaled plan of that
+// time. With &resolver=true it treats the address as a resolver that sends no client subnet.
 func (n *Node) adminExplain(r *http.Request) (any, error) {
 	q := r.URL.Query()
 	client, err := redirect.ParseClient(q.Get("client"))
 	if err != nil {
 		return nil, admin.Invalid("%w", err)
 	}
-	w, model, label := n.worlds.world.Load(), regions.ModelName(q.Get("model")), q.Get("host")
+	w, model, label := n.loop.state.Load(), regions.ModelName(q.Get("model")), q.Get("host")
 	if label == "" && model == regions.Apex {
 		label = apexLabel
 	}
-	t, known := w.named(label)
+	t, known := w.lookupHost(label)
 	switch {
 	case label != "" && !known:
 		return nil, admin.NotFound("no host %q in the zone", label)
@@ -59,14 +58,14 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 			where.Turn = director.Turn(at)
 		}
 	}
-	host := w.ruling(table, label, model)
+	host := w.rulesHost(table, label, model)
 	e, ok := director.Explain(table.At(host), model, where)
 	if !ok {
 		return nil, admin.NotFound("no region serves the model %q", model)
 	}
 	out := explained(&e, table, in)
 	if !q.Has("at") {
-		n.answerer.tell(w, host, &e.Decision)
+		n.answerer.recordDecision(w, host, &e.Decision)
 		out.Found = w.geo.Source(client)
 	} else if home := where.Cell.Home(); slices.ContainsFunc(in.Cells, func(c regions.Cell) bool { return c.ID != home && c.ID.Home() == home }) {
 		out.Found = "the current GeoIP map. Some networks of " + string(home) + " were routed by measured RTT at that time, and the journal does not record which; replay a decision ID for an exact result"
@@ -74,27 +73,27 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// tableAt makes the plan again that was in force at a time, and has what it was made from.
+// tableAt replays the plan that was in force at a time, and also returns its inputs.
 func (n *Node) tableAt(at time.Time) (*director.Table, *director.Inputs, error) {
 	if n.journal == nil {
 		return nil, nil, errNoJournal()
 	}
 	p, err := n.journal.At(at)
 	if err != nil {
-		return nil, nil, unfound(err)
+		return nil, nil, journalError(err)
 	}
 	t, err := p.Again()
 	return t, &p.In, err
 }
 
-// adminReplay makes a decision again that was told to somebody: /api/v1/decisions/ID.
+// adminReplay replays a journaled decision: /api/v1/decisions/ID.
 func (n *Node) adminReplay(r *http.Request) (any, error) {
 	if n.journal == nil {
 		return nil, errNoJournal()
 	}
 	d, p, err := n.journal.Find(r.PathValue("id"))
 	if err != nil {
-		return nil, unfound(err)
+		return nil, journalError(err)
 	}
 	table, err := p.Again()
 	if err != nil {
@@ -109,15 +108,15 @@ func (n *Node) adminReplay(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// adminTry says what drains and weights would do together, ?drain=REGION&weight=REGION=PERMILLE.
-func (n *Node) adminTry(r *http.Request) (any, error) {
+// adminPreflight predicts the combined effect of ?drain=REGION&weight=REGION=PERMILLE.
+func (n *Node) adminPreflight(r *http.Request) (any, error) {
 	now := n.opts.Now()
 	var all []override.Override
 	for _, id := range r.URL.Query()["drain"] {
 		all = append(all, override.Override{Do: override.Drain, Region: regions.ID(id)})
 	}
-	for _, said := range r.URL.Query()["weight"] {
-		id, share, _ := strings.Cut(said, "=")
+	for _, value := range r.URL.Query()["weight"] {
+		id, share, _ := strings.Cut(value, "=")
 		permille, err := strconv.ParseUint(share, 10, 16)
 		if err != nil || permille >= uint64(regions.Whole) {
 			return nil, admin.Invalid("weight: want a region and 0 to 999 thousandths, like us-east=500")
@@ -126,12 +125,12 @@ func (n *Node) adminTry(r *http.Request) (any, error) {
 	}
 	for i := range all {
 		all[i].At, all[i].Expires = override.Next(now, 0), now.Add(time.Hour)
-		if err := n.meant(&all[i]); err != nil {
+		if err := n.validateOverrideTarget(&all[i]); err != nil {
 			return nil, err
 		}
 	}
 	strains := []string{}
-	for _, s := range preflight.Try(n.worlds.world.Load().inputs, now, all...) {
+	for _, s := range preflight.Try(n.loop.state.Load().inputs, now, all...) {
 		strains = append(strains, s.String())
 	}
 	return map[string][]string{"strains": strains}, nil
@@ -141,7 +140,7 @@ func errNoJournal() error {
 	return admin.NotFound("this director keeps no journal: set director.journal.path")
 }
 
-func unfound(err error) error {
+func journalError(err error) error {
 	if errors.Is(err, journal.ErrNone) {
 		return admin.NotFound("%w", err)
 	}
@@ -166,7 +165,7 @@ func explained(e *director.Explanation, t *director.Table, in *director.Inputs) 
 	for _, c := range e.Decision.Candidates {
 		have := e.Supply[c.Region]
 		to := adminapi.Candidate{
-			Region: string(c.Region), State: c.State.String(), RTT: ms(c.RTT), By: knownBy(in, e.Decision.Client.Cell, c.Region, t),
+			Region: string(c.Region), State: c.State.String(), RTT: ms(c.RTT), By: rttSource(in, e.Decision.Client.Cell, c.Region, t),
 			Wait: ms(c.Wait), Load: slots(have.Load), Slots: slots(have.Capacity), Reason: c.Reason,
 		}
 		if !e.Stays {
@@ -177,8 +176,8 @@ func explained(e *director.Explanation, t *director.Table, in *director.Inputs) 
 	return out
 }
 
-// knownBy is how a plan knew how far a cell is from a region.
-func knownBy(in *director.Inputs, cell regions.CellID, region regions.ID, t *director.Table) string {
+// rttSource returns the source of the plan's RTT between a cell and a region.
+func rttSource(in *director.Inputs, cell regions.CellID, region regions.ID, t *director.Table) string {
 	c := slices.IndexFunc(in.Cells, func(x regions.Cell) bool { return x.ID == cell })
 	r := slices.IndexFunc(t.Regions, func(x director.Place) bool { return x.ID == region })
 	if c < 0 || r < 0 || !in.Cells[c].Known {
@@ -190,8 +189,7 @@ func knownBy(in *director.Inputs, cell regions.CellID, region regions.ID, t *dir
 	return "map"
 }
 
-// told notes a decision whose ID somebody has learnt.
-func (n *Node) told(w *world, host string, d *director.Decision) {
+func (n *Node) journalDecision(w *routingState, host string, d *director.Decision) {
 	n.journal.Told(journal.Decision{
 		ID: d.ID, At: n.opts.Now(), Table: w.table.Hash, Host: host, Model: d.Model, Client: d.Client, Region: d.Candidates[0].Region,
 	})

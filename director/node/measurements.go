@@ -12,21 +12,21 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// measured is what the fleet has measured by now, for the mind.
+// measured returns the current measurements for the controller.
 func (n *Node) measured() mind.Measured {
 	r := n.census.Result()
 	return mind.Measured{Trips: n.gossip.Trips(), Reaches: r.Reaches, Arrivals: r.Arrivals, Came: r.Came}
 }
 
-// refused reports whether how far a region says that its clients are does not count in a plan.
-func refused(by director.Latency, region regions.ID) bool {
+// rttsIgnored reports whether plans ignore a region's client RTTs.
+func rttsIgnored(by director.Latency, region regions.ID) bool {
 	m, measured := by.(*latency.Matrix)
 	return measured && m.Refused(region)
 }
 
-// doubt is what an operator should know of a region that is [refused]; empty for others.
-func doubt(by director.Latency, region regions.ID) string {
-	if !refused(by, region) {
+// rttWarning returns advice for operators if a region's client RTTs are ignored, or "".
+func rttWarning(by director.Latency, region regions.ID) string {
+	if !rttsIgnored(by, region) {
 		return ""
 	}
 	return "most of its client RTTs are lower than the speed of light allows, so distance estimates are used instead. " +
@@ -34,7 +34,7 @@ func doubt(by director.Latency, region regions.ID) string {
 		"enable TCP passthrough there, or accept the estimates"
 }
 
-// agents are those that can be asked who their clients are.
+// agents returns the live agents to poll for client statistics.
 func (n *Node) agents() (out []census.Agent) {
 	for _, m := range n.gossip.Members() {
 		if m.Role == gossip.RoleAgent && m.State == gossip.MemberAlive {
@@ -44,30 +44,29 @@ func (n *Node) agents() (out []census.Agent) {
 	return out
 }
 
-// geography is where addresses are by now, for the census.
-func (n *Node) geography() census.Corrected { return n.worlds.world.Load().geo }
+// geography returns the current GeoIP map.
+func (n *Node) geography() census.Corrected { return n.loop.state.Load().geo }
 
-// earth is where clients can be, by where the regions are.
-func (n *Node) earth() census.Earth { return n.worlds.world.Load().earth() }
+func (n *Node) latencyModel() census.Earth { return n.loop.state.Load().latencyModel() }
 
-// planned is what a plan says of distances and regions, for the census.
-type planned struct {
+// planLatency implements [census.Earth] for one plan.
+type planLatency struct {
 	*latency.Choice
 	open []regions.ID
 }
 
-func (p planned) Open() []regions.ID { return p.open }
+func (p planLatency) Open() []regions.ID { return p.open }
 
-func (w *world) earth() planned {
+func (w *routingState) latencyModel() planLatency {
 	m, ok := w.latency.(*latency.Matrix)
 	if !ok {
-		m = &latency.Matrix{} // in which nothing is too near
+		m = &latency.Matrix{} // an empty matrix finds no RTT implausible
 	}
 	serving, open := w.table.Choice(w.control.Common)
-	return planned{m.Among(func(id regions.ID) bool { return slices.Contains(serving, id) }), open}
+	return planLatency{m.Among(func(id regions.ID) bool { return slices.Contains(serving, id) }), open}
 }
 
-// movesOf are those of the networks that a census has found to be elsewhere, in order.
+// movesOf converts rerouted and mislocated networks into map corrections, sorted by address.
 func movesOf(found *census.Result, by *latency.Matrix) (out []geo.Move) {
 	for _, x := range found.Nearer {
 		if at, known := by.Toward(x.Cell, x.To()); known {

@@ -10,8 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// metrics are the director's own. Labels are regions and models, which only the
-// fleet's certificates can add.
+// metrics are the director's metrics. Only authenticated fleet members can add region and model label values.
 type metrics struct {
 	plans    prometheus.Counter
 	built    prometheus.Gauge
@@ -55,7 +54,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	var shape string
 	m.planned = func(t *director.Table, by director.Latency) {
 		m.plans.Inc()
-		if now := shapeOf(t); now != shape { // what is gone must not keep its last value
+		if now := shapeOf(t); now != shape { // drop the series of removed regions and models
 			shape = now
 			m.verdict.Reset()
 			planned.Reset()
@@ -64,7 +63,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 		}
 		for i, p := range t.Regions {
 			doubted.WithLabelValues(string(p.ID)).Set(0)
-			if refused(by, p.ID) {
+			if rttsIgnored(by, p.ID) {
 				doubted.WithLabelValues(string(p.ID)).Set(1)
 			}
 			for s := director.Ready; s <= director.Lost; s++ {
@@ -85,7 +84,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	return m
 }
 
-// shapeOf is the regions and models of a table.
+// shapeOf returns a key that changes with a table's set of regions and models.
 func shapeOf(t *director.Table) string {
 	var b strings.Builder
 	for _, p := range t.Regions {

@@ -18,10 +18,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestANetworkThatTheMapHasElsewhere: of the networks that the map has in Australia one is in Oregon in
-// truth. A few of its requests come to the region there, whatever is answered. Some minutes later all of
-// them are sent there, and it stays so; no other network is answered otherwise. A region that
-// says so of a network which is not there has nobody sent.
+// TestANetworkThatTheMapHasElsewhere checks that an Oregon network that GeoIP puts in Australia is relocated for
+// good, that no other network moves, and that a false report moves nothing.
 func TestANetworkThatTheMapHasElsewhere(t *testing.T) {
 	earth, err := geo.Default()
 	if err != nil {
@@ -35,7 +33,7 @@ func TestANetworkThatTheMapHasElsewhere(t *testing.T) {
 	truth := map[regions.ID]regions.Micros{"singapore": 170_000, "oregon": 5_000}
 	for _, c := range []struct {
 		name string
-		ways map[regions.ID]regions.Micros // of the network
+		ways map[regions.ID]regions.Micros // the network's RTTs
 		set  func(*settings)
 		last regions.ID
 	}{
@@ -57,7 +55,7 @@ func TestANetworkThatTheMapHasElsewhere(t *testing.T) {
 			for at := time.Duration(0); at < 45*time.Minute; at += census.Every {
 				r.everybody(nil)
 				r.after(census.Every)
-				w := r.world.Load()
+				w := r.state.Load()
 				for i, unit := range units {
 					d, _ := director.Decide(w.table, "llama", w.geo.Locate(unit.Addr()))
 					to, ways := d.Candidates[0].Region, map[regions.ID]regions.Micros{"singapore": 105_000, "oregon": 190_000}
@@ -76,7 +74,7 @@ func TestANetworkThatTheMapHasElsewhere(t *testing.T) {
 				for id, table := range tables {
 					seen.Take(r.now, string(id), id, table.Since(r.now, seen.Cursor(string(id))))
 				}
-				known = new(seen.Survey(r.now, []string{"oregon", "singapore"}, w.geo, w.earth()))
+				known = new(seen.Survey(r.now, []string{"oregon", "singapore"}, w.geo, w.latencyModel()))
 			}
 			if last != c.last || moves > 2 {
 				t.Errorf("in the end it is sent to %s, after %d answers; want %s", last, moves, c.last)
@@ -85,8 +83,7 @@ func TestANetworkThatTheMapHasElsewhere(t *testing.T) {
 	}
 }
 
-// TestAFreezeKeepsPlaces: while an operator has frozen the plan, no network is found to be elsewhere, and none
-// goes back, nor when the configuration changes.
+// TestAFreezeKeepsPlaces checks that relocations do not change during a freeze, even across a reload.
 func TestAFreezeKeepsPlaces(t *testing.T) {
 	earth, err := geo.Default()
 	if err != nil {
@@ -101,7 +98,7 @@ func TestAFreezeKeepsPlaces(t *testing.T) {
 		r.everybody(nil)
 		r.after(time.Second)
 		for _, unit := range []netip.Prefix{first, second} {
-			cell := r.world.Load().geo.Cell(unit.Addr())
+			cell := r.state.Load().geo.Cell(unit.Addr())
 			if beside := cell != cell.Home(); beside != slices.Contains(moved, unit) {
 				t.Errorf("%s: %v is in %s", when, unit, cell)
 			}
@@ -115,7 +112,7 @@ func TestAFreezeKeepsPlaces(t *testing.T) {
 	want("another is found", first)
 	set := *r.set
 	set.geo, set.ttl = earth, 10*time.Second
-	r.wanted.Store(&set)
+	r.pending.Store(&set)
 	want("configured anew", first)
 	r.said = nil
 	r.everybody(nil)
@@ -123,8 +120,7 @@ func TestAFreezeKeepsPlaces(t *testing.T) {
 	want("after it", second)
 }
 
-// TestMovesOutliveARestart: a director that starts with what it knew answers a network in Britain as one
-// that is beside us-east, says why, and keeps that.
+// TestMovesOutliveARestart checks that a restored relocation is served, explained and saved again.
 func TestMovesOutliveARestart(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)

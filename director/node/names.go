@@ -12,35 +12,32 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// The zone's own labels. [regions.ReservedLabel] keeps models and hosts off them.
+// Built-in labels. [regions.ReservedLabel] keeps models and hosts from using them.
 const (
 	regionLabel = answers.RegionLabel
 	routeLabel  = "route" // route.<zone> is the directors' redirector, <region>.route.<zone> that region
-	whyLabel    = "_why"  // TXT: who decided what for the asker
+	whyLabel    = "_why"  // TXT record that explains the client's decision
 	apexLabel   = "@"     // the zone itself, in a Host
 )
 
 // Host is a configured name under the zone: "@", which is the zone itself, or a label.
 type Host = director.Host
 
-// MostPlaces is the most that a host's Places can be.
+// MostPlaces is the maximum of Host.Places.
 const MostPlaces = answers.MostPlaces
 
-// labels are the zone's names for services. A label that a model got stays
-// with it, so that a name never changes its meaning because another model
-// appears.
+// labels maps DNS labels to models. A model keeps its label, so a new model never changes the meaning of a name.
 type labels struct {
 	byLabel map[string]regions.ModelName
 	byModel map[regions.ModelName]string
-	refused map[regions.ModelName]string // why a model is not served by name
-	fixed   map[string]bool              // labels of the configuration
-	apex    regions.ModelName            // what the zone itself stands for
-	ruled   map[string]bool              // labels whose clients go by rules of their own
-	places  map[string]int               // how many regions A and AAAA records of a label name, if not one
+	refused map[regions.ModelName]string // why a model has no label
+	fixed   map[string]bool              // configured labels
+	apex    regions.ModelName            // model served at the apex
+	ruled   map[string]bool              // labels that have routing rules
+	places  map[string]int               // regions per A or AAAA answer, if more than one
 }
 
-// newLabels are those of the configuration, and of those that were learnt before
-// what does not collide with them.
+// newLabels combines the configured hosts with the previously learned labels that do not conflict.
 func newLabels(hosts []Host, before []statefile.Name) *labels {
 	l := &labels{byLabel: map[string]regions.ModelName{}, byModel: map[regions.ModelName]string{}}
 	for _, n := range before {
@@ -50,8 +47,7 @@ func newLabels(hosts []Host, before []statefile.Name) *labels {
 	return l
 }
 
-// configure replaces the labels of the configuration. What was learnt stays where
-// no host of the zone has the label; the models that lost theirs are returned.
+// configure replaces the configured labels and returns the models that lost a learned label to one of them.
 func (l *labels) configure(hosts []Host) (lost []regions.ModelName) {
 	for label := range l.fixed {
 		delete(l.byModel, l.byLabel[label])
@@ -67,7 +63,7 @@ func (l *labels) configure(hosts []Host) (lost []regions.ModelName) {
 			l.places[h.Label] = h.Places
 		}
 		if h.Label == apexLabel {
-			l.apex = h.Model // which goes on having a name of its own
+			l.apex = h.Model // the model also keeps its own label
 			continue
 		}
 		if m, taken := l.byLabel[h.Label]; taken && m != h.Model {
@@ -79,14 +75,14 @@ func (l *labels) configure(hosts []Host) (lost []regions.ModelName) {
 			continue
 		}
 		if old, ok := l.byModel[h.Model]; ok && old != h.Label && !l.fixed[old] {
-			delete(l.byLabel, old) // a model has one label: the configured one
+			delete(l.byLabel, old) // a configured label replaces the learned one
 		}
 		l.byModel[h.Model] = h.Label
 	}
 	return lost
 }
 
-// learnt are the labels that no configuration gives, sorted.
+// learnt returns the labels learned from agents, sorted.
 func (l *labels) learnt() []statefile.Name {
 	var out []statefile.Name
 	for _, label := range slices.Sorted(maps.Keys(l.byLabel)) {
@@ -97,9 +93,8 @@ func (l *labels) learnt() []statefile.Name {
 	return out
 }
 
-// learn gives every model of the snapshot that has no label yet the one its
-// agents configured, else the one its name makes, and returns the models that
-// were refused one for the first time.
+// learn assigns each new model the label configured on its agents, or one derived from its name. It returns the
+// models refused a label for the first time.
 func (l *labels) learn(s regions.Snapshot) (refused []regions.ModelName) {
 	for _, r := range s.Reports {
 		for _, m := range r.Status.Models {
@@ -122,8 +117,7 @@ func (l *labels) learn(s regions.Snapshot) (refused []regions.ModelName) {
 	return refused
 }
 
-// forget gives up the learnt labels of models that the table does not have any
-// more, and what was said of models that were refused one.
+// forget drops the learned labels and refusals of models that are no longer in t.
 func (l *labels) forget(t *director.Table) {
 	gone := func(m regions.ModelName) bool { return t.Services[m] == nil }
 	for label, m := range l.byLabel {
@@ -135,7 +129,7 @@ func (l *labels) forget(t *director.Table) {
 	maps.DeleteFunc(l.refused, func(m regions.ModelName, _ string) bool { return gone(m) })
 }
 
-// refuse says why a model can't have a label, empty if it can.
+// refuse returns the reason that a label is unavailable, or "".
 func (l *labels) refuse(label string) (why string) {
 	use := regions.ReservedLabel(label)
 	other, taken := l.byLabel[label]
@@ -155,20 +149,19 @@ func (l *labels) refuse(label string) (why string) {
 	}
 }
 
-// target is what a name stands for.
+// target is what a DNS name resolves to.
 type target struct {
-	model   regions.ModelName // if region is empty and route is false
-	region  regions.ID
-	route   bool   // the directors' redirector
-	why     bool   // the decision for model, as TXT
-	nothing bool   // only names below exist
-	host    string // whose rules hold, if there are some
-	places  int    // how many regions A and AAAA records name, if not one
-	srv     bool   // the same by SRV records
+	model            regions.ModelName // if region is empty and route is false
+	region           regions.ID
+	route            bool // the directors' redirector
+	why              bool // the decision for model, as TXT
+	emptyNonTerminal bool
+	host             string // the host whose rules apply, if any
+	places           int    // regions per A or AAAA answer, if more than one
+	srv              bool   // answer with SRV records
 }
 
-// asked is what a label stands for.
-func (l *labels) asked(label string, m regions.ModelName) target {
+func (l *labels) targetFor(label string, m regions.ModelName) target {
 	t := target{model: m, places: l.places[label]}
 	if l.ruled[label] {
 		t.host = label
@@ -176,9 +169,9 @@ func (l *labels) asked(label string, m regions.ModelName) target {
 	return t
 }
 
-// speaking marks those hosts that speak for their models: the one that is called as the model
-// is, or the only one that a model has.
-func speaking(hosts []Host) []Host {
+// markPrimaryHosts returns hosts with Speaks set on each model's primary host: the one named after the model, or
+// its only one.
+func markPrimaryHosts(hosts []Host) []Host {
 	out, count := slices.Clone(hosts), map[regions.ModelName]int{}
 	for i := range out {
 		if out[i].Label != apexLabel {
@@ -192,15 +185,15 @@ func speaking(hosts []Host) []Host {
 	return out
 }
 
-// names maps every relative name under the zone to what it stands for.
+// names maps every relative name in the zone to its target.
 func (l *labels) names(t *director.Table, why bool) map[string]target {
 	out := map[string]target{
-		"":          l.asked(apexLabel, l.apex),
+		"":          l.targetFor(apexLabel, l.apex),
 		routeLabel:  {route: true},
-		regionLabel: {nothing: true},
+		regionLabel: {emptyNonTerminal: true},
 	}
 	for label, m := range l.byLabel {
-		out[label] = l.asked(label, m)
+		out[label] = l.targetFor(label, m)
 	}
 	for _, p := range t.Regions {
 		out[string(p.ID)+"."+regionLabel] = target{region: p.ID}
@@ -208,21 +201,20 @@ func (l *labels) names(t *director.Table, why bool) map[string]target {
 	}
 	if why {
 		for label, m := range l.byLabel {
-			out[whyLabel+"."+label] = l.asked(label, m).asWhy()
+			out[whyLabel+"."+label] = l.targetFor(label, m).asWhy()
 		}
 		out[whyLabel] = out[""].asWhy()
 	}
 	return out
 }
 
-// transport is where services' names stand (RFC 2782), and services those that a host has: all
-// gateways take both at one port.
+// transport and services form the SRV names below each host (RFC 2782). Gateways serve both protocols on one port.
 const transport = "_tcp"
 
 var services = []string{"_triton-http", "_triton-grpc"}
 
-// find is what a name means, relative to the zone. Below each host its services have names.
-func (w *world) find(asked string) (name, bool) {
+// find looks up a name relative to the zone, including the SRV names below each host.
+func (w *routingState) find(asked string) (name, bool) {
 	if n, ok := w.names[asked]; ok || !strings.HasPrefix(asked, "_") {
 		return n, ok
 	}
@@ -235,11 +227,11 @@ func (w *world) find(asked string) (name, bool) {
 	if !ok || first != transport || n.why || n.service == nil {
 		return name{}, false
 	}
-	n.srv, n.nothing = service, !service
+	n.srv, n.emptyNonTerminal = service, !service
 	return n, true
 }
 
-// asWhy is the same to be explained.
+// asWhy returns the _why variant of t.
 func (t target) asWhy() target {
 	t.why = true
 	return t

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// report is an agent's word on its models; "name@host" has a configured host.
+// report returns an agent's status; "name@host" sets a model's host.
 func report(agent string, models ...string) regions.Report {
 	s := &regions.Status{Agent: regions.AgentID(agent), Region: regions.ID(strings.SplitN(agent, "/", 2)[0])}
 	for _, m := range models {
@@ -168,7 +168,7 @@ func TestNamesOfEverything(t *testing.T) {
 	r := three(t)
 	r.set.why = false
 	r.step(r.now)
-	names := r.world.Load().names
+	names := r.state.Load().names
 	want := []string{
 		"", "route", "region", "llama", "mistral",
 		"us-east.region", "eu-west.region", "ap-northeast.region", "us-east.route", "eu-west.route", "ap-northeast.route",
@@ -211,13 +211,13 @@ func TestLabelsEndWithTheirModels(t *testing.T) {
 	}
 }
 
-// TestABrokenPlanIsSurvived lets a step panic: the world stays.
+// TestABrokenPlanIsSurvived checks that the routing state survives a panic in a step.
 func TestABrokenPlanIsSurvived(t *testing.T) {
 	r := three(t)
 	r.after(mind.PlanEvery)
-	before := r.world.Load()
-	r.survive(func() { panic("hostile data") })
-	if r.world.Load() != before {
+	before := r.state.Load()
+	r.withRecover(func() { panic("hostile data") })
+	if r.state.Load() != before {
 		t.Error("the world is gone")
 	}
 }

@@ -27,10 +27,10 @@ import (
 
 var people = flag.String("people", "", "a `file` of where users live: place,country,lat,lon,users")
 
-// network sends a request each time that a director reads the agents.
+// network sends one request per polling interval.
 type network struct {
 	unit  netip.Prefix
-	ways  map[regions.ID]regions.Micros // in truth
+	ways  map[regions.ID]regions.Micros // true RTTs
 	asks  netip.Addr                    // its own address, or its resolver's
 	at    regions.ID
 	moves int
@@ -63,7 +63,7 @@ func newUsers(t *testing.T, fleet ...regions.ID) *users {
 	return u
 }
 
-// add has a network be somewhere, by a line of its own. Each of its ways takes 1.4 to 2 times as long as light does.
+// add adds a network with the given last mile. Its RTTs are 1.4 to 2 times the physical minimum.
 func (u *users) add(unit netip.Prefix, at regions.Location, line regions.Micros) *network {
 	n := &network{unit: unit, asks: unit.Addr(), ways: map[regions.ID]regions.Micros{}}
 	for _, id := range slices.Sorted(maps.Keys(u.reports)) {
@@ -79,7 +79,7 @@ func (u *users) live(long time.Duration) {
 		u.now = u.now.Add(census.Every)
 		u.everybody(nil)
 		u.step(u.now)
-		w := u.world.Load()
+		w := u.state.Load()
 		for _, n := range u.all {
 			d, _ := director.Draw(w.table, "llama", w.geo.Locate(n.asks))
 			if n.at != d.Region && n.at != "" {
@@ -97,7 +97,7 @@ func (u *users) live(long time.Duration) {
 				more = p.More
 			}
 		}
-		u.found = new(u.census.Survey(u.now, there, w.geo, w.earth()))
+		u.found = new(u.census.Survey(u.now, there, w.geo, w.latencyModel()))
 	}
 }
 
@@ -105,9 +105,8 @@ const east, west = "us-east-1", "us-west-2"
 
 var newYork, losAngeles = regions.Location{Lat: 40_700_000, Lon: -74_000_000}, regions.Location{Lat: 34_000_000, Lon: -118_200_000}
 
-// TestBothCoasts: the map knows no more than that all are in the United States. Those in California end up in
-// Oregon, by IPv6 too, and stay when the agents have forgotten why. Slow lines in New York are tried there once,
-// and the others never.
+// TestBothCoasts checks that US networks in California move to Oregon, also over IPv6, and stay after agents drop
+// their data. In New York only slow links are tried, once.
 func TestBothCoasts(t *testing.T) {
 	type end struct {
 		at    regions.ID
@@ -140,7 +139,7 @@ func TestBothCoasts(t *testing.T) {
 	}
 	u.live(20 * time.Minute)
 	check("after the agents' restart")
-	if got := fmt.Sprint(nearer(u.found, u.world.Load().geo)); got != "map[US~us-west-2:{20 0}]" {
+	if got := fmt.Sprint(countRerouted(u.found, u.state.Load().geo)); got != "map[US~us-west-2:{20 0}]" {
 		t.Errorf("operators are told %s", got)
 	}
 }
@@ -228,8 +227,8 @@ func TestCoastsInTrouble(t *testing.T) {
 	}
 }
 
-// TestWhatOwnRoundTripsAreWorth has 4,000 networks be where the world's users live, and tells how far they are
-// sent after two hours.
+// BenchmarkNetworkRerouting places 4,000 networks by population and reports their extra RTT after two hours of
+// virtual time.
 func TestWhatOwnRoundTripsAreWorth(t *testing.T) {
 	if *people == "" {
 		t.Skip("no users: name a file of them, as in docs/benchmarks.md")
@@ -240,7 +239,7 @@ func TestWhatOwnRoundTripsAreWorth(t *testing.T) {
 		"ap-southeast-2", "us-east-2", "ap-east-1", "af-south-1",
 	}
 	for _, size := range []int{5, 8, 12} {
-		for _, told := range []int{0, 4, 1} { // of how many networks one is told apart; 0 is by country alone
+		for _, told := range []int{0, 4, 1} { // one in this many networks is steerable; 0 routes by country only
 			u := newUsers(t, fleet[:size]...)
 			u.set.correct = told > 0
 			units := u.set.geo.Samples(func(id regions.CellID) int { return len(homes[id]) + 1 }, 0)
@@ -276,7 +275,7 @@ func detours(all []*network) string {
 	return fmt.Sprintf("%.1f %% more than 20 ms too far, %.1f ms on average, %.2f moves (%d at most)", 100*far/n, lost/n, moves/n, most)
 }
 
-// drawHomes draws places by their users.
+// drawHomes samples locations weighted by users.
 func drawHomes(t *testing.T, n int) map[regions.CellID][]regions.Location {
 	f, err := os.Open(filepath.Clean(*people))
 	if err != nil {
@@ -294,7 +293,7 @@ func drawHomes(t *testing.T, n int) map[regions.CellID][]regions.Location {
 		}
 		return v
 	}
-	sums := []float64{0} // of the headings
+	sums := []float64{0} // for the header row
 	for _, r := range rows[1:] {
 		sums = append(sums, sums[len(sums)-1]+number(r[4]))
 	}

@@ -29,40 +29,39 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
-// Node is a director's daemon. Make it with [New], then [Node.Run] it once.
+// Node is the director daemon. Create it with [New] and call [Node.Run] once.
 type Node struct {
 	opts     Options
 	log      *slog.Logger
 	gossip   *gossip.Node
 	keeper   *statefile.Keeper
-	journal  *journal.Journal // nil if none is kept
-	worlds   *worlds
+	journal  *journal.Journal // nil if disabled
+	loop     *planLoop
 	prober   *prober
 	census   *census.Reader
 	answerer *answerer
-	acme     *acme.Book // records for certificates
+	acme     *acme.Book // ACME challenge records
 	dns      *dnsserver.Server
-	http     *front        // the redirector
-	shadow   *today.Shadow // nil if the director answers
+	http     *redirectServer // the redirector
+	shadow   *today.Shadow   // nil unless in shadow mode
 	admin    *admin.Mux
 
-	stage   *rollout.Stage // how far changed settings have come, here and at other directors
-	current Options        // as they were taken over last
-	before  *Options       // that; nil once there is no way back
+	stage   *rollout.Stage // config rollout state
+	current Options        // last applied options
+	before  *Options       // rollback target, or nil
 
 	listeners []net.Listener
 	secure    []net.Listener // for DNS over TLS
-	private   net.Listener   // the admin API's, nil if there is none
-	wake      chan struct{}  // holds one wake-up of the mind
-	planned   chan struct{}  // holds one wake-up of the spiller
-	changed   chan struct{}  // holds one wake-up of who saves the state
-	keeping   sync.Mutex     // held while the state is gathered and written
+	private   net.Listener   // admin API listener, or nil
+	wake      chan struct{}  // wakes the planning loop
+	planned   chan struct{}  // wakes the spill row sender
+	changed   chan struct{}  // wakes the state file writer
+	saveMu    sync.Mutex     // serializes collecting and writing the state
 	killed    chan struct{}
 	kill      sync.Once
 }
 
-// New makes a director and binds its addresses, so that they are known and an
-// address that is taken is an error here. It starts nothing.
+// New creates a director and binds its listeners, so address conflicts are reported here. It starts no goroutines.
 func New(o Options) (*Node, error) {
 	if err := o.complete(); err != nil {
 		return nil, fmt.Errorf("director: %w", err)
@@ -83,8 +82,7 @@ func New(o Options) (*Node, error) {
 	return n, nil
 }
 
-// assemble makes the parts in the order of the data: gossip and probes, mind and worlds,
-// answers, servers.
+// assemble creates the components in data flow order: gossip and probes, planning loop, answerer, servers.
 func (n *Node) assemble() error {
 	o := &n.opts
 	g := o.Gossip
@@ -94,49 +92,49 @@ func (n *Node) assemble() error {
 		Zone: canonical(o.Zone.Name), Member: o.Gossip.Name, Fleet: o.Gossip.Roots.IDs(),
 	}, o.Now(), n.log, counters.unsaved.Inc)
 	kept := n.keeper.State()
-	g.Epochs, g.Memory, g.OnRecord = n.keeper, kept.Gossip, n.heard
+	g.Epochs, g.Memory, g.OnRecord = n.keeper, kept.Gossip, n.handleRecord
 	node, err := gossip.New(g)
 	if err != nil {
 		return err
 	}
 	n.gossip = node
-	n.acme = acme.New(acme.Options{Directors: n.directors, Publish: n.spread, Now: o.Now})
-	n.census = census.NewReader(census.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.earth, Now: o.Now, Log: n.log})
+	n.acme = acme.New(acme.Options{Directors: n.directors, Publish: n.publishChallenges, Now: o.Now})
+	n.census = census.NewReader(census.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.latencyModel, Now: o.Now, Log: n.log})
 	n.census.Recall(kept.Memory)
-	n.prober = o.prober(node, n.log, counters.probes, n.nudge)
+	n.prober = o.prober(node, n.log, counters.probes, n.wakePlanner)
 	set := o.settings()
-	n.worlds = &worlds{
-		mind: mind.New(set.mind(), kept.Control), snapshot: node.Snapshot, heard: node.Synced, complete: node.Complete, probes: n.prober.all, orders: node.Overrides, measured: n.measured, surveyed: n.census.Result,
+	n.loop = &planLoop{
+		controller: mind.New(set.controllerSettings(), kept.Control), snapshot: node.Snapshot, synced: node.Synced, complete: node.Complete, probes: n.prober.all, overrides: node.Overrides, measured: n.measured, surveyed: n.census.Result,
 		log: n.log, metrics: counters, onPlan: n.onPlan, set: set, labels: newLabels(o.Hosts, kept.Names),
 	}
-	n.worlds.decided = n.worlds.mind.Decided
+	n.loop.decided = n.loop.controller.Decided
 	n.answerer = &answerer{
-		zone: canonical(o.Zone.Name), now: o.Now, world: &n.worlds.world, texts: n.acme.Texts, decided: n.worlds.mind.Decided, name: o.Gossip.Name,
+		zone: canonical(o.Zone.Name), now: o.Now, state: &n.loop.state, texts: n.acme.Texts, decided: n.loop.controller.Decided, name: o.Gossip.Name,
 	}
 	if len(kept.Credit) > 0 {
-		n.worlds.mind.Recall(kept.Credit)
+		n.loop.controller.Recall(kept.Credit)
 	}
 	if o.Journal != "" {
 		if n.journal, err = journal.Open(o.Journal, o.JournalSize, n.log, counters.unsaved.Inc); err != nil {
 			return err
 		}
-		n.answerer.told = n.told
+		n.answerer.onDecision = n.journalDecision
 	}
-	n.worlds.step(o.Now()) // there is always a world, if an empty one
+	n.loop.step(o.Now()) // ensures that the routing state is never nil
 
-	if n.dns, err = dnsserver.New(n.names(o)); err != nil {
+	if n.dns, err = dnsserver.New(n.dnsOptions(o)); err != nil {
 		return err
 	}
 	handler, err := n.redirector(o)
 	if err != nil {
 		return err
 	}
-	if o.shadows() {
+	if o.isShadow() {
 		label := cmp.Or(o.Shadow.Host, apexLabel)
-		n.shadow = today.NewShadow(o.Shadow, func(turn int) (*today.Answers, error) { return n.would(label, turn) },
-			func(c *today.Cell) { n.look(label, c) }, n.log, o.Registry)
+		n.shadow = today.NewShadow(o.Shadow, func(turn int) (*today.Answers, error) { return n.sampleAnswers(label, turn) },
+			func(c *today.Cell) { n.fillCellRouting(label, c) }, n.log, o.Registry)
 	}
-	n.http = newFront(handler, o.RedirectTLS, n.log)
+	n.http = newRedirectServer(handler, o.RedirectTLS, n.log)
 	if o.DNSOverHTTPS {
 		n.http.dns = n.dns.Answer
 	}
@@ -146,7 +144,7 @@ func (n *Node) assemble() error {
 }
 
 func (n *Node) bind() error {
-	ctx := context.Background() // binding does not wait
+	ctx := context.Background() // binding does not block
 	if n.shadow == nil {
 		if err := n.dns.Bind(ctx); err != nil {
 			return err
@@ -177,8 +175,8 @@ func (n *Node) bind() error {
 	return nil
 }
 
-// Run runs the director until ctx is done or a part fails. It leaves gossip with
-// a goodbye; answers end at once, since other name servers take over.
+// Run serves until ctx is canceled or a component fails. It leaves gossip gracefully but stops answering at once,
+// since resolvers fail over to other name servers.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.closeAll()
 	n.answerer.started = n.opts.Now()
@@ -187,7 +185,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error {
 		return n.prober.run(parts, n.Regions)
 	})
-	g.Go(func() error { return n.worlds.run(parts, n.wake, n.gossip.Changes(), n.opts.Now) })
+	g.Go(func() error { return n.loop.run(parts, n.wake, n.gossip.Changes(), n.opts.Now) })
 	g.Go(func() error { return n.census.Run(parts) })
 	if n.shadow == nil {
 		g.Go(func() error { return n.dns.Run(parts) })
@@ -195,7 +193,7 @@ func (n *Node) Run(ctx context.Context) error {
 	} else {
 		g.Go(func() error { return n.shadow.Run(parts) })
 	}
-	g.Go(func() error { return n.save(parts) })
+	g.Go(func() error { return n.saveLoop(parts) })
 	for _, l := range n.secure {
 		g.Go(func() error { n.dns.ServeTLS(parts, l); return nil })
 	}
@@ -226,7 +224,7 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
-// errKilled ends all parts of a killed director.
+// errKilled stops all components after Kill.
 var errKilled = errors.New("killed")
 
 func (n *Node) isKilled() bool {
@@ -238,17 +236,16 @@ func (n *Node) isKilled() bool {
 	}
 }
 
-// Addrs are the name server's addresses.
+// Addrs returns the DNS server's addresses.
 func (n *Node) Addrs() []netip.AddrPort { return n.dns.Addrs() }
 
-// Table is the current routing table.
-func (n *Node) Table() *director.Table { return n.worlds.world.Load().table }
+// Table returns the current routing table.
+func (n *Node) Table() *director.Table { return n.loop.state.Load().table }
 
-// Regions are the regions as their newest statuses add up.
+// Regions returns the latest agent statuses, merged by region.
 func (n *Node) Regions() []regions.Region { return n.gossip.Snapshot().Regions() }
 
-// OldestStatus is the region with the stalest status and its age, 0 if there is
-// none.
+// OldestStatus returns the region with the oldest status and its age, or zero values if there is none.
 func (n *Node) OldestStatus() (id regions.ID, age time.Duration) {
 	now := n.opts.Now()
 	for _, r := range n.Regions() {
@@ -259,8 +256,7 @@ func (n *Node) OldestStatus() (id regions.ID, age time.Duration) {
 	return id, age
 }
 
-// Kill ends the director as a crash would: sockets are closed at once, nobody is
-// told. [Node.Run] then returns.
+// Kill simulates a crash: it closes all sockets without notifying peers. [Node.Run] then returns.
 func (n *Node) Kill() {
 	n.kill.Do(func() {
 		close(n.killed)
@@ -269,8 +265,7 @@ func (n *Node) Kill() {
 	})
 }
 
-// closeAll closes every socket that is open, also those of a node that could not
-// be made.
+// closeAll closes all sockets. It is safe on a partially constructed node.
 func (n *Node) closeAll() {
 	if n.dns != nil {
 		n.dns.Kill()
@@ -289,10 +284,9 @@ func (n *Node) closeAll() {
 	}
 }
 
-// nudge wakes the mind.
-func (n *Node) nudge() { wake(n.wake) }
+func (n *Node) wakePlanner() { wake(n.wake) }
 
-// wake leaves one wake-up, if none waits.
+// wake signals c without blocking.
 func wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -304,8 +298,8 @@ func (n *Node) onPlan(c mind.Change) {
 	if n.journal != nil {
 		n.journal.Planned(journal.Plan{Made: c.Table.Made, Table: c.Table.Hash, In: c.Inputs, Trips: c.Measured.Trips, Reaches: c.Measured.Reaches})
 	}
-	if w := n.worlds.world.Load(); w.synced && w.control.Plan > 0 && !n.opts.shadows() {
-		n.tell(&w.control, c.Table.Orders.Frozen() != nil)
+	if w := n.loop.state.Load(); w.synced && w.control.Plan > 0 && !n.opts.isShadow() {
+		n.publishControl(&w.control, c.Table.Orders.Frozen() != nil)
 	}
 	if c.Urgent {
 		wake(n.planned)

@@ -27,8 +27,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// members is a fleet on loopback: one director, and agents that only gossip, in
-// front of an endpoint that only answers directors' questions.
+// members is a fleet on loopback whose agents only gossip and answer probes.
 type members struct {
 	t     *testing.T
 	fleet *fleet.Authority
@@ -57,7 +56,7 @@ func (m *members) gossip(name string, r fleet.Request) gossip.Options {
 	return o
 }
 
-// options are a director's, with every part on a free port.
+// options returns director options that use free ports.
 func (m *members) options() Options {
 	m.t.Helper()
 	o := DefaultOptions()
@@ -66,14 +65,14 @@ func (m *members) options() Options {
 	o.DNS, o.Redirect, o.Admin.Listen = []string{"127.0.0.1:0"}, []string{"127.0.0.1:0"}, "127.0.0.1:0"
 	o.RouteAddrs = []netip.Addr{netip.MustParseAddr("127.0.0.1")}
 	o.Location, o.Scheme, o.Why = redirect.ByEndpoint, "http", true
-	o.Rate = rrl.Options{} // tests ask until they hear what they wait for
+	o.Rate = rrl.Options{} // tests poll rapidly
 	o.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 	o.Gossip = m.gossip("ns1", fleet.Request{Role: fleet.RoleDirector, Name: "ns1"})
 	o.Registry = prometheus.NewRegistry()
 	return o
 }
 
-// running is a director that runs.
+// running is a started director.
 type running struct {
 	*Node
 	t     *testing.T
@@ -136,7 +135,7 @@ func (m *members) agent(id regions.ID, at regions.Location, models ...regions.Mo
 	})
 	o.OnRecord = func(r gossip.Received) {
 		if r.Body.GetKind() == wire.Kind_RECORD {
-			return // what directors say of certificates reaches all by push/pull
+			return // ACME records reach all members by push/pull
 		}
 		row, err := wire.DecodeSpillRow(r.Body.GetPayload())
 		if err != nil || r.Body.GetKind() != wire.Kind_SPILL {
@@ -209,7 +208,7 @@ func (a *agent) spilledTo(m regions.ModelName) (targets []regions.ID, heard bool
 	return nil, false
 }
 
-// ask asks the director's name server over UDP.
+// ask queries the director over UDP.
 func (r *running) ask(q dnstest.Query) (dnstest.Reply, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -217,7 +216,7 @@ func (r *running) ask(q dnstest.Query) (dnstest.Reply, error) {
 	return dnstest.Ask(ctx, q)
 }
 
-// addr is where the name server sends a client, empty if it does not say.
+// addr returns the address served to a client subnet, or "".
 func (r *running) addr(name, subnet string) string {
 	reply, err := r.ask(dnstest.Query{Name: name, Subnet: netip.MustParsePrefix(subnet)})
 	if err != nil || len(reply.Addrs) == 0 {
@@ -226,7 +225,7 @@ func (r *running) addr(name, subnet string) string {
 	return reply.Addrs[0].String()
 }
 
-// get asks a URL and does not follow redirects.
+// get fetches a URL without following redirects.
 func get(t *testing.T, url string, fields ...string) (*http.Response, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
@@ -252,8 +251,7 @@ func get(t *testing.T, url string, fields ...string) (*http.Response, string) {
 func (r *running) adminURL() string    { return "http://" + r.private.Addr().String() }
 func (r *running) redirectURL() string { return "http://" + r.listeners[0].Addr().String() }
 
-// twoRegions is a director that has heard of Dublin and Virginia, both of which
-// have llama, and Virginia mistral too.
+// twoRegions starts a director with Dublin (llama) and Virginia (llama and mistral).
 func twoRegions(t *testing.T) (m *members, d *running, eu, us *agent) {
 	t.Helper()
 	m = newMembers(t)
@@ -267,9 +265,8 @@ func twoRegions(t *testing.T) (m *members, d *running, eu, us *agent) {
 	return m, d, eu, us
 }
 
-// TestNewcomerDeniesNoName: a director with an empty disk, who is found by an agent
-// that has just started and knows only itself, is silent or fails for the names of
-// others until it has heard of them, but never denies one.
+// TestNewcomerDeniesNoName checks that a new director whose first contact is an equally new agent never denies
+// other regions' names.
 func TestNewcomerDeniesNoName(t *testing.T) {
 	t.Parallel()
 	m, _, _, _ := twoRegions(t)
@@ -279,7 +276,7 @@ func TestNewcomerDeniesNoName(t *testing.T) {
 	d := m.director(o)
 	m.agent("ap-northeast", tokyo, serves("llama", 24, 2)) // finds it first, then the other
 	answered := func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // silence is an answer too
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // a timeout is acceptable
 		defer cancel()
 		reply, err := dnstest.Ask(ctx, dnstest.Query{Server: d.Addrs()[0], Name: "mistral.inference.test"})
 		if err == nil && reply.Rcode == "NXDOMAIN" {
@@ -290,9 +287,8 @@ func TestNewcomerDeniesNoName(t *testing.T) {
 	regionstest.Eventually(t, patience, answered, "the name is answered")
 }
 
-// TestDirectorFromTheFirstWordToTheLast follows one director: silent, then
-// answering by DNS and redirect, moving clients when a region drains, telling
-// regions where to spill, and gone.
+// TestDirectorFromTheFirstWordToTheLast covers a director's lifecycle: startup, DNS and redirects, a drain, spill
+// rows and shutdown.
 func TestDirectorFromTheFirstWordToTheLast(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -379,8 +375,7 @@ func stateOf(n *gossip.Node, name string) gossip.MemberState {
 	return ""
 }
 
-// TestUnreadyIsSilent asks a director that has heard of nobody: no answer is
-// better than a wrong one, since the resolver asks the next name server.
+// TestUnreadyIsSilent checks that an unsynced director does not answer, so resolvers try the next one.
 func TestUnreadyIsSilent(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -409,7 +404,7 @@ func TestKill(t *testing.T) {
 	if err := d.end(); err != nil {
 		t.Errorf("a killed director ends with %v", err)
 	}
-	d.Kill() // again is nothing
+	d.Kill() // idempotent
 	if got := stateOf(us.Node, "ns1"); got == gossip.MemberLeft {
 		t.Error("a killed director said goodbye")
 	}
@@ -435,8 +430,7 @@ func TestKillBeforeRun(t *testing.T) {
 	}
 }
 
-// TestNewRefuses checks that what is wrong is said, and that nothing stays
-// bound then.
+// TestNewRefuses checks that invalid options are reported and leave no socket bound.
 func TestNewRefuses(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)

@@ -1,6 +1,9 @@
-// Package node is the director's daemon: it hears the regions' statuses, probes
-// their endpoints, plans, and answers clients by DNS and by redirect from one
-// table. All that decides is in packages director and mind; here is the I/O around it.
+// Package node is the director daemon. It receives region statuses, probes endpoints, plans, and serves DNS and
+// redirects from one routing table. The routing logic is in packages director and mind; this package provides the
+// I/O.
+//
+// Start with node.go (wiring), planloop.go (the main loop), answer.go (DNS lookups) and reload.go (config
+// changes).
 package node
 
 import (
@@ -27,48 +30,46 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
-// Options are what a director is made from. Start with [DefaultOptions].
+// Options configures a director. Start from [DefaultOptions].
 type Options struct {
-	// Zone is what it is authoritative for, and Hosts the zone's configured names
-	// of services. Models get names of their own.
+	// Zone is the authoritative zone, and Hosts are its configured names. Models without a host get a name
+	// automatically.
 	Zone  dnsserver.Zone
 	Hosts []Host
-	// TTL is how long answers may be kept.
+	// TTL is the maximum TTL of answers.
 	TTL time.Duration
-	// Hold is for how long a region is held after it was lost once; 0 never holds one.
+	// Hold is the hold-down after a region's first loss; 0 disables hold-down.
 	Hold time.Duration
-	// Moves is which part of all people a reload may answer otherwise, by any name of the zone; 1
-	// takes over whatever it says.
+	// Moves is the largest fraction of the client population that a reload may reroute for any name; 1 disables
+	// the check.
 	Moves float64
-	// Rollout is for how long one director answers by changed settings before the others do, and
-	// looks whether it has to go back; 0 has all change at once.
+	// Rollout is how long one director runs a new configuration, and may roll it back, before the others apply it;
+	// 0 applies it everywhere at once.
 	Rollout time.Duration
-	// Shadow has the director answer nobody, and compare itself with who answers today. It then has
-	// no addresses but those of gossip and the admin API, sends regions nothing, and the other
-	// directors do not count it.
+	// Shadow enables shadow mode, which only compares routing with an existing DNS service. The director then
+	// listens only for gossip and admin requests, and sends no spill rows or planner state.
 	Shadow today.Options
 	// DNS are the name server's addresses, each for UDP and TCP.
 	DNS []string
-	// DNSOverTLS are addresses for DNS over TLS, and DNSOverHTTPS has the redirector answer it at
-	// /dns-query; both with RedirectTLS.
+	// DNSOverTLS lists DoT listen addresses, and DNSOverHTTPS serves DoH at the redirector's /dns-query. Both use
+	// RedirectTLS.
 	DNSOverTLS   []string
 	DNSOverHTTPS bool
-	// Tap is told what is asked and answered (dnstap).
+	// Tap is the address of a dnstap collector.
 	Tap string
-	// Cookies and Rate say which resolvers the name server knows again, and how much the
-	// others get.
+	// Cookies configures DNS cookies, and Rate limits responses to resolvers without a valid one.
 	Cookies cookie.Secrets
 	Rate    rrl.Options
-	// Proxies are in front of the name server, and say for whom they ask (PROXY protocol).
+	// Proxies are trusted to send the PROXY protocol to the DNS server.
 	Proxies []netip.Prefix
-	// UpdateKeys are those of clients that set records for certificates (RFC 2136).
+	// UpdateKeys authorize dynamic updates of ACME challenge records (RFC 2136).
 	UpdateKeys []update.Key
 	// Redirect are the redirector's addresses; none means no redirector.
 	Redirect []string
 	// RouteAddrs are the addresses of all directors' redirectors, for the name
 	// route.<zone>.
 	RouteAddrs []netip.Addr
-	// Location, Scheme and Port say how the redirector names a region.
+	// Location, Scheme and Port determine the form of redirect URLs.
 	Location redirect.Location
 	Scheme   string
 	Port     uint16
@@ -76,21 +77,20 @@ type Options struct {
 	DisableTickets bool
 	// RedirectTLS serves the redirector over TLS; nil is plain HTTP.
 	RedirectTLS *tls.Config
-	// StateFile keeps the last good state over a restart; empty keeps none.
+	// StateFile is the path of the persisted state; empty disables persistence.
 	StateFile string
-	// Journal keeps what plans were made from and which decisions were told, in JournalSize
-	// bytes at most; empty keeps nothing.
+	// Journal is the path of the decision journal, limited to JournalSize bytes; empty disables it.
 	Journal     string
 	JournalSize int64
-	// Admin is the admin API.
+	// Admin configures the admin API.
 	Admin admin.Options
-	// TrustedProxies may say in X-Forwarded-For who the client is.
+	// TrustedProxies are the peers whose X-Forwarded-For is accepted.
 	TrustedProxies []netip.Prefix
-	// Why serves _why.<zone>, which tells askers what was decided for them.
+	// Why enables the _why.<zone> TXT record, which explains a client's decision.
 	Why bool
-	// Geo finds a client's cell; nil is the embedded database.
+	// Geo maps clients to cells; nil uses the embedded database.
 	Geo *geo.Map
-	// Correct has networks that regions measure to be elsewhere than Geo has them be answered as there.
+	// Correct lets measured RTTs override Geo for individual networks.
 	Correct bool
 	// Gossip connects the director to the fleet. Its Name is the director's.
 	Gossip gossip.Options
@@ -102,14 +102,12 @@ type Options struct {
 	Now      func() time.Time
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
-	// OnPlan is called with each new plan's differences, if set: for those who
-	// watch a demo or a drill. It must be quick.
+	// OnPlan, if set, is called after each plan, for demos and drills. It must not block.
 	OnPlan func(mind.Change)
 }
 
-// DefaultOptions are the defaults of all that has one. A TTL of 20 s is a
-// failover of at most that plus 3 s for a client that keeps its answer, at a
-// load of 3 queries a minute and resolver.
+// DefaultOptions returns the defaults. The 20 s TTL gives failover within 23 s, at three queries per minute and
+// resolver.
 func DefaultOptions() Options {
 	return Options{
 		Zone: dnsserver.DefaultOptions().Zone, Rate: rrl.DefaultOptions(), TTL: 20 * time.Second, Hold: director.DefaultHold, Moves: DefaultMoves, Correct: true,
@@ -117,19 +115,16 @@ func DefaultOptions() Options {
 	}
 }
 
-// DefaultMoves is more than a new region or a better map of addresses moves, as a rule, and less
-// than a policy that is turned round, or a country in the wrong place.
+// DefaultMoves usually admits a new region or a GeoIP update, but not an inverted policy or a mislocated country.
 const DefaultMoves = 0.25
 
-// The bounds of a TTL: below 5 s resolvers ignore it, above a minute failover is
-// no longer what is promised.
+// TTL limits. Resolvers ignore TTLs below 5 s, and above a minute failover is too slow.
 const (
 	minTTL = 5 * time.Second
 	maxTTL = time.Minute
 )
 
-// shadows reports whether the director answers nobody.
-func (o *Options) shadows() bool { return o.Shadow.Name != "" }
+func (o *Options) isShadow() bool { return o.Shadow.Name != "" }
 
 func (o *Options) complete() error {
 	var errs []error
@@ -146,8 +141,8 @@ func (o *Options) complete() error {
 		errs = append(errs, errors.New("hold-down duration must not be negative"))
 	}
 	switch {
-	case o.shadows():
-		o.Moves, o.Rollout = 1, 0 // nobody is answered otherwise by what it takes over
+	case o.isShadow():
+		o.Moves, o.Rollout = 1, 0 // reloads cannot affect clients
 		if len(o.DNS)+len(o.DNSOverTLS)+len(o.Redirect) > 0 {
 			errs = append(errs, errors.New("shadow mode does not serve clients; remove the DNS and redirect listeners"))
 		}
@@ -181,19 +176,17 @@ func (o *Options) complete() error {
 	return errors.Join(errs...)
 }
 
-// names are the name server's options.
-func (n *Node) names(o *Options) dnsserver.Options {
+func (n *Node) dnsOptions(o *Options) dnsserver.Options {
 	to := dnsserver.DefaultOptions()
 	to.Zone, to.Listen, to.Answerer, to.NSID = o.Zone, o.DNS, n.answerer, n.opts.Gossip.Name
-	to.Zone.Reserved = []string{regionLabel, routeLabel, whyLabel} // not for static records
+	to.Zone.Reserved = []string{regionLabel, routeLabel, whyLabel} // unavailable to static records
 	to.Cookies, to.Rate, to.Now = o.Cookies, o.Rate, n.opts.Now
 	to.Proxies, to.Tap = o.Proxies, o.Tap
-	to.Updates = dnsserver.Updates{Keys: o.UpdateKeys, Apply: n.certify}
+	to.Updates = dnsserver.Updates{Keys: o.UpdateKeys, Apply: n.applyDNSUpdate}
 	to.Logger, to.Registry = n.opts.Logger.With("director", n.opts.Gossip.Name), n.opts.Registry
 	return to
 }
 
-// redirector makes the handler of redirects.
 func (n *Node) redirector(o *Options) (*redirect.Handler, error) {
 	to := redirect.DefaultOptions()
 	to.Zone, to.Location, to.Scheme, to.Port = o.Zone.Name, o.Location, o.Scheme, o.Port

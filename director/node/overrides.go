@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
 
-// adminOverrides are the operators' words that hold now, and those that lost.
+// adminOverrides returns the active and superseded overrides.
 func (n *Node) adminOverrides(*http.Request) (any, error) {
 	s := override.Stand(n.gossip.Overrides(), n.opts.Now())
 	if s.Holds == nil {
@@ -25,13 +25,12 @@ func (n *Node) adminOverrides(*http.Request) (any, error) {
 	return s, nil
 }
 
-// adminOverride takes an operator's signed word. Who may reach the API may hand it in,
-// but only the signature is believed.
+// adminOverride submits a signed override. The operator's signature authorizes it, not access to the API.
 func (n *Node) adminOverride(r *http.Request) (any, error) {
 	var in struct {
-		Cert   []byte `json:"cert"`   // the operator's, DER
-		Record []byte `json:"record"` // as [trust.SignOverride] gives it
-		Force  bool   `json:"force"`  // although regions would be overrun
+		Cert   []byte `json:"cert"`   // operator certificate, DER
+		Record []byte `json:"record"` // from [trust.SignOverride]
+		Force  bool   `json:"force"`  // skip the overload check
 	}
 	if err := admin.Read(r, &in); err != nil {
 		return nil, err
@@ -40,10 +39,10 @@ func (n *Node) adminOverride(r *http.Request) (any, error) {
 		return nil, admin.Invalid("an operator certificate and a signed record are required; use rhumb drain, weight, pin or freeze")
 	}
 	o, err := n.gossip.Submit(in.Cert, in.Record, func(o *override.Override) error {
-		if err := n.meant(o); err != nil || in.Force || o.Lifts || o.Do == override.Freeze {
+		if err := n.validateOverrideTarget(o); err != nil || in.Force || o.Lifts || o.Do == override.Freeze {
 			return err
 		}
-		if strains := n.strains(o); len(strains) > 0 {
+		if strains := n.predictOverloads(o); len(strains) > 0 {
 			return &admin.Error{Status: http.StatusConflict, Err: fmt.Errorf("%s; use --force to apply it anyway", preflight.Text(strains))}
 		}
 		return nil
@@ -56,22 +55,21 @@ func (n *Node) adminOverride(r *http.Request) (any, error) {
 	case err != nil:
 		return nil, &admin.Error{Status: http.StatusForbidden, Err: err}
 	}
-	n.keep() // it is on disk before its owner is told that it holds
+	n.saveState() // persist before acknowledging
 	return o, nil
 }
 
-// strains are what an operator's word would be too much for.
-func (n *Node) strains(o *override.Override) []preflight.Strain {
-	in, now := n.worlds.world.Load().inputs, n.opts.Now()
+func (n *Node) predictOverloads(o *override.Override) []preflight.Strain {
+	in, now := n.loop.state.Load().inputs, n.opts.Now()
 	if o.Clients.IsValid() {
 		return preflight.Pinned(in, now, o.Region, n.census.Elsewhere(o.Clients, o.Region))
 	}
 	return preflight.Try(in, now, *o)
 }
 
-// meant refuses a new word on a region or model that nobody has heard of: it would hold
-// for days and do nothing, while its owner believes that it does.
-func (n *Node) meant(o *override.Override) error {
+// validateOverrideTarget rejects a new override that names an unknown region or model, which would otherwise
+// silently have no effect for days.
+func (n *Node) validateOverrideTarget(o *override.Override) error {
 	t := n.Table()
 	if o.Lifts {
 		return nil

@@ -5,24 +5,22 @@ import (
 	"time"
 )
 
-// saveEvery is how often the state is written, changed or not: always the same
-// work, 30 KB for three regions, and never more than five seconds of the regions'
-// words are lost. What is learnt or judged anew is written at once, but for
-// saveApart, so that a flapping region does not wear the disk out.
+// The state (30 KB for three regions) is written every saveEvery whether or not it changed, which keeps the work
+// constant and bounds loss. Urgent changes are written sooner, but at least saveApart apart, so a flapping region
+// cannot wear out the disk.
 const (
 	saveEvery = 5 * time.Second
 	saveApart = 500 * time.Millisecond
 )
 
-// save keeps the state every saveEvery and soon after something decisive changed,
-// and once more at the end, until ctx is done. Nothing is kept before enough of
-// the fleet was heard of: what is on disk knows more.
-func (n *Node) save(ctx context.Context) error {
+// saveLoop writes the state periodically, after urgent changes and on shutdown. It waits for the first sync,
+// because until then the file is more complete than memory.
+func (n *Node) saveLoop(ctx context.Context) error {
 	tick := time.NewTicker(saveEvery)
 	defer tick.Stop()
 	keep := func() {
-		if n.worlds.world.Load().synced {
-			n.keep()
+		if n.loop.state.Load().synced {
+			n.saveState()
 		}
 	}
 	apart := time.NewTimer(0)
@@ -40,17 +38,17 @@ func (n *Node) save(ctx context.Context) error {
 		case <-tick.C:
 		}
 	}
-	if !n.isKilled() { // a crash keeps nothing
+	if !n.isKilled() { // a simulated crash saves nothing
 		keep()
 	}
 	return nil
 }
 
-// keep writes what is known now. What came from the file and was not heard of since stays.
-func (n *Node) keep() {
-	n.keeping.Lock()
-	defer n.keeping.Unlock()
-	s, w := n.keeper.State(), n.worlds.world.Load()
+// saveState writes the current state, preserving restored data that has not been refreshed yet.
+func (n *Node) saveState() {
+	n.saveMu.Lock()
+	defer n.saveMu.Unlock()
+	s, w := n.keeper.State(), n.loop.state.Load()
 	complete := s.Gossip.Complete
 	s.Saved, s.Gossip = n.opts.Now().Round(0), n.gossip.Memory()
 	if w.synced {

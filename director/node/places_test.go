@@ -19,7 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// sameDoor has two gateways listen at one port of two addresses, and tell which they are.
+// sameDoor starts two self-identifying gateways on the same port of two addresses.
 func sameDoor(t *testing.T) (port string, doors map[netip.Addr]*httptest.Server) {
 	t.Helper()
 	var listen net.ListenConfig
@@ -50,9 +50,8 @@ func sameDoor(t *testing.T) (port string, doors map[netip.Addr]*httptest.Server)
 	return "", nil
 }
 
-// TestClientsTryTheNextRegion ends the region that clients are sent to, before any director knows. Go's own
-// resolver and dialer, as any of its programs has them, come to the next one by a host that names two, and
-// nowhere by one that names one.
+// TestClientsTryTheNextRegion checks that Go's resolver and dialer survive an undetected region failure with a
+// two-region answer, but not with one region.
 func TestClientsTryTheNextRegion(t *testing.T) {
 	t.Parallel()
 	port, doors := sameDoor(t)
@@ -97,7 +96,7 @@ func TestClientsTryTheNextRegion(t *testing.T) {
 	}
 }
 
-// TestASharedAddressIsNamedOnce is for regions behind one address, as of a load balancer that is everywhere.
+// TestASharedAddressIsNamedOnce covers regions behind one anycast address.
 func TestASharedAddressIsNamedOnce(t *testing.T) {
 	r := newRig(t, Host{Label: "four", Model: "llama", Places: 4}).
 		region("eu-west", dublin, serves("llama", 24, 0)).region("us-east", virginia, serves("llama", 24, 0)).region("ap-northeast", tokyo, serves("llama", 24, 0))
@@ -110,13 +109,13 @@ func TestASharedAddressIsNamedOnce(t *testing.T) {
 	}
 }
 
-// TestOnlyWhoHasRoomIsNamedBeside has the next region fill up, and empty again, while no plan changes by that.
+// TestOnlyWhoHasRoomIsNamedBeside checks that extra regions follow headroom even when the table does not change.
 func TestOnlyWhoHasRoomIsNamedBeside(t *testing.T) {
 	r := newRig(t, Host{Label: "two", Model: "llama", Places: 2}).
 		region("eu-west", dublin, serves("llama", 24, 0)).region("us-east", virginia, serves("llama", 24, 0)).region("ap-northeast", tokyo, serves("llama", 24, 0))
 	r.decided = func(regions.ModelName, regions.CellID, int64) {} // demand would change the plan
-	r.set.ttl = 5 * time.Second                                   // and so would answers that live shorter
-	r.mind = mind.New(r.set.mind(), director.Control{})
+	r.set.ttl = 5 * time.Second                                   // keeps TTL changes from altering the table
+	r.controller = mind.New(r.set.controllerSettings(), director.Control{})
 	a, hash := r.answers(), uint64(0)
 	for _, step := range []struct {
 		load uint32 // in us-east
@@ -132,7 +131,7 @@ func TestOnlyWhoHasRoomIsNamedBeside(t *testing.T) {
 		if first(answer) != "192.0.2.1" || len(answer.Addrs) != 4 || answer.Addrs[1].String() != step.want {
 			t.Errorf("with %d of 24 in us-east: %v, want 192.0.2.1, then %s", step.load, answer.Addrs, step.want)
 		}
-		if now := r.world.Load().table.Hash; hash != 0 && hash != now {
+		if now := r.state.Load().table.Hash; hash != 0 && hash != now {
 			t.Error("the plan changed")
 		} else {
 			hash = now

@@ -19,12 +19,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// settings are what of the configuration worlds are made by; they are replaced
-// whole.
+// settings is the planning loop's immutable configuration.
 type settings struct {
-	name string // the director's
+	name string // director name
 	geo  *geo.Map
-	// correct has networks that are measured to be elsewhere than the map has them be there.
+	// correct lets measured RTTs override geo.
 	correct bool
 	ttl     time.Duration
 	hold    time.Duration
@@ -37,8 +36,8 @@ func (o *Options) settings() *settings {
 	return &settings{name: o.Gossip.Name, geo: o.Geo, correct: o.Correct, ttl: o.TTL, hold: o.Hold, route: o.RouteAddrs, why: o.Why, hosts: o.Hosts}
 }
 
-// with are the same with networks moved, if that is wanted.
-func (s *settings) with(moves []geo.Move) *settings {
+// withMoves returns a copy of s with map corrections applied, if they are enabled.
+func (s *settings) withMoves(moves []geo.Move) *settings {
 	out := *s
 	if s.correct {
 		out.geo = s.geo.WithMoves(moves)
@@ -46,149 +45,146 @@ func (s *settings) with(moves []geo.Move) *settings {
 	return &out
 }
 
-// mind is what of them the mind goes by.
-func (s *settings) mind() mind.Settings {
-	ruled := slices.DeleteFunc(speaking(s.hosts), func(h Host) bool { return !h.Ruled() })
+func (s *settings) controllerSettings() mind.Settings {
+	ruled := slices.DeleteFunc(markPrimaryHosts(s.hosts), func(h Host) bool { return !h.Ruled() })
 	return mind.Settings{Name: s.name, Cells: s.geo.Cells(), TTL: s.ttl, Hold: s.hold, Hosts: ruled}
 }
 
-// worlds are made of each new plan, and swapped in whole. Only its own goroutine touches
-// them, but for world and the mind's Decided.
-type worlds struct {
-	mind     *mind.Mind
-	snapshot func() regions.Snapshot
-	heard    func() bool // enough of the fleet to choose among it
-	complete func() bool // enough to deny what is not there
-	probes   func() []director.Probe
-	orders   func() []override.Override
-	measured func() mind.Measured
-	surveyed func() *census.Result
-	decided  decided
-	said     said // by other directors
-	log      *slog.Logger
-	metrics  *metrics
-	onPlan   func(mind.Change)
-	wanted   atomic.Pointer[settings] // to change over to at the next step; nil if none
+// planLoop drives the controller and publishes a routingState for each plan. Other goroutines may use only state,
+// pending, peers, metrics and the controller's Decided method.
+type planLoop struct {
+	controller *mind.Mind
+	snapshot   func() regions.Snapshot
+	synced     func() bool // enough of the fleet is known to route
+	complete   func() bool // enough is known to deny unknown names
+	probes     func() []director.Probe
+	overrides  func() []override.Override
+	measured   func() mind.Measured
+	surveyed   func() *census.Result
+	decided    demandCounter
+	peers      peerQueue
+	log        *slog.Logger
+	metrics    *metrics
+	onPlan     func(mind.Change)
+	pending    atomic.Pointer[settings] // settings for the next step, or nil
 
-	set    *settings
-	found  *census.Result // taken over last
-	moves  []geo.Move     // by that
-	labels *labels
-	gen    uint64
-	fresh  bool // the next world shares no answers with the last
+	set     *settings
+	found   *census.Result // last applied client statistics
+	moves   []geo.Move     // derived from found
+	labels  *labels
+	gen     uint64
+	rebuild bool // the next state must rebuild its answers
 
-	world atomic.Pointer[world]
+	state atomic.Pointer[routingState]
 }
 
-// run judges every [mind.JudgeEvery] and when a probe or a status is news, and plans
-// each [mind.PlanEvery] and when a judgement finds that what the plan rests on has
-// changed, until ctx ends.
-func (ws *worlds) run(ctx context.Context, probed, heard <-chan struct{}, now func() time.Time) error {
+// run steps the controller every [mind.JudgeEvery] and on each probe or status notification, until ctx is
+// canceled.
+func (l *planLoop) run(ctx context.Context, probed, received <-chan struct{}, now func() time.Time) error {
 	tick := time.NewTicker(mind.JudgeEvery)
 	defer tick.Stop()
 	for {
-		ws.survive(func() { ws.step(now()) })
+		l.withRecover(func() { l.step(now()) })
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-probed:
-		case <-heard:
+		case <-received:
 		case <-tick.C:
 		}
 	}
 }
 
-// survive runs a step. Should what others say ever break it, the last good plan
-// goes on answering: no data may end the process that all clients depend on.
-func (ws *worlds) survive(step func()) {
+// withRecover runs step and recovers from panics. Bad data from a peer must not crash the director, which keeps
+// serving the last good plan.
+func (l *planLoop) withRecover(step func()) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			ws.metrics.broken.Inc()
-			ws.log.Error("planning failed; keeping the previous plan", "cause", cause, "stack", string(debug.Stack()))
+			l.metrics.broken.Inc()
+			l.log.Error("planning failed; keeping the previous plan", "cause", cause, "stack", string(debug.Stack()))
 		}
 	}()
 	step()
 }
 
-// step has the mind take a step, and makes a world of its plan, if there is a new one.
-func (ws *worlds) step(now time.Time) {
-	if s := ws.wanted.Swap(nil); s != nil {
-		ws.change(s)
+// step feeds new inputs to the controller and publishes the plan, if it computes one.
+func (l *planLoop) step(now time.Time) {
+	if s := l.pending.Swap(nil); s != nil {
+		l.applySettings(s)
 	}
-	snapshot := ws.snapshot()
-	ws.place(snapshot)
-	if w := ws.world.Load(); w != nil {
-		w.answers.Asked(func(s answers.Key, cell regions.CellID, times int64) { ws.decided.of(s.Host, s.Model, cell, times) })
+	snapshot := l.snapshot()
+	l.correctMap(snapshot)
+	if w := l.state.Load(); w != nil {
+		w.answers.Asked(func(s answers.Key, cell regions.CellID, times int64) { l.decided.count(s.Host, s.Model, cell, times) })
 	}
-	for _, other := range ws.said.take() {
-		ws.mind.Heard(now, other)
+	for _, other := range l.peers.take() {
+		l.controller.Heard(now, other)
 	}
-	ws.mind.Measured(ws.measured())
-	change, planned := ws.mind.Step(now, snapshot, ws.probes(), ws.orders())
+	l.controller.Measured(l.measured())
+	change, planned := l.controller.Step(now, snapshot, l.probes(), l.overrides())
 	if !planned {
 		return
 	}
 	for _, v := range change.Verdicts {
-		ws.log.Info("verdict", "region", v.Region, "from", v.Before, "to", v.State, "reason", v.Reason)
+		l.log.Info("verdict", "region", v.Region, "from", v.Before, "to", v.State, "reason", v.Reason)
 	}
-	ws.publish(snapshot, &change)
-	ws.metrics.planned(change.Table, change.Inputs.Latency)
-	if ws.onPlan != nil {
-		ws.onPlan(change)
+	l.publish(snapshot, &change)
+	l.metrics.planned(change.Table, change.Inputs.Latency)
+	if l.onPlan != nil {
+		l.onPlan(change)
 	}
 }
 
-// change changes over to new settings. The next step plans with them, and no
-// answer of before is given again.
-func (ws *worlds) change(s *settings) {
-	ws.set = s.with(ws.moves)
-	ws.mind.Configure(ws.set.mind())
-	for _, model := range ws.labels.configure(s.hosts) {
-		ws.log.Warn("model lost its DNS name to a configured host with the same label", "model", model)
+// applySettings switches to s, forcing a new plan and new answers.
+func (l *planLoop) applySettings(s *settings) {
+	l.set = s.withMoves(l.moves)
+	l.controller.Configure(l.set.controllerSettings())
+	for _, model := range l.labels.configure(s.hosts) {
+		l.log.Warn("model lost its DNS name to a configured host with the same label", "model", model)
 	}
-	ws.fresh = true
+	l.rebuild = true
 }
 
-// place has the map say of networks what is measured by now, or was before that is held.
-func (ws *worlds) place(s regions.Snapshot) {
-	found := ws.surveyed()
-	if found == ws.found || len(s.Reports) == 0 || ws.mind.Held() {
+// correctMap applies the latest RTT-based corrections to the GeoIP map, except during a freeze.
+func (l *planLoop) correctMap(s regions.Snapshot) {
+	found := l.surveyed()
+	if found == l.found || len(s.Reports) == 0 || l.controller.Held() {
 		return
 	}
-	before := ws.moves
-	ws.found, ws.moves = found, movesOf(found, ws.mind.Distances(s))
-	if !ws.set.correct || slices.Equal(ws.moves, before) {
+	before := l.moves
+	l.found, l.moves = found, movesOf(found, l.controller.Distances(s))
+	if !l.set.correct || slices.Equal(l.moves, before) {
 		return
 	}
-	cells := ws.set.geo.Cells()
-	ws.set, ws.fresh = ws.set.with(ws.moves), true
-	// Networks come and go all the time, cells seldom: only for these is the earth measured anew.
-	if !slices.EqualFunc(cells, ws.set.geo.Cells(), func(a, b regions.Cell) bool { return a.ID == b.ID && a.Location == b.Location }) {
-		ws.log.Info("routing client networks by measured RTT", "networks", len(ws.moves))
-		ws.mind.Configure(ws.set.mind())
+	cells := l.set.geo.Cells()
+	l.set, l.rebuild = l.set.withMoves(l.moves), true
+	// Networks move often but cells rarely change, and only that requires recomputing distances.
+	if !slices.EqualFunc(cells, l.set.geo.Cells(), func(a, b regions.Cell) bool { return a.ID == b.ID && a.Location == b.Location }) {
+		l.log.Info("routing client networks by measured RTT", "networks", len(l.moves))
+		l.controller.Configure(l.set.controllerSettings())
 	}
 }
 
-// publish swaps the new world in.
-func (ws *worlds) publish(s regions.Snapshot, change *mind.Change) {
+// publish builds and stores a new routing state.
+func (l *planLoop) publish(s regions.Snapshot, change *mind.Change) {
 	table := change.Table
-	ws.labels.forget(table)
-	for _, model := range ws.labels.learn(s) {
-		ws.log.Warn("model has no DNS name", "model", model, "why", ws.labels.refused[model])
+	l.labels.forget(table)
+	for _, model := range l.labels.learn(s) {
+		l.log.Warn("model has no DNS name", "model", model, "why", l.labels.refused[model])
 	}
-	w := &world{
-		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: ws.set.geo, labels: maps.Clone(ws.labels.byLabel),
-		route: ws.set.route, control: ws.mind.Control(), credit: ws.mind.Accounts(), learnt: ws.labels.learnt(), synced: ws.heard(), complete: ws.complete(),
+	w := &routingState{
+		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: l.set.geo, labels: maps.Clone(l.labels.byLabel),
+		route: l.set.route, control: l.controller.Control(), credit: l.controller.Accounts(), learnt: l.labels.learnt(), synced: l.synced(), complete: l.complete(),
 	}
-	targets, old := ws.labels.names(table, ws.set.why), ws.world.Load()
-	if old != nil && !ws.fresh && old.answersAs(w, targets) {
+	targets, old := l.labels.names(table, l.set.why), l.state.Load()
+	if old != nil && !l.rebuild && old.sameAnswers(w, targets) {
 		w.answers, w.names = old.answers, old.names
 	} else {
-		w.say(targets, old)
-		ws.gen++
+		w.buildAnswers(targets, old)
+		l.gen++
 	}
-	w.gen, ws.fresh = ws.gen, false
-	ws.metrics.moved.Set(float64(w.geo.Moved()))
-	ws.metrics.built.Set(float64(w.geo.Built().Unix()))
-	ws.world.Store(w)
+	w.gen, l.rebuild = l.gen, false
+	l.metrics.moved.Set(float64(w.geo.Moved()))
+	l.metrics.built.Set(float64(w.geo.Built().Unix()))
+	l.state.Store(w)
 }

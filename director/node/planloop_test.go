@@ -16,8 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// TestMindOverTime walks a mind through time. A plan that comes ahead of its
-// time is urgent; a new generation is a table that answers differently.
+// TestMindOverTime checks when plans are urgent and when the answer generation changes.
 func TestMindOverTime(t *testing.T) {
 	type step struct {
 		what    string
@@ -109,7 +108,7 @@ func TestMindOverTime(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			r := newRig(t)
-			a := &answerer{zone: canonical("inference.test"), now: func() time.Time { return r.now }, world: &r.world}
+			a := &answerer{zone: canonical("inference.test"), now: func() time.Time { return r.now }, state: &r.state}
 			r.decided = func(regions.ModelName, regions.CellID, int64) {}
 			gen := uint64(0)
 			for _, s := range c.steps {
@@ -118,9 +117,9 @@ func TestMindOverTime(t *testing.T) {
 					s.do(r)
 				}
 				r.changes = nil
-				before := r.world.Load()
+				before := r.state.Load()
 				r.step(r.now)
-				if planned := r.world.Load() != before; planned != s.planned || planned != (len(r.changes) == 1) {
+				if planned := r.state.Load() != before; planned != s.planned || planned != (len(r.changes) == 1) {
 					t.Fatalf("%s: planned is %v and told %d times, want %v", s.what, planned, len(r.changes), s.planned)
 				}
 				if s.planned {
@@ -139,7 +138,7 @@ func TestMindOverTime(t *testing.T) {
 	}
 }
 
-// begin is three regions with room for everybody.
+// begin sets up three regions with spare capacity.
 func begin(r *rig) {
 	r.region("us-east", virginia, serves("llama", 24, 0)).region("eu-west", dublin, serves("llama", 24, 0)).
 		region("ap-northeast", tokyo, serves("llama", 24, 0))
@@ -162,13 +161,12 @@ func checkChange(t *testing.T, what string, c mind.Change, urgent bool, verdicts
 	}
 }
 
-// TestDemandMovesThePlan has a country ask for more than its nearest region can
-// take, and then fall silent.
+// TestDemandMovesThePlan raises a country's demand above its nearest region's capacity, then removes it.
 func TestDemandMovesThePlan(t *testing.T) {
 	r := newRig(t).region("us-east", virginia, serves("llama", 24, 0)).region("eu-west", dublin, serves("llama", 24, 25))
 	a := r.answers()
 	shareOf := func() int {
-		e, _ := director.Explain(r.world.Load().table, "llama", r.set.geo.Locate(british.Addr()))
+		e, _ := director.Explain(r.state.Load().table, "llama", r.set.geo.Locate(british.Addr()))
 		return e.Shares["us-east"]
 	}
 	for range 5000 {
@@ -186,8 +184,7 @@ func TestDemandMovesThePlan(t *testing.T) {
 	}
 }
 
-// TestMindRuns checks what makes the loop step: news from probes and gossip, and
-// time.
+// TestMindRuns checks that probes, gossip and the timer each trigger a step.
 func TestMindRuns(t *testing.T) {
 	r := newRig(t)
 	begin(r)
@@ -234,8 +231,7 @@ func TestMindRuns(t *testing.T) {
 	})
 }
 
-// TestDoubt: of a region before which a load balancer ends the clients' connections an operator can
-// see that it is so.
+// TestDoubt checks that operators are warned when a region's client RTTs are ignored.
 func TestDoubt(t *testing.T) {
 	r, all := three(t), prometheus.NewRegistry()
 	r.metrics = newMetrics(all)
@@ -246,11 +242,11 @@ func TestDoubt(t *testing.T) {
 		}}
 	}
 	r.step(r.now)
-	w := r.world.Load()
-	if got := doubt(w.latency, "eu-west"); !strings.Contains(got, "agent.location") {
+	w := r.state.Load()
+	if got := rttWarning(w.latency, "eu-west"); !strings.Contains(got, "agent.location") {
 		t.Errorf("of the region behind a load balancer is said %q", got)
 	}
-	if got := doubt(w.latency, "us-east"); got != "" {
+	if got := rttWarning(w.latency, "us-east"); got != "" {
 		t.Errorf("of a region that measures what is true is said %q", got)
 	}
 	found, err := all.Gather()
@@ -273,7 +269,7 @@ func TestDoubt(t *testing.T) {
 	}
 }
 
-// TestComing: for how long clients still come to a region that is drained, or begins to be.
+// TestComing checks the arrival window of immediate and gradual drains.
 func TestComing(t *testing.T) {
 	r := three(t)
 	drain := override.Override{Do: override.Drain, Region: "eu-west", Owner: "alice", Reason: "a test", At: override.Next(epoch, 0), Expires: epoch.Add(time.Hour)}
@@ -284,11 +280,11 @@ func TestComing(t *testing.T) {
 		r.said = []override.Override{drain}
 		r.now = epoch
 		r.after(tt.after)
-		w := r.world.Load()
-		if got, drains := w.coming("eu-west", r.now); !drains || got != tt.want {
+		w := r.state.Load()
+		if got, drains := w.drainArrivalWindow("eu-west", r.now); !drains || got != tt.want {
 			t.Errorf("%v after a drain over %v: %v, %v, want %v", tt.after, tt.over, got, drains, tt.want)
 		}
-		if _, drains := w.coming("us-east", r.now); drains {
+		if _, drains := w.drainArrivalWindow("us-east", r.now); drains {
 			t.Error("us-east is drained, too")
 		}
 	}

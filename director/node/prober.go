@@ -24,16 +24,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// maxReply bounds what is read of a reply with its head, in bytes: somebody on the way may cut
-// an answer into chunks, each with a head of its own.
+// maxReply limits the bytes read for a probe response, allowing for headers and chunk framing added by proxies.
 const maxReply = 2*challenge.MaxAnswer + 16<<10
 
-// errStranger is the error for a reply that can't be the region's.
-var errStranger = errors.New("the response is not from a fleet agent; check that the region's load balancer forwards " + challenge.Path + " to the agents")
+var errNotAgent = errors.New("the response is not from a fleet agent; check that the region's load balancer forwards " + challenge.Path + " to the agents")
 
-// prober asks the endpoints of all regions how these do, each by a request on a connection
-// of its own: an old connection can outlive the listener that accepted it. What a region's
-// agent says in answer is taken as if it had come by gossip.
+// prober probes every region's endpoint. Each probe uses a new connection, because an old one can outlive its
+// listener. The status in a response is handled as if it had arrived by gossip.
 type prober struct {
 	dial    dialFunc
 	tls     *tls.Config // nil trusts the system's roots
@@ -42,17 +39,17 @@ type prober struct {
 	now     func() time.Time
 	log     *slog.Logger
 	results *prometheus.CounterVec
-	wake    func() // called after a result that may change a verdict
+	wake    func() // called when a result may change a region's health
 
 	mu       sync.Mutex
 	findings mind.Findings                  // guarded by mu
 	last     map[regions.ID]outcome         // guarded by mu
-	above    map[regions.ID]*challenge.Mark // what the next question tells; guarded by mu
+	above    map[regions.ID]*challenge.Mark // version mark to send in the next probe; guarded by mu
 }
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// member is the director's part in gossip.
+// member is the part of the gossip node that the prober uses.
 type member interface {
 	Identity() *fleet.Identity
 	Hear(by *fleet.Cert, account *wire.State, at time.Time) (behind *challenge.Mark)
@@ -65,16 +62,15 @@ func (o *Options) prober(as member, log *slog.Logger, results *prometheus.Counte
 	}
 }
 
-// all is what the probes say of every region so far.
+// all returns the probe results of every region.
 func (p *prober) all() []director.Probe {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.findings.Probes()
 }
 
-// run probes each region that regionsOf names, every [mind.ProbeEvery], until ctx ends.
-// A probe does not wait for the one before it: a dark region would else be
-// probed only every 1.2 s. What is known of a region ends with the region.
+// run probes each region every [mind.ProbeEvery] until ctx is canceled. Probes overlap; otherwise an unresponsive
+// region would be probed only every 1.2 s.
 func (p *prober) run(ctx context.Context, regionsOf func() []regions.Region) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -96,7 +92,7 @@ func (p *prober) run(ctx context.Context, regionsOf func() []regions.Region) err
 	}
 }
 
-// forget drops what is known of regions that are not there any more.
+// forget drops the state of regions that are not in all.
 func (p *prober) forget(all []regions.Region) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,23 +109,23 @@ func (p *prober) probe(ctx context.Context, r *regions.Region) {
 	began := p.now()
 	ctx, cancel := context.WithTimeout(ctx, mind.ProbeTimeout)
 	defer cancel()
-	reply, err := p.ask(ctx, r)
+	reply, err := p.fetchStatus(ctx, r)
 	if errors.Is(ctx.Err(), context.Canceled) {
-		return // the director stops: no finding
+		return // shutting down, so not a probe failure
 	}
 	p.record(r, began, reply, err)
 }
 
-// ask asks a region once and takes what it says. The error says why it is not the region's
-// reply, if it is not.
-func (p *prober) ask(ctx context.Context, r *regions.Region) (mind.Reply, error) {
+// fetchStatus probes a region once and passes the verified status to gossip. The error explains any outcome other
+// than [mind.Account].
+func (p *prober) fetchStatus(ctx context.Context, r *regions.Region) (mind.Reply, error) {
 	p.mu.Lock()
 	above := p.above[r.ID]
 	p.mu.Unlock()
 	question, token := challenge.Ask(p.member.Identity(), r.ID, above)
 	answer, err := p.get(ctx, r.Endpoints[0], challenge.Path+"?nonce="+token)
 	switch {
-	case errors.Is(err, errStranger):
+	case errors.Is(err, errNotAgent):
 		return mind.Stranger, err
 	case err != nil:
 		return mind.Silence, err
@@ -145,16 +141,15 @@ func (p *prober) ask(ctx context.Context, r *regions.Region) (mind.Reply, error)
 	return mind.Account, nil
 }
 
-// get gives the answer to a request, or errStranger if it is not 200. The exchange is written
-// out, instead of through http.Transport, because that goes on connecting when a request is given
-// up: a dark region would gather two minutes' worth of connections under way.
+// get returns the response body, or errNotAgent if the status is not 200. It avoids http.Transport, which keeps
+// dialing after cancellation and would pile up two minutes of dials to an unresponsive region.
 func (p *prober) get(ctx context.Context, at regions.Endpoint, path string) ([]byte, error) {
-	conn, err := p.reach(ctx, at)
+	conn, err := p.connect(ctx, at)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }()
-	// The past as a deadline ends reads and writes at once.
+	// A past deadline interrupts pending reads and writes.
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	if at.Scheme == "https" {
@@ -179,7 +174,7 @@ func (p *prober) get(ctx context.Context, at regions.Endpoint, path string) ([]b
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
-		return nil, errStranger
+		return nil, errNotAgent
 	}
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, challenge.MaxAnswer+1))
 	if err != nil {
@@ -188,9 +183,9 @@ func (p *prober) get(ctx context.Context, at regions.Endpoint, path string) ([]b
 	return answer, nil
 }
 
-// reach connects to an endpoint. One whose name can't be looked up is reached by the addresses that
-// clients are given: a name in the directors' own zone leads nowhere until that is delegated to them.
-func (p *prober) reach(ctx context.Context, at regions.Endpoint) (net.Conn, error) {
+// connect dials an endpoint, falling back to its advertised addresses if the name does not resolve. Names in the
+// directors' own zone do not resolve until it is delegated.
+func (p *prober) connect(ctx context.Context, at regions.Endpoint) (net.Conn, error) {
 	conn, err := p.dial(ctx, "tcp", at.HostPort())
 	var unknown *net.DNSError
 	if !errors.As(err, &unknown) {
@@ -204,15 +199,15 @@ func (p *prober) reach(ctx context.Context, at regions.Endpoint) (net.Conn, erro
 	return nil, err
 }
 
-// outcome is what came of a probe, as far as a change of it is worth a line in the log: a gateway that
-// is moved, or started with a certificate that nobody trusts, is as silent as it was before.
+// outcome holds the probe details whose change is logged. The reply alone would not show that a failing gateway
+// has moved or now has an untrusted certificate.
 type outcome struct {
 	endpoint  string
 	reply     mind.Reply
 	untrusted bool
 }
 
-// record counts what came of a probe.
+// record updates metrics and results, and wakes the planner if needed.
 func (p *prober) record(r *regions.Region, began time.Time, reply mind.Reply, err error) {
 	p.results.WithLabelValues(string(r.ID), reply.String()).Inc()
 	var certificate *tls.CertificateVerificationError
@@ -226,8 +221,8 @@ func (p *prober) record(r *regions.Region, began time.Time, reply mind.Reply, er
 	}
 }
 
-// count counts an outcome, and reports that it is news for the mind, and that the last one was
-// another.
+// count stores an outcome and reports whether it may change the region's health and whether it differs from the
+// last.
 func (p *prober) count(r *regions.Region, began time.Time, now outcome) (news, changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

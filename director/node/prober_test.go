@@ -38,8 +38,7 @@ type door struct {
 	region       atomic.Pointer[func(question string) []byte] // nil while no agent is behind it
 }
 
-// newDoor answers probes as the region's agent does or, while there is none, with the status.
-// Anything else is a mistake.
+// newDoor answers probes as an agent or, without one, with status. Other requests fail the test.
 func newDoor(t *testing.T, status int) *door {
 	t.Helper()
 	d := &door{}
@@ -65,7 +64,7 @@ func newDoor(t *testing.T, status int) *door {
 	return d
 }
 
-// answerAs puts an agent of a region behind the door.
+// answerAs attaches a region's agent to the endpoint.
 func (d *door) answerAs(t *testing.T, id regions.ID, roots *fleet.Roots, agent challenge.Speaker) *door {
 	directors := challenge.NewRespondent(id, roots)
 	answer := func(question string) []byte {
@@ -79,7 +78,7 @@ func (d *door) answerAs(t *testing.T, id regions.ID, roots *fleet.Roots, agent c
 	return d
 }
 
-// party is somebody of a fleet who says nothing by gossip.
+// party is a fleet identity that does not gossip.
 type party struct {
 	id    *fleet.Identity
 	heard atomic.Int64
@@ -96,7 +95,7 @@ func (p *party) Hear(*fleet.Cert, *wire.State, time.Time) *challenge.Mark {
 	return nil
 }
 
-// party is one of the fleet.
+// party issues a new identity.
 func (m *members) party(role fleet.Role, name string) *party {
 	m.t.Helper()
 	r := fleet.Request{Role: role, Name: name}
@@ -129,7 +128,7 @@ func hole(t *testing.T) (endpoint string, open *atomic.Int64) {
 			all.Go(func() {
 				defer open.Add(-1)
 				defer func() { _ = c.Close() }()
-				for b := make([]byte, 512); ; { // until the prober has enough
+				for b := make([]byte, 512); ; { // until the prober disconnects
 					if _, err := c.Read(b); err != nil {
 						return
 					}
@@ -213,8 +212,7 @@ func (p *probes) of(id regions.ID) director.Probe {
 	return director.Probe{}
 }
 
-// TestProber asks regions that answer in person, strangers in the places of regions that speak
-// otherwise and of regions that don't, and where nobody is.
+// TestProber covers signed responses, unsigned ones with fresh and stale statuses, and dead endpoints.
 func TestProber(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -222,7 +220,7 @@ func TestProber(t *testing.T) {
 	well, before, parked := newDoor(t, 0).answerAs(t, "well", roots, m.party(fleet.RoleRegion, "well")), newDoor(t, http.StatusNotFound), newDoor(t, http.StatusTemporaryRedirect)
 	thief := newDoor(t, 0).answerAs(t, "robbed", roots, m.party(fleet.RoleRegion, "thief"))
 	dark, open := hole(t)
-	page := newDoor(t, 0) // as before a gateway whose paths are not all passed on
+	page := newDoor(t, 0) // like a proxy that does not forward the probe path
 	forSale := func(string) []byte { return make([]byte, 1<<20) }
 	page.region.Store(&forSale)
 	speaks, pages := reached(t, "before", before.URL), reached(t, "page", page.URL)
@@ -264,8 +262,7 @@ func TestProber(t *testing.T) {
 	}
 }
 
-// TestProberSeesAWreckAndItsRepair has one region answer, go dark, and answer
-// again.
+// TestProberSeesAWreckAndItsRepair covers a region's failure and recovery.
 func TestProberSeesAWreckAndItsRepair(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -287,7 +284,7 @@ func TestProberSeesAWreckAndItsRepair(t *testing.T) {
 	regionstest.Eventually(t, patience, func() bool { return p.of("eu").Answered >= 2 && p.of("eu").Failed == 0 }, "it answers twice again")
 }
 
-// TestProberWithoutDNS has a region whose name nobody can look up yet.
+// TestProberWithoutDNS covers an endpoint name that does not resolve yet.
 func TestProberWithoutDNS(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -304,8 +301,7 @@ func TestProberWithoutDNS(t *testing.T) {
 	regionstest.Eventually(t, patience, func() bool { return p.of("eu").Answered > 0 }, "it answers at its address")
 }
 
-// TestStoppedProbesFindNothing stops a prober while a probe waits: for the
-// stop nobody is to blame.
+// TestStoppedProbesFindNothing checks that a probe canceled by shutdown is not a failure.
 func TestStoppedProbesFindNothing(t *testing.T) {
 	t.Parallel()
 	for name, cause := range map[string]error{"stopped": nil, "another part failed": errors.New("another part failed")} {
@@ -333,8 +329,7 @@ func TestStoppedProbesFindNothing(t *testing.T) {
 	}
 }
 
-// TestNewsWakeTheMind records without a network: what may change a verdict is not kept
-// until the next step.
+// TestNewsWakeTheMind checks that results that may change health wake the planner.
 func TestNewsWakeTheMind(t *testing.T) {
 	t.Parallel()
 	woken := 0

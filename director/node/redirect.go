@@ -19,20 +19,18 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/livetls"
 )
 
-// front is the redirector's server, whose handler and certificate can be
-// replaced.
-type front struct {
+// redirectServer is the redirector's HTTP server, with a replaceable handler and certificate.
+type redirectServer struct {
 	server  *http.Server
 	tls     *livetls.Config
 	handler atomic.Pointer[redirect.Handler]
-	dns     func(query []byte, client netip.Addr) []byte // nil if none is answered over HTTPS
+	dns     func(query []byte, client netip.Addr) []byte // nil if DNS over HTTPS is disabled
 }
 
-// newFront serves redirects over HTTP/1.1 and HTTP/2, which over plain TCP is spoken
-// by who knows of it beforehand: heads of up to 32 KiB within 5 s. The redirect handler
-// sets its own deadlines for bodies.
-func newFront(h *redirect.Handler, c *tls.Config, log *slog.Logger) *front {
-	f := &front{tls: livetls.New(c)}
+// newRedirectServer serves HTTP/1.1 and HTTP/2, including prior-knowledge h2c. The redirect handler sets its own
+// deadlines for bodies.
+func newRedirectServer(h *redirect.Handler, c *tls.Config, log *slog.Logger) *redirectServer {
+	f := &redirectServer{tls: livetls.New(c)}
 	f.handler.Store(h)
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -49,7 +47,7 @@ func newFront(h *redirect.Handler, c *tls.Config, log *slog.Logger) *front {
 	return f
 }
 
-func (f *front) handle(w http.ResponseWriter, r *http.Request) {
+func (f *redirectServer) handle(w http.ResponseWriter, r *http.Request) {
 	h := f.handler.Load()
 	if f.dns == nil || r.URL.Path != doh.Path {
 		h.ServeHTTP(w, r)
@@ -59,7 +57,7 @@ func (f *front) handle(w http.ResponseWriter, r *http.Request) {
 }
 
 // serve serves a listener until the server is closed.
-func (f *front) serve(l net.Listener) error {
+func (f *redirectServer) serve(l net.Listener) error {
 	var err error
 	if f.tls.On() {
 		err = f.server.ServeTLS(l, "", "")
@@ -72,17 +70,16 @@ func (f *front) serve(l net.Listener) error {
 	return nil
 }
 
-// Decide implements redirect.Decider from the same table as DNS, and counts what
-// it decides as demand.
+// Decide implements redirect.Decider using the same table as DNS, and counts the decision as demand.
 func (a *answerer) Decide(label string, model regions.ModelName, client netip.Addr) (director.Decision, error) {
-	w := a.world.Load()
+	w := a.state.Load()
 	if !w.synced {
 		return director.Decision{}, redirect.ErrNotReady
 	}
-	if x, known := w.named(label); known && model == regions.Apex {
+	if x, known := w.lookupHost(label); known && model == regions.Apex {
 		model = x.model
 	}
-	host := w.ruling(w.table, label, model)
+	host := w.rulesHost(w.table, label, model)
 	d, ok := director.Decide(w.table.At(host), model, w.geo.Locate(client))
 	switch {
 	case !ok && !w.complete:
@@ -92,23 +89,23 @@ func (a *answerer) Decide(label string, model regions.ModelName, client netip.Ad
 	case d.Barred:
 		return director.Decision{}, redirect.ErrBarred
 	}
-	a.decided.of(host, model, d.Client.Cell, 1)
-	a.tell(w, host, &d)
+	a.decided.count(host, model, d.Client.Cell, 1)
+	a.recordDecision(w, host, &d)
 	return d, nil
 }
 
-// ruling is the host whose rules hold by a table, for who asks a host of the zone, or with an
-// empty label another one, for a model.
-func (w *world) ruling(t *director.Table, label string, m regions.ModelName) string {
+// rulesHost returns the host whose rules apply to a request for m at label. label is empty for hosts outside the
+// zone.
+func (w *routingState) rulesHost(t *director.Table, label string, m regions.ModelName) string {
 	host := t.Ruling(label, m)
-	if x, known := w.named(label); known && host != label && x.model == m {
-		return "" // as by DNS, which has no rules for it
+	if x, known := w.lookupHost(label); known && host != label && x.model == m {
+		return "" // match DNS, which applies no rules to this name
 	}
 	return host
 }
 
-// named is what a host of the zone stands for, by its label, which is "@" of the zone itself.
-func (w *world) named(label string) (target, bool) {
+// lookupHost returns the target of a label; "@" is the apex.
+func (w *routingState) lookupHost(label string) (target, bool) {
 	if label == "" {
 		return target{}, false
 	}
@@ -118,6 +115,6 @@ func (w *world) named(label string) (target, bool) {
 
 // label finds the model that is served under a label.
 func (a *answerer) label(label string) (regions.ModelName, bool) {
-	m, ok := a.world.Load().labels[label]
+	m, ok := a.state.Load().labels[label]
 	return m, ok
 }

@@ -60,7 +60,7 @@ func TestRedirect(t *testing.T) {
 			if !errors.Is(err, c.err) || err == nil && (d.Candidates[0].Region != c.region || d.AllLost != c.degraded) {
 				t.Fatalf("got %+v, %v; want region %q, %v", d, err, c.region, c.err)
 			}
-			counted := r.mind.Demand(r.now).Cells[c.model]
+			counted := r.controller.Demand(r.now).Cells[c.model]
 			if (len(counted) == 1) != (err == nil) {
 				t.Errorf("counted as demand: %v", counted)
 			}
@@ -70,7 +70,7 @@ func TestRedirect(t *testing.T) {
 			if len(d.ID) != 16 || d.Candidates[0].Endpoints[0].Host != string(c.region)+".example.com" {
 				t.Errorf("decision %+v", d)
 			}
-			// DNS says the same.
+			// DNS agrees.
 			answer, _, _ := a.Lookup("llama.inference.test.", dnsserver.Client{Prefix: from(c.client)})
 			if c.model == "llama" && first(answer) != r.reports[c.region].Status.Endpoints[0].Addrs[0].String() {
 				t.Errorf("DNS says %s", first(answer))
@@ -79,7 +79,7 @@ func TestRedirect(t *testing.T) {
 	}
 }
 
-// program is what /v1/route answers, as far as programs go by it.
+// program holds the /v1/route fields that clients use.
 type program struct {
 	Error, Decision, Cell, Degraded string
 	Client                          string
@@ -87,7 +87,7 @@ type program struct {
 	Endpoints                       []struct{ Region, URL, State, Reason string }
 }
 
-// asks asks a redirector of the rig's world as a client would.
+// asks sends a client request to the rig's redirector.
 func (r *rig) asks(a *answerer, path, client string) *http.Response {
 	r.tb.Helper()
 	o := redirect.DefaultOptions()
@@ -114,8 +114,7 @@ func (r *rig) asks(a *answerer, path, client string) *http.Response {
 	return res
 }
 
-// TestOneMind asks for the same thing by redirect, as a program and by DNS, while
-// regions come and go: all three say the same, in the status that fits.
+// TestOneMind checks that redirects, /v1/route and DNS agree as region health changes.
 func TestOneMind(t *testing.T) {
 	drain := func(s *regions.Status) { s.Draining = true }
 	silence := func(r *rig, ids ...regions.ID) {
@@ -189,7 +188,7 @@ func TestOneMind(t *testing.T) {
 			if want := r.reports[regions.ID(got.Endpoints[0].Region)].Status.Endpoints[0].Addrs[0].String(); first(answer) != want {
 				t.Errorf("DNS says %s, want %s", first(answer), want)
 			}
-			if counted := r.mind.Demand(r.now).Cells[regions.ModelName(c.model)]; len(counted) != 1 {
+			if counted := r.controller.Demand(r.now).Cells[regions.ModelName(c.model)]; len(counted) != 1 {
 				t.Errorf("counted as demand: %v", counted)
 			}
 		})
@@ -206,7 +205,7 @@ func TestRouteBeforeTheFirstSync(t *testing.T) {
 	}
 }
 
-// The token for asking for others is the admin API's, and changes with it.
+// Queries for other clients use the admin token and follow its changes.
 func TestRouteTokenFollowsReload(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -270,8 +269,7 @@ func TestLabelsOfTheRedirector(t *testing.T) {
 	}
 }
 
-// TestRedirectProtocols: over HTTP/1.1 and over HTTP/2 with prior knowledge the
-// answer comes before the body was taken.
+// TestRedirectProtocols checks that HTTP/1.1 and h2c responses do not wait for the body.
 func TestRedirectProtocols(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -300,8 +298,8 @@ func TestRedirectProtocols(t *testing.T) {
 	}
 }
 
-// TestRulesOfHosts: wherever a Japanese client asks, by DNS and by redirect, no rule is broken that
-// holds for whom or what it asks. Llama's own name is bound to Europe; another name of it is free.
+// TestRulesOfHosts checks host rules over DNS and redirects for a Japanese client. Llama's primary host is
+// restricted to Europe; its other host is not.
 func TestRulesOfHosts(t *testing.T) {
 	r := three(t,
 		Host{Label: "llama", Model: "llama", Only: []regions.ID{"eu-west"}}, Host{Label: "chat", Model: "llama"},
@@ -313,7 +311,7 @@ func TestRulesOfHosts(t *testing.T) {
 	for _, c := range []struct {
 		label string // "" is a host outside of the zone
 		model regions.ModelName
-		want  regions.ID // empty: nobody may
+		want  regions.ID // empty if no region is allowed
 	}{
 		{"llama", "llama", "eu-west"}, {"chat", "llama", "ap-northeast"}, {"", "llama", "eu-west"}, {"route", "llama", "eu-west"},
 		{"asia", regions.Apex, "ap-northeast"}, {"asia", "llama", ""}, {"west", "llama", "eu-west"}, {"west", regions.Apex, "us-east"},

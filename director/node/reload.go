@@ -17,30 +17,29 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Reload changes over to new options while queries and requests go on: the zone's
-// records, serial, name servers and hosts, Cookies, Rate, Proxies, UpdateKeys, the TTL, Hold, geography, trusted proxies, Why,
-// the redirector's locations and certificate, the fleet's certificates and gossip keys, the admin API's certificate, and its
-// token there and at the redirector. DNS has the new records when it returns; routed
-// answers follow with the next plan, at once. If anything in them is wrong, or other
-// data differs, nothing changes and the error says what.
+// Reload applies new options without interrupting service. It can change the zone's records, serial, name servers
+// and hosts; Cookies, Rate, Proxies, UpdateKeys, TTL, Hold, Geo, TrustedProxies and Why; redirect URLs;
+// certificates, gossip keys and the admin token. Static records change before it returns, and routed answers with
+// an immediate replan.
 //
-// What is code or keeps state is not compared, and stays as it was: ProbeTLS, Dial,
-// Now, Logger, Registry, OnPlan, and what [gossip.Options.Fixed] leaves out. Reload
-// is not to be called twice at the same time. While other directors are to answer by the settings
-// first, the error is a [rollout.Later].
+// If an option is invalid or needs a restart, nothing changes. If another director must go first, the error is a
+// [rollout.Later].
+//
+// ProbeTLS, Dial, Now, Logger, Registry, OnPlan and the fields that [gossip.Options.Fixed] skips are ignored.
+// Reload must not be called concurrently.
 func (n *Node) Reload(o Options) error {
-	if err := errors.Join(o.complete(), n.fixed(&o)); err != nil {
+	if err := errors.Join(o.complete(), n.checkReloadable(&o)); err != nil {
 		return fmt.Errorf("director: %w", err)
 	}
 	digest := o.digest()
 	if err := n.stage.Turn(digest, n.directors(), o.Rollout, n.opts.Now()); err != nil {
 		return fmt.Errorf("director: %w", err)
 	}
-	if err := tooMany(n.moves(&o), o.Moves); err != nil {
+	if err := checkMoves(n.predictMoves(&o), o.Moves); err != nil {
 		return fmt.Errorf("director: %w", err)
 	}
 	before := n.current
-	if err := n.take(&o); err != nil {
+	if err := n.applyOptions(&o); err != nil {
 		return err
 	}
 	if n.stage.Taken(digest, n.opts.Now()) {
@@ -49,30 +48,28 @@ func (n *Node) Reload(o Options) error {
 	return nil
 }
 
-// answerAs takes over from other options what clients are answered by and all directors have alike:
-// what goes to one of them first, and what [Node.Review] goes back from. Which proxies are believed is a
-// matter of each site, and the zone's keys replace each other by the clock.
-func (o *Options) answerAs(other *Options) {
+// copyRouting copies the fleet-wide options that are subject to staged rollout and rollback. It excludes trusted
+// proxies, which are site-specific, and zone keys, which roll over on a schedule.
+func (o *Options) copyRouting(other *Options) {
 	keys := o.Zone.Keys
 	o.Zone, o.Hosts, o.Geo, o.Correct, o.TTL, o.Hold = other.Zone, other.Hosts, other.Geo, other.Correct, other.TTL, other.Hold
 	o.RouteAddrs, o.Location, o.Scheme, o.Port = other.RouteAddrs, other.Location, other.Scheme, other.Port
 	o.Zone.Keys = keys
 }
 
-// digest tells options apart by which clients are answered otherwise.
+// digest hashes the options that affect answers.
 func (o *Options) digest() uint64 {
 	var x Options
-	x.answerAs(o)
-	// They are plain values, which can always be written.
+	x.copyRouting(o)
+	// Marshaling plain values cannot fail.
 	text, _ := json.Marshal([]any{x.Zone, x.Hosts, x.Geo.Digest(), x.Correct, x.TTL, x.Hold, x.RouteAddrs, x.Location, x.Scheme, x.Port})
 	sum := sha256.Sum256(text)
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Review goes back to what clients were answered by before the last reload, and says why, if by now too
-// many people are answered otherwise than they would be by that ([Options.Moves]): what a change does may show
-// only as load comes and goes. It looks for the time of [Options.Rollout], and is not to be called
-// beside [Node.Reload].
+// Review rolls back the last reload, and returns the reason, if it now reroutes more clients than [Options.Moves]
+// allows. Some effects appear only as load changes, so the check applies for the duration of [Options.Rollout]. It
+// must not run concurrently with [Node.Reload].
 func (n *Node) Review() error {
 	if n.before == nil {
 		return nil
@@ -83,22 +80,21 @@ func (n *Node) Review() error {
 		return nil
 	}
 	back := n.current
-	back.answerAs(n.before)
-	// That the zone before lacks a name is no reason to go back to it.
-	why := tooMany(slices.DeleteFunc(n.moves(&back), canary.Move.Gone), n.current.Moves)
+	back.copyRouting(n.before)
+	// A newly added name is no reason to roll back.
+	why := checkMoves(slices.DeleteFunc(n.predictMoves(&back), canary.Move.Gone), n.current.Moves)
 	if why == nil {
 		return nil
 	}
 	n.before = nil
-	if err := n.take(&back); err != nil {
+	if err := n.applyOptions(&back); err != nil {
 		return err
 	}
 	n.stage.TakenBack(back.digest(), now)
 	return fmt.Errorf("director: rolled back to the previous configuration (serial %d); difference from the new one: %w", back.Zone.Serial, why)
 }
 
-// take changes over to options.
-func (n *Node) take(o *Options) error {
+func (n *Node) applyOptions(o *Options) error {
 	handler, err := n.redirector(o)
 	if err != nil {
 		return fmt.Errorf("director: %w", err)
@@ -106,21 +102,21 @@ func (n *Node) take(o *Options) error {
 	if err := n.gossip.Reload(&o.Gossip); err != nil {
 		return fmt.Errorf("director: %w", err)
 	}
-	// The last that can fail, and it changes nothing then.
-	if err := n.dns.Reload(n.names(o)); err != nil {
+	// This is the last step that can fail, and it is atomic.
+	if err := n.dns.Reload(n.dnsOptions(o)); err != nil {
 		return fmt.Errorf("director: %w", err)
 	}
 	n.http.handler.Store(handler)
 	n.http.tls.Set(o.RedirectTLS)
 	n.admin.Set(o.Admin)
-	n.worlds.wanted.Store(o.settings())
+	n.loop.pending.Store(o.settings())
 	n.current = *o
-	n.nudge()
+	n.wakePlanner()
 	return nil
 }
 
-// fixed is the error of options that can't change while the director runs.
-func (n *Node) fixed(o *Options) error {
+// checkReloadable returns an error if o changes options that need a restart.
+func (n *Node) checkReloadable(o *Options) error {
 	names := n.opts.Gossip.Fixed(&o.Gossip)
 	for name, differs := range map[string]bool{
 		"the zone's name":      canonical(o.Zone.Name) != canonical(n.opts.Zone.Name),
@@ -144,15 +140,14 @@ func (n *Node) fixed(o *Options) error {
 	return err
 }
 
-// moves are who would be answered otherwise by options than they are now, by what is known at the
-// moment, those of the worst name first.
-func (n *Node) moves(o *Options) []canary.Move {
-	w := n.worlds.world.Load()
+// predictMoves returns the clients that o would reroute under current load, most affected name first.
+func (n *Node) predictMoves(o *Options) []canary.Move {
+	w := n.loop.state.Load()
 	if !w.synced || len(w.table.Regions) == 0 || o.Moves >= 1 {
 		return nil
 	}
 	set, known, in := o.settings(), n.measured(), w.inputs
-	mine := set.mind()
+	mine := set.controllerSettings()
 	in.Cells, in.Hosts, in.TTL, in.Hold = mine.Cells, mine.Hosts, mine.TTL, mine.Hold
 	away := latency.Estimates(in.Cells, latency.Places(in.Snapshot), known.Trips)
 	away.Reached(known.Reaches)
@@ -180,8 +175,8 @@ func (n *Node) moves(o *Options) []canary.Move {
 	return canary.Compare(now, then, places)
 }
 
-// tooMany is the error of more moves than are allowed.
-func tooMany(moves []canary.Move, most float64) error {
+// checkMoves returns an error if the largest move exceeds most.
+func checkMoves(moves []canary.Move, most float64) error {
 	if len(moves) == 0 || moves[0].Part <= most {
 		return nil
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// placed is the geography with 203.0.113.0/24 in a country.
+// placed returns a map with 203.0.113.0/24 in the given country.
 func placed(t *testing.T, country string) *geo.Map {
 	t.Helper()
 	m, err := geo.Default()
@@ -75,7 +75,7 @@ func (r *reloadable) reply(name, kind string) dnstest.Reply {
 	return reply
 }
 
-// redirected asks the redirector as a client of the override.
+// redirected requests a redirect from the overridden prefix.
 func (r *reloadable) redirected(x *http.Transport) (to string, serial int64, err error) {
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "https://"+r.listeners[0].Addr().String()+"/v2/models/llama", nil)
 	if err != nil {
@@ -104,7 +104,7 @@ func insecure() *tls.Config {
 	return &tls.Config{InsecureSkipVerify: true} //nolint:gosec // the test looks at the certificate itself
 }
 
-// now looks at everything.
+// now collects the current observable state.
 func (r *reloadable) now() dnsAnswers {
 	r.t.Helper()
 	x := &http.Transport{TLSClientConfig: insecure()}
@@ -125,7 +125,7 @@ func (r *reloadable) now() dnsAnswers {
 	return a
 }
 
-// becomes waits until all is as wanted: routed dnsAnswers follow with the next plan.
+// becomes waits for the wanted state, since routed answers change with the next plan.
 func (r *reloadable) becomes(want dnsAnswers) {
 	r.t.Helper()
 	var got dnsAnswers
@@ -140,8 +140,7 @@ func (r *reloadable) becomes(want dnsAnswers) {
 	}, "the director dnsAnswers by its new options")
 }
 
-// reload starts a director that dnsAnswers by some options, and gives others that
-// differ in all that a reload can change.
+// reload starts a director and returns its options, and a second set that differs in everything reloadable.
 func reload(t *testing.T) (r *reloadable, before, after Options) {
 	t.Helper()
 	m := newMembers(t)
@@ -164,7 +163,7 @@ func reload(t *testing.T) (r *reloadable, before, after Options) {
 	return r, before, after
 }
 
-// What they answer.
+// The expected answers for the two sets.
 var (
 	answersBefore = dnsAnswers{SOA: "7", Status: `one`, Host: "NXDOMAIN", Server: "NXDOMAIN", TTL: 20 * time.Second, Why: true, To: "eu-west", Serial: 1, Admin: 200}
 	answersAfter  = dnsAnswers{SOA: "8", Status: `two`, Host: "NOERROR", Server: "NOERROR", TTL: 30 * time.Second, To: "http://us-east.route.inference.test", Serial: 2, Admin: 401}
@@ -179,7 +178,7 @@ func TestReloadChangesAll(t *testing.T) {
 	}
 	r.becomes(answersAfter)
 
-	// Who is not trusted can't say who the client is.
+	// X-Forwarded-For from an untrusted peer is ignored.
 	alone := after
 	alone.TrustedProxies, alone.Geo = nil, placed(t, "DE")
 	if err := r.Reload(alone); err != nil {
@@ -199,8 +198,7 @@ func TestReloadChangesAll(t *testing.T) {
 	r.becomes(answersBefore)
 }
 
-// TestReloadChangesNothing: options in which one thing is wrong, or can't change,
-// change none of the others.
+// TestReloadChangesNothing checks that one invalid or restart-only option rejects the whole reload.
 func TestReloadChangesNothing(t *testing.T) {
 	t.Parallel()
 	r, _, after := reload(t)
@@ -238,7 +236,7 @@ func TestReloadChangesNothing(t *testing.T) {
 		if err := r.Reload(o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want one with %q", err, want)
 		}
-		if r.worlds.wanted.Load() != nil {
+		if r.loop.pending.Load() != nil {
 			t.Errorf("%s: and yet the mind is to change", want)
 		}
 	}
@@ -247,8 +245,7 @@ func TestReloadChangesNothing(t *testing.T) {
 	}
 }
 
-// TestReloadMovesNoMoreThanAllowed: a configuration that sends half of the world elsewhere, or takes
-// a name away, is refused until it says that this is meant.
+// TestReloadMovesNoMoreThanAllowed checks that a large reroute or a removed name requires raising Moves.
 func TestReloadMovesNoMoreThanAllowed(t *testing.T) {
 	t.Parallel()
 	r, before, _ := reload(t)
@@ -278,8 +275,7 @@ func TestReloadMovesNoMoreThanAllowed(t *testing.T) {
 	}
 }
 
-// TestReloadKnowsEveryOption: each field of Options is one that a reload takes,
-// compares or is said to leave alone, so that a new one is not forgotten.
+// TestReloadKnowsEveryOption checks that every field of Options is classified as reloaded, compared or ignored.
 func TestReloadKnowsEveryOption(t *testing.T) {
 	known := map[string]bool{}
 	for _, name := range strings.Fields(`Zone Cookies Rate Proxies UpdateKeys Hosts TTL Hold Moves Rollout RouteAddrs Location Scheme Port RedirectTLS DisableTickets Admin TrustedProxies Why Geo Correct
@@ -297,7 +293,7 @@ func TestReloadKnowsEveryOption(t *testing.T) {
 	}
 }
 
-// load is what clients do all the time.
+// load is continuous client traffic.
 type load struct {
 	done, failed atomic.Int64
 	stop         chan struct{}
@@ -323,9 +319,8 @@ func (l *load) begin(t *testing.T, do func() error) {
 	})
 }
 
-// TestHundredReloadsUnderLoad reloads a director a hundred times between two
-// configurations, while clients ask by UDP, by TCP and the redirector. Nobody is
-// left without an answer, and then the last configuration is in force.
+// TestHundredReloadsUnderLoad checks that no UDP, TCP or redirect request fails during a hundred reloads, and that
+// the last configuration applies.
 func TestHundredReloadsUnderLoad(t *testing.T) {
 	t.Parallel()
 	r, before, after := reload(t)

@@ -25,23 +25,23 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(gossiptest.Patient{M: m}) }
 // patience bounds waiting on a loaded machine.
 const patience = 20 * time.Second
 
-// epoch is when the worlds of these tests begin.
+// epoch is the start time of these tests.
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// Where regions of these tests are.
+// Test region locations.
 var (
 	virginia = regions.Location{Lat: 38_940_000, Lon: -77_450_000}
 	dublin   = regions.Location{Lat: 53_350_000, Lon: -6_260_000}
 	tokyo    = regions.Location{Lat: 35_680_000, Lon: 139_690_000}
 )
 
-// rig is the worlds of a mind in virtual time, with what it hears in the test's hands.
+// rig is a planning loop in virtual time with test-controlled inputs.
 type rig struct {
-	*worlds
+	*planLoop
 	tb  testing.TB
 	now time.Time
 
-	mu      sync.Mutex // guards what follows where the mind runs by itself
+	mu      sync.Mutex // guards the fields below while the loop runs
 	reports map[regions.ID]regions.Report
 	probed  map[regions.ID]director.Probe
 	changes []mind.Change
@@ -56,7 +56,7 @@ func newRig(tb testing.TB, hosts ...Host) *rig {
 	}
 	set := &settings{geo: earth, correct: true, ttl: 20 * time.Second, hold: director.DefaultHold, route: []netip.Addr{netip.MustParseAddr("192.0.2.53")}, why: true, hosts: hosts}
 	r := &rig{tb: tb, now: epoch, reports: map[regions.ID]regions.Report{}, probed: map[regions.ID]director.Probe{}}
-	r.worlds = &worlds{
+	r.planLoop = &planLoop{
 		snapshot: func() regions.Snapshot {
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -66,7 +66,7 @@ func newRig(tb testing.TB, hosts ...Host) *rig {
 			}
 			return regions.NewSnapshot(all)
 		},
-		heard: r.heardAny, complete: r.heardAny, orders: func() []override.Override { return r.said },
+		synced: r.heardAny, complete: r.heardAny, overrides: func() []override.Override { return r.said },
 		measured: func() mind.Measured { return mind.Measured{} }, surveyed: func() *census.Result { return nil },
 		probes: func() []director.Probe {
 			r.mu.Lock()
@@ -77,7 +77,7 @@ func newRig(tb testing.TB, hosts ...Host) *rig {
 			}
 			return all
 		},
-		mind: mind.New(set.mind(), director.Control{}), set: set,
+		controller: mind.New(set.controllerSettings(), director.Control{}), set: set,
 		log: slog.New(slog.DiscardHandler), metrics: newMetrics(prometheus.NewRegistry()),
 		labels: newLabels(hosts, nil), onPlan: func(c mind.Change) {
 			r.mu.Lock()
@@ -85,7 +85,7 @@ func newRig(tb testing.TB, hosts ...Host) *rig {
 			r.changes = append(r.changes, c)
 		},
 	}
-	r.decided = r.mind.Decided
+	r.decided = r.controller.Decided
 	return r
 }
 
@@ -95,8 +95,7 @@ func (r *rig) heardAny() bool {
 	return len(r.reports) > 0
 }
 
-// three is a world of three regions, in which Asia is more than its region can
-// take, so that some countries are split.
+// three returns three regions, with Asia's overloaded so that some countries are split.
 func three(tb testing.TB, hosts ...Host) *rig {
 	tb.Helper()
 	return newRig(tb, hosts...).
@@ -113,7 +112,7 @@ func serves(m regions.ModelName, slots int, load uint32) regions.ModelStatus {
 	}
 }
 
-// region adds a region, heard of just now, that is reached at 192.0.2.N.
+// region adds a region with a fresh status at 192.0.2.N.
 func (r *rig) region(id regions.ID, at regions.Location, models ...regions.ModelStatus) *rig {
 	addrs := []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(len(r.reports) + 1)}), netip.AddrFrom16([16]byte{0x20, 1, 0xd, 0xb8, 15: byte(len(r.reports) + 1)})}
 	r.reports[id] = regions.Report{Heard: r.now, Status: &regions.Status{
@@ -123,7 +122,7 @@ func (r *rig) region(id regions.ID, at regions.Location, models ...regions.Model
 	return r
 }
 
-// say has a region publish a status that differs from the last one.
+// say publishes a changed status for a region.
 func (r *rig) say(id regions.ID, change func(*regions.Status)) {
 	r.tb.Helper()
 	r.mu.Lock()
@@ -141,35 +140,34 @@ func (r *rig) say(id regions.ID, change func(*regions.Status)) {
 	r.reports[id] = regions.Report{Status: &s, Heard: r.now}
 }
 
-// everybody has all regions publish a change.
+// everybody publishes a change for all regions.
 func (r *rig) everybody(change func(*regions.Status)) {
 	for id := range r.reports {
 		r.say(id, change)
 	}
 }
 
-// probe sets what the probes of a region found, in a row.
+// probe sets a region's consecutive probe results.
 func (r *rig) probe(id regions.ID, failed, answered int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.probed[id] = director.Probe{Region: id, Failed: failed, Answered: answered, Ever: failed+answered > 0}
 }
 
-// after lets time pass and steps the mind.
+// after advances time and steps the loop.
 func (r *rig) after(d time.Duration) {
 	r.now = r.now.Add(d)
 	r.step(r.now)
 }
 
-// answers is an answerer of the rig's world, of a director that started at the
-// epoch.
+// answers returns an answerer that started at the epoch.
 func (r *rig) answers() *answerer {
-	if r.world.Load() == nil {
+	if r.state.Load() == nil {
 		r.step(r.now)
 	}
 	return &answerer{
 		zone: canonical("Inference.test"), started: epoch, now: func() time.Time { return r.now },
-		world: &r.world, texts: func(string) []string { return nil }, decided: r.mind.Decided, name: "ns1",
+		state: &r.state, texts: func(string) []string { return nil }, decided: r.controller.Decided, name: "ns1",
 	}
 }
 

@@ -17,9 +17,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestOneDirectorFirst gives two directors a changed configuration, whose serial is as before. The second
-// waits for the first. Then they get one that keeps a host's clients in a region, while the other has no pods anyway; when it has some
-// again, the first director goes back, and the second never answers by it.
+// TestOneDirectorFirst checks that the second director waits for the first, even with an unchanged serial. It then
+// applies a restriction whose impact appears only when a region regains pods: the first rolls back and the second
+// never applies it.
 func TestOneDirectorFirst(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -79,8 +79,7 @@ func TestOneDirectorFirst(t *testing.T) {
 	}
 }
 
-// TestWhatGoesToOneFirst changes each option that a reload takes over, by itself: those that clients are
-// answered by go to one director first, and can be gone back from, the others to all at once.
+// TestWhatGoesToOneFirst checks that exactly the options that affect answers are staged and can be rolled back.
 func TestWhatGoesToOneFirst(t *testing.T) {
 	policed := func(weight int) []Host {
 		below := &policy.Tree{Kind: policy.Weighted, To: []policy.Branch{{Choice: policy.Choice{Region: "eu", Weight: weight}}}}
@@ -109,7 +108,7 @@ func TestWhatGoesToOneFirst(t *testing.T) {
 		if staged := !strings.HasPrefix(name, "not "); (is.digest() != was.digest()) != staged {
 			t.Errorf("%s: goes to one first: %v, want %v", name, !staged, staged)
 		}
-		if is.answerAs(&was); is.digest() != was.digest() {
+		if is.copyRouting(&was); is.digest() != was.digest() {
 			t.Errorf("%s: there is no way back", name)
 		}
 	}
@@ -120,7 +119,7 @@ func TestWhatGoesToOneFirst(t *testing.T) {
 	}
 }
 
-// TestANewHostStays: that the zone before lacks a host is no reason to go back to it.
+// TestANewHostStays checks that adding a host does not cause a rollback.
 func TestANewHostStays(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -133,7 +132,7 @@ func TestANewHostStays(t *testing.T) {
 	if err := d.Reload(o); err != nil {
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, patience, func() bool { _, there := d.worlds.world.Load().named("new"); return there }, "the new host is answered")
+	regionstest.Eventually(t, patience, func() bool { _, there := d.loop.state.Load().lookupHost("new"); return there }, "the new host is answered")
 	if err := d.Review(); err != nil {
 		t.Error(err)
 	}

@@ -54,7 +54,7 @@ var allocated6 = []netip.Prefix{
 // cellKinds counts the cells that one region has whole and those that are split.
 func cellKinds(t *testing.T, r *rig, model regions.ModelName) (pure, split int) {
 	t.Helper()
-	table := r.world.Load().table
+	table := r.state.Load().table
 	for _, cell := range r.set.geo.Cells() {
 		e, ok := director.Explain(table, model, regions.Client{Unit: netip.MustParsePrefix("192.0.2.0/24"), Cell: cell.ID})
 		if !ok {
@@ -69,17 +69,17 @@ func cellKinds(t *testing.T, r *rig, model regions.ModelName) (pure, split int) 
 	return pure, split
 }
 
-// scopes collects what was answered for which block of addresses.
+// scopes records the answer for each scope.
 type scopes struct {
 	t    *testing.T
 	a    *answerer
 	name string
 	rand *rand.Rand
 	seen map[netip.Prefix]*dnsserver.Answer
-	kept int // answers that hold for a single unit
+	kept int // answers scoped to one client prefix
 }
 
-// ask looks an address up and gives the block that the answer holds for.
+// ask returns an address's answer and scope.
 func (s *scopes) ask(addr netip.Addr) (*dnsserver.Answer, netip.Prefix) {
 	s.t.Helper()
 	answer, bits, result := s.a.Lookup(s.name, dnsserver.Client{Prefix: netip.PrefixFrom(addr, addr.BitLen())})
@@ -128,7 +128,7 @@ func (s *scopes) random(in netip.Prefix) netip.Addr {
 	return addr
 }
 
-// check finds scopes inside of others.
+// check reports nested scopes.
 func (s *scopes) check() {
 	s.t.Helper()
 	for scope := range s.seen {

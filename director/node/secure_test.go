@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestDNSOverTLSAndHTTPS asks a director by dig in every way that dig knows.
+// TestDNSOverTLSAndHTTPS queries a director with dig over each transport.
 func TestDNSOverTLSAndHTTPS(t *testing.T) {
 	t.Parallel()
 	dig, err := exec.LookPath("dig")
@@ -37,7 +37,6 @@ func TestDNSOverTLSAndHTTPS(t *testing.T) {
 			t.Errorf("dig %s: %v\n%s", flags, err, out)
 		}
 	}
-	// What else the redirector does it does as before.
 	if res, text := get(t, "http://"+d.private.Addr().String()+"/metrics"); !strings.Contains(text, `rhumb_dns_queries_total{qtype="A",rcode="NOERROR",transport="https"} 2`) || !strings.Contains(text, `transport="tls"} 2`) {
 		t.Errorf("%s, and the metrics lack what was asked over TLS and HTTPS", res.Status)
 	}

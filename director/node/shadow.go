@@ -13,13 +13,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
-// adminAnswers is whom a host would be answered with, ?host=LABEL, for each place that clients
-// can be in, with networks to ask others for.
+// adminAnswers returns the routing of ?host=LABEL for every cell, with sample networks to look up in another DNS
+// service.
 func (n *Node) adminAnswers(r *http.Request) (any, error) {
-	return n.would(cmp.Or(r.URL.Query().Get("host"), apexLabel), 0)
+	return n.sampleAnswers(cmp.Or(r.URL.Query().Get("host"), apexLabel), 0)
 }
 
-// adminShadow is what a shadow has found last.
+// adminShadow returns the latest shadow comparison.
 func (n *Node) adminShadow(*http.Request) (any, error) {
 	if n.shadow == nil {
 		return nil, admin.NotFound("this director is not in shadow mode: set director.shadow to compare it with an existing DNS service")
@@ -30,14 +30,14 @@ func (n *Node) adminShadow(*http.Request) (any, error) {
 	return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: fmt.Errorf("the first comparison is still running; it takes %v", n.opts.Shadow.Every)}
 }
 
-// spread is about how many networks stand for all clients, beside one of each cell: of a country with a
-// tenth of them there are forty, by which its share of a region is known to 8 points.
-const spread = 400
+// sampleNetworks is the approximate sample size, on top of one network per cell. A country with 10% of clients
+// gets forty, which gives its split to within 8 points.
+const sampleNetworks = 400
 
-// would is what clients of a host would be answered by now. Each turn has other networks.
-func (n *Node) would(label string, turn int) (*today.Answers, error) {
-	w := n.worlds.world.Load()
-	t, known := w.named(label)
+// sampleAnswers returns a host's current routing with sample networks, which vary with turn.
+func (n *Node) sampleAnswers(label string, turn int) (*today.Answers, error) {
+	w := n.loop.state.Load()
+	t, known := w.lookupHost(label)
 	switch {
 	case !known:
 		return nil, admin.NotFound("no host %q in the zone", label)
@@ -48,7 +48,7 @@ func (n *Node) would(label string, turn int) (*today.Answers, error) {
 	for _, p := range w.table.Regions {
 		out.Regions[string(p.ID)] = slices.Concat(addrsOf(p.Endpoints), n.opts.Shadow.Regions[string(p.ID)])
 	}
-	cells, asked := w.geo.Cells(), w.asked(t.model)
+	cells, asked := w.geo.Cells(), w.requestsByCell(t.model)
 	var people, requests int64
 	for _, c := range cells {
 		people, requests = people+c.Weight, requests+asked[c.ID]
@@ -59,7 +59,7 @@ func (n *Node) would(label string, turn int) (*today.Answers, error) {
 		if requests > 0 {
 			part = (part + float64(asked[c.ID])/float64(requests)) / 2
 		}
-		some[c.ID] = 1 + int(spread*part)
+		some[c.ID] = 1 + int(sampleNetworks*part)
 	}
 	samples := w.geo.Samples(func(id regions.CellID) int { return some[id] }, turn)
 	for _, c := range cells {
@@ -68,17 +68,17 @@ func (n *Node) would(label string, turn int) (*today.Answers, error) {
 			x.Networks = append(x.Networks, today.Network{Client: unit})
 		}
 		if len(x.Networks) > 0 {
-			n.look(label, &x)
+			n.fillCellRouting(label, &x)
 			out.Cells = append(out.Cells, x)
 		}
 	}
 	return out, nil
 }
 
-// look says what a cell's clients would be answered by now.
-func (n *Node) look(label string, c *today.Cell) {
-	w := n.worlds.world.Load()
-	t, _ := w.named(label)
+// fillCellRouting sets c's shares and RTTs from the current plan.
+func (n *Node) fillCellRouting(label string, c *today.Cell) {
+	w := n.loop.state.Load()
+	t, _ := w.lookupHost(label)
 	c.Would, c.Away = map[string]float64{}, map[string]float64{}
 	table := w.table.At(t.host)
 	e, ok := director.Explain(table, t.model, w.geo.Locate(c.Networks[0].Client.Addr()))
@@ -93,8 +93,8 @@ func (n *Node) look(label string, c *today.Cell) {
 	}
 }
 
-// asked is how many requests for a model came from each cell of late, for the zone itself those for all.
-func (w *world) asked(model regions.ModelName) map[regions.CellID]int64 {
+// requestsByCell returns recent request counts for a model or, for the apex, all models.
+func (w *routingState) requestsByCell(model regions.ModelName) map[regions.CellID]int64 {
 	if model != regions.Apex {
 		return w.inputs.Demand.Cells[model]
 	}

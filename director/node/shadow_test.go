@@ -16,9 +16,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestShadow runs a shadow beside a director that answers, and compares it with a balancer of three
-// regions, of which the fleet has two. It sends regions nothing, and the director plans and takes
-// changes over as if it were not there.
+// TestShadow compares a two-region fleet with a three-region DNS service. The shadow must send regions nothing and
+// must not affect the serving director's plans or rollouts.
 func TestShadow(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -58,13 +57,13 @@ func TestShadow(t *testing.T) {
 	if status, text := d.call(t, "/api/v1/shadow"); status != http.StatusNotFound || !strings.Contains(text, "director.shadow") {
 		t.Errorf("of one that answers: %d %s", status, text)
 	}
-	if sent, of := testutil.ToFloat64(shadow.worlds.metrics.spilling), testutil.ToFloat64(d.worlds.metrics.spilling); sent != 0 || of == 0 {
+	if sent, of := testutil.ToFloat64(shadow.loop.metrics.spilling), testutil.ToFloat64(d.loop.metrics.spilling); sent != 0 || of == 0 {
 		t.Errorf("the shadow has sent %v rows to regions, the director %v", sent, of)
 	}
 	if len(shadow.Addrs()) != 0 {
 		t.Errorf("the shadow answers at %v", shadow.Addrs())
 	}
-	if others := d.worlds.world.Load().inputs.Others; len(d.directors()) != 1 || len(others) != 0 {
+	if others := d.loop.state.Load().inputs.Others; len(d.directors()) != 1 || len(others) != 0 {
 		t.Errorf("the director counts %v", others)
 	}
 	o.Hosts = []Host{{Label: "chat", Model: regions.Apex}}

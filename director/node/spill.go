@@ -10,17 +10,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// spillEvery is how often every region is sent its spill rows: often enough that
-// a lost packet does not matter within a row's lifetime of 30 s.
+// spillEvery is the interval between spill rows, short enough to tolerate packet loss within their 30 s lifetime.
 const spillEvery = time.Second
 
-// spill sends each region its rows of the current table, every spillEvery and
-// when the table changed by more than load, which changed says.
+// spill sends each region its spillover targets every spillEvery and whenever changed is signaled.
 func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 	tick := time.NewTicker(spillEvery)
 	defer tick.Stop()
 	for {
-		if w := n.worlds.world.Load(); w != nil {
+		if w := n.loop.state.Load(); w != nil {
 			for _, p := range w.table.Regions {
 				n.spillTo(w, p.ID)
 			}
@@ -34,7 +32,7 @@ func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 	}
 }
 
-func (n *Node) spillTo(w *world, region regions.ID) {
+func (n *Node) spillTo(w *routingState, region regions.ID) {
 	for _, row := range director.SpillRows(w.table, w.latency, region) {
 		payload, err := wire.EncodeSpillRow(&row)
 		if err == nil {
@@ -47,6 +45,6 @@ func (n *Node) spillTo(w *world, region regions.ID) {
 			n.log.Error("failed to send spillover targets", "region", region, "model", row.Model, "error", err)
 			continue
 		}
-		n.worlds.metrics.spilling.Inc()
+		n.loop.metrics.spilling.Inc()
 	}
 }

@@ -23,14 +23,14 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// halves are directors and regions on a network in memory, in virtual time. Directors are
-// all but their servers, whose sockets would hold the time up.
+// halves runs directors and regions on an in-memory network. It omits their servers, whose sockets would block
+// virtual time.
 type halves struct {
 	t     *testing.T
 	net   *gossiptest.Network
 	fleet *fleet.Authority
 	addrs map[string]netip.AddrPort // guarded by mu
-	sides map[string]int            // who is on which side of a cut; guarded by mu
+	sides map[string]int            // partition of each member; guarded by mu
 	mu    sync.Mutex
 	ctx   context.Context //nolint:containedctx // of all that runs
 	all   sync.WaitGroup
@@ -84,7 +84,7 @@ func (h *halves) run(what func(context.Context) error) {
 	})
 }
 
-// earth is the same for all directors, since reading it takes long.
+// earth is shared because loading it is slow.
 var earth = sync.OnceValues(geo.Default)
 
 func (h *halves) director(name string) *Node {
@@ -97,20 +97,20 @@ func (h *halves) director(name string) *Node {
 		opts: Options{Now: time.Now}, log: slog.New(slog.DiscardHandler),
 		wake: make(chan struct{}, 1), planned: make(chan struct{}, 1), changed: make(chan struct{}, 1), stage: rollout.New(name, 1, time.Now()),
 	}
-	n.gossip = h.member(name, fleet.Request{Role: fleet.RoleDirector, Name: name}, n.heard)
+	n.gossip = h.member(name, fleet.Request{Role: fleet.RoleDirector, Name: name}, n.handleRecord)
 	set := &settings{name: name, geo: earth, ttl: 20 * time.Second}
-	n.worlds = &worlds{
-		mind: mind.New(set.mind(), director.Control{}), snapshot: n.gossip.Snapshot, heard: n.gossip.Synced, complete: n.gossip.Complete,
-		probes: func() []director.Probe { return h.probes(name) }, surveyed: func() *census.Result { return nil }, orders: n.gossip.Overrides, measured: func() mind.Measured { return mind.Measured{Trips: n.gossip.Trips()} }, set: set,
+	n.loop = &planLoop{
+		controller: mind.New(set.controllerSettings(), director.Control{}), snapshot: n.gossip.Snapshot, synced: n.gossip.Synced, complete: n.gossip.Complete,
+		probes: func() []director.Probe { return h.probes(name) }, surveyed: func() *census.Result { return nil }, overrides: n.gossip.Overrides, measured: func() mind.Measured { return mind.Measured{Trips: n.gossip.Trips()} }, set: set,
 		log: n.log, metrics: newMetrics(prometheus.NewRegistry()), labels: newLabels(nil, nil), onPlan: n.onPlan,
 	}
-	n.worlds.decided = n.worlds.mind.Decided
+	n.loop.decided = n.loop.controller.Decided
 	h.run(n.gossip.Run)
-	h.run(func(ctx context.Context) error { return n.worlds.run(ctx, n.wake, n.gossip.Changes(), time.Now) })
+	h.run(func(ctx context.Context) error { return n.loop.run(ctx, n.wake, n.gossip.Changes(), time.Now) })
 	return n
 }
 
-// probes answer where nothing is cut.
+// probes succeed within a partition.
 func (h *halves) probes(from string) (out []director.Probe) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -157,8 +157,8 @@ func (h *halves) region(name string, at regions.Location, rates map[regions.Mode
 // split cuts some members off from the others; without any it heals.
 func (h *halves) split(names ...string) { h.cut(false, names) }
 
-// cut puts members on sides of their own, and the others on one more, between which nothing
-// passes; if it is one way, what comes from a later side does.
+// cut partitions the members, putting unlisted ones on an extra side. With oneWay, packets from later sides still
+// pass.
 func (h *halves) cut(oneWay bool, sides ...[]string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -178,10 +178,8 @@ func pass(d time.Duration) {
 	synctest.Wait()
 }
 
-// TestPlansAfterSplit: directors that were split for two minutes plan the same within
-// five seconds after it, although what they remember led them apart. One half has heard
-// of a second model all the time, and follows it at the apex; the other has forgotten it,
-// and all that both hear then is too little to take it up again and too much to drop it.
+// TestPlansAfterSplit checks that directors converge within five seconds after a two-minute partition. The sides
+// disagree on whether a model is common, and its share lies within the hysteresis band.
 func TestPlansAfterSplit(t *testing.T) {
 	inHalves(t, func(h *halves) {
 		ns1, ns2, ns3 := h.director("ns1"), h.director("ns2"), h.director("ns3")
@@ -207,7 +205,7 @@ func TestPlansAfterSplit(t *testing.T) {
 		pass(5 * time.Second)
 		for range 20 {
 			if !same() {
-				t.Fatalf("5 s after the heal: %s; they follow %v and %v", tables(), ns1.worlds.world.Load().control.Common, ns2.worlds.world.Load().control.Common)
+				t.Fatalf("5 s after the heal: %s; they follow %v and %v", tables(), ns1.loop.state.Load().control.Common, ns2.loop.state.Load().control.Common)
 			}
 			pass(250 * time.Millisecond)
 		}

@@ -14,21 +14,21 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// world is all that answers are made from, immutable and swapped whole.
-type world struct {
+// routingState is everything needed to answer clients. It is immutable and replaced atomically.
+type routingState struct {
 	table   *director.Table
-	latency director.Latency // that it was planned by
-	inputs  director.Inputs  // all of them
+	latency director.Latency // used to plan table
+	inputs  director.Inputs
 	geo     *geo.Map
 	names   map[string]name // relative to the zone
 	labels  map[string]regions.ModelName
-	// route is where the directors' redirectors are.
+	// route lists the addresses of all directors' redirectors.
 	route []netip.Addr
-	// synced is false until enough of the fleet was heard of to choose among it,
-	// complete until enough to deny the names of others.
+	// synced is set once enough of the fleet is known to route, and complete once enough is known to deny unknown
+	// names.
 	synced, complete bool
 	gen              uint64
-	// control and learnt are what is kept over a restart besides the statuses.
+	// control, credit and learnt are persisted in the state file.
 	control director.Control
 	credit  []credit.Account
 	learnt  []statefile.Name
@@ -36,23 +36,21 @@ type world struct {
 	answers *answers.Table
 }
 
-// name is what a name under the zone stands for, with its answer: the same for everybody, or by
-// service.
+// name is a DNS name's target, with either a fixed or a routed answer.
 type name struct {
 	target
 	fixed   *dnsserver.Answer
 	service *answers.Service
 }
 
-// say gives a world's names their answers. What is as in the world before, if there is one, stays
-// the same.
-func (w *world) say(targets map[string]target, before *world) {
+// buildAnswers sets up the answers for targets, reusing unchanged ones from before, which may be nil.
+func (w *routingState) buildAnswers(targets map[string]target, before *routingState) {
 	if before == nil {
-		before = &world{}
+		before = &routingState{}
 	}
 	var keys []answers.Key
 	for _, t := range targets {
-		if t.model != "" || t.region == "" && !t.route && !t.nothing {
+		if t.model != "" || t.region == "" && !t.route && !t.emptyNonTerminal {
 			keys = append(keys, t.key())
 		}
 	}
@@ -61,7 +59,7 @@ func (w *world) say(targets map[string]target, before *world) {
 	for label, t := range targets {
 		n := name{target: t}
 		switch {
-		case t.nothing:
+		case t.emptyNonTerminal:
 		case t.route:
 			n.fixed = w.fixed(w.route, before.names[label].fixed)
 		case t.region != "":
@@ -73,13 +71,12 @@ func (w *world) say(targets map[string]target, before *world) {
 	}
 }
 
-// key is what the answers of a routed name are found by.
 func (t *target) key() answers.Key {
 	return answers.Key{Host: t.host, Model: t.model, Places: t.places}
 }
 
-// fixed is an answer that is the same for every client.
-func (w *world) fixed(addrs []netip.Addr, before *dnsserver.Answer) *dnsserver.Answer {
+// fixed returns an answer that is the same for every client, reusing before if it is unchanged.
+func (w *routingState) fixed(addrs []netip.Addr, before *dnsserver.Answer) *dnsserver.Answer {
 	if before != nil && before.TTL == w.table.TTL && slices.Equal(before.Targets[0].Addrs, addrs) {
 		return before
 	}
@@ -94,9 +91,9 @@ func addrsOf(endpoints []regions.Endpoint) []netip.Addr {
 	return out
 }
 
-// answersAs reports whether every lookup gives the same in both worlds. Which regions have room to be
-// named beside others the table's hash does not tell.
-func (w *world) answersAs(other *world, targets map[string]target) bool {
+// sameAnswers reports whether all lookups give the same result in both states. It is false for multi-region
+// answers, which depend on headroom that the table hash does not cover.
+func (w *routingState) sameAnswers(other *routingState, targets map[string]target) bool {
 	for _, t := range targets {
 		if t.places > 1 {
 			return false

@@ -12,8 +12,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestRegionWithoutGossipIsAsked ends a region's gossip and not its gateway: its clients stay,
-// and what changes there is known.
+// TestRegionWithoutGossipIsAsked checks that probes keep a region in service and up to date after its gossip
+// stops.
 func TestRegionWithoutGossipIsAsked(t *testing.T) {
 	t.Parallel()
 	_, d, eu, _ := twoRegions(t)
@@ -31,8 +31,8 @@ func TestRegionWithoutGossipIsAsked(t *testing.T) {
 	regionstest.Eventually(t, patience, func() bool { return at().Verdict.State == director.Draining }, "its drain is known")
 }
 
-// TestNewcomerTakesNoDeadRegionForAlive starts a director with an empty disk right after a
-// region has died: what another one tells of it was fresh a moment ago.
+// TestNewcomerTakesNoDeadRegionForAlive checks that a new director does not trust the recent relayed status of a
+// dead region.
 func TestNewcomerTakesNoDeadRegionForAlive(t *testing.T) {
 	t.Parallel()
 	m, _, eu, us := twoRegions(t)

@@ -6,8 +6,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// continents are the countries of each, by the United Nations' standard M49 (Kosovo, which it
-// lacks, is in Europe, and what lies around Antarctica belongs to it).
+// continents lists countries by UN M49 region. Kosovo is added to Europe, and the subantarctic islands to
+// Antarctica.
 var continents = map[string]string{
 	"africa": "AO BF BI BJ BW CD CF CG CI CM CV DJ DZ EG EH ER ET GA GH GM GN GQ GW IO KE KM LR LS LY MA MG ML MR MU MW MZ NA NE NG " +
 		"RE RW SC SD SH SL SN SO SS ST SZ TD TG TN TZ UG YT ZA ZM ZW",
@@ -21,7 +21,7 @@ var continents = map[string]string{
 	"south-america": "AR BO BR CL CO EC FK GF GY PE PY SR UY VE",
 }
 
-// continentOf is each country's.
+// continentOf maps country codes to continents.
 var continentOf = func() map[string]string {
 	out := map[string]string{}
 	for name, countries := range continents {
@@ -32,17 +32,16 @@ var continentOf = func() map[string]string {
 	return out
 }()
 
-// names are what a cell can be called by, the narrowest first: "US-CA", "US", "north-america". What is
-// within a state, as "GB-ENG/LND" is, is called "GB-LND" by itself. Who is measured to be elsewhere than
-// the map has him goes by the rules of where the map has him: no region's word on how near somebody is
-// can have him sent where he may not go.
+// names returns the place names that match a cell, most specific first: "US-CA", "US", "north-america".
+// "GB-ENG/LND" matches "GB-LND". Relocated networks match their GeoIP location, so that a region's RTT reports
+// cannot bypass a policy.
 func names(cell regions.CellID) []string {
 	cell = cell.Home()
 	out := []string{string(cell)}
 	code, _, part := strings.Cut(string(cell), "-")
 	continent, ok := continentOf[code]
 	if !ok {
-		return out // an operator's own, or the unknown cell
+		return out // an operator-defined cell or the unknown cell
 	}
 	if state, county, within := strings.Cut(string(cell), "/"); within {
 		out = []string{code + "-" + county, state}
@@ -53,7 +52,7 @@ func names(cell regions.CellID) []string {
 	return append(out, continent)
 }
 
-// known reports whether a place can be that of some cell.
+// known reports whether place is a continent or starts with a known country code.
 func known(place string) bool {
 	code, _, _ := strings.Cut(place, "-")
 	return continentOf[code] != "" || continents[place] != ""

@@ -1,6 +1,5 @@
-// Package policy says where clients are to go who are not to be sent by distance and load
-// alone: by where they are, by weight, or in an order. Policies nest, and health goes upward:
-// one that has no region left is passed over as a lost region is. It is pure.
+// Package policy implements routing policies: latency, geoproximity, geo, weighted and failover. Policies nest,
+// and one with no available region is skipped like a lost region. The package does no I/O.
 package policy
 
 import (
@@ -11,24 +10,24 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Kind is how a policy chooses.
+// Kind is a policy's selection method.
 type Kind string
 
-// The kinds.
+// Policy kinds.
 const (
-	// Latency is the nearest.
+	// Latency selects the choice with the lowest RTT.
 	Latency Kind = "latency"
-	// Geoproximity is the nearest by distances that are multiplied: [Choice.Bias].
+	// Geoproximity is like Latency, with RTTs scaled by [Choice.Bias].
 	Geoproximity Kind = "geoproximity"
-	// Geo is by where clients are, the narrowest place first: [Choice.Places].
+	// Geo selects the most specific match for the client's location in [Choice.Places].
 	Geo Kind = "geo"
-	// Weighted is all at once, each with its part of the clients: [Choice.Weight].
+	// Weighted splits clients in proportion to [Choice.Weight].
 	Weighted Kind = "weighted"
-	// Failover is the first that has a region left.
+	// Failover selects the first choice that has an available region.
 	Failover Kind = "failover"
 )
 
-// Kinds are all of them.
+// Kinds lists all policy kinds.
 var Kinds = []Kind{Latency, Geoproximity, Geo, Weighted, Failover}
 
 // Policy chooses between regions and other policies.
@@ -36,8 +35,8 @@ type Policy struct {
 	Name string
 	Kind Kind
 	To   []Choice
-	// Standby is which part of the clients, in millionths, each choice gets that only waits for
-	// those before it to be lost: a region that nobody uses is not known to work.
+	// Standby is the share of clients, in millionths, sent to each backup choice of a failover policy to verify
+	// that it works.
 	Standby int64
 }
 
@@ -45,43 +44,40 @@ type Policy struct {
 type Choice struct {
 	Region regions.ID
 	Policy string
-	// Weight is the part of the clients in proportion to the others'. Who has none comes behind
-	// all who have some.
+	// Weight is the relative share of clients. Choices with weight 0 rank last.
 	Weight int
-	// Bias makes the region seem nearer, by up to 99 percent, or further away below zero.
+	// Bias makes the region appear up to 99 percent nearer or, if negative, farther.
 	Bias int
-	// Price is how much further away the region counts as than it is, for who would rather pay by
-	// time than for it.
+	// Price is a penalty added to the RTT, to trade latency for cost.
 	Price regions.Micros
-	// Places are a state ("US-CA"), a country ("US"), a continent ("north-america") or a cell
-	// of the operator's own. Without any it is for whoever is in none of the others' places.
+	// Places lists states ("US-CA"), countries ("US"), continents ("north-america") or operator-defined cells. A
+	// choice without places is the default.
 	Places []string
 }
 
-// Tree is a policy with those that it leads to. It is immutable.
+// Tree is an immutable policy with its nested policies resolved.
 type Tree struct {
 	Kind    Kind
 	To      []Branch
 	Standby int64
 }
 
-// Branch is one of its choices.
+// Branch is a resolved choice of a [Tree].
 type Branch struct {
 	Choice
 	Below *Tree // nil for a region
 }
 
-// maxChoices bounds a tree: policies that each lead to several others have no end.
+// maxChoices bounds a tree, since nested policies can expand exponentially.
 const maxChoices = 1000
 
-// Build gives the tree of a policy. The error is that of [Check].
+// Build resolves the named policy. It returns the same errors as [Check].
 func Build(all []Policy, name string) (*Tree, error) {
 	left := maxChoices
 	return build(all, name, nil, &left)
 }
 
-// Check says what is wrong with the policies that one leads to: a name that none has, or a
-// way back to it.
+// Check returns an error if the named policy or a nested one is undefined, empty, cyclic or too large.
 func Check(all []Policy, name string) error {
 	_, err := Build(all, name)
 	return err
@@ -115,18 +111,17 @@ func build(all []Policy, name string, above []string, left *int) (*Tree, error) 
 }
 
 const (
-	// maxBias keeps a distance from vanishing.
+	// maxBias keeps biased RTTs above zero.
 	maxBias = 99
 
-	// maxPrice is twice around the world by cable: more is an order, for which there is a kind.
+	// maxPrice is about twice around the world by cable. Use Failover for a strict order.
 	maxPrice regions.Micros = 1e6
 
-	// maxStandby is what any standby can have: a few are to prove that it works, not to share
-	// the load, for which there is a kind.
+	// maxStandby is enough to verify a backup. Use Weighted to share load.
 	maxStandby = whole / 20
 )
 
-// Check says what is wrong with a policy by itself.
+// Check validates the policy's own fields, but not its choices.
 func (p *Policy) Check() error {
 	switch {
 	case p.Standby != 0 && p.Kind != Failover:
@@ -137,7 +132,7 @@ func (p *Policy) Check() error {
 	return nil
 }
 
-// Check says what is wrong with a choice of a policy of some kind.
+// Check validates a choice for a policy of the given kind.
 func (c *Choice) Check(of Kind) error {
 	switch {
 	case (c.Region == "") == (c.Policy == ""):
@@ -160,7 +155,7 @@ func (c *Choice) Check(of Kind) error {
 	return nil
 }
 
-// Place checks one of a choice's places, given the cells of the operator's own.
+// Place validates a place name. own reports whether a name is an operator-defined cell.
 func Place(name string, own func(string) bool) error {
 	if known(name) || own(name) {
 		return nil
@@ -168,29 +163,28 @@ func Place(name string, own func(string) bool) error {
 	return fmt.Errorf("%q is not a state (US-CA), country (US), continent (north-america) or cell of director.geo.overrides", name)
 }
 
-// Part is what of a cell's clients a region gets.
+// Part is a region's share of a cell's clients.
 type Part struct {
 	Region regions.ID
-	Share  int64 // in millionths; 0 of a region that only takes what the others have no room for
-	// Standby is set where the region gets its share only to show that it works: beyond that it
-	// comes after those that stand first.
+	Share  int64 // in millionths; 0 if the region takes only overflow
+	// Standby marks a share that only verifies a backup. The region otherwise keeps its lower rank.
 	Standby bool
 }
 
-// whole is a share of all.
+// whole is a share of 100%.
 const whole = 1_000_000
 
-// Asker is for whom a tree chooses.
+// Asker describes the clients for which a policy is evaluated.
 type Asker struct {
 	Cell regions.CellID
 	// Left reports whether a region can be chosen.
 	Left func(regions.ID) bool
-	// Away is how far a region is from the cell.
+	// Away returns the RTT from the cell to a region.
 	Away func(regions.ID) regions.Micros
 }
 
-// Choose gives the regions that stand first for a cell's clients, and how these are split. It
-// is empty if none is left. Who comes next is who would stand first without them.
+// Choose returns the top-ranked available regions and their shares, or nil if there are none. To get the next
+// rank, exclude them and call it again.
 func (t *Tree) Choose(a *Asker) []Part {
 	switch t.Kind {
 	case Weighted:
@@ -198,14 +192,14 @@ func (t *Tree) Choose(a *Asker) []Part {
 	case Latency, Geoproximity:
 		return t.nearest(a)
 	case Geo:
-		return t.place(a)
+		return t.byLocation(a)
 	default:
-		return t.first(a)
+		return t.failover(a)
 	}
 }
 
-// first gives all to the first choice that is left, but for what those behind it get as standbys.
-func (t *Tree) first(a *Asker) []Part {
+// failover selects the first available choice and gives each later one the standby share.
+func (t *Tree) failover(a *Asker) []Part {
 	var all [][]Part
 	for _, b := range t.To {
 		if parts := b.choose(a); len(parts) > 0 {
@@ -229,7 +223,7 @@ func (t *Tree) first(a *Asker) []Part {
 	return out
 }
 
-// Prices are those of the tree's regions; where several ways lead to one, that of the cheapest.
+// Prices returns each region's RTT penalty. If a region appears more than once, the lowest applies.
 func (t *Tree) Prices() map[regions.ID]regions.Micros {
 	out := map[regions.ID]regions.Micros{}
 	for _, b := range t.To {
@@ -256,7 +250,7 @@ func (b *Branch) choose(a *Asker) []Part {
 	return nil
 }
 
-// weighted has each choice that is left have its part.
+// weighted splits clients among the available choices.
 func (t *Tree) weighted(a *Asker) []Part {
 	var all [][]Part
 	var weights []int64
@@ -267,7 +261,7 @@ func (t *Tree) weighted(a *Asker) []Part {
 			sum += int64(b.Weight)
 		}
 	}
-	if sum == 0 { // of those that are left none has a weight: all alike
+	if sum == 0 { // all remaining weights are zero: split evenly
 		for i := range weights {
 			weights[i] = 1
 		}
@@ -275,14 +269,14 @@ func (t *Tree) weighted(a *Asker) []Part {
 	}
 	var out []Part
 	for i, parts := range all {
-		if weights[i] > 0 { // the others come when none of these is left
+		if weights[i] > 0 { // zero-weight choices belong to the next rank
 			out = add(out, parts, weights[i], sum)
 		}
 	}
 	return out
 }
 
-// nearest gives all to the nearest choice; to several that are as near alike.
+// nearest selects the choice with the lowest adjusted RTT, splitting ties evenly.
 func (t *Tree) nearest(a *Asker) []Part {
 	var all [][]Part
 	var far []regions.Micros
@@ -292,7 +286,7 @@ func (t *Tree) nearest(a *Asker) []Part {
 		if len(parts) == 0 {
 			continue
 		}
-		d := b.biased(away(a, parts)) + b.Price
+		d := b.biased(lowestRTT(a, parts)) + b.Price
 		all, far = append(all, parts), append(far, d)
 		switch {
 		case least < 0 || d < least:
@@ -312,8 +306,8 @@ func (t *Tree) nearest(a *Asker) []Part {
 	return out
 }
 
-// away is how far the nearest region is that gets clients.
-func away(a *Asker, parts []Part) regions.Micros {
+// lowestRTT returns the lowest RTT among the parts with a non-standby share.
+func lowestRTT(a *Asker, parts []Part) regions.Micros {
 	least := regions.Micros(-1)
 	for _, p := range parts {
 		if d := a.Away(p.Region); p.Share > 0 && !p.Standby && (least < 0 || d < least) {
@@ -323,7 +317,7 @@ func away(a *Asker, parts []Part) regions.Micros {
 	return max(0, least)
 }
 
-// biased is a distance as Amazon Route 53 has it of its geoproximity routing.
+// biased applies the bias formula of Amazon Route 53 geoproximity routing.
 func (b *Branch) biased(d regions.Micros) regions.Micros {
 	if b.Bias >= 0 {
 		return d * regions.Micros(100-b.Bias) / 100
@@ -331,9 +325,8 @@ func (b *Branch) biased(d regions.Micros) regions.Micros {
 	return d * 100 / regions.Micros(100+b.Bias)
 }
 
-// place gives all to the choice with the narrowest place that the cell is in, of those that
-// are left.
-func (t *Tree) place(a *Asker) []Part {
+// byLocation selects the available choice with the most specific place that contains the cell.
+func (t *Tree) byLocation(a *Asker) []Part {
 	for _, name := range append(names(a.Cell), "") {
 		for _, b := range t.To {
 			if name == "" && len(b.Places) > 0 || name != "" && !slices.Contains(b.Places, name) {
@@ -347,7 +340,7 @@ func (t *Tree) place(a *Asker) []Part {
 	return nil
 }
 
-// add adds parts times a fraction. A region can be in several choices.
+// add merges parts, scaled by times/over, into out. A region may appear in several choices.
 func add(out, parts []Part, times, over int64) []Part {
 	for _, p := range parts {
 		p.Share = p.Share * times / over

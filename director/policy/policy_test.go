@@ -32,8 +32,8 @@ var all = []Policy{
 	{Name: "lost", Kind: Failover, To: []Choice{{Policy: "nobody"}}},
 }
 
-// TestChoose: who stands first, with which share in percent, and who comes next when those are
-// gone, and so on. From the United States it is 20 ms to us, 90 to eu and 120 to ap.
+// TestChoose checks each rank's regions and shares in percent. From the United States it is 20 ms to us, 90 to eu
+// and 120 to ap.
 func TestChoose(t *testing.T) {
 	far := map[regions.ID]regions.Micros{"eu": 90_000, "us": 20_000, "ap": 120_000}
 	for _, tt := range []struct {
@@ -54,7 +54,7 @@ func TestChoose(t *testing.T) {
 		{"order", "US", "ap", "us 100, eu 100"},
 		{"world", "GB", "", "eu 100, us 100"},
 		{"world", "US-CA", "", "ap 100, eu 66 us 33"},
-		{"world", "US-CA@eu", "", "ap 100, eu 66 us 33"}, // by distance alone it is elsewhere
+		{"world", "US-CA@eu", "", "ap 100, eu 66 us 33"}, // relocation does not affect geo policies
 		{"world", "US-NY", "", "eu 66 us 33, ap 100"},
 		{"world", "US-NY", "eu us ap", ""},
 		{"world", "office", "", "ap 100, us 100"},

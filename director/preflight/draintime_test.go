@@ -9,18 +9,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestEmpties compares what is expected with when the last request ends in 400 drains. Lengths are
-// without a memory, as the estimate has them, and those of answers of models as drills have them, which a
-// limit of 1,024 tokens cuts off at five times the mean.
+// TestEmpties compares the estimate with 400 simulated drains, for exponential service times and for drill-like
+// ones capped at 1,024 tokens (five times the mean).
 func TestEmpties(t *testing.T) {
 	const mean = 8 * time.Second
 	random := rand.New(rand.NewPCG(1, 2))
-	lengths := map[string]func() float64{ // in means
+	lengths := map[string]func() float64{ // in mean service times
 		"without a memory": random.ExpFloat64,
 		"of answers":       func() float64 { return min(5, math.Exp(random.NormFloat64()*0.8-0.8*0.8/2)) },
 	}
 	for _, c := range []struct {
-		rate   float64 // requests a mean
+		rate   float64 // requests per mean service time
 		coming time.Duration
 	}{{1, 0}, {10, 0}, {100, 0}, {10, 20 * time.Second}, {100, 20 * time.Second}, {100, 2 * time.Second}} {
 		for name, length := range lengths {
@@ -31,7 +30,7 @@ func TestEmpties(t *testing.T) {
 				now, last := 0, until
 				for at := -30.0; at < until; at += random.ExpFloat64() / c.rate {
 					if at > 0 && random.Float64() > (until-at)/until {
-						continue // another region has it
+						continue // routed elsewhere
 					}
 					end := at + length()
 					if at <= 0 && end > 0 {

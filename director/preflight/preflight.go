@@ -1,5 +1,5 @@
-// Package preflight says what an operator's order would do before it is given: it plans with the
-// order as a director would. Of a drain it also says when it will be over. It is pure.
+// Package preflight predicts the effect of an override by planning with it, and estimates how long a drain takes.
+// It does no I/O.
 package preflight
 
 import (
@@ -13,8 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// Strain is more than a region can do of a model, or, without a region, that no other than
-// drained ones are left for it, or for a host whose clients go nowhere else.
+// Strain is a predicted overload of a model in a region. If Region is empty, the model or host would have only
+// drained regions left.
 type Strain struct {
 	Region            regions.ID
 	Model             regions.ModelName
@@ -22,7 +22,7 @@ type Strain struct {
 	Planned, Capacity regions.MilliSlots
 }
 
-// String is for who is to be warned.
+// String formats the overload as a warning for operators.
 func (s Strain) String() string {
 	switch {
 	case s.Host != "":
@@ -36,7 +36,7 @@ func (s Strain) String() string {
 	}
 }
 
-// Text is all of them in one line.
+// Text joins the warnings into one line.
 func Text(all []Strain) string {
 	out := make([]string, len(all))
 	for i, s := range all {
@@ -45,13 +45,12 @@ func Text(all []Strain) string {
 	return strings.Join(out, "; ")
 }
 
-// Try gives what orders would be too much for, given what the last plan was made from. What
-// is too much already, and does not get worse, is none of their doing.
+// Try returns the overloads that the overrides would cause or worsen, given the inputs of the last plan.
 func Try(in director.Inputs, now time.Time, orders ...override.Override) []Strain {
 	before := plan(in, now)
 	orders = slices.Clone(orders)
 	for i := range orders {
-		orders[i].Over = 0 // how it is in the end
+		orders[i].Over = 0 // evaluate the end of the ramp
 	}
 	in.Overrides = slices.Concat(in.Overrides, orders)
 	after := plan(in, now)
@@ -79,15 +78,15 @@ func Try(in director.Inputs, now time.Time, orders ...override.Override) []Strai
 	return out
 }
 
-// Pinned gives what it would be too much for if some clients were pinned to a region, given which part of all
-// requests for each model comes from them to others.
+// Pinned returns the overloads caused by pinning clients to a region. from is the fraction of each model's
+// requests that the pin would move there.
 func Pinned(in director.Inputs, now time.Time, to regions.ID, from map[regions.ModelName]float64) []Strain {
 	var out []Strain
 	t := plan(in, now)
 	at := slices.IndexFunc(t.Regions, func(p director.Place) bool { return p.ID == to })
 	for _, m := range t.Models() {
 		s := t.Services[m]
-		if at < 0 || s.Supply[at].Tier != director.Fit { // where it is not, they are not sent there
+		if at < 0 || s.Supply[at].Tier != director.Fit { // pins do not apply to an unhealthy region
 			continue
 		}
 		all, have := regions.MilliSlots(0), planned(t, s)
@@ -102,8 +101,7 @@ func Pinned(in director.Inputs, now time.Time, to regions.ID, from map[regions.M
 	return out
 }
 
-// planned is what each region is to have by a plan. One that is frozen rests on the load of an earlier time:
-// it splits what there is now in the same proportions.
+// planned returns each region's planned load. A frozen plan is scaled to the current total load.
 func planned(t *director.Table, s *director.Service) []regions.MilliSlots {
 	out := make([]regions.MilliSlots, len(s.Supply))
 	var then, now regions.MilliSlots

@@ -13,7 +13,7 @@ import (
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// fleet has three regions of 100 slots with so many requests each.
+// fleet returns three regions of 100 slots with the given loads.
 func fleet(load ...uint32) director.Inputs {
 	var all []regions.Report
 	for i, n := range load {
@@ -29,13 +29,13 @@ func fleet(load ...uint32) director.Inputs {
 	return in
 }
 
-// bound has a host whose clients go nowhere else.
+// bound adds a host restricted to one region.
 func bound(in director.Inputs, only regions.ID) director.Inputs {
 	in.Hosts = []director.Host{{Label: "here", Model: "llama", Only: []regions.ID{only}}}
 	return in
 }
 
-// TestPinned: clients who have a part of all 150 requests come to eu, which is to have 85 and can do 100.
+// TestPinned pins a share of 150 requests to eu, which has 85 planned and 100 slots.
 func TestPinned(t *testing.T) {
 	in := fleet(50, 50, 50)
 	for _, tt := range []struct {
@@ -54,7 +54,7 @@ func TestPinned(t *testing.T) {
 	}
 }
 
-// frozen has the plan frozen since before.
+// frozen returns in with the plan frozen at before.
 func frozen(before, in director.Inputs) director.Inputs {
 	before.Verdicts = director.Judge(before, noon)
 	_, in.Control = director.Plan(before, noon)

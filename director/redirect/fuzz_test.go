@@ -16,8 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// FuzzRequest throws whole requests at the handler: whatever they say, a
-// location stays at the region and holds what the client asked for.
+// FuzzRequest checks that every Location points to the region and preserves the request target.
 func FuzzRequest(f *testing.F) {
 	for _, seed := range []string{
 		"GET /v2/models/llama/ready?x=1 HTTP/1.1\r\nHost: route.inference.test\r\n\r\n",
@@ -81,8 +80,7 @@ func checkLocation(t *testing.T, r *http.Request, w *httptest.ResponseRecorder, 
 	}
 }
 
-// FuzzRoute asks with any query, host and credentials: nobody is decided for but
-// the asker without the token, every answer is JSON, and no address leads astray.
+// FuzzRoute checks that other clients require the token, every response is JSON, and all URLs point to regions.
 func FuzzRoute(f *testing.F) {
 	for _, seed := range []struct{ query, host, auth string }{
 		{"model=llama", "route.inference.test", ""},

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// What became of a request.
+// Values of the result label.
 const (
 	resultRedirected   = "redirected"
 	resultDegraded     = "degraded" // redirected, or ranked, with all regions lost
@@ -23,7 +23,7 @@ const (
 	resultForbidden    = "forbidden"
 )
 
-// What named the model.
+// Values of the named_by label: the part of the request that named the model.
 const (
 	byQuery   = "query"
 	byPath    = "path"
@@ -52,7 +52,7 @@ func newMetrics(registry *prometheus.Registry) (*metrics, error) {
 	seconds, err := register[prometheus.Histogram](registry, prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "rhumb_redirect_seconds",
 		Help: "Redirector response time, including time spent reading the model name from the body.",
-		// A decision takes microseconds; what takes longer waits for a body.
+		// A decision takes microseconds; the upper buckets cover waiting for a body.
 		Buckets: []float64{.0001, .0003, .001, .003, .01, .03, .1, .3, 1, 3, 10},
 	}))
 	if err != nil {
@@ -61,7 +61,7 @@ func newMetrics(registry *prometheus.Registry) (*metrics, error) {
 	return &metrics{requests: requests, seconds: seconds}, nil
 }
 
-// register adds a collector, or finds the one that an earlier handler added.
+// register registers c, or returns the collector that an earlier handler registered.
 func register[C prometheus.Collector](registry *prometheus.Registry, c C) (C, error) {
 	err := registry.Register(c)
 	var there prometheus.AlreadyRegisteredError
@@ -76,7 +76,7 @@ func register[C prometheus.Collector](registry *prometheus.Registry, c C) (C, er
 	return c, nil
 }
 
-func (m *metrics) count(a answer, took time.Duration) {
+func (m *metrics) count(a outcome, took time.Duration) {
 	m.requests.WithLabelValues(a.result, a.namedBy).Inc()
 	m.seconds.Observe(took.Seconds())
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 
-// modelHeader names the model for clients that can't in path, host or body.
+// modelHeader names the model if the path and host do not.
 const modelHeader = "Rhumb-Model"
 
 const (
@@ -33,8 +33,7 @@ const (
 // of gzip can expand to 100 MB.
 var inflateRate = rate.NewLimiter(32<<20, 32<<20)
 
-// model finds the model that a request is for, and says what named it. The
-// error is that of reading the body.
+// model returns the requested model and its named_by label. It fails only if reading the body does.
 func (h *Handler) model(w http.ResponseWriter, r *http.Request, t target) (regions.ModelName, string, error) {
 	if name := t.model(); name != "" {
 		return regions.ModelName(name), byPath, nil
@@ -50,8 +49,7 @@ func (h *Handler) model(w http.ResponseWriter, r *http.Request, t target) (regio
 	return regions.ModelName(name), byBody, nil
 }
 
-// headModel finds the model that the host names, else the header, and says which
-// it was.
+// headModel returns the model named by the host or else by modelHeader, and its named_by label.
 func (h *Handler) headModel(r *http.Request) (regions.ModelName, string) {
 	if name, ok := h.hostModel(r.Host); ok {
 		return name, byHost
@@ -62,7 +60,7 @@ func (h *Handler) headModel(r *http.Request) (regions.ModelName, string) {
 	return regions.Apex, byNothing
 }
 
-// hostModel is the model that is served under the host's label in the zone.
+// hostModel returns the model served under the host's label.
 func (h *Handler) hostModel(host string) (regions.ModelName, bool) {
 	label := h.label(host)
 	if h.opts.Labels == nil || label == "" || label == apex {
@@ -70,7 +68,7 @@ func (h *Handler) hostModel(host string) (regions.ModelName, bool) {
 	}
 	model, ok := h.opts.Labels(label)
 	if !ok && regions.ReservedLabel(label) == "" {
-		return regions.ModelName(label), true // DNS denies that name: nobody has it
+		return regions.ModelName(label), true // DNS denies this name too, so treat it as an unknown model
 	}
 	return model, ok && model != regions.Apex
 }
@@ -78,7 +76,7 @@ func (h *Handler) hostModel(host string) (regions.ModelName, bool) {
 // apex is the label of the zone itself.
 const apex = "@"
 
-// label is that of a host in the zone; empty for any other.
+// label returns host's label in the zone, or "" for other hosts.
 func (h *Handler) label(host string) string {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -94,8 +92,8 @@ func (h *Handler) label(host string) string {
 	return label
 }
 
-// mayName says whether a request's body can name the model: a POST of JSON, a form, or
-// of what curl says of any data unless it is told otherwise.
+// mayName reports whether the body could name the model: a POST of JSON, a multipart form, or curl's default
+// content type.
 func mayName(r *http.Request) bool {
 	if r.Method != http.MethodPost || r.Body == nil || r.ContentLength == 0 {
 		return false

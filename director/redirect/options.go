@@ -11,8 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 )
 
-// checkOptions reports the first thing that is wrong, and the zone in its
-// simplest form.
+// checkOptions validates o and returns the zone in lower case without a trailing dot.
 func checkOptions(o Options) (zone string, err error) {
 	zone = strings.ToLower(strings.TrimSuffix(o.Zone, "."))
 	switch {
@@ -32,7 +31,7 @@ func notInName(r rune) bool {
 	return (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '-' && r != '_' && r != '.'
 }
 
-// base is the URL of a candidate, without a slash at its end.
+// base returns a candidate's URL without a trailing slash.
 func (h *Handler) base(c *director.Candidate) (string, error) {
 	if h.opts.Location == ByEndpoint {
 		if len(c.Endpoints) == 0 || c.Endpoints[0].Host == "" {
@@ -50,8 +49,7 @@ func (h *Handler) base(c *director.Candidate) (string, error) {
 	return h.opts.Scheme + "://" + host, nil
 }
 
-// addresses are where the host of a candidate's base is: what DNS says of the
-// region's name, or of its endpoint.
+// addresses returns the IP addresses of the host in a candidate's base URL.
 func (h *Handler) addresses(c *director.Candidate) []netip.Addr {
 	out := []netip.Addr{}
 	for i, e := range c.Endpoints {

@@ -1,12 +1,9 @@
-// Package redirect sends HTTP requests on to the region that should serve them:
-// it answers with 307 and the region's address, so that the client repeats the
-// same request, method and body, there. A Bearer key, which most clients would
-// drop, travels in an encrypted ticket; it is never checked, stored or logged here.
-// The body is inspected only if nothing else names the model.
-// Programs that choose for themselves ask /v1/route for all regions in order.
+// Package redirect routes HTTP requests with a 307 redirect to the selected region. A Bearer key, which most
+// clients would drop, travels in an encrypted ticket; it is never checked, stored or logged here. The body is
+// inspected only if nothing else names the model. Clients that do their own failover get a ranked list from
+// /v1/route.
 //
-// 307 and no other: 301 and 302 turn a POST into a GET in many clients, and 301
-// and 308 may be kept for ever, while the answer is true for seconds.
+// Only 307 works: many clients turn a POST into a GET on 301 and 302, and may cache 301 and 308 indefinitely.
 package redirect
 
 import (
@@ -29,57 +26,49 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/shape"
 )
 
-// Decider says which region a request goes to. It is asked by many goroutines
-// at once.
+// Decider selects regions for requests. It must be safe for concurrent use.
 type Decider interface {
-	// Decide ranks the regions for a client, whose address is invalid if it is not
-	// known. Label is that of the host in the zone that was asked, "@" of the zone itself, and empty of another.
-	// Where the request named no model, it is [regions.Apex], and any region that is fit for
-	// the zone's mix will do.
-	// A decision has at least one candidate. The error is, or wraps, one of
-	// [ErrUnknownModel], [ErrBarred] and [ErrNotReady].
+	// Decide returns at least one ranked candidate for a client, whose address is invalid if unknown. label is the
+	// requested host's label: "@" for the apex and "" outside the zone. model is [regions.Apex] if the request
+	// named none. Errors match [ErrUnknownModel], [ErrBarred] or [ErrNotReady].
 	Decide(label string, model regions.ModelName, client netip.Addr) (director.Decision, error)
 }
 
-// The reasons for not choosing a region.
+// Errors returned by a [Decider].
 var (
-	// ErrUnknownModel says that no region has ever had the model.
+	// ErrUnknownModel means that no region is known to have the model.
 	ErrUnknownModel = errors.New("no region has the model")
-	// ErrBarred says that operators drain or policy bars every region that could
-	// serve.
+	// ErrBarred means that drains or policy exclude every region that has the model.
 	ErrBarred = errors.New("every region is drained or barred")
-	// ErrNotReady says that nothing is known of the regions yet.
+	// ErrNotReady means that the director has not yet synced with the fleet.
 	ErrNotReady = errors.New("no region status received yet")
 )
 
-// Location is the form of the address that a client is sent to.
+// Location selects the form of redirect URLs.
 type Location string
 
 const (
-	// ByName is "<region>.route.<zone>". Go's HTTP client keeps Authorization on
-	// the way from a name to one below it; curl, httpx and requests drop it.
+	// ByName uses "<region>.route.<zone>". Go's HTTP client keeps Authorization on a redirect to a subdomain;
+	// curl, httpx and requests drop it.
 	ByName Location = "name"
-	// ByEndpoint is the region's endpoint as its agent publishes it. Every
-	// client drops credentials on the way, unless it is the same host.
+	// ByEndpoint uses the endpoint that the region's agent advertises. Clients drop credentials unless the host is
+	// the same.
 	ByEndpoint Location = "endpoint"
 )
 
 // Options of a [Handler]. Start from [DefaultOptions].
 type Options struct {
-	Zone     string // without a dot at its end
+	Zone     string // without a trailing dot
 	Location Location
-	// Scheme and Port are where gateways listen, for [ByName]. Port 0 is the
-	// scheme's own.
+	// Scheme and Port complete [ByName] URLs. Port 0 is the scheme's default.
 	Scheme string
 	Port   uint16
-	// TrustedProxies are the peers whose X-Forwarded-For is believed.
+	// TrustedProxies are the peers whose X-Forwarded-For is accepted.
 	TrustedProxies []netip.Prefix
-	// Token lets those who send it as "Authorization: Bearer TOKEN" ask /v1/route
-	// for other clients than themselves; empty lets nobody.
+	// Token is the Bearer token required to query /v1/route for another client. Empty disables such queries.
 	Token   string
 	Decider Decider
-	// Labels finds the model that is served under a label of the zone. Without
-	// it the host names no model.
+	// Labels returns the model served under a label. If it is nil, the host never selects a model.
 	Labels func(label string) (regions.ModelName, bool)
 	// Snapshot returns the agents' statuses, which advertise ticket keys and extra
 	// paths. It must be cheap. If it is nil, there are neither.
@@ -89,17 +78,15 @@ type Options struct {
 	// Now is the clock of tickets; nil uses the system's.
 	Now      func() time.Time
 	Logger   *slog.Logger
-	Registry *prometheus.Registry // nil counts nothing that can be read
+	Registry *prometheus.Registry // nil exports no metrics
 }
 
-// DefaultOptions are regions by name, over HTTPS. Zone and Decider are yet to be
-// set.
+// DefaultOptions returns options for [ByName] over HTTPS. The caller must set Zone and Decider.
 func DefaultOptions() Options {
 	return Options{Location: ByName, Scheme: "https", Logger: slog.New(slog.DiscardHandler)}
 }
 
-// Handler redirects. It is safe for concurrent use and keeps nothing between
-// requests.
+// Handler serves redirects. It is safe for concurrent use and keeps no per-client state.
 type Handler struct {
 	opts    Options
 	zone    string // lower case
@@ -109,9 +96,8 @@ type Handler struct {
 	warned  *sync.Map // regions whose unusable ticket keys were logged
 }
 
-// New makes a handler. It fails if an option is missing or wrong, or if the
-// registry refuses the metrics. Handlers that share a registry share its
-// counters, so that a new one can replace another.
+// New returns a handler, or an error if an option is invalid or metric registration fails. Handlers that share a
+// registry share its counters, so one can replace another on reload.
 func New(opts Options) (*Handler, error) {
 	zone, err := checkOptions(opts)
 	if err != nil {
@@ -142,7 +128,7 @@ func New(opts Options) (*Handler, error) {
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	if rpc.IsCall(r) {
-		h.metrics.count(answer{result: resultNotFound, namedBy: byNothing}, time.Since(start))
+		h.metrics.count(outcome{result: resultNotFound, namedBy: byNothing}, time.Since(start))
 		rpc.Refuse(w, rpc.Unimplemented, "this is an HTTP redirector, and gRPC clients cannot follow redirects; "+h.useDNS())
 		return
 	}
@@ -161,8 +147,8 @@ type redirection struct {
 	Error  string     `json:"error"`
 }
 
-// answer is what a client gets.
-type answer struct {
+// outcome describes the response to send.
+type outcome struct {
 	status       int
 	result       string      // for metrics
 	namedBy      string      // for metrics
@@ -176,21 +162,20 @@ type answer struct {
 	retryAfter   int    // seconds
 }
 
-// failed is an answer with an error's text, before any model is looked for.
-func failed(status int, result, text string) answer {
-	return answer{status: status, result: result, namedBy: byNothing, problem: shape.Error{Text: text}}
+// failed returns an error response that is not tied to a model.
+func failed(status int, result, text string) outcome {
+	return outcome{status: status, result: result, namedBy: byNothing, problem: shape.Error{Text: text}}
 }
 
-// Why a client should come back later, and when, in seconds. Each client draws
-// from the lowest to three times that, so that they do not come back at once.
+// Minimum Retry-After values, in seconds. Responses are jittered up to three times these, to spread out retries.
 const (
-	// A director hears of the regions within seconds of its start.
+	// A director syncs within seconds of starting.
 	retryNotReady = 1
-	// An operator drains for minutes; asking sooner than this changes nothing.
+	// Drains last for minutes, so earlier retries are pointless.
 	retryBarred = 10
 )
 
-func (h *Handler) answer(w http.ResponseWriter, r *http.Request) answer {
+func (h *Handler) answer(w http.ResponseWriter, r *http.Request) outcome {
 	t, ok := parseTarget(r)
 	switch {
 	case ok && t.path == routePath:
@@ -213,9 +198,9 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) answer {
 	if err != nil {
 		return h.refusal(err, model, namedBy)
 	}
-	a := answer{
+	a := outcome{
 		status: http.StatusTemporaryRedirect, result: resultRedirected, namedBy: namedBy, decision: d.ID,
-		location: base + h.withTicket(t.carry(), r, first.Region),
+		location: base + h.withTicket(t.escaped(), r, first.Region),
 		content:  redirection{first.Region, "repeat the request at the Location header's URL; if your client cannot follow redirects, " + h.useDNS()},
 	}
 	if d.AllLost {
@@ -243,8 +228,8 @@ func (h *Handler) errorFormat(r *http.Request) regions.Frontend {
 	}
 }
 
-// reachable is the first region that a client can connect to for all that is known: who came by IPv4 may have
-// nothing else. DNS answers go by the same.
+// reachable returns the first candidate that the client can connect to. As in DNS answers, an IPv4 client is
+// assumed to lack IPv6.
 func reachable(all []director.Candidate, client netip.Addr) *director.Candidate {
 	four := func(a netip.Addr) bool { return a.Unmap().Is4() }
 	if client.IsValid() && four(client) {
@@ -258,14 +243,14 @@ func reachable(all []director.Candidate, client netip.Addr) *director.Candidate 
 	return &all[0]
 }
 
-// Client is the address of who asks, behind trusted proxies too.
+// Client returns the client's address, honoring X-Forwarded-For from trusted proxies.
 func (h *Handler) Client(r *http.Request) netip.Addr {
 	return h.trust.Client(r.RemoteAddr, r.Header.Values("X-Forwarded-For"))
 }
 
-// refusal is the answer where no region was chosen.
-func (h *Handler) refusal(err error, model regions.ModelName, namedBy string) answer {
-	a := answer{status: http.StatusServiceUnavailable, namedBy: namedBy}
+// refusal converts a routing error into a response.
+func (h *Handler) refusal(err error, model regions.ModelName, namedBy string) outcome {
+	a := outcome{status: http.StatusServiceUnavailable, namedBy: namedBy}
 	var text string
 	switch {
 	case errors.Is(err, ErrUnknownModel):
@@ -288,9 +273,9 @@ func (h *Handler) refusal(err error, model regions.ModelName, namedBy string) an
 
 func jitter(lowest int) int { return lowest + rand.IntN(2*lowest+1) }
 
-// write counts the answer and sends it. What follows the sending is no longer
-// the client's wait.
-func (h *Handler) write(w http.ResponseWriter, r *http.Request, a answer, start time.Time) {
+// write records metrics and sends the response. Metrics come first, so they exclude the time spent draining the
+// body.
+func (h *Handler) write(w http.ResponseWriter, r *http.Request, a outcome, start time.Time) {
 	head := w.Header()
 	head.Set("Cache-Control", "no-store")
 	head.Set("Content-Type", "application/json")

@@ -28,7 +28,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// asked records what the handler asks, and answers as told.
+// asked is a fake Decider that records its calls.
 type asked struct {
 	mu     sync.Mutex
 	model  regions.ModelName
@@ -62,7 +62,7 @@ func euWest() *asked {
 	}}}}
 }
 
-// options are what tests start from.
+// options returns the base options for tests.
 func options(d Decider) Options {
 	o := DefaultOptions()
 	o.Zone, o.Location, o.Decider = "inference.test", ByEndpoint, d
@@ -202,7 +202,7 @@ func TestAnswerOfARedirect(t *testing.T) {
 	}
 }
 
-// TestARegionWithoutIPv4 is nowhere to send a client who came by IPv4.
+// TestARegionWithoutIPv4 checks that IPv4 clients skip an IPv6-only region.
 func TestARegionWithoutIPv4(t *testing.T) {
 	d := euWest()
 	second := d.choice.Candidates[0]
@@ -298,7 +298,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// What a client writes must not get out of the region's address.
+// Client input must not change the redirect's host.
 func TestNoTargetLeadsAstray(t *testing.T) {
 	const base = "http://192.0.2.7:8080"
 	addr := serve(t, options(euWest()))

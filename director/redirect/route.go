@@ -12,28 +12,25 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// routePath is where programs ask for all the regions that they can go to:
-// ?model=NAME, and &client=ADDRESS to ask for somebody else.
+// routePath serves the ranked regions: ?model=NAME, plus &client=ADDRESS to query for another client.
 const routePath = "/v1/route"
 
-// allLost is how programs are told that the answer is a guess.
+// allLost marks a response as a best guess because no region is healthy.
 const allLost = "all-lost"
 
-// ranking is the answer to a program that chooses for itself. It is kept by no
-// cache, although it may be used for TTL: a program that asks sooner has a reason,
-// such as a region that does not answer, and then wants what is true now; nor does
-// a cache know that the answer depends on where the asker is.
+// ranking is the /v1/route response. Clients may use it for TTL, but HTTP caches must not store it: it depends on
+// the client's location, and an early request usually means that a region has failed.
 type ranking struct {
 	Decision  string            `json:"decision"`
 	Model     regions.ModelName `json:"model"`  // empty if none was named
-	Client    netip.Prefix      `json:"client"` // its unit; empty if it is not known
+	Client    netip.Prefix      `json:"client"` // client prefix; empty if unknown
 	Cell      regions.CellID    `json:"cell"`
 	TTL       int64             `json:"ttl"` // seconds
 	Degraded  string            `json:"degraded,omitempty"`
 	Endpoints []endpoint        `json:"endpoints"` // in the order to try them
 }
 
-// endpoint is a region that can be tried. Spans are in milliseconds.
+// endpoint is a candidate region. Durations are in milliseconds.
 type endpoint struct {
 	Region    regions.ID   `json:"region"`
 	URL       string       `json:"url"`
@@ -45,13 +42,13 @@ type endpoint struct {
 }
 
 // route answers a request to [routePath].
-func (h *Handler) route(r *http.Request) answer {
+func (h *Handler) route(r *http.Request) outcome {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		a := failed(http.StatusMethodNotAllowed, resultBadMethod, "Method Not Allowed")
 		a.allow = "GET, HEAD"
 		return a
 	}
-	// What can't be read may be the model, so nothing is made of the rest.
+	// Reject a partly invalid query, since the invalid part may be the model.
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return failed(http.StatusBadRequest, resultBadQuery, "invalid query string: "+err.Error())
@@ -63,7 +60,7 @@ func (h *Handler) route(r *http.Request) answer {
 			return failed(http.StatusBadRequest, resultBadQuery, err.Error())
 		}
 		if regions.Unit(other) != regions.Unit(client) {
-			if a, ok := h.refuseStranger(r); ok {
+			if a, ok := h.denyUnauthorized(r); ok {
 				return a
 			}
 		}
@@ -80,7 +77,7 @@ func (h *Handler) route(r *http.Request) answer {
 	return h.ranked(&d, namedBy)
 }
 
-// ParseClient reads who is asked about: an address, or a unit as answers give it.
+// ParseClient parses an IP address or a client prefix (/24 or /48).
 func ParseClient(text string) (netip.Addr, error) {
 	if p, err := netip.ParsePrefix(text); err == nil && p == regions.Unit(p.Addr()) {
 		return p.Addr(), nil
@@ -92,16 +89,15 @@ func ParseClient(text string) (netip.Addr, error) {
 	return addr, nil
 }
 
-// refuseStranger is the answer to who asks for somebody else without the right
-// to; ok is false for who has it. What is decided for others shows where they are
-// thought to be, and counts as demand from there.
-func (h *Handler) refuseStranger(r *http.Request) (a answer, ok bool) {
+// denyUnauthorized returns an error response and true unless r has the admin token. Queries for other clients
+// need it because they reveal locations and count as demand.
+func (h *Handler) denyUnauthorized(r *http.Request) (a outcome, ok bool) {
 	if h.token == nil {
 		return failed(http.StatusForbidden, resultForbidden,
 			"client: looking up another address requires an admin token, and this director has none (admin.token_file)"), true
 	}
 	if h.token.Shown(r.Header.Get("Authorization")) {
-		return answer{}, false
+		return outcome{}, false
 	}
 	a = failed(http.StatusUnauthorized, resultForbidden,
 		"client: to look up another address, send the director's admin token as Authorization: Bearer TOKEN")
@@ -109,9 +105,8 @@ func (h *Handler) refuseStranger(r *http.Request) (a answer, ok bool) {
 	return a, true
 }
 
-// ranked lists the candidates of a decision. Those that an operator drains are
-// left out: a program that goes down the list must not come to them.
-func (h *Handler) ranked(d *director.Decision, namedBy string) answer {
+// ranked lists a decision's candidates. It omits drained regions, so clients never fail over to them.
+func (h *Handler) ranked(d *director.Decision, namedBy string) outcome {
 	out := ranking{
 		Decision: d.ID, Model: d.Model, Client: d.Client.Unit, Cell: d.Client.Cell, TTL: int64(d.TTL / time.Second),
 		Endpoints: []endpoint{},
@@ -134,7 +129,7 @@ func (h *Handler) ranked(d *director.Decision, namedBy string) answer {
 	if len(out.Endpoints) == 0 {
 		return h.refusal(fmt.Errorf("no candidate region has a usable URL: %w", errors.Join(errs...)), d.Model, namedBy)
 	}
-	a := answer{status: http.StatusOK, result: resultRanked, namedBy: namedBy, decision: d.ID}
+	a := outcome{status: http.StatusOK, result: resultRanked, namedBy: namedBy, decision: d.ID}
 	if d.AllLost {
 		a.result, a.degraded, out.Degraded = resultDegraded, true, allLost
 	}

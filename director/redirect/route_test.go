@@ -43,7 +43,7 @@ func world() *asked {
 	return a
 }
 
-// routeOptions trust loopback, so that the header says who asks.
+// routeOptions trusts X-Forwarded-For from loopback.
 func routeOptions(d Decider) Options {
 	o := options(d)
 	o.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
@@ -100,7 +100,7 @@ func TestRanking(t *testing.T) {
 	}
 }
 
-// What the README shows has the fields that an answer has, all of them.
+// The README example must have exactly the fields of a real response.
 func TestRankingInTheReadme(t *testing.T) {
 	readme, err := os.ReadFile("../README.md")
 	if err != nil {
@@ -163,7 +163,7 @@ func TestWhoMayAskForWhom(t *testing.T) {
 		name, query, header string
 		noToken             bool
 		status              int
-		client              string // that is decided for; empty if none is
+		client              string // passed to the decider; empty if it is not called
 		text                string
 	}{
 		{"oneself", "", "", false, 200, "81.2.69.160", ""},
@@ -249,7 +249,7 @@ func TestRefusalsOfARoute(t *testing.T) {
 	}
 }
 
-// A region that can't be named is left out, and the next one is the first.
+// A region without a usable URL is skipped.
 func TestRankingWithoutTheNameless(t *testing.T) {
 	d := world()
 	d.choice.Candidates[0].Region = "x/evil.example"
@@ -295,7 +295,7 @@ func TestMethodsOfARoute(t *testing.T) {
 	}
 }
 
-// Both families of loopback, without a proxy: the asker is the peer.
+// Without a proxy the client is the peer address, in both families.
 func TestRouteOverBothFamilies(t *testing.T) {
 	for listen, unit := range map[string]string{"127.0.0.1:0": "127.0.0.0/24", "[::1]:0": "::/48"} {
 		h, err := New(options(world()))
@@ -324,8 +324,7 @@ func TestRouteOverBothFamilies(t *testing.T) {
 	}
 }
 
-// A client whose address is not known is decided for all the same, but may ask
-// for nobody else.
+// A client with an unknown address is routed but cannot query for others.
 func TestRouteOfNobody(t *testing.T) {
 	d := world()
 	o := options(d)

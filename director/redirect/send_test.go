@@ -57,7 +57,7 @@ func TestConnectionIsKeptOverUnreadBodies(t *testing.T) {
 	}
 }
 
-// pipes is a listener in memory, whose connections keep the bubble's time.
+// pipes is an in-memory listener that works with synctest.
 type pipes chan net.Conn
 
 func (p pipes) Accept() (net.Conn, error) {
@@ -111,8 +111,7 @@ func TestBodyThatNeverComesClosesTheConnection(t *testing.T) {
 	}
 }
 
-// A real client asks the one name and ends up at the region with method, body
-// and credentials.
+// A real client reaches the region with its method, body and credentials intact.
 func TestGoClientFollows(t *testing.T) {
 	type seen struct{ method, uri, auth, body string }
 	arrived := make(chan seen, 1)

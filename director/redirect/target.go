@@ -7,18 +7,16 @@ import (
 	"strings"
 )
 
-// target is what a request asks for, as the client spelled it: its spelling is
-// carried on to the region, not what was understood of it.
+// target is the raw request target. The redirect preserves its original encoding.
 type target struct {
 	path  string
 	query string // with its question mark, if there is one
 }
 
-// parseTarget takes the target from the request line. It is false for what has no
-// path.
+// parseTarget extracts the target from the request line, or returns false if it has no path.
 func parseTarget(r *http.Request) (target, bool) {
 	raw := r.RequestURI
-	if raw == "" { // made by a program, not read from a connection
+	if raw == "" { // constructed in process, not read from a connection
 		raw = r.URL.RequestURI()
 	}
 	if !strings.HasPrefix(raw, "/") { // absolute form (RFC 9112 section 3.2.2), or "*"
@@ -78,11 +76,10 @@ func (t target) model() string {
 	return name
 }
 
-// carry is the target for a URL. What RFC 3986 allows in a path and a query is
-// kept byte by byte. Other bytes are percent-encoded, which servers read alike: a
-// "#" would cut the URL, browsers take a backslash for a slash, and a header
-// holds no control characters.
-func (t target) carry() string {
+// escaped returns the target for use in a URL. Bytes that RFC 3986 allows are unchanged. Others are
+// percent-encoded: "#" would end the URL, browsers treat a backslash as a slash, and headers cannot hold control
+// characters.
+func (t target) escaped() string {
 	const hex = "0123456789ABCDEF"
 	var b strings.Builder
 	for _, part := range []string{t.path, t.query} {
@@ -99,8 +96,7 @@ func (t target) carry() string {
 	return b.String()
 }
 
-// inURL says whether a byte may stand in a path or query: RFC 3986 sections 2.2
-// and 2.3, except "#", and with the percent sign of what is encoded already.
+// inURL reports whether c may appear in a path or query: RFC 3986 sections 2.2 and 2.3, without "#" and with "%".
 func inURL(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' ||
 		strings.IndexByte("-._~:/?[]@!$&'()*+,;=%", c) >= 0

@@ -1,7 +1,6 @@
-// Package rollout has changed settings go to one director first, and to the others once that one has
-// answered by them for a while. Directors tell each other a digest of the settings that they answer by,
-// so that no change goes by unseen, whatever it is of; what time it is, and who is alive, they are
-// told. It does no I/O.
+// Package rollout stages config changes: one director applies a change first, and the others follow after a trial
+// period. Directors exchange digests of their settings, so every change is detected. The package does no I/O;
+// callers supply the time and the live peers.
 package rollout
 
 import (
@@ -12,14 +11,14 @@ import (
 	"time"
 )
 
-// Word is what a director says of the settings that it answers by.
+// Word is a director's report of its active settings.
 type Word struct {
-	Settings  uint64        // their digest, 0 if it is not said
-	Age       time.Duration // for how long it has answered by them
-	TakenBack uint64        // the digest of those that it has tried last and gone back from, 0 if there are none
+	Settings  uint64        // digest, or 0 if not reported
+	Age       time.Duration // time since they were applied
+	TakenBack uint64        // digest of the settings it last rolled back, or 0
 }
 
-// Later is the error of settings whose turn has not come.
+// Later is the error for settings that must wait for another director.
 type Later struct {
 	wait time.Duration
 	why  string
@@ -27,45 +26,44 @@ type Later struct {
 
 func (l *Later) Error() string { return l.why }
 
-// After is how long to wait until it is worth to try again.
+// After returns the delay before the next attempt.
 func (l *Later) After() time.Duration { return l.wait }
 
-// silence is after which time a director that is there and says nothing of its settings has none to
-// answer by: the others say theirs each second.
-const silence = 3 * time.Second
+// reportTimeout is how long to wait for a live peer's report before ignoring the peer. Serving directors report
+// every second.
+const reportTimeout = 3 * time.Second
 
-// Stage is how far a director's settings have come, and the others'. Its methods can be called at the
-// same time.
+// Stage tracks the rollout state of a director and its peers. It is safe for concurrent use.
 type Stage struct {
 	name string
 
-	mu     sync.Mutex
-	own    Word // without its age
-	since  time.Time
-	before uint64 // the settings that its own have replaced, 0 if it has gone back to these
-	others map[string]heard
-	next   uint64    // the settings whose turn was asked for last
-	asked  time.Time // for the first time
+	mu        sync.Mutex
+	own       Word // Age is derived from since
+	since     time.Time
+	before    uint64 // previous digest, or 0 after a rollback
+	others    map[string]peerReport
+	next      uint64    // digest waiting to be applied
+	requested time.Time // first Turn call for next
 }
 
-type heard struct {
+type peerReport struct {
 	Word
 	at time.Time
 }
 
-// New is the stage of a director that answers by settings from now on.
+// New returns the Stage of a director that starts with the given settings digest.
 func New(name string, settings uint64, now time.Time) *Stage {
-	return &Stage{name: name, own: Word{Settings: settings}, since: now, others: map[string]heard{}}
+	return &Stage{name: name, own: Word{Settings: settings}, since: now, others: map[string]peerReport{}}
 }
 
-// Hear takes another director's word.
+// Hear records a peer's report.
 func (s *Stage) Hear(from string, w Word, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.others[from] = heard{w, now}
+	s.others[from] = peerReport{w, now}
 }
 
-// Say is this director's word.
+// Say returns this director's report.
 func (s *Stage) Say(now time.Time) Word {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,8 +72,7 @@ func (s *Stage) Say(now time.Time) Word {
 	return w
 }
 
-// Taken notes that the director answers by settings from now on, and reports whether they are others
-// than before.
+// Taken records that settings were applied and reports whether they changed.
 func (s *Stage) Taken(settings uint64, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,34 +83,32 @@ func (s *Stage) Taken(settings uint64, now time.Time) bool {
 	return true
 }
 
-// TakenBack notes that it has gone back to settings from the last ones.
+// TakenBack records a rollback to the given settings.
 func (s *Stage) TakenBack(to uint64, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.before, s.own, s.since = 0, Word{Settings: to, TakenBack: s.own.Settings}, now
 }
 
-// Turn is nil if the director may answer by settings now, else [Later]. Alive are the other
-// directors.
+// Turn returns nil if this director may apply settings now, or else a [Later]. alive lists its peers.
 //
-// The first by name goes first, and the others when any has answered by them for the time of a trial.
-// Where those before have not got them by then, somebody changes one director by hand, or has them
-// differ for good: then it is this one's turn. Who says nothing of its settings answers nobody, and does
-// not count. The settings before the last change are nobody's concern: that is how an operator goes back.
+// The director with the lowest name goes first, and the others follow once any has run the settings for trial. If
+// earlier directors do not apply them in time, the change is assumed to be local and proceeds. Peers that report
+// no settings serve no clients and are ignored. Reverting to the previous settings is always allowed.
 func (s *Stage) Turn(settings uint64, alive []string, trial time.Duration, now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.others, func(name string, _ heard) bool { return !slices.Contains(alive, name) })
+	maps.DeleteFunc(s.others, func(name string, _ peerReport) bool { return !slices.Contains(alive, name) })
 	if settings == s.own.Settings || settings == s.before || trial <= 0 {
 		return nil
 	}
 	if s.next != settings {
-		s.next, s.asked = settings, now
+		s.next, s.requested = settings, now
 	}
-	ready, before := false, time.Duration(0) // how long others go first
+	ready, before := false, time.Duration(0) // time allowed for earlier directors
 	var later *Later
 	for _, name := range slices.Sorted(slices.Values(alive)) {
-		other, said := s.others[name]
+		other, reported := s.others[name]
 		age := other.Age + max(0, now.Sub(other.at))
 		switch {
 		case other.TakenBack == settings:
@@ -122,13 +117,13 @@ func (s *Stage) Turn(settings uint64, alive []string, trial time.Duration, now t
 			ready = true
 		case other.Settings == settings:
 			later = &Later{trial - age, fmt.Sprintf("waiting for %s to run the new configuration for %v", name, trial)}
-		case name < s.name && said:
+		case name < s.name && reported:
 			before += trial
-		case !said:
-			before = max(before, silence)
+		case !reported:
+			before = max(before, reportTimeout)
 		}
 	}
-	left := before - now.Sub(s.asked)
+	left := before - now.Sub(s.requested)
 	switch {
 	case ready:
 		return nil

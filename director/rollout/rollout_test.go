@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// rig is three directors that hear each other each second.
+// rig is three directors that exchange reports every second.
 type rig struct {
 	now   time.Time
 	names []string
 	all   map[string]*Stage
-	taken map[string]time.Duration // when each took the last settings over
+	taken map[string]time.Duration // when each applied the latest settings
 
-	silent []string // those that are there and say nothing
+	silent []string // live directors that send no reports
 }
 
 func newRig() *rig {
@@ -27,7 +27,7 @@ func newRig() *rig {
 
 const trial = 30 * time.Second
 
-// run has those of the directors have settings for so long.
+// run offers settings to the named directors for a duration.
 func (r *rig) run(settings uint64, long time.Duration, who ...string) {
 	began := r.now
 	for ; r.now.Sub(began) < long; r.now = r.now.Add(time.Second) {

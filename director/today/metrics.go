@@ -5,7 +5,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// metrics are those of a shadow. Labels are regions, and [Other].
+// metrics are the shadow mode metrics. Region labels also take the value [Other].
 type metrics struct {
 	share     *prometheus.GaugeVec
 	change    *prometheus.GaugeVec
@@ -29,8 +29,8 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	}
 }
 
-// show takes over what was found, by requests only if there were some.
-func (m *metrics) show(a *Answers, by map[string]Sum) {
+// update publishes the results of a comparison.
+func (m *metrics) update(a *Answers, by map[string]Sum) {
 	m.share.Reset()
 	m.change.Reset()
 	for weight, s := range by {

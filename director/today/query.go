@@ -14,31 +14,29 @@ import (
 )
 
 const (
-	// besides is how many questions wait for an answer at a time: a public resolver takes that
-	// from one address without complaint.
-	besides = 10
-	// patience is how long one may take, and tries how often it is asked.
-	patience = 3 * time.Second
-	tries    = 3
+	// maxInFlight is a query concurrency that public resolvers accept from one address.
+	maxInFlight = 10
+	// queryTimeout applies to each attempt.
+	queryTimeout = 3 * time.Second
+	tries        = 3
 )
 
-// Question is what is asked today, and whom.
+// Question configures the queries to the existing DNS service.
 type Question struct {
 	Name string
-	// Servers are asked in turn: the name's own, or resolvers.
+	// Servers are authoritative servers or resolvers, queried round-robin.
 	Servers []netip.AddrPort
-	// Every is the time from one question to the next; 0 waits only for answers.
+	// Every is the interval between queries; 0 disables pacing.
 	Every time.Duration
-	// Look, if it is set, is called before a cell's networks are asked for, to say anew what the
-	// director would answer.
+	// Look, if set, refreshes the director's routing for a cell just before its networks are queried.
 	Look func(*Cell)
 }
 
-// Ask asks for each network. It gives up if nobody answers at all.
+// Ask queries the existing service for each sample network. It fails if no server responds at all.
 func (a *Answers) Ask(ctx context.Context, q Question) error {
 	group, asking := errgroup.WithContext(ctx)
-	group.SetLimit(besides)
-	asker := asker{Question: q}
+	group.SetLimit(maxInFlight)
+	lookups := querier{Question: q}
 	a.Name, a.Began = q.Name, time.Now().UTC().Truncate(time.Second)
 	for i := range a.Cells {
 		if asking.Err() != nil {
@@ -51,9 +49,9 @@ func (a *Answers) Ask(ctx context.Context, q Question) error {
 		for j := range c.Networks {
 			n := &c.Networks[j]
 			group.Go(func() error {
-				reply, err := asker.ask(asking, n.Client)
+				reply, err := lookups.query(asking, n.Client)
 				switch {
-				case errors.Is(err, errSilence):
+				case errors.Is(err, errNoResponse):
 				case err != nil:
 					return err
 				case len(reply.Addrs) == 0:
@@ -74,12 +72,12 @@ func (a *Answers) Ask(ctx context.Context, q Question) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	a.Ended, a.Unanswered, a.Blind = time.Now().UTC().Truncate(time.Second), int(asker.failed.Load()), asker.scoped.Load() == 0
+	a.Ended, a.Unanswered, a.Blind = time.Now().UTC().Truncate(time.Second), int(lookups.failed.Load()), lookups.scoped.Load() == 0
 	a.Pairs = pairs(a.moves())
 	return nil
 }
 
-// pause waits, and reports whether ctx goes on.
+// pause sleeps and reports whether ctx is still active.
 func pause(ctx context.Context, long time.Duration) bool {
 	if long > 0 {
 		select {
@@ -90,26 +88,26 @@ func pause(ctx context.Context, long time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// asker counts what comes of its questions.
-type asker struct {
+// querier sends queries and counts their outcomes.
+type querier struct {
 	Question
 	asked, answered, scoped, failed atomic.Int64
 }
 
-// errSilence is the error for one question that nobody has answered, while others were.
-var errSilence = errors.New("no answer")
+// errNoResponse is a non-fatal failure of one query after others have succeeded.
+var errNoResponse = errors.New("no answer")
 
-// ask asks for a network, each server in turn.
-func (x *asker) ask(ctx context.Context, client netip.Prefix) (reply dnstest.Reply, err error) {
+// query looks up the name for one client subnet, retrying on the next server.
+func (x *querier) query(ctx context.Context, client netip.Prefix) (reply dnstest.Reply, err error) {
 	first := int(x.asked.Add(1))
 	q := dnstest.Query{Name: x.Name, Subnet: client, Recurse: true}
 	for i := range tries {
-		try, cancel := context.WithTimeout(ctx, patience)
+		try, cancel := context.WithTimeout(ctx, queryTimeout)
 		q.Server = x.Servers[(first+i)%len(x.Servers)]
 		reply, err = dnstest.Ask(try, q)
 		cancel()
-		if err == nil && reply.TC && !q.TCP { // who is asked too often wants to be asked so
-			q.TCP, err = true, errSilence
+		if err == nil && reply.TC && !q.TCP { // rate-limited servers truncate to force TCP
+			q.TCP, err = true, errNoResponse
 			continue
 		}
 		if err == nil {
@@ -125,7 +123,7 @@ func (x *asker) ask(ctx context.Context, client netip.Prefix) (reply dnstest.Rep
 	}
 	x.failed.Add(1)
 	if x.answered.Load() > 0 {
-		err = errSilence
+		err = errNoResponse
 	}
 	return reply, err
 }

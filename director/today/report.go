@@ -8,18 +8,18 @@ import (
 	"text/tabwriter"
 )
 
-// Sum is what all moves are together, as parts of all who were asked for.
+// Sum summarizes a comparison as fractions of all sampled clients.
 type Sum struct {
 	Alike, Nearer, Further float64
-	// Less and More are by how many milliseconds, on average, the latter two are nearer and further,
-	// and Change what the round trip of all whose region is known today would be longer.
+	// Less and More are the mean RTT decrease of Nearer and increase of Further, in milliseconds. Change is the
+	// mean increase over all clients whose existing region is known.
 	Less, More, Change float64
 }
 
-// Other is which part gets no region of the fleet today.
+// Other returns the fraction whose existing answer is not a fleet region.
 func (s *Sum) Other() float64 { return max(0, 1-s.Alike-s.Nearer-s.Further) }
 
-// Sum adds moves up, each by a weight such as its people.
+// sum aggregates moves using the given weight.
 func sum(moves []Move, weigh func(*Move) float64) (s Sum) {
 	for i := range moves {
 		m := &moves[i]
@@ -50,16 +50,15 @@ func sum(moves []Move, weigh func(*Move) float64) (s Sum) {
 func people(m *Move) float64   { return m.People }
 func requests(m *Move) float64 { return m.Requests }
 
-// weights are those by which moves are counted.
+// weights maps values of the "by" label to weight functions.
 var weights = map[string]func(*Move) float64{"people": people, "requests": requests}
 
-// measured reports whether regions have counted requests of late.
+// measured reports whether any cell has recent requests.
 func (a *Answers) measured() bool {
 	return slices.ContainsFunc(a.Cells, func(c Cell) bool { return c.Requests > 0 })
 }
 
-// say is a sum in words.
-func (s *Sum) say(whose string) string {
+func (s *Sum) describe(whose string) string {
 	text := fmt.Sprintf("Of all %s, %.0f %% would keep their region, %.0f %% would get a nearer one (by %.0f ms on average), and %.0f %% a farther one (by %.0f ms).",
 		whose, 100*s.Alike, 100*s.Nearer, s.Less, 100*s.Further, s.More)
 	if other := s.Other(); other >= 0.005 {
@@ -68,15 +67,15 @@ func (s *Sum) say(whose string) string {
 	return text
 }
 
-// String is a summary by people and, where regions count some, by requests, with the moves of most
-// people, by region and by place.
+// String returns a report: summaries by population and, if available, by requests, then the largest moves by
+// region and by cell.
 func (a *Answers) String() string {
 	var b strings.Builder
 	moves := a.moves()
 	all := sum(moves, people)
-	b.WriteString(all.say("people"))
+	b.WriteString(all.describe("people"))
 	if asked := sum(moves, requests); a.measured() {
-		b.WriteString("\n" + asked.say("recent requests"))
+		b.WriteString("\n" + asked.describe("recent requests"))
 	}
 	if a.Blind {
 		b.WriteString("\nNo answer was specific to the client's network: the servers ignore or do not receive EDNS Client Subnet.")
@@ -89,7 +88,7 @@ func (a *Answers) String() string {
 	return strings.TrimRight(b.String(), "\n")
 }
 
-// table prints the moves of most people.
+// table prints the largest moves by population.
 func table(b *strings.Builder, place string, moves []Move) {
 	const shown = 20
 	if len(moves) == 0 {
@@ -109,7 +108,7 @@ func table(b *strings.Builder, place string, moves []Move) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%.1f %%\t%.1f %%\t%s\n", m.Today, m.Would, 100*m.People, 100*m.Requests, change)
 	}
-	_ = w.Flush() // into memory
+	_ = w.Flush() // writing to memory cannot fail
 	if n := len(moves) - shown; n > 0 {
 		fmt.Fprintf(b, "and %d more; use -o json to list all\n", n)
 	}

@@ -11,46 +11,43 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Options say what a director that answers nobody compares itself with.
+// Options configures shadow mode.
 type Options struct {
-	// Name is what clients ask for today, and Servers whom. Without a name there is no shadow.
+	// Name is the existing DNS name, and Servers are queried for it. An empty Name disables shadow mode.
 	Name    string
 	Servers []netip.AddrPort
-	// Host is the label of the director's zone that is to take the place of Name; "" is the zone
-	// itself.
+	// Host is the label in the director's zone that will replace Name; "" is the apex.
 	Host string
-	// Every is how long one comparison takes; the next follows at once.
+	// Every is the duration of one comparison. Comparisons run back to back.
 	Every time.Duration
-	// Regions are addresses by which regions are reached today, beside those that their agents say.
+	// Regions lists further addresses of each region that the existing service returns.
 	Regions map[string][]netip.Addr
 }
 
-// Shadow compares all the time. Make it with [NewShadow].
+// Shadow runs comparisons continuously. Create it with [NewShadow].
 type Shadow struct {
 	opts Options
-	// would makes what the director would answer: turn gives other networks each time.
-	would   func(turn int) (*Answers, error)
-	look    func(*Cell)
+	// sample returns the director's routing, with different networks for each turn.
+	sample  func(turn int) (*Answers, error)
+	refresh func(*Cell)
 	log     *slog.Logger
 	metrics *metrics
 	last    atomic.Pointer[Answers]
 }
 
-// NewShadow makes a shadow of a director, which tells by would for which networks to ask and what it
-// would answer, and by look what it would answer a cell by now.
+// NewShadow returns a Shadow. would returns the director's routing and sample networks for a round, and look
+// refreshes the routing of one cell.
 func NewShadow(o Options, would func(turn int) (*Answers, error), look func(*Cell), log *slog.Logger, r *prometheus.Registry) *Shadow {
-	return &Shadow{opts: o, would: would, look: look, log: log, metrics: newMetrics(r)}
+	return &Shadow{opts: o, sample: would, refresh: look, log: log, metrics: newMetrics(r)}
 }
 
-// Last is what was found last, nil if that is nothing yet.
+// Last returns the latest comparison, or nil.
 func (s *Shadow) Last() *Answers { return s.last.Load() }
 
-// again is how soon a comparison that could not be made is tried again: a director that has just
-// started hears of its regions in seconds.
-const again = 5 * time.Second
+// retryDelay follows a failed comparison. A new director discovers its regions within seconds.
+const retryDelay = 5 * time.Second
 
-// Run compares until ctx ends. That it can't once, as before the first region is heard of, is nothing
-// to say.
+// Run compares until ctx is canceled. A single failure is normal at startup and is not logged.
 func (s *Shadow) Run(ctx context.Context) error {
 	failed := 0
 	for turn := 0; ctx.Err() == nil; turn++ {
@@ -58,7 +55,7 @@ func (s *Shadow) Run(ctx context.Context) error {
 			if failed++; failed == 2 {
 				s.log.Warn("shadow comparison failed", "name", s.opts.Name, "error", err)
 			}
-			pause(ctx, again)
+			pause(ctx, retryDelay)
 			continue
 		}
 		failed = 0
@@ -67,7 +64,7 @@ func (s *Shadow) Run(ctx context.Context) error {
 }
 
 func (s *Shadow) compare(ctx context.Context, turn int) error {
-	a, err := s.would(turn)
+	a, err := s.sample(turn)
 	if err != nil {
 		return err
 	}
@@ -76,7 +73,7 @@ func (s *Shadow) compare(ctx context.Context, turn int) error {
 		networks += len(c.Networks)
 	}
 	every := s.opts.Every / time.Duration(max(1, networks))
-	if err := a.Ask(ctx, Question{Name: s.opts.Name, Servers: s.opts.Servers, Every: every, Look: s.look}); err != nil {
+	if err := a.Ask(ctx, Question{Name: s.opts.Name, Servers: s.opts.Servers, Every: every, Look: s.refresh}); err != nil {
 		return err
 	}
 	found := []any{"name", s.opts.Name, "networks", networks, "unanswered", a.Unanswered}
@@ -87,9 +84,9 @@ func (s *Shadow) compare(ctx context.Context, turn int) error {
 		}
 		x := sum(moves, weights[weight])
 		by[weight] = x
-		found = append(found, slog.Group(weight, "alike", short(x.Alike), "nearer", short(x.Nearer), "further", short(x.Further), "rtt_change_ms", short(x.Change)))
+		found = append(found, slog.Group(weight, "alike", round3(x.Alike), "nearer", round3(x.Nearer), "further", round3(x.Further), "rtt_change_ms", round3(x.Change)))
 	}
-	s.metrics.show(a, by)
+	s.metrics.update(a, by)
 	s.last.Store(a)
 	if a.Blind {
 		s.log.Warn("existing DNS service ignores or does not receive EDNS Client Subnet", "name", s.opts.Name)
@@ -98,5 +95,5 @@ func (s *Shadow) compare(ctx context.Context, turn int) error {
 	return nil
 }
 
-// short is a number with as many digits as are worth reading.
-func short(x float64) float64 { return math.Round(1000*x)/1000 + 0 } // no -0
+// round3 rounds to three decimals for logging.
+func round3(x float64) float64 { return math.Round(1000*x)/1000 + 0 } // avoids -0

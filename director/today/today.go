@@ -1,5 +1,5 @@
-// Package today holds what DNS answers for a name today against what a director would: once, for who
-// wants to know, or all the time, for a director that answers nobody yet.
+// Package today compares an existing DNS service's answers with a director's, either once or continuously in
+// shadow mode.
 package today
 
 import (
@@ -10,24 +10,24 @@ import (
 	"time"
 )
 
-// Answers are a director's and today's, by place.
+// Answers holds the director's and the existing service's answers for each cell.
 type Answers struct {
-	// Name is what was asked for, from Began to Ended.
+	// Name is the DNS name queried between Began and Ended.
 	Name  string    `json:"name,omitempty"`
 	Began time.Time `json:"began,omitzero"`
 	Ended time.Time `json:"ended,omitzero"`
-	// Regions are the addresses by which answers are known to be a region.
+	// Regions lists the addresses that identify each region in an answer.
 	Regions map[string][]netip.Addr `json:"regions"`
 	Cells   []Cell                  `json:"cells"`
-	// Pairs are which regions clients get today, and which they would get.
+	// Pairs totals clients by existing and proposed region.
 	Pairs []Move `json:"pairs,omitempty"`
-	// Unanswered is how many questions were, and Blind that no answer was for the client's network
-	// alone, so that whoever was asked tells no clients apart.
+	// Unanswered counts failed queries. Blind is set if no response had a client subnet scope, so the servers do
+	// not distinguish clients.
 	Unanswered int  `json:"unanswered,omitempty"`
 	Blind      bool `json:"blind,omitempty"`
 }
 
-// Sent is which part of all people a director would send to each region.
+// Sent returns the fraction of the population that the director would send to each region.
 func (a *Answers) Sent() map[string]float64 {
 	out, all := map[string]float64{}, 0.0
 	for i := range a.Cells {
@@ -41,51 +41,51 @@ func (a *Answers) Sent() map[string]float64 {
 	return out
 }
 
-// Cell is a country, or a part of one.
+// Cell is the comparison data for a country or subdivision.
 type Cell struct {
 	Cell     string             `json:"cell"`
 	People   int64              `json:"people"`
-	Requests int64              `json:"requests"` // of late, as regions count them
-	Would    map[string]float64 `json:"would"`    // which part of its clients each region would get
+	Requests int64              `json:"requests"` // recent requests, as counted by agents
+	Would    map[string]float64 `json:"would"`    // the director's share for each region
 	Away     map[string]float64 `json:"rtt_ms"`
 	Networks []Network          `json:"networks"`
 }
 
-// Network is one of a cell's, which stands for as many clients as the others of it.
+// Network is a sample network. All samples of a cell have equal weight.
 type Network struct {
 	Client netip.Prefix `json:"client"`
-	// Today is a region; else an address that is none's, or why there is none. It is empty while
-	// nobody has answered.
+	// Today is the existing service's answer: a region, an unrecognized address or a response code. It is empty if
+	// there was no response.
 	Today string `json:"today,omitempty"`
 }
 
-// Other is where clients are in [Answers.Pairs] who get no region of the fleet today.
+// Other stands in [Answers.Pairs] for existing answers that are not a fleet region.
 const Other = "other"
 
-// Move is how many clients get a region today and would get another, or the same.
+// Move is a group of clients with the same existing and proposed regions, which may be equal.
 type Move struct {
-	Cell  string `json:"cell,omitempty"` // all, if it is empty
+	Cell  string `json:"cell,omitempty"` // empty for a total over all cells
 	Today string `json:"today"`
 	Would string `json:"would"`
-	// People and Requests are which part of all that is.
+	// People and Requests are the group's fractions of the population and of requests.
 	People   float64 `json:"people"`
 	Requests float64 `json:"requests"`
-	// Change is by how many milliseconds their round trips would be longer, 0 if today's is no region.
+	// Change is the RTT increase in milliseconds, or 0 if Known is false.
 	Change float64 `json:"rtt_change_ms"`
-	Known  bool    `json:"-"` // today's is a region
+	Known  bool    `json:"-"` // Today is a fleet region
 }
 
-// moves are the moves within each cell. Cells of which nothing is known are left out.
+// moves returns the moves within each cell, skipping cells without data.
 func (a *Answers) moves() (out []Move) {
 	var people, requests int64
 	for i := range a.Cells {
 		c := &a.Cells[i]
-		today := c.today()
+		today := c.existingShares()
 		if len(today) == 0 || len(c.Would) == 0 {
 			continue
 		}
 		people, requests = people+c.People, requests+c.Requests
-		for _, m := range least(today, c.Would) {
+		for _, m := range minimalMoves(today, c.Would) {
 			m.Cell, m.Requests, m.People = c.Cell, m.People*float64(c.Requests), m.People*float64(c.People)
 			if away, known := c.Away[m.Today]; known {
 				m.Change, m.Known = c.Away[m.Would]-away, true
@@ -100,8 +100,8 @@ func (a *Answers) moves() (out []Move) {
 	return out
 }
 
-// today is which part of the cell's networks gets what.
-func (c *Cell) today() map[string]float64 {
+// existingShares returns the fraction of the cell's samples that got each answer.
+func (c *Cell) existingShares() map[string]float64 {
 	out, answered := map[string]float64{}, 0.0
 	for _, n := range c.Networks {
 		if n.Today != "" {
@@ -115,10 +115,10 @@ func (c *Cell) today() map[string]float64 {
 	return out
 }
 
-// least are the fewest moves that lead from one division to another, as parts of all: where both
-// give half of a country's clients to each of two regions, nobody is said to change places.
-func least(from, to map[string]float64) (out []Move) {
-	const some = 1e-9 // what rounding leaves
+// minimalMoves returns the smallest moves that turn one distribution into another. Equal distributions move no
+// clients, even if individual assignments differ.
+func minimalMoves(from, to map[string]float64) (out []Move) {
+	const some = 1e-9 // rounding tolerance
 	moved := 0.0
 	for _, id := range slices.Sorted(maps.Keys(from)) {
 		if stay := min(from[id], to[id]); stay > some {
@@ -136,7 +136,7 @@ func least(from, to map[string]float64) (out []Move) {
 	return out
 }
 
-// pairs are moves of all cells together, those of most people first.
+// pairs totals moves over all cells, largest population first.
 func pairs(moves []Move) []Move {
 	type pair struct{ today, would string }
 	sums := map[pair]*Move{}

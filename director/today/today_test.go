@@ -20,8 +20,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// balancer answers by the second and third byte of who asks: it has half of Europe's networks go to the
-// other region, an address of its own for Asia, and nothing for Africa.
+// balancer is a fake DNS service keyed on the client's second and third byte. It splits Europe evenly, gives Asia
+// a foreign address, and has nothing for Africa.
 type balancer struct{}
 
 func (balancer) Generation() uint64 { return 1 }
@@ -63,7 +63,7 @@ func balance(t *testing.T) netip.AddrPort {
 	return server.Addrs()[0]
 }
 
-// fleet is two regions and what a director would answer four places by.
+// fleet returns a director's routing of four cells over two regions.
 func fleet() *Answers {
 	far := map[string]float64{"eu": 10, "us": 90}
 	networks := func(place, n int) (out []Network) {
@@ -83,8 +83,8 @@ func fleet() *Answers {
 	}
 }
 
-// TestAsk compares a fleet with a balancer. Of Britain's people a quarter would change places, since half
-// and a quarter are sent to America: 15 of 100.
+// TestAsk compares a fleet with the fake service. They send a quarter and half of Britain to America, so 15% of
+// all clients move.
 func TestAsk(t *testing.T) {
 	a := fleet()
 	if err := a.Ask(t.Context(), Question{Name: "chat.example.com", Servers: []netip.AddrPort{balance(t)}}); err != nil {
@@ -107,7 +107,7 @@ func TestAsk(t *testing.T) {
 	}
 }
 
-// TestSent: a place that is shared counts for each of its regions.
+// TestSent checks that a split cell counts toward each of its regions.
 func TestSent(t *testing.T) {
 	if sent := fleet().Sent(); fmt.Sprintf("%.2f %.2f", sent["eu"], sent["us"]) != "0.46 0.54" {
 		t.Errorf("%v", sent)
@@ -122,7 +122,7 @@ func TestNobodyAnswers(t *testing.T) {
 	}
 }
 
-// TestLeast: as many as can stay where they are.
+// TestLeast checks that as few clients as possible are counted as moving.
 func TestLeast(t *testing.T) {
 	half := map[string]float64{"eu": 0.5, "us": 0.5}
 	for _, tt := range []struct {
@@ -135,7 +135,7 @@ func TestLeast(t *testing.T) {
 		{map[string]float64{"a": 0.1, "b": 0.2, "c": 0.7}, map[string]float64{"a": 0.1, "b": 0.2, "c": 0.7}, "a a 0.10, b b 0.20, c c 0.70, "},
 	} {
 		got := ""
-		for _, m := range least(tt.from, tt.to) {
+		for _, m := range minimalMoves(tt.from, tt.to) {
 			got += fmt.Sprintf("%s %s %.2f, ", m.Today, m.Would, m.People)
 		}
 		if got != tt.want {
@@ -144,8 +144,8 @@ func TestLeast(t *testing.T) {
 	}
 }
 
-// TestShadow compares by itself once there is something to compare, asks again with what the director
-// would answer by then, and says what it finds as metrics.
+// TestShadow checks that comparisons start once a plan exists, repeat with current routing, and update the
+// metrics.
 func TestShadow(t *testing.T) {
 	registry, turns := prometheus.NewRegistry(), 0
 	o := Options{Name: "chat.example.com", Servers: []netip.AddrPort{balance(t)}, Every: 10 * time.Millisecond}

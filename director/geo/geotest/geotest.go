@@ -1,4 +1,4 @@
-// Package geotest makes GeoIP databases of the size of real ones, for those who have none.
+// Package geotest generates synthetic GeoIP databases for tests and benchmarks.
 package geotest
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// States makes a database in the form of MaxMind's City that has each network in a state, like "DE-BY".
+// States builds a City-format database from a map of CIDRs to subdivisions such as "DE-BY".
 func States(networks map[string]string) ([]byte, error) {
 	tree, err := newTree("Made up, to tell states apart")
 	if err != nil {
@@ -59,9 +59,8 @@ func written(tree *mmdbwriter.Tree) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// City makes a database in the form of MaxMind's City, with so many networks of IPv4, and gives a
-// unit in each of some of them, as many as there are samples to be. Where they are is drawn from
-// where people live. The same seed gives the same.
+// City builds a City-format database of IPv4 networks located in proportion to population, and returns client
+// prefixes from samples of them. The result is determined by seed.
 func City(seed uint64, networks, samples int) (data []byte, units []netip.Prefix, err error) {
 	earth, err := geo.Default()
 	if err != nil {
@@ -84,7 +83,7 @@ func City(seed uint64, networks, samples int) (data []byte, units []netip.Prefix
 			at -= cells[home].Weight
 			home++
 		}
-		// Public unicast space, in blocks as providers have them.
+		// Public unicast space, in provider-sized blocks.
 		network := netip.PrefixFrom(netip.AddrFrom4([4]byte{byte(11 + random.IntN(89)), byte(random.IntN(256)), byte(random.IntN(256)), 0}), 18+random.IntN(7)).Masked()
 		_, into, err := net.ParseCIDR(network.String())
 		if err == nil {
@@ -101,8 +100,7 @@ func City(seed uint64, networks, samples int) (data []byte, units []netip.Prefix
 	return data, units, err
 }
 
-// record is a network's, somewhere within a few hundred kilometres of a cell's place. Continents
-// are three, by longitude.
+// record returns a record within a few hundred kilometres of home. Longitude selects one of three continents.
 func record(home regions.Cell, random *rand.Rand) mmdbtype.Map {
 	lat := float64(home.Location.Lat)/1e6 + random.Float64()*4 - 2
 	lon := float64(home.Location.Lon)/1e6 + random.Float64()*4 - 2

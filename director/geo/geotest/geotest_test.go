@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestCity reads a database that was made, in which its samples are in many cells.
+// TestCity checks that a generated database loads and that its samples cover many cells.
 func TestCity(t *testing.T) {
 	data, units, err := City(1, 2000, 500)
 	if err != nil {

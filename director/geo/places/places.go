@@ -1,5 +1,4 @@
-// Package places says where things are: a cloud provider's region, a country, or a point
-// that is given in degrees.
+// Package places resolves cloud region codes, country codes and coordinates to locations.
 package places
 
 import (
@@ -19,14 +18,14 @@ import (
 //go:embed data/cloud-regions.csv
 var cloudRows []byte
 
-// Place is a place that has a code.
+// Place is a cloud region or a country.
 type Place struct {
 	// Code is "aws/eu-west-1", or a country's "IE".
 	Code string
-	// Name is the town, for people; a country has none.
+	// Name is a cloud region's city. It is empty for a country.
 	Name     string
 	Location regions.Location
-	// People live in it; 0 for a cloud region.
+	// People is the population; 0 for a cloud region.
 	People int64
 }
 
@@ -36,15 +35,14 @@ var (
 	byCode        = sync.OnceValues(index)
 )
 
-// Clouds are all regions of cloud providers that are known, by code. The slice is shared.
+// Clouds returns the known cloud regions, sorted by code. Callers must not modify the slice.
 func Clouds() ([]Place, error) { return readClouds() }
 
-// World is all countries, by code, with the people who live in each. The slice is shared.
+// World returns the populated countries, sorted by code. Callers must not modify the slice.
 func World() ([]Place, error) { return readCountries() }
 
-// Lookup finds a place by a cloud region's code ("aws/eu-west-1"), a country's code
-// ("IE"), which is where its people live on average, or by "latitude,longitude" in
-// degrees ("53.35,-6.26").
+// Lookup resolves a cloud region ("aws/eu-west-1"), a country ("IE", its population centroid) or
+// "latitude,longitude" in degrees ("53.35,-6.26").
 func Lookup(at string) (regions.Location, error) {
 	if lat, lon, ok := strings.Cut(at, ","); ok {
 		return degrees(at, lat, lon)
@@ -62,7 +60,7 @@ func Lookup(at string) (regions.Location, error) {
 func degrees(at, lat, lon string) (regions.Location, error) {
 	y, errY := strconv.ParseFloat(strings.TrimSpace(lat), 64)
 	x, errX := strconv.ParseFloat(strings.TrimSpace(lon), 64)
-	// The comparisons are false for what is no number.
+	// The negated comparison also rejects NaN.
 	if errY != nil || errX != nil || !(math.Abs(y) <= 90 && math.Abs(x) <= 180) {
 		return regions.Location{}, fmt.Errorf("invalid coordinates %q; write latitude (-90 to 90) and longitude (-180 to 180) in degrees, like \"53.35,-6.26\"", at)
 	}

@@ -21,8 +21,7 @@ import (
 // epoch is when the plans of these tests are made.
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// fleet is so many regions in places where people live, that serve so many models. Half of them
-// are over their target, so that cells are split.
+// fleet is a set of regions and models. Half of the regions exceed their target, so cells are split.
 type fleet struct {
 	tb    testing.TB
 	earth *geo.Map
@@ -51,8 +50,7 @@ func newFleet(tb testing.TB, earth *geo.Map, count, models int) *fleet {
 	return f
 }
 
-// reaches have each country be as far from its nearest region as by the map, with scouts who may find a
-// nearer one.
+// reaches returns measurements equal to each country's best estimate, with exploration enabled.
 func (f *fleet) reaches(away *latency.Matrix, s regions.Snapshot) (out []regions.Reach) {
 	for _, c := range f.in.Cells {
 		best := regions.Reach{Cell: c.ID, Blocks: 512, Scouts: true, Tried: true}
@@ -66,7 +64,7 @@ func (f *fleet) reaches(away *latency.Matrix, s regions.Snapshot) (out []regions
 	return out
 }
 
-// plan judges and plans; change may change a copy of the first region's status.
+// plan computes a table; change may modify a copy of the first region's status.
 func (f *fleet) plan(change func(*regions.Status)) *director.Table {
 	all := slices.Clone(f.all)
 	if change != nil {
@@ -94,8 +92,7 @@ func earth(tb testing.TB) *geo.Map {
 	return m
 }
 
-// TestAnswersAreDecisions holds answers against what the director decides, for clients from
-// everywhere, with and without turns, and while operators pin some of them.
+// TestAnswersAreDecisions compares answers with director.Decide, with and without rotation and pins.
 func TestAnswersAreDecisions(t *testing.T) {
 	f, random := newFleet(t, earth(t), 7, 2), rand.New(rand.NewPCG(1, 2))
 	f.in.Hosts = []director.Host{{Label: "eu", Model: "m0000", Only: []regions.ID{"r02", "r03"}}}
@@ -105,7 +102,7 @@ func TestAnswersAreDecisions(t *testing.T) {
 		At: override.Stamp(epoch.UnixNano()), Expires: epoch.Add(time.Hour),
 	}
 	for _, words := range [][]override.Override{nil, {pin}, nil} {
-		idle := f.in.Overrides != nil // the third time nobody has anything to do, and scouts are sent
+		idle := f.in.Overrides != nil // the third round is idle, which enables exploration
 		if idle {
 			for _, r := range f.all {
 				for m := range r.Status.Models {
@@ -119,7 +116,7 @@ func TestAnswersAreDecisions(t *testing.T) {
 			t.Fatalf("%d pins, want %d", len(plan.Pins()), len(words))
 		}
 		table, wide, narrow, scouts := Make(nil, plan, f.earth, keys), 0, 0, 0
-		halved := 0 // tell resolvers of two regions alike
+		halved := 0 // answers with two equal regions
 		for range 20_000 {
 			addr := netip.AddrFrom4([4]byte{byte(1 + random.IntN(220)), byte(random.IntN(256)), byte(random.IntN(256)), 1})
 			turn := uint64(random.IntN(3) * 1000)
@@ -145,7 +142,7 @@ func TestAnswersAreDecisions(t *testing.T) {
 				} else {
 					narrow++
 				}
-				if len(got.Targets) != min(mostRegions, len(want.Candidates)) {
+				if len(got.Targets) != min(maxRegions, len(want.Candidates)) {
 					t.Fatalf("%d targets for %d candidates", len(got.Targets), len(want.Candidates))
 				}
 				if want.Halved {
@@ -171,8 +168,7 @@ func TestAnswersAreDecisions(t *testing.T) {
 	}
 }
 
-// TestAnswersNameMore has A and AAAA records name up to four regions: the one that was decided on, then the
-// next of the decision that are well, have room, and that nobody keeps the client from.
+// TestAnswersNameMore checks that A and AAAA answers list the selected region and up to three eligible fallbacks.
 func TestAnswersNameMore(t *testing.T) {
 	f, random := newFleet(t, earth(t), 12, 1), rand.New(rand.NewPCG(1, 2))
 	f.in.Hosts = []director.Host{{Label: "eu", Model: "m0000", Only: []regions.ID{"r02", "r04", "r05"}}}
@@ -188,7 +184,7 @@ func TestAnswersNameMore(t *testing.T) {
 	}
 	pin := words(override.Override{Do: override.Pin, Clients: netip.MustParsePrefix("64.0.0.0/4"), Region: "r04"})
 	f.in.Overrides = []override.Override{pin, words(override.Override{Do: override.Weight, Region: "r10", Weight: 500})}
-	// Of r00 to r11 every second has too much to do.
+	// Every second region is overloaded.
 	well := []regions.ID{"r00", "r02", "r04"}
 	plan := f.plan(nil)
 	keys := []Key{{Model: "m0000"}, {Model: "m0000", Places: 1}, {Model: "m0000", Places: 2}, {Model: "m0000", Places: MostPlaces}, {Host: "eu", Model: "m0000", Places: 3}}
@@ -222,9 +218,8 @@ func TestAnswersNameMore(t *testing.T) {
 	}
 }
 
-// TestAddressesOfBothFamilies has regions with more addresses than others, and with those of one family alone.
-// Every client finds an IPv4 address, and an IPv6 one of no other region than its own; who is told of two
-// regions alike is told of as many addresses of each.
+// TestAddressesOfBothFamilies checks that every client gets IPv4, gets IPv6 only from its own region, and gets
+// equally many addresses from two equal regions.
 func TestAddressesOfBothFamilies(t *testing.T) {
 	for _, without := range []int{3, 6} { // have no IPv4 address
 		t.Run(fmt.Sprint(without), func(t *testing.T) { bothFamilies(t, without, false) })
@@ -238,7 +233,7 @@ func bothFamilies(t *testing.T, without int, lost bool) {
 		f.all[6].Heard = epoch.Add(-time.Hour)
 		f.in.Probes = []director.Probe{{Region: "r06", Failed: 9, Ever: true}}
 	}
-	of := map[netip.Addr]int{} // whose addresses they are
+	of := map[netip.Addr]int{} // region of each address
 	for i := range f.all {
 		var all []netip.Addr
 		for n := range byte(1 + i%3) {
@@ -298,7 +293,7 @@ func bothFamilies(t *testing.T, without int, lost bool) {
 	}
 }
 
-// TestWhatStaysIsShared changes one region, and looks at which answers are new.
+// TestWhatStaysIsShared changes one region and checks which answers are rebuilt.
 func TestWhatStaysIsShared(t *testing.T) {
 	f := newFleet(t, earth(t), 7, 1)
 	key := Key{Model: "m0000"}
@@ -328,12 +323,12 @@ func TestWhatStaysIsShared(t *testing.T) {
 	}
 }
 
-// TestCounts has many ask at once, and counts them all, once.
+// TestCounts checks that concurrent queries are each counted once.
 func TestCounts(t *testing.T) {
 	f := newFleet(t, earth(t), 3, 1)
 	key := Key{Model: "m0000"}
 	table := Make(nil, f.plan(nil), f.earth, []Key{key})
-	const each, askers = 500, 2 * lanes
+	const each, askers = 500, 2 * numShards
 	var asking sync.WaitGroup
 	for lane := range askers {
 		asking.Go(func() {
@@ -354,7 +349,7 @@ func TestCounts(t *testing.T) {
 	take(table)
 	next := Make(table, f.plan(nil), f.earth, []Key{key})
 	asking.Wait()
-	take(next) // what the old table was asked in the meantime is not lost
+	take(next) // includes late queries to the old table
 	if take(next); sum != each*askers {
 		t.Errorf("%d were counted, %d asked", sum, each*askers)
 	}

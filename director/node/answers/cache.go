@@ -8,73 +8,70 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 )
 
-// content is all that an answer says, and for which service: packed replies, which hang on it,
-// have that one's name.
-type content struct {
-	places  [mostRegions]uint32    // by number; 0 behind the last
-	also    [MostPlaces - 1]uint32 // the same, of those that A and AAAA records name
-	other   uint32                 // the same, of the one that A records name where the first has no IPv4 address
-	service uint32
-	ttl     time.Duration
-	stale   bool
-	srv     bool
-	halved  bool // the first two places are named alike
+// cacheKey identifies an answer. It includes the service because packed replies contain the query name.
+type cacheKey struct {
+	places       [maxRegions]uint32     // region entry numbers, zero-padded
+	extras       [MostPlaces - 1]uint32 // additional regions in A and AAAA records
+	ipv4Fallback uint32                 // region for A records if the first has no IPv4 address
+	service      uint32
+	ttl          time.Duration
+	stale        bool
+	srv          bool
+	halved       bool // the first two regions have equal priority
 }
 
-// The shelf has room for the answers of a thousand names in use, and takes some 70 MB when all of
-// it is full of answers with all replies that can hang on them. Which place an answer has its
-// content says. While a sixteenth is in use, nearly none has to go for another.
+// The cache is set-associative and sized for a thousand active names. Full, with all packed replies, it takes
+// about 70 MB. Evictions are rare below one-sixteenth occupancy.
 const (
-	shelfPlaces = 1 << 12
-	shelfDepth  = 4
+	cacheSets = 1 << 12
+	cacheWays = 4
 )
 
-// shelf has the answers that were asked for of late. It is read without waiting.
-type shelf struct {
-	last   atomic.Uint32
-	places [shelfPlaces][shelfDepth]atomic.Pointer[kept]
+// answerCache is a lock-free cache of recently used answers.
+type answerCache struct {
+	last atomic.Uint32
+	sets [cacheSets][cacheWays]atomic.Pointer[cacheEntry]
 }
 
-type kept struct {
-	content
+type cacheEntry struct {
+	cacheKey
 	answer *dnsserver.Answer
 }
 
-// number is one that nothing else has.
-func (s *shelf) number() uint32 { return s.last.Add(1) }
+// nextID returns a unique non-zero number.
+func (s *answerCache) nextID() uint32 { return s.last.Add(1) }
 
-func (s *shelf) place(c *content) *[shelfDepth]atomic.Pointer[kept] {
-	// Multiplication by odd numbers without a pattern mixes into the upper bits. Nobody from
-	// outside chooses what is mixed.
+func (s *answerCache) setFor(c *cacheKey) *[cacheWays]atomic.Pointer[cacheEntry] {
+	// Multiplicative hashing mixes into the high bits. Clients do not control the inputs.
 	const one, other = 0x9E3779B97F4A7C15, 0xC2B2AE3D27D4EB4F
 	sum := (uint64(c.places[0]) | uint64(c.places[1])<<32) * one
-	sum = (sum>>32 ^ sum ^ uint64(c.places[2]^c.also[0]<<16) ^ uint64(c.service)<<32) * other
+	sum = (sum>>32 ^ sum ^ uint64(c.places[2]^c.extras[0]<<16) ^ uint64(c.service)<<32) * other
 	sum = (sum>>32 ^ sum ^ uint64(c.ttl)) * one
-	return &s.places[sum>>52%shelfPlaces]
+	return &s.sets[sum>>52%cacheSets]
 }
 
-// find gives the answer of a content, nil if it is not there.
-func (s *shelf) find(c *content) *dnsserver.Answer {
-	place := s.place(c)
+// get returns the cached answer, or nil.
+func (s *answerCache) get(c *cacheKey) *dnsserver.Answer {
+	place := s.setFor(c)
 	for i := range place {
-		if k := place[i].Load(); k != nil && k.content == *c {
+		if k := place[i].Load(); k != nil && k.cacheKey == *c {
 			return k.answer
 		}
 	}
 	return nil
 }
 
-// keep puts an answer there. Of two who made the same at once, both get the one that is kept.
-func (s *shelf) keep(c *content, a *dnsserver.Answer) *dnsserver.Answer {
-	place, fresh := s.place(c), &kept{*c, a}
+// put stores a, or returns an equal answer that was stored concurrently.
+func (s *answerCache) put(c *cacheKey, a *dnsserver.Answer) *dnsserver.Answer {
+	place, fresh := s.setFor(c), &cacheEntry{*c, a}
 	for i := range place {
 		if place[i].CompareAndSwap(nil, fresh) {
 			return a
 		}
-		if k := place[i].Load(); k.content == *c {
+		if k := place[i].Load(); k.cacheKey == *c {
 			return k.answer
 		}
 	}
-	place[rand.IntN(shelfDepth)].Store(fresh)
+	place[rand.IntN(cacheWays)].Store(fresh)
 	return a
 }

@@ -2,47 +2,46 @@ package answers
 
 import "sync/atomic"
 
-// lanes is how many can count at one time without a cache line that goes to and fro between
-// their cores. More share one, and are only slower.
-const lanes = 16
+// numShards is how many workers can count without cache line contention. Further workers share shards.
+const numShards = 16
 
-// tally counts who asks for a service, by cell.
-type tally struct {
-	cells int
-	lanes [lanes]lane
+// queryCounter counts a service's queries by cell.
+type queryCounter struct {
+	cells  int
+	shards [numShards]shard
 }
 
-type lane struct {
-	asked  atomic.Bool // since it was taken
+type shard struct {
+	dirty  atomic.Bool // incremented since the last drain
 	counts atomic.Pointer[[]atomic.Uint32]
-	_      [48]byte // to the end of the cache line
+	_      [48]byte // pads to a cache line
 }
 
-func (t *tally) add(who, cell int) {
-	l := &t.lanes[who%lanes]
+func (t *queryCounter) add(worker, cell int) {
+	l := &t.shards[worker%numShards]
 	counts := l.counts.Load()
-	if counts == nil { // most services are asked for on few lanes, if at all
+	if counts == nil { // allocate lazily: most services use few shards
 		fresh := make([]atomic.Uint32, t.cells)
 		l.counts.CompareAndSwap(nil, &fresh)
 		counts = l.counts.Load()
 	}
 	(*counts)[cell].Add(1)
-	if !l.asked.Load() {
-		l.asked.Store(true)
+	if !l.dirty.Load() {
+		l.dirty.Store(true)
 	}
 }
 
-// take tells what was counted since the last time.
-func (t *tally) take(tell func(cell int, times int64)) {
-	for i := range t.lanes {
-		l := &t.lanes[i]
-		if !l.asked.Swap(false) {
+// drain reports and resets the counts.
+func (t *queryCounter) drain(report func(cell int, times int64)) {
+	for i := range t.shards {
+		l := &t.shards[i]
+		if !l.dirty.Swap(false) {
 			continue
 		}
 		counts := *l.counts.Load()
 		for cell := range counts {
 			if counts[cell].Load() > 0 {
-				tell(cell, int64(counts[cell].Swap(0)))
+				report(cell, int64(counts[cell].Swap(0)))
 			}
 		}
 	}

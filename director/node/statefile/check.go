@@ -11,16 +11,14 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Bounds on what a file can make a director remember: those that live records
-// have, and beyond any fleet.
+// Limits on restored state, well above the size of any real fleet.
 const (
 	maxNames   = 1 << 16
 	maxRecords = 1 << 16
 )
 
-// fits refuses the state of another zone, director or fleet: its names, epochs and
-// records are not this one's.
-func (s *State) fits(o Owner) error {
+// checkOwner rejects the state of another zone, director or fleet.
+func (s *State) checkOwner(o Owner) error {
 	switch {
 	case s.Zone != o.Zone:
 		return fmt.Errorf("it is the state of zone %q, and this director serves %q", s.Zone, o.Zone)
@@ -32,8 +30,7 @@ func (s *State) fits(o Owner) error {
 	return nil
 }
 
-// check refuses values that planning has never seen: a checksum only tells that
-// the file is what somebody wrote.
+// check rejects values that the planner cannot handle. The checksum proves only integrity, not validity.
 func (s *State) check() error {
 	if len(s.Names) > maxNames || len(s.Control.Known) > maxNames || len(s.Control.Short) > maxNames || len(s.Gossip.Records)+len(s.Gossip.Marks)+len(s.Gossip.Certs) > maxRecords {
 		return fmt.Errorf("too many entries: %d names and %d records", len(s.Names), len(s.Gossip.Records))
@@ -79,7 +76,7 @@ func checkControl(c *director.Control) error {
 	if !c.Asked.Sane() || c.Basis != nil && !c.Basis.Demand.Sane() {
 		return errors.New("demand is out of range")
 	}
-	// Planning searches these; a file that somebody edited may not be sorted.
+	// The planner uses binary search, and a hand-edited file may be unsorted.
 	slices.SortFunc(c.Verdicts, func(a, b director.Verdict) int { return cmp.Compare(a.Region, b.Region) })
 	c.Sort()
 	return nil

@@ -15,17 +15,16 @@ import (
 	"strings"
 )
 
-// A state file is one line of ASCII, "rhumb-state FORMAT SHA256 LENGTH\n", and
-// that many bytes of JSON with that SHA-256. The line comes first so that a file of
-// another format is told from a torn one, and the JSON can be read by people.
+// A state file is the ASCII header "rhumb-state FORMAT SHA256 LENGTH\n" followed by LENGTH bytes of JSON. The
+// header distinguishes another format from a truncated file and leaves the body human-readable.
 const (
 	magic = "rhumb-state"
 
-	// format rises when an older program could misread the JSON. Fields that are
-	// only added do not raise it: older programs skip them.
+	// format is incremented when an older version could misread the JSON. Added fields do not count, since older
+	// versions skip them.
 	format = 1
 
-	// maxHead is more than the longest line: words, 64 digits and a length.
+	// maxHead exceeds the longest valid header.
 	maxHead = 128
 
 	// maxBody is far above a large fleet: 100 regions with 64 KiB of status each
@@ -33,24 +32,23 @@ const (
 	maxBody = 64 << 20
 )
 
-// ErrRefused is the error for a file that is there and can't be used. It says
-// what is wrong and where the file was kept.
+// ErrRefused means that a state file exists but is unusable. The wrapping error gives the reason and the file's
+// new name.
 var ErrRefused = errors.New("refused")
 
-// Save writes the state so that at any moment, whatever is killed and whatever
-// loses power, the file holds either the state before or this one: into a file
-// beside it, synced, renamed over it, and the folder synced.
+// Save writes the state atomically and durably: it writes and syncs a temporary file, renames it, and syncs the
+// directory.
 func Save(path string, s State) error {
 	text, err := encode(s)
 	if err != nil {
 		return fmt.Errorf("save state: %w", err)
 	}
-	// One name only: what a killed writer left is written over, not piled up.
-	beside := path + ".new"
-	if err := writeSynced(beside, text); err != nil {
+	// A fixed name keeps crashes from accumulating temporary files.
+	temp := path + ".new"
+	if err := writeSynced(temp, text); err != nil {
 		return fmt.Errorf("save state: %w", err)
 	}
-	if err := os.Rename(beside, path); err != nil {
+	if err := os.Rename(temp, path); err != nil {
 		return fmt.Errorf("save state: %w", err)
 	}
 	if err := syncFolder(filepath.Dir(path)); err != nil {
@@ -76,23 +74,23 @@ func syncFolder(path string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Load reads the state of a director. Where there is no file the error is
-// [fs.ErrNotExist]; one that can't be read is left where it is. A file that is torn, of another format, or of another owner is an [ErrRefused]: it is renamed, so that it is neither used nor
-// written over, and the error says to what.
+// Load reads a state file. It returns [fs.ErrNotExist] if there is none, and leaves the file in place on I/O
+// errors. A file that is corrupt or has another format or owner is renamed, to preserve it, and reported as
+// [ErrRefused].
 func Load(path string, o Owner) (State, error) {
 	text, err := read(path)
 	if _, unread := errors.AsType[*fs.PathError](err); unread {
-		return State{}, err // nothing is known against the file
+		return State{}, err // an I/O error does not mean that the content is bad
 	}
 	var s State
 	if err == nil {
 		s, err = decode(text)
 	}
 	if err == nil {
-		err = s.fits(o)
+		err = s.checkOwner(o)
 	}
 	if err != nil {
-		return State{}, keepAside(path, err)
+		return State{}, quarantine(path, err)
 	}
 	return s, nil
 }
@@ -118,24 +116,24 @@ func read(path string) ([]byte, error) {
 	return text, err
 }
 
-// keptAside is how many refused files are kept; the oldest makes room.
-const keptAside = 5
+// maxQuarantined is the number of rejected files kept.
+const maxQuarantined = 5
 
-// keepAside renames a refused file.
-func keepAside(path string, why error) error {
+// quarantine renames a rejected file and returns the error to report.
+func quarantine(path string, why error) error {
 	to := ""
-	for k := 1; k <= keptAside; k++ {
+	for k := 1; k <= maxQuarantined; k++ {
 		name := fmt.Sprintf("%s.refused-%d", path, k)
 		if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 			to = name
 			break
 		}
 	}
-	if to == "" { // all are taken: move each one down, the first goes
-		for k := 1; k < keptAside; k++ {
+	if to == "" { // all names are in use: drop the oldest
+		for k := 1; k < maxQuarantined; k++ {
 			_ = os.Rename(fmt.Sprintf("%s.refused-%d", path, k+1), fmt.Sprintf("%s.refused-%d", path, k))
 		}
-		to = fmt.Sprintf("%s.refused-%d", path, keptAside)
+		to = fmt.Sprintf("%s.refused-%d", path, maxQuarantined)
 	}
 	if err := os.Rename(path, to); err != nil {
 		return fmt.Errorf("state file %s %w: %w; renaming it failed: %w", path, ErrRefused, why, err)
@@ -151,7 +149,7 @@ func encode(s State) ([]byte, error) {
 	return encodeBody(body)
 }
 
-// encodeBody puts the line before the content.
+// encodeBody prepends the header.
 func encodeBody(body []byte) ([]byte, error) {
 	if len(body) > maxBody {
 		return nil, fmt.Errorf("%d bytes exceed the limit of %d", len(body), maxBody)
@@ -160,7 +158,7 @@ func encodeBody(body []byte) ([]byte, error) {
 	return append(fmt.Appendf(nil, "%s %d %x %d\n", magic, format, sum, len(body)), body...), nil
 }
 
-// decode reads what encode wrote, and nothing else.
+// decode parses and validates a state file.
 func decode(text []byte) (State, error) {
 	head, _, ok := bytes.Cut(text[:min(len(text), maxHead)], []byte{'\n'})
 	fields := strings.Fields(string(head))

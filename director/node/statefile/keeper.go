@@ -8,26 +8,25 @@ import (
 	"time"
 )
 
-// Keeper keeps the state of one director in a file. A disk that fails takes
-// nothing but the memory over a restart: the director goes on answering.
+// Keeper persists one director's state. Write failures are logged and do not stop the director.
 type Keeper struct {
-	path   string // empty: nothing is kept
+	path   string // empty disables persistence
 	log    *slog.Logger
 	failed func()
 
-	mu    sync.Mutex // held for a write; guards the fields below
-	state State
-	said  string // how the last write failed; empty if it did not
+	mu        sync.Mutex // held for a write; guards the fields below
+	state     State
+	lastError string // empty if the last write succeeded
 }
 
-// NewKeeper reads what an earlier process of the director has kept in the file; with no path it keeps nothing. A file that can't be used is put aside and
-// said so. failed is called for each write that fails.
+// NewKeeper restores the state at path; an empty path disables persistence. An unusable file is renamed and
+// logged. failed is called for each failed write.
 func NewKeeper(path string, o Owner, now time.Time, log *slog.Logger, failed func()) *Keeper {
 	k := &Keeper{path: path, log: log, failed: failed}
 	if path != "" {
 		s, err := Load(path, o)
 		switch {
-		case err == nil && s.Saved.IsZero(): // that process ended before it knew more than its epoch
+		case err == nil && s.Saved.IsZero(): // the previous process saved only its epoch
 			k.state = s
 			log.Info("no state yet", "file", path, "epoch", s.Epoch)
 		case err == nil:
@@ -43,7 +42,7 @@ func NewKeeper(path string, o Owner, now time.Time, log *slog.Logger, failed fun
 	return k
 }
 
-// State is what was restored, or last kept.
+// State returns the restored or last saved state.
 func (k *Keeper) State() State {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -57,9 +56,8 @@ func (k *Keeper) Load() (uint64, error) {
 	return k.state.Epoch, nil
 }
 
-// Save implements gossip.EpochStore: the epoch is on disk when it returns. A disk
-// that refuses it is no reason to stay silent: others then tell what the last
-// epoch was.
+// Save implements gossip.EpochStore by writing the epoch synchronously. It ignores write errors, because peers can
+// also supply the last epoch.
 func (k *Keeper) Save(epoch uint64) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -68,7 +66,7 @@ func (k *Keeper) Save(epoch uint64) error {
 	return nil
 }
 
-// Keep writes what is known now. The owner and its epoch are the keeper's own.
+// Keep saves s with the keeper's own owner and epoch.
 func (k *Keeper) Keep(s State) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -77,22 +75,22 @@ func (k *Keeper) Keep(s State) {
 	k.writeLocked()
 }
 
-// writeLocked writes the file, and says so when that begins or ends to fail.
+// writeLocked writes the file and logs when the error status changes.
 func (k *Keeper) writeLocked() {
 	if k.path == "" {
 		return
 	}
-	err, said := Save(k.path, k.state), ""
+	err, message := Save(k.path, k.state), ""
 	if err != nil {
 		k.failed()
-		said = err.Error()
+		message = err.Error()
 	}
 	switch {
-	case said == k.said:
-	case said == "":
+	case message == k.lastError:
+	case message == "":
 		k.log.Info("state file is writable again", "file", k.path)
 	default:
 		k.log.Error("failed to save state; a restart will use the last saved state", "error", err)
 	}
-	k.said = said
+	k.lastError = message
 }

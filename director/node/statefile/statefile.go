@@ -1,5 +1,5 @@
-// Package statefile keeps a director's last good state on disk, so that it
-// answers within a second of its start, whoever else is there.
+// Package statefile persists a director's last good state, so that it can answer within a second of starting even
+// without peers.
 package statefile
 
 import (
@@ -12,34 +12,33 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// State is all that a director needs to go on where it stopped.
+// State is everything a director needs to resume after a restart.
 type State struct {
-	// Owner says whose state it is: it is of no use to another.
+	// Owner identifies the only director that may load this state.
 	Owner
 	// Saved is when it was written, by the wall clock.
 	Saved time.Time
-	// Epoch is the last that the member has spoken under.
+	// Epoch is the director's latest gossip epoch.
 	Epoch  uint64
 	Gossip gossip.Memory
-	// Names are the learnt labels.
+	// Names are the labels learned from agents.
 	Names   []Name
 	Control director.Control
-	// Credit is how much work the regions have done, by which their claims are believed.
+	// Credit holds the regions' trusted capacity.
 	Credit []credit.Account
-	// Memory is of networks that are answered otherwise than the map has them.
+	// Memory lists the networks rerouted by measured RTT.
 	census.Memory
 }
 
-// Owner is a director of a zone and a fleet.
+// Owner identifies a director, its zone and its fleet.
 type Owner struct {
 	Zone   string
 	Member string
-	// Fleet are the fleet's certificates, two while one takes the other's place; see
-	// [fleet.Roots.IDs].
+	// Fleet lists the root certificate IDs, two during a rotation; see [fleet.Roots.IDs].
 	Fleet []string
 }
 
-// Name is a label of the zone and the model that it stands for.
+// Name maps a DNS label to a model.
 type Name struct {
 	Label string
 	Model regions.ModelName

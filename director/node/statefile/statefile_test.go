@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 
 var start = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
 
-// state is a state of some size, by a number.
+// state returns a sample state derived from k.
 func state(k uint64) State {
 	s := State{Saved: start, Epoch: k}
 	s.Owner = Owner{Zone: "inference.test", Member: "ns1", Fleet: []string{"aa", "bb"}}
@@ -60,7 +60,7 @@ func state(k uint64) State {
 	return s
 }
 
-// ours is the owner of the states here, whose fleet has a new certificate by now.
+// ours owns the test states, after a root certificate rotation.
 var ours = Owner{Zone: "inference.test", Member: "ns1", Fleet: []string{"bb"}}
 
 func TestRoundTrip(t *testing.T) {
@@ -83,7 +83,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// TestEndedEarly: a process that ends before its first state leaves its epoch, which has no age.
+// TestEndedEarly covers a file that has only an epoch and no save time.
 func TestEndedEarly(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ns1.state")
 	for k := range uint64(3) {
@@ -98,7 +98,7 @@ func TestEndedEarly(t *testing.T) {
 	}
 }
 
-// TestRefused: each file that is no good is kept, under a name that the error has.
+// TestRefused checks that each rejected file is kept under the name given in the error.
 func TestRefused(t *testing.T) {
 	good, err := encode(state(7))
 	if err != nil {
@@ -154,7 +154,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// seal puts the right head before a body.
+// seal prepends a valid header.
 func seal(body string) string {
 	text, err := encodeBody([]byte(body))
 	if err != nil {
@@ -176,12 +176,12 @@ func TestFewAreKeptAside(t *testing.T) {
 	}
 	left, err := os.ReadDir(dir)
 	last, _ := os.ReadFile(path + ".refused-5")
-	if err != nil || len(left) != keptAside || string(last) != "7" {
+	if err != nil || len(left) != maxQuarantined || string(last) != "7" {
 		t.Errorf("%d are kept, the last is %q, %v", len(left), last, err)
 	}
 }
 
-// TestEveryBitCounts: no damage passes for a state.
+// TestEveryBitCounts checks that corruption is always detected.
 func TestEveryBitCounts(t *testing.T) {
 	good, err := encode(state(7))
 	if err != nil {
@@ -201,8 +201,8 @@ func TestEveryBitCounts(t *testing.T) {
 	})
 }
 
-// TestKilledWriter kills -9 a process at random moments while it does nothing but
-// save. Whatever it was at, the file holds a whole state, and none is lost.
+// TestKilledWriter kills a saving process at random moments and checks that the file always holds a complete
+// state.
 func TestKilledWriter(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ns1.state")
 	if err := Save(path, state(0)); err != nil {
@@ -221,7 +221,7 @@ func TestKilledWriter(t *testing.T) {
 		if err := cmd.Process.Kill(); err != nil {
 			t.Fatal(err)
 		}
-		_ = cmd.Wait() // it says that it was killed
+		_ = cmd.Wait() // reports the kill
 		if _, err := os.Stat(path + ".new"); err == nil {
 			beside++
 		}

@@ -10,8 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// city is what a centroid needs of a record: a protobuf message whose
-// coordinates are differences to the record before, in 100,000ths of a degree.
+// city holds the needed fields of a protobuf record. Coordinates are delta-encoded, in 100,000ths of a degree.
 type city struct {
 	country, feature string
 	population       int64
@@ -27,12 +26,11 @@ const (
 	fieldLat        = 11
 )
 
-// doubled are the GeoNames feature codes of places whose people are counted
-// elsewhere or gone: a section of a populated place, an abandoned, a destroyed
-// and a historical one.
-var doubled = []string{"PPLX", "PPLQ", "PPLW", "PPLH"}
+// skippedFeatures are the GeoNames codes for city sections (counted with their city) and for abandoned, destroyed
+// and historical places.
+var skippedFeatures = []string{"PPLX", "PPLQ", "PPLW", "PPLH"}
 
-// sum adds up places as vectors from the Earth's centre, weighted by people.
+// sum accumulates population-weighted vectors from the Earth's centre.
 type sum struct {
 	x, y, z    float64
 	population int64
@@ -46,15 +44,14 @@ func (s *sum) add(lat, lon, weight float64) {
 	s.z += weight * sinLat
 }
 
-// place is the centroid in microdegrees, rounded to a thousandth of a degree
-// (110 m): less means nothing for a country, and rounding hides the last digits
-// in which machines differ.
+// place returns the centroid in microdegrees. Rounding to 0.001 degrees (110 m) hides floating-point differences
+// between machines.
 func (s *sum) place() (lat, lon int64) {
 	round := func(rad float64) int64 { return int64(math.Round(rad*180/math.Pi*1000)) * 1000 }
 	return round(math.Atan2(s.z, math.Hypot(s.x, s.y))), round(math.Atan2(s.y, s.x))
 }
 
-// readCities gives the cities by country, at their own coordinates.
+// readCities returns the cities by country, with absolute coordinates.
 func readCities(raw []byte) (map[string][]city, error) {
 	all := map[string][]city{}
 	var lat, lon int64
@@ -69,15 +66,15 @@ func readCities(raw []byte) (map[string][]city, error) {
 		}
 		raw = raw[n:]
 		lat, lon = lat+c.lat, lon+c.lon
-		if c.lat, c.lon = lat, lon; len(c.country) == 2 && !slices.Contains(doubled, c.feature) {
+		if c.lat, c.lon = lat, lon; len(c.country) == 2 && !slices.Contains(skippedFeatures, c.feature) {
 			all[c.country] = append(all[c.country], c)
 		}
 	}
 	return all, nil
 }
 
-// centroids is the table of countries as CSV. A country of whose places no
-// population is known gets their plain mean and a population of 0.
+// centroids returns the country table as CSV. A country without population data gets the unweighted mean and
+// population 0.
 func centroids(all map[string][]city) []byte {
 	var out bytes.Buffer
 	fmt.Fprintf(&out, "# Population-weighted centroids, made from %s (see NOTICE.md).\n", cities.pkg)

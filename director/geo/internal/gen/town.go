@@ -11,12 +11,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// smallest is the least part of its country's people that a town is listed with, in thousandths: Honolulu is, and the United
-// States have some thirty.
-const smallest = 3
+// minTownShare is the smallest share of a country's population listed as a town, in thousandths. It gives the
+// United States about thirty, including Honolulu.
+const minTownShare = 3
 
-// towns is the table of where the people of wide countries live, as CSV. From the largest down, each city counts
-// with the first town that is within [regions.TownRadius], or is one. Countries of one town are left out.
+// towns returns the population centres of large countries as CSV. In descending size, each city joins the first
+// town within [regions.TownRadius] or starts a new one. Countries with one town are omitted.
 func towns(all map[string][]city) []byte {
 	var out bytes.Buffer
 	fmt.Fprintf(&out, "# Where the people of wide countries live, made from %s (see NOTICE.md).\n", cities.pkg)
@@ -33,7 +33,7 @@ func towns(all map[string][]city) []byte {
 			}
 		}
 		share := func(t city) int64 { return t.population * int64(regions.Whole) / max(1, people) }
-		if found = slices.DeleteFunc(found, func(t city) bool { return share(t) < smallest }); len(found) < 2 {
+		if found = slices.DeleteFunc(found, func(t city) bool { return share(t) < minTownShare }); len(found) < 2 {
 			continue
 		}
 		for _, t := range found {
