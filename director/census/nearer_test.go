@@ -77,6 +77,7 @@ func TestTrials(t *testing.T) {
 // TestFewAreOnTrial checks that at most a sixteenth of networks are on trial, that all batches are scanned, and
 // that results persist.
 func TestFewAreOnTrial(t *testing.T) {
+	t.Parallel()
 	const cells, each = 100, 200
 	c := New()
 	come := func(region regions.ID, rtt regions.Micros, network string) {

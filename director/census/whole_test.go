@@ -190,6 +190,7 @@ func (w *whole) reaches(now time.Time, t *tally) (out []regions.Reach) {
 // TestSumIsTheWhole compares incremental and full aggregation under agent churn, shared networks, decay, expiry
 // and map changes.
 func TestSumIsTheWhole(t *testing.T) {
+	t.Parallel()
 	agents := []struct {
 		name   string
 		region regions.ID

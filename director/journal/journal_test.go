@@ -48,6 +48,7 @@ func stop(t *testing.T, j *journal.Journal) {
 // TestADrillAgain records a failure drill with three directors and checks that each replayed decision has the same
 // ID and candidates.
 func TestADrillAgain(t *testing.T) {
+	t.Parallel()
 	d, err := drills.Load("everything-at-once")
 	if err != nil {
 		t.Fatal(err)
@@ -57,6 +58,7 @@ func TestADrillAgain(t *testing.T) {
 
 // TestScoutsAgain replays a drill with exploration traffic.
 func TestScoutsAgain(t *testing.T) {
+	t.Parallel()
 	d, err := simulations.Parse(t.Name(), []byte(`
 for: 3m
 warm: 60s

@@ -21,27 +21,27 @@ import (
 var data = flag.String("data", "", "take places and round trips from this `folder`")
 
 // measured reads the folder: places, and the round trips between them.
-func measured(t *testing.T) (places []Place, rtt map[[2]regions.ID]regions.Micros) {
-	t.Helper()
+func measured(tb testing.TB) (places []Place, rtt map[[2]regions.ID]regions.Micros) {
+	tb.Helper()
 	if *data == "" {
-		t.Skip("no real round trips: name a folder of them, as in docs/benchmarks.md")
+		tb.Skip("needs -data; see docs/benchmarks.md")
 	}
 	read := func(name string) [][]string {
 		f, err := os.Open(filepath.Join(*data, name))
 		if err != nil {
-			t.Fatal(err)
+			tb.Fatal(err)
 		}
 		defer func() { _ = f.Close() }()
 		rows, err := csv.NewReader(f).ReadAll()
 		if err != nil {
-			t.Fatal(err)
+			tb.Fatal(err)
 		}
 		return rows[1:]
 	}
 	number := func(s string) float64 {
 		v, err := strconv.ParseFloat(s, 64)
 		if err != nil {
-			t.Fatal(err)
+			tb.Fatal(err)
 		}
 		return v
 	}
@@ -57,34 +57,36 @@ func measured(t *testing.T) (places []Place, rtt map[[2]regions.ID]regions.Micro
 
 // BenchmarkMeshCorrection draws fleets from real regions, with clients at the others, and reports the quality of
 // the first and second choice with and without region-to-region RTTs.
-func TestWhatMeasuredDistancesAreWorth(t *testing.T) {
-	places, rtt := measured(t)
-	for _, size := range []int{3, 5, 10, 20} {
-		var by [2]worth
-		for seed := range uint64(200) {
-			rng := rand.New(rand.NewPCG(seed, 0))
-			rng.Shuffle(len(places), func(i, j int) { places[i], places[j] = places[j], places[i] })
-			var trips []regions.Trip
-			for i, a := range places[:size] {
-				for _, b := range places[:i] {
-					if is := rtt[[2]regions.ID{a.ID, b.ID}]; is > 0 {
-						trips = append(trips, regions.Trip{A: min(a.ID, b.ID), B: max(a.ID, b.ID), RTT: is, Error: 30})
+func BenchmarkMeshCorrection(b *testing.B) {
+	places, rtt := measured(b)
+	for b.Loop() {
+		for _, size := range []int{3, 5, 10, 20} {
+			var by [2]worth
+			for seed := range uint64(200) {
+				rng := rand.New(rand.NewPCG(seed, 0))
+				rng.Shuffle(len(places), func(i, j int) { places[i], places[j] = places[j], places[i] })
+				var trips []regions.Trip
+				for i, a := range places[:size] {
+					for _, z := range places[:i] {
+						if is := rtt[[2]regions.ID{a.ID, z.ID}]; is > 0 {
+							trips = append(trips, regions.Trip{A: min(a.ID, z.ID), B: max(a.ID, z.ID), RTT: is, Error: 30})
+						}
+					}
+				}
+				var cells []regions.Cell
+				for _, p := range places[size:] {
+					cells = append(cells, regions.Cell{ID: regions.CellID(p.ID), Location: p.Location, Known: true})
+				}
+				for way, known := range [][]regions.Trip{nil, trips} {
+					m := Estimates(cells, places[:size], known)
+					for _, c := range cells {
+						by[way].add(m, c, places[:size], rtt)
 					}
 				}
 			}
-			var cells []regions.Cell
-			for _, p := range places[size:] {
-				cells = append(cells, regions.Cell{ID: regions.CellID(p.ID), Location: p.Location, Known: true})
+			for way, name := range []string{"by distance", "measured"} {
+				b.Logf("%d regions, %s: %s", size, name, &by[way])
 			}
-			for way, known := range [][]regions.Trip{nil, trips} {
-				m := Estimates(cells, places[:size], known)
-				for _, c := range cells {
-					by[way].add(m, c, places[:size], rtt)
-				}
-			}
-		}
-		for way, name := range []string{"by distance", "measured"} {
-			t.Logf("%d regions, %s: %s", size, name, &by[way])
 		}
 	}
 }

@@ -46,12 +46,12 @@ type users struct {
 	rng    *rand.Rand
 }
 
-func newUsers(t *testing.T, fleet ...regions.ID) *users {
-	u := &users{rig: newRig(t), tables: map[regions.ID]*clients.Table{}, census: census.New(), found: &census.Result{}, rng: rand.New(rand.NewPCG(1, 1))}
+func newUsers(tb testing.TB, fleet ...regions.ID) *users {
+	u := &users{rig: newRig(tb), tables: map[regions.ID]*clients.Table{}, census: census.New(), found: &census.Result{}, rng: rand.New(rand.NewPCG(1, 1))}
 	for _, id := range fleet {
 		at, err := places.Lookup("aws/" + string(id))
 		if err != nil {
-			t.Fatal(err)
+			tb.Fatal(err)
 		}
 		u.region(id, at, serves("llama", 240, 10))
 		u.tables[id] = clients.New(u.now)
@@ -108,6 +108,7 @@ var newYork, losAngeles = regions.Location{Lat: 40_700_000, Lon: -74_000_000}, r
 // TestBothCoasts checks that US networks in California move to Oregon, also over IPv6, and stay after agents drop
 // their data. In New York only slow links are tried, once.
 func TestBothCoasts(t *testing.T) {
+	t.Parallel()
 	type end struct {
 		at    regions.ID
 		moves int
@@ -146,6 +147,7 @@ func TestBothCoasts(t *testing.T) {
 
 // TestCoastsInTrouble has 10 networks in California and 30 in New York, and counts those that go west.
 func TestCoastsInTrouble(t *testing.T) {
+	t.Parallel()
 	order := func(u *users, o override.Override, long time.Duration) {
 		o.Owner, o.Reason, o.At, o.Expires = "alice", "a test", override.Next(u.now, 0), u.now.Add(long)
 		u.said = []override.Override{o}
@@ -229,34 +231,36 @@ func TestCoastsInTrouble(t *testing.T) {
 
 // BenchmarkNetworkRerouting places 4,000 networks by population and reports their extra RTT after two hours of
 // virtual time.
-func TestWhatOwnRoundTripsAreWorth(t *testing.T) {
+func BenchmarkNetworkRerouting(b *testing.B) {
 	if *people == "" {
-		t.Skip("no users: name a file of them, as in docs/benchmarks.md")
+		b.Skip("needs -people; see docs/benchmarks.md")
 	}
-	homes := drawHomes(t, 4000)
+	homes := drawHomes(b, 4000)
 	fleet := []regions.ID{
 		"us-east-1", "eu-west-1", "ap-northeast-1", "us-west-2", "ap-southeast-1", "ap-south-1", "sa-east-1", "eu-central-1",
 		"ap-southeast-2", "us-east-2", "ap-east-1", "af-south-1",
 	}
-	for _, size := range []int{5, 8, 12} {
-		for _, told := range []int{0, 4, 1} { // one in this many networks is steerable; 0 routes by country only
-			u := newUsers(t, fleet[:size]...)
-			u.set.correct = told > 0
-			units := u.set.geo.Samples(func(id regions.CellID) int { return len(homes[id]) + 1 }, 0)
-			var states []*network
-			for _, id := range slices.Sorted(maps.Keys(units)) {
-				for i, unit := range units[id][1:] {
-					n := u.add(unit, homes[id][i], 3_000+regions.Micros(12_000*u.rng.ExpFloat64()))
-					if told > 0 && i%told > 0 {
-						n.asks = units[id][0].Addr()
-					}
-					if id == "US" {
-						states = append(states, n)
+	for b.Loop() {
+		for _, size := range []int{5, 8, 12} {
+			for _, told := range []int{0, 4, 1} { // one in this many networks is steerable; 0 routes by country only
+				u := newUsers(b, fleet[:size]...)
+				u.set.correct = told > 0
+				units := u.set.geo.Samples(func(id regions.CellID) int { return len(homes[id]) + 1 }, 0)
+				var states []*network
+				for _, id := range slices.Sorted(maps.Keys(units)) {
+					for i, unit := range units[id][1:] {
+						n := u.add(unit, homes[id][i], 3_000+regions.Micros(12_000*u.rng.ExpFloat64()))
+						if told > 0 && i%told > 0 {
+							n.asks = units[id][0].Addr()
+						}
+						if id == "US" {
+							states = append(states, n)
+						}
 					}
 				}
+				u.live(2 * time.Hour)
+				b.Logf("%d regions, one in %d: %s; in the US %s", size, told, detours(u.all), detours(states))
 			}
-			u.live(2 * time.Hour)
-			t.Logf("%d regions, one in %d: %s; in the US %s", size, told, detours(u.all), detours(states))
 		}
 	}
 }
@@ -276,20 +280,20 @@ func detours(all []*network) string {
 }
 
 // drawHomes samples locations weighted by users.
-func drawHomes(t *testing.T, n int) map[regions.CellID][]regions.Location {
+func drawHomes(tb testing.TB, n int) map[regions.CellID][]regions.Location {
 	f, err := os.Open(filepath.Clean(*people))
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
 	rows, err := csv.NewReader(f).ReadAll()
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	number := func(s string) float64 {
 		v, err := strconv.ParseFloat(s, 64)
 		if err != nil {
-			t.Fatal(err)
+			tb.Fatal(err)
 		}
 		return v
 	}
