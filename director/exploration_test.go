@@ -77,10 +77,10 @@ func TestScoutsGoWhereItMayPay(t *testing.T) {
 				if scout {
 					scouts++
 					if got != tt.want {
-						t.Fatalf("scouts go to %s (%s), want %s", got, reason, tt.want)
+						t.Fatalf("exploration goes to %s (%s), want %s", got, reason, tt.want)
 					}
 					if says := strings.Contains(reason, "1 in 64 client networks"); says != (got != "a" && !strings.Contains(reason, "pinned")) {
-						t.Errorf("scouts go to %s since %q", got, reason)
+						t.Errorf("exploration goes to %s with the wrong reason %q", got, reason)
 					}
 				} else if got != "a" && !strings.Contains(reason, "pinned") {
 					t.Fatalf("%v goes to %s (%s)", who.Unit, got, reason)
@@ -91,7 +91,7 @@ func TestScoutsGoWhereItMayPay(t *testing.T) {
 				}
 			}
 			if scouts != 1<<12/regions.Scouts {
-				t.Errorf("%d of %d are scouts", scouts, 1<<12)
+				t.Errorf("%d of %d are exploration prefixes", scouts, 1<<12)
 			}
 		})
 	}

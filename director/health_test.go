@@ -102,7 +102,7 @@ func TestEndpointThatNeverAnswered(t *testing.T) {
 // TestSecondHandIsStale checks that a relayed status does not count as fresh.
 func TestSecondHandIsStale(t *testing.T) {
 	if regions.SecondHand <= StaleAfter {
-		t.Errorf("a status by way of others is %v old at least, and stale after %v", regions.SecondHand, StaleAfter)
+		t.Errorf("a relayed status is at least %v old, but stale only after %v", regions.SecondHand, StaleAfter)
 	}
 }
 
@@ -151,7 +151,7 @@ func TestOthersHaveIt(t *testing.T) {
 				t.Errorf("%s, after %s: it is %s (%s), want %s", c.name, step.after, v.State, v.Reason, step.want)
 			}
 			if slices.Contains(w.in.Control.Steady, "a") {
-				t.Errorf("%s: what others say is said again", c.name)
+				t.Errorf("%s: a peer's view was republished", c.name)
 			}
 		}
 	}

@@ -97,7 +97,7 @@ func TestOthersMakeRoom(t *testing.T) {
 		t.Errorf("those bound to a are at %s", got)
 	}
 	if got := w.shares(table, 0); got != "a:0 b:256 c:0" {
-		t.Errorf("the others beside a are at %s", got)
+		t.Errorf("unrestricted clients near a go to %s", got)
 	}
 	if s := table.Services["llama"].Supply; s[0].Planned < 89_000 || s[0].Planned > 91_000 || s[0].Planned+s[1].Planned+s[2].Planned < 179_000 {
 		t.Errorf("planned: %+v", s)
@@ -124,7 +124,7 @@ func TestAnyModelByRules(t *testing.T) {
 		t.Errorf("any: %q", got)
 	}
 	if got := first(own, "gpt", client(0, 0)); got != "" {
-		t.Errorf("what only a has leads to %q", got)
+		t.Errorf("a model that only a has is routed to %q", got)
 	}
 }
 

@@ -72,7 +72,7 @@ func TestOverriddenPlans(t *testing.T) {
 			t.Errorf("%s: %q, want %q", tt.name, d.Candidates[0].Reason, tt.reason)
 		}
 		if e, _ := Explain(table, "llama", client(0, 0)); e.Stays != (table.Services["llama"].pinned >= 0) {
-			t.Errorf("%s: that load moves nobody is %v", tt.name, e.Stays)
+			t.Errorf("%s: Stays = %v", tt.name, e.Stays)
 		}
 		if later := w.plan(epoch.Add(2 * time.Hour)); tt.name != "nothing" && len(later.Orders.Holds) > 0 {
 			t.Errorf("%s: it holds for ever", tt.name)

@@ -36,7 +36,7 @@ func TestNearestThatCanServe(t *testing.T) {
 		t.Errorf("apex from cell 9: got %s, want ap", got)
 	}
 	if _, ok := Decide(table, "gpt", client(1, 1)); ok {
-		t.Error("a model that nobody has was decided")
+		t.Error("got a decision for an unknown model")
 	}
 }
 

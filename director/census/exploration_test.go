@@ -50,7 +50,7 @@ func TestScoutsSpeakForAll(t *testing.T) {
 			if r.Region == "us" {
 				got = r
 			} else if !r.Scouts {
-				t.Errorf("%s: c1 has no scouts: %+v", c.name, r)
+				t.Errorf("%s: c1 has no exploration prefixes: %+v", c.name, r)
 			}
 		}
 		if got.Cell, got.Region, got.Scouts = "", "", false; got != c.want {

@@ -27,10 +27,10 @@ func TestElsewhere(t *testing.T) {
 		{"::/0", "ap", 0},
 	} {
 		if got := c.elsewhere(noon, netip.MustParsePrefix(tt.from), tt.than)["llama"]; got != tt.want {
-			t.Errorf("%s beside %s: %g, want %g", tt.from, tt.than, got, tt.want)
+			t.Errorf("share of %s outside %s: %g, want %g", tt.from, tt.than, got, tt.want)
 		}
 	}
 	if got := New().elsewhere(noon, netip.MustParsePrefix("0.0.0.0/0"), "eu"); len(got) > 0 {
-		t.Errorf("of nobody: %v", got)
+		t.Errorf("share without requests: %v", got)
 	}
 }

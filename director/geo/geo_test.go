@@ -329,7 +329,7 @@ func TestSamples(t *testing.T) {
 	for id, all := range first {
 		for i, unit := range all {
 			if got := m.Locate(unit.Addr()); got.Cell != id || got.Unit != unit {
-				t.Errorf("%v is said to be in %s, and is in %s", unit, id, got.Cell)
+				t.Errorf("%v was sampled for %s but is in %s", unit, id, got.Cell)
 			}
 			if i > 0 && all[i-1].Addr().Compare(unit.Addr()) >= 0 {
 				t.Errorf("%s: %v after %v", id, unit, all[i-1])

@@ -47,7 +47,7 @@ func TestMovesYieldToTheOperator(t *testing.T) {
 	})
 	i := slices.IndexFunc(moved.Cells(), func(c regions.Cell) bool { return c.ID == "US@asia" })
 	if c := moved.Cells()[i]; !c.Known || c.Location != osaka || c.Weight != 0 {
-		t.Errorf("the cell of those who are moved is %+v", c)
+		t.Errorf("cell of moved networks = %+v", c)
 	}
 	addr := prefix("11.65.0.0/24").Addr()
 	if got, want := moved.Source(addr), "measured RTTs, which are too low for US, where "+m.Source(addr)+" places it"; got != want {
@@ -57,7 +57,7 @@ func TestMovesYieldToTheOperator(t *testing.T) {
 		t.Errorf("at home it is in %s, by the operator: %v", cell, declared)
 	}
 	if _, declared := moved.Home(prefix("11.64.7.0/24").Addr()); !declared {
-		t.Error("nobody has placed what the operator has")
+		t.Error("the override is not reported as declared")
 	}
 	if moved.WithMoves(nil) != m {
 		t.Error("without moves it is another map than before")

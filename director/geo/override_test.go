@@ -79,7 +79,7 @@ func TestOverridesCutWhatSurroundsThem(t *testing.T) {
 		"11.65.1.1": "database " + m.Kind() + " of " + m.Built().UTC().Format(time.DateOnly), "11.140.0.1": "database " + m.Kind() + " of " + m.Built().UTC().Format(time.DateOnly),
 	} {
 		if got := m.Source(netip.MustParseAddr(addr)); got != want {
-			t.Errorf("%s: %q says where it is, want %q", addr, got, want)
+			t.Errorf("%s: source %q, want %q", addr, got, want)
 		}
 	}
 }

@@ -117,7 +117,7 @@ func TestWantedParts(t *testing.T) {
 		}
 		checkPlaces(t, m, c.want)
 		if got := fmt.Sprint(m.Parts()); got != "[DE-031 DE-BY DE-HE GB-031 GB-ENG GB-LND GB-SCT]" {
-			t.Errorf("it tells %s", got)
+			t.Errorf("subdivisions = %s", got)
 		}
 	}
 }

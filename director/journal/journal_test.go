@@ -73,7 +73,7 @@ load: [{fill: 0.25}]
 		t.Fatal(err)
 	}
 	if scouts := again(t, d); scouts == 0 {
-		t.Error("no scout was sent")
+		t.Error("no exploration decision was made")
 	}
 }
 
@@ -163,7 +163,7 @@ func again(t *testing.T, d *simulations.Drill) (scouts int) {
 		size += info.Size()
 		stop(t, j)
 	}
-	t.Logf("%d decisions by %d plans, in %d KiB; %d were for scouts, counted twice", decisions, plans, size>>10, scouts)
+	t.Logf("%d decisions from %d plans in %d KiB; %d for exploration, counted twice", decisions, plans, size>>10, scouts)
 	return scouts
 }
 

@@ -38,7 +38,7 @@ func TestBounds(t *testing.T) {
 			}
 		}
 		if m.Bounds()[1] != nil || m.Bounds()[2] != nil {
-			t.Errorf("%s: there are bounds for cells without scouts", c.name)
+			t.Errorf("%s: got bounds for cells that cannot be explored", c.name)
 		}
 	}
 }

@@ -111,7 +111,7 @@ func TestALoneLiar(t *testing.T) {
 				further, _ := truth.RTT(c, liar.ID, liar.Location)
 				next, _ := truth.RTT(c, want, places[slices.IndexFunc(places, func(p Place) bool { return p.ID == want })].Location)
 				if percent < 133 || further-next > 45_000 {
-					t.Errorf("%s says %d %% of light: %s goes to %s, not to %s, and is %v further", liar.ID, percent, c.ID, got, want, (further - next).Duration())
+					t.Errorf("%s reports %d %% of the minimum RTT: %s goes to %s instead of %s, %v farther", liar.ID, percent, c.ID, got, want, (further - next).Duration())
 				}
 			}
 		}

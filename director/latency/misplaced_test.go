@@ -43,6 +43,6 @@ func TestBeside(t *testing.T) {
 	m := Estimates(cells, places, nil)
 	m.Reached([]regions.Reach{{Cell: "AU", Region: "oregon", RTT: 1_000, Blocks: 100}})
 	if got, _ := m.Beside("AU", []regions.Reach{{Region: "singapore", RTT: 170_000}, {Region: "oregon", RTT: 5_000}}); got != "" {
-		t.Errorf("a network is beside %s, which is refused", got)
+		t.Errorf("a network was relocated to %s, whose RTTs are ignored", got)
 	}
 }

@@ -70,7 +70,7 @@ func TestAWideCountryIsWhereItsPeopleAre(t *testing.T) {
 	m := Estimates([]regions.Cell{states}, coasts, nil)
 	for region, want := range map[regions.ID]regions.Location{"west": losAngeles, "ireland": newYork} {
 		if got, _ := m.Toward("US", region); got != want {
-			t.Errorf("who is nearer to %s is at %v, want %v", region, got, want)
+			t.Errorf("Toward(%s) = %v, want %v", region, got, want)
 		}
 	}
 }

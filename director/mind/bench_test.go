@@ -31,7 +31,7 @@ func BenchmarkStep(b *testing.B) {
 	step()
 	for b.Loop() {
 		if step() {
-			b.Fatal("planned anew")
+			b.Fatal("unexpected replan")
 		}
 	}
 }

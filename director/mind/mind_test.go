@@ -172,7 +172,7 @@ func TestMindsAgree(t *testing.T) {
 	one, left := live()
 	other, right := live()
 	if !slices.Equal(one, other) || !reflect.DeepEqual(left, right) {
-		t.Error("two minds that heard the same differ")
+		t.Error("controllers with equal inputs differ")
 	}
 	if len(slices.Compact(one)) < 20 {
 		t.Errorf("%d plans, of which hardly any differ", len(one))

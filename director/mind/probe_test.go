@@ -39,7 +39,7 @@ func TestCountsInARow(t *testing.T) {
 func TestWhatCountsAsAnAnswer(t *testing.T) {
 	for reply, counts := range map[Reply][2]bool{Silence: {false, false}, Stranger: {true, false}, Account: {true, true}} {
 		if got := [2]bool{reply.Counts(director.StaleAfter - 1), reply.Counts(director.StaleAfter)}; got != counts {
-			t.Errorf("%s beside a fresh and a stale status counts %v, want %v", reply, got, counts)
+			t.Errorf("%s with a fresh and a stale status: Counts = %v, want %v", reply, got, counts)
 		}
 	}
 }

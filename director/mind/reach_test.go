@@ -120,7 +120,7 @@ func nearerThanTheMap(t *testing.T, units int) {
 		moved = at
 	})
 	if last["JP"] != "singapore" || last["US"] != "oregon" || last["office"] != "oregon" || moved < line || moved > line+time.Minute {
-		t.Errorf("in the end %v, since %v; the line is there since %v", last, moved, line)
+		t.Errorf("final answers %v, changed at %v; the link came up at %v", last, moved, line)
 	}
 	t.Logf("by the map %v; moved after %v", latency.Estimate(tokyo, oregon).Duration(), moved-line)
 }

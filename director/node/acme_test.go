@@ -99,7 +99,7 @@ func TestChallenges(t *testing.T) {
 		}
 	}
 	if got := texts(t, one, apex); !slices.Equal(got, []string{second}) {
-		t.Errorf("what was refused has changed something: %v", got)
+		t.Errorf("a rejected update changed the records: %v", got)
 	}
 	body := fmt.Sprintf(`{"name": %q, "value": %q, "remove": true}`, apex+".", second)
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, one.adminURL()+"/api/v1/challenges", strings.NewReader(body))

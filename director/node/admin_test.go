@@ -137,7 +137,7 @@ func TestReplay(t *testing.T) {
 		}
 	}
 	if res, text := get(t, d.adminURL()+"/api/v1/decisions/0123456789abcdef"); res.StatusCode != http.StatusNotFound {
-		t.Errorf("one that nobody was told: %d %s", res.StatusCode, text)
+		t.Errorf("unknown decision ID: %d %s", res.StatusCode, text)
 	}
 }
 
@@ -171,13 +171,13 @@ func TestExplainResolver(t *testing.T) {
 			slices.Contains(told.TXT, "decision="+e.ID) && slices.Contains(told.TXT, "region="+strings.Join(e.Turn.Regions, ","))
 	}, "the same decision")
 	if e.Turn.Until.Sub(e.Turn.From) != director.TurnEvery || len(e.Turn.Regions) != 2 || e.Shares["eu-west"] == 0 || e.Shares["us-east"] == 0 {
-		t.Fatalf("it is not said that others follow: %+v", e)
+		t.Fatalf("the explanation omits the rotation: %+v", e)
 	}
 	at := e.Turn.From.Add(time.Minute) // by the newest plan
 	_, text := get(t, d.adminURL()+explain+"&at="+at.Format(time.RFC3339))
 	var then adminapi.Explanation
 	if err := json.Unmarshal([]byte(text), &then); err != nil || then.Turn == nil || !then.Turn.From.Equal(at) {
-		t.Errorf("of another time is said %s", text)
+		t.Errorf("explanation for another time: %s", text)
 	}
 }
 

@@ -141,7 +141,7 @@ func TestWhy(t *testing.T) {
 	}
 	again, _, _ := a.Lookup("_why.llama.inference.test.", dnsserver.Client{Prefix: from("81.2.69.1")})
 	if !slices.Equal(answer.TXT, again.TXT) {
-		t.Errorf("two clients of a unit are told\n%s\nand\n%s", answer.TXT, again.TXT)
+		t.Errorf("two clients in one prefix got\n%s\nand\n%s", answer.TXT, again.TXT)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestBeforeTheFirstSync(t *testing.T) {
 			t.Errorf("synced at once, complete %v: %v", complete, got)
 		}
 		if _, _, got := early.answers().Lookup("mistral.inference.test.", dnsserver.Client{Prefix: british}); got != denial {
-			t.Errorf("a name it has not heard of, complete %v: %v", complete, got)
+			t.Errorf("unknown name, complete %v: %v", complete, got)
 		}
 		complete = true
 		early.now = early.now.Add(mind.PlanEvery)
@@ -289,7 +289,7 @@ func TestTheSameDecisionIsTheSameAnswer(t *testing.T) {
 	wg.Wait()
 	for i := range askers {
 		if !slices.Equal(all[i], all[0]) {
-			t.Fatal("two askers have different answers in one world")
+			t.Fatal("two lookups in one routing state got different answers")
 		}
 	}
 	if all[0][0] == all[0][2] {
@@ -307,7 +307,7 @@ func TestTheSameDecisionIsTheSameAnswer(t *testing.T) {
 		t.Error("the generation stays when a region is drained")
 	}
 	if again := look(); again[0] == all[0][0] {
-		t.Error("an answer outlives its world")
+		t.Error("an answer outlived its routing state")
 	}
 }
 

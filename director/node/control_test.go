@@ -28,14 +28,14 @@ func TestControlTravels(t *testing.T) {
 		want.Short[i].Needed = said.Short[i].Needed.Add(-agePadding * time.Second)
 	}
 	if heard := travel(t, &said, now, now); !reflect.DeepEqual(heard, want) {
-		t.Errorf("heard %+v\nwant  %+v", heard, want)
+		t.Errorf("got  %+v\nwant %+v", heard, want)
 	}
 	fresh := want.Short[1]
 	for i := range 10_000 {
 		said.Short = append(said.Short, director.ShortTTL{Region: "eu-west", Model: regions.ModelName("m" + time.Duration(i%100).String()), TTL: time.Second, Needed: now.Add(-2 * time.Minute)})
 	}
 	if heard := travel(t, &said, now, now); len(heard.Short) != maxShort || !slices.Contains(heard.Short, fresh) {
-		t.Errorf("%d of %d short TTLs are heard, want %d with that needed last", len(heard.Short), len(said.Short), maxShort)
+		t.Errorf("received %d of %d short TTLs, want %d including the most recent", len(heard.Short), len(said.Short), maxShort)
 	}
 }
 

@@ -133,7 +133,7 @@ func (c *cutWorld) same(when string) {
 		}
 		reports := d.gossip.Snapshot().Reports
 		if len(reports) != 3 || slices.ContainsFunc(reports, func(r regions.Report) bool { return r.Age(time.Now()) > time.Second }) {
-			c.t.Errorf("%s %s has heard of %+v", when, d.loop.set.name, reports)
+			c.t.Errorf("%s %s knows %+v", when, d.loop.set.name, reports)
 		}
 		if slices.ContainsFunc(d.gossip.Members(), func(m gossip.Member) bool { return m.State != gossip.MemberAlive }) {
 			c.t.Errorf("%s %s sees %+v", when, d.loop.set.name, d.gossip.Members())

@@ -142,7 +142,7 @@ func TestLabels(t *testing.T) {
 			}
 			for m, part := range c.why {
 				if why := l.refused[m]; !strings.Contains(why, part) {
-					t.Errorf("%s is refused since %q, want something of %q", m, why, part)
+					t.Errorf("%s refused with %q, want substring %q", m, why, part)
 				}
 			}
 		})
@@ -218,6 +218,6 @@ func TestABrokenPlanIsSurvived(t *testing.T) {
 	before := r.state.Load()
 	r.withRecover(func() { panic("hostile data") })
 	if r.state.Load() != before {
-		t.Error("the world is gone")
+		t.Error("the routing state was lost")
 	}
 }

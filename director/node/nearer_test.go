@@ -141,7 +141,7 @@ func TestBothCoasts(t *testing.T) {
 	u.live(20 * time.Minute)
 	check("after the agents' restart")
 	if got := fmt.Sprint(countRerouted(u.found, u.state.Load().geo)); got != "map[US~us-west-2:{20 0}]" {
-		t.Errorf("operators are told %s", got)
+		t.Errorf("admin API returned %s", got)
 	}
 }
 
@@ -198,7 +198,7 @@ func TestCoastsInTrouble(t *testing.T) {
 				answer, _, _ := u.answers().Lookup("llama.inference.test.", client)
 				why, _, _ := u.answers().Lookup("_why.llama.inference.test.", client)
 				if first(answer) != u.reports[region].Status.Endpoints[0].Addrs[0].String() || !slices.Contains(why.TXT, "region="+string(region)) {
-					t.Errorf("%+v is told %s, since %v; want %s", client, first(answer), why.TXT, region)
+					t.Errorf("%+v is routed to %s since %v; want %s", client, first(answer), why.TXT, region)
 				}
 			}
 		},

@@ -406,7 +406,7 @@ func TestKill(t *testing.T) {
 	}
 	d.Kill() // idempotent
 	if got := stateOf(us.Node, "ns1"); got == gossip.MemberLeft {
-		t.Error("a killed director said goodbye")
+		t.Error("a killed director left gracefully")
 	}
 }
 
@@ -472,7 +472,7 @@ func TestNewRefuses(t *testing.T) {
 				t.Fatal("accepted")
 			}
 			if !strings.Contains(err.Error(), c.want) || !strings.HasPrefix(err.Error(), "director: ") {
-				t.Errorf("error %q, want something of %q", err, c.want)
+				t.Errorf("error %q, want substring %q", err, c.want)
 			}
 			l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", o.Gossip.Bind.String())
 			if err != nil {

@@ -120,7 +120,7 @@ func TestMindOverTime(t *testing.T) {
 				before := r.state.Load()
 				r.step(r.now)
 				if planned := r.state.Load() != before; planned != s.planned || planned != (len(r.changes) == 1) {
-					t.Fatalf("%s: planned is %v and told %d times, want %v", s.what, planned, len(r.changes), s.planned)
+					t.Fatalf("%s: planned = %v with %d callbacks, want %v", s.what, planned, len(r.changes), s.planned)
 				}
 				if s.planned {
 					checkChange(t, s.what, r.changes[0], s.urgent, s.verdict)
@@ -244,10 +244,10 @@ func TestDoubt(t *testing.T) {
 	r.step(r.now)
 	w := r.state.Load()
 	if got := rttWarning(w.latency, "eu-west"); !strings.Contains(got, "agent.location") {
-		t.Errorf("of the region behind a load balancer is said %q", got)
+		t.Errorf("warning for the region behind a load balancer = %q", got)
 	}
 	if got := rttWarning(w.latency, "us-east"); got != "" {
-		t.Errorf("of a region that measures what is true is said %q", got)
+		t.Errorf("unexpected warning for a region with plausible RTTs: %q", got)
 	}
 	found, err := all.Gather()
 	if err != nil {

@@ -237,7 +237,7 @@ func TestProber(t *testing.T) {
 		regionstest.Eventually(t, patience, func() bool { return p.of(id).Failed >= 3 }, string(id)+" fails three times")
 	}
 	if p.woken.Load() == 0 {
-		t.Error("nobody was woken")
+		t.Error("the planner was not woken")
 	}
 	p.stop()
 	for _, d := range []*door{well, before, parked, thief} {
@@ -246,7 +246,7 @@ func TestProber(t *testing.T) {
 		}
 	}
 	if heard, asked := p.as.heard.Load(), well.asked.Load(); heard == 0 || heard > asked {
-		t.Errorf("%d accounts were heard, of %d that one region gave", heard, asked)
+		t.Errorf("received %d statuses of the %d that one region sent", heard, asked)
 	}
 	regionstest.Eventually(t, patience, func() bool { return open.Load() == 0 }, "no connection to the dark region is left open")
 	for _, x := range p.all() {

@@ -237,7 +237,7 @@ func TestReloadChangesNothing(t *testing.T) {
 			t.Errorf("error %v, want one with %q", err, want)
 		}
 		if r.loop.pending.Load() != nil {
-			t.Errorf("%s: and yet the mind is to change", want)
+			t.Errorf("%s: a rejected reload queued new settings", want)
 		}
 	}
 	if got := r.now(); got != answersBefore {

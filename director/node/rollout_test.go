@@ -67,7 +67,7 @@ func TestOneDirectorFirst(t *testing.T) {
 	var why error
 	regionstest.Eventually(t, patience, func() bool { why = one.Review(); return why != nil }, "the first director goes back")
 	if !strings.Contains(why.Error(), "the previous configuration") || !strings.Contains(why.Error(), "chat") {
-		t.Errorf("it says %v", why)
+		t.Errorf("unexpected rollback reason: %v", why)
 	}
 	regionstest.Eventually(t, patience, func() bool {
 		err := two.Reload(o2)
@@ -75,7 +75,7 @@ func TestOneDirectorFirst(t *testing.T) {
 	}, "the second director knows")
 	o1.Hosts, o2.Hosts = []Host{{Label: "chat", Model: "llama"}}, []Host{{Label: "chat", Model: "llama"}}
 	if err := errors.Join(one.Reload(o1), two.Reload(o2)); err != nil {
-		t.Errorf("what they answer by anyway: %v", err)
+		t.Errorf("reloading the active configuration: %v", err)
 	}
 }
 
@@ -109,13 +109,13 @@ func TestWhatGoesToOneFirst(t *testing.T) {
 			t.Errorf("%s: goes to one first: %v, want %v", name, !staged, staged)
 		}
 		if is.copyRouting(&was); is.digest() != was.digest() {
-			t.Errorf("%s: there is no way back", name)
+			t.Errorf("%s: cannot be rolled back", name)
 		}
 	}
 	again := was
 	again.Geo, again.Hosts = placed(t, "JP"), policed(1)
 	if again.digest() != was.digest() {
-		t.Error("what was read again is another configuration")
+		t.Error("rereading the configuration changed its digest")
 	}
 }
 

@@ -38,6 +38,6 @@ func TestDNSOverTLSAndHTTPS(t *testing.T) {
 		}
 	}
 	if res, text := get(t, "http://"+d.private.Addr().String()+"/metrics"); !strings.Contains(text, `rhumb_dns_queries_total{qtype="A",rcode="NOERROR",transport="https"} 2`) || !strings.Contains(text, `transport="tls"} 2`) {
-		t.Errorf("%s, and the metrics lack what was asked over TLS and HTTPS", res.Status)
+		t.Errorf("%s, and the metrics lack the DoT and DoH queries", res.Status)
 	}
 }

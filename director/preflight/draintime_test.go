@@ -46,12 +46,12 @@ func TestEmpties(t *testing.T) {
 				told += float64(max(d, c.coming)) / float64(mean)
 			}
 			if off := told / ended; off < 0.7 || off > 1.3 {
-				t.Errorf("%s, %.0f running, clients for %v: told %.1f means, took %.1f", name, c.rate, c.coming, told/drains, ended/drains)
+				t.Errorf("%s, %.0f running, arrivals for %v: estimated %.1f service times, took %.1f", name, c.rate, c.coming, told/drains, ended/drains)
 			}
 		}
 	}
 	if _, ok := Empties([]regions.ModelStatus{{InFlight: 1}}, 0); ok {
-		t.Error("it is known of a region that does not say how long requests take")
+		t.Error("got an estimate without a service time")
 	}
 	queued := regions.ModelStatus{InFlight: 1, Queued: 9, Wait: regions.MicrosOf(time.Minute), Residence: regions.MicrosOf(mean)}
 	if d, _ := Empties([]regions.ModelStatus{queued}, 0); d < time.Minute+mean || d > time.Minute+2*mean {

@@ -68,7 +68,7 @@ func checkLocation(t *testing.T, r *http.Request, w *httptest.ResponseRecorder, 
 		t.Fatalf("the location %q of %q leads astray", location, r.RequestURI)
 	}
 	if resolved := (&url.URL{Scheme: "http", Host: "x"}).ResolveReference(u); resolved.Path != u.Path {
-		t.Fatalf("the location %q of %q is %q to who resolves it", location, r.RequestURI, resolved.Path)
+		t.Fatalf("the location %q of %q resolves to %q", location, r.RequestURI, resolved.Path)
 	}
 	if u.Path != r.URL.Path {
 		t.Fatalf("the path of %q became %q", r.RequestURI, u.Path)

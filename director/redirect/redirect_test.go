@@ -293,7 +293,7 @@ func TestRefusals(t *testing.T) {
 			drawn[after] = true
 		}
 		if c.most > 0 && len(drawn) < 2 {
-			t.Errorf("%s: 30 clients are told to come back in the same second", c.name)
+			t.Errorf("%s: 30 clients got the same Retry-After", c.name)
 		}
 	}
 }

@@ -171,6 +171,6 @@ func TestShadow(t *testing.T) {
 		t.Error(err)
 	}
 	if n := testutil.ToFloat64(s.metrics.questions.WithLabelValues("answered")); n != 14 {
-		t.Errorf("%v networks were asked for, want twice 7", n)
+		t.Errorf("queried %v networks, want twice 7", n)
 	}
 }

@@ -163,7 +163,7 @@ func TestAnswersAreDecisions(t *testing.T) {
 			}
 		}
 		if wide == 0 || narrow == 0 || idle != (scouts > 0) || idle == (halved > 0) {
-			t.Errorf("%d answers hold for whole cells, %d for units, %d are for scouts, and %d name two regions alike; want some of each", wide, narrow, scouts, halved)
+			t.Errorf("%d cell-wide answers, %d per prefix, %d for exploration, %d with two equal regions; want some of each", wide, narrow, scouts, halved)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func TestAnswersNameMore(t *testing.T) {
 			}
 			got, _, _ := table.Service(key).Answer(Client{Addr: addr})
 			if want := slices.Concat(four, six); !slices.Equal(got.Addrs, want) {
-				t.Fatalf("%s of %v, sent to %s, is told of %v, want %v", addr, key, decision.Candidates[0].Region, got.Addrs, want)
+				t.Fatalf("%s of %v, routed to %s, got %v, want %v", addr, key, decision.Candidates[0].Region, got.Addrs, want)
 			}
 			most[key] = max(most[key], len(six)-1)
 		}
@@ -270,10 +270,10 @@ func bothFamilies(t *testing.T, without int, lost bool) {
 			times[family][of[a]]++
 		}
 		if len(times[0]) == 0 {
-			t.Fatalf("%s is told of no IPv4 address: %v", addr, got.Addrs)
+			t.Fatalf("%s got no IPv4 address: %v", addr, got.Addrs)
 		}
 		if first := own(0); first < without+2 && times[1][first] == 0 || first >= without+2 && len(times[1]) > 0 {
-			t.Fatalf("%s, sent to %d, is told of %v", addr, first, got.Addrs)
+			t.Fatalf("%s, routed to %d, got %v", addr, first, got.Addrs)
 		}
 		if own(0) < without && !decision.Halved {
 			alone++
@@ -284,12 +284,12 @@ func bothFamilies(t *testing.T, without int, lost bool) {
 		halved++
 		for family, counts := range times {
 			if a, b := counts[own(0)], counts[own(1)]; a != b && a > 0 && b > 0 {
-				t.Fatalf("%s, sent to %d and %d alike, is told of %v (family %d)", addr, own(0), own(1), got.Addrs, family)
+				t.Fatalf("%s, routed to both %d and %d, got %v (family %d)", addr, own(0), own(1), got.Addrs, family)
 			}
 		}
 	}
 	if halved == 0 || alone == 0 {
-		t.Errorf("%d are told of two regions, %d are sent to one without IPv4; want some of each", halved, alone)
+		t.Errorf("%d clients got two regions, %d a region without IPv4; want some of each", halved, alone)
 	}
 }
 
@@ -351,6 +351,6 @@ func TestCounts(t *testing.T) {
 	asking.Wait()
 	take(next) // includes late queries to the old table
 	if take(next); sum != each*askers {
-		t.Errorf("%d were counted, %d asked", sum, each*askers)
+		t.Errorf("counted %d of %d queries", sum, each*askers)
 	}
 }

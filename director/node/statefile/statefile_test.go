@@ -250,7 +250,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatal(err)
 		}
 		if back, err := decode(again); err != nil || !reflect.DeepEqual(back, s) {
-			t.Fatalf("what was read can't be written and read: %v", err)
+			t.Fatalf("decoded state does not round-trip: %v", err)
 		}
 	})
 }
