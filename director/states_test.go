@@ -21,9 +21,9 @@ func drawn(t *testing.T) map[edge]bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	there := []State{Ready, Degraded, Leaving}
-	states := map[string][]State{"there": there}
-	for _, s := range append(there, Unknown, Draining, Lost) {
+	alive := []State{Ready, Degraded, Leaving}
+	states := map[string][]State{"alive": alive}
+	for _, s := range append(alive, Unknown, Draining, Lost) {
 		states[s.String()] = []State{s}
 	}
 	out := map[edge]bool{}

@@ -221,13 +221,13 @@ func TestReloadChangesNothing(t *testing.T) {
 			o.DNS, o.Redirect = nil, nil
 			o.Shadow = today.Options{Name: "chat.example.com", Servers: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:1")}, Every: time.Minute}
 		},
-		"can change the state file":              func(o *Options) { o.StateFile = "elsewhere" },
-		"can change its name in the fleet":       func(o *Options) { o.Gossip.Name = "ns1/other" },
-		"can change whether gossip is encrypted": func(o *Options) { o.Gossip.Keys = nil },
-		"can change the gossip addresses":        func(o *Options) { o.Gossip.Advertise = netip.MustParseAddrPort("127.0.0.1:1") },
-		"can change the gossip label":            func(o *Options) { o.Gossip.Label = "other" },
-		"can change the fleet's certificate":     func(o *Options) { o.Gossip.Roots = fleet.NewRoots(another.fleet) },
-		"is not of this fleet": func(o *Options) {
+		"can change the state file":           func(o *Options) { o.StateFile = "elsewhere" },
+		"can change the member name":          func(o *Options) { o.Gossip.Name = "ns1/other" },
+		"can change gossip encryption":        func(o *Options) { o.Gossip.Keys = nil },
+		"can change the gossip addresses":     func(o *Options) { o.Gossip.Advertise = netip.MustParseAddrPort("127.0.0.1:1") },
+		"can change the gossip label":         func(o *Options) { o.Gossip.Label = "other" },
+		"can change the fleet CA certificate": func(o *Options) { o.Gossip.Roots = fleet.NewRoots(another.fleet) },
+		"was not issued by this fleet": func(o *Options) {
 			o.Gossip.Identity = another.gossip("ns1", fleet.Request{Role: fleet.RoleDirector, Name: "ns1"}).Identity
 		},
 	} {
