@@ -22,9 +22,9 @@ func TestTrust(t *testing.T) {
 		}
 	}
 	if got := (&Facts{}).Trust(now); got != 0 {
-		t.Errorf("of what was never said: %d", got)
+		t.Errorf("weight without a report: %d", got)
 	}
-	// It never rises, and within 100 ms it never falls by more than a hundredth.
+	// The weight never rises, and falls by at most 1% per 100 ms.
 	for age := time.Duration(0); age < time.Minute; age += 100 * time.Millisecond {
 		if fall := trust(age) - trust(age+100*time.Millisecond); fall < 0 || fall > 10 {
 			t.Errorf("at %v it falls by %d", age, fall)

@@ -9,7 +9,8 @@ type ModelName string
 // region that can serve the fleet's mix of models.
 const Apex ModelName = ""
 
-// AnyModel, as the only model of a [Pod], stands for the models that the pod lists.
+// AnyModel stands for every model that a [Pod] lists. It must be the only entry
+// in Pod.Models.
 const AnyModel ModelName = "*"
 
 // Valid reports whether m consists of 1 to 255 ASCII letters, digits and characters of "._-:/@+".

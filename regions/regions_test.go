@@ -44,8 +44,8 @@ func TestLabel(t *testing.T) {
 
 func TestReservedLabels(t *testing.T) {
 	for label, want := range map[string]string{
-		"region": "region names",
-		"route":  "region names",
+		"region": "the names of regions",
+		"route":  "the names of regions",
 		"_why":   "explanations",
 		"ns1":    "name servers",
 		"ns9":    "name servers",
@@ -124,7 +124,7 @@ func TestAgentsOfARegionAddUp(t *testing.T) {
 		t.Error("the merge depends on the order")
 	}
 	if got[0].Model("gpt") != nil {
-		t.Error("a model that nobody has")
+		t.Error("found an unknown model")
 	}
 }
 
@@ -141,7 +141,7 @@ func TestARegionDrainsWhenAllItsAgentsDo(t *testing.T) {
 	}
 	one.Status.Draining, one.Status.Stopping = false, true
 	if r := NewSnapshot([]Report{one, two}).Regions()[0]; r.Draining || !r.Stopping {
-		t.Error("both agents stop: nobody drains")
+		t.Error("two stopping agents must make the region stopping, not draining")
 	}
 }
 
@@ -160,7 +160,7 @@ func TestNewer(t *testing.T) {
 	}
 }
 
-// TestAgents: agents count for 5 s after they were last heard.
+// TestAgents checks that an agent counts as live for 5 s after its last report.
 func TestAgents(t *testing.T) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	var all []Report
@@ -179,8 +179,8 @@ func TestAgents(t *testing.T) {
 	}
 }
 
-// TestScout: of each block of 64 units one is a scout, not always the same, and the block that is told
-// around a unit has all units alike, and is the largest of that kind.
+// TestScout checks that one in each 64 client prefixes, at a varying position,
+// carries exploration traffic, and that the scope is the widest uniform prefix.
 func TestScout(t *testing.T) {
 	for _, c := range []struct {
 		first string
@@ -211,7 +211,7 @@ func TestScout(t *testing.T) {
 				around, _ := unit.Addr().Prefix(scope)
 				wider, _ := unit.Addr().Prefix(scope - 1)
 				if i != scout && (around.Contains(at) || !wider.Contains(at)) || i == scout && scope != c.bits {
-					t.Fatalf("what holds for %v is said of %v, and the scout is %v", unit, around, at)
+					t.Fatalf("prefix %v has scope %v, but the exploration prefix is %v", unit, around, at)
 				}
 			}
 		}

@@ -133,8 +133,8 @@ func TestAddress(t *testing.T) {
 	}
 }
 
-// TestToken: with a token, only who has it is served, whatever the host is called;
-// health is told to all. Another token counts at once.
+// TestToken checks that the token is required for any Host except on /healthz,
+// and that a new token applies immediately.
 func TestToken(t *testing.T) {
 	m := NewMux(prometheus.NewRegistry(), func() error { return nil }, slog.New(slog.DiscardHandler))
 	m.Handle("GET /api/v1/x", func(*http.Request) (any, error) { return "y", nil })
@@ -171,7 +171,7 @@ func TestToken(t *testing.T) {
 	}
 	m.Set(Options{})
 	if got := ask("/api/v1/x", "admin.example.com", ""); got != 403 {
-		t.Errorf("without a token a name of somebody's own: %d", got)
+		t.Errorf("foreign Host without a token: status %d", got)
 	}
 	if err := m.Check(Options{Listen: "0.0.0.0:1", Token: "one"}); err == nil {
 		t.Error("a token without TLS opens the API to other machines")

@@ -12,8 +12,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestStatusArrives follows what an agent says of its region to a director:
-// pods, load, a crash, and the pod's return.
+// TestStatusArrives checks the status that a director receives through startup,
+// load, a pod crash and recovery.
 func TestStatusArrives(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -40,7 +40,7 @@ func TestStatusArrives(t *testing.T) {
 	}
 	answered := make(chan error, 1)
 	go func() {
-		_, _, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), question("one", 20))
+		_, _, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt("one", 20))
 		answered <- err
 	}()
 	m.sees("eu-west", "a request in flight", func(r *regions.Region) bool { return r.Model("llama").InFlight == 1 })
@@ -69,7 +69,7 @@ func TestStatusArrives(t *testing.T) {
 	})
 }
 
-// TestReadiness is the region's own answer for health checks and directors.
+// TestReadiness checks the region's readiness endpoint.
 func TestReadiness(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -85,11 +85,11 @@ func TestReadiness(t *testing.T) {
 	for _, p := range s.pods {
 		p.Crash()
 	}
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		status, _ := s.get(s.url("/v2/health/ready"))
 		return status == http.StatusBadRequest
 	}, "without a pod the region is not ready")
-	res, text, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), question("x", 1))
+	res, text, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt("x", 1))
 	if err != nil || res.StatusCode != http.StatusServiceUnavailable || res.Header.Get("Retry-After") == "" {
 		t.Errorf("without a pod anywhere: %v %s, %v", res, text, err)
 	}
@@ -140,8 +140,8 @@ func TestDrainByAdmin(t *testing.T) {
 		t.Errorf("a draining region's readiness: %d", status)
 	}
 	m.sees("eu-west", "it drains", func(r *regions.Region) bool { return r.Draining })
-	// Who has not heard yet is served.
-	res, text, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), question("late", 2))
+	// A drained region still serves clients with cached DNS answers.
+	res, text, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt("late", 2))
 	if err != nil || res.StatusCode != http.StatusOK {
 		t.Errorf("a late request: %v %s, %v", res, text, err)
 	}
@@ -158,10 +158,10 @@ func TestAdminShows(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	s := m.start(m.options("eu-west", "llama", "mistral"))
-	if _, _, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), question("one", 2)); err != nil {
+	if _, _, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt("one", 2)); err != nil {
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, patience, func() bool { return s.pool.Models(time.Now(), nil)[0].Completions == 1 }, "the request is counted")
+	regionstest.Eventually(t, testTimeout, func() bool { return s.pool.Models(time.Now(), nil)[0].Completions == 1 }, "the request is counted")
 	var pods []adminPod
 	_, text := s.get(s.adminURL("/api/v1/pods"))
 	if err := json.Unmarshal([]byte(text), &pods); err != nil {
@@ -198,8 +198,8 @@ func TestAdminShows(t *testing.T) {
 	}
 }
 
-// TestNewRefuses checks that what is wrong is said, and that nothing stays
-// bound then.
+// TestNewRefuses checks that invalid options are reported and leave no listener
+// bound.
 func TestNewRefuses(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -233,7 +233,7 @@ func TestNewRefuses(t *testing.T) {
 			continue
 		}
 		if !strings.Contains(err.Error(), c.want) || !strings.HasPrefix(err.Error(), "agent of region ") {
-			t.Errorf("%s: error %q, want something of %q", c.what, err, c.want)
+			t.Errorf("%s: error %q, want it to contain %q", c.what, err, c.want)
 		}
 		if !refused(o.Gossip.Bind.String()) {
 			t.Errorf("%s: gossip stays bound", c.what)

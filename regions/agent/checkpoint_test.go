@@ -17,7 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// text reads events of a stream until its end, or as many, and gives what they say.
+// text returns the text of a stream's next events, up to a limit or the end.
 func (x *stream) text(t *testing.T, events int) string {
 	t.Helper()
 	var all strings.Builder
@@ -49,20 +49,21 @@ func replaced(t *testing.T, at *tritontest.Pod) *tritontest.Pod {
 	return p
 }
 
-// TestAnotherCheckpointDoesNotGoOn: a pod that is back with other weights is the first
-// that could go on with a stream, and must not: the model that began it ends it.
+// TestAnotherCheckpointDoesNotGoOn checks that a stream never resumes on a pod
+// that restarted with different weights.
 func TestAnotherCheckpointDoesNotGoOn(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o, pods := m.options("eu-west", "llama")
 	o.resumes(t)
-	o.Limits.Rest = patience // what it waits for takes its time
+	o.Limits.Rest = testTimeout // allow time for a matching pod to return
 	s := m.start(o, pods)
-	// sees waits until so many pods take requests, of one load or, with other, of another.
+	// sees waits for a number of pods in rotation, with the original fingerprint
+	// or, if other is set, a different one.
 	var mark regions.Fingerprint
 	sees := func(taking int, what string, of func(regions.Fingerprint) bool) {
 		t.Helper()
-		regionstest.Eventually(t, patience, func() bool {
+		regionstest.Eventually(t, testTimeout, func() bool {
 			model := s.pool.Models(time.Now(), nil)[0]
 			if model.Pods.Taking() != taking || !of(model.Fingerprint) {
 				return false
@@ -79,7 +80,7 @@ func TestAnotherCheckpointDoesNotGoOn(t *testing.T) {
 	sees(1, "two pods are out", known)
 
 	const tokens = 200
-	s.slow(true) // 200 ms for a token: it does not end before its pod
+	s.slow(true) // 200 ms per token, so the stream outlasts the pod
 	x, err := s.open("llama", "1", tokens)
 	if err != nil {
 		t.Fatal(err)
@@ -97,20 +98,21 @@ func TestAnotherCheckpointDoesNotGoOn(t *testing.T) {
 	if _, err := x.rest(); err != nil {
 		t.Fatal(err)
 	}
-	if text != written("llama", "hello there", tokens) {
-		t.Errorf("it went on with another text: %q", text)
+	if text != expectedText("llama", "hello there", tokens) {
+		t.Errorf("resumed stream has different text: %q", text)
 	}
 	if n := x.res.Trailer.Get(proxy.ResumedHeader); n != "1" || x.res.StatusCode != http.StatusOK {
-		t.Errorf("it went on %q times", n)
+		t.Errorf("resumed %q times", n)
 	}
 	if n := other.Stats("llama").Started; n > 0 {
-		t.Errorf("the pod with something else was asked %d times", n)
+		t.Errorf("the pod with different weights got %d requests", n)
 	}
 }
 
-// TestAnswersGoOnInAnotherRegion: all pods of a region crash under an answer, and one of
-// the next region goes on with it, if it has the same. If not, a stream ends with the
-// event that says so, soon, and an answer in one piece is begun anew there.
+// TestAnswersGoOnInAnotherRegion crashes all of a region's pods in
+// mid-response. The response resumes in another region if its weights match.
+// Otherwise a stream ends promptly with an error event, and a non-streamed
+// request restarts there.
 func TestAnswersGoOnInAnotherRegion(t *testing.T) {
 	t.Parallel()
 	const tokens = 100
@@ -138,7 +140,7 @@ func TestAnswersGoOnInAnotherRegion(t *testing.T) {
 			o, others := m.options("eu-west", "llama")
 			o.resumes(t)
 			there := m.start(o, others)
-			regionstest.Eventually(t, patience, func() bool {
+			regionstest.Eventually(t, testTimeout, func() bool {
 				us, eu := here.pool.Models(time.Now(), nil)[0], there.pool.Models(time.Now(), nil)[0]
 				told := slices.ContainsFunc(here.gossip.Snapshot().Reports, func(r regions.Report) bool {
 					return r.Status.Region == "eu-west" && len(r.Status.Models) == 1 && r.Status.Models[0].Fingerprint == eu.Fingerprint
@@ -149,14 +151,14 @@ func TestAnswersGoOnInAnotherRegion(t *testing.T) {
 			}, "each region knows what the other has")
 			here.slow(true)
 			lose := func() {
-				regionstest.Eventually(t, patience, func() bool { return slices.ContainsFunc(pods, func(p *tritontest.Pod) bool { return on(p) > 0 }) }, "a pod writes")
+				regionstest.Eventually(t, testTimeout, func() bool { return slices.ContainsFunc(pods, func(p *tritontest.Pod) bool { return on(p) > 0 }) }, "a pod writes")
 				for _, p := range pods {
 					p.Crash()
 				}
 			}
 			if c.ask == "call" {
 				x := here.converse()
-				if err := errors.Join(x.Send(asking("llama", "1", "hello there", tokens)), x.CloseSend()); err != nil {
+				if err := errors.Join(x.Send(streamRequest("llama", "1", "hello there", tokens)), x.CloseSend()); err != nil {
 					t.Fatal(err)
 				}
 				first, err := x.Recv()
@@ -165,16 +167,16 @@ func TestAnswersGoOnInAnotherRegion(t *testing.T) {
 				}
 				lose()
 				text, told, err := whole(x)
-				if text = textOf(first) + text; (text == written("llama", "hello there", tokens)) != c.same || c.same && (told != "" || !errors.Is(err, io.EOF)) ||
+				if text = textOf(first) + text; (text == expectedText("llama", "hello there", tokens)) != c.same || c.same && (told != "" || !errors.Is(err, io.EOF)) ||
 					!c.same && !strings.Contains(fmt.Sprint(told, err), "stream_interrupted") {
-					t.Errorf("it is %q, %s %v", text, told, err)
+					t.Errorf("got %q, %s %v", text, told, err)
 				}
 				return
 			}
 			if c.ask == "piece" {
 				go lose()
-				res, text, err := here.do(http.MethodPost, here.url("/v2/models/llama/generate"), question("1", tokens))
-				first := written("llama", "hello there", tokens)
+				res, text, err := here.do(http.MethodPost, here.url("/v2/models/llama/generate"), unaryPrompt("1", tokens))
+				first := expectedText("llama", "hello there", tokens)
 				var answer struct {
 					Text string `json:"text_output"`
 				}
@@ -183,10 +185,10 @@ func TestAnswersGoOnInAnotherRegion(t *testing.T) {
 				}
 				got := strings.TrimPrefix(answer.Text, "hello there")
 				if region := res.Header.Get(proxy.RegionHeader); region != map[bool]string{true: "us-east", false: "eu-west"}[c.same] {
-					t.Errorf("it is of region %q", region)
+					t.Errorf("served by region %q", region)
 				}
 				if (got == first) != c.same || len(strings.Fields(got)) != tokens || !c.same && got[:10] == first[:10] {
-					t.Errorf("it is %q, where %q was begun", got, first)
+					t.Errorf("got %q after prefix %q", got, first)
 				}
 				return
 			}
@@ -198,12 +200,12 @@ func TestAnswersGoOnInAnotherRegion(t *testing.T) {
 			text := x.text(t, 3)
 			lose()
 			text += x.text(t, -1)
-			want := written("llama", "hello there", tokens)
+			want := expectedText("llama", "hello there", tokens)
 			switch {
 			case c.same && (text != want || x.cut != nil || x.res.Trailer.Get(proxy.ResumedHeader) == ""): // or twice, as the pods go one by one
-				t.Errorf("it is %q, %v, and went on %q times", text, x.cut, x.res.Trailer.Get(proxy.ResumedHeader))
+				t.Errorf("got %q, %v, resumed %q times", text, x.cut, x.res.Trailer.Get(proxy.ResumedHeader))
 			case !c.same && (x.cut == nil || !strings.HasPrefix(want, text)):
-				t.Errorf("it is %q, and does not say that it was cut", text)
+				t.Errorf("got %q without an interruption event", text)
 			}
 		})
 	}

@@ -22,8 +22,8 @@ var claimRuns = flag.Int("claims", 1, "how often each loss happens in the tests 
 // claims is how many requests a pod was ever given.
 func claims(p pool.PodInfo) uint64 { return p.Served + p.Failed + uint64(p.InFlight) }
 
-// load asks a site 100 times a second until stop is called. What goes wrong is no error:
-// a pod that is lost cuts some.
+// load sends 100 requests per second until stop is called. It ignores failures,
+// which are expected when a pod is lost.
 func (s *site) load(run, tokens int, answered func(*http.Response)) (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var clients sync.WaitGroup
@@ -36,14 +36,14 @@ func (s *site) load(run, tokens int, answered func(*http.Response)) (stop func()
 			case <-tick.C:
 			}
 			clients.Go(func() {
-				res, _, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), question("q", tokens))
+				res, _, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt("q", tokens))
 				if err == nil && res.StatusCode == http.StatusOK {
 					answered(res)
 				}
 			})
 		}
 	})
-	regionstest.Eventually(s.t, patience, func() bool {
+	regionstest.Eventually(s.t, testTimeout, func() bool {
 		return !slices.ContainsFunc(s.pool.Pods(), func(p pool.PodInfo) bool { return p.Served == 0 })
 	}, "all pods have served")
 	// Spread repeated runs evenly over the 500 ms probe interval. The first does not wait.
@@ -54,17 +54,18 @@ func (s *site) load(run, tokens int, answered func(*http.Response)) (stop func()
 	}
 }
 
-// lastClaim loses a pod under load, and is how long it was still given requests.
+// lastClaim fails a pod under load and returns how long it kept getting
+// requests.
 func (s *site) lastClaim(run int, lose func(*tritontest.Pod)) time.Duration {
 	k := run % len(s.pods)
-	// A third of what the pods could do, and room on each for more than comes in two
-	// seconds: no pod is full before it is found out.
+	// Load the pods to a third of capacity. Each can absorb over two seconds of
+	// traffic, so none fills up before the failure is detected.
 	var answers atomic.Int64
 	stop := s.load(run, 20, func(*http.Response) { answers.Add(1) })
 	var lost sync.WaitGroup
 	defer func() {
 		lost.Wait()
-		s.pods[k].Heal() // it holds some of the clients
+		s.pods[k].Heal() // unblocks the clients stuck on it
 		stop()
 	}()
 	look := time.NewTicker(time.Millisecond)
@@ -72,22 +73,23 @@ func (s *site) lastClaim(run int, lose func(*tritontest.Pod)) time.Duration {
 	seen, begun := claims(s.pool.Pods()[k]), time.Now()
 	lost.Go(func() { lose(s.pods[k]) })
 	last, had := begun, answers.Load()
-	// It has been asked for the last time if it is out, and the others go on without it.
+	// Wait until the pod is out of rotation and the others are serving without
+	// it.
 	for out := false; !out || time.Since(last) < time.Second/2 || answers.Load()-had < 10; <-look.C {
 		p := s.pool.Pods()[k]
 		out = !p.State.Takes()
 		if n := claims(p); n != seen {
 			last, seen, had = time.Now(), n, answers.Load()
 		}
-		if time.Since(begun) > patience {
-			s.t.Fatalf("after %v the pod is %s, and was given a request %v ago", patience, p.State, time.Since(last))
+		if time.Since(begun) > testTimeout {
+			s.t.Fatalf("after %v the pod is %s, and was given a request %v ago", testTimeout, p.State, time.Since(last))
 		}
 	}
 	return last.Sub(begun)
 }
 
-// tellSpread prints how long something took.
-func tellSpread(t *testing.T, what string, took []time.Duration) {
+// logDurations prints how long something took.
+func logDurations(t *testing.T, what string, took []time.Duration) {
 	t.Helper()
 	if slices.Sort(took); len(took) > 0 {
 		t.Logf("%s after min %v, median %v, max %v (%d times)", what, took[0].Round(time.Millisecond),
@@ -95,9 +97,9 @@ func tellSpread(t *testing.T, what string, took []time.Duration) {
 	}
 }
 
-// TestTimeToTheLastClaim loses pods under load and tells how long they were still
-// given requests. It asserts that they cease to be, and prints how soon. Each run has a
-// region of its own: a pod that was lost before is given more time to come back.
+// TestTimeToTheLastClaim checks that failed pods stop getting requests, and
+// logs how soon. Each run uses a new region, because repeated failures incur a
+// hold-down.
 func TestTimeToTheLastClaim(t *testing.T) {
 	hang := func(p *tritontest.Pod) { p.Hang(true) }
 	for name, c := range map[string]struct {
@@ -106,7 +108,7 @@ func TestTimeToTheLastClaim(t *testing.T) {
 	}{
 		"killed":     {"least-connections", (*tritontest.Pod).Crash},
 		"black hole": {"least-connections", hang},
-		// Here the requests that it holds do not keep others away.
+		// With round-robin, stuck requests do not divert new ones.
 		"black hole in turn": {"round-robin", hang},
 	} {
 		var took []time.Duration
@@ -119,12 +121,12 @@ func TestTimeToTheLastClaim(t *testing.T) {
 				took = append(took, m.start(o, pods).lastClaim(run, c.lose))
 			})
 		}
-		tellSpread(t, name+": the last claim", took)
+		logDurations(t, name+": the last claim", took)
 	}
 }
 
-// TestTimeToTheFirstForward loses all pods of a region under load and tells when the
-// first request was answered by another region.
+// TestTimeToTheFirstForward crashes all of a region's pods under load and logs
+// the time to the first spillover response.
 func TestTimeToTheFirstForward(t *testing.T) {
 	var took []time.Duration
 	for run := range *claimRuns {
@@ -149,10 +151,10 @@ func TestTimeToTheFirstForward(t *testing.T) {
 			select {
 			case at := <-forwarded:
 				took = append(took, at.Sub(begun))
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				t.Error("no request is answered by the other region")
 			}
 		})
 	}
-	tellSpread(t, "all pods gone: the first answer of another region", took)
+	logDurations(t, "all pods gone: the first answer of another region", took)
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestClientsAreToldToDirectors: who asks a region, and how far away that is, directors
-// read over TLS on the port of gossip; nobody else may.
+// TestClientsAreToldToDirectors checks that only directors can read client
+// statistics, over TLS on the gossip port.
 func TestClientsAreToldToDirectors(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	s := m.start(m.options("eu-west", "llama"))
 	for range 12 {
-		if _, _, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), question("one", 1)); err != nil {
+		if _, _, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt("one", 1)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -33,7 +33,7 @@ func TestClientsAreToldToDirectors(t *testing.T) {
 	}
 	m.sees("eu-west", "it is there", func(*regions.Region) bool { return true })
 	var page clients.Page
-	regionstest.Eventually(t, patience, func() (ok bool) {
+	regionstest.Eventually(t, testTimeout, func() (ok bool) {
 		var err error
 		page, err = read(m.director, "eu-west/agent-1")
 		return err == nil
@@ -45,7 +45,7 @@ func TestClientsAreToldToDirectors(t *testing.T) {
 		t.Errorf("12 requests from loopback are %+v", b)
 	}
 
-	// Another region's agent is a member, and yet has nothing to ask.
+	// Another region's agent is a fleet member, but is not authorized.
 	o := m.gossip("us-east/agent-1", fleet.Request{Role: fleet.RoleRegion, Name: "us-east", Grant: fleet.Grant{Endpoints: []regions.Endpoint{endpointOf("us-east")}}})
 	other, err := gossip.New(o)
 	if err != nil {
@@ -54,16 +54,16 @@ func TestClientsAreToldToDirectors(t *testing.T) {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- other.Run(ctx) }()
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		_, err = read(other, "eu-west/agent-1")
 		return err != nil && !strings.Contains(err.Error(), "no member")
 	}, "the other region's agent knows this one")
 	if !strings.Contains(err.Error(), "tls") && !strings.Contains(err.Error(), "reset") && !strings.Contains(err.Error(), "EOF") {
 		t.Errorf("another region is refused with %v", err)
 	}
-	// And a director takes nobody else's word for the agent's.
+	// The director also verifies the agent's identity.
 	if _, err := read(m.director, "us-east/agent-1"); err == nil {
-		t.Error("an agent that tells nothing was read")
+		t.Error("read statistics from the wrong agent")
 	}
 	stop()
 	if err := <-ended; err != nil {

@@ -14,30 +14,30 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// crashTokens is how long the answers are in the test of a crash.
+// crashTokens is the response length in the crash test.
 const crashTokens = 20
 
-// fates are what became of clients' requests, by ID.
-type fates struct {
+// outcomes records request outcomes by ID.
+type outcomes struct {
 	mu     sync.Mutex
 	began  map[string]bool  // streams of which the client saw an event
-	failed map[string]error // requests that the client knows are not whole
+	failed map[string]error // requests for which the client saw an error
 	whole  map[string]bool
 }
 
-func (f *fates) begin(id string) {
+func (f *outcomes) begin(id string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.began[id] = true
 }
 
-func (f *fates) streaming() int {
+func (f *outcomes) streaming() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.began)
 }
 
-func (f *fates) end(id string, err error) {
+func (f *outcomes) end(id string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err != nil {
@@ -48,9 +48,9 @@ func (f *fates) end(id string, err error) {
 }
 
 // ask runs one request to its end.
-func (f *fates) ask(t *testing.T, s *site, id string, streams bool) {
+func (f *outcomes) ask(t *testing.T, s *site, id string, streams bool) {
 	if !streams {
-		res, text, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), question(id, crashTokens))
+		res, text, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt(id, crashTokens))
 		if err == nil && (res.StatusCode != http.StatusOK || !strings.Contains(text, `"text_output":"`) || !strings.Contains(text, `"id":"`+id+`"`)) {
 			t.Errorf("%s: %s %s", id, res.Status, text)
 		}
@@ -73,13 +73,13 @@ func (f *fates) ask(t *testing.T, s *site, id string, streams bool) {
 }
 
 // TestCrashUnderLoad crashes one of three pods under 50 streams and 50 other
-// requests. Whatever had not begun to answer is answered by another pod and its
-// client notices nothing; whatever had is cut, and its client must know it.
+// requests. Requests without output must be retried transparently. The others
+// must fail visibly.
 func TestCrashUnderLoad(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	s := m.start(m.options("eu-west", "llama"))
-	f := &fates{began: map[string]bool{}, failed: map[string]error{}, whole: map[string]bool{}}
+	f := &outcomes{began: map[string]bool{}, failed: map[string]error{}, whole: map[string]bool{}}
 	for _, p := range s.pods {
 		p.Slow(60) // 300 ms for a token: nothing ends before the crash
 	}
@@ -100,7 +100,7 @@ func TestCrashUnderLoad(t *testing.T) {
 	// The slots are filled one by one, with as many of each kind on every pod.
 	for i := range 3 * podSlots {
 		ask(i%2 == 0)
-		regionstest.Eventually(t, patience, func() bool { return started() == int64(i+1) }, "the request is on a pod")
+		regionstest.Eventually(t, testTimeout, func() bool { return started() == int64(i+1) }, "the request is on a pod")
 	}
 	for sent[true] < each || sent[false] < each { // the rest wait at the gateway
 		if sent[true] < each {
@@ -110,7 +110,7 @@ func TestCrashUnderLoad(t *testing.T) {
 			ask(false)
 		}
 	}
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		return s.proxy.Waiting()["llama"] == 2*each-3*podSlots && f.streaming() >= 3*podSlots/2
 	}, "all requests are on pods or wait, and the first streams run")
 	crashed := s.pods[1]
@@ -124,14 +124,14 @@ func TestCrashUnderLoad(t *testing.T) {
 	if len(f.failed)+len(f.whole) != 2*each {
 		t.Errorf("%d requests failed and %d were answered, of %d", len(f.failed), len(f.whole), 2*each)
 	}
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		model := s.pool.Models(time.Now(), nil)[0]
 		return model.InFlight == 0 && model.Queued == 0 && model.Completions == uint64(len(f.whole)) && model.Arrivals == 2*each
 	}, "every claim was released, and all that was answered is counted")
 }
 
 // checkFates compares what the clients saw with what the pod knows that it sent.
-func checkFates(t *testing.T, f *fates, crashed *tritontest.Pod) {
+func checkFates(t *testing.T, f *outcomes, crashed *tritontest.Pod) {
 	t.Helper()
 	cut, unseen := map[string]bool{}, map[string]bool{}
 	for _, r := range crashed.Requests() {

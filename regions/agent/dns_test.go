@@ -39,14 +39,14 @@ func (h *headless) Lookup(_ context.Context, _ string, t resolver.Type) (resolve
 	return a, nil
 }
 
-// TestPodsByName: an agent finds pods by a name, takes in one that comes, and
-// lets one that leaves the name finish its stream.
+// TestPodsByName checks that DNS discovery adds a new pod and lets a removed
+// pod finish its stream.
 func TestPodsByName(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o, _ := m.options("us-east", "llama")
 
-	// Pods of one port at addresses of their own, as in a cluster.
+	// The pods share a port and have separate addresses, as in a cluster.
 	var pods []*tritontest.Pod
 	var addrs []netip.Addr
 	at := netip.AddrPortFrom(free(t).Addr(), 0)
@@ -92,11 +92,11 @@ func TestPodsByName(t *testing.T) {
 		}
 		return ids
 	}
-	regionstest.Eventually(t, patience, func() bool { return len(ready()) == 2 }, "the second pod is found and gets ready")
+	regionstest.Eventually(t, testTimeout, func() bool { return len(ready()) == 2 }, "the second pod is found and gets ready")
 
 	name.set(addrs[1])
 	second := regions.PodID(netip.AddrPortFrom(addrs[1], at.Port()).String())
-	regionstest.Eventually(t, patience, func() bool { return slices.Equal(ready(), []regions.PodID{second}) }, "the first pod leaves")
+	regionstest.Eventually(t, testTimeout, func() bool { return slices.Equal(ready(), []regions.PodID{second}) }, "the first pod leaves")
 	for range 4 {
 		if status, _ := us.get(us.url("/v2/models/llama/ready")); status != http.StatusOK {
 			t.Errorf("a request after the first pod has left: %d", status)

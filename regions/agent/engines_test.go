@@ -71,7 +71,7 @@ func serving(t *testing.T, o *Options, servers ...*httptest.Server) *site {
 			t.Error(err)
 		}
 	})
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		m := a.pool.Models(time.Now(), nil)
 		return len(m) == 1 && m[0].Slots == regions.Slots(3*len(servers))
 	}, "the pods report their slots")
@@ -118,7 +118,7 @@ func TestUpstreamTLSAndCredential(t *testing.T) {
 	if err := s.Reload(o); err != nil {
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, patience, func() bool { return !s.ready() }, "a certificate for another name is rejected")
+	regionstest.Eventually(t, testTimeout, func() bool { return !s.ready() }, "a certificate for another name is rejected")
 }
 
 func TestAdapters(t *testing.T) {
@@ -165,7 +165,7 @@ func TestReloadModels(t *testing.T) {
 		if err := s.Reload(o); err != nil {
 			t.Fatal(err)
 		}
-		regionstest.Eventually(t, patience, func() bool { return s.pool.Takes(name) && slices.Equal(s.models(), []regions.ModelName{name}) }, "only the new model is served")
+		regionstest.Eventually(t, testTimeout, func() bool { return s.pool.Takes(name) && slices.Equal(s.models(), []regions.ModelName{name}) }, "only the new model is served")
 		s.wantCompletion("/v1/completions", string(name), "new()")
 		s.wantCompletion("/v1/completions", last, "model_not_found")
 		last = string(name)

@@ -25,7 +25,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// framing is a client that speaks HTTP/2 in frames.
+// framing is a client that reads and writes raw HTTP/2 frames.
 type framing struct {
 	t      *testing.T
 	framer *http2.Framer
@@ -43,7 +43,7 @@ func (s *site) raw(settings ...http2.Setting) *framing {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(func() { _ = c.Close() })
-	if err := c.SetDeadline(time.Now().Add(2 * patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(2 * testTimeout)); err != nil {
 		s.t.Fatal(err)
 	}
 	w := &framing{t: s.t, framer: http2.NewFramer(c, c)}
@@ -113,8 +113,8 @@ func (w *framing) answer() (kinds []string, fields map[string]string) {
 	}
 }
 
-// TestAStatusAloneStaysAlone: an answer of one block of fields is not taken apart on its
-// way, whether it is a pod's or the gateway's own.
+// TestAStatusAloneStaysAlone checks that a trailers-only response from a pod or
+// the gateway stays a single HEADERS frame.
 func TestAStatusAloneStaysAlone(t *testing.T) {
 	t.Parallel()
 	for _, profiled := range []bool{false, true} {
@@ -135,7 +135,7 @@ func TestAStatusAloneStaysAlone(t *testing.T) {
 			w := s.raw()
 			for i := range 300 {
 				method := []string{"ModelInfer", "ModelStreamInfer", "ModelReady"}[i%3]
-				var m proto.Message = asking("llama", "1", "hi", 1)
+				var m proto.Message = streamRequest("llama", "1", "hi", 1)
 				if i%3 == 2 {
 					m = &pb.ModelReadyRequest{Name: "llama"}
 				}
@@ -145,7 +145,7 @@ func TestAStatusAloneStaysAlone(t *testing.T) {
 				}
 			}
 			for i := range 30 {
-				w.call("ModelInfer", asking("nobodys", "1", "hi", 1))
+				w.call("ModelInfer", streamRequest("nobodys", "1", "hi", 1))
 				if kinds, fields := w.answer(); !slices.Equal(kinds, []string{"HEADERS end"}) || fields["grpc-status"] != "5" || fields["rhumb-reason"] != "unknown-model" {
 					t.Fatalf("call %d for a model that is not there: %v %v", i, kinds, fields)
 				}
@@ -154,8 +154,8 @@ func TestAStatusAloneStaysAlone(t *testing.T) {
 	}
 }
 
-// TestDeadlines: the time that a call has waited is taken off what the pod is told, and a
-// call whose time is over ends with a status, wherever it is.
+// TestDeadlines checks that queue time is subtracted from the forwarded
+// grpc-timeout, and that an expired call always ends with a status.
 func TestDeadlines(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -172,33 +172,33 @@ func TestDeadlines(t *testing.T) {
 			<-release
 		case "begin":
 			accept(w)
-			say(w, reply("1"))
+			writeMessages(w, reply("1"))
 			<-r.Context().Done()
 		case "silent":
 			<-r.Context().Done()
 		}
 		accept(w)
-		say(w, reply("1"))
+		writeMessages(w, reply("1"))
 		conclude(w, "0", "")
 	}))
 	first, second := s.raw(), s.raw()
-	first.call("ModelInfer", asking("llama", "1", "hi", 1), "act", "hold")
+	first.call("ModelInfer", streamRequest("llama", "1", "hi", 1), "act", "hold")
 	if got := <-told; got != "" {
-		t.Errorf("a pod is told %q where the client has no deadline", got)
+		t.Errorf("pod got timeout %q, but the client set none", got)
 	}
 	begun := time.Now()
-	second.call("ModelInfer", asking("llama", "2", "hi", 1), "grpc-timeout", "20S")
-	regionstest.Eventually(t, patience, func() bool { return s.proxy.Waiting()["llama"] == 1 }, "the second waits")
+	second.call("ModelInfer", streamRequest("llama", "2", "hi", 1), "grpc-timeout", "20S")
+	regionstest.Eventually(t, testTimeout, func() bool { return s.proxy.Waiting()["llama"] == 1 }, "the second waits")
 	if _, text := s.get(s.adminURL("/api/v1/models")); !strings.Contains(text, `"queued":1,`) {
-		t.Errorf("one waits, and the admin API says %s", text)
+		t.Errorf("want one queued request, admin API returned %s", text)
 	}
 	waited := time.Now()
-	<-time.After(50 * time.Millisecond) // something to take off
+	<-time.After(50 * time.Millisecond) // accumulate queue time
 	least := time.Since(waited)
 	free()
 	left, err := time.ParseDuration(strings.ToLower(strings.NewReplacer("m", "ms", "u", "us", "n", "ns", "S", "s").Replace(<-told)))
 	if most := 20*time.Second - least; err != nil || left > most || left < 20*time.Second-time.Since(begun)-time.Millisecond {
-		t.Errorf("the pod is told %v, %v; want at most %v", left, err, most)
+		t.Errorf("pod got timeout %v, %v; want at most %v", left, err, most)
 	}
 	if kinds, fields := second.answer(); fields["grpc-status"] != "0" {
 		t.Errorf("%v %v", kinds, fields)
@@ -207,7 +207,7 @@ func TestDeadlines(t *testing.T) {
 		for act, want := range map[string]string{"silent": "HEADERS end", "begin": "HEADERS,DATA,HEADERS end"} {
 			w := s.raw()
 			begun := time.Now()
-			w.call(method, asking("llama", "3", "hi", 1), "grpc-timeout", "150m", "act", act)
+			w.call(method, streamRequest("llama", "3", "hi", 1), "grpc-timeout", "150m", "act", act)
 			kinds, fields := w.answer()
 			if strings.Join(kinds, ",") != want || fields["grpc-status"] != "4" {
 				t.Errorf("%s %s: %v %v, want %s", method, act, kinds, fields, want)
@@ -218,13 +218,14 @@ func TestDeadlines(t *testing.T) {
 			t.Logf("%s of a pod that is to %s: 150 ms ended after %v", method, act, time.Since(begun))
 		}
 	}
-	// A deadline is the client's: no pod is to blame.
+	// A client's deadline does not count against the pod.
 	if n := s.counted("llama", regions.EndClientGone); n != 4 {
 		t.Errorf("%v have ended as the client's doing", n)
 	}
 }
 
-// TestAClientThatDoesNotReadIsCut: its pod is free again.
+// TestAClientThatDoesNotReadIsCut checks that a stalled reader's slot is
+// released.
 func TestAClientThatDoesNotReadIsCut(t *testing.T) {
 	t.Parallel()
 	for _, profiled := range []bool{false, true} {
@@ -244,20 +245,20 @@ func TestAClientThatDoesNotReadIsCut(t *testing.T) {
 				big.InferResponse.Parameters = nil
 				big.InferResponse.Outputs[0].Contents.BytesContents[0] = bytes.Repeat([]byte("x"), 4<<10)
 				for r.Context().Err() == nil {
-					say(w, big)
+					writeMessages(w, big)
 				}
 			}))
 			w := s.raw(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1000})
-			w.call("ModelStreamInfer", asking("llama", "1", "hi", 1_000_000))
+			w.call("ModelStreamInfer", streamRequest("llama", "1", "hi", 1_000_000))
 			if kinds, _ := w.answer(); kinds[len(kinds)-1] != "RST_STREAM" {
 				t.Errorf("it ended with %v", kinds)
 			}
 			select {
 			case <-freed:
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				t.Error("the pod still writes")
 			}
-			regionstest.Eventually(t, patience, func() bool { return s.counted("llama", regions.EndClientGone) == 1 }, "it is the client's doing")
+			regionstest.Eventually(t, testTimeout, func() bool { return s.counted("llama", regions.EndClientGone) == 1 }, "the failure is attributed to the client")
 		})
 	}
 }
@@ -268,7 +269,7 @@ type pings struct {
 	n, requests atomic.Int64
 }
 
-// dial opens connections as the agent does without it.
+// dial opens a connection and counts its frames if it goes to the watched pod.
 func (p *pings) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	c, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err != nil || addr != p.to {
@@ -283,7 +284,7 @@ type pingConn struct {
 	all  *pings
 	skip int // bytes of a frame, or of the preface
 	head []byte
-	past bool // the preface
+	past bool // the preface has been seen
 }
 
 // Write counts and writes.
@@ -311,8 +312,8 @@ func (c *pingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// TestNoPingsToPods: a stream is silent while many others are cancelled before they have
-// an answer, and Triton, which counts pings, has nothing to object. The client may ping.
+// TestNoPingsToPods checks that idle streams, canceled calls and client pings
+// do not exceed Triton's ping limit.
 func TestNoPingsToPods(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -322,27 +323,27 @@ func TestNoPingsToPods(t *testing.T) {
 	o.Dial = watch.dial
 	s := m.start(o, pods)
 	quiet := s.converse()
-	if err := quiet.Send(asking("llama", "quiet", "hi", 2)); err != nil {
+	if err := quiet.Send(streamRequest("llama", "quiet", "hi", 2)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := quiet.Recv(); err != nil {
 		t.Fatal(err)
 	}
-	pods[0].Zombie("llama", tritontest.Hanging) // takes requests and says nothing
+	pods[0].Zombie("llama", tritontest.Hanging) // accepts requests and never responds
 	client := s.caller(nil)
 	const cancelled = 30
 	for i := range cancelled {
 		ctx, leave := context.WithCancel(t.Context())
 		x, err := client.ModelStreamInfer(ctx)
 		if err == nil {
-			err = x.Send(asking("llama", fmt.Sprint(i), "hi", 2))
+			err = x.Send(streamRequest("llama", fmt.Sprint(i), "hi", 2))
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		regionstest.Eventually(t, patience, func() bool { return pods[0].Stats("llama").InFlight == 2 }, "the pod has it")
+		regionstest.Eventually(t, testTimeout, func() bool { return pods[0].Stats("llama").InFlight == 2 }, "the pod receives the call")
 		leave()
-		regionstest.Eventually(t, patience, func() bool { return pods[0].Stats("llama").InFlight == 1 }, "the pod has heard")
+		regionstest.Eventually(t, testTimeout, func() bool { return pods[0].Stats("llama").InFlight == 1 }, "the pod sees the cancellation")
 	}
 	w := s.raw()
 	for i := range 5 {
@@ -360,8 +361,8 @@ func TestNoPingsToPods(t *testing.T) {
 		}
 	}
 	t.Logf("%d pings to the pod with %d calls cancelled", watch.n.Load(), cancelled)
-	// The transport may ask once, with a cancelled call, whether the connection lives; Triton
-	// takes two strikes.
+	// The transport may send a liveness ping with a canceled call. Triton
+	// tolerates two.
 	before, calls := watch.n.Load(), watch.requests.Load()
 	if before > 2 || calls != cancelled+1 {
 		t.Errorf("%d pings went to the pod with %d calls", before, calls)
@@ -375,7 +376,7 @@ func TestNoPingsToPods(t *testing.T) {
 		}
 	}
 	pods[0].Zombie("llama", tritontest.Alive)
-	if err := quiet.Send(asking("llama", "again", "hi", 1)); err != nil {
+	if err := quiet.Send(streamRequest("llama", "again", "hi", 1)); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := quiet.Recv(); err != nil || r.GetInferResponse().GetId() != "again" {

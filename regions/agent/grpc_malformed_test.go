@@ -15,8 +15,8 @@ import (
 	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// TestLaterMessagesAreReadToo: what is no message ends a stream by the client's fault,
-// with requests of its own under way and without.
+// TestLaterMessagesAreReadToo checks that a malformed message ends a stream as
+// a client error, with or without requests in flight.
 func TestLaterMessagesAreReadToo(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -32,7 +32,7 @@ func TestLaterMessagesAreReadToo(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		first, err := proto.Marshal(asking("llama", "1", "hi", tokens))
+		first, err := proto.Marshal(streamRequest("llama", "1", "hi", tokens))
 		var got []byte
 		if err := errors.Join(err, x.SendMsg(&first), x.RecvMsg(&got)); err != nil {
 			t.Fatal(err)

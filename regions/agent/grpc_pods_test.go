@@ -25,8 +25,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// crowd is streams of calls that last until they are told to end.
-type crowd struct {
+// streamGroup is a set of long-running gRPC streams.
+type streamGroup struct {
 	site    *site
 	tokens  int
 	all     sync.WaitGroup
@@ -35,7 +35,7 @@ type crowd struct {
 }
 
 // ask opens streams, each with one request, and checks what becomes of them.
-func (c *crowd) ask(streams int) {
+func (c *streamGroup) ask(streams int) {
 	t := c.site.t
 	client := c.site.caller(nil)
 	for i := range streams {
@@ -43,7 +43,7 @@ func (c *crowd) ask(streams int) {
 		c.all.Go(func() {
 			x, err := client.ModelStreamInfer(t.Context())
 			if err == nil {
-				err = errors.Join(x.Send(asking("llama", "1", text, int64(c.tokens))), x.CloseSend())
+				err = errors.Join(x.Send(streamRequest("llama", "1", text, int64(c.tokens))), x.CloseSend())
 			}
 			if err != nil {
 				t.Error(err)
@@ -56,7 +56,7 @@ func (c *crowd) ask(streams int) {
 			}
 			c.begun.Add(1)
 			rest, told, err := whole(x)
-			if got := textOf(first) + rest; got != written("llama", text, c.tokens) || told != "" || !errors.Is(err, io.EOF) {
+			if got := textOf(first) + rest; got != expectedText("llama", text, c.tokens) || told != "" || !errors.Is(err, io.EOF) {
 				t.Errorf("%d: %q %s %v", i, got, told, err)
 			}
 			if len(x.Trailer().Get(proxy.ResumedHeader)) > 0 {
@@ -64,24 +64,24 @@ func (c *crowd) ask(streams int) {
 			}
 		})
 	}
-	regionstest.Eventually(t, patience, func() bool { return int(c.begun.Load()) == streams }, "all streams have begun")
+	regionstest.Eventually(t, testTimeout, func() bool { return int(c.begun.Load()) == streams }, "all streams have begun")
 }
 
 // on is how many requests a pod has.
 func on(p *tritontest.Pod) int { return int(p.Stats("llama").InFlight) }
 
-// TestPodsGoUnderCalls: a pod that shuts down has its streams end on it, those of one that
-// crashes or is a black hole go on at another, and no client sees it.
+// TestPodsGoUnderCalls checks that gRPC streams finish on a pod that shuts
+// down, and resume transparently if it crashes or hangs.
 func TestPodsGoUnderCalls(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		goes func(*testing.T, *site) // the first pod goes
-		move bool                    // its streams do, too
+		goes func(*testing.T, *site) // takes down the first pod
+		move bool                    // its streams should move to another pod
 	}{
 		"crash": {func(_ *testing.T, s *site) { s.pods[0].Crash() }, true},
 		"hang": {func(t *testing.T, s *site) {
 			s.pods[0].Hang(true)
-			regionstest.Eventually(t, patience, func() bool { return on(s.pods[1])+on(s.pods[2]) == 24 }, "its streams have left")
+			regionstest.Eventually(t, testTimeout, func() bool { return on(s.pods[1])+on(s.pods[2]) == 24 }, "its streams have left")
 		}, true},
 		"drain": {func(t *testing.T, s *site) {
 			ended := make(chan error, 1)
@@ -91,7 +91,7 @@ func TestPodsGoUnderCalls(t *testing.T) {
 					t.Errorf("the pod's shutdown: %v", err)
 				}
 			})
-			regionstest.Eventually(t, patience, func() bool { return refused(s.pods[0].GRPCAddr()) }, "it takes no more calls")
+			regionstest.Eventually(t, testTimeout, func() bool { return refused(s.pods[0].GRPCAddr()) }, "it takes no more calls")
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -101,18 +101,18 @@ func TestPodsGoUnderCalls(t *testing.T) {
 			o, pods := m.options("eu-west", "llama")
 			o.resumes(t)
 			s := m.start(o, pods)
-			all := &crowd{site: s, tokens: 60}
+			all := &streamGroup{site: s, tokens: 60}
 			s.slow(true)
 			all.ask(24)
 			had := on(pods[0])
 			c.goes(t, s)
-			// What comes meanwhile finds a pod that is there.
+			// New calls go to a healthy pod.
 			x := s.converse()
-			if err := errors.Join(x.Send(asking("llama", "new", "new", 2)), x.CloseSend()); err != nil {
+			if err := errors.Join(x.Send(streamRequest("llama", "new", "new", 2)), x.CloseSend()); err != nil {
 				t.Fatal(err)
 			}
 			s.slow(false)
-			if got, told, err := whole(x); got != written("llama", "new", 2) || told != "" || !errors.Is(err, io.EOF) {
+			if got, told, err := whole(x); got != expectedText("llama", "new", 2) || told != "" || !errors.Is(err, io.EOF) {
 				t.Errorf("a new call: %q %s %v", got, told, err)
 			}
 			all.all.Wait()
@@ -126,8 +126,8 @@ func TestPodsGoUnderCalls(t *testing.T) {
 	}
 }
 
-// TestCallsGoToAnotherRegion: by HTTP/2, with and without TLS, and never by HTTP/1.1,
-// which has no calls.
+// TestCallsGoToAnotherRegion checks that gRPC spills over by HTTP/2, with and
+// without TLS.
 func TestCallsGoToAnotherRegion(t *testing.T) {
 	t.Parallel()
 	pair, trust := webPair(t)
@@ -150,7 +150,7 @@ func TestCallsGoToAnotherRegion(t *testing.T) {
 			x := us.converse()
 			for i := range 3 {
 				text := fmt.Sprint("turn ", i)
-				if err := x.Send(asking("llama", "1", text, 4)); err != nil {
+				if err := x.Send(streamRequest("llama", "1", text, 4)); err != nil {
 					t.Fatal(err)
 				}
 				var got strings.Builder
@@ -161,7 +161,7 @@ func TestCallsGoToAnotherRegion(t *testing.T) {
 					}
 					got.WriteString(textOf(r))
 				}
-				if got.String() != written("llama", text, 4) {
+				if got.String() != expectedText("llama", text, 4) {
 					t.Errorf("turn %d: %q", i, got.String())
 				}
 			}
@@ -178,7 +178,8 @@ func TestCallsGoToAnotherRegion(t *testing.T) {
 	}
 }
 
-// TestCallsDoNotGoToOldPeers: who speaks HTTP/1.1 only is sent no call.
+// TestCallsDoNotGoToOldPeers checks that gRPC does not spill over to a peer
+// that supports only HTTP/1.1.
 func TestCallsDoNotGoToOldPeers(t *testing.T) {
 	t.Parallel()
 	pair, trust := webPair(t)
@@ -212,8 +213,8 @@ func TestCallsDoNotGoToOldPeers(t *testing.T) {
 			row.Table = 1
 			m.sends(us, row)
 			ctx := metadata.AppendToOutgoingContext(t.Context(), "rhumb-max-wait", "0.3")
-			if _, err := us.caller(nil).ModelInfer(ctx, asking("llama", "1", "hi", 1)); status.Code(err) != codes.Unavailable {
-				t.Errorf("the client is told %v", err)
+			if _, err := us.caller(nil).ModelInfer(ctx, streamRequest("llama", "1", "hi", 1)); status.Code(err) != codes.Unavailable {
+				t.Errorf("client got %v", err)
 			}
 			if n := posted.Load(); n > 0 {
 				t.Errorf("it was sent by HTTP/1.1 %d times", n)

@@ -27,7 +27,7 @@ import (
 // service is the path of Triton's methods.
 const service = "/inference.GRPCInferenceService/"
 
-// script is a simulated pod whose gRPC port does what a test says.
+// script is a simulated pod with a test-supplied gRPC handler.
 func (m *members) script(o *Options, serve http.HandlerFunc) []*tritontest.Pod {
 	m.t.Helper()
 	server := httptest.NewUnstartedServer(serve)
@@ -49,7 +49,7 @@ func (m *members) script(o *Options, serve http.HandlerFunc) []*tritontest.Pod {
 	return pods
 }
 
-// resumes makes a region's streams go on when their pod is lost.
+// resumes enables stream resumption.
 func (o *Options) resumes(t *testing.T) {
 	t.Helper()
 	profile, err := resume.NewProfile("vllm")
@@ -61,7 +61,7 @@ func (o *Options) resumes(t *testing.T) {
 	}
 }
 
-// caller is a client of gRPC, over TLS if it trusts somebody.
+// caller returns a gRPC client, over TLS if given a configuration.
 func (s *site) caller(trust *tls.Config) pb.GRPCInferenceServiceClient {
 	s.t.Helper()
 	way := insecure.NewCredentials()
@@ -76,13 +76,13 @@ func (s *site) caller(trust *tls.Config) pb.GRPCInferenceServiceClient {
 	return pb.NewGRPCInferenceServiceClient(conn)
 }
 
-// conversation is a stream of calls at its client.
+// conversation is the client side of a gRPC stream.
 type conversation = grpc.BidiStreamingClient[pb.ModelInferRequest, pb.ModelStreamInferResponse]
 
-// converse opens one that asks for nothing yet.
+// converse opens a gRPC stream without sending a request.
 func (s *site) converse() conversation {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), 2*testTimeout)
 	s.t.Cleanup(cancel)
 	c, err := s.caller(nil).ModelStreamInfer(ctx)
 	if err != nil {
@@ -91,8 +91,8 @@ func (s *site) converse() conversation {
 	return c
 }
 
-// asking is a request for tokens as a stream.
-func asking(model, id, text string, tokens int64) *pb.ModelInferRequest {
+// streamRequest builds a streaming generation request.
+func streamRequest(model, id, text string, tokens int64) *pb.ModelInferRequest {
 	return &pb.ModelInferRequest{
 		ModelName: model, Id: id,
 		Inputs: []*pb.ModelInferRequest_InferInputTensor{
@@ -103,8 +103,8 @@ func asking(model, id, text string, tokens int64) *pb.ModelInferRequest {
 	}
 }
 
-// written is what a pod writes if nothing happens to it.
-func written(model, text string, tokens int) string {
+// expectedText returns the text of an uninterrupted generation.
+func expectedText(model, text string, tokens int) string {
 	return strings.Join(tritontest.Tokens(model, text, tokens), "")
 }
 
@@ -123,7 +123,7 @@ func textOf(m *pb.ModelStreamInferResponse) string {
 	return ""
 }
 
-// whole reads a conversation of one request to its end: io.EOF is well.
+// whole reads a single-request stream to its end. io.EOF means success.
 func whole(c conversation) (text, told string, err error) {
 	var all strings.Builder
 	for {
@@ -156,16 +156,16 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return b, err
 }
 
-// say writes messages at once.
-func say(w http.ResponseWriter, all ...proto.Message) {
+// writeMessages writes and flushes messages.
+func writeMessages(w http.ResponseWriter, all ...proto.Message) {
 	for _, m := range all {
 		_, _ = w.Write(frame(m))
 	}
 	_ = http.NewResponseController(w).Flush()
 }
 
-// reply is a scripted pod's only response to a request, which it says as Triton and its
-// vLLM backend do.
+// reply produces a scripted pod's single response, in the format of Triton's
+// vLLM backend.
 func reply(id string) *pb.ModelStreamInferResponse {
 	return &pb.ModelStreamInferResponse{InferResponse: &pb.ModelInferResponse{
 		ModelName: "llama", Id: id,
@@ -177,13 +177,13 @@ func reply(id string) *pb.ModelStreamInferResponse {
 	}}
 }
 
-// accept begins the answer to a call.
+// accept sends the response headers of a gRPC call.
 func accept(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "application/grpc")
 	w.WriteHeader(http.StatusOK)
 }
 
-// conclude ends it, with further trailers as name, value pairs.
+// conclude ends a call, with extra trailers as name, value pairs.
 func conclude(w http.ResponseWriter, code, message string, more ...string) {
 	all := append([]string{"Grpc-Status", code, "Grpc-Message", message}, more...)
 	for i := 0; i+1 < len(all); i += 2 {
@@ -193,7 +193,7 @@ func conclude(w http.ResponseWriter, code, message string, more ...string) {
 	}
 }
 
-// counted is how many requests for a model have ended so.
+// counted returns the number of a model's requests with a given outcome.
 func (s *site) counted(model string, end regions.End) (n float64) {
 	s.t.Helper()
 	families, err := s.opts.Registry.Gather()

@@ -27,15 +27,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// heard is what a scripted pod was sent.
-type heard struct {
+// receivedCall records a call received by a scripted pod.
+type receivedCall struct {
 	path   string
 	fields http.Header
 	body   []byte
 }
 
-// TestCallsPassUnchanged: of each method the pod gets the very message and all metadata
-// but what is Rhumb's and the key, and the client the very answer.
+// TestCallsPassUnchanged checks that every method's messages and metadata pass
+// unchanged, except for Rhumb's headers and the API key.
 func TestCallsPassUnchanged(t *testing.T) {
 	t.Parallel()
 	pair, trust := webPair(t)
@@ -52,18 +52,18 @@ func TestCallsPassUnchanged(t *testing.T) {
 			} else {
 				way = nil
 			}
-			got := make(chan heard, 1)
+			got := make(chan receivedCall, 1)
 			s := m.start(o, m.script(&o, func(w http.ResponseWriter, r *http.Request) {
 				body, err := io.ReadAll(r.Body)
 				if err != nil {
 					t.Error(err)
 				}
-				got <- heard{r.URL.Path, r.Header.Clone(), body}
+				got <- receivedCall{r.URL.Path, r.Header.Clone(), body}
 				w.Header()["X-One"] = []string{"a", "b"}
 				w.Header().Set("X-Raw-Bin", "AP8H")
 				w.Header().Set("Rhumb-Pod", "forged")
 				accept(w)
-				_, _ = w.Write(frame(&pb.ModelReadyResponse{Ready: true})) // field 1, a number: a name to none
+				_, _ = w.Write(frame(&pb.ModelReadyResponse{Ready: true})) // field 1 is a varint, so it cannot be read as a name
 				conclude(w, "9", "not%20yet", "T-Two", "x", "T-Two", "y", "T-Raw-Bin", "AP8H", "Rhumb-Resumed", "9")
 			}))
 			checkUnchanged(t, s.caller(way), token, got)
@@ -72,7 +72,7 @@ func TestCallsPassUnchanged(t *testing.T) {
 }
 
 // checkUnchanged calls each method.
-func checkUnchanged(t *testing.T, c pb.GRPCInferenceServiceClient, token string, got <-chan heard) {
+func checkUnchanged(t *testing.T, c pb.GRPCInferenceServiceClient, token string, got <-chan receivedCall) {
 	t.Helper()
 	methods := map[string]struct {
 		sent proto.Message
@@ -86,7 +86,7 @@ func checkUnchanged(t *testing.T, c pb.GRPCInferenceServiceClient, token string,
 	}
 	ready, meta := &pb.ModelReadyRequest{Name: "llama", Version: "1"}, &pb.ModelMetadataRequest{Name: "llama"}
 	config, stats := &pb.ModelConfigRequest{Name: "llama"}, &pb.ModelStatisticsRequest{Name: "llama"}
-	infer := asking("llama", "id", "hi", 3)
+	infer := streamRequest("llama", "id", "hi", 3)
 	infer.Inputs, infer.RawInputContents = nil, [][]byte{{0, 1, 255}, make([]byte, 70_000)}
 	add("ModelReady", ready, func(ctx context.Context, o ...grpc.CallOption) error {
 		_, err := c.ModelReady(ctx, ready, o...)
@@ -122,7 +122,7 @@ func checkUnchanged(t *testing.T, c pb.GRPCInferenceServiceClient, token string,
 		return err
 	})
 	for _, name := range slices.Sorted(maps.Keys(methods)) {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		ctx = metadata.AppendToOutgoingContext(ctx, "x-two", "1", "x-two", "2", "x-raw-bin", "\x00\xff\x07", "x-raw-bin", "",
 			"under_score", "kept", "idempotency-key", "kept", "rhumb-made-up", "1", "authorization", "Bearer "+token)
 		var head, tail metadata.MD
@@ -130,7 +130,7 @@ func checkUnchanged(t *testing.T, c pb.GRPCInferenceServiceClient, token string,
 		cancel()
 		pod := <-got
 		if s := status.Convert(err); s.Code() != codes.FailedPrecondition || s.Message() != "not yet" {
-			t.Errorf("%s: the client is told %v", name, err)
+			t.Errorf("%s: client got %v", name, err)
 		}
 		if want := frame(methods[name].sent); pod.path != service+name || !sameMessage(pod.body, want, methods[name].sent) {
 			t.Errorf("%s: the pod got %s with %d bytes, want %d", name, pod.path, len(pod.body), len(want))
@@ -165,8 +165,8 @@ func sameMessage(body, want []byte, like proto.Message) bool {
 	return proto.Unmarshal(body[5:], m) == nil && proto.Equal(m, like)
 }
 
-// TestConversation: each message arrives before the next is made, in both directions, and
-// the client's half may end long before the pod's.
+// TestConversation checks that messages are not buffered in either direction,
+// and that the client may half-close early.
 func TestConversation(t *testing.T) {
 	t.Parallel()
 	for _, profiled := range []bool{false, true} {
@@ -182,12 +182,12 @@ func TestConversation(t *testing.T) {
 			last := make(chan struct{})
 			s := m.start(o, m.script(&o, func(w http.ResponseWriter, r *http.Request) {
 				accept(w)
-				code := "14" // nobody's business who has all of its answers
+				code := "14" // hidden from a client that has all its responses
 				defer func() { conclude(w, code, "") }()
 				for {
 					b, err := readFrame(r.Body)
 					if err != nil {
-						return // a stream that rests comes anew
+						return // the gateway reopens an idle stream
 					}
 					var q pb.ModelInferRequest
 					if err := proto.Unmarshal(b, &q); err != nil {
@@ -196,7 +196,7 @@ func TestConversation(t *testing.T) {
 					if q.GetId() == "last" {
 						break
 					}
-					say(w, reply(q.GetId()))
+					writeMessages(w, reply(q.GetId()))
 				}
 				_, err := readFrame(r.Body)
 				code = "0"
@@ -205,19 +205,19 @@ func TestConversation(t *testing.T) {
 				case <-last:
 				case <-r.Context().Done():
 				}
-				say(w, reply("last"))
+				writeMessages(w, reply("last"))
 			}))
 			c := s.converse()
 			for i := range turns {
 				id := fmt.Sprint(i)
-				if err := c.Send(asking("llama", id, "hi", 1)); err != nil {
+				if err := c.Send(streamRequest("llama", id, "hi", 1)); err != nil {
 					t.Fatal(err)
 				}
 				if r, err := c.Recv(); err != nil || r.GetInferResponse().GetId() != id {
 					t.Fatalf("turn %d: %v, %v", i, r, err)
 				}
 			}
-			if err := errors.Join(c.Send(asking("llama", "last", "hi", 1)), c.CloseSend()); err != nil {
+			if err := errors.Join(c.Send(streamRequest("llama", "last", "hi", 1)), c.CloseSend()); err != nil {
 				t.Fatal(err)
 			}
 			if err := <-ended; !errors.Is(err, io.EOF) {
@@ -234,7 +234,8 @@ func TestConversation(t *testing.T) {
 	}
 }
 
-// TestManyStreamsOnAConnection: a client's streams share one, each with its own text.
+// TestManyStreamsOnAConnection checks that multiplexed streams each get their
+// own output.
 func TestManyStreamsOnAConnection(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -253,19 +254,20 @@ func TestManyStreamsOnAConnection(t *testing.T) {
 				return
 			}
 			text := fmt.Sprint("number ", i)
-			if err := errors.Join(x.Send(asking("llama", "1", text, tokens)), x.CloseSend()); err != nil {
+			if err := errors.Join(x.Send(streamRequest("llama", "1", text, tokens)), x.CloseSend()); err != nil {
 				t.Error(err)
 			}
-			if got, told, err := whole(x); got != written("llama", text, tokens) || told != "" || !errors.Is(err, io.EOF) {
+			if got, told, err := whole(x); got != expectedText("llama", text, tokens) || told != "" || !errors.Is(err, io.EOF) {
 				t.Errorf("%d: %q %s %v", i, got, told, err)
 			}
 		})
 	}
 	all.Wait()
-	regionstest.Eventually(t, patience, func() bool { return s.counted("llama", regions.EndServed) == streams }, "all are counted as served")
+	regionstest.Eventually(t, testTimeout, func() bool { return s.counted("llama", regions.EndServed) == streams }, "all are counted as served")
 }
 
-// TestCancelReachesThePod tells how soon.
+// TestCancelReachesThePod checks that cancellation propagates, and logs the
+// delay.
 func TestCancelReachesThePod(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -287,7 +289,7 @@ func TestCancelReachesThePod(t *testing.T) {
 		ctx, leave := context.WithCancel(t.Context())
 		x, err := client.ModelStreamInfer(ctx)
 		if err == nil {
-			err = x.Send(asking("llama", fmt.Sprint(i), "hi", 100_000))
+			err = x.Send(streamRequest("llama", fmt.Sprint(i), "hi", 100_000))
 		}
 		if err == nil {
 			_, err = x.Recv()
@@ -297,7 +299,7 @@ func TestCancelReachesThePod(t *testing.T) {
 		}
 		left := time.Now()
 		leave()
-		for canceled() <= i && time.Since(left) < patience {
+		for canceled() <= i && time.Since(left) < testTimeout {
 			<-time.After(100 * time.Microsecond) // Eventually looks every 5 ms
 		}
 		took = append(took, time.Since(left))
@@ -307,10 +309,10 @@ func TestCancelReachesThePod(t *testing.T) {
 	}
 	slices.Sort(took)
 	t.Logf("from a client's cancel to the pod's: min %v, median %v, max %v", took[0], took[10], took[19])
-	regionstest.Eventually(t, patience, func() bool { return s.counted("llama", regions.EndClientGone) == 20 }, "all have left")
+	regionstest.Eventually(t, testTimeout, func() bool { return s.counted("llama", regions.EndClientGone) == 20 }, "all have left")
 }
 
-// TestHowCallsEnd: the pod's status says whose fault an end is.
+// TestHowCallsEnd checks how gRPC statuses map to request outcomes.
 func TestHowCallsEnd(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -324,7 +326,7 @@ func TestHowCallsEnd(t *testing.T) {
 			return
 		}
 		accept(w)
-		say(w, reply("1"))
+		writeMessages(w, reply("1"))
 		conclude(w, code, "")
 	}))
 	client := s.caller(nil)
@@ -346,16 +348,17 @@ func TestHowCallsEnd(t *testing.T) {
 			if alone != "" {
 				ctx = metadata.AppendToOutgoingContext(ctx, "alone", alone)
 			}
-			_, err := client.ModelInfer(ctx, asking("llama", "1", "hi", 1))
+			_, err := client.ModelInfer(ctx, streamRequest("llama", "1", "hi", 1))
 			if status.Code(err) != code {
-				t.Errorf("%v %s: the client is told %v", code, alone, err)
+				t.Errorf("%v %s: client got %v", code, alone, err)
 			}
-			regionstest.Eventually(t, patience, func() bool { return s.counted("llama", end) == want[end] }, fmt.Sprintf("%v (alone: %q) ends as %v", code, alone, end))
+			regionstest.Eventually(t, testTimeout, func() bool { return s.counted("llama", end) == want[end] }, fmt.Sprintf("%v (alone: %q) ends as %v", code, alone, end))
 		}
 	}
 }
 
-// TestInferIsNeverSentTwice: what may have begun is not sent again, however it was lost.
+// TestInferIsNeverSentTwice checks that an infer call is not retried once it
+// may have started.
 func TestInferIsNeverSentTwice(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -370,9 +373,9 @@ func TestInferIsNeverSentTwice(t *testing.T) {
 		n++
 		panic(http.ErrAbortHandler)
 	}))
-	_, err := s.caller(nil).ModelInfer(t.Context(), asking("llama", "1", "hi", 1))
+	_, err := s.caller(nil).ModelInfer(t.Context(), streamRequest("llama", "1", "hi", 1))
 	if status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "may have run") {
-		t.Errorf("the client is told %v", err)
+		t.Errorf("client got %v", err)
 	}
 	mu.Lock()
 	defer mu.Unlock()

@@ -14,8 +14,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestConnectionsAreBounded: the agent's limits of connections are in force, change
-// by a reload, and spare who is a trusted proxy.
+// TestConnectionsAreBounded checks that connection limits apply, reload and
+// exempt trusted proxies.
 func TestConnectionsAreBounded(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -47,8 +47,8 @@ func TestConnectionsAreBounded(t *testing.T) {
 	}
 }
 
-// TestStoppingAgentAsksConnectionsToGo: while it lingers, a stopping agent's clients
-// hear that they had better connect elsewhere, each at a moment of its own.
+// TestStoppingAgentAsksConnectionsToGo checks that connections are closed
+// gradually during Linger.
 func TestStoppingAgentAsksConnectionsToGo(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -70,16 +70,16 @@ func TestStoppingAgentAsksConnectionsToGo(t *testing.T) {
 		return n
 	}
 	if n := asked(); n != 0 {
-		t.Fatalf("%d were asked to go while nothing is the matter", n)
+		t.Fatalf("%d connections were closed before shutdown", n)
 	}
 	s.stop()
-	regionstest.Eventually(t, patience, func() bool { return asked() > 0 }, "somebody is asked to go")
+	regionstest.Eventually(t, testTimeout, func() bool { return asked() > 0 }, "a connection is closed")
 	if refused(s.Addrs()[0].String()) {
 		t.Error("new connections are refused already")
 	}
 }
 
-// shifted is a clock that goes on from the system's, and ahead of it.
+// shifted is the system clock plus an adjustable offset.
 type shifted struct{ atomic.Int64 } // ns
 
 func (c *shifted) now() time.Time { return time.Now().Add(time.Duration(c.Load())) }
@@ -108,7 +108,7 @@ func (s *site) visitors(n int) *visitors {
 	return v
 }
 
-// ask has each ask a model twice and tells how many connected anew for that.
+// ask sends two requests from each client and returns the number of reconnects.
 func (v *visitors) ask(model string) int64 {
 	v.s.t.Helper()
 	before := v.dial.Load()
@@ -120,7 +120,7 @@ func (v *visitors) ask(model string) int64 {
 			}
 			res, err := c.Do(req)
 			if err != nil {
-				v.s.t.Fatalf("a client that was asked to go lost a request: %v", err)
+				v.s.t.Fatalf("a reconnecting client lost a request: %v", err)
 			}
 			if _ = res.Body.Close(); res.StatusCode != http.StatusOK {
 				v.s.t.Errorf("%s is %s", model, res.Status)
@@ -146,9 +146,9 @@ func (v *visitors) streams(model string, tokens int) (all []*stream) {
 	return all
 }
 
-// TestRowsAskConnectionsToGo: by a director's row the clients of its model connect
-// anew, and nobody else does: not those of another model, nor another region's gateway.
-// A stream that runs goes on, and a row that comes again and again asks nobody twice.
+// TestRowsAskConnectionsToGo checks that a spillover plan makes only that
+// model's clients reconnect, and not other regions' gateways. Streams continue,
+// and a repeated plan closes no more connections.
 func TestRowsAskConnectionsToGo(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -170,7 +170,7 @@ func TestRowsAskConnectionsToGo(t *testing.T) {
 	m.sends(peer, there)
 	spill := func() {
 		t.Helper()
-		res, text, err := peer.do(http.MethodPost, peer.url("/v2/models/llama/generate"), question("q", 3))
+		res, text, err := peer.do(http.MethodPost, peer.url("/v2/models/llama/generate"), unaryPrompt("q", 3))
 		if err != nil || res.StatusCode != http.StatusOK || res.Header.Get(proxy.RegionHeader) != string(eu) {
 			t.Fatalf("%v %v %s", err, res, text)
 		}
@@ -189,15 +189,16 @@ func TestRowsAskConnectionsToGo(t *testing.T) {
 	for row.Table = 1; row.Table <= 3; row.Table++ {
 		m.sends(here, row)
 	}
-	if n := llama.ask("llama"); n == 8 { // each at a moment of its own, some at once
-		t.Error("all clients were asked to go at once")
+	if n := llama.ask("llama"); n == 8 { // closes are staggered, so only some are immediate
+		t.Error("all connections were closed at once")
 	}
 	clock.Add(int64(leaveOver))
 	llama.ask("llama")
 	if n := mistral.ask("mistral"); n != 0 {
-		t.Errorf("%d clients of another model were asked to go", n)
+		t.Errorf("%d clients of another model were disconnected", n)
 	}
-	// Those of HTTP/1.1 whose streams run have a second one, which alone had an answer.
+	// HTTP/1.1 clients with a running stream used a second connection, and only
+	// that one got a new response.
 	if n := llama.dial.Load(); n != 8+4+8 {
 		t.Errorf("8 clients have connected %d times, want each once more", n)
 	}
@@ -206,13 +207,13 @@ func TestRowsAskConnectionsToGo(t *testing.T) {
 		spill()
 	}
 	if n := accepted.Load(); n != before || before != connected+8 {
-		t.Errorf("%d connections, then %d, then %d: the other region's gateway was asked to go", connected, before, n)
+		t.Errorf("%d connections, then %d, then %d: the other region's gateway was disconnected", connected, before, n)
 	}
 	row.Leave, row.Table = 0, 9
 	m.sends(here, row)
 	clock.Add(int64(leaveOver))
 	if n := llama.ask("llama"); n != 0 {
-		t.Errorf("%d clients were asked to go after the row that said so", n)
+		t.Errorf("%d more clients were disconnected later", n)
 	}
 	clock.Add(int64(7 * time.Minute))
 	there.Table = 2 // the first is old by now
@@ -222,7 +223,7 @@ func TestRowsAskConnectionsToGo(t *testing.T) {
 		spill()
 	}
 	if n := accepted.Load(); n != before {
-		t.Error("the other region's gateway was asked to go for its connection's age")
+		t.Error("the other region's connection was closed for its age")
 	}
 	here.slow(false)
 	for _, x := range running {
@@ -246,8 +247,8 @@ func (l countedListener) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// TestConnectionsGrowOld: after six minutes every connection was given up by its
-// client, without a request lost, before four none, and a stream that runs goes on.
+// TestConnectionsGrowOld checks that connections are recycled after four to six
+// minutes without losing a request or stream.
 func TestConnectionsGrowOld(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)

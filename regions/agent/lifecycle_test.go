@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// stateOf is what the director's membership says of a member.
+// stateOf returns a member's state as seen by the director.
 func (m *members) stateOf(name string) gossip.MemberState {
 	for _, x := range m.director.Members() {
 		if x.Name == name {
@@ -34,9 +34,8 @@ func (s *site) slow(on bool) {
 	}
 }
 
-// TestGracefulEnd ends an agent with a stream in flight: it says that it drains,
-// serves who comes late, refuses after its linger, and leaves when the stream
-// has ended by itself.
+// TestGracefulEnd stops an agent with a stream in flight. It must announce the
+// shutdown, serve until Linger ends, and exit once the stream finishes.
 func TestGracefulEnd(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -54,13 +53,12 @@ func TestGracefulEnd(t *testing.T) {
 	s.stop()
 	stopped := time.Now()
 	lingers := func() bool { return time.Since(stopped) < o.Linger }
-	regionstest.Eventually(t, patience, s.drains, "it drains")
-	// On a machine that is too slow for these the linger is over, which proves
-	// nothing.
+	regionstest.Eventually(t, testTimeout, s.drains, "it drains")
+	// On a slow machine Linger may already have ended, which is not a failure.
 	if res, _, err := s.do(http.MethodGet, s.url("/v2/health/ready"), ""); lingers() && (err != nil || res.StatusCode != http.StatusBadRequest) {
 		t.Errorf("readiness while it lingers: %v, %v", res, err)
 	}
-	if res, text, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), question("late", 1)); lingers() && (err != nil || res.StatusCode != http.StatusOK) {
+	if res, text, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt("late", 1)); lingers() && (err != nil || res.StatusCode != http.StatusOK) {
 		t.Errorf("a late request: %v %s, %v", res, text, err)
 	}
 	if res, text, err := s.do(http.MethodGet, s.adminURL("/healthz"), ""); err != nil || res.StatusCode != http.StatusServiceUnavailable {
@@ -74,13 +72,13 @@ func TestGracefulEnd(t *testing.T) {
 	}
 	m.sees("eu-west", "it stops, which is no operator's word", func(r *regions.Region) bool { return r.Stopping && !r.Draining })
 
-	regionstest.Eventually(t, patience, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
+	regionstest.Eventually(t, testTimeout, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
 	if lingers() {
 		t.Errorf("new connections are refused after %v, want %v", time.Since(stopped), o.Linger)
 	}
 	select {
 	case err := <-s.ended:
-		t.Fatalf("it ended under a stream: %v", err)
+		t.Fatalf("agent exited with a stream open: %v", err)
 	default:
 	}
 	s.slow(false)
@@ -93,7 +91,7 @@ func TestGracefulEnd(t *testing.T) {
 	if !refused(s.adminListener.Addr().String()) {
 		t.Error("the admin API is still there")
 	}
-	regionstest.Eventually(t, patience, func() bool { return m.stateOf(o.Gossip.Name) == gossip.MemberLeft }, "it said goodbye")
+	regionstest.Eventually(t, testTimeout, func() bool { return m.stateOf(o.Gossip.Name) == gossip.MemberLeft }, "the agent leaves gossip")
 }
 
 // TestGraceIsBounded has a stream outlast the grace: its client must see that it
@@ -116,10 +114,11 @@ func TestGraceIsBounded(t *testing.T) {
 	if err := s.end(); err != nil {
 		t.Errorf("ended with %v", err)
 	}
-	regionstest.Eventually(t, patience, func() bool { return canceled(s) == 1 }, "the pod stopped generating")
+	regionstest.Eventually(t, testTimeout, func() bool { return canceled(s) == 1 }, "the pod stopped generating")
 }
 
-// canceled counts the streams that pods stopped because nobody reads on.
+// canceled counts the streams that pods stopped because the client
+// disconnected.
 func canceled(s *site) (n int64) {
 	for _, p := range s.pods {
 		n += p.Stats("llama").Canceled
@@ -149,10 +148,10 @@ func TestKill(t *testing.T) {
 	if err := s.end(); err != nil {
 		t.Errorf("a killed agent ends with %v", err)
 	}
-	s.Kill() // again is nothing
-	regionstest.Eventually(t, patience, func() bool { return canceled(s) == 1 }, "the pod stopped generating")
+	s.Kill() // idempotent
+	regionstest.Eventually(t, testTimeout, func() bool { return canceled(s) == 1 }, "the pod stopped generating")
 	if m.stateOf("eu-west/agent-1") == gossip.MemberLeft {
-		t.Error("a killed agent said goodbye")
+		t.Error("a killed agent left gossip gracefully")
 	}
 }
 
@@ -169,7 +168,7 @@ func TestKillWhileLeaving(t *testing.T) {
 		t.Fatalf("no stream: %v", err)
 	}
 	s.stop()
-	regionstest.Eventually(t, patience, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
+	regionstest.Eventually(t, testTimeout, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
 	s.Kill()
 	if err := s.end(); err != nil {
 		t.Errorf("ended with %v", err)
@@ -195,12 +194,12 @@ func TestKillBeforeRun(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("it runs")
 	}
 }
 
-// brokenSource finds pods and then can't any more.
+// brokenSource emits pods and then fails permanently.
 type brokenSource struct {
 	discovery.Source
 	broken chan error
@@ -221,8 +220,7 @@ func (b brokenSource) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	}
 }
 
-// TestAPartThatFailsEndsAll breaks one part: the agent must not live on without
-// it, unnoticed.
+// TestAPartThatFailsEndsAll checks that the agent exits when a component fails.
 func TestAPartThatFailsEndsAll(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)

@@ -13,8 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// TestOpenAIThroughARegion: chat and completions come as events to their mark, and when
-// the pod crashes completions go on, while chat ends with an error and no mark.
+// TestOpenAIThroughARegion checks how chat and completion streams end, with and
+// without a pod crash.
 func TestOpenAIThroughARegion(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -34,16 +34,16 @@ func TestOpenAIThroughARegion(t *testing.T) {
 			}
 			s := m.start(o, pods)
 			const tokens = 40
-			body, want := `{"model":"llama",`+c.ask+`,"stream":true,"max_tokens":40}`, written("llama", c.prompt, tokens)
+			body, want := `{"model":"llama",`+c.ask+`,"stream":true,"max_tokens":40}`, expectedText("llama", c.prompt, tokens)
 			if got := s.complete(c.path, body, nil); got.text != want || got.failed || !got.done || got.err != nil {
 				t.Errorf("%+v, want %q", got, want)
 			}
 			s.slow(true)
 			got := s.complete(c.path, body, func() {
-				// One alone, and of those that still end the request before it none: the stream is
-				// on another before one can look twice.
+				// Crash exactly one pod, and not one that is finishing the previous
+				// request. The stream moves before a second check could run.
 				busy := func(p *tritontest.Pod) bool { return on(p) > 0 }
-				regionstest.Eventually(t, patience, func() bool {
+				regionstest.Eventually(t, testTimeout, func() bool {
 					return len(slices.DeleteFunc(slices.Clone(pods), func(p *tritontest.Pod) bool { return !busy(p) })) == 1
 				}, "one pod writes")
 				pods[slices.IndexFunc(pods, busy)].Crash()
@@ -61,12 +61,12 @@ func TestOpenAIThroughARegion(t *testing.T) {
 	}
 }
 
-// completion is what came of a request to OpenAI's frontend.
+// completion is the result of a request to the OpenAI frontend.
 type completion struct {
 	text   string
-	failed bool // with an event that says so
-	shaped bool // it is OpenAI's
-	done   bool // the mark of the end came
+	failed bool // an error event arrived
+	shaped bool // the error has OpenAI's format
+	done   bool // [DONE] arrived
 	err    error
 }
 

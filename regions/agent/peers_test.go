@@ -45,18 +45,18 @@ func (m *members) beside(o Options, name string) Options {
 func twoAgents(t *testing.T, m *members) (one, two *site) {
 	t.Helper()
 	o, pods := m.options("eu-west", "llama")
-	o.Limits.Dial = patience // pods that are there are connected to, as soon as somebody has the time
+	o.Limits.Dial = testTimeout // avoid connect timeouts on a busy machine
 	other := m.beside(o, "agent-2")
 	one, two = m.start(o, pods), m.start(other, pods)
 	for _, s := range []*site{one, two} {
-		regionstest.Eventually(t, patience, func() bool {
+		regionstest.Eventually(t, testTimeout, func() bool {
 			return s.gossip.Heeds(gossip.Audience{Role: gossip.RoleAgent, Region: "eu-west"})
 		}, "the agents know each other")
 	}
 	return one, two
 }
 
-// full reports whether the agent has no slot to give away, by what it has heard of others'.
+// full reports whether the agent sees no free slot, counting its peers' load.
 func (s *site) full() bool {
 	l, refusal := s.pool.Claim(time.Now(), regions.Request{Model: "llama"})
 	if l != nil {
@@ -65,14 +65,14 @@ func (s *site) full() bool {
 	return refusal == pool.Full
 }
 
-// TestAgentsSeeEachOthersLoad: the slots that one agent has taken are not free for the
-// other, until they are, or until the first has died.
+// TestAgentsSeeEachOthersLoad checks that one agent's slots are unavailable to
+// another until they are released or the agent dies.
 func TestAgentsSeeEachOthersLoad(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	one, two := twoAgents(t, m)
 	for _, p := range one.pods {
-		p.Slow(1000) // nothing ends before it is to
+		p.Slow(1000) // keep the requests running
 	}
 	var clients sync.WaitGroup
 	defer clients.Wait()
@@ -86,16 +86,16 @@ func TestAgentsSeeEachOthersLoad(t *testing.T) {
 	for i := range m.count * m.slots {
 		ask(one, fmt.Sprint("one-", i))
 	}
-	regionstest.Eventually(t, patience, two.full, "the other agent knows that all slots are taken")
+	regionstest.Eventually(t, testTimeout, two.full, "the other agent knows that all slots are taken")
 	for i := range 5 {
 		ask(two, fmt.Sprint("two-", i))
 	}
-	regionstest.Eventually(t, patience, func() bool { return two.proxy.Waiting()["llama"] == 5 }, "its requests wait")
-	one.Kill() // and with it its requests
+	regionstest.Eventually(t, testTimeout, func() bool { return two.proxy.Waiting()["llama"] == 5 }, "its requests wait")
+	one.Kill() // also ends its requests
 	for _, p := range one.pods {
 		p.Slow(1)
 	}
-	regionstest.Eventually(t, patience, func() bool { return two.proxy.Waiting()["llama"] == 0 && !two.full() }, "its requests have the slots of the dead agent")
+	regionstest.Eventually(t, testTimeout, func() bool { return two.proxy.Waiting()["llama"] == 0 && !two.full() }, "its requests have the slots of the dead agent")
 }
 
 // TestLoadOfStrangers: another region's agent can't take slots here.
@@ -103,7 +103,7 @@ func TestLoadOfStrangers(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	eu, us := m.start(m.options("eu-west", "llama")), m.start(m.options("us-east", "llama"))
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		return us.gossip.Heeds(gossip.Audience{Role: gossip.RoleAgent, Region: "eu-west"})
 	}, "the agents know each other")
 	var loads []regions.PodLoad
@@ -119,7 +119,7 @@ func TestLoadOfStrangers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// What comes later than they did has its slot all the same.
+	// Requests sent after those reports still get slots.
 	m.sends(eu, rowFrom("eu-west", "llama", us.target(8)))
 	for i := range 5 {
 		x, err := eu.open("llama", fmt.Sprint(i), 2)
@@ -132,7 +132,7 @@ func TestLoadOfStrangers(t *testing.T) {
 	}
 }
 
-// together is what some agents have on each pod, in order.
+// together returns the agents' combined request count on each pod, sorted.
 func together(sites ...*site) []int {
 	sum := map[regions.PodID]int{}
 	for _, s := range sites {
@@ -179,13 +179,12 @@ func (c *heldConn) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// TestTwoAgentsOverTheSamePods: 500 streams begin within 100 ms at two agents of a
-// region, over ten pods of 32 slots. What they have together on any pod is even, the
-// pods are full, and all streams end as they should.
+// TestTwoAgentsOverTheSamePods starts 500 streams within 100 ms at two agents
+// that share ten pods of 32 slots. The pods must fill evenly, and all streams
+// must complete.
 //
-// By how much a pod may go beyond its slots meanwhile is for virtual time to say, see
-// TestBurst: here it is as much as the agents give away before each other's word gets a
-// processor, which clients, agents and pods share.
+// The overshoot depends on scheduling here, so TestBurst bounds it in virtual
+// time.
 func TestTwoAgentsOverTheSamePods(t *testing.T) {
 	const slots, each, tokens = 32, 250, 4
 	m := newMembers(t)
@@ -219,7 +218,7 @@ func TestTwoAgentsOverTheSamePods(t *testing.T) {
 	defer clients.Wait()
 	defer release()
 	var fullest []int
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		fullest = together(one, two)
 		return fullest[0] >= slots
 	}, "all pods are full")
@@ -264,8 +263,8 @@ func TestAgentsAddUp(t *testing.T) {
 	sees(9, 0)
 	open(one, all-9)
 	sees(all, 0)
-	// The other agent hears of it by itself, maybe later than the director.
-	regionstest.Eventually(t, patience, two.full, "the other agent knows that all slots are taken")
+	// The other agent gets its own report, possibly later than the director.
+	regionstest.Eventually(t, testTimeout, two.full, "the other agent knows that all slots are taken")
 	waits := make(chan error, 1)
 	go func() {
 		x, err := two.open("llama", "waits", 3)

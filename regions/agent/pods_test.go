@@ -22,8 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// metricsPage is a pod's metrics server that says what it is told to; empty is an
-// answer without a page.
+// metricsPage is a metrics server with a settable response body.
 type metricsPage struct {
 	*httptest.Server
 	text atomic.Pointer[string]
@@ -59,7 +58,7 @@ nv_trt_llm_kv_cache_block_metrics{kv_cache_block_type="fraction",model="llama",v
 `, busy, busy, pending)
 }
 
-// found are the pods of an agent's options.
+// found returns the pods in an agent's options.
 func found(t *testing.T, o *Options) []regions.Pod {
 	t.Helper()
 	sets := make(chan []regions.Pod, 1)
@@ -67,7 +66,7 @@ func found(t *testing.T, o *Options) []regions.Pod {
 	return <-sets
 }
 
-// finds makes the pods those of an agent's options.
+// finds sets the pods in an agent's options.
 func finds(t *testing.T, o *Options, pods []regions.Pod) {
 	t.Helper()
 	source, err := discovery.NewStatic(pods)
@@ -88,7 +87,7 @@ func TestAgentShowsItsPodsMetrics(t *testing.T) {
 	all[1].Models = []regions.PodModel{{Name: "llama"}}
 	finds(t, &o, all)
 	s := m.start(o, pods)
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		_, text := s.get(s.adminURL("/metrics"))
 		return strings.Contains(text, `rhumb_pod_gpu_utilization_ratio{pod="eu-west-0"} 0.5`) &&
 			strings.Contains(text, `rhumb_pod_pending_requests{model="llama",pod="eu-west-0"} 3`) &&
@@ -114,8 +113,8 @@ func TestAgentShowsItsPodsMetrics(t *testing.T) {
 	}
 }
 
-// TestEjectionsAreExplained: who is out by the results of its requests is shown with the
-// reason, and that it goes and comes is logged, once each.
+// TestEjectionsAreExplained checks that the admin API shows the ejection
+// reason, and that ejection and readmission are each logged once.
 func TestEjectionsAreExplained(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -160,9 +159,8 @@ func TestEjectionsAreExplained(t *testing.T) {
 	}
 }
 
-// TestAgentLearnsFromRequests: of two pods without metrics, of which nobody said how
-// many slots they have, it learns that there are more than eight while requests wait,
-// and how full their KV cache is from their answers.
+// TestAgentLearnsFromRequests checks that, without metrics or configured slots,
+// the agent learns slots from latency and KV cache use from response headers.
 func TestAgentLearnsFromRequests(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -196,7 +194,7 @@ func TestAgentLearnsFromRequests(t *testing.T) {
 			}
 		})
 	}
-	regionstest.Eventually(t, patience, func() bool {
+	regionstest.Eventually(t, testTimeout, func() bool {
 		for _, p := range s.adminPods() {
 			if p.Learned > 8 && p.Source == "learned" && p.Slots == p.Learned && p.KV != nil {
 				return true
@@ -208,8 +206,8 @@ func TestAgentLearnsFromRequests(t *testing.T) {
 	clients.Wait()
 }
 
-// TestAgentTakesOutAZombie: a pod that says it is ready and generates nothing is out
-// by its canaries, though no client has asked it for anything, and comes back.
+// TestAgentTakesOutAZombie checks that canaries remove an idle pod that reports
+// ready but does not generate, and restore it on recovery.
 func TestAgentTakesOutAZombie(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -225,15 +223,15 @@ func TestAgentTakesOutAZombie(t *testing.T) {
 		return n
 	}
 	pods[1].Zombie("llama", tritontest.Failing)
-	regionstest.Eventually(t, patience, func() bool { return taking() == 2 }, "the zombie is out")
+	regionstest.Eventually(t, testTimeout, func() bool { return taking() == 2 }, "the zombie is out")
 	if _, text := s.get(s.adminURL("/metrics")); !strings.Contains(text, `rhumb_probe_canaries_total{model="llama",pod="eu-west-1",sight="not-ready"}`) {
 		t.Error("its canaries are not counted")
 	}
 	for _, p := range s.pool.Pods() {
 		if p.ID == "eu-west-1" && p.State != regions.PodGone {
-			t.Errorf("it is %v", p.State)
+			t.Errorf("pod state is %v", p.State)
 		}
 	}
 	pods[1].Heal()
-	regionstest.Eventually(t, patience, func() bool { return taking() == 3 }, "it is back")
+	regionstest.Eventually(t, testTimeout, func() bool { return taking() == 3 }, "the pod recovers")
 }

@@ -23,8 +23,8 @@ func webPair(t *testing.T) (tls.Certificate, *tls.Config) {
 	return s.TLS.Certificates[0], &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 }
 
-// TestProtocols: over each protocol that a client may speak a stream comes event by
-// event, and outlasts the agent's graceful end.
+// TestProtocols checks for each client protocol that streams are unbuffered and
+// survive a graceful shutdown.
 func TestProtocols(t *testing.T) {
 	t.Parallel()
 	pair, trust := webPair(t)
@@ -59,7 +59,7 @@ func TestProtocols(t *testing.T) {
 				t.Errorf("spoke %s, want %s", x.res.Proto, c.proto)
 			}
 			s.stop()
-			regionstest.Eventually(t, patience, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
+			regionstest.Eventually(t, testTimeout, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
 			s.slow(false)
 			if events, err := x.rest(); err != nil || events != tokens-1 {
 				t.Errorf("the stream gave %d more events, %v; want %d", events, err, tokens-1)
@@ -71,7 +71,7 @@ func TestProtocols(t *testing.T) {
 	}
 }
 
-// TestPlainWordsToTLS: who speaks plain HTTP to a TLS port is told so.
+// TestPlainWordsToTLS checks the error for plain HTTP on a TLS port.
 func TestPlainWordsToTLS(t *testing.T) {
 	t.Parallel()
 	pair, _ := webPair(t)

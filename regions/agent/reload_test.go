@@ -44,7 +44,7 @@ func newRing(t *testing.T, keys ...keyring.Key) *keyring.Ring {
 	return r
 }
 
-// journal takes the log, and knows the client of the last request in it.
+// journal captures the log and remembers the client of the last request.
 type journal struct {
 	mu     sync.Mutex
 	lines  int
@@ -71,8 +71,8 @@ func (j *journal) last() (lines int, client string) {
 	return j.lines, j.client
 }
 
-// manners are all that a reload can change, as seen from outside.
-type manners struct {
+// behavior is the externally visible behavior that a reload can change.
+type behavior struct {
 	Serial       int64 // of the gateway's certificate
 	Bare, Keyed  int   // answers without a key and with one
 	Large        int   // the answer to a large body
@@ -114,15 +114,15 @@ func (s *secure) ask(body string, keyed bool) (status int, serial int64) {
 
 func (s *secure) secureURL(path string) string { return "https://" + s.Addrs()[0].String() + path }
 
-// now looks at everything.
-func (s *secure) now() manners {
+// now observes the agent's current behavior.
+func (s *secure) now() behavior {
 	s.t.Helper()
-	var m manners
-	m.Bare, _ = s.ask(question("", 1), false)
-	m.Large, _ = s.ask(question(strings.Repeat("x", 4<<10), 1), true)
+	var m behavior
+	m.Bare, _ = s.ask(unaryPrompt("", 1), false)
+	m.Large, _ = s.ask(unaryPrompt(strings.Repeat("x", 4<<10), 1), true)
 	before, _ := s.log.last()
-	m.Keyed, m.Serial = s.ask(question("", 1), true)
-	regionstest.Eventually(s.t, patience, func() bool {
+	m.Keyed, m.Serial = s.ask(unaryPrompt("", 1), true)
+	regionstest.Eventually(s.t, testTimeout, func() bool {
 		n, client := s.log.last()
 		m.Client = client
 		return n > before
@@ -143,7 +143,7 @@ func secured(t *testing.T) (s *secure, before, after Options) {
 	before.TLS, before.Logger = regionstest.Certificate(t, 1), slog.New(slog.NewJSONHandler(log, nil))
 	s = &secure{site: m.start(before, pods), log: log}
 	after = before
-	after.TLS, after.Linger, after.Grace = regionstest.Certificate(t, 2), 111*time.Millisecond, patience+time.Second
+	after.TLS, after.Linger, after.Grace = regionstest.Certificate(t, 2), 111*time.Millisecond, testTimeout+time.Second
 	after.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 	after.Limits.Body = 1 << 10
 	after.Admin.Token = "secret"
@@ -155,8 +155,8 @@ func secured(t *testing.T) (s *secure, before, after Options) {
 func TestReloadChangesAll(t *testing.T) {
 	t.Parallel()
 	s, o, changed := secured(t)
-	before := manners{Serial: 1, Bare: 200, Keyed: 200, Large: 200, Client: "127.0.0.1", Admin: 200, Linger: o.Linger, Last: o.Grace}
-	after := manners{Serial: 2, Bare: 401, Keyed: 200, Large: 413, Client: "192.0.2.77", Admin: 401, Linger: changed.Linger, Last: changed.Grace}
+	before := behavior{Serial: 1, Bare: 200, Keyed: 200, Large: 200, Client: "127.0.0.1", Admin: 200, Linger: o.Linger, Last: o.Grace}
+	after := behavior{Serial: 2, Bare: 401, Keyed: 200, Large: 413, Client: "192.0.2.77", Admin: 401, Linger: changed.Linger, Last: changed.Grace}
 	if got := s.now(); got != before {
 		t.Fatalf("at the start %+v\nwant %+v", got, before)
 	}
@@ -174,8 +174,8 @@ func TestReloadChangesAll(t *testing.T) {
 	}
 }
 
-// TestReloadChangesNothing: options in which one thing is wrong, or can't change,
-// change none of the others.
+// TestReloadChangesNothing checks that one invalid or non-reloadable option
+// rejects the whole reload.
 func TestReloadChangesNothing(t *testing.T) {
 	t.Parallel()
 	s, _, changed := secured(t)
@@ -217,7 +217,7 @@ func TestReloadChangesNothing(t *testing.T) {
 			t.Errorf("error %v, want one with %q", err, want)
 		}
 		if f := s.shutdown.Load(); f.linger != before.Linger {
-			t.Errorf("%s: and yet something changed", want)
+			t.Errorf("%s: the rejected reload changed behavior", want)
 		}
 	}
 	if got := s.now(); got != before {
@@ -225,8 +225,8 @@ func TestReloadChangesNothing(t *testing.T) {
 	}
 }
 
-// TestReloadKnowsEveryOption: each field of Options is one that a reload takes, compares or
-// is said to leave alone, so that a new one is not forgotten.
+// TestReloadKnowsEveryOption requires every Options field to be classified as
+// reloaded, compared or ignored.
 func TestReloadKnowsEveryOption(t *testing.T) {
 	known := map[string]bool{}
 	for _, name := range strings.Fields(`TrustedProxies Keys Limits Connections TLS Admin Linger Grace
@@ -247,7 +247,7 @@ func TestReloadKnowsEveryOption(t *testing.T) {
 	}
 }
 
-// load is what clients do all the time.
+// load generates continuous client traffic.
 type load struct {
 	done, failed atomic.Int64
 	stop         chan struct{}
@@ -305,9 +305,9 @@ func TestHundredReloadsUnderLoad(t *testing.T) {
 	one := func(c *http.Client, path, body string, events int) func() error {
 		return func() error { return s.exchange(c, path, body, events) }
 	}
-	traffic.begin(t, 2, one(client(&http.Transport{}), "/v2/models/llama/generate", question("", 2), 1))
-	traffic.begin(t, 1, one(client(&http.Transport{ForceAttemptHTTP2: true}), "/v2/models/llama/generate", question("", 2), 1))
-	traffic.begin(t, 1, one(client(&http.Transport{DisableKeepAlives: true}), "/v2/models/llama/generate", question("", 1), 1))
+	traffic.begin(t, 2, one(client(&http.Transport{}), "/v2/models/llama/generate", unaryPrompt("", 2), 1))
+	traffic.begin(t, 1, one(client(&http.Transport{ForceAttemptHTTP2: true}), "/v2/models/llama/generate", unaryPrompt("", 2), 1))
+	traffic.begin(t, 1, one(client(&http.Transport{DisableKeepAlives: true}), "/v2/models/llama/generate", unaryPrompt("", 1), 1))
 	traffic.begin(t, 2, one(client(&http.Transport{ForceAttemptHTTP2: true}), "/v2/models/llama/generate_stream", prompt("", 10), 10))
 	for n := range 100 {
 		o := first
@@ -318,7 +318,7 @@ func TestHundredReloadsUnderLoad(t *testing.T) {
 		if err := s.Reload(o); err != nil {
 			t.Fatal(err)
 		}
-		regionstest.Eventually(t, patience, func() bool { return traffic.done.Load() >= before+6 || traffic.failed.Load() > 0 }, "requests go on")
+		regionstest.Eventually(t, testTimeout, func() bool { return traffic.done.Load() >= before+6 || traffic.failed.Load() > 0 }, "requests go on")
 	}
 	close(traffic.stop)
 	traffic.all.Wait()
@@ -329,7 +329,7 @@ func TestHundredReloadsUnderLoad(t *testing.T) {
 		t.Errorf("%d requests done, %d failed; want 600 at least, and 0", done, failed)
 	}
 	s.token = late
-	want := manners{Serial: 3, Bare: 401, Keyed: 200, Large: 413, Client: "127.0.0.1", Admin: 401, Linger: second.Linger, Last: second.Grace}
+	want := behavior{Serial: 3, Bare: 401, Keyed: 200, Large: 413, Client: "127.0.0.1", Admin: 401, Linger: second.Linger, Last: second.Grace}
 	if got := s.now(); got != want {
 		t.Errorf("in the end %+v\nwant %+v", got, want)
 	}

@@ -42,16 +42,16 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(gossiptest.Patient{M: m})
 }
 
-// patience bounds waiting on a loaded machine.
-const patience = 20 * time.Second
+// testTimeout bounds waiting on a loaded machine.
+const testTimeout = 20 * time.Second
 
-// epoch is when tests begin that read no clock.
+// epoch is the start time of tests that read no clock.
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 // at is a point of time, in milliseconds.
 func at(ms int) time.Time { return epoch.Add(time.Duration(ms) * time.Millisecond) }
 
-// endpointOf is where a region is that nobody connects to.
+// endpointOf returns a placeholder endpoint that is never dialed.
 func endpointOf(id regions.ID) regions.Endpoint {
 	return regions.Endpoint{Scheme: "https", Host: string(id) + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
 }
@@ -71,8 +71,8 @@ type members struct {
 	director   *gossip.Node
 	slots      int           // of each pod
 	count      int           // of pods of a region
-	token      time.Duration // between two of a pod's
-	checkpoint string        // of the models of pods from now on, unless it is the usual one
+	token      time.Duration // inter-token delay
+	checkpoint string        // weights of newly started pods; empty for the default
 
 	dial func(ctx context.Context, network, addr string) (net.Conn, error) // for Options.Dial
 }
@@ -99,7 +99,7 @@ func newMembers(t *testing.T) *members {
 	return m
 }
 
-// gossip are a member's options; the director is everybody's seed.
+// gossip returns a member's gossip options, with the director as seed.
 func (m *members) gossip(name string, r fleet.Request) gossip.Options {
 	m.t.Helper()
 	id, err := m.fleet.Issue(r, time.Now())
@@ -129,7 +129,7 @@ func (m *members) region(id regions.ID) *regions.Region {
 // sees waits until the director's picture of a region fulfils a condition.
 func (m *members) sees(id regions.ID, what string, cond func(*regions.Region) bool) {
 	m.t.Helper()
-	regionstest.Eventually(m.t, patience, func() bool {
+	regionstest.Eventually(m.t, testTimeout, func() bool {
 		r := m.region(id)
 		return r != nil && cond(r)
 	}, fmt.Sprintf("the director sees of %s: %s", id, what))
@@ -148,7 +148,8 @@ type site struct {
 	err    error
 }
 
-// options are an agent's with three pods for some models, on free ports.
+// options starts pods for the models and returns agent options for them, on
+// free ports.
 func (m *members) options(id regions.ID, models ...string) (Options, []*tritontest.Pod) {
 	m.t.Helper()
 	l, err := new(net.ListenConfig).Listen(m.t.Context(), "tcp", "127.0.0.1:0")
@@ -165,7 +166,7 @@ func (m *members) options(id regions.ID, models ...string) (Options, []*tritonte
 	// The endpoint must be known before the agent is made.
 	o.ListenStream = func(context.Context, string, string) (net.Listener, error) { return l, nil }
 	o.Gossip = m.gossip(string(id)+"/agent-1", fleet.Request{Role: fleet.RoleRegion, Name: string(id), Grant: fleet.Grant{Endpoints: o.Endpoints}})
-	o.Linger, o.Grace = 300*time.Millisecond, patience
+	o.Linger, o.Grace = 300*time.Millisecond, testTimeout
 	o.Dial = m.dial
 	o.Registry = prometheus.NewRegistry()
 	pods, found := m.pods(id, models...)
@@ -231,7 +232,7 @@ func (m *members) start(o Options, pods []*tritontest.Pod) *site {
 			m.t.Errorf("the agent of %s ended with %v", o.Region, err)
 		}
 	})
-	regionstest.Eventually(m.t, patience, func() bool {
+	regionstest.Eventually(m.t, testTimeout, func() bool {
 		for _, model := range a.pool.Models(time.Now(), nil) {
 			if int(model.Pods.Ready) != len(pods) {
 				return false
@@ -248,7 +249,7 @@ func (s *site) end() error {
 	s.once.Do(func() {
 		select {
 		case s.err = <-s.ended:
-		case <-time.After(2 * patience):
+		case <-time.After(2 * testTimeout):
 			s.err = errors.New("it does not end")
 		}
 	})
@@ -279,7 +280,7 @@ func (s *site) do(method, url, body string, fields ...string) (*http.Response, s
 	return res, string(text), err
 }
 
-// get is a do that must not fail.
+// get sends a GET request and fails the test on error.
 func (s *site) get(url string) (status int, body string) {
 	s.t.Helper()
 	res, text, err := s.do(http.MethodGet, url, "")
@@ -294,12 +295,13 @@ func prompt(id string, tokens int) string {
 	return fmt.Sprintf(`{"id":%q,"text_input":"hello there","parameters":{"stream":true,"max_tokens":%d}}`, id, tokens)
 }
 
-// question is prompt for an answer in one piece.
-func question(id string, tokens int) string {
+// unaryPrompt is like prompt for a non-streamed response.
+func unaryPrompt(id string, tokens int) string {
 	return fmt.Sprintf(`{"id":%q,"text_input":"hello there","parameters":{"max_tokens":%d}}`, id, tokens)
 }
 
-// free is an address that is not bound, and on which nobody else is likely to be.
+// free returns an unbound loopback address that other tests are unlikely to
+// use.
 func free(t *testing.T) netip.AddrPort {
 	t.Helper()
 	at := netip.AddrFrom4([4]byte{127, byte(1 + rand.IntN(254)), byte(rand.IntN(256)), byte(1 + rand.IntN(254))})
@@ -311,7 +313,7 @@ func free(t *testing.T) netip.AddrPort {
 	return netip.MustParseAddrPort(l.Addr().String())
 }
 
-// refused reports whether new connections to an address are.
+// refused reports whether connecting to address fails.
 func refused(address string) bool {
 	c, err := new(net.Dialer).DialContext(context.Background(), "tcp", address)
 	if err == nil {
@@ -324,7 +326,7 @@ func refused(address string) bool {
 type stream struct {
 	res   *http.Response
 	lines *bufio.Scanner
-	cut   error // what it said of its end
+	cut   error // set by a stream_interrupted event
 }
 
 // open begins an event stream. The error is that of the request.

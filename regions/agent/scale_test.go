@@ -19,7 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/scale"
 )
 
-// demands are what a registry gives as demand, by model; empty if it gives none.
+// demands returns the demand metric by model.
 func demands(t *testing.T, registry *prometheus.Registry) map[string]float64 {
 	t.Helper()
 	families, err := registry.Gather()
@@ -40,7 +40,7 @@ func demands(t *testing.T, registry *prometheus.Registry) map[string]float64 {
 // wants waits until a site's demand for llama is as given.
 func (s *site) wants(slots float64) {
 	s.t.Helper()
-	regionstest.Eventually(s.t, patience, func() bool {
+	regionstest.Eventually(s.t, testTimeout, func() bool {
 		got, ok := demands(s.t, s.opts.Registry)["llama"]
 		return ok && got == slots
 	}, fmt.Sprintf("%s has a demand of %v slots", s.opts.Region, slots))
@@ -82,14 +82,14 @@ func TestDemandOfARegion(t *testing.T) {
 	for _, p := range us.pods {
 		p.Crash()
 	}
-	regionstest.Eventually(t, patience, func() bool { return !us.ready() }, "us-east has no pod left")
+	regionstest.Eventually(t, testTimeout, func() bool { return !us.ready() }, "us-east has no pod left")
 	row := rowFrom("us-east", "llama", eu.target(8))
 	row.Table = 1
 	m.sends(us, row)
 	endUS = open(us, 5)
 	us.wants(5)
 	eu.wants(4)
-	// They are on the pods of eu-west all the same.
+	// The spilled requests still occupy eu-west's pods.
 	var busy uint32
 	for _, model := range eu.pool.Models(time.Now(), nil) {
 		busy += model.InFlight + model.Queued
@@ -107,7 +107,7 @@ func TestDemandOfARegion(t *testing.T) {
 	}
 }
 
-// silent is a source that never tells anything.
+// silent is a source that never emits.
 type silent struct{}
 
 // Run implements discovery.Source.
@@ -116,8 +116,8 @@ func (silent) Run(ctx context.Context, _ func([]regions.Pod)) error {
 	return nil
 }
 
-// TestDemandIsAbsentWhileUnknown: no series, rather than zero, before the first
-// count, while a source of pods has not told, and when the counts are old.
+// TestDemandIsAbsentWhileUnknown checks that the series is absent before the
+// first count, until all sources have reported, and when counts are stale.
 func TestDemandIsAbsentWhileUnknown(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -138,15 +138,15 @@ func TestDemandIsAbsentWhileUnknown(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(ctx) }()
-	regionstest.Eventually(t, patience, func() bool { return a.facts.Load() != nil }, "the agent counts")
+	regionstest.Eventually(t, testTimeout, func() bool { return a.facts.Load() != nil }, "the agent counts")
 	none("before a source has told")
 	a.found(0, nil)
 	a.requestPublish()
 	before := time.Now()
-	regionstest.Eventually(t, patience, func() bool { return a.facts.Load().At.After(before) }, "it counts again")
+	regionstest.Eventually(t, testTimeout, func() bool { return a.facts.Load().At.After(before) }, "it counts again")
 	none("before the other source has told")
 	a.found(1, nil)
-	regionstest.Eventually(t, patience, func() bool { return len(demands(t, o.Registry)) == 1 }, "there is a demand")
+	regionstest.Eventually(t, testTimeout, func() bool { return len(demands(t, o.Registry)) == 1 }, "there is a demand")
 	cancel()
 	if err := <-ended; err != nil {
 		t.Error(err)
@@ -163,8 +163,8 @@ func TestDemandIsAbsentWhileUnknown(t *testing.T) {
 	}
 }
 
-// TestDemandOfThoseWhoWait: a region without a pod, and without another region to send
-// its clients to, still says what they want.
+// TestDemandOfThoseWhoWait checks that queued requests count as demand when all
+// pods are down and there is no spillover target.
 func TestDemandOfThoseWhoWait(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -172,12 +172,12 @@ func TestDemandOfThoseWhoWait(t *testing.T) {
 	for _, p := range s.pods {
 		p.Crash()
 	}
-	regionstest.Eventually(t, patience, func() bool { return !s.ready() }, "no pod is left")
+	regionstest.Eventually(t, testTimeout, func() bool { return !s.ready() }, "no pod is left")
 	ctx, leave := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
 	for range 3 {
 		clients.Go(func() {
-			r, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url("/v2/models/llama/generate"), strings.NewReader(question("q", 1)))
+			r, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url("/v2/models/llama/generate"), strings.NewReader(unaryPrompt("q", 1)))
 			if err != nil {
 				t.Error(err)
 				return
@@ -193,8 +193,8 @@ func TestDemandOfThoseWhoWait(t *testing.T) {
 	s.wants(0)
 }
 
-// TestDemandWithoutPods: a region that has no pod, and knows no other region, wants one
-// for each request that waits for it or could not.
+// TestDemandWithoutPods checks that queued and refused requests count as demand
+// in a region with no pods.
 func TestDemandWithoutPods(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -210,7 +210,7 @@ func TestDemandWithoutPods(t *testing.T) {
 	var clients sync.WaitGroup
 	for range 3 {
 		clients.Go(func() {
-			req, err := http.NewRequestWithContext(asking, http.MethodPost, s.url("/v2/models/llama/generate"), strings.NewReader(question("q", 3)))
+			req, err := http.NewRequestWithContext(asking, http.MethodPost, s.url("/v2/models/llama/generate"), strings.NewReader(unaryPrompt("q", 3)))
 			if err != nil {
 				t.Error(err)
 				return
@@ -223,7 +223,7 @@ func TestDemandWithoutPods(t *testing.T) {
 	}
 	s.wants(3)
 	for range 2 {
-		if res, text, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), question("q", 3)); err != nil || res.StatusCode != http.StatusServiceUnavailable {
+		if res, text, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt("q", 3)); err != nil || res.StatusCode != http.StatusServiceUnavailable {
 			t.Fatalf("one too many: %v %s", err, text)
 		}
 	}

@@ -21,18 +21,18 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// TestSharing is when an agent says what it has in flight, step by step.
+// TestSharing checks the schedule of load reports to peers.
 func TestSharing(t *testing.T) {
 	s := shareSchedule{changed: true}
 	for i, x := range []struct {
 		at   int // ms
 		news bool
-		wait int  // ms; -1 if nothing is to be said
-		busy bool // if it is said
+		wait int  // ms; -1 if no report is due
+		busy bool // content of the report, if one is sent
 		size int
 	}{
 		{at: 0, wait: 0, size: 20},
-		{at: 0, wait: 500, size: 20}, // that it is nothing is repeated
+		{at: 0, wait: 500, size: 20}, // an empty report is repeated
 		{at: 500, wait: 0, size: 20},
 		{at: 1000, wait: 0, size: 20},
 		{at: 1500, wait: 0, size: 20},
@@ -64,43 +64,42 @@ func TestSharing(t *testing.T) {
 	}
 }
 
-// crew are the agents of one region in virtual time: their pools, their gossip, and
-// what each tells the others, without probes and gateways. All have the same pods.
-type crew struct {
+// simRegion runs a region's agents over shared pods in virtual time, with pools and
+// gossip but no probes or gateways.
+type simRegion struct {
 	t      *testing.T
 	net    *gossiptest.Network
-	agents []*hand
+	agents []*simAgent
 	specs  []regions.Pod
 	rng    *rand.Rand
 	wg     sync.WaitGroup
 
 	mu   sync.Mutex
-	mean time.Duration         // that a request lasts; an hour if zero; guarded by mu
+	mean time.Duration         // mean request duration; an hour if zero; guarded by mu
 	on   map[regions.PodID]int // requests of all agents; guarded by mu
-	peak map[regions.PodID]int // the most of them; guarded by mu
+	peak map[regions.PodID]int // maximum of on; guarded by mu
 }
 
-// hand is one of them, with a line of requests that wait.
-type hand struct {
+// simAgent is one simulated agent with its request queue.
+type simAgent struct {
 	*Agent
-	crew *crew
+	crew *simRegion
 	stop context.CancelFunc
 
-	mu     sync.Mutex
-	line   int  // requests that wait; guarded by mu
-	looks  bool // somebody serves the line; guarded by mu
-	again  bool // and is to look again; guarded by mu
-	served int
+	mu      sync.Mutex
+	queued  int  // requests that wait; guarded by mu
+	serving bool // a goroutine is serving the queue; guarded by mu
+	again   bool // it must check the queue again; guarded by mu
+	served  int
 }
 
 const crewModel = "llama"
 
-// inCrew runs a test with some agents over some pods, all ready unless told
-// otherwise, after they have found each other.
-func inCrew(t *testing.T, agents, pods, slots int, st regions.PodState, f func(c *crew)) {
+// inSimRegion runs f once all agents have joined, with every pod in state st.
+func inSimRegion(t *testing.T, agents, pods, slots int, st regions.PodState, f func(c *simRegion)) {
 	t.Helper()
 	gossiptest.InBubble(t, func(t *testing.T) {
-		c := &crew{
+		c := &simRegion{
 			t: t, net: gossiptest.NewNetwork(1), rng: rand.New(rand.NewPCG(3, 4)),
 			on: map[regions.PodID]int{}, peak: map[regions.PodID]int{},
 		}
@@ -140,7 +139,7 @@ func inCrew(t *testing.T, agents, pods, slots int, st regions.PodState, f func(c
 }
 
 // join starts an agent.
-func (c *crew) join(i int, id *fleet.Identity, roots *fleet.Roots, st regions.PodState) {
+func (c *simRegion) join(i int, id *fleet.Identity, roots *fleet.Roots, st regions.PodState) {
 	c.t.Helper()
 	o := gossip.DefaultOptions()
 	o.Name, o.Identity, o.Roots = fmt.Sprint("eu-west/agent-", i), id, roots
@@ -149,7 +148,7 @@ func (c *crew) join(i int, id *fleet.Identity, roots *fleet.Roots, st regions.Po
 	o.Seeds = gossip.StaticSeeds("10.0.0.0:7946")
 	found := discovery.NewUnion(1, slog.New(slog.DiscardHandler), discovery.NewMetrics(nil))
 	found.Set(0, c.specs)
-	h := &hand{Agent: &Agent{
+	h := &simAgent{Agent: &Agent{
 		opts: Options{Region: "eu-west", Gossip: o, Now: time.Now}, log: slog.New(slog.DiscardHandler),
 		pods: found, peers: map[string]peerReport{},
 	}, crew: c}
@@ -161,7 +160,7 @@ func (c *crew) join(i int, id *fleet.Identity, roots *fleet.Roots, st regions.Po
 	h.gossip = node
 	pools := pool.DefaultOptions()
 	pools.Seed, pools.Models = uint64(i), []regions.ModelName{crewModel}
-	pools.OnFree = func(regions.ModelName) { h.look() }
+	pools.OnFree = func(regions.ModelName) { h.serveQueue() }
 	h.pool = pool.New(pools)
 	h.pool.SetPods(time.Now(), c.specs)
 	for _, p := range c.specs {
@@ -179,8 +178,8 @@ func (c *crew) join(i int, id *fleet.Identity, roots *fleet.Roots, st regions.Po
 	c.wg.Go(func() { h.ticks(ctx) })
 }
 
-// ticks does what the agent's publisher and prober do besides.
-func (h *hand) ticks(ctx context.Context) {
+// ticks runs the periodic updates of a real agent.
+func (h *simAgent) ticks(ctx context.Context) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -195,28 +194,28 @@ func (h *hand) ticks(ctx context.Context) {
 }
 
 // pass lets virtual time pass.
-func (c *crew) pass(d time.Duration) {
+func (c *simRegion) pass(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
 
-// ask is a request at an agent.
-func (h *hand) ask() {
+// submit submits a request to the agent.
+func (h *simAgent) submit() {
 	h.mu.Lock()
-	h.line++
+	h.queued++
 	h.mu.Unlock()
-	h.look()
+	h.serveQueue()
 }
 
-// look serves the line.
-func (h *hand) look() {
+// serveQueue assigns queued requests to free slots.
+func (h *simAgent) serveQueue() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.again = true; h.looks {
+	if h.again = true; h.serving {
 		return
 	}
-	h.looks = true
-	for h.again && h.line > 0 {
+	h.serving = true
+	for h.again && h.queued > 0 {
 		h.again = false
 		h.mu.Unlock()
 		lease, refusal := h.pool.Claim(time.Now(), regions.Request{Model: crewModel})
@@ -225,23 +224,23 @@ func (h *hand) look() {
 		}
 		h.mu.Lock()
 		if refusal == pool.Claimed {
-			h.line--
+			h.queued--
 			h.served++
 			h.again = true
 		}
 	}
-	h.looks = false
+	h.serving = false
 }
 
 // given is how many of its requests have been given a pod.
-func (h *hand) given() int {
+func (h *simAgent) given() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.served
 }
 
 // begin is a request on a pod, which answers after 100 ms.
-func (c *crew) begin(lease *pool.Lease) {
+func (c *simRegion) begin(lease *pool.Lease) {
 	const ttft = 100 * time.Millisecond
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -256,16 +255,15 @@ func (c *crew) begin(lease *pool.Lease) {
 	time.AfterFunc(lasts, func() { c.end(lease) })
 }
 
-func (c *crew) end(lease *pool.Lease) {
+func (c *simRegion) end(lease *pool.Lease) {
 	c.mu.Lock()
 	c.on[lease.Pod().ID]--
 	c.mu.Unlock()
 	lease.Done(time.Now(), regions.Outcome{End: regions.EndServed, TTFT: 100 * time.Millisecond, Took: time.Second})
 }
 
-// state are the numbers of requests on the pods and the highest that there were,
-// both in order.
-func (c *crew) state() (on, peak []int) {
+// state returns the current and peak requests per pod, each sorted.
+func (c *simRegion) state() (on, peak []int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.specs {
@@ -276,26 +274,24 @@ func (c *crew) state() (on, peak []int) {
 	return on, peak
 }
 
-// fill has requests come at each agent, so many in all, within some time.
-func (c *crew) fill(within time.Duration, each ...int) {
+// fill schedules each[i] requests at agent i, at random times within a period.
+func (c *simRegion) fill(within time.Duration, each ...int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, h := range c.agents {
 		for range each[i] {
-			time.AfterFunc(time.Duration(c.rng.Int64N(int64(within))), h.ask)
+			time.AfterFunc(time.Duration(c.rng.Int64N(int64(within))), h.submit)
 		}
 	}
 }
 
-// TestBurst: 500 requests within 100 ms at the agents of ten pods of 32 slots, that
-// have nothing to do before. No pod gets more than its slots and what the agents
-// could not know of each other: each of them may give the last free slot away, which
-// is one less than there are agents. No slot stays empty either, and those that
-// could not hear each other would have filled the pods as often as they are.
+// TestBurst sends 500 requests within 100 ms to agents that share ten idle pods
+// of 32 slots. Each agent may assign a pod's last slot, so N agents overshoot
+// by at most N-1. No slot stays empty. Partitioned agents overshoot much more.
 func TestBurst(t *testing.T) {
 	const slots = 32
-	// Where an agent's first word is lost, another gives away what it would have until
-	// the second, 50 ms later: of 250 requests within 100 ms 125 more, on ten pods.
+	// If an agent's first report is lost, the next comes 50 ms later. By then
+	// its peer has assigned 125 more requests, over ten pods.
 	const lost = 13
 	for _, x := range []struct {
 		loss regions.Permille
@@ -313,7 +309,7 @@ func TestBurst(t *testing.T) {
 		{each: []int{250, 250}, deaf: true, most: 50},
 	} {
 		t.Run(fmt.Sprint(x.each, " loss ", x.loss, " deaf ", x.deaf), func(t *testing.T) {
-			inCrew(t, len(x.each), 10, slots, regions.PodReady, func(c *crew) {
+			inSimRegion(t, len(x.each), 10, slots, regions.PodReady, func(c *simRegion) {
 				c.net.Loss(x.loss)
 				if x.deaf {
 					c.net.Cut(func(_, _ netip.AddrPort) bool { return true })
@@ -337,14 +333,13 @@ func TestBurst(t *testing.T) {
 	}
 }
 
-// TestOverloadOfAgents: for 20 s more is asked than the pods can do, requests end all
-// the time, and each slot that becomes free is seen by all agents. They give it to
-// one request as a rule, and soon.
+// TestOverloadOfAgents overloads the pods for 20 s. All agents see each freed
+// slot, and must refill it promptly with bounded overshoot.
 func TestOverloadOfAgents(t *testing.T) {
 	const slots = 32
 	for _, each := range [][]int{{2000, 2000}, {3800, 200}, {1000, 1000, 1000, 1000}} {
 		t.Run(fmt.Sprint(each), func(t *testing.T) {
-			inCrew(t, len(each), 10, slots, regions.PodReady, func(c *crew) {
+			inSimRegion(t, len(each), 10, slots, regions.PodReady, func(c *simRegion) {
 				c.net.Loss(100)
 				c.mu.Lock()
 				c.mean = 2 * time.Second
@@ -374,13 +369,12 @@ func TestOverloadOfAgents(t *testing.T) {
 	}
 }
 
-// TestFirstPodOfMany: two agents with 400 requests each that wait, and of 30 pods one
-// is ready first. It opens a tenth of its slots at once and the others as it answers,
-// and each agent may give what is open away when it sees it, before the first word of
-// the other. From then on they see each other's.
+// TestFirstPodOfMany checks that two agents with 400 queued requests each do
+// not flood the first of 30 pods to become ready. Each may fill its slow start
+// capacity once, before the peer's first report.
 func TestFirstPodOfMany(t *testing.T) {
 	const slots = 32
-	inCrew(t, 2, 30, slots, regions.PodGone, func(c *crew) {
+	inSimRegion(t, 2, 30, slots, regions.PodGone, func(c *simRegion) {
 		c.fill(time.Second, 400, 400)
 		c.pass(2 * time.Second)
 		if on, _ := c.state(); on[29] != 0 {
@@ -392,7 +386,7 @@ func TestFirstPodOfMany(t *testing.T) {
 			}
 		}
 		ready(0)
-		// Nothing was heard yet.
+		// No peer report has arrived yet.
 		const open = slots / 10
 		if on, _ := c.state(); on[29] != 2*open {
 			t.Errorf("%d on the first pod at once, want %d of each agent", on[29], open)
@@ -413,20 +407,20 @@ func TestFirstPodOfMany(t *testing.T) {
 	})
 }
 
-// TestAgentIsGone: an agent holds all slots, and requests wait at the other. When it
-// dies, the other takes them for free after 2 to 3 s; when it says goodbye, at once.
+// TestAgentIsGone checks that a peer's slots are released 2 to 3 s after it
+// dies, and immediately when it leaves.
 func TestAgentIsGone(t *testing.T) {
 	const slots, pods = 8, 10
 	for _, x := range []struct {
 		name      string
-		end       func(h *hand)
+		end       func(h *simAgent)
 		from, all time.Duration // when the first and the last slot is given away
 	}{
-		{"it dies", func(h *hand) { h.gossip.Kill(); h.stop() }, 1900 * time.Millisecond, 3200 * time.Millisecond},
-		{"it says goodbye", func(h *hand) { h.stop() }, 0, time.Second},
+		{"it dies", func(h *simAgent) { h.gossip.Kill(); h.stop() }, 1900 * time.Millisecond, 3200 * time.Millisecond},
+		{"it says goodbye", func(h *simAgent) { h.stop() }, 0, time.Second},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			inCrew(t, 2, pods, slots, regions.PodReady, func(c *crew) {
+			inSimRegion(t, 2, pods, slots, regions.PodReady, func(c *simRegion) {
 				gone, stays := c.agents[0], c.agents[1]
 				c.fill(100*time.Millisecond, slots*pods, 0)
 				c.pass(time.Second)
@@ -457,7 +451,7 @@ func TestAgentIsGone(t *testing.T) {
 }
 
 // room is how many requests the agent would give a pod now.
-func (h *hand) room() int {
+func (h *simAgent) room() int {
 	var held []*pool.Lease
 	for {
 		l, refusal := h.pool.Claim(time.Now(), regions.Request{Model: crewModel})
@@ -472,11 +466,11 @@ func (h *hand) room() int {
 	return len(held)
 }
 
-// TestPodThatIsFoundLater: what another agent has on a pod is known when the pod is
-// found, and not only by the next report.
+// TestPodThatIsFoundLater checks that stored peer reports apply to a newly
+// discovered pod.
 func TestPodThatIsFoundLater(t *testing.T) {
 	const slots = 8
-	inCrew(t, 2, 2, slots, regions.PodReady, func(c *crew) {
+	inSimRegion(t, 2, 2, slots, regions.PodReady, func(c *simRegion) {
 		late := c.agents[1]
 		sees := func(pods []regions.Pod) {
 			late.podsMu.Lock()
@@ -501,11 +495,11 @@ func TestPodThatIsFoundLater(t *testing.T) {
 	})
 }
 
-// TestLoadOfOneThatIsCutOff: its slots are the other's after 3 s, and its own again
-// when it is heard.
+// TestLoadOfOneThatIsCutOff checks that a partitioned peer's load expires after
+// 3 s and counts again once it reconnects.
 func TestLoadOfOneThatIsCutOff(t *testing.T) {
 	const slots = 8
-	inCrew(t, 2, 1, slots, regions.PodReady, func(c *crew) {
+	inSimRegion(t, 2, 1, slots, regions.PodReady, func(c *simRegion) {
 		c.fill(time.Millisecond, slots/2, 0)
 		c.pass(time.Second)
 		for _, x := range []struct {

@@ -17,19 +17,20 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/voucher"
 )
 
-// target is a site as a row names it.
+// target returns the site as a spillover target.
 func (s *site) target(slots int) regions.SpillTarget {
 	return regions.SpillTarget{Region: s.opts.Region, Endpoint: s.opts.Endpoints[0], Budget: regions.Slots(slots)}
 }
 
-// sends has the director publish a row until its region has heard it.
+// sends publishes a spillover plan from the director until the region receives
+// it.
 func (m *members) sends(to *site, row regions.SpillRow) {
 	m.t.Helper()
 	payload, err := wire.EncodeSpillRow(&row)
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	regionstest.Eventually(m.t, patience, func() bool {
+	regionstest.Eventually(m.t, testTimeout, func() bool {
 		err := m.director.Publish(gossip.Record{
 			Kind: wire.Kind_SPILL, Key: string(row.Source) + "/" + string(row.Model), Payload: payload,
 			Audience: gossip.Audience{Role: gossip.RoleAgent, Region: row.Source},
@@ -39,7 +40,7 @@ func (m *members) sends(to *site, row regions.SpillRow) {
 		}
 		have, ok := to.spill.Row(to.opts.Now(), row.Model)
 		return ok && have.Table == row.Table
-	}, "the gateway hears a row of the director")
+	}, "the gateway receives the spillover plan")
 }
 
 // counts compares a site's spilled requests with what is expected.
@@ -54,32 +55,32 @@ func (s *site) counts(direction string, want int) {
 	}
 }
 
-// TestSpillOverByADirectorsRow sends requests for a model to a region without
-// it. Its gateway knows of the region that has it by a director's row alone.
+// TestSpillOverByADirectorsRow checks spillover to a region that the gateway
+// knows only from a director's plan.
 func TestSpillOverByADirectorsRow(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	us := m.start(m.options("us-east", "llama"))
 	o, pods := m.options("eu-west", "mistral")
-	o.Gossip.Seeds = nil // so that nobody hears of it
+	o.Gossip.Seeds = nil // keep it out of gossip
 	eu := m.start(o, pods)
 	ask := func(fields ...string) (*http.Response, string) {
 		t.Helper()
-		res, text, err := us.do(http.MethodPost, us.url("/v2/models/mistral/generate"), question("q", 3), fields...)
+		res, text, err := us.do(http.MethodPost, us.url("/v2/models/mistral/generate"), unaryPrompt("q", 3), fields...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return res, text
 	}
 	if res, text := ask(); res.StatusCode != http.StatusNotFound {
-		t.Errorf("before the row: %s %s", res.Status, text)
+		t.Errorf("before the plan: %s %s", res.Status, text)
 	}
 	row := rowFrom("us-east", "mistral", eu.target(8))
 	row.Table = 1
 	m.sends(us, row)
 	res, text := ask()
 	if res.StatusCode != http.StatusOK || res.Header.Get(proxy.RegionHeader) != "eu-west" || !strings.Contains(text, `"model_name":"mistral"`) {
-		t.Errorf("by the row: %s from %q: %s", res.Status, res.Header.Get(proxy.RegionHeader), text)
+		t.Errorf("with the plan: %s from %q: %s", res.Status, res.Header.Get(proxy.RegionHeader), text)
 	}
 	const tokens = 12
 	x, err := us.open("mistral", "s", tokens)
@@ -101,7 +102,7 @@ func TestSpillOverByADirectorsRow(t *testing.T) {
 		res.Header.Get(proxy.RegionHeader) != "us-east" || res.Header.Get(proxy.NotStartedHeader) == "" {
 		t.Errorf("a request on its second hop: %s from %q: %s", res.Status, res.Header.Get(proxy.RegionHeader), text)
 	}
-	// Nor does a client get anywhere by saying that it is a region.
+	// A client cannot impersonate a region.
 	for _, word := range []string{word, "eu-west"} {
 		if res, text := ask(proxy.SpillHeader, word); res.StatusCode != http.StatusServiceUnavailable || res.Header.Get(proxy.RegionHeader) != "" {
 			t.Errorf("with a bad voucher: %s from %q: %s", res.Status, res.Header.Get(proxy.RegionHeader), text)
@@ -114,13 +115,13 @@ func TestSpillOverByADirectorsRow(t *testing.T) {
 	for _, p := range eu.pods {
 		p.Crash()
 	}
-	regionstest.Eventually(t, patience, func() bool { return !eu.ready() }, "eu-west has no pod left")
+	regionstest.Eventually(t, testTimeout, func() bool { return !eu.ready() }, "eu-west has no pod left")
 	eu.spill.Heard(time.Now(), rowFrom("eu-west", "mistral", us.target(8)))
 	if res, text := ask("Rhumb-Max-Wait", "0.3"); res.StatusCode != http.StatusServiceUnavailable || res.Header.Get(proxy.RegionHeader) != "us-east" {
 		t.Errorf("with no pod anywhere: %s from %q: %s", res.Status, res.Header.Get(proxy.RegionHeader), text)
 	}
-	us.counts("out", 4) // both tries were told that there is no room
-	regionstest.Eventually(t, patience, func() bool { return len(us.spill.Out()) == 0 }, "no place stays taken")
+	us.counts("out", 4) // both attempts were rejected for lack of capacity
+	regionstest.Eventually(t, testTimeout, func() bool { return len(us.spill.Out()) == 0 }, "no place stays taken")
 }
 
 // TestSpillOverPassesOverALostRegion has the row's first region refuse
@@ -137,31 +138,31 @@ func TestSpillOverPassesOverALostRegion(t *testing.T) {
 	row.Table = 1
 	m.sends(us, row)
 	for i := range 3 {
-		res, text, err := us.do(http.MethodPost, us.url("/v2/models/mistral/generate"), question("q", 2))
+		res, text, err := us.do(http.MethodPost, us.url("/v2/models/mistral/generate"), unaryPrompt("q", 2))
 		if err != nil || res.StatusCode != http.StatusOK || res.Header.Get(proxy.RegionHeader) != "eu-west" {
 			t.Errorf("request %d: %v %s, %v", i, res, text, err)
 		}
 	}
 }
 
-// TestSpillOverWithoutDirectors leaves a gateway to what it knows by itself: it
-// learns of the other region from its fellow members.
+// TestSpillOverWithoutDirectors checks spillover based on gossiped statuses
+// alone.
 func TestSpillOverWithoutDirectors(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	eu := m.start(m.options("eu-west", "llama", "mistral"))
 	us := m.start(m.options("us-east", "llama"))
-	regionstest.Eventually(t, patience, func() bool {
-		res, _, err := us.do(http.MethodPost, us.url("/v2/models/mistral/generate"), question("q", 2))
+	regionstest.Eventually(t, testTimeout, func() bool {
+		res, _, err := us.do(http.MethodPost, us.url("/v2/models/mistral/generate"), unaryPrompt("q", 2))
 		if err != nil {
 			t.Error(err)
 			return true
 		}
 		return res.StatusCode == http.StatusOK && res.Header.Get(proxy.RegionHeader) == "eu-west"
 	}, "us-east sends a request on to eu-west")
-	// A pod of its own comes first, and when the last is gone the other region.
+	// Local pods are preferred until the last one is gone.
 	from := func() string {
-		res, _, err := us.do(http.MethodPost, us.url("/v2/models/llama/generate"), question("q", 2))
+		res, _, err := us.do(http.MethodPost, us.url("/v2/models/llama/generate"), unaryPrompt("q", 2))
 		if err != nil || res.StatusCode != http.StatusOK {
 			return ""
 		}
@@ -174,7 +175,7 @@ func TestSpillOverWithoutDirectors(t *testing.T) {
 		p.Crash()
 	}
 	// Until the crashes are noticed a request may try three dead pods and give up.
-	regionstest.Eventually(t, patience, func() bool { return from() == "eu-west" }, "without pods of its own it sends requests on")
+	regionstest.Eventually(t, testTimeout, func() bool { return from() == "eu-west" }, "requests spill over once no local pod is left")
 	if eu.pool.Models(time.Now(), nil)[0].Arrivals == 0 {
 		t.Error("eu-west had no arrivals")
 	}

@@ -31,7 +31,7 @@ func TestTicketsAcrossCertificateRenewal(t *testing.T) {
 	var public []byte
 	sealToNewKey := func() string {
 		old := public
-		regionstest.Eventually(t, patience, func() bool {
+		regionstest.Eventually(t, testTimeout, func() bool {
 			for _, r := range m.director.Snapshot().Reports {
 				public = r.Status.TicketKey
 			}
@@ -50,7 +50,7 @@ func TestTicketsAcrossCertificateRenewal(t *testing.T) {
 	}
 	for _, sealed := range []string{before, sealToNewKey()} {
 		for _, want := range []int{http.StatusOK, http.StatusUnauthorized} {
-			res, text, err := s.do(http.MethodPost, s.url(ticket.Add(path, sealed)), question("q", 1))
+			res, text, err := s.do(http.MethodPost, s.url(ticket.Add(path, sealed)), unaryPrompt("q", 1))
 			if err != nil || res.StatusCode != want {
 				t.Fatalf("got %s, %v; want status %d", text, err, want)
 			}

@@ -15,10 +15,10 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func at(d time.Duration) time.Time { return epoch.Add(d) }
 
-// fleet are pods whose requests find the paces given: n idle pods of 8 slots.
+// fleet simulates idle 8-slot pods with given relative latencies.
 type fleet struct {
 	among []Candidate
-	pace  []regions.Permille // in proportion; 0 fails
+	pace  []regions.Permille // relative latency; 0 means failure
 	got   []int
 	claim uint64
 }
@@ -69,7 +69,8 @@ func TestFastPodsAreChosen(t *testing.T) {
 	}
 }
 
-// TestFailuresAreNotFast: a pod that fails at once is no attraction.
+// TestFailuresAreNotFast checks that a pod that fails immediately does not
+// attract traffic.
 func TestFailuresAreNotFast(t *testing.T) {
 	for name, s := range timed() {
 		f := newFleet(1000, 0, 1000, 1000)
@@ -82,7 +83,8 @@ func TestFailuresAreNotFast(t *testing.T) {
 	}
 }
 
-// TestFastAgainIsFound: a pod that was slow is asked again and gets its part.
+// TestFastAgainIsFound checks that a pod that is no longer slow regains its
+// share.
 func TestFastAgainIsFound(t *testing.T) {
 	for name, s := range timed() {
 		f := newFleet(1000, 1000, 5000)
@@ -100,8 +102,7 @@ func TestFastAgainIsFound(t *testing.T) {
 	}
 }
 
-// TestLoadCountsAtOnce: a row of requests between two answers does not all go to
-// the fastest.
+// TestLoadCountsAtOnce checks that a burst does not all go to the fastest pod.
 func TestLoadCountsAtOnce(t *testing.T) {
 	for name, s := range timed() {
 		f := newFleet(900, 1000, 1000, 1000)
@@ -126,8 +127,8 @@ func TestLoadCountsAtOnce(t *testing.T) {
 	}
 }
 
-// TestNewPodIsTriedByOne: of which nothing is known, a pod gets one request before
-// its first answer.
+// TestNewPodIsTriedByOne checks that a pod without samples gets only one
+// request until it responds.
 func TestNewPodIsTriedByOne(t *testing.T) {
 	for name, s := range timed() {
 		f := newFleet(1000, 1000, 1000)
@@ -167,7 +168,8 @@ func TestPaceCounts(t *testing.T) {
 	}
 }
 
-// TestDrawDecides: agents that see the same begin with different pods.
+// TestDrawDecides checks that agents with identical state start with different
+// pods.
 func TestDrawDecides(t *testing.T) {
 	all := candidates(4, 8)
 	for i := range all {
@@ -200,7 +202,7 @@ func TestHashOnAffinity(t *testing.T) {
 	}
 	all[3].InFlight, all[3].ModelInFlight = 7, 7
 	if got := s.Select(epoch, regions.Request{}, all); got == 3 {
-		t.Error("without affinity it goes where least is")
+		t.Error("a request without affinity must go to the least loaded pod")
 	}
 }
 
@@ -241,7 +243,7 @@ func TestRecordIsAMedianOfTheRecent(t *testing.T) {
 		t.Errorf("two minutes later pace %d of %d, want 9000 of 2", pace, n)
 	}
 	if _, known := r.paceAt(at(35*time.Second), 0); known {
-		t.Error("half a minute later it is known how fast it is now")
+		t.Error("samples did not expire after 30 s")
 	}
 	for i := range 100 {
 		r.Claimed()
@@ -268,7 +270,7 @@ func TestRecordIsAMedianOfTheRecent(t *testing.T) {
 	}
 }
 
-// TestPeak: up at once, down slowly, to nothing without samples.
+// TestPeak checks that the peak EWMA rises immediately and decays toward zero.
 func TestPeak(t *testing.T) {
 	var r Record
 	r.Answered(epoch, 1000, 0)
@@ -308,8 +310,8 @@ func BenchmarkSelect(b *testing.B) {
 	}
 }
 
-// TestClientIsOneAddress: a client that comes by IPv4 is the same mapped into IPv6,
-// and one of which nothing is known goes where least is.
+// TestClientIsOneAddress checks that IPv4 and IPv4-mapped addresses hash alike,
+// and that an unknown client goes to the least loaded pod.
 func TestClientIsOneAddress(t *testing.T) {
 	s, all := Hash{Key: clientKey}, candidates(32, 8)
 	for last := range byte(20) {
@@ -323,12 +325,12 @@ func TestClientIsOneAddress(t *testing.T) {
 		all[i].InFlight, all[i].ModelInFlight = i+1, i+1
 	}
 	if got := s.Select(epoch, regions.Request{}, all); got != 0 {
-		t.Errorf("nobody goes to pod %d, not to the least loaded", got)
+		t.Errorf("an unknown client went to pod %d, not the least loaded", got)
 	}
 }
 
-// TestPaceIsNoOlderThanItsSamples compares what is kept of a median with one worked out
-// anew, over requests that come and grow old.
+// TestPaceIsNoOlderThanItsSamples compares the cached median with a recomputed
+// one as samples arrive and expire.
 func TestPaceIsNoOlderThanItsSamples(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	rng := rand.New(rand.NewPCG(1, 2))

@@ -13,7 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// candidates are n idle pods of the given slots, the last for all that follow.
+// candidates returns n idle pods. The last slot count repeats for the remaining
+// pods.
 func candidates(n int, slots ...int) []Candidate {
 	var out []Candidate
 	for i := range n {
@@ -44,7 +45,7 @@ func TestRoundRobinTakesTurns(t *testing.T) {
 		i := RoundRobin{}.Select(time.Time{}, regions.Request{}, all)
 		all[i].LastClaim = uint64(claim + 1)
 		got = append(got, i)
-		all[i].InFlight++ // its load is nobody's business here
+		all[i].InFlight++ // load must not affect the choice
 	}
 	if fmt.Sprint(got) != "[0 1 2 0 1 2 0]" {
 		t.Errorf("turns %v", got)

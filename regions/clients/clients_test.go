@@ -22,7 +22,7 @@ func arrive(t *clients.Table, now time.Time, from string, model regions.ModelNam
 	}
 }
 
-// told is a page as text: each block with its loads and round trip.
+// told formats a page with the loads and RTT of each prefix.
 func told(p clients.Page) map[string]string {
 	out := map[string]string{}
 	for _, b := range p.Blocks {
@@ -38,12 +38,12 @@ func told(p clients.Page) map[string]string {
 func equal(t *testing.T, got, want map[string]string) {
 	t.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("told %v\nwant %v", got, want)
+		t.Errorf("got %v\nwant %v", got, want)
 	}
 }
 
-// TestFewAreNotTold: a block from which fewer than ten requests came is told with those
-// around it, and if these are few too with the whole internet.
+// TestFewAreNotTold checks that prefixes with fewer than ten requests are
+// reported only in aggregate.
 func TestFewAreNotTold(t *testing.T) {
 	table := clients.New(noon)
 	arrive(table, noon, "192.0.2.1", "llama", 6)
@@ -60,7 +60,7 @@ func TestFewAreNotTold(t *testing.T) {
 	}
 	equal(t, told(page), want)
 
-	// Only what has changed is told again, with what it counts by then.
+	// Only changed entries are sent again, with their decayed counts.
 	arrive(table, noon.Add(clients.HalfLife), "192.0.2.1", "llama", 2)
 	equal(t, told(table.Since(noon.Add(clients.HalfLife), page.Cursor)), map[string]string{"192.0.2.0/24": "llama 8000 12000"})
 	again := clients.New(noon.Add(time.Second))
@@ -71,8 +71,8 @@ func TestFewAreNotTold(t *testing.T) {
 	equal(t, told(table.Since(noon.Add(25*time.Hour), clients.Cursor{})), map[string]string{})
 }
 
-// TestFewAreToldByCountry: of whom there are few in a wider block, too, the country is told, if
-// there are enough of it.
+// TestFewAreToldByCountry checks that low-traffic aggregates are merged by
+// country.
 func TestFewAreToldByCountry(t *testing.T) {
 	table := clients.New(noon)
 	table.Locate(func(a netip.Addr) regions.CellID {
@@ -92,8 +92,8 @@ func TestFewAreToldByCountry(t *testing.T) {
 	})
 }
 
-// TestMemoryIsBounded: whoever comes, from however many addresses, nothing that counts is
-// lost, and who comes most is told exactly.
+// TestMemoryIsBounded checks that eviction preserves totals and keeps the
+// busiest prefixes exact.
 func TestMemoryIsBounded(t *testing.T) {
 	table := clients.New(noon)
 	arrive(table, noon, "192.0.2.1", "llama", 5000)
@@ -116,14 +116,14 @@ func TestMemoryIsBounded(t *testing.T) {
 		}
 	}
 	if exact != 5_000_000 || sum != (5000+others)*1000 {
-		t.Errorf("%d of the one who comes most, %d in all", exact, sum)
+		t.Errorf("busiest prefix has %d, total is %d", exact, sum)
 	}
 	if blocks > 1000 {
-		t.Errorf("%d blocks are told of, though all but one are few", blocks)
+		t.Errorf("%d prefixes reported, but only one has enough requests", blocks)
 	}
 }
 
-// TestRead: a table is read over HTTP in pages, and what is no page is refused.
+// TestRead checks paging over HTTP and the rejection of invalid pages.
 func TestRead(t *testing.T) {
 	table := clients.New(noon)
 	for i := range 3000 {
@@ -153,7 +153,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// TestRTT: the kernel knows how far the other end of a connection is.
+// TestRTT reads a connection's RTT from the kernel.
 func TestRTT(t *testing.T) {
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {

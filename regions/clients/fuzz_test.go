@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// FuzzDecode: whatever an agent sends, a page that is read names blocks and models that
-// exist, and figures that can be added up.
+// FuzzDecode checks that an accepted page has valid prefixes, models and
+// counts.
 func FuzzDecode(f *testing.F) {
 	good, err := json.Marshal(Page{
 		Cursor: Cursor{Epoch: 1, Version: 2}, Models: []regions.ModelName{"llama"},

@@ -12,7 +12,8 @@ import (
 
 var errAway = errors.New("the server is away")
 
-// drawAnswer is any answer of a family, over few addresses so that they return.
+// drawAnswer generates a random answer from a small address range, so that
+// addresses recur.
 func drawAnswer(t *rapid.T, family int) answer {
 	a := answer{ttl: time.Duration(rapid.IntRange(0, 100).Draw(t, "ttl")) * time.Second}
 	if rapid.IntRange(0, 3).Draw(t, "error") == 0 {
@@ -33,15 +34,15 @@ func drawAnswer(t *rapid.T, family int) answer {
 	return a
 }
 
-// told is what was heard at one time.
-type told struct {
+// lookupResult records the answers of one lookup.
+type lookupResult struct {
 	at      time.Time
 	answers [families]answer
 }
 
-// lacking is how many good answers of the family in a row, the newest last, had
-// pods of any family but not this one, and since when.
-func lacking(all []told, pod netip.AddrPort) (n int, since time.Time) {
+// lacking returns how many of the latest successful, non-empty answers lacked a
+// pod, and since when.
+func lacking(all []lookupResult, pod netip.AddrPort) (n int, since time.Time) {
 	f := family(pod.Addr())
 	for _, x := range slices.Backward(all) {
 		if slices.Contains(x.answers[f].at, pod) {
@@ -54,17 +55,17 @@ func lacking(all []told, pod netip.AddrPort) (n int, since time.Time) {
 	return n, since
 }
 
-// TestSightingsWhateverIsHeard: what an answer has is there, errors take nothing
-// away, nothing leaves in a hurry, and what no answer has any more leaves.
+// TestSightingsWhateverIsHeard checks that listed pods are present, errors
+// remove nothing, and missing pods are removed eventually but not early.
 func TestSightingsWhateverIsHeard(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s debouncer
-		var all []told
+		var all []lookupResult
 		now := time.Unix(0, 0)
 		for range rapid.IntRange(1, 60).Draw(t, "lookups") {
 			now = now.Add(time.Duration(rapid.IntRange(1, 30).Draw(t, "seconds")) * time.Second)
 			before := s.pods()
-			x := told{at: now}
+			x := lookupResult{at: now}
 			for f := range x.answers {
 				x.answers[f] = drawAnswer(t, f)
 			}
@@ -91,7 +92,7 @@ func TestSightingsWhateverIsHeard(t *testing.T) {
 				}
 			}
 		}
-		for range 2 * missesToLeave { // whatever was, a single pod that stays is the only one at last
+		for range 2 * missesToLeave { // after any history, a stable answer wins
 			now = now.Add(timeToLeave)
 			a := answer{}
 			a.set([]netip.AddrPort{netip.MustParseAddrPort("10.9.9.9:8000")})
@@ -103,8 +104,8 @@ func TestSightingsWhateverIsHeard(t *testing.T) {
 	})
 }
 
-// TestSightingsPatience: no pods at all are believed after half a minute, or as long
-// as the first such answer may be read from a cache; but not for ever.
+// TestSightingsPatience checks that empty answers take effect after half a
+// minute or their TTL, up to a cap.
 func TestSightingsPatience(t *testing.T) {
 	for _, c := range []struct{ holds, every, want time.Duration }{
 		{0, time.Second, timeToEmpty},
@@ -127,7 +128,7 @@ func TestSightingsPatience(t *testing.T) {
 			s.update(now, [families]answer{{err: errAway}, {err: errAway}})
 		}
 		if got := now.Sub(first); got != c.want {
-			t.Errorf("an answer that holds for %v, asked for every %v: believed after %v, want %v", c.holds, c.every, got, c.want)
+			t.Errorf("TTL %v, lookups every %v: emptied after %v, want %v", c.holds, c.every, got, c.want)
 		}
 	}
 }

@@ -106,8 +106,8 @@ func run(t *testing.T, d discovery.Source, f func(emitted *[][]regions.Pod)) {
 	}
 }
 
-// turns tells the race detector that what a test has read is over when a source
-// goes on, which it does by a timer of its own.
+// turns orders the test's reads before the source's timer-driven writes, for
+// the race detector.
 var turns sync.Mutex
 
 // pass lets time go by in the bubble.
@@ -247,7 +247,7 @@ func TestDNSPods(t *testing.T) {
 				if p.ID != want.ID || p.HTTP != want.HTTP || p.Metrics != want.Metrics || p.GRPC != want.GRPC || !slices.Equal(p.Models, o.Models) {
 					t.Errorf("got %+v, want %+v with the models", p, want)
 				}
-				p.Models[0].Slots = 99 // the set is the receiver's
+				p.Models[0].Slots = 99 // the receiver owns the set
 				if (*emitted)[0][0].Models[0].Slots != 8 {
 					t.Error("two pods share their models")
 				}
@@ -337,7 +337,7 @@ func TestDNSTooMany(t *testing.T) {
 			if n := len(last()); n != 1024 {
 				t.Fatalf("%d pods", n)
 			}
-			// All are replaced: those that linger make room for those that are there.
+			// Replace all addresses. Current ones displace those pending removal.
 			r.set(many(2000), "none")
 			pass(2 * time.Second)
 			if p := last(); len(p) != 1024 || p[0].HTTP.Addr() != netip.MustParseAddr("10.0.7.208") {
@@ -345,13 +345,13 @@ func TestDNSTooMany(t *testing.T) {
 			}
 		})
 		if !strings.Contains(log.String(), "dropped=476") {
-			t.Errorf("the log does not tell: %s", log.String())
+			t.Errorf("warning missing from the log: %s", log.String())
 		}
 	})
 }
 
-// TestDNSReports: going away and coming back is logged once each and shows in
-// the metrics; a source that ended leaves no gauge behind.
+// TestDNSReports checks the logs and metrics for an outage and recovery, and
+// that a stopped source deletes its gauges.
 func TestDNSReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := new(names)

@@ -65,8 +65,7 @@ func serve(t *testing.T, rcode int, records ...string) discovery.Resolver {
 	return resolver.New(o)
 }
 
-// TestDNSOnTheWire asks a real server, to see that what a server says arrives in
-// the sense that the source takes it.
+// TestDNSOnTheWire runs the source against a DNS server on loopback.
 func TestDNSOnTheWire(t *testing.T) {
 	const patience = 20 * time.Second
 	const v4, v6 = service + " 5 A 10.0.0.1", service + " 5 AAAA fd00::1"
@@ -145,8 +144,8 @@ func TestDNSOnTheWire(t *testing.T) {
 	}
 }
 
-// TestDNSAsksHere: without a resolver of its own a source asks this machine's,
-// which knows localhost from its hosts file, in one family or both.
+// TestDNSAsksHere checks that the default resolver finds localhost in the hosts
+// file.
 func TestDNSAsksHere(t *testing.T) {
 	o := options(nil)
 	o.Name = "localhost"
@@ -167,15 +166,14 @@ func TestDNSAsksHere(t *testing.T) {
 	}
 }
 
-// lookups is a resolver by a function.
+// lookups adapts a function to discovery.Resolver.
 type lookups func(name string, t resolver.Type) (resolver.Answer, error)
 
 func (f lookups) Lookup(_ context.Context, name string, t resolver.Type) (resolver.Answer, error) {
 	return f(name, t)
 }
 
-// TestDNSAsksAgain: when an answer's time is over, within bounds, and soon after
-// one that failed.
+// TestDNSAsksAgain checks the refresh interval after answers and failures.
 func TestDNSAsksAgain(t *testing.T) {
 	for _, c := range []struct {
 		v4, v6 time.Duration
@@ -202,14 +200,14 @@ func TestDNSAsksAgain(t *testing.T) {
 			}
 			run(t, d, func(*[][]regions.Pod) { pass(10*c.want + c.want/2) })
 			if len(asked) != 11 || asked[1].Sub(asked[0]) != c.want {
-				t.Errorf("answers that hold for %v and %v, %v: asked %d times, first after %v, want %v", c.v4, c.v6, c.err, len(asked), asked[1].Sub(asked[0]), c.want)
+				t.Errorf("TTLs %v and %v, %v: %d lookups, first after %v, want %v", c.v4, c.v6, c.err, len(asked), asked[1].Sub(asked[0]), c.want)
 			}
 		})
 	}
 }
 
-// TestSRVOverTime: a target whose address nobody could say keeps its pod and hides
-// no others, and the addresses that come along need no questions.
+// TestSRVOverTime checks that a failed target lookup keeps its pod and does not
+// affect others, and that additional records avoid lookups.
 func TestSRVOverTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var step, asked atomic.Int32
@@ -227,7 +225,7 @@ func TestSRVOverTime(t *testing.T) {
 				}
 				asked.Add(1)
 				if name == "b." && step.Load() >= 1 && typ == resolver.A {
-					return a, errors.New("away") // and by the other family's word there is none
+					return a, errors.New("away") // while the other family's answer is empty
 				}
 				if typ == resolver.A {
 					a.Addrs = append(a.Addrs, resolverAddr(name))
@@ -244,24 +242,24 @@ func TestSRVOverTime(t *testing.T) {
 			last := func() string { return ids((*emitted)[len(*emitted)-1]) }
 			p := (*emitted)[0][0]
 			if last() != "10.0.0.97:9000 10.0.0.98:9000" || p.Metrics.Port() != 8002 || p.GRPC.Port() != 8001 || p.OpenAI.Port() != 9100 || asked.Load() != 2 {
-				t.Fatalf("got %s, %+v after %d questions", last(), p, asked.Load())
+				t.Fatalf("got %s, %+v after %d lookups", last(), p, asked.Load())
 			}
 			step.Store(1) // c. comes, b.'s address is not known any more
 			pass(2 * time.Second)
 			if last() != "10.0.0.97:9000 10.0.0.98:9000 10.0.0.99:9000" {
-				t.Errorf("one target that is away hides another: %s", last())
+				t.Errorf("a failed target hides another: %s", last())
 			}
-			step.Store(2) // a. is gone, but with b. away nothing says which are
+			step.Store(2) // a. is gone, but b.'s error makes the answer incomplete
 			pass(time.Minute)
 			if last() != "10.0.0.97:9000 10.0.0.98:9000 10.0.0.99:9000" {
-				t.Errorf("a part of an answer took pods away: %s", last())
+				t.Errorf("an incomplete answer removed pods: %s", last())
 			}
 		})
 	})
 }
 
-// TestSRVGivenAlong: the addresses that come with SRV records are those of the
-// family that is wanted.
+// TestSRVGivenAlong checks that additional records are filtered by address
+// family.
 func TestSRVGivenAlong(t *testing.T) {
 	for family, want := range map[string]string{"": "10.0.0.97:9000", "ip4": "10.0.0.97:9000", "ip6": "[fd00::1]:9000"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -188,12 +188,12 @@ func TestFileOverTime(t *testing.T) {
 					}
 				})
 				if n := strings.Count(log.String(), "discovery source unavailable"); n < went || went == 0 && n > 0 {
-					t.Errorf("logged %d times that it is away, want %d and once for each other mistake:\n%s", n, went, log.String())
+					t.Errorf("%d outage logs, want %d plus one per distinct error:\n%s", n, went, log.String())
 				}
 				said := ""
 				for line := range strings.Lines(log.String()) {
 					if _, why, away := strings.Cut(line, "error="); away && why == said {
-						t.Errorf("logged again that it is away: %s", why)
+						t.Errorf("outage logged again: %s", why)
 					} else {
 						said = why
 					}
@@ -206,8 +206,7 @@ func TestFileOverTime(t *testing.T) {
 	}
 }
 
-// TestEachMistakeIsLogged: who mends one mistake by another is told of that, and of each
-// once.
+// TestEachMistakeIsLogged checks that each distinct file error is logged once.
 func TestEachMistakeIsLogged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pods")
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
@@ -239,7 +238,8 @@ func TestEachMistakeIsLogged(t *testing.T) {
 	})
 }
 
-// TestFileSets: a set is the receiver's, and every difference is a change.
+// TestFileSets checks that emitted sets are copies and that any changed field
+// is emitted.
 func TestFileSets(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -282,7 +282,7 @@ func TestFileSets(t *testing.T) {
 	})
 }
 
-// TestFileStops: a source whose context is over looks once and ends.
+// TestFileStops checks that Run with a canceled context reads once and returns.
 func TestFileStops(t *testing.T) {
 	f, err := discovery.NewFile(discovery.FileOptions{Path: t.TempDir(), Decode: plain})
 	if err != nil {

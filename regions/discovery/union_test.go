@@ -15,8 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
 
-// TestUnion: sets are "name@port", and what comes of them is the pods of all sources, each
-// server and each name once.
+// TestUnion checks deduplication by address and name. Pods are written as
+// "name@port".
 func TestUnion(t *testing.T) {
 	var log bytes.Buffer
 	registry := prometheus.NewRegistry()
@@ -31,12 +31,12 @@ func TestUnion(t *testing.T) {
 	}{
 		{1, "a@1 b@2", "a@1 b@2", false, 0, 0},
 		{0, "c@3", "c@3 a@1 b@2", true, 0, 0},
-		{0, "c@1", "c@1 b@2", true, 1, 1},             // one server by two names: the first source's
-		{0, "c@1", "c@1 b@2", true, 1, 1},             // said once
+		{0, "c@1", "c@1 b@2", true, 1, 1},             // same address: the first source wins
+		{0, "c@1", "c@1 b@2", true, 1, 1},             // logged only once
 		{0, "b@4", "b@4 a@1", true, 2, 1},             // one name for two servers
 		{1, "a@4 b@1", "b@4", true, 4, 2},             // crossed
-		{0, "", "a@4 b@1", true, 4, 0},                // who is left out comes in when the other goes
-		{0, "b@4", "b@4", true, 6, 2},                 // and is told of anew when not
+		{0, "", "a@4 b@1", true, 4, 0},                // an ignored pod is used once its duplicate is gone
+		{0, "b@4", "b@4", true, 6, 2},                 // and logged again if the duplicate returns
 		{1, "d@4 d@5 e@6", "b@4 d@5 e@6", true, 7, 1}, // another of that name is none of these
 	} {
 		var set []regions.Pod

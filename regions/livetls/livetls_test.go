@@ -8,7 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// serial shakes hands and gives the number of the certificate that was shown.
+// serial performs a handshake and returns the server certificate's serial
+// number.
 func serial(t *testing.T, l *Config) (int64, string) {
 	t.Helper()
 	near, far := net.Pipe()

@@ -15,7 +15,7 @@ import (
 // epoch is where the tests' time begins.
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// step is what happens at a time, and how the pod is then: "warming 3".
+// step is a timed event and the expected state, such as "warming 3".
 type step struct {
 	at     time.Duration
 	kind   outlier.Kind
@@ -81,13 +81,13 @@ func TestSteps(t *testing.T) {
 		}},
 		{"a pod that was never seen down is ready at once", []step{
 			{0, outlier.Known, false, "ready"},
-			{s, outlier.Up, false, "warming 1"}, // the probes thought better of it
+			{s, outlier.Up, false, "warming 1"}, // probes restart slow start
 			{2 * s, outlier.Known, false, "warming 1"},
 		}},
 		{"evidence begins anew", []step{
 			{0, outlier.Known, false, "ready"},
 			{s, outlier.Ejected, false, "ejected"},
-			{2 * s, outlier.Known, false, "ejected"}, // a probe is answered: that was not the question
+			{2 * s, outlier.Known, false, "ejected"}, // a successful probe does not end an ejection
 			{2 * s, outlier.Up, false, "ejected"},
 			{3 * s, outlier.Down, false, "gone"},
 			{4 * s, outlier.Up, false, "warming 1"},
@@ -174,7 +174,7 @@ func TestErrs(t *testing.T) {
 		{"FFFFAF", true}, // streams that begin and break
 		{"RRRR", false},
 		{"RRRSR", false},
-		{"RSRSRSRSR", true}, // what is served was there before
+		{"RSRSRSRSR", true}, // the completed requests predate the rejections
 		{"RRRARR", true},
 		{"RRRASRR", false},
 		{"FFFFE", false},
@@ -280,7 +280,7 @@ func TestPaces(t *testing.T) {
 		t.Errorf("three times the residence is %d", got)
 	}
 	if got := outlier.ResidencePace(3_000, 7, 1_000); got != regions.Whole {
-		t.Errorf("seven samples say %d", got)
+		t.Errorf("pace with seven samples: %d", got)
 	}
 	if got := outlier.Median([]int{4, 1, 3, 2}); got != 2 {
 		t.Errorf("median %d, want the lower of the two in the middle", got)
@@ -308,7 +308,7 @@ func TestOpenIsBounded(t *testing.T) {
 	})
 }
 
-// TestSmallSteps: how often time is looked at makes no difference.
+// TestSmallSteps checks that the tick frequency does not affect the result.
 func TestSmallSteps(t *testing.T) {
 	p := outlier.DefaultPolicy()
 	for _, every := range []time.Duration{700 * time.Nanosecond, 333 * time.Microsecond, 7 * time.Millisecond} {

@@ -17,9 +17,9 @@ import (
 // noon is when these tests begin.
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// say is a word of some minutes after noon that holds for an hour, by an owner who had
-// seen what was said until the minute seen; 0 is nothing.
-func say(owner string, minute, seen int, o Override) Override {
+// newOverride builds a one-hour override issued some minutes after noon, whose owner
+// had seen others up to minute seen (0 for none).
+func newOverride(owner string, minute, seen int, o Override) Override {
 	o.Owner, o.Reason, o.At = owner, "why not", Next(noon.Add(time.Duration(minute)*time.Minute), 0)
 	if seen > 0 {
 		o.Seen = Next(noon.Add(time.Duration(seen)*time.Minute), 0)
@@ -40,27 +40,27 @@ var (
 	freeze  = Override{Do: Freeze}
 )
 
-// TestStand is the rule of who wins, in cases.
+// TestStand checks conflict resolution.
 func TestStand(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		minute int
 		words  []Override
-		holds  string // who says what, in the order of subjects
-		lost   string // who says what against whom
+		holds  string // active overrides and their owners, by subject
+		lost   string // losing overrides and their winners
 	}{
 		{"nothing", 0, nil, "", ""},
-		{"a drain", 5, []Override{say("a", 1, 0, drain)}, "a drain eu", ""},
-		{"it expires", 61, []Override{say("a", 1, 0, drain)}, "", ""},
-		{"somebody ends it", 5, []Override{say("a", 1, 0, drain), say("b", 2, 1, undrain)}, "", ""},
-		{"its owner ends it", 5, []Override{say("a", 1, 0, drain), say("a", 2, 1, undrain)}, "", ""},
-		{"drained again", 5, []Override{say("a", 1, 0, drain), say("b", 2, 1, undrain), say("a", 3, 2, drain)}, "a drain eu", ""},
-		{"ended by who had not seen it", 5, []Override{say("a", 1, 0, drain), say("b", 3, 1, undrain), say("c", 2, 1, drain)}, "c drain eu", "b undrain eu < c"},
-		{"two drains, one of them ended", 5, []Override{say("a", 1, 0, drain), say("b", 2, 0, drain), say("c", 3, 1, undrain)}, "b drain eu", "c undrain eu < b"},
-		{"weights of two who see each other", 5, []Override{say("a", 1, 0, half), say("b", 2, 1, tenth)}, "b weight eu 10%", ""},
-		{"weights of two who don't", 5, []Override{say("a", 1, 0, half), say("b", 2, 0, tenth)}, "b weight eu 10%", "a weight eu 50% < b"},
-		{"what was replaced does not come back", 62, []Override{say("a", 5, 0, half), say("b", 6, 5, tenth), say("b", 1, 0, drain)}, "b weight eu 10%", ""},
-		{"a drain wins over a weight and a pin", 5, []Override{say("a", 1, 0, drain), say("b", 2, 1, half), say("c", 3, 1, llama), say("c", 3, 1, office), say("c", 3, 0, freeze)},
+		{"a drain", 5, []Override{newOverride("a", 1, 0, drain)}, "a drain eu", ""},
+		{"it expires", 61, []Override{newOverride("a", 1, 0, drain)}, "", ""},
+		{"somebody ends it", 5, []Override{newOverride("a", 1, 0, drain), newOverride("b", 2, 1, undrain)}, "", ""},
+		{"its owner ends it", 5, []Override{newOverride("a", 1, 0, drain), newOverride("a", 2, 1, undrain)}, "", ""},
+		{"drained again", 5, []Override{newOverride("a", 1, 0, drain), newOverride("b", 2, 1, undrain), newOverride("a", 3, 2, drain)}, "a drain eu", ""},
+		{"ended by who had not seen it", 5, []Override{newOverride("a", 1, 0, drain), newOverride("b", 3, 1, undrain), newOverride("c", 2, 1, drain)}, "c drain eu", "b undrain eu < c"},
+		{"two drains, one of them ended", 5, []Override{newOverride("a", 1, 0, drain), newOverride("b", 2, 0, drain), newOverride("c", 3, 1, undrain)}, "b drain eu", "c undrain eu < b"},
+		{"weights of two who see each other", 5, []Override{newOverride("a", 1, 0, half), newOverride("b", 2, 1, tenth)}, "b weight eu 10%", ""},
+		{"weights of two who don't", 5, []Override{newOverride("a", 1, 0, half), newOverride("b", 2, 0, tenth)}, "b weight eu 10%", "a weight eu 50% < b"},
+		{"what was replaced does not come back", 62, []Override{newOverride("a", 5, 0, half), newOverride("b", 6, 5, tenth), newOverride("b", 1, 0, drain)}, "b weight eu 10%", ""},
+		{"a drain wins over a weight and a pin", 5, []Override{newOverride("a", 1, 0, drain), newOverride("b", 2, 1, half), newOverride("c", 3, 1, llama), newOverride("c", 3, 1, office), newOverride("c", 3, 0, freeze)},
 			"a drain eu, c freeze, c pin 192.0.2.0/24 us", "c pin llama eu < a, b weight eu 50% < a"},
 	} {
 		s := Stand(tt.words, noon.Add(time.Duration(tt.minute)*time.Minute))
@@ -80,15 +80,15 @@ func TestStand(t *testing.T) {
 	}
 }
 
-// TestMergeOrder draws words of few owners, subjects and moments, and has them told in
-// any way: all end with the same.
+// TestMergeOrder checks that random overrides converge regardless of delivery
+// order.
 func TestMergeOrder(t *testing.T) {
 	g := rand.New(rand.NewPCG(1, 2))
 	all := []Override{drain, undrain, half, tenth, llama, office, freeze}
 	draw := func() (out []Override) {
 		for range g.IntN(8) {
 			minute := 1 + g.IntN(6)
-			out = append(out, say(string(rune('a'+g.IntN(3))), minute, g.IntN(minute), all[g.IntN(len(all))]))
+			out = append(out, newOverride(string(rune('a'+g.IntN(3))), minute, g.IntN(minute), all[g.IntN(len(all))]))
 		}
 		return out
 	}
@@ -113,9 +113,10 @@ func TestMergeOrder(t *testing.T) {
 	}
 }
 
-// TestAnswer: who answers what he sees ends it, whosever clock is behind.
+// TestAnswer checks that a new override supersedes those its owner has seen,
+// despite clock skew.
 func TestAnswer(t *testing.T) {
-	overrides := []Override{say("a", 10, 0, drain)}
+	overrides := []Override{newOverride("a", 10, 0, drain)}
 	s := Stand(overrides, noon)
 	lift, ends := s.Answer(Override{Do: Drain, Region: "eu", Lifts: true, Owner: "b", Reason: "done"}, noon.Add(-time.Hour))
 	if err := lift.Validate(); err != nil || len(ends) != 1 || lift.At <= overrides[0].At {
@@ -125,18 +126,18 @@ func TestAnswer(t *testing.T) {
 		t.Errorf("%+v", after)
 	}
 	if lift.Spent(noon.Add(Longest)) || !lift.Spent(noon.Add(Longest+time.Hour)) {
-		t.Error("a lift is to outlive what it ends, and no more")
+		t.Error("a removal must last exactly as long as its target could")
 	}
 }
 
 func TestValidate(t *testing.T) {
 	for _, o := range []Override{drain, undrain, half, llama, office, freeze} {
-		if o = say("a", 2, 1, o); o.Validate() != nil {
+		if o = newOverride("a", 2, 1, o); o.Validate() != nil {
 			t.Errorf("%v: %v", o, o.Validate())
 		}
 	}
 	change := func(o Override, how func(*Override)) Override {
-		o = say("a", 2, 1, o)
+		o = newOverride("a", 2, 1, o)
 		how(&o)
 		return o
 	}
@@ -170,7 +171,7 @@ func TestValidate(t *testing.T) {
 
 func TestJSON(t *testing.T) {
 	for _, o := range []Override{drain, undrain, half, llama, office, freeze} {
-		o = say("a", 2, 1, o)
+		o = newOverride("a", 2, 1, o)
 		text, err := json.Marshal(o)
 		var back Override
 		if err == nil {
@@ -190,7 +191,7 @@ func TestPinScopes(t *testing.T) {
 		var overrides []Override
 		for k := range g.IntN(6) {
 			p := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(g.IntN(4)), byte(g.IntN(8)), 0}), 12+g.IntN(13)).Masked()
-			overrides = append(overrides, say("a", k+1, 0, Override{Do: Pin, Clients: p, Region: regions.ID(fmt.Sprintf("r%d", k))}))
+			overrides = append(overrides, newOverride("a", k+1, 0, Override{Do: Pin, Clients: p, Region: regions.ID(fmt.Sprintf("r%d", k))}))
 		}
 		s := Stand(overrides, noon)
 		pins := s.Clients()

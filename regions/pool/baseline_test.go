@@ -22,9 +22,9 @@ func shares(t *testing.T, p *pool.Pool, now time.Time, n int) map[regions.PodID]
 	return got
 }
 
-// TestLongAnswersAreNotSlow: a pod that happens to get the long answers is compared with
-// what those take, in parts or in one piece, and gets no fewer requests for it; one that
-// takes four times as long for the same is filled to a quarter.
+// TestLongAnswersAreNotSlow checks that long responses, streamed or not, do not
+// make a pod look slow, and that a pod four times slower is filled to a
+// quarter.
 func TestLongAnswersAreNotSlow(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -66,8 +66,8 @@ func TestLongAnswersAreNotSlow(t *testing.T) {
 	}
 }
 
-// TestWhoComesBackIsSomebodyElse: what a pod lost when it went is not held against the one
-// that comes in its place.
+// TestWhoComesBackIsSomebodyElse checks that a restarted pod does not inherit
+// earlier failures.
 func TestWhoComesBackIsSomebodyElse(t *testing.T) {
 	p := ready("a=llama:8 b=llama:8 c=llama:8")
 	for i := range 24 {
@@ -99,8 +99,8 @@ func TestWhoComesBackIsSomebodyElse(t *testing.T) {
 	}
 }
 
-// TestLongRequestsAreNotTheirPodsFault: five requests in a row that their pod lets wait for
-// too long are held against it, unless it served another meanwhile and they may be long.
+// TestLongRequestsAreNotTheirPodsFault checks that five timeouts eject a pod,
+// unless they were non-streamed and it completed other requests meanwhile.
 func TestLongRequestsAreNotTheirPodsFault(t *testing.T) {
 	for _, c := range []struct {
 		name          string

@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// clinic is a pool whose pods answer as they are told, one request after the other.
+// clinic is a pool whose pods have scripted outcomes.
 type clinic struct {
 	*pool.Pool
 	t    *testing.T
@@ -52,7 +52,7 @@ func (c *clinic) serve(n int) {
 	}
 }
 
-// states is "abc eject": who is how.
+// states summarizes the pods' states as a string.
 func (c *clinic) states(st regions.PodState) string {
 	var out []string
 	for _, i := range c.Pods() {
@@ -73,7 +73,7 @@ func TestErrorsEject(t *testing.T) {
 			t.Errorf("%v: %q is ejected after %d requests, want b after 5", end, got, c.got["b"])
 		}
 		if !changed(c.Pool) {
-			t.Error("nobody is told")
+			t.Error("Changed was not signaled")
 		}
 		// It is tried by one request after 5 s, then after 10 s more, and when that
 		// is served it is back.
@@ -96,9 +96,8 @@ func TestErrorsEject(t *testing.T) {
 	}
 }
 
-// TestClientsDoNotEject: what clients do never counts, nor what nobody did.
-// TestDoubted: while another pod is asked whether an error was a pod's own, others are given
-// requests first, and it when they are full.
+// TestDoubted checks that a suspect pod is used last while its failed request
+// is retried elsewhere.
 func TestDoubted(t *testing.T) {
 	claim := func(p *pool.Pool) *pool.Lease {
 		l, refusal := p.Claim(epoch, regions.Request{Model: "llama", Replayable: true})
@@ -114,7 +113,7 @@ func TestDoubted(t *testing.T) {
 		failed := claim(p)
 		failed.Done(epoch, regions.Outcome{End: regions.EndFailed})
 		failed.Doubt()
-		failed.Doubt() // once more says nothing more
+		failed.Doubt() // idempotent
 		doubted := failed.Pod().ID
 		for range 3 {
 			if got := claim(p).Pod().ID; got == doubted {
@@ -179,12 +178,12 @@ func TestSlowIsEjected(t *testing.T) {
 	}
 }
 
-// TestSlowIsNeeded: where the others have no room for what a slow pod has, it stays, unless it
-// gets next to nothing done.
+// TestSlowIsNeeded checks that a slow pod stays if the others cannot absorb its
+// load, unless it is extremely slow.
 func TestSlowIsNeeded(t *testing.T) {
 	for _, x := range []struct {
 		ttft       time.Duration // the others' is 200 ms
-		full, room string        // who is ejected while the others are nearly full, and then
+		full, room string        // ejected pods while the others are nearly full, and afterwards
 	}{
 		{time.Second, "", "c"},
 		{2 * time.Second, "c", "c"},
@@ -214,8 +213,8 @@ func TestSlowIsNeeded(t *testing.T) {
 	}
 }
 
-// TestLongPromptsAreNotSlow: a pod that happens to get the long prompts is
-// compared with what those take.
+// TestLongPromptsAreNotSlow checks that long prompts do not make a pod look
+// slow.
 func TestLongPromptsAreNotSlow(t *testing.T) {
 	p := ready("a=llama:8 b=llama:8 c=llama:8 d=llama:8")
 	now := epoch
@@ -236,7 +235,7 @@ func TestLongPromptsAreNotSlow(t *testing.T) {
 	}
 }
 
-// TestAllSlowTogether: a pool that becomes slow as a whole loses nobody.
+// TestAllSlowTogether checks that a uniformly slow pool ejects no pod.
 func TestAllSlowTogether(t *testing.T) {
 	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8 e=llama:8")
 	c.serve(200)
@@ -274,8 +273,8 @@ func TestNeverMoreThanHalf(t *testing.T) {
 	}
 }
 
-// TestPardon: when others leave by evidence, those that are out by opinion come
-// back, the first that was ejected first.
+// TestPardon checks that ejected pods are readmitted, oldest first, when others
+// fail their probes.
 func TestPardon(t *testing.T) {
 	for name, leave := range map[string]func(*clinic){
 		"probes": func(c *clinic) {
@@ -310,7 +309,7 @@ func TestFullNeedsTheSlow(t *testing.T) {
 	if got := c.states(regions.PodEjected); got != "d" {
 		t.Fatalf("ejected are %q", got)
 	}
-	// With its seventh trial it is out for longer than this takes.
+	// After seven trials the ejection outlasts the rest of the test.
 	clear(c.got)
 	for c.states(regions.PodEjected) == "" || c.got["d"] < 7 {
 		c.now = c.now.Add(time.Second)
@@ -332,7 +331,7 @@ func TestFullNeedsTheSlow(t *testing.T) {
 		c.now = c.now.Add(100 * time.Millisecond)
 		c.Tick(c.now)
 		if c.now.Sub(full) > time.Minute {
-			t.Fatal("it is not taken back")
+			t.Fatal("slow pod was not readmitted")
 		}
 	}
 	if took := c.now.Sub(full); took < 29*time.Second || took > 31*time.Second {
@@ -345,14 +344,14 @@ func TestFullNeedsTheSlow(t *testing.T) {
 		}
 		l.Began(c.now, 2*time.Second, 1000)
 		if got := c.states(regions.PodEjected); got != "" {
-			t.Fatal("it is ejected while it is needed")
+			t.Fatal("slow pod was ejected from a saturated pool")
 		}
 		held = append(held, l)
 	}
 	_ = held
 }
 
-// TestTrialOfOneSlot: who is back from an ejection is given one request at a time.
+// TestTrialOfOneSlot checks that a readmitted pod gets one request at a time.
 func TestTrialOfOneSlot(t *testing.T) {
 	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8")
 	c.ends["b"] = regions.EndPodError
@@ -371,8 +370,8 @@ func TestTrialOfOneSlot(t *testing.T) {
 	}
 }
 
-// TestTrialByWhatCanBeReplayed: a request that must not run twice is not what a
-// pod is tried with.
+// TestTrialByWhatCanBeReplayed checks that only retryable requests test a
+// readmitted pod.
 func TestTrialByWhatCanBeReplayed(t *testing.T) {
 	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8")
 	c.ends["b"] = regions.EndPodError
@@ -394,8 +393,8 @@ func TestTrialByWhatCanBeReplayed(t *testing.T) {
 	}
 }
 
-// TestClientsThatLeaveDoNotHoldAPod: a warming pod whose first client left before
-// the first byte opens on.
+// TestClientsThatLeaveDoNotHoldAPod checks that slow start continues after a
+// client disconnects before the first byte.
 func TestClientsThatLeaveDoNotHoldAPod(t *testing.T) {
 	p := ready("a=llama:8")
 	p.SetState(epoch, "a", "llama", regions.PodGone)

@@ -28,7 +28,7 @@ func room(p *pool.Pool, now time.Time) int {
 	return len(held)
 }
 
-// silent are facts of a pod that says nothing of its load.
+// silent stands for a pod that reports no load.
 func silent(slots int, source regions.SlotsSource) regions.Facts {
 	return regions.Facts{Slots: slots, Source: source, Waiting: -1, Active: -1}
 }
@@ -58,7 +58,8 @@ func TestSlotsOfWhoKnowsBest(t *testing.T) {
 	}
 }
 
-// TestLeastFirmSource: the pool's slots are as firm as the least firm pod's.
+// TestLeastFirmSource checks that the pool reports its least certain slot
+// source.
 func TestLeastFirmSource(t *testing.T) {
 	p := ready("a=llama:4 b=llama:4 c=llama:0")
 	p.Learn(epoch, "a", "llama", silent(8, regions.SlotsReported))
@@ -123,7 +124,7 @@ func TestFingerprints(t *testing.T) {
 	if got := p.Models(epoch, nil)[0].Fingerprint; got != two {
 		t.Errorf("the pool's is %+v, want %+v", got, two)
 	}
-	// Another server under the same ID has told nothing yet.
+	// A new server with the same ID starts without facts.
 	p.SetPods(epoch, pods("a@z=llama:1 b=llama:1 c=llama:1"))
 	p.SetState(epoch, "a", "llama", regions.PodReady)
 	if got := p.Models(epoch, nil)[0].Fingerprint; got != (regions.Fingerprint{}) {
@@ -131,7 +132,8 @@ func TestFingerprints(t *testing.T) {
 	}
 }
 
-// TestRefusalsByKind: full only where a slot that frees would help.
+// TestRefusalsByKind checks that Full is returned only if a free slot would
+// help.
 func TestRefusalsByKind(t *testing.T) {
 	set := pods("a=llama:1 b=llama:1")
 	set[0].GRPC = netip.MustParseAddrPort("192.0.2.1:8001")
@@ -171,8 +173,8 @@ func TestRefusalsByKind(t *testing.T) {
 	}
 }
 
-// TestAside: requests that take no slot are not counted, take turns, and keep
-// their pod.
+// TestAside checks that requests without a slot add no load, rotate over pods
+// and keep a removed pod draining.
 func TestAside(t *testing.T) {
 	p := ready("a=llama:2 b=llama:2")
 	var held []*pool.Lease
@@ -201,8 +203,8 @@ func TestAside(t *testing.T) {
 	}
 }
 
-// TestReports: what a pod says of its load is a floor, moved by what was sent and
-// ended since.
+// TestReports checks that a pod's reported load is a lower bound, adjusted for
+// later requests.
 func TestReports(t *testing.T) {
 	said := func(waiting, active int, at time.Time) regions.Facts {
 		return regions.Facts{Waiting: waiting, Active: active, At: at}
@@ -236,16 +238,17 @@ func TestReports(t *testing.T) {
 	}
 	p.Learn(at(3*time.Second), "a", "llama", said(0, 0, at(3*time.Second)))
 	if got := room(p, at(3*time.Second)); got != 6 {
-		t.Errorf("a pod that says less than we know: room for %d", got)
+		t.Errorf("pod reports less than the local count: room for %d", got)
 	}
 	p.Learn(at(4*time.Second), "a", "llama", said(-1, -1, at(4*time.Second)))
 	if got := room(p, at(4*time.Second)); got != 6 {
-		t.Errorf("a pod that does not say: room for %d", got)
+		t.Errorf("pod reports nothing: room for %d", got)
 	}
 	l.Done(at(4*time.Second), regions.Outcome{End: regions.EndServed})
 }
 
-// TestPeers: the other agents' requests take slots, while their word is good.
+// TestPeers checks that peers' requests occupy slots until their reports
+// expire.
 func TestPeers(t *testing.T) {
 	load := func(n uint32) []regions.PodLoad {
 		return []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: n}, {Pod: "x", Model: "llama", InFlight: 9}, {Pod: "a", Model: "x", InFlight: 9}}
@@ -267,17 +270,17 @@ func TestPeers(t *testing.T) {
 	p.SetPeers(at(7*time.Second), "two", load(3))
 	p.SetPeers(at(7*time.Second), "two", load(1))
 	if got := room(p, at(7300*time.Millisecond)); got != 7 {
-		t.Errorf("its newest word replaces the one before: room for %d", got)
+		t.Errorf("after a newer peer report: room for %d", got)
 	}
 	p.SetPeers(at(7*time.Second), "two", nil)
 	if got := room(p, at(7300*time.Millisecond)); got != 8 {
-		t.Errorf("it has none in flight: room for %d", got)
+		t.Errorf("peer is idle: room for %d", got)
 	}
 	p.SetPeers(at(7*time.Second), "two", load(5))
 	p.SetPeers(at(7*time.Second), "three", load(2))
 	p.ForgetPeer("two")
 	if got := room(p, at(7300*time.Millisecond)); got != 6 {
-		t.Errorf("it has left: room for %d", got)
+		t.Errorf("peer has left: room for %d", got)
 	}
 	p.ForgetPeer("three")
 	p.ForgetPeer("nobody")
@@ -286,12 +289,12 @@ func TestPeers(t *testing.T) {
 	}
 	p.SetPeers(at(7*time.Second), "two", load(1<<32-1))
 	if _, refusal := p.Claim(at(7*time.Second), regions.Request{Model: "llama"}); refusal != pool.Full {
-		t.Errorf("a peer that says everything is full: %v", refusal)
+		t.Errorf("peer reports a huge load: %v", refusal)
 	}
 }
 
-// TestPeersUnheard: just after its report a peer is taken to do as this agent does,
-// so that together they fill the pod and no more.
+// TestPeersUnheard checks that extrapolating a peer's load keeps agents from
+// overfilling a pod.
 func TestPeersUnheard(t *testing.T) {
 	p := ready("a=llama:8")
 	load := func(n uint32) []regions.PodLoad { return []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: n}} }
@@ -300,27 +303,27 @@ func TestPeersUnheard(t *testing.T) {
 		t.Errorf("room for %d of 6, of which the peer takes as many", got)
 	}
 	if got := room(p, at(251*time.Millisecond)); got != 6 {
-		t.Errorf("the peer has had nothing to say: room for %d of 6", got)
+		t.Errorf("peer is silent: room for %d of 6", got)
 	}
 	first := claim(t, p, "llama")
 	p.SetPeers(at(time.Second), "two", load(2))
 	if got := room(p, at(time.Second)); got != 3 {
-		t.Errorf("what was claimed before the report is in it: room for %d", got) // 5 are free
+		t.Errorf("claims before the report must not be extrapolated: room for %d", got) // 5 are free
 	}
 	first.Done(at(time.Second), regions.Outcome{End: regions.EndServed})
 	if got := room(p, at(time.Second)); got != 4 {
-		t.Errorf("what has ended is not taken to end elsewhere: room for %d", got)
+		t.Errorf("releases must not be extrapolated: room for %d", got)
 	}
 	p.SetPeers(at(time.Second), "three", nil)
 	if got := room(p, at(time.Second)); got != 3 { // the third request is the last but not the peers'
 		t.Errorf("three agents: room for %d", got)
 	}
 	if got := p.Loads(); len(got) != 0 {
-		t.Errorf("what others have is not this pool's: %+v", got)
+		t.Errorf("peer load counted as local: %+v", got)
 	}
 }
 
-// TestLoaded: each change of what is in flight leaves a token.
+// TestLoaded checks that every in-flight change is signaled.
 func TestLoaded(t *testing.T) {
 	p := ready("a=llama:8")
 	token := func() bool {
@@ -374,7 +377,7 @@ func TestLoads(t *testing.T) {
 	}
 }
 
-// TestOnFree: whoever waits is told when there may be room.
+// TestOnFree checks that OnFree is called whenever a slot may be free.
 func TestOnFree(t *testing.T) {
 	freed := map[regions.ModelName]int{}
 	o := pool.DefaultOptions()
@@ -394,7 +397,7 @@ func TestOnFree(t *testing.T) {
 		p.SetPods(epoch, pods("a=llama:1,mistral:1"))
 		clear(freed)
 		if do(); freed["llama"] == 0 {
-			t.Errorf("%s: nobody is told", name)
+			t.Errorf("%s: OnFree was not called", name)
 		}
 	}
 	p.SetState(epoch, "a", "llama", regions.PodReady)
@@ -426,7 +429,7 @@ func TestOnDone(t *testing.T) {
 	l.Done(at(2*time.Second), regions.Outcome{End: regions.EndPodLost})
 	l.Done(at(3*time.Second), regions.Outcome{End: regions.EndPodLost})
 	if want := "[2s a llama 3 2 pod-lost]"; fmt.Sprint(got) != want {
-		t.Errorf("told %v, want %s", got, want)
+		t.Errorf("got %v, want %s", got, want)
 	}
 }
 
@@ -458,8 +461,8 @@ func TestSelectorsOfModels(t *testing.T) {
 	}
 }
 
-// TestOnePodOneGPU: what is left of a model that a pod takes no requests for any
-// more is on its GPU still.
+// TestOnePodOneGPU checks that a draining model's requests still count toward
+// the pod's load.
 func TestOnePodOneGPU(t *testing.T) {
 	p := ready("a=llama:4,mistral:4")
 	for range 3 {
@@ -474,8 +477,8 @@ func TestOnePodOneGPU(t *testing.T) {
 	}
 }
 
-// TestMore: a request that asks for several things at once takes as many slots, as far as
-// there are some, and gives all back at its end.
+// TestMore checks that extra slots are granted while free and all released with
+// the lease.
 func TestMore(t *testing.T) {
 	p := ready("a=llama:3")
 	l := claim(t, p, "llama")
@@ -498,8 +501,8 @@ func TestMore(t *testing.T) {
 	}
 }
 
-// TestFingerprintsLearntLate: what becomes known of a pod's load of a model is known of the
-// requests that it has, but never of those that another load has answered.
+// TestFingerprintsLearntLate checks that a late fingerprint applies to running
+// requests, but never across a model reload.
 func TestFingerprintsLearntLate(t *testing.T) {
 	one, two := regions.Fingerprint{Version: 1}, regions.Fingerprint{Version: 2}
 	learn := func(f regions.Fingerprint) func(*pool.Pool, *pool.Lease) {

@@ -88,7 +88,7 @@ func wantShow(t *testing.T, p *pool.Pool, want string) {
 	}
 }
 
-// changed reports whether a token waits, and takes it.
+// changed consumes a pending Changed signal and reports whether there was one.
 func changed(p *pool.Pool) bool {
 	select {
 	case <-p.Changed():
@@ -104,7 +104,7 @@ func TestSetPodsDiff(t *testing.T) {
 		set    string // after a=llama:8,mistral:4 b=llama:8, all ready, each model of each pod with one request
 		want   string
 		after  string // when all requests have ended
-		tokens bool   // a change is told
+		tokens bool   // Changed should be signaled
 	}{
 		{
 			"the same", "a=llama:8,mistral:4 b=llama:8",
@@ -169,7 +169,7 @@ func TestSetPodsDiff(t *testing.T) {
 			p.SetPods(epoch, pods(c.set))
 			wantShow(t, p, c.want)
 			if got := changed(p); got != c.tokens {
-				t.Errorf("change told: %v, want %v", got, c.tokens)
+				t.Errorf("change signaled: %v, want %v", got, c.tokens)
 			}
 			for _, l := range leases {
 				l.Done(epoch, regions.Outcome{End: regions.EndServed})
@@ -179,8 +179,8 @@ func TestSetPodsDiff(t *testing.T) {
 	}
 }
 
-// TestReturn: a pod that is missing from one set only must prove itself again,
-// but its requests count on.
+// TestReturn checks that a briefly removed pod must pass a probe again and
+// keeps its request count.
 func TestReturn(t *testing.T) {
 	p := ready("a=llama:8")
 	l := claim(t, p, "llama")
@@ -216,7 +216,7 @@ func TestSetState(t *testing.T) {
 		}
 		wantShow(t, p, c.isState)
 		if got := changed(p); got != c.announce {
-			t.Errorf("step %d: change told: %v, want %v", i+1, got, c.announce)
+			t.Errorf("step %d: change signaled: %v, want %v", i+1, got, c.announce)
 		}
 	}
 }
@@ -299,7 +299,7 @@ func TestDoneOnce(t *testing.T) {
 func TestOutcomesThatCount(t *testing.T) {
 	p := ready("a=llama:8")
 	for _, end := range []regions.End{
-		regions.EndServed, regions.EndClientGone, regions.EndNotStarted, // not the pod's doing
+		regions.EndServed, regions.EndClientGone, regions.EndNotStarted, // not attributable to the pod
 		regions.EndPodLost, regions.EndPodError, regions.EndTimeout,
 	} {
 		claim(t, p, "llama").Done(epoch, regions.Outcome{End: end, Took: time.Second})
@@ -309,8 +309,8 @@ func TestOutcomesThatCount(t *testing.T) {
 	}
 }
 
-// TestSuspectsComeLast: a pod that may be lost is given requests when the others have no
-// free slot, whichever way they are chosen, and like them once it has answered.
+// TestSuspectsComeLast checks that every selector uses a suspect pod only when
+// the others are full, until it is cleared.
 func TestSuspectsComeLast(t *testing.T) {
 	for _, way := range balance.Names() {
 		o := pool.DefaultOptions()
@@ -325,7 +325,7 @@ func TestSuspectsComeLast(t *testing.T) {
 		p.SetSuspect("b", "llama", true)
 		for range 8 {
 			if l := claim(t, p, "llama"); l.Pod().ID == "b" {
-				t.Errorf("%s: it is given one before the others are full: %s", way, show(p))
+				t.Errorf("%s: suspect pod used before the others were full: %s", way, show(p))
 			}
 		}
 		if l := claim(t, p, "llama"); l.Pod().ID != "b" {
@@ -334,7 +334,7 @@ func TestSuspectsComeLast(t *testing.T) {
 		p = readyWith(o, "a=llama:4 b=llama:4")
 		p.SetSuspect("a", "llama", true)
 		p.SetSuspect("b", "llama", true)
-		for range 8 { // all are
+		for range 8 { // all pods are suspect
 			claim(t, p, "llama")
 		}
 		p = readyWith(o, "a=llama:4 b=llama:4")

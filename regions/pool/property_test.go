@@ -53,8 +53,7 @@ func TestConcurrentClaims(t *testing.T) {
 	}
 }
 
-// machine is a random history of a pool beside the simplest bookkeeping of the
-// same.
+// machine applies random operations to a pool and to a simple reference model.
 type machine struct {
 	pool   *pool.Pool
 	now    time.Time
@@ -74,7 +73,7 @@ func TestPoolProperties(t *testing.T) {
 	models := []regions.ModelName{"llama", "mistral"}
 	rapid.Check(t, func(t *rapid.T) {
 		o := pool.DefaultOptions()
-		o.Outlier.Errors = 1 // so that it happens
+		o.Outlier.Errors = 1 // make ejections likely
 		m := &machine{
 			pool: pool.New(o), now: epoch,
 			set: map[regions.PodID]regions.Pod{}, states: map[[2]string]regions.PodState{},
@@ -162,16 +161,14 @@ func (m *machine) setState(id regions.PodID, name regions.ModelName, st regions.
 	m.pool.SetState(m.now, id, name, st)
 }
 
-// able reports whether a pod of the set takes requests for a model, by evidence
-// and by opinion.
+// able reports whether a pod passes its probes and is not ejected.
 func (m *machine) able(id regions.PodID, name regions.ModelName) bool {
 	return m.takes(id, name) && slices.ContainsFunc(m.pool.Pods(), func(i pool.PodInfo) bool {
 		return i.ID == id && i.Model == name && i.State.Takes()
 	})
 }
 
-// takes reports whether a pod of the set takes requests for a model by all
-// evidence.
+// takes reports whether a pod passes its probes.
 func (m *machine) takes(id regions.PodID, name regions.ModelName) bool {
 	return m.states[[2]string{string(id), string(name)}].Takes() && !m.set[id].Terminating
 }
@@ -234,7 +231,7 @@ func (m *machine) release(t *rapid.T) {
 
 // check compares the pool with the bookkeeping after each step.
 func (m *machine) check(t *rapid.T) {
-	models := m.pool.Models(m.now, nil) // first: it has time pass, and Pods are as they were then
+	models := m.pool.Models(m.now, nil) // advances time, so it must precede Pods
 	want := map[[2]string]int{}
 	for _, h := range m.leases {
 		want[[2]string{string(h.lease.Pod().ID), string(h.model)}]++
@@ -272,13 +269,13 @@ func (m *machine) check(t *rapid.T) {
 	}
 }
 
-// checkHalf: of the pods that take requests by all evidence no more than half are
-// ejected by opinion.
+// checkHalf checks that at most half of the pods that pass their probes are
+// ejected.
 func (m *machine) checkHalf(t *rapid.T) {
 	taking, ejected := map[regions.ModelName]int{}, map[regions.ModelName]int{}
 	for _, info := range m.pool.Pods() {
 		if !m.takes(info.ID, info.Model) || info.State == regions.PodDraining {
-			continue // or one of its ID that has left
+			continue // possibly a removed pod with the same ID
 		}
 		taking[info.Model]++
 		if info.State == regions.PodEjected {

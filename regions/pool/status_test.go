@@ -63,7 +63,7 @@ func TestLoad(t *testing.T) {
 	}
 	p.SetState(epoch, "a", "llama", regions.PodDraining)
 	if s := status(); s.InFlight != 1 || s.Queued != 6 || s.Wait != 0 || s.Slots != 0 {
-		t.Errorf("nobody takes requests: %+v", s)
+		t.Errorf("with no pod in rotation: %+v", s)
 	}
 }
 
@@ -79,8 +79,8 @@ func TestFailuresDoNotLookFast(t *testing.T) {
 	}
 }
 
-// TestMeansForget: an old time weighs half with each half-life, and is kept
-// while nothing newer is known.
+// TestMeansForget checks that samples decay by half-life but persist until
+// there are newer ones.
 func TestMeansForget(t *testing.T) {
 	p := ready("a=llama:8")
 	serve := func(now time.Time, ttft time.Duration, n int) {
@@ -123,7 +123,7 @@ func TestPoolID(t *testing.T) {
 	l := claim(t, p, "llama") // on b, which then leaves
 	p.SetPods(epoch, pods("a=llama:8"))
 	if p.Models(epoch, nil)[0].PoolID != id("a=llama:8") {
-		t.Error("a pod that left the set is no part of the ID, whatever it still has to finish")
+		t.Error("a removed pod that is still draining must not affect the pool ID")
 	}
 	l.Done(epoch, regions.Outcome{End: regions.EndServed})
 }

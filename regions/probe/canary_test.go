@@ -98,9 +98,8 @@ func TestStepCanary(t *testing.T) {
 	}
 }
 
-// TestCanaryProperties checks over random histories: a canary brings in only by a
-// good one, takes out only by a bad one, and only a good one brings back whom they
-// took out.
+// TestCanaryProperties checks over random histories that only failed canaries
+// remove a pod and only successful ones restore it.
 func TestCanaryProperties(t *testing.T) {
 	policy := withCanary()
 	rapid.Check(t, func(t *rapid.T) {
@@ -134,8 +133,8 @@ func TestCanaryProperties(t *testing.T) {
 	})
 }
 
-// zombie is a canary that sees what it is told to; a timeout takes the whole
-// timeout.
+// zombie is a canary prober with scripted results. A timeout lasts the full
+// duration.
 type zombie struct {
 	sees  atomic.Uint32
 	asked atomic.Int32
@@ -150,8 +149,8 @@ func (z *zombie) Probe(ctx context.Context, _ regions.Pod, _ regions.ModelName) 
 	return regions.Observation{Sight: sight}
 }
 
-// TestZombieIsFoundByItsCanary: its probes say that it is ready all the time, and
-// go on beside a canary that hangs.
+// TestZombieIsFoundByItsCanary checks that hung canaries remove a pod whose
+// readiness probes keep passing.
 func TestZombieIsFoundByItsCanary(t *testing.T) {
 	for _, sight := range []regions.Sight{regions.SawTimeout, regions.SawNotReady} {
 		synctest.Test(t, func(t *testing.T) {
@@ -164,15 +163,16 @@ func TestZombieIsFoundByItsCanary(t *testing.T) {
 			r.SetPods(pods("a"))
 			wait(2 * time.Minute)
 			if got := w.told(); len(got) != 1 || got[0].to != regions.PodReady || z.asked.Load() < 3 || z.asked.Load() > 5 {
-				t.Fatalf("told %v after %d canaries", got, z.asked.Load())
+				t.Fatalf("got changes %v after %d canaries", got, z.asked.Load())
 			}
 			z.sees.Store(uint32(sight))
 			died := time.Since(w.begin)
-			// Its interval, two timeouts, the doubt between them, and a look.
+			// One interval, two timeouts, the retry delay between them and one
+			// poll.
 			wait(30*time.Second + 2*o.CanaryTimeout + 5*time.Second + time.Second)
 			got := w.told()
 			if len(got) != 1 || got[0].to != regions.PodGone {
-				t.Fatalf("%v: died at %v, told %v", sight, died, got)
+				t.Fatalf("%v: died at %v, got changes %v", sight, died, got)
 			}
 			probes := w.probed("a")
 			for i := 1; i < len(probes); i++ {
@@ -182,12 +182,12 @@ func TestZombieIsFoundByItsCanary(t *testing.T) {
 			}
 			wait(10 * time.Minute)
 			if got := w.told(); len(got) != 0 {
-				t.Fatalf("%v: it does not generate, told %v", sight, got)
+				t.Fatalf("%v: while not generating, got changes %v", sight, got)
 			}
 			z.sees.Store(uint32(regions.SawReady))
 			wait(o.CanaryTimeout + 10*time.Second)
 			if got := w.told(); len(got) == 0 || got[0].to != regions.PodWarming {
-				t.Fatalf("%v: it generates again, told %v", sight, got)
+				t.Fatalf("%v: after recovery, got changes %v", sight, got)
 			}
 			if n := testutil.ToFloat64(counter(t, o.Registry, "rhumb_probe_canaries_total", sight.String())); n < 2 {
 				t.Errorf("%v: %v canaries are counted", sight, n)
@@ -220,8 +220,8 @@ func counter(t *testing.T, registry *prometheus.Registry, name, sight string) pr
 	return c
 }
 
-// TestRequestsSpareTheCanary: a pod that serves a request now and then is asked for
-// no tokens.
+// TestRequestsSpareTheCanary checks that a pod that completes requests gets no
+// canaries.
 func TestRequestsSpareTheCanary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, z := newWorld(), &zombie{}

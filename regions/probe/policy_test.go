@@ -16,7 +16,7 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 const ms = time.Millisecond
 
-// step is one sight at a time after the epoch, and the state that it leads to.
+// step is a timed observation and the expected state.
 type step struct {
 	at      time.Duration
 	sight   regions.Sight
@@ -285,7 +285,7 @@ func checkStep(policy probe.Policy, before, after probe.State, sight regions.Sig
 	switch sight {
 	case regions.SawReady:
 		if before.Pod().Takes() && !after.Pod().Takes() {
-			return fmt.Errorf("a ready answer took it out")
+			return fmt.Errorf("a successful probe removed the pod")
 		}
 	case regions.SawRefused, regions.SawNotReady, regions.SawClosed:
 		if after.Pod().Takes() {
@@ -297,7 +297,7 @@ func checkStep(policy probe.Policy, before, after probe.State, sight regions.Sig
 		}
 	}
 	if enters && sight != regions.SawReady {
-		return fmt.Errorf("it came in by something else than a ready answer")
+		return fmt.Errorf("pod entered rotation without a successful probe")
 	}
 	if wait := policy.Due(after, now).Sub(now); wait < policy.Spacing || wait > policy.EveryOut {
 		return fmt.Errorf("probed now, it is due in %v", wait)

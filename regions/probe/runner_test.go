@@ -20,8 +20,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// world is a fake of pods that are probed, and the record of what was told.
-// Times are since its beginning.
+// world fakes the probed pods and records callbacks. Times are relative to its
+// start.
 type world struct {
 	mu      sync.Mutex
 	begin   time.Time
@@ -76,7 +76,7 @@ func (w *world) onChange(pod regions.PodID, _ regions.ModelName, from, to region
 	w.changes = append(w.changes, change{time.Since(w.begin), pod, from, to})
 }
 
-// told is what was told since the last call.
+// told returns the callbacks since the last call.
 func (w *world) told() []change {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -137,22 +137,22 @@ func TestCrashIsOutWithinASecond(t *testing.T) {
 				r.SetPods(pods("a"))
 				wait(3333 * ms)
 				if got := w.told(); len(got) != 1 || got[0].to != regions.PodReady || got[0].at != 0 {
-					t.Fatalf("want ready at once, told %v", got)
+					t.Fatalf("want ready at once, got %v", got)
 				}
 				w.set("a", c.dies)
 				died := time.Since(w.begin)
 				wait(2 * time.Second)
 				got := w.told()
 				if len(got) == 0 || got[0].to.Takes() || got[0].at-died > c.bound {
-					t.Fatalf("died at %v, told %v", died, got)
+					t.Fatalf("died at %v, got changes %v", died, got)
 				}
 			})
 		})
 	}
 }
 
-// TestSuspicionIsTold: the first time that a pod does not answer, within a second of its
-// loss, and when it answers again.
+// TestSuspicionIsTold checks that OnSuspect is called within a second of a hang
+// and again on recovery.
 func TestSuspicionIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
@@ -186,12 +186,12 @@ func TestSuspicionIsTold(t *testing.T) {
 		w.set("a", regions.SawReady)
 		wait(time.Second)
 		if len(told()) != 2 || told()[1] != "a llama false []" {
-			t.Errorf("it has answered: %q", told())
+			t.Errorf("after recovery: %q", told())
 		}
 		w.set("a", regions.SawTimeout)
 		wait(2 * time.Second)
 		if all := told(); len(all) != 4 || !strings.HasPrefix(all[3], "a llama false [{") {
-			t.Errorf("it is gone, and then no suspect: %q", all)
+			t.Errorf("want gone, then not suspect: %q", all)
 		}
 	})
 }
@@ -214,16 +214,16 @@ func TestLostRequestIsAskedAboutAtOnce(t *testing.T) {
 		wait(ms)
 		w.set("a", regions.SawRefused)
 		r.Observe(lost)
-		wait(20 * ms) // the least space between two probes
+		wait(20 * ms) // Policy.Spacing
 		synctest.Wait()
 		if got := w.told(); len(got) != 1 || got[0].to != regions.PodGone {
-			t.Fatalf("told %v", got)
+			t.Fatalf("got changes %v", got)
 		}
 		r.Observe(regions.Observation{Pod: "stranger", Model: "llama", Sight: regions.SawLost})
 		r.Observe(regions.Observation{Pod: "a", Model: "stranger", Sight: regions.SawLost})
 		synctest.Wait()
 		if got := w.told(); len(got) != 0 {
-			t.Fatalf("told of pods that are not set: %v", got)
+			t.Fatalf("got changes for unknown pods: %v", got)
 		}
 	})
 }
@@ -241,11 +241,11 @@ func TestTwoLostRequestsNeedNoProbe(t *testing.T) {
 			r.Observe(regions.Observation{Pod: "a", Model: "llama", Sight: regions.SawLost})
 		}
 		if got := w.told(); len(got) != 1 || got[0].to != regions.PodEjected {
-			t.Fatalf("told %v", got)
+			t.Fatalf("got changes %v", got)
 		}
 		wait(time.Second) // it answers after all
 		if got := w.told(); len(got) != 1 || got[0].to != regions.PodWarming {
-			t.Fatalf("told %v", got)
+			t.Fatalf("got changes %v", got)
 		}
 	})
 }
@@ -308,32 +308,32 @@ func TestSetPods(t *testing.T) {
 		wait(time.Second)
 		w.told()
 
-		// What stays keeps its state, whatever else changes of it.
+		// A retained pod keeps its state even if other fields change.
 		set[0].Terminating = true
 		r.SetPods(set)
 		wait(time.Second)
 		if got := w.told(); len(got) != 0 {
-			t.Fatalf("nothing changed, told %v", got)
+			t.Fatalf("want no change, got %v", got)
 		}
 
-		// What is removed is neither probed nor told of.
+		// A removed pod gets no probes or callbacks.
 		r.SetPods(set[:1])
 		probes := len(w.probed("b"))
 		w.set("b", regions.SawRefused)
 		r.Observe(regions.Observation{Pod: "b", Model: "llama", Sight: regions.SawRefused})
 		wait(time.Second)
 		if got := w.told(); len(got) != 0 || len(w.probed("b")) != probes {
-			t.Fatalf("told %v of a removed pod, %d probes more", got, len(w.probed("b"))-probes)
+			t.Fatalf("removed pod got changes %v and %d more probes", got, len(w.probed("b"))-probes)
 		}
 
-		// Another address is another server: told of at its first sight, even
-		// though gone is also what a pod is before.
+		// A new address is a new server. Its first observation is reported,
+		// although the state stays gone.
 		w.set("a", regions.SawRefused)
 		set[0].HTTP = netip.MustParseAddrPort("[2001:db8::1]:8000")
 		r.SetPods(set[:1])
 		synctest.Wait()
 		if got := w.told(); len(got) != 1 || got[0].from != regions.PodGone || got[0].to != regions.PodGone {
-			t.Fatalf("told %v", got)
+			t.Fatalf("got changes %v", got)
 		}
 	})
 }
@@ -349,7 +349,7 @@ func TestProbeThatCouldNotBeMade(t *testing.T) {
 		w.set("a", 0)
 		wait(5 * time.Second)
 		if got := w.told(); len(got) != 0 {
-			t.Fatalf("told %v", got)
+			t.Fatalf("got changes %v", got)
 		}
 		if n := len(w.probed("a")); n > 20 {
 			t.Fatalf("%d probes in 6 s", n)
@@ -377,7 +377,7 @@ func TestRunEndsWithItsProbes(t *testing.T) {
 			t.Fatalf("%d probes are left running, %d pods probed", w.running, len(w.probes))
 		}
 		if got := w.told(); len(got) != 0 {
-			t.Fatalf("the end of the runner is no sight of a pod, told %v", got)
+			t.Fatalf("shutdown caused state changes: %v", got)
 		}
 	})
 }

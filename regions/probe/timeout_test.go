@@ -5,13 +5,12 @@ import (
 	"time"
 )
 
-// TestPatience: how long a silent pod is waited for, by how late this process comes to look
-// each time.
+// TestPatience checks how scheduling delay stretches the timeout.
 func TestPatience(t *testing.T) {
 	const ms = time.Millisecond
 	for _, x := range []struct {
 		name string
-		late []time.Duration // of each look; the last goes on
+		late []time.Duration // delay of each step; the last repeats
 		want time.Duration
 	}{
 		{"awake", []time.Duration{0}, 400 * ms},

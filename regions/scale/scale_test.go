@@ -14,7 +14,7 @@ import (
 // epoch is when these tests happen; nothing in them reads a clock.
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// demand is that of one model, fresh.
+// demand returns one model's demand from fresh facts.
 func demand(t interface{ Fatalf(string, ...any) }, m scale.Model) regions.MilliSlots {
 	all, err := scale.Demand(&scale.Facts{At: epoch, Complete: true, Models: []scale.Model{m}}, epoch)
 	if err != nil || len(all) != 1 || all[0].Model != m.Name {
@@ -73,8 +73,7 @@ func TestUnknownIsAnError(t *testing.T) {
 	}
 }
 
-// drawn is a model's counts such as can be: of those on pods or waiting, some are
-// from elsewhere.
+// drawn generates consistent random counts for a model.
 func drawn(t *rapid.T) scale.Model {
 	count := rapid.Uint32Range(0, 10_000)
 	m := scale.Model{InFlight: count.Draw(t, "in flight"), Queued: count.Draw(t, "queued")}
@@ -83,8 +82,8 @@ func drawn(t *rapid.T) scale.Model {
 	return m
 }
 
-// TestWhereAClientIsServedDoesNotMatter: one more client of this region is one
-// more slot, on a pod, waiting or elsewhere; one of another region's is none.
+// TestWhereAClientIsServedDoesNotMatter checks that a local request adds one
+// slot wherever it is, and a spilled-in request adds none.
 func TestWhereAClientIsServedDoesNotMatter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := drawn(t)

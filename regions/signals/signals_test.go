@@ -22,8 +22,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// world are pods that say what they are told to, by their addresses, and the record
-// of what was asked and told. Times are since its beginning.
+// world fakes pods by address and records requests and callbacks. Times are
+// relative to its start.
 type world struct {
 	begin time.Time
 
@@ -31,7 +31,7 @@ type world struct {
 	pages    map[string]string
 	hangs    map[string]bool
 	marks    map[string]regions.Fingerprint
-	slow     time.Duration // what a fingerprint takes
+	slow     time.Duration // duration of a fingerprint fetch
 	scrapes  map[string][]time.Duration
 	asked    map[string]int // for fingerprints
 	running  int
@@ -94,7 +94,7 @@ func (w *world) learn(pod regions.PodID, model regions.ModelName, f regions.Fact
 	w.told++
 }
 
-// knows is what was told last of a pod's llama, without the time.
+// knows returns the latest facts for llama on a pod, without the timestamp.
 func (w *world) knows(pod regions.PodID) regions.Facts {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -161,8 +161,8 @@ nv_inference_pending_request_count{model="stranger",version="1"} 9
 `, busy, busy, pending)
 }
 
-// TestPodsMetrics follows what is shown of two pods over time: readings that fail,
-// pages that grow old, pods that go, move and come back.
+// TestPodsMetrics checks the exported metrics through failed scrapes, staleness
+// and pod changes.
 func TestPodsMetrics(t *testing.T) {
 	const busy, pending, failures = "rhumb_pod_gpu_utilization_ratio", "rhumb_pod_pending_requests", "rhumb_pod_scrape_failures_total"
 	oneBusy, onePending := busy+`{pod="one"} 0.5`, pending+`{model="llama",pod="one"} 3`
@@ -267,7 +267,7 @@ nv_trt_llm_kv_cache_block_metrics{kv_cache_block_type="used",model="tensorrt_llm
 nv_trt_llm_kv_cache_block_metrics{kv_cache_block_type="max",model="tensorrt_llm",version="1"} 1000
 `
 
-// TestFacts follows what is known of a pod that has an engine, and what is shown.
+// TestFacts checks the facts and metrics of a pod with backend metrics.
 func TestFacts(t *testing.T) {
 	names := []string{
 		"rhumb_pod_slots", "rhumb_pod_waiting_requests", "rhumb_pod_active_requests", "rhumb_pod_kv_cache_utilization_ratio", "rhumb_pod_model_info",
@@ -320,13 +320,13 @@ func TestFacts(t *testing.T) {
 			t.Errorf("its answers are of long ago too: %+v", r)
 		}
 
-		// Another load of the model has slots of its own.
+		// A new fingerprint resets the slots.
 		w.with(func() { w.marks["192.0.2.1:8000 llama"] = regions.Fingerprint{Version: 2, ConfigHash: 0xabc} })
 		s.Changed("one", "llama", regions.PodGone)
 		s.Changed("one", "llama", regions.PodWarming)
 		wait(0)
 		if got := w.knows("one"); got.Fingerprint.Version != 2 || got.Slots != 8 || got.Source != regions.SlotsConfigured {
-			t.Errorf("loaded anew: %+v", got)
+			t.Errorf("after a model reload: %+v", got)
 		}
 		if _, known := s.Reading("one", "stranger"); known {
 			t.Error("a model that is not set is known")
@@ -337,7 +337,8 @@ func TestFacts(t *testing.T) {
 	})
 }
 
-// TestWhoseEngine: of two engines, or on a pod of two models, it is not guessed.
+// TestWhoseEngine checks that ambiguous backend metrics are not attributed to a
+// model.
 func TestWhoseEngine(t *testing.T) {
 	second := `nv_trt_llm_request_metrics{model="other",request_type="max",version="1"} 16` + "\n"
 	own := `nv_trt_llm_request_metrics{model="llama",request_type="max",version="1"} 32` + "\n"
@@ -365,8 +366,8 @@ func TestWhoseEngine(t *testing.T) {
 	})
 }
 
-// TestTritonsQueue: that it is empty says something of a model that was seen in it,
-// and how long others waited is shown.
+// TestTritonsQueue checks the queue time metric, and that an empty queue counts
+// only for a model seen to use it.
 func TestTritonsQueue(t *testing.T) {
 	page := func(pending, served, queued int) string {
 		return busyPage(0, pending) + fmt.Sprintf("nv_inference_request_success{model=\"llama\"} %d\nnv_inference_queue_duration_us{model=\"llama\"} %d\n", served, queued)
@@ -394,8 +395,8 @@ func TestTritonsQueue(t *testing.T) {
 	})
 }
 
-// TestPeriods: a pod with requests is read each second, be they another's, an idle
-// one and one that can't be read each 5 s, and one that hangs delays nobody.
+// TestPeriods checks that busy pods are scraped every second, idle and failing
+// ones every 5 s, and that a hung pod delays no other.
 func TestPeriods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
@@ -433,8 +434,8 @@ func TestPeriods(t *testing.T) {
 	})
 }
 
-// TestFingerprintsAreAskedFor when a model begins to take requests and each 30 s
-// from then on, and not of one that does not.
+// TestFingerprintsAreAskedFor checks that fingerprints are fetched on entering
+// rotation and every 30 s while in it.
 func TestFingerprintsAreAskedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
@@ -444,7 +445,7 @@ func TestFingerprintsAreAskedFor(t *testing.T) {
 		s.SetPods([]regions.Pod{pod("one", 1)})
 		wait(100 * second)
 		if len(w.asked) != 0 {
-			t.Errorf("asked %v of a pod that does not serve", w.asked)
+			t.Errorf("fingerprint fetches out of rotation: %v", w.asked)
 		}
 		s.Changed("one", "llama", regions.PodReady)
 		s.Changed("one", "mistral", regions.PodReady) // which has none
@@ -452,22 +453,23 @@ func TestFingerprintsAreAskedFor(t *testing.T) {
 		s.Changed("stranger", "llama", regions.PodReady)
 		wait(0)
 		if w.asked[llama] != 1 || w.asked[mistral] != 1 || len(w.asked) != 2 || w.knows("one").Fingerprint.ConfigHash != 5 {
-			t.Errorf("asked %v, known %+v", w.asked, w.knows("one"))
+			t.Errorf("fetches %v, facts %+v", w.asked, w.knows("one"))
 		}
 		s.Changed("one", "llama", regions.PodWarming) // it has been serving all along
 		wait(95 * second)
 		if w.asked[llama] != 4 || w.asked[mistral] < 5 || w.asked[mistral] > 8 { // first sooner, since it fails
-			t.Errorf("asked %v", w.asked)
+			t.Errorf("fingerprint fetches: %v", w.asked)
 		}
 		s.Changed("one", "llama", regions.PodDraining)
 		wait(100 * second)
 		if w.asked[llama] != 4 {
-			t.Errorf("asked %v of a model that drains", w.asked)
+			t.Errorf("fingerprint fetches while draining: %v", w.asked)
 		}
 	})
 }
 
-// TestAFingerprintThatFailsIsAskedForAgain soon, since streams are not resumed without it.
+// TestAFingerprintThatFailsIsAskedForAgain checks that a failed fetch is
+// retried soon, since stream resumption depends on it.
 func TestAFingerprintThatFailsIsAskedForAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
@@ -478,16 +480,15 @@ func TestAFingerprintThatFailsIsAskedForAgain(t *testing.T) {
 		wait(second / 2)
 		mark := regions.Fingerprint{Version: 1, ConfigHash: 5}
 		w.with(func() { w.marks["192.0.2.1:8000 llama"] = mark })
-		wait(6 * second) // a pod that has nothing to do is looked at each 5 s
+		wait(6 * second) // idle pods are scraped every 5 s
 		if got := w.knows("one").Fingerprint; got != mark {
-			t.Errorf("after 6 s it has %v", got)
+			t.Errorf("fingerprint after 6 s: %v", got)
 		}
 	})
 }
 
-// TestFingerprintsAreOfOneLife: a pod that comes back may have another load of a model,
-// so that what was known is forgotten when it goes, and what was asked before does not
-// count.
+// TestFingerprintsAreOfOneLife checks that leaving rotation discards the
+// fingerprint and any fetch in progress.
 func TestFingerprintsAreOfOneLife(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
@@ -500,18 +501,18 @@ func TestFingerprintsAreOfOneLife(t *testing.T) {
 		wait(second)
 		s.Changed("one", "llama", regions.PodGone)
 		if got := w.knows("one").Fingerprint; got != (regions.Fingerprint{}) {
-			t.Errorf("it is gone, and has %v", got)
+			t.Errorf("fingerprint while down: %v", got)
 		}
 		wait(second)
 		s.Changed("one", "llama", regions.PodWarming)
 		if got := w.knows("one").Fingerprint; got != (regions.Fingerprint{}) {
-			t.Errorf("it is back, and has %v before it was asked", got)
+			t.Errorf("fingerprint after recovery, before a fetch: %v", got)
 		}
 		wait(0)
 		if got := w.knows("one").Fingerprint; got != old {
-			t.Errorf("it is the same, and has %v", got)
+			t.Errorf("fingerprint of the unchanged model: %v", got)
 		}
-		// It is asked, and has gone and come back before the answer is here.
+		// The pod goes down and recovers during the fetch.
 		w.with(func() { w.slow = second })
 		asked := func() (n int) { w.with(func() { n = w.asked[llama] }); return n }
 		for before := asked(); asked() == before; wait(second / 10) {
@@ -521,17 +522,17 @@ func TestFingerprintsAreOfOneLife(t *testing.T) {
 		s.Changed("one", "llama", regions.PodReady)
 		wait(second / 4)
 		if got := w.knows("one").Fingerprint; got != (regions.Fingerprint{}) {
-			t.Errorf("it is back, and has %v", got)
+			t.Errorf("fingerprint after recovery: %v", got)
 		}
 		wait(10 * second)
 		if got := w.knows("one").Fingerprint; got != anew {
-			t.Errorf("it is another, and has %v", got)
+			t.Errorf("fingerprint of the changed model: %v", got)
 		}
 	})
 }
 
-// TestReportsAreToldSeldom: of many load reports at once one is told, and the
-// newest is known.
+// TestReportsAreToldSeldom checks that a burst of load reports causes one
+// callback and that the latest is stored.
 func TestReportsAreToldSeldom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
@@ -544,7 +545,7 @@ func TestReportsAreToldSeldom(t *testing.T) {
 			wait(time.Millisecond)
 		}
 		if w.told < 9 || w.told > 11 {
-			t.Errorf("told %d times in a second", w.told)
+			t.Errorf("%d callbacks in a second", w.told)
 		}
 		if r, _ := s.Reading("one", "llama"); r.Full < 998 || r.Age != -1 {
 			t.Errorf("%+v", r)
@@ -552,12 +553,12 @@ func TestReportsAreToldSeldom(t *testing.T) {
 		s.SetPods(nil)
 		s.Heard("one", "llama", "TEXT kv_cache_utilization=0.1", time.Now())
 		if w.told > 11 {
-			t.Error("told of a pod that is gone")
+			t.Error("callback for a removed pod")
 		}
 	})
 }
 
-// TestLearn: whose slots are learnt, and told.
+// TestLearn checks for which pods slot estimates are made and published.
 func TestLearn(t *testing.T) {
 	const assumed, said, reported = "assumed", "said", "reported"
 	for _, c := range []struct {
@@ -594,7 +595,7 @@ func TestLearn(t *testing.T) {
 			s.Observe(time.Now(), c.pod, "stranger", 1, 0, regions.Outcome{})
 			r, _ := s.Reading(c.pod, "llama")
 			if got := w.knows(c.pod); got.Slots != c.facts || r.Slots != c.slots || r.SlotsSource() != c.source || r.Learned != c.learned {
-				t.Errorf("fixed %v, %s: told %+v, %+v", c.fixed, c.pod, got, r)
+				t.Errorf("fixed %v, %s: got %+v, %+v", c.fixed, c.pod, got, r)
 			}
 			s.SetPods([]regions.Pod{pod("other", 4)})
 			if _, known := s.Reading(c.pod, "llama"); known {
@@ -604,8 +605,8 @@ func TestLearn(t *testing.T) {
 	}
 }
 
-// TestReadingOfAServerThatIsNoMore: what comes of an address that a pod had before
-// says nothing of it.
+// TestReadingOfAServerThatIsNoMore checks that a scrape of a pod's previous
+// address is discarded.
 func TestReadingOfAServerThatIsNoMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
@@ -622,7 +623,8 @@ func TestReadingOfAServerThatIsNoMore(t *testing.T) {
 	})
 }
 
-// TestRunEndsWithItsReadings: an agent that ends counts nothing as failed.
+// TestRunEndsWithItsReadings checks that scrapes interrupted by shutdown are
+// not counted as failures.
 func TestRunEndsWithItsReadings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()

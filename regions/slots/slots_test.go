@@ -17,7 +17,7 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 const ms = time.Millisecond
 
-// request is one that was served.
+// request builds the observation of a completed request.
 func request(inFlight, ahead, prompt int, ttft time.Duration) slots.Observation {
 	return slots.Observation{InFlight: inFlight, Ahead: ahead, Outcome: regions.Outcome{
 		End: regions.EndServed, TTFT: ttft, Took: ttft + time.Second, SawBytes: true, Prompt: prompt,
@@ -101,7 +101,7 @@ func TestStep(t *testing.T) {
 	}
 }
 
-// anyRequest draws what can be observed.
+// anyRequest generates a random observation.
 func anyRequest(t *rapid.T) slots.Observation {
 	o := request(rapid.IntRange(-1, 80).Draw(t, "in flight"), rapid.IntRange(0, 2).Draw(t, "ahead"),
 		rapid.SampledFrom([]int{-1, 0, 100, 5000, 1 << 40}).Draw(t, "prompt"), time.Duration(rapid.IntRange(-1, 1000).Draw(t, "ttft"))*ms)
@@ -112,10 +112,10 @@ func anyRequest(t *rapid.T) slots.Observation {
 	return o
 }
 
-// anyState draws one that can be reached.
+// anyState generates a random reachable state.
 func anyState(t *rapid.T) (slots.State, time.Time) {
 	p, now := slots.DefaultPolicy(), epoch
-	p.Window = 2 // so that few requests go far
+	p.Window = 2 // so that few requests move the limit
 	s := slots.Start(slots.Prior{Slots: rapid.IntRange(1, 40).Draw(t, "prior"), Assumed: rapid.Bool().Draw(t, "assumed")})
 	for range rapid.IntRange(0, 200).Draw(t, "requests") {
 		now = now.Add(time.Duration(rapid.IntRange(0, 20).Draw(t, "pause")) * time.Second)
@@ -141,13 +141,13 @@ func TestBounds(t *testing.T) {
 			t.Fatalf("from %d to %d slots", s.Slots(), next.Slots())
 		}
 		if (next.Slots() != s.Slots()) && !next.Learned() {
-			t.Fatal("a step that was not learnt")
+			t.Fatal("the estimate moved, but Learned is false")
 		}
 	})
 }
 
-// TestSlowerIsNotMore: a request that was answered later never makes for more
-// slots, and one that had more others beside it never for fewer.
+// TestSlowerIsNotMore checks that a higher TTFT never raises the estimate, and
+// a higher load never lowers it.
 func TestSlowerIsNotMore(t *testing.T) {
 	p := slots.DefaultPolicy()
 	p.Window = 2
@@ -157,7 +157,7 @@ func TestSlowerIsNotMore(t *testing.T) {
 		slower := o
 		slower.Outcome.TTFT += time.Duration(rapid.IntRange(0, 3000).Draw(t, "slower")) * ms
 		if o.Outcome.TTFT <= 0 {
-			return // no answer is neither soon nor late
+			return // no TTFT to compare
 		}
 		if fast, slow := p.Step(s, o, now).Slots(), p.Step(s, slower, now).Slots(); slow > fast {
 			t.Fatalf("%v: %d slots; %v: %d slots", o.Outcome.TTFT, fast, slower.Outcome.TTFT, slow)
@@ -172,8 +172,8 @@ func TestSlowerIsNotMore(t *testing.T) {
 	})
 }
 
-// TestFindsTheSlotsOfAPod: from an assumption of 8, with clients who always want
-// more than the pod has, the estimate comes to the pod's slots and stays there.
+// TestFindsTheSlotsOfAPod checks that under overload the estimate converges
+// from 8 to the true slot count.
 func TestFindsTheSlotsOfAPod(t *testing.T) {
 	for _, truth := range []int{8, 32, 64} {
 		for seed := range uint64(3) {
@@ -199,7 +199,8 @@ func TestFindsTheSlotsOfAPod(t *testing.T) {
 	}
 }
 
-// TestIdlePodIsNotLearned: without anybody who waits there is nothing to learn.
+// TestIdlePodIsNotLearned checks that the estimate does not move without a
+// backlog.
 func TestIdlePodIsNotLearned(t *testing.T) {
 	pod := newSimulation(64, 1)
 	pod.clients = func(time.Duration) int { return 6 }
@@ -209,8 +210,8 @@ func TestIdlePodIsNotLearned(t *testing.T) {
 	}
 }
 
-// TestWithoutAQueueAtTheGateway: where all that comes goes to the pod, a load that
-// comes and goes teaches its slots from below, and never many more than it has.
+// TestWithoutAQueueAtTheGateway checks that with varying load and no admission
+// control the estimate converges from below.
 func TestWithoutAQueueAtTheGateway(t *testing.T) {
 	for _, truth := range []int{8, 32, 64} {
 		low, high := within(truth)
@@ -232,14 +233,14 @@ func TestWithoutAQueueAtTheGateway(t *testing.T) {
 	}
 }
 
-// within is how far an estimate may be off: an eighth, and one.
+// within allows an estimation error of one eighth plus one slot.
 func within(truth int) (low, high int) { return truth - truth/8 - 1, truth + truth/8 + 1 }
 
-// simulation is a pod and those who want something of it, in virtual time.
+// simulation models a pod and its clients in virtual time.
 type simulation struct {
 	truth   int // slots
 	clients func(at time.Duration) int
-	open    bool // all that comes goes to the pod
+	open    bool // no queue at the gateway
 	rng     *rand.Rand
 	policy  slots.Policy
 	state   slots.State
@@ -301,9 +302,8 @@ func (s *simulation) claim() {
 	})
 }
 
-// work ends what is over and begins what there are slots for. A prompt is read at
-// 20 bytes per ms, slower by up to a half in a full batch; a generation is of 2 to
-// 18 s.
+// work finishes due requests and starts queued ones. Prefill takes 1 ms per 20
+// bytes, up to 50% more in a full batch, and generation 2 to 18 s.
 func (s *simulation) work() {
 	kept := s.running[:0]
 	for _, q := range s.running {

@@ -71,8 +71,8 @@ func TestCanary(t *testing.T) {
 	}
 }
 
-// TestCanaryOfASimulatedPod meets both backends well, failing while their health
-// says 200, hung, and gone.
+// TestCanaryOfASimulatedPod runs canaries against both backends when healthy,
+// failing while ready, hung and down.
 func TestCanaryOfASimulatedPod(t *testing.T) {
 	engine := tritontest.DefaultModel("llama")
 	engine.Flavour = tritontest.TRTLLM
@@ -137,7 +137,7 @@ func FuzzCanary(f *testing.F) {
 		case sight == regions.SawReady && !strings.HasPrefix(said, "HTTP/"):
 			t.Fatalf("well by %q", said)
 		case said == "" && sight != regions.SawClosed:
-			t.Fatalf("nothing said, saw %v", sight)
+			t.Fatalf("no response, but saw %v", sight)
 		}
 	})
 }

@@ -167,7 +167,7 @@ func TestNotThePodsDoing(t *testing.T) {
 		got, _, err := triton.New(o).ModelReady(ctx, netip.MustParseAddrPort("127.0.0.1:8000"), "llama")
 		cancel()
 		if got != 0 || !errors.Is(err, lack) {
-			t.Errorf("%v: saw %v, %v; want no sight of the pod", lack, got, err)
+			t.Errorf("%v: saw %v, %v; want an inconclusive result", lack, got, err)
 		}
 	}
 }
@@ -189,8 +189,8 @@ func TestOwnTimeout(t *testing.T) {
 	}
 }
 
-// TestFreshConnections: a server that would keep connections gets a new one per
-// call, and is told that it ends.
+// TestFreshConnections checks that each call uses a new connection with
+// Connection: close.
 func TestFreshConnections(t *testing.T) {
 	var conns atomic.Int32
 	var asked atomic.Pointer[http.Request]

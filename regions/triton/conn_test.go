@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// rawConn is the part of a connection that an in-memory one needs not do.
+// rawConn stubs the net.Conn methods that an in-memory connection does not
+// need.
 type rawConn struct{}
 
 func (rawConn) Write(p []byte) (int, error)      { return len(p), nil }

@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// modelServer says of any model what it is told to.
+// modelServer returns scripted responses for any model.
 func modelServer(t *testing.T, about, config string) netip.AddrPort {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -137,7 +137,7 @@ func FuzzFingerprint(f *testing.F) {
 	f.Add(`{"name":"a","x":[[{"y":0}],null]}`)
 	f.Add("{")
 	f.Fuzz(func(t *testing.T, config string) {
-		// Both questions get the same answer, which is metadata and configuration.
+		// One response serves as both metadata and configuration.
 		o := triton.DefaultOptions()
 		o.Dial = dialCanned("HTTP/1.1 200 OK\r\n\r\n" + config)
 		got, err := triton.New(o).Fingerprint(t.Context(), netip.MustParseAddrPort("192.0.2.1:8000"), "llama")

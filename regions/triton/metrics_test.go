@@ -121,7 +121,8 @@ func TestDecodeMetrics(t *testing.T) {
 	}
 }
 
-// TestFullness of KV caches that are told in blocks, as a share, or not at all.
+// TestFullness checks KV cache utilization from block counts, a fraction or
+// neither.
 func TestFullness(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -142,7 +143,7 @@ func TestFullness(t *testing.T) {
 	}
 }
 
-// TestWaitBetweenPages is that of what was served between them.
+// TestWaitBetweenPages checks the mean queue time between two scrapes.
 func TestWaitBetweenPages(t *testing.T) {
 	before := triton.ModelMetrics{Served: 100, Queued: 5_000}
 	for _, c := range []struct {
@@ -224,7 +225,7 @@ func TestMetricsOfASimulatedPod(t *testing.T) {
 			return err == nil && is(m)
 		}, what)
 		if t.Failed() {
-			t.Logf("last said: %+v", last)
+			t.Logf("last metrics: %+v", last)
 		}
 	}
 	says("both models are idle", func(m triton.Metrics) bool {

@@ -87,7 +87,7 @@ func FuzzAnswer(f *testing.F) {
 		sight, _, err := c.ModelReady(t.Context(), at, "llama")
 		switch {
 		case said == "" && sight != regions.SawClosed:
-			t.Errorf("nothing said, saw %v", sight)
+			t.Errorf("no response, but saw %v", sight)
 		case said != "" && sight != regions.SawReady && sight != regions.SawNotReady:
 			t.Errorf("saw %v, %v", sight, err)
 		case sight == regions.SawReady && !strings.HasPrefix(said, "HTTP/"):

@@ -30,7 +30,7 @@ func TestLifeOfAPod(t *testing.T) {
 	t.Cleanup(pod.Close)
 	at := netip.MustParseAddrPort(pod.Addr())
 	c := triton.New(triton.DefaultOptions())
-	// sees waits for a sight: the pod takes a moment to load, and a server to end.
+	// sees waits for a probe result, since loading and shutdown take a moment.
 	sees := func(model regions.ModelName, want regions.Sight, within time.Duration) {
 		t.Helper()
 		regionstest.Eventually(t, patience, func() bool {

@@ -25,25 +25,25 @@ import (
 // does, over connections in memory, so that it lives in a bubble.
 type apiServer struct {
 	conns chan net.Conn
-	down  chan struct{} // closed when it is
+	down  chan struct{} // closed on shutdown
 
 	mu       sync.Mutex // guards all below
 	slices   map[string]*discoveryv1.EndpointSlice
 	version  int
 	watchers map[chan event]bool
 	refuse   *apierrors.StatusError // for every request
-	token    string                 // that it wants; empty wants none
+	token    string                 // required token; empty for none
 	deaf     bool                   // connections can't be made
-	silent   bool                   // watches are not told of changes
+	silent   bool                   // watches get no events
 	noWatch  bool                   // watches are forbidden
-	json     bool                   // it has no protobuf for us
+	json     bool                   // respond in JSON instead of protobuf
 	curt     bool                   // watches end at once
 	lists    int
 	queries  []string
 	agents   map[string]bool
 }
 
-// event is one of a watch.
+// event is a watch event.
 type event struct {
 	what   string
 	object runtime.Object
@@ -79,7 +79,7 @@ func (a *apiServer) answer(w http.ResponseWriter, r *http.Request) *answer {
 	return &answer{w, media}
 }
 
-// encoded is an object of the API's first version.
+// encoded serializes a v1 API object.
 func (w *answer) encoded(o runtime.Object) []byte {
 	version := schema.GroupVersions{discoveryv1.SchemeGroupVersion, {Version: "v1"}}
 	out, err := runtime.Encode(codecs.EncoderForVersion(w.media.Serializer, version), o)
@@ -152,7 +152,7 @@ func (a *apiServer) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	}
 }
 
-// config is a client's.
+// config returns a client configuration for the server.
 func (a *apiServer) config() *rest.Config {
 	return &rest.Config{Host: "http://kubernetes.test", Dial: a.dial}
 }
@@ -164,7 +164,7 @@ func (a *apiServer) do(f func()) {
 	f()
 }
 
-// put adds or changes slices, delete removes them; watches are told.
+// put adds or updates slices and notifies watches.
 func (a *apiServer) put(all ...*discoveryv1.EndpointSlice) {
 	a.do(func() {
 		for _, s := range all {
@@ -230,7 +230,7 @@ func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse = apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("no such verb"))
 	}
 	if watches && r.URL.Query().Get("resourceVersion") != strconv.Itoa(a.version) && !a.noWatch && refuse == nil {
-		refuse = apierrors.NewResourceExpired("too old resource version") // it keeps none
+		refuse = apierrors.NewResourceExpired("too old resource version") // the fake keeps no history
 	}
 	if refuse != nil {
 		a.mu.Unlock()

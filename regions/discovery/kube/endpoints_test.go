@@ -47,13 +47,13 @@ func e(pod, addr string, c ...conditions) discoveryv1.Endpoint {
 	}
 }
 
-// port is one of a slice.
+// port builds an EndpointSlice port.
 func port(name string, number int32) discoveryv1.EndpointPort {
 	tcp := corev1.ProtocolTCP
 	return discoveryv1.EndpointPort{Name: &name, Port: &number, Protocol: &tcp}
 }
 
-// slice is one of triton-llama's, with Triton's ports.
+// slice builds an EndpointSlice of triton-llama with Triton's ports.
 func slice(name string, family discoveryv1.AddressType, endpoints ...discoveryv1.Endpoint) *discoveryv1.EndpointSlice {
 	return &discoveryv1.EndpointSlice{
 		ObjectMeta: metav1.ObjectMeta{
@@ -98,7 +98,7 @@ func TestRead(t *testing.T) {
 		ports  func(p *Ports)
 		slices []*discoveryv1.EndpointSlice
 		want   string // ID address, one after the other
-		left   string // a part of it
+		left   string // substring of the reason for ignoring endpoints
 	}{
 		{what: "nothing"},
 		{what: "several slices", slices: []*discoveryv1.EndpointSlice{slice("1", v4, e("b", "10.0.0.2")), slice("2", v4, e("a", "10.0.0.1"))},
@@ -198,8 +198,8 @@ func twice(all []*discoveryv1.EndpointSlice, e discoveryv1.Endpoint) bool {
 	return n > 1
 }
 
-// TestReadWhatever: of any slices a valid set is made, always the same, and an
-// endpoint that could be a pod is one, unless another has its place.
+// TestReadWhatever checks that arbitrary slices yield a valid, deterministic
+// set with every usable endpoint that is not a duplicate.
 func TestReadWhatever(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var all []*discoveryv1.EndpointSlice

@@ -39,7 +39,7 @@ type rig struct {
 	log      *strings.Builder
 	registry *prometheus.Registry
 	sets     [][]regions.Pod
-	turns    sync.Mutex // for the race detector: what was read is over when the source goes on
+	turns    sync.Mutex // orders the test's reads before the source's writes, for the race detector
 }
 
 // inBubble runs a source and the function beside it.
@@ -101,7 +101,8 @@ func (r *rig) pass(d time.Duration) {
 	synctest.Wait()
 }
 
-// want compares the newest set, how many there were, and whether the source is away.
+// want checks the latest set, the number of sets emitted and the source's
+// availability.
 func (r *rig) want(what string, set string, sets int, away bool) {
 	r.t.Helper()
 	synctest.Wait()
@@ -164,7 +165,7 @@ func follows(t *testing.T, json bool) {
 			t.Errorf("%d lists in an hour, healed %s", a.lists, r.healed())
 		}
 		if !a.agents["rhumb-agent"] || len(a.agents) != 1 {
-			t.Errorf("says that it is %v", a.agents)
+			t.Errorf("client identified itself as %v", a.agents)
 		}
 		r.sets[0][0].Models[0].Slots = 99
 		if r.sets[5][0].Models[0].Slots != 8 {
@@ -173,8 +174,8 @@ func follows(t *testing.T, json bool) {
 	})
 }
 
-// TestMissedDelete: a watch that is alive and does not tell is healed by the next
-// list, which is counted.
+// TestMissedDelete checks that a relist finds and counts a change that the
+// watch missed.
 func TestMissedDelete(t *testing.T) {
 	inBubble(t, func(a *apiServer) { a.put(slice("s-1", v4, e("a", "10.0.0.1")), slice("s-2", v4, e("b", "10.0.0.2"))) }, func(r *rig) {
 		r.server.do(func() { r.server.silent = true })
@@ -219,8 +220,8 @@ func TestWatchesEnd(t *testing.T) {
 	}
 }
 
-// TestAway: an API server that is away for long, in whatever way, changes nothing,
-// says so once and is not hammered at.
+// TestAway checks that a long API server outage keeps the pods, is logged once
+// and causes backoff.
 func TestAway(t *testing.T) {
 	for what, refuse := range map[string]*apierrors.StatusError{
 		"not there":             nil,
@@ -243,7 +244,7 @@ func TestAway(t *testing.T) {
 				asked := len(r.server.queries)
 				soonest := 14
 				if what == "is too busy" {
-					soonest = 44 // as it asks for
+					soonest = 44 // honors Retry-After
 				}
 				if refuse != nil && (asked < 6*3600/61 || asked > 6*3600/soonest) {
 					t.Errorf("asked %d times in six hours", asked)
@@ -266,7 +267,7 @@ func TestAway(t *testing.T) {
 	}
 }
 
-// TestAwayAtTheStart: nothing is said before the first list.
+// TestAwayAtTheStart checks that nothing is emitted before the first list.
 func TestAwayAtTheStart(t *testing.T) {
 	inBubble(t, func(a *apiServer) { a.deaf = true }, func(r *rig) {
 		r.pass(time.Hour)
@@ -275,15 +276,15 @@ func TestAwayAtTheStart(t *testing.T) {
 		r.pass(31 * time.Second)
 		r.want("there, without the service", "", 1, false)
 		if !strings.Contains(r.log.String(), "has no EndpointSlice") {
-			t.Errorf("no word of it:\n%s", r.log)
+			t.Errorf("warning missing from the log:\n%s", r.log)
 		}
 		r.server.put(slice("s-1", v4, e("a", "10.0.0.1")))
 		r.want("the service is made", "a", 2, false)
 	})
 }
 
-// TestWatchForbidden: a Role without the verb "watch" is told of, and the pods are
-// found all the same, later.
+// TestWatchForbidden checks that a missing watch permission is logged and that
+// lists still find the pods.
 func TestWatchForbidden(t *testing.T) {
 	inBubble(t, func(a *apiServer) { a.put(slice("s-1", v4, e("a", "10.0.0.1"))) }, func(r *rig) {
 		r.server.do(func() { r.server.noWatch = true })
@@ -297,7 +298,8 @@ func TestWatchForbidden(t *testing.T) {
 	})
 }
 
-// TestEmptied: that there are no pods is believed by a list only, at once.
+// TestEmptied checks that an empty set is emitted only after an immediate list
+// confirms it.
 func TestEmptied(t *testing.T) {
 	for what, empty := range map[string]func(a *apiServer){
 		"the service is deleted": func(a *apiServer) { a.delete("s-1") },
@@ -323,8 +325,7 @@ func TestEmptied(t *testing.T) {
 	}
 }
 
-// TestShortWatches: an API server, or somebody before it, that ends each watch at
-// once is asked with growing pauses.
+// TestShortWatches checks the backoff when every watch ends immediately.
 func TestShortWatches(t *testing.T) {
 	inBubble(t, func(a *apiServer) { a.put(slice("s-1", v4, e("a", "10.0.0.1"))); a.curt = true }, func(r *rig) {
 		r.pass(time.Hour)
@@ -354,7 +355,7 @@ func TestTokenRotates(t *testing.T) {
 		r.pass(2 * time.Second)
 		r.want("by the second, without a failure", "b", 2, false)
 		if strings.Contains(r.log.String(), "away") || r.healed() != "0" {
-			t.Errorf("it was away, or healed %s:\n%s", r.healed(), r.log)
+			t.Errorf("unexpected outage or missed changes (%s):\n%s", r.healed(), r.log)
 		}
 		write("third\n")
 		r.server.do(func() { r.server.token = "third" })
@@ -374,7 +375,7 @@ func TestStopsAtOnce(t *testing.T) {
 	}
 }
 
-// TestNotInCluster: outside of Kubernetes the source ends with a word that helps.
+// TestNotInCluster checks the error outside Kubernetes.
 func TestNotInCluster(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
 	o := DefaultOptions("triton-llama")
@@ -393,7 +394,7 @@ func TestNotInCluster(t *testing.T) {
 	}
 }
 
-// TestLogs: what client-go has to say comes by the logger of the first source.
+// TestLogs checks that client-go logs through the first source's logger.
 func TestLogs(t *testing.T) {
 	var first, second strings.Builder
 	for _, into := range []*strings.Builder{&first, &second} {
@@ -407,7 +408,7 @@ func TestLogs(t *testing.T) {
 	if second.Len() > 0 {
 		t.Errorf("by the second logger: %s", second.String())
 	}
-	// The first of this process may be another test's; then its bubble is gone.
+	// The process's first source may belong to a test that has already finished.
 	if first.Len() > 0 && !strings.Contains(first.String(), `library=client-go error="no such file"`) && !strings.Contains(first.String(), `library=client-go err="no such file"`) {
 		t.Errorf("by the first logger: %s", first.String())
 	}

@@ -54,8 +54,8 @@ func FuzzParseConfig(f *testing.F) {
 	})
 }
 
-// FuzzReply: whatever a server sends is read or refused, and is never of another
-// name or longer-lived than its records.
+// FuzzReply checks that a parsed answer never belongs to another name or
+// outlives its records.
 func FuzzReply(f *testing.F) {
 	for _, records := range [][]string{
 		{"a.example. 5 IN A 10.0.0.1"}, {"a.example. 5 IN CNAME b.example.", "b.example. 3 IN A 10.0.0.2"}, {"a.example. 5 IN SRV 1 2 3 b.example."}, {},

@@ -33,7 +33,7 @@ func (s *server) asked() []string {
 	return slices.Clone(s.got)
 }
 
-// serve starts a server. Without tcp there is nobody at the TCP port.
+// serve starts a server. If tcp is false, its TCP port is closed.
 func serve(t *testing.T, tcp bool, answer dns.HandlerFunc) *server {
 	t.Helper()
 	l, p := listenPair(t)
@@ -186,7 +186,7 @@ func TestLookup(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		typ  resolver.Type
-		want string // a part of it, if an error
+		want string // for an error, a substring
 	}{
 		{"two.example.", resolver.A, "10.0.0.1 10.0.0.2 5s"},
 		{"two.example.", resolver.AAAA, " 30s"},
@@ -224,9 +224,8 @@ func TestLookup(t *testing.T) {
 	}
 }
 
-// TestServers: a server that fails, is silent, is not there or makes no sense is
-// passed over for the next, and an answer that was begun by UDP is never used in
-// part.
+// TestServers checks failover from broken servers, and that a truncated UDP
+// response is never used.
 func TestServers(t *testing.T) {
 	good := zone{"a.example. A": "a.example. 5 A 10.0.0.1"}
 	cut := serve(t, false, zone{"a.example. A": "tc"}.serve)
@@ -268,8 +267,7 @@ func TestAttempts(t *testing.T) {
 	}
 }
 
-// TestEDNS: a question says what size it takes; who does not know that is asked in
-// the old way.
+// TestEDNS checks the advertised buffer size and the fallback without EDNS.
 func TestEDNS(t *testing.T) {
 	var mu sync.Mutex
 	var sizes []uint16 // guarded by mu
@@ -294,7 +292,7 @@ func TestEDNS(t *testing.T) {
 	}
 }
 
-// TestForgeries: packets that do not fit the question are no answer to it.
+// TestForgeries checks that packets that do not match the query are ignored.
 func TestForgeries(t *testing.T) {
 	s := serve(t, true, func(w dns.ResponseWriter, q *dns.Msg) {
 		for _, spoil := range []func(m *dns.Msg){
@@ -321,8 +319,7 @@ func TestForgeries(t *testing.T) {
 	}
 }
 
-// TestSearch: a name without a dot at its end is looked for in the search domains,
-// in the order that its dots say, up to the first that has it.
+// TestSearch checks search domains and ndots.
 func TestSearch(t *testing.T) {
 	const conf = "search one.test two.test\noptions ndots:2 attempts:1 timeout:1\n"
 	z := zone{
@@ -370,7 +367,7 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-// TestHosts: a name of the hosts file has what is there, and is not asked for.
+// TestHosts checks that names in the hosts file are not looked up in DNS.
 func TestHosts(t *testing.T) {
 	s := serve(t, true, zone{}.serve)
 	r := ask(t, brief, "# a comment\n10.0.0.1 other triton # triton2\nfd00::1\tTriton.\nbad triton\n10.0.0.2 triton.example\n", s)
