@@ -56,10 +56,6 @@ func (w *World) answer(ns int, q Question) (a Answer, ok bool) {
 
 // Router is a policy that proxies requests instead of answering DNS queries. Each region has an
 // edge proxy that never fails, and clients connect to the nearest one.
-
-// Router is a policy that stands in the way of requests instead of in DNS: clients come
-// to the front end that is nearest to them, one beside each region that never fails, and
-// it sends each request on.
 type Router interface {
 	// Route picks a region for a request at edge proxy front, excluding the regions already
 	// tried. It returns false if there is none.
