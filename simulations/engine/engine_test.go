@@ -248,7 +248,7 @@ func TestEveryFaultIsDone(t *testing.T) {
 	}
 	d := three(t, faults)
 	d.Timeline[3].Do = "earthquake"
-	if _, err := Run(context.Background(), d, &Rhumb{}, nil); err == nil || !strings.Contains(err.Error(), "timeline[3].do: earthquake") {
+	if _, err := Run(context.Background(), d, &Rhumb{}, nil); err == nil || !strings.Contains(err.Error(), "timeline[3].do: fault earthquake") {
 		t.Errorf("unknown fault: got error %v", err)
 	}
 }
