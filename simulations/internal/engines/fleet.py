@@ -92,12 +92,12 @@ class Fleet:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(self.processes[name].pid, signal.SIGKILL)
         for name in names:
-            self.processes.pop(name).wait()
-
-    def close(self) -> None:
-        self.kill(*self.processes)
-        for region in Path("/dev/shm").glob(f"{self.folder.name}-*"):  # left by Triton's Python backend
-            region.unlink()
+            process = self.processes.pop(name)
+            process.wait()
+            # Triton's Python backend and llama.cpp's OpenMP runtime leave shared memory behind.
+            for pattern in (f"{self.folder.name}-{name}*", f"__KMP_REGISTERED_LIB_{process.pid}_{os.getuid()}"):
+                for region in Path("/dev/shm").glob(pattern):
+                    region.unlink()
 
     def check_running(self) -> None:
         for name, process in self.processes.items():
@@ -235,7 +235,7 @@ def open_fleet(rhumb: Path, name: str) -> Iterator[Fleet]:
         finally:
             for stop in STOP_SIGNALS:
                 signal.signal(stop, signal.SIG_IGN)
-            fleet.close()
+            fleet.kill(*fleet.processes)
             shutil.rmtree(logs, ignore_errors=True)
             logs.mkdir(parents=True)
             for log in fleet.folder.glob("*.log"):
