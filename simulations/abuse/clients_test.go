@@ -82,6 +82,7 @@ func (v *victim) holdConnections(n int, words, again string, every time.Duration
 // TestSlowClients checks that clients with slow headers, bodies or reads are disconnected
 // while others are served.
 func TestSlowClients(t *testing.T) {
+	parallelUnlessHeavy(t)
 	n := scaled(50, 1000)
 	short := func(l *limits) {
 		l.clientStall = 10 * time.Second
@@ -113,6 +114,7 @@ func TestSlowClients(t *testing.T) {
 
 // TestSlowClientsOfAllKinds mixes slow headers, bodies and readers in equal parts.
 func TestSlowClientsOfAllKinds(t *testing.T) {
+	parallelUnlessHeavy(t)
 	n := scaled(20, 333)
 	v := attack(t, func(l *limits) {
 		l.clientStall = 10 * time.Second
@@ -137,6 +139,7 @@ func TestSlowClientsOfAllKinds(t *testing.T) {
 // TestIdleConnections checks that idle connections use little memory, time out and are
 // limited per client.
 func TestIdleConnections(t *testing.T) {
+	parallelUnlessHeavy(t)
 	n := scaled(300, 5000)
 	for _, x := range []struct{ name, words string }{
 		{"silent connections", ""},

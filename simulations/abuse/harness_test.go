@@ -47,6 +47,15 @@ func scaled(quick, full int) int {
 	return quick
 }
 
+// parallelUnlessHeavy lets tests that mostly wait for timeouts overlap. With -heavy they
+// run alone, because their resource usage is reported.
+func parallelUnlessHeavy(t *testing.T) {
+	t.Helper()
+	if !*heavy {
+		t.Parallel()
+	}
+}
+
 // limits holds the gateway limits that tests adjust.
 type limits struct {
 	head        gateway.HeadLimits

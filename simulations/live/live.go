@@ -32,6 +32,10 @@ type Options struct {
 	// Dir is an existing directory for keys, configuration, state and logs.
 	Dir    string
 	Layout layout.Layout
+
+	// noHoldDown disables flap damping, for tests. With damping, a recovered region regains
+	// its clients over 30 s, during which routing depends on timing and load.
+	noHoldDown bool
 }
 
 // World is a multi-process demo cluster. Create it with [New] and stop it with
@@ -115,7 +119,11 @@ func (w *World) writeKeys(ctx context.Context) error {
 func (w *World) makeProcesses() {
 	l := w.opts.Layout
 	for d := range layout.Directors {
-		w.directors = append(w.directors, w.cluster.Daemon("director", layout.DirectorName(d)))
+		p := w.cluster.Daemon("director", layout.DirectorName(d))
+		if w.opts.noHoldDown {
+			p.Args = append(p.Args, "--set", "director.hold=0s")
+		}
+		w.directors = append(w.directors, p)
 	}
 	for r, p := range layout.Places {
 		w.agents = append(w.agents, w.cluster.Daemon("agent", string(p.ID)))

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 // TestTour runs the smoke test of the multi-process demo.
 func TestTour(t *testing.T) {
 	t.Parallel()
-	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
+	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir(), noHoldDown: true})
 	if err != nil {
 		t.Fatal(err)
 	}

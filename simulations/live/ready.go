@@ -9,14 +9,17 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/simulations/internal/tour"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
 // Ready waits until both directors see every region ready with all of its pods.
 func (w *World) Ready(ctx context.Context) error {
-	err := client.Until(ctx, func() error {
+	err := tour.WaitRecovery(ctx, func() error {
+		if len(w.cluster.Exits()) > 0 {
+			return nil // stop waiting; the exit is returned below
+		}
 		for d := range layout.Directors {
 			if err := w.checkDirector(ctx, d); err != nil {
 				return fmt.Errorf("%s: %w", layout.DirectorName(d), err)

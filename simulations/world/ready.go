@@ -6,13 +6,13 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/simulations/internal/tour"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
 // Ready waits until both directors see every region as ready.
 func (w *World) Ready(ctx context.Context) error {
-	return client.Until(ctx, func() error { return w.checkStates(allReady) })
+	return tour.WaitRecovery(ctx, func() error { return w.checkStates(allReady) })
 }
 
 // checkStates checks that every director sees each region in the wanted state, and that ready

@@ -44,6 +44,10 @@ type Options struct {
 	Registry func() *prometheus.Registry
 	// Version is the version that the agents report.
 	Version string
+
+	// noHoldDown disables flap damping, for tests. With damping, a recovered region regains
+	// its clients over 30 s, during which routing depends on timing and load.
+	noHoldDown bool
 }
 
 func (o *Options) registry() *prometheus.Registry {
@@ -182,7 +186,10 @@ func (w *World) directorOptions(d int) node.Options {
 		o.DNS = append(o.DNS, at.String())
 	}
 	o.Hold = 2 * time.Second // short hold-down, because demo users fail regions repeatedly
-	o.Rate = rrl.Options{}   // no rate limit: all clients share a loopback address
+	if w.opts.noHoldDown {
+		o.Hold = 0
+	}
+	o.Rate = rrl.Options{} // no rate limit: all clients share a loopback address
 	o.Redirect, o.Admin.Listen = []string{l.Redirect(d).String()}, l.Admin(d).String()
 	o.Location, o.Scheme, o.Port, o.Why = redirect.ByEndpoint, "http", l.Port, true
 	o.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(gossiptest.Patient{M: m}) }
 func run(t *testing.T) *World {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	w, err := NewAnywhere(ctx, Options{})
+	w, err := NewAnywhere(ctx, Options{noHoldDown: true})
 	if err != nil {
 		cancel()
 		t.Fatal(err)
@@ -240,7 +240,7 @@ func TestRegionEndsByItself(t *testing.T) {
 		listeners <- l
 		return l, err
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*client.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 6*client.Patience)
 	defer cancel()
 	done := make(chan error, 1)
 	go func() { done <- w.Run(ctx) }()

@@ -4,11 +4,32 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
+
+// recoveryTimeout bounds the wait for a cluster to start or recover. A region's hold-down
+// doubles with each failure, so one or two extra failures caused by a stalled machine
+// would exceed [client.Patience].
+const recoveryTimeout = 90 * time.Second
+
+// WaitRecovery is like [client.Until], but allows time for flap damping.
+func WaitRecovery(ctx context.Context, cond func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	for {
+		err := cond()
+		if err == nil {
+			return nil
+		}
+		if client.Pause(ctx, client.PollEvery); ctx.Err() != nil {
+			return fmt.Errorf("cluster not ready: %w", err)
+		}
+	}
+}
 
 // Checker checks a demo cluster from the outside, as its clients see it.
 type Checker struct {
@@ -36,7 +57,7 @@ func (c Checker) DNS(ctx context.Context, name string, from client.Home, want re
 // WaitNearest waits until every director routes the client to its nearest
 // region, by DNS and by redirect.
 func (c Checker) WaitNearest(ctx context.Context, from client.Home) error {
-	return client.Until(ctx, func() error {
+	return WaitRecovery(ctx, func() error {
 		for d := range layout.Directors {
 			got, err := c.Client.Redirected(ctx, d, from)
 			if err != nil {
