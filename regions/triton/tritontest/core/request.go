@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"net/http"
 	"slices"
 	"sort"
 	"strconv"
@@ -15,45 +14,6 @@ import (
 
 // defaultMaxTokens is what vLLM generates if the request does not say.
 const defaultMaxTokens = 16
-
-// Error is an answer other than success: Triton's error text and the HTTP status
-// that its error code maps to.
-//
-// The codes are INTERNAL 500, NOT_FOUND 404, UNAVAILABLE 503, UNSUPPORTED 501,
-// and INVALID_ARG and all others 400.
-type Error struct {
-	Status int
-	Text   string
-	Early  bool // met before the inference: never an event of a stream
-	Late   bool // told by the backend, or about what it was given
-}
-
-func (e *Error) Error() string { return e.Text }
-
-// Internal is an error of the code INTERNAL.
-func Internal(format string, args ...any) *Error {
-	return &Error{Status: http.StatusInternalServerError, Text: fmt.Sprintf(format, args...)}
-}
-
-// Invalid is an error of the code INVALID_ARG.
-func Invalid(format string, args ...any) *Error {
-	return &Error{Status: http.StatusBadRequest, Text: fmt.Sprintf(format, args...)}
-}
-
-// NotFound is an error of the code NOT_FOUND.
-func NotFound(format string, args ...any) *Error {
-	return &Error{Status: http.StatusNotFound, Text: fmt.Sprintf(format, args...)}
-}
-
-// Unavailable is an error of the code UNAVAILABLE.
-func Unavailable(format string, args ...any) *Error {
-	return &Error{Status: http.StatusServiceUnavailable, Text: fmt.Sprintf(format, args...)}
-}
-
-// Unsupported is an error of the code UNSUPPORTED.
-func Unsupported(text string) *Error {
-	return &Error{Status: http.StatusNotImplemented, Text: text}
-}
 
 // Request is a decoded request for text.
 type Request struct {
@@ -148,22 +108,6 @@ func Fill(f Fields, m Model) (Request, *Error) {
 	return q, nil
 }
 
-// Stops reads a stop string or a list of them.
-func Stops(raw json.RawMessage) []string {
-	var all, out []string
-	if one := asString(raw); one != "" {
-		all = []string{one}
-	} else if json.Unmarshal(raw, &all) != nil {
-		return nil
-	}
-	for _, s := range all {
-		if s != "" {
-			out = append(out, s)
-		}
-	}
-	return out
-}
-
 // QueueTimeout reads the request parameter timeout, in microseconds; 0 is none.
 func QueueTimeout(us int64) time.Duration {
 	return time.Duration(min(max(us, 0), time.Hour.Microseconds())) * time.Microsecond
@@ -216,40 +160,3 @@ func asString(raw json.RawMessage) (s string) {
 }
 
 func asBool(raw json.RawMessage) bool { return string(raw) == "true" }
-
-// buffer holds back the end of a text as vLLM does: as many characters as could
-// be all but the last of a stop string, until the text has ended.
-type buffer struct {
-	stop []string
-	keep int    // characters held back
-	held string // a stop string that appears has begun here at the earliest
-}
-
-func newBuffer(stop []string) *buffer {
-	b := &buffer{stop: stop}
-	for _, s := range stop {
-		b.keep = max(b.keep, utf8.RuneCountInString(s)-1)
-	}
-	return b
-}
-
-// add takes what was generated and returns what may be seen of the text now. It
-// tells whether a stop string has appeared: from there on nothing is ever seen.
-func (b *buffer) add(piece string, last bool) (string, bool) {
-	b.held += piece
-	end, hit := len(b.held), false
-	for _, s := range b.stop {
-		if at := strings.Index(b.held, s); at >= 0 {
-			end, hit = min(end, at), true
-		}
-	}
-	if !hit && !last {
-		for range b.keep {
-			_, size := utf8.DecodeLastRuneInString(b.held[:end])
-			end -= size
-		}
-	}
-	seen := b.held[:end]
-	b.held = b.held[end:]
-	return seen, hit
-}

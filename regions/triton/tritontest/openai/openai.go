@@ -26,8 +26,6 @@ const KeepAlive = 5 * time.Second
 // maxInput is --http-max-input-size: 64 MiB.
 const maxInput = 64 << 20
 
-const ownedBy = "Triton Inference Server"
-
 // Handler serves one life of a pod.
 type Handler struct {
 	core    *core.Server
@@ -130,65 +128,10 @@ func (h *Handler) read(w http.ResponseWriter, r *http.Request, next func(http.Re
 	next(w, r, body)
 }
 
-// model is an entry of the list of models.
-type model struct {
-	ID      string `json:"id"`
-	Created int64  `json:"created"`
-	Object  string `json:"object"`
-	OwnedBy string `json:"owned_by"`
-}
-
-func (h *Handler) models() []model {
-	out := []model{}
-	for _, e := range h.core.Loaded() {
-		out = append(out, model{e.Model.Name, h.started.Unix(), "model", ownedBy})
-	}
-	return out
-}
-
-func (h *Handler) model(w http.ResponseWriter, name string) {
-	for _, m := range h.models() {
-		if m.ID == name {
-			reply(w, http.StatusOK, m)
-			return
-		}
-	}
-	reply(w, http.StatusNotFound, detail("Unknown model: "+name))
-}
-
 func (h *Handler) ready(w http.ResponseWriter) {
 	if !h.core.Ready() {
 		reply(w, http.StatusBadRequest, detail("Attached inference engine is not ready for inference requests."))
 		return
 	}
 	w.WriteHeader(http.StatusOK)
-}
-
-func (h *Handler) control(w http.ResponseWriter, name, action string) {
-	loaded := false
-	for _, m := range h.models() {
-		loaded = loaded || m.ID == name
-	}
-	switch {
-	case action == "load" && loaded:
-		reply(w, http.StatusBadRequest, detail(fmt.Sprintf("Model '%s' is already loaded", name)))
-		return
-	case action == "unload" && !loaded:
-		reply(w, http.StatusBadRequest, detail("Unknown model: "+name))
-		return
-	}
-	do := h.load
-	if action == "unload" {
-		do = h.core.Unload
-	}
-	switch err := do(name); {
-	case err != nil && err.Status == http.StatusServiceUnavailable:
-		reply(w, http.StatusBadRequest, detail("Model load/unload requires --model-control-mode=explicit"))
-	case err != nil:
-		reply(w, http.StatusInternalServerError, detail(fmt.Sprintf("Failed to %s model '%s': %s", action, name, err.Text)))
-	case action == "unload":
-		reply(w, http.StatusOK, object{"status": "success", "model": name})
-	default:
-		reply(w, http.StatusOK, model{name, time.Now().Unix(), "model", ownedBy})
-	}
 }

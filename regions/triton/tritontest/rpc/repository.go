@@ -1,0 +1,57 @@
+package rpc
+
+import (
+	"context"
+	"strconv"
+
+	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
+)
+
+// RepositoryIndex lists the models of the repository.
+func (s *Server) RepositoryIndex(_ context.Context, r *pb.RepositoryIndexRequest) (*pb.RepositoryIndexResponse, error) {
+	if err := s.core.Serving(); err != nil {
+		return nil, failure(err)
+	}
+	out := new(pb.RepositoryIndexResponse)
+	for _, row := range s.core.Index(r.Ready) {
+		m := &pb.RepositoryIndexResponse_ModelIndex{Name: row.Name, State: string(row.State), Reason: row.Reason}
+		if row.Version > 0 {
+			m.Version = strconv.Itoa(row.Version)
+		}
+		out.Models = append(out.Models, m)
+	}
+	return out, nil
+}
+
+// RepositoryModelLoad returns when the model is ready.
+func (s *Server) RepositoryModelLoad(_ context.Context, r *pb.RepositoryModelLoadRequest) (*pb.RepositoryModelLoadResponse, error) {
+	if err := s.controllable(r.RepositoryName); err != nil {
+		return nil, failure(err)
+	}
+	if err := s.load(r.ModelName); err != nil {
+		return nil, failure(err)
+	}
+	return new(pb.RepositoryModelLoadResponse), nil
+}
+
+// RepositoryModelUnload stops a model for new requests.
+func (s *Server) RepositoryModelUnload(_ context.Context, r *pb.RepositoryModelUnloadRequest) (*pb.RepositoryModelUnloadResponse, error) {
+	if err := s.controllable(r.RepositoryName); err != nil {
+		return nil, failure(err)
+	}
+	if err := s.core.Unload(r.ModelName); err != nil {
+		return nil, failure(err)
+	}
+	return new(pb.RepositoryModelUnloadResponse), nil
+}
+
+func (s *Server) controllable(repository string) *core.Error {
+	if err := s.core.Serving(); err != nil {
+		return err
+	}
+	if repository != "" {
+		return core.Unsupported("'repository_name' specification is not supported")
+	}
+	return nil
+}

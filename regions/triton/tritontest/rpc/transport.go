@@ -1,0 +1,78 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/peer"
+
+	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/socket"
+)
+
+// multiplexed is a listener whose connections end when they are closed, also those that
+// a server which ends closes before their handshake.
+type multiplexed struct{ *socket.Listener }
+
+// Accept returns the next connection.
+func (m multiplexed) Accept() (net.Conn, error) {
+	c, err := m.Listener.Accept()
+	if tracked, ok := c.(*socket.Conn); ok {
+		tracked.Multiplex()
+	}
+	return c, err
+}
+
+// handshake is no security: it lets the handlers know the connection, and lets
+// none write while the pod hangs, pings' answers included.
+type handshake struct{ server *Server }
+
+type connInfo struct {
+	credentials.CommonAuthInfo
+	conn *socket.Conn
+}
+
+func (connInfo) AuthType() string { return "insecure" }
+
+// ServerHandshake takes over a connection.
+func (h handshake) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	c, ok := raw.(*socket.Conn)
+	if !ok {
+		return nil, nil, errors.New("connection is not the listener's")
+	}
+	return gated{c, h.server}, connInfo{conn: c}, nil
+}
+
+// ClientHandshake is not for servers.
+func (handshake) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return nil, nil, errors.New("the credentials of a server")
+}
+
+func (handshake) Info() credentials.ProtocolInfo {
+	return credentials.ProtocolInfo{SecurityProtocol: "insecure"}
+}
+
+func (h handshake) Clone() credentials.TransportCredentials { return h }
+
+// OverrideServerName does nothing: no name is ever checked.
+func (handshake) OverrideServerName(string) error { return nil }
+
+type gated struct {
+	*socket.Conn
+	server *Server
+}
+
+func (g gated) Write(b []byte) (int, error) {
+	if !g.server.pass() {
+		return 0, net.ErrClosed
+	}
+	return g.Conn.Write(b)
+}
+
+// connOf is the connection that an RPC came on.
+func connOf(ctx context.Context) *socket.Conn {
+	p, _ := peer.FromContext(ctx)
+	info, _ := p.AuthInfo.(connInfo)
+	return info.conn
+}
