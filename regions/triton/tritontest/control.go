@@ -29,7 +29,7 @@ func (p *Pod) control() http.Handler {
 		d := json.NewDecoder(http.MaxBytesReader(w, r.Body, 1<<10))
 		d.DisallowUnknownFields()
 		if err := d.Decode(&s); err != nil {
-			http.Error(w, fmt.Sprintf("want {\"slow\": 4, \"error_permille\": 500}: %v", err), http.StatusBadRequest)
+			http.Error(w, fmt.Sprintf("invalid fault settings, expected JSON such as {\"slow\": 4, \"error_permille\": 500}: %v", err), http.StatusBadRequest)
 			return
 		}
 		p.Slow(s.Slow)
@@ -46,7 +46,7 @@ const patience = 20 * time.Second
 func (p *Pod) ServeControl(ctx context.Context, addr string) error {
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
-		return fmt.Errorf("listen for control: %w", err)
+		return fmt.Errorf("listen on control port: %w", err)
 	}
 	srv := &http.Server{Handler: p.control(), ReadHeaderTimeout: patience}
 	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })

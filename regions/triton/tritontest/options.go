@@ -106,7 +106,7 @@ func (o Options) validate() error {
 			return fmt.Errorf("models[%d] %q: %w", i, m.Name, err)
 		}
 		if seen[m.Name] {
-			return fmt.Errorf("models[%d] %q: name is taken by an earlier model; give each its own", i, m.Name)
+			return fmt.Errorf("models[%d] %q: duplicate model name; names must be unique", i, m.Name)
 		}
 		seen[m.Name] = true
 	}

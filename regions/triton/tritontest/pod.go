@@ -91,7 +91,7 @@ func (p *Pod) Start(ctx context.Context) error {
 	p.life.Lock()
 	defer p.life.Unlock()
 	if p.current() != nil {
-		return fmt.Errorf("start pod %s: %w: crash, close or shut it down first", p.opts.Name, ErrRunning)
+		return fmt.Errorf("start pod %s: %w: call Crash, Close or Shutdown first", p.opts.Name, ErrRunning)
 	}
 	if err := p.opts.validate(); err != nil {
 		return fmt.Errorf("start pod %s: %w", p.opts.Name, err)
@@ -184,7 +184,7 @@ func (p *Pod) end(proc *process, reset bool, why string) {
 	p.proc = nil
 	p.mu.Unlock()
 	proc.kill(reset)
-	p.log.Info("pod ended", "why", why, "addr", p.Addr())
+	p.log.Info("pod stopped", "why", why, "addr", p.Addr())
 }
 
 // Crash ends the process as kill -9 or a lost node does: listeners and all
@@ -213,7 +213,7 @@ func (p *Pod) Shutdown(ctx context.Context) error {
 	left := proc.drain(ctx, p.opts.ExitTimeout)
 	p.end(proc, false, "shutdown")
 	if left > 0 {
-		return fmt.Errorf("shut down pod %s: %w: %d connections cut", p.opts.Name, ErrExitTimeout, left)
+		return fmt.Errorf("shut down pod %s: %w: %d connections forcibly closed", p.opts.Name, ErrExitTimeout, left)
 	}
 	return nil
 }
@@ -239,7 +239,7 @@ func (p *Pod) CutStreams() int {
 	for _, c := range begun {
 		c.Cut(false)
 	}
-	p.log.Info("fault", "cut_streams", len(begun))
+	p.log.Info("streams aborted by fault injection", "cut_streams", len(begun))
 	return len(begun)
 }
 

@@ -110,7 +110,7 @@ func (p *process) ended(ln *socket.Listener, err error) {
 	select {
 	case <-p.gone:
 	default:
-		p.log.Info("listener ended; the pod accepts no more", "addr", ln.Addr().String(), "error", err)
+		p.log.Info("listener stopped accepting connections", "addr", ln.Addr().String(), "error", err)
 	}
 }
 

@@ -64,7 +64,7 @@ func (f *Faults) Hang(on bool) {
 	} else {
 		close(f.open)
 	}
-	f.log.Info("fault", "hang", on)
+	f.log.Info("fault setting changed", "hang", on)
 }
 
 // Slow multiplies all times of all models (prefill, tokens, loading) by n, from
@@ -73,7 +73,7 @@ func (f *Faults) Slow(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.slow = n
-	f.log.Info("fault", "slow", n)
+	f.log.Info("fault setting changed", "slow", n)
 }
 
 // NotReady makes the readiness check of a loaded model fail, as a dead backend
@@ -85,7 +85,7 @@ func (f *Faults) NotReady(model string, on bool) {
 		f.notReady = make(map[string]bool)
 	}
 	f.notReady[model] = on
-	f.log.Info("fault", "not_ready", on, "model", model)
+	f.log.Info("fault setting changed", "not_ready", on, "model", model)
 }
 
 // ErrorRate makes that share of requests fail before their first token, with
@@ -95,7 +95,7 @@ func (f *Faults) ErrorRate(permille int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.permille, f.owed, f.words = min(max(permille, 0), 1000), 0, simulatedFailure
-	f.log.Info("fault", "error_permille", f.permille)
+	f.log.Info("fault setting changed", "error_permille", f.permille)
 }
 
 // DeadRate is ErrorRate in the words of a dead vLLM engine. Triton tells both with status
@@ -114,7 +114,7 @@ func (f *Faults) FailInBand(streams, responses int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.inBand, f.inBandAt = streams, max(responses, 1)
-	f.log.Info("fault", "in_band_errors", streams, "after_responses", f.inBandAt)
+	f.log.Info("fault setting changed", "in_band_errors", streams, "after_responses", f.inBandAt)
 }
 
 // Exiting makes the core say that it is exiting while its endpoints still
@@ -124,7 +124,7 @@ func (f *Faults) Exiting(on bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.coreExits = on
-	f.log.Info("fault", "exiting", on)
+	f.log.Info("fault setting changed", "exiting", on)
 }
 
 // Zombie kills or revives the backend of a model: the readiness checks go on
@@ -137,7 +137,7 @@ func (f *Faults) Zombie(model string, how Zombie) {
 	}
 	f.zombies[model] = how
 	f.raiseLocked()
-	f.log.Info("fault", "zombie", how, "model", model)
+	f.log.Info("fault setting changed", "zombie", how, "model", model)
 }
 
 func (f *Faults) raiseLocked() {
@@ -154,7 +154,7 @@ func (f *Faults) Heal() {
 	clear(f.notReady)
 	clear(f.zombies)
 	f.raiseLocked()
-	f.log.Info("faults healed")
+	f.log.Info("injected faults cleared")
 }
 
 // passable waits while the pod hangs; false means that ctx ended first.

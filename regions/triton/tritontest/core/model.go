@@ -107,14 +107,14 @@ func (m Model) Validate() error {
 	case m.Flavour == VLLM && m.Coupled:
 		return errors.New("the vLLM backend is always decoupled; use TRTLLM for a coupled model")
 	case m.Flavour == VLLM && m.Cumulative:
-		return errors.New("the vLLM backend streams what is new; use TRTLLM for cumulative text")
+		return errors.New("the vLLM backend streams only deltas; use TRTLLM for cumulative text")
 	case m.Flavour == TRTLLM && m.CustomMetrics:
-		return errors.New("custom metrics are the vLLM backend's; TensorRT-LLM has gauges of its own")
+		return errors.New("custom metrics require the vLLM backend; unset CustomMetrics for a TRTLLM model")
 	case m.Flavour == TRTLLM && m.KVBlocks < 1:
 		return errors.New("KV blocks must be at least 1; start from DefaultModel")
 	case min(m.PrefillPerToken, m.InterToken, m.QueueTimeout, m.LoadDelay) < 0,
 		min(m.BatchPenalty, m.QueueLimit, m.StopEvery) < 0:
-		return errors.New("times, penalty, queue limit and stop must not be negative")
+		return errors.New("durations, BatchPenalty, QueueLimit and StopEvery must not be negative")
 	}
 	return nil
 }

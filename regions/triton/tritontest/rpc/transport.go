@@ -39,14 +39,14 @@ func (connInfo) AuthType() string { return "insecure" }
 func (h handshake) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	c, ok := raw.(*socket.Conn)
 	if !ok {
-		return nil, nil, errors.New("connection is not the listener's")
+		return nil, nil, errors.New("server handshake: connection must come from a socket.Listener")
 	}
 	return gated{c, h.server}, connInfo{conn: c}, nil
 }
 
 // ClientHandshake is not for servers.
 func (handshake) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return nil, nil, errors.New("the credentials of a server")
+	return nil, nil, errors.New("client handshake is not supported by server-only credentials")
 }
 
 func (handshake) Info() credentials.ProtocolInfo {
