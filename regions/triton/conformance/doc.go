@@ -1,5 +1,5 @@
-// Package conformance holds the simulator of package tritontest against a real
-// Triton server. Each case of its tests is a conversation on the wire; what a real
-// server said is kept in testdata, so that the simulator is checked on any machine,
-// and make test-triton asks a real one again. It has no code of its own.
+// Package conformance tests the tritontest simulator against a real Triton server. Each case is
+// a wire-level exchange. The real server's responses are recorded in testdata, so the tests run
+// on any machine; make test-triton checks them against a live server. The package contains only
+// tests.
 package conformance

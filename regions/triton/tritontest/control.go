@@ -10,18 +10,17 @@ import (
 	"time"
 )
 
-// Switches are a pod's faults as its control port takes them. What is left out becomes as
-// on a pod that is well.
+// Switches is the request body of the control port: the faults to inject. An omitted field
+// clears that fault.
 type Switches struct {
-	// Slow is by how much everything takes longer, and ErrorPermille which share of the
-	// requests fails as if the engine was dead: see [core.Faults.Slow] and
-	// [core.Faults.DeadRate].
+	// Slow is the latency multiplier. ErrorPermille is the share of requests that fail with a
+	// dead-engine error. See [core.Faults.Slow] and [core.Faults.DeadRate].
 	Slow          int `json:"slow"`
 	ErrorPermille int `json:"error_permille"`
 }
 
-// control takes orders: PUT /faults with [Switches] as JSON. Triton has no such port; it
-// is for drills.
+// control returns the handler for PUT /faults, which takes [Switches] as JSON. The endpoint
+// exists for drills; real Triton does not have it.
 func (p *Pod) control() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("PUT /faults", func(w http.ResponseWriter, r *http.Request) {
@@ -39,16 +38,16 @@ func (p *Pod) control() http.Handler {
 	return mux
 }
 
-// patience is how long an order may take to come, on a machine that is very busy.
-const patience = 20 * time.Second
+// controlHeaderTimeout is generous so that control requests succeed on a busy machine.
+const controlHeaderTimeout = 20 * time.Second
 
-// ServeControl takes orders at an address until ctx ends.
+// ServeControl serves the fault injection API on addr until ctx is canceled.
 func (p *Pod) ServeControl(ctx context.Context, addr string) error {
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return fmt.Errorf("listen on control port: %w", err)
 	}
-	srv := &http.Server{Handler: p.control(), ReadHeaderTimeout: patience}
+	srv := &http.Server{Handler: p.control(), ReadHeaderTimeout: controlHeaderTimeout}
 	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })
 	defer stop()
 	if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {

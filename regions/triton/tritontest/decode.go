@@ -13,7 +13,7 @@ import (
 // maxInput is --http-max-input-size: the largest JSON body, 64 MiB.
 const maxInput = 64 << 20
 
-// fields are what the frontend made of a body.
+// fields adds JSON decoding methods to core.Fields.
 type fields struct{ core.Fields }
 
 func newFields() fields {
@@ -49,7 +49,7 @@ func decodeGenerate(body []byte, m Model) (core.Request, *core.Error) {
 	return core.Fill(f.Fields, m)
 }
 
-// member is one key of an object, in the order of the text.
+// member is a key-value pair of a JSON object.
 type member struct {
 	name string
 	raw  json.RawMessage
@@ -60,7 +60,7 @@ func tooLarge(size int) *core.Error {
 		"Use --http-max-input-size to increase the limit.", size, maxInput)
 }
 
-// checkJSON refuses what is not one JSON value, in rapidjson's words.
+// checkJSON returns rapidjson's error message unless body is exactly one JSON value.
 func checkJSON(body []byte) *core.Error {
 	err := json.Unmarshal(body, new(json.RawMessage))
 	if err == nil {
@@ -77,7 +77,7 @@ func checkJSON(body []byte) *core.Error {
 	return syntaxError("Invalid value.", at)
 }
 
-// members lists the keys of valid JSON that is an object.
+// members returns the members of a JSON object in document order. The input must be valid JSON.
 func members(valid []byte) ([]member, *core.Error) {
 	dec := json.NewDecoder(bytes.NewReader(valid))
 	if open, err := dec.Token(); err != nil || open != json.Delim('{') {
@@ -93,7 +93,7 @@ func members(valid []byte) ([]member, *core.Error) {
 		if err := dec.Decode(&raw); err != nil {
 			return nil, syntaxError("Invalid value.", dec.InputOffset())
 		}
-		name, _ := key.(string) // JSON has no other keys
+		name, _ := key.(string) // JSON keys are always strings
 		out = append(out, member{name, raw})
 	}
 	return out, nil
@@ -131,14 +131,14 @@ func (f *fields) add(all []member, m Model, top bool) *core.Error {
 				return core.Invalid("parameter '%s' has invalid type. It should be either 'int', 'bool', or 'string'.", kv.name)
 			}
 			if _, twice := f.Params[kv.name]; !twice {
-				f.Params[kv.name] = kv.raw // the first counts
+				f.Params[kv.name] = kv.raw // the first occurrence wins
 			}
 		}
 	}
 	return nil
 }
 
-// scalar checks the value of an input: of its type, alone or in arrays of one.
+// scalar unwraps single-element arrays and checks that the value has the input's type.
 func scalar(kv member, in core.Tensor) (json.RawMessage, *core.Error) {
 	raw := kv.raw
 	for raw[0] == '[' {
@@ -173,7 +173,7 @@ func scalar(kv member, in core.Tensor) (json.RawMessage, *core.Error) {
 }
 
 func asString(raw json.RawMessage) (s string) {
-	_ = json.Unmarshal(raw, &s) // checked by scalar; absent is empty
+	_ = json.Unmarshal(raw, &s) // scalar checked the type; a missing value yields ""
 	return s
 }
 

@@ -12,9 +12,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/socket"
 )
 
-// serveGenerate serves generate and generate_stream. What fails before the
-// inference is a plain JSON error; from there on the first response decides the
-// status and everything is in a chunked body.
+// serveGenerate serves generate and generate_stream. Errors before inference are plain JSON
+// responses. After that, the first backend response determines the status and the body is
+// chunked.
 func (p *process) serveGenerate(w http.ResponseWriter, r *http.Request, name, version string, streaming bool) {
 	if !allowed(w, r, jsonType, http.MethodPost) {
 		return
@@ -32,7 +32,7 @@ func (p *process) serveGenerate(w http.ResponseWriter, r *http.Request, name, ve
 	}
 	body, readErr := readBody(r)
 	if readErr != nil {
-		panic(http.ErrAbortHandler) // the client broke off
+		panic(http.ErrAbortHandler) // the client disconnected
 	}
 	q, err := decodeGenerate(body, eng.Model())
 	if err != nil {
@@ -46,8 +46,7 @@ func (p *process) serveGenerate(w http.ResponseWriter, r *http.Request, name, ve
 	p.run(r.Context(), socket.Of(r.Context()), eng, q, out)
 }
 
-// run answers one decoded request and leaves the connection to net/http only if
-// the answer is whole.
+// run serves a decoded request and aborts the connection if the response is incomplete.
 func (p *process) run(ctx context.Context, c *socket.Conn, eng *core.Engine, q core.Request, out core.Answer) {
 	j := p.core.Begin(core.HTTP, eng.Model(), q, out.Events())
 	c.Carry(j)
@@ -65,12 +64,12 @@ type responder struct {
 	streaming bool
 	orca      func() string
 	responses int
-	held      []byte // generate's response, which must be the only one
+	held      []byte // buffered response of generate, which allows exactly one
 }
 
 func (o *responder) Events() bool { return o.streaming }
 
-// start sets the status by the first response.
+// start writes the status and headers.
 func (o *responder) start(status int) {
 	h := o.w.Header()
 	if load := o.orca(); load != "" {
@@ -97,7 +96,7 @@ func (o *responder) Send(m Model, q core.Request, s core.Step) error {
 	return nil
 }
 
-// chunk writes one chunk and hands it to the kernel at once.
+// chunk writes and flushes one chunk.
 func (o *responder) chunk(body []byte) error {
 	if o.streaming {
 		body = append(append([]byte("data: "), body...), "\n\n"...)
@@ -111,7 +110,7 @@ func (o *responder) chunk(body []byte) error {
 	return nil
 }
 
-// Finish ends the body. Writes that fail are seen by the connection.
+// Finish ends the body. It ignores write errors because socket.Conn records them.
 func (o *responder) Finish(err *core.Error) End {
 	switch {
 	case err != nil && err.Early:
@@ -119,7 +118,7 @@ func (o *responder) Finish(err *core.Error) End {
 		return Failed
 	case err != nil:
 		if o.responses == 0 {
-			// Whatever its code: Triton reads it after it has freed the error.
+			// Always 400: Triton reads the error code after freeing the error.
 			o.start(http.StatusBadRequest)
 		}
 		_ = o.chunk([]byte(errorJSON(err.Text)))
@@ -135,8 +134,7 @@ func (o *responder) Finish(err *core.Error) End {
 	return Completed
 }
 
-// response is one response as JSON: keys in alphabetical order, arrays of one
-// element without their brackets.
+// response encodes a step as Triton does, with sorted keys and single-element arrays unwrapped.
 func response(m Model, q core.Request, s core.Step) []byte {
 	quoted := func(v string) string { return string(appendJSON(nil, v)) }
 	out := map[string]string{

@@ -22,11 +22,11 @@ var (
 )
 
 const (
-	plainType = "text/plain" // what libevhtp adds to an answer without a type
+	plainType = "text/plain" // libevhtp's default Content-Type
 	jsonType  = "application/json"
 )
 
-// The default settings that a Triton reports which nobody has asked to trace.
+// Triton's default trace and log settings.
 const (
 	traceSettings = `{"trace_level":["OFF"],"trace_rate":"1000","trace_count":"-1","log_frequency":"0","trace_file":"","trace_mode":"triton"}`
 	logSettings   = `{"log_file":"","log_info":true,"log_warning":true,"log_error":true,"log_verbose_level":0,"log_format":"default"}`
@@ -67,7 +67,7 @@ func (p *process) serveAPI(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusNotFound, plainType, errorJSON("Not Found"))
 }
 
-// rawPath is the path of the request line, before any decoding.
+// rawPath returns the undecoded path from the request line.
 func rawPath(r *http.Request) string {
 	if !strings.HasPrefix(r.RequestURI, "/") {
 		return r.URL.EscapedPath()
@@ -76,7 +76,7 @@ func rawPath(r *http.Request) string {
 	return path
 }
 
-// serveModel serves one verb of a model; false means that there is no such route.
+// serveModel serves a per-model endpoint. It returns false if the route does not exist.
 func (p *process) serveModel(w http.ResponseWriter, r *http.Request, name, version, verb string) bool {
 	switch verb {
 	case "ready":
@@ -111,7 +111,7 @@ func (p *process) serveModel(w http.ResponseWriter, r *http.Request, name, versi
 	return true
 }
 
-// serveGet answers GET with a body or an error, both of the same type.
+// serveGet serves a GET endpoint that uses the same content type for results and errors.
 func (p *process) serveGet(w http.ResponseWriter, r *http.Request, contentType string, body func() (string, *core.Error)) {
 	if !allowed(w, r, contentType, http.MethodGet) {
 		return
@@ -124,8 +124,8 @@ func (p *process) serveGet(w http.ResponseWriter, r *http.Request, contentType s
 	reply(w, http.StatusOK, contentType, text)
 }
 
-// serveHealth answers with the status alone; not ready is 400 with an empty
-// body, and only a core that is exiting says 503 and why.
+// serveHealth responds with an empty body and status 200, or 400 if the server is not ready.
+// Only an exiting core returns 503 with an error message.
 func (p *process) serveHealth(w http.ResponseWriter, r *http.Request, kind string) {
 	if !allowed(w, r, plainType, http.MethodGet) {
 		return
@@ -169,7 +169,7 @@ func serveMemory(w http.ResponseWriter, r *http.Request, kind, region, action st
 	replyError(w, jsonType, core.Unsupported("Client shared memory is disabled. Start the server with '--allow-client-shm=true' to enable."))
 }
 
-// allowed answers 405 to any other method.
+// allowed reports whether the request uses one of methods, and responds with 405 if not.
 func allowed(w http.ResponseWriter, r *http.Request, contentType string, methods ...string) bool {
 	for _, m := range methods {
 		if r.Method == m {
@@ -180,12 +180,12 @@ func allowed(w http.ResponseWriter, r *http.Request, contentType string, methods
 	return false
 }
 
-// reply sends a whole answer with its length.
+// reply writes a complete response with a Content-Length.
 func reply(w http.ResponseWriter, status int, contentType, body string) {
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
-	_, _ = io.WriteString(w, body) // a client that has left can't be told
+	_, _ = io.WriteString(w, body) // fails only if the client disconnected
 }
 
 func replyError(w http.ResponseWriter, contentType string, err *core.Error) {
@@ -196,8 +196,7 @@ func errorJSON(text string) string {
 	return string(append(appendJSON([]byte(`{"error":`), text), '}'))
 }
 
-// readBody reads at most one byte more than Triton accepts, so that the decoder
-// refuses what is too long.
+// readBody reads at most maxInput+1 bytes, enough for the decoder to detect an oversized body.
 func readBody(r *http.Request) ([]byte, error) {
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxInput+1))
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -206,8 +205,8 @@ func readBody(r *http.Request) ([]byte, error) {
 	return body, nil
 }
 
-// appendJSON appends a string as rapidjson writes it: nothing but quotes,
-// backslashes and control characters is escaped, those in upper-case hex.
+// appendJSON appends s as a JSON string. Like rapidjson, it escapes only quotes, backslashes and
+// control characters, and uses upper-case hex.
 func appendJSON(b []byte, s string) []byte {
 	const hex = "0123456789ABCDEF"
 	b = append(b, '"')

@@ -15,8 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/socket"
 )
 
-// headerLength names the field that says where the JSON of a body ends and the
-// binary tensors begin, in requests and in answers.
+// headerLength is the request and response header that gives the length of the JSON preceding
+// the binary tensors.
 const headerLength = "Inference-Header-Content-Length"
 
 // serveInfer serves coupled models; decoupled ones are refused.
@@ -52,11 +52,11 @@ func (p *process) serveInfer(w http.ResponseWriter, r *http.Request, name, versi
 		replyError(w, contentType, err)
 		return
 	}
-	a := &inferAnswer{w: w, binary: d.binary, allBinary: d.allBinary, encoding: answerEncoding(r.Header.Get("Accept-Encoding"))}
-	p.run(lifeOf(r.Context()), socket.Of(r.Context()), eng, q, a)
+	a := &inferResponder{w: w, binary: d.binary, allBinary: d.allBinary, encoding: responseEncoding(r.Header.Get("Accept-Encoding"))}
+	p.run(lifetimeOf(r.Context()), socket.Of(r.Context()), eng, q, a)
 }
 
-// inflate decodes a body; it reads at most a byte more than is accepted.
+// inflate decompresses body, up to maxInput+1 bytes.
 func inflate(body []byte, encoding string) ([]byte, *core.Error) {
 	var source io.Reader
 	var err error
@@ -79,8 +79,8 @@ func inflate(body []byte, encoding string) ([]byte, *core.Error) {
 	return body, nil
 }
 
-// answerEncoding is the compression of an answer that a client takes.
-func answerEncoding(accepts string) string {
+// responseEncoding returns the first supported encoding in an Accept-Encoding header.
+func responseEncoding(accepts string) string {
 	for _, one := range strings.Split(accepts, ",") {
 		if one = strings.TrimSpace(one); one == "gzip" || one == "deflate" {
 			return one
@@ -93,9 +93,9 @@ func answerEncoding(accepts string) string {
 type inferDecoder struct {
 	model     Model
 	rest      []byte          // binary tensors not yet read
-	binary    map[string]bool // outputs that are wanted in binary form, or not
-	allBinary bool            // the others
-	untyped   bool            // what failed is before the answer gets its type
+	binary    map[string]bool // binary_data parameter of each requested output
+	allBinary bool            // binary_data_output parameter of the request
+	untyped   bool            // decoding failed before Triton would set Content-Type
 }
 
 func (d *inferDecoder) decode(body []byte, header string) (core.Request, *core.Error) {
@@ -168,7 +168,7 @@ func (d *inferDecoder) fields(doc map[string]json.RawMessage) (fields, *core.Err
 	d.binary = make(map[string]bool)
 	for _, raw := range outputs {
 		o := object(raw)
-		if err := want(o, "name", '"', "string"); err != nil {
+		if err := requireMember(o, "name", '"', "string"); err != nil {
 			return f, err
 		}
 		params := object(o["parameters"])
@@ -201,7 +201,7 @@ func (d *inferDecoder) params(f *fields, raw json.RawMessage) *core.Error {
 	return nil
 }
 
-// object reads an object; anything else has no members.
+// object decodes a JSON object. It returns nil for any other value.
 func object(raw json.RawMessage) (out map[string]json.RawMessage) {
 	_ = json.Unmarshal(raw, &out)
 	return out
@@ -209,7 +209,7 @@ func object(raw json.RawMessage) (out map[string]json.RawMessage) {
 
 // list reads a member that must be an array.
 func list(doc map[string]json.RawMessage, name string) ([]json.RawMessage, *core.Error) {
-	if err := want(doc, name, '[', "array"); err != nil {
+	if err := requireMember(doc, name, '[', "array"); err != nil {
 		return nil, err
 	}
 	var out []json.RawMessage
@@ -217,8 +217,9 @@ func list(doc map[string]json.RawMessage, name string) ([]json.RawMessage, *core
 	return out, nil
 }
 
-// want checks that an object has a member, by the first byte of its value.
-func want(doc map[string]json.RawMessage, name string, first byte, kind string) *core.Error {
+// requireMember checks that doc has the named member and that its value starts with first, which
+// identifies the JSON type.
+func requireMember(doc map[string]json.RawMessage, name string, first byte, kind string) *core.Error {
 	raw, ok := doc[name]
 	switch {
 	case !ok:
@@ -243,7 +244,7 @@ func (d *inferDecoder) input(raw json.RawMessage) (core.Input, *core.Error) {
 		name, kind string
 		first      byte
 	}{{"name", "string", '"'}, {"datatype", "string", '"'}, {"shape", "array", '['}} {
-		if err := want(doc, m.name, m.first, m.kind); err != nil {
+		if err := requireMember(doc, m.name, m.first, m.kind); err != nil {
 			return core.Input{}, err
 		}
 	}
@@ -260,7 +261,7 @@ func (d *inferDecoder) input(raw json.RawMessage) (core.Input, *core.Error) {
 	return jsonData(in, doc)
 }
 
-// datatypes are those of the protocol, as far as the simulated models have them.
+// datatypes lists the input data types that the simulated models use.
 var datatypes = map[string]bool{"BOOL": true, "INT32": true, "FP32": true, "BYTES": true}
 
 // jsonData reads the elements of an input from its JSON.
@@ -269,7 +270,7 @@ func jsonData(in core.Input, doc map[string]json.RawMessage) (core.Input, *core.
 	if err != nil {
 		return in, err
 	}
-	for len(data) == 1 && data[0][0] == '[' { // nested as the shape is, or not
+	for len(data) == 1 && data[0][0] == '[' { // data may be flat or nested
 		_ = json.Unmarshal(data[0], &data)
 	}
 	in.Elements = len(data)
@@ -281,7 +282,7 @@ func jsonData(in core.Input, doc map[string]json.RawMessage) (core.Input, *core.
 	return in, nil
 }
 
-// binaryData reads the elements of an input from behind the JSON.
+// binaryData reads an input's elements from the binary section after the JSON.
 func (d *inferDecoder) binaryData(in core.Input, raw json.RawMessage) (core.Input, *core.Error) {
 	size, err := strconv.Atoi(string(raw))
 	if err != nil || size < 0 {
@@ -294,21 +295,21 @@ func (d *inferDecoder) binaryData(in core.Input, raw json.RawMessage) (core.Inpu
 	return in, nil
 }
 
-// inferAnswer is the one response of infer.
-type inferAnswer struct {
+// inferResponder writes the single response of infer.
+type inferResponder struct {
 	w         http.ResponseWriter
-	binary    map[string]bool // of the outputs that were asked for
-	allBinary bool            // if none was
+	binary    map[string]bool // whether each requested output is binary
+	allBinary bool            // applies if the request names no outputs
 	encoding  string
 	body      []byte
-	json      int // how much of it is JSON, if there is more
+	json      int // length of the JSON part of body; 0 if there is no binary part
 }
 
-func (a *inferAnswer) Events() bool { return false }
+func (a *inferResponder) Events() bool { return false }
 
-// Send writes the outputs as an ensemble's: the last first, and parameters of its
-// sequence once for each.
-func (a *inferAnswer) Send(m Model, q core.Request, s core.Step) error {
+// Send encodes the response as an ensemble does: outputs in reverse order, and the sequence
+// parameters repeated once per output.
+func (a *inferResponder) Send(m Model, q core.Request, s core.Step) error {
 	b := []byte{'{'}
 	if q.ID != "" {
 		b = append(appendJSON(append(b, `"id":`...), q.ID), ',')
@@ -337,7 +338,7 @@ func (a *inferAnswer) Send(m Model, q core.Request, s core.Step) error {
 	return nil
 }
 
-// elements are those of an output as JSON.
+// elements returns an output's elements as comma-separated JSON values.
 func elements(o core.Output) []byte {
 	switch o.Datatype {
 	case "BYTES":
@@ -348,9 +349,9 @@ func elements(o core.Output) []byte {
 	return []byte(strings.TrimSuffix(strings.Repeat("0.0,", o.Shape), ","))
 }
 
-// Finish sends the answer. What failed in the backend has the type of an answer
-// without one.
-func (a *inferAnswer) Finish(err *core.Error) End {
+// Finish writes the response. As in Triton, backend errors get the default content type,
+// text/plain.
+func (a *inferResponder) Finish(err *core.Error) End {
 	if err != nil {
 		contentType := plainType
 		if err.Early {
@@ -368,7 +369,7 @@ func (a *inferAnswer) Finish(err *core.Error) End {
 	return Completed
 }
 
-func (a *inferAnswer) deflated() []byte {
+func (a *inferResponder) deflated() []byte {
 	if a.encoding == "" {
 		return a.body
 	}
@@ -378,7 +379,7 @@ func (a *inferAnswer) deflated() []byte {
 	if a.encoding == "deflate" {
 		z = zlib.NewWriter(&out)
 	}
-	_, _ = z.Write(a.body) // a buffer takes all
+	_, _ = z.Write(a.body) // writes to a bytes.Buffer cannot fail
 	_ = z.Close()
 	return out.Bytes()
 }

@@ -34,7 +34,7 @@ func FuzzDecodeInfer(f *testing.F) {
 		if q.Stream || q.MaxTokens < 0 {
 			t.Fatalf("decoded %+v", q)
 		}
-		a := &inferAnswer{binary: d.binary, allBinary: d.allBinary}
+		a := &inferResponder{binary: d.binary, allBinary: d.allBinary}
 		if err := a.Send(m, q, core.Step{Text: " x", Tokens: 1, Finish: "length"}); err != nil {
 			t.Fatal(err)
 		}

@@ -27,7 +27,7 @@ func (p *process) metadata(name, version string) (string, *core.Error) {
 	return string(b), nil
 }
 
-// config is the part of a model's configuration that says how it serves.
+// config returns the simulated subset of a model's configuration as JSON.
 func (p *process) config(name, version string) (string, *core.Error) {
 	e, err := p.core.Lookup(name, version)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// serveMetrics is the second port: metrics at /metrics, and 200 with an empty
-// body for every other path, however the server does.
+// serveMetrics serves /metrics on the metrics port. Every other path returns an empty 200,
+// regardless of server health.
 func (p *process) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	if !allowed(w, r, plainType, http.MethodGet) {
 		return
@@ -51,7 +51,7 @@ type modelFamily struct {
 
 func micros(d time.Duration) float64 { return float64(d.Microseconds()) }
 
-var afterFailures = []modelFamily{
+var modelFamilies = []modelFamily{
 	{"nv_inference_count", "counter", "Number of inferences performed (does not include cached requests)",
 		func(_ core.Loaded, g core.Gauges) float64 { return float64(g.Success) }},
 	{"nv_inference_exec_count", "counter", "Number of model executions performed (does not include cached requests)",
@@ -77,7 +77,7 @@ var afterFailures = []modelFamily{
 		func(e core.Loaded, _ core.Gauges) float64 { return e.Took.Seconds() }},
 }
 
-// metricsText is the answer of /metrics.
+// metricsText returns the body of /metrics.
 func (p *process) metricsText() string {
 	x := new(exposition)
 	models := p.core.Loaded()
@@ -101,7 +101,7 @@ func (p *process) metricsText() string {
 				x.sample("nv_inference_request_failure", float64(g.Failures[i]), "model", e.Model.Name, "reason", reason, "version", v)
 			}
 		})
-		for _, f := range afterFailures {
+		for _, f := range modelFamilies {
 			x.family(f.name, f.kind, f.help)
 			each(func(e core.Loaded, g core.Gauges, v string) {
 				x.sample(f.name, f.value(e, g), "model", e.Model.Name, "version", v)
@@ -115,7 +115,7 @@ func (p *process) metricsText() string {
 	return x.String()
 }
 
-// trtllm writes what the TensorRT-LLM backend reports of its models.
+// trtllm writes the TensorRT-LLM backend's gauges.
 func (x *exposition) trtllm(models []core.Loaded, now []core.Gauges) {
 	const requests, blocks = "nv_trt_llm_request_metrics", "nv_trt_llm_kv_cache_block_metrics"
 	begun := make(map[string]bool)
@@ -144,7 +144,7 @@ func (x *exposition) trtllm(models []core.Loaded, now []core.Gauges) {
 	}
 }
 
-// vllm writes what the vLLM backend reports with custom metrics.
+// vllm writes the vllm:* metrics of models that enable CustomMetrics.
 func (x *exposition) vllm(models []core.Loaded) {
 	begun := make(map[string]bool)
 	family := func(s core.Series, kind string) {
@@ -153,7 +153,7 @@ func (x *exposition) vllm(models []core.Loaded) {
 			begun[s.Name] = true
 		}
 	}
-	var all []core.Series // of the same names for every model
+	var all []core.Series // every model has the same metric names
 	for _, e := range models {
 		if e.Model.CustomMetrics {
 			all = append(all, e.Engine.Series()...)
@@ -182,9 +182,9 @@ func (x *exposition) vllm(models []core.Loaded) {
 	}
 }
 
-// orca is the value of the endpoint-load-metrics header in the format that the
-// client asked for; empty if it did not, or asked for another, or no model
-// reports its KV cache. Of several models Triton takes the last.
+// orca returns the endpoint-load-metrics header value in the requested format. It returns "" if
+// the format is missing or unknown, or no model reports KV cache usage. If several models do,
+// Triton uses the last.
 func (p *process) orca(format string) string {
 	if format != "text" && format != "json" {
 		return ""
@@ -205,7 +205,7 @@ func (p *process) orca(format string) string {
 	}
 	value := strconv.FormatFloat(utilization, 'f', -1, 64)
 	if !strings.Contains(value, ".") {
-		value += ".0" // rapidjson keeps a double a double
+		value += ".0" // rapidjson writes whole doubles with a decimal point
 	}
 	return fmt.Sprintf(`JSON {"named_metrics":{"kv_cache_utilization":%s,"max_token_capacity":%d}}`, value, capacity)
 }

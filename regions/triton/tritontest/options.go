@@ -11,21 +11,21 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// What a pod serves is described in the words of package core.
+// Aliases for the types of package core.
 type (
 	// Model describes one model of a pod and how fast it is.
 	Model = core.Model
 	// Stats counts the requests of one model.
 	Stats = core.Stats
-	// Request is one ended request, as the pod remembers it.
+	// Request describes a finished request.
 	Request = core.Record
-	// End is how a request ended.
+	// End is the outcome of a request.
 	End = core.End
-	// Zombie is how a model fails whose backend has died unnoticed.
+	// Zombie is the failure mode of a dead backend that still reports ready.
 	Zombie = core.Zombie
 )
 
-// The backends of models, and the states of one.
+// Backend types and backend states.
 const (
 	VLLM    = core.VLLM
 	TRTLLM  = core.TRTLLM
@@ -34,7 +34,7 @@ const (
 	Failing = core.Failing
 )
 
-// The ends of a request: see core.
+// Request outcomes. See [core.End].
 const (
 	Completed   = core.Completed
 	Failed      = core.Failed
@@ -47,36 +47,34 @@ const (
 // DefaultModel returns a small vLLM model.
 func DefaultModel(name string) Model { return core.DefaultModel(name) }
 
-// Tokens returns the first n tokens that any pod generates for the prompt with
-// a model of this name, of the usual checkpoint and that never stops by itself;
-// joined, they are the text.
+// Tokens returns the first n tokens that any pod generates for the named model and prompt,
+// assuming the default Checkpoint and no StopEvery. Their concatenation is the output text.
 func Tokens(model, prompt string, n int) []string { return core.Tokens(model, prompt, n) }
 
 // Options configures a Pod. Start from DefaultOptions.
 type Options struct {
 	// Name is for logs only.
 	Name string
-	// Addr is the host:port of the HTTP frontend; port 0 takes a free one, here
-	// and below. If it is empty and OpenAIAddr is not, the pod has no KServe HTTP port,
-	// like a stock OpenAI frontend.
+	// Addr is the host:port of the HTTP frontend. In any address, port 0 selects a free port. If
+	// Addr is empty and OpenAIAddr is not, the pod has no KServe HTTP port, like a stock OpenAI
+	// frontend.
 	Addr string
-	// GRPCAddr, OpenAIAddr and MetricsAddr are those of the gRPC frontend, the
-	// OpenAI frontend and the metrics server. An empty one is not served.
+	// GRPCAddr, OpenAIAddr and MetricsAddr are the addresses of the gRPC frontend, the OpenAI
+	// frontend and the metrics server. An empty address disables that listener.
 	GRPCAddr, OpenAIAddr, MetricsAddr string
-	// Models of the repository.
+	// Models lists the models in the repository.
 	Models []Model
-	// Explicit is --model-control-mode=explicit: load and unload work.
+	// Explicit allows load and unload requests, like --model-control-mode=explicit.
 	Explicit bool
 	// ExitTimeout is --exit-timeout-secs: see Pod.Shutdown.
 	ExitTimeout time.Duration
-	// MetricsInterval is --metrics-interval-ms: GPU gauges are taken at most so
-	// often.
+	// MetricsInterval is the minimum interval between GPU samples (--metrics-interval-ms).
 	MetricsInterval time.Duration
-	// LogSize is how many ended requests Pod.Requests remembers.
+	// LogSize is the number of finished requests kept for Pod.Requests.
 	LogSize int
-	// Listen opens the listeners, at Start and at every later one; nil listens
-	// by net. Connections with SetLinger are reset by Crash, others closed.
-	// Closing a connection must end its blocked reads and writes.
+	// Listen opens the listeners on every Start; nil uses package net. Crash resets connections
+	// that implement SetLinger and closes the others. Closing a connection must unblock its
+	// reads and writes.
 	Listen func(ctx context.Context, network, address string) (net.Listener, error)
 	// Logger receives state changes at Info; nil is silent.
 	Logger *slog.Logger
@@ -94,11 +92,11 @@ func DefaultOptions() Options {
 		Explicit:        true,
 		ExitTimeout:     30 * time.Second, // Triton's default
 		MetricsInterval: 2 * time.Second,  // Triton's default
-		LogSize:         1024,             // a drill's burst; about 200 KB
+		LogSize:         1024,             // enough for a burst in a drill; about 200 KB
 	}
 }
 
-// validate names the first thing that can't be simulated.
+// validate returns an error for the first invalid option.
 func (o Options) validate() error {
 	seen := make(map[string]bool)
 	for i, m := range o.Models {

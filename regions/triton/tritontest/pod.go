@@ -19,22 +19,20 @@ var ErrRunning = errors.New("pod is running")
 // the end of the exit timeout (or of its context) and had to be cut.
 var ErrExitTimeout = errors.New("exit timeout expired")
 
-// Pod is one simulated Triton server. It may live several times: Start after
-// Crash, Close or Shutdown begins a new process on the same addresses, with its
-// models loaded anew and its Triton metrics at zero. The fault switches, Stats
-// and Requests belong to the Pod and survive. All methods may be called from
-// any goroutine.
+// Pod is a simulated Triton server. Calling Start after Crash, Close or Shutdown restarts it on
+// the same addresses, reloading its models and resetting its Triton metrics. Injected faults,
+// Stats and Requests persist across restarts. A Pod is safe for concurrent use.
 type Pod struct {
-	*core.Faults // the switches: Hang, Slow, NotReady, Zombie, ErrorRate, FailInBand, Exiting, Heal
+	*core.Faults // fault injection: Hang, Slow, NotReady, Zombie, ErrorRate, FailInBand, Exiting, Heal
 
 	opts   Options
 	log    *slog.Logger
 	ledger *core.Ledger
 
-	life  sync.Mutex // held for a transition: start or end of a process
-	mu    sync.Mutex // guards the fields below
-	proc  *process
-	addrs map[port]string // as asked for, then as first bound
+	lifecycleMu sync.Mutex // serializes starting and stopping
+	mu          sync.Mutex // guards the fields below
+	proc        *process
+	addrs       map[port]string // configured addresses, replaced by the bound ones on the first Start
 }
 
 // port is one of a pod's listeners.
@@ -47,8 +45,7 @@ const (
 	metricsPort
 )
 
-// New returns a pod that does not listen yet. Mistakes in opts are reported by
-// Start.
+// New returns a pod that is not yet listening. Start reports invalid options.
 func New(opts Options) *Pod {
 	log := opts.Logger
 	if log == nil {
@@ -74,8 +71,8 @@ func New(opts Options) *Pod {
 	return p
 }
 
-// Run starts the pod and serves until ctx ends, then shuts it down as Triton
-// does on SIGTERM (see Shutdown) and returns when all of its goroutines have.
+// Run starts the pod and serves until ctx is canceled. It then calls Shutdown and returns once
+// all goroutines have exited.
 func (p *Pod) Run(ctx context.Context) error {
 	if err := p.Start(ctx); err != nil {
 		return err
@@ -84,12 +81,11 @@ func (p *Pod) Run(ctx context.Context) error {
 	return p.Shutdown(context.WithoutCancel(ctx))
 }
 
-// Start listens and serves in the background; ctx bounds only the listening.
-// After a first Start the pod keeps its addresses, so that a restarted pod is
-// found where the crashed one was.
+// Start opens the listeners and serves in the background; ctx applies only to opening them. A
+// restarted pod reuses the addresses bound by the first Start.
 func (p *Pod) Start(ctx context.Context) error {
-	p.life.Lock()
-	defer p.life.Unlock()
+	p.lifecycleMu.Lock()
+	defer p.lifecycleMu.Unlock()
 	if p.current() != nil {
 		return fmt.Errorf("start pod %s: %w: call Crash, Close or Shutdown first", p.opts.Name, ErrRunning)
 	}
@@ -119,7 +115,7 @@ func (p *Pod) listen(ctx context.Context) (listeners, error) {
 	}{
 		{apiPort, "HTTP", &ls.api}, {grpcPort, "gRPC", &ls.grpc}, {openaiPort, "OpenAI", &ls.openai}, {metricsPort, "metrics", &ls.metrics},
 	} {
-		addr := p.at(want.port)
+		addr := p.addrOf(want.port)
 		if addr == "" && (want.port != apiPort || p.opts.OpenAIAddr != "") {
 			continue
 		}
@@ -143,7 +139,7 @@ func (p *Pod) listen(ctx context.Context) (listeners, error) {
 	return ls, nil
 }
 
-func (p *Pod) at(which port) string {
+func (p *Pod) addrOf(which port) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.addrs[which]
@@ -151,18 +147,18 @@ func (p *Pod) at(which port) string {
 
 // Addr is the host:port of the HTTP frontend: as configured before the first
 // Start, as bound after it.
-func (p *Pod) Addr() string { return p.at(apiPort) }
+func (p *Pod) Addr() string { return p.addrOf(apiPort) }
 
 // GRPCAddr is the host:port of the gRPC frontend, empty if there is none.
-func (p *Pod) GRPCAddr() string { return p.at(grpcPort) }
+func (p *Pod) GRPCAddr() string { return p.addrOf(grpcPort) }
 
 // OpenAIAddr is the host:port of the OpenAI frontend, empty if there is none.
-func (p *Pod) OpenAIAddr() string { return p.at(openaiPort) }
+func (p *Pod) OpenAIAddr() string { return p.addrOf(openaiPort) }
 
 // MetricsAddr is the host:port of the metrics server, empty if there is none.
-func (p *Pod) MetricsAddr() string { return p.at(metricsPort) }
+func (p *Pod) MetricsAddr() string { return p.addrOf(metricsPort) }
 
-// Running tells whether the pod listens.
+// Running reports whether the pod is listening.
 func (p *Pod) Running() bool { return p.current() != nil }
 
 func (p *Pod) current() *process {
@@ -171,12 +167,11 @@ func (p *Pod) current() *process {
 	return p.proc
 }
 
-// end takes the process out of the pod and ends it, if it is still the pod's.
-// It returns when every goroutine of the process has ended, so Stats are final
-// afterwards.
-func (p *Pod) end(proc *process, reset bool, why string) {
-	p.life.Lock()
-	defer p.life.Unlock()
+// stopProcess kills proc if it is still the pod's current process. It waits for the process's
+// goroutines, so Stats are final afterwards.
+func (p *Pod) stopProcess(proc *process, reset bool, why string) {
+	p.lifecycleMu.Lock()
+	defer p.lifecycleMu.Unlock()
 	if proc == nil || p.current() != proc {
 		return
 	}
@@ -187,23 +182,26 @@ func (p *Pod) end(proc *process, reset bool, why string) {
 	p.log.Info("pod stopped", "why", why, "addr", p.Addr())
 }
 
-// Crash ends the process as kill -9 or a lost node does: listeners and all
-// connections are closed at once, those with a reset where the connection
-// offers SetLinger, no answer is finished and no chunked body terminated. When
-// it returns, Stats and Requests are final for everything that was running.
-func (p *Pod) Crash() { p.end(p.current(), true, "crash") }
+// Crash simulates kill -9 or a lost node. It closes all listeners and connections immediately,
+// resetting those that implement SetLinger, and leaves responses and chunked bodies
+// unterminated. When it returns, Stats and Requests include every request that was in flight.
+func (p *Pod) Crash() { p.stopProcess(p.current(), true, "crash") }
 
-// Close ends the process at once like Crash, but without resets. It is for the
-// end of a test or a program, and may be called on a pod that does not run.
-func (p *Pod) Close() { p.end(p.current(), false, "close") }
+// Close stops the pod like Crash, but without TCP resets. It is meant for cleanup and does
+// nothing on a stopped pod.
+func (p *Pod) Close() { p.stopProcess(p.current(), false, "close") }
 
-// Shutdown ends the process in the phases of Triton's SIGTERM. First, new TCP
-// connections to the HTTP frontend are accepted and closed without a byte, while
-// existing ones are fully served, new requests and readiness included; the OpenAI
-// frontend closes its port and ends what it has. When no HTTP connection is left
-// (idle ones count) the gRPC frontend goes: its connections are told to go away,
-// and what its streams still ask for is refused. After Options.ExitTimeout or the
-// end of ctx, what was open is cut (ErrExitTimeout); the metrics port closes last.
+// Shutdown stops the pod in the same phases as Triton on SIGTERM.
+//
+// First, the HTTP frontend accepts and immediately closes new connections, while it fully serves
+// existing ones, including new requests and readiness checks. The OpenAI frontend closes its
+// port and finishes in-flight requests.
+//
+// Once no HTTP connection remains, not even an idle one, the gRPC frontend sends GOAWAY and
+// rejects new requests on open streams.
+//
+// If Options.ExitTimeout expires or ctx is canceled, Shutdown closes the remaining connections
+// and returns ErrExitTimeout. The metrics port closes last.
 func (p *Pod) Shutdown(ctx context.Context) error {
 	proc := p.current()
 	if proc == nil {
@@ -211,24 +209,23 @@ func (p *Pod) Shutdown(ctx context.Context) error {
 	}
 	p.log.Info("pod draining", "exit_timeout", p.opts.ExitTimeout)
 	left := proc.drain(ctx, p.opts.ExitTimeout)
-	p.end(proc, false, "shutdown")
+	p.stopProcess(proc, false, "shutdown")
 	if left > 0 {
 		return fmt.Errorf("shut down pod %s: %w: %d connections forcibly closed", p.opts.Name, ErrExitTimeout, left)
 	}
 	return nil
 }
 
-// CutStreams closes every connection on which a stream has sent at least one
-// byte and is not at its end, without terminating the body; on gRPC whatever else
-// is on that connection goes too. The pod goes on. It returns how many connections
-// it cut; a stream whose last byte was under way may have been whole all the same,
-// which Stats tells exactly.
+// CutStreams closes every connection with an unfinished stream that has sent at least one byte,
+// without terminating the body. Other RPCs on the same gRPC connection fail too. The pod keeps
+// running. CutStreams returns the number of connections closed. A stream that was writing its
+// last byte may still complete; Stats has the exact counts.
 func (p *Pod) CutStreams() int {
 	proc := p.current()
 	if proc == nil {
 		return 0
 	}
-	var begun []*socket.Conn // before any is cut: that frees slots for other streams
+	var begun []*socket.Conn // collect first: closing one frees a slot and starts another stream
 	for _, ln := range proc.all() {
 		for _, c := range ln.Conns() {
 			if c.Streams() {
@@ -243,11 +240,10 @@ func (p *Pod) CutStreams() int {
 	return len(begun)
 }
 
-// Stats returns the counters of a model; zero for one that the pod has not.
-// Tokens of requests under way are not in it. A request is settled after the
-// last write of its answer, so a client may hold a whole answer for a moment
-// before Completed counts it. Over gRPC a byte counts as sent when it is handed
-// to the HTTP/2 transport, a moment before the kernel has it.
+// Stats returns a model's counters, or zero for an unknown model. Tokens of in-flight requests
+// are excluded. An outcome is recorded after the last write, so a client may receive a full
+// response just before Completed counts it. Over gRPC, bytes count as sent when passed to the
+// HTTP/2 transport, just before they reach the socket.
 func (p *Pod) Stats(model string) Stats { return p.ledger.Stats(model) }
 
 // Requests returns the last Options.LogSize requests that ended, in the order

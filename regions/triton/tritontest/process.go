@@ -14,25 +14,24 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/socket"
 )
 
-// process is one life of a pod, from listening to the last closed socket.
+// process is one run of a pod, from Start until its last socket is closed.
 type process struct {
 	log  *slog.Logger
 	core *core.Server
 	rpc  *rpc.Server
 
 	wg     sync.WaitGroup     // servers
-	cancel context.CancelFunc // ends the life of start
-	gone   chan struct{}      // closed when the process is killed
+	cancel context.CancelFunc // cancels the process's lifetime context
+	killed chan struct{}      // closed when the process is killed
 
-	listeners // nil where it has none
+	listeners // disabled listeners are nil
 	servers   []*http.Server
-	chat      *http.Server // the OpenAI frontend's
+	chat      *http.Server // serves the OpenAI frontend
 }
 
-// listeners are those of a process by what they serve.
 type listeners struct{ api, grpc, openai, metrics *socket.Listener }
 
-// all lists those that are open, the API's first.
+// all returns the enabled listeners, starting with the HTTP API.
 func (l listeners) all() []*socket.Listener {
 	var out []*socket.Listener
 	for _, ln := range []*socket.Listener{l.api, l.grpc, l.openai, l.metrics} {
@@ -43,9 +42,9 @@ func (l listeners) all() []*socket.Listener {
 	return out
 }
 
-// newProcess takes over the listeners. Nothing runs before start.
+// newProcess takes ownership of the listeners. Nothing runs until start is called.
 func newProcess(pod *Pod, ls listeners) *process {
-	p := &process{log: pod.log, gone: make(chan struct{}), listeners: ls}
+	p := &process{log: pod.log, killed: make(chan struct{}), listeners: ls}
 	p.core = core.New(core.Options{
 		Models: pod.opts.Models, Explicit: pod.opts.Explicit, MetricsInterval: pod.opts.MetricsInterval,
 		Faults: pod.Faults, Ledger: pod.ledger, Logger: pod.log,
@@ -53,17 +52,17 @@ func newProcess(pod *Pod, ls listeners) *process {
 	return p
 }
 
-// lifeKey is the context that lasts as long as the process, in the contexts of
-// its requests: what a request begins may outlive its client.
-type lifeKey struct{}
+// lifetimeKey is the request context key for the process's lifetime context, which is used for
+// work that continues after the client disconnects.
+type lifetimeKey struct{}
 
-func lifeOf(ctx context.Context) context.Context {
-	life, _ := ctx.Value(lifeKey{}).(context.Context)
-	return life
+func lifetimeOf(ctx context.Context) context.Context {
+	lifetime, _ := ctx.Value(lifetimeKey{}).(context.Context)
+	return lifetime
 }
 
-// server serves HTTP/1.1, which is all that libevhtp and uvicorn speak.
-func (p *process) server(life context.Context, h http.Handler) *http.Server {
+// server returns a server limited to HTTP/1.1, like libevhtp and uvicorn.
+func (p *process) server(lifetime context.Context, h http.Handler) *http.Server {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	srv := &http.Server{
@@ -71,51 +70,51 @@ func (p *process) server(life context.Context, h http.Handler) *http.Server {
 		Protocols: protocols,
 		ErrorLog:  slog.NewLogLogger(p.log.Handler(), slog.LevelDebug),
 		BaseContext: func(net.Listener) context.Context {
-			return context.WithValue(life, lifeKey{}, life)
+			return context.WithValue(lifetime, lifetimeKey{}, lifetime)
 		},
 	}
 	socket.Serve(srv)
 	return srv
 }
 
-// start serves and loads the models.
+// start starts the servers and begins loading the models.
 func (p *process) start() {
-	life, cancel := context.WithCancel(context.Background())
+	lifetime, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
 	if p.api != nil {
-		p.serve(p.server(life, http.HandlerFunc(p.serveAPI)), p.api)
+		p.serve(p.server(lifetime, http.HandlerFunc(p.serveAPI)), p.api)
 	}
 	if p.metrics != nil {
-		p.serve(p.server(life, http.HandlerFunc(p.serveMetrics)), p.metrics)
+		p.serve(p.server(lifetime, http.HandlerFunc(p.serveMetrics)), p.metrics)
 	}
 	if p.openai != nil {
-		p.chat = p.server(life, openai.New(life, p.core, p.metricsText))
+		p.chat = p.server(lifetime, openai.New(lifetime, p.core, p.metricsText))
 		p.chat.IdleTimeout = openai.KeepAlive
 		p.serve(p.chat, p.openai)
 	}
 	if p.grpc != nil {
-		p.rpc = rpc.New(life, p.core)
-		p.wg.Go(func() { p.ended(p.grpc, p.rpc.Serve(p.grpc)) })
+		p.rpc = rpc.New(lifetime, p.core)
+		p.wg.Go(func() { p.logListenerExit(p.grpc, p.rpc.Serve(p.grpc)) })
 	}
-	p.core.Start(life)
+	p.core.Start(lifetime)
 }
 
 func (p *process) serve(srv *http.Server, ln *socket.Listener) {
 	p.servers = append(p.servers, srv)
-	p.wg.Go(func() { p.ended(ln, srv.Serve(ln)) })
+	p.wg.Go(func() { p.logListenerExit(ln, srv.Serve(ln)) })
 }
 
-// ended tells of a server that has ended before its time.
-func (p *process) ended(ln *socket.Listener, err error) {
+// logListenerExit logs that a server stopped, unless the process was killed.
+func (p *process) logListenerExit(ln *socket.Listener, err error) {
 	select {
-	case <-p.gone:
+	case <-p.killed:
 	default:
 		p.log.Info("listener stopped accepting connections", "addr", ln.Addr().String(), "error", err)
 	}
 }
 
-// gated holds every request while the pod hangs, then serves it with the
-// headers that libevhtp sends: no Date.
+// gated blocks a request while the pod hangs, then serves it. Like libevhtp, it omits the Date
+// header.
 func (p *process) gated(h http.Handler, w http.ResponseWriter, r *http.Request) {
 	if !p.core.Pass(r.Context()) {
 		panic(http.ErrAbortHandler)
@@ -124,20 +123,20 @@ func (p *process) gated(h http.Handler, w http.ResponseWriter, r *http.Request) 
 	h.ServeHTTP(w, r)
 }
 
-// drain ends the frontends one after the other, for at most timeout together;
-// then the core is exiting. It returns how many connections are left.
+// drain shuts down the frontends in order, within a shared timeout, then marks the core as
+// exiting. It returns the number of connections and RPCs that were still open.
 func (p *process) drain(ctx context.Context, timeout time.Duration) int {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var chat sync.WaitGroup
 	if p.chat != nil {
-		chat.Go(func() { _ = p.chat.Shutdown(ctx) }) // what it leaves is counted below
+		chat.Go(func() { _ = p.chat.Shutdown(ctx) }) // remaining connections are counted below
 	}
 	if p.api != nil {
 		select {
 		case <-p.api.Refuse():
 		case <-ctx.Done():
-		case <-p.gone:
+		case <-p.killed:
 			cancel() // crashed meanwhile
 		}
 	}
@@ -158,7 +157,7 @@ func (p *process) drain(ctx context.Context, timeout time.Duration) int {
 	}
 	p.core.Exit()
 	select {
-	case <-p.gone:
+	case <-p.killed:
 		return 0
 	default:
 		return left
@@ -167,9 +166,9 @@ func (p *process) drain(ctx context.Context, timeout time.Duration) int {
 
 // kill closes every socket, the API's first, and waits for all goroutines.
 func (p *process) kill(reset bool) {
-	close(p.gone)
+	close(p.killed)
 	for _, ln := range p.all() {
-		ln.Silence(reset) // all at once: no slot that comes free here lets another speak
+		ln.Silence(reset) // block all writes first, so a freed slot cannot start another response
 	}
 	for _, ln := range p.all() {
 		ln.Kill(reset)

@@ -25,7 +25,7 @@ func (p *process) serveRepository(w http.ResponseWriter, r *http.Request, repo, 
 			replyError(w, jsonType, err)
 			return
 		}
-		fields, _ = members(body) // what is not an object says nothing
+		fields, _ = members(body) // a non-object body is ignored
 	}
 	text, err := "", p.core.Serving()
 	switch {
@@ -35,7 +35,7 @@ func (p *process) serveRepository(w http.ResponseWriter, r *http.Request, repo, 
 	case repo != "":
 		err = core.Unsupported("'repository_name' specification is not supported")
 	default:
-		err = p.control(lifeOf(r.Context()), model, action)
+		err = p.control(lifetimeOf(r.Context()), model, action)
 	}
 	if err != nil {
 		replyError(w, jsonType, err)
@@ -44,14 +44,14 @@ func (p *process) serveRepository(w http.ResponseWriter, r *http.Request, repo, 
 	reply(w, http.StatusOK, jsonType, text)
 }
 
-func (p *process) control(life context.Context, model, action string) *core.Error {
+func (p *process) control(lifetime context.Context, model, action string) *core.Error {
 	if action == "unload" {
 		return p.core.Unload(model)
 	}
-	return p.core.Load(life, model)
+	return p.core.Load(lifetime, model)
 }
 
-// index is the answer of /v2/repository/index.
+// index returns the body of /v2/repository/index.
 func (p *process) index(request []member) (string, *core.Error) {
 	readyOnly := false
 	for _, f := range request {

@@ -10,7 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// serveStats is the statistics extension, for one model or for all that are ready.
+// serveStats serves the statistics extension for one model, or for all ready models if name is
+// empty.
 func (p *process) serveStats(w http.ResponseWriter, r *http.Request, name, version string) {
 	p.serveGet(w, r, jsonType, func() (string, *core.Error) {
 		if err := p.core.Serving(); err != nil {

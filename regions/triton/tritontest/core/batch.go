@@ -6,61 +6,61 @@ import (
 	"time"
 )
 
-// batch is what a continuous batch knows of itself beside the sequences in slots: whether
-// a prompt is being read, which is one at a time, and how many answers grow.
+// batch is the state of continuous batching: whether a prompt is in prefill (one at a time) and
+// how many sequences are decoding.
 type batch struct {
-	reading chan struct{} // holds one
-	answers atomic.Int32
+	prefilling chan struct{} // semaphore of capacity 1
+	decoding   atomic.Int32
 }
 
-// A prompt that is read beside answers has this share of its speed, in percent, and the
-// answers so many times their usual time: the drills' model of a GPU has the same.
+// When prefill and decoding overlap, prefill runs at prefillSpeedPercent of its normal speed and
+// each token takes decodeSlowdown times as long. The drills' GPU model uses the same values.
 const (
-	besideAnswers = 80
-	besidePrompt  = 2
+	prefillSpeedPercent = 80
+	decodeSlowdown      = 2
 )
 
-// prefill reads the prompt.
+// prefill waits for as long as the model takes to process a prompt of the given length.
 func (e *Engine) prefill(ctx context.Context, tokens int) error {
 	d := time.Duration(tokens) * e.model.PrefillPerToken
 	if !e.model.Continuous {
 		return e.pause(ctx, d)
 	}
 	select {
-	case e.inside.reading <- struct{}{}:
+	case e.batching.prefilling <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	defer func() { <-e.inside.reading }()
-	if e.inside.answers.Load() > 0 {
-		d = d * 100 / besideAnswers
+	defer func() { <-e.batching.prefilling }()
+	if e.batching.decoding.Load() > 0 {
+		d = d * 100 / prefillSpeedPercent
 	}
 	return e.pause(ctx, d)
 }
 
-// token is the time until the next token of each answer, as the batch is now.
-func (e *Engine) token() time.Duration {
+// tokenInterval returns the time between tokens for the current batch.
+func (e *Engine) tokenInterval() time.Duration {
 	if !e.model.Continuous {
 		return interToken(e.model, e.batch())
 	}
-	d := interToken(e.model, int(e.inside.answers.Load()))
-	if len(e.inside.reading) > 0 {
-		d *= besidePrompt
+	d := interToken(e.model, int(e.batching.decoding.Load()))
+	if len(e.batching.prefilling) > 0 {
+		d *= decodeSlowdown
 	}
 	return d
 }
 
-// pace keeps a sequence's tokens in time: what one pause was too long, as timers are on a
-// busy machine, the next is shorter, by half of itself at most.
-type pace struct{ owed time.Duration }
+// pacer keeps a sequence on schedule when timers fire late on a busy machine. It subtracts the
+// overrun from later pauses, shortening each by at most half.
+type pacer struct{ lag time.Duration }
 
-func (p *pace) pause(d time.Duration, do func(time.Duration) error) error {
-	begun, less := time.Now(), min(p.owed, d/2)
+func (p *pacer) pause(d time.Duration, do func(time.Duration) error) error {
+	begun, less := time.Now(), min(p.lag, d/2)
 	if err := do(d - less); err != nil {
 		return err
 	}
-	if took := time.Since(begun); took < 2*d { // else it hung, or was slowed on purpose
-		p.owed = max(0, p.owed-less+took-(d-less))
+	if took := time.Since(begun); took < 2*d { // a longer overrun is an injected hang or slowdown
+		p.lag = max(0, p.lag-less+took-(d-less))
 	}
 	return nil
 }

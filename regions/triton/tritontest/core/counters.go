@@ -9,7 +9,7 @@ import (
 // TokensPerBlock is TensorRT-LLM's usual size of a KV cache block.
 const TokensPerBlock = 64
 
-// failure is a reason of nv_inference_request_failure, in Triton's order.
+// failure is a value of the reason label of nv_inference_request_failure, in Triton's order.
 type failure int
 
 const (
@@ -19,33 +19,32 @@ const (
 	failOther
 )
 
-// FailureNames are the reasons of Counters.Failures.
+// FailureNames holds the reason label for each index of Counters.Failures.
 var FailureNames = [...]string{"REJECTED", "CANCELED", "BACKEND", "OTHER"}
 
-// Counters are what Triton counts of a loaded model. They change only when a
-// request is over.
+// Counters holds Triton's statistics for a loaded model. They are updated only when a request
+// ends.
 type Counters struct {
 	Success  int64
 	Failures [len(FailureNames)]int64
-	Request  time.Duration // of successes, from arrival to end
-	Queue    time.Duration // of successes, in Triton's own queue
-	Infer    time.Duration // of successes, in the backend
+	Request  time.Duration // total time of successful requests, from arrival to end
+	Queue    time.Duration // part of Request spent in Triton's scheduler queue
+	Infer    time.Duration // part of Request spent in the backend
 	Last     time.Time     // end of the last success
 }
 
-// timing is when a request did what.
+// timing records when a request arrived and when its execution began.
 type timing struct{ arrived, begun time.Time }
 
-// fail counts a request that failed.
 func (e *Engine) fail(why failure) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.counts.Failures[why]++
 }
 
-// count counts a request that has ended. What a Python backend answers with an
-// error, or gives up because its client has left, is a success to Triton: the
-// execution was one.
+// count records a finished request. Triton counts a request as successful even if a Python
+// backend returns an error response or abandons it after a client disconnect, because the
+// execution itself succeeded.
 func (e *Engine) count(t timing, err error) {
 	switch {
 	case errors.Is(err, errQueueFull), errors.Is(err, errQueueTimeout):
@@ -69,14 +68,14 @@ func (e *Engine) count(t timing, err error) {
 	}
 }
 
-// Gauges are a loaded model's numbers at one moment.
+// Gauges is a snapshot of a loaded model's counters and load.
 type Gauges struct {
 	Counters
 	Waiting, Active, Prefilling int
-	Blocks                      int // of the KV cache, in use
+	Blocks                      int // KV cache blocks in use
 }
 
-// Gauges reads the numbers of the engine.
+// Gauges returns a snapshot of the engine's counters and load.
 func (e *Engine) Gauges() Gauges {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -27,42 +27,41 @@ type Engine struct {
 	counts  Counters
 	stats   backendStats
 
-	inside batch
+	batching batch
 }
 
-// sequence is one request in a slot. Its tokens (prompt and output so far) say
-// how much of the KV cache it holds.
+// sequence is a request that holds a slot. Its token count (prompt plus output so far)
+// determines its KV cache usage.
 type sequence struct {
 	tokens    atomic.Int64
 	prefilled atomic.Bool
 }
 
-// ticket is one request's place in the queue; granted gets its slot.
+// ticket is a queued request. It receives its slot on granted.
 type ticket struct {
 	granted chan *sequence
 }
 
-// Step is what the backend hands out at once: one token of a stream, or the
-// whole text of any other request.
+// Step is one backend response: a single token when streaming, otherwise the whole text.
 type Step struct {
 	Text   string
 	Tokens int
-	Finish string // "None" until the last, then "stop" or "length"
+	Finish string // finish reason: "stop" or "length" in the last step, otherwise "None"
 }
 
-// Last tells whether the text ends with this step.
+// Last reports whether s is the final step.
 func (s Step) Last() bool { return s.Finish != "None" }
 
 func newEngine(s *Server, m Model) *Engine {
-	return &Engine{server: s, model: m, running: make(map[*sequence]struct{}), stats: newBackendStats(m), inside: batch{reading: make(chan struct{}, 1)}}
+	return &Engine{server: s, model: m, running: make(map[*sequence]struct{}), stats: newBackendStats(m), batching: batch{prefilling: make(chan struct{}, 1)}}
 }
 
-// Model is what the engine runs.
+// Model returns the engine's model.
 func (e *Engine) Model() Model { return e.model }
 
-// enter waits for a slot. It fails with errQueueFull, errQueueTimeout (the
-// request's own timeout, if shorter than the queue's) or ctx's error.
-func (e *Engine) enter(ctx context.Context, timeout time.Duration) (*sequence, error) {
+// acquireSlot waits for a slot, for at most the shorter of timeout and the model's queue
+// timeout. It fails with errQueueFull, errQueueTimeout or ctx's error.
+func (e *Engine) acquireSlot(ctx context.Context, timeout time.Duration) (*sequence, error) {
 	e.mu.Lock()
 	if len(e.running) < e.model.Slots {
 		defer e.mu.Unlock()
@@ -93,7 +92,7 @@ func (e *Engine) enter(ctx context.Context, timeout time.Duration) (*sequence, e
 	case <-ctx.Done():
 		s, err := e.withdraw(t, ctx.Err())
 		if err == nil {
-			e.leave(s)
+			e.releaseSlot(s)
 		}
 		return nil, ctx.Err()
 	}
@@ -121,8 +120,8 @@ func (e *Engine) admitLocked() *sequence {
 	return s
 }
 
-// leave frees the slot and gives it to the next in the queue.
-func (e *Engine) leave(s *sequence) {
+// releaseSlot frees the slot and grants it to the first queued request.
+func (e *Engine) releaseSlot(s *sequence) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.running, s)
@@ -134,11 +133,11 @@ func (e *Engine) leave(s *sequence) {
 	}
 }
 
-// generate runs the request from the queue to its last token and hands the
-// steps to emit. An error from emit or the end of ctx stops it.
+// generate queues and runs a request, passing each step to emit. It stops early if emit fails or
+// ctx is canceled.
 func (e *Engine) generate(ctx context.Context, j *Job, q Request, emit func(Step) error) error {
 	t := timing{arrived: time.Now()}
-	s, err := e.enter(ctx, q.Timeout)
+	s, err := e.acquireSlot(ctx, q.Timeout)
 	if err != nil {
 		if !e.model.Queues() {
 			t.begun = t.arrived
@@ -147,7 +146,7 @@ func (e *Engine) generate(ctx context.Context, j *Job, q Request, emit func(Step
 		return err
 	}
 	if t.begun = time.Now(); !e.model.Queues() {
-		t.begun = t.arrived // the wait inside of a backend is computing to Triton
+		t.begun = t.arrived // Triton counts waiting inside a backend as compute time
 	}
 	var text strings.Builder
 	n, last := 0, t.begun
@@ -167,7 +166,7 @@ func (e *Engine) generate(ctx context.Context, j *Job, q Request, emit func(Step
 		}
 		return emit(one)
 	})
-	e.leave(s)
+	e.releaseSlot(s)
 	e.count(t, err)
 	if err == nil {
 		e.observeEnd(time.Since(t.begun), n, q)
@@ -175,18 +174,18 @@ func (e *Engine) generate(ctx context.Context, j *Job, q Request, emit func(Step
 	return err
 }
 
-// decode is the time in the slot: prefill, then a token at a time.
+// decode runs a sequence that holds a slot: prefill, then one token at a time.
 func (e *Engine) decode(ctx context.Context, s *sequence, q Request, each func(Step) error) error {
 	s.tokens.Store(int64(q.PromptTokens))
 	if err := e.prefill(ctx, q.PromptTokens); err != nil {
 		return err
 	}
 	s.prefilled.Store(true)
-	e.inside.answers.Add(1)
-	defer e.inside.answers.Add(-1)
-	var keep pace
+	e.batching.decoding.Add(1)
+	defer e.batching.decoding.Add(-1)
+	var pacing pacer
 	limit := min(q.MaxTokens, e.model.MaxTokens-q.PromptTokens)
-	state, text := newTextState(e.model, q.Prompt), newBuffer(q.Stop)
+	state, text := newTextState(e.model, q.Prompt), newStopBuffer(q.Stop)
 	for n := 1; ; n++ {
 		one, piece := Step{Tokens: 1, Finish: "None"}, ""
 		if state.stops(e.model.StopEvery) {
@@ -208,18 +207,18 @@ func (e *Engine) decode(ctx context.Context, s *sequence, q Request, each func(S
 		if one.Last() {
 			return nil
 		}
-		if err := keep.pause(e.token(), func(d time.Duration) error { return e.pause(ctx, d) }); err != nil {
+		if err := pacing.pause(e.tokenInterval(), func(d time.Duration) error { return e.pause(ctx, d) }); err != nil {
 			return err
 		}
 	}
 }
 
-// pause computes for a while, if the backend lives.
+// pause simulates d of compute time, then applies any injected backend fault.
 func (e *Engine) pause(ctx context.Context, d time.Duration) error {
 	if err := e.server.Pause(ctx, d); err != nil {
 		return err
 	}
-	return e.server.faults.backend(ctx, e.model.Name)
+	return e.server.faults.checkBackend(ctx, e.model.Name)
 }
 
 func (e *Engine) batch() int {
@@ -228,16 +227,15 @@ func (e *Engine) batch() int {
 	return len(e.running)
 }
 
-// idle tells whether nothing runs or waits.
+// idle reports whether no request is running or queued.
 func (e *Engine) idle() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return len(e.running) == 0 && len(e.waiting) == 0
 }
 
-// interToken is the time between two tokens of a sequence in a batch of this
-// size: linear from InterToken alone to BatchPenalty permille more with every
-// slot busy.
+// interToken returns the time between tokens at the given batch size. It grows linearly from
+// InterToken for one sequence to BatchPenalty permille more with every slot busy.
 func interToken(m Model, batch int) time.Duration {
 	if m.Slots < 2 || batch < 2 {
 		return m.InterToken

@@ -25,9 +25,9 @@ func TestInterTokenGrowsWithTheBatch(t *testing.T) {
 			}
 			previous = d
 		}
-		most := m.InterToken + m.InterToken*time.Duration(m.BatchPenalty)/1000
-		if m.Slots > 1 && (previous > most || most-previous > time.Millisecond) {
-			t.Fatalf("full batch: %v, want %v", previous, most)
+		limit := m.InterToken + m.InterToken*time.Duration(m.BatchPenalty)/1000
+		if m.Slots > 1 && (previous > limit || limit-previous > time.Millisecond) {
+			t.Fatalf("full batch: %v, want %v", previous, limit)
 		}
 	})
 }

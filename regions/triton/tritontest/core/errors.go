@@ -5,41 +5,39 @@ import (
 	"net/http"
 )
 
-// Error is an answer other than success: Triton's error text and the HTTP status
-// that its error code maps to.
-//
-// The codes are INTERNAL 500, NOT_FOUND 404, UNAVAILABLE 503, UNSUPPORTED 501,
-// and INVALID_ARG and all others 400.
+// Error is a Triton error message with the HTTP status that its error code maps to: 500 for
+// INTERNAL, 404 for NOT_FOUND, 503 for UNAVAILABLE, 501 for UNSUPPORTED, and 400 for INVALID_ARG
+// and all others.
 type Error struct {
 	Status int
 	Text   string
-	Early  bool // met before the inference: never an event of a stream
-	Late   bool // told by the backend, or about what it was given
+	Early  bool // raised before inference, so never sent as a stream event
+	Late   bool // raised by the backend or while passing inputs to it
 }
 
 func (e *Error) Error() string { return e.Text }
 
-// Internal is an error of the code INTERNAL.
+// Internal returns an error with code INTERNAL.
 func Internal(format string, args ...any) *Error {
 	return &Error{Status: http.StatusInternalServerError, Text: fmt.Sprintf(format, args...)}
 }
 
-// Invalid is an error of the code INVALID_ARG.
+// Invalid returns an error with code INVALID_ARG.
 func Invalid(format string, args ...any) *Error {
 	return &Error{Status: http.StatusBadRequest, Text: fmt.Sprintf(format, args...)}
 }
 
-// NotFound is an error of the code NOT_FOUND.
+// NotFound returns an error with code NOT_FOUND.
 func NotFound(format string, args ...any) *Error {
 	return &Error{Status: http.StatusNotFound, Text: fmt.Sprintf(format, args...)}
 }
 
-// Unavailable is an error of the code UNAVAILABLE.
+// Unavailable returns an error with code UNAVAILABLE.
 func Unavailable(format string, args ...any) *Error {
 	return &Error{Status: http.StatusServiceUnavailable, Text: fmt.Sprintf(format, args...)}
 }
 
-// Unsupported is an error of the code UNSUPPORTED.
+// Unsupported returns an error with code UNSUPPORTED.
 func Unsupported(text string) *Error {
 	return &Error{Status: http.StatusNotImplemented, Text: text}
 }

@@ -6,52 +6,51 @@ import (
 	"sync"
 )
 
-// Zombie is how a model fails whose backend has died while its readiness check
-// still passes.
+// Zombie is the failure mode of a backend that has died but still passes its readiness check.
 type Zombie int
 
 // The states of a backend.
 const (
-	Alive   Zombie = iota // as usual
-	Hanging               // requests are taken and never answered
-	Failing               // requests fail, those under way too
+	Alive   Zombie = iota // requests are served normally
+	Hanging               // requests are accepted and never answered
+	Failing               // new and in-flight requests fail
 )
 
-// String is the state's name in logs.
+// String returns the state's name for logs.
 func (z Zombie) String() string { return [...]string{"alive", "hanging", "failing"}[z] }
 
-// deadText is what vLLM says of a dead engine.
+// deadText is vLLM's error message for a dead engine.
 const deadText = "Error generating stream: EngineCore encountered an issue. See stack trace (above) for the root cause."
 
-// Faults are the switches of a pod. They survive its restarts.
+// Faults holds the faults injected into a pod. They persist across restarts.
 type Faults struct {
 	log *slog.Logger
 
-	mu        sync.Mutex    // guards the fields below
-	open      chan struct{} // closed while the pod does not hang
-	hung      bool
-	slow      int
-	notReady  map[string]bool
-	permille  int    // of requests that fail
-	words     string // with which they do
-	owed      int    // permille not yet paid out in failures
-	inBand    int    // streams that are still to fail in-band
-	inBandAt  int    // after so many responses
-	coreExits bool
-	zombies   map[string]Zombie
-	raised    chan struct{} // closed when a zombie changes
+	mu             sync.Mutex    // guards the fields below
+	open           chan struct{} // closed while the pod does not hang
+	hung           bool
+	slow           int
+	notReady       map[string]bool
+	permille       int    // share of requests that fail
+	message        string // error message of those requests
+	accumulator    int    // grows by permille per request; one request fails per 1000
+	inBand         int    // remaining streams to fail in-band
+	inBandAt       int    // responses sent before an in-band failure
+	coreExits      bool
+	zombies        map[string]Zombie
+	zombiesChanged chan struct{} // closed and replaced when zombies changes
 }
 
-// NewFaults returns switches that are all off.
+// NewFaults returns a Faults with no fault active.
 func NewFaults(log *slog.Logger) *Faults {
-	f := &Faults{log: log, open: make(chan struct{}), raised: make(chan struct{})}
+	f := &Faults{log: log, open: make(chan struct{}), zombiesChanged: make(chan struct{})}
 	close(f.open)
 	return f
 }
 
-// Hang makes the pod accept connections and read requests but answer nothing,
-// on both ports, until Hang(false): open streams stall, nobody is refused. It
-// is what a stopped process or a black-holed host looks like from outside.
+// Hang makes the pod accept connections and read requests without responding, until Hang(false).
+// Open streams stall and no connection is refused. This simulates a stopped process or a
+// black-holed host.
 func (f *Faults) Hang(on bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -67,8 +66,8 @@ func (f *Faults) Hang(on bool) {
 	f.log.Info("fault setting changed", "hang", on)
 }
 
-// Slow multiplies all times of all models (prefill, tokens, loading) by n, from
-// the next token on. 1 or less is the normal speed.
+// Slow multiplies the prefill, token and load times of all models by n, starting with the next
+// token. A value of 1 or less restores normal speed.
 func (f *Faults) Slow(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -88,28 +87,29 @@ func (f *Faults) NotReady(model string, on bool) {
 	f.log.Info("fault setting changed", "not_ready", on, "model", model)
 }
 
-// ErrorRate makes that share of requests fail before their first token, with
-// status 500. Which ones is a fixed sequence, evenly spread: after n requests
-// exactly n × permille / 1000, rounded down, have failed. Each call starts anew.
+// ErrorRate makes the given share of requests fail with an internal error before their first
+// token. Failures are deterministic and evenly spread: after n requests, exactly n × permille /
+// 1000, rounded down, have failed. Each call resets the count.
 func (f *Faults) ErrorRate(permille int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.permille, f.owed, f.words = min(max(permille, 0), 1000), 0, simulatedFailure
+	f.permille, f.accumulator, f.message = min(max(permille, 0), 1000), 0, simulatedFailure
 	f.log.Info("fault setting changed", "error_permille", f.permille)
 }
 
-// DeadRate is ErrorRate in the words of a dead vLLM engine. Triton tells both with status
-// 400 where nothing was sent yet: only the words say whose fault it is.
+// DeadRate is like ErrorRate but uses the error message of a dead vLLM engine. Triton reports
+// both with status 400 if it has sent nothing yet, so only the message distinguishes a server
+// fault from a bad request.
 func (f *Faults) DeadRate(permille int) {
 	f.ErrorRate(permille)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.words = deadText
+	f.message = deadText
 }
 
-// FailInBand makes each of the next streams send an error event after so many
-// responses (at least one) and end cleanly: status 200, and only the body tells.
-// Streams that end earlier are not counted.
+// FailInBand makes the given number of streams send an error event after the given number of
+// responses (at least one) and then end cleanly. The status is 200, so the failure shows only in
+// the body. Streams that end earlier are not counted.
 func (f *Faults) FailInBand(streams, responses int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -117,9 +117,9 @@ func (f *Faults) FailInBand(streams, responses int) {
 	f.log.Info("fault setting changed", "in_band_errors", streams, "after_responses", f.inBandAt)
 }
 
-// Exiting makes the core say that it is exiting while its endpoints still
-// answer: live and ready are 503, and models can't be looked up. Shutdown
-// reaches this state only when the HTTP endpoint has gone.
+// Exiting puts the core in the exiting state while the endpoints keep serving: liveness and
+// readiness checks return 503, and model requests fail. A normal shutdown reaches this state
+// only after the HTTP endpoint has closed.
 func (f *Faults) Exiting(on bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -127,8 +127,8 @@ func (f *Faults) Exiting(on bool) {
 	f.log.Info("fault setting changed", "exiting", on)
 }
 
-// Zombie kills or revives the backend of a model: the readiness checks go on
-// passing, but no request is answered any more.
+// Zombie kills or revives a model's backend. A dead backend serves no requests but keeps passing
+// readiness checks.
 func (f *Faults) Zombie(model string, how Zombie) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -136,29 +136,29 @@ func (f *Faults) Zombie(model string, how Zombie) {
 		f.zombies = make(map[string]Zombie)
 	}
 	f.zombies[model] = how
-	f.raiseLocked()
+	f.notifyZombiesLocked()
 	f.log.Info("fault setting changed", "zombie", how, "model", model)
 }
 
-func (f *Faults) raiseLocked() {
-	close(f.raised)
-	f.raised = make(chan struct{})
+func (f *Faults) notifyZombiesLocked() {
+	close(f.zombiesChanged)
+	f.zombiesChanged = make(chan struct{})
 }
 
-// Heal turns every switch off; it does not start a pod that has crashed.
+// Heal clears all faults. It does not restart a crashed pod.
 func (f *Faults) Heal() {
 	f.Hang(false)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.slow, f.permille, f.owed, f.inBand, f.coreExits = 1, 0, 0, 0, false
+	f.slow, f.permille, f.accumulator, f.inBand, f.coreExits = 1, 0, 0, 0, false
 	clear(f.notReady)
 	clear(f.zombies)
-	f.raiseLocked()
+	f.notifyZombiesLocked()
 	f.log.Info("injected faults cleared")
 }
 
-// passable waits while the pod hangs; false means that ctx ended first.
-func (f *Faults) passable(ctx context.Context) bool {
+// waitWhileHung blocks while the pod hangs. It returns false if ctx is canceled first.
+func (f *Faults) waitWhileHung(ctx context.Context) bool {
 	f.mu.Lock()
 	open := f.open
 	f.mu.Unlock()
@@ -188,19 +188,20 @@ func (f *Faults) isExiting() bool {
 	return f.coreExits
 }
 
-// fails draws the next of the error sequence, and what is said of it.
-func (f *Faults) fails() (words string, failing bool) {
+// nextFailure advances the ErrorRate sequence and reports whether this request fails, and with
+// which message.
+func (f *Faults) nextFailure() (message string, failing bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.owed += f.permille
-	if f.owed < 1000 {
+	f.accumulator += f.permille
+	if f.accumulator < 1000 {
 		return "", false
 	}
-	f.owed -= 1000
-	return f.words, true
+	f.accumulator -= 1000
+	return f.message, true
 }
 
-// failsInBand tells whether a stream fails now, after its n-th response.
+// failsInBand reports whether a stream should fail after its n-th response.
 func (f *Faults) failsInBand(n int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -211,11 +212,11 @@ func (f *Faults) failsInBand(n int) bool {
 	return true
 }
 
-// backend waits while the model's backend hangs, and fails when it is dead.
-func (f *Faults) backend(ctx context.Context, model string) error {
+// checkBackend blocks while the model's backend hangs and returns errDead if it is failing.
+func (f *Faults) checkBackend(ctx context.Context, model string) error {
 	for {
 		f.mu.Lock()
-		how, raised := f.zombies[model], f.raised
+		how, zombiesChanged := f.zombies[model], f.zombiesChanged
 		f.mu.Unlock()
 		switch how {
 		case Failing:
@@ -225,7 +226,7 @@ func (f *Faults) backend(ctx context.Context, model string) error {
 			return nil
 		}
 		select {
-		case <-raised:
+		case <-zombiesChanged:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -6,35 +6,35 @@ import (
 	"time"
 )
 
-// errInBand ends a stream with an error event, by the FailInBand switch.
+// errInBand ends a stream with an error event. See [Faults.FailInBand].
 var errInBand = errors.New("in-band failure")
 
-// What the simulated failures say, in the backend's form.
+// simulatedFailure is the message of injected errors, in the backend's format.
 const simulatedFailure = "Error generating stream: simulated failure"
 
-// Answer is how the responses of a request reach its client.
+// Answer writes a request's responses to the client. Each frontend implements it.
 type Answer interface {
 	// Send sends one response.
 	Send(m Model, q Request, s Step) error
-	// Finish ends the answer: with the error if it is not nil.
+	// Finish ends the response, reporting err if it is not nil, and returns the outcome.
 	Finish(err *Error) End
-	// Events tells whether the answer is a stream.
+	// Events reports whether the response is streamed.
 	Events() bool
 }
 
-// Generate answers one request. It returns Running for an answer that was not
-// ended because its client has left or the pod is gone.
+// Generate runs a request and writes its responses to out. It returns Running if the response is
+// incomplete because the client disconnected or the pod stopped.
 func (s *Server) Generate(ctx context.Context, eng *Engine, j *Job, q Request, out Answer) End {
-	refused := refuse(eng.model, q)
+	refused := validateRequest(eng.model, q)
 	if refused == nil {
-		if words, failing := s.faults.fails(); failing {
-			refused = Internal("%s", words)
+		if message, failing := s.faults.nextFailure(); failing {
+			refused = Internal("%s", message)
 		}
 	}
 	if refused != nil {
 		now := time.Now()
 		eng.count(timing{arrived: now, begun: now}, nil)
-		return out.Finish(eng.model.broken(refused))
+		return out.Finish(eng.model.backendError(refused))
 	}
 	n := 0
 	err := eng.generate(ctx, j, q, func(one Step) error {
@@ -51,9 +51,9 @@ func (s *Server) Generate(ctx context.Context, eng *Engine, j *Job, q Request, o
 	case err == nil:
 		return out.Finish(nil)
 	case errors.Is(err, errInBand):
-		return out.Finish(eng.model.broken(Internal(simulatedFailure)))
+		return out.Finish(eng.model.backendError(Internal(simulatedFailure)))
 	case errors.Is(err, errDead):
-		return out.Finish(eng.model.broken(Internal(deadText)))
+		return out.Finish(eng.model.backendError(Internal(deadText)))
 	case errors.Is(err, errQueueFull):
 		full := Unavailable("%sExceeds maximum queue size", q.LogID())
 		full.Early = true
@@ -66,8 +66,8 @@ func (s *Server) Generate(ctx context.Context, eng *Engine, j *Job, q Request, o
 	return Running
 }
 
-// broken is how an error of the model's backend is told: an ensemble names itself.
-func (m Model) broken(err *Error) *Error {
+// backendError marks err as raised by the backend. An ensemble prefixes its own name.
+func (m Model) backendError(err *Error) *Error {
 	err.Late = true
 	if m.Flavour == TRTLLM {
 		err.Text = "in ensemble '" + m.Name + "', " + err.Text
@@ -75,13 +75,13 @@ func (m Model) broken(err *Error) *Error {
 	return err
 }
 
-// refuse is what the backend finds wrong with a request before it queues it.
-func refuse(m Model, q Request) *Error {
+// validateRequest applies the checks that the backend makes before queueing a request.
+func validateRequest(m Model, q Request) *Error {
 	switch {
-	case q.unprompted:
+	case q.promptMissing:
 		return Internal("Error generating stream: 'NoneType' object has no attribute 'as_numpy'")
-	case q.garbled != "":
-		return Internal("%s", q.garbled)
+	case q.utf8Error != "":
+		return Internal("%s", q.utf8Error)
 	case m.Flavour == VLLM && q.Stream && q.Prepend:
 		return Internal("Error generating stream: When streaming, `exclude_input_in_output` = False is not allowed.")
 	case q.MaxTokens < 1:

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// gpuGauge measures for which share of the time anything ran, as NVML does:
-// one sequence keeps a GPU as busy as a full batch. A value lasts for an
-// interval. The zero value is ready.
+// gpuGauge measures GPU utilization as NVML does: the fraction of time in which any sequence
+// ran, so one sequence counts as much as a full batch. A sample is cached for one interval. The
+// zero value is ready to use.
 type gpuGauge struct {
 	mu      sync.Mutex
 	active  int
-	changed time.Time // of busy
+	changed time.Time // when busy was last updated
 	busy    time.Duration
 	taken   time.Time
 	value   float64
@@ -31,7 +31,7 @@ func (g *gpuGauge) advanceLocked(now time.Time) {
 	g.changed = now
 }
 
-// read returns the share of the last whole interval.
+// read returns the utilization over the last complete interval.
 func (g *gpuGauge) read(now time.Time, interval time.Duration) float64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()

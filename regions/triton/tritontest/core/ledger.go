@@ -6,70 +6,69 @@ import (
 	"time"
 )
 
-// End is how a request ended, as seen from the pod.
+// End is the outcome of a request, as seen by the pod.
 type End string
 
-// The ends of a request. A client can have seen a whole answer only with
-// Completed, Failed and Rejected.
+// Request outcomes. A client can have received a complete response only for Completed, Failed
+// and Rejected.
 const (
-	// Running is none of the ends: broken off before its answer was whole.
+	// Running means the response is incomplete and has no outcome yet.
 	Running End = ""
-	// Completed: the whole answer was handed to the kernel.
+	// Completed means the whole response was written to the socket.
 	Completed End = "completed"
-	// Failed: the answer is an error, or ends with one (an in-band error).
+	// Failed means the response is an error or ends with an in-band error.
 	Failed End = "failed"
-	// Rejected: refused by the queue, full or timed out; nothing was run.
+	// Rejected means the request never ran because the queue was full or timed out.
 	Rejected End = "rejected"
-	// Canceled: the client left an event stream; its generation was stopped.
+	// Canceled means the client disconnected from a stream.
 	Canceled End = "canceled"
-	// Undelivered: the client left another request; it was generated in vain.
+	// Undelivered means the client disconnected from a non-streaming request.
 	Undelivered End = "undelivered"
-	// Cut: the pod broke the connection (Crash, CutStreams, exit timeout).
+	// Cut means the pod closed the connection (Crash, CutStreams or the exit timeout).
 	Cut End = "cut"
 )
 
-// The frontends by which requests come.
+// Values of Record.Frontend.
 const (
 	HTTP   = "http"
 	GRPC   = "grpc"
 	OpenAI = "openai"
 )
 
-// Stats counts the requests of one model since New, over restarts. A request
-// counts once it is decoded and its model found. Started is always the sum of
-// InFlight and the six ends.
+// Stats counts a model's requests across pod restarts. A request is counted once it is decoded
+// and its model is found. Started always equals InFlight plus the six outcome counters.
 type Stats struct {
-	Started  int64 // given to the model
-	InFlight int64 // queued, running, or with the answer's last byte not yet written
-	Peak     int64 // the most InFlight at once
-	Batch    int64 // the most that ran at once, at most the slots
+	Started  int64 // submitted to the model
+	InFlight int64 // queued, running or still writing the response
+	Peak     int64 // maximum of InFlight
+	Batch    int64 // largest batch; at most Model.Slots
 
 	Completed, Failed, Rejected, Canceled, Undelivered, Cut int64
 
-	CutStreams int64 // of Cut: streams that had sent at least one byte
-	CutUnseen  int64 // of Cut: requests of which no byte was sent
-	Tokens     int64 // generated
+	CutStreams int64 // subset of Cut: streams that had sent at least one byte
+	CutUnseen  int64 // subset of Cut: requests that had sent nothing
+	Tokens     int64 // tokens generated
 }
 
-// Record is one ended request, as the pod remembers it.
+// Record describes a finished request.
 type Record struct {
-	Seq       int64     // order of starting, from 1
+	Seq       int64     // sequence number in start order, from 1
 	ID        string    // as given by the client, may be empty
 	Model     string    // name of the model
 	Frontend  string    // "http", "grpc" or "openai"
-	Stream    bool      // asked for as a stream
+	Stream    bool      // whether the client requested streaming
 	Started   time.Time // when it was decoded
-	FirstByte time.Time // when the kernel took the first byte of the answer; zero if none
-	Bytes     int64     // of the answer, headers and framing included
-	Tokens    int64     // generated
-	End       End       // how it ended
+	FirstByte time.Time // when the first response byte was written; zero if none was
+	Bytes     int64     // response size, including headers and framing
+	Tokens    int64     // tokens generated
+	End       End       // outcome
 }
 
-// Job is one request under way.
+// Job tracks an in-flight request.
 type Job struct {
 	ledger *Ledger
 	stats  *Stats // guarded by the ledger's lock
-	record Record // settled last; its first part never changes
+	record Record // fields known at Begin; read-only
 	tokens atomic.Int64
 
 	mu        sync.Mutex // guards the fields below
@@ -78,7 +77,7 @@ type Job struct {
 	end       End
 }
 
-// Ledger counts and remembers the requests of a pod.
+// Ledger keeps a pod's request counters and a bounded log of finished requests.
 type Ledger struct {
 	mu     sync.Mutex
 	seq    int64
@@ -88,7 +87,7 @@ type Ledger struct {
 	next   int
 }
 
-// NewLedger returns a ledger for these models that remembers size requests.
+// NewLedger returns a ledger for the given models that logs the last size requests.
 func NewLedger(models []string, size int) *Ledger {
 	l := &Ledger{models: make(map[string]*Stats), size: size}
 	for _, name := range models {
@@ -111,7 +110,7 @@ func (l *Ledger) Begin(frontend string, m Model, q Request, stream bool) *Job {
 	}}
 }
 
-// Wrote notes bytes of the answer that are on their way.
+// Wrote records that n response bytes were written.
 func (j *Job) Wrote(n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -121,23 +120,23 @@ func (j *Job) Wrote(n int) {
 	j.sent += int64(n)
 }
 
-// Streams tells whether the job is in the middle of a stream that has begun.
+// Streams reports whether the job is a stream that has started sending and not yet ended.
 func (j *Job) Streams() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.record.Stream && j.sent > 0 && j.end == Running
 }
 
-// Ended notes how the answer ends; whether the client can have it whole is
-// settled after the last write.
+// Ended sets the provisional outcome. Settle finalizes it after the last write, when it is known
+// whether the whole response was sent.
 func (j *Job) Ended(end End) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.end = end
 }
 
-// Settle counts the job as over. An answer that is not whole was cut by the pod
-// or left by its client.
+// Settle records the job's final outcome. An incomplete response is attributed to the pod if cut
+// is true, and to a client disconnect otherwise.
 func (j *Job) Settle(whole, cut bool) {
 	j.mu.Lock()
 	end := j.end
@@ -198,7 +197,7 @@ func (l *Ledger) settle(s *Stats, r Record) {
 	l.next = (l.next + 1) % l.size
 }
 
-// Stats returns the counters of a model; zero for one that is not there.
+// Stats returns a model's counters, or zero for an unknown model.
 func (l *Ledger) Stats(model string) Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -208,7 +207,7 @@ func (l *Ledger) Stats(model string) Stats {
 	return Stats{}
 }
 
-// Records returns the last requests that ended, in the order in which they did.
+// Records returns the most recent finished requests in order of completion.
 func (l *Ledger) Records() []Record {
 	l.mu.Lock()
 	defer l.mu.Unlock()

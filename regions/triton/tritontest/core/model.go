@@ -11,55 +11,54 @@ import (
 type Flavour int
 
 const (
-	// VLLM is Triton's vLLM backend: decoupled, waits inside the engine (the
-	// pending gauge stays 0), no gauges of its own.
+	// VLLM is Triton's vLLM backend. It is decoupled and has no gauges of its own. Requests wait
+	// inside the engine, so Triton's pending gauge stays 0.
 	VLLM Flavour = iota
-	// TRTLLM is a TensorRT-LLM ensemble: max_tokens is a required input, and
-	// nv_trt_llm_* gauges tell waiting and active requests and KV cache blocks.
+	// TRTLLM is a TensorRT-LLM ensemble. It requires the max_tokens input and reports waiting
+	// requests, active requests and KV cache blocks in nv_trt_llm_* gauges.
 	TRTLLM
 )
 
 // Model describes one model of a pod and how fast it is.
 type Model struct {
-	// Name as in the URL: no slash.
+	// Name is the model's name in URLs. It must not contain a slash.
 	Name string
 	// Version is the only version of the model, at least 1.
 	Version int
 	// Flavour is the backend.
 	Flavour Flavour
-	// Checkpoint names the weights. It stands in the model's configuration, and
-	// models with different ones say different things. Empty is the usual one.
+	// Checkpoint names the weights and appears in the model configuration. Different checkpoints
+	// generate different text. Empty selects the default.
 	Checkpoint string
-	// Coupled models answer each request once and serve infer; the others are
-	// decoupled, as vLLM always is.
+	// Coupled models send exactly one response per request and support the infer endpoint. vLLM
+	// models are always decoupled.
 	Coupled bool
-	// Cumulative models (TRTLLM only) repeat in each response of a stream the
-	// whole text so far, as with accumulate_tokens; the others send what is new.
+	// Cumulative makes each streamed response repeat all text so far instead of a delta, like
+	// accumulate_tokens. TRTLLM only.
 	Cumulative bool
-	// CustomMetrics is REPORT_CUSTOM_METRICS of the vLLM backend: vllm:* metrics.
+	// CustomMetrics enables the vllm:* metrics, like the backend's REPORT_CUSTOM_METRICS.
 	CustomMetrics bool
 	// Slots is how many sequences run at once (the largest batch).
 	Slots int
-	// PrefillPerToken is the time to read one token of the prompt. A token is
-	// a word between white space, and each further 8 bytes of a longer one.
+	// PrefillPerToken is the time to process one prompt token, as counted by [CountTokens].
 	PrefillPerToken time.Duration
 	// InterToken is the time between two tokens of a sequence that runs alone.
 	InterToken time.Duration
-	// BatchPenalty is by how much (permille) a token takes longer when all
-	// slots are busy than alone; it grows linearly with the batch.
+	// BatchPenalty is the increase in InterToken, in permille, when all slots are busy. The
+	// increase is linear in the batch size.
 	BatchPenalty int
-	// Continuous models read prompts one after the other, and answers grow more slowly
-	// while one is read, as in a continuous batch. Others read all at once, as if each
-	// had a GPU to itself.
+	// Continuous simulates continuous batching: prompts are prefilled one at a time, and
+	// decoding slows down during a prefill. Otherwise prompts are prefilled concurrently, as if
+	// each had its own GPU.
 	Continuous bool
-	// QueueLimit is max_queue_size of Triton's own scheduler: more waiting
-	// requests are refused. 0 is no limit. With a limit or a timeout (or
-	// Coupled) requests wait in that queue and count as pending; else they
-	// wait inside of the backend, where Triton's metrics don't see them.
+	// QueueLimit is the max_queue_size of Triton's scheduler; requests beyond it are rejected. 0
+	// means no limit. If QueueLimit, QueueTimeout or Coupled is set, requests wait in the
+	// scheduler queue and count as pending. Otherwise they wait inside the backend, invisible to
+	// Triton's metrics.
 	QueueLimit int
-	// QueueTimeout is default_timeout_microseconds of that queue. 0 is none.
+	// QueueTimeout is the scheduler queue's default_timeout_microseconds. 0 means no timeout.
 	QueueTimeout time.Duration
-	// LoadDelay passes before the model is READY, after Start and after a load.
+	// LoadDelay is the time the model takes to become READY after Start or a load request.
 	LoadDelay time.Duration
 	// Unloaded keeps the model in the repository, not loaded at Start.
 	Unloaded bool
@@ -68,8 +67,8 @@ type Model struct {
 	// DefaultMaxTokens is the OpenAI frontend's --default-max-tokens, the limit for
 	// requests that set none. 0 means Triton's default of 16.
 	DefaultMaxTokens int
-	// StopEvery ends a text by itself (finish reason "stop") at one in so many
-	// tokens on average; 0 is never. Like the tokens, it depends on the text only.
+	// StopEvery is the mean number of tokens before generation stops naturally (finish reason
+	// "stop"). 0 means never. Like the tokens, the stopping point depends only on the text.
 	StopEvery int
 	// KVBlocks is the size of the KV cache in blocks of 64 tokens (TRTLLM).
 	KVBlocks int
@@ -86,12 +85,12 @@ func DefaultModel(name string) Model {
 		PrefillPerToken: 200 * time.Microsecond,
 		InterToken:      20 * time.Millisecond,
 		BatchPenalty:    1000,
-		MaxTokens:       32768, // the context of the models in common use
+		MaxTokens:       32768, // context length of commonly used models
 		KVBlocks:        4096,  // 8 slots × 32768 tokens / 64
 	}
 }
 
-// Validate names the first thing that can't be simulated.
+// Validate returns an error for the first invalid or unsupported setting.
 func (m Model) Validate() error {
 	switch {
 	case m.Name == "" || strings.Contains(m.Name, "/"):
@@ -119,13 +118,13 @@ func (m Model) Validate() error {
 	return nil
 }
 
-// Queues tells whether requests wait in Triton's own queue, where they are
-// pending, rather than unseen inside of a decoupled backend.
+// Queues reports whether requests wait in Triton's scheduler queue, where they count as pending,
+// rather than inside a decoupled backend.
 func (m Model) Queues() bool {
 	return m.Coupled || m.QueueLimit > 0 || m.QueueTimeout > 0
 }
 
-// Platform is the backend's name in metadata and configuration.
+// Platform returns the backend's name in model metadata and configuration.
 func (m Model) Platform() string {
 	if m.Flavour == TRTLLM {
 		return "ensemble"
@@ -133,10 +132,10 @@ func (m Model) Platform() string {
 	return "vllm"
 }
 
-// Tensor is an input or output of a model, by the names of the wire.
+// Tensor describes a model input or output, using the protocol's names and data types.
 type Tensor struct {
 	Name, Datatype string
-	Shape          int // of its one dimension; -1 is variable
+	Shape          int // size of the only dimension; -1 means variable
 	Optional       bool
 }
 
@@ -156,7 +155,7 @@ func (m Model) Outputs() []Tensor {
 	return vllmOutputs
 }
 
-// Input finds an input.
+// Input looks up an input by name.
 func (m Model) Input(name string) (Tensor, bool) {
 	for _, t := range m.Inputs() {
 		if t.Name == name {

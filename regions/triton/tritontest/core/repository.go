@@ -34,9 +34,9 @@ type repository struct {
 type entry struct {
 	model  Model
 	state  State
-	engine *Engine       // of the newest load; nil before
-	loaded chan struct{} // closed when a load under way has ended
-	took   time.Duration // of the newest load
+	engine *Engine       // from the latest load; nil if never loaded
+	loaded chan struct{} // closed when the current load finishes
+	took   time.Duration // duration of the latest load
 }
 
 func newRepository(server *Server, opts Options) *repository {
@@ -49,18 +49,18 @@ func newRepository(server *Server, opts Options) *repository {
 	return r
 }
 
-// loadAll begins to load the models that are loaded at start.
-func (r *repository) loadAll(life context.Context) {
+// loadAll starts loading every model that is not marked Unloaded.
+func (r *repository) loadAll(lifetime context.Context) {
 	for _, name := range r.names {
 		if !r.models[name].model.Unloaded {
-			r.load(life, name)
+			r.load(lifetime, name)
 		}
 	}
 }
 
-// load begins a load, unless the model is loaded or loading, and returns what
-// is closed at its end; nil for an unknown model.
-func (r *repository) load(life context.Context, name string) <-chan struct{} {
+// load starts loading a model unless it is loaded or loading. It returns a channel that is
+// closed when the load finishes, or nil for an unknown model.
+func (r *repository) load(lifetime context.Context, name string) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.models[name]
@@ -82,7 +82,7 @@ func (r *repository) load(life context.Context, name string) <-chan struct{} {
 	}
 	r.server.wg.Go(func() {
 		defer close(done)
-		if r.server.Pause(life, e.model.LoadDelay) != nil {
+		if r.server.Pause(lifetime, e.model.LoadDelay) != nil {
 			return // the process has ended
 		}
 		r.mu.Lock()
@@ -100,7 +100,7 @@ func (r *repository) finishLocked(e *entry, eng *Engine, begin time.Time) {
 	}
 }
 
-// stateLocked is the state now: an unload ends when the last request has.
+// stateLocked returns the current state, completing an unload if no request remains.
 func (r *repository) stateLocked(e *entry) State {
 	if e.state == StateUnloading && e.engine.idle() {
 		e.state = StateUnloaded
@@ -108,7 +108,7 @@ func (r *repository) stateLocked(e *entry) State {
 	return e.state
 }
 
-// lookup finds a model version that can serve, with the texts of Triton's core.
+// lookup returns the engine of a ready model version. Its errors match Triton's.
 func (r *repository) lookup(name, version string) (*Engine, *Error) {
 	number := -1
 	if version != "" {
@@ -135,8 +135,8 @@ func (r *repository) lookup(name, version string) (*Engine, *Error) {
 	return nil, Unavailable("Request for unknown model: '%s' version %d is not at ready state", name, number)
 }
 
-// ready is the server's readiness under --strict-readiness: every model that
-// was ever loaded is READY and well, or was unloaded.
+// ready implements --strict-readiness: every model that was ever loaded must be either READY and
+// healthy, or unloaded.
 func (r *repository) ready() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -159,10 +159,10 @@ func (r *repository) ready() bool {
 type Loaded struct {
 	Model  Model
 	Engine *Engine
-	Took   time.Duration // to load it
+	Took   time.Duration // load duration
 }
 
-// loaded lists what is ready in the order of the names.
+// loaded returns the ready models, sorted by name.
 func (r *repository) loaded() []Loaded {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -204,7 +204,7 @@ func (r *repository) index(readyOnly bool) []IndexRow {
 	return rows
 }
 
-// unload stops the model for new requests; those under way finish.
+// unload makes the model reject new requests. In-flight requests finish.
 func (r *repository) unload(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

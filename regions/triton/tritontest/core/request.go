@@ -12,29 +12,29 @@ import (
 	"unicode/utf8"
 )
 
-// defaultMaxTokens is what vLLM generates if the request does not say.
+// defaultMaxTokens is vLLM's output limit for requests that set none.
 const defaultMaxTokens = 16
 
-// Request is a decoded request for text.
+// Request is a decoded text generation request.
 type Request struct {
 	ID           string
 	Prompt       string
 	PromptTokens int
 	Stream       bool // a response per token
 	MaxTokens    int
-	Timeout      time.Duration // in the queue; 0 is none
-	Prepend      bool          // the text begins with the prompt
-	Stop         []string      // none empty; the text ends before the first that appears
+	Timeout      time.Duration // queue timeout; 0 means none
+	Prepend      bool          // include the prompt in the output
+	Stop         []string      // non-empty stop strings; the output ends before the first match
 	FinishReason bool          // return_finish_reason
 	NumInput     bool          // return_num_input_tokens
 	NumOutput    bool          // return_num_output_tokens
-	Outputs      []string      // asked for; none is all
+	Outputs      []string      // requested outputs; empty means all
 
-	unprompted bool   // the prompt is missing, not empty
-	garbled    string // what Python says of a prompt that is no UTF-8
+	promptMissing bool   // text_input is absent, as opposed to empty
+	utf8Error     string // Python's error message if the prompt is not valid UTF-8
 }
 
-// LogID is how Triton's core begins the texts of errors about a request.
+// LogID returns the prefix that Triton puts on error messages about this request.
 func (q Request) LogID() string {
 	if q.ID == "" {
 		return "[request id: <id_unknown>] "
@@ -42,7 +42,8 @@ func (q Request) LogID() string {
 	return "[request id: " + q.ID + "] "
 }
 
-// Text is what the answer to an unstreamed request shows.
+// Text returns the output text for s. A non-streaming request with Prepend set gets the prompt
+// in front.
 func (q Request) Text(s Step) string {
 	if q.Prepend && !q.Stream {
 		return q.Prompt + s.Text
@@ -50,20 +51,20 @@ func (q Request) Text(s Step) string {
 	return s.Text
 }
 
-// Fields are what a frontend made of a request: input tensors of one element
-// and parameters, as JSON.
+// Fields is a request as parsed by a frontend: single-element input tensors and parameters,
+// encoded as JSON.
 type Fields struct {
 	ID     string
 	Inputs map[string]json.RawMessage
 	Params map[string]json.RawMessage
-	// Tensors are inputs whose types and shapes the client gave: Fill checks them
-	// and makes Inputs of them.
+	// Tensors holds inputs with client-specified types and shapes. Fill validates them and adds
+	// them to Inputs.
 	Tensors []Input
-	Outputs []string // asked for by name
+	Outputs []string // names of the requested outputs
 }
 
-// Fill reads what the backends understand of the fields, whose inputs have the
-// types of the model's.
+// Fill validates f against the model and builds a Request from the fields that the backends
+// support. The values in f.Inputs must already have the model's types.
 func Fill(f Fields, m Model) (Request, *Error) {
 	q := Request{ID: f.ID, MaxTokens: defaultMaxTokens, Outputs: f.Outputs}
 	if err := f.checkTensors(m); err != nil {
@@ -72,13 +73,13 @@ func Fill(f Fields, m Model) (Request, *Error) {
 	if err := checkRequired(f, m); err != nil {
 		return q, err
 	}
-	if err := f.take(m); err != nil {
+	if err := f.convertTensors(m); err != nil {
 		return q, err
 	}
 	prompt, prompted := f.Inputs["text_input"]
-	q.unprompted = !prompted
+	q.promptMissing = !prompted
 	if !utf8.Valid(prompt) {
-		q.garbled = garbledText(prompt, asString(prompt))
+		q.utf8Error = utf8ErrorText(prompt, asString(prompt))
 	}
 	q.Prompt = asString(f.Inputs["text_input"])
 	q.PromptTokens = CountTokens(q.Prompt)
@@ -108,13 +109,13 @@ func Fill(f Fields, m Model) (Request, *Error) {
 	return q, nil
 }
 
-// QueueTimeout reads the request parameter timeout, in microseconds; 0 is none.
+// QueueTimeout converts the timeout request parameter from microseconds. 0 means no timeout.
 func QueueTimeout(us int64) time.Duration {
 	return time.Duration(min(max(us, 0), time.Hour.Microseconds())) * time.Microsecond
 }
 
-// checkRequired is the core's check of the inputs, with its text. It counts them:
-// a request with an optional input in place of a required one gets to the backend.
+// checkRequired reproduces Triton's check for required inputs. Triton only counts inputs, so a
+// request with an optional input in place of a required one reaches the backend.
 func checkRequired(f Fields, m Model) *Error {
 	var got []string
 	for name := range f.Inputs {
@@ -143,9 +144,9 @@ func checkRequired(f Fields, m Model) *Error {
 		required, len(inputs), len(got), m.Name, strings.Join(got, ","), strings.Join(missing, ","))
 }
 
-// garbledText is what Python says of a prompt that is no UTF-8. In the decoded
-// text a mark stands where the first byte is wrong.
-func garbledText(raw json.RawMessage, text string) string {
+// utf8ErrorText returns Python's error message for a prompt that is not valid UTF-8. text is the
+// decoded prompt, in which U+FFFD marks the first invalid byte.
+func utf8ErrorText(raw json.RawMessage, text string) string {
 	rest := raw
 	for r, size := utf8.DecodeRune(rest); len(rest) > 1 && (r != utf8.RuneError || size > 1); r, size = utf8.DecodeRune(rest) {
 		rest = rest[size:]
@@ -155,7 +156,7 @@ func garbledText(raw json.RawMessage, text string) string {
 }
 
 func asString(raw json.RawMessage) (s string) {
-	_ = json.Unmarshal(raw, &s) // of another type or absent is empty
+	_ = json.Unmarshal(raw, &s) // a missing or non-string value yields ""
 	return s
 }
 

@@ -1,7 +1,6 @@
-// Package core is what the frontends of a simulated Triton server share: the
-// repository of models, a scheduler with slots and a queue, a backend that takes
-// a model's time and says what a pure function says, the switches that break it,
-// and the ledger of all requests.
+// Package core implements the parts of a simulated Triton server that its frontends share: the
+// model repository, a scheduler with slots and a queue, a backend with simulated latency and
+// deterministic output, fault injection, and request accounting.
 package core
 
 import (
@@ -12,13 +11,13 @@ import (
 	"time"
 )
 
-// What a Triton says of itself.
+// The name and version reported in server metadata.
 const (
 	ServerName    = "triton"
 	ServerVersion = "2.73.0"
 )
 
-// Extensions are those of the protocol that a Triton has.
+// Extensions lists the protocol extensions that Triton advertises.
 var Extensions = []string{
 	"classification", "sequence", "model_repository", "model_repository(unload_dependents)", "schedule_policy", "model_configuration",
 	"system_shared_memory", "cuda_shared_memory", "binary_tensor_data", "parameters", "statistics", "trace", "logging",
@@ -27,15 +26,14 @@ var Extensions = []string{
 // Options configures a Server. Faults and Ledger outlive it.
 type Options struct {
 	Models          []Model
-	Explicit        bool          // load and unload work
-	MetricsInterval time.Duration // GPU gauges are taken at most so often
+	Explicit        bool          // allow load and unload requests
+	MetricsInterval time.Duration // minimum interval between GPU samples
 	Faults          *Faults
 	Ledger          *Ledger
 	Logger          *slog.Logger
 }
 
-// Server is one life of Triton's core. All methods may be called from any
-// goroutine.
+// Server is Triton's core for one run of a pod. It is safe for concurrent use.
 type Server struct {
 	faults   *Faults
 	ledger   *Ledger
@@ -44,7 +42,7 @@ type Server struct {
 	gpu      gpuGauge
 	interval time.Duration
 	exiting  atomic.Bool
-	wg       sync.WaitGroup // models that load
+	wg       sync.WaitGroup // model loads in progress
 }
 
 // New returns a server whose models are not loaded yet.
@@ -54,20 +52,20 @@ func New(opts Options) *Server {
 	return s
 }
 
-// Start begins to load the models that are loaded at start. They stop loading at
-// the end of life.
-func (s *Server) Start(life context.Context) { s.repo.loadAll(life) }
+// Start begins loading every model that is not marked Unloaded. Canceling lifetime aborts the
+// loads.
+func (s *Server) Start(lifetime context.Context) { s.repo.loadAll(lifetime) }
 
 // Wait returns when no model is loading any more.
 func (s *Server) Wait() { s.wg.Wait() }
 
-// Exit makes the core say that it is exiting.
+// Exit puts the core in the exiting state.
 func (s *Server) Exit() { s.exiting.Store(true) }
 
-// Exiting tells whether the core is exiting.
+// Exiting reports whether the core is exiting.
 func (s *Server) Exiting() bool { return s.exiting.Load() || s.faults.isExiting() }
 
-// Serving is the core's own check before most calls.
+// Serving returns an error if the core is exiting. Triton checks this before most calls.
 func (s *Server) Serving() *Error {
 	if s.Exiting() {
 		return Unavailable("Server not ready")
@@ -75,15 +73,14 @@ func (s *Server) Serving() *Error {
 	return nil
 }
 
-// Ready is the server's readiness under --strict-readiness: every model that was
-// ever loaded is READY and well, or was unloaded.
+// Ready reports server readiness under --strict-readiness: every model that was ever loaded must
+// be either READY and healthy, or unloaded.
 func (s *Server) Ready() bool { return !s.Exiting() && s.repo.ready() }
 
-// Lookup finds a model version that can serve; an empty version is any.
+// Lookup returns the engine of a ready model. An empty version matches any version.
 func (s *Server) Lookup(name, version string) (*Engine, *Error) { return s.repo.lookup(name, version) }
 
-// ModelReady is nil for a model version that is loaded and whose backend says
-// that it is well.
+// ModelReady returns nil if the model version is loaded and its backend reports healthy.
 func (s *Server) ModelReady(name, version string) *Error {
 	e, err := s.repo.lookup(name, version)
 	if err != nil {
@@ -98,29 +95,29 @@ func (s *Server) ModelReady(name, version string) *Error {
 	return nil
 }
 
-// Loaded lists the models that are ready, by name.
+// Loaded returns the ready models, sorted by name.
 func (s *Server) Loaded() []Loaded { return s.repo.loaded() }
 
-// Index lists the models of the repository, by name.
+// Index returns the repository's models, sorted by name.
 func (s *Server) Index(readyOnly bool) []IndexRow { return s.repo.index(readyOnly) }
 
-// Load loads a model and returns when it is READY, or at the end of life.
-func (s *Server) Load(life context.Context, model string) *Error {
+// Load loads a model and blocks until it is READY or lifetime is canceled.
+func (s *Server) Load(lifetime context.Context, model string) *Error {
 	if err := s.repo.controllable(); err != nil {
 		return err
 	}
-	done := s.repo.load(life, model)
+	done := s.repo.load(lifetime, model)
 	if done == nil {
 		return Internal("failed to load '%s', failed to poll from model repository", model)
 	}
 	select {
 	case <-done:
-	case <-life.Done():
+	case <-lifetime.Done():
 	}
 	return nil
 }
 
-// Unload stops a model for new requests; those under way finish.
+// Unload makes a model reject new requests. In-flight requests finish.
 func (s *Server) Unload(model string) *Error {
 	if err := s.repo.controllable(); err != nil {
 		return err
@@ -129,24 +126,24 @@ func (s *Server) Unload(model string) *Error {
 	return nil
 }
 
-// Begin enters a request for the model in the ledger.
+// Begin records the start of a request in the ledger.
 func (s *Server) Begin(frontend string, m Model, q Request, stream bool) *Job {
 	return s.ledger.Begin(frontend, m, q, stream)
 }
 
-// Pause sleeps for d times the slowness of the pod, then as long as it hangs.
+// Pause sleeps for d multiplied by the [Faults.Slow] factor, then blocks while the pod hangs.
 func (s *Server) Pause(ctx context.Context, d time.Duration) error {
 	if err := sleep(ctx, d*time.Duration(s.faults.slowness())); err != nil {
 		return err
 	}
-	if !s.faults.passable(ctx) {
+	if !s.faults.waitWhileHung(ctx) {
 		return ctx.Err()
 	}
 	return nil
 }
 
-// Pass waits while the pod hangs; false means that ctx ended first.
-func (s *Server) Pass(ctx context.Context) bool { return s.faults.passable(ctx) }
+// Pass blocks while the pod hangs. It returns false if ctx is canceled first.
+func (s *Server) Pass(ctx context.Context) bool { return s.faults.waitWhileHung(ctx) }
 
 func sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
@@ -162,5 +159,6 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// GPU is the share of the last whole interval in which anything ran.
+// GPU returns GPU utilization: the fraction of the last complete interval in which any sequence
+// ran.
 func (s *Server) GPU() float64 { return s.gpu.read(time.Now(), s.interval) }

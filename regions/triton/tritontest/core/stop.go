@@ -22,25 +22,25 @@ func Stops(raw json.RawMessage) []string {
 	return out
 }
 
-// buffer holds back the end of a text as vLLM does: as many characters as could
-// be all but the last of a stop string, until the text has ended.
-type buffer struct {
+// stopBuffer withholds trailing text that could begin a stop string, as vLLM does. Until
+// generation ends, it keeps one character fewer than the longest stop string.
+type stopBuffer struct {
 	stop []string
 	keep int    // characters held back
-	held string // a stop string that appears has begun here at the earliest
+	held string // text not yet released; a stop string cannot begin earlier
 }
 
-func newBuffer(stop []string) *buffer {
-	b := &buffer{stop: stop}
+func newStopBuffer(stop []string) *stopBuffer {
+	b := &stopBuffer{stop: stop}
 	for _, s := range stop {
 		b.keep = max(b.keep, utf8.RuneCountInString(s)-1)
 	}
 	return b
 }
 
-// add takes what was generated and returns what may be seen of the text now. It
-// tells whether a stop string has appeared: from there on nothing is ever seen.
-func (b *buffer) add(piece string, last bool) (string, bool) {
+// add appends generated text and returns the part that is safe to send. It also reports whether
+// a stop string matched; text from the match onward is never released.
+func (b *stopBuffer) add(piece string, last bool) (string, bool) {
 	b.held += piece
 	end, hit := len(b.held), false
 	for _, s := range b.stop {

@@ -15,7 +15,7 @@ func TestStopStringsAreNeverSeen(t *testing.T) {
 		letters := rapid.StringOfN(rapid.RuneFrom([]rune("ab é")), 0, 4, -1)
 		pieces := rapid.SliceOfN(letters, 1, 12).Draw(t, "pieces")
 		stop := rapid.SliceOfN(letters.Filter(func(s string) bool { return s != "" }), 0, 3).Draw(t, "stop")
-		b, got, hit := newBuffer(stop), "", false
+		b, got, hit := newStopBuffer(stop), "", false
 		for i, p := range pieces {
 			var seen string
 			seen, hit = b.add(p, i == len(pieces)-1)

@@ -14,13 +14,13 @@ import (
 type Input struct {
 	Name, Datatype string
 	Shape          []int64
-	Raw            []byte          // its elements in the binary form; nil if Value has them
-	Value          json.RawMessage // the last of its elements
-	Elements       int             // of which there should be one
+	Raw            []byte          // elements in binary form; nil if Value is used
+	Value          json.RawMessage // last element, as JSON
+	Elements       int             // number of elements; one is expected
 }
 
-// AddInput takes over an input. What is wrong with it by the model is found by
-// Fill, after the whole request has been read.
+// AddInput adds an input tensor and rejects duplicates. Fill validates the tensor against the
+// model once the whole request is parsed.
 func (f *Fields) AddInput(in Input) *Error {
 	for _, other := range f.Tensors {
 		if other.Name == in.Name {
@@ -31,7 +31,7 @@ func (f *Fields) AddInput(in Input) *Error {
 	return nil
 }
 
-// checkTensors holds the inputs and the outputs asked for against the model.
+// checkTensors rejects inputs and requested outputs that the model does not have.
 func (f Fields) checkTensors(m Model) *Error {
 	for _, name := range f.Outputs {
 		if !has(m.Outputs(), name) {
@@ -46,8 +46,8 @@ func (f Fields) checkTensors(m Model) *Error {
 	return nil
 }
 
-// take makes inputs of the tensors, if they have the model's types and shapes.
-func (f Fields) take(m Model) *Error {
+// convertTensors checks each tensor's type and shape and adds its value to f.Inputs.
+func (f Fields) convertTensors(m Model) *Error {
 	logID := Request{ID: f.ID}.LogID()
 	for _, in := range f.Tensors {
 		t, _ := m.Input(in.Name) // checked before
@@ -68,7 +68,7 @@ func (f Fields) take(m Model) *Error {
 		if in.Raw == nil {
 			continue
 		}
-		value, err := element(in.Raw, t, m, logID)
+		value, err := decodeElement(in.Raw, t, m, logID)
 		if err != nil {
 			return err
 		}
@@ -90,11 +90,12 @@ func has(all []Tensor, name string) bool {
 type Output struct {
 	Name, Datatype string
 	Shape          int
-	Text           string // of BYTES; the elements of FP32 are zero
-	Count          uint32 // of UINT32
+	Text           string // value of a BYTES tensor; FP32 elements are always zero
+	Count          uint32 // value of a UINT32 tensor
 }
 
-// Shown lists the outputs of a response: those that the request asked for, or all.
+// Shown returns the output tensors of a response: those named in q.Outputs, or all if none is
+// named.
 func (q Request) Shown(m Model, s Step) []Output {
 	all := []Output{{Name: "text_output", Datatype: "BYTES", Shape: 1, Text: q.Text(s)}}
 	if m.Flavour == TRTLLM {
@@ -124,7 +125,7 @@ func (q Request) Shown(m Model, s Step) []Output {
 	return shown
 }
 
-// BinaryOutput is an output in its binary form.
+// BinaryOutput returns the binary encoding of o.
 func BinaryOutput(o Output) []byte {
 	switch o.Datatype {
 	case "BYTES":
@@ -135,13 +136,13 @@ func BinaryOutput(o Output) []byte {
 	return make([]byte, 4*o.Shape)
 }
 
-// element reads the one element of an input in its binary form.
-func element(b []byte, t Tensor, m Model, logID string) (json.RawMessage, *Error) {
+// decodeElement converts a single-element binary tensor to JSON.
+func decodeElement(b []byte, t Tensor, m Model, logID string) (json.RawMessage, *Error) {
 	want := 4
 	switch t.Datatype {
 	case "BYTES":
 		if len(b) < 4 || uint64(binary.LittleEndian.Uint32(b)) != uint64(len(b)-4) {
-			return nil, cutText(b, t, m)
+			return nil, stringLengthError(b, t, m)
 		}
 		return Text(b[4:])
 	case "BOOL":
@@ -160,21 +161,21 @@ func element(b []byte, t Tensor, m Model, logID string) (json.RawMessage, *Error
 	return nil, Invalid("%sinput byte size mismatch for input '%s' for model '%s'. Expected %d, got %d", logID, t.Name, m.Name, want, len(b))
 }
 
-// cutText is what Triton finds of a text whose length is wrong. It looks when the
-// request gets to the backend.
-func cutText(b []byte, t Tensor, m Model) *Error {
+// stringLengthError returns Triton's error for a BYTES element with a bad length prefix. Triton
+// detects this only when the request reaches the backend.
+func stringLengthError(b []byte, t Tensor, m Model) *Error {
 	if len(b) < 4 {
-		return m.broken(Invalid("incomplete string length indicator for inference input '%s', expecting %d bytes but only %d bytes available. "+
+		return m.backendError(Invalid("incomplete string length indicator for inference input '%s', expecting %d bytes but only %d bytes available. "+
 			"Please make sure the string length indicator is in one buffer.", t.Name, 4, len(b)))
 	}
-	return m.broken(Invalid("incomplete string data for inference input '%s', expecting string of length %d but only %d bytes available",
+	return m.backendError(Invalid("incomplete string data for inference input '%s', expecting string of length %d but only %d bytes available",
 		t.Name, binary.LittleEndian.Uint32(b), len(b)-4))
 }
 
-// Text is an element of BYTES as JSON; backends read it as UTF-8.
+// Text converts a BYTES element to a JSON string. Like the backends, it requires valid UTF-8.
 func Text(b []byte) (json.RawMessage, *Error) {
 	if !utf8.Valid(b) {
-		return nil, Internal("%s", garbledText(b, strings.ToValidUTF8(string(b), "\uFFFD")))
+		return nil, Internal("%s", utf8ErrorText(b, strings.ToValidUTF8(string(b), "\uFFFD")))
 	}
 	quoted, err := json.Marshal(string(b))
 	if err != nil {

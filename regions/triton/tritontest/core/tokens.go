@@ -6,9 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// vocabulary holds what the simulated models say. Each entry is one token: a
-// leading space and at most 7 letters, so that it always begins a new word and
-// costs exactly one token by CountTokens.
+// vocabulary holds the tokens that simulated models generate. Each is a space followed by at
+// most 7 letters, so it starts a new word and CountTokens counts it as exactly one token.
 var vocabulary = [...]string{
 	" anchor", " aft", " beam", " bearing", " bell", " berth", " bow", " buoy",
 	" cable", " calm", " chart", " coast", " compass", " course", " crew", " current",
@@ -20,14 +19,13 @@ var vocabulary = [...]string{
 	" star", " stern", " storm", " strait", " swell", " tack", " tide", " wind",
 }
 
-// bytesPerToken is what a token covers of a word: words of up to 8 bytes are
-// one token, longer ones (code, URLs, scripts without spaces) one per 8 bytes.
+// bytesPerToken is the maximum token length. Longer words (code, URLs, scripts without spaces)
+// count as one token per 8 bytes.
 const bytesPerToken = 8
 
-// CountTokens counts the tokens of a text: for each run of characters without
-// white space, one per 8 bytes begun. Since every entry of the vocabulary is a
-// word of its own, a text with n generated tokens behind it has exactly n more:
-// the accounting of a resumed text adds up.
+// CountTokens returns the number of tokens in text: one per 8 bytes, rounded up, of each
+// whitespace-separated word. Every vocabulary entry is a separate word, so appending n generated
+// tokens adds exactly n, and token counts stay correct when a stream is resumed.
 func CountTokens(text string) int {
 	tokens, word := 0, 0
 	for len(text) > 0 {
@@ -45,10 +43,9 @@ func CountTokens(text string) int {
 	return tokens
 }
 
-// textState is the FNV-1a hash of a model's name and checkpoint and of the whole
-// text so far. All that the model will say is a function of it, so it does not
-// matter which part of the text was the prompt and which was generated, by this
-// pod or another: asking with both together continues the same sequence.
+// textState is the FNV-1a hash of the model name, the checkpoint and all text so far. Further
+// output depends only on this hash, so any pod given the prompt plus the text already generated
+// continues the same sequence.
 type textState uint64
 
 const (
@@ -71,12 +68,12 @@ func (s textState) add(text string) textState {
 	return s
 }
 
-// next is the token that follows the text.
+// next returns the token that follows the text.
 func (s textState) next() string {
 	return vocabulary[s.mix()%uint64(len(vocabulary))]
 }
 
-// stops tells whether the text ends here, one time in every on average.
+// stops reports whether generation stops here, which has probability 1/every.
 func (s textState) stops(every int) bool {
 	return every > 0 && (s.mix()>>32)%uint64(every) == 0
 }
@@ -90,9 +87,8 @@ func (s textState) mix() uint64 {
 	return x ^ x>>31
 }
 
-// Tokens returns the first n tokens that any pod generates for the prompt with
-// a model of this name, of the usual checkpoint and that never stops by itself;
-// joined, they are the text.
+// Tokens returns the first n tokens that any pod generates for the named model and prompt,
+// assuming the default Checkpoint and no StopEvery. Their concatenation is the output text.
 func Tokens(model, prompt string, n int) []string {
 	out := make([]string, 0, n)
 	for s := newTextState(Model{Name: model}, prompt); len(out) < n; {
@@ -103,8 +99,7 @@ func Tokens(model, prompt string, n int) []string {
 	return out
 }
 
-// Embedding is the vector that any pod computes for the text: of length 1 and a
-// function of model and text.
+// Embedding returns a unit vector that depends only on the model and the text.
 func Embedding(m Model, text string, dimensions int) []float32 {
 	out := make([]float32, 0, dimensions)
 	sum := 0.0

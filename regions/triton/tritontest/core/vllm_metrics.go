@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// Series is one of the metrics that the vLLM backend has of a model: a histogram,
-// or without bounds a counter, whose value is the sum.
+// Series is a per-model metric of the vLLM backend. It is a histogram or, if Bounds is nil, a
+// counter whose value is Sum.
 type Series struct {
 	Name, Help string
 	Model      Model
-	Bounds     []float64 // upper ones, ascending
-	Counts     []int64   // of each bound, not cumulative; the last is beyond all
+	Bounds     []float64 // upper bucket bounds, ascending
+	Counts     []int64   // per bucket, not cumulative; the last is the +Inf bucket
 	Sum        float64
 }
 
@@ -26,13 +26,13 @@ func (s *Series) add(v float64) {
 	s.Counts[i]++
 }
 
-// backendStats are those series. Other than Triton's own counters they change
-// with every token.
+// backendStats holds the vLLM backend's metrics. Unlike Triton's own counters, they are updated
+// on every token.
 type backendStats struct {
 	promptTokens, generatedTokens, firstToken, perToken, request, requestPrompt, requestGenerated, requestN Series
 }
 
-// newBackendStats has the names and bounds of the backend's adapter.
+// newBackendStats uses the same metric names and buckets as the real backend.
 func newBackendStats(m Model) backendStats {
 	series := func(name, help string, bounds ...float64) Series {
 		s := Series{Name: "vllm:" + name, Help: help, Model: m, Bounds: bounds}
@@ -41,7 +41,7 @@ func newBackendStats(m Model) backendStats {
 		}
 		return s
 	}
-	tokens := steps(m.MaxTokens)
+	tokens := tokenBuckets(m.MaxTokens)
 	return backendStats{
 		promptTokens:    series("prompt_tokens_total", "Number of prefill tokens processed."),
 		generatedTokens: series("generation_tokens_total", "Number of generation tokens processed."),
@@ -57,12 +57,12 @@ func newBackendStats(m Model) backendStats {
 	}
 }
 
-// steps are 1, 2, 5, 10, 20, 50 and so on, up to most.
-func steps(most int) []float64 {
+// tokenBuckets returns 1, 2, 5, 10, 20, 50 and so on, up to limit.
+func tokenBuckets(limit int) []float64 {
 	out := []float64{1}
 	for power := 1; ; power *= 10 {
 		for _, digit := range []int{1, 2, 5} {
-			if v := digit * power; v > most {
+			if v := digit * power; v > limit {
 				return out
 			} else if v > 1 {
 				out = append(out, float64(v))
@@ -71,8 +71,8 @@ func steps(most int) []float64 {
 	}
 }
 
-// observe notes the n-th token of a request, whose last one (or arrival) was at
-// last.
+// observe records the n-th token of a request. It advances *last, the time of the previous token
+// or of the request's start.
 func (e *Engine) observe(last *time.Time, n int, q Request) {
 	now := time.Now()
 	e.mu.Lock()
@@ -86,7 +86,7 @@ func (e *Engine) observe(last *time.Time, n int, q Request) {
 	*last = now
 }
 
-// observeEnd notes a request that took so long for n tokens.
+// observeEnd records a completed request that generated n tokens.
 func (e *Engine) observeEnd(took time.Duration, n int, q Request) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -96,7 +96,7 @@ func (e *Engine) observeEnd(took time.Duration, n int, q Request) {
 	e.stats.requestN.add(1)
 }
 
-// Series reads the metrics of the backend.
+// Series returns a snapshot of the backend's metrics.
 func (e *Engine) Series() []Series {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/socket"
 )
 
-// The keys of what is sent are in the order of Triton's schemas.
+// Response types. The field order matches Triton's schemas.
 type (
 	usage struct {
 		PromptTokens     int `json:"prompt_tokens"`
@@ -44,12 +44,12 @@ type (
 		Role         *string `json:"role"`
 	}
 	messageChoice struct {
-		FinishReason *string `json:"finish_reason"`
-		Index        int     `json:"index"`
-		Message      answer  `json:"message"`
-		Logprobs     *string `json:"logprobs"`
+		FinishReason *string         `json:"finish_reason"`
+		Index        int             `json:"index"`
+		Message      responseMessage `json:"message"`
+		Logprobs     *string         `json:"logprobs"`
 	}
-	answer struct {
+	responseMessage struct {
 		Content      string  `json:"content"`
 		ToolCalls    *string `json:"tool_calls"`
 		Role         string  `json:"role"`
@@ -57,7 +57,7 @@ type (
 	}
 )
 
-// finish is the only reason that Triton gives.
+// Triton's finish reason is always "stop".
 var finish, assistant = "stop", "assistant"
 
 func (h *Handler) chat(w http.ResponseWriter, r *http.Request, b []byte) {
@@ -70,19 +70,18 @@ func (h *Handler) complete(w http.ResponseWriter, r *http.Request, b []byte) {
 	h.run(w, r, eng, req, q, p, false)
 }
 
-// run answers one decoded request, and leaves the connection to net/http only
-// if the answer is whole.
-func (h *Handler) run(w http.ResponseWriter, r *http.Request, eng *core.Engine, req request, q core.Request, p *problem, chat bool) {
+// run serves a decoded request and aborts the connection if the response is incomplete.
+func (h *Handler) run(w http.ResponseWriter, r *http.Request, eng *core.Engine, req request, q core.Request, p *apiError, chat bool) {
 	if p != nil {
 		reply(w, p.status, object{"detail": p.detail})
 		return
 	}
 	out := &writer{
 		w: w, control: http.NewResponseController(w), chat: chat, streaming: q.Stream,
-		include: req.StreamOptions != nil && req.StreamOptions.IncludeUsage,
-		body:    body{ID: "cmpl-" + uuid(), Created: time.Now().Unix(), Model: req.Model, Object: "text_completion"},
+		includeUsage: req.StreamOptions != nil && req.StreamOptions.IncludeUsage,
+		body:         body{ID: "cmpl-" + uuid(), Created: time.Now().Unix(), Model: req.Model, Object: "text_completion"},
 	}
-	ctx := h.whole(r) // its client's leaving is not noticed
+	ctx := h.generationContext(r) // not canceled when the client disconnects
 	if chat {
 		out.body.Object = "chat.completion"
 		if q.Stream {
@@ -105,25 +104,25 @@ func uuid() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-// writer is the answer to a chat or a completion.
+// writer writes a chat or completion response.
 type writer struct {
-	w         http.ResponseWriter
-	control   *http.ResponseController
-	body      body
-	chat      bool
-	streaming bool
-	include   bool // a last chunk with the usage
-	used      usage
-	counted   bool // the backend tells tokens
-	ended     bool // a chunk had the finish reason
-	broken    bool // the stream ends without an end
+	w            http.ResponseWriter
+	control      *http.ResponseController
+	body         body
+	chat         bool
+	streaming    bool
+	includeUsage bool // send a final chunk with token usage
+	used         usage
+	counted      bool // the backend reports token counts
+	ended        bool // the finish reason has been sent
+	broken       bool // abort the stream without a terminator
 }
 
-// Events tells whether it is a stream.
+// Events reports whether the response is streamed.
 func (o *writer) Events() bool { return o.streaming }
 
-// begin sends what comes before the model has done anything: the head of a
-// stream, and of a chat the role.
+// begin sends a stream's headers and, for a chat, the role chunk. Both precede any work by the
+// model.
 func (o *writer) begin() error {
 	if !o.streaming {
 		return nil
@@ -136,7 +135,7 @@ func (o *writer) begin() error {
 	return o.control.Flush()
 }
 
-// chunk sends one event; a nil choice is none.
+// chunk sends one event. A nil choice yields an empty choices list.
 func (o *writer) chunk(choice any, u *usage) error {
 	b := o.body
 	b.Usage, b.Choices = u, []any{}
@@ -156,8 +155,8 @@ func (o *writer) event(data string) error {
 	return nil
 }
 
-// Send sends one response of a stream, or the whole answer. That of vLLM says
-// itself that it is the last.
+// Send writes one stream event or the whole non-streaming response. With vLLM, the last token's
+// event carries the finish reason.
 func (o *writer) Send(m core.Model, q core.Request, s core.Step) error {
 	o.used.PromptTokens = q.PromptTokens
 	o.used.CompletionTokens += s.Tokens
@@ -174,7 +173,7 @@ func (o *writer) Send(m core.Model, q core.Request, s core.Step) error {
 		b.Usage = &o.used
 	}
 	if o.chat {
-		b.Choices = []any{messageChoice{FinishReason: &finish, Message: answer{Content: q.Text(s), Role: assistant}}}
+		b.Choices = []any{messageChoice{FinishReason: &finish, Message: responseMessage{Content: q.Text(s), Role: assistant}}}
 	} else {
 		b.Choices = []any{completionChoice{FinishReason: &finish, Text: q.Text(s)}}
 	}
@@ -193,7 +192,7 @@ func (o *writer) piece(text string, last bool) error {
 	return o.chunk(completionChoice{FinishReason: reason, Text: text}, nil)
 }
 
-// Finish ends the answer. The failure of a stream can't be told any more.
+// Finish ends the response. A failed stream is aborted without an error message.
 func (o *writer) Finish(err *core.Error) core.End {
 	switch {
 	case err != nil && o.streaming:
@@ -209,7 +208,7 @@ func (o *writer) Finish(err *core.Error) core.End {
 	if !o.ended {
 		failed = o.piece("", true)
 	}
-	if o.include && o.counted && failed == nil {
+	if o.includeUsage && o.counted && failed == nil {
 		failed = o.chunk(nil, &o.used)
 	}
 	if failed == nil {

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// defaultDimensions of an embedding, few enough to read.
+	// defaultDimensions is small to keep embeddings readable.
 	defaultDimensions = 16
-	// maxDimensions is beyond what models have.
+	// maxDimensions exceeds the embedding size of real models.
 	maxDimensions = 16384
 )
 
@@ -50,14 +50,14 @@ func (h *Handler) embed(w http.ResponseWriter, r *http.Request, b []byte) {
 	q := core.Request{Prompt: input, PromptTokens: core.CountTokens(input), MaxTokens: 1}
 	j := h.core.Begin(core.OpenAI, eng.Model(), q, false)
 	socket.Of(r.Context()).Carry(j)
-	end := h.core.Generate(h.whole(r), eng, j, q, &vector{w: w, request: req})
+	end := h.core.Generate(h.generationContext(r), eng, j, q, &embeddingWriter{w: w, request: req})
 	j.Ended(end)
 	if end == core.Running {
 		panic(http.ErrAbortHandler)
 	}
 }
 
-func (r embedRequest) check() *problem {
+func (r embedRequest) check() *apiError {
 	switch {
 	case r.Model == "":
 		return unprocessable("missing", "model", "Field required")
@@ -71,14 +71,14 @@ func (r embedRequest) check() *problem {
 	return nil
 }
 
-// text is the input; a list of tokens reads as its numbers.
+// text returns the input as a string. Token IDs are joined with spaces.
 func (r embedRequest) text() string {
 	var one string
 	if json.Unmarshal(r.Input, &one) == nil {
 		return one
 	}
 	var tokens []json.Number
-	_ = json.Unmarshal(r.Input, &tokens) // what is neither is refused as empty
+	_ = json.Unmarshal(r.Input, &tokens) // other types are rejected as empty input
 	words := make([]string, 0, len(tokens))
 	for _, t := range tokens {
 		words = append(words, t.String())
@@ -86,17 +86,17 @@ func (r embedRequest) text() string {
 	return strings.Join(words, " ")
 }
 
-// vector is the answer to an embedding.
-type vector struct {
+// embeddingWriter writes an embeddings response.
+type embeddingWriter struct {
 	w       http.ResponseWriter
 	request embedRequest
 }
 
-// Events is false: it is no stream.
-func (v *vector) Events() bool { return false }
+// Events returns false: embeddings are not streamed.
+func (v *embeddingWriter) Events() bool { return false }
 
-// Send sends the answer.
-func (v *vector) Send(m core.Model, q core.Request, _ core.Step) error {
+// Send writes the response.
+func (v *embeddingWriter) Send(m core.Model, q core.Request, _ core.Step) error {
 	var embedding any = core.Embedding(m, q.Prompt, v.request.Dimensions)
 	if floats := embedding.([]float32); v.request.EncodingFormat == "base64" {
 		var raw []byte
@@ -113,8 +113,8 @@ func (v *vector) Send(m core.Model, q core.Request, _ core.Step) error {
 	return nil
 }
 
-// Finish ends the answer.
-func (v *vector) Finish(err *core.Error) core.End {
+// Finish writes err, if any, and returns the outcome.
+func (v *embeddingWriter) Finish(err *core.Error) core.End {
 	if err != nil {
 		reply(v.w, http.StatusInternalServerError, detail(err.Text))
 		return core.Failed

@@ -1,8 +1,7 @@
-// Package openai is the OpenAI frontend of a simulated Triton server, which is
-// another program than the others: uvicorn, FastAPI and their manners. Its event
-// streams begin before the model has done anything, finish_reason is "stop"
-// whatever ended the text, and a failure of the model during a stream cuts the
-// body without a word. Generation continues after a client disconnects.
+// Package openai simulates Triton's OpenAI frontend, a separate program built on uvicorn and
+// FastAPI. Its event streams start before the model runs, finish_reason is always "stop", and a
+// model failure aborts a stream without an error message. Generation continues after a client
+// disconnects.
 package openai
 
 import (
@@ -26,22 +25,22 @@ const KeepAlive = 5 * time.Second
 // maxInput is --http-max-input-size: 64 MiB.
 const maxInput = 64 << 20
 
-// Handler serves one life of a pod.
+// Handler serves the OpenAI API for one run of a pod.
 type Handler struct {
-	core    *core.Server
-	started time.Time
-	metrics func() string
-	load    func(model string) *core.Error
-	whole   func(*http.Request) context.Context // of a generation, which outlives its client
+	core              *core.Server
+	started           time.Time
+	metrics           func() string
+	load              func(model string) *core.Error
+	generationContext func(*http.Request) context.Context // generation outlives the client connection
 }
 
-// New returns a handler. What requests begin may outlive their clients, until
-// life ends; metrics is the text of GET /metrics.
-func New(life context.Context, c *core.Server, metrics func() string) *Handler {
+// New returns a handler. Work started by a request continues after the client disconnects, until
+// lifetime is canceled. metrics returns the body of GET /metrics.
+func New(lifetime context.Context, c *core.Server, metrics func() string) *Handler {
 	return &Handler{
 		core: c, started: time.Now(), metrics: metrics,
-		load:  func(model string) *core.Error { return c.Load(life, model) },
-		whole: func(*http.Request) context.Context { return life },
+		load:              func(model string) *core.Error { return c.Load(lifetime, model) },
+		generationContext: func(*http.Request) context.Context { return lifetime },
 	}
 }
 
@@ -50,7 +49,7 @@ var modelRoute = regexp.MustCompile(`^/v1/models/([^/]+)(?:/(load|unload))?$`)
 // ServeHTTP routes as FastAPI does.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Server", "uvicorn")
-	delete(w.Header(), "Date") // unlike libevhtp, uvicorn tells it
+	delete(w.Header(), "Date") // unlike libevhtp, uvicorn sends Date
 	method, serve := http.MethodGet, func() { reply(w, http.StatusNotFound, detail("Not Found")) }
 	post := func(f func(http.ResponseWriter, *http.Request, []byte)) func() {
 		method = http.MethodPost
@@ -85,10 +84,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	serve()
 }
 
-// object is JSON whose order does not matter to anybody.
+// object is a JSON object whose key order does not matter.
 type object map[string]any
 
-// detail is how FastAPI says what is wrong.
+// detail returns a FastAPI error body.
 func detail(text string) object { return object{"detail": text} }
 
 func compact(v any) []byte {
@@ -96,18 +95,18 @@ func compact(v any) []byte {
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(v); err != nil {
-		return nil // never: they are strings and numbers
+		return nil // unreachable: v holds only strings and numbers
 	}
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
 
-// reply sends a whole answer.
+// reply writes a complete JSON response.
 func reply(w http.ResponseWriter, status int, v any) {
 	body := compact(v)
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // a client that has left can't be told
+	_, _ = w.Write(body) // fails only if the client disconnected
 }
 
 func text(w http.ResponseWriter, body string) {
@@ -115,11 +114,11 @@ func text(w http.ResponseWriter, body string) {
 	_, _ = io.WriteString(w, body)
 }
 
-// read hands on the body.
+// read reads the body, enforces the size limit and calls next.
 func (h *Handler) read(w http.ResponseWriter, r *http.Request, next func(http.ResponseWriter, *http.Request, []byte)) {
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxInput+1))
 	if err != nil {
-		panic(http.ErrAbortHandler) // the client broke off
+		panic(http.ErrAbortHandler) // the client disconnected
 	}
 	if len(body) > maxInput {
 		reply(w, http.StatusRequestEntityTooLarge, detail(fmt.Sprintf("Request body of more than %d bytes exceeds the maximum allowed", maxInput)))

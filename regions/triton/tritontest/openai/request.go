@@ -32,7 +32,7 @@ type request struct {
 	LogitBias           json.RawMessage `json:"logit_bias"`
 }
 
-// message is one of a chat; its content is text, or parts of which some are.
+// message is a chat message. Its content is a string or a list of parts.
 type message struct {
 	Role    string          `json:"role"`
 	Content json.RawMessage `json:"content"`
@@ -46,7 +46,7 @@ func (m message) text() string {
 	var parts []struct {
 		Text string `json:"text"`
 	}
-	_ = json.Unmarshal(m.Content, &parts) // what is neither says nothing
+	_ = json.Unmarshal(m.Content, &parts) // other types yield no text
 	var b strings.Builder
 	for _, p := range parts {
 		b.WriteString(p.Text)
@@ -54,7 +54,7 @@ func (m message) text() string {
 	return b.String()
 }
 
-// prompt is what a chat is to the model: the simulated chat template.
+// prompt renders messages with the simulated chat template.
 func prompt(messages []message) string {
 	var b strings.Builder
 	for _, m := range messages {
@@ -63,22 +63,22 @@ func prompt(messages []message) string {
 	return b.String() + "<|assistant|>"
 }
 
-// problem is an answer other than 200.
-type problem struct {
+// apiError is an error response.
+type apiError struct {
 	status int
 	detail any
 }
 
-func bad(format string, args ...any) *problem {
-	return &problem{http.StatusBadRequest, fmt.Sprintf(format, args...)}
+func badRequest(format string, args ...any) *apiError {
+	return &apiError{http.StatusBadRequest, fmt.Sprintf(format, args...)}
 }
 
-// unprocessable is how pydantic refuses a body.
-func unprocessable(kind, field, text string) *problem {
-	return &problem{http.StatusUnprocessableEntity, []object{{"type": kind, "loc": []string{"body", field}, "msg": text}}}
+// unprocessable returns a validation error in pydantic's format.
+func unprocessable(kind, field, text string) *apiError {
+	return &apiError{http.StatusUnprocessableEntity, []object{{"type": kind, "loc": []string{"body", field}, "msg": text}}}
 }
 
-func decode(body []byte, into any) *problem {
+func decode(body []byte, into any) *apiError {
 	if err := json.Unmarshal(body, into); err != nil {
 		if json.Valid(body) {
 			return unprocessable("model_attributes_type", "", "Input should be of another type: "+err.Error())
@@ -88,8 +88,8 @@ func decode(body []byte, into any) *problem {
 	return nil
 }
 
-// decodeChat reads a chat for one of the models.
-func (h *Handler) decodeChat(body []byte) (*core.Engine, request, core.Request, *problem) {
+// decodeChat parses and validates a chat completion request.
+func (h *Handler) decodeChat(body []byte) (*core.Engine, request, core.Request, *apiError) {
 	var r request
 	if p := decode(body, &r); p != nil {
 		return nil, r, core.Request{}, p
@@ -110,8 +110,8 @@ func (h *Handler) decodeChat(body []byte) (*core.Engine, request, core.Request, 
 	return eng, r, r.toCore(eng.Model(), prompt(r.Messages)), nil
 }
 
-// decodeCompletion reads a prompt for one of the models.
-func (h *Handler) decodeCompletion(body []byte) (*core.Engine, request, core.Request, *problem) {
+// decodeCompletion parses and validates a completion request.
+func (h *Handler) decodeCompletion(body []byte) (*core.Engine, request, core.Request, *apiError) {
 	var r request
 	if p := decode(body, &r); p != nil {
 		return nil, r, core.Request{}, p
@@ -129,13 +129,13 @@ func (h *Handler) decodeCompletion(body []byte) (*core.Engine, request, core.Req
 	var text string
 	switch {
 	case r.Suffix != nil:
-		p = bad("suffix is not currently supported")
+		p = badRequest("suffix is not currently supported")
 	case json.Unmarshal(r.Prompt, &text) != nil:
-		p = bad("only single string input is supported")
+		p = badRequest("only single string input is supported")
 	case text == "":
-		p = bad("prompt must be non-empty")
+		p = badRequest("prompt must be non-empty")
 	case r.BestOf != nil && eng.Model().Flavour == core.VLLM:
-		p = bad("best_of is no longer supported in vLLM backend, removed from vLLM V1 engine")
+		p = badRequest("best_of is no longer supported in vLLM backend, removed from vLLM V1 engine")
 	}
 	if p != nil {
 		return nil, r, core.Request{}, p
@@ -145,23 +145,23 @@ func (h *Handler) decodeCompletion(body []byte) (*core.Engine, request, core.Req
 	return eng, r, q, nil
 }
 
-// admit finds the model and refuses what this frontend can't do.
-func (h *Handler) admit(r request) (*core.Engine, *problem) {
+// admit looks up the model and rejects options that the frontend does not support.
+func (h *Handler) admit(r request) (*core.Engine, *apiError) {
 	eng, err := h.core.Lookup(r.Model, "")
 	switch {
 	case err != nil:
-		return nil, bad("Unknown model: %s", r.Model)
+		return nil, badRequest("Unknown model: %s", r.Model)
 	case r.N != nil && *r.N > 1:
-		return nil, bad("Received n=%d, but only single choice (n=1) is currently supported", *r.N)
+		return nil, badRequest("Received n=%d, but only single choice (n=1) is currently supported", *r.N)
 	case len(r.LogitBias) > 0 && string(r.LogitBias) != "null":
-		return nil, bad("logit bias is not currently supported")
+		return nil, badRequest("logit bias is not currently supported")
 	case r.StreamOptions != nil && !r.Stream:
-		return nil, bad("`stream_options` can only be used when `stream` is True")
+		return nil, badRequest("`stream_options` can only be used when `stream` is True")
 	}
 	return eng, nil
 }
 
-// toCore is the request in the words of the backends.
+// toCore converts r to a backend request.
 func (r request) toCore(m core.Model, prompt string) core.Request {
 	q := core.Request{
 		Prompt: prompt, PromptTokens: core.CountTokens(prompt), Stream: r.Stream, MaxTokens: cmp.Or(m.DefaultMaxTokens, defaultMaxTokens), Stop: core.Stops(r.Stop),

@@ -9,16 +9,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// healthServer has Check only, whatever the service: Watch is unimplemented.
+// healthServer implements Check, ignoring the service name. Watch is unimplemented.
 type healthServer struct {
 	grpc_health_v1.UnimplementedHealthServer
 	core *core.Server
 }
 
-// Check tells whether the server is ready.
+// Check reports whether the server is ready.
 func (h healthServer) Check(context.Context, *grpc_health_v1.HealthCheckRequest) (*grpc_health_v1.HealthCheckResponse, error) {
 	if h.core.Exiting() {
-		return nil, failure(errExiting)
+		return nil, statusError(errExiting)
 	}
 	state := grpc_health_v1.HealthCheckResponse_NOT_SERVING
 	if h.core.Ready() {
@@ -29,30 +29,29 @@ func (h healthServer) Check(context.Context, *grpc_health_v1.HealthCheckRequest)
 
 var errExiting = core.Unavailable("Server exiting")
 
-// ServerLive is true unless the core is exiting.
+// ServerLive reports the server as live, or fails if the core is exiting.
 func (s *Server) ServerLive(context.Context, *pb.ServerLiveRequest) (*pb.ServerLiveResponse, error) {
 	if s.core.Exiting() {
-		return nil, failure(errExiting)
+		return nil, statusError(errExiting)
 	}
 	return &pb.ServerLiveResponse{Live: true}, nil
 }
 
-// ServerReady tells whether all models are ready.
+// ServerReady reports whether all models are ready.
 func (s *Server) ServerReady(context.Context, *pb.ServerReadyRequest) (*pb.ServerReadyResponse, error) {
 	if s.core.Exiting() {
-		return nil, failure(errExiting)
+		return nil, statusError(errExiting)
 	}
 	return &pb.ServerReadyResponse{Ready: s.core.Ready()}, nil
 }
 
-// ModelReady is an error for a model that is not loaded, and false for one whose
-// backend is not well.
+// ModelReady reports whether a model's backend is healthy. It fails if the model is not loaded.
 func (s *Server) ModelReady(_ context.Context, r *pb.ModelReadyRequest) (*pb.ModelReadyResponse, error) {
 	if _, err := s.core.Lookup(r.Name, r.Version); err != nil {
-		return nil, failure(err)
+		return nil, statusError(err)
 	}
 	if err := s.core.Serving(); err != nil {
-		return nil, failure(err)
+		return nil, statusError(err)
 	}
 	return &pb.ModelReadyResponse{Ready: s.core.ModelReady(r.Name, r.Version) == nil}, nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/socket"
 )
 
-// frame is what precedes each message: a flag and its length.
-const frame = 5
+// messagePrefixSize is the size of gRPC's per-message compression flag and length.
+const messagePrefixSize = 5
 
 // admit finds the model of a request and decodes it.
 func (s *Server) admit(r *pb.ModelInferRequest) (*core.Engine, core.Request, *core.Error) {
@@ -30,7 +30,7 @@ func (s *Server) admit(r *pb.ModelInferRequest) (*core.Engine, core.Request, *co
 	return eng, q, err
 }
 
-// run generates for one request of a connection and enters it in the ledger.
+// run executes a request and records it in the ledger.
 func (s *Server) run(ctx context.Context, c *socket.Conn, eng *core.Engine, q core.Request, stream bool, out func(*core.Job) core.Answer) {
 	j := s.core.Begin(core.GRPC, eng.Model(), q, stream)
 	c.Carry(j)
@@ -38,48 +38,48 @@ func (s *Server) run(ctx context.Context, c *socket.Conn, eng *core.Engine, q co
 	c.Settle(j)
 }
 
-// ModelInfer serves coupled models; a client that leaves cancels its request.
+// ModelInfer serves coupled models. A client disconnect cancels the request.
 func (s *Server) ModelInfer(ctx context.Context, r *pb.ModelInferRequest) (*pb.ModelInferResponse, error) {
 	eng, q, err := s.admit(r)
 	if eng != nil && !eng.Model().Coupled {
 		err = core.Unsupported("ModelInfer RPC doesn't support models with decoupled transaction policy")
 	}
 	if err != nil {
-		return nil, failure(err)
+		return nil, statusError(err)
 	}
-	one := new(oneAnswer)
+	one := new(unaryResponder)
 	s.run(ctx, connOf(ctx), eng, q, false, func(j *core.Job) core.Answer {
 		one.job = j
 		return one
 	})
 	switch {
 	case one.err != nil:
-		return nil, failure(one.err)
+		return nil, statusError(one.err)
 	case one.response == nil:
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	return one.response, nil
 }
 
-// oneAnswer is the one response of ModelInfer.
-type oneAnswer struct {
+// unaryResponder captures the result of a ModelInfer call.
+type unaryResponder struct {
 	job      *core.Job
 	response *pb.ModelInferResponse
 	err      *core.Error
 }
 
-// Events is false: it is no stream.
-func (a *oneAnswer) Events() bool { return false }
+// Events returns false: the response is not streamed.
+func (a *unaryResponder) Events() bool { return false }
 
-// Send keeps the response.
-func (a *oneAnswer) Send(m core.Model, q core.Request, s core.Step) error {
+// Send stores the response.
+func (a *unaryResponder) Send(m core.Model, q core.Request, s core.Step) error {
 	a.response = encode(m, q, s)
-	a.job.Wrote(frame + proto.Size(a.response))
+	a.job.Wrote(messagePrefixSize + proto.Size(a.response))
 	return nil
 }
 
-// Finish keeps the error.
-func (a *oneAnswer) Finish(err *core.Error) core.End {
+// Finish stores err, if any, and returns the outcome.
+func (a *unaryResponder) Finish(err *core.Error) core.End {
 	if err != nil {
 		a.err = err
 		a.job.Wrote(len(err.Text))

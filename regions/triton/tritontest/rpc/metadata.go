@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// ServerMetadata names the server.
+// ServerMetadata returns the server's name, version and extensions.
 func (s *Server) ServerMetadata(context.Context, *pb.ServerMetadataRequest) (*pb.ServerMetadataResponse, error) {
 	return &pb.ServerMetadataResponse{Name: core.ServerName, Version: core.ServerVersion, Extensions: core.Extensions}, nil
 }
@@ -18,7 +18,7 @@ func (s *Server) ServerMetadata(context.Context, *pb.ServerMetadataRequest) (*pb
 func (s *Server) ModelMetadata(_ context.Context, r *pb.ModelMetadataRequest) (*pb.ModelMetadataResponse, error) {
 	m, err := s.model(r.Name, r.Version)
 	if err != nil {
-		return nil, failure(err)
+		return nil, statusError(err)
 	}
 	out := &pb.ModelMetadataResponse{Name: m.Name, Versions: []string{strconv.Itoa(m.Version)}, Platform: m.Platform()}
 	list := func(all []core.Tensor) (rows []*pb.ModelMetadataResponse_TensorMetadata) {
@@ -42,11 +42,11 @@ func (s *Server) model(name, version string) (core.Model, *core.Error) {
 	return eng.Model(), nil
 }
 
-// ModelConfig is the part of a model's configuration that says how it serves.
+// ModelConfig returns the simulated subset of a model's configuration.
 func (s *Server) ModelConfig(_ context.Context, r *pb.ModelConfigRequest) (*pb.ModelConfigResponse, error) {
 	m, err := s.model(r.Name, r.Version)
 	if err != nil {
-		return nil, failure(err)
+		return nil, statusError(err)
 	}
 	c := &pb.ModelConfig{
 		Name:                   m.Name,
@@ -75,7 +75,7 @@ func (s *Server) ModelConfig(_ context.Context, r *pb.ModelConfigRequest) (*pb.M
 	return &pb.ModelConfigResponse{Config: c}, nil
 }
 
-// datatype is a tensor's type in the words of a configuration.
+// datatype converts a tensor's data type to the model configuration enum.
 func datatype(t core.Tensor) pb.DataType {
 	if t.Datatype == "BYTES" {
 		return pb.DataType_TYPE_STRING

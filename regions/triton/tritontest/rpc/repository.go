@@ -11,7 +11,7 @@ import (
 // RepositoryIndex lists the models of the repository.
 func (s *Server) RepositoryIndex(_ context.Context, r *pb.RepositoryIndexRequest) (*pb.RepositoryIndexResponse, error) {
 	if err := s.core.Serving(); err != nil {
-		return nil, failure(err)
+		return nil, statusError(err)
 	}
 	out := new(pb.RepositoryIndexResponse)
 	for _, row := range s.core.Index(r.Ready) {
@@ -24,24 +24,24 @@ func (s *Server) RepositoryIndex(_ context.Context, r *pb.RepositoryIndexRequest
 	return out, nil
 }
 
-// RepositoryModelLoad returns when the model is ready.
+// RepositoryModelLoad loads a model and blocks until it is ready.
 func (s *Server) RepositoryModelLoad(_ context.Context, r *pb.RepositoryModelLoadRequest) (*pb.RepositoryModelLoadResponse, error) {
 	if err := s.controllable(r.RepositoryName); err != nil {
-		return nil, failure(err)
+		return nil, statusError(err)
 	}
 	if err := s.load(r.ModelName); err != nil {
-		return nil, failure(err)
+		return nil, statusError(err)
 	}
 	return new(pb.RepositoryModelLoadResponse), nil
 }
 
-// RepositoryModelUnload stops a model for new requests.
+// RepositoryModelUnload unloads a model. In-flight requests finish.
 func (s *Server) RepositoryModelUnload(_ context.Context, r *pb.RepositoryModelUnloadRequest) (*pb.RepositoryModelUnloadResponse, error) {
 	if err := s.controllable(r.RepositoryName); err != nil {
-		return nil, failure(err)
+		return nil, statusError(err)
 	}
 	if err := s.core.Unload(r.ModelName); err != nil {
-		return nil, failure(err)
+		return nil, statusError(err)
 	}
 	return new(pb.RepositoryModelUnloadResponse), nil
 }

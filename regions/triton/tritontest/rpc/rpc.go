@@ -1,6 +1,6 @@
-// Package rpc is the gRPC frontend of a simulated Triton server: the service
-// inference.GRPCInferenceService and grpc.health.v1.Health/Check, without
-// reflection. It has Triton's keep-alive policy, and its phase of a shutdown.
+// Package rpc is the gRPC frontend of a simulated Triton server. It serves
+// inference.GRPCInferenceService and grpc.health.v1.Health/Check, without reflection, and
+// follows Triton's keepalive policy and shutdown behavior.
 package rpc
 
 import (
@@ -14,7 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	_ "google.golang.org/grpc/encoding/gzip" // which Triton's clients may use
+	_ "google.golang.org/grpc/encoding/gzip" // Triton clients may use gzip
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
@@ -24,35 +24,35 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/socket"
 )
 
-// minPing is Triton's http2_min_recv_ping_interval_without_data: clients that
-// ping more often while nothing is sent to them get a strike, and are told to go
-// away with "too_many_pings" at the third.
+// minPing is Triton's http2_min_recv_ping_interval_without_data. A client that pings more often
+// while receiving no data gets a strike, and GOAWAY "too_many_pings" on the third strike.
 const minPing = 300 * time.Second
 
-// Server serves one life of a pod.
+// Server serves the gRPC API for one run of a pod.
 type Server struct {
 	inferencepb.UnimplementedGRPCInferenceServiceServer
 
 	core     *core.Server
-	load     func(model string) *core.Error // goes on when its client has left
-	pass     func() bool                    // waits while the pod hangs; false at its end
+	load     func(model string) *core.Error // continues after the client disconnects
+	pass     func() bool                    // blocks while the pod hangs; false if the pod stops
 	grpc     *grpc.Server
 	draining atomic.Bool
-	streams  atomic.Int64   // RPCs under way
-	wg       sync.WaitGroup // readers of streams, and the drain
+	streams  atomic.Int64   // RPCs in flight
+	wg       sync.WaitGroup // stream readers and the drain goroutine
 }
 
-// New returns a server that ends with life; nothing runs before Serve.
-func New(life context.Context, c *core.Server) *Server {
+// New returns a server whose background work stops when lifetime is canceled. Nothing runs until
+// Serve is called.
+func New(lifetime context.Context, c *core.Server) *Server {
 	s := &Server{
 		core: c,
-		load: func(model string) *core.Error { return c.Load(life, model) },
-		pass: func() bool { return c.Pass(life) },
+		load: func(model string) *core.Error { return c.Load(lifetime, model) },
+		pass: func() bool { return c.Pass(lifetime) },
 	}
 	s.grpc = grpc.NewServer(
 		grpc.Creds(handshake{s}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing}),
-		grpc.MaxRecvMsgSize(math.MaxInt32), grpc.MaxSendMsgSize(math.MaxInt32), // as Triton's
+		grpc.MaxRecvMsgSize(math.MaxInt32), grpc.MaxSendMsgSize(math.MaxInt32), // Triton's limits
 		grpc.WaitForHandlers(true),
 		grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream),
 	)
@@ -61,7 +61,7 @@ func New(life context.Context, c *core.Server) *Server {
 	return s
 }
 
-// unary and stream hold every RPC while the pod hangs.
+// unary and stream are interceptors that count RPCs and block them while the pod hangs.
 func (s *Server) unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	s.streams.Add(1)
 	defer s.streams.Add(-1)
@@ -89,8 +89,8 @@ func (s *Server) Serve(ln *socket.Listener) error {
 	return err
 }
 
-// Drain tells all clients to go away and refuses further requests, and returns
-// when the RPCs under way have ended or ctx has.
+// Drain sends GOAWAY to all clients and rejects new requests. It blocks until in-flight RPCs
+// finish or ctx is canceled.
 func (s *Server) Drain(ctx context.Context) {
 	s.draining.Store(true)
 	done := make(chan struct{})
@@ -104,16 +104,16 @@ func (s *Server) Drain(ctx context.Context) {
 	}
 }
 
-// Streams counts the RPCs under way.
+// Streams returns the number of RPCs in flight.
 func (s *Server) Streams() int { return int(s.streams.Load()) }
 
-// Stop breaks off whatever is left and returns when all has ended.
+// Stop aborts the remaining RPCs and waits for all goroutines to exit.
 func (s *Server) Stop() {
 	s.grpc.Stop()
 	s.wg.Wait()
 }
 
-// accepting refuses requests that come after the beginning of a drain.
+// accepting returns an error once draining has begun.
 func (s *Server) accepting() *core.Error {
 	if s.draining.Load() {
 		return core.Unavailable("GRPC server is shutting down and has stopped accepting new requests.")
@@ -121,8 +121,8 @@ func (s *Server) accepting() *core.Error {
 	return nil
 }
 
-// failure is a Triton error as a status.
-func failure(err *core.Error) error { return status.Error(codeOf(err), err.Text) }
+// statusError converts a Triton error to a gRPC status.
+func statusError(err *core.Error) error { return status.Error(codeOf(err), err.Text) }
 
 func codeOf(err *core.Error) codes.Code {
 	switch err.Status {

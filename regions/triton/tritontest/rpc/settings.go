@@ -6,8 +6,7 @@ import (
 	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// TraceSetting reports the settings of a server that traces nothing; a change is
-// accepted and has no effect.
+// TraceSetting reports that tracing is off. Updates are accepted and ignored.
 func (s *Server) TraceSetting(context.Context, *pb.TraceSettingRequest) (*pb.TraceSettingResponse, error) {
 	value := func(v string) *pb.TraceSettingResponse_SettingValue {
 		return &pb.TraceSettingResponse_SettingValue{Value: []string{v}}
@@ -18,7 +17,7 @@ func (s *Server) TraceSetting(context.Context, *pb.TraceSettingRequest) (*pb.Tra
 	}}, nil
 }
 
-// LogSettings reports the usual settings; a change is accepted and has no effect.
+// LogSettings returns the default log settings. Updates are accepted and ignored.
 func (s *Server) LogSettings(context.Context, *pb.LogSettingsRequest) (*pb.LogSettingsResponse, error) {
 	flag := func(v bool) *pb.LogSettingsResponse_SettingValue {
 		return &pb.LogSettingsResponse_SettingValue{ParameterChoice: &pb.LogSettingsResponse_SettingValue_BoolParam{BoolParam: v}}

@@ -7,36 +7,35 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// errShared is how a server refuses regions of shared memory
-// (--allow-client-shm=false).
+// errShared is Triton's error for shared memory requests under --allow-client-shm=false.
 var errShared = core.Unsupported("Client shared memory is disabled. Start the server with '--allow-client-shm=true' to enable.")
 
-// SystemSharedMemoryStatus lists no regions.
+// SystemSharedMemoryStatus returns an empty list.
 func (s *Server) SystemSharedMemoryStatus(context.Context, *pb.SystemSharedMemoryStatusRequest) (*pb.SystemSharedMemoryStatusResponse, error) {
 	return new(pb.SystemSharedMemoryStatusResponse), nil
 }
 
-// SystemSharedMemoryRegister refuses.
+// SystemSharedMemoryRegister always fails: shared memory is disabled.
 func (s *Server) SystemSharedMemoryRegister(context.Context, *pb.SystemSharedMemoryRegisterRequest) (*pb.SystemSharedMemoryRegisterResponse, error) {
-	return nil, failure(errShared)
+	return nil, statusError(errShared)
 }
 
-// SystemSharedMemoryUnregister refuses.
+// SystemSharedMemoryUnregister always fails: shared memory is disabled.
 func (s *Server) SystemSharedMemoryUnregister(context.Context, *pb.SystemSharedMemoryUnregisterRequest) (*pb.SystemSharedMemoryUnregisterResponse, error) {
-	return nil, failure(errShared)
+	return nil, statusError(errShared)
 }
 
-// CudaSharedMemoryStatus lists no regions.
+// CudaSharedMemoryStatus returns an empty list.
 func (s *Server) CudaSharedMemoryStatus(context.Context, *pb.CudaSharedMemoryStatusRequest) (*pb.CudaSharedMemoryStatusResponse, error) {
 	return new(pb.CudaSharedMemoryStatusResponse), nil
 }
 
-// CudaSharedMemoryRegister refuses.
+// CudaSharedMemoryRegister always fails: shared memory is disabled.
 func (s *Server) CudaSharedMemoryRegister(context.Context, *pb.CudaSharedMemoryRegisterRequest) (*pb.CudaSharedMemoryRegisterResponse, error) {
-	return nil, failure(errShared)
+	return nil, statusError(errShared)
 }
 
-// CudaSharedMemoryUnregister refuses.
+// CudaSharedMemoryUnregister always fails: shared memory is disabled.
 func (s *Server) CudaSharedMemoryUnregister(context.Context, *pb.CudaSharedMemoryUnregisterRequest) (*pb.CudaSharedMemoryUnregisterResponse, error) {
-	return nil, failure(errShared)
+	return nil, statusError(errShared)
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// ModelStatistics counts the requests of one model or of all that are ready.
+// ModelStatistics returns request statistics for one model or for all ready models.
 func (s *Server) ModelStatistics(_ context.Context, r *pb.ModelStatisticsRequest) (*pb.ModelStatisticsResponse, error) {
 	if err := s.core.Serving(); err != nil {
-		return nil, failure(err)
+		return nil, statusError(err)
 	}
 	out := new(pb.ModelStatisticsResponse)
 	for _, e := range s.core.Loaded() {
@@ -20,12 +20,12 @@ func (s *Server) ModelStatistics(_ context.Context, r *pb.ModelStatisticsRequest
 			continue
 		}
 		if r.Version != "" && r.Version != strconv.Itoa(e.Model.Version) {
-			return nil, failure(core.Invalid("requested model version is not available for model '%s'", r.Name))
+			return nil, statusError(core.Invalid("requested model version is not available for model '%s'", r.Name))
 		}
 		out.ModelStats = append(out.ModelStats, statistics(e.Model, e.Engine.Gauges()))
 	}
 	if r.Name != "" && len(out.ModelStats) == 0 {
-		return nil, failure(core.Invalid("requested model '%s' is not available", r.Name))
+		return nil, statusError(core.Invalid("requested model '%s' is not available", r.Name))
 	}
 	return out, nil
 }

@@ -15,72 +15,72 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// finalResponse and emptyFinal are the parameters by which decoupled models tell
-// the end of a request, and by which clients ask to be told.
+// The finalResponse parameter marks the last response to a request. A client sets emptyFinal to
+// get that mark even if it takes an extra, empty response.
 const (
 	finalResponse = "triton_final_response"
 	emptyFinal    = "triton_enable_empty_final_response"
 )
 
-// errClosed ends what is left of a stream that was closed by an error.
+// errClosed stops the remaining requests of a stream that was closed by an error.
 var errClosed = errors.New("stream is closed")
 
-// exchange is one ModelStreamInfer.
-type exchange struct {
+// inferStream is the state of one ModelStreamInfer call.
+type inferStream struct {
 	server *Server
 	stream grpc.BidiStreamingServer[pb.ModelInferRequest, pb.ModelStreamInferResponse]
 	strict bool           // triton_grpc_error: the first failed response closes the stream
-	wg     sync.WaitGroup // requests under way
-	order  chan struct{}  // closed when the last coupled request before has answered
+	wg     sync.WaitGroup // requests in flight
+	order  chan struct{}  // closed when the latest request for a coupled model has finished
 
-	mu     sync.Mutex // guards failed, and sending
+	mu     sync.Mutex // guards failed and serializes sends
 	failed *core.Error
 }
 
-// ModelStreamInfer serves requests that share a stream: those for decoupled
-// models side by side, the others one after the other. It ends when the client
-// has half-closed and all are answered.
+// ModelStreamInfer serves multiple requests on one stream. Responses of decoupled models may
+// interleave; those of coupled models are sent in request order. It returns once the client has
+// half-closed and all requests have finished.
 func (s *Server) ModelStreamInfer(stream grpc.BidiStreamingServer[pb.ModelInferRequest, pb.ModelStreamInferResponse]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
-	x := &exchange{server: s, stream: stream, order: make(chan struct{})}
+	x := &inferStream{server: s, stream: stream, order: make(chan struct{})}
 	close(x.order)
 	if md, ok := metadata.FromIncomingContext(ctx); ok {
 		values := md.Get("triton_grpc_error")
 		x.strict = len(values) > 0 && values[0] == "true"
 	}
 	requests := make(chan *pb.ModelInferRequest)
-	var broken error // of the reader; read after requests is closed
+	var recvErr error // set by the reader; valid once requests is closed
 	s.wg.Go(func() {
 		defer close(requests)
 		for {
 			r, err := stream.Recv()
 			if err != nil {
-				broken = err
+				recvErr = err
 				return
 			}
 			select {
 			case requests <- r:
 			case <-ctx.Done():
-				broken = ctx.Err()
+				recvErr = ctx.Err()
 				return
 			}
 		}
 	})
 	err := x.serve(ctx, requests, cancel)
-	if err == nil && !errors.Is(broken, io.EOF) {
-		cancel() // the client has left
-		err = broken
+	if err == nil && !errors.Is(recvErr, io.EOF) {
+		cancel() // the client disconnected
+		err = recvErr
 	}
 	x.wg.Wait()
 	cancel()
 	if x.failed != nil {
-		return failure(x.failed)
+		return statusError(x.failed)
 	}
 	return err
 }
 
-// serve begins requests until there are no more, or the stream is over.
-func (x *exchange) serve(ctx context.Context, requests <-chan *pb.ModelInferRequest, cancel context.CancelFunc) error {
+// serve dispatches requests until the channel is closed or ctx is canceled.
+func (x *inferStream) serve(ctx context.Context, requests <-chan *pb.ModelInferRequest, cancel context.CancelFunc) error {
 	for {
 		select {
 		case r, more := <-requests:
@@ -95,15 +95,15 @@ func (x *exchange) serve(ctx context.Context, requests <-chan *pb.ModelInferRequ
 }
 
 // begin answers one request in the background.
-func (x *exchange) begin(ctx context.Context, r *pb.ModelInferRequest, cancel context.CancelFunc) {
+func (x *inferStream) begin(ctx context.Context, r *pb.ModelInferRequest, cancel context.CancelFunc) {
 	eng, q, err := x.server.admit(r)
 	if err != nil {
-		_ = x.send(refusal(r, err)) // a stream that is over needs no answer
+		_ = x.send(rejection(r, err)) // fails only if the stream is closed
 		return
 	}
-	a := &streamAnswer{exchange: x, request: r, gone: ctx.Done(), cancel: cancel}
+	a := &streamResponder{inferStream: x, request: r, gone: ctx.Done(), cancel: cancel}
 	if eng.Model().Coupled {
-		a.turn = x.order
+		a.previousDone = x.order
 		x.order = make(chan struct{})
 		a.done = x.order
 	}
@@ -118,14 +118,14 @@ func (x *exchange) begin(ctx context.Context, r *pb.ModelInferRequest, cancel co
 	})
 }
 
-// refusal is how a request fails that was never given to its model: only its id
-// tells which.
-func refusal(r *pb.ModelInferRequest, err *core.Error) *pb.ModelStreamInferResponse {
+// rejection returns the error response for a request that never reached its model. Only the ID
+// identifies the request.
+func rejection(r *pb.ModelInferRequest, err *core.Error) *pb.ModelStreamInferResponse {
 	return &pb.ModelStreamInferResponse{ErrorMessage: err.Text, InferResponse: &pb.ModelInferResponse{Id: r.Id}}
 }
 
-// send sends one response; a stream takes one at a time.
-func (x *exchange) send(r *pb.ModelStreamInferResponse) error {
+// send sends one response under the lock, because gRPC forbids concurrent sends on a stream.
+func (x *inferStream) send(r *pb.ModelStreamInferResponse) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.failed != nil {
@@ -134,32 +134,32 @@ func (x *exchange) send(r *pb.ModelStreamInferResponse) error {
 	return x.stream.Send(r)
 }
 
-// streamAnswer is the responses to one request of a stream.
-type streamAnswer struct {
-	exchange *exchange
-	request  *pb.ModelInferRequest
-	gone     <-chan struct{} // closed with the stream
-	cancel   context.CancelFunc
-	job      *core.Job
-	turn     <-chan struct{} // a coupled model waits for it
-	done     chan struct{}
-	ended    bool // by the flag of the last response
+// streamResponder writes the responses to one request of a stream.
+type streamResponder struct {
+	inferStream  *inferStream
+	request      *pb.ModelInferRequest
+	gone         <-chan struct{} // closed with the stream
+	cancel       context.CancelFunc
+	job          *core.Job
+	previousDone <-chan struct{} // coupled models only: closed when the previous request has finished
+	done         chan struct{}
+	ended        bool // a response carried the final flag
 }
 
-// Events tells whether the model is decoupled.
-func (a *streamAnswer) Events() bool { return a.turn == nil }
+// Events reports whether the model is decoupled.
+func (a *streamResponder) Events() bool { return a.previousDone == nil }
 
-// Send sends one response. That of vLLM says itself that it is the last; a
-// TensorRT-LLM ensemble ends without another response.
-func (a *streamAnswer) Send(m core.Model, q core.Request, s core.Step) error {
+// Send sends one response. vLLM and coupled models flag their last response as final; a
+// decoupled TensorRT-LLM ensemble does not.
+func (a *streamResponder) Send(m core.Model, q core.Request, s core.Step) error {
 	a.ended = s.Last() && (m.Flavour == core.VLLM || m.Coupled)
 	return a.write(&pb.ModelStreamInferResponse{InferResponse: encode(m, q, s)}, a.ended)
 }
 
-func (a *streamAnswer) write(r *pb.ModelStreamInferResponse, final bool) error {
-	if a.turn != nil {
+func (a *streamResponder) write(r *pb.ModelStreamInferResponse, final bool) error {
+	if a.previousDone != nil {
 		select {
-		case <-a.turn:
+		case <-a.previousDone:
 		case <-a.gone:
 			return errClosed
 		}
@@ -168,28 +168,29 @@ func (a *streamAnswer) write(r *pb.ModelStreamInferResponse, final bool) error {
 		r.InferResponse.Parameters = make(map[string]*pb.InferParameter)
 	}
 	r.InferResponse.Parameters[finalResponse] = &pb.InferParameter{ParameterChoice: &pb.InferParameter_BoolParam{BoolParam: final}}
-	if err := a.exchange.send(r); err != nil {
+	if err := a.inferStream.send(r); err != nil {
 		return err
 	}
-	a.job.Wrote(frame + proto.Size(r))
+	a.job.Wrote(messagePrefixSize + proto.Size(r))
 	return nil
 }
 
-// Finish ends the request: with an error in-band while the stream stays open, or
-// with an empty response if the client asked to be told.
-func (a *streamAnswer) Finish(err *core.Error) core.End {
+// Finish ends the request. An error is sent in-band, leaving the stream open, unless
+// triton_grpc_error applies. On success, Finish sends an empty final response if the client
+// enabled it and no response was flagged as final.
+func (a *streamResponder) Finish(err *core.Error) core.End {
 	r := a.request
 	empty := &pb.ModelInferResponse{Id: r.Id, ModelName: r.ModelName, ModelVersion: r.ModelVersion}
 	switch {
 	case err != nil && err.Early:
-		m := refusal(r, err)
-		if a.exchange.send(m) != nil {
+		m := rejection(r, err)
+		if a.inferStream.send(m) != nil {
 			return core.Running
 		}
-		a.job.Wrote(frame + proto.Size(m))
+		a.job.Wrote(messagePrefixSize + proto.Size(m))
 		return core.Failed
-	case err != nil && a.exchange.strict:
-		a.exchange.close(err, a.cancel)
+	case err != nil && a.inferStream.strict:
+		a.inferStream.close(err, a.cancel)
 		a.job.Wrote(len(err.Text))
 		return core.Failed
 	case err != nil:
@@ -206,7 +207,7 @@ func (a *streamAnswer) Finish(err *core.Error) core.End {
 }
 
 // close ends the stream with the status of its first failure.
-func (x *exchange) close(err *core.Error, cancel context.CancelFunc) {
+func (x *inferStream) close(err *core.Error, cancel context.CancelFunc) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.failed == nil {

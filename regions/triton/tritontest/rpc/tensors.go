@@ -9,13 +9,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// decode reads a request for the model: tensors of one element, in contents or
-// raw.
+// decode parses a request whose inputs are single-element tensors, given in contents or in
+// raw_input_contents.
 func decode(r *pb.ModelInferRequest, m core.Model) (core.Request, *core.Error) {
 	f := core.Fields{ID: r.Id, Inputs: make(map[string]json.RawMessage), Params: make(map[string]json.RawMessage)}
 	raw := r.RawInputContents
 	for _, in := range r.Inputs {
-		t, _ := m.Input(in.Name) // Fill refuses what the model has not
+		t, _ := m.Input(in.Name) // Fill rejects unknown inputs
 		tensor := core.Input{Name: in.Name, Datatype: in.Datatype, Shape: in.Shape, Elements: 1}
 		var err *core.Error
 		switch {
@@ -44,12 +44,12 @@ func decode(r *pb.ModelInferRequest, m core.Model) (core.Request, *core.Error) {
 	q, err := core.Fill(f, m)
 	q.Timeout = core.QueueTimeout(r.Parameters["timeout"].GetInt64Param())
 	if m.Coupled {
-		q.Stream = false // it answers once
+		q.Stream = false // a coupled model sends one response
 	}
 	return q, err
 }
 
-// parameter is the value of a parameter as JSON.
+// parameter converts a parameter value to JSON.
 func parameter(p *pb.InferParameter) json.RawMessage {
 	switch v := p.GetParameterChoice().(type) {
 	case *pb.InferParameter_BoolParam:
@@ -69,7 +69,7 @@ func parameter(p *pb.InferParameter) json.RawMessage {
 func quoted(s string) json.RawMessage {
 	b, err := json.Marshal(s)
 	if err != nil {
-		return nil // never: every string has a JSON
+		return nil // unreachable: any string can be marshaled
 	}
 	return b
 }
@@ -89,7 +89,7 @@ func fromContents(c *pb.InferTensorContents, t core.Tensor) (json.RawMessage, *c
 	return nil, core.Invalid("unexpected explicit tensor data for input tensor '%s': want one element of %s", t.Name, t.Datatype)
 }
 
-// encode is one response.
+// encode builds the response message for a step.
 func encode(m core.Model, q core.Request, s core.Step) *pb.ModelInferResponse {
 	out := &pb.ModelInferResponse{ModelName: m.Name, ModelVersion: strconv.Itoa(m.Version), Id: q.ID}
 	for _, o := range q.Shown(m, s) {

@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/socket"
 )
 
-// multiplexed is a listener whose connections end when they are closed, also those that
-// a server which ends closes before their handshake.
+// multiplexed marks connections as multiplexed on Accept, so that Close untracks them even if a
+// stopping server closes them before the handshake.
 type multiplexed struct{ *socket.Listener }
 
 // Accept returns the next connection.
@@ -24,8 +24,8 @@ func (m multiplexed) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// handshake is no security: it lets the handlers know the connection, and lets
-// none write while the pod hangs, pings' answers included.
+// handshake implements plaintext transport credentials. It exposes the connection to handlers
+// and blocks all writes, including ping acks, while the pod hangs.
 type handshake struct{ server *Server }
 
 type connInfo struct {
@@ -35,7 +35,7 @@ type connInfo struct {
 
 func (connInfo) AuthType() string { return "insecure" }
 
-// ServerHandshake takes over a connection.
+// ServerHandshake wraps the connection and stores it in the AuthInfo.
 func (h handshake) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	c, ok := raw.(*socket.Conn)
 	if !ok {
@@ -44,7 +44,7 @@ func (h handshake) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo
 	return gated{c, h.server}, connInfo{conn: c}, nil
 }
 
-// ClientHandshake is not for servers.
+// ClientHandshake always fails: the credentials are server-only.
 func (handshake) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return nil, nil, errors.New("client handshake is not supported by server-only credentials")
 }
@@ -70,7 +70,7 @@ func (g gated) Write(b []byte) (int, error) {
 	return g.Conn.Write(b)
 }
 
-// connOf is the connection that an RPC came on.
+// connOf returns the connection that carries the RPC.
 func connOf(ctx context.Context) *socket.Conn {
 	p, _ := peer.FromContext(ctx)
 	info, _ := p.AuthInfo.(connInfo)

@@ -7,37 +7,37 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// Conn knows how much of which request's answer the kernel took, so that the
-// ledger can tell exactly which answers a client may have seen a byte of. Where
-// it carries many requests at once (Multiplex), its frontend tells instead.
+// Conn attributes written bytes to the current request, so the ledger knows exactly which
+// responses a client may have started to receive. On a multiplexed connection, the frontend
+// reports the bytes instead.
 type Conn struct {
 	net.Conn
 	ln *Listener
 
-	mu     sync.Mutex
-	jobs   map[*core.Job]struct{} // under way or not yet settled
-	many   bool                   // multiplexed
-	broken bool                   // a write failed: answers under way are not whole
-	dead   bool                   // cut by the pod itself
-	gone   bool                   // forgotten by the listener
+	mu          sync.Mutex
+	jobs        map[*core.Job]struct{} // in flight or not yet recorded in the ledger
+	multiplexed bool
+	broken      bool // a write failed, so in-flight responses are incomplete
+	dead        bool // closed by the pod
+	untracked   bool // removed from the listener's set
 }
 
-// Multiplex says that the connection carries many requests at once: what is
-// written belongs to none in particular, and closing it ends it.
+// Multiplex marks the connection as carrying concurrent requests. Writes are then not attributed
+// to any job, and Close removes the connection from the listener.
 func (c *Conn) Multiplex() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.many = true
+	c.multiplexed = true
 }
 
-// Carry puts a job on the connection.
+// Carry associates a job with the connection.
 func (c *Conn) Carry(j *core.Job) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.jobs[j] = struct{}{}
 }
 
-// Write hands the bytes to the kernel and notes them.
+// Write writes b and attributes the bytes to the current job.
 func (c *Conn) Write(b []byte) (int, error) {
 	c.mu.Lock()
 	if c.dead {
@@ -52,7 +52,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 	if err != nil {
 		c.broken = true
 	}
-	if !c.many {
+	if !c.multiplexed {
 		for j := range c.jobs {
 			j.Wrote(n)
 		}
@@ -60,20 +60,20 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Close closes the connection; a multiplexed one is then over.
+// Close closes the connection and, if it is multiplexed, removes it from the listener.
 func (c *Conn) Close() error {
 	err := c.Conn.Close()
 	c.mu.Lock()
-	many := c.many
+	multiplexed := c.multiplexed
 	c.mu.Unlock()
-	if many {
-		c.forget()
+	if multiplexed {
+		c.untrack()
 	}
 	return err
 }
 
-// CloseWrite lets net/http end an answer before it closes a connection whose
-// request it has not read to the end.
+// CloseWrite half-closes the connection. net/http uses it to deliver a response before closing a
+// connection with unread request data.
 func (c *Conn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -81,8 +81,7 @@ func (c *Conn) CloseWrite() error {
 	return nil
 }
 
-// silence lets no further write begin. Whoever closes the connection then does so
-// with a reset, if asked for.
+// silence makes further writes fail. If reset is true, a later Close sends a TCP reset.
 func (c *Conn) silence(reset bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -92,14 +91,14 @@ func (c *Conn) silence(reset bool) {
 	}
 }
 
-// Cut closes the connection from the pod's side, with a reset if asked for.
+// Cut closes the connection from the pod's side, with a TCP reset if reset is true.
 func (c *Conn) Cut(reset bool) {
 	c.silence(reset)
-	_ = c.Close() // it is cut either way
+	_ = c.Close() // the connection is unusable even if Close fails
 }
 
-// Streams tells whether the connection is in the middle of a stream that has
-// begun.
+// Streams reports whether the connection carries a stream that has started sending and not yet
+// ended.
 func (c *Conn) Streams() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,7 +110,7 @@ func (c *Conn) Streams() bool {
 	return false
 }
 
-// Settle hands one job that has ended to the ledger.
+// Settle records the final outcome of j in the ledger.
 func (c *Conn) Settle(j *core.Job) {
 	c.mu.Lock()
 	delete(c.jobs, j)
@@ -120,7 +119,7 @@ func (c *Conn) Settle(j *core.Job) {
 	j.Settle(whole, cut)
 }
 
-// settle hands the job that has just ended, if any, to the ledger.
+// settle records the final outcome of the connection's current job, if any.
 func (c *Conn) settle() {
 	c.mu.Lock()
 	var over []*core.Job
@@ -135,14 +134,14 @@ func (c *Conn) settle() {
 	}
 }
 
-// forget takes a closed connection off the list.
-func (c *Conn) forget() {
+// untrack removes a closed connection from the listener. It is idempotent.
+func (c *Conn) untrack() {
 	c.ln.mu.Lock()
 	defer c.ln.mu.Unlock()
-	if c.gone {
+	if c.untracked {
 		return
 	}
-	c.gone = true
+	c.untracked = true
 	delete(c.ln.conns, c)
 	c.ln.checkIdleLocked()
 	c.ln.wg.Done()

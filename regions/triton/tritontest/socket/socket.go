@@ -1,6 +1,6 @@
-// Package socket listens for a simulated pod: it tracks every connection, can
-// refuse new ones as a draining Triton does, cut or reset all at once, and tells
-// the ledger what the kernel took of each answer.
+// Package socket provides the listeners of a simulated pod. A listener tracks its connections,
+// can refuse new ones like a draining Triton or close or reset all at once, and records how much
+// of each response was written.
 package socket
 
 import (
@@ -24,14 +24,14 @@ type Listener struct {
 	idle    chan struct{} // closed when refusing and no connection is left
 }
 
-// New takes over a listener.
+// New wraps ln and takes ownership of it.
 func New(ln net.Listener) *Listener {
 	return &Listener{Listener: ln, conns: make(map[*Conn]struct{}), idle: make(chan struct{})}
 }
 
-// Accept returns the next connection that is to be served. While the listener
-// refuses, a new one is closed without a byte (Triton's pre-accept hook), which
-// its client sees as an end of file, or as a reset if it has written already.
+// Accept returns the next connection to serve. After Refuse, it closes new connections without
+// responding, like Triton's pre-accept hook. The client sees EOF, or a reset if it has already
+// written.
 func (l *Listener) Accept() (net.Conn, error) {
 	for {
 		raw, err := l.Listener.Accept()
@@ -49,12 +49,12 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if !refused {
 			return c, nil
 		}
-		_ = raw.Close() // nothing was promised on it
+		_ = raw.Close() // nothing was written
 	}
 }
 
-// Refuse closes new connections unread from now on. The channel is closed when
-// none of the others is left.
+// Refuse makes the listener close new connections unread. The returned channel is closed once
+// all existing connections have closed.
 func (l *Listener) Refuse() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -85,8 +85,8 @@ func (l *Listener) Conns() []*Conn {
 	return all
 }
 
-// Silence lets no further write begin on any connection, and has them end with a
-// reset if asked for.
+// Silence makes further writes fail on all connections. If reset is true, closing them sends a
+// TCP reset.
 func (l *Listener) Silence(reset bool) {
 	l.mu.Lock()
 	l.dead = true
@@ -96,10 +96,10 @@ func (l *Listener) Silence(reset bool) {
 	}
 }
 
-// Kill closes the listener and all connections, with resets if asked for.
+// Kill closes the listener and all connections, with TCP resets if reset is true.
 func (l *Listener) Kill(reset bool) {
 	l.Silence(reset)
-	_ = l.Close() // a listener that is closed twice is still closed
+	_ = l.Close() // may already be closed
 	for _, c := range l.Conns() {
 		c.Cut(reset)
 	}
@@ -108,9 +108,9 @@ func (l *Listener) Kill(reset bool) {
 // Wait returns when no connection is left.
 func (l *Listener) Wait() { l.wg.Wait() }
 
-// Serve makes a server for HTTP/1.1 over the listener keep the connections'
-// books: a request's answer is settled when the connection is idle or closed.
-// Its handlers find the connection by Of.
+// Serve installs connection hooks on an HTTP/1.1 server that will serve a [Listener]. They
+// record a request's outcome when its connection becomes idle or closes, and let handlers get
+// the connection with [Of].
 func Serve(srv *http.Server) {
 	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		return context.WithValue(ctx, key{}, c)
@@ -121,14 +121,14 @@ func Serve(srv *http.Server) {
 			tracked.settle()
 		case http.StateClosed:
 			tracked.settle()
-			tracked.forget()
+			tracked.untrack()
 		}
 	}
 }
 
 type key struct{}
 
-// Of is the connection that a request to such a server came on.
+// Of returns the connection of a request to a server configured by [Serve].
 func Of(ctx context.Context) *Conn {
 	c, _ := ctx.Value(key{}).(*Conn)
 	return c
