@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// TestClients lets the official clients ask servers, directly and through an
-// agent's gateway in front of them.
+// TestClients runs the official clients against the servers, both directly and through an
+// agent's gateway.
 func TestClients(t *testing.T) {
 	if *tritonDir == "" {
-		t.Skip("the official clients are in the folder of -triton: make test-triton")
+		t.Skip("requires the official clients in the -triton directory; run make test-triton")
 	}
 	rhumb := build(t)
 	for name, start := range map[string]func(*testing.T, time.Duration) target{"simulated": simulate, "real": launch} {
@@ -33,7 +33,7 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// clients runs the script, and shows what it checked.
+// clients runs the client script and logs the number of checks.
 func clients(t *testing.T, args ...string) {
 	t.Helper()
 	args = append([]string{"120", filepath.Join(*tritonDir, "venv", "bin", "python"), "clients.py"}, args...)
@@ -55,8 +55,7 @@ func build(t *testing.T) string {
 	return binary
 }
 
-// agent runs an agent with the one pod, as a region of its own, and returns the
-// address of its gateway.
+// agent starts an agent for a single-pod region and returns its gateway address.
 func agent(t *testing.T, rhumb string, tg target) string {
 	t.Helper()
 	dir := t.TempDir()

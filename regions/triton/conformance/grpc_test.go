@@ -27,16 +27,16 @@ import (
 // remote is a client of a server's gRPC port.
 type remote struct {
 	t    *testing.T
-	ctx  func() context.Context // of all that it asks
+	ctx  func() context.Context // context for every RPC
 	conn *grpc.ClientConn
 	pb.GRPCInferenceServiceClient
-	said strings.Builder
+	transcript strings.Builder
 }
 
 // rpc is a case that calls a server by gRPC.
 func rpc(name string, run func(r *remote)) testcase {
 	return testcase{"grpc: " + name, func(t *testing.T, tg target) string {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		conn, err := grpc.NewClient("passthrough:///"+tg.grpc, grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
@@ -45,24 +45,24 @@ func rpc(name string, run func(r *remote)) testcase {
 		defer func() { _ = conn.Close() }()
 		r := &remote{t: t, ctx: func() context.Context { return ctx }, conn: conn, GRPCInferenceServiceClient: pb.NewGRPCInferenceServiceClient(conn)}
 		run(r)
-		return r.said.String()
+		return r.transcript.String()
 	}}
 }
 
 // call is a case of one unary call.
-func call[Q, A proto.Message](name string, method func(*remote) func(context.Context, Q, ...grpc.CallOption) (A, error), ask Q) testcase {
+func call[Q, A proto.Message](name string, method func(*remote) func(context.Context, Q, ...grpc.CallOption) (A, error), req Q) testcase {
 	return rpc(name, func(r *remote) {
 		var fields metadata.MD
-		answer, err := method(r)(r.ctx(), ask, grpc.Header(&fields))
+		answer, err := method(r)(r.ctx(), req, grpc.Header(&fields))
 		r.note(answer, err)
 	})
 }
 
-// note writes down an answer or an error.
+// note adds a response or an error to the transcript.
 func (r *remote) note(answer proto.Message, err error) {
 	if err != nil {
 		s := status.Convert(err)
-		fmt.Fprintf(&r.said, "%s: %s\n", s.Code(), s.Message())
+		fmt.Fprintf(&r.transcript, "%s: %s\n", s.Code(), s.Message())
 		return
 	}
 	text, err := protojson.Marshal(answer)
@@ -73,16 +73,16 @@ func (r *remote) note(answer proto.Message, err error) {
 	if err := json.Compact(&compact, text); err != nil {
 		r.t.Fatal(err)
 	}
-	fmt.Fprintf(&r.said, "%s\n", &compact)
+	fmt.Fprintf(&r.transcript, "%s\n", &compact)
 	if infer, ok := answer.(*pb.ModelInferResponse); ok {
 		r.raw(infer)
 	}
 }
 
-// raw shows the bytes of outputs.
+// raw adds the raw output bytes to the transcript.
 func (r *remote) raw(m *pb.ModelInferResponse) {
 	for i, data := range m.GetRawOutputContents() {
-		fmt.Fprintf(&r.said, "  output %d: %q\n", i, data)
+		fmt.Fprintf(&r.transcript, "  output %d: %q\n", i, data)
 	}
 }
 
@@ -94,8 +94,8 @@ func tensor(name, datatype string, shape ...int64) *pb.ModelInferRequest_InferIn
 	return &pb.ModelInferRequest_InferInputTensor{Name: name, Datatype: datatype, Shape: shape}
 }
 
-// asking makes a request with raw inputs: a prompt, and what more is given.
-func asking(model, prompt string, stream bool, tokens int64) *pb.ModelInferRequest {
+// newRequest builds an inference request with raw inputs.
+func newRequest(model, prompt string, stream bool, tokens int64) *pb.ModelInferRequest {
 	q := &pb.ModelInferRequest{
 		ModelName: model, Id: "42",
 		Inputs:           []*pb.ModelInferRequest_InferInputTensor{tensor("text_input", "BYTES", 1)},
@@ -143,15 +143,15 @@ func byContents(q *pb.ModelInferRequest) {
 	q.Inputs[1].Contents = &pb.InferTensorContents{IntContents: []int32{3}}
 }
 
-func infers(r *remote) func(context.Context, *pb.ModelInferRequest, ...grpc.CallOption) (*pb.ModelInferResponse, error) {
+func modelInfer(r *remote) func(context.Context, *pb.ModelInferRequest, ...grpc.CallOption) (*pb.ModelInferResponse, error) {
 	return r.ModelInfer
 }
 
-func readies(r *remote) func(context.Context, *pb.ModelReadyRequest, ...grpc.CallOption) (*pb.ModelReadyResponse, error) {
+func modelReady(r *remote) func(context.Context, *pb.ModelReadyRequest, ...grpc.CallOption) (*pb.ModelReadyResponse, error) {
 	return r.ModelReady
 }
 
-func tells(r *remote) func(context.Context, *pb.ModelMetadataRequest, ...grpc.CallOption) (*pb.ModelMetadataResponse, error) {
+func modelMetadata(r *remote) func(context.Context, *pb.ModelMetadataRequest, ...grpc.CallOption) (*pb.ModelMetadataResponse, error) {
 	return r.ModelMetadata
 }
 
@@ -159,15 +159,15 @@ var grpcCases = []testcase{
 	rpc("ServerLive", func(r *remote) { r.note(r.ServerLive(r.ctx(), &pb.ServerLiveRequest{})) }),
 	rpc("ServerReady", func(r *remote) { r.note(r.ServerReady(r.ctx(), &pb.ServerReadyRequest{})) }),
 	rpc("ServerMetadata", func(r *remote) { r.note(r.ServerMetadata(r.ctx(), &pb.ServerMetadataRequest{})) }),
-	call("ModelReady", readies, &pb.ModelReadyRequest{Name: "llama"}),
-	call("ModelReady, version", readies, &pb.ModelReadyRequest{Name: "llama", Version: "1"}),
-	call("ModelReady, unknown version", readies, &pb.ModelReadyRequest{Name: "llama", Version: "3"}),
-	call("ModelReady, version is no number", readies, &pb.ModelReadyRequest{Name: "llama", Version: "x"}),
-	call("ModelReady, unknown model", readies, &pb.ModelReadyRequest{Name: "nope"}),
-	call("ModelReady, never loaded", readies, &pb.ModelReadyRequest{Name: "spare"}),
-	call("ModelMetadata", tells, &pb.ModelMetadataRequest{Name: "llama"}),
-	call("ModelMetadata, unknown model", tells, &pb.ModelMetadataRequest{Name: "nope"}),
-	call("ModelMetadata, unknown version", tells, &pb.ModelMetadataRequest{Name: "llama", Version: "3"}),
+	call("ModelReady", modelReady, &pb.ModelReadyRequest{Name: "llama"}),
+	call("ModelReady, version", modelReady, &pb.ModelReadyRequest{Name: "llama", Version: "1"}),
+	call("ModelReady, unknown version", modelReady, &pb.ModelReadyRequest{Name: "llama", Version: "3"}),
+	call("ModelReady, version is no number", modelReady, &pb.ModelReadyRequest{Name: "llama", Version: "x"}),
+	call("ModelReady, unknown model", modelReady, &pb.ModelReadyRequest{Name: "nope"}),
+	call("ModelReady, never loaded", modelReady, &pb.ModelReadyRequest{Name: "spare"}),
+	call("ModelMetadata", modelMetadata, &pb.ModelMetadataRequest{Name: "llama"}),
+	call("ModelMetadata, unknown model", modelMetadata, &pb.ModelMetadataRequest{Name: "nope"}),
+	call("ModelMetadata, unknown version", modelMetadata, &pb.ModelMetadataRequest{Name: "llama", Version: "3"}),
 	rpc("ModelConfig", func(r *remote) {
 		answer, err := r.ModelConfig(r.ctx(), &pb.ModelConfigRequest{Name: "llama"})
 		if err != nil {
@@ -175,7 +175,7 @@ var grpcCases = []testcase{
 			return
 		}
 		c := answer.GetConfig()
-		fmt.Fprintln(&r.said, c.GetName(), c.GetMaxBatchSize(), len(c.GetInput()), len(c.GetOutput()), c.GetModelTransactionPolicy().GetDecoupled())
+		fmt.Fprintln(&r.transcript, c.GetName(), c.GetMaxBatchSize(), len(c.GetInput()), len(c.GetOutput()), c.GetModelTransactionPolicy().GetDecoupled())
 	}),
 	rpc("ModelConfig, unknown model", func(r *remote) { r.note(r.ModelConfig(r.ctx(), &pb.ModelConfigRequest{Name: "nope"})) }),
 	rpc("ModelStatistics, unknown model", func(r *remote) { r.note(r.ModelStatistics(r.ctx(), &pb.ModelStatisticsRequest{Name: "nope"})) }),
@@ -201,71 +201,70 @@ var grpcCases = []testcase{
 		r.note(nil, err)
 	}),
 
-	call("ModelInfer", infers, asking("trt", "Hello", false, 3)),
-	call("ModelInfer, without an id", infers, with(asking("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) { q.Id = "" })),
-	call("ModelInfer, typed contents", infers, with(asking("trt", "Hello", false, 3), byContents)),
-	call("ModelInfer, unknown model", infers, asking("nope", "Hello", false, 3)),
-	call("ModelInfer, unknown version", infers, with(asking("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) { q.ModelVersion = "3" })),
-	call("ModelInfer, decoupled model", infers, asking("llama", "Hello", false, 3)),
-	call("ModelInfer, model refuses", infers, asking("trt", "Hello", false, 0)),
-	call("ModelInfer, missing input", infers, with(asking("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) {
+	call("ModelInfer", modelInfer, newRequest("trt", "Hello", false, 3)),
+	call("ModelInfer, without an id", modelInfer, with(newRequest("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) { q.Id = "" })),
+	call("ModelInfer, typed contents", modelInfer, with(newRequest("trt", "Hello", false, 3), byContents)),
+	call("ModelInfer, unknown model", modelInfer, newRequest("nope", "Hello", false, 3)),
+	call("ModelInfer, unknown version", modelInfer, with(newRequest("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) { q.ModelVersion = "3" })),
+	call("ModelInfer, decoupled model", modelInfer, newRequest("llama", "Hello", false, 3)),
+	call("ModelInfer, model refuses", modelInfer, newRequest("trt", "Hello", false, 0)),
+	call("ModelInfer, missing input", modelInfer, with(newRequest("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) {
 		q.Inputs, q.RawInputContents = q.Inputs[:1], q.RawInputContents[:1]
 	})),
-	call("ModelInfer, unknown input", infers, with(asking("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) {
+	call("ModelInfer, unknown input", modelInfer, with(newRequest("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) {
 		q.Inputs = append(q.Inputs, tensor("nope", "BOOL", 1))
 		q.RawInputContents = append(q.RawInputContents, []byte{1})
 	})),
-	call("ModelInfer, other type", infers, with(asking("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) { q.Inputs[1].Datatype = "FP32" })),
-	call("ModelInfer, other shape", infers, with(asking("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) { q.Inputs[0].Shape = []int64{1, 1} })),
-	call("ModelInfer, fewer raw contents than inputs", infers, with(asking("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) {
+	call("ModelInfer, other type", modelInfer, with(newRequest("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) { q.Inputs[1].Datatype = "FP32" })),
+	call("ModelInfer, other shape", modelInfer, with(newRequest("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) { q.Inputs[0].Shape = []int64{1, 1} })),
+	call("ModelInfer, fewer raw contents than inputs", modelInfer, with(newRequest("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) {
 		q.RawInputContents = q.RawInputContents[:1]
 	})),
-	call("ModelInfer, raw contents too short", infers, with(asking("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) {
+	call("ModelInfer, raw contents too short", modelInfer, with(newRequest("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) {
 		q.RawInputContents[0] = q.RawInputContents[0][:6]
 	})),
-	call("ModelInfer, raw and typed contents", infers, with(asking("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) {
+	call("ModelInfer, raw and typed contents", modelInfer, with(newRequest("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) {
 		q.Inputs[0].Contents = &pb.InferTensorContents{BytesContents: [][]byte{[]byte("Hello")}}
 	})),
-	call("ModelInfer, unknown output", infers, with(asking("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) { q.Outputs[0].Name = "nope" })),
+	call("ModelInfer, unknown output", modelInfer, with(newRequest("trt", "Hello", false, 3), func(q *pb.ModelInferRequest) { q.Outputs[0].Name = "nope" })),
 
-	streaming("one request", nil, asking("llama", "Hello", true, 3)),
-	streaming("model answers once", nil, asking("llama", "Hello", false, 3)),
-	streaming("coupled model", nil, asking("trt", "Hello", false, 3)),
-	streaming("empty final response", nil, with(asking("llama", "Hello", true, 2), parameter("triton_enable_empty_final_response", true))),
-	streaming("empty final response of a coupled model", nil, with(asking("trt", "Hello", false, 2), parameter("triton_enable_empty_final_response", true))),
-	streaming("three requests", nil, asking("llama", "Hello", true, 2), asking("llama", "Hello", false, 2), asking("llama", "a", true, 2)),
-	streaming("unknown model, then another", nil, asking("nope", "Hello", true, 2), asking("llama", "Hello", true, 2)),
-	streaming("model refuses, then another", nil, asking("llama", "Hello", true, 0), asking("llama", "Hello", true, 2)),
-	streaming("missing input", nil, with(asking("llama", "Hello", true, 2), func(q *pb.ModelInferRequest) { q.Inputs, q.RawInputContents = nil, nil })),
-	streaming("unknown model, strict", metadata.Pairs("triton_grpc_error", "true"), asking("nope", "Hello", true, 2)),
-	streaming("model refuses, strict", metadata.Pairs("triton_grpc_error", "true"), asking("llama", "Hello", true, 0)),
-	streaming("ok, strict", metadata.Pairs("triton_grpc_error", "true"), asking("llama", "Hello", true, 2)),
+	streaming("one request", nil, newRequest("llama", "Hello", true, 3)),
+	streaming("model answers once", nil, newRequest("llama", "Hello", false, 3)),
+	streaming("coupled model", nil, newRequest("trt", "Hello", false, 3)),
+	streaming("empty final response", nil, with(newRequest("llama", "Hello", true, 2), parameter("triton_enable_empty_final_response", true))),
+	streaming("empty final response of a coupled model", nil, with(newRequest("trt", "Hello", false, 2), parameter("triton_enable_empty_final_response", true))),
+	streaming("three requests", nil, newRequest("llama", "Hello", true, 2), newRequest("llama", "Hello", false, 2), newRequest("llama", "a", true, 2)),
+	streaming("unknown model, then another", nil, newRequest("nope", "Hello", true, 2), newRequest("llama", "Hello", true, 2)),
+	streaming("model refuses, then another", nil, newRequest("llama", "Hello", true, 0), newRequest("llama", "Hello", true, 2)),
+	streaming("missing input", nil, with(newRequest("llama", "Hello", true, 2), func(q *pb.ModelInferRequest) { q.Inputs, q.RawInputContents = nil, nil })),
+	streaming("unknown model, strict", metadata.Pairs("triton_grpc_error", "true"), newRequest("nope", "Hello", true, 2)),
+	streaming("model refuses, strict", metadata.Pairs("triton_grpc_error", "true"), newRequest("llama", "Hello", true, 0)),
+	streaming("ok, strict", metadata.Pairs("triton_grpc_error", "true"), newRequest("llama", "Hello", true, 2)),
 	{"grpc: ModelStreamInfer, fails after two responses", func(t *testing.T, tg target) string {
 		defer tg.failInBand(2)()
-		return streaming("", nil, with(asking("llama", "Hello", true, 5), parameter("fail_after", 2))).run(t, tg)
+		return streaming("", nil, with(newRequest("llama", "Hello", true, 5), parameter("fail_after", 2))).run(t, tg)
 	}},
 	{"grpc: ModelStreamInfer, fails after two responses, strict", func(t *testing.T, tg target) string {
 		defer tg.failInBand(2)()
-		return streaming("", metadata.Pairs("triton_grpc_error", "true"), with(asking("llama", "Hello", true, 5), parameter("fail_after", 2))).run(t, tg)
+		return streaming("", metadata.Pairs("triton_grpc_error", "true"), with(newRequest("llama", "Hello", true, 5), parameter("fail_after", 2))).run(t, tg)
 	}},
 	{"grpc: pings without a call", pings},
 }
 
-// streaming is a case of one bidirectional stream. Each request waits for the end
-// of the one before: the order of answers to several at once is nobody's promise.
-// No case mixes coupled and decoupled models, on which a real 2.51 now and then
-// fails an assertion of its own and aborts.
-func streaming(name string, fields metadata.MD, asks ...*pb.ModelInferRequest) testcase {
+// streaming returns a case that uses one bidirectional stream. Requests are sent one at a time
+// because the order of concurrent responses is unspecified. No case mixes coupled and decoupled
+// models: that occasionally makes Triton 2.51 abort on an assertion.
+func streaming(name string, fields metadata.MD, reqs ...*pb.ModelInferRequest) testcase {
 	return rpc("ModelStreamInfer, "+name, func(r *remote) {
 		stream, err := r.ModelStreamInfer(metadata.NewOutgoingContext(r.ctx(), fields))
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		for _, ask := range asks {
-			if err := stream.Send(ask); err != nil && !errors.Is(err, io.EOF) {
+		for _, req := range reqs {
+			if err := stream.Send(req); err != nil && !errors.Is(err, io.EOF) {
 				r.t.Fatal(err)
 			}
-			if len(asks) > 1 {
+			if len(reqs) > 1 {
 				r.final(stream)
 			}
 		}
@@ -278,12 +277,12 @@ func streaming(name string, fields metadata.MD, asks ...*pb.ModelInferRequest) t
 // final receives up to a response that is final, or an error in-band.
 func (r *remote) final(stream grpc.BidiStreamingClient[pb.ModelInferRequest, pb.ModelStreamInferResponse]) {
 	for {
-		from := r.said.Len()
+		from := r.transcript.Len()
 		if !r.receive(stream) {
 			return
 		}
-		said := r.said.String()[from:]
-		if strings.Contains(said, `"triton_final_response":{"boolParam":true}`) || strings.Contains(said, "errorMessage") {
+		transcript := r.transcript.String()[from:]
+		if strings.Contains(transcript, `"triton_final_response":{"boolParam":true}`) || strings.Contains(transcript, "errorMessage") {
 			return
 		}
 	}
@@ -293,7 +292,7 @@ func (r *remote) receive(stream grpc.BidiStreamingClient[pb.ModelInferRequest, p
 	answer, err := stream.Recv()
 	switch {
 	case errors.Is(err, io.EOF):
-		fmt.Fprintln(&r.said, "(end of the stream)")
+		fmt.Fprintln(&r.transcript, "(end of the stream)")
 	case err != nil:
 		r.note(nil, err)
 	default:
@@ -303,15 +302,15 @@ func (r *remote) receive(stream grpc.BidiStreamingClient[pb.ModelInferRequest, p
 	return err == nil
 }
 
-// pings sends HTTP/2 pings faster than a server wants them, without any call, and
-// tells what the server does about it. Frames: RFC 9113, section 6.
+// pings sends HTTP/2 pings faster than the server allows, with no RPC active, and returns its
+// reaction. For the frames, see RFC 9113, section 6.
 func pings(t *testing.T, tg target) string {
-	conn, err := net.DialTimeout("tcp", tg.grpc, patience)
+	conn, err := net.DialTimeout("tcp", tg.grpc, waitTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 	const ping, goaway = 6, 7
 	out := []byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")
 	if _, err := conn.Write(out); err != nil {

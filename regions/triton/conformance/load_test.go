@@ -12,56 +12,56 @@ import (
 	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// loadCases are about what happens when there is more to do than room, and about
-// clients that leave.
+// loadCases cover overload and client disconnects.
 var loadCases = []testcase{
 	{"overload: infer", func(t *testing.T, tg target) string {
-		return crowd(t, tg, "infer", inputs(hello, `{"name":"max_tokens","shape":[1],"datatype":"INT32","data":[12]}`))
+		return overload(t, tg, "infer", inputs(hello, `{"name":"max_tokens","shape":[1],"datatype":"INT32","data":[12]}`))
 	}},
 	{"overload: generate", func(t *testing.T, tg target) string {
-		return crowd(t, tg, "generate", `{"id":"42","text_input":"Hello","max_tokens":12}`)
+		return overload(t, tg, "generate", `{"id":"42","text_input":"Hello","max_tokens":12}`)
 	}},
 	{"overload: generate_stream", func(t *testing.T, tg target) string {
-		return crowd(t, tg, "generate_stream", `{"text_input":"Hello","max_tokens":12}`)
+		return overload(t, tg, "generate_stream", `{"text_input":"Hello","max_tokens":12}`)
 	}},
-	{"leaving: a stream", func(t *testing.T, tg target) string { return leave(t, tg, "generate_stream", `,"stream":true`) }},
-	{"leaving: generate", func(t *testing.T, tg target) string { return leave(t, tg, "generate", ``) }},
+	{"leaving: a stream", func(t *testing.T, tg target) string { return disconnect(t, tg, "generate_stream", `,"stream":true`) }},
+	{"leaving: generate", func(t *testing.T, tg target) string { return disconnect(t, tg, "generate", ``) }},
 }
 
-// crowd sends three requests to a model that runs one and lets one wait for 300 ms.
-func crowd(t *testing.T, tg target, verb, body string) string {
+// overload sends three requests to a model with one slot, a queue of one and a 300 ms queue
+// timeout.
+func overload(t *testing.T, tg target, verb, body string) string {
 	runs, waits, refused := dial(t, tg.http), dial(t, tg.http), dial(t, tg.http)
 	request := post("/v2/models/queue/"+verb, body)
 	const waiting = `nv_inference_pending_request_count{model="queue",version="1"} `
 	runs.send(request)
-	// It runs when it has come and nothing is pending.
+	// The request is running once it has arrived and nothing is pending.
 	<-time.After(200 * time.Millisecond)
-	until(t, tg, waiting+"0")
+	waitForMetric(t, tg, waiting+"0")
 	waits.send(request)
-	until(t, tg, waiting+"1")
+	waitForMetric(t, tg, waiting+"1")
 	refused.request(request)
 	refused.alive()
-	waits.answer("POST")
+	waits.readResponse("POST")
 	waits.alive()
-	runs.answer("POST")
+	runs.readResponse("POST")
 	runs.alive()
-	return "runs:\n" + runs.said.String() + "waits:\n" + waits.said.String() + "refused:\n" + refused.said.String()
+	return "runs:\n" + runs.transcript.String() + "waits:\n" + waits.transcript.String() + "refused:\n" + refused.transcript.String()
 }
 
-// until waits until the metrics have a line.
-func until(t *testing.T, tg target, line string) {
+// waitForMetric waits until the metrics contain line.
+func waitForMetric(t *testing.T, tg target, line string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); {
 		if strings.Contains(fetch(t, "http://"+tg.metrics+"/metrics"), line+"\n") {
 			return
 		}
 	}
-	t.Errorf("the metrics never had %s", line)
+	t.Errorf("timed out waiting for metric %s", line)
 }
 
-// leave closes the connection under a request that would take six seconds, and
-// tells how the server counts it and whether it went on regardless.
-func leave(t *testing.T, tg target, verb, more string) string {
+// disconnect closes the connection during a six-second request. It reports how the server counts
+// the request and whether generation continued.
+func disconnect(t *testing.T, tg target, verb, more string) string {
 	before := metricsOf(t, tg, "slow")
 	w := dial(t, tg.http)
 	w.send(post("/v2/models/slow/"+verb, `{"text_input":"a","max_tokens":60`+more+`}`))
@@ -70,11 +70,11 @@ func leave(t *testing.T, tg target, verb, more string) string {
 			t.Fatal(err)
 		}
 	} else {
-		<-time.After(300 * time.Millisecond) // nothing tells that it runs
+		<-time.After(300 * time.Millisecond) // the server gives no signal that the request is running
 	}
 	_ = w.conn.Close()
 	left := time.Now()
-	for ; time.Since(left) < patience; <-time.After(20 * time.Millisecond) {
+	for ; time.Since(left) < waitTimeout; <-time.After(20 * time.Millisecond) {
 		if after := metricsOf(t, tg, "slow"); after != before {
 			when := "it went on to the end"
 			if time.Since(left) < 3*time.Second {
@@ -83,7 +83,7 @@ func leave(t *testing.T, tg target, verb, more string) string {
 			return when + "\n" + strings.Join(changed(before, after), "\n") + "\n"
 		}
 	}
-	t.Error("it was never counted")
+	t.Error("request never appeared in the metrics")
 	return ""
 }
 
@@ -117,7 +117,7 @@ func TestShutdown(t *testing.T) {
 				return
 			}
 			if asked := run.script(t, launch(t, run.timeout)); asked != simulated {
-				t.Errorf("a real Triton says otherwise:\n%s\nall of it:\n%s", diff(asked, simulated), asked)
+				t.Errorf("simulator differs from real Triton:\n%s\nfull transcript:\n%s", diff(asked, simulated), asked)
 			}
 		})
 	}
@@ -141,7 +141,7 @@ func streamsEnd(t *testing.T, tg target) string {
 	idle.note("the gRPC port: %s", rpc("", func(r *remote) { r.note(r.ServerReady(r.ctx(), &pb.ServerReadyRequest{})) }).run(t, tg))
 	busy.ended(busy.body(map[string]string{"transfer-encoding": "chunked"}))
 	_, _ = idle.conn.Close(), busy.conn.Close()
-	return exit(t, tg, idle.said.String()+"the stream:\n"+busy.said.String())
+	return exit(t, tg, idle.transcript.String()+"the stream:\n"+busy.transcript.String())
 }
 
 func streamsAreCut(t *testing.T, tg target) string {
@@ -151,16 +151,16 @@ func streamsAreCut(t *testing.T, tg target) string {
 		t.Fatal(err)
 	}
 	tg.terminate()
-	said := "the stream ended whole"
+	transcript := "the stream ended whole"
 	for {
 		if data, err := w.chunk(); err != nil {
-			said = "the stream was cut"
+			transcript = "the stream was cut"
 			break
 		} else if data == "" {
 			break
 		}
 	}
-	return exit(t, tg, said+"\n")
+	return exit(t, tg, transcript+"\n")
 }
 
 func idleConnections(t *testing.T, tg target) string {
@@ -171,16 +171,16 @@ func idleConnections(t *testing.T, tg target) string {
 	w.request(get("/v2/health/ready"))
 	_, err := w.read.ReadByte()
 	w.ended(err)
-	return exit(t, tg, w.said.String())
+	return exit(t, tg, w.transcript.String())
 }
 
 // refusing waits until new connections are closed without a byte.
 func refusing(t *testing.T, tg target) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); {
 		conn, err := net.DialTimeout("tcp", tg.http, time.Second)
 		if err != nil {
-			t.Fatalf("a draining server takes the connection: %v", err)
+			t.Fatalf("draining server must accept TCP connections: %v", err)
 		}
 		_ = conn.SetDeadline(time.Now().Add(time.Second))
 		_, _ = io.WriteString(conn, get("/v2/health/ready"))
@@ -193,16 +193,16 @@ func refusing(t *testing.T, tg target) {
 	t.Error("a draining server served new connections")
 }
 
-// exit waits for the server's end, asking it to if nobody has.
-func exit(t *testing.T, tg target, said string) string {
+// exit waits for the server to exit, terminating it first if necessary.
+func exit(t *testing.T, tg target, transcript string) string {
 	t.Helper()
-	if said == "" {
+	if transcript == "" {
 		tg.terminate()
 	}
 	select {
 	case <-tg.exited:
-	case <-time.After(2 * patience):
+	case <-time.After(2 * waitTimeout):
 		t.Fatal("the server did not exit")
 	}
-	return said + "exit: " + tg.status() + "\n"
+	return transcript + "exit: " + tg.status() + "\n"
 }

@@ -18,35 +18,35 @@ const (
 	unload = "/v2/repository/models/spare/unload"
 )
 
-// repositoryCases load and unload: each sees what the ones before have left.
+// repositoryCases load and unload models. Each depends on the state left by earlier cases.
 var repositoryCases = []testcase{
-	talk("repository: index", post(index, "")),
-	talk("repository: index of what is ready", post(index, `{"ready":true}`)),
-	talk("repository: index by GET", get(index)),
-	talk("repository: index, no JSON", post(index, "nonsense")),
-	talk("repository: index, ready is text", post(index, `{"ready":"yes"}`)),
-	talk("repository: index of a named repository", post("/v2/repository/x/index", "")),
-	talk("repository: load an unknown model", post("/v2/repository/models/nope/load", "")),
-	talk("repository: unload an unknown model", post("/v2/repository/models/nope/unload", "")),
-	talk("repository: unload what was never loaded", post(unload, "")),
-	talk("repository: load by GET", get(load)),
-	talk("repository: load, no JSON", post(load, "nonsense")),
-	talk("repository: load in a named repository", post("/v2/repository/x/models/spare/load", "")),
-	talk("repository: load", post(load, "")),
-	talk("repository: load again", post(load, "{}")),
-	talk("repository: ready after load", get("/v2/models/spare/ready")),
-	talk("repository: generate after load", post("/v2/models/spare/generate", `{"text_input":"a","max_tokens":2}`)),
-	talk("repository: unload, no JSON", post(unload, "nonsense")),
+	httpCase("repository: index", post(index, "")),
+	httpCase("repository: index of what is ready", post(index, `{"ready":true}`)),
+	httpCase("repository: index by GET", get(index)),
+	httpCase("repository: index, no JSON", post(index, "nonsense")),
+	httpCase("repository: index, ready is text", post(index, `{"ready":"yes"}`)),
+	httpCase("repository: index of a named repository", post("/v2/repository/x/index", "")),
+	httpCase("repository: load an unknown model", post("/v2/repository/models/nope/load", "")),
+	httpCase("repository: unload an unknown model", post("/v2/repository/models/nope/unload", "")),
+	httpCase("repository: unload what was never loaded", post(unload, "")),
+	httpCase("repository: load by GET", get(load)),
+	httpCase("repository: load, no JSON", post(load, "nonsense")),
+	httpCase("repository: load in a named repository", post("/v2/repository/x/models/spare/load", "")),
+	httpCase("repository: load", post(load, "")),
+	httpCase("repository: load again", post(load, "{}")),
+	httpCase("repository: ready after load", get("/v2/models/spare/ready")),
+	httpCase("repository: generate after load", post("/v2/models/spare/generate", `{"text_input":"a","max_tokens":2}`)),
+	httpCase("repository: unload, no JSON", post(unload, "nonsense")),
 	{"repository: unload under a stream", unloadUnderStream},
-	talk("repository: ready after unload", get("/v2/models/spare/ready")),
-	talk("repository: ready after unload, version", get("/v2/models/spare/versions/1/ready")),
-	talk("repository: metadata after unload", get("/v2/models/spare")),
-	talk("repository: generate after unload", post("/v2/models/spare/generate", `{"text_input":"a"}`)),
-	talk("repository: infer after unload", post("/v2/models/spare/infer", inputs(hello))),
-	talk("repository: stats after unload", get("/v2/models/spare/stats")),
-	talk("repository: server ready after unload", get("/v2/health/ready")),
-	talk("repository: unload again", post(unload, "")),
-	talk("repository: index after unload", post(index, "")),
+	httpCase("repository: ready after unload", get("/v2/models/spare/ready")),
+	httpCase("repository: ready after unload, version", get("/v2/models/spare/versions/1/ready")),
+	httpCase("repository: metadata after unload", get("/v2/models/spare")),
+	httpCase("repository: generate after unload", post("/v2/models/spare/generate", `{"text_input":"a"}`)),
+	httpCase("repository: infer after unload", post("/v2/models/spare/infer", inputs(hello))),
+	httpCase("repository: stats after unload", get("/v2/models/spare/stats")),
+	httpCase("repository: server ready after unload", get("/v2/health/ready")),
+	httpCase("repository: unload again", post(unload, "")),
+	httpCase("repository: index after unload", post(index, "")),
 }
 
 // unloadUnderStream unloads a model in the middle of a stream of it.
@@ -57,33 +57,33 @@ func unloadUnderStream(t *testing.T, tg target) string {
 		t.Fatal(err)
 	}
 	for _, path := range []string{"/v2/repository/models/slow/unload", unload} {
-		w.note("%s", converse(t, tg.http, post(path, "")))
+		w.note("%s", sendRequests(t, tg.http, post(path, "")))
 	}
-	settle(t, tg, `"name":"spare","version":"1","state":"UNAVAILABLE"`)
-	w.note("%s", converse(t, tg.http, post("/v2/models/slow/generate", `{"text_input":"a"}`), get("/v2/models/slow"), get("/v2/health/ready")))
-	w.note("%s", converse(t, tg.http, post(index, "")))
+	waitForState(t, tg, `"name":"spare","version":"1","state":"UNAVAILABLE"`)
+	w.note("%s", sendRequests(t, tg.http, post("/v2/models/slow/generate", `{"text_input":"a"}`), get("/v2/models/slow"), get("/v2/health/ready")))
+	w.note("%s", sendRequests(t, tg.http, post(index, "")))
 	w.ended(w.body(map[string]string{"transfer-encoding": "chunked"}))
-	settle(t, tg, `"name":"slow","version":"1","state":"UNAVAILABLE"`)
-	w.note("%s", converse(t, tg.http, post("/v2/repository/models/slow/load", ""), get("/v2/models/slow/ready")))
+	waitForState(t, tg, `"name":"slow","version":"1","state":"UNAVAILABLE"`)
+	w.note("%s", sendRequests(t, tg.http, post("/v2/repository/models/slow/load", ""), get("/v2/models/slow/ready")))
 	w.alive()
-	return w.said.String()
+	return w.transcript.String()
 }
 
-// settle waits until the index shows a state.
-func settle(t *testing.T, tg target, state string) {
+// waitForState waits until the repository index shows state.
+func waitForState(t *testing.T, tg target, state string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
-		if strings.Contains(converse(t, tg.http, post(index, "")), state) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); {
+		if strings.Contains(sendRequests(t, tg.http, post(index, "")), state) {
 			return
 		}
 	}
 	t.Errorf("the index never showed %s", state)
 }
 
-// countingCases are about numbers: they use models that no other case uses.
+// countingCases check statistics and metrics, using models that no other case uses.
 var countingCases = []testcase{
 	{"counting: requests", func(t *testing.T, tg target) string {
-		count := func(model, body string) { converse(t, tg.http, post("/v2/models/"+model, body)) }
+		count := func(model, body string) { sendRequests(t, tg.http, post("/v2/models/"+model, body)) }
 		count("counted/infer", inputs(hello, three))
 		count("counted/infer", inputs(hello, three))
 		count("counted/infer", inputs(hello, `{"name":"max_tokens","shape":[1],"datatype":"INT32","data":[0]}`))
@@ -91,14 +91,14 @@ var countingCases = []testcase{
 		count("streamed/generate_stream", `{"text_input":"a","stream":true,"max_tokens":3}`)
 		count("streamed/generate_stream", `{"text_input":"a","stream":true,"max_tokens":0}`)
 		count("streamed/generate_stream", `{"text_input":7}`)
-		// A server counts after it has answered.
-		until(t, tg, `nv_inference_request_success{model="counted",version="1"} 3`)
-		until(t, tg, `nv_inference_request_success{model="streamed",version="1"} 2`)
+		// The server updates its counters after responding.
+		waitForMetric(t, tg, `nv_inference_request_success{model="counted",version="1"} 3`)
+		waitForMetric(t, tg, `nv_inference_request_success{model="streamed",version="1"} 2`)
 		return "done\n"
 	}},
-	talk("counting: stats of a coupled model", get("/v2/models/counted/stats")),
-	talk("counting: stats of a version", get("/v2/models/counted/versions/1/stats")),
-	talk("counting: stats of a decoupled model", get("/v2/models/streamed/stats")),
+	httpCase("counting: stats of a coupled model", get("/v2/models/counted/stats")),
+	httpCase("counting: stats of a version", get("/v2/models/counted/versions/1/stats")),
+	httpCase("counting: stats of a decoupled model", get("/v2/models/streamed/stats")),
 	{"counting: stats of all", func(t *testing.T, tg target) string {
 		var stats struct {
 			Rows []struct{ Name, Version string } `json:"model_stats"`
@@ -120,22 +120,22 @@ var countingCases = []testcase{
 	}},
 	{"metrics: header", func(t *testing.T, tg target) string { return head(t, tg.metrics, get("/metrics")) }},
 	{"metrics: trailing slash", func(t *testing.T, tg target) string { return head(t, tg.metrics, get("/metrics/")) }},
-	{"metrics: another path", func(t *testing.T, tg target) string { return converse(t, tg.metrics, get("/v2/health/ready")) }},
-	{"metrics: root", func(t *testing.T, tg target) string { return converse(t, tg.metrics, get("/")) }},
-	{"metrics: by POST", func(t *testing.T, tg target) string { return converse(t, tg.metrics, post("/metrics", "")) }},
-	{"metrics: another path by POST", func(t *testing.T, tg target) string { return converse(t, tg.metrics, post("/x", "")) }},
+	{"metrics: another path", func(t *testing.T, tg target) string { return sendRequests(t, tg.metrics, get("/v2/health/ready")) }},
+	{"metrics: root", func(t *testing.T, tg target) string { return sendRequests(t, tg.metrics, get("/")) }},
+	{"metrics: by POST", func(t *testing.T, tg target) string { return sendRequests(t, tg.metrics, post("/metrics", "")) }},
+	{"metrics: another path by POST", func(t *testing.T, tg target) string { return sendRequests(t, tg.metrics, post("/x", "")) }},
 }
 
-// head is the head of an answer whose body is another case's.
+// head returns only the status line and headers; another case checks the body.
 func head(t *testing.T, addr, request string) string {
 	w := dial(t, addr)
 	w.send(request)
 	_, _, err := w.head()
 	w.ended(err)
-	return w.said.String()
+	return w.transcript.String()
 }
 
-// metricsOf lists a model's samples, the times without their values.
+// metricsOf returns a model's metric samples with durations masked.
 func metricsOf(t *testing.T, tg target, model string) string {
 	var lines []string
 	for _, line := range strings.Split(fetch(t, "http://"+tg.metrics+"/metrics"), "\n") {
@@ -148,7 +148,7 @@ func metricsOf(t *testing.T, tg target, model string) string {
 		}
 		lines = append(lines, name+" "+value)
 	}
-	sort.Strings(lines) // a real server's are in no order
+	sort.Strings(lines) // real Triton's order is unspecified
 	return strings.Join(append(lines, "(that is all)\n"), "\n")
 }
 
@@ -194,7 +194,7 @@ func decode(t *testing.T, url string, into any) {
 // fetch reads a body over a connection of its own.
 func fetch(t *testing.T, url string) string {
 	t.Helper()
-	client := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Get(url)
 	if err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-var tritonDir = flag.String("triton", "", "`folder` that setup has made, to run a real server; empty compares with what one said before")
+var tritonDir = flag.String("triton", "", "`directory` with a real Triton installed by the setup script; if empty, only recorded responses are used")
 
 // target is a server under test, real or simulated.
 type target struct {
@@ -28,17 +28,16 @@ type target struct {
 	// terminate sends SIGTERM; exited is then closed when the server is gone.
 	terminate func()
 	exited    <-chan struct{}
-	// failInBand makes streams fail after so many responses until the function that
-	// it returns is called. A real server's model is told so by the request.
+	// failInBand makes streams fail after the given number of responses, until the returned
+	// function is called. On a real server, the request itself triggers the failure.
 	failInBand func(responses int) (undo func())
-	// failNext makes requests fail before their first response until the function
-	// that it returns is called, likewise.
+	// failNext is like failInBand, but requests fail before their first response.
 	failNext func() (undo func())
-	// status is how the server exited, after exited.
+	// status is the exit status, valid once exited is closed.
 	status func() string
 }
 
-// models are the simulator's names for the repository's models.
+// models returns simulated equivalents of the models in the repository directory.
 func models() []tritontest.Model {
 	quick := func(name string, change func(*tritontest.Model)) tritontest.Model {
 		m := tritontest.DefaultModel(name)
@@ -104,7 +103,7 @@ func simulate(t *testing.T, exitTimeout time.Duration) target {
 func launch(t *testing.T, exitTimeout time.Duration) target {
 	t.Helper()
 	ports := freePorts(t, 3)
-	memory := "conformance_" + ports[0] + "_" // which a killed server leaves behind
+	memory := "conformance_" + ports[0] + "_" // prefix of shared memory files, which a killed server leaks
 	tg := target{http: "127.0.0.1:" + ports[0], metrics: "127.0.0.1:" + ports[1], grpc: "127.0.0.1:" + ports[2]}
 	args := []string{
 		"--foreground", "--kill-after=60", "600", filepath.Join(*tritonDir, "tritonserver"),
@@ -121,17 +120,17 @@ func launch(t *testing.T, exitTimeout time.Duration) target {
 	cmd := exec.Command("timeout", args...)
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // the backends' processes are in it, too
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // the group includes the backend processes
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
-		_ = cmd.Wait() // how it exited is in ProcessState
+		_ = cmd.Wait() // ProcessState has the exit status
 	}()
 	t.Cleanup(func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // it may be gone
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // may have exited already
 		<-exited
 		left, _ := filepath.Glob("/dev/shm/" + memory + "*") // the pattern is well formed
 		for _, file := range left {
@@ -162,7 +161,7 @@ func tail(text string, n int) string { return text[max(0, len(text)-n):] }
 func await(t *testing.T, tg target) {
 	t.Helper()
 	client := &http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	for deadline := time.Now().Add(3 * patience); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(3 * waitTimeout); time.Now().Before(deadline); {
 		resp, err := client.Get("http://" + tg.http + "/v2/health/ready")
 		if err == nil {
 			_ = resp.Body.Close()
@@ -172,15 +171,15 @@ func await(t *testing.T, tg target) {
 		}
 		select {
 		case <-tg.exited:
-			t.Fatal("the server exited at its start")
+			t.Fatal("the server exited during startup")
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
 	t.Fatal("the server is not ready")
 }
 
-// freePorts finds ports that nobody listens on; somebody may be faster than the
-// server, which then fails to start and says so.
+// freePorts returns n unused ports. If another process takes one first, the server fails to
+// start and logs the reason.
 func freePorts(t *testing.T, n int) []string {
 	t.Helper()
 	var ports []string
@@ -196,8 +195,7 @@ func freePorts(t *testing.T, n int) []string {
 	return ports
 }
 
-// repository lays out a model repository: the configurations, and in each version
-// the one model that can be all of them.
+// repository creates a model repository in which every configuration uses the same Python model.
 func repository(t *testing.T) string {
 	t.Helper()
 	root := t.TempDir()

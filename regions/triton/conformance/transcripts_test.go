@@ -7,21 +7,21 @@ import (
 	"testing"
 )
 
-// The files of what was said: for each case a line "== name" and the text.
+// Transcript files. Each case is a "== name" line followed by its transcript.
 const (
-	realAnswers = "testdata/real.txt"
-	differences = "testdata/differences.txt"
+	realTranscripts = "testdata/real.txt"
+	differences     = "testdata/differences.txt"
 )
 
-// answers are texts by the name of their case, and the cases in order.
-type answers struct {
+// transcripts maps case names to transcripts and preserves their order.
+type transcripts struct {
 	order []string
 	texts map[string]string
 }
 
-func readAnswers(t *testing.T, file string) answers {
+func readAnswers(t *testing.T, file string) transcripts {
 	t.Helper()
-	a := answers{texts: make(map[string]string)}
+	a := transcripts{texts: make(map[string]string)}
 	data, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -29,19 +29,19 @@ func readAnswers(t *testing.T, file string) answers {
 	for _, part := range strings.Split("\n"+string(data), "\n== ")[1:] {
 		name, text, _ := strings.Cut(strings.TrimSuffix(part, "\n")+"\n", "\n")
 		if _, twice := a.texts[name]; twice {
-			t.Fatalf("%s: %q is there twice", file, name)
+			t.Fatalf("%s: duplicate case %q", file, name)
 		}
 		a.add(name, text)
 	}
 	return a
 }
 
-func (a *answers) add(name, text string) {
+func (a *transcripts) add(name, text string) {
 	a.order = append(a.order, name)
 	a.texts[name] = text
 }
 
-func (a *answers) write(t *testing.T, file string) {
+func (a *transcripts) write(t *testing.T, file string) {
 	t.Helper()
 	var b strings.Builder
 	for _, name := range a.order {

@@ -13,37 +13,36 @@ import (
 	"time"
 )
 
-// patience bounds every wait for a server; a case that needs it has failed.
-const patience = 20 * time.Second
+// waitTimeout bounds every wait for a server. Reaching it fails the case.
+const waitTimeout = 20 * time.Second
 
-// wire is one connection to a server's HTTP port, and what was said on it.
+// wire is a connection to a server's HTTP port, with its transcript.
 type wire struct {
-	t    *testing.T
-	conn net.Conn
-	read *bufio.Reader
-	said strings.Builder
+	t          *testing.T
+	conn       net.Conn
+	read       *bufio.Reader
+	transcript strings.Builder
 }
 
 func dial(t *testing.T, addr string) *wire {
 	t.Helper()
-	conn, err := net.DialTimeout("tcp", addr, patience)
+	conn, err := net.DialTimeout("tcp", addr, waitTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 	return &wire{t: t, conn: conn, read: bufio.NewReader(conn)}
 }
 
 // note adds a line to the transcript.
-func (w *wire) note(format string, args ...any) { fmt.Fprintf(&w.said, format+"\n", args...) }
+func (w *wire) note(format string, args ...any) { fmt.Fprintf(&w.transcript, format+"\n", args...) }
 
-// send writes bytes as they are. A server that has closed already is seen by
-// what it answers.
+// send writes raw bytes. It ignores errors: the next read detects a closed connection.
 func (w *wire) send(raw string) { _, _ = io.WriteString(w.conn, raw) }
 
-// head reads a status line and a header, and notes them, the fields in
-// alphabetical order. It returns the fields by lower-case name.
+// head reads the status line and headers and records them, with headers sorted. The returned map
+// has lower-case keys.
 func (w *wire) head() (status string, fields map[string]string, err error) {
 	line, err := w.line()
 	if err != nil {
@@ -84,7 +83,7 @@ func (w *wire) chunk() (string, error) {
 	}
 	size, err := strconv.ParseInt(line, 16, 32)
 	if err != nil {
-		return "", fmt.Errorf("size of a chunk: %w", err)
+		return "", fmt.Errorf("parse chunk size: %w", err)
 	}
 	data := make([]byte, size+2)
 	if _, err := io.ReadFull(w.read, data); err != nil {
@@ -93,8 +92,8 @@ func (w *wire) chunk() (string, error) {
 	return string(data[:size]), nil
 }
 
-// answer reads and notes a whole answer.
-func (w *wire) answer(method string) {
+// readResponse reads a full response and adds it to the transcript.
+func (w *wire) readResponse(method string) {
 	_, fields, err := w.head()
 	if err == nil && method != "HEAD" {
 		err = w.body(fields)
@@ -102,15 +101,15 @@ func (w *wire) answer(method string) {
 	w.ended(err)
 }
 
-// ended notes how an answer ended that did not end well.
+// ended records the error, if any, that interrupted a response.
 func (w *wire) ended(err error) {
 	var timeout net.Error
 	switch {
 	case err == nil:
 	case errors.As(err, &timeout) && timeout.Timeout():
-		w.t.Errorf("no answer in %v; so far:\n%s", patience, w.said.String())
+		w.t.Errorf("no response within %v; transcript so far:\n%s", waitTimeout, w.transcript.String())
 	default:
-		w.note("(closed)") // an end of file or a reset: which is a matter of timing
+		w.note("(closed)") // EOF or reset, depending on timing
 	}
 }
 
@@ -144,10 +143,10 @@ func (w *wire) body(fields map[string]string) error {
 	return err
 }
 
-// visible shows line ends in a text, which stays on one line.
+// visible replaces newlines with a symbol to keep text on one line.
 func visible(text string) string { return strings.ReplaceAll(text, "\n", "⏎") }
 
-// alive notes whether the server takes another request on the connection.
+// alive records whether the server accepts another request on the connection.
 func (w *wire) alive() {
 	w.send("GET /v2/health/live HTTP/1.1\r\nHost: triton\r\n\r\n")
 	line, err := w.line()
@@ -179,7 +178,7 @@ func join(fields []string) string {
 	return b.String()
 }
 
-// rest notes what comes until the end of the connection.
+// rest records all remaining data until the connection closes.
 func (w *wire) rest() {
 	data, err := io.ReadAll(w.read)
 	if len(data) > 0 {

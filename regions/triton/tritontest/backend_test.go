@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestStopStrings: the text ends before the stop string, and what may be its
-// beginning is held back until that is known.
+// TestStopStrings checks that output ends before a stop string and that a possible prefix of one
+// is withheld.
 func TestStopStrings(t *testing.T) {
 	p := newPod(t, nil, fast("llama"))
 	words := Tokens("llama", "hi", 10)
@@ -24,7 +24,7 @@ func TestStopStrings(t *testing.T) {
 			t.Errorf("%s: %q in %d events, want %q: %v", name, text, len(events), want, events)
 		}
 		if first, _ := events[0]["text_output"].(string); len(first) > max(0, len(words[0])-len(stop)+1) {
-			t.Errorf("%s: first event has %q; %q may still come", name, first, stop)
+			t.Errorf("%s: first event has %q, want text withheld for stop string %q", name, first, stop)
 		}
 	}
 	text, events := open(t, p, "llama", `{"text_input":"hi","parameters":{"stream":true,"max_tokens":3,"stop":"never seen"}}`).text(t)
@@ -54,14 +54,15 @@ func TestCumulativeStreamsRepeatTheText(t *testing.T) {
 	}
 }
 
-// TestCheckpointsDiffer: other weights, another configuration and other words.
+// TestCheckpointsDiffer checks that the checkpoint changes both the configuration and the
+// output.
 func TestCheckpointsDiffer(t *testing.T) {
 	var configs, texts []string
 	for _, checkpoint := range []string{"", "", "v2", "v3"} {
 		m := fast("llama")
 		m.Checkpoint = checkpoint
 		p := newPod(t, nil, m)
-		_, config := ask(t, dial(t, p.Addr()), "GET /v2/models/llama/config", "")
+		_, config := roundTrip(t, dial(t, p.Addr()), "GET /v2/models/llama/config", "")
 		text, _ := open(t, p, "llama", prompt("hi", 20)).text(t)
 		configs, texts = append(configs, config), append(texts, text)
 	}
@@ -75,13 +76,13 @@ func TestCheckpointsDiffer(t *testing.T) {
 	}
 }
 
-// TestZombieIsReadyAndDead in both ways, for streams under way too.
+// TestZombieIsReadyAndDead covers hanging and failing backends, including in-flight streams.
 func TestZombieIsReadyAndDead(t *testing.T) {
 	p := newPod(t, nil, fast("llama"))
 	url := "http://" + p.Addr() + "/v2/models/llama"
 	ready := func() {
 		t.Helper()
-		if code, _ := ask(t, dial(t, p.Addr()), "GET /v2/models/llama/ready", ""); code != http.StatusOK {
+		if code, _ := roundTrip(t, dial(t, p.Addr()), "GET /v2/models/llama/ready", ""); code != http.StatusOK {
 			t.Errorf("ready: %d", code)
 		}
 	}
@@ -104,14 +105,14 @@ func TestZombieIsReadyAndDead(t *testing.T) {
 	}
 	p.Heal()
 	if code, body := post(t, url+"/generate", `{"text_input":"hi"}`); code != http.StatusOK {
-		t.Errorf("healed: %d %s", code, body)
+		t.Errorf("after Heal: %d %s", code, body)
 	}
 	if s := p.Stats("llama"); s.Started != 3 {
 		t.Errorf("stats: %+v", s)
 	}
 }
 
-// TestCustomMetrics has vLLM's series only where they were asked for.
+// TestCustomMetrics checks that only models with CustomMetrics export vllm:* metrics.
 func TestCustomMetrics(t *testing.T) {
 	m := fast("llama")
 	m.CustomMetrics = true
@@ -137,11 +138,11 @@ func TestCustomMetrics(t *testing.T) {
 		}
 	}
 	if strings.Contains(text, `vllm:prompt_tokens_total{model="mistral"`) || strings.Contains(text, "num_requests_waiting") {
-		t.Errorf("more than was asked for:\n%s", text)
+		t.Errorf("unexpected metrics:\n%s", text)
 	}
 }
 
-func TestMistakesInKnobs(t *testing.T) {
+func TestInvalidBackendSettings(t *testing.T) {
 	for name, change := range map[string]func(*Model){
 		"cumulative vLLM":  func(m *Model) { m.Cumulative = true },
 		"TRTLLM and vllm:": func(m *Model) { m.Flavour, m.CustomMetrics = TRTLLM, true },
@@ -149,12 +150,12 @@ func TestMistakesInKnobs(t *testing.T) {
 		m := fast("llama")
 		change(&m)
 		if err := m.Validate(); err == nil {
-			t.Errorf("%s: no mistake", name)
+			t.Errorf("%s: invalid setting was accepted", name)
 		}
 	}
 }
 
-// TestQueueDurations are of Triton's own queue only.
+// TestQueueDurations checks that queue time covers only Triton's scheduler queue.
 func TestQueueDurations(t *testing.T) {
 	m := fast("trt")
 	m.Flavour, m.Slots, m.QueueLimit, m.InterToken = TRTLLM, 1, 5, 10*time.Millisecond

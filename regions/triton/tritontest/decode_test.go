@@ -93,7 +93,7 @@ func FuzzDecodeGenerate(f *testing.F) {
 				t.Fatal(err)
 			}
 			if id, _ := out["id"].(string); id != q.ID {
-				t.Fatalf("id %q came back as %q", q.ID, id)
+				t.Fatalf("request ID %q was returned as %q", q.ID, id)
 			}
 		}
 	})

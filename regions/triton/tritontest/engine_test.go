@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// TestStreamResumesOnAnotherPod cuts a stream of one pod and continues it on
-// another with the emitted text behind the prompt: the same text and the same
-// end, the natural one included.
+// TestStreamResumesOnAnotherPod interrupts a stream and resumes it on another pod with the
+// emitted text appended to the prompt. The text and its end, including a natural stop, must be
+// unchanged.
 func TestStreamResumesOnAnotherPod(t *testing.T) {
 	m := fast("llama")
 	m.StopEvery = 30
@@ -55,7 +55,7 @@ func TestContextLengthEndsAText(t *testing.T) {
 	}
 	code, body := post(t, "http://"+p.Addr()+"/v2/models/llama/generate", `{"text_input":"1 2 3 4 5 6 7 8 9 10"}`)
 	if code != http.StatusBadRequest || !strings.Contains(body, "(length 10) is longer than the maximum model length of 10") {
-		t.Errorf("too long a prompt: %d %s", code, body)
+		t.Errorf("oversized prompt: %d %s", code, body)
 	}
 }
 
@@ -88,12 +88,12 @@ func TestQueueIsFirstInFirstOutAndLimited(t *testing.T) {
 		t.Errorf("stats: %+v", got)
 	}
 	wantSums(t, got)
-	begun := make(map[string]time.Time) // they may settle in any order
+	begun := make(map[string]time.Time) // outcomes may be recorded in any order
 	for _, r := range p.Requests() {
 		begun[r.ID] = r.FirstByte
 	}
 	if !begun["0"].Before(begun["1"]) {
-		t.Errorf("begun at %v", begun)
+		t.Errorf("requests started out of order: %v", begun)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestErrorRateIsAFixedSequence(t *testing.T) {
 	}
 	p.Heal()
 	if code, _ := post(t, "http://"+p.Addr()+"/v2/models/llama/generate", `{"text_input":"hi"}`); code != 200 {
-		t.Errorf("healed: %d", code)
+		t.Errorf("status after Heal: %d", code)
 	}
 	eventually(t, "all settled", func() bool { s := p.Stats("llama"); return s.InFlight == 0 && s.Failed == 7 && s.Completed == 15 })
 }
@@ -200,8 +200,7 @@ func TestInBandErrorComesWithStatus200AndACleanEnd(t *testing.T) {
 	eventually(t, "counted as failed", func() bool { return p.Stats("llama").Failed == 1 })
 }
 
-// TestSlowStretchesTime compares with a generous lower bound only: a slow pod
-// can't be faster than its times.
+// TestSlowStretchesTime checks only a lower bound, which holds on a busy machine too.
 func TestSlowStretchesTime(t *testing.T) {
 	m := fast("llama")
 	m.InterToken = time.Millisecond
@@ -228,7 +227,7 @@ func TestLogIsBounded(t *testing.T) {
 		}
 	}
 	if ids != "234" {
-		t.Errorf("remembered %q", ids)
+		t.Errorf("request log contains %q", ids)
 	}
 	if got := p.Stats("nope"); got != (Stats{}) {
 		t.Errorf("stats of an unknown model: %+v", got)

@@ -7,8 +7,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// FuzzDecodeInfer checks that every body, cut in two anywhere, is either refused
-// with one of Triton's statuses or gives a request for one response.
+// FuzzDecodeInfer checks that any body, split anywhere into JSON and binary parts, either fails
+// with a Triton status or decodes to a non-streaming request.
 func FuzzDecodeInfer(f *testing.F) {
 	const text = `{"name":"text_input","shape":[1],"datatype":"BYTES","data":["hi"]}`
 	const tokens = `{"name":"max_tokens","shape":[1],"datatype":"INT32","data":[[3]]}`
@@ -43,7 +43,7 @@ func FuzzDecodeInfer(f *testing.F) {
 			whole = a.body[:a.json]
 		}
 		if !json.Valid(whole) {
-			t.Fatalf("answered %q", whole)
+			t.Fatalf("invalid response %q", whole)
 		}
 	})
 }

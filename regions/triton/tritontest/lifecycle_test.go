@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// ask makes one request on an open connection and reads the answer.
-func ask(t testing.TB, c net.Conn, line, body string) (int, string) {
+// roundTrip sends a request on an open connection and reads the response.
+func roundTrip(t testing.TB, c net.Conn, line, body string) (int, string) {
 	t.Helper()
 	send(t, c, line, body)
 	resp, err := http.ReadResponse(bufio.NewReader(c), nil)
@@ -30,8 +30,8 @@ func ask(t testing.TB, c net.Conn, line, body string) (int, string) {
 	return resp.StatusCode, string(answer)
 }
 
-// closedUnread tells whether a fresh connection is accepted and closed without
-// a byte; one that is left open is given up soon.
+// closedUnread reports whether the server accepts a new connection and closes it without
+// responding, within a short timeout.
 func closedUnread(t testing.TB, addr string) bool {
 	t.Helper()
 	c := dial(t, addr)
@@ -46,7 +46,7 @@ func closedUnread(t testing.TB, addr string) bool {
 func TestShutdownRefusesNewConnectionsAndServesOldOnes(t *testing.T) {
 	p := newPod(t, nil, stalled("llama"), fast("mistral"))
 	kept := dial(t, p.Addr())
-	if code, _ := ask(t, kept, "GET /v2/health/ready", ""); code != 200 {
+	if code, _ := roundTrip(t, kept, "GET /v2/health/ready", ""); code != 200 {
 		t.Fatalf("ready: %d", code)
 	}
 	s := open(t, p, "llama", prompt("hi", 5))
@@ -55,10 +55,10 @@ func TestShutdownRefusesNewConnectionsAndServesOldOnes(t *testing.T) {
 	go func() { done <- p.Shutdown(context.WithoutCancel(t.Context())) }()
 	eventually(t, "new connections closed without a byte", func() bool { return closedUnread(t, p.Addr()) })
 
-	if code, _ := ask(t, kept, "GET /v2/health/ready", ""); code != 200 {
+	if code, _ := roundTrip(t, kept, "GET /v2/health/ready", ""); code != 200 {
 		t.Errorf("ready on an old connection: %d", code)
 	}
-	if code, _ := ask(t, kept, "POST /v2/models/mistral/generate", `{"text_input":"hi"}`); code != 200 {
+	if code, _ := roundTrip(t, kept, "POST /v2/models/mistral/generate", `{"text_input":"hi"}`); code != 200 {
 		t.Errorf("new request on an old connection: %d", code)
 	}
 	if _, err := s.event(); err != nil {
@@ -71,7 +71,7 @@ func TestShutdownRefusesNewConnectionsAndServesOldOnes(t *testing.T) {
 	eventually(t, "stream canceled", func() bool { return p.Stats("llama").Canceled == 1 })
 	select {
 	case err := <-done:
-		t.Fatalf("ended with an idle connection open: %v", err)
+		t.Fatalf("Shutdown returned with an idle connection open: %v", err)
 	default:
 	}
 	_ = kept.Close()
@@ -79,7 +79,7 @@ func TestShutdownRefusesNewConnectionsAndServesOldOnes(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := new(net.Dialer).DialContext(t.Context(), "tcp", p.Addr()); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("dial after the end: %v", err)
+		t.Errorf("dial after shutdown: %v", err)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestShutdownCutsWhatOutlivesTheExitTimeout(t *testing.T) {
 		t.Errorf("shutdown: %v", err)
 	}
 	if _, err := s.event(); err != nil {
-		t.Errorf("what was sent: %v", err)
+		t.Errorf("read event sent before shutdown: %v", err)
 	}
 	if _, err := s.event(); err == nil || errors.Is(err, io.EOF) {
 		t.Errorf("a cut stream ended with %v", err)
@@ -100,12 +100,12 @@ func TestShutdownCutsWhatOutlivesTheExitTimeout(t *testing.T) {
 	}
 }
 
-func TestCrashResetsAndTheNextLifeIsFoundAtTheSamePlace(t *testing.T) {
+func TestCrashResetsAndRestartKeepsAddresses(t *testing.T) {
 	p := newPod(t, nil, stalled("llama"), fast("mistral"))
 	addr, meta := p.Addr(), p.MetricsAddr()
 	s := open(t, p, "llama", prompt("hi", 5))
 	idle := dial(t, addr)
-	if code, _ := ask(t, idle, "POST /v2/models/mistral/generate", `{"text_input":"hi"}`); code != 200 {
+	if code, _ := roundTrip(t, idle, "POST /v2/models/mistral/generate", `{"text_input":"hi"}`); code != 200 {
 		t.Fatalf("generate: %d", code)
 	}
 	p.Crash()
@@ -113,7 +113,7 @@ func TestCrashResetsAndTheNextLifeIsFoundAtTheSamePlace(t *testing.T) {
 		t.Errorf("stats right after the crash: %+v", got)
 	}
 	if _, err := s.event(); err != nil {
-		t.Errorf("what was sent before: %v", err)
+		t.Errorf("read event sent before the crash: %v", err)
 	}
 	if _, err := s.event(); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the cut stream ended with %v", err)
@@ -126,7 +126,7 @@ func TestCrashResetsAndTheNextLifeIsFoundAtTheSamePlace(t *testing.T) {
 			t.Errorf("dial %s after the crash: %v", a, err)
 		}
 	}
-	p.Crash() // of nothing
+	p.Crash() // no-op on a stopped pod
 	p.Close()
 	if err := p.Shutdown(t.Context()); err != nil {
 		t.Error(err)
@@ -146,11 +146,11 @@ func TestCrashResetsAndTheNextLifeIsFoundAtTheSamePlace(t *testing.T) {
 	}
 }
 
-// TestCrashCountsExactlyTheStreamsThatWereSeen crashes a pod under load: the
-// clients that got a byte and no end are those that the pod counts.
+// TestCrashCountsExactlyTheStreamsThatWereSeen crashes a pod under load and checks that
+// CutStreams equals the number of clients with a partial response.
 func TestCrashCountsExactlyTheStreamsThatWereSeen(t *testing.T) {
 	m := fast("llama")
-	m.Slots = 20 // the other long ones wait and are unseen
+	m.Slots = 20 // the remaining long requests stay queued and receive nothing
 	m.InterToken = time.Millisecond
 	p := newPod(t, nil, m)
 	const clients = 50
@@ -212,14 +212,14 @@ func TestCutStreamsLeavesThePodAndTheRestAlone(t *testing.T) {
 	one.Slots = 1
 	p := newPod(t, nil, one, fast("mistral"))
 	s := open(t, p, "llama", prompt("hi", 5))
-	waiting := dial(t, p.Addr()) // has no byte yet, so it is not cut
+	waiting := dial(t, p.Addr()) // has received nothing, so CutStreams skips it
 	send(t, waiting, "POST /v2/models/llama/generate_stream", prompt("ho", 1))
 	eventually(t, "second waits", func() bool { return p.Stats("llama").InFlight == 2 })
 	if n := p.CutStreams(); n != 1 {
 		t.Errorf("cut %d streams", n)
 	}
 	if _, err := s.event(); err != nil {
-		t.Errorf("what was sent before: %v", err)
+		t.Errorf("read event sent before CutStreams: %v", err)
 	}
 	if _, err := s.event(); err == nil || errors.Is(err, io.EOF) {
 		t.Errorf("a cut stream ended with %v", err)
@@ -277,7 +277,7 @@ func TestHangStallsEverythingAndThenGoesOn(t *testing.T) {
 	}
 	p.Hang(true)
 	send(t, c, "GET /v2/health/ready", "")
-	p.Crash() // ends what hangs
+	p.Crash() // aborts the hung requests
 	p.Heal()
 }
 
@@ -301,7 +301,7 @@ func TestDisconnectCancels(t *testing.T) {
 	eventually(t, "generate has ended", func() bool { return p.Stats("llama").InFlight == 0 })
 	got := p.Stats("llama")
 	if got.Undelivered != 1 || got.Tokens == 20000 {
-		t.Errorf("a client left a generate: %+v", got)
+		t.Errorf("stats after disconnecting from generate: %+v", got)
 	}
 	wantSums(t, got)
 	log := p.Requests()
@@ -310,7 +310,7 @@ func TestDisconnectCancels(t *testing.T) {
 	}
 }
 
-// plainConn hides what a TCP connection can do beyond net.Conn.
+// plainListener returns connections that implement only net.Conn.
 type plainListener struct{ net.Listener }
 
 func (l plainListener) Accept() (net.Conn, error) {
@@ -318,7 +318,7 @@ func (l plainListener) Accept() (net.Conn, error) {
 	return struct{ net.Conn }{c}, err
 }
 
-func TestInjectedListenersServeEveryLife(t *testing.T) {
+func TestCustomListenIsUsedOnRestart(t *testing.T) {
 	var asked []string
 	p := newPod(t, func(o *Options) {
 		o.MetricsAddr, o.GRPCAddr, o.OpenAIAddr = "", "", ""

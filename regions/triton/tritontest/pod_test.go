@@ -21,17 +21,17 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// within bounds every wait for something that takes microseconds when idle.
-const within = 20 * time.Second
+// waitTimeout bounds waits for events that take microseconds on an idle machine.
+const waitTimeout = 20 * time.Second
 
-// fast is a model that answers as soon as the scheduler lets it.
+// fast returns a model with minimal latency.
 func fast(name string) Model {
 	m := DefaultModel(name)
 	m.PrefillPerToken, m.InterToken = 0, 50*time.Microsecond
 	return m
 }
 
-// stalled is a model that sends a first token and then, in effect, no other.
+// stalled returns a model that stalls after its first token.
 func stalled(name string) Model {
 	m := fast(name)
 	m.InterToken = time.Hour
@@ -63,7 +63,7 @@ func dial(t testing.TB, addr string) net.Conn {
 	return c
 }
 
-// send writes a request as it stands; a body gets its length.
+// send writes a raw request, adding Content-Length if it has a body.
 func send(t testing.TB, c net.Conn, line, body string, headers ...string) {
 	t.Helper()
 	req := line + " HTTP/1.1\r\nHost: pod\r\n" + strings.Join(append(headers, ""), "\r\n")
@@ -75,21 +75,20 @@ func send(t testing.TB, c net.Conn, line, body string, headers ...string) {
 	}
 }
 
-// raw makes one request on a connection of its own and returns every byte of
-// the answer.
+// raw sends a request on a new connection and returns the raw response.
 func raw(t testing.TB, addr, line, body string, headers ...string) string {
 	t.Helper()
 	c := dial(t, addr)
 	send(t, c, line, body, append(headers, "Connection: close")...)
 	answer, err := io.ReadAll(c)
 	if err != nil {
-		t.Fatalf("read answer to %s: %v", line, err)
+		t.Fatalf("read response to %s: %v", line, err)
 	}
 	return string(answer)
 }
 
-// crlf turns a golden answer, written with plain newlines, into wire form: the
-// head gets CRLF line ends, the body stays as it is.
+// crlf converts a golden response to wire format: CRLF line endings in the headers, and the body
+// unchanged.
 func crlf(head, body string) string {
 	return strings.ReplaceAll(head, "\n", "\r\n") + "\r\n\r\n" + body
 }
@@ -100,7 +99,7 @@ type stream struct {
 	r    *bufio.Reader
 }
 
-// open asks for a stream and returns after its first byte.
+// open starts a stream and returns after its first byte.
 func open(t testing.TB, p *Pod, model, body string) *stream {
 	t.Helper()
 	s := &stream{conn: dial(t, p.Addr())}
@@ -110,7 +109,7 @@ func open(t testing.TB, p *Pod, model, body string) *stream {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = s.conn.Close() // first: closing a body reads it to its end
+		_ = s.conn.Close() // before Body.Close, which would drain the stream
 		_ = resp.Body.Close()
 	})
 	s.r = bufio.NewReader(resp.Body)
@@ -178,7 +177,7 @@ func prompt(text string, tokens int) string {
 
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	regionstest.Eventually(t, within, cond, what)
+	regionstest.Eventually(t, waitTimeout, cond, what)
 }
 
 // wantSums checks that every started request is accounted for exactly once.
@@ -189,7 +188,7 @@ func wantSums(t testing.TB, s Stats) {
 	}
 }
 
-func TestStartRefusesMistakes(t *testing.T) {
+func TestStartRejectsInvalidOptions(t *testing.T) {
 	for name, change := range map[string]func(*Options){
 		"zero slots":    func(o *Options) { o.Models[0].Slots = 0 },
 		"zero version":  func(o *Options) { o.Models[0].Version = 0 },
@@ -209,7 +208,7 @@ func TestStartRefusesMistakes(t *testing.T) {
 		p := New(opts)
 		if err := p.Start(t.Context()); err == nil {
 			p.Close()
-			t.Errorf("%s: started", name)
+			t.Errorf("%s: Start succeeded, want an error", name)
 		}
 	}
 }
@@ -233,6 +232,6 @@ func TestRunServesUntilItsContextEnds(t *testing.T) {
 		t.Error(err)
 	}
 	if p.Running() {
-		t.Error("runs after Run")
+		t.Error("pod is still running after Run returned")
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// whole is a golden answer of known length, on a connection that closes.
+// whole returns a golden response with Content-Length and Connection: close.
 func whole(status, contentType, body string) string {
 	return crlf("HTTP/1.1 "+status+"\nContent-Length: "+strconv.Itoa(len(body))+"\nContent-Type: "+contentType+"\nConnection: close", body)
 }
@@ -24,7 +24,7 @@ func chunks(parts ...string) string {
 	return b.String() + "0\r\n\r\n"
 }
 
-func TestAnswersToTheByte(t *testing.T) {
+func TestGoldenResponses(t *testing.T) {
 	trt := fast("trt")
 	trt.Flavour, trt.KVBlocks = TRTLLM, 4096
 	coupled := trt
@@ -85,7 +85,7 @@ func TestAnswersToTheByte(t *testing.T) {
 	}
 }
 
-func TestGenerateToTheByte(t *testing.T) {
+func TestGoldenGenerate(t *testing.T) {
 	trt := fast("trt")
 	trt.Flavour, trt.KVBlocks = TRTLLM, 4096
 	p := newPod(t, nil, fast("llama"), trt)
@@ -187,7 +187,7 @@ func TestReadinessOfLoadingUnloadedAndSickModels(t *testing.T) {
 		}
 	}
 	unload("slow")
-	is("/v2/health/ready", 200, "") // what is unloaded does not count
+	is("/v2/health/ready", 200, "") // unloaded models do not affect readiness
 	unload("quick")
 	is("/v2/health/ready", 200, "")
 	is("/v2/models/quick/ready", 404, `{"error":"Request for unknown model: 'quick' has no available versions"}`)
@@ -199,10 +199,10 @@ func TestReadinessOfLoadingUnloadedAndSickModels(t *testing.T) {
 		t.Errorf("load: %d %q", code, body)
 	}
 	if _, index := post(t, "http://"+p.Addr()+"/v2/repository/index", `{"ready":true}`); index != `[{"name":"quick","version":"1","state":"READY"}]` {
-		t.Errorf("index of what is ready: %s", index)
+		t.Errorf("index of ready models: %s", index)
 	}
 	if code, body := post(t, "http://"+p.Addr()+"/v2/repository/models/nope/load", ""); code != 500 || !strings.Contains(body, "failed to load 'nope'") {
-		t.Errorf("load of nothing: %d %q", code, body)
+		t.Errorf("load of an unknown model: %d %q", code, body)
 	}
 
 	p.NotReady("quick", true)
@@ -277,7 +277,7 @@ func TestMetricsChangeWhenRequestsEnd(t *testing.T) {
 		return regexp.MustCompile(`\nnv_gpu_utilization\{gpu_uuid="GPU-[-0-9a-f]+"\} (1|0\.9\d*)\n`).MatchString(raw(t, p.MetricsAddr(), "GET /metrics/", ""))
 	})
 	_ = s.conn.Close()
-	// A stream that was given up is a success to Triton, as an execution.
+	// Triton counts a canceled stream as a successful execution.
 	want(`nv_inference_request_success{model="trt",version="1"} 2`)
 	want(`nv_inference_request_failure{model="trt",reason="CANCELED",version="1"} 0`)
 

@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestStopStringsAreNeverSeen: whatever the pieces, what is seen is the text up
-// to the first stop string, as soon as it is certain and not before.
+// TestStopStringsAreNeverSeen checks that, however the text is split, the buffer releases the
+// text before the first stop string, as soon as it is safe and no earlier.
 func TestStopStringsAreNeverSeen(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		letters := rapid.StringOfN(rapid.RuneFrom([]rune("ab é")), 0, 4, -1)

@@ -22,8 +22,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// within bounds every wait for something that takes microseconds when idle.
-const within = 20 * time.Second
+// waitTimeout bounds waits for events that take microseconds on an idle machine.
+const waitTimeout = 20 * time.Second
 
 func fast(name string) tritontest.Model {
 	m := tritontest.DefaultModel(name)
@@ -31,7 +31,7 @@ func fast(name string) tritontest.Model {
 	return m
 }
 
-// stalled is a model that sends a first token and then, in effect, no other.
+// stalled returns a model that stalls after its first token.
 func stalled(name string) tritontest.Model {
 	m := fast(name)
 	m.InterToken = time.Hour
@@ -79,16 +79,16 @@ func call(t testing.TB, p *tritontest.Pod, path, body string) (*http.Response, s
 
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	regionstest.Eventually(t, within, cond, what)
+	regionstest.Eventually(t, waitTimeout, cond, what)
 }
 
-// changing is what differs between two answers.
-var changing = regexp.MustCompile(`"cmpl-[0-9a-f-]{36}"|"created":[0-9]+`)
+// volatileFields matches the values that vary between responses.
+var volatileFields = regexp.MustCompile(`"cmpl-[0-9a-f-]{36}"|"created":[0-9]+`)
 
-// fixed puts a word in the place of what differs.
-func fixed(body string) string { return changing.ReplaceAllString(body, "*") }
+// normalize replaces those values with "*".
+func normalize(body string) string { return volatileFields.ReplaceAllString(body, "*") }
 
-// TestGolden has the bodies of Triton 2.73's frontend in full.
+// TestGolden compares full response bodies with those of Triton 2.73's frontend.
 func TestGolden(t *testing.T) {
 	p := newPod(t, fast("llama"), ensemble("trt"))
 	words := tritontest.Tokens("llama", "hi", 2)
@@ -132,8 +132,8 @@ func TestGolden(t *testing.T) {
 		if strings.HasPrefix(c.want, "data:") {
 			kind = "text/event-stream; charset=utf-8"
 		}
-		if err != nil || resp.StatusCode != http.StatusOK || fixed(got) != c.want || strings.Join(resp.Header.Values("Content-Type"), ";") != kind {
-			t.Errorf("%s %s\n%s %v %v\n%s\nwant\n%s", c.path, c.body, resp.Status, resp.Header, err, fixed(got), c.want)
+		if err != nil || resp.StatusCode != http.StatusOK || normalize(got) != c.want || strings.Join(resp.Header.Values("Content-Type"), ";") != kind {
+			t.Errorf("%s %s\n%s %v %v\n%s\nwant\n%s", c.path, c.body, resp.Status, resp.Header, err, normalize(got), c.want)
 		}
 		if resp.Header.Get("Server") != "uvicorn" || resp.Header.Get("Date") == "" {
 			t.Errorf("header: %v", resp.Header)
@@ -147,7 +147,8 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// TestPromptAndEmittedTextContinue is what a resumed completion relies on.
+// TestPromptAndEmittedTextContinue checks that appending emitted text to the prompt continues
+// the same output, which resuming a completion relies on.
 func TestPromptAndEmittedTextContinue(t *testing.T) {
 	p := newPod(t, fast("llama"))
 	ask := func(prompt string, tokens int) string {
@@ -206,8 +207,8 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// TestFailureCutsTheStream: status 200, and then nothing tells but the missing
-// end, even if the model fails before its first token.
+// TestFailureCutsTheStream checks that a failed stream has status 200 and a truncated body, even
+// if the model fails before its first token.
 func TestFailureCutsTheStream(t *testing.T) {
 	p := newPod(t, fast("llama"))
 	const body = `{"model":"llama","prompt":"hi","stream":true,"max_tokens":5}`
@@ -271,7 +272,7 @@ func TestModelsAndReadiness(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return fmt.Sprint(resp.StatusCode, " ", fixed(got))
+		return fmt.Sprint(resp.StatusCode, " ", normalize(got))
 	}
 	one := `{"id":"llama",*,"object":"model","owned_by":"Triton Inference Server"}`
 	for _, c := range []struct{ path, body, want string }{
@@ -344,7 +345,7 @@ func TestLifecycle(t *testing.T) {
 	})
 	select {
 	case err := <-done:
-		t.Fatalf("ended with a stream open: %v", err)
+		t.Fatalf("Shutdown returned with a stream open: %v", err)
 	default:
 	}
 	cancel()
@@ -357,7 +358,7 @@ func TestLifecycle(t *testing.T) {
 func TestStockFrontend(t *testing.T) {
 	m := fast("llama")
 	m.DefaultMaxTokens, m.MaxTokens, m.InterToken = 40, 100, time.Millisecond
-	p := tritontest.New(tritontest.Options{OpenAIAddr: "127.0.0.1:0", Models: []tritontest.Model{m}, ExitTimeout: within})
+	p := tritontest.New(tritontest.Options{OpenAIAddr: "127.0.0.1:0", Models: []tritontest.Model{m}, ExitTimeout: waitTimeout})
 	if err := p.Start(t.Context()); err != nil || p.Addr() != "" {
 		t.Fatalf("%v, KServe at %q", err, p.Addr())
 	}

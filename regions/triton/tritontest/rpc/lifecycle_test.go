@@ -29,9 +29,9 @@ func tcp(t testing.TB, addr string) net.Conn {
 	return c
 }
 
-// TestShutdownPhases drains a pod with an HTTP connection and a stream: gRPC is
-// as ever until the HTTP connection has gone; then new RPCs fail, new requests
-// of the stream are refused in it, and what it had goes on to its end.
+// TestShutdownPhases drains a pod with an open HTTP connection and a gRPC stream. gRPC works
+// normally until the HTTP connection closes. Then new RPCs fail, new requests on the stream are
+// rejected in-band, and in-flight requests continue.
 func TestShutdownPhases(t *testing.T) {
 	m := fast("llama")
 	m.InterToken = 5 * time.Millisecond
@@ -44,13 +44,13 @@ func TestShutdownPhases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := stream.Send(ask("slow", "old", "hi", 2)); err != nil {
+	if err := stream.Send(newRequest("slow", "old", "hi", 2)); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := stream.Recv(); err != nil || r.InferResponse.Id != "old" {
 		t.Fatalf("%v, %v", r, err)
 	}
-	// The connection is held when the pod has served on it.
+	// A served request proves that the pod has accepted the connection.
 	if _, err := io.WriteString(held, "GET /v2/health/live HTTP/1.1\r\nHost: pod\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -64,13 +64,13 @@ func TestShutdownPhases(t *testing.T) {
 		fresh := tcp(t, p.Addr())
 		_ = fresh.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
 		_, err := fresh.Read(make([]byte, 1))
-		_ = fresh.Close() // one that was served after all would hold up the drain
+		_ = fresh.Close() // if it was accepted, it would block the drain
 		return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 	})
 	if r, err := client(t, p).ServerReady(t.Context(), &pb.ServerReadyRequest{}); err != nil || !r.Ready {
 		t.Errorf("gRPC in the first phase: %v, %v", r, err)
 	}
-	if err := stream.Send(ask("llama", "first", "hi", 1)); err != nil {
+	if err := stream.Send(newRequest("llama", "first", "hi", 1)); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := stream.Recv(); err != nil || r.ErrorMessage != "" || r.InferResponse.Id != "first" {
@@ -80,7 +80,7 @@ func TestShutdownPhases(t *testing.T) {
 	_ = held.Close()
 	const refused = "GRPC server is shutting down and has stopped accepting new requests."
 	eventually(t, "the stream refuses", func() bool {
-		if err := stream.Send(ask("llama", "second", "hi", 1)); err != nil {
+		if err := stream.Send(newRequest("llama", "second", "hi", 1)); err != nil {
 			t.Fatal(err)
 		}
 		r, err := stream.Recv()
@@ -95,7 +95,7 @@ func TestShutdownPhases(t *testing.T) {
 	})
 	select {
 	case err := <-done:
-		t.Fatalf("ended with a stream open: %v", err)
+		t.Fatalf("Shutdown returned with a stream open: %v", err)
 	default:
 	}
 	cancel()
@@ -107,8 +107,8 @@ func TestShutdownPhases(t *testing.T) {
 	}
 }
 
-// TestShutdownWhileClientsConnect ends all the same: connections that come when gRPC is
-// ending are closed before anything was said on them.
+// TestShutdownWhileClientsConnect checks that Shutdown returns even if the stopping gRPC server
+// closes new connections before their handshake.
 func TestShutdownWhileClientsConnect(t *testing.T) {
 	for range 10 {
 		p := newPod(t, nil, fast("llama"))
@@ -135,8 +135,8 @@ func TestShutdownWhileClientsConnect(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-		case <-time.After(within):
-			t.Fatal("it does not end")
+		case <-time.After(waitTimeout):
+			t.Fatal("Shutdown did not return")
 		}
 		close(over)
 		all.Wait()
@@ -145,7 +145,7 @@ func TestShutdownWhileClientsConnect(t *testing.T) {
 
 func TestShutdownCutsStreamsAtTheExitTimeout(t *testing.T) {
 	p := newPod(t, func(o *tritontest.Options) { o.ExitTimeout = time.Millisecond }, stalled("llama"))
-	stream := open(t.Context(), t, p, ask("llama", "1", "hi", 2))
+	stream := open(t.Context(), t, p, newRequest("llama", "1", "hi", 2))
 	if _, err := stream.Recv(); err != nil {
 		t.Fatal(err)
 	}
@@ -159,13 +159,13 @@ func TestShutdownCutsStreamsAtTheExitTimeout(t *testing.T) {
 	}
 }
 
-func TestCrashAndTheNextLife(t *testing.T) {
+func TestCrashAndRestart(t *testing.T) {
 	p := newPod(t, nil, stalled("llama"), fast("mistral"))
 	idle := tcp(t, p.GRPCAddr())
 	if _, err := io.ReadFull(idle, make([]byte, 9)); err != nil {
-		t.Fatal(err) // the server's settings: the connection was accepted
+		t.Fatal(err) // the SETTINGS frame proves that the connection was accepted
 	}
-	stream := open(t.Context(), t, p, ask("llama", "1", "hi", 2))
+	stream := open(t.Context(), t, p, newRequest("llama", "1", "hi", 2))
 	if _, err := stream.Recv(); err != nil {
 		t.Fatal(err)
 	}
@@ -185,18 +185,18 @@ func TestCrashAndTheNextLife(t *testing.T) {
 	if p.GRPCAddr() != addr {
 		t.Errorf("moved from %s to %s", addr, p.GRPCAddr())
 	}
-	again := open(t.Context(), t, p, ask("mistral", "1", "hi", 2))
+	again := open(t.Context(), t, p, newRequest("mistral", "1", "hi", 2))
 	if err := again.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
 	if all, err := drained(again); err != nil || len(all) != 2 {
-		t.Errorf("in the next life: %v, %v", all, err)
+		t.Errorf("after restart: %v, %v", all, err)
 	}
 }
 
 func TestCutStreams(t *testing.T) {
 	p := newPod(t, nil, stalled("llama"))
-	stream := open(t.Context(), t, p, ask("llama", "1", "hi", 2))
+	stream := open(t.Context(), t, p, newRequest("llama", "1", "hi", 2))
 	if _, err := stream.Recv(); err != nil {
 		t.Fatal(err)
 	}
@@ -213,7 +213,7 @@ func TestCutStreams(t *testing.T) {
 	eventually(t, "counted", func() bool { return p.Stats("llama").CutStreams == 1 })
 }
 
-// TestHangAnswersNothing: not even a new connection hears a word.
+// TestHangAnswersNothing checks that a hung pod writes nothing, even on new connections.
 func TestHangAnswersNothing(t *testing.T) {
 	p := newPod(t, nil, fast("llama"))
 	c := client(t, p)
@@ -243,11 +243,11 @@ func isTimeout(err error) bool {
 	return errors.As(err, &timeout) && timeout.Timeout()
 }
 
-// TestZombie is ready and dead.
+// TestZombie checks that a dead backend reports ready but serves no requests.
 func TestZombie(t *testing.T) {
 	p := newPod(t, nil, stalled("llama"))
 	c := client(t, p)
-	stream := open(t.Context(), t, p, ask("llama", "1", "hi", 2))
+	stream := open(t.Context(), t, p, newRequest("llama", "1", "hi", 2))
 	if _, err := stream.Recv(); err != nil {
 		t.Fatal(err)
 	}
@@ -255,7 +255,7 @@ func TestZombie(t *testing.T) {
 	if r, err := c.ModelReady(t.Context(), &pb.ModelReadyRequest{Name: "llama"}); err != nil || !r.Ready {
 		t.Errorf("ready: %v, %v", r, err)
 	}
-	if err := stream.Send(ask("llama", "2", "hi", 2)); err != nil {
+	if err := stream.Send(newRequest("llama", "2", "hi", 2)); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "taken", func() bool { return p.Stats("llama").InFlight == 2 })
@@ -268,7 +268,7 @@ func TestZombie(t *testing.T) {
 		t.Errorf("ready: %v, %v", r, err)
 	}
 	p.Zombie("llama", tritontest.Alive)
-	if err := stream.Send(ask("llama", "3", "hi", 2)); err != nil {
+	if err := stream.Send(newRequest("llama", "3", "hi", 2)); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := stream.Recv(); err != nil || r.ErrorMessage != "" || r.InferResponse.Id != "3" {
@@ -276,9 +276,8 @@ func TestZombie(t *testing.T) {
 	}
 }
 
-// TestPingStrikes pings as an eager client does, while nothing is sent to it.
-// The first ping is none too early; the third strike is the last. The frames are
-// those of RFC 9113, sections 4.1, 6.7 and 6.8.
+// TestPingStrikes pings rapidly on an idle connection. The first ping is allowed, and the third
+// strike closes the connection. For the frames, see RFC 9113, sections 4.1, 6.7 and 6.8.
 func TestPingStrikes(t *testing.T) {
 	const settings, ping, goAway, enhanceYourCalm = 4, 6, 7, 11
 	p := newPod(t, nil, fast("llama"))
@@ -295,13 +294,13 @@ func TestPingStrikes(t *testing.T) {
 	}
 	write(settings, "")
 	write(ping, "12345678")
-	if err := c.SetReadDeadline(time.Now().Add(within)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	for acks := 0; ; {
 		head := make([]byte, 9)
 		if _, err := io.ReadFull(c, head); err != nil {
-			t.Fatalf("after %d answers: %v", acks, err)
+			t.Fatalf("after %d ping acks: %v", acks, err)
 		}
 		payload := make([]byte, binary.BigEndian.Uint32(append([]byte{0}, head[:3]...)))
 		if _, err := io.ReadFull(c, payload); err != nil {
@@ -313,14 +312,14 @@ func TestPingStrikes(t *testing.T) {
 			write(ping, "12345678")
 		case goAway:
 			if code := binary.BigEndian.Uint32(payload[4:]); code != enhanceYourCalm || string(payload[8:]) != "too_many_pings" || acks != 4 {
-				t.Errorf("code %d %q after %d answers", code, payload[8:], acks)
+				t.Errorf("code %d %q after %d ping acks", code, payload[8:], acks)
 			}
 			return
 		}
 	}
 }
 
-// TestNoHTTP1 is refused as by any HTTP/2 server.
+// TestNoHTTP1 checks that the gRPC port rejects HTTP/1.
 func TestNoHTTP1(t *testing.T) {
 	p := newPod(t, nil, fast("llama"))
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+p.GRPCAddr()+"/v2/health/ready", nil)
@@ -331,6 +330,6 @@ func TestNoHTTP1(t *testing.T) {
 	resp, err := client.Do(req)
 	if err == nil {
 		_ = resp.Body.Close()
-		t.Errorf("answered %s", resp.Status)
+		t.Errorf("HTTP/1 request got %s, want an error", resp.Status)
 	}
 }

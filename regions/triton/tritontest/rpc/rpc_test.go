@@ -23,17 +23,17 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// within bounds every wait for something that takes microseconds when idle.
-const within = 20 * time.Second
+// waitTimeout bounds waits for events that take microseconds on an idle machine.
+const waitTimeout = 20 * time.Second
 
-// fast is a model that answers as soon as the scheduler lets it.
+// fast returns a model with minimal latency.
 func fast(name string) tritontest.Model {
 	m := tritontest.DefaultModel(name)
 	m.PrefillPerToken, m.InterToken = 0, 50*time.Microsecond
 	return m
 }
 
-// stalled is a model that sends a first token and then, in effect, no other.
+// stalled returns a model that stalls after its first token.
 func stalled(name string) tritontest.Model {
 	m := fast(name)
 	m.InterToken = time.Hour
@@ -47,7 +47,7 @@ func ensemble(name string) tritontest.Model {
 	return m
 }
 
-// coupled is a model that answers once.
+// coupled returns a model that sends one response per request.
 func coupled(name string) tritontest.Model {
 	m := ensemble(name)
 	m.Coupled = true
@@ -84,13 +84,13 @@ func client(t testing.TB, p *tritontest.Pod) pb.GRPCInferenceServiceClient {
 	return pb.NewGRPCInferenceServiceClient(dial(t, p))
 }
 
-// raw is text as the one element of a tensor.
+// raw encodes text as a single-element BYTES tensor.
 func raw(text string) []byte {
 	return append(binary.LittleEndian.AppendUint32(nil, uint32(len(text))), text...)
 }
 
-// ask is a request for some tokens.
-func ask(model, id, text string, tokens int32) *pb.ModelInferRequest {
+// newRequest returns a request for the given number of tokens.
+func newRequest(model, id, text string, tokens int32) *pb.ModelInferRequest {
 	r := &pb.ModelInferRequest{
 		ModelName: model, Id: id,
 		Inputs: []*pb.ModelInferRequest_InferInputTensor{
@@ -103,9 +103,9 @@ func ask(model, id, text string, tokens int32) *pb.ModelInferRequest {
 	return r
 }
 
-// askEnsemble has max_tokens as a tensor.
-func askEnsemble(model, id, text string, tokens int32) *pb.ModelInferRequest {
-	r := ask(model, id, text, tokens)
+// newEnsembleRequest is like newRequest but passes max_tokens as a tensor.
+func newEnsembleRequest(model, id, text string, tokens int32) *pb.ModelInferRequest {
+	r := newRequest(model, id, text, tokens)
 	r.Parameters = nil
 	r.Inputs = append(r.Inputs, &pb.ModelInferRequest_InferInputTensor{Name: "max_tokens", Datatype: "INT32", Shape: []int64{1}})
 	r.RawInputContents = append(r.RawInputContents, binary.LittleEndian.AppendUint32(nil, uint32(tokens)))
@@ -128,13 +128,13 @@ func text(t testing.TB, r *pb.ModelInferResponse) string {
 
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	regionstest.Eventually(t, within, cond, what)
+	regionstest.Eventually(t, waitTimeout, cond, what)
 }
 
-func wantCode(t testing.TB, err error, code codes.Code, says string) {
+func wantCode(t testing.TB, err error, code codes.Code, message string) {
 	t.Helper()
-	if s := status.Convert(err); s.Code() != code || !strings.Contains(s.Message(), says) {
-		t.Errorf("%v %q, want %v %q", s.Code(), s.Message(), code, says)
+	if s := status.Convert(err); s.Code() != code || !strings.Contains(s.Message(), message) {
+		t.Errorf("%v %q, want %v %q", s.Code(), s.Message(), code, message)
 	}
 }
 
@@ -271,12 +271,12 @@ func TestRepository(t *testing.T) {
 func TestModelInfer(t *testing.T) {
 	p := newPod(t, nil, coupled("trt"), fast("llama"))
 	c, ctx := client(t, p), t.Context()
-	got, err := c.ModelInfer(ctx, askEnsemble("trt", "42", "say", 5))
+	got, err := c.ModelInfer(ctx, newEnsembleRequest("trt", "42", "say", 5))
 	want := strings.Join(tritontest.Tokens("trt", "say", 5), "")
 	if err != nil || text(t, got) != want || got.Id != "42" || got.ModelName != "trt" || got.ModelVersion != "1" {
 		t.Errorf("%v, %v; want %q", got, err, want)
 	}
-	plain := askEnsemble("trt", "", "say", 5)
+	plain := newEnsembleRequest("trt", "", "say", 5)
 	plain.RawInputContents = nil
 	plain.Inputs = plain.Inputs[:3]
 	plain.Inputs[0].Contents = &pb.InferTensorContents{BytesContents: [][]byte{[]byte("say")}}
@@ -303,9 +303,9 @@ func TestModelInferErrors(t *testing.T) {
 	p := newPod(t, nil, coupled("trt"), fast("llama"))
 	c, ctx := client(t, p), t.Context()
 	for _, row := range []struct {
-		change func(*pb.ModelInferRequest)
-		code   codes.Code
-		says   string
+		change  func(*pb.ModelInferRequest)
+		code    codes.Code
+		message string
 	}{
 		{func(r *pb.ModelInferRequest) { r.ModelName = "llama" }, codes.Unimplemented, "ModelInfer RPC doesn't support models with decoupled transaction policy"},
 		{func(r *pb.ModelInferRequest) { r.ModelName = "none" }, codes.NotFound, "Request for unknown model: 'none' is not found"},
@@ -320,13 +320,13 @@ func TestModelInferErrors(t *testing.T) {
 		{func(r *pb.ModelInferRequest) { r.Inputs[0].Contents = new(pb.InferTensorContents) }, codes.InvalidArgument, "must not be specified when using raw_input_contents"},
 		{func(r *pb.ModelInferRequest) { r.RawInputContents[2] = make([]byte, 4) }, codes.Internal, "max_tokens must be at least 1"},
 	} {
-		r := askEnsemble("trt", "1", "hi", 3)
+		r := newEnsembleRequest("trt", "1", "hi", 3)
 		row.change(r)
 		_, err := c.ModelInfer(ctx, r)
-		wantCode(t, err, row.code, row.says)
+		wantCode(t, err, row.code, row.message)
 	}
 	p.ErrorRate(1000)
-	_, err := c.ModelInfer(ctx, askEnsemble("trt", "1", "hi", 3))
+	_, err := c.ModelInfer(ctx, newEnsembleRequest("trt", "1", "hi", 3))
 	wantCode(t, err, codes.Internal, "simulated failure")
 }
 
@@ -339,13 +339,13 @@ func TestQueueOfACoupledModel(t *testing.T) {
 	ended := make(chan error, 2)
 	for i := range 2 {
 		go func() {
-			_, err := c.ModelInfer(ctx, askEnsemble("trt", "", "hi", 3))
+			_, err := c.ModelInfer(ctx, newEnsembleRequest("trt", "", "hi", 3))
 			ended <- err
 		}()
 		eventually(t, "taken", func() bool { return p.Stats("trt").InFlight == int64(i+1) })
 	}
 	waits := func() bool {
-		_, err := c.ModelInfer(t.Context(), askEnsemble("trt", "7", "hi", 3))
+		_, err := c.ModelInfer(t.Context(), newEnsembleRequest("trt", "7", "hi", 3))
 		return status.Convert(err).Message() == "[request id: 7] Exceeds maximum queue size" && status.Code(err) == codes.Unavailable
 	}
 	eventually(t, "refused", waits)

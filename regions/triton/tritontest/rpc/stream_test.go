@@ -31,7 +31,7 @@ func open(ctx context.Context, t testing.TB, p *tritontest.Pod, requests ...*pb.
 	return stream
 }
 
-// final is the response's triton_final_response, which every one must have.
+// final returns the triton_final_response flag, which every response must have.
 func final(t testing.TB, r *pb.ModelStreamInferResponse) bool {
 	t.Helper()
 	p, ok := r.InferResponse.GetParameters()["triton_final_response"]
@@ -45,13 +45,13 @@ func flag(on bool) *pb.InferParameter {
 	return &pb.InferParameter{ParameterChoice: &pb.InferParameter_BoolParam{BoolParam: on}}
 }
 
-// TestStreamSharesRequests sends several requests on one stream; their responses
-// come side by side and belong together by their ids.
+// TestStreamSharesRequests sends several requests on one stream and matches the interleaved
+// responses by ID.
 func TestStreamSharesRequests(t *testing.T) {
 	p := newPod(t, nil, fast("llama"))
 	stream := open(t.Context(), t, p)
 	for i := range 3 {
-		if err := stream.Send(ask("llama", fmt.Sprint(i), fmt.Sprintf("prompt %d", i), 20)); err != nil {
+		if err := stream.Send(newRequest("llama", fmt.Sprint(i), fmt.Sprintf("prompt %d", i), 20)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -84,8 +84,8 @@ func TestStreamSharesRequests(t *testing.T) {
 	}
 }
 
-// TestEmptyFinalResponse: vLLM's last response says so itself, an ensemble's end
-// is seen only by who asked for it.
+// TestEmptyFinalResponse checks that vLLM flags its last response as final, while an ensemble
+// signals the end only if the client enables empty final responses.
 func TestEmptyFinalResponse(t *testing.T) {
 	p := newPod(t, nil, fast("llama"), ensemble("trt"))
 	for _, c := range []struct {
@@ -95,9 +95,9 @@ func TestEmptyFinalResponse(t *testing.T) {
 	}{
 		{"llama", false, "--F"}, {"llama", true, "--F"}, {"trt", false, "---"}, {"trt", true, "---F"},
 	} {
-		r := ask(c.model, "1", "hi", 3)
+		r := newRequest(c.model, "1", "hi", 3)
 		if c.model == "trt" {
-			r = askEnsemble(c.model, "1", "hi", 3)
+			r = newEnsembleRequest(c.model, "1", "hi", 3)
 		}
 		if c.enable {
 			if r.Parameters == nil {
@@ -127,12 +127,12 @@ func TestEmptyFinalResponse(t *testing.T) {
 func TestErrorsInBand(t *testing.T) {
 	p := newPod(t, nil, fast("llama"))
 	p.FailInBand(1, 2)
-	stream := open(t.Context(), t, p, ask("none", "a", "hi", 3))
+	stream := open(t.Context(), t, p, newRequest("none", "a", "hi", 3))
 	r, err := stream.Recv()
 	if err != nil || r.ErrorMessage != "Request for unknown model: 'none' is not found" || r.InferResponse.Id != "a" || r.InferResponse.ModelName != "" {
 		t.Errorf("%v, %v", r, err)
 	}
-	bad := ask("llama", "b", "hi", 0)
+	bad := newRequest("llama", "b", "hi", 0)
 	if err := stream.Send(bad); err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +140,7 @@ func TestErrorsInBand(t *testing.T) {
 		r.InferResponse.Id != "b" || r.InferResponse.ModelName != "llama" || !final(t, r) {
 		t.Errorf("%v, %v", r, err)
 	}
-	if err := stream.Send(ask("llama", "c", "hi", 5)); err != nil {
+	if err := stream.Send(newRequest("llama", "c", "hi", 5)); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 3 {
@@ -148,7 +148,7 @@ func TestErrorsInBand(t *testing.T) {
 			t.Errorf("%d: %v, %v", i, r, err)
 		}
 	}
-	if err := stream.Send(ask("llama", "d", "hi", 2)); err != nil {
+	if err := stream.Send(newRequest("llama", "d", "hi", 2)); err != nil {
 		t.Fatal(err)
 	}
 	if err := stream.CloseSend(); err != nil {
@@ -168,7 +168,7 @@ func TestErrorsAsStatus(t *testing.T) {
 	p := newPod(t, nil, fast("llama"), stalled("slow"))
 	p.FailInBand(1, 2)
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "triton_grpc_error", "true")
-	stream := open(ctx, t, p, ask("none", "a", "hi", 3), ask("slow", "b", "hi", 3))
+	stream := open(ctx, t, p, newRequest("none", "a", "hi", 3), newRequest("slow", "b", "hi", 3))
 	got := ""
 	for range 2 {
 		r, err := stream.Recv()
@@ -180,7 +180,7 @@ func TestErrorsAsStatus(t *testing.T) {
 	if !strings.Contains(got, "aRequest for unknown model") || !strings.Contains(got, "b;") {
 		t.Error(got)
 	}
-	if err := stream.Send(ask("llama", "c", "hi", 5)); err != nil {
+	if err := stream.Send(newRequest("llama", "c", "hi", 5)); err != nil {
 		t.Fatal(err)
 	}
 	all, err := drained(stream)
@@ -195,7 +195,7 @@ func TestCoupledModelsAnswerInOrder(t *testing.T) {
 	slow, quick := coupled("slow"), coupled("quick")
 	slow.InterToken = 20 * time.Millisecond
 	p := newPod(t, nil, slow, quick)
-	stream := open(t.Context(), t, p, askEnsemble("slow", "1", "hi", 3), askEnsemble("quick", "2", "hi", 1), askEnsemble("quick", "3", "hi", 1))
+	stream := open(t.Context(), t, p, newEnsembleRequest("slow", "1", "hi", 3), newEnsembleRequest("quick", "2", "hi", 1), newEnsembleRequest("quick", "3", "hi", 1))
 	if err := stream.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
@@ -209,10 +209,10 @@ func TestCoupledModelsAnswerInOrder(t *testing.T) {
 	}
 }
 
-func TestClientLeavesAStream(t *testing.T) {
+func TestClientDisconnectCancelsStream(t *testing.T) {
 	p := newPod(t, nil, stalled("llama"))
 	ctx, cancel := context.WithCancel(t.Context())
-	stream := open(ctx, t, p, ask("llama", "1", "hi", 3))
+	stream := open(ctx, t, p, newRequest("llama", "1", "hi", 3))
 	if _, err := stream.Recv(); err != nil {
 		t.Fatal(err)
 	}
@@ -222,7 +222,7 @@ func TestClientLeavesAStream(t *testing.T) {
 
 func TestTokensInOutputs(t *testing.T) {
 	p := newPod(t, nil, fast("llama"))
-	r := ask("llama", "1", "two words", 2)
+	r := newRequest("llama", "1", "two words", 2)
 	for _, name := range []string{"return_finish_reason", "return_num_input_tokens", "return_num_output_tokens"} {
 		r.Inputs = append(r.Inputs, &pb.ModelInferRequest_InferInputTensor{Name: name, Datatype: "BOOL", Shape: []int64{1}})
 		r.RawInputContents = append(r.RawInputContents, []byte{1})

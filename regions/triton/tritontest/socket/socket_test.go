@@ -47,7 +47,7 @@ func accept(t testing.TB, l *socket.Listener) (*socket.Conn, net.Conn) {
 		t.Fatal(err)
 	}
 	tracked := c.(*socket.Conn)
-	tracked.Multiplex() // so that closing it is its end
+	tracked.Multiplex() // makes Close untrack the connection
 	return tracked, client
 }
 
@@ -72,7 +72,7 @@ func TestRefuse(t *testing.T) {
 		t.Error(err)
 	}
 	<-idle
-	_ = old.Close() // a second time is no second end
+	_ = old.Close() // a second Close must be harmless
 	if n := len(l.Conns()); n != 0 {
 		t.Errorf("%d connections", n)
 	}
@@ -106,7 +106,8 @@ func TestKillResets(t *testing.T) {
 	}
 }
 
-// TestEnds: an answer that is not whole was cut, or left by its client.
+// TestEnds checks that an incomplete response is attributed to the pod or to a client
+// disconnect.
 func TestEnds(t *testing.T) {
 	m := core.DefaultModel("llama")
 	for _, c := range []struct {
