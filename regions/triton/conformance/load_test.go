@@ -111,6 +111,9 @@ func TestShutdown(t *testing.T) {
 		"nothing to finish": {30 * time.Second, func(t *testing.T, tg target) string { return exit(t, tg, "") }},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if *tritonDir == "" {
+				t.Parallel() // real servers are too heavy to run concurrently
+			}
 			simulated := run.script(t, simulate(t, run.timeout))
 			if *tritonDir == "" {
 				t.Log("simulated only: -triton compares with a real server")
