@@ -21,7 +21,7 @@ func TestDemoCommands(t *testing.T) {
 		code, _, _ := rhumb(t, append(at, "weather", "--delay", "1ms", "--loss", "1")...)
 		return code == exitOK
 	}, "the demo accepts commands")
-	if code, _, stderr := rhumb(t, append(at, "lose", "mars")...); code != exitUsage || !strings.Contains(stderr, "there are [us-east eu-west ap-northeast]") {
+	if code, _, stderr := rhumb(t, append(at, "lose", "mars")...); code != exitUsage || !strings.Contains(stderr, "must be one of [us-east eu-west ap-northeast]") {
 		t.Errorf("lose mars: exit %d, %s", code, stderr)
 	}
 	if code, _, stderr := rhumb(t, at...); code != exitUsage || !strings.Contains(stderr, "address in use") || !strings.Contains(stderr, "--net") {
@@ -38,19 +38,19 @@ func TestDemoCommands(t *testing.T) {
 
 func TestDemoInvalidFlags(t *testing.T) {
 	for args, want := range map[string]string{
-		"demo --net 10.0.0.0/16":            "want a /16 of loopback",
+		"demo --net 10.0.0.0/16":            "must be a loopback /16",
 		"demo --net fish":                   "fish",
-		"demo --port 80":                    "want 3804 to",
+		"demo --port 80":                    "must be 3804 to",
 		"demo --check --failover 3":         "mutually exclusive",
 		"demo --check --log chatty":         "chatty",
-		"demo --port 28081 heal eu-west":    "no demo answers",
+		"demo --port 28081 heal eu-west":    "cannot reach a demo",
 		"demo --port 28081 crash eu-west x": "want its number or name",
 		"demo --failover 0":                 "must be at least 1",
 		"demo weather --loss 200":           "0 to 100 percent",
 	} {
 		code, _, stderr := rhumb(t, strings.Fields(args)...)
 		wantCode := exitUsage
-		if want == "no demo answers" {
+		if want == "cannot reach a demo" {
 			wantCode = exitFailed
 		}
 		if code != wantCode || !strings.Contains(stderr, want) {

@@ -28,8 +28,8 @@ func TestDrillLiveComparison(t *testing.T) {
 		t.Errorf("exit %d with %q", code, stdout)
 	}
 	for args, want := range map[string]string{
-		"--compare route53 region-loss":    "gdnsd, pdns, knot, alone or with one of haproxy, nginx",
-		"--compare gdnsd+knot region-loss": "no rival is called",
+		"--compare route53 region-loss":    "gdnsd, pdns, knot, optionally with one of haproxy, nginx",
+		"--compare gdnsd+knot region-loss": "unknown third-party server",
 		"--compare gdnsd rollout":          "Rhumb's own daemons",
 		"--seeds 2 region-loss":            "--compare",
 	} {

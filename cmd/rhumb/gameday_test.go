@@ -55,9 +55,9 @@ func TestGameDayKeepsOtherOverrides(t *testing.T) {
 // TestTarget verifies that --target accepts only one drill, without destructive faults.
 func TestTarget(t *testing.T) {
 	for want, args := range map[string][]string{
-		"--target takes one drill":               {"region-loss", "drain-under-load"},
-		"cannot be combined with --live":         {"region-loss", "--live"},
-		"lose-region would strike real clients:": {"region-loss"},
+		"--target takes one drill":             {"region-loss", "drain-under-load"},
+		"cannot be combined with --live":       {"region-loss", "--live"},
+		"lose-region would harm real clients;": {"region-loss"},
 	} {
 		code, stdout, stderr := rhumb(t, append([]string{"drill", "run", "--target", "127.0.0.1:1"}, args...)...)
 		if code != exitUsage || !strings.Contains(stderr, want) {

@@ -50,7 +50,7 @@ func startDirector(t *testing.T, f *configtest.Files, at netip.Addr) (end func()
 		}
 	}
 	t.Cleanup(end)
-	regionstest.Eventually(t, waitTimeout, func() bool { return log.count("director runs") > 0 }, "the director runs")
+	regionstest.Eventually(t, waitTimeout, func() bool { return log.count("director started") > 0 }, "the director runs")
 	return end
 }
 
@@ -86,7 +86,7 @@ func TestOverrideCommands(t *testing.T) {
 		{"weight eu-west 0.5 --as alice", exitUsage, "0.5% or 50%"},
 		{"pin 192.0.2.7 eu-west --as alice --reason x", exitUsage, `no region "eu-west"`},
 		{"unpin 192.0.2.7 --as alice", exitUsage, "no matching override"},
-		{"explain 192.0.2.7", exitFailed, "no region has ever had"},
+		{"explain 192.0.2.7", exitFailed, "no region serves"},
 		{"explain here", exitUsage, "want an IP address"},
 		{"overrides", exitOK, "holiday"},
 	}
