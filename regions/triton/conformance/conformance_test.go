@@ -62,9 +62,9 @@ func TestConformance(t *testing.T) {
 		if *update {
 			asked.write(t, realTranscripts)
 		}
-		compare(t, "a real Triton", readAnswers(t, realTranscripts).texts, asked)
+		compare(t, "a real Triton", readTranscripts(t, realTranscripts).texts, asked)
 	}
-	recorded := readAnswers(t, realTranscripts)
+	recorded := readTranscripts(t, realTranscripts)
 	if *update {
 		listed := transcripts{texts: make(map[string]string)}
 		for _, name := range simulated.order {
@@ -75,7 +75,7 @@ func TestConformance(t *testing.T) {
 		listed.write(t, differences)
 	}
 	want := recorded.texts
-	listed := readAnswers(t, differences)
+	listed := readTranscripts(t, differences)
 	for _, name := range listed.order {
 		if want[name] == listed.texts[name] {
 			t.Errorf("%s: matches real Triton; remove it from testdata/differences.txt", name)

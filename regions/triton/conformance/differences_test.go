@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// reasons are why the simulator differs on purpose; docs/triton.md has them too.
+// reasons explains each intentional difference. docs/triton.md must quote every reason verbatim.
 var reasons = []struct {
 	cases *regexp.Regexp
 	why   string
@@ -62,16 +62,16 @@ var reasons = []struct {
 	},
 }
 
-// TestEveryDifferenceHasAReason that the page gives too.
+// TestEveryDifferenceHasAReason checks that each difference has exactly one documented reason.
 func TestEveryDifferenceHasAReason(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/triton.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	listed := readAnswers(t, differences)
+	listed := readTranscripts(t, differences)
 	for _, r := range reasons {
 		if !strings.Contains(strings.Join(strings.Fields(string(page)), " "), r.why) {
-			t.Errorf("docs/triton.md does not say: %s", r.why)
+			t.Errorf("docs/triton.md is missing the reason: %s", r.why)
 		}
 	}
 	used := make(map[int]bool)
@@ -84,12 +84,12 @@ func TestEveryDifferenceHasAReason(t *testing.T) {
 			}
 		}
 		if explained != 1 {
-			t.Errorf("%s has %d reasons", name, explained)
+			t.Errorf("%s has %d reasons, want 1", name, explained)
 		}
 	}
 	for i, r := range reasons {
 		if !used[i] {
-			t.Errorf("no difference any more: %s", r.why)
+			t.Errorf("reason matches no difference; remove it: %s", r.why)
 		}
 	}
 }

@@ -19,7 +19,7 @@ type transcripts struct {
 	texts map[string]string
 }
 
-func readAnswers(t *testing.T, file string) transcripts {
+func readTranscripts(t *testing.T, file string) transcripts {
 	t.Helper()
 	a := transcripts{texts: make(map[string]string)}
 	data, err := os.ReadFile(file)
