@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // TestClients runs the official clients against the servers, both directly and through an
@@ -18,7 +20,7 @@ func TestClients(t *testing.T) {
 	if *tritonDir == "" {
 		t.Skip("requires the official clients in the -triton directory; run make test-triton")
 	}
-	rhumb := build(t)
+	rhumb := regionstest.Binary(t)
 	for name, start := range map[string]func(*testing.T, time.Duration) target{"simulated": simulate, "real": launch} {
 		t.Run(name, func(t *testing.T) {
 			tg := start(t, 10*time.Second)
@@ -44,15 +46,6 @@ func clients(t *testing.T, args ...string) {
 		return
 	}
 	t.Logf("%d checks", checked)
-}
-
-func build(t *testing.T) string {
-	t.Helper()
-	binary := filepath.Join(t.TempDir(), "rhumb")
-	if out, err := exec.Command("go", "build", "-o", binary, "../../../cmd/rhumb").CombinedOutput(); err != nil {
-		t.Fatalf("build rhumb: %v\n%s", err, out)
-	}
-	return binary
 }
 
 // agent starts an agent for a single-pod region and returns its gateway address.
