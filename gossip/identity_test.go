@@ -199,3 +199,22 @@ func TestExpiry(t *testing.T) {
 		}
 	})
 }
+
+// In a fleet no larger than the fanout, no member has to wait for push/pull.
+func TestRevocationReachesSmallFleetDirectly(t *testing.T) {
+	withCluster(t, func(w *cluster) {
+		d1, d2 := w.add("d1", nil), w.add("d2", nil)
+		w.agent("eu-west/a")
+		w.until(converge, "d1 knows both peers", func() bool {
+			return d1.state("d2") == gossip.MemberAlive && d1.state("eu-west/a") == gossip.MemberAlive
+		})
+		var list *fleet.Revoked
+		for range 200 {
+			list = w.revoked(list, "us-east/a")
+			if err := d1.Revoke(list.DER); err != nil {
+				t.Fatal(err)
+			}
+			w.until(time.Second, "d2 has the list", func() bool { return len(d2.Revoked()) == 1 && d2.Revoked()[0].Number == list.Number })
+		}
+	})
+}

@@ -411,11 +411,21 @@ func (m *members) count() int {
 
 // randomPeer returns a random live peer, or nil if there is none.
 func (n *Node) randomPeer() *memberlist.Node {
-	nodes := n.members.alive(n.opts.Name)
-	if len(nodes) == 0 {
-		return nil
+	if nodes := n.randomPeers(1); len(nodes) > 0 {
+		return nodes[0]
 	}
+	return nil
+}
+
+// randomPeers returns up to count distinct live peers, chosen at random.
+func (n *Node) randomPeers(count int) []*memberlist.Node {
+	nodes := n.members.alive(n.opts.Name)
 	// Sort so that the choice depends only on intN, not on map order.
 	slices.SortFunc(nodes, func(a, b *memberlist.Node) int { return cmp.Compare(a.Name, b.Name) })
-	return nodes[n.intN(len(nodes))]
+	count = min(count, len(nodes))
+	for i := range count {
+		j := i + n.intN(len(nodes)-i)
+		nodes[i], nodes[j] = nodes[j], nodes[i]
+	}
+	return nodes[:count]
 }

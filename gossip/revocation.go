@@ -31,10 +31,8 @@ func (n *Node) Revoke(list []byte) error {
 	if n.opts.Roots.Revoked(n.cert()) {
 		n.log.Error("this member's certificate was revoked; peers reject its records until a new certificate is installed")
 	}
-	for range revocationFanout {
-		if to := n.randomPeer(); to != nil {
-			n.sendMessage(to, "revoked", message(typeRevoked, l.DER))
-		}
+	for _, to := range n.randomPeers(revocationFanout) {
+		n.sendMessage(to, "revoked", message(typeRevoked, l.DER))
 	}
 	return nil
 }
