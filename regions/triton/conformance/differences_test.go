@@ -14,19 +14,19 @@ var reasons = []struct {
 }{
 	{
 		regexp.MustCompile(`^ready: |^repository: ready after unload|^grpc: ModelReady, `),
-		"A model that is not there is 404 since triton-inference-server/core#502 (June 2026), before it was 400 (false by gRPC)",
+		"A missing model returns 404 since triton-inference-server/core#502 (June 2026); earlier versions return 400 (false over gRPC)",
 	},
 	{
 		regexp.MustCompile(`^memory: register$`),
-		"Clients' shared memory is off unless asked for since triton-inference-server/server#8721 (April 2026)",
+		"Client shared memory is disabled by default since triton-inference-server/server#8721 (April 2026)",
 	},
 	{
 		regexp.MustCompile(`^infer: header length is no number$`),
-		"A header length that is no number was taken for 0, until triton-inference-server/server#8794 (May 2026)",
+		"A non-numeric header length was treated as 0 until triton-inference-server/server#8794 (May 2026)",
 	},
 	{
 		regexp.MustCompile(`^repository: unload, no JSON$`),
-		"The body of an unload is read by newer servers only",
+		"Only newer servers parse the body of an unload request",
 	},
 	{
 		regexp.MustCompile(`^protocol: body of more than 64 MiB$`),
@@ -34,11 +34,11 @@ var reasons = []struct {
 	},
 	{
 		regexp.MustCompile(`^(infer|generate): cut JSON$`),
-		"The words and offsets of JSON's syntax errors are those of Go's parser",
+		"Messages and offsets of JSON syntax errors come from Go's parser",
 	},
 	{
 		regexp.MustCompile(`^health: live by HEAD$`),
-		"A real server sends the body of a refusal to HEAD too, and so confuses the connection",
+		"A real server sends an error body even for HEAD, which desynchronizes the connection",
 	},
 	{
 		regexp.MustCompile(`^protocol: pipelined requests$`),
@@ -54,11 +54,11 @@ var reasons = []struct {
 	},
 	{
 		regexp.MustCompile(`^overload: `),
-		"A simulated coupled model answers as an ensemble, also where it has a queue, which real ensembles have not",
+		"A simulated coupled model responds like an ensemble even if it has a queue, which real ensembles lack",
 	},
 	{
 		regexp.MustCompile(`^grpc: (health: Watch|unknown method)$`),
-		"grpc-go says which method it does not know",
+		"grpc-go names the unknown method in its error",
 	},
 }
 
