@@ -70,6 +70,10 @@ func ParseModels(body []byte) (Engine, []Model, error) {
 			}
 		}
 	}
+	if len(models) == 0 && len(list.Data) > 0 {
+		return Engine{}, nil, fmt.Errorf("model name %.255q is not supported: use letters, digits and . _ - : / @ + "+
+			"(set --alias in llama.cpp, --served-model-name in vLLM)", list.Data[0].ID)
+	}
 	return found, models, nil
 }
 

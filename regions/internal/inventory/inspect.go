@@ -31,6 +31,9 @@ type Server struct {
 	Models []engine.Model
 	// Slots is the number of sequences that the engine reports it can run, or 0.
 	Slots int
+	// rejectsKey reports that the pod refused the agent's credential. llama.cpp
+	// serves its health path and model list without checking it.
+	rejectsKey bool
 }
 
 func (s *Server) identified() bool { return s.KServe || s.Engine.Name != "" }
@@ -99,6 +102,8 @@ func (v *Inventory) inspect(ctx context.Context, pod regions.Pod, last Server) (
 	if s.Slots = info.Slots; err != nil {
 		s.Slots = last.Slots
 	}
+	// If the agent has no credential, clients may be sending the pod's key themselves.
+	s.rejectsKey = statusOf(err) == http.StatusUnauthorized && v.access.Load().Credential != ""
 	return s, err
 }
 

@@ -238,3 +238,22 @@ func TestTLSPortsAndCustomHeader(t *testing.T) {
 		t.Error(r.Header)
 	}
 }
+
+func TestPodThatRejectsTheCredentialIsNotReady(t *testing.T) {
+	pod := routes{"/v1/models": listOf("llamacpp"), "/health": "200", "/props": "401"}
+	f := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort})
+	f.wantProbe(t, "without a credential", regions.SawReady)
+	f.SetAccess(Access{Credential: "key"})
+	f.update(t.Context(), f.entries[0])
+	f.wantProbe(t, "with a rejected credential", regions.SawNotReady)
+	pod["/props"] = "200 {}"
+	f.update(t.Context(), f.entries[0])
+	f.wantProbe(t, "with an accepted credential", regions.SawReady)
+}
+
+func TestUnsupportedModelNameIsLogged(t *testing.T) {
+	f := inspected(t, network{openaiPort: {"/v1/models": `200 {"data":[{"id":"smol (1).gguf"}]}`}}, regions.Pod{OpenAI: openaiPort})
+	if logs := f.logs.String(); !strings.Contains(logs, "smol (1).gguf") || !strings.Contains(logs, "--alias") {
+		t.Error(logs)
+	}
+}

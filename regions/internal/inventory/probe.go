@@ -119,6 +119,9 @@ func (v *Inventory) probeOpenAI(ctx context.Context, e *entry, s state, model re
 			return 0
 		}
 	}
+	if s.server.rejectsKey {
+		return regions.SawNotReady
+	}
 	if path := s.server.Engine.HealthPath; path != "" {
 		_, err = v.get(ctx, at, path)
 	}
