@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -15,20 +16,21 @@ type metrics struct {
 }
 
 func newMetrics(registry *prometheus.Registry) *metrics {
+	var factory promauto.Factory
+	if registry != nil {
+		factory = promauto.With(registry)
+	}
 	m := &metrics{
-		ends: prometheus.NewCounterVec(prometheus.CounterOpts{
+		ends: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_admit_refused_total",
 			Help: "Requests that were not let in for want of a place, by reason: queue-full, queue-timeout, queue-crowded, or left.",
 		}, []string{"model", "reason"}),
-		waited: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		waited: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_admit_wait_seconds",
 			Help: "How long requests waited for a place; those that found one at once are not in it.",
 			// From the next event of a neighbour to the longest wait.
 			Buckets: []float64{.01, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 180, 600},
 		}, []string{"model"}),
-	}
-	if registry != nil {
-		registry.MustRegister(m.ends, m.waited)
 	}
 	return m
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // otherModel is the label of models that the region does not know: clients must
@@ -21,16 +22,20 @@ type metrics struct {
 
 // newMetrics makes the gateway's metrics and registers them, unless with nil.
 func newMetrics(reg *prometheus.Registry) *metrics {
+	var factory promauto.Factory
+	if reg != nil {
+		factory = promauto.With(reg)
+	}
 	m := &metrics{
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+		requests: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_gateway_requests_total",
 			Help: "Requests by route, model, key and status; model is empty for the gateway's own answers, key without one.",
 		}, []string{"route", "model", "key", "code"}),
-		calls: prometheus.NewCounterVec(prometheus.CounterOpts{
+		calls: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_gateway_grpc_calls_total",
 			Help: "Calls of gRPC by route, model and status, which is none for those that were cut; all of them are in rhumb_gateway_requests_total, too.",
 		}, []string{"route", "model", "code"}),
-		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		duration: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_gateway_request_duration_seconds",
 			Help: "Time from a request's head to the end of its answer.",
 			// From a health check to a long generation.
@@ -40,13 +45,10 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 			NativeHistogramMinResetDuration: time.Hour,
 		}, []string{"route", "model"}),
 	}
-	m.strangers = prometheus.NewCounter(prometheus.CounterOpts{
+	m.strangers = factory.NewCounter(prometheus.CounterOpts{
 		Name: "rhumb_gateway_strangers_total",
 		Help: "Requests that claimed to come from another region of the fleet and did not, or not in time.",
 	})
-	if reg != nil {
-		reg.MustRegister(m.requests, m.duration, m.calls, m.strangers)
-	}
 	return m
 }
 

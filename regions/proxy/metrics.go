@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -25,12 +26,16 @@ type metrics struct {
 
 // newMetrics makes the proxy's metrics and registers them, unless with nil.
 func newMetrics(reg *prometheus.Registry) *metrics {
+	var factory promauto.Factory
+	if reg != nil {
+		factory = promauto.With(reg)
+	}
 	m := &metrics{
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+		requests: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_proxy_requests_total",
 			Help: "Requests by model and how they ended.",
 		}, []string{"model", "end"}),
-		ttft: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		ttft: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_proxy_ttft_seconds",
 			Help: "Time from a request being read to the first token of a stream or the first byte of another response, replays included.",
 			// From a warm embedding to a prompt behind a long queue.
@@ -39,30 +44,27 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 			NativeHistogramMaxBucketNumber:  160,
 			NativeHistogramMinResetDuration: time.Hour,
 		}, []string{"model"}),
-		inFlight: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		inFlight: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_proxy_in_flight",
 			Help: "Requests that hold a pod or a place in another region.",
 		}, []string{"model"}),
-		replays: prometheus.NewCounterVec(prometheus.CounterOpts{
+		replays: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_proxy_replays_total",
 			Help: "Requests sent again elsewhere after a loss before the first byte.",
 		}, []string{"model"}),
-		spilled: prometheus.NewCounterVec(prometheus.CounterOpts{
+		spilled: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_proxy_spilled_total",
 			Help: "Requests sent to another region (out) or taken over from one (in).",
 		}, []string{"model", "direction"}),
 	}
-	m.resumes = prometheus.NewCounterVec(prometheus.CounterOpts{
+	m.resumes = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_proxy_resumes_total",
 		Help: "Streams that lost their pod, by what became of them: resumed, or why not.",
 	}, []string{"model", "result"})
-	m.errors = prometheus.NewCounterVec(prometheus.CounterOpts{
+	m.errors = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_proxy_told_errors_total",
 		Help: "Errors that pods told inside of answers whose status says that all is well.",
 	}, []string{"model"})
-	if reg != nil {
-		reg.MustRegister(m.requests, m.ttft, m.inFlight, m.replays, m.spilled, m.resumes, m.errors)
-	}
 	return m
 }
 

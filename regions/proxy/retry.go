@@ -15,6 +15,73 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
+// launch makes attempts with a body until one has the beginning of an answer, which
+// for a stream is its first event.
+func (x *exchange) launch(body payload) (*http.Response, error) {
+	var next place.Place // of the next attempt, if that is known
+	for {
+		to := next
+		if next = (place.Place{}); to.None() {
+			var err error
+			if to, err = x.choose(); err != nil {
+				return nil, err
+			}
+		}
+		a := newAttempt(x, to, body)
+		x.current = a
+		x.trackRunning(to.PodID())
+		res, err := a.send(x.out)
+		if err == nil && x.stream != nil && x.stream.takes(res) {
+			res, err = x.stream.open(res)
+		}
+		switch {
+		case err == nil && x.lacksState(res):
+			_ = res.Body.Close()
+			a.settle(regions.EndNotStarted)
+			x.pinNext()
+			continue
+		case err == nil && x.busy(a, res):
+			_ = res.Body.Close()
+			a.settle(regions.EndNotStarted)
+			x.avoid(a)
+			continue
+		case err == nil:
+			if to, asked := x.secondOpinion(a); asked {
+				_ = res.Body.Close()
+				a.settle(a.verdict())
+				next = to
+				continue
+			}
+			if !a.awaitsToken() {
+				x.clear(a)
+			}
+			x.rememberOwner(to.PodID(), res)
+			return res, nil
+		}
+		end, err := a.failed(err)
+		a.settle(end)
+		if !x.retries(a, end, err) {
+			return nil, err
+		}
+		x.proxy.log.Debug("trying a request elsewhere", "model", x.req.Model, "after", err)
+		x.avoid(a)
+	}
+}
+
+// avoid takes the attempt's pod out of the next choice.
+func (x *exchange) avoid(a *attempt) {
+	switch { // a region's lease records its other failures
+	case a.aborted, a.place.Pod != nil && a.erred && x.req.From != "":
+		// The request may be at fault. With nowhere else to go it is retried on this pod at
+		// once, so that it ends with its own error instead of a wait or "no room".
+		x.search.Avoid(a.place.PodID(), !x.search.CanSpill(x.proxy.opts.Now()))
+	case a.place.Pod != nil:
+		x.search.Avoid(a.place.PodID(), a.reused)
+	case a.noPort:
+		x.search.Exclude(a.place.Region.Region())
+	}
+}
+
 // retries reports that a request is to be tried elsewhere after an attempt that ended
 // so before its answer began.
 func (x *exchange) retries(a *attempt, end regions.End, err error) bool {

@@ -1,0 +1,219 @@
+package proxy
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/peek"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
+)
+
+// movable reports that an attempt's answer could go on elsewhere. Its pod's fingerprint may
+// become known while there is nothing to read, so it is asked for anew each time.
+func (s *stream) movable(a *attempt) bool {
+	return s.resumable.Load() && a.place.Fingerprint() != (regions.Fingerprint{})
+}
+
+// goOn sees to a stream whose pod is lost: another pod goes on, or the client is told
+// that there is none.
+func (s *stream) goOn() {
+	x, cut := s.x, s.cut
+	s.out = nil
+	if x.w.Failed() != nil || errors.Is(x.cause(), errClientGone) {
+		s.cut, s.end = nil, cut // nobody is there any more
+		return
+	}
+	cut = cmp.Or(x.cause(), cut)
+	if bad := x.body.Failure(); errors.As(bad, new(peek.BodyError)) {
+		cut = bad
+	}
+	for {
+		a := x.current
+		if refused, ok := errors.AsType[*resume.RefusalError](s.cut); ok {
+			s.release() // this pod is not at fault
+			x.proxy.metrics.resumed(x.req.Model, refused)
+			s.tell(cut, refused)
+			return
+		}
+		if !a.settled {
+			a.bodyErr = s.cut
+			_ = s.from.Close()
+			a.settle(a.ended())
+		}
+		x.doubt(a)
+		out, err := s.rest(a)
+		s.out = append(s.out, out...)
+		switch {
+		case errors.Is(err, resume.ErrComplete):
+			x.end = regions.EndServed
+			s.cut, s.end = nil, io.EOF
+			return
+		case err != nil:
+			x.proxy.metrics.resumed(x.req.Model, err)
+			s.tell(cut, err)
+			return
+		case len(s.out) > 0:
+			return // it goes to the client first: the next pod may have nothing to say for long
+		}
+		if cut = s.carryOn(a); cut == nil {
+			return
+		}
+		if s.cut = cut; errors.Is(cut, errNoPlace) {
+			s.tell(cut, errNoPlace)
+			return
+		}
+	}
+}
+
+var (
+	errNoResume      = errors.New("not resumed: it is off, or the pod was not lost")
+	errNoPlace       = errors.New("not resumed: no pod has room")
+	errNoFingerprint = errors.New("not resumed: the model's fingerprint is not known")
+)
+
+// rest makes the payload for the next pod after an attempt that was lost, and gives what
+// the client gets before.
+func (s *stream) rest(lost *attempt) ([]byte, error) {
+	switch {
+	case s.x.route.NoResume, !s.x.end.Resumable():
+		return nil, errNoResume
+	case lost.place.Fingerprint() == (regions.Fingerprint{}) && s.x.req.Same == (regions.Fingerprint{}):
+		return nil, errNoFingerprint
+	default:
+		out, err := s.Continue(s.x.proxy.opts.Now())
+		early, ok := errors.AsType[*resume.EarlyError](err)
+		switch {
+		case ok && len(out) > 0:
+			return out, nil // the client need not wait for it
+		case ok && s.x.rest(early.Until):
+			return s.Continue(s.x.proxy.opts.Now())
+		default:
+			return out, err
+		}
+	}
+}
+
+// carryOn asks another pod for the rest. One that turns out to be a black hole before it
+// said anything costs nothing: the next one is asked the same. One that is lost costs a
+// resume, since it may be the request that kills pods.
+func (s *stream) carryOn(lost *attempt) error {
+	x := s.x
+	if x.req.Same == (regions.Fingerprint{}) {
+		x.req.Same = lost.place.Fingerprint()
+	}
+	x.avoid(lost)
+	if s.openai != nil && x.req.Affinity == "" {
+		x.req.Affinity = rand.Text() // the probes fill one pod's prefix cache for the continuation
+	}
+	err := s.relaunch()
+	if x.current != lost { // a place was had
+		x.resumed++
+	}
+	for err == nil && s.openai != nil && s.openai.Probing() {
+		if err = s.finishProbe(); err == nil {
+			err = s.relaunch()
+		}
+	}
+	if err != nil {
+		return err
+	}
+	s.resumes = x.resumed
+	x.proxy.metrics.resumed(x.req.Model, nil)
+	x.proxy.log.Info("stream resumed", "model", x.req.Model, "from", lost.place.String(), "at", x.current.place.String(), "resumes", x.resumed)
+	return nil
+}
+
+// tell ends a stream that can't go on, and why it can't, with words that say so.
+func (s *stream) tell(cut, why error) {
+	s.out = append(s.out, s.Interrupt(cutText(cut))...)
+	s.lost, s.cut, s.end = cut, nil, io.EOF
+	if s.object == nil {
+		s.x.proxy.log.Warn("stream ended before its time", "model", s.x.req.Model, "at", s.x.current.place.String(), "err", cut, "why", why)
+	}
+}
+
+// cutText is what the client is told of a stream that ends before its time.
+func cutText(cut error) string {
+	var bad peek.BodyError
+	switch {
+	case errors.As(cut, &bad):
+		return bad.Error()
+	case errors.Is(cut, errStalled), errors.Is(cut, errSilent):
+		return "no token from the pod for too long"
+	case errors.Is(cut, errTotal):
+		return "the request took too long"
+	case errors.Is(cut, errIdle), errors.Is(cut, errDeadline), errors.Is(cut, errDismissed), errors.As(cut, new(unservedError)):
+		return cut.Error()
+	default:
+		return "the pod was lost in the middle of its answer"
+	}
+}
+
+// noteEngine tells an OpenAI stream what the current pod's engine can continue.
+func (s *stream) noteEngine() {
+	x := s.x
+	if s.openai == nil || x.current.place.Pod == nil {
+		return
+	}
+	e, chat := engine.Named(x.proxy.opts.Engine(x.current.place.PodID())), x.in.URL.Path == chatPath
+	declared := x.route.Profile.Name == resume.OpenAI().Name || !chat && x.route.Profile.Name != ""
+	s.openai.ServedBy(resume.Support{Continues: e.Resumes(chat, declared), Unlimited: e.UnlimitedByDefault(chat)})
+}
+
+// relaunch sends a probe or a continuation and waits for its first event.
+func (s *stream) relaunch() error {
+	x := s.x
+	last := x.current
+	res, err := x.launch(s)
+	for ; err != nil; res, err = x.launch(s) {
+		if x.current == last {
+			return fmt.Errorf("%w: %w", errNoPlace, err)
+		}
+		if !errors.Is(err, vigil.ErrAbandoned) || !x.tries.Miss() {
+			return err
+		}
+		last = x.current
+		x.avoid(last)
+	}
+	if a := x.current; !a.events.Load() {
+		_ = res.Body.Close()
+		a.settle(a.verdict())
+		return fmt.Errorf("%s: status %d in response to a continuation", a.place, a.status)
+	}
+	return nil
+}
+
+// finishProbe reads the rest of a probe's response and prepares the next request.
+func (s *stream) finishProbe() error {
+	for s.end == nil && s.cut == nil {
+		s.step()
+	}
+	if s.cut != nil {
+		return s.cut
+	}
+	s.end = nil
+	s.release()
+	// A successful probe does not use up one of the request's spillover attempts.
+	req := &s.x.req
+	tried, same := req.Tried, req.Same
+	s.x.search.Renew()
+	req.Tried, req.Same = tried, same
+	return s.openai.Advance()
+}
+
+// release ends the current attempt without blaming its pod. The request counts as
+// lost until a continuation ends it.
+func (s *stream) release() {
+	if a := s.x.current; !a.settled {
+		a.bodyErr = io.EOF
+		_ = s.from.Close()
+		a.settle(a.ended())
+	}
+	s.x.end = regions.EndPodLost
+}
