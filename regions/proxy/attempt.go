@@ -117,7 +117,7 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	}
 	to := link.Target{
 		Scheme: a.scheme, Host: a.host, Region: a.place.Region != nil,
-		GRPC: a.x.req.Frontend == regions.GRPC, Fresh: a.needsNewConn(), Whole: a.sent.Whole() && a.sent.Length() <= a.x.limits.Buffer,
+		GRPC: a.x.req.Frontend == regions.GRPC, Fresh: a.needsNewConn(), Whole: a.sent.Length() <= a.x.limits.Buffer,
 	}
 	res, err := a.roundTrip(to, req)
 	if errors.Is(err, link.ErrNotHTTP2) && !to.GRPC {
@@ -193,7 +193,7 @@ func (a *attempt) reportOutput() {
 		return
 	}
 	a.sight(regions.SawServed, a.ttft())
-	if a.place.Pod != nil && a.inParts && a.paced() && a.hasOutput() {
+	if a.place.Pod != nil && a.inParts && a.hasOutput() {
 		a.place.Pod.Began(a.x.proxy.opts.Now(), a.ttft(), a.x.prompt)
 	}
 }
@@ -353,10 +353,6 @@ func (b *answerBody) Read(p []byte) (int, error) {
 // Close stops reading.
 func (b *answerBody) Close() error { return b.a.body.Close() }
 
-// paced reports that the time to the first byte is the pod's: a client that still sends takes
-// its part of it.
-func (a *attempt) paced() bool { return a.whole || a.x.duplex() }
-
 // ttft is the time to the first token of a stream or else to the first byte, 0 if none came.
 func (a *attempt) ttft() time.Duration { return time.Duration(max(0, a.first.Load()-1)) }
 
@@ -385,9 +381,7 @@ func (a *attempt) settle(end regions.End) {
 	// Only inference has a TTFT: a question for metadata or a rejection takes no time
 	// and says nothing of how busy the pod is.
 	if a.hasOutput() && !x.req.Aside {
-		if a.paced() {
-			outcome.TTFT = a.ttft()
-		}
+		outcome.TTFT = a.ttft()
 		if !a.later {
 			x.proxy.metrics.ttft.WithLabelValues(string(x.req.Model)).Observe((a.begun.Sub(x.begun) + a.ttft()).Seconds())
 		}

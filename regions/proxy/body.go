@@ -4,14 +4,13 @@ import (
 	"errors"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
 
 // readBody reads the client's body, or of one half of a conversation nothing yet.
 func (x *exchange) readBody() (*client.Body, error) {
-	if x.req.Streams && x.req.Frontend == regions.GRPC {
+	if x.duplex() {
 		return client.Stream(x.in, x.w.Control()), nil
 	}
 	l := x.limits

@@ -15,9 +15,9 @@ import (
 // pod's connections to be reused.
 const safeIdle = 100 * time.Millisecond
 
-// usesKeepAlive reports whether the attempt sends a complete body to a pod over HTTP/1.1.
+// usesKeepAlive reports whether the attempt goes to a pod over HTTP/1.1.
 func (a *attempt) usesKeepAlive() bool {
-	return a.place.Pod != nil && a.x.req.Frontend != regions.GRPC && a.whole
+	return a.place.Pod != nil && a.x.req.Frontend != regions.GRPC
 }
 
 // needsNewConn reports whether the attempt must not use a kept connection. OpenAI

@@ -72,7 +72,7 @@ func (x *exchange) newStream() *stream {
 			profile = resume.Profile{}
 		}
 		s.Answer = answer.NewEventsFrom(profile, limits, x.body, x.body.Content())
-	case x.unary() && x.body.Whole():
+	case x.unary():
 		if s.object = answer.NewObjectFrom(profile, limits, x.body.Content()); s.object == nil {
 			return nil
 		}
