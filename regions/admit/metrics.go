@@ -23,11 +23,11 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 	m := &metrics{
 		ends: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_admit_refused_total",
-			Help: "Requests that were not let in for want of a place, by reason: queue-full, queue-timeout, queue-crowded, or left.",
+			Help: "Requests that were not admitted because no slot was free, by reason: queue-full, queue-timeout, queue-crowded, or left (the client canceled).",
 		}, []string{"model", "reason"}),
 		waited: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_admit_wait_seconds",
-			Help: "How long requests waited for a place; those that found one at once are not in it.",
+			Help: "Time that requests waited in the queue for a slot. Requests admitted immediately are not included.",
 			// From the next event of a neighbour to the longest wait.
 			Buckets: []float64{.01, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 180, 600},
 		}, []string{"model"}),

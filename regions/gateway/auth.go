@@ -119,7 +119,7 @@ func keyLabel(k *keyring.Key) string {
 	return k.ID
 }
 
-var errNoGuests = errors.New("this region takes no requests from others")
+var errNoGuests = errors.New("this region does not accept spillover requests")
 
 // notStarted refuses a request of another region, which can ask elsewhere.
 func notStarted(text string) error {
@@ -138,14 +138,14 @@ func (g *Gateway) enter(d *door, v *visit, r *http.Request, path string) error {
 	if err != nil {
 		g.metrics.strangers.Inc()
 		g.strange.Do(func() {
-			g.log.Warn("a request of another region was refused; the next ones are only counted", "error", err)
+			g.log.Warn("rejected a spillover request; further rejections are only counted in rhumb_gateway_strangers_total", "error", err)
 		})
-		return notStarted("the request does not come from a region of this fleet")
+		return notStarted("invalid Rhumb-Spill token: only regions of this fleet may set this header")
 	}
 	guard.ForPeer(r.Context())
 	if d.keys != nil {
 		if v.key = d.keys.Named(guest.Key); v.key == nil {
-			return notStarted("the request's API key is not known here")
+			return notStarted("the spillover request's API key is not configured in this region")
 		}
 	}
 	v.guest = guest

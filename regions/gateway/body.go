@@ -149,7 +149,7 @@ func (g *Gateway) defaultModel(v *visit, r *http.Request) error {
 	case v.route.model != "":
 		return nil
 	case v.route.frontend == regions.GRPC:
-		return badRequest("the message names no model")
+		return badRequest("the gRPC message must set model_name")
 	case len(r.Header.Get(modelHeader)) > 255:
 		return badField(modelHeader, "a model name of at most 255 bytes")
 	}

@@ -48,7 +48,7 @@ func tooMany(wait time.Duration) error {
 
 // forbidden is the same for models that exist and that do not.
 func forbidden() error {
-	return &refusal{status: http.StatusForbidden, text: "this API key is not for this model"}
+	return &refusal{status: http.StatusForbidden, text: "this API key is not allowed to use this model"}
 }
 
 // misdirected tells a client that is bound to other regions to go there (RFC 9110 section

@@ -261,7 +261,7 @@ func (g *Gateway) admit(v *visit, r *http.Request) error {
 		return forbidden()
 	}
 	if v.guest.From != "" && v.guest.Model != v.route.model {
-		return notStarted("the voucher is for another model")
+		return notStarted("the spillover token is for another model")
 	}
 	if v.guest.From == "" {
 		guard.ForModel(r.Context(), v.route.model)

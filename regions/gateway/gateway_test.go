@@ -326,7 +326,7 @@ func TestLogAndMetricsGiveNothingAway(t *testing.T) {
 		}
 	}
 	want := `
-# HELP rhumb_gateway_requests_total Requests by route, model, key and status; model is empty for the gateway's own answers, key without one.
+# HELP rhumb_gateway_requests_total Requests by route, model, API key and status. model is empty for routes without a model, and key for unauthenticated requests.
 # TYPE rhumb_gateway_requests_total counter
 rhumb_gateway_requests_total{code="200",key="",model="",route="health"} 1
 rhumb_gateway_requests_total{code="200",key="",model="_other",route="generate"} 1

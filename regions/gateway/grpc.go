@@ -47,7 +47,7 @@ func notCall(r *http.Request) error {
 	if r.ProtoMajor != 2 {
 		return &refusal{status: http.StatusHTTPVersionNotSupported, text: "gRPC needs HTTP/2", hangUp: true}
 	}
-	return &refusal{status: http.StatusUnsupportedMediaType, text: "calls have the Content-Type application/grpc"}
+	return &refusal{status: http.StatusUnsupportedMediaType, text: "gRPC calls must have Content-Type application/grpc"}
 }
 
 // liveCall answers ServerLive: field 1 is whether the server lives.

@@ -429,7 +429,7 @@ func TestCallsAreCounted(t *testing.T) {
 	_, _ = triton.LogSettings(t.Context(), &inferencepb.LogSettingsRequest{})
 	d.server.Close()
 	want := `
-# HELP rhumb_gateway_grpc_calls_total Calls of gRPC by route, model and status, which is none for those that were cut; all of them are in rhumb_gateway_requests_total, too.
+# HELP rhumb_gateway_grpc_calls_total gRPC calls by route, model and status (none if the call was aborted). They are also counted in rhumb_gateway_requests_total.
 # TYPE rhumb_gateway_grpc_calls_total counter
 rhumb_gateway_grpc_calls_total{code="INVALID_ARGUMENT",model="",route="model_infer"} 1
 rhumb_gateway_grpc_calls_total{code="OK",model="",route="health"} 1

@@ -29,15 +29,15 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 	m := &metrics{
 		requests: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_gateway_requests_total",
-			Help: "Requests by route, model, key and status; model is empty for the gateway's own answers, key without one.",
+			Help: "Requests by route, model, API key and status. model is empty for routes without a model, and key for unauthenticated requests.",
 		}, []string{"route", "model", "key", "code"}),
 		calls: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_gateway_grpc_calls_total",
-			Help: "Calls of gRPC by route, model and status, which is none for those that were cut; all of them are in rhumb_gateway_requests_total, too.",
+			Help: "gRPC calls by route, model and status (none if the call was aborted). They are also counted in rhumb_gateway_requests_total.",
 		}, []string{"route", "model", "code"}),
 		duration: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_gateway_request_duration_seconds",
-			Help: "Time from a request's head to the end of its answer.",
+			Help: "Time from receiving a request's headers to the end of its response.",
 			// From a health check to a long generation.
 			Buckets:                         []float64{.005, .025, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 180, 600},
 			NativeHistogramBucketFactor:     1.1,
@@ -47,7 +47,7 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 	}
 	m.strangers = factory.NewCounter(prometheus.CounterOpts{
 		Name: "rhumb_gateway_strangers_total",
-		Help: "Requests that claimed to come from another region of the fleet and did not, or not in time.",
+		Help: "Spillover requests rejected because their token was invalid, expired or reused.",
 	})
 	return m
 }

@@ -71,17 +71,17 @@ func vet(r *http.Request) (string, error) {
 		fields += len(v)
 	}
 	if fields > maxFields {
-		return "", &refusal{status: http.StatusRequestHeaderFieldsTooLarge, text: "too many header fields", hangUp: true}
+		return "", &refusal{status: http.StatusRequestHeaderFieldsTooLarge, text: "too many header fields; the limit is 100", hangUp: true}
 	}
 	// The absolute form is for forward proxies. The server takes the host from
 	// it and drops the Host field unseen, so that a difference can't be told.
 	if !strings.HasPrefix(r.RequestURI, "/") {
-		return "", badRequest("the request line must hold a path")
+		return "", badRequest("the request target must be a path that starts with /")
 	}
 	// Over HTTP/2 the host is in :authority, and Host beside it may differ (RFC 9113
 	// section 8.3.1).
 	if _, ok := r.Header["Host"]; ok {
-		return "", badRequest("the host must be named once")
+		return "", badRequest("an HTTP/2 request must not have a Host header; use :authority")
 	}
 	raw, _, _ := strings.Cut(r.RequestURI, "?")
 	p, ok := normalize(raw)
@@ -92,7 +92,7 @@ func vet(r *http.Request) (string, error) {
 		ok = ok && found.name == routeList // which never reaches a pod
 	}
 	if !ok {
-		return "", badRequest("the request's path must be in its simplest form")
+		return "", badRequest("the request path must be canonical: no empty or dot segments, encoded slashes, semicolons, backslashes or control characters")
 	}
 	return p, nil
 }

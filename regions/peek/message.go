@@ -4,13 +4,13 @@ import "encoding/binary"
 
 // ErrCompressed is returned for a compressed message. The caller of [Messages]
 // must decompress messages first.
-const ErrCompressed = BodyError("compressed messages are not taken: send without grpc-encoding")
+const ErrCompressed = BodyError("compressed gRPC message without a grpc-encoding; set the header or send the message uncompressed")
 
 const (
-	errNoMessage = BodyError("the message can't be read as one of the method")
-	errNameTwice = BodyError("the message names its model twice")
+	errNoMessage = BodyError("the gRPC message is not valid protobuf for this method")
+	errNameTwice = BodyError("the gRPC message sets model_name twice")
 	errNameLong  = BodyError("the model's name must have at most 255 bytes")
-	errOther     = BodyError("a stream is for the model that its first message names")
+	errOther     = BodyError("all messages of a gRPC stream must name the same model; open another stream")
 )
 
 // prefixSize is the length of what stands before each message of a gRPC stream:

@@ -25,20 +25,20 @@ const statusClientGone = 499
 
 // Why a request ended without a pod's answer, or with a part of it.
 var (
-	errSilent       = errors.New("no answer from the pod for too long")
-	errStalled      = errors.New("no byte from the pod for too long")
+	errSilent       = errors.New("timed out waiting for the pod's first output")
+	errStalled      = errors.New("timed out reading from the pod")
 	errTotal        = errors.New("the request took too long")
-	errNoConnection = errors.New("could not connect in time")
-	errDismissed    = errors.New("the gateway stops")
-	errIdle         = errors.New("no request for too long")
-	errDraining     = errors.New("the pod shuts down")
-	errNoRoom       = errors.New("the region has no room")
+	errNoConnection = errors.New("connection attempt timed out")
+	errDismissed    = errors.New("the gateway is shutting down")
+	errIdle         = errors.New("the stream was idle for too long; open a new one")
+	errDraining     = errors.New("the pod is shutting down")
+	errNoRoom       = errors.New("the peer region has no free capacity")
 	errAborted      = errors.New("the pod dropped the request before any output")
-	errDeadline     = errors.New("the client's time is over")
+	errDeadline     = errors.New("the client's deadline was exceeded")
 	errNotJSON      = errors.New("the request body is not JSON")
-	errClientGone   = errors.New("the client left")
-	errOwnTrouble   = errors.New("the gateway can't open connections")
-	errSwitched     = errors.New("answered with a switch of protocols that nobody asked for")
+	errClientGone   = errors.New("the client disconnected")
+	errOwnTrouble   = errors.New("the gateway lacks the file descriptors, ports or memory to connect")
+	errSwitched     = errors.New("unexpected 101 Switching Protocols response")
 )
 
 // fieldError is a request's header field that is not accepted.
@@ -153,21 +153,21 @@ func faultOf(err error) fault {
 	case errors.Is(err, errOwnTrouble):
 		return fault{status: http.StatusServiceUnavailable, reason: "no-connections", text: "the gateway is out of connections, try again", retry: retryAfter(), fresh: true}
 	case errors.Is(err, errNoConnection):
-		return fault{status: http.StatusServiceUnavailable, reason: "connect-timeout", text: "no pod could be connected to in time, try again", retry: retryAfter()}
+		return fault{status: http.StatusServiceUnavailable, reason: "connect-timeout", text: "timed out connecting to pods, try again", retry: retryAfter()}
 	case errors.Is(err, errDraining), errors.Is(err, link.ErrNotBegun):
 		return fault{status: http.StatusServiceUnavailable, reason: "no-pod", text: "no pod could take the request, try again", retry: retryAfter(), fresh: true}
 	case errors.Is(err, errTotal):
 		return fault{status: http.StatusGatewayTimeout, reason: "total-timeout", text: "the request took too long"}
 	case errors.Is(err, resume.ErrAnswer):
-		return fault{status: http.StatusBadGateway, reason: "answer-too-large", text: "the answer is too long to be given in one piece; ask for it as a stream"}
+		return fault{status: http.StatusBadGateway, reason: "answer-too-large", text: "the response is too large to buffer; use generate_stream"}
 	case errors.Is(err, errStalled):
 		return fault{status: http.StatusGatewayTimeout, reason: "token-timeout", text: "no token from the pod for too long; the request may have run"}
 	case errors.Is(err, errSilent):
-		return fault{status: http.StatusGatewayTimeout, reason: "first-byte-timeout", text: "the pod did not answer in time"}
+		return fault{status: http.StatusGatewayTimeout, reason: "first-byte-timeout", text: "the pod did not respond within the first-byte timeout"}
 	case errors.Is(err, errAborted):
 		return fault{status: http.StatusBadGateway, reason: "pod-lost", text: errAborted.Error() + ": it failed, or it rejected the request, such as a prompt longer than the model's context"}
 	default:
-		return fault{status: http.StatusBadGateway, reason: "pod-lost", text: "the pod was lost before it answered; the request may have run"}
+		return fault{status: http.StatusBadGateway, reason: "pod-lost", text: "the connection to the pod was lost before it responded; the request may have run"}
 	}
 }
 
@@ -183,7 +183,7 @@ func clientFault(err error) (fault, bool) {
 	case errors.As(err, &field):
 		f.status, f.reason, f.text = field.status, "bad-field", field.text
 	case errors.Is(err, errClientGone):
-		f.status, f.reason, f.text = statusClientGone, "client-gone", "the client left"
+		f.status, f.reason, f.text = statusClientGone, "client-gone", "the client disconnected"
 	default:
 		f.status, f.reason, f.text = client.Describe(err)
 	}

@@ -103,7 +103,7 @@ func (x *exchange) finish() {
 		end := a.ended()
 		a.settle(end)
 		if end == regions.EndPodLost || end == regions.EndTimeout || end == regions.EndOverdue {
-			x.proxy.log.Warn("answer cut", "model", x.req.Model, "at", a.place.String(), "end", end.String(), "err", a.bodyErr)
+			x.proxy.log.Warn("response interrupted", "model", x.req.Model, "at", a.place.String(), "end", end.String(), "err", a.bodyErr)
 			if !x.in.ProtoAtLeast(1, 1) {
 				x.w.Reset()
 			}

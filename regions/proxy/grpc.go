@@ -53,7 +53,7 @@ func (a *attempt) callEnded(err error) error {
 		return err // nobody is there any more
 	}
 	a.own.Trailer = a.callTrailer(err)
-	x.proxy.log.Warn("call ended before its time", "model", x.req.Model, "at", a.place.String(), "err", err)
+	x.proxy.log.Warn("gRPC call interrupted", "model", x.req.Model, "at", a.place.String(), "err", err)
 	return io.EOF
 }
 
@@ -183,7 +183,7 @@ func (s *stream) wake() {
 			s.lost, s.end = &answer.CallError{Code: code}, io.EOF
 			return
 		}
-		s.refuse(cmp.Or(res.Header.Get(rpc.MessageHeader), "the pod has refused the request"))
+		s.refuse(cmp.Or(res.Header.Get(rpc.MessageHeader), "the pod rejected the request"))
 	case x.cause() == nil && x.body.Failure() == nil:
 		s.refuse(faultOf(err).text)
 	default:

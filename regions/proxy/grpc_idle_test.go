@@ -256,8 +256,8 @@ func TestAStreamThatRestsEnds(t *testing.T) {
 		code codes.Code
 		says string
 	}{
-		{"silent", 200 * time.Millisecond, codes.DeadlineExceeded, "no request for too long"},
-		{"stopping", patience, codes.Unavailable, "the gateway stops"},
+		{"silent", 200 * time.Millisecond, codes.DeadlineExceeded, "the stream was idle for too long; open a new one"},
+		{"stopping", patience, codes.Unavailable, "the gateway is shutting down"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := newRig(t, func(o *proxy.Options) {

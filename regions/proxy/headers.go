@@ -26,14 +26,14 @@ func checkFields(h http.Header) error {
 		for option := range strings.SplitSeq(v, ",") {
 			option = strings.ToLower(textproto.TrimString(option))
 			if option != "" && !connectionOptions[option] {
-				return &fieldError{http.StatusBadRequest, "Connection names a field that is not for one hop only: send it without"}
+				return &fieldError{http.StatusBadRequest, "the Connection header may list only hop-by-hop headers"}
 			}
 		}
 	}
 	// The server answers anything that contains 100-continue with a 100; other
 	// expectations can't be met by a pod (RFC 9110 section 10.1.1).
 	if v, ok := h["Expect"]; ok && (len(v) != 1 || !strings.EqualFold(textproto.TrimString(v[0]), "100-continue")) {
-		return &fieldError{http.StatusExpectationFailed, "only Expect: 100-continue is understood"}
+		return &fieldError{http.StatusExpectationFailed, "only Expect: 100-continue is supported"}
 	}
 	return nil
 }

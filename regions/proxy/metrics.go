@@ -33,7 +33,7 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 	m := &metrics{
 		requests: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_proxy_requests_total",
-			Help: "Requests by model and how they ended.",
+			Help: "Proxied requests by model and outcome.",
 		}, []string{"model", "end"}),
 		ttft: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_proxy_ttft_seconds",
@@ -46,24 +46,24 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 		}, []string{"model"}),
 		inFlight: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_proxy_in_flight",
-			Help: "Requests that hold a pod or a place in another region.",
+			Help: "Requests in flight on a local pod or in a peer region.",
 		}, []string{"model"}),
 		replays: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_proxy_replays_total",
-			Help: "Requests sent again elsewhere after a loss before the first byte.",
+			Help: "Retries of requests that failed before any of the response reached the client.",
 		}, []string{"model"}),
 		spilled: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_proxy_spilled_total",
-			Help: "Requests sent to another region (out) or taken over from one (in).",
+			Help: "Spillover requests sent to another region (out) or received from one (in).",
 		}, []string{"model", "direction"}),
 	}
 	m.resumes = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_proxy_resumes_total",
-		Help: "Streams that lost their pod, by what became of them: resumed, or why not.",
+		Help: "Streams whose pod failed, by result: resumed, or the reason they were not.",
 	}, []string{"model", "result"})
 	m.errors = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_proxy_told_errors_total",
-		Help: "Errors that pods told inside of answers whose status says that all is well.",
+		Help: "Errors that pods reported inside the body of a response with a success status.",
 	}, []string{"model"})
 	return m
 }

@@ -72,8 +72,8 @@ func (s *stream) goOn() {
 }
 
 var (
-	errNoResume      = errors.New("not resumed: it is off, or the pod was not lost")
-	errNoPlace       = errors.New("not resumed: no pod has room")
+	errNoResume      = errors.New("not resumed: resumption is disabled, or the pod did not fail")
+	errNoPlace       = errors.New("not resumed: no compatible pod has a free slot")
 	errNoFingerprint = errors.New("not resumed: the model's fingerprint is not known")
 )
 
@@ -134,7 +134,7 @@ func (s *stream) tell(cut, why error) {
 	s.out = append(s.out, s.Interrupt(cutText(cut))...)
 	s.lost, s.cut, s.end = cut, nil, io.EOF
 	if s.object == nil {
-		s.x.proxy.log.Warn("stream ended before its time", "model", s.x.req.Model, "at", s.x.current.place.String(), "err", cut, "why", why)
+		s.x.proxy.log.Warn("stream interrupted", "model", s.x.req.Model, "at", s.x.current.place.String(), "err", cut, "why", why)
 	}
 }
 
@@ -151,7 +151,7 @@ func cutText(cut error) string {
 	case errors.Is(cut, errIdle), errors.Is(cut, errDeadline), errors.Is(cut, errDismissed), errors.As(cut, new(unservedError)):
 		return cut.Error()
 	default:
-		return "the pod was lost in the middle of its answer"
+		return "the pod was lost in the middle of its response"
 	}
 }
 

@@ -63,7 +63,7 @@ func (x *exchange) launch(body payload) (*http.Response, error) {
 		if !x.retries(a, end, err) {
 			return nil, err
 		}
-		x.proxy.log.Debug("trying a request elsewhere", "model", x.req.Model, "after", err)
+		x.proxy.log.Debug("retrying request", "model", x.req.Model, "after", err)
 		x.avoid(a)
 	}
 }

@@ -34,11 +34,11 @@ const (
 // Errors of [Checker.Check]. A request with a bad voucher was sent by a region that
 // this one does not understand, or by nobody's.
 var (
-	ErrMalformed = errors.New("not a voucher")
-	ErrForged    = errors.New("the voucher is not signed by the region that it names")
-	ErrElsewhere = errors.New("the voucher is for another region")
-	ErrTime      = errors.New("the voucher's time is too far from ours")
-	ErrUsed      = errors.New("the voucher was used before")
+	ErrMalformed = errors.New("malformed spillover token")
+	ErrForged    = errors.New("spillover token is not signed by its source region")
+	ErrElsewhere = errors.New("spillover token is addressed to another region")
+	ErrTime      = errors.New("spillover token's timestamp is more than 30s from the local clock")
+	ErrUsed      = errors.New("spillover token was already used")
 )
 
 // Voucher is what a region says of a request.
@@ -113,10 +113,10 @@ func (c *Checker) Check(field string, now time.Time) (Voucher, error) {
 		return Voucher{}, fmt.Errorf("%w: %q", ErrElsewhere, v.To)
 	}
 	if v.From == c.region {
-		return Voucher{}, fmt.Errorf("%w: it comes from this region", ErrElsewhere)
+		return Voucher{}, fmt.Errorf("%w: this region issued it", ErrElsewhere)
 	}
 	if off := now.Sub(time.UnixMilli(v.At)); off.Abs() > lifetime {
-		return Voucher{}, fmt.Errorf("%w: %v; are the clocks of %s and %s right?", ErrTime, off.Round(time.Millisecond), v.From, c.region)
+		return Voucher{}, fmt.Errorf("%w: %v; synchronize the clocks of %s and %s", ErrTime, off.Round(time.Millisecond), v.From, c.region)
 	}
 	if !c.use([nonceSize]byte(v.Nonce), now) {
 		return Voucher{}, ErrUsed

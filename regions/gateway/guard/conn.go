@@ -330,7 +330,7 @@ func (g *Guard) gaveUp(c *conn) {
 	c.debt = owed(c.debt, now.Sub(c.since))
 	c.since = now
 	if c.debt > maxGivenUp {
-		g.log.Debug("connection cut", "client", c.client, "reason", "too many requests were given up")
+		g.log.Debug("closed client connection", "client", c.client, "reason", "too many canceled requests")
 		g.closeLocked(c, "resets")
 	}
 }

@@ -92,7 +92,7 @@ func (g *Guard) check() {
 	limit, now := g.rules.Load().Memory, g.alive()
 	to := stageAt(now, limit)
 	if from := stage(g.stage.Swap(int32(to))); from != to {
-		g.log.Warn("memory of connections", "from", from.String(), "to", to.String(), "alive", now, "limit", limit)
+		g.log.Warn("memory pressure changed", "from", from.String(), "to", to.String(), "alive", now, "limit", limit)
 	}
 	g.metrics.stage.Set(float64(to))
 	if to == enough {

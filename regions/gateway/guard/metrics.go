@@ -21,19 +21,19 @@ func newMetrics(reg *prometheus.Registry, connections func() int) *metrics {
 	m := &metrics{
 		refused: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_guard_refused_total",
-			Help: "Clients' connections that were closed as they came, by the limit that was reached: connections, client or memory.",
+			Help: "Client connections refused on accept, by the limit reached: connections, client or memory.",
 		}, []string{"reason"}),
 		closed: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_guard_closed_total",
-			Help: "Clients' connections that were closed: idle ones for a limit (connections, client or memory), and those that gave up too many requests (resets).",
+			Help: "Client connections closed by the gateway: idle ones at a limit (connections, client or memory), and those that canceled too many requests (resets).",
 		}, []string{"reason"}),
 		asked: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_guard_asked_to_leave_total",
-			Help: "Clients' connections that were asked to go because their clients are to be served elsewhere.",
+			Help: "Client connections scheduled for a graceful close so that their clients reconnect elsewhere.",
 		}),
 		stage: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "rhumb_guard_memory_stage",
-			Help: "0 with enough memory, 1 while idle connections are closed for want of it, 2 while nothing new is let in.",
+			Help: "Memory pressure: 0 normal, 1 closing idle connections, 2 also rejecting new connections and requests.",
 		}),
 	}
 	for _, reason := range []string{"connections", "client", "memory"} {
@@ -43,7 +43,7 @@ func newMetrics(reg *prometheus.Registry, connections func() int) *metrics {
 	m.closed.WithLabelValues("resets")
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "rhumb_guard_connections",
-		Help: "Clients' connections.",
+		Help: "Open client connections.",
 	}, func() float64 { return float64(connections()) })
 	return m
 }

@@ -95,7 +95,7 @@ func (s *Secure) shake(ctx context.Context, raw net.Conn) {
 		if errors.As(err, &not) && not.Conn != nil && startsHTTP(not.RecordHeader[:]) {
 			_, _ = io.WriteString(not.Conn, "HTTP/1.0 400 Bad Request\r\n\r\nThis is an HTTPS port, and the request is plain HTTP.\n")
 		}
-		s.log.Debug("no TLS", "client", raw.RemoteAddr(), "error", err)
+		s.log.Debug("TLS handshake failed", "client", raw.RemoteAddr(), "error", err)
 		_ = raw.Close()
 		return
 	}

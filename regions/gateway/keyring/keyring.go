@@ -118,15 +118,15 @@ func (k *Key) Validate() (setting string, err error) {
 	case !idShape.MatchString(k.ID):
 		return "id", fmt.Errorf("%q is not an id; write at most 32 of a-z, 0-9 and inner hyphens", k.ID)
 	case k.Hash == [HashSize]byte{}:
-		return "hash", errors.New("it has no hash; copy the entry that `rhumb keygen key` prints")
+		return "hash", errors.New("the key has no hash; copy the entry that `rhumb keygen key` prints")
 	case slices.ContainsFunc(k.Regions, func(r regions.ID) bool { return r.Validate() != nil }):
-		return "regions", fmt.Errorf("%v are not all regions; write their names as their certificates have them", k.Regions)
+		return "regions", fmt.Errorf("%v contains an invalid region name; use the names in the regions' certificates", k.Regions)
 	case math.IsNaN(k.Rate) || k.Rate < 0 || k.Rate > maxRate:
 		return "rate", fmt.Errorf("rate %v is out of range; write 0 (no limit) to %d requests per second", k.Rate, int(maxRate))
 	case k.Burst < 0 || k.Burst > maxRate:
 		return "burst", fmt.Errorf("burst %d is out of range; write 0 (a second's worth) to %d requests", k.Burst, int(maxRate))
 	case k.Class < regions.ClassLow || k.Class > regions.ClassHigh:
-		return "priority", fmt.Errorf("priority %d is out of range; it is low, normal or high", k.Class)
+		return "priority", fmt.Errorf("priority %d is out of range; use low, normal or high", k.Class)
 	case k.Burst > 0 && k.Rate == 0:
 		return "burst", errors.New("a burst without a rate has no effect; give it a rate")
 	}

@@ -287,7 +287,7 @@ func (c *Calls) loseLocked() { c.opaque = true }
 type CallError struct{ Code rpc.Code }
 
 // Error names the status.
-func (e *CallError) Error() string { return "the pod has ended the stream with " + e.Code.String() }
+func (e *CallError) Error() string { return "the pod ended the stream with " + e.Code.String() }
 
 // Over implements Listener.
 func (c *Calls) Over(trailers http.Header) (h Heard) {

@@ -113,7 +113,7 @@ func appendMessage(b []byte, m proto.Message) []byte {
 	at := len(b)
 	b, err := proto.MarshalOptions{}.MarshalAppend(append(b, 0, 0, 0, 0, 0), m)
 	if err != nil {
-		panic(fmt.Sprintf("a message that was read can't be written: %v", err)) // text that is no UTF-8 is no string of a message
+		panic(fmt.Sprintf("failed to re-encode a decoded message: %v", err)) // text that is no UTF-8 is no string of a message
 	}
 	binary.BigEndian.PutUint32(b[at+1:], uint32(len(b)-at-prefix))
 	return b

@@ -24,9 +24,9 @@ import (
 var (
 	ErrTooLarge = errors.New("request body too large")
 	ErrStalled  = errors.New("request body stalled")
-	ErrBroken   = errors.New("request body broken")
+	ErrBroken   = errors.New("failed to read request body")
 	ErrClosed   = errors.New("request body closed: the request has ended")
-	ErrOverdue  = errors.New("request body took all of the request's time")
+	ErrOverdue  = errors.New("request deadline exceeded while reading the body")
 )
 
 // Limits bound a body.

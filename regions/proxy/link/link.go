@@ -213,7 +213,7 @@ func Scarce(err error) bool {
 
 // ErrNotBegun is the error of a request that its receiver has not begun, as HTTP/2 can
 // tell (RFC 9113 section 8.7).
-var ErrNotBegun = errors.New("the other end has not begun the request")
+var ErrNotBegun = errors.New("the server did not start processing the request")
 
 // notBegun are the library's words for the two ways to tell: a stream that is refused,
 // and one beyond the last that a connection which is closed takes. There is no value of

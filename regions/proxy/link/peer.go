@@ -94,7 +94,7 @@ func greet(ctx context.Context, c net.Conn) (net.Conn, error) {
 		return nil, err
 	}
 	if head[3] != settingsType || head[4] != 0 || [4]byte(head[5:]) != [4]byte{} {
-		return nil, fmt.Errorf("it began with %q", head)
+		return nil, fmt.Errorf("expected a SETTINGS frame, got %q", head)
 	}
 	_ = c.SetDeadline(time.Time{})
 	return &greetedConn{Conn: c, unread: head, unsent: len(preface)}, nil

@@ -92,7 +92,7 @@ func NewPodError(text string) *PodError {
 }
 
 // errAborted is the end of a text that says itself that it is none.
-var errAborted = &PodError{Text: "the pod gave the request up in the middle of its answer", Retryable: true}
+var errAborted = &PodError{Text: "the pod aborted the request in the middle of its response", Retryable: true}
 
 // gaveUp reports that a finish reason is none: vLLM ends the texts of requests so that its
 // engine drops, such as when it shuts down.
@@ -162,28 +162,28 @@ var reasons = []struct {
 	{ReasonOff, "Resuming is switched off, or the engine is not known to continue this kind of request."},
 	{ReasonBody, "The body is not a JSON object in UTF-8 with each key once and at most 64 of them, or a parameter is a list or an object where a plain value is expected."},
 	{ReasonPrompt, "The prompt is missing or not a plain string, or the messages end with an assistant message."},
-	{ReasonUnary, "The answer was not asked for as a stream (`stream` is not true)."},
-	{ReasonUnknown, "A parameter is on neither list: it may do anything."},
+	{ReasonUnary, "The request is not streamed (`stream` is not true)."},
+	{ReasonUnknown, "The request has an unknown parameter, which may affect the continuation."},
 	{ReasonLimit, "The token limit is not a positive integer, or is missing where the engine applies a default."},
 	{ReasonStops, "The stop strings are empty, more than 64, longer than 1,024 bytes, or not a string or list of strings; or they are kept in the text on request."},
-	{ReasonChoices, "Several answers come interleaved, each cut elsewhere."},
-	{ReasonBeams, "Beams weigh whole texts against each other; their scores are lost with the pod."},
-	{ReasonScores, "The scores of the second pod's tokens are given what the first pod wrote as prompt, and those of the prompt change."},
+	{ReasonChoices, "Several choices are interleaved, and each is interrupted at a different point."},
+	{ReasonBeams, "Beam search scores whole texts, and the scores are lost with the pod."},
+	{ReasonScores, "Log probabilities would change, because the second pod sees the first pod's output as prompt."},
 	{ReasonPenalties, "Penalties count the tokens that were generated; the second pod would count them as prompt, or not at all."},
-	{ReasonSeed, "A seed promises the same text again; the second pod would begin the sequence of random numbers anew."},
+	{ReasonSeed, "A seed promises reproducible output, but the second pod would restart the random sequence."},
 	{ReasonMinimum, "A minimum length counts generated tokens."},
-	{ReasonEcho, "The prompt is part of the answer."},
+	{ReasonEcho, "The response echoes the prompt."},
 	{ReasonStructured, "A grammar would start again at its root in the middle of the text."},
-	{ReasonBias, "Words that are favoured or forbidden may straddle the seam."},
-	{ReasonTools, "Calls of tools are structured text."},
-	{ReasonInsertion, "What is put before a suffix can't be put behind the prompt."},
-	{ReasonMedia, "There is more in the prompt than text."},
+	{ReasonBias, "A biased or banned word may span the point of interruption."},
+	{ReasonTools, "Tool calls are structured output."},
+	{ReasonInsertion, "Text inserted before a suffix cannot be appended to the prompt."},
+	{ReasonMedia, "The prompt contains more than text."},
 	{ReasonSequence, "The pod holds the state of a sequence of requests."},
-	{ReasonTokens, "Prompt or text are changed in their tokens, which the second pod would do to the first one's text as well."},
-	{ReasonText, "The text has grown beyond what is kept of it."},
-	{ReasonEvent, "The pod sent an event that is not understood."},
+	{ReasonTokens, "The request changes tokenization or truncation, which would also apply to the first pod's output."},
+	{ReasonText, "The output is longer than the buffer for resumption."},
+	{ReasonEvent, "The pod sent an unrecognized event."},
 	{ReasonCount, "The engine did not report token counts, or only the finish reason or usage was lost."},
 	{ReasonReasoning, "The output includes reasoning, which cannot be sent back as plain text."},
 	{ReasonSeam, "The continuation does not fit the text that the client has."},
-	{ReasonCharacter, "The text has a replacement character (U+FFFD): part of a character was cut off, or the pod has written one; what it stands for can't be given to another pod."},
+	{ReasonCharacter, "The output contains a replacement character (U+FFFD), so its original bytes cannot be sent to another pod."},
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrAnswer is an answer in one piece that is longer than Limits.Answer.
-var ErrAnswer = errors.New("the answer is too long to be gathered")
+var ErrAnswer = errors.New("the response is too large to buffer")
 
 // Triton's words where a model does not answer exactly once; the status is 200.
 const notOne = `{"error":"generate expects model to produce exactly 1 response, ` +

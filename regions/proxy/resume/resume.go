@@ -40,7 +40,7 @@ var (
 	// tokens that were asked for. The stream ends as it would have.
 	ErrComplete = errors.New("the stream is complete")
 	// ErrCut is a pod's answer that ended cleanly but without its last event.
-	ErrCut = errors.New("the pod's answer ended before its last event")
+	ErrCut = errors.New("the pod's response ended before its final event")
 	// ErrSpent tells that the stream was resumed as often as it may be.
 	ErrSpent = errors.New("the stream was resumed too often")
 )

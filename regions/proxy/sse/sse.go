@@ -12,7 +12,7 @@ import (
 )
 
 // ErrTooLong is an event that is longer than the splitter may keep.
-var ErrTooLong = errors.New("an event is too long")
+var ErrTooLong = errors.New("server-sent event exceeds the size limit")
 
 // Splitter cuts a stream into events, however its bytes come. It keeps at most
 // one event that is not whole yet. It is not safe for concurrent use.

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrAbandoned ends a request that has left a pod which is out and silent.
-var ErrAbandoned = errors.New("the pod is out and silent")
+var ErrAbandoned = errors.New("the pod is out of rotation and has stopped sending")
 
 const (
 	// abandonedWait is how long a pod that is out may be silent before a request that
