@@ -1,9 +1,11 @@
 package proxy_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -62,17 +64,66 @@ func textOf(t *testing.T, events string) string {
 	return text.String()
 }
 
-// TestCrashesAreNotSeen: pods crash under streams and answers in one piece, and every
-// client gets the text that no crash would have changed.
+// crashGate stalls each response of one pod after a fixed number of tokens, until the pod has
+// crashed.
+type crashGate struct {
+	stalled atomic.Int64
+	crashed chan struct{}
+}
+
+type gatedConn struct {
+	net.Conn
+	gate   *crashGate
+	tokens int // left before the stall
+	last   byte
+	stall  sync.Once
+}
+
+func (c *gatedConn) Read(p []byte) (int, error) {
+	if c.tokens == 0 {
+		c.stall.Do(func() { c.gate.stalled.Add(1) })
+		<-c.gate.crashed
+		return 0, io.ErrUnexpectedEOF
+	}
+	n, err := c.Conn.Read(p)
+	for i, b := range p[:n] {
+		if b == '\n' && c.last == '\n' {
+			if c.tokens--; c.tokens == 0 {
+				return i + 1, nil
+			}
+		}
+		c.last = b
+	}
+	return n, err
+}
+
+// TestCrashesAreNotSeen crashes two pods, each ten tokens into all of its responses. Every
+// client, streaming or not, must get the same text as without a crash.
 func TestCrashesAreNotSeen(t *testing.T) {
 	pods, addrs := startTritons(t, 4)
+	var gates [2]crashGate
+	var crash [2]func()
+	for i := range gates {
+		gates[i].crashed = make(chan struct{})
+		crash[i] = sync.OnceFunc(func() {
+			pods[i].Crash()
+			close(gates[i].crashed)
+		})
+		defer crash[i]()
+	}
 	g := newRig(t, func(o *proxy.Options) {
 		resuming(t)(o)
-		o.Limits.Replays = 2 // one for each crash: a request may meet both before its first token
+		o.DialPod = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			c, err := new(net.Dialer).DialContext(ctx, network, addr)
+			if i := slices.Index(addrs, addr); err == nil && i < len(gates) {
+				c = &gatedConn{Conn: c, gate: &gates[i], tokens: 10}
+			}
+			return c, err
+		}
 	}, addrs...)
 	g.learn(len(pods))
 	const each, tokens = 40, 80
-	var resumed, begun atomic.Int64
+	var resumed, finished atomic.Int64
 	var all sync.WaitGroup
 	for i := range 2 * each {
 		verb, stream, prompt := "generate", i%2 == 0, fmt.Sprintf("number %d", i)
@@ -82,15 +133,13 @@ func TestCrashesAreNotSeen(t *testing.T) {
 		body := fmt.Sprintf(`{"text_input":%q,"parameters":{"stream":%v,"max_tokens":%d}}`, prompt, stream, tokens)
 		want := strings.Join(tritontest.Tokens("llama", prompt, tokens), "")
 		all.Go(func() {
+			defer finished.Add(1)
 			res, err := g.client.Do(newRequest(t, http.MethodPost, g.url+"/v2/models/llama/"+verb, strings.NewReader(body)))
 			if err != nil {
 				t.Errorf("%s: %v", verb, err)
 				return
 			}
 			defer res.Body.Close()
-			if stream && res.Header.Get(proxy.PodHeader) < "c" {
-				begun.Add(1)
-			}
 			text, err := io.ReadAll(res.Body)
 			if err != nil || res.StatusCode != http.StatusOK {
 				t.Errorf("%s: %v, status %d: %s", verb, err, res.StatusCode, text)
@@ -114,17 +163,19 @@ func TestCrashesAreNotSeen(t *testing.T) {
 			}
 		})
 	}
-	regionstest.Eventually(t, patience, func() bool { return begun.Load() >= 6 }, "the first pods stream")
-	pods[0].Crash()
+	// A pod crashes only when every request has finished or stalled, so none races the crash.
 	regionstest.Eventually(t, patience, func() bool {
-		n := g.metric("rhumb_proxy_resumes_total")
-		return len(n) > 0 && n[0] >= 3
-	}, "some go on, and others are about to")
-	pods[1].Crash()
+		return finished.Load()+gates[0].stalled.Load()+gates[1].stalled.Load() == 2*each
+	}, "all requests finish or stall")
+	interrupted := 2*each - finished.Load()
+	crash[0]()
+	regionstest.Eventually(t, patience, func() bool {
+		return finished.Load()+gates[1].stalled.Load() == 2*each
+	}, "the first pod's requests resume")
+	crash[1]()
 	all.Wait()
-	t.Logf("%d of %d answers went on at another pod", resumed.Load(), 2*each)
-	if resumed.Load() == 0 {
-		t.Error("nothing was resumed, so that nothing is shown")
+	if got := resumed.Load(); got == 0 || got != interrupted {
+		t.Errorf("resumed %d of %d interrupted responses, want all and at least one", got, interrupted)
 	}
 	g.ended(regions.EndServed, 2*each)
 }
