@@ -1,11 +1,9 @@
-// Package admit lets requests wait for a place where none is free: first come, first
-// served within a class, the higher class before the lower, for a bounded time in a
-// line of bounded length. Who can't wait is told when to come back, by how fast the
-// line moves.
+// Package admit queues requests while no slot is free. Each model has one queue, bounded in
+// length and waiting time, ordered by priority class and then by arrival. A rejected request
+// gets a retry delay based on how fast the queue drains.
 //
-// What a place is, is the caller's business: it gives a function that tries to get
-// one, and says when one may have become free. All that is decided is decided by
-// [Lines]; an [Admission] has the clock and the goroutines that wait.
+// The caller supplies a function that tries to claim a slot, and signals when one may be free.
+// [Lines] makes all decisions; [Admission] adds the clock, the lock and blocking.
 package admit
 
 import (
@@ -16,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Admission has requests wait in [Lines]. It is safe for concurrent use.
+// Admission blocks requests in per-model queues ([Lines]). It is safe for concurrent use.
 type Admission struct {
 	opts    Options
 	metrics *metrics
@@ -25,7 +23,7 @@ type Admission struct {
 	lines *Lines // guarded by mu
 }
 
-// New makes an admission where nobody waits.
+// New returns an Admission with empty queues.
 func New(o Options) *Admission {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -33,8 +31,8 @@ func New(o Options) *Admission {
 	return &Admission{opts: o, lines: NewLines(o), metrics: newMetrics(o.Registry)}
 }
 
-// Enter gets a place for a request that came at since, waiting if it must. The error
-// is a [*RefusedError] or ctx's.
+// Enter claims a slot for a request that arrived at since, waiting if necessary. It returns a
+// [*RefusedError] or the cause of ctx if the request is not admitted.
 func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.Time, try Try) error {
 	now, done := a.opts.Now(), make(ended, 1)
 	t, err := a.offer(now, req, since, try, done)
@@ -58,7 +56,7 @@ func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.T
 	return err
 }
 
-// ended gets the end of a wait, once.
+// ended receives the result of a wait, once.
 type ended chan error
 
 func (e ended) tell(_ time.Time, err error) { e <- err }
@@ -73,22 +71,22 @@ func (a *Admission) offer(now time.Time, req regions.Request, since time.Time, t
 	return t, err
 }
 
-// withdraw takes a request out of the line, or gives the end that its wait has had in
-// the meantime.
+// withdraw removes a request from its queue. If the wait has already ended, it returns that
+// result.
 func (a *Admission) withdraw(t *Ticket) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lines.Withdraw(a.opts.Now(), t, Late)
 }
 
-// Free says that a place for a model may have become free.
+// Free signals that a slot for the model may have become free.
 func (a *Admission) Free(m regions.ModelName) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.lines.Free(a.opts.Now(), m)
 }
 
-// poll has the line tried again after a while, for as long as somebody waits.
+// poll retries the model's queue periodically until it is empty.
 func (a *Admission) poll(m regions.ModelName) {
 	time.AfterFunc(a.opts.Poll, func() {
 		a.mu.Lock()
@@ -99,15 +97,15 @@ func (a *Admission) poll(m regions.ModelName) {
 	})
 }
 
-// Waiting is how many requests of each model wait.
+// Waiting returns the number of queued requests per model.
 func (a *Admission) Waiting() map[regions.ModelName]int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lines.Waiting()
 }
 
-// Refused is how many requests of each model were refused lately that could not even
-// wait, see [Lines.Refused].
+// Refused returns the number of requests per model that were recently rejected without waiting.
+// See [Lines.Refused].
 func (a *Admission) Refused() map[regions.ModelName]int {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -3,31 +3,29 @@ package admit
 import "time"
 
 const (
-	// slice and memory are the drain rate's memory: the last ten seconds in which
-	// anybody waited. That holds some ends of generations, which take 1 to 60 s each
-	// and run by the dozen, and follows a pool that lost a pod within seconds.
+	// The drain rate covers the last ten seconds in which the queue was not empty. That includes
+	// several completions (generations take 1 to 60 s and run by the dozen), and still reflects a
+	// lost pod within seconds.
 	slice  = time.Second
 	memory = 10
-	// enough is how many must have been served for a rate: fewer are chance.
+	// enough is the number of served requests below which the rate is noise.
 	enough = 4
-	// calm is how long nobody may have waited before the rate is forgotten: as long as
-	// one waits by default, and pods die and come back. A burst after that is no part of
-	// the trouble before, and by a rate of then it would be refused for nothing.
+	// calm is how long the queue must be empty before its rate is discarded. It equals the default
+	// wait, long enough for pods to fail and recover. A stale rate would reject a later burst
+	// needlessly.
 	calm = 30 * time.Second
 )
 
-// drain measures how fast a line moves: how many were served per time in which
-// anybody waited. Time in which nobody did tells nothing of it, but that the last times
-// are over.
+// drain measures how many requests a queue serves per unit of time in which it is not empty.
 type drain struct {
-	at     time.Time // up to when time was counted
+	at     time.Time // time of the last update
 	served [memory]int
 	busy   [memory]time.Duration
-	now    int           // the slice that fills
-	rested time.Duration // in which nobody waited, up to at
+	now    int           // index of the current bucket
+	rested time.Duration // how long the queue has been empty
 }
 
-// step counts the time since the last step, in which somebody waited or not.
+// step accounts for the time since the last call. waited is whether the queue held requests.
 func (d *drain) step(now time.Time, waited bool) {
 	passed := now.Sub(d.at)
 	d.at = now
@@ -41,7 +39,7 @@ func (d *drain) step(now time.Time, waited bool) {
 		return
 	}
 	d.rested = 0
-	// A wait of longer than the memory is all of it.
+	// Time beyond the window would only overwrite it again.
 	for passed = min(passed, memory*slice); passed > 0; {
 		room := slice - d.busy[d.now]
 		if room <= 0 {
@@ -55,10 +53,9 @@ func (d *drain) step(now time.Time, waited bool) {
 	}
 }
 
-// serve counts one that waited and was served.
 func (d *drain) serve() { d.served[d.now]++ }
 
-// time is how long n will take to be served, zero while that is not known.
+// time estimates how long serving n requests takes. It returns 0 if the rate is unknown.
 func (d *drain) time(n int) time.Duration {
 	served, busy := 0, time.Duration(0)
 	for i := range memory {

@@ -28,14 +28,14 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 		waited: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rhumb_admit_wait_seconds",
 			Help: "Time that requests waited in the queue for a slot. Requests admitted immediately are not included.",
-			// From the next event of a neighbour to the longest wait.
+			// From one token interval to the longest allowed wait.
 			Buckets: []float64{.01, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 180, 600},
 		}, []string{"model"}),
 	}
 	return m
 }
 
-// entered counts who was not let in.
+// entered counts a request if it was not admitted.
 func (m *metrics) entered(model regions.ModelName, err error) {
 	var refused *RefusedError
 	switch {

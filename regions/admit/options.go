@@ -10,41 +10,38 @@ import (
 
 // Options configure [Lines] or an [Admission]. Start with [DefaultOptions].
 type Options struct {
-	// Bound is how many requests of a model may wait; none does with 0.
+	// Bound is the maximum queue length per model. Zero disables queueing.
 	Bound int
-	// MaxWait is how long a request waits that does not say, and LongestWait the
-	// longest that one may ask for.
+	// MaxWait is the default queue timeout, and LongestWait the most that a request may ask for.
 	MaxWait, LongestWait time.Duration
-	// Waits is MaxWait for those models that have their own.
+	// Waits overrides MaxWait per model.
 	Waits map[regions.ModelName]time.Duration
 	// CurrentWaits, if not nil, replaces Waits with a map that can change between calls.
 	CurrentWaits func() map[regions.ModelName]time.Duration
-	// A line overflows when a newcomer would wait for longer than OverflowAbove, until
-	// that is less than OverflowBelow, and while it is more than half full. For a request that
-	// waits for less than OverflowAbove it always does.
+	// A queue overflows from when its expected wait exceeds OverflowAbove until it drops below
+	// OverflowBelow, and while it is more than half full. A request whose timeout is below
+	// OverflowAbove always sees an overflow.
 	OverflowAbove, OverflowBelow time.Duration
-	// Poll is how often places are tried for without being told that one is free.
+	// Poll is the interval at which a queue is retried without a call to Free.
 	Poll time.Duration
-	// Rand gives a random duration from zero to below most, by which those that are
-	// refused together are told to come back apart; that of math/rand/v2 if nil.
+	// Rand returns a duration in [0, most) to jitter retry delays. The default uses math/rand/v2.
 	Rand func(most time.Duration) time.Duration
-	// Now is an Admission's clock; the system's if nil.
+	// Now is the Admission's clock. The default is time.Now.
 	Now func() time.Time
-	// Registry gets the metrics of an Admission. Nil keeps them to it.
+	// Registry receives the Admission's metrics. It may be nil.
 	Registry *prometheus.Registry
 }
 
-// DefaultOptions are argued one by one:
+// DefaultOptions returns these defaults:
 //
-//   - 1024 waiting requests of a model: sixteen pods of 64 slots each have as many
-//     running, so that the last one waits for about one generation.
-//   - 30 s of waiting, as a person does who sees that something happens; 10 min at the
-//     most, the time in which proxies on the way give up.
-//   - Overflow above half a second: more than twice the longest round trip on Earth, so
-//     that going elsewhere is quicker. Below a tenth, at which nobody notices a wait, it
-//     is over; between the two it stays as it was, lest requests go to and fro.
-//   - 50 ms between tries unasked, since a pod that warms up opens by time and rows for
-//     other regions come by themselves.
+//   - 1024 queued requests per model. Sixteen pods of 64 slots run that many, so the last one
+//     waits about one generation.
+//   - A 30 s wait, which interactive users tolerate, and at most 10 min, when intermediate
+//     proxies give up.
+//   - Overflow above 500 ms, over twice the longest RTT on Earth, so that spilling is quicker.
+//     It ends below 100 ms, which is imperceptible. The gap prevents flapping.
+//   - Polling every 50 ms, because slow start and new spillover rows add capacity without a
+//     signal.
 func DefaultOptions() Options {
 	return Options{
 		Bound:         1024,

@@ -7,27 +7,25 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// line is the requests of one model that wait, in the order in which they are
-// served: by class, and within a class by arrival. It is plain data: no clock, no
-// lock.
+// line holds the waiting requests of one model, ordered by class and then by arrival. It has no
+// clock or lock.
 type line struct {
 	waiting  []*Ticket
 	drained  drain
-	overflow bool // it was too long, and is not yet short again
-	polled   bool // somebody will poll
-	passing  bool // what all of them wait for is another thing than a free slot
+	overflow bool // long enough to spill over, with hysteresis
+	polled   bool // a poll is scheduled
+	passing  bool // every queued request needs something other than just a free slot
 	turned   turned
 }
 
-// join takes a place. A request that comes back, because the pod that it had was
-// lost, gets the place that it would have by now.
+// join inserts a ticket. A retried request keeps the position given by its original arrival
+// time.
 func (l *line) join(now time.Time, t *Ticket) {
 	l.drained.step(now, len(l.waiting) > 0)
 	l.waiting = slices.Insert(l.waiting, l.place(t.class, t.since), t)
 }
 
-// place is how many are served before one of a class who came at since and joins now: the
-// higher classes, and of its own who came before it, or with it.
+// place returns how many requests precede one of the given class that arrived at since.
 func (l *line) place(class regions.Class, since time.Time) int {
 	i, _ := slices.BinarySearchFunc(l.waiting, class, func(t *Ticket, class regions.Class) int {
 		if t.class > class || t.class == class && !t.since.After(since) {
@@ -38,7 +36,7 @@ func (l *line) place(class regions.Class, since time.Time) int {
 	return i
 }
 
-// leave gives a place up, and reports whether there was one.
+// leave removes a ticket and reports whether it was queued.
 func (l *line) leave(now time.Time, t *Ticket) bool {
 	i := slices.Index(l.waiting, t)
 	if i < 0 {
@@ -49,7 +47,7 @@ func (l *line) leave(now time.Time, t *Ticket) bool {
 	return true
 }
 
-// last is who is served last, nil if nobody waits.
+// last returns the ticket at the tail, or nil.
 func (l *line) last() *Ticket {
 	if len(l.waiting) == 0 {
 		return nil
@@ -57,14 +55,14 @@ func (l *line) last() *Ticket {
 	return l.waiting[len(l.waiting)-1]
 }
 
-// view is what the try of a request may know that waits for so long at most. For one that gives up
-// before the line can be too long it is: all that it can hope for is what is free elsewhere.
+// view returns the queue state passed to a Try. A request that would time out before the queue
+// overflows always sees an overflow, since spilling is its only chance.
 func (l *line) view(patience time.Duration, o *Options) Line {
 	return Line{len(l.waiting), l.overflow || patience < o.OverflowAbove}
 }
 
-// wait is how long a newcomer behind n others can expect to wait. While
-// nothing was served, it is as long as the longest has waited already.
+// wait estimates the delay of a request behind n others. Without a drain rate, it uses the age
+// of the oldest ticket.
 func (l *line) wait(now time.Time, n int) time.Duration {
 	if n == 0 {
 		return 0
@@ -81,9 +79,9 @@ func (l *line) wait(now time.Time, n int) time.Duration {
 	return now.Sub(oldest)
 }
 
-// note renews whether the line is too long: by how long it takes, or because it is half
-// full. A large pool serves a line of any length within the former, and would refuse
-// requests that other regions have room for.
+// note updates the overflow flag from the expected wait and the queue's length. Length matters
+// because a large pool drains even a full queue quickly, and would otherwise reject requests
+// that other regions could serve.
 func (l *line) note(now time.Time, o *Options) {
 	switch wait := l.wait(now, len(l.waiting)); {
 	case wait > o.OverflowAbove, len(l.waiting) > o.Bound/2:
@@ -93,13 +91,12 @@ func (l *line) note(now time.Time, o *Options) {
 	}
 }
 
-// passes bounds how many requests that can take none of the free places are tried at a
-// time, so that a release costs the same whoever waits. Of those that need the same one
-// is enough.
+// passes bounds how many requests that fit no free slot are tried in one scan, which keeps
+// releasing a slot cheap. Of requests with equal needs only one is tried.
 const passes = 16
 
-// serve lets those in for whom there is a place. Nobody who has none keeps another
-// from one.
+// serve admits the requests for which a slot is free. A request that fits no free slot does not
+// block those behind it.
 func (l *line) serve(now time.Time, o *Options) {
 	var kinds [passes]needs
 	passed, tried := kinds[:0], 0

@@ -8,38 +8,38 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Verdict is what became of a try for a place.
+// Verdict is the result of a [Try].
 type Verdict uint8
 
-// The verdicts.
+// Results of a Try.
 const (
-	Done Verdict = iota + 1 // it got a place, or needs none any more
-	Wait                    // no place is free
-	Pass                    // none that this request could take is: others may have one
+	Done Verdict = iota + 1 // the request got a slot or no longer needs one
+	Wait                    // no slot is free
+	Pass                    // no free slot fits this request, but one may fit another
 )
 
-// Line is what a try may know of the line of its model.
+// Line is the state of a model's queue, as passed to a [Try].
 type Line struct {
-	Waiting  int  // requests in it
-	Overflow bool // it is too long for the request, see Options
+	Waiting  int  // queue length
+	Overflow bool // the request should spill over; see Options
 }
 
-// Try tries to get a place for one request, as an [Admission] or [Lines] see fit, never
-// again after it was [Done] nor after the wait has ended. An Admission calls it from any
-// goroutine, but never twice at a time. It must be quick, and must not call them back.
+// Try attempts to claim a slot for one request. It is not called again after returning [Done]
+// or after the wait has ended. An [Admission] calls it from any goroutine, but never
+// concurrently. It must be quick and must not call back into the Admission or [Lines].
 type Try func(now time.Time, line Line) Verdict
 
-// Reason says why a request was not let in.
+// Reason is why a request was not admitted.
 type Reason uint8
 
-// The reasons.
+// Reasons for rejection.
 const (
-	Full    Reason = iota + 1 // too many wait
-	Late                      // it waited for as long as it may, or would have to
-	Crowded                   // it made room for one of a higher class
+	Full    Reason = iota + 1 // the queue is full
+	Late                      // the wait exceeded its limit, or was expected to
+	Crowded                   // evicted by a request of a higher class
 )
 
-// String is the reason's name in logs and metrics.
+// String returns the name used in logs and metrics.
 func (r Reason) String() string {
 	switch r {
 	case Full:
@@ -53,28 +53,26 @@ func (r Reason) String() string {
 	}
 }
 
-// RefusedError is a request that was not let in.
+// RefusedError is returned for a request that was not admitted.
 type RefusedError struct {
 	Reason Reason
-	// RetryAfter is when it is likely to be let in at once.
+	// RetryAfter is the delay after which a retry is likely to be admitted immediately.
 	RetryAfter time.Duration
 }
 
-// Error says it in short.
+// Error returns the reason and the retry delay.
 func (e *RefusedError) Error() string {
 	return fmt.Sprintf("not admitted: %s, retry after %v", e.Reason, e.RetryAfter)
 }
 
-// Lines are the lines of all models. They have no clock, no lock and no goroutine: who
-// calls them says what time it is, ends waits that are due, and polls. Make them with
-// [NewLines].
+// Lines holds the queues of all models. It has no clock, lock or goroutine: the caller passes
+// the time, withdraws expired tickets and polls. Create it with [NewLines].
 type Lines struct {
 	opts Options
 	of   map[regions.ModelName]*line
 }
 
-// NewLines makes lines in which nobody waits. Of the options they need neither clock nor
-// registry.
+// NewLines returns empty queues. It ignores Options.Now and Options.Registry.
 func NewLines(o Options) *Lines {
 	if o.Rand == nil {
 		o.Rand = rand.N[time.Duration]
@@ -82,15 +80,13 @@ func NewLines(o Options) *Lines {
 	return &Lines{opts: o, of: map[regions.ModelName]*line{}}
 }
 
-// Offer tries to get a place at once for a request that came at since, if nobody is
-// ahead who waits for the same, or lets it join the line. There is no ticket if there is
-// nothing to wait for: the try was [Done], or the error is the [*RefusedError] of a
-// request that can't wait, as another region's never does.
+// Offer tries to claim a slot for a request that arrived at since, unless others are queued for
+// the same slots, and otherwise queues it. The ticket is nil if try returned [Done] or the
+// request is rejected with a [*RefusedError]. Spilled-in requests never queue.
 //
-// Whose wait ends is told by end: with nil once its try was Done, or with a
-// [*RefusedError] if it made room for another. It is called at most once, and like a try
-// must not call the Lines back. All other ends are for the caller to make, see
-// [Lines.Withdraw].
+// end is called at most once: with nil when try returns Done, or with a [*RefusedError] on
+// eviction. It must not call back into the Lines. The caller handles timeouts and cancellation
+// with [Lines.Withdraw].
 func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
 	l := ls.of[req.Model]
 	if l == nil {
@@ -107,11 +103,11 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 		l.passing = verdict == Pass
 	}
 	if req.From != "" {
-		// The region that has sent it has a line of its own, and other regions to ask. Who
-		// waits here would have waited there for less.
+		// The source region has its own queue and other peers to try, which is quicker than waiting
+		// here.
 		return nil, ls.refuse(Full, l.wait(now, n))
 	}
-	// By now the model is one that somebody knows, so that clients can't fill the map.
+	// By try has ruled out unknown models, so clients cannot grow the map.
 	ls.of[req.Model] = l
 	if wait := l.wait(now, n); wait > due.Sub(now) {
 		l.turn(now, &req)
@@ -135,16 +131,15 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 	return t, nil
 }
 
-// refuse makes the error of a request that can't wait. A second is the least that a
-// client can be told; a fifth at random keeps those that were refused together from
-// coming back together.
+// refuse builds a rejection. Retry-After cannot express less than a second. Up to 20% of jitter
+// keeps clients from retrying in step.
 func (ls *Lines) refuse(why Reason, wait time.Duration) error {
 	wait = min(max(wait, time.Second), time.Minute)
 	return &RefusedError{why, wait + ls.opts.Rand(wait/5+1)}
 }
 
-// Withdraw takes a request out of the line, whose time is up or who left, and gives the
-// error for it. If its wait has ended before, that end stands: it is given again.
+// Withdraw removes an expired or canceled request and returns its error. If the wait has
+// already ended, it returns that result.
 func (ls *Lines) Withdraw(now time.Time, t *Ticket, why Reason) error {
 	if !t.line.leave(now, t) {
 		return t.err
@@ -153,17 +148,17 @@ func (ls *Lines) Withdraw(now time.Time, t *Ticket, why Reason) error {
 	return t.err
 }
 
-// Free says that a place for a model may have become free, and lets those in for whom
-// there is one.
+// Free signals that a slot for the model may be free, and admits the requests that can claim
+// one.
 func (ls *Lines) Free(now time.Time, m regions.ModelName) {
 	if l := ls.of[m]; l != nil {
 		l.serve(now, &ls.opts)
 	}
 }
 
-// Poll does as [Lines.Free], since places may become free without anybody being told, and
-// reports that it is to be called again after Options.Poll. The first time it is called so
-// long after a ticket that [Ticket.Polls].
+// Poll is like [Lines.Free], for slots that become free without a signal. It reports whether to
+// call it again after Options.Poll. The first call is due that long after Offer returns a
+// ticket for which [Ticket.Polls] is true.
 func (ls *Lines) Poll(now time.Time, m regions.ModelName) bool {
 	l := ls.of[m]
 	if l == nil {
@@ -174,7 +169,7 @@ func (ls *Lines) Poll(now time.Time, m regions.ModelName) bool {
 	return l.polled
 }
 
-// Waiting is how many requests of each model wait.
+// Waiting returns the number of queued requests per model.
 func (ls *Lines) Waiting() map[regions.ModelName]int {
 	out := make(map[regions.ModelName]int, len(ls.of))
 	for m, l := range ls.of {
@@ -183,9 +178,9 @@ func (ls *Lines) Waiting() map[regions.ModelName]int {
 	return out
 }
 
-// Refused is how many requests of each model were refused within [RefusedFor] that
-// could not even wait: the line was full, or longer than they had time. Those that
-// waited in vain counted while they did.
+// Refused returns how many requests per model were rejected within [RefusedFor] because the
+// queue was full or too slow. Requests that timed out are excluded: they counted as demand
+// while queued.
 func (ls *Lines) Refused(now time.Time) map[regions.ModelName]int {
 	out := map[regions.ModelName]int{}
 	for m, l := range ls.of {

@@ -6,19 +6,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// RefusedFor is how long a request counts as demand that was refused without a wait:
-// about as long as one that is served takes a slot, 1 to 60 s. Longer, and a client
-// that comes back each few seconds, as it is told to, would count as many.
+// RefusedFor is how long a request rejected without waiting counts as demand. It is about one
+// service time (1 to 60 s). A longer window would count a retrying client many times.
 const RefusedFor = 10 * time.Second
 
-// turned counts the requests that were turned away lately, by seconds.
+// turned counts recent rejections in one-second buckets.
 type turned struct {
-	n      [RefusedFor / time.Second]int // by the second's number, modulo their count
-	newest int64                         // the newest second that is counted, Unix
+	n      [RefusedFor / time.Second]int // indexed by Unix time modulo the length
+	newest int64                         // Unix time of the newest bucket
 }
 
-// step makes room for the second of now, and gives its place. A clock that was set
-// back begins anew.
+// step clears expired buckets and returns the current one. A backward clock step clears all.
 func (x *turned) step(now time.Time) *int {
 	second, size := now.Unix(), int64(len(x.n))
 	if passed := second - x.newest; passed < 0 || passed >= size {
@@ -32,8 +30,7 @@ func (x *turned) step(now time.Time) *int {
 	return &x.n[second%size]
 }
 
-// recent is how many there were within the last RefusedFor, the second of now
-// included.
+// recent returns the count for the last RefusedFor, including the current second.
 func (x *turned) recent(now time.Time) int {
 	x.step(now)
 	sum := 0
@@ -43,8 +40,8 @@ func (x *turned) recent(now time.Time) int {
 	return sum
 }
 
-// turn counts a request that is refused without a wait, or gave its place to one of a
-// higher class. What another region has sent is that region's to count.
+// turn counts an immediate rejection or an eviction. Spilled-in requests are counted by their
+// source region.
 func (l *line) turn(now time.Time, req *regions.Request) {
 	if req.From == "" {
 		*l.turned.step(now)++

@@ -6,39 +6,37 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Ticket is one request's place in its line.
+// Ticket represents a queued request.
 type Ticket struct {
 	line  *line
 	class regions.Class
 	needs needs
-	since time.Time // of the request's arrival
-	came  time.Time // to this place
-	due   time.Time // when it gives up
+	since time.Time // arrival at the proxy
+	came  time.Time // entry into the queue
+	due   time.Time // deadline
 	try   Try
 	end   func(now time.Time, err error)
-	err   error // with which the wait has ended
+	err   error // result of the wait
 	polls bool
 }
 
-// Due is when the request has waited for as long as it may: unless its wait has ended, it
-// is to be withdrawn by then.
+// Due returns the deadline at which the caller must withdraw the ticket if it is still queued.
 func (t *Ticket) Due() time.Time { return t.due }
 
-// Polls reports that its holder is to have [Lines.Poll] called: nobody else does yet for
-// the model.
+// Polls reports whether the holder must start calling [Lines.Poll] for the model.
 func (t *Ticket) Polls() bool { return t.polls }
 
-// over ends the wait of a ticket that was in line.
+// over ends the wait and notifies the ticket's holder.
 func (t *Ticket) over(now time.Time, err error) {
 	t.err = err
 	t.end(now, err)
 }
 
-// needs is what a request needs of a pod beside a slot.
+// needs holds a request's constraints on the choice of pod.
 type needs struct {
 	frontend regions.Frontend
 	same     regions.Fingerprint
-	tried    bool // some pods are out of the question, and which differs
+	tried    bool // the request excludes its own set of pods
 }
 
 func needsOf(req *regions.Request) needs {

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/ticket"
 )
 
-// keyHeader is where the token may stand instead of in Authorization.
+// keyHeader is an alternative to Authorization.
 const keyHeader = "X-Api-Key"
 
 // unauthenticated returns a 401.
@@ -87,8 +87,7 @@ func (g *Gateway) authenticate(d *door, v *visit, r *http.Request, path, sealed 
 	return nil
 }
 
-// tokenOf is the token that a request carries, empty if it carries none or two
-// that differ: then one of them is somebody else's.
+// tokenOf returns the request's API key, or "" if it has none or conflicting ones.
 func tokenOf(r *http.Request) string {
 	bearer, found := "", r.Header.Values("Authorization")
 	if len(found) > 1 {
@@ -111,7 +110,7 @@ func tokenOf(r *http.Request) string {
 	}
 }
 
-// keyLabel is the key's id for logs and metrics, empty for nobody's.
+// keyLabel returns the key's ID for logs and metrics, or "" for a nil key.
 func keyLabel(k *keyring.Key) string {
 	if k == nil {
 		return ""
@@ -121,14 +120,14 @@ func keyLabel(k *keyring.Key) string {
 
 var errNoGuests = errors.New("this region does not accept spillover requests")
 
-// notStarted refuses a request of another region, which can ask elsewhere.
+// notStarted rejects a spilled-in request so that its source region can retry elsewhere.
 func notStarted(text string) error {
 	return &refusal{status: http.StatusServiceUnavailable, text: text, fresh: true}
 }
 
-// enter lets a request in by its key, or by the word of the region that sent it on. That
-// region has checked and charged the key; it must be one that is known here too, if
-// there are keys, and what it says of the client is believed.
+// enter authenticates a request by its API key or its spillover token. The source region of a
+// spilled-in request has already verified and rate-limited the key, which must also be
+// configured here if any are. The client address that it reports is trusted.
 func (g *Gateway) enter(d *door, v *visit, r *http.Request, path string) error {
 	sealed := takeTicket(r)
 	if _, ok := r.Header[spillHeader]; !ok {

@@ -7,8 +7,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// clientOf finds the client's own address. What else a proxy says of the request
-// is removed unless the proxy is trusted and the word is a plausible one.
+// clientOf returns the client's address. It removes X-Forwarded-Proto and X-Forwarded-Host
+// unless they come from a trusted proxy, and an invalid X-Forwarded-Proto in any case.
 func clientOf(r *http.Request, trusted regions.TrustedProxies) netip.Addr {
 	if !trusted.Has(regions.ParseHop(r.RemoteAddr)) {
 		r.Header.Del("X-Forwarded-Proto")

@@ -1,14 +1,13 @@
-// Package gateway is a region's door for clients: it vets a request, finds out
-// who sent it and which model it is for, and hands it to the proxy.
+// Package gateway implements a region's client-facing HTTP handler. It validates and
+// authenticates a request, finds its model, and passes it to the proxy.
 //
-// A request passes through, in this order: vetting of its form (refused with
-// 400, 431), who sent it, the API key (401) and its rate (429), the route (404,
-// 405), its body, which may name the model (400, 408, 413, 415), the key's
-// models (403), and the proxy. Keys come before routes, so that nothing is told of
-// routes and models to who has no key.
+// The steps are, in order: syntax (400, 431), client address, API key (401), rate limit (429),
+// route (404, 405), body (400, 408, 413, 415), the key's models (403), and forwarding.
+// Authentication precedes routing so that clients without a key learn nothing about routes or
+// models.
 //
-// Clients speak Triton's HTTP (/v2), OpenAI's or Anthropic's (/v1) or Triton's gRPC, and are told
-// errors in the form of what they speak.
+// Clients use Triton's HTTP API (/v2), OpenAI's or Anthropic's (/v1), or Triton's gRPC API, and
+// receive errors in that API's format.
 package gateway
 
 import (
@@ -28,67 +27,62 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// Forwarder sends a request to a pod of req.Model and answers with what comes
-// back. It panics with [http.ErrAbortHandler] to cut an answer short. The
-// request's path is the pod's by then, and X-Forwarded-Proto and
-// X-Forwarded-Host are there only if a trusted proxy set them.
+// Forwarder sends a request to a pod of req.Model and relays the response. It panics with
+// [http.ErrAbortHandler] to abort the response. The path is already rewritten for the pod, and
+// X-Forwarded-Proto and X-Forwarded-Host are present only if a trusted proxy set them.
 //
-// The gateway has received and decompressed the body, except that of a gRPC
-// stream. If the Forwarder has a method BodyLimits() client.Limits, as the proxy
-// does, those limits apply; otherwise the proxy's defaults do.
+// The gateway has received and decompressed the body, except that of a gRPC stream. If the
+// Forwarder has a method BodyLimits() client.Limits, as the proxy does, those limits apply;
+// otherwise the proxy's defaults do.
 type Forwarder interface {
 	Forward(w http.ResponseWriter, r *http.Request, req regions.Request)
 }
 
-// spillHeader has the word of the region whose gateway sent a request on.
+// spillHeader carries the signed token of a spilled-in request.
 const spillHeader = "Rhumb-Spill"
 
-// notStartedHeader tells that gateway that nothing of the request was begun.
+// notStartedHeader tells the source region that the request did not start.
 const notStartedHeader = "Rhumb-Not-Started"
 
-// Options say what a gateway works with. Forward is required.
+// Options configures a [Gateway]. Forward is required.
 type Options struct {
 	Forward Forwarder
-	// Region is the gateway's own: keys can be bound to some.
+	// Region is the local region, checked against keys that are restricted to certain regions.
 	Region regions.ID
-	// Ready tells whether this region takes requests, for /v2/health/ready.
-	// Nil: always.
+	// Ready reports whether the region accepts requests, for /v2/health/ready. Nil means always.
 	Ready func() bool
-	// Models are the models that this region knows, in the order in which they
-	// are listed. Only these become labels of metrics. It must be cheap. Nil:
-	// none.
+	// Models returns the region's models in listing order. Only these become metric labels. It
+	// must be cheap. Nil means none.
 	Models func() []regions.ModelName
-	// Generates tells whether a model generates text, statelessly, so that a stream of
-	// calls that was lost before its first answer may begin again. Nil: none does.
+	// Generates reports whether a model generates text statelessly, so that a gRPC stream may be
+	// retried before its first response. Nil means that none does.
 	Generates func(regions.ModelName) bool
-	// Affinity is by what the requests for a model should meet. Nil: nothing.
+	// Affinity returns a model's session affinity setting. Nil disables affinity.
 	Affinity func(regions.ModelName) regions.Affinity
-	// Guest checks the word of the region whose gateway has sent a request on, in
-	// Rhumb-Spill. Nil: no such request is let in.
+	// Guest verifies the Rhumb-Spill token of a spilled-in request. Nil rejects all such requests.
 	Guest func(r *http.Request, now time.Time) (regions.Guest, error)
 	// Redeem opens a redirector's ticket for a request and returns the API key in
 	// it. If it is nil, tickets are rejected.
 	Redeem func(ticket string, r *http.Request, now time.Time) (token string, err error)
-	// Arrived is told of each client's request that is let in, before it is forwarded;
-	// direct is whether the connection is the client's own, not a proxy's. It must not
-	// block. Nil: nobody is told.
+	// Arrived is called for each accepted client request before it is forwarded. direct is false
+	// if it came through a proxy. It must not block, and may be nil.
 	Arrived func(r *http.Request, req regions.Request, direct bool)
-	// Status answers a director's question for the region's status; nothing if it is not
-	// one's. Nil: nobody is answered.
+	// Status returns the response to a director's status probe, or nil if the probe is invalid. A
+	// nil function rejects all probes.
 	Status func(question string, now time.Time) []byte
-	// Policy says who is let in, until [Gateway.SetPolicy] changes it.
+	// Policy is the initial access policy. See [Gateway.SetPolicy].
 	Policy Policy
-	// Version is told by the server's metadata.
+	// Version is reported in server metadata.
 	Version string
-	// Now is the clock of logs and metrics; the system's if nil.
+	// Now is the clock for logs and metrics. The default is time.Now.
 	Now func() time.Time
 	// Logger and Registry may be nil.
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
 }
 
-// DefaultOptions are the options of a gateway before the operator's: it is
-// always ready, trusts no proxy and lists no models.
+// DefaultOptions returns options for a gateway that is always ready, trusts no proxy and lists
+// no models.
 func DefaultOptions(to Forwarder) Options { return Options{Forward: to} }
 
 func (o Options) withDefaults() Options {
@@ -122,19 +116,18 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Policy says who is let in as whom. It can change while requests go on.
+// Policy is a gateway's access policy. It can be replaced while requests are in flight.
 type Policy struct {
-	// TrustedProxies are the networks whose X-Forwarded-* fields are believed.
-	// Empty: nobody's.
+	// TrustedProxies lists the networks whose X-Forwarded-* headers are accepted.
 	TrustedProxies []netip.Prefix
-	// Keys are the API keys. Nil lets everybody in.
+	// Keys holds the API keys. Nil disables authentication.
 	Keys *keyring.Ring
 	// ExtraPaths are further paths whose POST requests are forwarded to the OpenAI
 	// port of pods.
 	ExtraPaths []string
 }
 
-// door is a policy made ready, immutable but for the limiter's counts.
+// door is a Policy prepared for lookups. Only the limiter's counters are mutable.
 type door struct {
 	trusted    regions.TrustedProxies
 	extraPaths []string
@@ -148,13 +141,13 @@ type Gateway struct {
 	opts      Options
 	door      atomic.Pointer[door]
 	born      time.Time
-	strange   sync.Once // a guest was refused
+	strange   sync.Once // logs the first invalid spillover token
 	spoolFull sync.Once // a body could not be stored
 	log       *slog.Logger
 	metrics   *metrics
 }
 
-// New makes a gateway. It starts nothing.
+// New returns a Gateway. It starts no goroutines.
 func New(o Options) *Gateway {
 	o = o.withDefaults()
 	g := &Gateway{
@@ -167,8 +160,7 @@ func New(o Options) *Gateway {
 	return g
 }
 
-// SetPolicy changes over to a policy for the requests from now on. Keys that stay
-// go on with what they have used of their rates.
+// SetPolicy replaces the policy for new requests. Keys that remain keep their rate limit state.
 func (g *Gateway) SetPolicy(p Policy) {
 	d := &door{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, extraPaths: p.ExtraPaths}
 	if p.Keys != nil {
@@ -181,8 +173,8 @@ func (g *Gateway) SetPolicy(p Policy) {
 	g.door.Store(d)
 }
 
-// ServeHTTP handles one request, logs and counts it. A panic by which the
-// answer is cut passes through.
+// ServeHTTP handles, logs and counts one request. It does not recover the panic that aborts a
+// response.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	v := &visit{recorder: recorder{ResponseWriter: w}, begun: g.opts.Now(), release: func() {}}
 	defer func() { v.release() }()
@@ -192,7 +184,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	v.done = true
 }
 
-// handle is the chain of what a request passes through.
+// handle runs the steps listed in the package comment.
 func (g *Gateway) handle(v *visit, r *http.Request) {
 	path, err := vet(r)
 	if err != nil {
@@ -204,7 +196,7 @@ func (g *Gateway) handle(v *visit, r *http.Request) {
 	if path == statusPath && g.status(v, r) {
 		return
 	}
-	// Logs and metrics say what was asked for; who has no key is told nothing of it.
+	// Resolve the route for logs and metrics, but report its error only after authentication.
 	v.route, err = routeOf(r, path, d.extraPaths)
 	if err := g.enter(d, v, r, path); err != nil {
 		reply(v, r, err)
@@ -237,12 +229,12 @@ func (g *Gateway) handle(v *visit, r *http.Request) {
 	g.opts.Forward.Forward(v, r, req)
 }
 
-// admit finds out what a request is for and what it asks for, as far as it has a
-// route. It is the request's copy whose body it reads.
+// admit reads a routed request's options and body, and checks that its key may use the region
+// and model. r must be a copy, because its body is replaced.
 func (g *Gateway) admit(v *visit, r *http.Request) error {
 	if v.route.answer == nil {
 		if !v.key.Within(g.opts.Region) {
-			return misdirected(v.key.Regions) // before a byte of the body is read here
+			return misdirected(v.key.Regions) // before reading any of the body
 		}
 		if err := v.ask(r.Header); err != nil {
 			return err
@@ -272,7 +264,7 @@ func (g *Gateway) admit(v *visit, r *http.Request) error {
 	return nil
 }
 
-// request is what choosing a pod needs to know.
+// request collects the inputs for choosing a pod.
 func (g *Gateway) request(v *visit, r *http.Request) regions.Request {
 	state := v.state.of(v.route)
 	return regions.Request{
@@ -295,5 +287,5 @@ func (g *Gateway) request(v *visit, r *http.Request) regions.Request {
 	}
 }
 
-// knows reports that a model may be a label.
+// knows reports whether the region lists the model, which makes it safe as a metric label.
 func (g *Gateway) knows(m regions.ModelName) bool { return slices.Contains(g.opts.Models(), m) }

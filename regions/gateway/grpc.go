@@ -6,7 +6,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// The names of calls as routes.
+// Route names of gRPC methods.
 const (
 	callInfer       = "model_infer"
 	callStreamInfer = "model_stream_infer"
@@ -16,13 +16,11 @@ const (
 	callStatistics  = "model_statistics"
 )
 
-// service is Triton's.
+// service is the path prefix of Triton's gRPC service.
 const service = "/inference.GRPCInferenceService/"
 
-// calls are the gRPC methods that may be called, by path. It is an allow-list, like
-// verbs. A method that is not on it is answered as one that does not exist
-// (UNIMPLEMENTED, as the paths are 404): PERMISSION_DENIED would say that another
-// key may call it, and none may.
+// calls is the allowlist of gRPC methods, by path. Others get UNIMPLEMENTED, since
+// PERMISSION_DENIED would suggest that another key could call them.
 var calls = map[string]route{
 	service + "ModelInfer":       {name: callInfer},
 	service + "ModelStreamInfer": {name: callStreamInfer},
@@ -37,12 +35,12 @@ var calls = map[string]route{
 	"/grpc.health.v1.Health/Check": {name: routeHealth, answer: (*Gateway).checkCall},
 }
 
-// unimplemented is what gRPC says of a method that it does not know.
+// unimplemented returns gRPC's error for an unknown method.
 func unimplemented() error {
 	return &refusal{status: http.StatusNotImplemented, text: "unknown method"}
 }
 
-// notCall says why a request for a method's path is no call.
+// notCall returns the error for a non-gRPC request to a gRPC path.
 func notCall(r *http.Request) error {
 	if r.ProtoMajor != 2 {
 		return &refusal{status: http.StatusHTTPVersionNotSupported, text: "gRPC needs HTTP/2", hangUp: true}
@@ -50,10 +48,10 @@ func notCall(r *http.Request) error {
 	return &refusal{status: http.StatusUnsupportedMediaType, text: "gRPC calls must have Content-Type application/grpc"}
 }
 
-// liveCall answers ServerLive: field 1 is whether the server lives.
+// liveCall serves ServerLive. Field 1 is "live".
 func (g *Gateway) liveCall(v *visit) { rpc.Reply(v, rpc.Message(nil).Bool(1, true)) }
 
-// readyCall answers ServerReady: field 1 is whether it is ready.
+// readyCall serves ServerReady. Field 1 is "ready".
 func (g *Gateway) readyCall(v *visit) { rpc.Reply(v, rpc.Message(nil).Bool(1, g.opts.Ready())) }
 
 // metadataCall answers ServerMetadata: name, version and extensions.
@@ -71,8 +69,8 @@ const (
 	healthNotServing = 2
 )
 
-// checkCall answers Health/Check as Triton does: for any service, by whether the
-// server is ready.
+// checkCall serves Health/Check. Like Triton, it reports the server's readiness for any service
+// name.
 func (g *Gateway) checkCall(v *visit) {
 	state := uint64(healthNotServing)
 	if g.opts.Ready() {

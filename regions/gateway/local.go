@@ -16,13 +16,13 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // the log has the status; who does not take it is gone
+	_, _ = w.Write(body) // fails only if the client has disconnected
 }
 
-// serverName is that of the server which a gateway claims to be.
+// serverName is the name reported in server metadata.
 const serverName = "rhumb"
 
-// extensions are those of Triton's that can be used through here.
+// extensions lists the Triton extensions that work through the gateway.
 var extensions = []string{"classification", "sequence", "schedule_policy", "model_configuration", "binary_tensor_data", "parameters", "statistics"}
 
 // serverMetadata answers GET /v2.
@@ -34,10 +34,10 @@ func (g *Gateway) serverMetadata(v *visit) {
 	}{serverName, g.opts.Version, extensions})
 }
 
-// live answers as Triton does when it runs: 200 and nothing.
+// live responds like Triton, with an empty 200.
 func (g *Gateway) live(v *visit) { v.WriteHeader(http.StatusOK) }
 
-// ready answers as Triton does: 200 or, when not ready, 400, both empty.
+// ready responds like Triton, with an empty 200 if ready and an empty 400 otherwise.
 func (g *Gateway) ready(v *visit) {
 	if g.opts.Ready() {
 		v.WriteHeader(http.StatusOK)
@@ -46,7 +46,7 @@ func (g *Gateway) ready(v *visit) {
 	v.WriteHeader(http.StatusBadRequest)
 }
 
-// status answers a director that asks how the region does, and reports whether it was one.
+// status serves a director's status probe and reports whether r was a valid one.
 func (g *Gateway) status(v *visit, r *http.Request) bool {
 	if r.Method != http.MethodGet {
 		return false
@@ -59,7 +59,7 @@ func (g *Gateway) status(v *visit, r *http.Request) bool {
 	v.Header().Set("Content-Type", "application/octet-stream")
 	v.Header().Set("Cache-Control", "no-store")
 	v.Header().Set("Content-Length", strconv.Itoa(len(answer)))
-	_, _ = v.Write(answer) // who does not take it is gone
+	_, _ = v.Write(answer) // fails only if the client has disconnected
 	return true
 }
 
@@ -75,7 +75,7 @@ func (g *Gateway) listed(m regions.ModelName) listed {
 	return listed{ID: m, Object: "model", Created: g.born.Unix(), OwnedBy: "rhumb"}
 }
 
-// list answers GET /v1/models in OpenAI's shape.
+// list serves GET /v1/models in OpenAI's format.
 func (g *Gateway) list(v *visit) {
 	data := []listed{}
 	for _, m := range g.opts.Models() {
@@ -89,6 +89,5 @@ func (g *Gateway) list(v *visit) {
 	}{"list", data})
 }
 
-// show answers GET /v1/models/M in OpenAI's shape. That there is no such model is
-// left to [Gateway.handle].
+// show serves GET /v1/models/M in OpenAI's format. Unknown models are rejected earlier.
 func (g *Gateway) show(v *visit) { writeJSON(v, http.StatusOK, g.listed(v.route.model)) }

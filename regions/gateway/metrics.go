@@ -8,19 +8,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// otherModel is the label of models that the region does not know: clients must
-// not be able to make labels.
+// otherModel is the label for unknown models, so that clients cannot create label values.
 const otherModel = "_other"
 
 type metrics struct {
 	requests *prometheus.CounterVec   // route, model, key, code
 	duration *prometheus.HistogramVec // route, model
 	calls    *prometheus.CounterVec   // route, model, code
-	// strangers are requests whose voucher was no good.
+	// strangers counts requests with an invalid spillover token.
 	strangers prometheus.Counter
 }
 
-// newMetrics makes the gateway's metrics and registers them, unless with nil.
+// newMetrics creates the metrics and registers them if reg is not nil.
 func newMetrics(reg *prometheus.Registry) *metrics {
 	var factory promauto.Factory
 	if reg != nil {

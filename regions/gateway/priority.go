@@ -9,18 +9,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// What a client may ask for: who goes first where requests wait for a slot, and for
-// how long this one may.
+// Request headers that set the queue priority and the queue timeout.
 const (
 	classHeader = "Rhumb-Priority"
 	waitHeader  = "Rhumb-Max-Wait"
 )
 
-// longestWait is as much as a stream may live; more is a slip of the finger.
+// longestWait bounds Rhumb-Max-Wait. Anything longer is presumably a typo.
 const longestWait = 24 * time.Hour
 
-// ask reads what the request asks for. Its class is at most the key's: without keys
-// everybody could go first, so nobody goes before the normal ones.
+// ask reads the request's priority, queue timeout and gRPC deadline. Priority is capped at the
+// key's, or at normal without keys, since every client could otherwise claim the highest.
 func (v *visit) ask(h http.Header) error {
 	most := regions.ClassNormal
 	if v.key != nil {
@@ -28,7 +27,7 @@ func (v *visit) ask(h http.Header) error {
 	}
 	v.class = most
 	if v.guest.From != "" {
-		v.class = v.guest.Class // its own gateway has read the field
+		v.class = v.guest.Class // validated by the source region
 	} else if said, ok := h[classHeader]; ok {
 		c, known := regions.ParseClass(said[0])
 		if !known || len(said) > 1 {
@@ -48,7 +47,7 @@ func (v *visit) ask(h http.Header) error {
 		if err != nil {
 			return badRequest(err.Error())
 		}
-		// No time at all is not the same as none that was said.
+		// Zero would mean no timeout.
 		v.timeout = max(d, 1)
 		if v.maxWait == 0 || v.maxWait > v.timeout {
 			v.maxWait = v.timeout
@@ -57,13 +56,12 @@ func (v *visit) ask(h http.Header) error {
 	return nil
 }
 
-// badField is a field of the header with a value that is not understood.
+// badField returns a 400 for an invalid header value.
 func badField(name, want string) error {
 	return &refusal{status: http.StatusBadRequest, text: name + ": want " + want, hangUp: true}
 }
 
-// parseWait reads "5", "0.5" or "5s". Nothing is the shortest wait there is, since 0
-// stands for the default.
+// parseWait parses "5", "0.5" or "5s". It maps zero to 1 ns, because 0 selects the default.
 func parseWait(s string) (time.Duration, bool) {
 	d, err := time.ParseDuration(s)
 	if seconds, bad := strconv.ParseFloat(s, 64); bad == nil && seconds <= longestWait.Seconds() {

@@ -12,27 +12,25 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// visit is one request on its way through the gateway, and the writer of its
-// answer.
+// visit holds the state of one request and wraps its ResponseWriter.
 type visit struct {
 	recorder
 	begun   time.Time
 	client  netip.Addr
-	key     *keyring.Key  // nil for nobody's
-	guest   regions.Guest // of another region, if it has a From
+	key     *keyring.Key  // nil if unauthenticated
+	guest   regions.Guest // From is set for a spilled-in request
 	route   route
 	state   stateFields
 	release func() // frees the stored body
 	class   regions.Class
-	// maxWait is how long the request may wait for a slot, and timeout for its end; 0
-	// if it does not say.
+	// maxWait is the client's queue timeout, and timeout its overall one. Zero means unset.
 	maxWait, timeout time.Duration
-	streams          bool   // the answer is a stream of events
-	prompt           []byte // how it begins
-	done             bool   // handled to the end, without a panic
+	streams          bool   // the client asked for an event stream
+	prompt           []byte // prefix of the prompt
+	done             bool   // the handler returned without a panic
 }
 
-// recorder notes what is answered.
+// recorder records a response's status and size.
 type recorder struct {
 	http.ResponseWriter
 	status int
@@ -42,7 +40,7 @@ type recorder struct {
 // Unwrap lets http.ResponseController reach the server's writer.
 func (w *recorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// WriteHeader notes the status; interim answers are not the answer's.
+// WriteHeader records the first status other than 1xx.
 func (w *recorder) WriteHeader(status int) {
 	if w.status == 0 && status >= http.StatusOK {
 		w.status = status
@@ -60,10 +58,9 @@ func (w *recorder) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// record counts a request and writes its line of the access log: requests of
-// models as info, the gateway's own answers, which health checks ask for all the
-// time, as debug. The query is left out, as are all header fields: they may hold
-// secrets.
+// record updates metrics and writes the access log: at info level for model requests, and at
+// debug level for others, such as frequent health checks. It omits the query and headers, which
+// may hold secrets.
 func (g *Gateway) record(v *visit, r *http.Request) {
 	took := g.opts.Now().Sub(v.begun)
 	name := v.route.name
@@ -98,7 +95,7 @@ func (g *Gateway) record(v *visit, r *http.Request) {
 	g.log.LogAttrs(context.Background(), level, "request", attrs...)
 }
 
-// until is when the client gives up, zero if it has not said.
+// until returns the client's deadline, or the zero time.
 func (v *visit) until() time.Time {
 	if v.timeout == 0 {
 		return time.Time{}

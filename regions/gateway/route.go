@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// The routes' names, as logs and metrics have them. The calls' are in calls.
+// Route names used in logs and metrics. Those of gRPC methods are in grpc.go.
 const (
 	routeNone           = "none"
 	routeHealth         = "health"
@@ -39,9 +39,8 @@ const (
 
 const modelsPrefix = "/v1/models/"
 
-// verbs are what may be asked of a model and by which method. It is an
-// allow-list: of Triton's other paths, loading and unloading models, shared
-// memory, logging and trace settings are the operator's, not the clients'.
+// verbs is the allowlist of per-model operations and their methods. Triton's other paths (model
+// loading, shared memory, logging, tracing) are for operators only.
 var verbs = map[string]string{
 	routeReady: http.MethodGet, routeConfig: http.MethodGet, routeStats: http.MethodGet,
 	routeInfer: http.MethodPost, routeGenerate: http.MethodPost, routeGenerateStream: http.MethodPost,
@@ -80,19 +79,19 @@ var (
 var adminPath = regexp.MustCompile(`^/(v2/(repository|logging|trace|\w+sharedmemory)|v[12]/models/|models/|(v1/)?(un)?load_lora_adapter|` +
 	`lora-adapters|slots|props|sleep|wake_up|collective_rpc|reset_\w+_cache|flush_cache|update_weights|(start|stop)_profile)`)
 
-// route is where a request goes.
+// route describes how a request is served.
 type route struct {
 	name     string
-	frontend regions.Frontend  // that serves it, and in whose form errors are told
-	model    regions.ModelName // empty for the gateway's own answers, and while it is in the body
-	version  string            // of the model; empty: the newest
-	fixed    string            // the pod's path, where it does not name the model
+	frontend regions.Frontend  // selects the pod's port and the error format
+	model    regions.ModelName // empty for routes without a model, or until the body is read
+	version  string            // model version; empty for the latest
+	fixed    string            // upstream path, if it does not contain the model
 	response string            // ID of the stored response that the path names
-	// answer is set if the gateway answers by itself.
+	// answer is set for routes that the gateway serves itself.
 	answer func(*Gateway, *visit)
 }
 
-// path is the pod's path for the route.
+// path returns the path to request from the pod.
 func (r route) path() string {
 	if r.fixed != "" {
 		return r.fixed
@@ -107,9 +106,8 @@ func (r route) path() string {
 	return p
 }
 
-// replayable reports that losing the request before its first byte and sending it
-// again harms nothing: it generates text, statelessly. Of what comes by infer and
-// its calls only the model tells.
+// replayable reports whether the request is stateless and so may be retried before its first
+// response byte. For a gRPC stream that depends on the model.
 func (r route) replayable(generates func(regions.ModelName) bool) bool {
 	switch r.name {
 	case routeGenerate, routeGenerateStream, routeChat, routeCompletions, routeEmbeddings,
@@ -133,8 +131,8 @@ func (r route) aside() bool {
 	}
 }
 
-// routeOf finds the route of a request by its path in its simplest form. The error is
-// a 404 or, for a path that is known by another method or protocol, what that is.
+// routeOf returns the route for a canonical path, or an error if the path is unknown or needs
+// another method or protocol.
 func routeOf(r *http.Request, path string, extraPaths []string) (route, error) {
 	found, err := parse(r.Method, path, extraPaths)
 	switch isCall := rpc.IsCall(r); {
@@ -147,8 +145,7 @@ func routeOf(r *http.Request, path string, extraPaths []string) (route, error) {
 	}
 }
 
-// parse finds the route of a path. The error is a 404 or, for a path that is known by
-// another method, a 405.
+// parse returns the route for a path. The error is a 404, or a 405 for the wrong method.
 func parse(method, path string, extraPaths []string) (route, error) {
 	r, allow, ok := find(path)
 	if slices.Contains(extraPaths, path) {
@@ -164,7 +161,7 @@ func parse(method, path string, extraPaths []string) (route, error) {
 	return r, nil
 }
 
-// find matches a path and tells its method.
+// find returns a path's route and allowed methods.
 func find(path string) (r route, allow string, ok bool) {
 	switch path {
 	case "/v2":
@@ -176,7 +173,7 @@ func find(path string) (r route, allow string, ok bool) {
 	case "/v1/models":
 		return route{name: routeList, frontend: regions.OpenAI, answer: (*Gateway).list}, http.MethodGet, true
 	case "/v2/models/stats":
-		// Triton takes this for the statistics of all models.
+		// Triton would return the statistics of all models.
 		return route{}, "", false
 	}
 	if name, ok := openAI[path]; ok {

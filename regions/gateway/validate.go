@@ -15,40 +15,35 @@ import (
 // send 10 to 30.
 const maxFields = 100
 
-// Deadlines of what the gateway itself reads and writes: its answers are small,
-// and the server drains up to 256 KiB of a body that nobody read before it
-// answers. The proxy sets its own for what it forwards.
+// Timeouts for responses that the gateway generates. They are small, but net/http first drains
+// up to 256 KiB of an unread body. The proxy sets its own deadlines.
 const (
 	ownWrite = 30 * time.Second
 	ownRead  = 10 * time.Second
 )
 
-// health is where the paths begin that need no key and are answered always.
+// health is the prefix of the health check paths, which need no key.
 const health = "/v2/health/"
 
-// statusPath is where directors ask how the region does. To all others it is a path like any
-// that is not there.
+// statusPath receives directors' status probes. To other clients it looks like an unknown path.
 const statusPath = "/rhumb/status"
 
-// vital reports whether a request is answered without memory for others: who asks it would
-// restart the agent, or send the region's clients elsewhere.
+// vital reports whether a request is served even under memory pressure. Failing it would
+// restart the agent or divert the region's traffic.
 func vital(uri string) bool {
 	return strings.HasPrefix(uri, health) || strings.HasPrefix(uri, statusPath+"?")
 }
 
-// overloaded refuses for want of memory. A client that comes again should come to
-// another agent, so its connection ends. The time is short: clients' bodies, which
-// hold the memory, last for seconds.
+// overloaded returns the 503 for memory pressure. It closes the connection so that a retry can
+// reach another agent. The delay is short because request bodies hold memory only for seconds.
 func overloaded() error {
 	return &refusal{status: http.StatusServiceUnavailable, text: "the gateway is out of memory, try again", hangUp: true, retry: 1}
 }
 
-// bound gives the connection deadlines for this request, and has it closed
-// after requests whose framing this code can't vouch for: the server reads a
-// body that came with both Content-Length and Transfer-Encoding as chunked, and
-// one with Transfer-Encoding over HTTP/1.0 as none, without saying so. What
-// some other reader would take for the body's rest must then not be taken for
-// the next request (RFC 9112 section 6.1 demands the close).
+// bound sets the request's deadlines, and closes the connection afterwards if its framing may
+// be ambiguous. net/http silently prefers Transfer-Encoding to Content-Length, and ignores it
+// over HTTP/1.0. Bytes that another parser would treat as body must not become the next request
+// (RFC 9112 section 6.1).
 func bound(v *visit, r *http.Request) {
 	ctl := http.NewResponseController(v)
 	_ = ctl.SetWriteDeadline(time.Now().Add(ownWrite))
@@ -60,26 +55,25 @@ func bound(v *visit, r *http.Request) {
 	}
 }
 
-// vet checks a request's form and returns its path. Without memory for it a request
-// is refused before anything of it is looked at, unless it is vital.
+// vet checks a request's syntax and returns its decoded path. Under memory pressure it rejects
+// all but health checks and status probes.
 func vet(r *http.Request) (string, error) {
 	if guard.Full(r.Context()) && !vital(r.RequestURI) {
 		return "", overloaded()
 	}
-	fields := 1 // Host, which the server has taken out
+	fields := 1 // Host, which net/http removes from the map
 	for _, v := range r.Header {
 		fields += len(v)
 	}
 	if fields > maxFields {
 		return "", &refusal{status: http.StatusRequestHeaderFieldsTooLarge, text: "too many header fields; the limit is 100", hangUp: true}
 	}
-	// The absolute form is for forward proxies. The server takes the host from
-	// it and drops the Host field unseen, so that a difference can't be told.
+	// The absolute form is for forward proxies. net/http discards the Host header for it, so a
+	// mismatch could not be detected.
 	if !strings.HasPrefix(r.RequestURI, "/") {
 		return "", badRequest("the request target must be a path that starts with /")
 	}
-	// Over HTTP/2 the host is in :authority, and Host beside it may differ (RFC 9113
-	// section 8.3.1).
+	// Over HTTP/2, a Host header could contradict :authority (RFC 9113 section 8.3.1).
 	if _, ok := r.Header["Host"]; ok {
 		return "", badRequest("an HTTP/2 request must not have a Host header; use :authority")
 	}
@@ -97,11 +91,10 @@ func vet(r *http.Request) (string, error) {
 	return p, nil
 }
 
-// normalize decodes a raw path once and reports whether it is in its simplest
-// form, in which every reader on the way to a pod sees the same path: without
-// empty, "." and ".." segments, parameters (";"), backslashes, controls, encoded
-// slashes and what a second decoding would change. A trailing slash stays: it is
-// another path.
+// normalize decodes a raw path once and reports whether it is canonical, so that every parser
+// up to the pod sees the same path. It must have no empty or dot segments, semicolons,
+// backslashes, control characters, encoded slashes or double encoding. A trailing slash is
+// significant.
 func normalize(raw string) (string, bool) {
 	if lower := strings.ToLower(raw); strings.Contains(lower, "%2f") || strings.Contains(lower, "%5c") || strings.Contains(raw, "#") {
 		return "", false

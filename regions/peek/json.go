@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// maxEscaped is the most that a byte of text takes in JSON, as in "\u006d".
+	// maxEscaped is the longest JSON encoding of one byte, as in "\u006d".
 	maxEscaped = 6
 
 	// maxKey is the longest key that is looked for, "previous_response_id".
 	maxKey = 20
 
-	// maxDepth is how deep values may stand in each other. A tool's JSON Schema has
-	// some 20 levels; Python's own reader gives up near 1000.
+	// maxDepth bounds nesting. A tool's JSON Schema has about 20 levels; Python's parser fails
+	// near 1000.
 	maxDepth = 256
 )
 
@@ -25,10 +25,9 @@ const (
 	errDeep     = BodyError("the body nests values deeper than 256 levels")
 )
 
-// Object reads one JSON object (RFC 8259), given in parts of any size, and finds
-// the members on its top level by which a request is routed. A body that has
-// "model" or "stream" twice is refused: readers differ in which of them they take.
-// The zero value is ready.
+// Object incrementally scans a JSON object (RFC 8259) for the top-level members that affect
+// routing. It rejects a duplicate "model" or "stream", because parsers disagree on which one
+// wins. The zero value is ready to use.
 type Object struct {
 	// Keep is how many bytes of the prompt are kept.
 	Keep int
@@ -41,30 +40,30 @@ type Object struct {
 	Scalar func(key, value string)
 	// Model is the value of "model", empty if there was none so far.
 	Model string
-	// Stream is true where "stream" is true.
+	// Stream is the value of "stream".
 	Stream bool
-	// Prompt is the beginning of the first of "text_input", "prompt", "messages" and "input", as
-	// it stands in the body.
+	// Prompt is the raw prefix of whichever of "text_input", "prompt", "messages" and "input"
+	// comes first.
 	Prompt []byte
 
 	state  state
 	err    error
-	depth  int                     // of the values that are open
-	arrays [maxDepth/64 + 1]uint64 // by depth, whether it is an array
+	depth  int                     // current nesting level
+	arrays [maxDepth/64 + 1]uint64 // bit per level, set for arrays
 	seen   struct{ model, stream bool }
-	member member // whose value comes or is read, on the top level
+	member member // current top-level member
 	name   string // the latest key for which atMember held
-	prompt bool   // bytes are the prompt's
+	prompt bool   // inside the prompt's value
 
-	key    bool   // the string that is read is a key
-	raw    []byte // of a string that matters, still escaped
-	room   int    // how much more of it is kept
-	over   bool   // there was more
+	key    bool   // the current string is a key
+	raw    []byte // captured text, still escaped
+	room   int    // remaining capacity of raw
+	over   bool   // raw was truncated
 	hex    int    // digits that an escape still needs
 	expect string // the rest of a literal
 }
 
-// member is one that matters.
+// member identifies a top-level member that affects routing.
 type member uint8
 
 const (
@@ -75,7 +74,7 @@ const (
 	memberParameters
 )
 
-// state is what the next byte is read as.
+// state is the scanner's state.
 type state uint8
 
 const (
@@ -85,7 +84,7 @@ const (
 	stateColon
 	stateFirstItem
 	stateValue
-	stateAfter // a value
+	stateAfter // after a value
 	stateEnd
 	stateText
 	stateEscape
@@ -104,10 +103,10 @@ const (
 // literals are JSON's and Triton's, by their first letters.
 var literals = map[byte]string{'t': "true", 'f': "false", 'n': "null", 'N': "NaN", 'I': "Infinity"}
 
-// Enough reports that the object has ended.
+// Enough reports whether the object is complete.
 func (o *Object) Enough() bool { return o.state == stateEnd }
 
-// Write reads on.
+// Write scans the next bytes of the body.
 func (o *Object) Write(p []byte) (int, error) {
 	for n := 0; n < len(p) && o.err == nil; {
 		used, prompt := 1, o.prompt
@@ -116,7 +115,7 @@ func (o *Object) Write(p []byte) (int, error) {
 		} else {
 			o.err = o.step(p[n])
 		}
-		// A value's first byte and its last are of it.
+		// Include the value's first and last bytes.
 		if prompt || o.prompt {
 			o.Prompt = append(o.Prompt, p[n:n+min(used, o.Keep-len(o.Prompt))]...)
 		}
@@ -157,7 +156,7 @@ func (o *Object) step(c byte) error {
 		if !o.over {
 			o.report(string(o.raw))
 		}
-		o.ended() // and the byte is of what follows
+		o.ended() // c belongs to the next token
 	}
 	if c == ' ' || c == '\t' || c == '\n' || c == '\r' {
 		return nil
@@ -247,7 +246,6 @@ func (o *Object) close() {
 	o.ended()
 }
 
-// ended notes the end of a value.
 func (o *Object) ended() {
 	o.state = stateAfter
 	if o.depth == 1 {
@@ -255,7 +253,7 @@ func (o *Object) ended() {
 	}
 }
 
-// begin begins a string and says how much of it matters.
+// begin starts a string and sets how much of it to capture.
 func (o *Object) begin(key bool) {
 	o.state, o.key, o.raw, o.over, o.room = stateText, key, o.raw[:0], false, 0
 	switch {
@@ -286,7 +284,7 @@ func (o *Object) report(value string) {
 	}
 }
 
-// text reads a run of a string and says how long it is.
+// text consumes part of a string and returns the number of bytes used.
 func (o *Object) text(p []byte) int {
 	n := 0
 	for n < len(p) && p[n] != '"' && p[n] != '\\' && p[n] >= ' ' {
@@ -335,7 +333,7 @@ func (o *Object) escaped(c byte) error {
 	return nil
 }
 
-// finish takes a string that has ended.
+// finish processes a complete string.
 func (o *Object) finish() error {
 	if o.key {
 		o.state = stateColon
@@ -363,7 +361,7 @@ func (o *Object) finish() error {
 	return nil
 }
 
-// named takes a key of the top level.
+// named processes a top-level key.
 func (o *Object) named(name string) error {
 	if o.Triton && (name == "model" || name == "stream") {
 		return nil
@@ -392,7 +390,7 @@ func (o *Object) named(name string) error {
 	return nil
 }
 
-// unescape decodes the string that was kept; false if it was too long.
+// unescape decodes the captured string. It returns false if that was truncated.
 func (o *Object) unescape() (text string, ok bool) {
 	if o.over {
 		return "", false
@@ -404,7 +402,7 @@ func (o *Object) unescape() (text string, ok bool) {
 	return text, json.Unmarshal(quoted, &text) == nil
 }
 
-// number reads one more byte of a number, if it is one.
+// number returns the state after c, or false if c does not continue the number.
 func number(s state, c byte) (next state, ok bool) {
 	digit := c >= '0' && c <= '9'
 	switch {

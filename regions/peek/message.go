@@ -13,22 +13,19 @@ const (
 	errOther     = BodyError("all messages of a gRPC stream must name the same model; open another stream")
 )
 
-// prefixSize is the length of what stands before each message of a gRPC stream:
-// a flag for compression and four bytes of length.
+// prefixSize is the length of a gRPC message header: a compression flag and a four-byte length.
 const prefixSize = 5
 
 // maxField is the size of the largest field that is passed to [Messages.Field].
 const maxField = 512
 
-// Messages reads a stream of gRPC's length-prefixed messages, given in parts of any
-// size, and finds the string in field 1 of each, which is the model's name in all of
-// Triton's requests for one. All else is passed over by its length. A name that stands
-// twice in a message, of which protobuf takes the last, is refused, as is a later
-// message with another name. The zero value is ready.
+// Messages incrementally scans length-prefixed gRPC messages for field 1, the model name in
+// Triton's requests. It rejects a repeated name, of which protobuf would take the last, and a
+// later message that names another model. The zero value is ready to use.
 type Messages struct {
 	// Model is the name in the first message.
 	Model string
-	// First is true once the first message's name is known, or that it has none.
+	// First is true once the first message's model name has been read or found missing.
 	First bool
 	// Field, if set, is called with the number and content of each other
 	// length-delimited field of at most 512 bytes. It must not retain the content.
@@ -37,19 +34,19 @@ type Messages struct {
 	err error
 
 	prefix [prefixSize]byte
-	have   int    // bytes of the prefix, or of name
-	left   uint32 // bytes of the message
+	have   int    // bytes read into prefix
+	left   uint32 // bytes left in the message
 	state  fieldState
-	shift  uint   // of the varint that is read
-	number uint64 // what was read of it
-	skip   uint64 // bytes of the field that are passed over
+	shift  uint   // bit position in the current varint
+	number uint64 // its value so far
+	skip   uint64 // bytes left to skip
 	field  int    // number of the current field
 	text   []byte // its content, if that is kept
 	want   uint64 // length of that content
-	named  bool   // the message has its name
+	named  bool   // field 1 was seen in this message
 }
 
-// fieldState is what the next byte of a message is read as.
+// fieldState is the scanner's state.
 type fieldState uint8
 
 const (
@@ -69,10 +66,10 @@ const (
 	wireFixed32 = 5
 )
 
-// Enough reports that the first name is known.
+// Enough reports whether the first message's model is known.
 func (m *Messages) Enough() bool { return m.First }
 
-// Write reads on.
+// Write scans the next bytes of the body.
 func (m *Messages) Write(p []byte) (int, error) {
 	total := len(p)
 	for len(p) > 0 && m.err == nil {
@@ -84,7 +81,7 @@ func (m *Messages) Write(p []byte) (int, error) {
 	return total, nil
 }
 
-// step reads what it can at once and says how much that was.
+// step consumes a prefix of p and returns its length.
 func (m *Messages) step(p []byte) int {
 	if m.left == 0 {
 		return m.head(p)
@@ -126,7 +123,7 @@ func (m *Messages) head(p []byte) int {
 	return n
 }
 
-// settle finishes fields and messages of which nothing is left.
+// settle completes the current field and message if all their bytes have been read.
 func (m *Messages) settle() {
 	if m.err != nil {
 		return
@@ -148,7 +145,7 @@ func (m *Messages) settle() {
 	if m.state != fieldTag || m.shift > 0 {
 		m.err = errNoMessage
 	}
-	m.First = true // a name that did not come is none
+	m.First = true // even if the message had no name
 }
 
 // check compares a name with the first.
@@ -163,7 +160,7 @@ func (m *Messages) check(name string) error {
 	return nil
 }
 
-// varint reads one more byte of a number, and acts on it when it is whole.
+// varint consumes one byte of a varint and processes the value once it is complete.
 func (m *Messages) varint(c byte) error {
 	if m.shift == 63 && c > 1 {
 		return errNoMessage
@@ -194,7 +191,7 @@ func (m *Messages) varint(c byte) error {
 	return nil
 }
 
-// tag takes a field's number and type.
+// tag processes a field's number and wire type.
 func (m *Messages) tag(n uint64) error {
 	field := n >> 3
 	if field == 0 || field >= 1<<29 {

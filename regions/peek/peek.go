@@ -14,30 +14,29 @@ const (
 	// Most is a suitable limit for [Head]: about 15,000 tokens of prompt.
 	Most = 64 << 10
 
-	// maxName is the longest name of a model in bytes: Triton keeps each in a folder of
-	// that name, and file systems take 255.
+	// maxName is the longest model name in bytes. Triton uses the name for a directory, which file
+	// systems limit to 255.
 	maxName = 255
 
 	// readSize is how much is read at once: most bodies are smaller.
 	readSize = 4 << 10
 )
 
-// BodyError is what is wrong with a body, in words for who sent it.
+// BodyError describes an invalid body. Its text is meant for the client.
 type BodyError string
 
-// Error is those words.
+// Error returns the message.
 func (e BodyError) Error() string { return string(e) }
 
-// Scanner reads a body as it comes. An error, always a [BodyError], is final.
+// Scanner scans a body incrementally. Its errors are of type [BodyError] and are final.
 type Scanner interface {
 	io.Writer
-	// Enough reports that more of the body would say nothing new.
+	// Enough reports whether the scanner has found all that it looks for.
 	Enough() bool
 }
 
-// Head reads the beginning of a body until the scanner has enough, or most bytes.
-// At the body's end, without enough, the error is [io.ErrUnexpectedEOF]; others are
-// the scanner's or those of reading.
+// Head reads from body until the scanner has enough or most bytes are read. It returns
+// [io.ErrUnexpectedEOF] if the body ends first, and otherwise any scan or read error.
 func Head(body io.Reader, s Scanner, most int) ([]byte, error) {
 	var head []byte
 	for len(head) < most && !s.Enough() {
@@ -58,8 +57,8 @@ func Head(body io.Reader, s Scanner, most int) ([]byte, error) {
 	return head, nil
 }
 
-// Whole is the body again. The scanner, which has seen the head, sees the rest as
-// it is read, and its error ends the body; nil sees nothing. Closing closes the rest.
+// Whole returns a body that yields head and then rest. If s is not nil, it scans rest, and a
+// scan error ends the body. Closing the result closes rest.
 func Whole(head []byte, rest io.ReadCloser, s Scanner) io.ReadCloser {
 	return &whole{head: *bytes.NewReader(head), rest: rest, scan: s}
 }
@@ -76,7 +75,7 @@ func (w *whole) Read(p []byte) (int, error) {
 	if w.head.Len() > 0 {
 		n, err := w.head.Read(p)
 		if w.head.Len() == 0 {
-			w.head.Reset(nil) // a stream lives for long
+			w.head.Reset(nil) // free the memory, since streams are long-lived
 		}
 		return n, err
 	}
@@ -93,5 +92,5 @@ func (w *whole) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close closes the rest.
+// Close closes the underlying body.
 func (w *whole) Close() error { return w.rest.Close() }

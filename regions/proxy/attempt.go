@@ -20,46 +20,47 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// attempt is one try of a request at one place, from the claim to its release.
+// attempt is one try of a request on one pod or peer region, from claiming a slot to releasing
+// it.
 type attempt struct {
 	x     *exchange
 	place place.Place
 	begun time.Time
 	stop  context.CancelCauseFunc
-	over  func() error // why it was stopped; nil while it runs
-	vigil *vigil.Vigil // rests unless the pod is waited for
+	over  func() error // returns the cancellation cause, or nil
+	vigil *vigil.Vigil // armed only while waiting for the pod
 
-	scheme, host string // of the place
+	scheme, host string // of the destination
 
-	conn     *link.Conn   // nil until connected, and with TLS
-	linked   bool         // a connection was had
-	reused   bool         // it had served another request
-	wrote    int64        // written to conn before this request
-	answered atomic.Bool  // the head of an answer is here
-	first    atomic.Int64 // nanoseconds to the first byte, plus one; 0: none yet
+	conn     *link.Conn   // nil before connecting, and with TLS
+	linked   bool         // a connection was obtained
+	reused   bool         // the connection had served an earlier request
+	wrote    int64        // bytes written to conn before this request
+	answered atomic.Bool  // response headers have arrived
+	first    atomic.Int64 // nanoseconds to the first byte, plus one; 0 until then
 
-	// sent is what goes to the place. repeatable says that it may be sent again although it
-	// may have begun to run, and paid that the budget for it was had; events, that the
-	// answer comes in parts.
+	// sent is the request body. repeatable means that it may be resent even if it has started to
+	// run. paid means that the retry budget was already charged, and events that a stream is
+	// reading the response.
 	sent         payload
 	repeatable   bool
 	paid, events atomic.Bool
 
-	res     *http.Response // the pod's, which has its trailers at its end
-	own     *http.Response // a call's as the client gets it
+	res     *http.Response // upstream response; has trailers once its body ends
+	own     *http.Response // copy of a gRPC response for the client
 	status  int
-	body    io.ReadCloser // of the answer
-	bodyErr error         // how the answer's body ended; io.EOF is well
-	told    answer.Told   // of a stream of calls that nobody follows
-	sick    bool          // it told of an error in the middle of an answer
-	erred   bool          // it told of one, which may be the request's own
-	full    bool          // it told that the pod has no room
-	later   bool          // it goes on with an answer
-	read    int           // bytes of the answer's body
-	inParts bool          // it comes in parts, or is to as long as none came
-	whole   bool          // what is sent was there when it was begun
+	body    io.ReadCloser // upstream response body
+	bodyErr error         // error that ended body; io.EOF on success
+	told    answer.Told   // finds errors in a gRPC stream that is relayed unparsed
+	sick    bool          // the pod reported an error after some output
+	erred   bool          // the pod reported an error, possibly caused by the request
+	full    bool          // the pod reported a full queue
+	later   bool          // the attempt resumes an interrupted response
+	read    int           // response bytes read
+	inParts bool          // the response is streamed, or is expected to be
+	whole   bool          // the request body was complete when the attempt began
 	settled bool
-	parting bool // the pod is let go, and ends its side itself
+	parting bool // the slot is released, and the pod ends its stream itself
 
 	producing bool        // firstToken was called
 	tokenDue  time.Time   // by the system's clock
@@ -78,7 +79,7 @@ func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	a := &attempt{x: x, place: to, begun: x.proxy.opts.Now(), sent: body}
 	a.scheme, a.host = to.Address(x.req.Frontend)
 	a.later = x.stream != nil && x.stream.begun.Load()
-	a.inParts = x.req.Streams || x.stream != nil // it is to
+	a.inParts = x.req.Streams || x.stream != nil // until the response shows otherwise
 	a.whole = body.Whole()
 	a.repeatable = x.req.Replayable && !x.route.NoReplay && x.tries.Repeatable() && a.whole
 	x.proxy.metrics.inFlight.WithLabelValues(string(x.req.Model)).Inc()
@@ -89,12 +90,12 @@ func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	return a
 }
 
-// seat is where the attempt is.
+// seat returns the attempt's pod and model.
 func (a *attempt) seat() regions.Seat {
 	return regions.Seat{Pod: a.place.PodID(), Model: a.x.req.Model}
 }
 
-// send sends the request with a body and waits for the head of the answer.
+// send sends the request and waits for the response headers.
 func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	ctx := out.Context()
 	if a.detached = a.outlivesClient(); a.detached {
@@ -111,8 +112,7 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	}
 	req := a.request(out.WithContext(httptrace.WithClientTrace(ctx, a.trace(ctx))))
 	if a.x.duplex() {
-		// While the client is waited for, the transport does not see that the attempt
-		// is given up.
+		// The transport does not notice cancellation while it is blocked reading from the client.
 		context.AfterFunc(ctx, func() { _ = req.Body.Close() })
 	}
 	to := link.Target{
@@ -121,7 +121,7 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	}
 	res, err := a.roundTrip(to, req)
 	if errors.Is(err, link.ErrNotHTTP2) && !to.GRPC {
-		// Nothing of the request was written, so that its body is as it was.
+		// Nothing was written, so the body can be reopened.
 		req.Body = a.sent.Open(a.moved)
 		res, err = a.roundTrip(to, req)
 	}
@@ -153,8 +153,8 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 		res.Body = &answerBody{a}
 		return res, nil
 	}
-	// Calls have trailers that nobody announces: the client's are put to a copy, in which
-	// the reverse proxy looks for no others.
+	// Trailers of gRPC are not announced. Give ReverseProxy a copy, so that it sees only the
+	// trailers that we set.
 	own := *res
 	own.Body, own.Trailer = &answerBody{a}, nil
 	a.own = &own
@@ -207,10 +207,10 @@ func (a *attempt) hasOutput() bool {
 	return !alone || code == rpc.OK
 }
 
-// payload is what is sent: the client's body, or one made of it.
+// payload is a request body: the client's, or one derived from it.
 type payload = answer.Payload
 
-// request is the request as it goes to the place.
+// request adapts out to the attempt's destination.
 func (a *attempt) request(out *http.Request) *http.Request {
 	req, body := out, a.sent
 	req.URL = &url.URL{Scheme: a.scheme, Host: a.host, Path: out.URL.Path, RawPath: out.URL.RawPath, RawQuery: out.URL.RawQuery}
@@ -227,7 +227,7 @@ func (a *attempt) request(out *http.Request) *http.Request {
 		a.x.proxy.opts.Prepare(req)
 	}
 	if a.x.stream != nil && a.x.stream.calls != nil {
-		req.Header.Set(rpc.AcceptEncodingHeader, "identity") // messages are read here
+		req.Header.Set(rpc.AcceptEncodingHeader, "identity") // the proxy parses the messages
 	}
 	if !a.x.req.Until.IsZero() {
 		req.Header.Set(rpc.TimeoutHeader, rpc.FormatTimeout(a.x.req.Until.Sub(a.begun)))
@@ -239,17 +239,17 @@ func (a *attempt) request(out *http.Request) *http.Request {
 		a.x.stream.calls.Hold(a.slots())
 	}
 	req.Body, req.ContentLength = body.Open(a.moved), body.Length()
-	// A chunked body that is in memory by now goes out with its length.
+	// A chunked body has been stored by now, and is sent with its length.
 	req.TransferEncoding, req.Trailer = nil, nil
 	if (a.place.Region != nil || a.x.req.Frontend == regions.GRPC) && a.x.req.Replayable && body.Whole() {
-		// HTTP/2 says which requests a peer that leaves has not begun. The library
-		// takes some others for such, so this is for those that may run twice.
+		// Let net/http resend requests that an HTTP/2 peer refused. It also resends some that may
+		// have started, so this is only for replayable requests.
 		req.GetBody = func() (io.ReadCloser, error) { return body.Open(a.moved), nil }
 	}
 	return req
 }
 
-// vet finds out from the head of an answer that it is none.
+// vet returns an error if the headers show that the response must not be relayed.
 func (a *attempt) vet(res *http.Response) error {
 	switch {
 	case res.StatusCode == http.StatusSwitchingProtocols:
@@ -271,9 +271,9 @@ const (
 	earlyResponseWait = 250 * time.Millisecond
 )
 
-// trace notes what the transport does. The connection hooks run on the goroutine of
-// the round trip, the others on the transport's. The transport connects anew by itself
-// where it is sure that nothing was sent.
+// trace records the transport's progress. The connection hooks run on the RoundTrip goroutine,
+// the others on the transport's. The transport redials by itself when it is sure that nothing
+// was sent.
 func (a *attempt) trace(ctx context.Context) *httptrace.ClientTrace {
 	large := a.usesKeepAlive() && a.sent.Length() > largeBody
 	return &httptrace.ClientTrace{
@@ -300,8 +300,8 @@ func (a *attempt) trace(ctx context.Context) *httptrace.ClientTrace {
 	}
 }
 
-// moved is called as the request's body streams to the pod: that is progress, and of a
-// request that goes on while it is answered something to be answered.
+// moved restarts the watchdog as the request body is sent. On a gRPC stream, new input also
+// means that a response is due.
 func (a *attempt) moved() {
 	answered := a.answered.Load()
 	switch {
@@ -314,8 +314,8 @@ func (a *attempt) moved() {
 	}
 }
 
-// given is an error, or why the attempt was given up: over HTTP/2 the transport does
-// not tell. A clean end stays one.
+// given replaces err with the attempt's cancellation cause, which the HTTP/2 transport does not
+// report. It leaves nil and io.EOF unchanged.
 func (a *attempt) given(err error) error {
 	why := a.over()
 	if err == nil || errors.Is(err, io.EOF) || why == nil {
@@ -356,19 +356,19 @@ func (b *answerBody) Close() error { return b.a.body.Close() }
 // ttft is the time to the first token of a stream or else to the first byte, 0 if none came.
 func (a *attempt) ttft() time.Duration { return time.Duration(max(0, a.first.Load()-1)) }
 
-// nothingWritten reports that provably no byte of the request left.
+// nothingWritten reports whether it is certain that no byte of the request was sent.
 func (a *attempt) nothingWritten() bool {
 	return !a.resent && a.first.Load() == 0 && (!a.linked || a.conn != nil && a.conn.Wrote() == a.wrote)
 }
 
-// sight tells what was seen of a pod; other regions are not observed.
+// sight reports a passive health observation. It does nothing for a peer region.
 func (a *attempt) sight(s regions.Sight, took time.Duration) {
 	if a.place.Pod != nil {
 		a.x.proxy.opts.Observe(regions.Observation{Pod: a.place.PodID(), Model: a.x.req.Model, Sight: s, Took: took})
 	}
 }
 
-// settle releases the claim, once.
+// settle records the outcome and releases the slot. Only the first call has an effect.
 func (a *attempt) settle(end regions.End) {
 	if a.settled {
 		return
@@ -378,8 +378,8 @@ func (a *attempt) settle(end regions.End) {
 	x.end = end
 	now := x.proxy.opts.Now()
 	outcome := regions.Outcome{End: end, Took: now.Sub(a.begun), SawBytes: a.first.Load() != 0, Prompt: x.prompt, Answer: a.read, Parts: a.inParts}
-	// Only inference has a TTFT: a question for metadata or a rejection takes no time
-	// and says nothing of how busy the pod is.
+	// Only inference has a TTFT. Metadata requests and rejections say nothing about the pod's
+	// load.
 	if a.hasOutput() && !x.req.Aside {
 		outcome.TTFT = a.ttft()
 		if !a.later {

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
 
-// readBody reads the client's body, or of one half of a conversation nothing yet.
+// readBody receives the whole request body, or wraps a gRPC stream without reading it.
 func (x *exchange) readBody() (*client.Body, error) {
 	if x.duplex() {
 		return client.Stream(x.in, x.w.Control()), nil
@@ -17,7 +17,7 @@ func (x *exchange) readBody() (*client.Body, error) {
 	until, _ := x.in.Context().Deadline()
 	body, err := client.Read(x.in, x.w.Control(), client.Limits{Size: l.Body, Buffer: l.Buffer, Stall: l.BodyStall, Until: until})
 	switch {
-	case !errors.Is(err, client.ErrOverdue): // of which the server has made a departure
+	case !errors.Is(err, client.ErrOverdue): // otherwise name the deadline: net/http reports a disconnect
 	case l.Total == 0, !x.req.Until.IsZero() && x.req.Until.Sub(x.begun) < l.Total:
 		return body, errDeadline
 	default:

@@ -10,8 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
-// choose finds a pod, or failing that a place in another region, waiting for one in
-// the line if need be.
+// choose claims a local pod or else a peer region, queueing if necessary.
 func (x *exchange) choose() (place.Place, error) {
 	now := x.proxy.opts.Now()
 	x.search.Begin(now)
@@ -37,7 +36,7 @@ func (x *exchange) choose() (place.Place, error) {
 	}
 }
 
-// try is one try for a place.
+// try implements [admit.Try].
 func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
 	if x.req.State.Kind == regions.StateResponse {
 		line.Overflow = false // the next turn could not reach a response stored in another region
@@ -49,7 +48,7 @@ func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
 	return verdict
 }
 
-// found is the place that the search has found, or the error of a request that gets none.
+// found returns the search's destination, or an error if it has none.
 func (x *exchange) found() (place.Place, error) {
 	to, refusal := x.search.Found()
 	switch {
@@ -63,7 +62,7 @@ func (x *exchange) found() (place.Place, error) {
 	return to, nil
 }
 
-// know marks the model as one that may be a metric's label.
+// know records that the model exists, which makes it safe as a metric label and budget key.
 func (x *exchange) know() {
 	if x.known {
 		return
@@ -75,6 +74,6 @@ func (x *exchange) know() {
 	}
 }
 
-// SpilledIn are the requests from other regions' gateways that hold a pod here,
-// by model.
+// SpilledIn returns the number of requests from other regions that run on local pods, per
+// model.
 func (p *Proxy) SpilledIn() map[regions.ModelName]int { return p.guests.Counts() }

@@ -13,30 +13,30 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
-// exchange is one client's request from its arrival to its end, over one or
-// more attempts. It is the reverse proxy's transport for this one request.
+// exchange is the state of one client request across all its attempts. It is also the
+// ReverseProxy's transport for that request.
 type exchange struct {
 	proxy  *Proxy
-	limits Limits        // as they were when the request came
-	in     *http.Request // its context has the request's total time
-	out    *http.Request // as it goes out, but for the place
+	limits Limits        // snapshot taken on arrival
+	in     *http.Request // its context carries the total timeout
+	out    *http.Request // outbound request, without a destination
 	w      *client.Writer
 	req    regions.Request
 	route  Route
 	body   *client.Body
-	prompt int       // bytes of the body
-	begun  time.Time // the request was read
+	prompt int       // body size in bytes
+	begun  time.Time // when the body had been read
 
-	search  place.Search // for places, of req
-	tries   budget.Tries // what was for nothing
-	known   bool         // the model is known here or there
-	resumed int          // how often its stream went on elsewhere
+	search  place.Search // chooses destinations for req
+	tries   budget.Tries // counts failed attempts
+	known   bool         // some region has the model
+	resumed int          // number of resumptions
 	current *attempt
 	// candidates are the pods that may yet hold the state that req names.
 	candidates []regions.PodID
-	asked      bool        // another pod was, after an error
-	doubted    *pool.Lease // of the pod whose error may be the request's own
-	stream     *stream     // the answer in parts, nil if it is none
+	asked      bool        // an error response was already retried on another pod
+	doubted    *pool.Lease // pod that returned an error which the request may have caused
+	stream     *stream     // nil unless the response is streamed
 	end        regions.End
 }
 
@@ -47,8 +47,7 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 	return x
 }
 
-// RoundTrip makes attempts until one has the beginning of an answer or no further
-// one is sound.
+// RoundTrip makes attempts until a response begins or no retry is allowed.
 func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 	x.out = out
 	x.pin()
@@ -63,18 +62,17 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 	return x.launch(body)
 }
 
-// owed reports that a pod has something to say, rather than the client.
+// owed reports whether the proxy is waiting for the pod rather than for the client.
 func (x *exchange) owed() bool {
 	return x.stream == nil || x.stream.calls == nil || x.stream.calls.Owed()
 }
 
-// followed reports that it is known what the pod has to say, of a request that goes on
-// while it is answered.
+// followed reports whether this is a gRPC stream whose outstanding requests are known.
 func (x *exchange) followed() bool {
 	return x.stream != nil && x.stream.calls != nil && x.stream.calls.Whole()
 }
 
-// fail answers a request that got no answer from a pod.
+// fail writes the error response for a request that no pod responded to.
 func (x *exchange) fail(_ http.ResponseWriter, r *http.Request, err error) {
 	f := faultOf(err)
 	if x.end == 0 {
@@ -92,7 +90,7 @@ func (x *exchange) fail(_ http.ResponseWriter, r *http.Request, err error) {
 	f.write(x.w, r, x)
 }
 
-// finish runs when the exchange is over, by return or by panic.
+// finish releases resources and records the outcome. It also runs after a panic.
 func (x *exchange) finish() {
 	x.body.Release()
 	x.trackRunning("")
@@ -114,10 +112,10 @@ func (x *exchange) finish() {
 		x.proxy.budgets.End(x.req.Model)
 	}
 	x.proxy.metrics.ended(x.req.Model, x.known || x.proxy.opts.Pool.Lists(x.req.Model), x.end)
-	x.w.Extend() // what is still buffered goes out after this
+	x.w.Extend() // the server flushes after the handler returns
 }
 
-// cause is why the request's time is over, nil if it is not.
+// cause returns why the request's context ended, or nil.
 func (x *exchange) cause() error {
 	switch cause := context.Cause(x.in.Context()); {
 	case cause == nil:
@@ -129,7 +127,7 @@ func (x *exchange) cause() error {
 	}
 }
 
-// rest waits until then, and reports false if the request's time is over before.
+// rest sleeps until the given time. It returns false if the request's context ends first.
 func (x *exchange) rest(until time.Time) bool {
 	timer := time.NewTimer(until.Sub(x.proxy.opts.Now()))
 	defer timer.Stop()

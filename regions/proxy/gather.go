@@ -13,7 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// gather asks for a stream and makes it an answer in one piece.
+// gather sends a generate request as generate_stream and assembles the events into one
+// response.
 func (s *stream) gather() (*http.Response, error) {
 	x := s.x
 	u := *x.out.URL
@@ -42,15 +43,15 @@ func (s *stream) gather() (*http.Response, error) {
 	}
 }
 
-// startOver reports that an answer of which the client has nothing, and which could not go
-// on elsewhere, is to be asked for anew.
+// startOver prepares to retry from scratch a buffered response that could not be resumed, and
+// reports whether that is allowed.
 func (s *stream) startOver() bool {
 	x := s.x
 	if s.lost == nil || !x.retries(x.current, x.end, s.lost) {
 		return false
 	}
 	x.avoid(x.current)
-	x.req.Same = regions.Fingerprint{} // of another answer
+	x.req.Same = regions.Fingerprint{} // a fresh start may use any model version
 	object := answer.NewObjectFrom(x.route.Profile, resume.DefaultLimits(), x.body.Content())
 	if object == nil { // the body could not be read again
 		return false
@@ -60,7 +61,7 @@ func (s *stream) startOver() bool {
 	return true
 }
 
-// gathered is the answer made of all its events.
+// gathered returns the response assembled from all events.
 func (s *stream) gathered(res *http.Response) (*http.Response, error) {
 	x := s.x
 	if status, body, failed := s.object.Failed(x.current.status); failed {
@@ -79,11 +80,10 @@ func (s *stream) gathered(res *http.Response) (*http.Response, error) {
 	return withJSON(res, status, body, size), nil
 }
 
-// maxRefusal bounds the answer of a pod that refuses, in bytes; Triton's are short.
+// maxRefusal bounds an error response in bytes. Triton's are short.
 const maxRefusal = 64 << 10
 
-// early takes an answer that is no stream of text: an error, as an event if the
-// model began.
+// early handles an error response, which is an event if inference had started.
 func (s *stream) early(res *http.Response) (*http.Response, error) {
 	if !strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") {
 		return res, nil
@@ -100,8 +100,7 @@ func (s *stream) early(res *http.Response) (*http.Response, error) {
 	return inOne(res, res.StatusCode, text), nil
 }
 
-// inOne is an answer with a JSON body instead of its events. What is left of these
-// was read.
+// inOne returns a copy of res with a JSON body in place of the consumed events.
 func inOne(res *http.Response, status int, body []byte) *http.Response {
 	return withJSON(res, status, bytes.NewReader(body), int64(len(body)))
 }
@@ -118,11 +117,11 @@ func withJSON(res *http.Response, status int, body io.Reader, size int64) *http.
 	return &own
 }
 
-// gatheredBody reads an answer from memory, and closes the one that it was made of.
+// gatheredBody reads replacement content and closes the original body.
 type gatheredBody struct {
 	io.Reader
 	from io.Closer
 }
 
-// Close closes what it was made of.
+// Close closes the original body.
 func (b *gatheredBody) Close() error { return b.from.Close() }

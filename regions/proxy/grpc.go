@@ -16,8 +16,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// vetCall looks at an answer without a message, which is a status alone. A pod that
-// shuts down has begun nothing.
+// vetCall inspects a trailers-only gRPC response. A pod that is shutting down has not started
+// the request.
 func (a *attempt) vetCall(res *http.Response) error {
 	code, ok := rpc.Answered(res.Header)
 	if !ok || a.place.Pod == nil {
@@ -38,8 +38,8 @@ func (a *attempt) vetCall(res *http.Response) error {
 	}
 }
 
-// callEnded takes the end of a call's answer. One that was cut ends for the client with
-// a status that says so: a stream that is only reset could be anything.
+// callEnded sets the trailers when a gRPC response ends. An interrupted call gets an explicit
+// status, since a bare stream reset would not explain the failure.
 func (a *attempt) callEnded(err error) error {
 	x := a.x
 	if errors.Is(err, io.EOF) {
@@ -50,15 +50,14 @@ func (a *attempt) callEnded(err error) error {
 		return err
 	}
 	if cause := x.cause(); x.w.Failed() != nil || errors.Is(cause, errClientGone) {
-		return err // nobody is there any more
+		return err // the client has disconnected
 	}
 	a.own.Trailer = a.callTrailer(err)
 	x.proxy.log.Warn("gRPC call interrupted", "model", x.req.Model, "at", a.place.String(), "err", err)
 	return io.EOF
 }
 
-// hear notes the errors that a stream of calls tells of its requests, if it passes as it
-// comes.
+// hear counts in-band errors in a gRPC stream that is relayed unparsed.
 func (a *attempt) hear(p []byte) {
 	x := a.x
 	if !x.duplex() || x.stream != nil {
@@ -69,7 +68,7 @@ func (a *attempt) hear(p []byte) {
 	a.erred = a.erred || len(told) > 0
 }
 
-// trailers are what the pod's answer ended with, which for a status alone is its head.
+// trailers returns the response's trailers, or its headers if it is trailers-only.
 func (a *attempt) trailers() http.Header {
 	if _, alone := rpc.Answered(a.res.Header); alone {
 		return a.res.Header
@@ -77,7 +76,7 @@ func (a *attempt) trailers() http.Header {
 	return a.res.Trailer
 }
 
-// trailer is what came behind the pod's answer, nil if there was none.
+// trailer returns the response's HTTP trailers, or nil if there is no response.
 func (a *attempt) trailer() http.Header {
 	if a.res == nil {
 		return nil
@@ -85,14 +84,14 @@ func (a *attempt) trailer() http.Header {
 	return a.res.Trailer
 }
 
-// callTrailer is the end of a call, as the pod has said it or, of one that was lost, as
-// we do.
+// callTrailer returns the gRPC trailers for the client: the pod's, or a status that describes
+// lost.
 func (a *attempt) callTrailer(lost error) http.Header {
 	code, said := rpc.Answered(a.trailer())
 	ended, theirs := errors.AsType[*answer.CallError](lost)
 	own := lost != nil && !theirs
 	switch {
-	case theirs && !said: // with a status alone
+	case theirs && !said: // a trailers-only response
 		h := rpc.Trailer(ended.Code, "")
 		h.Set(rpc.MessageHeader, a.res.Header.Get(rpc.MessageHeader))
 		return h
@@ -104,7 +103,7 @@ func (a *attempt) callTrailer(lost error) http.Header {
 			code = rpc.DeadlineExceeded
 		}
 		return rpc.Trailer(code, "stream_interrupted: "+cutText(lost))
-	case !said, a.parting && code != rpc.OK: // it was left once nothing was missing
+	case !said, a.parting && code != rpc.OK: // we closed the stream after its last response
 		return rpc.Trailer(rpc.OK, "")
 	default:
 		h := a.trailer().Clone()
@@ -113,8 +112,8 @@ func (a *attempt) callTrailer(lost error) http.Header {
 	}
 }
 
-// slots are those of the attempt's place beside the first. Another region counts for
-// itself.
+// slots returns the source of slots for a stream's further concurrent requests. A peer region
+// enforces its own limit.
 func (a *attempt) slots() answer.Slots {
 	if a.place.Pod == nil {
 		return answer.Unbounded()
@@ -122,13 +121,12 @@ func (a *attempt) slots() answer.Slots {
 	return answer.Slots{Take: func() bool { return a.place.Pod.More(a.x.proxy.opts.Now()) }, Give: a.place.Pod.Less}
 }
 
-// parting is how long a pod may take to end a stream in which it has answered all: one
-// that lives does so in a round trip.
+// parting is how long a pod may take to end a stream with no outstanding requests. A healthy
+// pod needs one round trip.
 const parting = time.Second
 
-// rests reports that a stream of calls has no pod, and lets go of one that has answered
-// all: its slot is for others while the client is silent, and the next request goes where
-// it is answered first.
+// rests releases the pod of a gRPC stream with no outstanding requests, and reports whether the
+// stream is idle. Others can then use the slot, and the next request is balanced afresh.
 func (s *stream) rests() bool {
 	if s.calls == nil || s.idle {
 		return s.idle
@@ -141,7 +139,7 @@ func (s *stream) rests() bool {
 	a.bodyErr, s.idle, s.parted = io.EOF, true, parted
 	a.parting = whole
 	a.settle(a.ended())
-	go func() { // the next request does not wait for it
+	go func() { // in the background, so that the next request is not delayed
 		defer close(parted)
 		late := time.AfterFunc(parting, func() { a.stop(nil) })
 		defer late.Stop()
@@ -152,8 +150,8 @@ func (s *stream) rests() bool {
 	return true
 }
 
-// wake waits for the next request of a stream that rests, and finds it a pod as if it had
-// come by itself. One for which there is none ends with an error, and the stream goes on.
+// wake waits for the next request of an idle stream and routes it like a new one. If no pod
+// takes it, that request fails and the stream stays open.
 func (s *stream) wake() {
 	x := s.x
 	if err := s.await(); err != nil {
@@ -191,7 +189,7 @@ func (s *stream) wake() {
 	}
 }
 
-// await waits for the client.
+// await waits for the client's next request, the idle timeout or shutdown.
 func (s *stream) await() error {
 	ctx, stop := context.WithCancelCause(s.x.in.Context())
 	defer stop(nil)
@@ -201,8 +199,8 @@ func (s *stream) await() error {
 	return s.calls.Await(ctx)
 }
 
-// refuse ends what was asked of a stream that rests, and the stream itself if that can't be
-// followed, so that it is not known to whom to say it.
+// refuse fails the pending requests of an idle stream. If they could not be parsed, their IDs
+// are unknown, so it ends the whole stream.
 func (s *stream) refuse(why string) {
 	if s.calls.Whole() {
 		s.out = s.calls.Refuse(why)
@@ -211,13 +209,13 @@ func (s *stream) refuse(why string) {
 	s.tell(unservedError(why), errNoPlace)
 }
 
-// unservedError is why nobody serves a request.
+// unservedError explains why no pod took a request.
 type unservedError string
 
-// Error is what the client is told.
+// Error returns the message for the client.
 func (e unservedError) Error() string { return string(e) }
 
-// codeStatus is the HTTP status that counts like a call's.
+// codeStatus maps a gRPC code to the HTTP status with the same effect on pod health.
 func codeStatus(code rpc.Code) int {
 	switch code {
 	case rpc.Unavailable:

@@ -12,15 +12,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// connectionOptions are what Connection may name: fields that concern one hop
-// anyway (RFC 9110 section 7.6.1). Naming any other field would have a proxy on
-// the way drop it, Authorization or X-Forwarded-For for example.
+// connectionOptions lists the hop-by-hop names allowed in Connection (RFC 9110 section 7.6.1).
+// Any other name would make a proxy drop that header, for example Authorization or
+// X-Forwarded-For.
 var connectionOptions = map[string]bool{
 	"close": true, "keep-alive": true, "upgrade": true, "te": true,
 	"trailer": true, "http2-settings": true, "proxy-connection": true,
 }
 
-// checkFields refuses header fields that mean to deceive somebody on the way.
+// checkFields rejects Connection and Expect values that could mislead an intermediary.
 func checkFields(h http.Header) error {
 	for _, v := range h["Connection"] {
 		for option := range strings.SplitSeq(v, ",") {
@@ -30,8 +30,8 @@ func checkFields(h http.Header) error {
 			}
 		}
 	}
-	// The server answers anything that contains 100-continue with a 100; other
-	// expectations can't be met by a pod (RFC 9110 section 10.1.1).
+	// Go's server accepts any value that contains 100-continue, but pods cannot meet other
+	// expectations (RFC 9110 section 10.1.1).
 	if v, ok := h["Expect"]; ok && (len(v) != 1 || !strings.EqualFold(textproto.TrimString(v[0]), "100-continue")) {
 		return &fieldError{http.StatusExpectationFailed, "only Expect: 100-continue is supported"}
 	}
@@ -40,8 +40,7 @@ func checkFields(h http.Header) error {
 
 var idempotent = [...]string{"Idempotency-Key", "X-Idempotency-Key"}
 
-// rewrite makes the request that goes out. The place is filled in by each
-// attempt.
+// rewrite prepares the outbound headers. Each attempt sets the destination.
 func (x *exchange) rewrite(pr *httputil.ProxyRequest) {
 	h := pr.Out.Header
 	// Our server sends the 100 when the body is first read.
@@ -51,8 +50,8 @@ func (x *exchange) rewrite(pr *httputil.ProxyRequest) {
 		h.Set("Accept-Encoding", "identity") // the proxy reads events and errors
 	}
 	for _, name := range idempotent {
-		// These let a client make the transport send a POST twice. Calls have any
-		// metadata; the transport does not know a name that is written like this.
+		// These headers would let a client make net/http resend a POST. gRPC metadata must be
+		// preserved, so it is kept in lower case, which net/http does not look up.
 		if v, ok := h[name]; ok && call {
 			h[strings.ToLower(name)] = v
 		}
@@ -75,11 +74,11 @@ func (x *exchange) rewrite(pr *httputil.ProxyRequest) {
 	h.Set("X-Forwarded-Host", cmp.Or(pr.In.Header.Get("X-Forwarded-Host"), pr.In.Host))
 }
 
-// answer vets the head of an answer and puts Rhumb's fields to it.
+// answer removes Rhumb-* headers sent by a pod and adds the proxy's own.
 func (x *exchange) answer(res *http.Response) error {
 	a, s := x.current, x.stream
 	if s != nil && s.head != nil {
-		a = s.head // others may have gone on with it
+		a = s.head // later attempts may have resumed the response
 	}
 	if a.place.Pod != nil {
 		for name := range res.Header {
@@ -102,10 +101,10 @@ func (x *exchange) answer(res *http.Response) error {
 		x.adoptStream(res)
 	}
 	if s != nil && s.object != nil && s.resumed() > 0 {
-		res.Header.Set(ResumedHeader, strconv.Itoa(s.resumed())) // no trailer: all of it is here
+		res.Header.Set(ResumedHeader, strconv.Itoa(s.resumed())) // a header, since the response is complete
 	}
 	if kind, _, _ := mime.ParseMediaType(res.Header.Get("Content-Type")); kind == "text/event-stream" {
-		// Proxies between us and the client must not gather or squeeze events.
+		// Intermediate proxies must not buffer or compress events.
 		res.Header.Set("X-Accel-Buffering", "no")
 		if res.Header.Get("Cache-Control") == "" {
 			res.Header.Set("Cache-Control", "no-transform")
@@ -114,8 +113,8 @@ func (x *exchange) answer(res *http.Response) error {
 	return nil
 }
 
-// hearLoad passes on what a pod says of its load. It was asked by us, and the client
-// hears it only if it asked too.
+// hearLoad passes a pod's load report to Options.Load, and removes the header unless the client
+// also asked for it.
 func (x *exchange) hearLoad(a *attempt, h http.Header) {
 	report := h.Get(loadHeader)
 	if report == "" || x.proxy.opts.Load == nil {

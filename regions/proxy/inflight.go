@@ -8,11 +8,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// flights are the attempts under way at each pod.
+// flights tracks the running attempts per pod and model.
 type flights struct {
 	mu  sync.Mutex
 	at  map[regions.Seat]map[*attempt]struct{}
-	out map[regions.Seat]bool // pods that are out
+	out map[regions.Seat]bool // pods out of rotation
 }
 
 func (f *flights) begin(a *attempt) {
@@ -41,9 +41,8 @@ func (f *flights) end(a *attempt) {
 	}
 }
 
-// PodOut says whether a pod is out for a model: it does not answer any more. Requests
-// on it that can go on elsewhere do so once it has been silent for a while; those that
-// still move stay.
+// PodOut records whether a pod is out of rotation for a model. Its requests move to another
+// pod, if they can, once they stall. Those that make progress stay.
 func (p *Proxy) PodOut(pod regions.PodID, model regions.ModelName, out bool) {
 	f, s := &p.flights, regions.Seat{Pod: pod, Model: model}
 	f.mu.Lock()
@@ -64,7 +63,7 @@ func (p *Proxy) PodOut(pod regions.PodID, model regions.ModelName, out bool) {
 	}
 }
 
-// Keep forgets pods that are out and not among those that there are.
+// Keep discards the PodOut state of all pods not listed.
 func (p *Proxy) Keep(pods []regions.Pod) {
 	there := map[regions.PodID]bool{}
 	for _, pod := range pods {
@@ -75,14 +74,14 @@ func (p *Proxy) Keep(pods []regions.Pod) {
 	maps.DeleteFunc(p.flights.out, func(s regions.Seat, _ bool) bool { return !there[s.Pod] })
 }
 
-// resting are the streams of calls that wait for their client.
+// resting tracks idle gRPC streams so that shutdown can cancel them.
 type resting struct {
 	mu   sync.Mutex
 	over bool
 	ends map[*stream]context.CancelCauseFunc
 }
 
-// begin takes in one, which end ends; done takes it out.
+// begin registers a stream's cancel function and returns a function that unregisters it.
 func (r *resting) begin(s *stream, end context.CancelCauseFunc) (done func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

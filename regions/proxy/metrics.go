@@ -10,8 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// otherModel is the label of requests for models that nobody here knows:
-// clients must not be able to make labels.
+// otherModel is the label for unknown models, so that clients cannot create label values.
 const otherModel = "_other"
 
 type metrics struct {
@@ -24,7 +23,7 @@ type metrics struct {
 	errors   *prometheus.CounterVec   // model
 }
 
-// newMetrics makes the proxy's metrics and registers them, unless with nil.
+// newMetrics creates the metrics and registers them if reg is not nil.
 func newMetrics(reg *prometheus.Registry) *metrics {
 	var factory promauto.Factory
 	if reg != nil {
@@ -68,7 +67,7 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 	return m
 }
 
-// ended counts a request. A model counts by name if somebody has it, here or there.
+// ended counts a finished request. Only known models get their own label.
 func (m *metrics) ended(model regions.ModelName, known bool, end regions.End) {
 	label := otherModel
 	if known {
@@ -77,7 +76,7 @@ func (m *metrics) ended(model regions.ModelName, known bool, end regions.End) {
 	m.requests.WithLabelValues(label, end.String()).Inc()
 }
 
-// told counts errors in-band.
+// told counts in-band errors.
 func (m *metrics) told(model regions.ModelName, n int) {
 	if n > 0 {
 		m.errors.WithLabelValues(string(model)).Add(float64(n))

@@ -18,27 +18,24 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// Options say what a proxy works with. Region and Pool are required.
+// Options configures a [Proxy]. Region and Pool are required.
 type Options struct {
-	// Region is this region; it is told to clients and to regions that are
-	// spilled to.
+	// Region is the local region, as reported to clients and peer regions.
 	Region regions.ID
-	// Pool gives out pods. Whoever makes it tells [Proxy.Free] when a pod may have
-	// become free.
+	// Pool supplies pods. Its owner must call [Proxy.Free] when a slot may have become free.
 	Pool *pool.Pool
-	// Spill gives out other regions when Pool refuses. Nil: never.
+	// Spill supplies peer regions when Pool has no slot. Nil disables spillover.
 	Spill place.Spiller
-	// Vouch makes the word by which another region lets a request in that this one sends
-	// on. Nil: this region's name, which convinces nobody.
+	// Vouch returns the token that authenticates a spilled request. The default returns the
+	// region's name, which no gateway accepts.
 	Vouch func(to regions.ID, req regions.Request) string
-	// Admit lets requests wait for a place.
+	// Admit configures the queue.
 	Admit admit.Options
-	// Observe is told what requests see of pods in passing. It is called on the
-	// path of requests, so it must not block. Nil: nobody.
+	// Observe receives passive health observations. It runs on the request path and must not
+	// block. It may be nil.
 	Observe func(regions.Observation)
-	// Load is told what pods say of their load in their answers (the value of Triton's
-	// endpoint-load-metrics), which they are asked for unless it is nil. Like Observe
-	// it must not block.
+	// Load receives the endpoint-load-metrics header of Triton's responses. It must not block. If
+	// it is nil, load reports are not requested.
 	Load func(pod regions.PodID, model regions.ModelName, report string)
 	// Engine returns the name of the server on a pod's OpenAI port, or "" if it is
 	// not known. It must not block. It may be nil.
@@ -46,97 +43,91 @@ type Options struct {
 	// ReportsLoad reports whether a pod can send load reports for a model. It must
 	// not block. If it is nil, every pod is asked.
 	ReportsLoad func(regions.PodID, regions.ModelName) bool
-	// Now is the clock by which pods are claimed and requests are timed; the
-	// system's if nil. Deadlines of sockets always follow the system's.
+	// Now is the clock for claiming pods and timing requests. The default is time.Now, which
+	// socket deadlines always use.
 	Now func() time.Time
-	// Dial opens connections to pods and regions; [link.Dialer]'s if nil.
+	// Dial connects to pods and regions. The default uses [link.Dialer].
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// DialPod replaces Dial for connections to pods, for example to add TLS. It may be nil.
 	DialPod func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Prepare edits a request just before it is sent to a pod, for example to add
 	// a credential. It never sees requests to other regions. It may be nil.
 	Prepare func(*http.Request)
-	// SpillTLS is used towards https endpoints of other regions. Nil: the
-	// system's roots, no client certificate.
+	// SpillTLS configures HTTPS to peer regions. Nil uses the system roots and no client
+	// certificate.
 	SpillTLS *tls.Config
-	// Routes are how requests of each model are treated.
+	// Routes holds the retry and resumption settings per model.
 	Routes map[regions.ModelName]Route
 	// Limits bound a request. The zero value stands for DefaultLimits.
 	Limits Limits
-	// ExposePod adds the pod's ID to answers.
+	// ExposePod adds the pod's ID to responses.
 	ExposePod bool
 	// Logger and Registry may be nil.
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
 }
 
-// Route is how one model's requests are treated when a pod is lost. The zero value
-// does what it can for a model of which nothing is known.
+// Route configures how a model's requests recover from a lost pod. The zero value suits a model
+// whose backend is unknown.
 type Route struct {
-	// Profile tells how its pods talk, without which no stream is resumed.
+	// Profile describes the backend's stream format. Triton streams are not resumed without one.
 	Profile resume.Profile
-	// NoReplay keeps generation that was lost before its first event from being sent
-	// again, and NoResume cut streams from going on elsewhere.
+	// NoReplay disables retries of requests that may have started. NoResume disables resumption of
+	// interrupted streams.
 	NoReplay, NoResume bool
 }
 
-// Limits bound what one request may take. Only Total bounds the whole of a request: a
-// generation may run for hours as long as it moves.
+// Limits bounds one request. Only Total limits its overall duration: a generation may run for
+// hours while it makes progress.
 type Limits struct {
-	// FirstByte is the longest wait for the first byte of a pod's answer, once the
-	// request has its pod.
+	// FirstByte is the timeout from choosing a pod to its first response byte, or a stream's first
+	// token.
 	FirstByte time.Duration
 	// Token is the longest wait between two reads from a pod after that.
 	Token time.Duration
-	// Idle is how long a stream of calls may wait for its client between two requests.
+	// Idle is how long a gRPC stream may stay idle between requests.
 	Idle time.Duration
-	// Rest is how long the rest of an answer waits for a pod where none takes requests
-	// for it, here or in another region.
+	// Rest is how long an interrupted response waits when no region has a pod that could resume
+	// it.
 	Rest time.Duration
 	// Total is the longest that a request may take in all; 0 is no limit.
 	Total time.Duration
-	// ClientStall is how long writes to the client may block for a KiB of an answer,
-	// or for one of them where it is larger: 32 KiB at most.
+	// ClientStall is how long writes to the client may block per KiB, or per write if that is
+	// larger (at most 32 KiB).
 	ClientStall time.Duration
 	// BodyStall is how long a client may take for the next KiB of its body.
 	BodyStall time.Duration
-	// Dial bounds connecting to a pod or a region, and once more the TLS
-	// handshake where there is one.
+	// Dial is the connect timeout. It applies again to a TLS handshake.
 	Dial time.Duration
-	// Body is the largest request body in bytes; beyond it the answer is 413.
+	// Body is the maximum request body size in bytes. Larger bodies get 413.
 	Body int64
-	// Buffer is the largest body in bytes that is kept for a replay. A larger
-	// one streams through.
+	// Buffer is the largest body kept in memory, in bytes; a larger one goes to a temporary file.
+	// It also bounds the outstanding requests kept to resume a gRPC stream.
 	Buffer int64
-	// Replays is how many times a request is sent again that a place was lost with.
+	// Replays is the maximum number of retries after a pod or peer region is lost with the request
+	// in flight.
 	Replays int
-	// Misses is how many more places are tried for those that it could not even be
-	// sent to.
+	// Misses is the maximum number of retries of a request that did not start.
 	Misses int
 }
 
-// DefaultLimits are argued one by one:
+// DefaultLimits returns these defaults:
 //
-//   - 600 s for the first byte and between two reads from a pod, the usual proxy
-//     setting for language models: a long prompt behind a full queue is slow, not
-//     lost. A pod that is dead is found out by its probes.
-//   - 30 s for a KiB of a body or of an answer, so that a sender or reader of single
-//     bytes can't hold a connection for long, while a phone on a bad line can pause.
-//     An answer waits for its client only when the buffers of the kernels on the way
-//     are full, of 10,000 tokens and more; by then a pod's slot waits, too.
-//   - 10 min for the next request of a stream: it holds no pod meanwhile, and 60 KiB of
-//     memory. Other proxies allow five; who asks less often can open a stream for it.
-//   - 5 s for a pod that goes on with half an answer: one that is started again at once
-//     is up by then, and one that loads its model anew takes longer than people look
-//     at a text that has stopped.
-//   - 2 s to connect: one lost SYN is sent again after 1 s.
-//   - 100 MiB of body: images and audio as base64.
-//   - 1 MiB kept for a replay: a prompt of 250,000 tokens; 1,000 requests at
-//     once hold 1 GiB at the worst.
-//   - 1 replay: what was lost twice may well be what kills pods.
-//   - 8 misses: nobody did any work for them, and refusals come back in
-//     microseconds, so that a region whose pods all crash at once still spills;
-//     with Dial that is 16 s at worst.
+//   - 600 s for the first byte and between reads, as is usual for LLM proxies. A long prompt
+//     behind a full queue is slow, and probes detect dead pods.
+//   - 30 s per KiB of request or response, which stops byte-at-a-time clients but lets a mobile
+//     client pause. Writes block, and hold up a slot, only once the socket buffers are full
+//     (10,000 tokens or more).
+//   - 10 min between requests on a gRPC stream, which holds 60 KiB and no pod meanwhile. Other
+//     proxies allow 5 min.
+//   - 5 s to find a pod for resumption. That covers a quick restart; reloading a model takes
+//     longer than users wait.
+//   - 2 s to connect, since a lost SYN is retransmitted after 1 s.
+//   - 100 MiB per body, for base64 images and audio.
+//   - 1 MiB of it in memory: a prompt of 250,000 tokens, and at most 1 GiB for 1,000 requests.
+//   - 1 retry after sending. A request that loses two pods may be what crashes them.
+//   - 8 retries of an unsent request. Refused connections cost microseconds, so a region whose
+//     pods all crash still spills over. With connect timeouts this takes at most 16 s.
 func DefaultLimits() Limits {
 	return Limits{
 		FirstByte:   600 * time.Second,
@@ -153,7 +144,7 @@ func DefaultLimits() Limits {
 	}
 }
 
-// DefaultOptions are the options of a region's proxy before the operator's.
+// DefaultOptions returns options with the default limits and queue settings.
 func DefaultOptions(region regions.ID, pods *pool.Pool) Options {
 	return Options{Region: region, Pool: pods, Limits: DefaultLimits(), Admit: admit.DefaultOptions()}
 }

@@ -15,9 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// verdict is how an answer counts that the pod has given in full. 500 is Triton's answer
-// to much that is wrong with a request, too, and 501 to the wrong kind of request for a
-// model.
+// verdict classifies a complete response. Neither 500 nor 501 counts against the pod: Triton
+// returns 500 for many invalid requests, and 501 for the wrong kind of request for a model.
 func (a *attempt) verdict() regions.End {
 	switch {
 	case a.sick && (a.x.req.Frontend != regions.OpenAI || a.producing && errors.As(a.bodyErr, new(*resume.PodError))):
@@ -35,17 +34,16 @@ func (a *attempt) verdict() regions.End {
 	}
 }
 
-// soon is how quickly a pod that takes no more work closes a fresh connection:
-// its listener does so at once, while a generation that is lost has run for
-// longer.
+// soon separates a draining pod, which closes new connections immediately, from one that fails
+// during a generation.
 const soon = time.Second
 
-// failed classes a failure before the answer's head, reports what was seen of
-// the pod and says it as the error that the client's answer is made from.
+// failed classifies a failure before the response began, reports the health observation, and
+// returns the error for the client.
 func (a *attempt) failed(err error) (regions.End, error) {
 	took := a.x.proxy.opts.Now().Sub(a.begun)
 	switch {
-	case a.x.body.Failure() != nil: // first: the server takes a failed read for a departure
+	case a.x.body.Failure() != nil: // first, because net/http treats a failed read as a disconnect
 		return regions.EndClientGone, a.x.body.Failure()
 	case errors.Is(a.x.cause(), errTotal):
 		return a.overdue(took), errTotal
@@ -60,9 +58,9 @@ func (a *attempt) failed(err error) (regions.End, error) {
 		return regions.EndNotStarted, &lostError{a.place, err}
 	case errors.Is(err, errNoRoom), errors.Is(err, link.ErrNotBegun):
 		return regions.EndNotStarted, &lostError{a.place, err}
-	case errors.Is(err, errSilent): // no sight: some requests are slow
+	case errors.Is(err, errSilent): // no observation: some requests are just slow
 		return regions.EndTimeout, &lostError{a.place, err}
-	case errors.Is(err, vigil.ErrAbandoned): // its probes know
+	case errors.Is(err, vigil.ErrAbandoned): // the pod is already out of rotation
 	case !a.linked && link.Scarce(err):
 		return regions.EndNotStarted, fmt.Errorf("%w: %w", errOwnTrouble, err)
 	case !a.linked && link.TimedOut(err):
@@ -96,9 +94,9 @@ func (a *attempt) mayBeRejected() bool {
 	}
 }
 
-// overdue classes an attempt that took so long when the time for all of its request was
-// up: that the pod did not begin to answer counts against it only if it had all of the
-// request for most of this time. Else it is the line's, the client's or another pod's.
+// overdue classifies an attempt that hit the total timeout before responding. The pod is blamed
+// only if it had the whole request for at least half of that time. Otherwise the queue, the
+// client or another pod used it up.
 func (a *attempt) overdue(took time.Duration) regions.End {
 	if a.whole && 2*took >= a.x.limits.Total {
 		return regions.EndTimeout
@@ -106,21 +104,21 @@ func (a *attempt) overdue(took time.Duration) regions.End {
 	return regions.EndOverdue
 }
 
-// ended classes the end of an attempt whose answer had begun.
+// ended classifies an attempt whose response had begun.
 func (a *attempt) ended() regions.End {
 	var said *answer.CallError
 	switch {
 	case errors.Is(a.bodyErr, io.EOF):
 		return a.verdict()
 	case errors.Is(a.bodyErr, errStalled) && a.x.duplex() && !a.x.followed():
-		return regions.EndClientGone // it may be the client's turn
+		return regions.EndClientGone // the pod may be waiting for the client
 	case errors.Is(a.bodyErr, errStalled), errors.Is(a.bodyErr, errSilent):
 		return regions.EndTimeout
 	case errors.Is(a.bodyErr, vigil.ErrAbandoned):
 		return regions.EndPodLost
 	case errors.As(a.bodyErr, new(*resume.PodError)):
 		return a.verdict()
-	case errors.As(a.bodyErr, &said) && said.Code == rpc.Internal: // such as to what is no message
+	case errors.As(a.bodyErr, &said) && said.Code == rpc.Internal: // for example, a malformed message
 		return regions.EndFailed
 	case said != nil:
 		return regions.EndPodError

@@ -14,19 +14,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )
 
-// movable reports that an attempt's answer could go on elsewhere. Its pod's fingerprint may
-// become known while there is nothing to read, so it is asked for anew each time.
+// movable reports whether the attempt's response could be resumed. The fingerprint is looked up
+// each time, because it may become known during a stall.
 func (s *stream) movable(a *attempt) bool {
 	return s.resumable.Load() && a.place.Fingerprint() != (regions.Fingerprint{})
 }
 
-// goOn sees to a stream whose pod is lost: another pod goes on, or the client is told
-// that there is none.
+// goOn handles an interruption: it continues the stream on another pod, or ends it with an
+// error event.
 func (s *stream) goOn() {
 	x, cut := s.x, s.cut
 	s.out = nil
 	if x.w.Failed() != nil || errors.Is(x.cause(), errClientGone) {
-		s.cut, s.end = nil, cut // nobody is there any more
+		s.cut, s.end = nil, cut // the client has disconnected
 		return
 	}
 	cut = cmp.Or(x.cause(), cut)
@@ -59,7 +59,7 @@ func (s *stream) goOn() {
 			s.tell(cut, err)
 			return
 		case len(s.out) > 0:
-			return // it goes to the client first: the next pod may have nothing to say for long
+			return // deliver this first: the next pod may be slow to start
 		}
 		if cut = s.carryOn(a); cut == nil {
 			return
@@ -77,8 +77,8 @@ var (
 	errNoFingerprint = errors.New("not resumed: the model's fingerprint is not known")
 )
 
-// rest makes the payload for the next pod after an attempt that was lost, and gives what
-// the client gets before.
+// rest prepares the request for the next pod, and returns any output that the client must
+// receive first.
 func (s *stream) rest(lost *attempt) ([]byte, error) {
 	switch {
 	case s.x.route.NoResume, !s.x.end.Resumable():
@@ -90,7 +90,7 @@ func (s *stream) rest(lost *attempt) ([]byte, error) {
 		early, ok := errors.AsType[*resume.EarlyError](err)
 		switch {
 		case ok && len(out) > 0:
-			return out, nil // the client need not wait for it
+			return out, nil // deliver it before sleeping
 		case ok && s.x.rest(early.Until):
 			return s.Continue(s.x.proxy.opts.Now())
 		default:
@@ -99,9 +99,9 @@ func (s *stream) rest(lost *attempt) ([]byte, error) {
 	}
 }
 
-// carryOn asks another pod for the rest. One that turns out to be a black hole before it
-// said anything costs nothing: the next one is asked the same. One that is lost costs a
-// resume, since it may be the request that kills pods.
+// carryOn sends the continuation to another pod. A pod that is ejected without responding does
+// not count toward the resume limit. A lost one does, since the request may be what crashes
+// pods.
 func (s *stream) carryOn(lost *attempt) error {
 	x := s.x
 	if x.req.Same == (regions.Fingerprint{}) {
@@ -112,7 +112,7 @@ func (s *stream) carryOn(lost *attempt) error {
 		x.req.Affinity = rand.Text() // the probes fill one pod's prefix cache for the continuation
 	}
 	err := s.relaunch()
-	if x.current != lost { // a place was had
+	if x.current != lost { // a destination was found
 		x.resumed++
 	}
 	for err == nil && s.openai != nil && s.openai.Probing() {
@@ -129,7 +129,8 @@ func (s *stream) carryOn(lost *attempt) error {
 	return nil
 }
 
-// tell ends a stream that can't go on, and why it can't, with words that say so.
+// tell ends the stream with an error event. cut is the interruption, and why the reason it was
+// not resumed.
 func (s *stream) tell(cut, why error) {
 	s.out = append(s.out, s.Interrupt(cutText(cut))...)
 	s.lost, s.cut, s.end = cut, nil, io.EOF
@@ -138,7 +139,7 @@ func (s *stream) tell(cut, why error) {
 	}
 }
 
-// cutText is what the client is told of a stream that ends before its time.
+// cutText returns the client's message for an interruption.
 func cutText(cut error) string {
 	var bad peek.BodyError
 	switch {

@@ -15,10 +15,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// launch makes attempts with a body until one has the beginning of an answer, which
-// for a stream is its first event.
+// launch is the retry loop. It sends body to one destination after another until a response
+// begins, which for a stream means its first event.
 func (x *exchange) launch(body payload) (*http.Response, error) {
-	var next place.Place // of the next attempt, if that is known
+	var next place.Place // destination already claimed for the next attempt
 	for {
 		to := next
 		if next = (place.Place{}); to.None() {
@@ -68,7 +68,7 @@ func (x *exchange) launch(body payload) (*http.Response, error) {
 	}
 }
 
-// avoid takes the attempt's pod out of the next choice.
+// avoid excludes the attempt's destination from the next choice.
 func (x *exchange) avoid(a *attempt) {
 	switch { // a region's lease records its other failures
 	case a.aborted, a.place.Pod != nil && a.erred && x.req.From != "":
@@ -82,8 +82,8 @@ func (x *exchange) avoid(a *attempt) {
 	}
 }
 
-// retries reports that a request is to be tried elsewhere after an attempt that ended
-// so before its answer began.
+// retries reports whether to retry after an attempt failed before its response began, and
+// charges the retry budget.
 func (x *exchange) retries(a *attempt, end regions.End, err error) bool {
 	was := x.attemptWas(a, end, err)
 	if was.How == budget.Told || a.aborted {
@@ -99,7 +99,7 @@ func (x *exchange) retries(a *attempt, end regions.End, err error) bool {
 	return again
 }
 
-// attemptWas is what of an attempt decides on another one.
+// attemptWas summarizes a failed attempt for the retry policy.
 func (x *exchange) attemptWas(a *attempt, end regions.End, err error) budget.Attempt {
 	was := budget.Attempt{Resendable: a.resendable(), Repeatable: a.repeatable, Shown: x.shown(a), Doubted: x.doubted != nil, Paid: a.paid.Load()}
 	switch {
@@ -125,9 +125,8 @@ func (x *exchange) attemptWas(a *attempt, end regions.End, err error) budget.Att
 	return was
 }
 
-// secondOpinion gives another pod that is to be asked after an error, instead of what its
-// pod has answered: one that is there at once, and only once. An error that may be the
-// pod's or the request's own is told apart so.
+// secondOpinion claims another pod to retry an error response, at most once and without
+// queueing. The result shows whether the first pod or the request was at fault.
 func (x *exchange) secondOpinion(a *attempt) (to place.Place, asked bool) {
 	was := budget.Attempt{Repeatable: a.repeatable && a.place.Pod != nil, Doubted: x.asked || x.doubted != nil}
 	switch {
@@ -149,7 +148,7 @@ func (x *exchange) secondOpinion(a *attempt) (to place.Place, asked bool) {
 	return to, x.asked
 }
 
-// doubt keeps whom to blame for an error if another pod serves the request.
+// doubt marks the attempt's pod as suspect. It is blamed if another pod serves the request.
 func (x *exchange) doubt(a *attempt) {
 	if x.doubted == nil && a.place.Pod != nil && (a.aborted || a.verdict() == regions.EndFailed) {
 		x.doubted = a.place.Pod
@@ -157,8 +156,7 @@ func (x *exchange) doubt(a *attempt) {
 	}
 }
 
-// clear ends the doubt once there is an answer. One that finds fault with the request finds
-// none with the first pod.
+// clear blames the suspect pod if this attempt succeeded, and clears the suspicion in any case.
 func (x *exchange) clear(a *attempt) {
 	if x.doubted != nil && a.status < http.StatusBadRequest && a.verdict() == regions.EndServed {
 		now := x.proxy.opts.Now()
@@ -170,7 +168,7 @@ func (x *exchange) clear(a *attempt) {
 	x.trust()
 }
 
-// trust ends the doubt without a verdict, if there is one.
+// trust clears any suspicion without blaming the pod.
 func (x *exchange) trust() {
 	if x.doubted != nil {
 		x.doubted.Trust()
@@ -178,23 +176,22 @@ func (x *exchange) trust() {
 	}
 }
 
-// resendable reports that what was sent can be sent again.
+// resendable reports whether the request body can be sent again.
 func (a *attempt) resendable() bool { return a.sent.Whole() || a.x.body.Intact() }
 
-// maxBusy bounds the answer of a pod that has no room, in bytes.
+// maxBusy bounds how many bytes of an error response are inspected.
 const maxBusy = 4 << 10
 
-// busyWords are what Triton says, with 503, of requests that it did not begin: its queue
-// is full, or the request has been in it for too long.
+// busyWords lists Triton's 503 messages for requests that never left its queue.
 var busyWords = [...]string{"Exceeds maximum queue size", "Request timeout expired"}
 
-// isBusy reports that a pod says so.
+// isBusy reports whether an error message is a rejection by the pod's queue.
 func isBusy(said string) bool {
 	return slices.ContainsFunc(busyWords[:], func(w string) bool { return strings.Contains(said, w) })
 }
 
-// busy reports that a pod refused a request before it began, and that another is to be
-// asked. Of an ensemble some part may have run, which harms only what is not generation.
+// busy reports whether the pod's queue rejected the request and it should be retried. Part of
+// an ensemble may have run, so only replayable requests qualify.
 func (x *exchange) busy(a *attempt, res *http.Response) bool {
 	a.note(res)
 	if !a.full {
@@ -211,8 +208,8 @@ func (x *exchange) busy(a *attempt, res *http.Response) bool {
 	return again
 }
 
-// note reads the words with which a pod refuses a request. Triton answers a generation that
-// fails before its first response with 400, whatever the reason is.
+// note classifies an error response by its text. Triton returns 400 for any generation that
+// fails before its first response.
 func (a *attempt) note(res *http.Response) {
 	unavailable, bad := res.StatusCode == http.StatusServiceUnavailable, res.StatusCode == http.StatusBadRequest && a.x.generates()
 	if a.place.Pod == nil || !unavailable && !bad {
@@ -224,7 +221,7 @@ func (a *attempt) note(res *http.Response) {
 	res.Body = &gatheredBody{io.MultiReader(bytes.NewReader(text), res.Body), res.Body}
 }
 
-// shown reports that the client may have got something of an attempt's answer.
+// shown reports whether the client may have received part of the attempt's response.
 func (x *exchange) shown(a *attempt) bool {
 	if a.events.Load() {
 		return x.stream.begun.Load() && x.stream.object == nil
@@ -232,11 +229,10 @@ func (x *exchange) shown(a *attempt) bool {
 	return a.first.Load() != 0
 }
 
-// count counts an attempt that follows another.
 func (x *exchange) count() { x.proxy.metrics.replays.WithLabelValues(string(x.req.Model)).Inc() }
 
-// movable reports that a request whose pod is out and silent can go on elsewhere. It
-// is called from the vigil, beside the exchange.
+// movable reports whether a request stalled on an ejected pod can be retried or resumed. It
+// runs on the watchdog's goroutine.
 func (x *exchange) movable(a *attempt) bool {
 	if a.lingering.Load() || a.events.Load() && x.stream.begun.Load() && x.stream.movable(a) {
 		return true

@@ -15,37 +15,37 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// stream is an answer in parts, which the client gets whole, over one pod or, where
-// pods are lost, several. It is the body of the answer.
+// stream is the body of a streamed response. It reads from one pod, or from several in turn if
+// the response is resumed.
 type stream struct {
 	answer.Answer
 	x      *exchange
-	object *answer.Object // the answer, if it is one object
+	object *answer.Object // the answer, if events are assembled into one object
 	openai *answer.Events // the answer, if it is a chat or a completion
-	calls  *answer.Calls  // the answer, if it is these
+	calls  *answer.Calls  // the answer, if it is a gRPC stream
 
-	head *attempt      // that has given the head of the answer, if it is one object
-	from io.ReadCloser // the present pod's answer
+	head *attempt      // attempt that supplied the headers of an assembled response
+	from io.ReadCloser // current pod's response body
 	buf  []byte
-	out  []byte // for the client, not yet read
-	cut  error  // why the present pod's answer ended before its time; to be seen to
+	out  []byte // pending output for the client
+	cut  error  // interruption that has yet to be handled
 	end  error
-	lost error // why the answer ended before its time, and nobody went on
-	took bool  // something whole
-	idle bool  // it has no pod: all that was asked is answered
-	// parted is closed when the pod that was let go then has ended its side.
+	lost error // interruption that could not be recovered from
+	took bool  // a complete event was received
+	idle bool  // no requests are outstanding and no pod is held
+	// parted is closed when the released pod has ended its stream.
 	parted chan struct{}
-	// resumes is how many pods it took until the present one went on.
+	// resumes is the number of resumptions up to the current pod.
 	resumes int
-	// own is the answer that the client gets, with what it was promised of the first
-	// pod's trailer.
+	// own is the client's response, with the trailers that the first pod announced.
 	own *http.Response
-	// What the vigil asks: whether anything was given to the client, and whether what was
-	// asked for and answered could go on elsewhere.
+	// Read by the watchdog: whether the client has received output, and whether the response can
+	// be resumed.
 	begun, resumable atomic.Bool
 }
 
-// newStream opens the request as a stream, if it is one or can be made one.
+// newStream returns a stream if the request is streamed or can be converted to one, and
+// otherwise nil.
 func (x *exchange) newStream() *stream {
 	s := &stream{x: x}
 	profile, limits := x.route.Profile, resume.DefaultLimits()
@@ -95,23 +95,22 @@ func (x *exchange) adoptStream(res *http.Response) {
 // readSize is enough for a burst of events.
 const readSize = 4 << 10
 
-// duplex reports that the request goes on while it is answered.
+// duplex reports whether the request is a bidirectional gRPC stream.
 func (x *exchange) duplex() bool { return x.req.Frontend == regions.GRPC && x.req.Streams }
 
-// takes reports that an answer is one in parts.
+// takes reports whether res should be read as a stream.
 func (s *stream) takes(res *http.Response) bool {
 	if s.calls != nil {
-		// A status alone is an answer of its own, but for the good end of a stream that
-		// others have begun.
+		// A trailers-only response is relayed as it is, unless it successfully ends a stream that
+		// another pod began.
 		code, answered := rpc.Answered(res.Header)
 		return res.StatusCode == http.StatusOK && (!answered || s.own != nil && code == rpc.OK)
 	}
 	return isEventStream(res)
 }
 
-// open takes a pod's answer over, waits for its first part and gives the answer for
-// the client. It is an error if the pod's answer ends before. Comments before the first
-// part are for nobody.
+// open starts reading res, waits for its first event and returns the response for the client.
+// It fails if res ends first. SSE comments before the first event are dropped.
 func (s *stream) open(res *http.Response) (*http.Response, error) {
 	s.x.current.events.Store(true)
 	decodeResponse(res)
@@ -127,16 +126,16 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 		return nil, s.cut
 	}
 	s.begun.Store(true)
-	// A copy, lest the transport put the pod's trailers over ours.
+	// Copy, so that the transport does not overwrite our trailers.
 	own := *res
 	own.Body, own.Trailer = s, nil
-	if own.ContentLength >= 0 { // of the pod's events, not of the client's
+	if own.ContentLength >= 0 { // rewriting events changes the length
 		own.Header, own.ContentLength = res.Header.Clone(), -1
 		own.Header.Del("Content-Length")
 	}
 	if s.own == nil {
 		s.own = &own
-		if s.calls == nil { // calls have trailers without announcing them
+		if s.calls == nil { // gRPC does not announce trailers
 			own.Trailer = maps.Clone(res.Trailer)
 			if s.Refusal() == "" {
 				if own.Trailer == nil {
@@ -149,15 +148,14 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 	return &own, nil
 }
 
-// tellable reports that an answer which begins with the end is one all the same: it goes
-// on elsewhere from there, or it is not to be asked for again, so that the client gets
-// what the pod says.
+// tellable reports whether a stream that begins with a pod error is opened anyway: either it
+// can be resumed, or it cannot be retried and the client should see the error.
 func (s *stream) tellable() bool {
 	_, told := errors.AsType[*resume.PodError](s.cut)
 	return told && (s.movable(s.x.current) || !s.x.current.repeatable)
 }
 
-// Read gives what comes next for the client.
+// Read returns the next bytes for the client, resuming the stream if necessary.
 func (s *stream) Read(p []byte) (int, error) {
 	for len(s.out) == 0 {
 		switch {
@@ -177,10 +175,10 @@ func (s *stream) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// trail ends the answer with the pod's trailer, as far as it was announced, and ours.
+// trail sets the pod's announced trailers and the proxy's own.
 func (s *stream) trail() {
 	if s.parted != nil {
-		<-s.parted // with its trailer
+		<-s.parted // wait for the pod's trailers
 	}
 	last := s.x.current
 	if s.calls != nil {
@@ -200,8 +198,7 @@ func (s *stream) trail() {
 	}
 }
 
-// resumed is how often the answer went on at another pod, here and in the region that
-// gave it.
+// resumed returns the number of resumptions, including those in a peer region.
 func (s *stream) resumed() int {
 	a := s.x.current
 	if a.place.Pod != nil {
@@ -211,10 +208,10 @@ func (s *stream) resumed() int {
 	return s.resumes + max(0, there)
 }
 
-// Close stops the present pod's answer.
+// Close closes the current pod's response.
 func (s *stream) Close() error { return s.from.Close() }
 
-// step reads once from the present pod.
+// step reads once from the current pod.
 func (s *stream) step() {
 	n, err := s.from.Read(s.buf)
 	h := s.Hear(s.buf[:n])
@@ -236,7 +233,7 @@ func (s *stream) step() {
 	s.took = s.took || h.Some
 	s.out, s.cut, s.end = h.Out, h.Cut, h.End
 	if errors.Is(h.End, io.EOF) {
-		a.bodyErr = io.EOF // though the pod may not know
+		a.bodyErr = io.EOF // even if the pod is still generating
 	}
 	s.resumable.Store(!s.x.route.NoResume && s.Refusal() == "")
 }
@@ -254,19 +251,19 @@ const (
 	chatPath        = "/v1/chat/completions"
 )
 
-// The two ways to ask a pod for text. Triton does not notice that the client of a
-// generate has left, and works on to the end; with generate_stream it does.
+// Triton's text generation paths. A stream lets the pod notice a disconnect at its next token,
+// and can be resumed.
 const (
 	generatePath       = "/generate"
 	generateStreamPath = "/generate_stream"
 )
 
-// generates reports that the request is one of these two.
+// generates reports whether the request is a generate or generate_stream.
 func (x *exchange) generates() bool {
 	return x.unary() || x.req.Replayable && strings.HasSuffix(x.in.URL.Path, generateStreamPath)
 }
 
-// unary reports that the request asks for text in one piece.
+// unary reports whether the request is a non-streaming generate.
 func (x *exchange) unary() bool {
 	return x.req.Replayable && strings.HasSuffix(x.in.URL.Path, generatePath)
 }

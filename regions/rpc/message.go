@@ -2,15 +2,14 @@ package rpc
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// Message is a protobuf message in the making, of the few fields that answers of our
-// own have. Fields are to be added in the order of their numbers; a zero value is
-// left out, as proto3 has it.
+// Message builds the small protobuf messages that the gateway sends itself. Add fields in
+// numerical order. Zero values are omitted, as in proto3.
 type Message []byte
 
-// Bool adds a truth value.
+// Bool appends a bool field.
 func (m Message) Bool(field int, v bool) Message { return m.Enum(field, protowire.EncodeBool(v)) }
 
-// Enum adds a number.
+// Enum appends a varint field.
 func (m Message) Enum(field int, v uint64) Message {
 	if v == 0 {
 		return m
@@ -18,7 +17,7 @@ func (m Message) Enum(field int, v uint64) Message {
 	return protowire.AppendVarint(protowire.AppendTag(m, protowire.Number(field), protowire.VarintType), v)
 }
 
-// String adds a text.
+// String appends a string field.
 func (m Message) String(field int, v string) Message {
 	if v == "" {
 		return m

@@ -1,6 +1,5 @@
-// Package rpc is what gRPC over HTTP/2 looks like to a proxy that does not decode
-// it: which requests are calls, how long a client waits, and how a call is answered
-// without a pod (the "gRPC over HTTP2" specification, grpc/grpc PROTOCOL-HTTP2.md).
+// Package rpc implements the parts of gRPC over HTTP/2 that a proxy needs: recognizing calls,
+// parsing timeouts and writing statuses. See PROTOCOL-HTTP2.md in grpc/grpc.
 package rpc
 
 import (
@@ -13,7 +12,7 @@ import (
 	"time"
 )
 
-// The header fields of a call, in the form in which net/http has them.
+// Names of gRPC headers, in net/http's canonical form.
 const (
 	StatusHeader         = "Grpc-Status"
 	MessageHeader        = "Grpc-Message"
@@ -22,13 +21,13 @@ const (
 	AcceptEncodingHeader = "Grpc-Accept-Encoding"
 )
 
-// ContentType is what our own answers are.
+// ContentType is the content type of generated responses.
 const ContentType = "application/grpc"
 
-// Code is the status of a call.
+// Code is a gRPC status code.
 type Code uint8
 
-// The codes that a gateway gives, of gRPC's own 17.
+// The subset of gRPC's 17 codes that the gateway uses.
 const (
 	OK                Code = 0
 	Canceled          Code = 1
@@ -44,13 +43,12 @@ const (
 	Unauthenticated   Code = 16
 )
 
-// names are gRPC's own.
 var names = [...]string{
 	"OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS", "PERMISSION_DENIED",
 	"RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED",
 }
 
-// String is the code's name in logs and metrics: one of 18.
+// String returns the code's canonical name, or "other". It is safe as a metric label.
 func (c Code) String() string {
 	if int(c) < len(names) {
 		return names[c]
@@ -58,8 +56,7 @@ func (c Code) String() string {
 	return "other"
 }
 
-// FromHTTP is the code for what would be an HTTP status. It is the one place where
-// that is decided.
+// FromHTTP maps an HTTP status to a gRPC code.
 func FromHTTP(status int) Code {
 	switch status {
 	case http.StatusOK:
@@ -78,7 +75,7 @@ func FromHTTP(status int) Code {
 		return Unimplemented
 	case http.StatusBadGateway, http.StatusServiceUnavailable:
 		return Unavailable
-	case 499: // the customary one of a client that left
+	case 499: // client closed request
 		return Canceled
 	}
 	switch {
@@ -91,20 +88,19 @@ func FromHTTP(status int) Code {
 	}
 }
 
-// IsType reports that a Content-Type is gRPC's. gRPC-Web, whose trailers are in the
-// body, is another protocol.
+// IsType reports whether a content type is gRPC. It excludes gRPC-Web, which has trailers in
+// the body.
 func IsType(contentType string) bool {
 	rest, ok := strings.CutPrefix(strings.ToLower(contentType), ContentType)
 	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
 }
 
-// IsCall reports that a request is a call, which can be answered as one.
+// IsCall reports whether r is a gRPC call.
 func IsCall(r *http.Request) bool {
 	return r.ProtoMajor == 2 && r.Method == http.MethodPost && IsType(r.Header.Get("Content-Type"))
 }
 
-// Refuse answers a call with a status only, in one block of header fields that ends
-// the stream. Nothing may have been written before, and nothing be written after.
+// Refuse writes a trailers-only response. Nothing else may be written to w, before or after.
 func Refuse(w http.ResponseWriter, code Code, message string) {
 	h := w.Header()
 	h.Del("Content-Length")
@@ -116,25 +112,24 @@ func Refuse(w http.ResponseWriter, code Code, message string) {
 	w.WriteHeader(http.StatusOK)
 }
 
-// Reply answers a call with one message and success.
+// Reply writes one message and the status OK.
 func Reply(w http.ResponseWriter, message []byte) {
 	h := w.Header()
 	h.Set("Content-Type", ContentType)
 	h.Set("Trailer", StatusHeader)
 	w.WriteHeader(http.StatusOK)
 	frame := binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message)))
-	_, _ = w.Write(append(frame, message...)) // who does not take it is gone
+	_, _ = w.Write(append(frame, message...)) // fails only if the client has disconnected
 	h.Set(StatusHeader, "0")
 }
 
-// Trailer is the end of a call that ends with a status.
+// Trailer returns the trailers for a status.
 func Trailer(code Code, message string) http.Header {
 	return http.Header{StatusHeader: {strconv.Itoa(int(code))}, MessageHeader: {escape(message)}}
 }
 
-// Answered is the status with which a call was answered, from the writer's header
-// after the answer; false if there was none. It may be in the header, as ours is,
-// or in the trailers.
+// Answered returns the gRPC status in h, as a header or an http.TrailerPrefix trailer, or false
+// if there is none.
 func Answered(h http.Header) (Code, bool) {
 	said := h.Get(StatusHeader)
 	if said == "" {
@@ -151,8 +146,7 @@ func Answered(h http.Header) (Code, bool) {
 	}
 }
 
-// escape writes a message as its header field has it: percent-encoded where it is
-// not printable ASCII.
+// escape percent-encodes a grpc-message value.
 func escape(message string) string {
 	var b strings.Builder
 	for i := range len(message) {
@@ -165,16 +159,14 @@ func escape(message string) string {
 	return b.String()
 }
 
-// errTimeout names the field for who sent it.
 var errTimeout = errors.New("grpc-timeout must be 1 to 8 digits and one of H, M, S, m, u, n")
 
-// units are those of a timeout.
 var units = map[byte]time.Duration{
 	'H': time.Hour, 'M': time.Minute, 'S': time.Second, 'm': time.Millisecond, 'u': time.Microsecond, 'n': time.Nanosecond,
 }
 
-// ParseTimeout reads how long a client waits for the end of its call. What is longer
-// than a Duration, some 292 years, is the longest Duration.
+// ParseTimeout parses a grpc-timeout value. It saturates at the maximum Duration, about 292
+// years.
 func ParseTimeout(s string) (time.Duration, error) {
 	if len(s) < 2 || len(s) > 9 {
 		return 0, errTimeout
@@ -191,8 +183,7 @@ func ParseTimeout(s string) (time.Duration, error) {
 	return time.Duration(n) * unit, nil
 }
 
-// FormatTimeout writes a timeout, for a call that goes on with what is left of it. It
-// is rounded down, and is never nothing.
+// FormatTimeout formats a grpc-timeout value, rounded down but never zero.
 func FormatTimeout(d time.Duration) string {
 	const most = 99_999_999
 	for _, unit := range []byte("numSMH") {

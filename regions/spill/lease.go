@@ -6,7 +6,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// standingLocked is what there is of this agent's in a region.
+// standingLocked returns this agent's usage of a target, creating the entry if needed.
 func (s *Spiller) standingLocked(k target) *standing {
 	if s.standing[k] == nil {
 		s.standing[k] = &standing{}
@@ -19,7 +19,7 @@ func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, m regions.M
 	return &Lease{spiller: s, target: *t, model: m}
 }
 
-// Lease is one sequence in another region.
+// Lease is a claim on one slot in a peer region.
 type Lease struct {
 	spiller *Spiller
 	target  regions.SpillTarget
@@ -27,14 +27,14 @@ type Lease struct {
 	over    bool // guarded by the spiller's lock
 }
 
-// Region is the region's name.
+// Region returns the peer region's ID.
 func (l *Lease) Region() regions.ID { return l.target.Region }
 
-// Endpoint is where the region is reached.
+// Endpoint returns the address of its gateway.
 func (l *Lease) Endpoint() regions.Endpoint { return l.target.Endpoint }
 
-// Done ends the lease. It counts once; an end of [regions.EndNotStarted] says that the
-// region had no room.
+// Done releases the lease. Only the first call has an effect. [regions.EndNotStarted] means
+// that the region was full.
 func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	s := l.spiller
 	s.mu.Lock()
@@ -47,19 +47,19 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	s.standingLocked(key).change(now, -regions.Slots(1))
 	switch {
 	case out.End == regions.EndPodLost && !out.SawBytes:
-		// An answer that breaks off may be a pod's doing there.
+		// A response that breaks off later may be the fault of one pod, not of the region.
 		s.failed[region] = now
 	case out.End == regions.EndNotStarted:
 		s.full[key] = now
 	}
 }
 
-// lostPause is how long a region is passed over after a connection to it was
-// lost: the time in which the directors notice too and send rows without it.
+// lostPause is how long a region is skipped after a connection failure. In that time the
+// directors notice too, and remove it from their rows.
 const lostPause = 3 * time.Second
 
-// fullPause is how long a region that had no room for a model is passed over: about
-// as long as a pod of a busy pool takes to end one of its sequences.
+// fullPause is how long a full region is skipped for a model: about the time that a busy pool
+// needs to free a slot.
 const fullPause = 250 * time.Millisecond
 
 func (s *Spiller) fullLocked(k target, now time.Time) bool {

@@ -9,13 +9,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// relayedFor is how long a region that was heard of by relay is believed to be
-// there: two rounds of push/pull, which come every 20 s, and some.
+// relayedFor is how long a relayed status shows that a region is alive: a little over two 20 s
+// push/pull rounds.
 const relayedFor = 45 * time.Second
 
-// partOf is one agent's part of a budget: whole slots, since a part of one is room for
-// nothing. What is left over goes to one each from the first on; the first differs
-// from target to target, lest one agent have all of what is left.
+// partOf returns one agent's share of a budget, in whole slots. The remainder goes to the
+// lowest indexes. Callers rotate the index by target, so that no agent gets every remainder.
 func partOf(budget regions.MilliSlots, place, of int) regions.MilliSlots {
 	if of <= 1 {
 		return budget
@@ -24,10 +23,9 @@ func partOf(budget regions.MilliSlots, place, of int) regions.MilliSlots {
 	return regions.Slots((whole + of - 1 - place%of) / of)
 }
 
-// Divide counts the region's live agents, and which of them this one is. It is called
-// now and then, away from requests. Who is not heard by the others for a moment, or
-// does not hear them, counts wrongly until then; the region that is sent too much says
-// so.
+// Divide updates the number of live agents in the region and this agent's index, which
+// determine its share of budgets. Call it periodically, off the request path. During a
+// partition the shares may be too large; the target then rejects the excess.
 func (s *Spiller) Divide(now time.Time) {
 	agents := s.opts.Snapshot().Agents(s.opts.Region, now)
 	place, known := slices.BinarySearch(agents, s.opts.Agent)
@@ -40,8 +38,8 @@ func (s *Spiller) Divide(now time.Time) {
 	s.place, s.agents = place, of
 }
 
-// Replan makes rows of the agent's own, for as long as it hears none from
-// directors. It is called now and then, away from requests.
+// Replan computes fallback rows if no director's row is current. Call it periodically, off the
+// request path.
 func (s *Spiller) Replan(now time.Time) {
 	if !s.stale(now) {
 		return
@@ -55,7 +53,7 @@ func (s *Spiller) Replan(now time.Time) {
 	}
 }
 
-// stale reports whether no director was heard of within a row's lifetime.
+// stale reports whether all rows from directors have expired.
 func (s *Spiller) stale(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,8 +65,8 @@ func (s *Spiller) stale(now time.Time) bool {
 	return true
 }
 
-// plan makes rows from this agent's own snapshot, as a director would. No cell
-// but the unknown one is needed: a spill row depends on the source's place.
+// plan runs the director's planner on this agent's snapshot. It needs only the unknown cell,
+// because spillover depends on the source region's location.
 func (s *Spiller) plan(now time.Time) map[regions.ModelName]regions.SpillRow {
 	in := director.Inputs{Snapshot: s.opts.Snapshot(), Cells: []regions.Cell{{ID: regions.UnknownCell}}}
 	var trips []regions.Trip

@@ -1,6 +1,6 @@
-// Package spill gives out places in other regions to requests that no pod of their own
-// region can take: by the directors' newest rows, and where these are older than their
-// lifetime by the same plan over what the agent itself knows of the other regions.
+// Package spill chooses a peer region for requests that no local pod can take. It follows the
+// directors' latest spillover rows, which list target regions and budgets per model. If those
+// expire, it runs the same planner on the agent's own view of the fleet.
 package spill
 
 import (
@@ -11,35 +11,34 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Options say whose spiller it is. All are required.
+// Options configures a [Spiller]. All fields but Trips are required.
 type Options struct {
-	// Region is where the requests come from, and Agent who gives out the places, one of
-	// the region's.
+	// Region and Agent identify the local agent.
 	Region regions.ID
 	Agent  regions.AgentID
-	// Snapshot is what the agent has heard of the regions. It must not block.
+	// Snapshot returns the agent's view of the fleet. It must not block.
 	Snapshot func() regions.Snapshot
-	// Trips are the round trips between regions, as far as they are measured; nil is none.
+	// Trips returns the measured RTTs between regions. It may be nil.
 	Trips func() []regions.Trip
 }
 
-// Spiller gives out places in other regions. It is safe for concurrent use; it has no
-// clock and starts nothing.
+// Spiller leases slots in peer regions. It is safe for concurrent use, and has no clock or
+// goroutines.
 //
-// A row's budgets are the region's; each of its agents takes its part. They are cut from
-// what is free in the other regions, where those sequences are at work that went there
-// before: as many more than those may be there as the budget says.
+// A row's budgets are divided among the region's agents. They derive from the targets' free
+// capacity, so they are in addition to the spilled requests that were running when the row was
+// computed.
 type Spiller struct {
 	opts Options
 
 	mu       sync.Mutex
 	rows     map[regions.ModelName]heardRow
-	own      map[regions.ModelName]regions.SpillRow // of the agent's own plan
-	failed   map[regions.ID]time.Time               // when a connection was lost
-	full     map[target]time.Time                   // when there was no room
+	own      map[regions.ModelName]regions.SpillRow // fallback rows computed locally
+	failed   map[regions.ID]time.Time               // latest connection failure
+	full     map[target]time.Time                   // latest rejection for lack of capacity
 	standing map[target]*standing
-	place    int // of this agent among the region's live ones, from 0
-	agents   int // how many these are; 0 before they were counted
+	place    int // this agent's index among the region's live agents
+	agents   int // number of live agents; 0 before Divide
 }
 
 type heardRow struct {
@@ -52,7 +51,7 @@ type target struct {
 	model  regions.ModelName
 }
 
-// New makes a spiller that has heard of nobody.
+// New returns a Spiller without any rows.
 func New(o Options) *Spiller {
 	return &Spiller{
 		opts: o, rows: map[regions.ModelName]heardRow{}, failed: map[regions.ID]time.Time{},
@@ -60,8 +59,8 @@ func New(o Options) *Spiller {
 	}
 }
 
-// Heard takes a director's row. The directors' rows are cut from one mind, so
-// the newest to arrive counts, whoever sent it.
+// Heard stores a director's row. Directors compute the same plan, so the latest row wins
+// regardless of its sender.
 func (s *Spiller) Heard(now time.Time, row regions.SpillRow) {
 	if row.Source != s.opts.Region {
 		return
@@ -72,25 +71,24 @@ func (s *Spiller) Heard(now time.Time, row regions.SpillRow) {
 	s.countLocked(now, row)
 }
 
-// countLocked counts what there is of this agent's where a new row sends requests.
+// countLocked updates, for each target, the usage that a new row already accounts for.
 func (s *Spiller) countLocked(now time.Time, row regions.SpillRow) {
 	for _, t := range row.Targets {
 		s.standingLocked(target{t.Region, row.Model}).count(now)
 	}
 }
 
-// Spill takes a place for a request: in the first region of the row whose budget has
-// room for one more sequence. A request that must leave has nowhere else to go, so
-// that when all budgets are spent it goes where least is over, in proportion to the
-// budget: a region that has no room says so before it begins. The rest of an answer goes
-// only where the model is the same. Without a place it is nil and false.
+// Spill leases a slot in the first target with budget left, or returns false. If must is set
+// and all budgets are spent, it picks the target that is proportionally least over budget; a
+// full region rejects the request before starting it. A resumed request goes only to regions
+// with the same model fingerprint.
 func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, bool) {
 	same := s.sameAs(req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	row, _ := s.rowLocked(now, req.Model)
 	var least *regions.SpillTarget
-	var over regions.MilliSlots // of least: what it would have in flight per thousand of budget
+	var over regions.MilliSlots // usage of least, in permille of its budget
 	for i := range row.Targets {
 		t := &row.Targets[i]
 		if !same(t.Region) || !allows(&req, t.Region) || s.failedLocked(t.Region, now) || s.fullLocked(target{t.Region, req.Model}, now) {
@@ -127,8 +125,8 @@ func (s *Spiller) HasTarget(now time.Time, req regions.Request) bool {
 	})
 }
 
-// sameAs tells which regions can go on with an answer: those whose pods for the model all
-// have the fingerprint of the one that has begun it, by their newest word.
+// sameAs returns a filter for regions that can resume req: those whose latest status shows its
+// fingerprint on all of the model's pods.
 func (s *Spiller) sameAs(req regions.Request) func(regions.ID) bool {
 	if req.Same == (regions.Fingerprint{}) {
 		return func(regions.ID) bool { return true }
@@ -143,7 +141,7 @@ func (s *Spiller) sameAs(req regions.Request) func(regions.ID) bool {
 	}
 }
 
-// Row is the row that a model's requests go by, if there is one.
+// Row returns the spillover row in effect for a model.
 func (s *Spiller) Row(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -158,9 +156,8 @@ func (s *Spiller) rowLocked(now time.Time, m regions.ModelName) (regions.SpillRo
 	return row, ok
 }
 
-// Knows reports that some region has the model, whether or not one can take a request
-// now: directors send a row for every model of the fleet, with or without a region that
-// can take it, and an old one still tells that the model exists.
+// Knows reports whether any region has the model, even if none can serve it now. Directors send
+// a row for every model in the fleet, and an expired row still shows that the model exists.
 func (s *Spiller) Knows(m regions.ModelName) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,7 +166,7 @@ func (s *Spiller) Knows(m regions.ModelName) bool {
 	return heard || own
 }
 
-// Out is what this agent has in other regions now, by model.
+// Out returns the slots that this agent holds in peer regions, per model.
 func (s *Spiller) Out() map[regions.ModelName]regions.MilliSlots {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,33 +7,32 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// A row was made from what another region had a while ago: a path of 200 ms to there, a
-// status within half a second, a plan within one and a row within another. So it tells of
-// a time between unseenFor and unseenFor+seenFor ago.
+// A row reflects a target's load with a delay: 200 ms of network, up to 0.5 s for its status, 1
+// s for the plan and 1 s for the row. It thus describes a time between unseenFor and
+// unseenFor+seenFor ago.
 const (
 	unseenFor = time.Second
 	seenFor   = 3 * time.Second
 
-	// sampled is the least time between two samples: what changes in between is taken for
-	// even.
+	// sampled is the minimum interval between samples. Values in between are interpolated.
 	sampled = 250 * time.Millisecond
 )
 
-// standing is what this agent has had in another region of late.
+// standing tracks this agent's recent requests in flight to one region and model.
 type standing struct {
 	inFlight regions.MilliSlots
-	counted  regions.MilliSlots // of which the newest row knows
-	samples  []sample           // the oldest first, one of them before all that is asked for
-	now      sample             // at the newest change
+	counted  regions.MilliSlots // load that the latest row accounts for
+	samples  []sample           // oldest first; the first predates the averaging window
+	now      sample             // taken at the latest change
 }
 
-// sample is what has been in flight until then, in milli-slots times milliseconds.
+// sample is the integral of the load up to a time, in milli-slots times milliseconds.
 type sample struct {
 	at  time.Time
 	sum int64
 }
 
-// change takes in that more is in flight, or less if by is negative.
+// change adds by, which may be negative, to the load in flight.
 func (s *standing) change(now time.Time, by regions.MilliSlots) {
 	if now.After(s.now.at) {
 		s.now = sample{now, s.until(now)}
@@ -47,18 +46,17 @@ func (s *standing) change(now time.Time, by regions.MilliSlots) {
 	}
 }
 
-// count takes in that there is a new row, which knows what was in flight, in the mean, when
-// it was made. The least would be too little where answers are short: the region would be
-// left idle for a second whenever the one before has filled it.
+// count records the mean load during the window that a new row reflects. The minimum would be
+// too low for short requests, and leave the target idle every other second.
 func (s *standing) count(now time.Time) {
 	to := now.Add(-unseenFor)
 	s.counted = regions.MilliSlots((s.until(to) - s.until(to.Add(-seenFor))) / seenFor.Milliseconds())
 }
 
-// would is how much there would be with one more sequence beside what the row knows.
+// would returns the budget that would be in use with one more request.
 func (s *standing) would() regions.MilliSlots { return s.inFlight + regions.Slots(1) - s.counted }
 
-// until is what has been in flight until some time.
+// until returns the integral of the load up to t.
 func (s *standing) until(t time.Time) int64 {
 	if s.now.at.IsZero() {
 		return 0
@@ -74,5 +72,5 @@ func (s *standing) until(t time.Time) int64 {
 		}
 		after = before
 	}
-	return after.sum // nothing was there yet
+	return after.sum // t precedes the first sample
 }

@@ -1,8 +1,7 @@
-// Package voucher is a region's word for a request that its gateway sends on to
-// another region's: who had sent it, by which key and in which class, and that it has
-// made its one hop. It is signed by the region's certificate of the fleet, travels in
-// a header field of the request, and is good for one request at one region for a
-// short time.
+// Package voucher implements signed, single-use spillover tokens. A token names a forwarded
+// request's source region, API key and priority, and shows that it has made its one hop. It is
+// signed with the source region's fleet identity, sent in a header, and valid briefly at one
+// target region.
 package voucher
 
 import (
@@ -17,22 +16,21 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// domain keeps a voucher's signature from being good for anything else.
+// domain separates these signatures from all others made with the same key.
 const domain fleet.Domain = "rhumb voucher v1"
 
 const (
-	// lifetime is how far a voucher's time may be from the receiver's, either way: the
-	// two clocks' difference and the way. A region whose clock is further off can't
-	// spill, and says so in its log; its own clients are served all the same.
+	// lifetime is the allowed difference between a token's timestamp and the receiver's clock,
+	// covering skew and transit. A region whose clock is further off cannot spill over, which is
+	// logged, but still serves its own clients.
 	lifetime = 30 * time.Second
 
-	// maxSeen is how many vouchers are remembered, lest one be used twice: 2,000 spilled
-	// requests a second for twice a lifetime, in which each is good. More are refused.
+	// maxSeen bounds the replay cache: 2,000 requests per second for twice the lifetime. Further
+	// tokens are rejected.
 	maxSeen = 1 << 17
 )
 
-// Errors of [Checker.Check]. A request with a bad voucher was sent by a region that
-// this one does not understand, or by nobody's.
+// Errors returned by [Checker.Check].
 var (
 	ErrMalformed = errors.New("malformed spillover token")
 	ErrForged    = errors.New("spillover token is not signed by its source region")
@@ -41,32 +39,32 @@ var (
 	ErrUsed      = errors.New("spillover token was already used")
 )
 
-// Voucher is what a region says of a request.
+// Voucher is the signed content of a spillover token.
 type Voucher struct {
 	From  regions.ID        `json:"from"`
 	To    regions.ID        `json:"to"`
 	Model regions.ModelName `json:"model"`
-	// Key is the id of the API key that the client used, which was checked and charged.
+	// Key is the ID of the client's API key, which the source region has verified and
+	// rate-limited.
 	Key   string        `json:"key,omitempty"`
 	Class regions.Class `json:"class,omitempty"`
-	// Same is the fingerprint that a pod's model must have to go on with an answer that
-	// another has begun; the zero value accepts any.
+	// Same is the model fingerprint required to resume a response. The zero value accepts any.
 	Same regions.Fingerprint `json:"same,omitzero"`
-	// At is when it was made, in Unix milliseconds.
+	// At is the issue time in Unix milliseconds.
 	At int64 `json:"at"`
-	// Nonce tells it from all others.
+	// Nonce makes the token unique.
 	Nonce []byte `json:"nonce"`
 }
 
-// Guest is the request that it is for.
+// Guest returns the attributes of the spilled-in request.
 func (v *Voucher) Guest() regions.Guest {
 	return regions.Guest{From: v.From, Model: v.Model, Key: v.Key, Class: v.Class, Same: v.Same}
 }
 
-// nonceSize is enough that two never meet.
+// nonceSize makes collisions negligible.
 const nonceSize = 12
 
-// Issue makes the field for a request that goes to a region.
+// Issue returns the header value for a request that spills over to the given region.
 func Issue(by *fleet.Identity, to regions.ID, req regions.Request, now time.Time) string {
 	v := Voucher{
 		From: regions.ID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Class: req.Class, Same: req.Same,
@@ -80,23 +78,22 @@ func Issue(by *fleet.Identity, to regions.ID, req regions.Request, now time.Time
 	return by.Token(domain, payload)
 }
 
-// Checker checks the vouchers that come to one region. It is safe for concurrent use.
+// Checker verifies the tokens that one region receives. It is safe for concurrent use.
 type Checker struct {
 	region regions.ID
 	signer *fleet.TokenVerifier
 
 	mu        sync.Mutex
-	seen, was map[[nonceSize]byte]struct{} // of this lifetime and the one before
-	turned    time.Time                    // when seen was begun
+	seen, was map[[nonceSize]byte]struct{} // current and previous generation of nonces
+	turned    time.Time                    // start of the current generation
 }
 
-// NewChecker makes a checker that trusts the fleet.
+// NewChecker returns a Checker that trusts certificates issued by roots.
 func NewChecker(region regions.ID, roots *fleet.Roots) *Checker {
 	return &Checker{region: region, signer: fleet.NewTokenVerifier(roots), seen: map[[nonceSize]byte]struct{}{}}
 }
 
-// Check reads and checks a voucher, and uses it up. The error wraps one of the
-// package's.
+// Check verifies a token and marks it as used. Its error wraps one of the package's errors.
 func (c *Checker) Check(field string, now time.Time) (Voucher, error) {
 	v, token, err := read(field)
 	if err != nil {
@@ -124,7 +121,7 @@ func (c *Checker) Check(field string, now time.Time) (Voucher, error) {
 	return v, nil
 }
 
-// read reads a field and believes nothing of it.
+// read parses a token without verifying it.
 func read(field string) (Voucher, fleet.Token, error) {
 	token, err := fleet.ParseToken(field)
 	if err != nil {
@@ -140,8 +137,8 @@ func read(field string) (Voucher, fleet.Token, error) {
 	return v, token, nil
 }
 
-// use takes a nonce, and reports whether it was not taken before. Two generations are
-// kept, so that each is remembered for as long as its voucher may come.
+// use records a nonce and reports whether it is new. Keeping two generations ensures that a
+// nonce outlives its token.
 func (c *Checker) use(nonce [nonceSize]byte, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

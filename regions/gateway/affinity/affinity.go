@@ -1,5 +1,4 @@
-// Package affinity finds what a request has in common with others that should meet
-// on one pod.
+// Package affinity derives the key by which related requests are routed to the same pod.
 package affinity
 
 import (
@@ -10,17 +9,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// PromptBytes is how much of their prompts requests must have in common to meet: four
-// blocks of a KV cache, of 16 tokens with 4 bytes each, as others count them. For less
-// it is not worth meeting; and the more it is, the fewer meet whose common instructions
-// are short. What others hash, 256 tokens, is four times as much.
+// PromptBytes is the length of the prompt prefix used as an affinity key: four KV cache blocks
+// of 16 tokens at 4 bytes each. A shorter prefix saves too little. A longer one, such as the
+// 256 tokens that other routers hash, separates requests that share a short system prompt.
 const PromptBytes = 256
 
-// Wants reports that an affinity needs to know how the prompt begins.
+// Wants reports whether the affinity setting needs the prompt prefix.
 func Wants(a regions.Affinity) bool { return a.By == "prompt" }
 
-// Of is what a request has in common with others, empty if there is nothing. key is
-// the id of its API key and prompt the beginning of its prompt, empty if not known.
+// Of returns the request's affinity key, or "" if it has none. key is the ID of its API key and
+// prompt its prompt prefix; both may be empty.
 func Of(a regions.Affinity, r *http.Request, client netip.Addr, key string, prompt []byte) string {
 	switch a.By {
 	case "header":

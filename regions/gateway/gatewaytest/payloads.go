@@ -1,5 +1,4 @@
-// Package gatewaytest holds what a gateway must withstand, for the tests of it in a
-// process and of an agent as one.
+// Package gatewaytest provides malformed requests for testing a gateway or an agent process.
 package gatewaytest
 
 import (
@@ -7,27 +6,26 @@ import (
 	"strings"
 )
 
-// Payload is what a client sends on one connection, and what must come of it.
+// Payload is the raw input of one connection and the expected result.
 type Payload struct {
 	Name   string
 	Text   string
-	Status int    // of the one answer
-	Heard  string // by a pod: method, path and body; empty if it must hear nothing
-	Closed bool   // the connection is closed after the answer
+	Status int    // status of the only response
+	Heard  string // method, path and body that the pod receives; empty for no request
+	Closed bool   // the connection is closed after the response
 }
 
 const (
 	post    = "POST /v2/models/llama/generate HTTP/1.1\r\nHost: h\r\n"
 	two     = "Content-Length: 2\r\n\r\n{}"
 	chunked = "Transfer-Encoding: chunked\r\n"
-	// smuggled is what a careless server takes for a second request.
+	// smuggled is parsed as a second request by a vulnerable server.
 	smuggled = "POST /v2/models/llama/infer HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\n\r\nX"
 	heardOne = "POST /v2/models/llama/generate {}"
 )
 
-// Payloads are heads and bodies that are malformed, can be read in two ways, or mean
-// to deceive somebody on the way. A body of one chunk with two bytes, "{}", follows
-// most; the largest body allowed is 100 MiB.
+// Payloads returns malformed, ambiguous and smuggling requests. Most have the body "{}". They
+// assume a body limit of 100 MiB.
 func Payloads() []Payload {
 	return append([]Payload{
 		{"plain", post + two, 200, heardOne, false},
@@ -84,13 +82,13 @@ func Payloads() []Payload {
 		{"folded field", post + "X: a\r\n b\r\n" + two, 400, "", true},
 		{"folded length", post + "Content-Length:\r\n 2\r\n\r\n{}", 400, "", true},
 		{"bad chunk: bare LF", post + chunked + "\r\n2\n{}\r\n0\r\n\r\n", 400, "", true},
-		// The encoding is dropped by net/http, there is no body, and nothing behind it.
+		// Here net/http ignores the encoding, so the body is empty and the rest is discarded.
 		{"chunked over HTTP/1.0", "POST /v2/models/llama/infer HTTP/1.0\r\nConnection: keep-alive\r\n" + chunked + "\r\n" + smuggled, 200, "POST /v2/models/llama/infer ", true},
 	}, queries()...)
 }
 
-// queries are those of which a pod must not see what can be read in two ways, or is
-// more than is counted.
+// queries returns requests whose query is ambiguous or has too many parameters, and must not
+// reach the pod.
 func queries() []Payload {
 	return []Payload{
 		{"query with a semicolon", "POST /v2/models/llama/generate?a=1;b=2 HTTP/1.1\r\nHost: h\r\n" + two, 200, heardOne, false},

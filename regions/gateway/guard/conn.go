@@ -15,24 +15,24 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// conn is a connection as the listener gives it.
+// conn is a client connection tracked by a Guard.
 type conn struct {
 	net.Conn
 	guard  *Guard
-	client netip.Addr // zero: exempt, or unknown
+	client netip.Addr // zero if exempt or unknown
 	draw   regions.Permille
-	old    int64               // when it is for its age, Unix ns
-	leave  atomic.Int64        // when it is asked to go, Unix ns
+	old    int64               // when it reaches its maximum age, in Unix ns
+	leave  atomic.Int64        // when a graceful close is due, in Unix ns
 	use    atomic.Pointer[use] // nil before its first request; written under the guard's mu
 
-	gone   bool              // not counted any more; guarded by the guard's mu, as are the following
-	asked  regions.ModelName // for whose plan it is asked to go, if for one's
-	places [2]place          // in the lists of all and of the client
-	debt   float64           // requests given up and not forgotten
-	since  time.Time         // when debt was reckoned
+	gone   bool              // no longer tracked; guard.mu protects this and the following fields
+	asked  regions.ModelName // model whose plan scheduled the close, if any
+	places [2]place          // entries in the global and the per-client list
+	debt   float64           // leaky bucket of canceled requests
+	since  time.Time         // last update of the bucket
 }
 
-// Close closes the connection, which counts no more.
+// Close closes the connection and stops tracking it.
 func (c *conn) Close() error {
 	c.guard.mu.Lock()
 	c.guard.forgetLocked(c)
@@ -40,11 +40,10 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// NetConn is the connection below.
+// NetConn returns the underlying connection.
 func (c *conn) NetConn() net.Conn { return c.Conn }
 
-// Socket is the connection on which a request came, below all that the server has around
-// it; nil if that is not known.
+// Socket returns the raw connection on which a request arrived, or nil if it is unknown.
 func Socket(ctx context.Context) net.Conn {
 	if c := of(ctx); c != nil {
 		return c.Conn
@@ -52,8 +51,8 @@ func Socket(ctx context.Context) net.Conn {
 	return nil
 }
 
-// CloseWrite ends what is sent, as a server does that hangs up on a client which
-// still sends: closing at once would reset the connection under the answer.
+// CloseWrite half-closes the connection. net/http uses it while a client is still sending, when
+// a full close would reset the connection and lose the response.
 func (c *conn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -61,8 +60,7 @@ func (c *conn) CloseWrite() error {
 	return nil
 }
 
-// SetLinger sets what closing does with what was not sent, for who resets a
-// connection.
+// SetLinger sets SO_LINGER, so that callers can reset the connection.
 func (c *conn) SetLinger(seconds int) error {
 	if tcp, ok := c.Conn.(interface{ SetLinger(int) error }); ok {
 		return tcp.SetLinger(seconds)
@@ -70,17 +68,18 @@ func (c *conn) SetLinger(seconds int) error {
 	return nil
 }
 
-// place is where a connection stands in a list, if in any.
+// place is a connection's position in a list, if any.
 type place struct {
 	in *list.List
 	at *list.Element
 }
 
-// jitter is how far ages differ: connections that were opened together, after an
-// outage say, should not all be opened anew together.
+// jitter spreads maximum ages, so that connections opened together, such as after an outage, do
+// not reconnect together.
 const jitter = 0.2
 
-// clientOf is who a connection counts for.
+// clientOf returns the address that a connection counts against, or the zero value if it is
+// exempt.
 func (r *rules) clientOf(remote net.Addr) netip.Addr {
 	ap, err := netip.ParseAddrPort(remote.String())
 	if err != nil || r.exempt.Has(ap.Addr()) {
@@ -93,14 +92,12 @@ func (r *rules) clientOf(remote net.Addr) netip.Addr {
 	return addr
 }
 
-// subscriber is how many bits of an IPv6 address are one subscriber's network
-// (RFC 6177 section 2: a /64 at least).
+// subscriber is the IPv6 prefix length of one client (RFC 6177 section 2: at least a /64).
 const subscriber = 64
 
-// enter takes in a connection that was just accepted; it is nil if there is no
-// room. Room is made where it costs least: by closing the connection from which
-// nothing was heard for longest, or else the one that is idle for longest. A client
-// that is at its own limit makes room among its own.
+// enter starts tracking an accepted connection, or returns nil if a limit is reached. To make
+// room it closes the oldest connection that has sent nothing, or else the longest idle one. A
+// client at its own limit evicts only its own connections.
 func (g *Guard) enter(raw net.Conn) *conn {
 	rules, now := g.rules.Load(), g.now()
 	if stage(g.stage.Load()) == full {
@@ -135,7 +132,7 @@ func (g *Guard) enter(raw net.Conn) *conn {
 	return c
 }
 
-// makeRoomLocked closes a connection that nobody will miss, if there is one.
+// makeRoomLocked closes one unused or idle connection and reports whether it found one.
 func (g *Guard) makeRoomLocked(p *population, reason string) bool {
 	oldest := p.silent.Front()
 	if oldest == nil {
@@ -152,11 +149,11 @@ func (g *Guard) makeRoomLocked(p *population, reason string) bool {
 func (g *Guard) closeLocked(c *conn, reason string) {
 	g.metrics.closed.WithLabelValues(reason).Inc()
 	g.forgetLocked(c)
-	_ = c.Conn.Close() // it is lost either way
+	_ = c.Conn.Close()
 }
 
-// placeLocked moves a connection to the end of a list, or out of all if there is
-// none for it.
+// placeLocked moves a connection to the back of the lists selected by of. Nil removes it from
+// all lists.
 func (g *Guard) placeLocked(c *conn, of func(*population) *list.List) {
 	for i, p := range [...]*population{&g.all, g.clients[c.client]} {
 		if was := &c.places[i]; was.in != nil {
@@ -170,7 +167,6 @@ func (g *Guard) placeLocked(c *conn, of func(*population) *list.List) {
 	}
 }
 
-// forgetLocked counts a connection no more.
 func (g *Guard) forgetLocked(c *conn) {
 	if c.gone {
 		return
@@ -187,7 +183,7 @@ func (g *Guard) forgetLocked(c *conn) {
 	}
 }
 
-// changed follows the server's word on a connection.
+// changed is the server's ConnState hook.
 func (g *Guard) changed(nc net.Conn, to http.ConnState) {
 	c := below(nc)
 	if c == nil {
@@ -203,12 +199,11 @@ func (g *Guard) changed(nc net.Conn, to http.ConnState) {
 		g.placeLocked(c, nil)
 	case http.StateIdle:
 		g.placeLocked(c, func(p *population) *list.List { return &p.idle })
-	case http.StateNew, http.StateHijacked, http.StateClosed: // its Close tells
+	case http.StateNew, http.StateHijacked, http.StateClosed: // handled by Close
 	}
 }
 
-// below finds a connection in what the server has of it, in which the listener's
-// may be wrapped.
+// below unwraps nc to the tracked connection, or returns nil.
 func below(nc net.Conn) *conn {
 	for {
 		if c, ok := nc.(*conn); ok {
@@ -224,44 +219,43 @@ func below(nc net.Conn) *conn {
 
 type connKey struct{}
 
-// introduce lets requests know their connection.
+// introduce is the server's ConnContext hook.
 func introduce(ctx context.Context, nc net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, below(nc))
 }
 
-// of is a request's connection, nil if none was introduced.
+// of returns a request's tracked connection, or nil.
 func of(ctx context.Context) *conn {
 	c, _ := ctx.Value(connKey{}).(*conn)
 	return c
 }
 
-// use is what a connection was last used for, immutable.
+// use describes a connection's latest request. It is immutable.
 type use struct {
 	model regions.ModelName
-	peer  bool // by another region's gateway
+	peer  bool // it came from a peer region's gateway
 }
 
-// maxModel is the longest name of a model in bytes, a file's. What is longer has no
-// row, and is not kept: a client could have each connection hold 32 KiB, its head.
+// maxModel is the longest model name in bytes, the limit for a file name. Longer names are in
+// no plan, and storing them would let a client pin 32 KiB per connection.
 const maxModel = 255
 
-// ForModel notes that a client's request is for a model: by the latest one a
-// connection belongs to the clients whom [Guard.Leave] asks. The request has come on a
-// connection that a guard introduced, or nothing is noted.
+// ForModel records the model of a connection's latest request, by which [Guard.Leave] selects
+// connections. It does nothing if the connection is not tracked by a Guard.
 func ForModel(ctx context.Context, m regions.ModelName) {
 	if c := of(ctx); c != nil && len(m) <= maxModel && !c.isFor(m) {
-		c.guard.used(c, &use{model: regions.ModelName(strings.Clone(string(m)))}) // m is a part of a head
+		c.guard.used(c, &use{model: regions.ModelName(strings.Clone(string(m)))}) // do not retain the whole request line
 	}
 }
 
-// ForPeer notes that a request is another region's gateway's, which has been proved.
+// ForPeer records that a connection belongs to an authenticated peer region.
 func ForPeer(ctx context.Context) {
 	if c := of(ctx); c != nil && !c.isPeers() {
 		c.guard.used(c, &use{peer: true})
 	}
 }
 
-// used moves a connection to those of another model, or of none.
+// used indexes a connection under its latest model.
 func (g *Guard) used(c *conn, to *use) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -279,7 +273,6 @@ func (g *Guard) used(c *conn, to *use) {
 	g.uses[to.model][c] = struct{}{}
 }
 
-// unuseLocked takes a connection from those of its model.
 func (g *Guard) unuseLocked(c *conn) {
 	was := c.use.Load()
 	if was == nil || was.peer {
@@ -291,35 +284,33 @@ func (g *Guard) unuseLocked(c *conn) {
 	}
 }
 
-// isFor reports whether the connection's latest request was a client's for a model.
+// isFor reports whether the latest request was a client request for m.
 func (c *conn) isFor(m regions.ModelName) bool {
 	u := c.use.Load()
 	return u != nil && !u.peer && u.model == m
 }
 
-// isPeers reports whether the connection's latest request was another region's.
+// isPeers reports whether the latest request came from a peer region.
 func (c *conn) isPeers() bool {
 	u := c.use.Load()
 	return u != nil && u.peer
 }
 
-// isDue reports whether the connection is to be ended with the next answer. Other
-// regions' gateways know of themselves whether to come; a GOAWAY would meet requests of
-// theirs on the way that must not be sent twice.
+// isDue reports whether the next response should close the connection. Peer gateways are
+// exempt: they follow the plan themselves, and a GOAWAY could race with requests that must not
+// be sent twice.
 func (c *conn) isDue() bool { return c.guard.now().UnixNano() >= c.leave.Load() && !c.isPeers() }
 
-// What a client may give up on one connection of HTTP/2. A request that is reset
-// as soon as it is sent costs its sender two frames, and a pod the work of
-// dropping it (CVE-2023-44487, and CVE-2025-8671 by resets of the server's own).
-// The library bounds how many such requests run at once, not how many follow each
-// other. Hedging clients and the stop buttons of a hundred streams stay below:
+// Limits on canceled requests per HTTP/2 connection. A request that is reset immediately costs
+// its sender two frames but makes work for a pod (CVE-2023-44487; CVE-2025-8671 for server-sent
+// resets). net/http bounds their concurrency, not their rate. Hedging clients and a hundred
+// users pressing stop stay below these limits.
 const (
-	maxGivenUp     = 200.0 // at once: twice all streams of a connection
-	givenUpForgets = 20.0  // a second in the long run: a full connection whose requests time out after 5 s
+	maxGivenUp     = 200.0 // burst: twice a connection's streams
+	givenUpForgets = 20.0  // per second: a full connection whose requests time out after 5 s
 )
 
-// gaveUp counts a request that ended before its answer did, and cuts a connection
-// that has too many of them.
+// gaveUp counts a canceled request and closes the connection if it exceeds the limit.
 func (g *Guard) gaveUp(c *conn) {
 	now := g.now()
 	g.mu.Lock()
@@ -335,7 +326,7 @@ func (g *Guard) gaveUp(c *conn) {
 	}
 }
 
-// owed is the debt after one more request, some time after it was debt.
+// owed returns the bucket's level after leaking for the given time and adding one request.
 func owed(debt float64, after time.Duration) float64 {
 	return max(0, debt-givenUpForgets*after.Seconds()) + 1
 }

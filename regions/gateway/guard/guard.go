@@ -1,10 +1,8 @@
-// Package guard bounds what the connections of a client port may take: how many
-// there are, in all and from one client, how old they get, how often a client may
-// give up requests on one, and how much memory all that goes on may have before
-// no more is let in. It sees connections and requests, never what is in them.
+// Package guard limits the connections of a client port: their total and per-client number,
+// their age, their rate of canceled requests, and the process's memory. It never inspects
+// request contents.
 //
-// The limits of a connection's frames, heads and times are net/http's, set by the
-// gateway; here is what that server leaves open.
+// Limits on frames, headers and timeouts are enforced by net/http and set in package gateway.
 package guard
 
 import (
@@ -22,84 +20,81 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Limits bound a port's connections. Zero is no limit, for each of them.
+// Limits bounds a port's connections. Zero disables a limit.
 type Limits struct {
-	// Connections is how many there are at once.
+	// Connections is the maximum number of open connections.
 	Connections int
-	// PerClient is how many of them one client may have: an IPv4 address, or the /64
-	// of IPv6 that one subscriber is given. Not a /24 or /48: thousands of
-	// subscribers share these, and one of them would shut the others out.
+	// PerClient is the maximum per IPv4 address or IPv6 /64. A /24 or /48 would let one subscriber
+	// lock out thousands of others.
 	PerClient int
-	// Age is how old a connection gets before its client is asked to open another,
-	// give or take a fifth, drawn for each. Answers that are under way are not cut.
+	// Age is the age, with 20% jitter, after which a connection is closed gracefully. Responses in
+	// flight finish.
 	Age time.Duration
-	// Memory is what may be alive in the process in bytes, without garbage.
+	// Memory is the limit on the process's live memory in bytes, excluding garbage.
 	Memory int64
-	// Exempt are networks of proxies and load balancers, behind which many clients
-	// look like one: PerClient and the limit on requests that are given up are not
-	// for them.
+	// Exempt lists networks of proxies and load balancers, which carry many clients. PerClient and
+	// the limit on canceled requests do not apply to them.
 	Exempt []netip.Prefix
 }
 
-// DefaultLimits are argued one by one:
+// DefaultLimits returns these defaults:
 //
-//   - 50,000 connections: an idle one holds some 20 KiB, so that is 1 GiB, and one
-//     file descriptor, of which a container has a million.
-//   - 2,000 per client: an office of a thousand people behind one address, with
-//     two each. It takes 25 such addresses to fill the port.
-//   - 5 minutes: long beside a handshake and a generation, and short beside the
-//     hours for which a client would stay where DNS sent it once.
-//   - Memory by [MemoryLimit].
+//   - 50,000 connections. An idle one holds about 20 KiB (1 GiB in all) and one of a
+//     container's million file descriptors.
+//   - 2,000 per client: an office of a thousand users behind one address. Filling the port
+//     takes 25 addresses.
+//   - An age of 5 minutes: long compared to a handshake or a generation, but it keeps clients
+//     from following an old DNS answer for hours.
+//   - Memory from [MemoryLimit].
 func DefaultLimits() Limits {
 	return Limits{Connections: 50_000, PerClient: 2_000, Age: 5 * time.Minute, Memory: MemoryLimit()}
 }
 
-// Options say what a guard works with; nil fields are well.
+// Options configures a [Guard]. All fields are optional.
 type Options struct {
 	Limits Limits
-	// Now is the clock; the system's if nil.
+	// Now is the clock. The default is time.Now.
 	Now      func() time.Time
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
 
-	alive func() int64 // bytes; what the runtime says if nil
+	alive func() int64 // returns live bytes; replaced in tests
 }
 
-// rules are limits made ready, immutable.
+// rules is an immutable Limits prepared for lookups.
 type rules struct {
 	Limits
 	exempt regions.TrustedProxies
 }
 
-// Guard watches over the connections of a server. [Guard.Attach] it to one, let
-// that one serve listeners of [Guard.Listen], and [Guard.Run] it. It is safe for
-// concurrent use.
+// Guard enforces [Limits] on a server's connections. Call [Guard.Attach], serve a listener from
+// [Guard.Listen], and call [Guard.Run]. It is safe for concurrent use.
 type Guard struct {
 	now     func() time.Time
 	alive   func() int64
 	log     *slog.Logger
 	metrics *metrics
 	rules   atomic.Pointer[rules]
-	stage   atomic.Int32 // a stage
+	stage   atomic.Int32 // current memory pressure
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{}         // guarded by mu, as are the following
-	clients map[netip.Addr]*population // those with a connection
+	clients map[netip.Addr]*population // clients with an open connection
 	all     population
-	shares  map[regions.ModelName]regions.Permille   // of Leave, but 0
-	uses    map[regions.ModelName]map[*conn]struct{} // whose latest request was a client's for the model
+	shares  map[regions.ModelName]regions.Permille   // nonzero shares passed to Leave
+	uses    map[regions.ModelName]map[*conn]struct{} // connections by the model of their latest request
 	ending  bool                                     // LeaveAll was called
 }
 
-// population are connections, of one client or of all. Those that can be closed
-// without loss are listed, the oldest in its state first.
+// population counts the connections of one client or of all, and lists those that are safe to
+// close, oldest first.
 type population struct {
 	count  int
-	silent list.List // of *conn: nothing was heard of them yet
-	idle   list.List // of *conn: they wait for their next request
+	silent list.List // *conn that have sent nothing yet
+	idle   list.List // *conn between requests
 }
 
-// New makes a guard. It starts nothing.
+// New returns a Guard. It starts no goroutines.
 func New(o Options) *Guard {
 	g := &Guard{
 		now: o.Now, alive: o.alive, log: o.Logger,
@@ -121,28 +116,24 @@ func New(o Options) *Guard {
 	return g
 }
 
-// SetLimits changes over to other limits. Connections that are there stay, and
-// keep their age.
+// SetLimits replaces the limits. Open connections stay open and keep their maximum age.
 func (g *Guard) SetLimits(l Limits) {
 	g.rules.Store(&rules{l, regions.NewTrustedProxies(l.Exempt)})
 }
 
-// Connections is how many there are.
+// Connections returns the number of open connections.
 func (g *Guard) Connections() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.all.count
 }
 
-// Leave asks a share of the connections that a model's clients have to go, each at a
-// moment of its own within over: its next answer after that says so ("Connection:
-// close" in HTTP/1.1, GOAWAY in HTTP/2), and what is under way ends in peace. The
-// newest share counts: whose moment has not come when it falls is not asked any more.
+// Leave schedules a graceful close for a share of a model's connections, each at a random time
+// within over. The next response after that time carries "Connection: close" or GOAWAY;
+// requests in flight finish. Lowering the share cancels closes that are not yet due.
 //
-// It is to be called with each row of the plan, though rows come each second. A
-// connection has one draw for all its life, so that a share that stays is that of the
-// connections which are there, and of those that come later, and not that share again
-// each second: with 100 permille for half a minute nine of ten are never asked.
+// Call it for every plan row. Each connection keeps one random draw for life, so repeated calls
+// do not compound: at a steady 100 permille, nine in ten connections are never closed.
 func (g *Guard) Leave(model regions.ModelName, share regions.Permille, over time.Duration) {
 	now := g.now()
 	g.mu.Lock()
@@ -153,8 +144,7 @@ func (g *Guard) Leave(model regions.ModelName, share regions.Permille, over time
 	if g.shares[model] = share; share == 0 {
 		delete(g.shares, model)
 	}
-	// Not over all connections: in a region that is drained there is such a row for each
-	// model, of each director, each second.
+	// Use the per-model index: a drained region gets one row per model, director and second.
 	for c := range g.uses[model] {
 		switch goes := c.draw < share; {
 		case goes && c.asked == "":
@@ -167,7 +157,7 @@ func (g *Guard) Leave(model regions.ModelName, share regions.Permille, over time
 	}
 }
 
-// LeaveAll asks all connections to go, as [Guard.Leave] does some. It is for good.
+// LeaveAll is like [Guard.Leave] for all connections. It cannot be undone.
 func (g *Guard) LeaveAll(over time.Duration) {
 	now := g.now()
 	g.mu.Lock()
@@ -178,7 +168,7 @@ func (g *Guard) LeaveAll(over time.Duration) {
 	}
 }
 
-// askLocked has a connection go within over, unless it does so anyway.
+// askLocked schedules a close within over, unless an earlier one is scheduled.
 func (g *Guard) askLocked(c *conn, now time.Time, over time.Duration) {
 	at := now
 	if over > 0 {
@@ -190,16 +180,14 @@ func (g *Guard) askLocked(c *conn, now time.Time, over time.Duration) {
 	g.metrics.asked.Inc()
 }
 
-// Attach puts the guard before a server's handler and beside its connections. Call
-// it once, before the server serves.
+// Attach installs the guard's handler and connection hooks. Call it once, before serving.
 func (g *Guard) Attach(s *http.Server) {
 	s.ConnState = g.changed
 	s.ConnContext = introduce
 	s.Handler = g.handler(s.Handler)
 }
 
-// handler asks connections to leave whose time has come, and counts the requests
-// that are given up.
+// handler closes connections that are due and counts canceled requests.
 func (g *Guard) handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := of(r.Context())
@@ -220,16 +208,15 @@ func (g *Guard) handler(next http.Handler) http.Handler {
 	})
 }
 
-// answer is the writer of an answer, whose head may say that the connection ends
-// with it. (net/http takes this field in an answer over HTTP/2 as the wish for a
-// GOAWAY, after which running streams go on.)
+// answer adds "Connection: close" to a response if the connection is due. Over HTTP/2, net/http
+// turns that into a GOAWAY, which lets running streams finish.
 type answer struct {
 	http.ResponseWriter
 	conn  *conn
 	begun bool
 }
 
-// begin is called before the head is written, if it was not.
+// begin must be called before the headers are written.
 func (a *answer) begin() {
 	if !a.begun && a.conn.isDue() {
 		a.Header().Set("Connection", "close")
@@ -240,7 +227,7 @@ func (a *answer) begin() {
 // Unwrap lets http.ResponseController reach the server's writer.
 func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
-// WriteHeader writes the head; interim ones are not the answer's.
+// WriteHeader implements http.ResponseWriter. A 1xx status does not start the response.
 func (a *answer) WriteHeader(status int) {
 	if status >= http.StatusOK {
 		a.begin()
@@ -254,7 +241,7 @@ func (a *answer) Write(p []byte) (int, error) {
 	return a.ResponseWriter.Write(p)
 }
 
-// FlushError sends what is buffered, or the head.
+// FlushError flushes the headers and any buffered data.
 func (a *answer) FlushError() error {
 	a.begin()
 	return http.NewResponseController(a.ResponseWriter).Flush()

@@ -2,9 +2,8 @@ package guard
 
 import "net"
 
-// Listen puts the guard before a listener: what there is no room for is accepted
-// and reset at once, so that its client knows, and nothing is left of it here.
-// (Left in the kernel's queue it would be waited for, and take the place of others.)
+// Listen wraps a listener. Connections over a limit are accepted and reset immediately; left in
+// the kernel's backlog, they would keep their clients waiting and block others.
 func (g *Guard) Listen(l net.Listener) net.Listener { return &listener{l, g} }
 
 type listener struct {
@@ -12,7 +11,7 @@ type listener struct {
 	guard *Guard
 }
 
-// Accept accepts the next connection that there is room for.
+// Accept returns the next connection that is within the limits.
 func (l *listener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()

@@ -8,26 +8,25 @@ import (
 	"time"
 )
 
-// stage is how short memory is.
+// stage is the level of memory pressure.
 type stage int32
 
 const (
 	enough stage = iota
 	scarce       // idle connections are closed
-	full         // and nothing new is let in
+	full         // new connections and requests are also rejected
 )
 
-// Shares of the limit in percent, as Envoy's advice for edge proxies has them. By
-// then the collector runs all the time; what holds the memory are bodies,
-// buffers and goroutines of connections.
+// Thresholds in percent of the limit, as Envoy recommends for edge proxies. At that point the
+// collector runs constantly, and memory is held by connections' bodies, buffers and goroutines.
 const (
 	scarceAt, fullAt = 95, 98
-	// checkEvery is often beside the seconds that it takes clients to send
-	// gigabytes, and reading the runtime's counts takes microseconds.
+	// checkEvery is short compared to the seconds that clients need to send gigabytes. A check
+	// takes microseconds.
 	checkEvery = 500 * time.Millisecond
 )
 
-// stageAt is the stage with so much alive, in bytes.
+// stageAt returns the pressure level for the given live bytes.
 func stageAt(alive, limit int64) stage {
 	switch {
 	case limit <= 0 || alive < limit/100*scarceAt:
@@ -39,10 +38,9 @@ func stageAt(alive, limit int64) stage {
 	}
 }
 
-// MemoryLimit is the default of [Limits].Memory: four fifths of what GOMEMLIMIT
-// allows the process, the rest being for garbage, or 0 if that allows anything.
-// The guard never sets the runtime's limit: that is the process's, and several
-// agents may share it.
+// MemoryLimit returns the default for [Limits].Memory: 80% of GOMEMLIMIT, leaving the rest for
+// garbage, or 0 if that is unset. The guard never sets the runtime's limit, since several
+// agents may share a process.
 func MemoryLimit() int64 {
 	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 {
 		return limit / 5 * 4
@@ -50,9 +48,8 @@ func MemoryLimit() int64 {
 	return 0
 }
 
-// alive is what is alive in the process in bytes: what the last collection left of
-// the heap, stacks, and the runtime's own. The whole of the process's memory would
-// not do: near GOMEMLIMIT garbage fills it up to the limit before each collection.
+// alive returns the bytes in the live heap, stacks and runtime metadata. Total memory would
+// mislead: near GOMEMLIMIT, garbage fills it before every collection.
 func alive() int64 {
 	samples := []counts.Sample{
 		{Name: "/gc/heap/live:bytes"},
@@ -87,7 +84,7 @@ func (g *Guard) Run(ctx context.Context) error {
 	}
 }
 
-// check looks at the memory once.
+// check updates the pressure level and closes idle connections if memory is short.
 func (g *Guard) check() {
 	limit, now := g.rules.Load().Memory, g.alive()
 	to := stageAt(now, limit)
@@ -107,8 +104,7 @@ func (g *Guard) check() {
 // String names the stage, for logs.
 func (s stage) String() string { return [...]string{"enough", "scarce", "full"}[s] }
 
-// Full reports that there is no memory for a request, which came on a connection
-// that a guard introduced.
+// Full reports whether a request on a guarded connection should be rejected for lack of memory.
 func Full(ctx context.Context) bool {
 	c := of(ctx)
 	return c != nil && stage(c.guard.stage.Load()) == full

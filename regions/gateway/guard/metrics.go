@@ -12,7 +12,7 @@ type metrics struct {
 	stage   prometheus.Gauge
 }
 
-// newMetrics makes the guard's metrics and registers them, unless with nil.
+// newMetrics creates the metrics and registers them if reg is not nil.
 func newMetrics(reg *prometheus.Registry, connections func() int) *metrics {
 	var factory promauto.Factory
 	if reg != nil {

@@ -1,12 +1,10 @@
-// Package heads refuses heads of requests that net/http reads leniently and
-// without a trace: lines that end in a bare LF, folded lines, Content-Length
-// twice, and Content-Length beside Transfer-Encoding. What stands before the
-// gateway may read these otherwise, and see another request where this one ends
-// (RFC 9112 sections 2.2, 5.2, 6.1 and 6.3). No client of today sends them.
+// Package heads rejects ambiguous HTTP/1.1 request headers that net/http silently accepts: bare
+// LF, folded lines, duplicate Content-Length, and Content-Length with Transfer-Encoding. A
+// proxy in front of the gateway may parse these differently, which allows request smuggling
+// (RFC 9112 sections 2.2, 5.2, 6.1 and 6.3). No current client sends them.
 //
-// It looks at the bytes of HTTP/1.1 as they come from a connection. At the first
-// one that is wrong it gives the server something that this refuses by itself,
-// with 400 and a closed connection, and nothing more.
+// The package scans bytes as they are read. At the first violation it substitutes invalid
+// input, so that net/http responds with 400 and closes the connection.
 package heads
 
 import (
@@ -16,8 +14,8 @@ import (
 	"strconv"
 )
 
-// Listen puts the check before a listener of plain HTTP. Connections of HTTP/2
-// with prior knowledge pass.
+// Listen wraps a plain HTTP listener with the check. HTTP/2 with prior knowledge passes
+// unchanged.
 func Listen(l net.Listener) net.Listener { return &listener{l} }
 
 type listener struct{ net.Listener }
@@ -31,20 +29,19 @@ func (l *listener) Accept() (net.Conn, error) {
 	return &conn{Conn: c}, nil
 }
 
-// conn is a connection whose heads are checked. Only one Read goes on at a time,
-// as net/http has it.
+// conn checks request headers as they are read. net/http never calls Read concurrently.
 type conn struct {
 	net.Conn
 	scan scanner
-	rest []byte // to be given to the server yet, before the end
-	over bool   // a head was refused
+	rest []byte // unread part of poison
+	over bool   // a request was rejected
 }
 
-// NetConn is the connection below.
+// NetConn returns the underlying connection.
 func (c *conn) NetConn() net.Conn { return c.Conn }
 
-// CloseWrite ends what is sent, as a server does that hangs up on a client which
-// still sends: closing at once would reset the connection under the answer.
+// CloseWrite half-closes the connection. net/http uses it while a client is still sending, when
+// a full close would reset the connection and lose the response.
 func (c *conn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -52,10 +49,10 @@ func (c *conn) CloseWrite() error {
 	return nil
 }
 
-// poison is refused in each place of a head: as version, as line and as value.
+// poison is invalid anywhere in the request line or headers.
 const poison = "\x00\r\n\r\n"
 
-// Read reads what the server may see.
+// Read returns the client's bytes up to the first violation, then poison, then io.EOF.
 func (c *conn) Read(p []byte) (int, error) {
 	if len(c.rest) > 0 {
 		n := copy(p, c.rest)
@@ -77,33 +74,33 @@ func (c *conn) Read(p []byte) (int, error) {
 	return good, nil
 }
 
-// state is where in the stream of a connection a scanner is.
+// state is the scanner's position within a request.
 type state int
 
 const (
 	inRequestLine state = iota
 	inFields
 	inBody
-	passing // nothing is looked at any more
+	passing // scanning has stopped
 )
 
-// maxLine is how much of a line is kept: more than the fields that matter need.
+// maxLine is how much of a line is kept, enough for the framing headers.
 const maxLine = 128
 
-// scanner follows the framing of requests, as far as it can be trusted: behind a
-// body with an encoding the gateway closes the connection, so that no head follows.
+// scanner tracks request framing. It stops at a body with Transfer-Encoding, after which the
+// gateway closes the connection.
 type scanner struct {
 	state state
-	line  []byte // the beginning of the line that is read
-	size  int    // of all of it so far
-	last  byte   // of it
-	body  uint64 // bytes of a body that are still to come
+	line  []byte // prefix of the current line
+	size  int    // full length of the line so far
+	last  byte   // its last byte
+	body  uint64 // remaining body bytes
 
-	lengths int  // Content-Length fields of this head
-	encoded bool // it has a Transfer-Encoding
+	lengths int  // number of Content-Length headers
+	encoded bool // Transfer-Encoding was seen
 }
 
-// next looks at the next bytes. If it is false, those before good are well.
+// next scans p. If ok is false, only p[:good] may be passed on.
 func (s *scanner) next(p []byte) (good int, ok bool) {
 	for good < len(p) {
 		switch s.state {
@@ -125,10 +122,10 @@ func (s *scanner) next(p []byte) (good int, ok bool) {
 	return good, true
 }
 
-// read takes what there is of a line.
+// read consumes p up to the end of the current line.
 func (s *scanner) read(p []byte) (taken int, ok bool) {
 	if s.size == 0 && s.state == inFields && (p[0] == ' ' || p[0] == '\t') {
-		return 0, false // it is folded
+		return 0, false // a folded line
 	}
 	part, _, ends := bytes.Cut(p, []byte("\n"))
 	if len(part) > 0 {
@@ -147,12 +144,11 @@ func (s *scanner) read(p []byte) (taken int, ok bool) {
 	return len(part) + 1, ok
 }
 
-// end is the end of a line of some size. It is false if the line can't stand where
-// it does.
+// end processes a complete line and reports whether it is allowed.
 func (s *scanner) end(size int) bool {
 	line := s.line[:min(size, len(s.line))]
 	switch {
-	case s.state == inRequestLine && size == 0: // blank ones are allowed before
+	case s.state == inRequestLine && size == 0: // blank lines may precede a request
 	case s.state == inRequestLine && bytes.Equal(line, []byte("PRI * HTTP/2.0")):
 		s.state = passing
 	case s.state == inRequestLine:
@@ -165,7 +161,6 @@ func (s *scanner) end(size int) bool {
 	return true
 }
 
-// headEnds is the end of a head.
 func (s *scanner) headEnds() {
 	switch {
 	case s.encoded:
@@ -177,10 +172,10 @@ func (s *scanner) headEnds() {
 	}
 }
 
-// field notes a field that says how long the body is.
+// field records a framing header and reports whether the framing is still unambiguous.
 func (s *scanner) field(line []byte, size int) bool {
 	name, value, _ := bytes.Cut(line, []byte(":"))
-	// A space before the colon is refused by the server, whatever it is here.
+	// A space before the colon is rejected by net/http in any case.
 	switch name = bytes.TrimRight(name, " \t"); {
 	case bytes.EqualFold(name, []byte("Content-Length")):
 		n, err := strconv.ParseUint(string(bytes.Trim(value, " \t")), 10, 63)

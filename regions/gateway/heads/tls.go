@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// Secure is a listener of TLS. It shakes hands before a connection is accepted, so
-// that heads of HTTP/1.1 can be checked behind it; those of HTTP/2 are given to the
-// server as net/http wants them, as a [tls.Conn]. Make it with [ListenTLS].
+// Secure is a TLS listener that completes the handshake before Accept returns, so that HTTP/1.1
+// headers can be checked after decryption. HTTP/2 connections are returned as a [tls.Conn], as
+// net/http requires. Create it with [ListenTLS].
 type Secure struct {
 	net.Listener
 	config *tls.Config
@@ -31,14 +31,13 @@ type accepted struct {
 	err  error
 }
 
-// ListenTLS puts TLS and the check before a listener. A client has the time of wait
-// for its handshake. Handshakes that fail are logged as debug: they are the clients'
-// doing.
+// ListenTLS wraps a listener with TLS and the header check. wait is the handshake timeout.
+// Failed handshakes are caused by clients, so they are logged at debug level.
 func ListenTLS(l net.Listener, config *tls.Config, wait time.Duration, log *slog.Logger) *Secure {
 	return &Secure{Listener: l, config: config, wait: wait, log: log, ready: make(chan accepted), done: make(chan struct{})}
 }
 
-// Accept gives the next connection whose handshake is done.
+// Accept returns the next connection that has completed its handshake.
 func (s *Secure) Accept() (net.Conn, error) {
 	select {
 	case a := <-s.ready:
@@ -48,14 +47,14 @@ func (s *Secure) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends the listener, and with it Run.
+// Close closes the listener and stops Run.
 func (s *Secure) Close() error {
 	s.close.Do(func() { close(s.done) })
 	return s.Listener.Close()
 }
 
-// Run takes connections until the listener is closed. An error that is not the end,
-// as for want of file descriptors, is given to who accepts, whose pace is kept.
+// Run accepts connections until the listener is closed. Temporary errors, such as a lack of
+// file descriptors, are passed to Accept, so its caller's backoff applies.
 func (s *Secure) Run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var shaking sync.WaitGroup
@@ -76,7 +75,7 @@ func (s *Secure) Run() {
 	}
 }
 
-// give hands something to who accepts, unless nobody will.
+// give passes a result to Accept. It returns false if the listener is closed.
 func (s *Secure) give(a accepted) bool {
 	select {
 	case s.ready <- a:
@@ -86,7 +85,6 @@ func (s *Secure) give(a accepted) bool {
 	}
 }
 
-// shake shakes hands with a client.
 func (s *Secure) shake(ctx context.Context, raw net.Conn) {
 	c := tls.Server(raw, s.config)
 	_ = c.SetDeadline(time.Now().Add(s.wait))
@@ -109,7 +107,7 @@ func (s *Secure) shake(ctx context.Context, raw net.Conn) {
 	}
 }
 
-// startsHTTP reports that the first bytes are those of a request in plain words.
+// startsHTTP reports whether b looks like the start of a plaintext HTTP request.
 func startsHTTP(b []byte) bool {
 	return slices.Contains([]string{"GET /", "HEAD ", "POST ", "PUT /", "OPTIO"}, string(b))
 }
@@ -120,8 +118,8 @@ type secureConn struct {
 	tls *tls.Conn
 }
 
-// ConnectionState is what net/http puts into requests.
+// ConnectionState lets net/http populate Request.TLS.
 func (c *secureConn) ConnectionState() tls.ConnectionState { return c.tls.ConnectionState() }
 
-// NetConn is the connection below TLS.
+// NetConn returns the connection underneath TLS.
 func (c *secureConn) NetConn() net.Conn { return c.tls.NetConn() }

@@ -1,6 +1,5 @@
-// Package keyring knows the API keys of a gateway: who holds one, which models
-// it is for, and how many requests a second it may send. Of a key's secret it
-// holds a keyed hash only.
+// Package keyring verifies a gateway's API keys and enforces their model, region and rate
+// limits. It stores only a keyed hash of each secret.
 package keyring
 
 import (
@@ -19,25 +18,24 @@ import (
 )
 
 const (
-	// HashSize is the size in bytes of a secret's hash, HMAC-SHA-256 (RFC 2104)
-	// under the pepper, and of the pepper.
+	// HashSize is the size in bytes of the pepper and of a secret's hash, which is HMAC-SHA-256
+	// (RFC 2104) keyed with the pepper.
 	HashSize = 32
 
-	// secretSize is the random bytes of a secret: beyond guessing, so that a fast
-	// hash is enough. (Slow ones are for passwords that people choose.)
+	// secretSize is the number of random bytes in a secret. Unlike a password it cannot be
+	// guessed, so a fast hash suffices.
 	secretSize = 32
 
 	// prefix marks a token, so that scanners of leaked secrets can find it.
 	prefix = "rhumb_"
 
-	// maxToken is more than the longest: prefix, 32 of id, 43 of secret.
+	// maxToken exceeds the longest valid token: the prefix, a 32-byte ID and a 43-byte secret.
 	maxToken = 128
 
-	// maxKeys bounds what one file can hold in memory, with limits and metrics for
-	// each.
+	// maxKeys bounds the memory used by per-key limiters and metrics.
 	maxKeys = 10_000
 
-	// maxRate is far above what one gateway serves; more is a slip of the finger.
+	// maxRate is far above one gateway's throughput. A higher rate is presumably a typo.
 	maxRate = 1e6
 )
 
@@ -51,20 +49,20 @@ type Key struct {
 	ID string
 	// Hash is the keyed hash of the secret.
 	Hash [HashSize]byte
-	// Models are those that it may use; none means all.
+	// Models lists the models that the key may use. Empty means all.
 	Models []regions.ModelName
-	// Regions are those that may serve its requests, such as by law; none means all.
+	// Regions lists the regions that may serve the key, for example for data residency. Empty
+	// means all.
 	Regions []regions.ID
-	// Rate is how many requests a second it may send in the long run, and Burst how
-	// many at once (0: one second's worth). Rate 0 is no limit.
+	// Rate is the sustained limit in requests per second; 0 means unlimited. Burst is the bucket
+	// size; 0 means one second's worth.
 	Rate  float64
 	Burst int
-	// Class is the highest that its requests may have, and the one that they have if
-	// they don't ask for a lower one.
+	// Class is the default and the highest priority of the key's requests.
 	Class regions.Class
 }
 
-// Allows reports whether the key may use a model. Nobody's key, nil, may use all.
+// Allows reports whether the key may use a model. A nil key may use all.
 func (k *Key) Allows(m regions.ModelName) bool {
 	return k == nil || len(k.Models) == 0 || slices.Contains(k.Models, m)
 }
@@ -74,7 +72,7 @@ func (k *Key) Within(r regions.ID) bool {
 	return k == nil || len(k.Regions) == 0 || slices.Contains(k.Regions, r)
 }
 
-// Bound are the regions that alone may serve the key's requests; none if all may.
+// Bound returns the regions to which the key is restricted, if any.
 func (k *Key) Bound() []regions.ID {
 	if k == nil {
 		return nil
@@ -82,14 +80,14 @@ func (k *Key) Bound() []regions.ID {
 	return k.Regions
 }
 
-// Ring is a set of keys. It is immutable, so that a new one replaces it whole.
+// Ring is an immutable set of keys.
 type Ring struct {
 	pepper []byte
 	keys   map[string]*Key
 }
 
-// New makes a ring of keys whose hashes were made with the pepper, of HashSize
-// bytes. The error names every key that can't be used.
+// New returns a Ring of keys hashed with pepper, which must be HashSize bytes long. The error
+// names every invalid key.
 func New(pepper []byte, keys []Key) (*Ring, error) {
 	if len(pepper) != HashSize {
 		return nil, fmt.Errorf("the pepper has %d bytes, want %d", len(pepper), HashSize)
@@ -111,8 +109,8 @@ func New(pepper []byte, keys []Key) (*Ring, error) {
 	return r, errors.Join(errs...)
 }
 
-// Validate is the error of a key that can't be used, as "what is wrong; what to do",
-// and which of its settings is to blame: id, hash, regions, rate, burst or priority.
+// Validate returns the name of the first invalid setting (id, hash, regions, rate, burst or
+// priority) and an error of the form "problem; remedy".
 func (k *Key) Validate() (setting string, err error) {
 	switch {
 	case !idShape.MatchString(k.ID):
@@ -133,8 +131,8 @@ func (k *Key) Validate() (setting string, err error) {
 	return "", nil
 }
 
-// Check finds the key of a token. Whether the id is unknown or the secret wrong,
-// the answer is the same after the same work.
+// Check verifies a token and returns its key. An unknown ID and a wrong secret take the same
+// time to reject.
 func (r *Ring) Check(token string) (*Key, bool) {
 	id, secret, shaped := split(token)
 	k := r.keys[id]
@@ -147,11 +145,10 @@ func (r *Ring) Check(token string) (*Key, bool) {
 	return k, ok && shaped && k != nil
 }
 
-// Named finds a key by its id, nil if there is none. It is for who has had the key
-// checked elsewhere.
+// Named returns the key with the given ID, or nil. Use it only for keys that were verified
+// elsewhere.
 func (r *Ring) Named(id string) *Key { return r.keys[id] }
 
-// split takes a token apart.
 func split(token string) (id, secret string, ok bool) {
 	if len(token) > maxToken {
 		return "", "", false
@@ -161,14 +158,14 @@ func split(token string) (id, secret string, ok bool) {
 	return id, secret, ok && marked
 }
 
-// Hash is what is stored of a secret.
+// Hash returns the stored form of a secret.
 func Hash(pepper []byte, secret string) [HashSize]byte {
 	mac := hmac.New(sha256.New, pepper)
 	_, _ = mac.Write([]byte(secret)) // never fails
 	return [HashSize]byte(mac.Sum(nil))
 }
 
-// Make makes a key's token and what is stored of it.
+// Make generates a secret, and returns the token and k with its Hash set.
 func Make(pepper []byte, k Key) (token string, made Key, err error) {
 	random := make([]byte, secretSize)
 	_, _ = rand.Read(random) // never fails

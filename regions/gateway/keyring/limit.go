@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// Limiter holds each key to its rate. Its memory is one number per key.
+// Limiter enforces per-key rate limits with one integer of state per key.
 type Limiter struct {
 	limits map[string]*limit
 }
 
-// limit is one key's. The number is the theoretical arrival time of the generic
-// cell rate algorithm, in Unix ns: when the key's bucket is empty again.
+// limit is one key's limiter. tat is the theoretical arrival time of the generic cell rate
+// algorithm, in Unix ns: when the bucket is empty again.
 type limit struct {
 	apart, slack int64 // ns
 	tat          *atomic.Int64
 }
 
-// NewLimiter limits the keys of a ring. What the same keys owe under the limiter
-// before, which may be nil, they still owe; a changed rate counts at once.
+// NewLimiter returns a Limiter for r. Keys keep their state from before, which may be nil. A
+// changed rate applies immediately.
 func NewLimiter(r *Ring, before *Limiter) *Limiter {
 	l := &Limiter{limits: make(map[string]*limit, len(r.keys))}
 	for id, k := range r.keys {
@@ -36,8 +36,8 @@ func NewLimiter(r *Ring, before *Limiter) *Limiter {
 	return l
 }
 
-// shape is a rate and a burst as times: between two requests, and how much too
-// early one may come.
+// shape converts a rate and burst to the interval between requests and the tolerance for early
+// ones.
 func shape(rate float64, burst int) (apart, slack int64) {
 	if burst == 0 {
 		burst = max(1, int(math.Ceil(rate)))
@@ -46,8 +46,8 @@ func shape(rate float64, burst int) (apart, slack int64) {
 	return apart, apart * int64(burst-1)
 }
 
-// Admit counts a request of a key, and says how long a refused one should wait:
-// then it is admitted, unless another of the same key was meanwhile.
+// Admit charges one request to a key. If the key is over its limit, it returns the delay until
+// the next request is allowed.
 func (l *Limiter) Admit(k *Key, now time.Time) (wait time.Duration, ok bool) {
 	x := l.limits[k.ID]
 	if x == nil {
@@ -65,10 +65,9 @@ func (l *Limiter) Admit(k *Key, now time.Time) (wait time.Duration, ok bool) {
 	}
 }
 
-// admit is the generic cell rate algorithm in its virtual scheduling form (ITU-T
-// I.371, annex A): a request may come up to slack before its theoretical time, and
-// each puts that off by apart. early is by how much one came too early, 0 if it is
-// admitted.
+// admit implements the virtual scheduling form of the generic cell rate algorithm (ITU-T I.371,
+// annex A). A request may arrive up to slack before tat, and advances tat by apart. early is
+// the remaining delay, or 0 if the request is admitted.
 func admit(tat, now, apart, slack int64) (next, early int64) {
 	if early = tat - slack - now; early > 0 {
 		return tat, early

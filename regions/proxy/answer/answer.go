@@ -1,7 +1,6 @@
-// Package answer is what a client gets for its request when one pod answers it, or
-// several in turn because they are lost: events, one JSON object that is made of
-// events, or the messages of a gRPC stream. It knows how each is put into bytes; how
-// text goes on at another pod is [resume]'s.
+// Package answer assembles a client's response from the output of one pod, or of several if
+// pods fail. It handles the framing of server-sent events, of a JSON object built from events,
+// and of gRPC streams. Package [resume] decides how the text is continued.
 package answer
 
 import (
@@ -12,72 +11,71 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// maxPart bounds one event or message of an answer in bytes. One has a token's text and
-// some counters, or with log probabilities tens of kilobytes; what is longer passes as
-// it comes, and is not resumed.
+// maxPart bounds one event or message in bytes. Even with log probabilities, events have only
+// tens of kilobytes. A larger one is relayed unparsed and prevents resumption.
 const maxPart = 1 << 20
 
-// Payload is what pods are sent.
+// Payload is a request body for a pod.
 type Payload interface {
-	// Open begins another pod's turn: what it is sent, from the beginning. moved is
-	// called as what is not in memory streams.
+	// Open returns the body from its start, for a new attempt. moved is called as a body that is
+	// not in memory makes progress.
 	Open(moved func()) io.ReadCloser
-	// Length is in bytes, -1 if that is not known.
+	// Length returns the size in bytes, or -1 if it is unknown.
 	Length() int64
-	// Whole reports that it can be opened again.
+	// Whole reports whether the body can be opened again.
 	Whole() bool
 }
 
-// Answer follows an answer from pod to pod. It is used by one goroutine, but for its
-// Payload's readers.
+// Answer tracks a response across pods. Apart from the readers returned by Open, it must be
+// used by one goroutine.
 type Answer interface {
 	Payload
 	Listener
 	Narrator
 }
 
-// Listener takes what pods say.
+// Listener parses a pod's response.
 type Listener interface {
-	// Hear takes the next bytes of the present pod's answer.
+	// Hear consumes the next bytes of the current pod's response.
 	Hear(p []byte) Heard
-	// Over takes the clean end of the present pod's answer, with its trailers.
+	// Over handles the clean end of the current pod's response.
 	Over(trailers http.Header) Heard
 }
 
-// Narrator sees to an answer whose pod was lost.
+// Narrator resumes or terminates an interrupted response.
 type Narrator interface {
-	// Continue makes the payload for the next pod. It gives what the client gets before,
-	// and an error if no pod is to go on: resume.ErrComplete if nothing is missing.
+	// Continue prepares the payload for the next pod and returns output that the client must
+	// receive first. An error means that no pod should continue; it is resume.ErrComplete if
+	// nothing is missing.
 	Continue(now time.Time) ([]byte, error)
-	// Interrupt ends an answer that can't go on, for a cause that the client is told.
+	// Interrupt returns the bytes that end the response with the given error message.
 	Interrupt(cause string) []byte
-	// Refusal says why the answer could not go on elsewhere, as far as is known now;
-	// empty if it could.
+	// Refusal returns why the response cannot be resumed, or "" if it currently can.
 	Refusal() resume.Reason
 }
 
-// Heard is what comes of a part of a pod's answer. At most one of Cut and End is set.
+// Heard is the result of parsing part of a response. At most one of Cut and End is set.
 type Heard struct {
-	// Out is for the client. It is valid until the next call.
+	// Out is the output for the client. It is valid until the next call.
 	Out []byte
-	// Some tells that something whole was heard of the answer, or why there is none:
-	// not only that the pod lives, or that it is the one that can't give it.
+	// Some is true if a complete event or a final error arrived, as opposed to a keep-alive or a
+	// retryable error.
 	Some bool
 	// Output reports that the current pod has sent model output, as opposed to a
 	// preamble such as a role chunk.
 	Output bool
-	// Told is how many errors the pod told.
+	// Told is the number of in-band errors.
 	Told int
-	// Sick tells of an error that is the pod's: in the middle of an answer. One before it
-	// may be the request's own, whatever its words are, since a client's are among them.
+	// Sick is true for an error after some output, which counts against the pod. An earlier error
+	// may be the request's fault whatever its text, because errors quote client input.
 	Sick bool
-	// Cut is why the pod's answer is over before its time.
+	// Cut is the cause if the pod's response was interrupted.
 	Cut error
-	// End is io.EOF if the answer is complete, or why it can't be given at all.
+	// End is io.EOF if the response is complete, or an unrecoverable error.
 	End error
 }
 
-// Then is what was heard with what followed.
+// Then merges h with the result that follows it.
 func (h Heard) Then(next Heard) Heard {
 	next.Out = append(h.Out, next.Out...)
 	next.Some, next.Sick, next.Told = h.Some || next.Some, h.Sick || next.Sick, h.Told+next.Told

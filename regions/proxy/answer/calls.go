@@ -17,55 +17,54 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// Calls is a stream of gRPC's ModelStreamInfer for a model that writes text: requests
-// that may come at any time, each with its own responses. Requests that are not answered
-// whole when a pod is lost go on at the next one, which gets the later ones, too.
+// Calls tracks a gRPC ModelStreamInfer stream of a text model. Requests may arrive at any time,
+// each with its own responses. If the pod is lost, unfinished and later requests go to the next
+// pod.
 //
-// What can't be followed (compressed or large messages) passes unchanged, and the stream is
-// not resumed from then on.
+// Compressed or oversized messages pass unchanged and disable resumption for the stream.
 type Calls struct {
 	opts   CallOptions
 	from   io.ReadCloser
-	pumped chan struct{} // closed when the client is no longer read; nil before the first Open
+	pumped chan struct{} // closed when reading from the client stops; nil before the first Open
 
 	mu     sync.Mutex
 	change sync.Cond
 	turns  []*turn
-	wire   *wire  // to the present pod
-	slots  Slots  // of the present pod
-	held   int    // of them
-	polled bool   // a slot is about to be asked for again
-	rest   []byte // of requests that can't be followed, to be sent as they are
-	opaque bool   // there were such
-	stays  bool   // the pod has something in mind between requests
-	leaves bool   // the present pod takes no more requests, and finishes those that it has
-	begun  bool   // there was a request
-	// failed are the ids of requests that ended with an error, of which the pod may still
-	// give the mark that only we asked for.
+	wire   *wire  // sent to the current pod
+	slots  Slots  // the current pod's slots
+	held   int    // slots held in addition to the first
+	polled bool   // a poll for a slot is scheduled
+	rest   []byte // unparsed request bytes to forward
+	opaque bool   // a message could not be parsed
+	stays  bool   // the pod holds sequence state between requests
+	leaves bool   // the current pod only finishes the requests that it has
+	begun  bool   // a request has arrived
+	// failed holds the IDs of failed requests. The pod may still send their final marker, which
+	// the client did not ask for.
 	failed  map[string]struct{}
 	aliases int
-	half    error // how the client's half ended; io.EOF is well
+	half    error // error that ended the client's side; io.EOF for a half-close
 
-	// Of the present pod's answer.
-	in   []byte // received, and not a whole message
-	pass int    // bytes of a message that pass as they come
+	// Parser state for the current pod's response.
+	in   []byte // incomplete message
+	pass int    // remaining bytes of a message that is relayed unparsed
 }
 
-// CallOptions say how a stream is followed.
+// CallOptions configures [Calls].
 type CallOptions struct {
 	Profile resume.Profile
 	Limits  resume.Limits
-	// Keep is how many bytes of requests are kept while they are answered.
+	// Keep is the maximum total size of outstanding requests kept for resumption, in bytes.
 	Keep int
-	// Resume lets requests go on at another pod.
+	// Resume allows interrupted requests to continue on another pod.
 	Resume bool
-	// Arrived is told of each request but the first; nil: nobody is.
+	// Arrived is called for each request after the first. It may be nil.
 	Arrived func()
-	// Replay lets a request of which nothing was answered be sent to a second pod.
+	// Replay allows a request without any response to be retried on a second pod.
 	Replay bool
 }
 
-// NewCalls follows a stream, whose first half is the client's.
+// NewCalls returns a Calls that reads requests from client.
 func NewCalls(client Payload, o CallOptions) *Calls {
 	c := &Calls{opts: o, from: client.Open(func() {}), failed: map[string]struct{}{}, slots: Unbounded()}
 	c.change.L = &c.mu
@@ -82,14 +81,14 @@ func (c *Calls) Whole() bool {
 	return !c.opaque
 }
 
-// Owed reports that a pod has a request that it has not answered whole, or may have.
+// Owed reports whether the pod has, or may have, an unfinished request.
 func (c *Calls) Owed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.opaque || slices.ContainsFunc(c.turns, func(t *turn) bool { return t.sent && !t.over })
 }
 
-// Size is how many bytes the requests have that are not answered whole.
+// Size returns the total size of the unfinished requests in bytes.
 func (c *Calls) Size() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,7 +99,7 @@ func (c *Calls) Size() int {
 	return n
 }
 
-// Done ends the reading of the client. Its half must be released before.
+// Done waits until reading from the client has stopped. Release the client's body first.
 func (c *Calls) Done() {
 	c.mu.Lock()
 	c.half = cmp.Or(c.half, errDone)
@@ -143,13 +142,13 @@ func (c *Calls) Hear(p []byte) (h Heard) {
 		c.messageLocked(&h, frame)
 	}
 	if len(c.in) == 0 {
-		c.in = nil // what a burst has left is not kept for the life of the stream
+		c.in = nil // do not retain a burst's buffer for the life of the stream
 	}
 	c.change.Broadcast()
 	return h
 }
 
-// messageLocked takes one response.
+// messageLocked processes one response message.
 func (c *Calls) messageLocked(h *Heard, frame []byte) {
 	h.Some = true
 	m := new(inferencepb.ModelStreamInferResponse)
@@ -194,14 +193,14 @@ func (c *Calls) messageLocked(h *Heard, frame []byte) {
 	if stopped := t.text.Stopped(); stopped || t.text.Done() {
 		c.finishLocked(h, t)
 		if t.over = stopped && !t.text.Done(); t.over && c.quietLocked() {
-			h.End = io.EOF // the pod would write on for nobody
+			h.End = io.EOF // further output would be discarded
 		}
 	}
 }
 
-// failLocked takes an error that the pod told of a request, in the client's words. The
-// request goes on elsewhere if that helps it and is alone, else once the others have ended,
-// if nothing of it was answered.
+// failLocked handles a pod's error for one request; words is that error encoded for the client.
+// After a retryable error, the stream's only request is resumed elsewhere. One of several is
+// retried once the others finish, provided that it has no output.
 func (c *Calls) failLocked(h *Heard, t *turn, told *resume.PodError, words []byte) {
 	if t.canceled {
 		h.Out = append(h.Out, words...)
@@ -209,7 +208,7 @@ func (c *Calls) failLocked(h *Heard, t *turn, told *resume.PodError, words []byt
 		return
 	}
 	h.Told++
-	// What is wrong with a request is said before any of its text.
+	// An invalid request fails before any output, so a later error is the pod's.
 	h.Sick = h.Sick || t.heard
 	alone := !slices.ContainsFunc(c.turns, func(other *turn) bool { return other != t && !other.over })
 	if told.Retryable && alone && c.opts.Resume && !c.opaque && t.text.Refusal() == "" {
@@ -217,8 +216,7 @@ func (c *Calls) failLocked(h *Heard, t *turn, told *resume.PodError, words []byt
 		return
 	}
 	if told.Retryable && !t.heard && !t.begun && c.opts.Replay && !c.opaque {
-		// It has done nothing of it, and others are under way: this one goes elsewhere when
-		// they have ended.
+		// Retry on another pod once the running requests have finished.
 		t.sent, t.begun, c.leaves = false, true, true
 		c.giveLocked()
 		c.forgetLocked(t)
@@ -231,7 +229,7 @@ func (c *Calls) failLocked(h *Heard, t *turn, told *resume.PodError, words []byt
 	}
 }
 
-// forgetLocked keeps the mark of a request that has failed from the client.
+// forgetLocked hides the final marker of a failed request from the client.
 func (c *Calls) forgetLocked(t *turn) {
 	if t.text.Done() {
 		return
@@ -242,10 +240,11 @@ func (c *Calls) forgetLocked(t *turn) {
 	c.failed[t.id] = struct{}{}
 }
 
-// maxFailed bounds the ids that are kept of failed requests. The mark follows at once.
+// maxFailed bounds the remembered IDs of failed requests. Few are needed, since the marker
+// follows immediately.
 const maxFailed = 64
 
-// lateLocked reports that a response is nothing but the mark of a request that has failed.
+// lateLocked reports whether m is only the final marker of a failed request.
 func (c *Calls) lateLocked(m *inferencepb.ModelStreamInferResponse) bool {
 	r := m.GetInferResponse()
 	if _, failed := c.failed[r.GetId()]; !failed || m.GetErrorMessage() != "" || len(r.GetOutputs()) > 0 {
@@ -255,11 +254,11 @@ func (c *Calls) lateLocked(m *inferencepb.ModelStreamInferResponse) bool {
 	return true
 }
 
-// finishLocked ends one request whose answer is complete.
+// finishLocked ends a request whose response is complete.
 func (c *Calls) finishLocked(h *Heard, t *turn) {
 	last, err := t.text.Finish()
 	switch {
-	case err != nil && (c.opaque || t.canceled): // it can't go on, and others may be well
+	case err != nil && (c.opaque || t.canceled): // not resumable, and other requests may still succeed
 		c.dropLocked(t)
 		return
 	case err != nil:
@@ -274,16 +273,15 @@ func (c *Calls) finishLocked(h *Heard, t *turn) {
 	}
 }
 
-// quietLocked reports that nothing is to come any more, neither from the client nor for
-// it.
+// quietLocked reports whether the client has half-closed and received all responses.
 func (c *Calls) quietLocked() bool {
 	return errors.Is(c.half, io.EOF) && !slices.ContainsFunc(c.turns, func(t *turn) bool { return !t.over })
 }
 
-// loseLocked says that the stream can't be followed any more.
+// loseLocked stops tracking requests, which disables resumption.
 func (c *Calls) loseLocked() { c.opaque = true }
 
-// CallError is a status other than success with which a pod has ended a stream.
+// CallError is a non-OK status with which a pod ended a gRPC stream.
 type CallError struct{ Code rpc.Code }
 
 // Error names the status.
@@ -318,7 +316,7 @@ func (c *Calls) Over(trailers http.Header) (h Heard) {
 	return h
 }
 
-// Continue implements Narrator. All requests go on, or none does.
+// Continue implements Narrator. Either all requests are resumed or none is.
 func (c *Calls) Continue(now time.Time) (out []byte, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -326,7 +324,7 @@ func (c *Calls) Continue(now time.Time) (out []byte, err error) {
 		return nil, &resume.RefusalError{Reason: resume.ReasonEvent}
 	}
 	if c.wire != nil {
-		c.wire.closed = true // it takes nothing of what is for the next pod
+		c.wire.closed = true // it must not consume requests meant for the next pod
 	}
 	out = c.dropCanceledLocked()
 	for _, t := range slices.Clone(c.turns) {
@@ -345,7 +343,7 @@ func (c *Calls) Continue(now time.Time) (out []byte, err error) {
 		switch {
 		case errors.Is(err, resume.ErrComplete):
 			var h Heard
-			c.finishLocked(&h, t) // nothing is missing, so that it does not fail
+			c.finishLocked(&h, t) // cannot fail for a complete response
 			c.dropLocked(t)
 			out = append(out, h.Out...)
 			continue
@@ -360,8 +358,7 @@ func (c *Calls) Continue(now time.Time) (out []byte, err error) {
 	return out, nil
 }
 
-// Interrupt implements Narrator: each request that is not answered whole ends with an
-// error.
+// Interrupt implements Narrator. It ends each unfinished request with an error.
 func (c *Calls) Interrupt(cause string) (out []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -378,7 +375,7 @@ func (c *Calls) Interrupt(cause string) (out []byte) {
 	return out
 }
 
-// Refuse ends the requests that no pod has got, each with an error. The stream goes on.
+// Refuse fails the requests that no pod accepted. The stream stays open.
 func (c *Calls) Refuse(cause string) (out []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,44 +11,44 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// turn is one request and its responses.
+// turn is one request on a gRPC stream.
 type turn struct {
-	id    string // as the pod has it
-	own   string // as the client has it
+	id    string // ID sent to the pod
+	own   string // ID chosen by the client
 	text  *resume.Inference
-	frame []byte // the request for the present pod
-	size  int    // of the client's request in bytes
-	sent  bool   // to the present pod
-	begun bool   // an earlier pod had it
-	heard bool   // there was a response
-	told  []byte // the pod's own words on why it fails, for the client
-	// over tells that the client has all, which the pod does not know.
+	frame []byte // encoded request for the current pod
+	size  int    // size of the original request in bytes
+	sent  bool   // sent to the current pod
+	begun bool   // sent to an earlier pod
+	heard bool   // a response has arrived
+	told  []byte // the pod's error, encoded for the client
+	// over means that the client's response is complete although the pod is still generating.
 	over bool
 
 	target   *turn // the request that this one cancels
 	canceled bool  // set on a cancellation and on its target
 }
 
-// Slots are what a pod has room for beside a stream's first request.
+// Slots supplies a pod's slots for a stream's concurrent requests after the first.
 type Slots struct {
-	// Take takes one, if there is one, and Give gives one back.
+	// Take claims a slot and reports whether one was free. Give releases one.
 	Take func() bool
 	Give func()
 }
 
-// Unbounded are the slots of who counts for itself.
+// Unbounded returns unlimited Slots, for a destination that enforces its own limit.
 func Unbounded() Slots { return Slots{Take: func() bool { return true }, Give: func() {}} }
 
-// Hold changes over to the next pod's slots. What was held of the last pod's is not given
-// back: that pod was let go.
+// Hold switches to the next pod's slots. Those of the previous pod were released with its
+// lease.
 func (c *Calls) Hold(s Slots) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.slots, c.held = s, 0
 }
 
-// appendTo appends a response to the request in the client's words. Without a frame it is
-// not as it came.
+// appendTo appends a response with the client's request ID. frame is its original encoding, or
+// nil if m was modified.
 func (t *turn) appendTo(b []byte, m *inferencepb.ModelStreamInferResponse, frame []byte) []byte {
 	if r := m.GetInferResponse(); r != nil && t.id != t.own {
 		r.Id, frame = t.own, nil
@@ -59,8 +59,8 @@ func (t *turn) appendTo(b []byte, m *inferencepb.ModelStreamInferResponse, frame
 	return appendMessage(b, m)
 }
 
-// ofLocked is the request that a response is for. One that does not say can only be for
-// the only request.
+// ofLocked returns the request that a response belongs to, or nil. A response without an ID
+// matches only if exactly one request is running.
 func (c *Calls) ofLocked(r *inferencepb.ModelInferResponse) *turn {
 	var only *turn
 	sent := 0
@@ -80,13 +80,13 @@ func (c *Calls) ofLocked(r *inferencepb.ModelInferResponse) *turn {
 	return nil
 }
 
-// dropLocked forgets a request, and gives back what was held for it.
+// dropLocked removes a request and releases its slot.
 func (c *Calls) dropLocked(t *turn) {
 	c.turns = slices.DeleteFunc(c.turns, func(other *turn) bool { return other == t })
 	c.giveLocked()
 }
 
-// giveLocked gives back what is held for requests that the pod has no more.
+// giveLocked releases the slots that running requests no longer need.
 func (c *Calls) giveLocked() {
 	for c.held > max(0, c.runningLocked()-1) {
 		c.held--
@@ -94,7 +94,7 @@ func (c *Calls) giveLocked() {
 	}
 }
 
-// runningLocked is how many requests the present pod has.
+// runningLocked returns the number of requests on the current pod.
 func (c *Calls) runningLocked() int {
 	n := 0
 	for _, t := range c.turns {
@@ -105,15 +105,14 @@ func (c *Calls) runningLocked() int {
 	return n
 }
 
-// prefix is the length of what stands before a message: whether it is compressed, and
-// its size.
+// prefix is the length of a gRPC message header: a compression flag and a four-byte length.
 const prefix = 5
 
 func appendMessage(b []byte, m proto.Message) []byte {
 	at := len(b)
 	b, err := proto.MarshalOptions{}.MarshalAppend(append(b, 0, 0, 0, 0, 0), m)
 	if err != nil {
-		panic(fmt.Sprintf("failed to re-encode a decoded message: %v", err)) // text that is no UTF-8 is no string of a message
+		panic(fmt.Sprintf("failed to re-encode a decoded message: %v", err)) // invalid UTF-8 never reaches a string field
 	}
 	binary.BigEndian.PutUint32(b[at+1:], uint32(len(b)-at-prefix))
 	return b

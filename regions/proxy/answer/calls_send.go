@@ -16,8 +16,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// Open implements Payload: the next pod gets the requests that are not answered whole,
-// and then what comes.
+// Open implements Payload. The body yields the unfinished requests, then new ones as they
+// arrive.
 func (c *Calls) Open(moved func()) io.ReadCloser {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -38,14 +38,14 @@ func (c *Calls) Open(moved func()) io.ReadCloser {
 	return c.wire
 }
 
-// wire is what one pod is sent. Whoever reads one waits for the client; a wire that is
-// closed or followed by another ends that wait, and takes nothing of what comes.
+// wire is the request body for one pod. Read blocks until the client sends. Closing or
+// replacing the body unblocks it without consuming a request.
 type wire struct {
 	calls  *Calls
 	moved  func()
-	out    []byte // of the message that is being sent
+	out    []byte // rest of the message being sent
 	closed bool
-	ended  bool // nothing more follows, though the client goes on
+	ended  bool // half-closed toward the pod, although the client's stream is open
 }
 
 // Read reads the requests.
@@ -84,7 +84,7 @@ func (w *wire) take(p []byte) (int, error) {
 	}
 }
 
-// Close ends a wait.
+// Close unblocks Read.
 func (w *wire) Close() error {
 	c := w.calls
 	c.mu.Lock()
@@ -94,16 +94,16 @@ func (w *wire) Close() error {
 	return nil
 }
 
-// Leaves reports that the present pod takes no more requests.
+// Leaves reports whether the current pod is to get no more requests.
 func (c *Calls) Leaves() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.leaves
 }
 
-// Rest ends what the present pod is sent if it has answered all, so that it can be let go
-// while the client is silent, or has answered all that it took. whole is false if it does
-// not know that it has.
+// Rest half-closes the stream to the current pod if no response is outstanding, so that the pod
+// can be released. rests reports whether it did. whole is false if the pod is still generating
+// output that is not needed.
 func (c *Calls) Rest() (rests, whole bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,8 +125,8 @@ func (c *Calls) Rest() (rests, whole bool) {
 	return true, whole
 }
 
-// Await waits for the client's next request while the stream rests. Its error is how the
-// client's half has ended instead, io.EOF if well, or the cause for which the context has.
+// Await blocks until an idle stream has a new request. Otherwise it returns the error that
+// ended the client's side (io.EOF for a half-close) or the cause of ctx.
 func (c *Calls) Await(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() {
 		c.mu.Lock()
@@ -148,13 +148,12 @@ func (c *Calls) Await(ctx context.Context) error {
 	}
 }
 
-// unsentLocked reports that there is something for the present pod.
+// unsentLocked reports whether any input is waiting to be sent to the pod.
 func (c *Calls) unsentLocked() bool {
 	return len(c.rest) > 0 || slices.ContainsFunc(c.turns, func(t *turn) bool { return !t.sent })
 }
 
-// nextLocked is the next message for the present pod, nil if there is none yet, or no
-// slot for it.
+// nextLocked returns the next message for the pod, or nil if there is none or no slot is free.
 func (c *Calls) nextLocked() []byte {
 	if frame := c.nextCancellationLocked(); frame != nil {
 		return frame
@@ -179,8 +178,8 @@ func (c *Calls) nextLocked() []byte {
 	return out
 }
 
-// poll is how soon a slot is asked for again. Nobody tells a stream of it: those that wait
-// in the line have none at all.
+// poll is the interval between tries for another slot. Streams are not notified of free slots,
+// because queued requests, which have none, come first.
 const poll = 20 * time.Millisecond
 
 func (c *Calls) pollLocked() {
@@ -196,7 +195,7 @@ func (c *Calls) pollLocked() {
 	})
 }
 
-// pump reads the client's requests, each when the one before is being sent.
+// pump reads the client's requests, each once the previous one is being sent.
 func (c *Calls) pump() {
 	defer close(c.pumped)
 	var err error
@@ -209,10 +208,10 @@ func (c *Calls) pump() {
 	c.change.Broadcast()
 }
 
-// request takes one request, or a part of what can't be followed.
+// request reads one request, or one chunk of an unparsed stream.
 func (c *Calls) request() error {
 	if c.lost(true) {
-		part := make([]byte, 32<<10) // the proxy's unit of copying
+		part := make([]byte, 32<<10) // the proxy's copy buffer size
 		n, err := c.from.Read(part)
 		c.add(part[:n])
 		return err
@@ -241,7 +240,7 @@ func (c *Calls) request() error {
 	return nil
 }
 
-// whole is the end of the client's half, which within a message is none.
+// whole converts io.EOF within a message to io.ErrUnexpectedEOF.
 func whole(n int, err error) error {
 	if n > 0 && err == io.EOF { //nolint:errorlint // of io.ReadFull
 		return io.ErrUnexpectedEOF
@@ -249,8 +248,8 @@ func whole(n int, err error) error {
 	return err
 }
 
-// lost reports that requests can't be followed, once the client is to be read again.
-// ahead allows reading past requests that wait for a slot.
+// lost blocks until the client should be read again, and reports whether the stream is relayed
+// unparsed. ahead allows reading past requests that wait for a slot.
 func (c *Calls) lost(ahead bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -260,7 +259,7 @@ func (c *Calls) lost(ahead bool) bool {
 	return c.opaque
 }
 
-// add passes bytes on that are not followed.
+// add queues unparsed bytes for the pod.
 func (c *Calls) add(p []byte) {
 	if len(p) == 0 {
 		return
@@ -272,7 +271,7 @@ func (c *Calls) add(p []byte) {
 	c.change.Broadcast()
 }
 
-// begin takes a request that was read.
+// begin queues a parsed request for the pod.
 func (c *Calls) begin(m *inferencepb.ModelInferRequest, frame []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -298,12 +297,12 @@ func (c *Calls) begin(m *inferencepb.ModelInferRequest, frame []byte) {
 	c.begun = true
 }
 
-// sequenceID is the parameter of requests that belong together, of which a pod keeps
-// what came of the earlier ones (Triton's sequence extension).
+// sequenceID is the parameter of Triton's sequence extension, for which a pod keeps state
+// between requests.
 const sequenceID = "sequence_id"
 
-// aliasLocked is by what name the pod gets to know a request: the client's, unless another
-// request has it. Many clients give none.
+// aliasLocked returns a unique request ID for the pod: the client's, with a suffix if that is
+// in use. Many clients leave IDs empty.
 func (c *Calls) aliasLocked(id string) string {
 	taken := func(id string) bool {
 		_, failed := c.failed[id]

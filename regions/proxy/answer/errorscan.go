@@ -6,23 +6,21 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// maxTold bounds what is read of a message that may be an error, in bytes; Triton's
-// texts are a line.
+// maxTold bounds the bytes inspected per message. Triton's errors are one line long.
 const maxTold = 1 << 10
 
-// errorTag is what a ModelStreamInferResponse begins with that tells of an error: its
-// first field, a text. Others begin with the second.
+// errorTag is the first byte of a ModelStreamInferResponse with error_message (field 1). Other
+// responses start with field 2.
 const errorTag = 1<<3 | 2
 
-// Told finds what a pod says of requests that have failed in a ModelStreamInfer that
-// passes as it comes. Compressed messages it does not look into. The zero value is at
-// the beginning of the answer.
+// Told scans an unparsed ModelStreamInfer response for in-band errors. It skips compressed
+// messages. The zero value is ready to use.
 type Told struct {
-	in   []byte // the present message, as far as it is looked at
-	pass int    // bytes that are left of a message behind that
+	in   []byte // prefix of the current message
+	pass int    // bytes left to skip
 }
 
-// Hear takes the next bytes of the answer, and gives the errors that are complete.
+// Hear consumes the next bytes of the response and returns the errors found.
 func (t *Told) Hear(p []byte) (all []*resume.PodError) {
 	for len(p) > 0 {
 		if n := min(t.pass, len(p)); n > 0 {
@@ -43,7 +41,7 @@ func (t *Told) Hear(p []byte) (all []*resume.PodError) {
 	return all
 }
 
-// wants is how much of the present message is looked at.
+// wants returns how many bytes of the current message to inspect.
 func (t *Told) wants() int {
 	if len(t.in) < prefix || t.in[0] != 0 {
 		return prefix
@@ -51,7 +49,7 @@ func (t *Told) wants() int {
 	return prefix + int(min(binary.BigEndian.Uint32(t.in[1:prefix]), maxTold))
 }
 
-// errorOf is the error that a message begins with, empty if it is none.
+// errorOf returns the error text at the start of a message, or "".
 func errorOf(m []byte) string {
 	if len(m) == 0 || m[0] != errorTag {
 		return ""

@@ -10,23 +10,23 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
-// Events is an answer of server-sent events, which the client gets whole.
+// Events is an [Answer] that relays complete server-sent events.
 type Events struct {
 	session  *resume.Session
 	opaque   Payload // the client's body, if it is sent unchanged
 	request  outline
-	body     []byte // for the present pod
+	body     []byte // request for the current pod
 	split    *sse.Splitter
-	own      []byte // the pod's own words on why it ended
+	own      []byte // the pod's error event
 	preamble []byte // events that wait for the first output
 	torn     bool   // an oversized event is being passed on in pieces
 	output   bool   // the current pod has sent model output
 	failed   bool   // the client has received an error event
-	heard    bool   // there was something of the answer
+	heard    bool   // output has been received
 }
 
-// NewEvents follows the answer to a request that asks for events. Without a body in
-// memory it is passed on and not resumed.
+// NewEvents returns the Answer for a streaming request. If the client's body is not whole, it
+// is forwarded unchanged and the response is not resumed.
 func NewEvents(p resume.Profile, l resume.Limits, client Payload, body []byte) *Events {
 	e := &Events{session: resume.Open(p, l, body), split: sse.NewSplitter(maxPart)}
 	if !client.Whole() {
@@ -183,7 +183,7 @@ func (e *Events) finish(h Heard) Heard {
 func (e *Events) Continue(now time.Time) ([]byte, error) {
 	body, err := e.session.Continue(now)
 	if errors.Is(err, resume.ErrComplete) {
-		last, _ := e.session.Finish() // nothing is missing, so that it does not fail
+		last, _ := e.session.Finish() // cannot fail for a complete response
 		return last, err
 	}
 	if err == nil {
@@ -195,7 +195,7 @@ func (e *Events) Continue(now time.Time) ([]byte, error) {
 // Interrupt implements Narrator.
 func (e *Events) Interrupt(cause string) (out []byte) {
 	if e.torn {
-		out = []byte("\n\n") // half an event may have gone out
+		out = []byte("\n\n") // terminate a partly sent event
 	}
 	if len(e.own) > 0 {
 		return append(out, e.own...)

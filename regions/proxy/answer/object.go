@@ -10,19 +10,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
-// Object is an answer of one JSON object that is made of a pod's events. Nothing of it
-// comes out before its end: Result has it.
+// Object is an [Answer] that assembles a pod's events into one JSON object. It emits nothing;
+// call Result at the end.
 type Object struct {
 	gather  *resume.Gathering
 	request outline
 	body    []byte
 	split   *sse.Splitter
-	told    *resume.PodError // what it ended with instead
-	heard   bool             // there was something of the answer
+	told    *resume.PodError // error that ended the response
+	heard   bool             // output has been received
 }
 
-// NewObject follows the answer to a request for one object, and is nil if that can't be
-// told from events.
+// NewObject returns the Answer for a non-streaming request, or nil if its response cannot be
+// assembled from events.
 func NewObject(p resume.Profile, l resume.Limits, body []byte) *Object {
 	gather, _ := resume.Gather(p, l, body)
 	if gather == nil {
@@ -73,7 +73,7 @@ func (o *Object) Hear(p []byte) Heard {
 		err := o.gather.Event(event)
 		switch told, ok := errors.AsType[*resume.PodError](err); {
 		case ok:
-			// What is wrong with a request is said before any of its text.
+			// An invalid request fails before any output, so a later error is the pod's.
 			o.told, h.Sick, h.Told = told, o.heard, 1
 			if h.End = io.EOF; told.Retryable {
 				h.Cut, h.End = told, nil
@@ -107,7 +107,7 @@ func (o *Object) finish(h Heard) Heard {
 func (o *Object) Continue(now time.Time) ([]byte, error) {
 	body, err := o.gather.Continue(now)
 	if errors.Is(err, resume.ErrComplete) {
-		_ = o.gather.Finish() // nothing is missing, so that it does not fail
+		_ = o.gather.Finish() // cannot fail for a complete response
 		return nil, err
 	}
 	if err == nil {
@@ -116,14 +116,14 @@ func (o *Object) Continue(now time.Time) ([]byte, error) {
 	return nil, err
 }
 
-// Interrupt implements Narrator. There is nothing to say before the result.
+// Interrupt implements Narrator. It returns nil, since nothing has been sent to the client.
 func (o *Object) Interrupt(string) []byte { return nil }
 
 // Refusal implements Narrator.
 func (o *Object) Refusal() resume.Reason { return o.gather.Refusal() }
 
-// Failed is the status and the JSON of the pod's error with which the answer ended; false
-// if there was none. The pod's status is that of its answer's head.
+// Failed returns the status and body for the pod error that ended the response, or false if
+// there was none. status is the pod's HTTP status.
 func (o *Object) Failed(status int) (int, []byte, bool) {
 	if o.told == nil {
 		return 0, nil, false
@@ -132,7 +132,7 @@ func (o *Object) Failed(status int) (int, []byte, bool) {
 	return status, body, true
 }
 
-// Result is the status and the JSON of an answer that is complete.
+// Result returns the status and body of a complete response.
 func (o *Object) Result() (status int, body []byte) {
 	status, r, _ := o.OpenResult()
 	body, err := io.ReadAll(r)

@@ -1,66 +1,62 @@
-// Package budget bounds how much more work retries make. Repeating what a pod's death
-// interrupted is bounded by what was running, so that one death can be made good and a
-// wave of them can't double the load; repeating what failed is bounded by what comes,
-// so that a pool in trouble is not asked ever more. [Tries] says which attempts of one
-// request others may follow.
+// Package budget decides whether a request is retried, and bounds the load that retries add.
+// Retries after a lost pod are limited to a share of the requests in flight, so one crash is
+// hidden but a wave cannot double the load. Retries after errors are limited to a share of
+// arrivals. [Tries] applies the rules to one request.
 package budget
 
 import "time"
 
 const (
-	// span is the time for which a budget is given.
+	// span is the length of the budgets' sliding window.
 	span = 10 * time.Second
-	// deathShare of the requests that there are, waiting ones too, may be repeated within a
-	// span, and deathLeast in any case: of three pods one may die, and a small pool may
-	// lose what it has.
+	// Retries after lost pods: 30% of the running and queued requests per window, which covers one
+	// pod in three, and at least 3 for small pools.
 	deathNum, deathDen, deathLeast = 3, 10, 3
-	// errorShare of the requests of a span may be repeated after errors, and errorLeast
-	// in any case (Google's SRE book, chapter 21, allows a tenth).
+	// Retries after errors: 10% of the window's requests (Google's SRE book, chapter 21), and at
+	// least 3.
 	errorNum, errorDen, errorLeast = 1, 10, 3
-	// doubtShare of them may be repeated to find out whether an error is the pod's or the
-	// request's own, apart from the others: clients can bring such errors about, and must
-	// not take from what is for pods in trouble.
+	// Retries after errors that the request may have caused: 5%, and at least 3. Clients can
+	// provoke these, so they must not drain the other budgets.
 	doubtNum, doubtDen, doubtLeast = 1, 20, 3
 )
 
-// Budget is what may be repeated of one model's requests. The zero value is full. It
-// has no lock and no clock.
+// Budget holds one model's retry budgets. The zero value is full. It has no lock or clock.
 type Budget struct {
 	requests, deaths, errors, doubts window
 }
 
-// Request counts a request that came.
+// Request counts an arrival.
 func (b *Budget) Request(now time.Time) { b.requests.add(now) }
 
-// Death takes from the budget for repeating what a pod's death interrupted, with so
-// many requests running when it died.
+// Death reserves a retry after a lost pod and reports whether the budget allows it. running is
+// the number of requests in flight.
 func (b *Budget) Death(now time.Time, running int) bool {
 	return b.deaths.take(now, max(deathLeast, running*deathNum/deathDen))
 }
 
-// Error takes from the budget for repeating what failed otherwise.
+// Error reserves a retry after a pod error and reports whether the budget allows it.
 func (b *Budget) Error(now time.Time) bool {
 	return b.errors.take(now, max(errorLeast, b.requests.sum(now)*errorNum/errorDen))
 }
 
-// Doubt takes from the budget for repeating what failed with an error that may be its own.
+// Doubt reserves a retry after an error that the request may have caused, and reports whether
+// the budget allows it.
 func (b *Budget) Doubt(now time.Time) bool {
 	return b.doubts.take(now, max(doubtLeast, b.requests.sum(now)*doubtNum/doubtDen))
 }
 
-// Right gives back what a doubt has cost that was right: another pod has served the request,
-// which is all that was worked on it. So a pod that fails each request costs nobody one, however
-// few there are, and what is bounded is how often a second pod fails, too.
+// Right refunds a [Budget.Doubt] whose retry succeeded, since the work was done only once. A
+// pod that fails every request thus cannot exhaust the budget; only retries that fail again use
+// it up.
 func (b *Budget) Right(now time.Time) { b.doubts.give(now) }
 
-// parts is how many pieces a window has: what was spent comes back after the span,
-// within a tenth of it.
+// parts is the number of buckets per window, so spent budget returns at most 10% late.
 const parts = 10
 
-// window counts events of the last span.
+// window is a sliding window counter.
 type window struct {
-	counts [parts + 1]int // the newest is not full yet
-	begins time.Time      // of the newest part
+	counts [parts + 1]int // one extra for the partial newest bucket
+	begins time.Time      // start of the newest bucket
 	newest int
 }
 
@@ -92,7 +88,7 @@ func (w *window) sum(now time.Time) int {
 	return n
 }
 
-// take counts an event unless there were enough of them.
+// take counts an event if the window has fewer than most, and reports whether it did.
 func (w *window) take(now time.Time, most int) bool {
 	if w.sum(now) >= most {
 		return false
@@ -101,7 +97,7 @@ func (w *window) take(now time.Time, most int) bool {
 	return true
 }
 
-// give takes an event back that was counted, the newest.
+// give removes the most recent event.
 func (w *window) give(now time.Time) {
 	w.roll(now)
 	for i := range w.counts {

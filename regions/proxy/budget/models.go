@@ -7,21 +7,20 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Models are the budgets of each model that somebody knows. The zero value has none. It is
-// safe for concurrent use.
+// Models holds a [Budget] per known model. The zero value is ready, and it is safe for
+// concurrent use.
 type Models struct {
 	mu sync.Mutex
 	of map[regions.ModelName]*model // guarded by mu
 }
 
-// model is one model's budget and how many of its requests are under way.
+// model holds one model's budget and its number of requests in flight.
 type model struct {
 	budget  Budget
 	running int
 }
 
-// Begin counts a request for a model in, which came then. What is asked of the budget of a
-// model is asked for a request that has begun.
+// Begin registers a request. It must precede any other call for the model.
 func (ms *Models) Begin(now time.Time, m regions.ModelName) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -35,14 +34,14 @@ func (ms *Models) Begin(now time.Time, m regions.ModelName) {
 	ms.of[m].budget.Request(now)
 }
 
-// End counts a request out that was counted in.
+// End unregisters a request.
 func (ms *Models) End(m regions.ModelName) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	ms.of[m].running--
 }
 
-// Death is [Budget.Death] of a model, by what runs of it.
+// Death calls [Budget.Death] with the model's number of requests in flight.
 func (ms *Models) Death(now time.Time, m regions.ModelName) bool {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -50,21 +49,21 @@ func (ms *Models) Death(now time.Time, m regions.ModelName) bool {
 	return of.budget.Death(now, of.running)
 }
 
-// Doubt is [Budget.Doubt] of a model.
+// Doubt calls [Budget.Doubt] for the model.
 func (ms *Models) Doubt(now time.Time, m regions.ModelName) bool {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	return ms.of[m].budget.Doubt(now)
 }
 
-// Right is [Budget.Right] of a model.
+// Right calls [Budget.Right] for the model.
 func (ms *Models) Right(now time.Time, m regions.ModelName) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	ms.of[m].budget.Right(now)
 }
 
-// Error is [Budget.Error] of a model.
+// Error calls [Budget.Error] for the model.
 func (ms *Models) Error(now time.Time, m regions.ModelName) bool {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()

@@ -6,70 +6,68 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// How is how an attempt ended before its answer began for the client.
+// How classifies an attempt that failed before the client received a response.
 type How uint8
 
-// The ways for an attempt to end. What provably has not begun to run goes on anywhere, as
-// long as its body is there. What may have run goes on only if running it twice is
-// harmless, once, and never after a timeout: the pod may still be at it.
+// Kinds of failure. A request that certainly did not start is retried if its body is available.
+// One that may have started is retried only if running twice is harmless, and never after a
+// timeout, when the pod may still be working on it.
 const (
-	Ended     How = iota // otherwise, such as by a timeout or the client's departure
-	NoRoom               // another region had none, and told before it began
-	NotBegun             // the place told that it had not begun
-	Draining             // the pod refused it since it shuts down
-	Busy                 // the pod refused it for want of room, of which parts of an ensemble may have run
-	BusyTold             // likewise, in words that may be the client's own
-	Unreached            // no connection could be had in time
-	Unwritten            // the place was lost before anything was written
-	Lost                 // the place was lost
-	Told                 // the pod's first word was an error that may be its own
-	Ailing               // the answer is a status by which a pod says that it is in trouble
-	Failed               // the answer is an error that may be the pod's or the request's own
+	Ended     How = iota // not retryable, such as a timeout or a client disconnect
+	NoRoom               // a peer region rejected it for lack of capacity
+	NotBegun             // the destination reported that it did not start
+	Draining             // the pod is shutting down
+	Busy                 // the pod's queue rejected it; part of an ensemble may have run
+	BusyTold             // like Busy, but inferred from text that may quote the client
+	Unreached            // connecting timed out
+	Unwritten            // the connection failed before anything was written
+	Lost                 // the connection failed after sending
+	Told                 // the first event was an error that may be the pod's fault
+	Ailing               // status 502, 503 or 504
+	Failed               // an error response caused by either the pod or the request
 	Aborted              // the pod dropped the request before any output: it died, or rejected the request
 )
 
-// Attempt is what decides on whether another attempt may follow one.
+// Attempt describes a failed attempt to [Tries.Again].
 type Attempt struct {
 	How How
-	// Resendable is that what was sent can be sent again.
+	// Resendable means that the body can be sent again.
 	Resendable bool
-	// Repeatable is that it may be sent again although it may have begun to run, see
+	// Repeatable means that a retry is allowed even if the request started. See
 	// [Tries.Repeatable].
 	Repeatable bool
-	// Shown is that the client may have got something of the answer.
+	// Shown means that the client may have received part of the response.
 	Shown bool
-	// Doubted is that another pod was heard already on an error like this.
+	// Doubted means that such an error was already retried on another pod.
 	Doubted bool
-	// Paid is that the budget for deaths was asked already, and had enough.
+	// Paid means that the retry was already reserved with [Models.Death].
 	Paid bool
 }
 
-// Tries is what one request has had of attempts that were for nothing. Budgets and Model
-// are required.
+// Tries counts one request's failed attempts. Budgets and Model are required.
 type Tries struct {
 	Budgets *Models
 	Model   regions.ModelName
-	// Replays is how many times the request is sent again that a place was lost with, and
-	// Misses how many more places are tried for those that it could not even be sent to.
+	// Replays limits retries after a destination is lost with the request in flight. Misses limits
+	// retries of a request that did not start.
 	Replays, Misses int
 
 	replays, misses int
 }
 
-// Repeatable reports that the request may be sent once more although it may have run.
+// Repeatable reports whether the Replays limit allows another retry.
 func (t *Tries) Repeatable() bool { return t.replays < t.Replays }
 
-// Replayed reports that it was sent again although it may have run.
+// Replayed reports whether the request was retried after it may have started.
 func (t *Tries) Replayed() bool { return t.replays > 0 }
 
-// Miss counts an attempt for which nobody worked, and reports that another is allowed.
+// Miss counts an attempt that did not start, and reports whether another is allowed.
 func (t *Tries) Miss() bool {
 	t.misses++
 	return t.misses <= t.Misses
 }
 
-// Again reports that a request is to be tried elsewhere after an attempt that ended so, and
-// takes what that costs.
+// Again reports whether to retry after the given attempt, and charges the limits and budgets.
 func (t *Tries) Again(now time.Time, a Attempt) bool {
 	switch a.How {
 	case NoRoom:
@@ -85,7 +83,7 @@ func (t *Tries) Again(now time.Time, a Attempt) bool {
 	case Unreached:
 		return a.Resendable && t.Miss() && t.Budgets.Error(now, t.Model)
 	case Told:
-		// Nothing was made. What a second pod says counts.
+		// No output was produced. A second pod's error is final.
 		return !a.Doubted && a.Repeatable && !a.Shown && t.Miss() && t.Budgets.Doubt(now, t.Model)
 	case Ailing:
 		return !a.Doubted && a.Repeatable && t.Budgets.Error(now, t.Model)
@@ -104,5 +102,5 @@ func (t *Tries) Again(now time.Time, a Attempt) bool {
 	}
 }
 
-// Renew forgets the attempts so far, for what is as good as another request.
+// Renew resets the counters, for the next request on a stream.
 func (t *Tries) Renew() { t.replays, t.misses = 0, 0 }

@@ -1,7 +1,6 @@
-// Package client is the client's side of a request on its way through the proxy:
-// its body, which may come slowly, be broken or be too large, and the writer of
-// its answer, which may not be taken. What goes wrong here is the client's doing
-// and never a pod's. Deadlines roll: a stream may last for hours, a stall may not.
+// Package client reads request bodies and writes responses on behalf of the proxy. Its errors,
+// such as a slow, broken or oversized body or an unread response, never count against a pod.
+// Deadlines are rolling: a stream may last for hours, but may not stall.
 package client
 
 import (
@@ -20,7 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// What can be wrong with a client's body.
+// Errors from reading a request body.
 var (
 	ErrTooLarge = errors.New("request body too large")
 	ErrStalled  = errors.New("request body stalled")
@@ -141,8 +140,8 @@ func UploadTime(r *http.Request) time.Duration {
 	return 0
 }
 
-// Stream takes a body that is one half of a conversation: it goes on as it comes, may
-// pause for as long as the answer does, and is never sent again once it was touched.
+// Stream wraps the client's side of a bidirectional stream. It is forwarded as it arrives, has
+// no deadline, and cannot be resent once any of it was read.
 func Stream(r *http.Request, ctl *http.ResponseController) *Body {
 	return &Body{rest: &source{from: r.Body, ctl: ctl, left: math.MaxInt64, patient: true}, length: -1}
 }
@@ -150,7 +149,7 @@ func Stream(r *http.Request, ctl *http.ResponseController) *Body {
 // Whole reports whether all of the body has been received.
 func (b *Body) Whole() bool { return b.rest == nil }
 
-// Length is its length in bytes, -1 if that is not known.
+// Length returns the size in bytes, or -1 if it is unknown.
 func (b *Body) Length() int64 { return b.length }
 
 // Bytes returns a whole body, which must not be modified. It loads a large body
@@ -183,10 +182,10 @@ func (b *Body) Content() *io.SectionReader {
 	return b.stored.Reader()
 }
 
-// Intact reports that the body can be sent from its beginning.
+// Intact reports whether the body can still be sent from its start.
 func (b *Body) Intact() bool { return b.rest == nil || b.rest.read.Load() == 0 }
 
-// Failure is what the client did wrong while its body was streamed.
+// Failure returns the error that the client caused while a stream was read, or nil.
 func (b *Body) Failure() error {
 	if b == nil || b.rest == nil {
 		return nil
@@ -197,7 +196,7 @@ func (b *Body) Failure() error {
 	return nil
 }
 
-// Peek is a body for the request before an attempt is made; nobody reads it.
+// Peek returns a placeholder for the outbound request's body. Each attempt replaces it.
 func (b *Body) Peek() io.ReadCloser {
 	if b.length == 0 {
 		return http.NoBody
@@ -226,9 +225,8 @@ type restBody struct {
 	from *source
 }
 
-// Close ends a wait for a client that may be silent for as long as it likes: the
-// library closes a body when its connection is lost, and waits for who reads it. One of
-// which nothing was read is for the next attempt.
+// Close interrupts a pending read, because net/http closes the body of a lost connection and
+// then waits for its reader. An unread body stays open for the next attempt.
 func (b *restBody) Close() error {
 	if b.from.read.Load() > 0 {
 		b.from.release()
@@ -236,12 +234,12 @@ func (b *restBody) Close() error {
 	return nil
 }
 
-// Forget lets go of a body in memory once there is an answer: nothing is replayed after
-// that, and a stream lives for long.
+// Forget drops the in-memory copy of the body. Call it once the response has begun: no retry
+// follows, and streams are long-lived.
 func (b *Body) Forget() { b.stored.Forget() }
 
-// headReader reads a body in memory and lets go of it at its end, since the request that
-// holds the reader lives as long as its answer.
+// headReader reads from memory and drops the buffer at EOF, since the request keeps its reader
+// until the response ends.
 type headReader struct{ bytes.Reader }
 
 // Read reads from memory.
@@ -259,8 +257,8 @@ func (h *headReader) WriteTo(w io.Writer) (int64, error) {
 	return h.Reader.WriteTo(w)
 }
 
-// Release frees the storage and waits for any reader of a stream to stop: reading a
-// client's connection after its request has ended would steal from the next.
+// Release frees the storage and waits for any reader of a stream to stop. A read after the
+// handler returns would consume the next request's bytes.
 func (b *Body) Release() {
 	if b == nil {
 		return

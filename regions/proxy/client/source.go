@@ -11,32 +11,31 @@ import (
 	"time"
 )
 
-// bodyStep is how much of a body may be waited for anew: a sender of single bytes
-// gets one BodyStall for all of the next KiB.
+// bodyStep is the number of bytes per stall timeout, so that a byte-at-a-time client cannot
+// keep resetting it.
 const bodyStep = 1 << 10
 
-// source reads a body from the client under a limit and a rolling deadline.
-// Its errors wrap one of the errBody sentinels. The deadline is there only while
-// the client is waited for: over HTTP/2 one that passes ends the body, though it
-// may be a pod that takes no more of it.
+// source reads a request body under a size limit and a rolling deadline. Its errors wrap the
+// package's sentinels. The deadline is set only during a read: over HTTP/2, its expiry would
+// end the body even if the client was not the cause of the delay.
 type source struct {
 	from  io.Reader
 	ctl   *http.ResponseController
 	stall time.Duration
 	until time.Time // zero for never
-	// patient sources are waited for without end.
+	// patient disables the deadlines.
 	patient bool
 	read    atomic.Int64 // bytes
 	over    atomic.Bool  // the request has ended
-	ending  sync.Once    // who ends it waits for who is ending it: the writer is not ours for longer
-	// failed is the client's doing only.
+	ending  sync.Once    // concurrent releases must all wait: ctl is invalid after the handler returns
+	// failed holds only errors caused by the client.
 	failed atomic.Pointer[error]
 
 	mu   sync.Mutex    // held while reading
-	left int64         // bytes that may still come
-	due  int64         // bytes until the wait begins anew
-	wait time.Duration // how long the client is still waited for until then
-	err  error         // the end, once it was reached
+	left int64         // bytes left under the size limit
+	due  int64         // bytes until wait is reset
+	wait time.Duration // time left for those bytes
+	err  error         // sticky final error
 }
 
 // Read reads from the client.
@@ -68,9 +67,8 @@ func (b *source) Read(p []byte) (int, error) {
 	return n, b.err
 }
 
-// waitLocked reads while there is a deadline. After a clean end there must be none
-// either: the server then watches the connection for the client's departure, and
-// would take the deadline for it.
+// waitLocked reads once under a deadline. It clears the deadline even at EOF, because net/http
+// then reads in the background and would treat a timeout as a disconnect.
 func (b *source) waitLocked(p []byte) (int, error) {
 	if b.patient {
 		return b.from.Read(p)
@@ -90,8 +88,8 @@ func (b *source) waitLocked(p []byte) (int, error) {
 	return n, err
 }
 
-// deadline sets the deadline of reads, or the one of the request's end, which is
-// set by release after over. Not every writer can.
+// deadline sets the read deadline without undoing a concurrent release. Errors are ignored,
+// since not every ResponseWriter supports deadlines.
 func (b *source) deadline(t time.Time) {
 	_ = b.ctl.SetReadDeadline(t)
 	if b.over.Load() {
@@ -102,7 +100,7 @@ func (b *source) deadline(t time.Time) {
 // past is a deadline that has passed.
 var past = time.Unix(1, 0)
 
-// endLocked classes an error.
+// endLocked maps a read error to one of the package's sentinels.
 func (b *source) endLocked(err error) error {
 	switch {
 	case errors.Is(err, io.EOF):
@@ -121,8 +119,8 @@ func (b *source) endLocked(err error) error {
 	return err
 }
 
-// release makes a pending read return and later ones fail. If nobody reads, the
-// server may still drain a little of what is left; it gets a deadline for that.
+// release interrupts a pending read and fails later ones. If none is pending, it sets a
+// deadline for the server to drain the rest.
 func (b *source) release() { b.ending.Do(b.finish) }
 
 func (b *source) finish() {
@@ -132,7 +130,7 @@ func (b *source) finish() {
 		switch {
 		case b.patient, errors.Is(b.err, io.EOF):
 		case errors.Is(b.err, ErrStalled), errors.Is(b.err, ErrBroken):
-			_ = b.ctl.SetReadDeadline(past) // it had its time
+			_ = b.ctl.SetReadDeadline(past) // do not wait for this client again
 		default:
 			_ = b.ctl.SetReadDeadline(time.Now().Add(b.stall))
 		}

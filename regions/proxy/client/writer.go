@@ -7,42 +7,40 @@ import (
 	"time"
 )
 
-// writeStep is how much of an answer may be waited for anew: a reader of single
-// bytes gets one stall for all of the next KiB, as a sender does.
+// writeStep is the number of bytes per stall timeout, so that a byte-at-a-time client cannot
+// keep resetting it.
 const writeStep = 1 << 10
 
-// Writer writes the answer under a rolling deadline and remembers whether
-// the client failed to take it. The deadline is there only while something is
-// written: over HTTP/2 one that passes cuts the stream, though nobody waits for
-// the client. Nor does the time between two writes count.
+// Writer writes a response under a rolling deadline and records the first write error. The
+// deadline is set only during a write, because over HTTP/2 its expiry resets even an idle
+// stream. Time between writes does not count.
 type Writer struct {
 	http.ResponseWriter
 	ctl   *http.ResponseController
 	stall time.Duration
-	Begun bool // the answer's head was written
+	Begun bool // the response headers were written
 
-	// err is the first error of a write. The reverse proxy flushes a head whose body is late
-	// from a goroutine of its own, beside whoever asks for it.
+	// err is the first write error. It is atomic because ReverseProxy may flush the headers from
+	// another goroutine.
 	err atomic.Pointer[error]
 
-	due   int           // bytes until the wait begins anew
-	wait  time.Duration // how long the client is still waited for until then
-	since time.Time     // when the wait began
+	due   int           // bytes until wait is reset
+	wait  time.Duration // time left for those bytes
+	since time.Time     // start of the current write
 }
 
-// NewWriter makes a writer for a client that may take as long as stall for each
-// write.
+// NewWriter returns a Writer that allows the client stall for each KiB.
 func NewWriter(w http.ResponseWriter, stall time.Duration) *Writer {
 	return &Writer{ResponseWriter: w, ctl: http.NewResponseController(w), stall: stall}
 }
 
-// Control controls the connection below.
+// Control returns the controller of the underlying writer.
 func (w *Writer) Control() *http.ResponseController { return w.ctl }
 
 // Unwrap lets http.ResponseController reach the server's writer.
 func (w *Writer) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// WriteHeader writes the head; interim answers don't count as one.
+// WriteHeader implements http.ResponseWriter. A 1xx status does not start the response.
 func (w *Writer) WriteHeader(status int) {
 	w.Extend()
 	if status >= http.StatusOK {
@@ -77,7 +75,7 @@ func (w *Writer) note(err error) {
 	}
 }
 
-// Failed is the first error of a write, nil while the client takes what is written.
+// Failed returns the first write error, or nil.
 func (w *Writer) Failed() error {
 	if err := w.err.Load(); err != nil {
 		return *err
@@ -85,8 +83,7 @@ func (w *Writer) Failed() error {
 	return nil
 }
 
-// Extend gives the next write its time. Writers that have no deadlines, such as
-// recorders, are left alone.
+// Extend sets the deadline for the next write, if the underlying writer supports deadlines.
 func (w *Writer) Extend() {
 	if w.due <= 0 {
 		w.due, w.wait = writeStep, w.stall
@@ -95,21 +92,20 @@ func (w *Writer) Extend() {
 	_ = w.ctl.SetWriteDeadline(w.since.Add(w.wait))
 }
 
-// Lift takes the deadline away.
+// Lift clears the write deadline.
 func (w *Writer) Lift() {
 	w.wait -= time.Since(w.since)
 	_ = w.ctl.SetWriteDeadline(time.Time{})
 }
 
-// Reset cuts a client's connection with a reset. An HTTP/1.0 client reads an
-// answer until the connection ends, so only a reset tells it that there was
-// more to come (RFC 9112 section 8).
+// Reset aborts the connection with a TCP reset. An HTTP/1.0 client reads until the connection
+// closes, so only a reset shows that the response is incomplete (RFC 9112 section 8).
 func (w *Writer) Reset() {
 	conn, _, err := w.ctl.Hijack()
 	if err != nil {
 		return // the server will close it
 	}
-	// A reset is asked of TCP below TLS, whose own closing would look like an end.
+	// Bypass TLS, whose close_notify would look like a clean end.
 	under := conn
 	if secure, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		under = secure.NetConn()

@@ -1,6 +1,5 @@
-// Package link keeps a proxy's connections: to pods over HTTP/1.1 and, for gRPC,
-// over HTTP/2, and to the gateways of other regions over HTTP/2 unless something
-// between does not speak it.
+// Package link manages the proxy's upstream connections: HTTP/1.1 and gRPC to pods, and HTTP/2
+// with a fallback to HTTP/1.1 to peer regions.
 package link
 
 import (
@@ -17,35 +16,32 @@ import (
 )
 
 const (
-	// idleConns is how many idle connections a pod may have: more sequences
-	// than one GPU runs at a time.
+	// idleConns bounds the idle connections per pod. It exceeds the number of sequences that one
+	// GPU runs.
 	idleConns = 128
-	// idleFor is how long a connection is kept unused. Under load it is used
-	// again within milliseconds. Triton's OpenAI frontend closes after 5 s, and
-	// a pod that shuts down waits for idle connections: stay below.
+	// idleFor is the idle timeout toward pods. Under load a connection is reused within
+	// milliseconds. Triton's OpenAI frontend closes after 5 s, and a stopping pod waits for idle
+	// connections.
 	idleFor = 4 * time.Second
-	// maxAnswerFields bounds an answer's head in bytes; Triton's is under 1 KiB.
+	// maxAnswerFields bounds response headers in bytes. Triton's are under 1 KiB.
 	maxAnswerFields = 64 << 10
-	// idlePeer is how long a connection to another region is kept unused: a spill
-	// that comes and goes by the second should not pay three round trips each time.
-	// It is half of what the other gateway allows, lest a request meet that end's
-	// closing.
+	// idlePeer is the idle timeout toward peer regions, long enough that intermittent spillover
+	// does not pay three round trips each time. It is half the peer's own timeout, to avoid racing
+	// its close.
 	idlePeer = 30 * time.Second
-	// peerPingAfter and peerPingWait bound how long a region that vanished holds
-	// requests on a connection of HTTP/2: 5 s after its last frame they are lost and
-	// can be sent elsewhere. A round trip takes 0.4 s at most.
+	// peerPingAfter and peerPingWait detect a vanished region 5 s after its last HTTP/2 frame, so
+	// that its requests can be retried. A round trip takes at most 0.4 s.
 	peerPingAfter, peerPingWait = 3 * time.Second, 2 * time.Second
 )
 
-// Options say how connections are opened.
+// Options configures [Links].
 type Options struct {
-	// Dial opens them, each within Timeout; a TLS handshake may take as long again.
+	// Dial opens a connection within Timeout. A TLS handshake gets the same time again.
 	Dial    DialFunc
 	Timeout time.Duration
 	// DialPod replaces Dial for connections to pods. It may be nil.
 	DialPod DialFunc
-	// TLS is used towards https endpoints of other regions. Nil: the system's roots,
-	// no client certificate.
+	// TLS configures HTTPS to peer regions. Nil uses the system roots and no client certificate.
 	TLS *tls.Config
 	Now func() time.Time
 }
@@ -53,19 +49,18 @@ type Options struct {
 // DialFunc opens a connection.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Links are the ways to pods and regions. Bodies that stream through go to regions by
-// HTTP/1.1, each on a connection of its own: one that is stuck must not hold others
-// up. (A burst that finds no connection of HTTP/2 opens several.)
+// Links holds the transports to pods and peer regions. Large bodies go to regions over
+// HTTP/1.1, so that a blocked one does not delay others. A burst that finds no HTTP/2
+// connection opens several.
 //
-// gRPC connections to pods send no pings: a Triton that gets more than two within
-// five minutes without having sent data closes the connection. A host that vanishes
-// is found out by TCP's own keep-alive, see [Dialer].
+// gRPC connections to pods send no pings, because Triton closes a connection after more than
+// two in five minutes without data. TCP keep-alive detects vanished hosts; see [Dialer].
 type Links struct {
 	pod      *http.Transport // HTTP/1.1, to pods
 	podFresh *http.Transport // the same, one connection per request
 	pooled   *http.Transport // HTTP/1.1, to regions
 	fresh    *http.Transport // the same, one connection per request
-	secure   *http.Transport // over TLS, whose handshake chooses the protocol
+	secure   *http.Transport // TLS with protocol negotiation, to regions
 	plain    *http.Transport // HTTP/2 over plain TCP, to regions
 	call     *http.Transport // HTTP/2 over plain TCP, to pods, for gRPC
 	recall   *http.Transport // the same, one connection per request
@@ -73,7 +68,7 @@ type Links struct {
 	peers    peers
 }
 
-// New makes links without connections.
+// New returns Links without opening any connection.
 func New(o Options) *Links {
 	if o.DialPod == nil {
 		o.DialPod = o.Dial
@@ -104,19 +99,19 @@ func New(o Options) *Links {
 	return l
 }
 
-// Target is where a request goes and what the way there must allow.
+// Target describes a request's destination and transport requirements.
 type Target struct {
 	Scheme, Host string
-	Region       bool // another region's gateway, else a pod
+	Region       bool // a peer region's gateway rather than a pod
 	GRPC         bool
-	// Fresh demands a connection that was not used before: what closed another may
-	// have closed all of them.
+	// Fresh requires a new connection, since whatever broke one pooled connection may have broken
+	// all.
 	Fresh bool
-	// Whole says that the body is in memory.
+	// Whole means that the body is small enough to be in memory.
 	Whole bool
 }
 
-// To is the way to a target.
+// To returns the transport for a target.
 func (l *Links) To(t Target) *http.Transport {
 	switch {
 	case t.GRPC && !t.Region && t.Fresh:
@@ -151,16 +146,15 @@ func (l *Links) CloseIdle() {
 	}
 }
 
-// Dialer opens connections over which a host that vanishes under a silent stream is
-// noticed within 15 s + 3 × 5 s.
+// Dialer returns a dialer whose TCP keep-alive detects a vanished host within 15 s + 3 × 5 s.
 func Dialer() *net.Dialer {
 	return &net.Dialer{KeepAliveConfig: net.KeepAliveConfig{
 		Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3,
 	}}
 }
 
-// newTransport makes a transport without protocols: never by way of a proxy of the
-// environment, and without a compression of its own.
+// newTransport returns a transport with no protocol enabled. It ignores proxy environment
+// variables and does not request compression.
 func newTransport(o Options, dial DialFunc) *http.Transport {
 	return &http.Transport{
 		DisableCompression:     true,
@@ -182,8 +176,8 @@ func newTransport(o Options, dial DialFunc) *http.Transport {
 	}
 }
 
-// Conn counts what is written, which is the only proof that a request that failed on
-// a kept connection never left this machine.
+// Conn counts written bytes, the only proof that a request that failed on a reused connection
+// was never sent.
 type Conn struct {
 	net.Conn
 	wrote atomic.Int64
@@ -197,11 +191,11 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Wrote is how many bytes were written.
+// Wrote returns the number of bytes written.
 func (c *Conn) Wrote() int64 { return c.wrote.Load() }
 
-// Scarce reports that connecting failed for want of something here: file descriptors,
-// ports or memory. That is no sight of the pod.
+// Scarce reports whether a dial failed for lack of local file descriptors, ports or memory,
+// which says nothing about the pod.
 func Scarce(err error) bool {
 	for _, e := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.EADDRNOTAVAIL} {
 		if errors.Is(err, e) {
@@ -211,20 +205,19 @@ func Scarce(err error) bool {
 	return false
 }
 
-// ErrNotBegun is the error of a request that its receiver has not begun, as HTTP/2 can
-// tell (RFC 9113 section 8.7).
+// ErrNotBegun marks a request that an HTTP/2 server guarantees it did not process (RFC 9113
+// section 8.7).
 var ErrNotBegun = errors.New("the server did not start processing the request")
 
-// notBegun are the library's words for the two ways to tell: a stream that is refused,
-// and one beyond the last that a connection which is closed takes. There is no value of
-// it once a body was written, and of what else the library would send again itself some
-// may have begun.
+// notBegun lists net/http's messages for a refused stream and for one beyond a GOAWAY's last
+// stream ID. There is no error value to match once a body was written, and other errors that
+// net/http would retry may have been processed.
 var notBegun = [...]string{"REFUSED_STREAM", "graceful shutdown GOAWAY"}
 
-// Begun is an error of a round trip, marked with ErrNotBegun if it is one.
+// Begun wraps a round trip error with ErrNotBegun if the request was not processed.
 func Begun(err error) error {
 	text := err.Error()
-	if strings.HasPrefix(text, "http2: server sent GOAWAY and closed") { // it has words of the other end's
+	if strings.HasPrefix(text, "http2: server sent GOAWAY and closed") { // contains text supplied by the peer
 		return err
 	}
 	for _, words := range notBegun {
@@ -235,7 +228,7 @@ func Begun(err error) error {
 	return err
 }
 
-// TimedOut reports that an error is a deadline's.
+// TimedOut reports whether err is a timeout.
 func TimedOut(err error) bool {
 	var ne net.Error
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &ne) && ne.Timeout()

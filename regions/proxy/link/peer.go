@@ -10,28 +10,26 @@ import (
 	"time"
 )
 
-// ErrNotHTTP2 is the error for connecting to who does not answer HTTP/2's
-// preface. Nothing else was sent by then.
+// ErrNotHTTP2 is returned if a peer rejects the HTTP/2 preface. No request has been sent at
+// that point.
 var ErrNotHTTP2 = errors.New("the peer does not speak HTTP/2 over plain TCP")
 
-// oldFor is how long who did not speak HTTP/2 is spoken to by HTTP/1.1 before it is
-// tried again: a connection a minute is nothing, and a gateway that took a load
-// balancer's place is found out soon.
+// oldFor is how long HTTP/1.1 is used before HTTP/2 is tried again. One connection a minute is
+// cheap, and soon detects a gateway that replaced a load balancer.
 const oldFor = time.Minute
 
-// maxPeers bounds the memory of peers; endpoints come from certified regions, of
-// which there are fewer.
+// maxPeers bounds the fallback table. Endpoints come from authenticated regions, of which there
+// are fewer.
 const maxPeers = 4096
 
-// peers are the other regions' plain endpoints, whose protocol is found out by
-// trying.
+// peers remembers which plaintext peer endpoints lack HTTP/2.
 type peers struct {
 	now func() time.Time
 	mu  sync.Mutex
-	old map[string]time.Time // host and port: HTTP/1.1 until then; guarded by mu
+	old map[string]time.Time // end of the HTTP/1.1 fallback by host:port; guarded by mu
 }
 
-// speaksOld reports that an endpoint did not speak HTTP/2 a short while ago.
+// speaksOld reports whether the endpoint recently rejected HTTP/2.
 func (p *peers) speaksOld(host string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -48,7 +46,7 @@ func (p *peers) note(host string) {
 	p.old[host] = p.now().Add(oldFor)
 }
 
-// dial wraps a dialler so that it succeeds only with who speaks HTTP/2.
+// dial wraps a DialFunc so that it fails unless the peer speaks HTTP/2.
 func (p *peers) dial(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := dial(ctx, network, addr)
@@ -59,7 +57,7 @@ func (p *peers) dial(dial DialFunc) DialFunc {
 		switch {
 		case err == nil:
 			return greeted, nil
-		case TimedOut(err): // silence says nothing of protocols: it hangs
+		case TimedOut(err): // a hung peer may still support HTTP/2
 		default:
 			p.note(addr)
 			err = fmt.Errorf("%w: %w", ErrNotHTTP2, err)
@@ -69,22 +67,20 @@ func (p *peers) dial(dial DialFunc) DialFunc {
 	}
 }
 
-// preface is what a client's side of a connection of HTTP/2 starts with (RFC 9113
-// section 3.4). A server of HTTP/1.1 refuses it as a request of a version that it
-// does not know, which is what it was chosen for.
+// preface is the HTTP/2 client connection preface (RFC 9113 section 3.4), which HTTP/1.1
+// servers reject by design.
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 const (
-	frameHead    = 9 // bytes of a frame's head (RFC 9113 section 4.1)
-	settingsType = 4 // the frame with which a server's side must start
+	frameHead    = 9 // frame header size (RFC 9113 section 4.1)
+	settingsType = 4 // type of the server's first frame
 )
 
-// greet sends the preface and waits for the first frame's head, before any request
-// is risked on the connection: a server of HTTP/1.1 may do with frames what it
-// likes.
+// greet sends the preface and waits for the server's first frame header. No request is sent
+// earlier, because an HTTP/1.1 server could misinterpret its frames.
 func greet(ctx context.Context, c net.Conn) (net.Conn, error) {
 	if t, ok := ctx.Deadline(); ok {
-		_ = c.SetDeadline(t) // a connection without deadlines is a test's
+		_ = c.SetDeadline(t) // fails only for test connections
 	}
 	if _, err := io.WriteString(c, preface); err != nil {
 		return nil, err
@@ -100,16 +96,15 @@ func greet(ctx context.Context, c net.Conn) (net.Conn, error) {
 	return &greetedConn{Conn: c, unread: head, unsent: len(preface)}, nil
 }
 
-// greetedConn is a connection on which the preface is sent and the answer's first
-// bytes are read: both are shown once more to the transport. Reads and writes may
-// go on at the same time, but not two of a kind.
+// greetedConn hides the completed preface exchange from the transport. It allows one concurrent
+// reader and one concurrent writer.
 type greetedConn struct {
 	net.Conn
-	unread []byte // read, but not by the transport
-	unsent int    // bytes that the transport will send, but which are out already
+	unread []byte // received bytes to replay to the transport
+	unsent int    // preface bytes to drop from the transport's writes
 }
 
-// Read reads.
+// Read returns the buffered frame header, then reads from the connection.
 func (c *greetedConn) Read(p []byte) (int, error) {
 	if len(c.unread) > 0 {
 		n := copy(p, c.unread)
@@ -119,7 +114,7 @@ func (c *greetedConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// Write writes.
+// Write skips the preface, which was already sent.
 func (c *greetedConn) Write(p []byte) (int, error) {
 	out := min(c.unsent, len(p))
 	c.unsent -= out

@@ -1,6 +1,5 @@
-// Package place chooses where an attempt at a request goes: to a pod of this region, or to
-// another region. It decides for who sends requests: what it asks is a pool and whoever
-// gives out other regions, and what time it is, it is told.
+// Package place chooses the destination of each attempt: a local pod or a peer region. It does
+// no I/O and has no clock, so the proxy and the simulator share it.
 package place
 
 import (
@@ -10,10 +9,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// Pool gives out pods. A [pool.Pool] is one.
+// Pool supplies local pods. [pool.Pool] implements it.
 type Pool interface {
 	Claim(now time.Time, req regions.Request) (*pool.Lease, pool.Refusal)
-	// Takes reports that some pod takes requests for the model, busy or not.
+	// Takes reports whether any pod, busy or not, accepts requests for the model.
 	Takes(model regions.ModelName) bool
 }
 
@@ -30,39 +29,38 @@ type targetChecker interface {
 	HasTarget(now time.Time, req regions.Request) bool
 }
 
-// Spiller gives out other regions for requests that no pod here can take.
+// Spiller supplies peer regions for requests that no local pod can take.
 type Spiller interface {
-	// Spill chooses a region for the request, or reports that there is none. With must
-	// there is no pod here at all, so that a region that has enough from here already
-	// is better than none. It is called again for one request when a region that it
-	// gave was lost or had no room; by then it has heard so from that region's Done.
+	// Spill chooses a region, or returns false. must means that there is no local pod, so a region
+	// over its budget is acceptable. If the region fails or is full, Spill is called again after
+	// the lease's Done.
 	Spill(now time.Time, req regions.Request, must bool) (SpillLease, bool)
-	// Knows reports that some region has the model, whether or not one can take a
-	// request now: then the model is unavailable, not unknown.
+	// Knows reports whether any region has the model, even if none can serve it now. That
+	// distinguishes an unavailable model from an unknown one.
 	Knows(model regions.ModelName) bool
 }
 
-// SpillLease is a place in another region that a request holds.
+// SpillLease is a request's claim on a peer region.
 type SpillLease interface {
-	// Region and Endpoint say where.
+	// Region and Endpoint identify the destination.
 	Region() regions.ID
 	Endpoint() regions.Endpoint
-	// Done ends the lease; it is called exactly once. An end of
-	// [regions.EndNotStarted] says that the region had no room.
+	// Done releases the lease and is called exactly once. [regions.EndNotStarted] means that the
+	// region was full.
 	Done(now time.Time, out regions.Outcome)
 }
 
-// Place is where an attempt goes: a pod of this region or another region. The zero value
-// is none.
+// Place is an attempt's destination: a local pod or a peer region. The zero value is no
+// destination.
 type Place struct {
 	Pod    *pool.Lease // nil for a region
 	Region SpillLease  // nil for a pod
 }
 
-// None reports that it is none.
+// None reports whether p is the zero value.
 func (p Place) None() bool { return p.Pod == nil && p.Region == nil }
 
-// PodID is the pod's, empty for a region.
+// PodID returns the pod's ID, or "" for a region.
 func (p Place) PodID() regions.PodID {
 	if p.Pod == nil {
 		return ""
@@ -70,7 +68,7 @@ func (p Place) PodID() regions.PodID {
 	return p.Pod.Pod().ID
 }
 
-// String is the place's name in logs and errors.
+// String describes the destination for logs and errors.
 func (p Place) String() string {
 	switch {
 	case p.Pod != nil:
@@ -82,7 +80,7 @@ func (p Place) String() string {
 	}
 }
 
-// Address is where requests by a frontend are sent to.
+// Address returns the scheme and host for requests of the given API.
 func (p Place) Address(f regions.Frontend) (scheme, host string) {
 	if p.Pod != nil {
 		pod := p.Pod.Pod()
@@ -92,8 +90,8 @@ func (p Place) Address(f regions.Frontend) (scheme, host string) {
 	return to.Scheme, to.HostPort()
 }
 
-// Fingerprint tells which load of the model is there, the zero value where that is not
-// known, as of a region.
+// Fingerprint identifies the model version and configuration on the pod. It is zero if unknown,
+// and for a region.
 func (p Place) Fingerprint() regions.Fingerprint {
 	if p.Pod == nil {
 		return regions.Fingerprint{}
@@ -101,7 +99,7 @@ func (p Place) Fingerprint() regions.Fingerprint {
 	return p.Pod.Fingerprint()
 }
 
-// Done gives the place back, once.
+// Done releases the lease. Call it once.
 func (p Place) Done(now time.Time, out regions.Outcome) {
 	if p.Pod != nil {
 		p.Pod.Done(now, out)

@@ -10,56 +10,54 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// Places are what there is to choose from, for all requests of a region.
+// Places holds the sources of destinations that all requests share.
 type Places struct {
-	// Pool gives out pods.
+	// Pool supplies local pods.
 	Pool Pool
-	// Spill gives out other regions when Pool refuses. Nil: never.
+	// Spill supplies peer regions when Pool has no slot. Nil disables spillover.
 	Spill Spiller
-	// Guests are the requests that other regions have sent here.
+	// Guests tracks spilled-in requests.
 	Guests *Guests
 }
 
 const (
-	// spillTries is how many regions are asked for one request: the row's best, and one
-	// that may know better than the row. Each costs a round trip before the request waits
-	// at home again.
+	// spillTries is how many regions are tried per request: the best one, and a second in case the
+	// plan is stale. Each costs a round trip before the request queues locally again.
 	spillTries = 2
 
-	// askAgain is when others are asked again for a request that has no pod to wait for
-	// here: about as long as a full pool takes to end some of its sequences.
+	// askAgain is the interval between further spillover attempts when there is no local pod. A
+	// full pool frees some slots in about that time.
 	askAgain = time.Second
 
-	// forgiveAfter is when pods that failed a request are tried again, if there are no
-	// others: a pod that was restarted is up by then, or never.
+	// forgiveAfter is the delay before pods that failed a request are tried again, if there are no
+	// others. It covers a quick restart.
 	forgiveAfter = time.Second
 )
 
-// Search is one request's search for places, over all of its attempts: [Search.Begin],
-// then [Search.Try] as [admit] says, until it has [Search.Found] one or none. It is not
-// safe for concurrent use.
+// Search finds the destinations for one request. For each attempt, call [Search.Begin], pass
+// [Search.Try] to package [admit], and read the result from [Search.Found]. It is not safe for
+// concurrent use.
 type Search struct {
-	// Places are the region's.
+	// Places supplies the destinations.
 	Places *Places
-	// Request is the request. Of pods that failed it the search keeps account in its Tried.
+	// Request is the request to place. The search adds failed pods to its Tried field.
 	Request *regions.Request
-	// Rest is how long the rest of an answer, which has a fingerprint that pods must be the
-	// Same as, is looked for where no pod takes requests for it.
+	// Rest is how long a resumed request waits while no pod with its fingerprint is available.
 	Rest time.Duration
 
-	spills int           // other regions asked
-	asked  time.Time     // when the newest was
-	again  regions.PodID // lost on a kept connection: perhaps only the connection was
-	known  bool          // the model is known here or there
+	spills int           // spillover attempts so far
+	asked  time.Time     // time of the latest one
+	again  regions.PodID // pod that failed on a reused connection and may be healthy
+	known  bool          // some region has the model
 
 	deadline time.Time // for all waiting; see Queued
 
-	// Of the attempt that the search is for.
+	// State of the current attempt.
 	begun   time.Time
 	found   Place
-	refusal pool.Refusal // why there will be none
-	// tried is whether there was a try, and none whether the last one found no pod, rather
-	// than busy ones.
+	refusal pool.Refusal // why no destination was found
+	// tried means that Try has run, and none that it last found no pod at all rather than busy
+	// ones.
 	tried, none bool
 }
 
@@ -68,7 +66,8 @@ func (s *Search) Begin(now time.Time) {
 	s.begun, s.found, s.refusal, s.tried, s.none = now, Place{}, pool.Claimed, false, false
 }
 
-// Try is one try for a place. When it is done there is a place, or there will be none.
+// Try implements [admit.Try]. It returns Done once a destination is found or the request is
+// rejected.
 func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	req, spill := s.Request, s.Places.Spill
 	refusal := s.claim(now)
@@ -84,7 +83,7 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	case refusal == pool.PinnedOut, refusal == pool.UnknownModel && pool.Pinned(*req):
 		return s.refuse(refusal)
 	case req.From != "":
-		// The region that sent it has the line, and other regions to ask.
+		// A spilled-in request queues in its source region, which can also try other peers.
 		return s.refuse(refusal)
 	case s.spillable(now, refusal, line) && s.spill(now, refusal != pool.Full):
 		return admit.Done
@@ -134,13 +133,12 @@ func (s *Search) Exclude(region regions.ID) {
 	}
 }
 
-// claim asks the pool.
+// claim tries to lease a local pod.
 func (s *Search) claim(now time.Time) pool.Refusal {
 	req := s.Request
 	lease, refusal := s.Places.Pool.Claim(now, *req)
 	if refusal == pool.AllTried && s.again != "" {
-		// No other pod, and this one was lost on a connection that it may have
-		// closed for age just then. A fresh one tells.
+		// The only remaining pod may just have closed an idle connection. Try it on a new one.
 		req.Tried = slices.DeleteFunc(slices.Clone(req.Tried), func(id regions.PodID) bool { return id == s.again })
 		s.again = ""
 		lease, refusal = s.Places.Pool.Claim(now, *req)
@@ -154,8 +152,8 @@ func (s *Search) claim(now time.Time) pool.Refusal {
 	return refusal
 }
 
-// spillable reports that the request may go to another region: one hop at most, if no
-// pod here takes it, or if the line is too long.
+// spillable reports whether the request may spill over, because no local pod can serve it or
+// the queue overflows.
 func (s *Search) spillable(now time.Time, refusal pool.Refusal, line admit.Line) bool {
 	switch {
 	case s.Places.Spill == nil, pool.Pinned(*s.Request):
@@ -167,8 +165,8 @@ func (s *Search) spillable(now time.Time, refusal pool.Refusal, line admit.Line)
 	}
 }
 
-// spill finds a place in another region: for being busy not in one whose own requests are
-// here.
+// spill tries to lease a peer region. Unless must is set, it skips regions that are spilling to
+// this one.
 func (s *Search) spill(now time.Time, must bool) bool {
 	req := *s.Request
 	if !must {
@@ -183,7 +181,8 @@ func (s *Search) spill(now time.Time, must bool) bool {
 	return true
 }
 
-// refuse ends the search. A model that another region has is not unknown.
+// refuse ends the search without a destination. A model that another region has is reported as
+// unavailable rather than unknown.
 func (s *Search) refuse(why pool.Refusal) admit.Verdict {
 	if spill := s.Places.Spill; why == pool.UnknownModel && spill != nil && spill.Knows(s.Request.Model) {
 		why = pool.NoPod
@@ -192,8 +191,7 @@ func (s *Search) refuse(why pool.Refusal) admit.Verdict {
 	return admit.Done
 }
 
-// Found is the place that was found, or why there will be none: [pool.NoPod], unless a try
-// has said so.
+// Found returns the destination, or the reason for having none, which defaults to [pool.NoPod].
 func (s *Search) Found() (Place, pool.Refusal) {
 	if s.found.None() && s.refusal == pool.Claimed {
 		return s.found, pool.NoPod
@@ -201,21 +199,20 @@ func (s *Search) Found() (Place, pool.Refusal) {
 	return s.found, s.refusal
 }
 
-// Podless reports that there was no pod at all at the last try, rather than busy ones, or
-// if it came to none that there is no pod now.
+// Podless reports whether the last Try found no pod at all, rather than busy ones. Before any
+// Try, it checks the pool.
 func (s *Search) Podless() bool {
-	if !s.tried { // the line was too long to begin with
+	if !s.tried { // the queue rejected the request first
 		return !s.Places.Pool.Takes(s.Request.Model)
 	}
 	return s.none
 }
 
-// Known reports that the model is one that somebody has, here or there, as far as tries
-// have shown.
+// Known reports whether the search has shown that some region has the model.
 func (s *Search) Known() bool { return s.known }
 
-// Avoid takes a pod out of the next choice. If the connection to it had been kept from
-// another request, perhaps only that was lost: the pod is asked again where it is the last.
+// Avoid excludes a pod from the next choice. kept means that it failed on a reused connection,
+// in which case it is tried again if no other pod remains.
 func (s *Search) Avoid(failed regions.PodID, kept bool) {
 	s.Request.Tried = append(slices.Clip(s.Request.Tried), failed)
 	if kept {
@@ -223,8 +220,8 @@ func (s *Search) Avoid(failed regions.PodID, kept bool) {
 	}
 }
 
-// Another finds a pod at once that has not failed the request yet, for its next attempt.
-// If there is none, the one that failed is not taken out of the next choice.
+// Another claims a pod that has not failed the request, without waiting. If there is none, the
+// failed pod is not excluded.
 func (s *Search) Another(now time.Time, failed regions.PodID) (Place, bool) {
 	tried := s.Request.Tried
 	s.Avoid(failed, false)
@@ -236,7 +233,7 @@ func (s *Search) Another(now time.Time, failed regions.PodID) (Place, bool) {
 	return s.found, true
 }
 
-// Renew forgets what was of the attempts so far, for what is as good as another request.
+// Renew resets the search, for the next request on a stream.
 func (s *Search) Renew() {
 	s.spills, s.again, s.deadline = 0, "", time.Time{}
 	s.Request.Tried, s.Request.Same = nil, regions.Fingerprint{}

@@ -8,13 +8,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// hostFor is how long a region that took in another's requests sends that one none of its
-// own for being busy: the time in which the directors' rows follow. Two regions that each
-// send the other what they could do themselves do the same work later.
+// hostFor is how long after receiving spillover from a region no overflow is sent back to it.
+// The directors' rows catch up in that time. Swapping requests would only add latency.
 const hostFor = 5 * time.Second
 
-// Guests are the requests that other regions' gateways have sent here and that hold a pod.
-// The zero value is none. It is safe for concurrent use.
+// Guests tracks spilled-in requests that run on local pods. The zero value is ready, and it is
+// safe for concurrent use.
 type Guests struct {
 	mu sync.Mutex
 	of map[origin]*guests // guarded by mu
@@ -28,10 +27,10 @@ type origin struct {
 
 type guests struct {
 	n    int
-	last time.Time // when the newest came
+	last time.Time // latest arrival
 }
 
-// Add counts guests of a region that came, or went if by is negative.
+// Add adjusts the number of requests from a region. by is negative when they finish.
 func (g *Guests) Add(now time.Time, m regions.ModelName, from regions.ID, by int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -49,8 +48,8 @@ func (g *Guests) Add(now time.Time, m regions.ModelName, from regions.ID, by int
 	}
 }
 
-// From are the regions that send requests for a model here at the moment, in order. One
-// whose last request is still at work here, but came long ago, sends none.
+// From returns the sorted regions that recently spilled requests for a model to this one. An
+// old request that is still running does not count.
 func (g *Guests) From(now time.Time, m regions.ModelName) []regions.ID {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -69,7 +68,7 @@ func (g *Guests) From(now time.Time, m regions.ModelName) []regions.ID {
 	return out
 }
 
-// Counts are the guests of each model.
+// Counts returns the number of spilled-in requests per model.
 func (g *Guests) Counts() map[regions.ModelName]int {
 	g.mu.Lock()
 	defer g.mu.Unlock()

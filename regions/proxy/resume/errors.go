@@ -2,10 +2,10 @@ package resume
 
 import "strings"
 
-// RefusalError is a stream that can't be resumed.
+// RefusalError reports that a stream cannot be resumed.
 type RefusalError struct {
 	Reason Reason
-	// Detail is the name of a parameter, or empty. It is the client's word.
+	// Detail is the name of the offending parameter, if any. It is client input.
 	Detail string
 }
 
@@ -17,27 +17,25 @@ func (e *RefusalError) Error() string {
 	return "not resumable: " + string(e.Reason) + " (" + e.Detail + ")"
 }
 
-// PodError is an error that a pod told in its stream.
+// PodError is an error that a pod reported within its stream.
 type PodError struct {
 	Text string
-	// Retryable tells that it is of the pod rather than of the request: another
-	// pod may well do it.
+	// Retryable means that the text indicates a pod failure, so another pod may succeed.
 	Retryable bool
 }
 
-// Error is the pod's text.
+// Error returns the pod's message.
 func (e *PodError) Error() string { return e.Text }
 
-// Statuses of answers, RFC 9110 section 15.
+// HTTP status codes (RFC 9110 section 15).
 const (
 	statusOK          = 200
 	statusInternal    = 500
 	statusUnavailable = 503
 )
 
-// Status is what generate answers such an error with as its first response.
-// An event does not tell Triton's error code; all that is the request's own fault
-// is met before a stream begins.
+// Status returns the HTTP status for reporting the error from generate. Events lack Triton's
+// error code, but invalid requests are rejected before a stream begins.
 func (e *PodError) Status() int {
 	if e.Retryable {
 		return statusUnavailable
@@ -45,9 +43,8 @@ func (e *PodError) Status() int {
 	return statusInternal
 }
 
-// passing are parts of texts that pods have for what is of the pod: of Triton's
-// core while it stops or unloads a model and when a queue is full or too slow, and
-// of backends whose engine or process has died.
+// passing lists substrings of errors that indicate a pod failure: Triton is stopping, unloading
+// a model or rejecting from its queue, or the backend has died.
 var passing = []string{
 	"shutting down",
 	"Server exiting",
@@ -63,8 +60,8 @@ var passing = []string{
 	"Background loop",
 }
 
-// podError is the error that an event tells, nil if none: a text in Triton's
-// events, an object with a message in OpenAI's.
+// podError returns the error in an event, or nil. Triton sends a string, and OpenAI an object
+// with a message.
 func podError(o object) *PodError {
 	raw := o.value("error")
 	if raw == nil || string(raw) == "null" {
@@ -82,7 +79,7 @@ func podError(o object) *PodError {
 	return NewPodError(text)
 }
 
-// NewPodError is the error that a pod tells with a text.
+// NewPodError classifies a pod's error message.
 func NewPodError(text string) *PodError {
 	e := &PodError{Text: text}
 	for _, part := range passing {
@@ -91,17 +88,17 @@ func NewPodError(text string) *PodError {
 	return e
 }
 
-// errAborted is the end of a text that says itself that it is none.
+// errAborted is returned for an event whose finish reason indicates a failure.
 var errAborted = &PodError{Text: "the pod aborted the request in the middle of its response", Retryable: true}
 
-// gaveUp reports that a finish reason is none: vLLM ends the texts of requests so that its
-// engine drops, such as when it shuts down.
+// gaveUp reports whether a finish reason means that vLLM dropped the request, for example at
+// shutdown.
 func gaveUp(finish string) bool { return finish == "abort" || finish == "error" }
 
-// Reason is why a stream can't be resumed, fit for a metric's label.
+// Reason is why a stream cannot be resumed. It is safe as a metric label.
 type Reason string
 
-// The reasons in the request.
+// Reasons found in the request.
 const (
 	ReasonOff        Reason = "off"
 	ReasonBody       Reason = "body"
@@ -126,7 +123,7 @@ const (
 	ReasonTokens     Reason = "tokens"
 )
 
-// The reasons that turn up while a stream runs.
+// Reasons found in the response.
 const (
 	ReasonText      Reason = "text"
 	ReasonEvent     Reason = "event"
@@ -136,7 +133,7 @@ const (
 	ReasonSeam      Reason = "seam"
 )
 
-// Explain says a reason in a sentence; empty for what is none.
+// Explain describes the reason in a sentence. It returns "" for an unknown reason.
 func (r Reason) Explain() string {
 	for _, known := range reasons {
 		if known.reason == r {
@@ -146,7 +143,7 @@ func (r Reason) Explain() string {
 	return ""
 }
 
-// Reasons are all reasons.
+// Reasons returns all reasons.
 func Reasons() []Reason {
 	var list []Reason
 	for _, r := range reasons {

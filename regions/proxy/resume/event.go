@@ -2,15 +2,14 @@ package resume
 
 import "bytes"
 
-// answer is an event of a dialect.
+// answer is a decoded response event.
 type answer struct {
 	portion
-	input  []byte // tokens of the prompt, raw
-	silent bool   // it has no text
-	// finishes tells that it has a field for why the text has ended.
+	input  []byte // prompt token count, as raw JSON
+	silent bool   // the event has no text
+	// finishes means that the event has a finish reason field.
 	finishes bool
-	// choice is the object within, where text and finish are in one, and brackets
-	// what is around it in the array.
+	// choice is the only element of "choices", and brackets the array text around it.
 	choice   object
 	brackets [2][]byte
 
@@ -19,8 +18,7 @@ type answer struct {
 	repeated int    // leading bytes of text that the client already has
 }
 
-// read reads an event. It is false for one that may have more in it than is
-// understood.
+// read decodes an event. It returns false if the event is not fully understood.
 func (d *dialect) read(o object) (a answer, ok bool) {
 	in := o
 	if d.choices {
@@ -70,8 +68,8 @@ func (d *dialect) read(o object) (a answer, ok bool) {
 	return a, true
 }
 
-// join puts an event together again with changes: inner ones where text and finish
-// are, outer ones at the top.
+// join re-encodes an event. inner changes apply to the object that holds the text, and outer
+// ones to the top level.
 func (d *dialect) join(o object, a answer, inner, outer []change) []byte {
 	if !d.choices {
 		return o.with(append(inner, outer...)...)

@@ -8,26 +8,26 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
-// ErrAnswer is an answer in one piece that is longer than Limits.Answer.
+// ErrAnswer is returned if an assembled response exceeds Limits.Answer.
 var ErrAnswer = errors.New("the response is too large to buffer")
 
-// Triton's words where a model does not answer exactly once; the status is 200.
+// Triton's body, sent with status 200, when a model does not produce exactly one response.
 const notOne = `{"error":"generate expects model to produce exactly 1 response, ` +
 	`use generate stream for model that generates various number of responses"}`
 
-// Gathering is a generate that the pod is asked for as generate_stream, so that it
-// notices a client which leaves, and that is folded into the one answer that
-// generate would have given. It is resumed like a stream.
+// Gathering serves a generate request through generate_stream, and assembles the events into
+// the response that generate would return. The pod then notices a disconnect, and the request
+// can be resumed like a stream.
 type Gathering struct {
 	session *Session
-	last    []byte // the newest event's JSON, as a stream's client would have it
+	last    []byte // JSON of the latest event, after rewriting
 	text    []byte
 	tokens  int
 }
 
-// Gather opens a body of generate. It is nil, with the reason, where the answer
-// can't be told from its events; the request is then sent as it came. The pod is
-// asked by generate_stream with Body.
+// Gather parses a generate request; send its Body to generate_stream. If the response cannot be
+// assembled from events, Gather returns nil and the reason, and the request must be forwarded
+// unchanged.
 func Gather(p Profile, l Limits, body []byte) (*Gathering, Reason) {
 	s := open(p, l, true, body)
 	switch {
@@ -39,22 +39,22 @@ func Gather(p Profile, l Limits, body []byte) (*Gathering, Reason) {
 	return &Gathering{session: s}, ""
 }
 
-// Body is what the first pod is sent.
+// Body returns the request for the first pod.
 func (g *Gathering) Body() []byte { return g.session.Body() }
 
-// Refusal says why the request can't be resumed; empty if it can.
+// Refusal is like [Session.Refusal].
 func (g *Gathering) Refusal() Reason { return g.session.Refusal() }
 
-// Counts are what was done so far. Text is what was gathered.
+// Counts is like [Session.Counts].
 func (g *Gathering) Counts() Counts { return g.session.Counts() }
 
-// Stopped is as for a Session.
+// Stopped is like [Session.Stopped].
 func (g *Gathering) Stopped() bool { return g.session.Stopped() }
 
-// Continue is as for a Session.
+// Continue is like [Session.Continue].
 func (g *Gathering) Continue(now time.Time) ([]byte, error) { return g.session.Continue(now) }
 
-// Event takes one whole event. Its error is a *PodError, or ErrAnswer.
+// Event consumes one complete event. Its error is a *PodError or ErrAnswer.
 func (g *Gathering) Event(event []byte) error {
 	out, err := g.session.Event(event)
 	if err != nil {
@@ -63,7 +63,7 @@ func (g *Gathering) Event(event []byte) error {
 	return g.fold(out)
 }
 
-// Finish is as for a Session: nil if the answer is whole.
+// Finish is like [Session.Finish]. It returns nil if the response is complete.
 func (g *Gathering) Finish() error {
 	out, err := g.session.Finish()
 	if err != nil {
@@ -94,8 +94,8 @@ func (g *Gathering) fold(event []byte) error {
 	return nil
 }
 
-// Answer is the status and the JSON for the client, once Finish or Continue have
-// said that nothing is missing.
+// Answer returns the client's status and body. Call it after Finish succeeds or Continue
+// returns ErrComplete.
 func (g *Gathering) Answer() (status int, body []byte) {
 	r := g.session.request
 	o, ok := parseObject(g.last)
@@ -113,8 +113,8 @@ func (g *Gathering) Answer() (status int, body []byte) {
 	return statusOK, o.with(changes...)
 }
 
-// Failed is the status and the JSON for an error of a pod, whose answer had this
-// status: that of its first response, which is 200 if the error came later.
+// Failed returns the client's status and body for a pod error. status is the pod's HTTP status,
+// which is 200 if the error came mid-stream.
 func (g *Gathering) Failed(status int, e *PodError) (int, []byte) {
 	if status == statusOK {
 		status = e.Status()

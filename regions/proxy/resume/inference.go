@@ -9,38 +9,37 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// Parameters of Triton's gRPC protocol: the mark of a request's last response, and
-// the wish for one even if it has nothing else.
+// Triton's gRPC parameters that mark a request's final response, and that ask for this marker
+// even in an empty response.
 const (
 	finalMark = "triton_final_response"
 	finalWish = "triton_enable_empty_final_response"
 )
 
-// Inference is a Session of gRPC's ModelStreamInfer: one request on a stream, told
-// from others by its id. Text goes by tensors of type BYTES. It is resumed by the
-// same rules, as if it came as the JSON that generate_stream would map to the same
-// inputs and parameters. Messages that it is given are not changed.
+// Inference adapts a [Session] to one request on a gRPC ModelStreamInfer stream. Text is in
+// BYTES tensors. The request is resumed by the same rules as the equivalent generate_stream
+// JSON. Messages passed in are never modified.
 type Inference struct {
 	session *Session
 	in      *inferencepb.ModelInferRequest
-	wished  bool // the client wants the last response marked
+	wished  bool // the client asked for the final marker
 	frame   *inferencepb.ModelInferResponse
 	final   bool // the pod's last response was seen
-	marked  bool // the client has a response with the mark
+	marked  bool // the client has received the final marker
 }
 
-// OpenInference reads the client's request, and keeps it.
+// OpenInference parses the client's request, which it retains.
 func OpenInference(p Profile, l Limits, r *inferencepb.ModelInferRequest) *Inference {
 	i := &Inference{in: r, wished: r.GetParameters()[finalWish].GetBoolParam()}
 	if p.Name == openai {
-		p = Profile{} // has no gRPC
+		p = Profile{} // OpenAI has no gRPC API
 	}
 	i.session = open(p, l, false, describe(r))
 	return i
 }
 
-// describe is the JSON of a request's inputs and parameters, nil for what has no
-// such form.
+// describe converts a request's inputs and parameters to JSON. It returns nil if that is not
+// possible.
 func describe(r *inferencepb.ModelInferRequest) []byte {
 	raw := r.GetRawInputContents()
 	if len(raw) > 0 && len(raw) != len(r.GetInputs()) || len(r.GetInputs())+len(r.GetParameters()) > 2*maxMembers {
@@ -97,7 +96,7 @@ func parameterJSON(p *inferencepb.InferParameter) ([]byte, bool) {
 	return nil, false
 }
 
-// input is a request's tensor.
+// input returns the request's nth input tensor.
 func input(r *inferencepb.ModelInferRequest, n int) tensor {
 	in := r.GetInputs()[n]
 	t := tensor{datatype: in.GetDatatype(), shape: in.GetShape(), contents: in.GetContents(), isRaw: len(r.GetRawInputContents()) > 0}
@@ -127,28 +126,27 @@ func (i *Inference) Streams() bool {
 	return r.streams || r.reason == ReasonBody || r.profile.Name != llmapi
 }
 
-// Wished tells that the client wants the last response marked.
+// Wished reports whether the client asked for the final marker.
 func (i *Inference) Wished() bool { return i.wished }
 
-// Refusal is as for a Session.
+// Refusal is like [Session.Refusal].
 func (i *Inference) Refusal() Reason { return i.session.Refusal() }
 
-// Detail is as for a Session.
+// Detail is like [Session.Detail].
 func (i *Inference) Detail() string { return i.session.Detail() }
 
-// Counts are as for a Session.
+// Counts is like [Session.Counts].
 func (i *Inference) Counts() Counts { return i.session.Counts() }
 
-// Stopped is as for a Session.
+// Stopped is like [Session.Stopped].
 func (i *Inference) Stopped() bool { return i.session.Stopped() }
 
-// Done tells that the pod has marked its last response: what Finish gives is next.
-// A pod's stream of several requests does not end there.
+// Done reports whether the pod has sent this request's final response; call Finish next. The
+// gRPC stream may continue.
 func (i *Inference) Done() bool { return i.final }
 
-// Request is what the first pod is sent: a copy of the client's request that asks for
-// what is missing, or itself if nothing is. The mark of the last response is always
-// asked for, since nothing else tells the end.
+// Request returns the request for the first pod: the original, or a copy that also asks for
+// token counts and the final marker. Nothing but the marker signals the end of a response.
 func (i *Inference) Request() *inferencepb.ModelInferRequest {
 	if i.session.request.reason != "" {
 		if i.wished {
@@ -161,7 +159,7 @@ func (i *Inference) Request() *inferencepb.ModelInferRequest {
 	return i.changed(i.session.request.first())
 }
 
-// Continue makes the request for the next pod, as for a Session.
+// Continue is like [Session.Continue].
 func (i *Inference) Continue(now time.Time) (*inferencepb.ModelInferRequest, error) {
 	body, err := i.session.Continue(now)
 	if err != nil {
@@ -171,12 +169,12 @@ func (i *Inference) Continue(now time.Time) (*inferencepb.ModelInferRequest, err
 	return i.changed(body), nil
 }
 
-// changed is the client's request with what a body has other than it.
+// changed returns a copy of the client's request with the values in which body differs.
 func (i *Inference) changed(body []byte) *inferencepb.ModelInferRequest {
 	r := shallow(i.in)
 	now, ok := parseObject(body)
 	if !ok {
-		return r // not one that we made
+		return r // unreachable for JSON that this package built
 	}
 	was := i.session.request
 	for _, m := range now.members {
@@ -202,7 +200,7 @@ func (i *Inference) changed(body []byte) *inferencepb.ModelInferRequest {
 	return r
 }
 
-// shallow is a copy whose lists may be changed.
+// shallow copies a request deeply enough to modify its slices and maps.
 func shallow(r *inferencepb.ModelInferRequest) *inferencepb.ModelInferRequest {
 	c := &inferencepb.ModelInferRequest{
 		ModelName: r.GetModelName(), ModelVersion: r.GetModelVersion(), Id: r.GetId(),
@@ -262,9 +260,9 @@ func (i *Inference) setInput(r *inferencepb.ModelInferRequest, name string, valu
 	}
 }
 
-// Response takes one response of the pod and gives what the client gets for it: the
-// same message where nothing has to be changed, nil for none. An error in it is a
-// *PodError; out is then the pod's response, nil where the client is to get Terminal.
+// Response converts a pod's response to the client's: r itself if nothing changes, or nil to
+// send nothing. An in-band error is returned as a *PodError along with r, or with nil if the
+// client should get Terminal instead.
 func (i *Inference) Response(r *inferencepb.ModelStreamInferResponse) (out *inferencepb.ModelStreamInferResponse, err error) {
 	if r.GetErrorMessage() != "" {
 		return r, NewPodError(r.GetErrorMessage())
@@ -280,7 +278,7 @@ func (i *Inference) Response(r *inferencepb.ModelStreamInferResponse) (out *infe
 		return r, nil
 	}
 	if s.stopped || mark && len(in.GetOutputs()) == 0 {
-		return nil, nil // Finish gives the mark
+		return nil, nil // Finish sends the marker
 	}
 	data, ok := outputs(in, s.request.dialect)
 	if !ok {
@@ -304,7 +302,7 @@ func (i *Inference) Response(r *inferencepb.ModelStreamInferResponse) (out *infe
 	return &inferencepb.ModelStreamInferResponse{InferResponse: i.answer(in, told)}, nil
 }
 
-// outputs are the tensors of a response that are understood, as an event's JSON.
+// outputs converts a response's known tensors to event JSON.
 func outputs(r *inferencepb.ModelInferResponse, d *dialect) ([]byte, bool) {
 	raw := r.GetRawOutputContents()
 	if len(raw) > 0 && len(raw) != len(r.GetOutputs()) {
@@ -338,13 +336,13 @@ func output(r *inferencepb.ModelInferResponse, n int) tensor {
 	return t
 }
 
-// answer is a response with the values of an event, and without the tensors that
-// the event lacks.
+// answer returns a copy of r with the event's values, omitting known tensors that the event
+// lacks.
 func (i *Inference) answer(r *inferencepb.ModelInferResponse, event []byte) *inferencepb.ModelInferResponse {
 	d := i.session.request.dialect
 	o, ok := parseObject(sse.Parse(event).Data)
 	if !ok {
-		return r // not one that we made
+		return r // unreachable for JSON that this package built
 	}
 	c := &inferencepb.ModelInferResponse{ModelName: r.GetModelName(), ModelVersion: r.GetModelVersion(), Id: r.GetId(), Parameters: r.GetParameters()}
 	c.ProtoReflect().SetUnknown(r.ProtoReflect().GetUnknown())
@@ -375,12 +373,12 @@ func (i *Inference) answer(r *inferencepb.ModelInferResponse, event []byte) *inf
 	return c
 }
 
-// Finish gives what the client has to get at the end, as for a Session: at Done,
-// when Stopped, when nothing is missing, or when the pod's stream has ended cleanly.
+// Finish is like [Session.Finish]. Call it after Done, Stopped, ErrComplete or the clean end of
+// the pod's stream.
 func (i *Inference) Finish() ([]*inferencepb.ModelStreamInferResponse, error) {
 	s := i.session
 	if s.request.reason == "" && s.finish == "" && !i.final {
-		return nil, ErrCut // the mark was asked for
+		return nil, ErrCut // the requested final marker is missing
 	}
 	event, err := s.Finish()
 	if err != nil {
@@ -400,12 +398,12 @@ func (i *Inference) Finish() ([]*inferencepb.ModelStreamInferResponse, error) {
 	return list, nil
 }
 
-// Terminal is the response that ends a request which can't go on.
+// Terminal returns the error response for a request that cannot be resumed.
 func (i *Inference) Terminal(cause string) *inferencepb.ModelStreamInferResponse {
 	return i.Failed(cause + " (stream_interrupted, not resumable)")
 }
 
-// Failed is the response that ends a request of which nothing was answered.
+// Failed returns the error response for a request that produced no output.
 func (i *Inference) Failed(cause string) *inferencepb.ModelStreamInferResponse {
 	return &inferencepb.ModelStreamInferResponse{
 		ErrorMessage:  cause,

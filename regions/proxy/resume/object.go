@@ -14,21 +14,20 @@ const (
 	usualMembers = 12
 )
 
-// object is a JSON object of which only the outermost keys are looked at. Its
-// text is kept, so that what is not changed stays byte for byte.
+// object is a JSON object with an index of its top-level keys. Edits preserve all other bytes.
 type object struct {
 	text    []byte
 	members []member
 }
 
-// member is a key and its value: text[from:to], the value from at.
+// member locates a key and value at text[from:to]. The value starts at offset at.
 type member struct {
 	name         string
 	from, at, to int
 }
 
-// parseObject reads valid JSON in UTF-8. It is false for anything but an object, and
-// where a key is there twice: which of them counts each reader decides for itself.
+// parseObject indexes a valid UTF-8 JSON object. It returns false for anything else, and for
+// duplicate keys, on which parsers disagree.
 func parseObject(text []byte) (o object, ok bool) {
 	if !utf8.Valid(text) || !json.Valid(text) {
 		return object{}, false
@@ -62,7 +61,7 @@ func skipSpace(text []byte, at int) int {
 	return at
 }
 
-// skipString is where the string that begins at a quote ends.
+// skipString returns the offset after the string that starts at text[at].
 func skipString(text []byte, at int) int {
 	for at++; text[at] != '"'; at++ {
 		if text[at] == '\\' {
@@ -72,7 +71,7 @@ func skipString(text []byte, at int) int {
 	return at + 1
 }
 
-// skipValue is where the value ends that begins here.
+// skipValue returns the offset after the value that starts at text[at].
 func skipValue(text []byte, at int) int {
 	for depth := 0; ; {
 		switch text[at] {
@@ -83,7 +82,7 @@ func skipValue(text []byte, at int) int {
 		case '}', ']':
 			depth--
 		default:
-			if depth == 0 { // a number or a word, which ends at what can't be part of one
+			if depth == 0 { // a number or literal, which ends at a delimiter
 				for at < len(text) && text[at] != ',' && text[at] != '}' && text[at] != ']' && text[at] > ' ' {
 					at++
 				}
@@ -105,7 +104,7 @@ func (o object) find(name string) int {
 	return -1
 }
 
-// value is the raw value of a key, nil if it is not there.
+// value returns a key's raw value, or nil.
 func (o object) value(name string) []byte {
 	if i := o.find(name); i >= 0 {
 		return o.text[o.members[i].at:o.members[i].to]
@@ -113,14 +112,14 @@ func (o object) value(name string) []byte {
 	return nil
 }
 
-// change is a key's new raw value; nil takes the key out.
+// change sets a key's raw value. A nil value deletes the key.
 type change struct {
 	name  string
 	value []byte
 }
 
-// with makes the object's text with changes, in the order that it has; what is new
-// comes last. Without changes it is the text itself.
+// with returns the object's text with changes applied. Members keep their order, and new ones
+// come last. Without changes it returns the original slice.
 func (o object) with(changes ...change) []byte {
 	if len(changes) == 0 {
 		return o.text
@@ -132,7 +131,7 @@ func (o object) with(changes ...change) []byte {
 		value := o.text[m.at:m.to]
 		for _, c := range changes {
 			if c.name == m.name {
-				value = c.value // the last one counts
+				value = c.value // the last change wins
 			}
 		}
 		tail = o.text[m.to:]
@@ -158,16 +157,16 @@ func (o object) with(changes ...change) []byte {
 	return append(out, tail...)
 }
 
-// decode is the text of a JSON string.
+// decode unquotes a JSON string.
 func decode(raw []byte) (text string) {
 	if bytes.IndexByte(raw, '\\') < 0 {
-		return string(raw[1 : len(raw)-1]) // nearly always
+		return string(raw[1 : len(raw)-1]) // the common case
 	}
-	_ = json.Unmarshal(raw, &text) // valid: it is a part of what was checked
+	_ = json.Unmarshal(raw, &text) // validated by parseObject
 	return text
 }
 
-// asString is the text of a raw value that is a string.
+// asString decodes raw if it is a string.
 func asString(raw []byte) (string, bool) {
 	if len(raw) == 0 || raw[0] != '"' {
 		return "", false
@@ -175,7 +174,7 @@ func asString(raw []byte) (string, bool) {
 	return decode(raw), true
 }
 
-// asCount is a raw value that is a whole number from 0 to what 31 bits hold.
+// asCount decodes raw if it is a non-negative integer that fits in 31 bits.
 func asCount(raw []byte) (int, bool) {
 	n := 0
 	for _, c := range raw {
@@ -197,7 +196,7 @@ func appendQuoted(b []byte, text string) []byte {
 	return append(b, '"')
 }
 
-// appendEscaped appends what is between the quotes of a JSON string.
+// appendEscaped appends text with JSON escaping but without quotes.
 func appendEscaped(b []byte, text string) []byte {
 	const hex = "0123456789abcdef"
 	for i := range len(text) {

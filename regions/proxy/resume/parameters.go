@@ -7,21 +7,21 @@ import (
 	"strings"
 )
 
-// Parameter is a row of the table of what requests may have.
+// Parameter describes how a request parameter affects resumption.
 type Parameter struct {
 	Name string
-	// Profiles know the parameter.
+	// Profiles lists the profiles that have the parameter.
 	Profiles []string
-	// Reason is why a request that has it is not resumed; empty if it is.
+	// Reason is why the parameter prevents resumption, or empty if it does not.
 	Reason Reason
-	// Unless are values that change nothing, in JSON; numbers also in any other
-	// way of writing them, and as strings.
+	// Unless lists neutral JSON values, which allow resumption. Numbers match in any notation,
+	// including as strings.
 	Unless []string
-	// Foldable tells that the events still make up the answer of generate.
+	// If foldable is set, a generate response can still be assembled from events.
 	foldable bool
 }
 
-// Parameters is the table: everything else in a request refuses it as unknown.
+// Parameters returns the known parameters. Any other prevents resumption with ReasonUnknown.
 func Parameters() []Parameter { return slices.Clone(parameters) }
 
 var (
@@ -32,7 +32,7 @@ var (
 )
 
 var parameters = []Parameter{
-	// What acts on each token alone, or on none.
+	// Parameters that affect each token independently, or not at all.
 	{Name: "id", Profiles: tritons},
 	{Name: "model", Profiles: []string{openai}},
 	{Name: "user", Profiles: []string{openai}},
@@ -134,7 +134,6 @@ var parameters = []Parameter{
 	{Name: "sampling_param_return_perf_metrics", Profiles: []string{llmapi}, Reason: ReasonScores, Unless: []string{"false"}},
 }
 
-// parameter finds a row.
 func parameter(profile, name string) (Parameter, bool) {
 	for _, p := range parameters {
 		if p.Name == name && slices.Contains(p.Profiles, profile) {
@@ -144,8 +143,8 @@ func parameter(profile, name string) (Parameter, bool) {
 	return Parameter{}, false
 }
 
-// without tells whether the value is as good as none. Numbers may be strings, which
-// the vLLM backend makes numbers of; its own examples send them so.
+// without reports whether the value is equivalent to omitting the parameter. Numbers may be
+// strings, as in the vLLM backend's own examples.
 func (p Parameter) without(raw []byte) bool {
 	if string(raw) == "null" {
 		return true
@@ -162,8 +161,7 @@ func (p Parameter) without(raw []byte) bool {
 	return false
 }
 
-// Table is the table for people, in Markdown: what is resumed, and what refuses
-// with which reason.
+// Table returns the parameters and reasons as Markdown tables.
 func Table() string {
 	var b strings.Builder
 	b.WriteString("| parameter | profiles | resumed | reason |\n|---|---|---|---|\n")

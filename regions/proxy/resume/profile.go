@@ -5,23 +5,22 @@ import (
 	"strings"
 )
 
-// Profile is how the pods of a model talk. The zero Profile is of a model of
-// which nothing is known: its streams pass, and are not resumed.
+// Profile describes a backend's request and event format. With the zero Profile, streams are
+// relayed but not resumed.
 type Profile struct {
 	// Name is vllm, trtllm, trtllm-llmapi or openai.
 	Name string
-	// Cumulative tells that each event has the whole text so far rather than what
-	// is new, as tensorrt_llm_bls does with accumulate_tokens.
+	// Cumulative means that each event has all the text so far, as with accumulate_tokens in
+	// tensorrt_llm_bls.
 	Cumulative bool
-	// Uncounted tells that pods must not be asked for counters: a vLLM backend
-	// that does not know the questions takes them for sampling parameters. Its
-	// streams cannot be continued once they have text.
+	// Uncounted means that token counts must not be requested: an older vLLM backend treats those
+	// inputs as sampling parameters. Its streams cannot be resumed once they have text.
 	Uncounted bool
 
 	dialect *dialect
 }
 
-// profiles are those that exist, by the names that NewProfile takes.
+// profiles lists the profiles by the names that NewProfile accepts.
 var profiles = []struct {
 	name string
 	Profile
@@ -34,9 +33,9 @@ var profiles = []struct {
 	{llmapi, Profile{Name: llmapi, Cumulative: true, dialect: &dialects[4]}},
 }
 
-// Names are the profiles that exist: vllm and trtllm for generate_stream of the
-// vLLM backend and of the ensemble of TensorRT-LLM, each with a variant, openai for
-// OpenAI-compatible servers, and trtllm-llmapi for the LLM API of TensorRT-LLM.
+// Names returns the profile names: vllm and trtllm, each with a variant, for Triton's vLLM
+// backend and TensorRT-LLM ensemble; openai for OpenAI-compatible servers; and trtllm-llmapi
+// for TensorRT-LLM's LLM API.
 func Names() (names []string) {
 	for _, p := range profiles {
 		names = append(names, p.name)
@@ -44,7 +43,7 @@ func Names() (names []string) {
 	return names
 }
 
-// NewProfile is the profile of a name. Its error says which names there are.
+// NewProfile returns the named profile. Its error lists the valid names.
 func NewProfile(name string) (Profile, error) {
 	for _, p := range profiles {
 		if p.name == name {
@@ -54,8 +53,7 @@ func NewProfile(name string) (Profile, error) {
 	return Profile{}, fmt.Errorf("unknown resume profile %q; use one of %s", name, strings.Join(Names(), ", "))
 }
 
-// OpenAI is the profile of what comes to the OpenAI frontend, whatever the model's
-// pods are behind it.
+// OpenAI returns the profile of /v1/completions, for any backend.
 func OpenAI() Profile { return Profile{Name: openai, dialect: &dialects[2]} }
 
 // Chat returns the profile of /v1/chat/completions.
@@ -72,25 +70,24 @@ const (
 	openai = "openai"
 )
 
-// dialect is what the pods of a profile call things. An empty name is of a thing
-// that they do not have.
+// dialect holds a backend's field names. An empty name means that the field does not exist.
 type dialect struct {
-	// Of the request.
+	// Request fields.
 	prompt   string
-	limit    string // most tokens of the answer
+	limit    string // token limit
 	stream   string // asks for a stream
 	echoes   bool   // the answer may include the prompt unless exclude is set
-	stops    string // strings that end the text
-	kept     bool   // the text ends behind such a string, not before it
-	exclude  string // asks for the answer without the prompt
-	nested   string // an object whose keys are as good as those at the top
-	sampling string // a string of JSON in which limit and stops are
-	asks     bool   // it has the questions for counters
-	folds    bool   // the answer of generate can be told from the events
-	// Of the events.
+	stops    string // stop strings
+	kept     bool   // the output includes the stop string
+	exclude  string // omits the prompt from the output
+	nested   string // object whose keys act like top-level ones
+	sampling string // JSON string that holds limit and stops
+	asks     bool   // supports the return_* inputs
+	folds    bool   // a generate response can be assembled from events
+	// Event fields.
 	text, finish, tokens, input string
-	unfinished                  string // what finish is in an event that is not the last
-	// choices tells that text and finish are in the one element of an array.
+	unfinished                  string // value of finish before the last event
+	// choices means that text and finish are in the only element of "choices".
 	choices bool
 	// chat means that the prompt is a list of messages and the text is in a delta.
 	chat bool
@@ -98,8 +95,7 @@ type dialect struct {
 	stepwise bool
 }
 
-// The questions for counters of the vLLM backend. Each names an event's field with
-// "return_" before it.
+// An input named "return_" plus a field name asks the backend to include that field in events.
 const question = "return_"
 
 // dialects are those of vllm, trtllm, completions, chat and trtllm-llmapi.

@@ -5,26 +5,26 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of stop strings. OpenAI takes 4 of them; they are searched for at the
-// seam, each from each byte.
+// Limits on stop strings, each of which is matched at every offset around an interruption.
+// OpenAI allows 4.
 const (
 	maxStops = 64
 	maxStop  = 1 << 10
 )
 
-// request is what a client has sent, taken apart so far that it can be continued.
+// request is a client's request, parsed as far as resumption requires.
 type request struct {
 	profile  Profile
 	dialect  *dialect
-	unary    bool // an answer in one piece is wanted
+	unary    bool // the client wants a non-streaming response
 	top      object
-	nested   *object // parameters within the body
-	sampling *object // sampling parameters in a string
+	nested   *object // the "parameters" object
+	sampling *object // the decoded "sampling_parameters" string
 
 	reason Reason
 	detail string
-	opaque bool // its events may be anything
-	many   bool // it may have several answers, of which one ends before another
+	opaque bool // events cannot be assembled into one response
+	many   bool // there may be several choices
 
 	limit   int      // 0 if there is none
 	limits  []string // the keys that set it
@@ -32,12 +32,12 @@ type request struct {
 	greedy  bool     // the temperature is 0
 	streams bool     // the client asked for a stream
 	stops   stops
-	prompt  []byte // raw
-	whole   bool   // the answer in one piece has the prompt before it
-	tells   bool   // the client's events say why the text has ended
+	prompt  []byte // raw JSON
+	whole   bool   // the assembled response starts with the prompt
+	tells   bool   // the client expects a finish reason
 }
 
-// parseRequest reads a body. What can't be continued has a reason.
+// parseRequest parses a body, and sets reason if it cannot be resumed.
 func parseRequest(p Profile, unary bool, body []byte) *request {
 	r := &request{profile: p, dialect: p.dialect, unary: unary, top: object{text: body}}
 	if p.dialect == nil {
@@ -60,7 +60,7 @@ func parseRequest(p Profile, unary bool, body []byte) *request {
 	return r
 }
 
-// refuse keeps the first reason.
+// refuse disables resumption. The first reason is kept.
 func (r *request) refuse(why Reason, detail string, foldable bool) {
 	if r.reason == "" {
 		r.reason, r.detail = why, detail
@@ -72,7 +72,7 @@ func (r *request) refuse(why Reason, detail string, foldable bool) {
 	}
 }
 
-// readLevels finds the objects within the body.
+// readLevels parses the nested parameter objects.
 func (r *request) readLevels() {
 	if raw := r.top.value(r.dialect.nested); raw != nil && r.dialect.nested != "" {
 		nested, ok := parseObject(raw)
@@ -93,7 +93,7 @@ func (r *request) readLevels() {
 	}
 }
 
-// levels are the objects that there are.
+// levels returns the top-level object and any nested ones.
 func (r *request) levels() []*object {
 	list := []*object{&r.top}
 	for _, o := range []*object{r.nested, r.sampling} {
@@ -104,7 +104,7 @@ func (r *request) levels() []*object {
 	return list
 }
 
-// value is that of a key at the top or among the parameters.
+// value looks up a key at the top level, then in "parameters".
 func (r *request) value(name string) []byte {
 	raw := r.top.value(name)
 	if raw == nil && r.nested != nil {
@@ -113,8 +113,8 @@ func (r *request) value(name string) []byte {
 	return raw
 }
 
-// sampled is the value of a parameter of sampling: those in the string hide the
-// others.
+// sampled looks up a sampling parameter. If "sampling_parameters" is present, other levels are
+// ignored.
 func (r *request) sampled(name string) []byte {
 	if r.sampling != nil {
 		return r.sampling.value(name)
@@ -122,7 +122,7 @@ func (r *request) sampled(name string) []byte {
 	return r.value(name)
 }
 
-// readAll holds every key against the table.
+// readAll checks every key against the parameter table.
 func (r *request) readAll() {
 	seen := make(map[string]bool)
 	for _, level := range r.levels() {
@@ -134,7 +134,7 @@ func (r *request) readAll() {
 			raw := level.text[m.at:m.to]
 			switch m.name {
 			case r.dialect.prompt, r.dialect.limit, r.dialect.stops, r.dialect.sampling:
-				// read by themselves
+				// Parsed separately.
 			case r.dialect.nested:
 				if level != &r.top {
 					r.refuse(ReasonUnknown, m.name, false)
@@ -164,7 +164,7 @@ func (r *request) readOne(name string, raw []byte) {
 		r.refuse(ReasonBody, name, false)
 	case p.Reason == "":
 	case r.unary && name == "stream":
-		// With true, the answer is to be what generate makes of several.
+		// With stream set, leave it to Triton how generate handles several responses.
 		if string(raw) != "false" {
 			r.refuse(ReasonUnary, "", false)
 		}
@@ -223,7 +223,7 @@ func (r *request) readStops() {
 	r.stops.list = list
 }
 
-// asStrings is a raw value that is a string or a list of strings.
+// asStrings decodes a string or a list of strings.
 func asStrings(raw []byte) ([]string, bool) {
 	if one, ok := asString(raw); ok {
 		return []string{one}, true
@@ -247,8 +247,7 @@ func asStrings(raw []byte) ([]string, bool) {
 	return list, true
 }
 
-// questions are the counters that the pod can be asked for and the client did not
-// ask for.
+// questions returns the event fields that resumption needs and the client did not request.
 func (r *request) questions() []string {
 	if r.reason != "" || r.profile.Uncounted || !r.dialect.asks {
 		return nil
@@ -262,7 +261,8 @@ func (r *request) questions() []string {
 	return missing
 }
 
-// first is the body for the first pod: the client's, but for questions.
+// first returns the body for the first pod: the client's, plus the inputs that resumption
+// needs.
 func (r *request) first() []byte {
 	var changes []change
 	for _, field := range r.questions() {
@@ -277,8 +277,8 @@ func (r *request) first() []byte {
 	return r.with(changes, nil)
 }
 
-// continued is the body for another pod, which finds the given text behind the
-// prompt and has so many tokens left; 0 sets no limit.
+// continued returns the body for the next pod, with given appended to the prompt and a limit of
+// left tokens. Zero sets no limit.
 func (r *request) continued(given []byte, left int, extra ...change) []byte {
 	changes := append(r.prefill(given), extra...)
 	var sampling []change
@@ -307,8 +307,8 @@ func (r *request) continued(given []byte, left int, extra ...change) []byte {
 	return r.with(changes, sampling)
 }
 
-// with makes a body with changes, each where the client has the key, else at the
-// top.
+// with returns the body with each change applied where the client put that key, or else at the
+// top level.
 func (r *request) with(changes, sampling []change) []byte {
 	if r.sampling != nil && len(sampling) > 0 {
 		text := appendQuoted(nil, string(r.sampling.with(sampling...)))
@@ -328,8 +328,8 @@ func (r *request) with(changes, sampling []change) []byte {
 	return r.top.with(top...)
 }
 
-// forget lets go of the body, unless the answer is to have its prompt: nothing is
-// sent again.
+// forget frees the body once it will not be resent. It keeps the prompt if the response must
+// echo it.
 func (r *request) forget() {
 	r.top, r.nested, r.sampling = object{}, nil, nil
 	if !r.whole {
@@ -337,7 +337,7 @@ func (r *request) forget() {
 	}
 }
 
-// label is a client's word for a log: short and printable.
+// label returns a client-supplied name if it is short and valid enough to log, or "".
 func label(name string) string {
 	if len(name) > 64 || !utf8.ValidString(name) {
 		return ""

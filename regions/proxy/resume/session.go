@@ -8,8 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
-// maxFrame is how long an event without text may be that is kept as the frame for
-// events of our own. Those of Triton are 200 bytes.
+// maxFrame bounds the event, without its text, that is kept as a template for synthesized
+// events. Triton's have 200 bytes.
 const maxFrame = 16 << 10
 
 var doneMark = []byte("[DONE]")
@@ -21,11 +21,11 @@ type Session struct {
 	request *request
 	strip   []string // fields of events that the client did not ask for
 
-	frame  []byte // an event's JSON as the client has it, without text
-	kept   kept   // what later pods' events must repeat
-	prefix string // what the client has of earlier pods, where events have all text
-	pod    string // this pod's text so far, there
-	sent   int    // how much of it the client has
+	frame  []byte // template for synthesized events
+	kept   kept   // values that later pods' events must repeat
+	prefix string // cumulative profiles: text from earlier pods
+	pod    string // cumulative profiles: the current pod's text
+	sent   int    // bytes of that text delivered
 
 	probe     probe
 	supported bool   // ServedBy was called
@@ -33,23 +33,23 @@ type Session struct {
 	uncounted bool   // an event carried an unknown number of tokens
 	counted   bool   // the final usage was seen
 
-	stopped bool // a stop string ended the answer, which the pod does not know
-	closing bool // the last event was lost with a pod: the client gets one of our own
-	done    bool // the mark behind the last event was seen
-	heard   bool // there was an event
-	marks   bool // there was one of OpenAI's, behind which the mark comes
-	final   bool // the pod has said beside its event that it is the last
+	stopped bool // a stop string spanned an interruption; the pod is still generating
+	closing bool // the final event was lost and must be synthesized
+	done    bool // [DONE] was seen
+	heard   bool // an event was seen
+	marks   bool // an OpenAI event was seen, so [DONE] is expected
+	final   bool // the gRPC response carried the final marker
 }
 
-// kept are values of the first pod's events.
+// kept holds values from the first pod's events.
 type kept struct {
 	id, created []byte
-	input       []byte // tokens of the prompt
-	carried     int    // tokens of earlier pods, which this one takes for its prompt
+	input       []byte // prompt token count
+	carried     int    // output tokens of earlier pods, which this pod counts as prompt
 }
 
-// Open reads the client's body, and keeps it. There is always a session: events
-// of one that can't be resumed pass unchanged.
+// Open parses the client's body, which it retains. It always returns a Session; one that cannot
+// be resumed passes events unchanged.
 func Open(p Profile, l Limits, body []byte) *Session { return open(p, l, false, body) }
 
 func open(p Profile, l Limits, unary bool, body []byte) *Session {
@@ -64,8 +64,7 @@ func open(p Profile, l Limits, unary bool, body []byte) *Session {
 	return s
 }
 
-// Refusal says why the stream can't be resumed, as far as is known now; empty if
-// it can.
+// Refusal returns why the response cannot be resumed, or "" if it currently can.
 func (s *Session) Refusal() Reason {
 	if s.reason == "" && s.uncounted {
 		return ReasonCount
@@ -73,35 +72,32 @@ func (s *Session) Refusal() Reason {
 	return s.reason
 }
 
-// Detail says more of the refusal: the name of a parameter. It is the client's
-// word, for a log and not for a metric's label.
+// Detail returns the name of the parameter that prevents resumption. It is client input, so do
+// not use it as a metric label.
 func (s *Session) Detail() string { return s.detail }
 
-// Counts are what was done so far.
+// Counts returns the statistics so far.
 func (s *Session) Counts() Counts {
 	c := s.progress.counts()
 	c.InputTokens, _ = asCount(s.kept.input)
 	return c
 }
 
-// Body is what the first pod is sent: the client's body, with questions for the
-// counters where they are missing; the very same bytes if nothing is asked. It is
-// there until the first event.
+// Body returns the request for the first pod: the client's body, modified only to ask for
+// missing token counts. Call it before the first event.
 func (s *Session) Body() []byte { return s.request.first() }
 
-// Stopped tells that the answer has ended by a stop string of which one pod wrote
-// the beginning and another the end. The pod does not know: the caller leaves it,
-// and sends the client what Finish gives.
+// Stopped reports whether the response ended with a stop string that spans two pods' output.
+// The pod cannot detect that, so the caller must disconnect from it and call Finish.
 func (s *Session) Stopped() bool { return s.stopped }
 
 // Done reports whether the pod has sent OpenAI's end marker.
 func (s *Session) Done() bool { return s.done }
 
-// Event takes one whole event of the pod and gives what the client gets for it:
-// the same bytes, in the same memory, where nothing has to be changed, and nothing
-// once Stopped. An error that the pod tells in-band is a *PodError; out is then the
-// pod's event, for the client unless the stream goes on elsewhere; nil where it is to get
-// Terminal. A continuation that does not fit the text so far is a *RefusalError.
+// Event converts one complete event to output for the client: the same slice if nothing
+// changes, and nil once Stopped. An in-band error is returned as a *PodError. out is then the
+// event to relay if the stream is not resumed, or nil if Terminal should be sent. A
+// continuation that does not fit the delivered text yields a *RefusalError.
 func (s *Session) Event(event []byte) (out []byte, err error) {
 	d := s.request.dialect
 	if s.stopped {
@@ -158,15 +154,14 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	return sse.Append(nil, bytes.ReplaceAll(data, []byte("\n"), []byte(" "))), nil
 }
 
-// Skip tells that something of the pod's went to the client without Event, such as an
-// event that is too long to be kept. The stream passes on, and is no longer resumed.
+// Skip records that output bypassed Event, such as an oversized event. It disables resumption.
 func (s *Session) Skip() { s.lose(ReasonEvent) }
 
 // rewrite records one event, which was read, and makes it what the client gets:
 // nil for nothing.
 func (s *Session) rewrite(o object, a answer) []byte {
 	var inner, outer []change
-	if a.silent { // such as OpenAI's count of tokens
+	if a.silent { // such as OpenAI's usage chunk
 		return o.with(s.repeat(o)...)
 	}
 	a.last = s.final
@@ -211,15 +206,15 @@ func (s *Session) rewrite(o object, a answer) []byte {
 	return data
 }
 
-// delta is what is new in a portion.
+// delta reduces a cumulative event to its new text.
 func (s *Session) delta(in portion) portion {
 	if !s.request.profile.Cumulative {
 		return in
 	}
-	// The beginning of a character is shown as a replacement, and then replaced.
+	// A partial character appears as U+FFFD until it is complete.
 	text := strings.TrimRight(in.text, "\uFFFD")
 	if !strings.HasPrefix(text, s.pod) {
-		// The pod has taken back what it said. Its text is for the client as it is.
+		// The pod changed earlier text. Relay it unchanged.
 		s.lose(ReasonEvent)
 		s.pod, s.sent, s.seam, s.held = "", 0, "", ""
 	}
@@ -227,7 +222,7 @@ func (s *Session) delta(in portion) portion {
 	return in
 }
 
-// full is the text of the client's event for the text of the pod's.
+// full returns the text field of the client's event, given the pod's field and the new text.
 func (s *Session) full(pod, text string) string {
 	switch {
 	case !s.request.profile.Cumulative:
@@ -238,7 +233,7 @@ func (s *Session) full(pod, text string) string {
 	return s.prefix + s.pod[:s.sent]
 }
 
-// repeat are the changes that make a later pod's event look like the first pod's.
+// repeat returns the changes that make a later pod's event consistent with the first pod's.
 func (s *Session) repeat(o object) []change {
 	d := s.request.dialect
 	if d.choices && s.frame == nil && (s.length == 0 || s.reason == "") { // until text is sent, a retry may change the id
@@ -282,7 +277,7 @@ func (s *Session) usage(o object) []byte {
 	return o.with(changes...)
 }
 
-// keep makes the frame for events of our own of the first event.
+// keep saves the first event as the template for synthesized events.
 func (s *Session) keep(data []byte) {
 	if s.frame != nil || s.reason != "" {
 		return
@@ -299,10 +294,10 @@ func (s *Session) keep(data []byte) {
 	}
 }
 
-// Continue makes the body for the next pod, which must serve the same
-// fingerprint. Its error is ErrComplete, ErrSpent, or a *RefusalError. A pod that
-// could not be reached with it costs no further resume: the body is as good for
-// another one. For an OpenAI stream the body is a probe: see [Session.Probing].
+// Continue returns the body for the next pod, which must have the same fingerprint. Its error
+// is ErrComplete, ErrSpent or a *RefusalError. If that pod is unreachable, send the same body
+// to another without calling Continue again. For an OpenAI stream the body is a probe; see
+// [Session.Probing].
 func (s *Session) Continue(now time.Time) ([]byte, error) {
 	if s.done {
 		return nil, ErrComplete
@@ -336,10 +331,9 @@ func (s *Session) Continue(now time.Time) ([]byte, error) {
 	return s.request.continued(s.given, left), nil
 }
 
-// Finish gives what the client has to get at the end of a stream that is complete,
-// or whose pod ended its answer cleanly: text that was held back, the last event
-// where the pod's was lost, OpenAI's mark. Its error is ErrCut where the answer
-// should have had more; nothing has changed then, and Continue may follow.
+// Finish returns the final output of a stream that is complete or ended cleanly: withheld text,
+// a replacement for a lost final event, and OpenAI's [DONE]. If the response is incomplete, it
+// returns ErrCut and changes nothing, so Continue may follow.
 func (s *Session) Finish() ([]byte, error) {
 	d := s.request.dialect
 	if d == nil {
@@ -369,7 +363,7 @@ func (s *Session) Finish() ([]byte, error) {
 // lacksUsage reports whether the client asked for usage and has not received it.
 func (s *Session) lacksUsage() bool { return s.request.usage && !s.counted }
 
-// awaits tells whether an answer that ended now would lack something.
+// awaits reports whether the response would be incomplete if it ended now.
 func (s *Session) awaits() bool {
 	switch d := s.request.dialect; {
 	case s.Probing():
@@ -379,15 +373,15 @@ func (s *Session) awaits() bool {
 	case s.finish != "":
 		return s.lacksUsage()
 	case d.choices:
-		return s.marks || !s.heard // else it is of another frontend
+		return s.marks || !s.heard // otherwise the events are not in OpenAI's format
 	case s.reason != "":
-		return false // whatever it was, the pod ended it
+		return false // unknown format, so trust the clean end
 	default:
 		return len(s.strip) > 0 || s.request.tells
 	}
 }
 
-// ending is the JSON of an event of our own: some text, and the end.
+// ending synthesizes the JSON of a final event with the given text.
 func (s *Session) ending(text string) []byte {
 	d := s.request.dialect
 	o, ok := parseObject(s.frame)
@@ -409,11 +403,9 @@ func (s *Session) ending(text string) []byte {
 	return d.join(o, a, inner, outer)
 }
 
-// Terminal is the event that ends a stream which can't go on, with a cause for
-// people. It is an error to programs and never passes for the end of an answer:
-// OpenAI's clients raise an error for an object with "error", and there is no
-// [DONE] behind it, since that says that the answer is whole. Where half an event went
-// to the client past the session, a blank line has to come before.
+// Terminal returns the error event that ends a stream that cannot be resumed. OpenAI's clients
+// raise on its "error" member. No [DONE] follows, since that would signal success. If a partial
+// event bypassed the session, the caller must send a blank line first.
 func (s *Session) Terminal(cause string) []byte {
 	const rest = `"code":"stream_interrupted","resumable":false}`
 	if d := s.request.dialect; d != nil && d.choices {

@@ -8,12 +8,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// maxElements is how many elements of a tensor are looked at. Stop words are the
-// only ones that have more than one.
+// maxElements bounds the elements decoded per tensor. Only stop words have more than one.
 const maxElements = maxStops + 1
 
-// tensor is an input or output of the gRPC protocol: its contents beside the
-// others' as raw bytes, or within it by their type.
+// tensor is a gRPC input or output, with either raw or typed contents.
 type tensor struct {
 	datatype string
 	shape    []int64
@@ -22,8 +20,8 @@ type tensor struct {
 	isRaw    bool
 }
 
-// json is a tensor's value: one element, or a list of them. It is false for what
-// has another type, too many elements, or not as many as its shape says.
+// json encodes the tensor as a scalar or a list. It returns false for an unsupported type, too
+// many elements or a shape mismatch.
 func (t tensor) json() ([]byte, bool) {
 	n := int64(1)
 	for _, d := range t.shape {
@@ -52,7 +50,7 @@ func (t tensor) json() ([]byte, bool) {
 	return append(list, ']'), true
 }
 
-// typed are the elements of contents.
+// typed returns the elements of the typed contents as JSON.
 func (t tensor) typed() (list [][]byte, ok bool) {
 	c := t.contents
 	if len(c.GetBytesContents())+len(c.GetBoolContents())+len(c.GetIntContents())+len(c.GetUintContents())+
@@ -94,8 +92,8 @@ func (t tensor) typed() (list [][]byte, ok bool) {
 	return list, true
 }
 
-// unpacked are the elements of raw bytes: little endian, strings behind their
-// length in 4 bytes.
+// unpacked returns the elements of the raw contents as JSON. They are little-endian, and
+// strings have a four-byte length prefix.
 func (t tensor) unpacked() (list [][]byte, ok bool) {
 	size := map[string]int{"BYTES": 4, "BOOL": 1, "INT32": 4, "UINT32": 4, "INT64": 8, "UINT64": 8, "FP32": 4}[t.datatype]
 	if size == 0 {
@@ -132,7 +130,7 @@ func (t tensor) unpacked() (list [][]byte, ok bool) {
 	return list, true
 }
 
-// number is a JSON number; a string for what JSON has no number for.
+// number encodes v as JSON. NaN and infinities become the string "NaN".
 func number(v float64) []byte {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return []byte(`"NaN"`)
@@ -140,8 +138,7 @@ func number(v float64) []byte {
 	return strconv.AppendFloat(nil, v, 'g', -1, 64)
 }
 
-// pack makes contents of a JSON value for a tensor of one element. It is false for
-// a type that has no place for it.
+// pack returns t with a JSON value as its only element, or false if the type does not match.
 func (t tensor) pack(value []byte) (tensor, bool) {
 	c := &inferencepb.InferTensorContents{}
 	text, isText := asString(value)

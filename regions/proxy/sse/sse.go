@@ -1,9 +1,8 @@
-// Package sse splits a stream of server-sent events (WHATWG HTML, section 9.2)
-// into whole events without changing a byte of them.
+// Package sse splits a stream of server-sent events (WHATWG HTML, section 9.2) into events
+// without changing any byte.
 //
-// An event here is everything up to and with the blank line that ends it:
-// comments, unknown fields and line endings stay as they came, so that all events
-// together are the stream.
+// An event includes its terminating blank line, comments, unknown fields and original line
+// endings, so concatenating the events reproduces the stream.
 package sse
 
 import (
@@ -11,22 +10,22 @@ import (
 	"errors"
 )
 
-// ErrTooLong is an event that is longer than the splitter may keep.
+// ErrTooLong is returned for an event that exceeds the Splitter's limit.
 var ErrTooLong = errors.New("server-sent event exceeds the size limit")
 
-// Splitter cuts a stream into events, however its bytes come. It keeps at most
-// one event that is not whole yet. It is not safe for concurrent use.
+// Splitter splits a stream into events regardless of read boundaries. It buffers at most one
+// incomplete event. It is not safe for concurrent use.
 type Splitter struct {
 	longest int
-	kept    []byte // fed, from the first byte of the next event
-	seen    int    // bytes of kept that were looked at
+	kept    []byte // buffered input, starting at the next event
+	seen    int    // bytes of kept already scanned
 	line    lineEnd
-	// filled tells that the line looked at has bytes, wait that it ended with a CR
-	// to which a LF may belong.
+	// filled means that the current line is not empty, and wait that it ended with a CR that an LF
+	// may follow.
 	filled, wait bool
 }
 
-// lineEnd is how the last line of the event has ended.
+// lineEnd is the terminator of the previous line.
 type lineEnd uint8
 
 const (
@@ -36,16 +35,15 @@ const (
 	byCRLF
 )
 
-// NewSplitter makes a splitter for events of at most so many bytes.
+// NewSplitter returns a Splitter for events of at most longest bytes.
 func NewSplitter(longest int) *Splitter { return &Splitter{longest: longest} }
 
-// Feed takes the next bytes of the stream and keeps a copy of them. Call
-// [Splitter.Next] until it has no more before feeding again.
+// Feed copies p into the buffer. Call [Splitter.Next] until it returns nil before feeding
+// again.
 func (s *Splitter) Feed(p []byte) { s.kept = append(s.kept, p...) }
 
-// Next gives the next whole event, which is valid until Feed is called; nil if
-// the bytes fed so far have none. Its error is ErrTooLong, and stays:
-// [Splitter.Rest] then has the bytes that no event was made of.
+// Next returns the next complete event, or nil. The event is valid until the next Feed.
+// ErrTooLong persists until [Splitter.Drain]; [Splitter.Rest] returns the unconsumed bytes.
 func (s *Splitter) Next() ([]byte, error) {
 	for s.seen < len(s.kept) && s.seen < s.longest {
 		if end := s.step(s.kept[s.seen]); end > 0 {
@@ -59,17 +57,16 @@ func (s *Splitter) Next() ([]byte, error) {
 		return nil, ErrTooLong
 	}
 	if len(s.kept) == 0 {
-		s.kept = nil // what a burst has left is not kept for the life of the stream
+		s.kept = nil // do not retain a burst's buffer for the life of the stream
 	}
 	return nil, nil
 }
 
-// step looks at one byte. It returns where the event ends, 0 if it goes on.
+// step scans one byte and returns the event's end offset, or 0 if it continues.
 //
-// A blank line that ends with CR waits for the LF only where the line before had
-// one: so no event of a stream that uses CRLF is torn, and none of a stream that
-// uses CR is late. Whether to wait depends on earlier bytes alone, so that it does
-// not matter how they came.
+// A blank line that ends with CR waits for an LF only if the previous line had one. CRLF events
+// are thus never split, and CR events never delayed. The choice depends only on earlier bytes,
+// not on read boundaries.
 func (s *Splitter) step(b byte) int {
 	if s.wait {
 		s.wait = false
@@ -114,26 +111,23 @@ func (s *Splitter) Drain() []byte {
 	return head
 }
 
-// Rest is what was fed and is not part of a whole event: at the end of a stream
-// that was cut, half an event.
+// Rest returns the buffered bytes that do not form a complete event.
 func (s *Splitter) Rest() []byte { return s.kept }
 
-// Event is an event taken apart.
+// Event is a parsed event.
 type Event struct {
 	// Data is the data lines, joined with LF; nil if there are none.
 	Data []byte
-	// From and To are where Data is in the event, or may be put into it, if it has
-	// one data line; otherwise both are 0.
+	// From and To are the offsets of Data in an event with exactly one data line. Otherwise both
+	// are 0.
 	From, To int
-	// Silent tells that the event has nothing but comments and blank lines:
-	// clients' programs do not see it.
+	// Silent means that the event has only comments and blank lines, which clients ignore.
 	Silent bool
-	// Named tells that there are other fields than data (event, id, retry, or
-	// unknown ones).
+	// Named means that the event has fields other than data, such as event, id or retry.
 	Named bool
 }
 
-// Parse takes an event apart. Data of one line is part of the event's memory.
+// Parse parses an event. With one data line, Data aliases the input.
 func Parse(event []byte) Event {
 	e := Event{Silent: true}
 	lines := 0
@@ -154,7 +148,7 @@ func Parse(event []byte) Event {
 			}
 			if lines++; lines == 1 {
 				e.Data = event[from:end:end]
-				if len(line) > len(name) { // a line without a colon has no place for data
+				if len(line) > len(name) { // without a colon, data cannot be inserted
 					e.From, e.To = from, end
 				}
 			} else {
@@ -169,8 +163,7 @@ func Parse(event []byte) Event {
 	return e
 }
 
-// Append appends an event with these data to b. The data must be without line
-// ends.
+// Append appends a data event to b. data must not contain line breaks.
 func Append(b, data []byte) []byte {
 	return append(append(append(b, "data: "...), data...), "\n\n"...)
 }

@@ -1,5 +1,5 @@
-// Package vigil watches that a pod that is waited for does not keep silent for too
-// long, and for a shorter time once the pod is known to be out.
+// Package vigil implements the stall watchdog. It enforces first-byte and inter-token timeouts,
+// and shortens them once the pod is out of rotation.
 package vigil
 
 import (
@@ -9,44 +9,42 @@ import (
 	"time"
 )
 
-// ErrAbandoned ends a request that has left a pod which is out and silent.
+// ErrAbandoned is the cause for canceling a request that stalled on a pod out of rotation.
 var ErrAbandoned = errors.New("the pod is out of rotation and has stopped sending")
 
 const (
-	// abandonedWait is how long a pod that is out may be silent before a request that
-	// can go on elsewhere does: some ten times the pause between two tokens, while a
-	// pod that only takes no new requests goes on.
+	// abandonedWait is the stall timeout on a pod out of rotation, for requests that can move. It
+	// is about ten token intervals, so a pod that is merely draining keeps its requests.
 	abandonedWait = time.Second
-	// abandonedLast is the same for requests that can't: the client is told then, rather
-	// than after the whole of the pod's time.
+	// abandonedLast is the same for requests that cannot move. They fail then, instead of waiting
+	// for the full timeout.
 	abandonedLast = 30 * time.Second
-	// late is how late a timer may be that is only late. Beyond it this process had no
-	// processor, and who would have read the pod's answer neither.
+	// late is the tolerated timer delay. A longer one means that this process was not scheduled,
+	// and could not have read the response either.
 	late = 100 * time.Millisecond
 )
 
-// Vigil is the watch over one attempt. It rests while the client is waited for.
+// Vigil is the watchdog of one attempt. It is stopped while the proxy waits for the client.
 type Vigil struct {
 	mu        sync.Mutex
 	timer     *time.Timer
 	waits     bool
-	since     time.Time // of the present wait
+	since     time.Time // start of the current wait
 	due       time.Time // when the timer is to fire
 	limit     time.Duration
-	why       error // when the limit is reached
+	why       error // passed to end on timeout
 	abandoned bool
 	movable   func() bool
 	end       func(why error)
 }
 
-// New makes a vigil that rests. movable reports whether the request can go on
-// elsewhere, and end ends the attempt for a reason; both are called from a goroutine
-// of their own.
+// New returns a stopped watchdog. movable reports whether the request can move to another pod,
+// and end cancels the attempt. Both run on the timer's goroutine.
 func New(movable func() bool, end func(why error)) *Vigil {
 	return &Vigil{movable: movable, end: end}
 }
 
-// Wait begins a wait of at most limit, or begins it anew; why is what it ends with.
+// Wait starts or restarts the timer. After limit, the attempt is canceled with why.
 func (v *Vigil) Wait(limit time.Duration, why error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -54,7 +52,7 @@ func (v *Vigil) Wait(limit time.Duration, why error) {
 	v.armLocked()
 }
 
-// Again begins the present wait anew, if there is one.
+// Again restarts the timer if it is running.
 func (v *Vigil) Again() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -64,7 +62,7 @@ func (v *Vigil) Again() {
 	}
 }
 
-// Rest ends a wait.
+// Rest stops the timer.
 func (v *Vigil) Rest() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -74,7 +72,7 @@ func (v *Vigil) Rest() {
 	}
 }
 
-// Abandon says whether the pod is out.
+// Abandon sets whether the pod is out of rotation.
 func (v *Vigil) Abandon(out bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -99,10 +97,10 @@ func (v *Vigil) armLocked() {
 }
 
 func (v *Vigil) fire() {
-	runtime.Gosched() // who reads the answer had a place in the queue before
+	runtime.Gosched() // let a runnable reader of the response go first
 	v.mu.Lock()
 	if by := time.Since(v.due); by > late {
-		v.since = v.since.Add(by) // that was no silence of the pod's
+		v.since = v.since.Add(by) // do not blame the pod for our own pause
 	}
 	silent := time.Since(v.since)
 	over, out, why := v.waits && silent >= v.limit, v.waits && v.abandoned, v.why
