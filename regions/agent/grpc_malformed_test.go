@@ -41,7 +41,7 @@ func TestLaterMessagesAreReadToo(t *testing.T) {
 		for err = x.SendMsg(&bad); err == nil; {
 			err = x.RecvMsg(&got)
 		}
-		if status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), "can't be read") {
+		if status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), "not valid protobuf") {
 			t.Errorf("%d tokens: %v", tokens, err)
 		}
 		_ = conn.Close()

@@ -48,7 +48,7 @@ func (s *site) counts(direction string, want int) {
 	s.t.Helper()
 	line := `rhumb_proxy_spilled_total{direction="` + direction + `",model="mistral"} `
 	err := testutil.GatherAndCompare(s.opts.Registry, strings.NewReader(
-		"# HELP rhumb_proxy_spilled_total Requests sent to another region (out) or taken over from one (in).\n"+
+		"# HELP rhumb_proxy_spilled_total Spillover requests sent to another region (out) or received from one (in).\n"+
 			"# TYPE rhumb_proxy_spilled_total counter\n"+line+strconv.Itoa(want)+"\n"), "rhumb_proxy_spilled_total")
 	if err != nil {
 		s.t.Error(err)

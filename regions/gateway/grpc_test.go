@@ -215,7 +215,7 @@ func TestStreamOfCalls(t *testing.T) {
 	if err := stream.Send(&inferencepb.ModelInferRequest{ModelName: "llama"}); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := stream.Recv(); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), "the model that its first message names") {
+	if out, err := stream.Recv(); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), "must name the same model") {
 		t.Errorf("another model: %v, %v", out, err)
 	}
 	if pods.last().Replayable {
@@ -238,13 +238,13 @@ func TestCallsRefused(t *testing.T) {
 		code codes.Code
 		want string
 	}{
-		"no model": {infer(ctx, &inferencepb.ModelInferRequest{Id: "1"}), codes.InvalidArgument, "names no model"},
+		"no model": {infer(ctx, &inferencepb.ModelInferRequest{Id: "1"}), codes.InvalidArgument, "must set model_name"},
 		"long":     {infer(ctx, &inferencepb.ModelInferRequest{ModelName: long}), codes.InvalidArgument, "at most 255 bytes"},
 		"class":    {infer(metadata.AppendToOutgoingContext(ctx, "rhumb-priority", "urgent"), &inferencepb.ModelInferRequest{ModelName: "llama"}), codes.InvalidArgument, "Rhumb-Priority"},
 		"all models": {func() error {
 			_, err := triton.ModelStatistics(ctx, &inferencepb.ModelStatisticsRequest{})
 			return err
-		}(), codes.InvalidArgument, "names no model"},
+		}(), codes.InvalidArgument, "must set model_name"},
 		"load": {func() error {
 			_, err := triton.RepositoryModelLoad(ctx, &inferencepb.RepositoryModelLoadRequest{ModelName: "llama"})
 			return err
@@ -255,7 +255,7 @@ func TestCallsRefused(t *testing.T) {
 		}(), codes.Unimplemented, "unknown method"},
 		"HTTP's path": {conn.Invoke(ctx, "/v2/models/llama/generate", &inferencepb.ModelInferRequest{}, &inferencepb.ModelInferResponse{}), codes.Unimplemented, "unknown method"},
 		"OpenAI's":    {conn.Invoke(ctx, "/v1/completions", &inferencepb.ModelInferRequest{}, &inferencepb.ModelInferResponse{}), codes.Unimplemented, "unknown method"},
-		"odd path":    {conn.Invoke(ctx, "/a/../b", &inferencepb.ModelInferRequest{}, &inferencepb.ModelInferResponse{}), codes.InvalidArgument, "simplest form"},
+		"odd path":    {conn.Invoke(ctx, "/a/../b", &inferencepb.ModelInferRequest{}, &inferencepb.ModelInferResponse{}), codes.InvalidArgument, "must be canonical"},
 	} {
 		if status.Code(tt.err) != tt.code || !strings.Contains(fmt.Sprint(tt.err), tt.want) {
 			t.Errorf("%s: %v, want %v, %s", name, tt.err, tt.code, tt.want)

@@ -4,7 +4,7 @@ import "encoding/binary"
 
 // ErrCompressed is returned for a compressed message. The caller of [Messages]
 // must decompress messages first.
-const ErrCompressed = BodyError("compressed gRPC message without a grpc-encoding; set the header or send the message uncompressed")
+const ErrCompressed = BodyError("compressed messages are not taken: send without grpc-encoding")
 
 const (
 	errNoMessage = BodyError("the gRPC message is not valid protobuf for this method")

@@ -41,7 +41,7 @@ func TestAnswersTooLongForOnePiece(t *testing.T) {
 	g := newRig(t, resuming(t), eventsPod(t, &asked, func(int32) ([]string, bool) { return slices.Repeat([]string{event}, 50), false }))
 	g.learn(1)
 	res, text, err := g.post("/v2/models/llama/generate", `{"text_input":"x","parameters":{"max_tokens":9}}`)
-	if err != nil || res.StatusCode != http.StatusBadGateway || res.Header.Get(proxy.ReasonHeader) != "answer-too-large" || !strings.Contains(text, "ask for it as a stream") {
+	if err != nil || res.StatusCode != http.StatusBadGateway || res.Header.Get(proxy.ReasonHeader) != "answer-too-large" || !strings.Contains(text, "use generate_stream") {
 		t.Errorf("%v, %s %q: %.100s", err, res.Status, res.Header.Get(proxy.ReasonHeader), text)
 	}
 	g.ended(regions.EndFailed, 1)
