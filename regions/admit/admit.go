@@ -34,10 +34,10 @@ func New(o Options) *Admission {
 // Enter claims a slot for a request that arrived at since, waiting if necessary. It returns a
 // [*RefusedError] or the cause of ctx if the request is not admitted.
 func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.Time, try Try) error {
-	now, done := a.opts.Now(), make(ended, 1)
+	now, done := a.opts.Now(), make(waitResult, 1)
 	t, err := a.offer(now, req, since, try, done)
 	if t == nil {
-		a.metrics.entered(req.Model, err)
+		a.metrics.countResult(req.Model, err)
 		return err
 	}
 	timer := time.NewTimer(t.Due().Sub(now))
@@ -51,20 +51,20 @@ func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.T
 			err = context.Cause(ctx)
 		}
 	}
-	a.metrics.entered(req.Model, err)
+	a.metrics.countResult(req.Model, err)
 	a.metrics.waited.WithLabelValues(string(req.Model)).Observe(a.opts.Now().Sub(now).Seconds())
 	return err
 }
 
-// ended receives the result of a wait, once.
-type ended chan error
+// waitResult receives the result of a wait, once.
+type waitResult chan error
 
-func (e ended) tell(_ time.Time, err error) { e <- err }
+func (e waitResult) send(_ time.Time, err error) { e <- err }
 
-func (a *Admission) offer(now time.Time, req regions.Request, since time.Time, try Try, done ended) (*Ticket, error) {
+func (a *Admission) offer(now time.Time, req regions.Request, since time.Time, try Try, done waitResult) (*Ticket, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	t, err := a.lines.Offer(now, req, since, try, done.tell)
+	t, err := a.lines.Offer(now, req, since, try, done.send)
 	if t != nil && t.Polls() {
 		a.poll(req.Model)
 	}

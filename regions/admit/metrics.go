@@ -35,8 +35,8 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 	return m
 }
 
-// entered counts a request if it was not admitted.
-func (m *metrics) entered(model regions.ModelName, err error) {
+// countResult counts a request if it was not admitted.
+func (m *metrics) countResult(model regions.ModelName, err error) {
 	var refused *RefusedError
 	switch {
 	case errors.As(err, &refused):

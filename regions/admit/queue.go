@@ -7,26 +7,26 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// line holds the waiting requests of one model, ordered by class and then by arrival. It has no
+// queue holds the waiting requests of one model, ordered by class and then by arrival. It has no
 // clock or lock.
-type line struct {
+type queue struct {
 	waiting  []*Ticket
-	drained  drain
+	drained  drainRate
 	overflow bool // long enough to spill over, with hysteresis
 	polled   bool // a poll is scheduled
 	passing  bool // every queued request needs something other than just a free slot
-	turned   turned
+	rejected rejections
 }
 
-// join inserts a ticket. A retried request keeps the position given by its original arrival
+// insert inserts a ticket. A retried request keeps the position given by its original arrival
 // time.
-func (l *line) join(now time.Time, t *Ticket) {
+func (l *queue) insert(now time.Time, t *Ticket) {
 	l.drained.step(now, len(l.waiting) > 0)
-	l.waiting = slices.Insert(l.waiting, l.place(t.class, t.since), t)
+	l.waiting = slices.Insert(l.waiting, l.position(t.class, t.since), t)
 }
 
-// place returns how many requests precede one of the given class that arrived at since.
-func (l *line) place(class regions.Class, since time.Time) int {
+// position returns how many requests precede one of the given class that arrived at since.
+func (l *queue) position(class regions.Class, since time.Time) int {
 	i, _ := slices.BinarySearchFunc(l.waiting, class, func(t *Ticket, class regions.Class) int {
 		if t.class > class || t.class == class && !t.since.After(since) {
 			return -1
@@ -36,8 +36,8 @@ func (l *line) place(class regions.Class, since time.Time) int {
 	return i
 }
 
-// leave removes a ticket and reports whether it was queued.
-func (l *line) leave(now time.Time, t *Ticket) bool {
+// remove removes a ticket and reports whether it was queued.
+func (l *queue) remove(now time.Time, t *Ticket) bool {
 	i := slices.Index(l.waiting, t)
 	if i < 0 {
 		return false
@@ -48,7 +48,7 @@ func (l *line) leave(now time.Time, t *Ticket) bool {
 }
 
 // last returns the ticket at the tail, or nil.
-func (l *line) last() *Ticket {
+func (l *queue) last() *Ticket {
 	if len(l.waiting) == 0 {
 		return nil
 	}
@@ -57,33 +57,33 @@ func (l *line) last() *Ticket {
 
 // view returns the queue state passed to a Try. A request that would time out before the queue
 // overflows always sees an overflow, since spilling is its only chance.
-func (l *line) view(patience time.Duration, o *Options) Line {
-	return Line{len(l.waiting), l.overflow || patience < o.OverflowAbove}
+func (l *queue) view(timeout time.Duration, o *Options) Line {
+	return Line{len(l.waiting), l.overflow || timeout < o.OverflowAbove}
 }
 
-// wait estimates the delay of a request behind n others. Without a drain rate, it uses the age
+// expectedWait estimates the delay of a request behind n others. Without a drain rate, it uses the age
 // of the oldest ticket.
-func (l *line) wait(now time.Time, n int) time.Duration {
+func (l *queue) expectedWait(now time.Time, n int) time.Duration {
 	if n == 0 {
 		return 0
 	}
-	if expected := l.drained.time(n); expected > 0 {
+	if expected := l.drained.timeToServe(n); expected > 0 {
 		return expected
 	}
 	oldest := now
 	for _, t := range l.waiting {
-		if t.came.Before(oldest) {
-			oldest = t.came
+		if t.enqueued.Before(oldest) {
+			oldest = t.enqueued
 		}
 	}
 	return now.Sub(oldest)
 }
 
-// note updates the overflow flag from the expected wait and the queue's length. Length matters
+// updateOverflow updates the overflow flag from the expected wait and the queue's length. Length matters
 // because a large pool drains even a full queue quickly, and would otherwise reject requests
 // that other regions could serve.
-func (l *line) note(now time.Time, o *Options) {
-	switch wait := l.wait(now, len(l.waiting)); {
+func (l *queue) updateOverflow(now time.Time, o *Options) {
+	switch wait := l.expectedWait(now, len(l.waiting)); {
 	case wait > o.OverflowAbove, len(l.waiting) > o.Bound/2:
 		l.overflow = true
 	case wait < o.OverflowBelow:
@@ -91,27 +91,27 @@ func (l *line) note(now time.Time, o *Options) {
 	}
 }
 
-// passes bounds how many requests that fit no free slot are tried in one scan, which keeps
+// maxSkipped bounds how many requests that fit no free slot are tried in one scan, which keeps
 // releasing a slot cheap. Of requests with equal needs only one is tried.
-const passes = 16
+const maxSkipped = 16
 
 // serve admits the requests for which a slot is free. A request that fits no free slot does not
 // block those behind it.
-func (l *line) serve(now time.Time, o *Options) {
-	var kinds [passes]needs
+func (l *queue) serve(now time.Time, o *Options) {
+	var kinds [maxSkipped]needs
 	passed, tried := kinds[:0], 0
 	for i := 0; i < len(l.waiting); {
 		t := l.waiting[i]
-		if t.needs.tried && tried == passes || len(passed) == passes || slices.Contains(passed, t.needs) {
+		if t.needs.tried && tried == maxSkipped || len(passed) == maxSkipped || slices.Contains(passed, t.needs) {
 			i++
 			continue
 		}
-		l.note(now, o)
-		switch t.try(now, l.view(t.due.Sub(t.came), o)) {
+		l.updateOverflow(now, o)
+		switch t.try(now, l.view(t.due.Sub(t.enqueued), o)) {
 		case Done:
-			l.leave(now, t)
+			l.remove(now, t)
 			l.drained.serve()
-			t.over(now, nil)
+			t.finish(now, nil)
 		case Pass:
 			if i++; t.needs.tried {
 				tried++

@@ -68,8 +68,8 @@ func (e *RefusedError) Error() string {
 // Lines holds the queues of all models. It has no clock, lock or goroutine: the caller passes
 // the time, withdraws expired tickets and polls. Create it with [NewLines].
 type Lines struct {
-	opts Options
-	of   map[regions.ModelName]*line
+	opts    Options
+	byModel map[regions.ModelName]*queue
 }
 
 // NewLines returns empty queues. It ignores Options.Now and Options.Registry.
@@ -77,7 +77,7 @@ func NewLines(o Options) *Lines {
 	if o.Rand == nil {
 		o.Rand = rand.N[time.Duration]
 	}
-	return &Lines{opts: o, of: map[regions.ModelName]*line{}}
+	return &Lines{opts: o, byModel: map[regions.ModelName]*queue{}}
 }
 
 // Offer tries to claim a slot for a request that arrived at since, unless others are queued for
@@ -88,13 +88,13 @@ func NewLines(o Options) *Lines {
 // eviction. It must not call back into the Lines. The caller handles timeouts and cancellation
 // with [Lines.Withdraw].
 func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
-	l := ls.of[req.Model]
+	l := ls.byModel[req.Model]
 	if l == nil {
-		l = &line{}
+		l = &queue{}
 	}
 	due := now.Add(ls.opts.WaitLimit(req))
-	n := l.place(req.Class, since)
-	l.note(now, &ls.opts)
+	n := l.position(req.Class, since)
+	l.updateOverflow(now, &ls.opts)
 	if n == 0 || l.passing {
 		verdict := try(now, l.view(due.Sub(now), &ls.opts))
 		if verdict == Done {
@@ -105,29 +105,29 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 	if req.From != "" {
 		// The source region has its own queue and other peers to try, which is quicker than waiting
 		// here.
-		return nil, ls.refuse(Full, l.wait(now, n))
+		return nil, ls.refuse(Full, l.expectedWait(now, n))
 	}
 	// By try has ruled out unknown models, so clients cannot grow the map.
-	ls.of[req.Model] = l
-	if wait := l.wait(now, n); wait > due.Sub(now) {
-		l.turn(now, &req)
+	ls.byModel[req.Model] = l
+	if wait := l.expectedWait(now, n); wait > due.Sub(now) {
+		l.countRejection(now, &req)
 		return nil, ls.refuse(Late, wait)
 	}
 	if len(l.waiting) >= ls.opts.Bound {
 		last := l.last()
-		l.turn(now, &req)
+		l.countRejection(now, &req)
 		if last == nil || last.class >= req.Class {
-			return nil, ls.refuse(Full, l.wait(now, n))
+			return nil, ls.refuse(Full, l.expectedWait(now, n))
 		}
-		l.leave(now, last)
-		last.over(now, ls.refuse(Crowded, l.wait(now, len(l.waiting))))
+		l.remove(now, last)
+		last.finish(now, ls.refuse(Crowded, l.expectedWait(now, len(l.waiting))))
 	}
 	t := &Ticket{
-		line: l, class: req.Class, needs: needsOf(&req), since: since, came: now, due: due,
+		queue: l, class: req.Class, needs: needsOf(&req), since: since, enqueued: now, due: due,
 		try: try, end: end, polls: !l.polled,
 	}
 	l.polled = true
-	l.join(now, t)
+	l.insert(now, t)
 	return t, nil
 }
 
@@ -141,17 +141,17 @@ func (ls *Lines) refuse(why Reason, wait time.Duration) error {
 // Withdraw removes an expired or canceled request and returns its error. If the wait has
 // already ended, it returns that result.
 func (ls *Lines) Withdraw(now time.Time, t *Ticket, why Reason) error {
-	if !t.line.leave(now, t) {
+	if !t.queue.remove(now, t) {
 		return t.err
 	}
-	t.err = ls.refuse(why, t.line.wait(now, len(t.line.waiting)))
+	t.err = ls.refuse(why, t.queue.expectedWait(now, len(t.queue.waiting)))
 	return t.err
 }
 
 // Free signals that a slot for the model may be free, and admits the requests that can claim
 // one.
 func (ls *Lines) Free(now time.Time, m regions.ModelName) {
-	if l := ls.of[m]; l != nil {
+	if l := ls.byModel[m]; l != nil {
 		l.serve(now, &ls.opts)
 	}
 }
@@ -160,7 +160,7 @@ func (ls *Lines) Free(now time.Time, m regions.ModelName) {
 // call it again after Options.Poll. The first call is due that long after Offer returns a
 // ticket for which [Ticket.Polls] is true.
 func (ls *Lines) Poll(now time.Time, m regions.ModelName) bool {
-	l := ls.of[m]
+	l := ls.byModel[m]
 	if l == nil {
 		return false
 	}
@@ -171,8 +171,8 @@ func (ls *Lines) Poll(now time.Time, m regions.ModelName) bool {
 
 // Waiting returns the number of queued requests per model.
 func (ls *Lines) Waiting() map[regions.ModelName]int {
-	out := make(map[regions.ModelName]int, len(ls.of))
-	for m, l := range ls.of {
+	out := make(map[regions.ModelName]int, len(ls.byModel))
+	for m, l := range ls.byModel {
 		out[m] = len(l.waiting)
 	}
 	return out
@@ -183,8 +183,8 @@ func (ls *Lines) Waiting() map[regions.ModelName]int {
 // while queued.
 func (ls *Lines) Refused(now time.Time) map[regions.ModelName]int {
 	out := map[regions.ModelName]int{}
-	for m, l := range ls.of {
-		if n := l.turned.recent(now); n > 0 {
+	for m, l := range ls.byModel {
+		if n := l.rejected.recent(now); n > 0 {
 			out[m] = n
 		}
 	}

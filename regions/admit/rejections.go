@@ -10,14 +10,14 @@ import (
 // service time (1 to 60 s). A longer window would count a retrying client many times.
 const RefusedFor = 10 * time.Second
 
-// turned counts recent rejections in one-second buckets.
-type turned struct {
+// rejections counts recent rejections in one-second buckets.
+type rejections struct {
 	n      [RefusedFor / time.Second]int // indexed by Unix time modulo the length
 	newest int64                         // Unix time of the newest bucket
 }
 
 // step clears expired buckets and returns the current one. A backward clock step clears all.
-func (x *turned) step(now time.Time) *int {
+func (x *rejections) step(now time.Time) *int {
 	second, size := now.Unix(), int64(len(x.n))
 	if passed := second - x.newest; passed < 0 || passed >= size {
 		x.n = [len(x.n)]int{}
@@ -31,7 +31,7 @@ func (x *turned) step(now time.Time) *int {
 }
 
 // recent returns the count for the last RefusedFor, including the current second.
-func (x *turned) recent(now time.Time) int {
+func (x *rejections) recent(now time.Time) int {
 	x.step(now)
 	sum := 0
 	for _, n := range x.n {
@@ -40,10 +40,10 @@ func (x *turned) recent(now time.Time) int {
 	return sum
 }
 
-// turn counts an immediate rejection or an eviction. Spilled-in requests are counted by their
+// countRejection counts an immediate rejection or an eviction. Spilled-in requests are counted by their
 // source region.
-func (l *line) turn(now time.Time, req *regions.Request) {
+func (l *queue) countRejection(now time.Time, req *regions.Request) {
 	if req.From == "" {
-		*l.turned.step(now)++
+		*l.rejected.step(now)++
 	}
 }

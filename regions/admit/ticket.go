@@ -8,16 +8,16 @@ import (
 
 // Ticket represents a queued request.
 type Ticket struct {
-	line  *line
-	class regions.Class
-	needs needs
-	since time.Time // arrival at the proxy
-	came  time.Time // entry into the queue
-	due   time.Time // deadline
-	try   Try
-	end   func(now time.Time, err error)
-	err   error // result of the wait
-	polls bool
+	queue    *queue
+	class    regions.Class
+	needs    needs
+	since    time.Time // arrival at the proxy
+	enqueued time.Time // entry into the queue
+	due      time.Time // deadline
+	try      Try
+	end      func(now time.Time, err error)
+	err      error // result of the wait
+	polls    bool
 }
 
 // Due returns the deadline at which the caller must withdraw the ticket if it is still queued.
@@ -26,8 +26,8 @@ func (t *Ticket) Due() time.Time { return t.due }
 // Polls reports whether the holder must start calling [Lines.Poll] for the model.
 func (t *Ticket) Polls() bool { return t.polls }
 
-// over ends the wait and notifies the ticket's holder.
-func (t *Ticket) over(now time.Time, err error) {
+// finish ends the wait and notifies the ticket's holder.
+func (t *Ticket) finish(now time.Time, err error) {
 	t.err = err
 	t.end(now, err)
 }

@@ -39,7 +39,7 @@ func takeTicket(r *http.Request) string {
 // KeyID returns the ID of the API key token and reports whether the current policy
 // accepts it. It does not count against the key's rate.
 func (g *Gateway) KeyID(token string) (id string, ok bool) {
-	if keys := g.door.Load().keys; keys != nil {
+	if keys := g.policy.Load().keys; keys != nil {
 		if key, ok := keys.Check(token); ok {
 			return key.ID, true
 		}
@@ -49,7 +49,7 @@ func (g *Gateway) KeyID(token string) (id string, ok bool) {
 
 // credential returns the API key in the request's headers or, if there are no such
 // headers, in its ticket.
-func (g *Gateway) credential(v *visit, r *http.Request, sealed string) (string, error) {
+func (g *Gateway) credential(v *requestState, r *http.Request, sealed string) (string, error) {
 	token, err := "", errNoTickets
 	if sealed != "" && g.opts.Redeem != nil {
 		// A ticket is redeemed even if it is not needed, so that it cannot be used later.
@@ -68,8 +68,8 @@ func (g *Gateway) credential(v *visit, r *http.Request, sealed string) (string, 
 
 // authenticate finds the key of a request and counts the request against its rate.
 // Health checks need no key, nor does any request if no keys are configured.
-func (g *Gateway) authenticate(d *door, v *visit, r *http.Request, path, sealed string) error {
-	if d.keys == nil || v.route.name == routeHealth || strings.HasPrefix(path, health) {
+func (g *Gateway) authenticate(d *accessPolicy, v *requestState, r *http.Request, path, sealed string) error {
+	if d.keys == nil || v.route.name == routeHealth || strings.HasPrefix(path, healthPrefix) {
 		return nil
 	}
 	token, err := g.credential(v, r, sealed)
@@ -100,11 +100,11 @@ func tokenOf(r *http.Request) string {
 		}
 		bearer = token
 	}
-	switch said := r.Header.Values(keyHeader); {
-	case len(said) == 0:
+	switch value := r.Header.Values(keyHeader); {
+	case len(value) == 0:
 		return bearer
-	case len(said) == 1 && (bearer == "" || bearer == said[0]):
-		return said[0]
+	case len(value) == 1 && (bearer == "" || bearer == value[0]):
+		return value[0]
 	default:
 		return ""
 	}
@@ -118,25 +118,25 @@ func keyLabel(k *keyring.Key) string {
 	return k.ID
 }
 
-var errNoGuests = errors.New("this region does not accept spillover requests")
+var errNoSpillover = errors.New("this region does not accept spillover requests")
 
 // notStarted rejects a spilled-in request so that its source region can retry elsewhere.
 func notStarted(text string) error {
-	return &refusal{status: http.StatusServiceUnavailable, text: text, fresh: true}
+	return &refusal{status: http.StatusServiceUnavailable, text: text, notStarted: true}
 }
 
-// enter authenticates a request by its API key or its spillover token. The source region of a
+// identify authenticates a request by its API key or its spillover token. The source region of a
 // spilled-in request has already verified and rate-limited the key, which must also be
 // configured here if any are. The client address that it reports is trusted.
-func (g *Gateway) enter(d *door, v *visit, r *http.Request, path string) error {
+func (g *Gateway) identify(d *accessPolicy, v *requestState, r *http.Request, path string) error {
 	sealed := takeTicket(r)
 	if _, ok := r.Header[spillHeader]; !ok {
 		return g.authenticate(d, v, r, path, sealed)
 	}
 	guest, err := g.opts.Guest(r, v.begun)
 	if err != nil {
-		g.metrics.strangers.Inc()
-		g.strange.Do(func() {
+		g.metrics.badSpillTokens.Inc()
+		g.badSpillToken.Do(func() {
 			g.log.Warn("rejected a spillover request; further rejections are only counted in rhumb_gateway_strangers_total", "error", err)
 		})
 		return notStarted("invalid Rhumb-Spill token: only regions of this fleet may set this header")
@@ -147,9 +147,9 @@ func (g *Gateway) enter(d *door, v *visit, r *http.Request, path string) error {
 			return notStarted("the spillover request's API key is not configured in this region")
 		}
 	}
-	v.guest = guest
-	if said := r.Header.Get("X-Forwarded-For"); regions.ParseHop(said).IsValid() {
-		v.client = regions.ParseHop(said)
+	v.spilled = guest
+	if value := r.Header.Get("X-Forwarded-For"); regions.ParseHop(value).IsValid() {
+		v.client = regions.ParseHop(value)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ const modelHeader = "Rhumb-Model"
 const errTruncatedCall = peek.BodyError("the call ends before its first message does")
 
 // read receives the body and finds the fields that affect routing, wherever they are.
-func (g *Gateway) read(v *visit, r *http.Request) error {
+func (g *Gateway) read(v *requestState, r *http.Request) error {
 	limits := g.bodyLimits()
 	var deadline time.Time // the client's own
 	if v.timeout > 0 {
@@ -39,17 +39,17 @@ func (g *Gateway) read(v *visit, r *http.Request) error {
 		limits.Until = earliest(limits.Until, deadline)
 		err = v.readBody(r, limits)
 	}
-	_ = ctl.SetWriteDeadline(time.Now().Add(ownWrite))
+	_ = ctl.SetWriteDeadline(time.Now().Add(localWriteTimeout))
 	if err == nil {
 		return g.defaultModel(v, r)
 	}
 	v.Header().Set(proxy.RegionHeader, string(g.opts.Region))
-	no := &refusal{hangUp: true, retry: 1}
+	no := &refusal{closeConn: true, retry: 1}
 	switch no.status, no.reason, no.text = client.Describe(err); {
 	case no.status == 0:
 		return err
 	case no.status == http.StatusServiceUnavailable:
-		no.fresh = true
+		no.notStarted = true
 		g.spoolFull.Do(func() {
 			g.log.Warn("failed to store a large request body; TMPDIR must be writable and have free space", "error", err)
 		})
@@ -71,7 +71,7 @@ func (g *Gateway) bodyLimits() client.Limits {
 }
 
 // readBody receives and scans any body but that of a gRPC stream.
-func (v *visit) readBody(r *http.Request, limits client.Limits) error {
+func (v *requestState) readBody(r *http.Request, limits client.Limits) error {
 	body, err := client.Read(r, http.NewResponseController(v), limits)
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func actualBoundary(declared string, body io.Reader) string {
 	return declared
 }
 
-func (v *visit) scanJSON(body *client.Body) error {
+func (v *requestState) scanJSON(body *client.Body) error {
 	o := peek.Object{Keep: affinity.PromptBytes, Triton: v.route.frontend == regions.HTTP, Scalar: v.state.set}
 	_, err := body.WriteTo(&o)
 	if v.route.name != routeInfer {
@@ -129,7 +129,7 @@ func (v *visit) scanJSON(body *client.Body) error {
 	return nil
 }
 
-func (v *visit) scanMessage(body *client.Body) error {
+func (v *requestState) scanMessage(body *client.Body) error {
 	m := peek.Messages{Field: v.state.messageField}
 	if _, err := body.WriteTo(&m); err != nil {
 		return err
@@ -144,16 +144,16 @@ func (v *visit) scanMessage(body *client.Body) error {
 
 // defaultModel chooses the model of a request that names none. Single-model
 // servers accept such requests, and llama.cpp's /tokenize has no model field.
-func (g *Gateway) defaultModel(v *visit, r *http.Request) error {
+func (g *Gateway) defaultModel(v *requestState, r *http.Request) error {
 	switch {
 	case v.route.model != "":
 		return nil
 	case v.route.frontend == regions.GRPC:
 		return badRequest("the gRPC message must set model_name")
 	case len(r.Header.Get(modelHeader)) > 255:
-		return badField(modelHeader, "a model name of at most 255 bytes")
+		return badHeader(modelHeader, "a model name of at most 255 bytes")
 	}
-	v.route.model = cmp.Or(v.guest.Model, regions.ModelName(r.Header.Get(modelHeader)))
+	v.route.model = cmp.Or(v.spilled.Model, regions.ModelName(r.Header.Get(modelHeader)))
 	if models := g.opts.Models(); v.route.model == "" && len(models) == 1 {
 		v.route.model = models[0]
 	}

@@ -99,7 +99,7 @@ func (o Options) withDefaults() Options {
 		o.Affinity = func(regions.ModelName) regions.Affinity { return regions.Affinity{} }
 	}
 	if o.Guest == nil {
-		o.Guest = func(*http.Request, time.Time) (regions.Guest, error) { return regions.Guest{}, errNoGuests }
+		o.Guest = func(*http.Request, time.Time) (regions.Guest, error) { return regions.Guest{}, errNoSpillover }
 	}
 	if o.Arrived == nil {
 		o.Arrived = func(*http.Request, regions.Request, bool) {}
@@ -127,8 +127,8 @@ type Policy struct {
 	ExtraPaths []string
 }
 
-// door is a Policy prepared for lookups. Only the limiter's counters are mutable.
-type door struct {
+// accessPolicy is a Policy prepared for lookups. Only the limiter's counters are mutable.
+type accessPolicy struct {
 	trusted    regions.TrustedProxies
 	extraPaths []string
 	keys       *keyring.Ring
@@ -138,13 +138,13 @@ type door struct {
 // Gateway is the handler of a region's client port. It is safe for concurrent
 // use.
 type Gateway struct {
-	opts      Options
-	door      atomic.Pointer[door]
-	born      time.Time
-	strange   sync.Once // logs the first invalid spillover token
-	spoolFull sync.Once // a body could not be stored
-	log       *slog.Logger
-	metrics   *metrics
+	opts          Options
+	policy        atomic.Pointer[accessPolicy]
+	started       time.Time
+	badSpillToken sync.Once // logs the first invalid spillover token
+	spoolFull     sync.Once // a body could not be stored
+	log           *slog.Logger
+	metrics       *metrics
 }
 
 // New returns a Gateway. It starts no goroutines.
@@ -152,7 +152,7 @@ func New(o Options) *Gateway {
 	o = o.withDefaults()
 	g := &Gateway{
 		opts:    o,
-		born:    o.Now(),
+		started: o.Now(),
 		log:     o.Logger.With("component", "gateway"),
 		metrics: newMetrics(o.Registry),
 	}
@@ -162,44 +162,44 @@ func New(o Options) *Gateway {
 
 // SetPolicy replaces the policy for new requests. Keys that remain keep their rate limit state.
 func (g *Gateway) SetPolicy(p Policy) {
-	d := &door{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, extraPaths: p.ExtraPaths}
+	d := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, extraPaths: p.ExtraPaths}
 	if p.Keys != nil {
 		var before *keyring.Limiter
-		if old := g.door.Load(); old != nil {
+		if old := g.policy.Load(); old != nil {
 			before = old.limiter
 		}
 		d.limiter = keyring.NewLimiter(p.Keys, before)
 	}
-	g.door.Store(d)
+	g.policy.Store(d)
 }
 
 // ServeHTTP handles, logs and counts one request. It does not recover the panic that aborts a
 // response.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	v := &visit{recorder: recorder{ResponseWriter: w}, begun: g.opts.Now(), release: func() {}}
+	v := &requestState{recorder: recorder{ResponseWriter: w}, begun: g.opts.Now(), release: func() {}}
 	defer func() { v.release() }()
 	defer g.record(v, r)
-	bound(v, r)
+	setDeadlines(v, r)
 	g.handle(v, r)
 	v.done = true
 }
 
 // handle runs the steps listed in the package comment.
-func (g *Gateway) handle(v *visit, r *http.Request) {
-	path, err := vet(r)
+func (g *Gateway) handle(v *requestState, r *http.Request) {
+	path, err := validate(r)
 	if err != nil {
-		reply(v, r, err)
+		writeError(v, r, err)
 		return
 	}
-	d := g.door.Load()
+	d := g.policy.Load()
 	v.client = clientOf(r, d.trusted)
 	if path == statusPath && g.status(v, r) {
 		return
 	}
 	// Resolve the route for logs and metrics, but report its error only after authentication.
 	v.route, err = routeOf(r, path, d.extraPaths)
-	if err := g.enter(d, v, r, path); err != nil {
-		reply(v, r, err)
+	if err := g.identify(d, v, r, path); err != nil {
+		writeError(v, r, err)
 		return
 	}
 	r = r.WithContext(r.Context())
@@ -207,11 +207,11 @@ func (g *Gateway) handle(v *visit, r *http.Request) {
 		err = g.admit(v, r)
 	}
 	if err != nil {
-		reply(v, r, err)
+		writeError(v, r, err)
 		return
 	}
-	if v.route.answer != nil {
-		v.route.answer(g, v)
+	if v.route.serve != nil {
+		v.route.serve(g, v)
 		return
 	}
 	u := *r.URL
@@ -222,7 +222,7 @@ func (g *Gateway) handle(v *visit, r *http.Request) {
 		return
 	}
 	req := g.request(v, r)
-	if req.From == "" && g.knows(req.Model) {
+	if req.From == "" && g.hasModel(req.Model) {
 		remote := regions.ParseHop(r.RemoteAddr)
 		g.opts.Arrived(r, req, remote == v.client && !d.trusted.Has(remote))
 	}
@@ -231,12 +231,12 @@ func (g *Gateway) handle(v *visit, r *http.Request) {
 
 // admit reads a routed request's options and body, and checks that its key may use the region
 // and model. r must be a copy, because its body is replaced.
-func (g *Gateway) admit(v *visit, r *http.Request) error {
-	if v.route.answer == nil {
+func (g *Gateway) admit(v *requestState, r *http.Request) error {
+	if v.route.serve == nil {
 		if !v.key.Within(g.opts.Region) {
 			return misdirected(v.key.Regions) // before reading any of the body
 		}
-		if err := v.ask(r.Header); err != nil {
+		if err := v.parseOptions(r.Header); err != nil {
 			return err
 		}
 		if v.route.model != "" && !v.key.Allows(v.route.model) {
@@ -252,20 +252,20 @@ func (g *Gateway) admit(v *visit, r *http.Request) error {
 	if !v.key.Allows(v.route.model) {
 		return forbidden()
 	}
-	if v.guest.From != "" && v.guest.Model != v.route.model {
+	if v.spilled.From != "" && v.spilled.Model != v.route.model {
 		return notStarted("the spillover token is for another model")
 	}
-	if v.guest.From == "" {
+	if v.spilled.From == "" {
 		guard.ForModel(r.Context(), v.route.model)
 	}
-	if v.route.name == routeList && !g.knows(v.route.model) {
+	if v.route.name == routeList && !g.hasModel(v.route.model) {
 		return noModel(v.route.model)
 	}
 	return nil
 }
 
 // request collects the inputs for choosing a pod.
-func (g *Gateway) request(v *visit, r *http.Request) regions.Request {
+func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 	state := v.state.of(v.route)
 	return regions.Request{
 		State:      state,
@@ -274,18 +274,18 @@ func (g *Gateway) request(v *visit, r *http.Request) regions.Request {
 		URI:        r.RequestURI,
 		Affinity:   affinity.Of(g.opts.Affinity(v.route.model), r, v.client, keyLabel(v.key), v.prompt),
 		Frontend:   v.route.frontend,
-		Aside:      v.route.aside(),
+		Aside:      v.route.takesNoSlot(),
 		Class:      v.class,
 		MaxWait:    v.maxWait,
-		Until:      v.until(),
+		Until:      v.deadline(),
 		Replayable: v.route.replayable(g.opts.Generates) && state.Kind != regions.StateSequence,
 		Streams:    v.streams || v.route.name == routeGenerateStream || v.route.name == callStreamInfer,
-		From:       v.guest.From,
-		Same:       v.guest.Same,
+		From:       v.spilled.From,
+		Same:       v.spilled.Same,
 		Key:        keyLabel(v.key),
 		Only:       v.key.Bound(),
 	}
 }
 
-// knows reports whether the region lists the model, which makes it safe as a metric label.
-func (g *Gateway) knows(m regions.ModelName) bool { return slices.Contains(g.opts.Models(), m) }
+// hasModel reports whether the region lists the model, which makes it safe as a metric label.
+func (g *Gateway) hasModel(m regions.ModelName) bool { return slices.Contains(g.opts.Models(), m) }

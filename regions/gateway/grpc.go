@@ -19,9 +19,9 @@ const (
 // service is the path prefix of Triton's gRPC service.
 const service = "/inference.GRPCInferenceService/"
 
-// calls is the allowlist of gRPC methods, by path. Others get UNIMPLEMENTED, since
+// grpcRoutes is the allowlist of gRPC methods, by path. Others get UNIMPLEMENTED, since
 // PERMISSION_DENIED would suggest that another key could call them.
-var calls = map[string]route{
+var grpcRoutes = map[string]route{
 	service + "ModelInfer":       {name: callInfer},
 	service + "ModelStreamInfer": {name: callStreamInfer},
 	service + "ModelReady":       {name: callReady},
@@ -29,10 +29,10 @@ var calls = map[string]route{
 	service + "ModelConfig":      {name: callConfig},
 	service + "ModelStatistics":  {name: callStatistics},
 
-	service + "ServerLive":         {name: routeHealth, answer: (*Gateway).liveCall},
-	service + "ServerReady":        {name: routeHealth, answer: (*Gateway).readyCall},
-	service + "ServerMetadata":     {name: routeServer, answer: (*Gateway).metadataCall},
-	"/grpc.health.v1.Health/Check": {name: routeHealth, answer: (*Gateway).checkCall},
+	service + "ServerLive":         {name: routeHealth, serve: (*Gateway).liveCall},
+	service + "ServerReady":        {name: routeHealth, serve: (*Gateway).readyCall},
+	service + "ServerMetadata":     {name: routeServer, serve: (*Gateway).metadataCall},
+	"/grpc.health.v1.Health/Check": {name: routeHealth, serve: (*Gateway).checkCall},
 }
 
 // unimplemented returns gRPC's error for an unknown method.
@@ -43,19 +43,19 @@ func unimplemented() error {
 // notCall returns the error for a non-gRPC request to a gRPC path.
 func notCall(r *http.Request) error {
 	if r.ProtoMajor != 2 {
-		return &refusal{status: http.StatusHTTPVersionNotSupported, text: "gRPC needs HTTP/2", hangUp: true}
+		return &refusal{status: http.StatusHTTPVersionNotSupported, text: "gRPC needs HTTP/2", closeConn: true}
 	}
 	return &refusal{status: http.StatusUnsupportedMediaType, text: "gRPC calls must have Content-Type application/grpc"}
 }
 
 // liveCall serves ServerLive. Field 1 is "live".
-func (g *Gateway) liveCall(v *visit) { rpc.Reply(v, rpc.Message(nil).Bool(1, true)) }
+func (g *Gateway) liveCall(v *requestState) { rpc.Reply(v, rpc.Message(nil).Bool(1, true)) }
 
 // readyCall serves ServerReady. Field 1 is "ready".
-func (g *Gateway) readyCall(v *visit) { rpc.Reply(v, rpc.Message(nil).Bool(1, g.opts.Ready())) }
+func (g *Gateway) readyCall(v *requestState) { rpc.Reply(v, rpc.Message(nil).Bool(1, g.opts.Ready())) }
 
 // metadataCall answers ServerMetadata: name, version and extensions.
-func (g *Gateway) metadataCall(v *visit) {
+func (g *Gateway) metadataCall(v *requestState) {
 	m := rpc.Message(nil).String(1, serverName).String(2, g.opts.Version)
 	for _, e := range extensions {
 		m = m.String(3, e)
@@ -71,7 +71,7 @@ const (
 
 // checkCall serves Health/Check. Like Triton, it reports the server's readiness for any service
 // name.
-func (g *Gateway) checkCall(v *visit) {
+func (g *Gateway) checkCall(v *requestState) {
 	state := uint64(healthNotServing)
 	if g.opts.Ready() {
 		state = healthServing

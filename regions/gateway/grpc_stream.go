@@ -22,7 +22,7 @@ const streamIdle = 10 * time.Minute
 
 // readStream receives the first message of a gRPC stream, which selects the model
 // and the pod. Later messages are checked as they pass.
-func (v *visit) readStream(r *http.Request, limits client.Limits) error {
+func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	from := &timedReader{ReadCloser: r.Body, ctl: http.NewResponseController(v), limits: limits, due: 1, wait: streamIdle}
 	messages := client.Inflate(r.Header, from, limits)
 	first := &spool.Buffer{Threshold: limits.Buffer}

@@ -26,7 +26,7 @@ const serverName = "rhumb"
 var extensions = []string{"classification", "sequence", "schedule_policy", "model_configuration", "binary_tensor_data", "parameters", "statistics"}
 
 // serverMetadata answers GET /v2.
-func (g *Gateway) serverMetadata(v *visit) {
+func (g *Gateway) serverMetadata(v *requestState) {
 	writeJSON(v, http.StatusOK, struct {
 		Name       string   `json:"name"`
 		Version    string   `json:"version"`
@@ -35,10 +35,10 @@ func (g *Gateway) serverMetadata(v *visit) {
 }
 
 // live responds like Triton, with an empty 200.
-func (g *Gateway) live(v *visit) { v.WriteHeader(http.StatusOK) }
+func (g *Gateway) live(v *requestState) { v.WriteHeader(http.StatusOK) }
 
 // ready responds like Triton, with an empty 200 if ready and an empty 400 otherwise.
-func (g *Gateway) ready(v *visit) {
+func (g *Gateway) ready(v *requestState) {
 	if g.opts.Ready() {
 		v.WriteHeader(http.StatusOK)
 		return
@@ -47,7 +47,7 @@ func (g *Gateway) ready(v *visit) {
 }
 
 // status serves a director's status probe and reports whether r was a valid one.
-func (g *Gateway) status(v *visit, r *http.Request) bool {
+func (g *Gateway) status(v *requestState, r *http.Request) bool {
 	if r.Method != http.MethodGet {
 		return false
 	}
@@ -72,11 +72,11 @@ type listed struct {
 }
 
 func (g *Gateway) listed(m regions.ModelName) listed {
-	return listed{ID: m, Object: "model", Created: g.born.Unix(), OwnedBy: "rhumb"}
+	return listed{ID: m, Object: "model", Created: g.started.Unix(), OwnedBy: "rhumb"}
 }
 
 // list serves GET /v1/models in OpenAI's format.
-func (g *Gateway) list(v *visit) {
+func (g *Gateway) list(v *requestState) {
 	data := []listed{}
 	for _, m := range g.opts.Models() {
 		if v.key.Allows(m) {
@@ -90,4 +90,4 @@ func (g *Gateway) list(v *visit) {
 }
 
 // show serves GET /v1/models/M in OpenAI's format. Unknown models are rejected earlier.
-func (g *Gateway) show(v *visit) { writeJSON(v, http.StatusOK, g.listed(v.route.model)) }
+func (g *Gateway) show(v *requestState) { writeJSON(v, http.StatusOK, g.listed(v.route.model)) }

@@ -15,8 +15,8 @@ type metrics struct {
 	requests *prometheus.CounterVec   // route, model, key, code
 	duration *prometheus.HistogramVec // route, model
 	calls    *prometheus.CounterVec   // route, model, code
-	// strangers counts requests with an invalid spillover token.
-	strangers prometheus.Counter
+	// badSpillTokens counts requests with an invalid spillover token.
+	badSpillTokens prometheus.Counter
 }
 
 // newMetrics creates the metrics and registers them if reg is not nil.
@@ -44,7 +44,7 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 			NativeHistogramMinResetDuration: time.Hour,
 		}, []string{"route", "model"}),
 	}
-	m.strangers = factory.NewCounter(prometheus.CounterOpts{
+	m.badSpillTokens = factory.NewCounter(prometheus.CounterOpts{
 		Name: "rhumb_gateway_strangers_total",
 		Help: "Spillover requests rejected because their token was invalid, expired or reused.",
 	})

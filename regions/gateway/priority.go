@@ -18,32 +18,32 @@ const (
 // longestWait bounds Rhumb-Max-Wait. Anything longer is presumably a typo.
 const longestWait = 24 * time.Hour
 
-// ask reads the request's priority, queue timeout and gRPC deadline. Priority is capped at the
+// parseOptions reads the request's priority, queue timeout and gRPC deadline. Priority is capped at the
 // key's, or at normal without keys, since every client could otherwise claim the highest.
-func (v *visit) ask(h http.Header) error {
+func (v *requestState) parseOptions(h http.Header) error {
 	most := regions.ClassNormal
 	if v.key != nil {
 		most = v.key.Class
 	}
 	v.class = most
-	if v.guest.From != "" {
-		v.class = v.guest.Class // validated by the source region
-	} else if said, ok := h[classHeader]; ok {
-		c, known := regions.ParseClass(said[0])
-		if !known || len(said) > 1 {
-			return badField(classHeader, "high, normal or low")
+	if v.spilled.From != "" {
+		v.class = v.spilled.Class // validated by the source region
+	} else if values, ok := h[classHeader]; ok {
+		c, known := regions.ParseClass(values[0])
+		if !known || len(values) > 1 {
+			return badHeader(classHeader, "high, normal or low")
 		}
 		v.class = min(c, most)
 	}
-	if said, ok := h[waitHeader]; ok {
-		d, known := parseWait(said[0])
-		if !known || len(said) > 1 {
-			return badField(waitHeader, "seconds or a duration like 5s, of at most 24h")
+	if values, ok := h[waitHeader]; ok {
+		d, known := parseWait(values[0])
+		if !known || len(values) > 1 {
+			return badHeader(waitHeader, "seconds or a duration like 5s, of at most 24h")
 		}
 		v.maxWait = d
 	}
-	if said, ok := h[rpc.TimeoutHeader]; ok && v.route.frontend == regions.GRPC {
-		d, err := rpc.ParseTimeout(said[0])
+	if values, ok := h[rpc.TimeoutHeader]; ok && v.route.frontend == regions.GRPC {
+		d, err := rpc.ParseTimeout(values[0])
 		if err != nil {
 			return badRequest(err.Error())
 		}
@@ -56,9 +56,9 @@ func (v *visit) ask(h http.Header) error {
 	return nil
 }
 
-// badField returns a 400 for an invalid header value.
-func badField(name, want string) error {
-	return &refusal{status: http.StatusBadRequest, text: name + ": want " + want, hangUp: true}
+// badHeader returns a 400 for an invalid header value.
+func badHeader(name, want string) error {
+	return &refusal{status: http.StatusBadRequest, text: name + ": want " + want, closeConn: true}
 }
 
 // parseWait parses "5", "0.5" or "5s". It maps zero to 1 ns, because 0 selects the default.

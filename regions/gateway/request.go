@@ -12,13 +12,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// visit holds the state of one request and wraps its ResponseWriter.
-type visit struct {
+// requestState holds the state of one request and wraps its ResponseWriter.
+type requestState struct {
 	recorder
 	begun   time.Time
 	client  netip.Addr
 	key     *keyring.Key  // nil if unauthenticated
-	guest   regions.Guest // From is set for a spilled-in request
+	spilled regions.Guest // From is set for a spilled-in request
 	route   route
 	state   stateFields
 	release func() // frees the stored body
@@ -61,7 +61,7 @@ func (w *recorder) Write(p []byte) (int, error) {
 // record updates metrics and writes the access log: at info level for model requests, and at
 // debug level for others, such as frequent health checks. It omits the query and headers, which
 // may hold secrets.
-func (g *Gateway) record(v *visit, r *http.Request) {
+func (g *Gateway) record(v *requestState, r *http.Request) {
 	took := g.opts.Now().Sub(v.begun)
 	name := v.route.name
 	if name == "" {
@@ -70,7 +70,7 @@ func (g *Gateway) record(v *visit, r *http.Request) {
 	label := ""
 	if v.route.model != "" {
 		label = otherModel
-		if g.knows(v.route.model) {
+		if g.hasModel(v.route.model) {
 			label = string(v.route.model)
 		}
 	}
@@ -85,18 +85,18 @@ func (g *Gateway) record(v *visit, r *http.Request) {
 		slog.Duration("took", took), slog.String("client", v.client.String()), slog.String("key", keyLabel(v.key)), slog.Bool("cut", !v.done),
 	}
 	if rpc.IsCall(r) {
-		said := "none"
+		status := "none"
 		if code, ok := rpc.Answered(v.Header()); ok {
-			said = code.String()
+			status = code.String()
 		}
-		g.metrics.calls.WithLabelValues(name, label, said).Inc()
-		attrs = append(attrs, slog.String("grpc_status", said))
+		g.metrics.calls.WithLabelValues(name, label, status).Inc()
+		attrs = append(attrs, slog.String("grpc_status", status))
 	}
 	g.log.LogAttrs(context.Background(), level, "request", attrs...)
 }
 
-// until returns the client's deadline, or the zero time.
-func (v *visit) until() time.Time {
+// deadline returns the client's deadline, or the zero time.
+func (v *requestState) deadline() time.Time {
 	if v.timeout == 0 {
 		return time.Time{}
 	}

@@ -87,8 +87,8 @@ type route struct {
 	version  string            // model version; empty for the latest
 	fixed    string            // upstream path, if it does not contain the model
 	response string            // ID of the stored response that the path names
-	// answer is set for routes that the gateway serves itself.
-	answer func(*Gateway, *visit)
+	// serve is set for routes that the gateway serves itself.
+	serve func(*Gateway, *requestState)
 }
 
 // path returns the path to request from the pod.
@@ -120,8 +120,8 @@ func (r route) replayable(generates func(regions.ModelName) bool) bool {
 	}
 }
 
-// aside reports whether the request runs no inference, and so takes no slot.
-func (r route) aside() bool {
+// takesNoSlot reports whether the request runs no inference, and so takes no slot.
+func (r route) takesNoSlot() bool {
 	switch r.name {
 	case routeMetadata, routeReady, routeConfig, routeStats, callMetadata, callReady, callConfig, callStatistics,
 		routeTokenize, routeStoredResponse:
@@ -165,13 +165,13 @@ func parse(method, path string, extraPaths []string) (route, error) {
 func find(path string) (r route, allow string, ok bool) {
 	switch path {
 	case "/v2":
-		return route{name: routeServer, answer: (*Gateway).serverMetadata}, http.MethodGet, true
+		return route{name: routeServer, serve: (*Gateway).serverMetadata}, http.MethodGet, true
 	case "/v2/health/live":
-		return route{name: routeHealth, answer: (*Gateway).live}, http.MethodGet, true
+		return route{name: routeHealth, serve: (*Gateway).live}, http.MethodGet, true
 	case "/v2/health/ready":
-		return route{name: routeHealth, answer: (*Gateway).ready}, http.MethodGet, true
+		return route{name: routeHealth, serve: (*Gateway).ready}, http.MethodGet, true
 	case "/v1/models":
-		return route{name: routeList, frontend: regions.OpenAI, answer: (*Gateway).list}, http.MethodGet, true
+		return route{name: routeList, frontend: regions.OpenAI, serve: (*Gateway).list}, http.MethodGet, true
 	case "/v2/models/stats":
 		// Triton would return the statistics of all models.
 		return route{}, "", false
@@ -179,7 +179,7 @@ func find(path string) (r route, allow string, ok bool) {
 	if name, ok := openAI[path]; ok {
 		return route{name: name, frontend: regions.OpenAI, fixed: path}, http.MethodPost, true
 	}
-	if r, ok := calls[path]; ok {
+	if r, ok := grpcRoutes[path]; ok {
 		r.frontend, r.fixed = regions.GRPC, path
 		return r, http.MethodPost, true
 	}
@@ -192,7 +192,7 @@ func find(path string) (r route, allow string, ok bool) {
 	}
 	r, ok = findModel(strings.Split(rest, "/"))
 	if family == "v1" && rest != "" && (!ok || r.name == routeMetadata && r.version == "") {
-		return route{name: routeList, frontend: regions.OpenAI, model: regions.ModelName(rest), answer: (*Gateway).show}, http.MethodGet, true
+		return route{name: routeList, frontend: regions.OpenAI, model: regions.ModelName(rest), serve: (*Gateway).show}, http.MethodGet, true
 	}
 	if !ok {
 		return route{}, "", false

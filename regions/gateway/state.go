@@ -114,7 +114,7 @@ func (f *stateFields) of(r route) regions.State {
 		return regions.State{Kind: regions.StateResponse, ID: f.previousResponse, Creates: true}
 	case r.frontend == regions.OpenAI && f.previousResponse != "":
 		return regions.State{Kind: regions.StateResponse, ID: f.previousResponse}
-	case r.frontend == regions.OpenAI, r.aside():
+	case r.frontend == regions.OpenAI, r.takesNoSlot():
 		return regions.State{}
 	case f.sequence != "" && f.sequence != "0": // to Triton, both mean no sequence
 		return regions.State{Kind: regions.StateSequence, ID: f.sequence, Creates: f.start}
@@ -127,7 +127,7 @@ func (f *stateFields) of(r route) regions.State {
 
 // findResponse serves a request that names a stored response but no model. It
 // tries each model that the client's key allows.
-func (g *Gateway) findResponse(v *visit, r *http.Request) {
+func (g *Gateway) findResponse(v *requestState, r *http.Request) {
 	r.Body, r.ContentLength = http.NoBody, 0 // these routes take none
 	for _, model := range g.opts.Models() {
 		if !v.key.Allows(model) {
@@ -140,7 +140,7 @@ func (g *Gateway) findResponse(v *visit, r *http.Request) {
 		}
 	}
 	v.route.model = ""
-	reply(v, r, &refusal{status: http.StatusNotFound, text: "no ready pod in this region has the response " + v.route.response})
+	writeError(v, r, &refusal{status: http.StatusNotFound, text: "no ready pod in this region has the response " + v.route.response})
 }
 
 // missFilter discards a 404 or a refusal by the proxy, and passes any other response.

@@ -11,62 +11,62 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 )
 
-// maxFields is how many header fields a request may have. Browsers and SDKs
+// maxHeaders is how many header fields a request may have. Browsers and SDKs
 // send 10 to 30.
-const maxFields = 100
+const maxHeaders = 100
 
 // Timeouts for responses that the gateway generates. They are small, but net/http first drains
 // up to 256 KiB of an unread body. The proxy sets its own deadlines.
 const (
-	ownWrite = 30 * time.Second
-	ownRead  = 10 * time.Second
+	localWriteTimeout = 30 * time.Second
+	localReadTimeout  = 10 * time.Second
 )
 
-// health is the prefix of the health check paths, which need no key.
-const health = "/v2/health/"
+// healthPrefix is the prefix of the health check paths, which need no key.
+const healthPrefix = "/v2/health/"
 
 // statusPath receives directors' status probes. To other clients it looks like an unknown path.
 const statusPath = "/rhumb/status"
 
-// vital reports whether a request is served even under memory pressure. Failing it would
+// isHealthCheck reports whether a request is served even under memory pressure. Failing it would
 // restart the agent or divert the region's traffic.
-func vital(uri string) bool {
-	return strings.HasPrefix(uri, health) || strings.HasPrefix(uri, statusPath+"?")
+func isHealthCheck(uri string) bool {
+	return strings.HasPrefix(uri, healthPrefix) || strings.HasPrefix(uri, statusPath+"?")
 }
 
 // overloaded returns the 503 for memory pressure. It closes the connection so that a retry can
 // reach another agent. The delay is short because request bodies hold memory only for seconds.
 func overloaded() error {
-	return &refusal{status: http.StatusServiceUnavailable, text: "the gateway is out of memory, try again", hangUp: true, retry: 1}
+	return &refusal{status: http.StatusServiceUnavailable, text: "the gateway is out of memory, try again", closeConn: true, retry: 1}
 }
 
-// bound sets the request's deadlines, and closes the connection afterwards if its framing may
+// setDeadlines sets the request's deadlines, and closes the connection afterwards if its framing may
 // be ambiguous. net/http silently prefers Transfer-Encoding to Content-Length, and ignores it
 // over HTTP/1.0. Bytes that another parser would treat as body must not become the next request
 // (RFC 9112 section 6.1).
-func bound(v *visit, r *http.Request) {
+func setDeadlines(v *requestState, r *http.Request) {
 	ctl := http.NewResponseController(v)
-	_ = ctl.SetWriteDeadline(time.Now().Add(ownWrite))
+	_ = ctl.SetWriteDeadline(time.Now().Add(localWriteTimeout))
 	if r.ContentLength != 0 {
-		_ = ctl.SetReadDeadline(time.Now().Add(ownRead))
+		_ = ctl.SetReadDeadline(time.Now().Add(localReadTimeout))
 	}
 	if r.ProtoMajor == 1 && (len(r.TransferEncoding) > 0 || r.ProtoMinor == 0) {
 		v.Header().Set("Connection", "close")
 	}
 }
 
-// vet checks a request's syntax and returns its decoded path. Under memory pressure it rejects
+// validate checks a request's syntax and returns its decoded path. Under memory pressure it rejects
 // all but health checks and status probes.
-func vet(r *http.Request) (string, error) {
-	if guard.Full(r.Context()) && !vital(r.RequestURI) {
+func validate(r *http.Request) (string, error) {
+	if guard.Full(r.Context()) && !isHealthCheck(r.RequestURI) {
 		return "", overloaded()
 	}
 	fields := 1 // Host, which net/http removes from the map
 	for _, v := range r.Header {
 		fields += len(v)
 	}
-	if fields > maxFields {
-		return "", &refusal{status: http.StatusRequestHeaderFieldsTooLarge, text: "too many header fields; the limit is 100", hangUp: true}
+	if fields > maxHeaders {
+		return "", &refusal{status: http.StatusRequestHeaderFieldsTooLarge, text: "too many header fields; the limit is 100", closeConn: true}
 	}
 	// The absolute form is for forward proxies. net/http discards the Host header for it, so a
 	// mismatch could not be detected.

@@ -55,12 +55,12 @@ type Object struct {
 	name   string // the latest key for which atMember held
 	prompt bool   // inside the prompt's value
 
-	key    bool   // the current string is a key
-	raw    []byte // captured text, still escaped
-	room   int    // remaining capacity of raw
-	over   bool   // raw was truncated
-	hex    int    // digits that an escape still needs
-	expect string // the rest of a literal
+	key       bool   // the current string is a key
+	raw       []byte // captured text, still escaped
+	room      int    // remaining capacity of raw
+	truncated bool   // raw was truncated
+	hex       int    // digits that an escape still needs
+	expect    string // the rest of a literal
 }
 
 // member identifies a top-level member that affects routing.
@@ -137,7 +137,7 @@ func (o *Object) step(c byte) error {
 			return errNoObject
 		}
 		if o.expect = o.expect[1:]; o.expect == "" {
-			o.ended()
+			o.endValue()
 		}
 		return nil
 	}
@@ -153,10 +153,10 @@ func (o *Object) step(c byte) error {
 		if o.state != stateZero && o.state != stateInt && o.state != stateFrac && o.state != stateExpDigits {
 			return errNoObject
 		}
-		if !o.over {
+		if !o.truncated {
 			o.report(string(o.raw))
 		}
-		o.ended() // c belongs to the next token
+		o.endValue() // c belongs to the next token
 	}
 	if c == ' ' || c == '\t' || c == '\n' || c == '\r' {
 		return nil
@@ -170,7 +170,7 @@ func (o *Object) structure(c byte) error {
 	case o.state == stateStart && c == '{':
 		return o.open(false)
 	case (o.state == stateFirstKey || o.state == stateKey) && c == '"':
-		o.begin(true)
+		o.beginString(true)
 	case o.state == stateFirstKey && c == '}', o.state == stateFirstItem && c == ']',
 		o.state == stateAfter && c == '}' && !o.inArray(), o.state == stateAfter && c == ']' && o.inArray():
 		o.close()
@@ -200,7 +200,7 @@ func (o *Object) value(c byte) error {
 	}
 	switch {
 	case c == '"':
-		o.begin(false)
+		o.beginString(false)
 	case c == '{' || c == '[':
 		return o.open(c == '[')
 	case c == '-':
@@ -243,19 +243,19 @@ func (o *Object) close() {
 		o.state = stateEnd
 		return
 	}
-	o.ended()
+	o.endValue()
 }
 
-func (o *Object) ended() {
+func (o *Object) endValue() {
 	o.state = stateAfter
 	if o.depth == 1 {
 		o.member, o.prompt = memberOther, false
 	}
 }
 
-// begin starts a string and sets how much of it to capture.
-func (o *Object) begin(key bool) {
-	o.state, o.key, o.raw, o.over, o.room = stateText, key, o.raw[:0], false, 0
+// beginString starts a string and sets how much of it to capture.
+func (o *Object) beginString(key bool) {
+	o.state, o.key, o.raw, o.truncated, o.room = stateText, key, o.raw[:0], false, 0
 	switch {
 	case !o.atMember():
 	case key:
@@ -266,7 +266,7 @@ func (o *Object) begin(key bool) {
 }
 
 func (o *Object) beginNumber(c byte, s state) {
-	o.begin(false)
+	o.beginString(false)
 	o.state = s
 	o.keep([]byte{c})
 }
@@ -298,7 +298,7 @@ func (o *Object) text(p []byte) int {
 		o.keep(p[:1])
 		o.state = stateEscape
 	case p[0] == '"':
-		o.err = o.finish()
+		o.err = o.endString()
 	default:
 		o.err = errNoObject
 	}
@@ -306,7 +306,7 @@ func (o *Object) text(p []byte) int {
 }
 
 func (o *Object) keep(p []byte) {
-	o.over = o.over || len(p) > o.room
+	o.truncated = o.truncated || len(p) > o.room
 	p = p[:min(len(p), o.room)]
 	o.raw = append(o.raw, p...)
 	o.room -= len(p)
@@ -333,15 +333,15 @@ func (o *Object) escaped(c byte) error {
 	return nil
 }
 
-// finish processes a complete string.
-func (o *Object) finish() error {
+// endString processes a complete string.
+func (o *Object) endString() error {
 	if o.key {
 		o.state = stateColon
 		if o.atMember() {
 			o.name, _ = o.unescape()
 		}
 		if o.depth == 1 {
-			return o.named(o.name)
+			return o.handleKey(o.name)
 		}
 		return nil
 	}
@@ -357,12 +357,12 @@ func (o *Object) finish() error {
 			o.report(value)
 		}
 	}
-	o.ended()
+	o.endValue()
 	return nil
 }
 
-// named processes a top-level key.
-func (o *Object) named(name string) error {
+// handleKey processes a top-level key.
+func (o *Object) handleKey(name string) error {
 	if o.Triton && (name == "model" || name == "stream") {
 		return nil
 	}
@@ -392,7 +392,7 @@ func (o *Object) named(name string) error {
 
 // unescape decodes the captured string. It returns false if that was truncated.
 func (o *Object) unescape() (text string, ok bool) {
-	if o.over {
+	if o.truncated {
 		return "", false
 	}
 	if bytes.IndexByte(o.raw, '\\') < 0 && utf8.Valid(o.raw) {

@@ -23,21 +23,21 @@ import (
 // attempt is one try of a request on one pod or peer region, from claiming a slot to releasing
 // it.
 type attempt struct {
-	x     *exchange
-	place place.Place
-	begun time.Time
-	stop  context.CancelCauseFunc
-	over  func() error // returns the cancellation cause, or nil
-	vigil *vigil.Vigil // armed only while waiting for the pod
+	x           *exchange
+	dest        place.Place
+	begun       time.Time
+	stop        context.CancelCauseFunc
+	cancelCause func() error // returns the cancellation cause, or nil
+	watchdog    *vigil.Vigil // armed only while waiting for the pod
 
 	scheme, host string // of the destination
 
-	conn     *link.Conn   // nil before connecting, and with TLS
-	linked   bool         // a connection was obtained
-	reused   bool         // the connection had served an earlier request
-	wrote    int64        // bytes written to conn before this request
-	answered atomic.Bool  // response headers have arrived
-	first    atomic.Int64 // nanoseconds to the first byte, plus one; 0 until then
+	conn      *link.Conn   // nil before connecting, and with TLS
+	connected bool         // a connection was obtained
+	reused    bool         // the connection had served an earlier request
+	wrote     int64        // bytes written to conn before this request
+	answered  atomic.Bool  // response headers have arrived
+	first     atomic.Int64 // nanoseconds to the first byte, plus one; 0 until then
 
 	// sent is the request body. repeatable means that it may be resent even if it has started to
 	// run. paid means that the retry budget was already charged, and events that a stream is
@@ -46,21 +46,21 @@ type attempt struct {
 	repeatable   bool
 	paid, events atomic.Bool
 
-	res     *http.Response // upstream response; has trailers once its body ends
-	own     *http.Response // copy of a gRPC response for the client
-	status  int
-	body    io.ReadCloser // upstream response body
-	bodyErr error         // error that ended body; io.EOF on success
-	told    answer.Told   // finds errors in a gRPC stream that is relayed unparsed
-	sick    bool          // the pod reported an error after some output
-	erred   bool          // the pod reported an error, possibly caused by the request
-	full    bool          // the pod reported a full queue
-	later   bool          // the attempt resumes an interrupted response
-	read    int           // response bytes read
-	inParts bool          // the response is streamed, or is expected to be
-	whole   bool          // the request body was complete when the attempt began
-	settled bool
-	parting bool // the slot is released, and the pod ends its stream itself
+	res             *http.Response // upstream response; has trailers once its body ends
+	clientRes       *http.Response // copy of a gRPC response for the client
+	status          int
+	body            io.ReadCloser // upstream response body
+	bodyErr         error         // error that ended body; io.EOF on success
+	errorScanner    answer.Told   // finds errors in a gRPC stream that is relayed unparsed
+	failedMidStream bool          // the pod reported an error after some output
+	erred           bool          // the pod reported an error, possibly caused by the request
+	full            bool          // the pod reported a full queue
+	resuming        bool          // the attempt resumes an interrupted response
+	read            int           // response bytes read
+	streamed        bool          // the response is streamed, or is expected to be
+	whole           bool          // the request body was complete when the attempt began
+	settled         bool
+	halfClosed      bool // the slot is released, and the pod ends its stream itself
 
 	producing bool        // firstToken was called
 	tokenDue  time.Time   // by the system's clock
@@ -76,23 +76,23 @@ type attempt struct {
 }
 
 func newAttempt(x *exchange, to place.Place, body payload) *attempt {
-	a := &attempt{x: x, place: to, begun: x.proxy.opts.Now(), sent: body}
+	a := &attempt{x: x, dest: to, begun: x.proxy.opts.Now(), sent: body}
 	a.scheme, a.host = to.Address(x.req.Frontend)
-	a.later = x.stream != nil && x.stream.begun.Load()
-	a.inParts = x.req.Streams || x.stream != nil // until the response shows otherwise
+	a.resuming = x.stream != nil && x.stream.begun.Load()
+	a.streamed = x.req.Streams || x.stream != nil // until the response shows otherwise
 	a.whole = body.Whole()
 	a.repeatable = x.req.Replayable && !x.route.NoReplay && x.tries.Repeatable() && a.whole
 	x.proxy.metrics.inFlight.WithLabelValues(string(x.req.Model)).Inc()
 	if x.req.From != "" && to.Pod != nil {
-		x.proxy.guests.Add(a.begun, x.req.Model, x.req.From, 1)
+		x.proxy.spilledIn.Add(a.begun, x.req.Model, x.req.From, 1)
 	}
-	a.vigil = vigil.New(func() bool { return x.movable(a) }, func(why error) { a.stop(why) })
+	a.watchdog = vigil.New(func() bool { return x.movable(a) }, func(why error) { a.stop(why) })
 	return a
 }
 
-// seat returns the attempt's pod and model.
-func (a *attempt) seat() regions.Seat {
-	return regions.Seat{Pod: a.place.PodID(), Model: a.x.req.Model}
+// podModel returns the attempt's pod and model.
+func (a *attempt) podModel() regions.Seat {
+	return regions.Seat{Pod: a.dest.PodID(), Model: a.x.req.Model}
 }
 
 // send sends the request and waits for the response headers.
@@ -103,12 +103,12 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	a.tokenDue = time.Now().Add(a.x.limits.FirstByte)
-	a.stop, a.over = stop, func() error { return context.Cause(ctx) }
-	if a.place.Pod != nil {
-		a.x.proxy.flights.begin(a)
+	a.stop, a.cancelCause = stop, func() error { return context.Cause(ctx) }
+	if a.dest.Pod != nil {
+		a.x.proxy.inFlight.begin(a)
 	}
-	if a.x.owed() {
-		a.vigil.Wait(a.x.limits.FirstByte, errSilent)
+	if a.x.awaitsPod() {
+		a.watchdog.Wait(a.x.limits.FirstByte, errFirstByteTimeout)
 	}
 	req := a.request(out.WithContext(httptrace.WithClientTrace(ctx, a.trace(ctx))))
 	if a.x.duplex() {
@@ -116,29 +116,29 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 		context.AfterFunc(ctx, func() { _ = req.Body.Close() })
 	}
 	to := link.Target{
-		Scheme: a.scheme, Host: a.host, Region: a.place.Region != nil,
+		Scheme: a.scheme, Host: a.host, Region: a.dest.Region != nil,
 		GRPC: a.x.req.Frontend == regions.GRPC, Fresh: a.needsNewConn(), Whole: a.sent.Length() <= a.x.limits.Buffer,
 	}
 	res, err := a.roundTrip(to, req)
 	if errors.Is(err, link.ErrNotHTTP2) && !to.GRPC {
 		// Nothing was written, so the body can be reopened.
-		req.Body = a.sent.Open(a.moved)
+		req.Body = a.sent.Open(a.onBodyProgress)
 		res, err = a.roundTrip(to, req)
 	}
 	if err != nil && a.lostKeptConn() {
 		a.resent, to.Fresh = !a.discarded.Load() && !a.nothingWritten(), true
 		again := *req // the transport may still read the first
-		again.Body = a.sent.Open(a.moved)
+		again.Body = a.sent.Open(a.onBodyProgress)
 		res, err = a.roundTrip(to, &again)
 	}
 	if err != nil {
-		return nil, link.Begun(a.given(err))
+		return nil, link.Begun(a.withCause(err))
 	}
 	a.answered.Store(true)
-	a.vigil.Rest()
+	a.watchdog.Rest()
 	a.status = res.StatusCode
-	a.inParts = a.x.duplex() || a.x.stream != nil && a.x.stream.takes(res)
-	if err := a.vet(res); err != nil {
+	a.streamed = a.x.duplex() || a.x.stream != nil && a.x.stream.accepts(res)
+	if err := a.checkResponse(res); err != nil {
 		_ = res.Body.Close()
 		return nil, err
 	}
@@ -157,8 +157,8 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	// trailers that we set.
 	own := *res
 	own.Body, own.Trailer = &answerBody{a}, nil
-	a.own = &own
-	return a.own, nil
+	a.clientRes = &own
+	return a.clientRes, nil
 }
 
 // roundTrip sends the request once.
@@ -172,7 +172,7 @@ func (a *attempt) roundTrip(to link.Target, req *http.Request) (*http.Response, 
 
 // awaitsToken reports whether the response is an event stream without output so far.
 // Engines send headers and a role chunk before they even queue the request.
-func (a *attempt) awaitsToken() bool { return a.inParts && !a.x.duplex() && !a.producing }
+func (a *attempt) awaitsToken() bool { return a.streamed && !a.x.duplex() && !a.producing }
 
 // firstToken records that a stream has produced its first real output. Only the
 // first call has an effect.
@@ -182,19 +182,19 @@ func (a *attempt) firstToken() {
 	if awaited {
 		a.first.Store(int64(a.x.proxy.opts.Now().Sub(a.begun)) + 1)
 		a.reportOutput()
-		a.x.clear(a)
+		a.x.resolveSuspect(a)
 	}
 }
 
 // reportOutput reports to the probes and the pool that the pod is serving the request.
 func (a *attempt) reportOutput() {
 	// A pod that cannot generate still serves metadata.
-	if a.verdict() != regions.EndServed || a.x.req.Aside {
+	if a.classifyResponse() != regions.EndServed || a.x.req.Aside {
 		return
 	}
-	a.sight(regions.SawServed, a.ttft())
-	if a.place.Pod != nil && a.inParts && a.hasOutput() {
-		a.place.Pod.Began(a.x.proxy.opts.Now(), a.ttft(), a.x.prompt)
+	a.observe(regions.SawServed, a.ttft())
+	if a.dest.Pod != nil && a.streamed && a.hasOutput() {
+		a.dest.Pod.Began(a.x.proxy.opts.Now(), a.ttft(), a.x.prompt)
 	}
 }
 
@@ -216,14 +216,14 @@ func (a *attempt) request(out *http.Request) *http.Request {
 	req.URL = &url.URL{Scheme: a.scheme, Host: a.host, Path: out.URL.Path, RawPath: out.URL.RawPath, RawQuery: out.URL.RawQuery}
 	req.Host = a.host
 	req.Header = maps.Clone(out.Header)
-	if a.place.Region != nil {
-		req.Header.Set(SpillHeader, a.x.proxy.opts.Vouch(a.place.Region.Region(), a.x.req))
+	if a.dest.Region != nil {
+		req.Header.Set(SpillHeader, a.x.proxy.opts.Vouch(a.dest.Region.Region(), a.x.req))
 	}
 	if a.x.req.Key != "" {
 		req.Header.Del("Authorization")
 		req.Header.Del("X-Api-Key")
 	}
-	if a.place.Pod != nil {
+	if a.dest.Pod != nil {
 		a.x.proxy.opts.Prepare(req)
 	}
 	if a.x.stream != nil && a.x.stream.calls != nil {
@@ -232,33 +232,33 @@ func (a *attempt) request(out *http.Request) *http.Request {
 	if !a.x.req.Until.IsZero() {
 		req.Header.Set(rpc.TimeoutHeader, rpc.FormatTimeout(a.x.req.Until.Sub(a.begun)))
 	}
-	if a.place.Pod != nil && a.x.proxy.opts.Load != nil && a.x.req.Replayable && a.x.req.Frontend == regions.HTTP && a.x.proxy.opts.ReportsLoad(a.place.PodID(), a.x.req.Model) {
+	if a.dest.Pod != nil && a.x.proxy.opts.Load != nil && a.x.req.Replayable && a.x.req.Frontend == regions.HTTP && a.x.proxy.opts.ReportsLoad(a.dest.PodID(), a.x.req.Model) {
 		req.Header.Set(loadFormatHeader, "text")
 	}
 	if a.x.stream != nil && a.x.stream.calls != nil {
 		a.x.stream.calls.Hold(a.slots())
 	}
-	req.Body, req.ContentLength = body.Open(a.moved), body.Length()
+	req.Body, req.ContentLength = body.Open(a.onBodyProgress), body.Length()
 	// A chunked body has been stored by now, and is sent with its length.
 	req.TransferEncoding, req.Trailer = nil, nil
-	if (a.place.Region != nil || a.x.req.Frontend == regions.GRPC) && a.x.req.Replayable && body.Whole() {
+	if (a.dest.Region != nil || a.x.req.Frontend == regions.GRPC) && a.x.req.Replayable && body.Whole() {
 		// Let net/http resend requests that an HTTP/2 peer refused. It also resends some that may
 		// have started, so this is only for replayable requests.
-		req.GetBody = func() (io.ReadCloser, error) { return body.Open(a.moved), nil }
+		req.GetBody = func() (io.ReadCloser, error) { return body.Open(a.onBodyProgress), nil }
 	}
 	return req
 }
 
-// vet returns an error if the headers show that the response must not be relayed.
-func (a *attempt) vet(res *http.Response) error {
+// checkResponse returns an error if the headers show that the response must not be relayed.
+func (a *attempt) checkResponse(res *http.Response) error {
 	switch {
 	case res.StatusCode == http.StatusSwitchingProtocols:
 		return errSwitched
-	case a.place.Region != nil && res.Header.Get(NotStartedHeader) != "":
+	case a.dest.Region != nil && res.Header.Get(NotStartedHeader) != "":
 		a.noPort = res.Header.Get(ReasonHeader) == pool.NoPort.String()
 		return errNoRoom
 	case a.x.req.Frontend == regions.GRPC:
-		return a.vetCall(res)
+		return a.checkGRPCResponse(res)
 	default:
 		return nil
 	}
@@ -277,9 +277,9 @@ const (
 func (a *attempt) trace(ctx context.Context) *httptrace.ClientTrace {
 	large := a.usesKeepAlive() && a.sent.Length() > largeBody
 	return &httptrace.ClientTrace{
-		GetConn: func(string) { a.linked, a.conn = false, nil },
+		GetConn: func(string) { a.connected, a.conn = false, nil },
 		GotConn: func(info httptrace.GotConnInfo) {
-			a.linked, a.reused = true, info.Reused
+			a.connected, a.reused = true, info.Reused
 			if c, ok := info.Conn.(*link.Conn); ok {
 				a.conn, a.wrote = c, c.Wrote()
 			}
@@ -300,24 +300,24 @@ func (a *attempt) trace(ctx context.Context) *httptrace.ClientTrace {
 	}
 }
 
-// moved restarts the watchdog as the request body is sent. On a gRPC stream, new input also
+// onBodyProgress restarts the watchdog as the request body is sent. On a gRPC stream, new input also
 // means that a response is due.
-func (a *attempt) moved() {
+func (a *attempt) onBodyProgress() {
 	answered := a.answered.Load()
 	switch {
 	case a.x.duplex() && answered:
-		a.vigil.Wait(a.x.limits.Token, errStalled)
+		a.watchdog.Wait(a.x.limits.Token, errStalled)
 	case a.x.duplex():
-		a.vigil.Wait(a.x.limits.FirstByte, errSilent)
+		a.watchdog.Wait(a.x.limits.FirstByte, errFirstByteTimeout)
 	case !answered:
-		a.vigil.Again()
+		a.watchdog.Again()
 	}
 }
 
-// given replaces err with the attempt's cancellation cause, which the HTTP/2 transport does not
+// withCause replaces err with the attempt's cancellation cause, which the HTTP/2 transport does not
 // report. It leaves nil and io.EOF unchanged.
-func (a *attempt) given(err error) error {
-	why := a.over()
+func (a *attempt) withCause(err error) error {
+	why := a.cancelCause()
 	if err == nil || errors.Is(err, io.EOF) || why == nil {
 		return err
 	}
@@ -332,15 +332,15 @@ type answerBody struct{ a *attempt }
 func (b *answerBody) Read(p []byte) (int, error) {
 	switch {
 	case b.a.awaitsToken():
-		b.a.vigil.Wait(time.Until(b.a.tokenDue), errSilent)
-	case b.a.x.owed():
-		b.a.vigil.Wait(b.a.x.limits.Token, errStalled)
+		b.a.watchdog.Wait(time.Until(b.a.tokenDue), errFirstByteTimeout)
+	case b.a.x.awaitsPod():
+		b.a.watchdog.Wait(b.a.x.limits.Token, errStalled)
 	}
 	n, err := b.a.body.Read(p)
 	b.a.read += n
-	b.a.vigil.Rest()
-	b.a.hear(p[:n])
-	err = b.a.given(err)
+	b.a.watchdog.Rest()
+	b.a.scanErrors(p[:n])
+	err = b.a.withCause(err)
 	if err != nil && b.a.bodyErr == nil {
 		b.a.bodyErr = err
 	}
@@ -358,13 +358,13 @@ func (a *attempt) ttft() time.Duration { return time.Duration(max(0, a.first.Loa
 
 // nothingWritten reports whether it is certain that no byte of the request was sent.
 func (a *attempt) nothingWritten() bool {
-	return !a.resent && a.first.Load() == 0 && (!a.linked || a.conn != nil && a.conn.Wrote() == a.wrote)
+	return !a.resent && a.first.Load() == 0 && (!a.connected || a.conn != nil && a.conn.Wrote() == a.wrote)
 }
 
-// sight reports a passive health observation. It does nothing for a peer region.
-func (a *attempt) sight(s regions.Sight, took time.Duration) {
-	if a.place.Pod != nil {
-		a.x.proxy.opts.Observe(regions.Observation{Pod: a.place.PodID(), Model: a.x.req.Model, Sight: s, Took: took})
+// observe reports a passive health observation. It does nothing for a peer region.
+func (a *attempt) observe(s regions.Sight, took time.Duration) {
+	if a.dest.Pod != nil {
+		a.x.proxy.opts.Observe(regions.Observation{Pod: a.dest.PodID(), Model: a.x.req.Model, Sight: s, Took: took})
 	}
 }
 
@@ -377,12 +377,12 @@ func (a *attempt) settle(end regions.End) {
 	x := a.x
 	x.end = end
 	now := x.proxy.opts.Now()
-	outcome := regions.Outcome{End: end, Took: now.Sub(a.begun), SawBytes: a.first.Load() != 0, Prompt: x.prompt, Answer: a.read, Parts: a.inParts}
+	outcome := regions.Outcome{End: end, Took: now.Sub(a.begun), SawBytes: a.first.Load() != 0, Prompt: x.prompt, Answer: a.read, Parts: a.streamed}
 	// Only inference has a TTFT. Metadata requests and rejections say nothing about the pod's
 	// load.
 	if a.hasOutput() && !x.req.Aside {
 		outcome.TTFT = a.ttft()
-		if !a.later {
+		if !a.resuming {
 			x.proxy.metrics.ttft.WithLabelValues(string(x.req.Model)).Observe((a.begun.Sub(x.begun) + a.ttft()).Seconds())
 		}
 	}
@@ -406,18 +406,18 @@ func (a *attempt) settle(end regions.End) {
 func (a *attempt) release(outcome regions.Outcome) {
 	x := a.x
 	if a.stop != nil {
-		a.vigil.Rest()
-		if !a.parting {
+		a.watchdog.Rest()
+		if !a.halfClosed {
 			a.stop(nil)
 		}
-		x.proxy.flights.end(a)
+		x.proxy.inFlight.end(a)
 	}
 	now := x.proxy.opts.Now()
-	a.place.Done(now, outcome)
-	if x.req.From != "" && a.place.Pod != nil {
-		x.proxy.guests.Add(now, x.req.Model, x.req.From, -1)
+	a.dest.Done(now, outcome)
+	if x.req.From != "" && a.dest.Pod != nil {
+		x.proxy.spilledIn.Add(now, x.req.Model, x.req.From, -1)
 	}
-	if a.place.Region != nil {
+	if a.dest.Region != nil {
 		x.proxy.admission.Free(x.req.Model)
 	}
 	x.proxy.metrics.inFlight.WithLabelValues(string(x.req.Model)).Dec()

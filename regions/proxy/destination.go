@@ -30,7 +30,7 @@ func (x *exchange) choose() (place.Place, error) {
 	case errors.As(err, &refused) && x.req.From != "":
 		return place.Place{}, &refusedError{pool.Full, x.req.Model, true}
 	case errors.As(err, &refused):
-		return place.Place{}, &waitedError{refused, x.search.Podless(), x.req.Model}
+		return place.Place{}, &queueError{refused, x.search.Podless(), x.req.Model}
 	default:
 		return place.Place{}, x.cause()
 	}
@@ -43,7 +43,7 @@ func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
 	}
 	verdict := x.search.Try(now, line)
 	if x.search.Known() {
-		x.know()
+		x.markKnown()
 	}
 	return verdict
 }
@@ -62,8 +62,8 @@ func (x *exchange) found() (place.Place, error) {
 	return to, nil
 }
 
-// know records that the model exists, which makes it safe as a metric label and budget key.
-func (x *exchange) know() {
+// markKnown records that the model exists, which makes it safe as a metric label and budget key.
+func (x *exchange) markKnown() {
 	if x.known {
 		return
 	}
@@ -76,4 +76,4 @@ func (x *exchange) know() {
 
 // SpilledIn returns the number of requests from other regions that run on local pods, per
 // model.
-func (p *Proxy) SpilledIn() map[regions.ModelName]int { return p.guests.Counts() }
+func (p *Proxy) SpilledIn() map[regions.ModelName]int { return p.spilledIn.Counts() }

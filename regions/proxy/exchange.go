@@ -33,11 +33,11 @@ type exchange struct {
 	resumed int          // number of resumptions
 	current *attempt
 	// candidates are the pods that may yet hold the state that req names.
-	candidates []regions.PodID
-	asked      bool        // an error response was already retried on another pod
-	doubted    *pool.Lease // pod that returned an error which the request may have caused
-	stream     *stream     // nil unless the response is streamed
-	end        regions.End
+	candidates   []regions.PodID
+	retriedError bool        // an error response was already retried on another pod
+	suspect      *pool.Lease // pod that returned an error which the request may have caused
+	stream       *stream     // nil unless the response is streamed
+	end          regions.End
 }
 
 func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req regions.Request) *exchange {
@@ -59,22 +59,22 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 	if x.stream != nil && x.stream.object != nil {
 		return x.stream.gather()
 	}
-	return x.launch(body)
+	return x.sendWithRetries(body)
 }
 
-// owed reports whether the proxy is waiting for the pod rather than for the client.
-func (x *exchange) owed() bool {
+// awaitsPod reports whether the proxy is waiting for the pod rather than for the client.
+func (x *exchange) awaitsPod() bool {
 	return x.stream == nil || x.stream.calls == nil || x.stream.calls.Owed()
 }
 
-// followed reports whether this is a gRPC stream whose outstanding requests are known.
-func (x *exchange) followed() bool {
+// tracksRequests reports whether this is a gRPC stream whose outstanding requests are known.
+func (x *exchange) tracksRequests() bool {
 	return x.stream != nil && x.stream.calls != nil && x.stream.calls.Whole()
 }
 
 // fail writes the error response for a request that no pod responded to.
 func (x *exchange) fail(_ http.ResponseWriter, r *http.Request, err error) {
-	f := faultOf(err)
+	f := responseForError(err)
 	if x.end == 0 {
 		x.end = regions.EndNotStarted
 		switch {
@@ -98,16 +98,16 @@ func (x *exchange) finish() {
 		x.stream.calls.Done()
 	}
 	if a := x.current; a != nil && !a.settled {
-		end := a.ended()
+		end := a.classifyEnd()
 		a.settle(end)
 		if end == regions.EndPodLost || end == regions.EndTimeout || end == regions.EndOverdue {
-			x.proxy.log.Warn("response interrupted", "model", x.req.Model, "at", a.place.String(), "end", end.String(), "err", a.bodyErr)
+			x.proxy.log.Warn("response interrupted", "model", x.req.Model, "at", a.dest.String(), "end", end.String(), "err", a.bodyErr)
 			if !x.in.ProtoAtLeast(1, 1) {
 				x.w.Reset()
 			}
 		}
 	}
-	x.trust()
+	x.clearSuspect()
 	if x.known {
 		x.proxy.budgets.End(x.req.Model)
 	}
@@ -127,8 +127,8 @@ func (x *exchange) cause() error {
 	}
 }
 
-// rest sleeps until the given time. It returns false if the request's context ends first.
-func (x *exchange) rest(until time.Time) bool {
+// sleepUntil sleeps until the given time. It returns false if the request's context ends first.
+func (x *exchange) sleepUntil(until time.Time) bool {
 	timer := time.NewTimer(until.Sub(x.proxy.opts.Now()))
 	defer timer.Stop()
 	select {

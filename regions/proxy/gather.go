@@ -22,17 +22,17 @@ func (s *stream) gather() (*http.Response, error) {
 	x.out = x.out.Clone(x.out.Context())
 	x.out.URL = &u
 	for {
-		res, err := x.launch(s)
+		res, err := x.sendWithRetries(s)
 		if err != nil {
 			return nil, err
 		}
 		s.head = x.current
 		if !x.current.events.Load() {
-			return s.early(res)
+			return s.handleErrorResponse(res)
 		}
 		for s.end == nil {
 			if s.cut != nil {
-				s.goOn()
+				s.resumeOrFail()
 			} else {
 				s.step()
 			}
@@ -47,7 +47,7 @@ func (s *stream) gather() (*http.Response, error) {
 // reports whether that is allowed.
 func (s *stream) startOver() bool {
 	x := s.x
-	if s.lost == nil || !x.retries(x.current, x.end, s.lost) {
+	if s.lost == nil || !x.shouldRetry(x.current, x.end, s.lost) {
 		return false
 	}
 	x.avoid(x.current)
@@ -65,7 +65,7 @@ func (s *stream) startOver() bool {
 func (s *stream) gathered(res *http.Response) (*http.Response, error) {
 	x := s.x
 	if status, body, failed := s.object.Failed(x.current.status); failed {
-		return inOne(res, status, body), nil
+		return withJSONBytes(res, status, body), nil
 	}
 	switch {
 	case errors.Is(s.end, resume.ErrAnswer):
@@ -74,7 +74,7 @@ func (s *stream) gathered(res *http.Response) (*http.Response, error) {
 	case !errors.Is(s.end, io.EOF):
 		return nil, s.end
 	case s.lost != nil:
-		return nil, &lostError{x.current.place, s.lost}
+		return nil, &lostError{x.current.dest, s.lost}
 	}
 	status, body, size := s.object.OpenResult()
 	return withJSON(res, status, body, size), nil
@@ -83,29 +83,29 @@ func (s *stream) gathered(res *http.Response) (*http.Response, error) {
 // maxRefusal bounds an error response in bytes. Triton's are short.
 const maxRefusal = 64 << 10
 
-// early handles an error response, which is an event if inference had started.
-func (s *stream) early(res *http.Response) (*http.Response, error) {
+// handleErrorResponse handles an error response, which is an event if inference had started.
+func (s *stream) handleErrorResponse(res *http.Response) (*http.Response, error) {
 	if !strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") {
 		return res, nil
 	}
 	decodeResponse(res)
 	text, err := io.ReadAll(io.LimitReader(res.Body, maxRefusal))
 	if err != nil {
-		return nil, &lostError{s.x.current.place, err}
+		return nil, &lostError{s.x.current.dest, err}
 	}
 	s.object.Hear(text)
 	if status, body, failed := s.object.Failed(res.StatusCode); failed {
-		return inOne(res, status, body), nil
+		return withJSONBytes(res, status, body), nil
 	}
-	return inOne(res, res.StatusCode, text), nil
+	return withJSONBytes(res, res.StatusCode, text), nil
 }
 
-// inOne returns a copy of res with a JSON body in place of the consumed events.
-func inOne(res *http.Response, status int, body []byte) *http.Response {
+// withJSONBytes returns a copy of res with a JSON body in place of the consumed events.
+func withJSONBytes(res *http.Response, status int, body []byte) *http.Response {
 	return withJSON(res, status, bytes.NewReader(body), int64(len(body)))
 }
 
-// withJSON is like inOne for a body that is not in memory.
+// withJSON is like withJSONBytes for a body that is not in memory.
 func withJSON(res *http.Response, status int, body io.Reader, size int64) *http.Response {
 	own := *res
 	own.Header = res.Header.Clone()

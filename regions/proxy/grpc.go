@@ -16,22 +16,22 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// vetCall inspects a trailers-only gRPC response. A pod that is shutting down has not started
+// checkGRPCResponse inspects a trailers-only gRPC response. A pod that is shutting down has not started
 // the request.
-func (a *attempt) vetCall(res *http.Response) error {
+func (a *attempt) checkGRPCResponse(res *http.Response) error {
 	code, ok := rpc.Answered(res.Header)
-	if !ok || a.place.Pod == nil {
+	if !ok || a.dest.Pod == nil {
 		return nil
 	}
-	said := res.Header.Get(rpc.MessageHeader)
-	a.status, a.full = codeStatus(code), isBusy(said)
+	message := res.Header.Get(rpc.MessageHeader)
+	a.status, a.full = codeStatus(code), isBusy(message)
 	switch {
 	case code != rpc.Unavailable:
 		return nil
-	case strings.Contains(said, "shutting down") && a.resendable():
+	case strings.Contains(message, "shutting down") && a.resendable():
 		return errDraining
-	case strings.Contains(said, "shutting down"):
-		a.sight(regions.SawClosed, a.x.proxy.opts.Now().Sub(a.begun))
+	case strings.Contains(message, "shutting down"):
+		a.observe(regions.SawClosed, a.x.proxy.opts.Now().Sub(a.begun))
 		return nil
 	default:
 		return nil
@@ -45,27 +45,27 @@ func (a *attempt) callEnded(err error) error {
 	if errors.Is(err, io.EOF) {
 		if code, ok := rpc.Answered(a.res.Trailer); ok {
 			a.status = codeStatus(code)
-			a.own.Trailer = a.callTrailer(nil)
+			a.clientRes.Trailer = a.callTrailer(nil)
 		}
 		return err
 	}
 	if cause := x.cause(); x.w.Failed() != nil || errors.Is(cause, errClientGone) {
 		return err // the client has disconnected
 	}
-	a.own.Trailer = a.callTrailer(err)
-	x.proxy.log.Warn("gRPC call interrupted", "model", x.req.Model, "at", a.place.String(), "err", err)
+	a.clientRes.Trailer = a.callTrailer(err)
+	x.proxy.log.Warn("gRPC call interrupted", "model", x.req.Model, "at", a.dest.String(), "err", err)
 	return io.EOF
 }
 
-// hear counts in-band errors in a gRPC stream that is relayed unparsed.
-func (a *attempt) hear(p []byte) {
+// scanErrors counts in-band errors in a gRPC stream that is relayed unparsed.
+func (a *attempt) scanErrors(p []byte) {
 	x := a.x
 	if !x.duplex() || x.stream != nil {
 		return
 	}
-	told := a.told.Hear(p)
-	x.proxy.metrics.told(x.req.Model, len(told))
-	a.erred = a.erred || len(told) > 0
+	errs := a.errorScanner.Hear(p)
+	x.proxy.metrics.countInBandErrors(x.req.Model, len(errs))
+	a.erred = a.erred || len(errs) > 0
 }
 
 // trailers returns the response's trailers, or its headers if it is trailers-only.
@@ -87,23 +87,23 @@ func (a *attempt) trailer() http.Header {
 // callTrailer returns the gRPC trailers for the client: the pod's, or a status that describes
 // lost.
 func (a *attempt) callTrailer(lost error) http.Header {
-	code, said := rpc.Answered(a.trailer())
+	code, hasStatus := rpc.Answered(a.trailer())
 	ended, theirs := errors.AsType[*answer.CallError](lost)
 	own := lost != nil && !theirs
 	switch {
-	case theirs && !said: // a trailers-only response
+	case theirs && !hasStatus: // a trailers-only response
 		h := rpc.Trailer(ended.Code, "")
 		h.Set(rpc.MessageHeader, a.res.Header.Get(rpc.MessageHeader))
 		return h
 	case own:
 		switch code = rpc.Unavailable; {
 		case errors.As(lost, new(peek.BodyError)):
-			return rpc.Trailer(rpc.InvalidArgument, cutText(lost))
-		case errors.Is(lost, errStalled), errors.Is(lost, errSilent), errors.Is(lost, errIdle), a.x.cause() != nil:
+			return rpc.Trailer(rpc.InvalidArgument, interruptionMessage(lost))
+		case errors.Is(lost, errStalled), errors.Is(lost, errFirstByteTimeout), errors.Is(lost, errIdle), a.x.cause() != nil:
 			code = rpc.DeadlineExceeded
 		}
-		return rpc.Trailer(code, "stream_interrupted: "+cutText(lost))
-	case !said, a.parting && code != rpc.OK: // we closed the stream after its last response
+		return rpc.Trailer(code, "stream_interrupted: "+interruptionMessage(lost))
+	case !hasStatus, a.halfClosed && code != rpc.OK: // we closed the stream after its last response
 		return rpc.Trailer(rpc.OK, "")
 	default:
 		h := a.trailer().Clone()
@@ -115,19 +115,19 @@ func (a *attempt) callTrailer(lost error) http.Header {
 // slots returns the source of slots for a stream's further concurrent requests. A peer region
 // enforces its own limit.
 func (a *attempt) slots() answer.Slots {
-	if a.place.Pod == nil {
+	if a.dest.Pod == nil {
 		return answer.Unbounded()
 	}
-	return answer.Slots{Take: func() bool { return a.place.Pod.More(a.x.proxy.opts.Now()) }, Give: a.place.Pod.Less}
+	return answer.Slots{Take: func() bool { return a.dest.Pod.More(a.x.proxy.opts.Now()) }, Give: a.dest.Pod.Less}
 }
 
-// parting is how long a pod may take to end a stream with no outstanding requests. A healthy
+// halfCloseTimeout is how long a pod may take to end a stream with no outstanding requests. A healthy
 // pod needs one round trip.
-const parting = time.Second
+const halfCloseTimeout = time.Second
 
-// rests releases the pod of a gRPC stream with no outstanding requests, and reports whether the
+// releaseIfIdle releases the pod of a gRPC stream with no outstanding requests, and reports whether the
 // stream is idle. Others can then use the slot, and the next request is balanced afresh.
-func (s *stream) rests() bool {
+func (s *stream) releaseIfIdle() bool {
 	if s.calls == nil || s.idle {
 		return s.idle
 	}
@@ -136,12 +136,12 @@ func (s *stream) rests() bool {
 		return false
 	}
 	a, parted := s.x.current, make(chan struct{})
-	a.bodyErr, s.idle, s.parted = io.EOF, true, parted
-	a.parting = whole
-	a.settle(a.ended())
+	a.bodyErr, s.idle, s.podClosed = io.EOF, true, parted
+	a.halfClosed = whole
+	a.settle(a.classifyEnd())
 	go func() { // in the background, so that the next request is not delayed
 		defer close(parted)
-		late := time.AfterFunc(parting, func() { a.stop(nil) })
+		late := time.AfterFunc(halfCloseTimeout, func() { a.stop(nil) })
 		defer late.Stop()
 		_, _ = io.Copy(io.Discard, a.body)
 		_ = a.body.Close()
@@ -150,9 +150,9 @@ func (s *stream) rests() bool {
 	return true
 }
 
-// wake waits for the next request of an idle stream and routes it like a new one. If no pod
+// routeNextRequest waits for the next request of an idle stream and routes it like a new one. If no pod
 // takes it, that request fails and the stream stays open.
-func (s *stream) wake() {
+func (s *stream) routeNextRequest() {
 	x := s.x
 	if err := s.await(); err != nil {
 		s.end = err
@@ -165,25 +165,25 @@ func (s *stream) wake() {
 	x.begun = x.proxy.opts.Now()
 	x.tries.Renew()
 	x.search.Renew()
-	x.asked = false
-	x.trust()
+	x.retriedError = false
+	x.clearSuspect()
 	if s.calls.Leaves() {
 		x.avoid(x.current)
 	}
-	res, err := x.launch(s)
+	res, err := x.sendWithRetries(s)
 	switch {
 	case err == nil && x.current.events.Load():
 		s.idle = false
 	case err == nil:
 		_ = res.Body.Close()
-		x.current.settle(x.current.verdict())
+		x.current.settle(x.current.classifyResponse())
 		if code, _ := rpc.Answered(res.Header); !s.calls.Whole() {
 			s.lost, s.end = &answer.CallError{Code: code}, io.EOF
 			return
 		}
 		s.refuse(cmp.Or(res.Header.Get(rpc.MessageHeader), "the pod rejected the request"))
 	case x.cause() == nil && x.body.Failure() == nil:
-		s.refuse(faultOf(err).text)
+		s.refuse(responseForError(err).text)
 	default:
 		s.idle, s.cut = false, err
 	}
@@ -195,7 +195,7 @@ func (s *stream) await() error {
 	defer stop(nil)
 	idle := time.AfterFunc(s.x.limits.Idle, func() { stop(errIdle) })
 	defer idle.Stop()
-	defer s.x.proxy.resting.begin(s, stop)()
+	defer s.x.proxy.idleStreams.begin(s, stop)()
 	return s.calls.Await(ctx)
 }
 
@@ -206,7 +206,7 @@ func (s *stream) refuse(why string) {
 		s.out = s.calls.Refuse(why)
 		return
 	}
-	s.tell(unservedError(why), errNoPlace)
+	s.endWithError(unservedError(why), errNoDestination)
 }
 
 // unservedError explains why no pod took a request.

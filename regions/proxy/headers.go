@@ -20,20 +20,20 @@ var connectionOptions = map[string]bool{
 	"trailer": true, "http2-settings": true, "proxy-connection": true,
 }
 
-// checkFields rejects Connection and Expect values that could mislead an intermediary.
-func checkFields(h http.Header) error {
+// checkHeaders rejects Connection and Expect values that could mislead an intermediary.
+func checkHeaders(h http.Header) error {
 	for _, v := range h["Connection"] {
 		for option := range strings.SplitSeq(v, ",") {
 			option = strings.ToLower(textproto.TrimString(option))
 			if option != "" && !connectionOptions[option] {
-				return &fieldError{http.StatusBadRequest, "the Connection header may list only hop-by-hop headers"}
+				return &headerError{http.StatusBadRequest, "the Connection header may list only hop-by-hop headers"}
 			}
 		}
 	}
 	// Go's server accepts any value that contains 100-continue, but pods cannot meet other
 	// expectations (RFC 9110 section 10.1.1).
 	if v, ok := h["Expect"]; ok && (len(v) != 1 || !strings.EqualFold(textproto.TrimString(v[0]), "100-continue")) {
-		return &fieldError{http.StatusExpectationFailed, "only Expect: 100-continue is supported"}
+		return &headerError{http.StatusExpectationFailed, "only Expect: 100-continue is supported"}
 	}
 	return nil
 }
@@ -74,13 +74,13 @@ func (x *exchange) rewrite(pr *httputil.ProxyRequest) {
 	h.Set("X-Forwarded-Host", cmp.Or(pr.In.Header.Get("X-Forwarded-Host"), pr.In.Host))
 }
 
-// answer removes Rhumb-* headers sent by a pod and adds the proxy's own.
-func (x *exchange) answer(res *http.Response) error {
+// modifyResponse removes Rhumb-* headers sent by a pod and adds the proxy's own.
+func (x *exchange) modifyResponse(res *http.Response) error {
 	a, s := x.current, x.stream
 	if s != nil && s.head != nil {
 		a = s.head // later attempts may have resumed the response
 	}
-	if a.place.Pod != nil {
+	if a.dest.Pod != nil {
 		for name := range res.Header {
 			if strings.HasPrefix(name, "Rhumb-") {
 				delete(res.Header, name)
@@ -91,10 +91,10 @@ func (x *exchange) answer(res *http.Response) error {
 				delete(res.Trailer, name)
 			}
 		}
-		x.hearLoad(a, res.Header)
+		x.reportLoad(a, res.Header)
 		res.Header.Set(RegionHeader, string(x.proxy.opts.Region))
 		if x.proxy.opts.ExposePod {
-			res.Header.Set(PodHeader, string(a.place.PodID()))
+			res.Header.Set(PodHeader, string(a.dest.PodID()))
 		}
 	}
 	if s == nil && x.req.Frontend == regions.OpenAI && isEventStream(res) {
@@ -113,14 +113,14 @@ func (x *exchange) answer(res *http.Response) error {
 	return nil
 }
 
-// hearLoad passes a pod's load report to Options.Load, and removes the header unless the client
+// reportLoad passes a pod's load report to Options.Load, and removes the header unless the client
 // also asked for it.
-func (x *exchange) hearLoad(a *attempt, h http.Header) {
+func (x *exchange) reportLoad(a *attempt, h http.Header) {
 	report := h.Get(loadHeader)
 	if report == "" || x.proxy.opts.Load == nil {
 		return
 	}
-	x.proxy.opts.Load(a.place.PodID(), x.req.Model, report)
+	x.proxy.opts.Load(a.dest.PodID(), x.req.Model, report)
 	if x.in.Header.Get(loadFormatHeader) == "" {
 		h.Del(loadHeader)
 	}

@@ -8,17 +8,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// flights tracks the running attempts per pod and model.
-type flights struct {
+// inFlight tracks the running attempts per pod and model.
+type inFlight struct {
 	mu  sync.Mutex
 	at  map[regions.Seat]map[*attempt]struct{}
 	out map[regions.Seat]bool // pods out of rotation
 }
 
-func (f *flights) begin(a *attempt) {
+func (f *inFlight) begin(a *attempt) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := a.seat()
+	s := a.podModel()
 	if f.at == nil {
 		f.at, f.out = map[regions.Seat]map[*attempt]struct{}{}, map[regions.Seat]bool{}
 	}
@@ -27,14 +27,14 @@ func (f *flights) begin(a *attempt) {
 	}
 	f.at[s][a] = struct{}{}
 	if f.out[s] {
-		a.vigil.Abandon(true)
+		a.watchdog.Abandon(true)
 	}
 }
 
-func (f *flights) end(a *attempt) {
+func (f *inFlight) end(a *attempt) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := a.seat()
+	s := a.podModel()
 	delete(f.at[s], a)
 	if len(f.at[s]) == 0 {
 		delete(f.at, s)
@@ -44,7 +44,7 @@ func (f *flights) end(a *attempt) {
 // PodOut records whether a pod is out of rotation for a model. Its requests move to another
 // pod, if they can, once they stall. Those that make progress stay.
 func (p *Proxy) PodOut(pod regions.PodID, model regions.ModelName, out bool) {
-	f, s := &p.flights, regions.Seat{Pod: pod, Model: model}
+	f, s := &p.inFlight, regions.Seat{Pod: pod, Model: model}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.at == nil {
@@ -59,7 +59,7 @@ func (p *Proxy) PodOut(pod regions.PodID, model regions.ModelName, out bool) {
 		delete(f.out, s)
 	}
 	for a := range f.at[s] {
-		a.vigil.Abandon(out)
+		a.watchdog.Abandon(out)
 	}
 }
 
@@ -69,24 +69,24 @@ func (p *Proxy) Keep(pods []regions.Pod) {
 	for _, pod := range pods {
 		there[pod.ID] = true
 	}
-	p.flights.mu.Lock()
-	defer p.flights.mu.Unlock()
-	maps.DeleteFunc(p.flights.out, func(s regions.Seat, _ bool) bool { return !there[s.Pod] })
+	p.inFlight.mu.Lock()
+	defer p.inFlight.mu.Unlock()
+	maps.DeleteFunc(p.inFlight.out, func(s regions.Seat, _ bool) bool { return !there[s.Pod] })
 }
 
-// resting tracks idle gRPC streams so that shutdown can cancel them.
-type resting struct {
+// idleStreams tracks idle gRPC streams so that shutdown can cancel them.
+type idleStreams struct {
 	mu   sync.Mutex
 	over bool
 	ends map[*stream]context.CancelCauseFunc
 }
 
 // begin registers a stream's cancel function and returns a function that unregisters it.
-func (r *resting) begin(s *stream, end context.CancelCauseFunc) (done func()) {
+func (r *idleStreams) begin(s *stream, end context.CancelCauseFunc) (done func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.over {
-		end(errDismissed)
+		end(errShuttingDown)
 	}
 	if r.ends == nil {
 		r.ends = map[*stream]context.CancelCauseFunc{}
@@ -99,11 +99,11 @@ func (r *resting) begin(s *stream, end context.CancelCauseFunc) (done func()) {
 	}
 }
 
-func (r *resting) dismiss() {
+func (r *idleStreams) dismiss() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.over = true
 	for _, end := range r.ends {
-		end(errDismissed)
+		end(errShuttingDown)
 	}
 }

@@ -17,7 +17,7 @@ const safeIdle = 100 * time.Millisecond
 
 // usesKeepAlive reports whether the attempt goes to a pod over HTTP/1.1.
 func (a *attempt) usesKeepAlive() bool {
-	return a.place.Pod != nil && a.x.req.Frontend != regions.GRPC
+	return a.dest.Pod != nil && a.x.req.Frontend != regions.GRPC
 }
 
 // needsNewConn reports whether the attempt must not use a kept connection. OpenAI
@@ -38,8 +38,8 @@ func (a *attempt) discardIfStale(info httptrace.GotConnInfo) {
 // lostKeptConn reports whether a failed round trip is to be repeated on a new
 // connection to the same pod, without blame and outside the retry budgets.
 func (a *attempt) lostKeptConn() bool {
-	if a.x.cause() != nil || a.over() != nil || !a.usesKeepAlive() || !a.linked || a.first.Load() != 0 {
+	if a.x.cause() != nil || a.cancelCause() != nil || !a.usesKeepAlive() || !a.connected || a.first.Load() != 0 {
 		return false
 	}
-	return a.discarded.Load() || a.reused && (a.nothingWritten() || a.repeatable && a.x.proxy.opts.Now().Sub(a.begun) < soon)
+	return a.discarded.Load() || a.reused && (a.nothingWritten() || a.repeatable && a.x.proxy.opts.Now().Sub(a.begun) < quickClose)
 }

@@ -13,8 +13,8 @@ import (
 // disconnect. The end of its response is then the only sign that the slot is free.
 func (a *attempt) outlivesClient() bool {
 	x := a.x
-	return a.place.Pod != nil && x.req.Frontend == regions.OpenAI && !x.req.Aside && x.in.Method == http.MethodPost &&
-		engine.Named(x.proxy.opts.Engine(a.place.PodID())).IgnoresDisconnect
+	return a.dest.Pod != nil && x.req.Frontend == regions.OpenAI && !x.req.Aside && x.in.Method == http.MethodPost &&
+		engine.Named(x.proxy.opts.Engine(a.dest.PodID())).IgnoresDisconnect
 }
 
 // roundTripDetached sends a request whose context does not end with the client's.
@@ -37,7 +37,7 @@ func (a *attempt) roundTripDetached(via http.RoundTripper, req *http.Request) (*
 		defer func() { _ = res.Body.Close() }()
 		r, w := io.Pipe()
 		defer context.AfterFunc(client, func() { w.CloseWithError(context.Cause(client)) })()
-		defer context.AfterFunc(req.Context(), func() { w.CloseWithError(a.over()) })()
+		defer context.AfterFunc(req.Context(), func() { w.CloseWithError(a.cancelCause()) })()
 		piped := *res
 		piped.Body, piped.Trailer = r, nil // the transport writes trailers on this goroutine
 		head <- result{&piped, nil}
@@ -62,7 +62,7 @@ func (a *attempt) roundTripDetached(via http.RoundTripper, req *http.Request) (*
 // when the pod is taken out, and when the proxy shuts down.
 func (a *attempt) linger() {
 	a.lingering.Store(true)
-	a.vigil.Wait(a.x.limits.FirstByte, errSilent)
-	defer a.x.proxy.resting.begin(new(stream), a.stop)()
+	a.watchdog.Wait(a.x.limits.FirstByte, errFirstByteTimeout)
+	defer a.x.proxy.idleStreams.begin(new(stream), a.stop)()
 	<-a.finished
 }

@@ -76,8 +76,8 @@ func (m *metrics) ended(model regions.ModelName, known bool, end regions.End) {
 	m.requests.WithLabelValues(label, end.String()).Inc()
 }
 
-// told counts in-band errors.
-func (m *metrics) told(model regions.ModelName, n int) {
+// countInBandErrors counts in-band errors.
+func (m *metrics) countInBandErrors(model regions.ModelName, n int) {
 	if n > 0 {
 		m.errors.WithLabelValues(string(model)).Add(float64(n))
 	}

@@ -15,11 +15,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// verdict classifies a complete response. Neither 500 nor 501 counts against the pod: Triton
+// classifyResponse classifies a complete response. Neither 500 nor 501 counts against the pod: Triton
 // returns 500 for many invalid requests, and 501 for the wrong kind of request for a model.
-func (a *attempt) verdict() regions.End {
+func (a *attempt) classifyResponse() regions.End {
 	switch {
-	case a.sick && (a.x.req.Frontend != regions.OpenAI || a.producing && errors.As(a.bodyErr, new(*resume.PodError))):
+	case a.failedMidStream && (a.x.req.Frontend != regions.OpenAI || a.producing && errors.As(a.bodyErr, new(*resume.PodError))):
 		// OpenAI servers also report a request's own errors in mid-stream, such as a full
 		// context. Only an error known to be the engine's cuts the stream.
 		return regions.EndPodError
@@ -34,50 +34,50 @@ func (a *attempt) verdict() regions.End {
 	}
 }
 
-// soon separates a draining pod, which closes new connections immediately, from one that fails
+// quickClose separates a draining pod, which closes new connections immediately, from one that fails
 // during a generation.
-const soon = time.Second
+const quickClose = time.Second
 
-// failed classifies a failure before the response began, reports the health observation, and
+// classifyFailure classifies a failure before the response began, reports the health observation, and
 // returns the error for the client.
-func (a *attempt) failed(err error) (regions.End, error) {
+func (a *attempt) classifyFailure(err error) (regions.End, error) {
 	took := a.x.proxy.opts.Now().Sub(a.begun)
 	switch {
 	case a.x.body.Failure() != nil: // first, because net/http treats a failed read as a disconnect
 		return regions.EndClientGone, a.x.body.Failure()
 	case errors.Is(a.x.cause(), errTotal):
-		return a.overdue(took), errTotal
+		return a.classifyTimeout(took), errTotal
 	case a.x.cause() != nil:
 		return regions.EndClientGone, a.x.cause()
 	case errors.As(err, new(*resume.PodError)):
-		return regions.EndFailed, &lostError{a.place, err}
+		return regions.EndFailed, &lostError{a.dest, err}
 	case errors.Is(err, errSwitched):
-		return regions.EndPodError, &lostError{a.place, err}
+		return regions.EndPodError, &lostError{a.dest, err}
 	case errors.Is(err, errDraining):
-		a.sight(regions.SawClosed, took)
-		return regions.EndNotStarted, &lostError{a.place, err}
+		a.observe(regions.SawClosed, took)
+		return regions.EndNotStarted, &lostError{a.dest, err}
 	case errors.Is(err, errNoRoom), errors.Is(err, link.ErrNotBegun):
-		return regions.EndNotStarted, &lostError{a.place, err}
-	case errors.Is(err, errSilent): // no observation: some requests are just slow
-		return regions.EndTimeout, &lostError{a.place, err}
+		return regions.EndNotStarted, &lostError{a.dest, err}
+	case errors.Is(err, errFirstByteTimeout): // no observation: some requests are just slow
+		return regions.EndTimeout, &lostError{a.dest, err}
 	case errors.Is(err, vigil.ErrAbandoned): // the pod is already out of rotation
-	case !a.linked && link.Scarce(err):
-		return regions.EndNotStarted, fmt.Errorf("%w: %w", errOwnTrouble, err)
-	case !a.linked && link.TimedOut(err):
-		a.sight(regions.SawTimeout, took)
+	case !a.connected && link.Scarce(err):
+		return regions.EndNotStarted, fmt.Errorf("%w: %w", errLocalResources, err)
+	case !a.connected && link.TimedOut(err):
+		a.observe(regions.SawTimeout, took)
 		err = fmt.Errorf("%w: %w", errNoConnection, err)
-	case !a.linked:
-		a.sight(regions.SawRefused, took)
+	case !a.connected:
+		a.observe(regions.SawRefused, took)
 	case a.mayBeRejected():
 		a.aborted = true
-		a.sight(regions.SawAborted, took)
+		a.observe(regions.SawAborted, took)
 		err = fmt.Errorf("%w: %w", errAborted, err)
-	case !a.reused && a.first.Load() == 0 && took < soon:
-		a.sight(regions.SawClosed, took)
+	case !a.reused && a.first.Load() == 0 && took < quickClose:
+		a.observe(regions.SawClosed, took)
 	default:
-		a.sight(regions.SawLost, took)
+		a.observe(regions.SawLost, took)
 	}
-	return regions.EndPodLost, &lostError{a.place, err}
+	return regions.EndPodLost, &lostError{a.dest, err}
 }
 
 // mayBeRejected reports whether a lost connection may be the engine's way to reject the
@@ -85,7 +85,7 @@ func (a *attempt) failed(err error) (regions.End, error) {
 // request. A KServe port that closes without a status is draining or dead.
 func (a *attempt) mayBeRejected() bool {
 	switch {
-	case a.place.Pod == nil, a.x.req.Frontend == regions.GRPC:
+	case a.dest.Pod == nil, a.x.req.Frontend == regions.GRPC:
 		return false
 	case !a.answered.Load():
 		return a.x.req.Frontend == regions.OpenAI && a.first.Load() == 0
@@ -94,33 +94,33 @@ func (a *attempt) mayBeRejected() bool {
 	}
 }
 
-// overdue classifies an attempt that hit the total timeout before responding. The pod is blamed
+// classifyTimeout classifies an attempt that hit the total timeout before responding. The pod is blamed
 // only if it had the whole request for at least half of that time. Otherwise the queue, the
 // client or another pod used it up.
-func (a *attempt) overdue(took time.Duration) regions.End {
+func (a *attempt) classifyTimeout(took time.Duration) regions.End {
 	if a.whole && 2*took >= a.x.limits.Total {
 		return regions.EndTimeout
 	}
 	return regions.EndOverdue
 }
 
-// ended classifies an attempt whose response had begun.
-func (a *attempt) ended() regions.End {
-	var said *answer.CallError
+// classifyEnd classifies an attempt whose response had begun.
+func (a *attempt) classifyEnd() regions.End {
+	var callErr *answer.CallError
 	switch {
 	case errors.Is(a.bodyErr, io.EOF):
-		return a.verdict()
-	case errors.Is(a.bodyErr, errStalled) && a.x.duplex() && !a.x.followed():
+		return a.classifyResponse()
+	case errors.Is(a.bodyErr, errStalled) && a.x.duplex() && !a.x.tracksRequests():
 		return regions.EndClientGone // the pod may be waiting for the client
-	case errors.Is(a.bodyErr, errStalled), errors.Is(a.bodyErr, errSilent):
+	case errors.Is(a.bodyErr, errStalled), errors.Is(a.bodyErr, errFirstByteTimeout):
 		return regions.EndTimeout
 	case errors.Is(a.bodyErr, vigil.ErrAbandoned):
 		return regions.EndPodLost
 	case errors.As(a.bodyErr, new(*resume.PodError)):
-		return a.verdict()
-	case errors.As(a.bodyErr, &said) && said.Code == rpc.Internal: // for example, a malformed message
+		return a.classifyResponse()
+	case errors.As(a.bodyErr, &callErr) && callErr.Code == rpc.Internal: // for example, a malformed message
 		return regions.EndFailed
-	case said != nil:
+	case callErr != nil:
 		return regions.EndPodError
 	case errors.Is(a.x.cause(), errTotal):
 		return regions.EndOverdue
@@ -128,10 +128,10 @@ func (a *attempt) ended() regions.End {
 		return regions.EndClientGone
 	case a.mayBeRejected():
 		a.aborted = true
-		a.sight(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
+		a.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
 		return regions.EndPodLost
 	default:
-		a.sight(regions.SawLost, a.x.proxy.opts.Now().Sub(a.begun))
+		a.observe(regions.SawLost, a.x.proxy.opts.Now().Sub(a.begun))
 		return regions.EndPodLost
 	}
 }

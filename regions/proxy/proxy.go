@@ -51,20 +51,20 @@ const (
 // Proxy forwards requests to the pods of one region. It is safe for concurrent
 // use.
 type Proxy struct {
-	opts      Options
-	limits    atomic.Pointer[Limits]
-	routes    atomic.Pointer[map[regions.ModelName]Route]
-	links     *link.Links
-	admission *admit.Admission
-	budgets   budget.Models
-	flights   flights
-	guests    place.Guests // requests spilled in that hold a pod
-	places    place.Places
-	resting   resting
-	owners    *ownerTable
-	buffers   bufferPool
-	log       *slog.Logger
-	metrics   *metrics
+	opts        Options
+	limits      atomic.Pointer[Limits]
+	routes      atomic.Pointer[map[regions.ModelName]Route]
+	links       *link.Links
+	admission   *admit.Admission
+	budgets     budget.Models
+	inFlight    inFlight
+	spilledIn   place.Guests // requests spilled in that hold a pod
+	places      place.Places
+	idleStreams idleStreams
+	owners      *ownerTable
+	buffers     bufferPool
+	log         *slog.Logger
+	metrics     *metrics
 }
 
 // New returns a Proxy. It starts no goroutines; call [Proxy.CloseIdle] when done.
@@ -78,7 +78,7 @@ func New(o Options) *Proxy {
 		log:       o.Logger.With("component", "proxy"),
 		metrics:   newMetrics(o.Registry),
 	}
-	p.places = place.Places{Pool: o.Pool, Spill: o.Spill, Guests: &p.guests}
+	p.places = place.Places{Pool: o.Pool, Spill: o.Spill, Guests: &p.spilledIn}
 	p.SetLimits(o.Limits)
 	p.SetRoutes(o.Routes)
 	return p
@@ -102,7 +102,7 @@ func (p *Proxy) SetRoutes(routes map[regions.ModelName]Route) { p.routes.Store(&
 
 // Dismiss ends idle gRPC streams with UNAVAILABLE, including those that become idle later. Call
 // it at shutdown, before waiting for requests to finish.
-func (p *Proxy) Dismiss() { p.resting.dismiss() }
+func (p *Proxy) Dismiss() { p.idleStreams.dismiss() }
 
 // CloseIdle closes idle upstream connections. Call it at shutdown and when a pod drains,
 // because a stopping pod waits for its idle connections.
@@ -123,11 +123,11 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 	_ = cw.Control().SetReadDeadline(time.Time{})
 	x := newExchange(p, limits, cw, r, req)
 	defer x.finish()
-	if err := checkFields(r.Header); err != nil {
+	if err := checkHeaders(r.Header); err != nil {
 		x.fail(cw, r, err)
 		return
 	}
-	ctx, cancel := x.bounded(r.Context())
+	ctx, cancel := x.withDeadlines(r.Context())
 	defer cancel()
 	r = r.WithContext(ctx)
 	x.in = r
@@ -138,7 +138,7 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 	}
 	x.begun = p.opts.Now()
 	if !req.Aside && p.opts.Pool.Arrive(req.Model) {
-		x.know() // now, since it may queue for a long time
+		x.markKnown() // now, since it may queue for a long time
 	}
 	out := r.WithContext(r.Context())
 	out.Body, out.ContentLength = x.body.Peek(), x.body.Length()
@@ -151,9 +151,9 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 	rp := httputil.ReverseProxy{
 		Rewrite:        x.rewrite,
 		Transport:      x,
-		ModifyResponse: x.answer,
+		ModifyResponse: x.modifyResponse,
 		ErrorHandler:   x.fail,
-		ErrorLog:       silent,
+		ErrorLog:       discardLog,
 		BufferPool:     &p.buffers,
 		// FlushInterval stays 0. Event streams and responses of unknown length are flushed after each
 		// read anyway, and -1 would separate the last HTTP/2 frame from the trailers.
@@ -161,8 +161,8 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 	rp.ServeHTTP(cw, out)
 }
 
-// bounded applies the client's deadline and the total timeout to ctx.
-func (x *exchange) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+// withDeadlines applies the client's deadline and the total timeout to ctx.
+func (x *exchange) withDeadlines(ctx context.Context) (context.Context, context.CancelFunc) {
 	cancel := func() {}
 	if !x.req.Until.IsZero() {
 		ctx, cancel = context.WithTimeoutCause(ctx, x.req.Until.Sub(x.begun), errDeadline)
@@ -174,8 +174,8 @@ func (x *exchange) bounded(ctx context.Context) (context.Context, context.Cancel
 	return ctx, func() { last(); cancel() }
 }
 
-// silent discards ReverseProxy's log. The exchange logs the same errors with the pod's name.
-var silent = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
+// discardLog discards ReverseProxy's log. The exchange logs the same errors with the pod's name.
+var discardLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
 
 // bufferSize is the copy buffer size, the same as io.Copy's. It matters for large tensors; a
 // token event is about 100 bytes.

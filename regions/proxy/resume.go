@@ -17,12 +17,12 @@ import (
 // movable reports whether the attempt's response could be resumed. The fingerprint is looked up
 // each time, because it may become known during a stall.
 func (s *stream) movable(a *attempt) bool {
-	return s.resumable.Load() && a.place.Fingerprint() != (regions.Fingerprint{})
+	return s.resumable.Load() && a.dest.Fingerprint() != (regions.Fingerprint{})
 }
 
-// goOn handles an interruption: it continues the stream on another pod, or ends it with an
+// resumeOrFail handles an interruption: it continues the stream on another pod, or ends it with an
 // error event.
-func (s *stream) goOn() {
+func (s *stream) resumeOrFail() {
 	x, cut := s.x, s.cut
 	s.out = nil
 	if x.w.Failed() != nil || errors.Is(x.cause(), errClientGone) {
@@ -38,16 +38,16 @@ func (s *stream) goOn() {
 		if refused, ok := errors.AsType[*resume.RefusalError](s.cut); ok {
 			s.release() // this pod is not at fault
 			x.proxy.metrics.resumed(x.req.Model, refused)
-			s.tell(cut, refused)
+			s.endWithError(cut, refused)
 			return
 		}
 		if !a.settled {
 			a.bodyErr = s.cut
 			_ = s.from.Close()
-			a.settle(a.ended())
+			a.settle(a.classifyEnd())
 		}
-		x.doubt(a)
-		out, err := s.rest(a)
+		x.markSuspect(a)
+		out, err := s.prepareContinuation(a)
 		s.out = append(s.out, out...)
 		switch {
 		case errors.Is(err, resume.ErrComplete):
@@ -56,16 +56,16 @@ func (s *stream) goOn() {
 			return
 		case err != nil:
 			x.proxy.metrics.resumed(x.req.Model, err)
-			s.tell(cut, err)
+			s.endWithError(cut, err)
 			return
 		case len(s.out) > 0:
 			return // deliver this first: the next pod may be slow to start
 		}
-		if cut = s.carryOn(a); cut == nil {
+		if cut = s.sendContinuation(a); cut == nil {
 			return
 		}
-		if s.cut = cut; errors.Is(cut, errNoPlace) {
-			s.tell(cut, errNoPlace)
+		if s.cut = cut; errors.Is(cut, errNoDestination) {
+			s.endWithError(cut, errNoDestination)
 			return
 		}
 	}
@@ -73,17 +73,17 @@ func (s *stream) goOn() {
 
 var (
 	errNoResume      = errors.New("not resumed: resumption is disabled, or the pod did not fail")
-	errNoPlace       = errors.New("not resumed: no compatible pod has a free slot")
+	errNoDestination = errors.New("not resumed: no compatible pod has a free slot")
 	errNoFingerprint = errors.New("not resumed: the model's fingerprint is not known")
 )
 
-// rest prepares the request for the next pod, and returns any output that the client must
+// prepareContinuation prepares the request for the next pod, and returns any output that the client must
 // receive first.
-func (s *stream) rest(lost *attempt) ([]byte, error) {
+func (s *stream) prepareContinuation(lost *attempt) ([]byte, error) {
 	switch {
 	case s.x.route.NoResume, !s.x.end.Resumable():
 		return nil, errNoResume
-	case lost.place.Fingerprint() == (regions.Fingerprint{}) && s.x.req.Same == (regions.Fingerprint{}):
+	case lost.dest.Fingerprint() == (regions.Fingerprint{}) && s.x.req.Same == (regions.Fingerprint{}):
 		return nil, errNoFingerprint
 	default:
 		out, err := s.Continue(s.x.proxy.opts.Now())
@@ -91,7 +91,7 @@ func (s *stream) rest(lost *attempt) ([]byte, error) {
 		switch {
 		case ok && len(out) > 0:
 			return out, nil // deliver it before sleeping
-		case ok && s.x.rest(early.Until):
+		case ok && s.x.sleepUntil(early.Until):
 			return s.Continue(s.x.proxy.opts.Now())
 		default:
 			return out, err
@@ -99,13 +99,13 @@ func (s *stream) rest(lost *attempt) ([]byte, error) {
 	}
 }
 
-// carryOn sends the continuation to another pod. A pod that is ejected without responding does
+// sendContinuation sends the continuation to another pod. A pod that is ejected without responding does
 // not count toward the resume limit. A lost one does, since the request may be what crashes
 // pods.
-func (s *stream) carryOn(lost *attempt) error {
+func (s *stream) sendContinuation(lost *attempt) error {
 	x := s.x
 	if x.req.Same == (regions.Fingerprint{}) {
-		x.req.Same = lost.place.Fingerprint()
+		x.req.Same = lost.dest.Fingerprint()
 	}
 	x.avoid(lost)
 	if s.openai != nil && x.req.Affinity == "" {
@@ -125,31 +125,31 @@ func (s *stream) carryOn(lost *attempt) error {
 	}
 	s.resumes = x.resumed
 	x.proxy.metrics.resumed(x.req.Model, nil)
-	x.proxy.log.Info("stream resumed", "model", x.req.Model, "from", lost.place.String(), "at", x.current.place.String(), "resumes", x.resumed)
+	x.proxy.log.Info("stream resumed", "model", x.req.Model, "from", lost.dest.String(), "at", x.current.dest.String(), "resumes", x.resumed)
 	return nil
 }
 
-// tell ends the stream with an error event. cut is the interruption, and why the reason it was
+// endWithError ends the stream with an error event. cut is the interruption, and why the reason it was
 // not resumed.
-func (s *stream) tell(cut, why error) {
-	s.out = append(s.out, s.Interrupt(cutText(cut))...)
+func (s *stream) endWithError(cut, why error) {
+	s.out = append(s.out, s.Interrupt(interruptionMessage(cut))...)
 	s.lost, s.cut, s.end = cut, nil, io.EOF
 	if s.object == nil {
-		s.x.proxy.log.Warn("stream interrupted", "model", s.x.req.Model, "at", s.x.current.place.String(), "err", cut, "why", why)
+		s.x.proxy.log.Warn("stream interrupted", "model", s.x.req.Model, "at", s.x.current.dest.String(), "err", cut, "why", why)
 	}
 }
 
-// cutText returns the client's message for an interruption.
-func cutText(cut error) string {
+// interruptionMessage returns the client's message for an interruption.
+func interruptionMessage(cut error) string {
 	var bad peek.BodyError
 	switch {
 	case errors.As(cut, &bad):
 		return bad.Error()
-	case errors.Is(cut, errStalled), errors.Is(cut, errSilent):
+	case errors.Is(cut, errStalled), errors.Is(cut, errFirstByteTimeout):
 		return "no token from the pod for too long"
 	case errors.Is(cut, errTotal):
 		return "the request took too long"
-	case errors.Is(cut, errIdle), errors.Is(cut, errDeadline), errors.Is(cut, errDismissed), errors.As(cut, new(unservedError)):
+	case errors.Is(cut, errIdle), errors.Is(cut, errDeadline), errors.Is(cut, errShuttingDown), errors.As(cut, new(unservedError)):
 		return cut.Error()
 	default:
 		return "the pod was lost in the middle of its response"
@@ -159,10 +159,10 @@ func cutText(cut error) string {
 // noteEngine tells an OpenAI stream what the current pod's engine can continue.
 func (s *stream) noteEngine() {
 	x := s.x
-	if s.openai == nil || x.current.place.Pod == nil {
+	if s.openai == nil || x.current.dest.Pod == nil {
 		return
 	}
-	e, chat := engine.Named(x.proxy.opts.Engine(x.current.place.PodID())), x.in.URL.Path == chatPath
+	e, chat := engine.Named(x.proxy.opts.Engine(x.current.dest.PodID())), x.in.URL.Path == chatPath
 	declared := x.route.Profile.Name == resume.OpenAI().Name || !chat && x.route.Profile.Name != ""
 	s.openai.ServedBy(resume.Support{Continues: e.Resumes(chat, declared), Unlimited: e.UnlimitedByDefault(chat)})
 }
@@ -171,10 +171,10 @@ func (s *stream) noteEngine() {
 func (s *stream) relaunch() error {
 	x := s.x
 	last := x.current
-	res, err := x.launch(s)
-	for ; err != nil; res, err = x.launch(s) {
+	res, err := x.sendWithRetries(s)
+	for ; err != nil; res, err = x.sendWithRetries(s) {
 		if x.current == last {
-			return fmt.Errorf("%w: %w", errNoPlace, err)
+			return fmt.Errorf("%w: %w", errNoDestination, err)
 		}
 		if !errors.Is(err, vigil.ErrAbandoned) || !x.tries.Miss() {
 			return err
@@ -184,8 +184,8 @@ func (s *stream) relaunch() error {
 	}
 	if a := x.current; !a.events.Load() {
 		_ = res.Body.Close()
-		a.settle(a.verdict())
-		return fmt.Errorf("%s: status %d in response to a continuation", a.place, a.status)
+		a.settle(a.classifyResponse())
+		return fmt.Errorf("%s: status %d in response to a continuation", a.dest, a.status)
 	}
 	return nil
 }
@@ -214,7 +214,7 @@ func (s *stream) release() {
 	if a := s.x.current; !a.settled {
 		a.bodyErr = io.EOF
 		_ = s.from.Close()
-		a.settle(a.ended())
+		a.settle(a.classifyEnd())
 	}
 	s.x.end = regions.EndPodLost
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// launch is the retry loop. It sends body to one destination after another until a response
+// sendWithRetries is the retry loop. It sends body to one destination after another until a response
 // begins, which for a stream means its first event.
-func (x *exchange) launch(body payload) (*http.Response, error) {
+func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 	var next place.Place // destination already claimed for the next attempt
 	for {
 		to := next
@@ -31,7 +31,7 @@ func (x *exchange) launch(body payload) (*http.Response, error) {
 		x.current = a
 		x.trackRunning(to.PodID())
 		res, err := a.send(x.out)
-		if err == nil && x.stream != nil && x.stream.takes(res) {
+		if err == nil && x.stream != nil && x.stream.accepts(res) {
 			res, err = x.stream.open(res)
 		}
 		switch {
@@ -40,27 +40,27 @@ func (x *exchange) launch(body payload) (*http.Response, error) {
 			a.settle(regions.EndNotStarted)
 			x.pinNext()
 			continue
-		case err == nil && x.busy(a, res):
+		case err == nil && x.shouldRetryBusy(a, res):
 			_ = res.Body.Close()
 			a.settle(regions.EndNotStarted)
 			x.avoid(a)
 			continue
 		case err == nil:
-			if to, asked := x.secondOpinion(a); asked {
+			if to, asked := x.retryOnOtherPod(a); asked {
 				_ = res.Body.Close()
-				a.settle(a.verdict())
+				a.settle(a.classifyResponse())
 				next = to
 				continue
 			}
 			if !a.awaitsToken() {
-				x.clear(a)
+				x.resolveSuspect(a)
 			}
 			x.rememberOwner(to.PodID(), res)
 			return res, nil
 		}
-		end, err := a.failed(err)
+		end, err := a.classifyFailure(err)
 		a.settle(end)
-		if !x.retries(a, end, err) {
+		if !x.shouldRetry(a, end, err) {
 			return nil, err
 		}
 		x.proxy.log.Debug("retrying request", "model", x.req.Model, "after", err)
@@ -71,108 +71,108 @@ func (x *exchange) launch(body payload) (*http.Response, error) {
 // avoid excludes the attempt's destination from the next choice.
 func (x *exchange) avoid(a *attempt) {
 	switch { // a region's lease records its other failures
-	case a.aborted, a.place.Pod != nil && a.erred && x.req.From != "":
+	case a.aborted, a.dest.Pod != nil && a.erred && x.req.From != "":
 		// The request may be at fault. With nowhere else to go it is retried on this pod at
 		// once, so that it ends with its own error instead of a wait or "no room".
-		x.search.Avoid(a.place.PodID(), !x.search.CanSpill(x.proxy.opts.Now()))
-	case a.place.Pod != nil:
-		x.search.Avoid(a.place.PodID(), a.reused)
+		x.search.Avoid(a.dest.PodID(), !x.search.CanSpill(x.proxy.opts.Now()))
+	case a.dest.Pod != nil:
+		x.search.Avoid(a.dest.PodID(), a.reused)
 	case a.noPort:
-		x.search.Exclude(a.place.Region.Region())
+		x.search.Exclude(a.dest.Region.Region())
 	}
 }
 
-// retries reports whether to retry after an attempt failed before its response began, and
+// shouldRetry reports whether to retry after an attempt failed before its response began, and
 // charges the retry budget.
-func (x *exchange) retries(a *attempt, end regions.End, err error) bool {
-	was := x.attemptWas(a, end, err)
-	if was.How == budget.Told || a.aborted {
-		x.doubt(a)
+func (x *exchange) shouldRetry(a *attempt, end regions.End, err error) bool {
+	failure := x.describeAttempt(a, end, err)
+	if failure.How == budget.Told || a.aborted {
+		x.markSuspect(a)
 	}
-	if was.How == budget.Unreached && x.search.Expired(a.begun) { // one failover may outlast a short deadline
+	if failure.How == budget.Unreached && x.search.Expired(a.begun) { // one failover may outlast a short deadline
 		return false
 	}
-	again := x.tries.Again(x.proxy.opts.Now(), was)
-	if again && was.How != budget.NoRoom {
-		x.count()
+	again := x.tries.Again(x.proxy.opts.Now(), failure)
+	if again && failure.How != budget.NoRoom {
+		x.countRetry()
 	}
 	return again
 }
 
-// attemptWas summarizes a failed attempt for the retry policy.
-func (x *exchange) attemptWas(a *attempt, end regions.End, err error) budget.Attempt {
-	was := budget.Attempt{Resendable: a.resendable(), Repeatable: a.repeatable, Shown: x.shown(a), Doubted: x.doubted != nil, Paid: a.paid.Load()}
+// describeAttempt summarizes a failed attempt for the retry policy.
+func (x *exchange) describeAttempt(a *attempt, end regions.End, err error) budget.Attempt {
+	failure := budget.Attempt{Resendable: a.resendable(), Repeatable: a.repeatable, Shown: x.outputSent(a), Doubted: x.suspect != nil, Paid: a.paid.Load()}
 	switch {
 	case errors.Is(err, errNoRoom):
-		was.How = budget.NoRoom
+		failure.How = budget.NoRoom
 	case errors.Is(err, link.ErrNotBegun):
-		was.How = budget.NotBegun
+		failure.How = budget.NotBegun
 	case errors.Is(err, errDraining):
-		was.How = budget.Draining
+		failure.How = budget.Draining
 	case errors.As(err, new(*resume.PodError)):
-		was.How = budget.Told
+		failure.How = budget.Told
 	case end != regions.EndPodLost:
-		was.How = budget.Ended
+		failure.How = budget.Ended
 	case a.aborted && !a.nothingWritten():
-		was.How = budget.Aborted
+		failure.How = budget.Aborted
 	case !a.nothingWritten():
-		was.How = budget.Lost
+		failure.How = budget.Lost
 	case errors.Is(err, errNoConnection):
-		was.How = budget.Unreached
+		failure.How = budget.Unreached
 	default:
-		was.How = budget.Unwritten
+		failure.How = budget.Unwritten
 	}
-	return was
+	return failure
 }
 
-// secondOpinion claims another pod to retry an error response, at most once and without
+// retryOnOtherPod claims another pod to retry an error response, at most once and without
 // queueing. The result shows whether the first pod or the request was at fault.
-func (x *exchange) secondOpinion(a *attempt) (to place.Place, asked bool) {
-	was := budget.Attempt{Repeatable: a.repeatable && a.place.Pod != nil, Doubted: x.asked || x.doubted != nil}
+func (x *exchange) retryOnOtherPod(a *attempt) (to place.Place, asked bool) {
+	failure := budget.Attempt{Repeatable: a.repeatable && a.dest.Pod != nil, Doubted: x.retriedError || x.suspect != nil}
 	switch {
 	case a.status == http.StatusBadGateway, a.status == http.StatusServiceUnavailable, a.status == http.StatusGatewayTimeout:
-		was.How = budget.Ailing
-	case x.req.Frontend == regions.GRPC, a.status < http.StatusBadRequest, a.verdict() != regions.EndFailed:
+		failure.How = budget.Ailing
+	case x.req.Frontend == regions.GRPC, a.status < http.StatusBadRequest, a.classifyResponse() != regions.EndFailed:
 		return place.Place{}, false
 	default:
-		was.How = budget.Failed
+		failure.How = budget.Failed
 	}
 	now := x.proxy.opts.Now()
-	if !x.tries.Again(now, was) {
+	if !x.tries.Again(now, failure) {
 		return place.Place{}, false
 	}
-	if to, x.asked = x.search.Another(now, a.place.PodID()); x.asked {
-		x.doubt(a)
-		x.count()
+	if to, x.retriedError = x.search.Another(now, a.dest.PodID()); x.retriedError {
+		x.markSuspect(a)
+		x.countRetry()
 	}
-	return to, x.asked
+	return to, x.retriedError
 }
 
-// doubt marks the attempt's pod as suspect. It is blamed if another pod serves the request.
-func (x *exchange) doubt(a *attempt) {
-	if x.doubted == nil && a.place.Pod != nil && (a.aborted || a.verdict() == regions.EndFailed) {
-		x.doubted = a.place.Pod
-		x.doubted.Doubt()
+// markSuspect marks the attempt's pod as suspect. It is blamed if another pod serves the request.
+func (x *exchange) markSuspect(a *attempt) {
+	if x.suspect == nil && a.dest.Pod != nil && (a.aborted || a.classifyResponse() == regions.EndFailed) {
+		x.suspect = a.dest.Pod
+		x.suspect.Doubt()
 	}
 }
 
-// clear blames the suspect pod if this attempt succeeded, and clears the suspicion in any case.
-func (x *exchange) clear(a *attempt) {
-	if x.doubted != nil && a.status < http.StatusBadRequest && a.verdict() == regions.EndServed {
+// resolveSuspect blames the suspect pod if this attempt succeeded, and clears the suspicion in any case.
+func (x *exchange) resolveSuspect(a *attempt) {
+	if x.suspect != nil && a.status < http.StatusBadRequest && a.classifyResponse() == regions.EndServed {
 		now := x.proxy.opts.Now()
-		if a.place.Pod != nil { // another region may have other limits, such as a longer context
-			x.doubted.Blame(now)
+		if a.dest.Pod != nil { // another region may have other limits, such as a longer context
+			x.suspect.Blame(now)
 		}
 		x.proxy.budgets.Right(now, x.req.Model)
 	}
-	x.trust()
+	x.clearSuspect()
 }
 
-// trust clears any suspicion without blaming the pod.
-func (x *exchange) trust() {
-	if x.doubted != nil {
-		x.doubted.Trust()
-		x.doubted = nil
+// clearSuspect clears any suspicion without blaming the pod.
+func (x *exchange) clearSuspect() {
+	if x.suspect != nil {
+		x.suspect.Trust()
+		x.suspect = nil
 	}
 }
 
@@ -182,37 +182,37 @@ func (a *attempt) resendable() bool { return a.sent.Whole() || a.x.body.Intact()
 // maxBusy bounds how many bytes of an error response are inspected.
 const maxBusy = 4 << 10
 
-// busyWords lists Triton's 503 messages for requests that never left its queue.
-var busyWords = [...]string{"Exceeds maximum queue size", "Request timeout expired"}
+// busyMessages lists Triton's 503 messages for requests that never left its queue.
+var busyMessages = [...]string{"Exceeds maximum queue size", "Request timeout expired"}
 
 // isBusy reports whether an error message is a rejection by the pod's queue.
-func isBusy(said string) bool {
-	return slices.ContainsFunc(busyWords[:], func(w string) bool { return strings.Contains(said, w) })
+func isBusy(message string) bool {
+	return slices.ContainsFunc(busyMessages[:], func(w string) bool { return strings.Contains(message, w) })
 }
 
-// busy reports whether the pod's queue rejected the request and it should be retried. Part of
+// shouldRetryBusy reports whether the pod's queue rejected the request and it should be retried. Part of
 // an ensemble may have run, so only replayable requests qualify.
-func (x *exchange) busy(a *attempt, res *http.Response) bool {
-	a.note(res)
+func (x *exchange) shouldRetryBusy(a *attempt, res *http.Response) bool {
+	a.inspectError(res)
 	if !a.full {
 		return false
 	}
-	was := budget.Attempt{How: budget.Busy, Repeatable: a.repeatable}
+	failure := budget.Attempt{How: budget.Busy, Repeatable: a.repeatable}
 	if res.StatusCode == http.StatusBadRequest {
-		was.How = budget.BusyTold
+		failure.How = budget.BusyTold
 	}
-	again := x.tries.Again(x.proxy.opts.Now(), was)
+	again := x.tries.Again(x.proxy.opts.Now(), failure)
 	if again {
-		x.count()
+		x.countRetry()
 	}
 	return again
 }
 
-// note classifies an error response by its text. Triton returns 400 for any generation that
+// inspectError classifies an error response by its text. Triton returns 400 for any generation that
 // fails before its first response.
-func (a *attempt) note(res *http.Response) {
+func (a *attempt) inspectError(res *http.Response) {
 	unavailable, bad := res.StatusCode == http.StatusServiceUnavailable, res.StatusCode == http.StatusBadRequest && a.x.generates()
-	if a.place.Pod == nil || !unavailable && !bad {
+	if a.dest.Pod == nil || !unavailable && !bad {
 		return
 	}
 	text, err := io.ReadAll(io.LimitReader(res.Body, maxBusy))
@@ -221,15 +221,15 @@ func (a *attempt) note(res *http.Response) {
 	res.Body = &gatheredBody{io.MultiReader(bytes.NewReader(text), res.Body), res.Body}
 }
 
-// shown reports whether the client may have received part of the attempt's response.
-func (x *exchange) shown(a *attempt) bool {
+// outputSent reports whether the client may have received part of the attempt's response.
+func (x *exchange) outputSent(a *attempt) bool {
 	if a.events.Load() {
 		return x.stream.begun.Load() && x.stream.object == nil
 	}
 	return a.first.Load() != 0
 }
 
-func (x *exchange) count() { x.proxy.metrics.replays.WithLabelValues(string(x.req.Model)).Inc() }
+func (x *exchange) countRetry() { x.proxy.metrics.replays.WithLabelValues(string(x.req.Model)).Inc() }
 
 // movable reports whether a request stalled on an ejected pod can be retried or resumed. It
 // runs on the watchdog's goroutine.
@@ -237,7 +237,7 @@ func (x *exchange) movable(a *attempt) bool {
 	if a.lingering.Load() || a.events.Load() && x.stream.begun.Load() && x.stream.movable(a) {
 		return true
 	}
-	if x.shown(a) || !a.repeatable {
+	if x.outputSent(a) || !a.repeatable {
 		return false
 	}
 	if !a.paid.Load() {

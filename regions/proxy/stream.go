@@ -24,21 +24,21 @@ type stream struct {
 	openai *answer.Events // the answer, if it is a chat or a completion
 	calls  *answer.Calls  // the answer, if it is a gRPC stream
 
-	head *attempt      // attempt that supplied the headers of an assembled response
-	from io.ReadCloser // current pod's response body
-	buf  []byte
-	out  []byte // pending output for the client
-	cut  error  // interruption that has yet to be handled
-	end  error
-	lost error // interruption that could not be recovered from
-	took bool  // a complete event was received
-	idle bool  // no requests are outstanding and no pod is held
-	// parted is closed when the released pod has ended its stream.
-	parted chan struct{}
+	head     *attempt      // attempt that supplied the headers of an assembled response
+	from     io.ReadCloser // current pod's response body
+	buf      []byte
+	out      []byte // pending output for the client
+	cut      error  // interruption that has yet to be handled
+	end      error
+	lost     error // interruption that could not be recovered from
+	gotEvent bool  // a complete event was received
+	idle     bool  // no requests are outstanding and no pod is held
+	// podClosed is closed when the released pod has ended its stream.
+	podClosed chan struct{}
 	// resumes is the number of resumptions up to the current pod.
 	resumes int
-	// own is the client's response, with the trailers that the first pod announced.
-	own *http.Response
+	// clientRes is the client's response, with the trailers that the first pod announced.
+	clientRes *http.Response
 	// Read by the watchdog: whether the client has received output, and whether the response can
 	// be resumed.
 	begun, resumable atomic.Bool
@@ -87,7 +87,7 @@ func (x *exchange) newStream() *stream {
 // it too ends with an error event if it is cut.
 func (x *exchange) adoptStream(res *http.Response) {
 	decodeResponse(res)
-	s := &stream{Answer: answer.NewRelay(x.in.URL.Path, x.body), x: x, from: res.Body, buf: make([]byte, readSize), own: new(http.Response)}
+	s := &stream{Answer: answer.NewRelay(x.in.URL.Path, x.body), x: x, from: res.Body, buf: make([]byte, readSize), clientRes: new(http.Response)}
 	res.Body, res.ContentLength = s, -1
 	res.Header.Del("Content-Length")
 }
@@ -98,13 +98,13 @@ const readSize = 4 << 10
 // duplex reports whether the request is a bidirectional gRPC stream.
 func (x *exchange) duplex() bool { return x.req.Frontend == regions.GRPC && x.req.Streams }
 
-// takes reports whether res should be read as a stream.
-func (s *stream) takes(res *http.Response) bool {
+// accepts reports whether res should be read as a stream.
+func (s *stream) accepts(res *http.Response) bool {
 	if s.calls != nil {
 		// A trailers-only response is relayed as it is, unless it successfully ends a stream that
 		// another pod began.
 		code, answered := rpc.Answered(res.Header)
-		return res.StatusCode == http.StatusOK && (!answered || s.own != nil && code == rpc.OK)
+		return res.StatusCode == http.StatusOK && (!answered || s.clientRes != nil && code == rpc.OK)
 	}
 	return isEventStream(res)
 }
@@ -119,10 +119,10 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 	if s.buf == nil {
 		s.buf = make([]byte, readSize)
 	}
-	for s.took = false; !s.took && s.end == nil && s.cut == nil; {
+	for s.gotEvent = false; !s.gotEvent && s.end == nil && s.cut == nil; {
 		s.step()
 	}
-	if !s.took && s.cut != nil && !s.tellable() {
+	if !s.gotEvent && s.cut != nil && !s.opensWithError() {
 		return nil, s.cut
 	}
 	s.begun.Store(true)
@@ -133,8 +133,8 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 		own.Header, own.ContentLength = res.Header.Clone(), -1
 		own.Header.Del("Content-Length")
 	}
-	if s.own == nil {
-		s.own = &own
+	if s.clientRes == nil {
+		s.clientRes = &own
 		if s.calls == nil { // gRPC does not announce trailers
 			own.Trailer = maps.Clone(res.Trailer)
 			if s.Refusal() == "" {
@@ -148,11 +148,11 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 	return &own, nil
 }
 
-// tellable reports whether a stream that begins with a pod error is opened anyway: either it
+// opensWithError reports whether a stream that begins with a pod error is opened anyway: either it
 // can be resumed, or it cannot be retried and the client should see the error.
-func (s *stream) tellable() bool {
-	_, told := errors.AsType[*resume.PodError](s.cut)
-	return told && (s.movable(s.x.current) || !s.x.current.repeatable)
+func (s *stream) opensWithError() bool {
+	_, isPodErr := errors.AsType[*resume.PodError](s.cut)
+	return isPodErr && (s.movable(s.x.current) || !s.x.current.repeatable)
 }
 
 // Read returns the next bytes for the client, resuming the stream if necessary.
@@ -160,12 +160,12 @@ func (s *stream) Read(p []byte) (int, error) {
 	for len(s.out) == 0 {
 		switch {
 		case s.cut != nil:
-			s.goOn()
+			s.resumeOrFail()
 		case s.end != nil:
-			s.trail()
+			s.setTrailers()
 			return 0, s.end
-		case s.rests():
-			s.wake()
+		case s.releaseIfIdle():
+			s.routeNextRequest()
 		default:
 			s.step()
 		}
@@ -175,33 +175,33 @@ func (s *stream) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// trail sets the pod's announced trailers and the proxy's own.
-func (s *stream) trail() {
-	if s.parted != nil {
-		<-s.parted // wait for the pod's trailers
+// setTrailers sets the pod's announced trailers and the proxy's own.
+func (s *stream) setTrailers() {
+	if s.podClosed != nil {
+		<-s.podClosed // wait for the pod's trailers
 	}
 	last := s.x.current
 	if s.calls != nil {
-		s.own.Trailer = last.callTrailer(s.lost)
+		s.clientRes.Trailer = last.callTrailer(s.lost)
 	} else {
 		for name, v := range last.trailer() {
-			if _, announced := s.own.Trailer[name]; announced && name != ResumedHeader {
-				s.own.Trailer[name] = v
+			if _, announced := s.clientRes.Trailer[name]; announced && name != ResumedHeader {
+				s.clientRes.Trailer[name] = v
 			}
 		}
 	}
-	if _, announced := s.own.Trailer[ResumedHeader]; !announced && s.calls == nil {
+	if _, announced := s.clientRes.Trailer[ResumedHeader]; !announced && s.calls == nil {
 		return
 	}
 	if n := s.resumed(); n > 0 {
-		s.own.Trailer.Set(ResumedHeader, strconv.Itoa(n))
+		s.clientRes.Trailer.Set(ResumedHeader, strconv.Itoa(n))
 	}
 }
 
 // resumed returns the number of resumptions, including those in a peer region.
 func (s *stream) resumed() int {
 	a := s.x.current
-	if a.place.Pod != nil {
+	if a.dest.Pod != nil {
 		return s.resumes
 	}
 	there, _ := strconv.Atoi(a.trailer().Get(ResumedHeader))
@@ -228,9 +228,9 @@ func (s *stream) step() {
 	if h.Output {
 		a.firstToken()
 	}
-	a.sick, a.erred = a.sick || h.Sick, a.erred || h.Told > 0
-	s.x.proxy.metrics.told(s.x.req.Model, h.Told)
-	s.took = s.took || h.Some
+	a.failedMidStream, a.erred = a.failedMidStream || h.Sick, a.erred || h.Told > 0
+	s.x.proxy.metrics.countInBandErrors(s.x.req.Model, h.Told)
+	s.gotEvent = s.gotEvent || h.Some
 	s.out, s.cut, s.end = h.Out, h.Cut, h.End
 	if errors.Is(h.End, io.EOF) {
 		a.bodyErr = io.EOF // even if the pod is still generating

@@ -131,13 +131,13 @@ func Trailer(code Code, message string) http.Header {
 // Answered returns the gRPC status in h, as a header or an http.TrailerPrefix trailer, or false
 // if there is none.
 func Answered(h http.Header) (Code, bool) {
-	said := h.Get(StatusHeader)
-	if said == "" {
-		said = h.Get(http.TrailerPrefix + StatusHeader)
+	value := h.Get(StatusHeader)
+	if value == "" {
+		value = h.Get(http.TrailerPrefix + StatusHeader)
 	}
-	n, err := strconv.ParseUint(said, 10, 8)
+	n, err := strconv.ParseUint(value, 10, 8)
 	switch {
-	case said == "":
+	case value == "":
 		return Unknown, false
 	case err != nil:
 		return Code(len(names)), true

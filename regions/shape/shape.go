@@ -33,7 +33,7 @@ func (e Error) Write(w http.ResponseWriter, f regions.Frontend) {
 		if e.Code == "model_not_found" {
 			e.Param = "model"
 		}
-		v = map[string]object{"error": {e.Text, kind(e.Status), word(e.Param), word(e.Code)}}
+		v = map[string]object{"error": {e.Text, kind(e.Status), nullable(e.Param), nullable(e.Code)}}
 	}
 	e.writeJSON(w, v)
 }
@@ -110,7 +110,7 @@ type object struct {
 	Code    *string `json:"code"`
 }
 
-func word(s string) *string {
+func nullable(s string) *string {
 	if s == "" {
 		return nil
 	}

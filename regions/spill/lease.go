@@ -6,25 +6,25 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// standingLocked returns this agent's usage of a target, creating the entry if needed.
-func (s *Spiller) standingLocked(k target) *standing {
-	if s.standing[k] == nil {
-		s.standing[k] = &standing{}
+// usageLocked returns this agent's usage of a target, creating the entry if needed.
+func (s *Spiller) usageLocked(k target) *usage {
+	if s.usage[k] == nil {
+		s.usage[k] = &usage{}
 	}
-	return s.standing[k]
+	return s.usage[k]
 }
 
 func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, m regions.ModelName) *Lease {
-	s.standingLocked(target{t.Region, m}).change(now, regions.Slots(1))
+	s.usageLocked(target{t.Region, m}).change(now, regions.Slots(1))
 	return &Lease{spiller: s, target: *t, model: m}
 }
 
 // Lease is a claim on one slot in a peer region.
 type Lease struct {
-	spiller *Spiller
-	target  regions.SpillTarget
-	model   regions.ModelName
-	over    bool // guarded by the spiller's lock
+	spiller  *Spiller
+	target   regions.SpillTarget
+	model    regions.ModelName
+	released bool // guarded by the spiller's lock
 }
 
 // Region returns the peer region's ID.
@@ -39,12 +39,12 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	s := l.spiller
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if l.over {
+	if l.released {
 		return
 	}
-	l.over = true
+	l.released = true
 	region, key := l.target.Region, target{l.target.Region, l.model}
-	s.standingLocked(key).change(now, -regions.Slots(1))
+	s.usageLocked(key).change(now, -regions.Slots(1))
 	switch {
 	case out.End == regions.EndPodLost && !out.SawBytes:
 		// A response that breaks off later may be the fault of one pod, not of the region.

@@ -35,7 +35,7 @@ func (s *Spiller) Divide(now time.Time) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.place, s.agents = place, of
+	s.index, s.agents = place, of
 }
 
 // Replan computes fallback rows if no director's row is current. Call it periodically, off the
@@ -47,7 +47,7 @@ func (s *Spiller) Replan(now time.Time) {
 	own := s.plan(now)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.own = own
+	s.fallback = own
 	for _, row := range own {
 		s.countLocked(now, row)
 	}
@@ -58,7 +58,7 @@ func (s *Spiller) stale(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, row := range s.rows {
-		if now.Sub(row.heard) < row.Lifetime {
+		if now.Sub(row.received) < row.Lifetime {
 			return false
 		}
 	}

@@ -32,18 +32,18 @@ type Spiller struct {
 	opts Options
 
 	mu       sync.Mutex
-	rows     map[regions.ModelName]heardRow
-	own      map[regions.ModelName]regions.SpillRow // fallback rows computed locally
+	rows     map[regions.ModelName]receivedRow
+	fallback map[regions.ModelName]regions.SpillRow // fallback rows computed locally
 	failed   map[regions.ID]time.Time               // latest connection failure
 	full     map[target]time.Time                   // latest rejection for lack of capacity
-	standing map[target]*standing
-	place    int // this agent's index among the region's live agents
+	usage    map[target]*usage
+	index    int // this agent's index among the region's live agents
 	agents   int // number of live agents; 0 before Divide
 }
 
-type heardRow struct {
+type receivedRow struct {
 	regions.SpillRow
-	heard time.Time
+	received time.Time
 }
 
 type target struct {
@@ -54,8 +54,8 @@ type target struct {
 // New returns a Spiller without any rows.
 func New(o Options) *Spiller {
 	return &Spiller{
-		opts: o, rows: map[regions.ModelName]heardRow{}, failed: map[regions.ID]time.Time{},
-		full: map[target]time.Time{}, standing: map[target]*standing{},
+		opts: o, rows: map[regions.ModelName]receivedRow{}, failed: map[regions.ID]time.Time{},
+		full: map[target]time.Time{}, usage: map[target]*usage{},
 	}
 }
 
@@ -67,14 +67,14 @@ func (s *Spiller) Heard(now time.Time, row regions.SpillRow) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.rows[row.Model] = heardRow{row, now}
+	s.rows[row.Model] = receivedRow{row, now}
 	s.countLocked(now, row)
 }
 
 // countLocked updates, for each target, the usage that a new row already accounts for.
 func (s *Spiller) countLocked(now time.Time, row regions.SpillRow) {
 	for _, t := range row.Targets {
-		s.standingLocked(target{t.Region, row.Model}).count(now)
+		s.usageLocked(target{t.Region, row.Model}).count(now)
 	}
 }
 
@@ -94,8 +94,8 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, 
 		if !same(t.Region) || !allows(&req, t.Region) || s.failedLocked(t.Region, now) || s.fullLocked(target{t.Region, req.Model}, now) {
 			continue
 		}
-		would := s.standingLocked(target{t.Region, req.Model}).would()
-		budget := partOf(t.Budget, s.place+i, s.agents)
+		would := s.usageLocked(target{t.Region, req.Model}).withOneMore()
+		budget := partOf(t.Budget, s.index+i, s.agents)
 		if would <= budget {
 			return s.claimLocked(now, t, req.Model), true
 		}
@@ -149,10 +149,10 @@ func (s *Spiller) Row(now time.Time, m regions.ModelName) (regions.SpillRow, boo
 }
 
 func (s *Spiller) rowLocked(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
-	if row, ok := s.rows[m]; ok && now.Sub(row.heard) < row.Lifetime {
+	if row, ok := s.rows[m]; ok && now.Sub(row.received) < row.Lifetime {
 		return row.SpillRow, true
 	}
-	row, ok := s.own[m]
+	row, ok := s.fallback[m]
 	return row, ok
 }
 
@@ -162,7 +162,7 @@ func (s *Spiller) Knows(m regions.ModelName) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, heard := s.rows[m]
-	_, own := s.own[m]
+	_, own := s.fallback[m]
 	return heard || own
 }
 
@@ -171,7 +171,7 @@ func (s *Spiller) Out() map[regions.ModelName]regions.MilliSlots {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sum := map[regions.ModelName]regions.MilliSlots{}
-	for k, x := range s.standing {
+	for k, x := range s.usage {
 		if x.inFlight > 0 {
 			sum[k.model] += x.inFlight
 		}

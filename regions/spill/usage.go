@@ -18,8 +18,8 @@ const (
 	sampled = 250 * time.Millisecond
 )
 
-// standing tracks this agent's recent requests in flight to one region and model.
-type standing struct {
+// usage tracks this agent's recent requests in flight to one region and model.
+type usage struct {
 	inFlight regions.MilliSlots
 	counted  regions.MilliSlots // load that the latest row accounts for
 	samples  []sample           // oldest first; the first predates the averaging window
@@ -33,9 +33,9 @@ type sample struct {
 }
 
 // change adds by, which may be negative, to the load in flight.
-func (s *standing) change(now time.Time, by regions.MilliSlots) {
+func (s *usage) change(now time.Time, by regions.MilliSlots) {
 	if now.After(s.now.at) {
-		s.now = sample{now, s.until(now)}
+		s.now = sample{now, s.integral(now)}
 	}
 	s.inFlight += by
 	if n := len(s.samples); n == 0 || now.Sub(s.samples[n-1].at) >= sampled {
@@ -48,16 +48,16 @@ func (s *standing) change(now time.Time, by regions.MilliSlots) {
 
 // count records the mean load during the window that a new row reflects. The minimum would be
 // too low for short requests, and leave the target idle every other second.
-func (s *standing) count(now time.Time) {
+func (s *usage) count(now time.Time) {
 	to := now.Add(-unseenFor)
-	s.counted = regions.MilliSlots((s.until(to) - s.until(to.Add(-seenFor))) / seenFor.Milliseconds())
+	s.counted = regions.MilliSlots((s.integral(to) - s.integral(to.Add(-seenFor))) / seenFor.Milliseconds())
 }
 
-// would returns the budget that would be in use with one more request.
-func (s *standing) would() regions.MilliSlots { return s.inFlight + regions.Slots(1) - s.counted }
+// withOneMore returns the budget that would be in use with one more request.
+func (s *usage) withOneMore() regions.MilliSlots { return s.inFlight + regions.Slots(1) - s.counted }
 
-// until returns the integral of the load up to t.
-func (s *standing) until(t time.Time) int64 {
+// integral returns the integral of the load up to t.
+func (s *usage) integral(t time.Time) int64 {
 	if s.now.at.IsZero() {
 		return 0
 	}

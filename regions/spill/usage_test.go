@@ -41,7 +41,7 @@ func TestBudgetsAreOfWhatIsFree(t *testing.T) {
 			t.Errorf("at %d ms: %d more, want %d", step.ms, got, step.want)
 		}
 	}
-	if n := len(s.standing[target{"eu", "llama"}].samples); n > 18 {
+	if n := len(s.usage[target{"eu", "llama"}].samples); n > 18 {
 		t.Errorf("%d samples are kept", n)
 	}
 }

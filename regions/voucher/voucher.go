@@ -83,9 +83,9 @@ type Checker struct {
 	region regions.ID
 	signer *fleet.TokenVerifier
 
-	mu        sync.Mutex
-	seen, was map[[nonceSize]byte]struct{} // current and previous generation of nonces
-	turned    time.Time                    // start of the current generation
+	mu             sync.Mutex
+	seen, previous map[[nonceSize]byte]struct{} // current and previous generation of nonces
+	rotated        time.Time                    // start of the current generation
 }
 
 // NewChecker returns a Checker that trusts certificates issued by roots.
@@ -142,10 +142,10 @@ func read(field string) (Voucher, fleet.Token, error) {
 func (c *Checker) use(nonce [nonceSize]byte, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now.Sub(c.turned) > 2*lifetime {
-		c.was, c.seen, c.turned = c.seen, map[[nonceSize]byte]struct{}{}, now
+	if now.Sub(c.rotated) > 2*lifetime {
+		c.previous, c.seen, c.rotated = c.seen, map[[nonceSize]byte]struct{}{}, now
 	}
-	_, before := c.was[nonce]
+	_, before := c.previous[nonce]
 	_, again := c.seen[nonce]
 	if before || again || len(c.seen) >= maxSeen {
 		return false

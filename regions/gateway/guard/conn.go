@@ -18,18 +18,18 @@ import (
 // conn is a client connection tracked by a Guard.
 type conn struct {
 	net.Conn
-	guard  *Guard
-	client netip.Addr // zero if exempt or unknown
-	draw   regions.Permille
-	old    int64               // when it reaches its maximum age, in Unix ns
-	leave  atomic.Int64        // when a graceful close is due, in Unix ns
-	use    atomic.Pointer[use] // nil before its first request; written under the guard's mu
+	guard   *Guard
+	client  netip.Addr // zero if exempt or unknown
+	draw    regions.Permille
+	expires int64               // when it reaches its maximum age, in Unix ns
+	closeAt atomic.Int64        // when a graceful close is due, in Unix ns
+	use     atomic.Pointer[use] // nil before its first request; written under the guard's mu
 
-	gone   bool              // no longer tracked; guard.mu protects this and the following fields
-	asked  regions.ModelName // model whose plan scheduled the close, if any
-	places [2]place          // entries in the global and the per-client list
-	debt   float64           // leaky bucket of canceled requests
-	since  time.Time         // last update of the bucket
+	gone       bool              // no longer tracked; guard.mu protects this and the following fields
+	closingFor regions.ModelName // model whose plan scheduled the close, if any
+	entries    [2]listEntry      // entries in the global and the per-client list
+	cancels    float64           // leaky bucket of canceled requests
+	since      time.Time         // last update of the bucket
 }
 
 // Close closes the connection and stops tracking it.
@@ -45,7 +45,7 @@ func (c *conn) NetConn() net.Conn { return c.Conn }
 
 // Socket returns the raw connection on which a request arrived, or nil if it is unknown.
 func Socket(ctx context.Context) net.Conn {
-	if c := of(ctx); c != nil {
+	if c := connFrom(ctx); c != nil {
 		return c.Conn
 	}
 	return nil
@@ -68,8 +68,8 @@ func (c *conn) SetLinger(seconds int) error {
 	return nil
 }
 
-// place is a connection's position in a list, if any.
-type place struct {
+// listEntry is a connection's position in a list, if any.
+type listEntry struct {
 	in *list.List
 	at *list.Element
 }
@@ -87,18 +87,18 @@ func (r *rules) clientOf(remote net.Addr) netip.Addr {
 	}
 	addr := ap.Addr().Unmap().WithZone("")
 	if addr.Is6() {
-		addr = netip.PrefixFrom(addr, subscriber).Masked().Addr()
+		addr = netip.PrefixFrom(addr, clientPrefixBits).Masked().Addr()
 	}
 	return addr
 }
 
-// subscriber is the IPv6 prefix length of one client (RFC 6177 section 2: at least a /64).
-const subscriber = 64
+// clientPrefixBits is the IPv6 prefix length of one client (RFC 6177 section 2: at least a /64).
+const clientPrefixBits = 64
 
-// enter starts tracking an accepted connection, or returns nil if a limit is reached. To make
+// track starts tracking an accepted connection, or returns nil if a limit is reached. To make
 // room it closes the oldest connection that has sent nothing, or else the longest idle one. A
 // client at its own limit evicts only its own connections.
-func (g *Guard) enter(raw net.Conn) *conn {
+func (g *Guard) track(raw net.Conn) *conn {
 	rules, now := g.rules.Load(), g.now()
 	if stage(g.stage.Load()) == full {
 		g.metrics.refused.WithLabelValues("memory").Inc()
@@ -115,25 +115,25 @@ func (g *Guard) enter(raw net.Conn) *conn {
 		g.metrics.refused.WithLabelValues("connections").Inc()
 		return nil
 	}
-	c := &conn{Conn: raw, guard: g, client: client, draw: rand.N(regions.Whole), old: math.MaxInt64}
+	c := &conn{Conn: raw, guard: g, client: client, draw: rand.N(regions.Whole), expires: math.MaxInt64}
 	if rules.Age > 0 {
-		c.old = now.Add(time.Duration(float64(rules.Age) * (1 - jitter + 2*jitter*rand.Float64()))).UnixNano()
+		c.expires = now.Add(time.Duration(float64(rules.Age) * (1 - jitter + 2*jitter*rand.Float64()))).UnixNano()
 	}
-	c.leave.Store(c.old)
+	c.closeAt.Store(c.expires)
 	g.conns[c] = struct{}{}
 	g.all.count++
 	if client.IsValid() {
 		if g.clients[client] == nil {
-			g.clients[client] = &population{}
+			g.clients[client] = &connSet{}
 		}
 		g.clients[client].count++
 	}
-	g.placeLocked(c, func(p *population) *list.List { return &p.silent })
+	g.moveLocked(c, func(p *connSet) *list.List { return &p.silent })
 	return c
 }
 
 // makeRoomLocked closes one unused or idle connection and reports whether it found one.
-func (g *Guard) makeRoomLocked(p *population, reason string) bool {
+func (g *Guard) makeRoomLocked(p *connSet, reason string) bool {
 	oldest := p.silent.Front()
 	if oldest == nil {
 		oldest = p.idle.Front()
@@ -152,17 +152,17 @@ func (g *Guard) closeLocked(c *conn, reason string) {
 	_ = c.Conn.Close()
 }
 
-// placeLocked moves a connection to the back of the lists selected by of. Nil removes it from
+// moveLocked moves a connection to the back of the lists selected by of. Nil removes it from
 // all lists.
-func (g *Guard) placeLocked(c *conn, of func(*population) *list.List) {
-	for i, p := range [...]*population{&g.all, g.clients[c.client]} {
-		if was := &c.places[i]; was.in != nil {
+func (g *Guard) moveLocked(c *conn, of func(*connSet) *list.List) {
+	for i, p := range [...]*connSet{&g.all, g.clients[c.client]} {
+		if was := &c.entries[i]; was.in != nil {
 			was.in.Remove(was.at)
-			*was = place{}
+			*was = listEntry{}
 		}
 		if p != nil && of != nil {
 			in := of(p)
-			c.places[i] = place{in, in.PushBack(c)}
+			c.entries[i] = listEntry{in, in.PushBack(c)}
 		}
 	}
 }
@@ -172,7 +172,7 @@ func (g *Guard) forgetLocked(c *conn) {
 		return
 	}
 	c.gone = true
-	g.placeLocked(c, nil)
+	g.moveLocked(c, nil)
 	g.unuseLocked(c)
 	delete(g.conns, c)
 	g.all.count--
@@ -183,9 +183,9 @@ func (g *Guard) forgetLocked(c *conn) {
 	}
 }
 
-// changed is the server's ConnState hook.
-func (g *Guard) changed(nc net.Conn, to http.ConnState) {
-	c := below(nc)
+// onConnState is the server's ConnState hook.
+func (g *Guard) onConnState(nc net.Conn, to http.ConnState) {
+	c := unwrapConn(nc)
 	if c == nil {
 		return
 	}
@@ -196,15 +196,15 @@ func (g *Guard) changed(nc net.Conn, to http.ConnState) {
 	}
 	switch to {
 	case http.StateActive:
-		g.placeLocked(c, nil)
+		g.moveLocked(c, nil)
 	case http.StateIdle:
-		g.placeLocked(c, func(p *population) *list.List { return &p.idle })
+		g.moveLocked(c, func(p *connSet) *list.List { return &p.idle })
 	case http.StateNew, http.StateHijacked, http.StateClosed: // handled by Close
 	}
 }
 
-// below unwraps nc to the tracked connection, or returns nil.
-func below(nc net.Conn) *conn {
+// unwrapConn unwraps nc to the tracked connection, or returns nil.
+func unwrapConn(nc net.Conn) *conn {
 	for {
 		if c, ok := nc.(*conn); ok {
 			return c
@@ -219,13 +219,13 @@ func below(nc net.Conn) *conn {
 
 type connKey struct{}
 
-// introduce is the server's ConnContext hook.
-func introduce(ctx context.Context, nc net.Conn) context.Context {
-	return context.WithValue(ctx, connKey{}, below(nc))
+// withConn is the server's ConnContext hook.
+func withConn(ctx context.Context, nc net.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, unwrapConn(nc))
 }
 
-// of returns a request's tracked connection, or nil.
-func of(ctx context.Context) *conn {
+// connFrom returns a request's tracked connection, or nil.
+func connFrom(ctx context.Context) *conn {
 	c, _ := ctx.Value(connKey{}).(*conn)
 	return c
 }
@@ -243,20 +243,20 @@ const maxModel = 255
 // ForModel records the model of a connection's latest request, by which [Guard.Leave] selects
 // connections. It does nothing if the connection is not tracked by a Guard.
 func ForModel(ctx context.Context, m regions.ModelName) {
-	if c := of(ctx); c != nil && len(m) <= maxModel && !c.isFor(m) {
-		c.guard.used(c, &use{model: regions.ModelName(strings.Clone(string(m)))}) // do not retain the whole request line
+	if c := connFrom(ctx); c != nil && len(m) <= maxModel && !c.isFor(m) {
+		c.guard.setUse(c, &use{model: regions.ModelName(strings.Clone(string(m)))}) // do not retain the whole request line
 	}
 }
 
 // ForPeer records that a connection belongs to an authenticated peer region.
 func ForPeer(ctx context.Context) {
-	if c := of(ctx); c != nil && !c.isPeers() {
-		c.guard.used(c, &use{peer: true})
+	if c := connFrom(ctx); c != nil && !c.isPeer() {
+		c.guard.setUse(c, &use{peer: true})
 	}
 }
 
-// used indexes a connection under its latest model.
-func (g *Guard) used(c *conn, to *use) {
+// setUse indexes a connection under its latest model.
+func (g *Guard) setUse(c *conn, to *use) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if c.gone {
@@ -290,8 +290,8 @@ func (c *conn) isFor(m regions.ModelName) bool {
 	return u != nil && !u.peer && u.model == m
 }
 
-// isPeers reports whether the latest request came from a peer region.
-func (c *conn) isPeers() bool {
+// isPeer reports whether the latest request came from a peer region.
+func (c *conn) isPeer() bool {
 	u := c.use.Load()
 	return u != nil && u.peer
 }
@@ -299,34 +299,34 @@ func (c *conn) isPeers() bool {
 // isDue reports whether the next response should close the connection. Peer gateways are
 // exempt: they follow the plan themselves, and a GOAWAY could race with requests that must not
 // be sent twice.
-func (c *conn) isDue() bool { return c.guard.now().UnixNano() >= c.leave.Load() && !c.isPeers() }
+func (c *conn) isDue() bool { return c.guard.now().UnixNano() >= c.closeAt.Load() && !c.isPeer() }
 
 // Limits on canceled requests per HTTP/2 connection. A request that is reset immediately costs
 // its sender two frames but makes work for a pod (CVE-2023-44487; CVE-2025-8671 for server-sent
 // resets). net/http bounds their concurrency, not their rate. Hedging clients and a hundred
 // users pressing stop stay below these limits.
 const (
-	maxGivenUp     = 200.0 // burst: twice a connection's streams
-	givenUpForgets = 20.0  // per second: a full connection whose requests time out after 5 s
+	cancelBurst = 200.0 // burst: twice a connection's streams
+	cancelRate  = 20.0  // per second: a full connection whose requests time out after 5 s
 )
 
-// gaveUp counts a canceled request and closes the connection if it exceeds the limit.
-func (g *Guard) gaveUp(c *conn) {
+// countCancel counts a canceled request and closes the connection if it exceeds the limit.
+func (g *Guard) countCancel(c *conn) {
 	now := g.now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if c.gone || !c.client.IsValid() {
 		return
 	}
-	c.debt = owed(c.debt, now.Sub(c.since))
+	c.cancels = leakAndAdd(c.cancels, now.Sub(c.since))
 	c.since = now
-	if c.debt > maxGivenUp {
+	if c.cancels > cancelBurst {
 		g.log.Debug("closed client connection", "client", c.client, "reason", "too many canceled requests")
 		g.closeLocked(c, "resets")
 	}
 }
 
-// owed returns the bucket's level after leaking for the given time and adding one request.
-func owed(debt float64, after time.Duration) float64 {
-	return max(0, debt-givenUpForgets*after.Seconds()) + 1
+// leakAndAdd returns the bucket's level after leaking for the given time and adding one request.
+func leakAndAdd(debt float64, after time.Duration) float64 {
+	return max(0, debt-cancelRate*after.Seconds()) + 1
 }

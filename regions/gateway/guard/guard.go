@@ -78,17 +78,17 @@ type Guard struct {
 	stage   atomic.Int32 // current memory pressure
 
 	mu      sync.Mutex
-	conns   map[*conn]struct{}         // guarded by mu, as are the following
-	clients map[netip.Addr]*population // clients with an open connection
-	all     population
+	conns   map[*conn]struct{}      // guarded by mu, as are the following
+	clients map[netip.Addr]*connSet // clients with an open connection
+	all     connSet
 	shares  map[regions.ModelName]regions.Permille   // nonzero shares passed to Leave
 	uses    map[regions.ModelName]map[*conn]struct{} // connections by the model of their latest request
 	ending  bool                                     // LeaveAll was called
 }
 
-// population counts the connections of one client or of all, and lists those that are safe to
+// connSet counts the connections of one client or of all, and lists those that are safe to
 // close, oldest first.
-type population struct {
+type connSet struct {
 	count  int
 	silent list.List // *conn that have sent nothing yet
 	idle   list.List // *conn between requests
@@ -98,14 +98,14 @@ type population struct {
 func New(o Options) *Guard {
 	g := &Guard{
 		now: o.Now, alive: o.alive, log: o.Logger,
-		conns: map[*conn]struct{}{}, clients: map[netip.Addr]*population{},
+		conns: map[*conn]struct{}{}, clients: map[netip.Addr]*connSet{},
 		shares: map[regions.ModelName]regions.Permille{}, uses: map[regions.ModelName]map[*conn]struct{}{},
 	}
 	if g.now == nil {
 		g.now = time.Now
 	}
 	if g.alive == nil {
-		g.alive = alive
+		g.alive = liveBytes
 	}
 	if g.log == nil {
 		g.log = slog.New(slog.DiscardHandler)
@@ -147,12 +147,12 @@ func (g *Guard) Leave(model regions.ModelName, share regions.Permille, over time
 	// Use the per-model index: a drained region gets one row per model, director and second.
 	for c := range g.uses[model] {
 		switch goes := c.draw < share; {
-		case goes && c.asked == "":
-			c.asked = model
-			g.askLocked(c, now, over)
-		case !goes && c.asked == model && now.UnixNano() < c.leave.Load():
-			c.asked = ""
-			c.leave.Store(c.old)
+		case goes && c.closingFor == "":
+			c.closingFor = model
+			g.scheduleCloseLocked(c, now, over)
+		case !goes && c.closingFor == model && now.UnixNano() < c.closeAt.Load():
+			c.closingFor = ""
+			c.closeAt.Store(c.expires)
 		}
 	}
 }
@@ -164,33 +164,33 @@ func (g *Guard) LeaveAll(over time.Duration) {
 	defer g.mu.Unlock()
 	g.ending = true
 	for c := range g.conns {
-		g.askLocked(c, now, over)
+		g.scheduleCloseLocked(c, now, over)
 	}
 }
 
-// askLocked schedules a close within over, unless an earlier one is scheduled.
-func (g *Guard) askLocked(c *conn, now time.Time, over time.Duration) {
+// scheduleCloseLocked schedules a close within over, unless an earlier one is scheduled.
+func (g *Guard) scheduleCloseLocked(c *conn, now time.Time, over time.Duration) {
 	at := now
 	if over > 0 {
 		at = now.Add(rand.N(over))
 	}
-	if at := at.UnixNano(); at < c.leave.Load() {
-		c.leave.Store(at)
+	if at := at.UnixNano(); at < c.closeAt.Load() {
+		c.closeAt.Store(at)
 	}
 	g.metrics.asked.Inc()
 }
 
 // Attach installs the guard's handler and connection hooks. Call it once, before serving.
 func (g *Guard) Attach(s *http.Server) {
-	s.ConnState = g.changed
-	s.ConnContext = introduce
+	s.ConnState = g.onConnState
+	s.ConnContext = withConn
 	s.Handler = g.handler(s.Handler)
 }
 
 // handler closes connections that are due and counts canceled requests.
 func (g *Guard) handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c := of(r.Context())
+		c := connFrom(r.Context())
 		if c == nil {
 			next.ServeHTTP(w, r)
 			return
@@ -198,26 +198,26 @@ func (g *Guard) handler(next http.Handler) http.Handler {
 		if r.ProtoMajor >= 2 {
 			defer func() {
 				if r.Context().Err() != nil {
-					g.gaveUp(c)
+					g.countCancel(c)
 				}
 			}()
 		}
-		a := &answer{ResponseWriter: w, conn: c}
+		a := &closingWriter{ResponseWriter: w, conn: c}
 		next.ServeHTTP(a, r)
 		a.begin()
 	})
 }
 
-// answer adds "Connection: close" to a response if the connection is due. Over HTTP/2, net/http
+// closingWriter adds "Connection: close" to a response if the connection is due. Over HTTP/2, net/http
 // turns that into a GOAWAY, which lets running streams finish.
-type answer struct {
+type closingWriter struct {
 	http.ResponseWriter
 	conn  *conn
 	begun bool
 }
 
 // begin must be called before the headers are written.
-func (a *answer) begin() {
+func (a *closingWriter) begin() {
 	if !a.begun && a.conn.isDue() {
 		a.Header().Set("Connection", "close")
 	}
@@ -225,10 +225,10 @@ func (a *answer) begin() {
 }
 
 // Unwrap lets http.ResponseController reach the server's writer.
-func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *closingWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // WriteHeader implements http.ResponseWriter. A 1xx status does not start the response.
-func (a *answer) WriteHeader(status int) {
+func (a *closingWriter) WriteHeader(status int) {
 	if status >= http.StatusOK {
 		a.begin()
 	}
@@ -236,13 +236,13 @@ func (a *answer) WriteHeader(status int) {
 }
 
 // Write writes a part of the body.
-func (a *answer) Write(p []byte) (int, error) {
+func (a *closingWriter) Write(p []byte) (int, error) {
 	a.begin()
 	return a.ResponseWriter.Write(p)
 }
 
 // FlushError flushes the headers and any buffered data.
-func (a *answer) FlushError() error {
+func (a *closingWriter) FlushError() error {
 	a.begin()
 	return http.NewResponseController(a.ResponseWriter).Flush()
 }

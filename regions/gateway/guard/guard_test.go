@@ -103,13 +103,13 @@ func TestRoom(t *testing.T) {
 				out := ""
 				switch v := here[s.who]; s.what {
 				case "come":
-					if conns[s.who] = g.enter(v); conns[s.who] == nil {
+					if conns[s.who] = g.track(v); conns[s.who] == nil {
 						out = "refused"
 					}
 				case "speak":
-					g.changed(conns[s.who], http.StateActive)
+					g.onConnState(conns[s.who], http.StateActive)
 				case "rest":
-					g.changed(conns[s.who], http.StateIdle)
+					g.onConnState(conns[s.who], http.StateIdle)
 				case "end":
 					_ = conns[s.who].Close()
 					v.closed = false
@@ -135,16 +135,16 @@ func TestNothingIsKept(t *testing.T) {
 	g := New(Options{Limits: Limits{Connections: 50, PerClient: 3}})
 	var all []*conn
 	for i := range 500 {
-		if c := g.enter(from(fmt.Sprintf("192.0.2.%d", i%40))); c != nil {
+		if c := g.track(from(fmt.Sprintf("192.0.2.%d", i%40))); c != nil {
 			all = append(all, c)
 		}
 		for k, c := range all {
-			if on := introduce(t.Context(), c); (i+k)%5 == 0 {
+			if on := withConn(t.Context(), c); (i+k)%5 == 0 {
 				ForPeer(on)
 			} else {
 				ForModel(on, regions.ModelName(fmt.Sprint((i+k)%7)))
 			}
-			g.changed(c, []http.ConnState{http.StateActive, http.StateIdle}[(i+k)%2])
+			g.onConnState(c, []http.ConnState{http.StateActive, http.StateIdle}[(i+k)%2])
 			if (i+k)%17 == 0 {
 				_ = c.Close()
 			}
@@ -153,8 +153,8 @@ func TestNothingIsKept(t *testing.T) {
 	for _, c := range all {
 		_ = c.Close()
 		_ = c.Close()
-		g.changed(c, http.StateIdle)
-		ForModel(introduce(t.Context(), c), "llama") // a request that goes on
+		g.onConnState(c, http.StateIdle)
+		ForModel(withConn(t.Context(), c), "llama") // a request that goes on
 	}
 	if len(all) < 50 || g.Connections() != 0 || len(g.conns) != 0 || len(g.clients) != 0 || len(g.uses) != 0 || g.all.idle.Len() != 0 || g.all.silent.Len() != 0 {
 		t.Errorf("%d of %d connections, %d clients, %d idle, %d silent are left", g.Connections(), len(all), len(g.clients), g.all.idle.Len(), g.all.silent.Len())
@@ -170,21 +170,21 @@ func TestLeaveAsksAShareOnce(t *testing.T) {
 		const n = 2000
 		come := func(model regions.ModelName) {
 			for range n {
-				ForModel(introduce(t.Context(), g.enter(from("192.0.2.1"))), model)
+				ForModel(withConn(t.Context(), g.track(from("192.0.2.1"))), model)
 			}
 		}
 		come("llama")
 		come("mistral")
 		for range n {
-			ForPeer(introduce(t.Context(), g.enter(from("192.0.2.1"))))
-			g.enter(from("192.0.2.1")) // nothing was asked for yet
+			ForPeer(withConn(t.Context(), g.track(from("192.0.2.1"))))
+			g.track(from("192.0.2.1")) // nothing was asked for yet
 		}
 		asked := func(of func(*conn) bool) (now, ever int) {
 			for c := range g.conns {
-				if of(c) && c.asked != "" {
+				if of(c) && c.closingFor != "" {
 					ever++
 				}
-				if of(c) && time.Now().UnixNano() >= c.leave.Load() {
+				if of(c) && time.Now().UnixNano() >= c.closeAt.Load() {
 					now++
 				}
 			}
@@ -270,14 +270,14 @@ func TestLeaveFollowsTheNewestShare(t *testing.T) {
 				for i, s := range tt.steps {
 					<-time.After(time.Until(began.Add(time.Duration(s.at) * time.Second)))
 					for range s.come {
-						c := g.enter(from("192.0.2.1"))
+						c := g.track(from("192.0.2.1"))
 						c.draw = regions.Permille(len(g.conns)-1) % regions.Whole // one of each
-						ForModel(introduce(t.Context(), c), "llama")
+						ForModel(withConn(t.Context(), c), "llama")
 					}
 					g.Leave(s.model, s.share, 30*time.Second)
 					asked, due := 0, 0
 					for c := range g.conns {
-						if c.asked != "" {
+						if c.closingFor != "" {
 							asked++
 						}
 						if c.isDue() {
@@ -298,8 +298,8 @@ func TestLeaveFollowsTheNewestShare(t *testing.T) {
 // than a name.
 func TestNamesAreNotKept(t *testing.T) {
 	g := New(Options{})
-	c := g.enter(from("192.0.2.1"))
-	on := introduce(t.Context(), c)
+	c := g.track(from("192.0.2.1"))
+	on := withConn(t.Context(), c)
 	ForModel(on, "llama")
 	ForModel(on, regions.ModelName(strings.Repeat("x", maxModel+1)))
 	if !c.isFor("llama") {
@@ -323,7 +323,7 @@ func TestAgesDiffer(t *testing.T) {
 		g := New(Options{Limits: Limits{Age: 5 * time.Minute}})
 		low, high := time.Hour, time.Duration(0)
 		for range 1000 {
-			age := time.Until(time.Unix(0, g.enter(from("192.0.2.1")).leave.Load()))
+			age := time.Until(time.Unix(0, g.track(from("192.0.2.1")).closeAt.Load()))
 			low, high = min(low, age), max(high, age)
 		}
 		if low < 4*time.Minute || low > 250*time.Second || high > 6*time.Minute || high < 350*time.Second {
@@ -349,31 +349,31 @@ func TestShortOfMemory(t *testing.T) {
 	said, now := &strings.Builder{}, int64(0)
 	g := New(Options{Limits: Limits{Memory: 1000}, Logger: slog.New(slog.NewTextHandler(said, nil)), alive: func() int64 { return now }})
 	idle, silent, busy := from("192.0.2.1"), from("192.0.2.2"), from("192.0.2.3")
-	g.changed(g.enter(idle), http.StateActive)
+	g.onConnState(g.track(idle), http.StateActive)
 	for c := range g.conns {
-		g.changed(c, http.StateIdle)
+		g.onConnState(c, http.StateIdle)
 	}
-	g.enter(silent)
-	at := g.enter(busy)
-	g.changed(at, http.StateActive)
-	on := introduce(t.Context(), at)
+	g.track(silent)
+	at := g.track(busy)
+	g.onConnState(at, http.StateActive)
+	on := withConn(t.Context(), at)
 	g.check()
 	if idle.closed || silent.closed || Full(on) {
 		t.Error("connections were closed with enough memory")
 	}
 	now = 960
 	g.check()
-	if !idle.closed || !silent.closed || busy.closed || Full(on) || g.enter(from("192.0.2.4")) == nil {
+	if !idle.closed || !silent.closed || busy.closed || Full(on) || g.track(from("192.0.2.4")) == nil {
 		t.Errorf("at 96 %%: idle closed %v, silent %v, busy %v; full %v", idle.closed, silent.closed, busy.closed, Full(on))
 	}
 	now = 990
 	g.check()
-	if !Full(on) || busy.closed || g.enter(from("192.0.2.5")) != nil {
+	if !Full(on) || busy.closed || g.track(from("192.0.2.5")) != nil {
 		t.Error("at 99 % something is still let in")
 	}
 	now = 10
 	g.check()
-	if Full(on) || g.enter(from("192.0.2.6")) == nil || Full(t.Context()) {
+	if Full(on) || g.track(from("192.0.2.6")) == nil || Full(t.Context()) {
 		t.Error("memory is there again, and nothing is let in")
 	}
 	for _, want := range []string{"to=scarce", "to=full", "from=full to=enough"} {
@@ -384,7 +384,7 @@ func TestShortOfMemory(t *testing.T) {
 }
 
 func TestWhatIsAliveIsCounted(t *testing.T) {
-	before := alive()
+	before := liveBytes()
 	if before < 100<<10 || before > 4<<30 {
 		t.Fatalf("%d bytes alive", before)
 	}
@@ -392,15 +392,15 @@ func TestWhatIsAliveIsCounted(t *testing.T) {
 
 func TestRequestsGivenUp(t *testing.T) {
 	debt, n := 0.0, 0
-	for debt <= maxGivenUp {
-		debt, n = owed(debt, time.Millisecond), n+1
+	for debt <= cancelBurst {
+		debt, n = leakAndAdd(debt, time.Millisecond), n+1
 	}
 	if n < 200 || n > 220 {
 		t.Errorf("cut after %d at a thousand a second, want a little over 200", n)
 	}
 	debt = 0
 	for range 10_000 {
-		if debt = owed(debt, time.Second/givenUpForgets); debt > 2 {
+		if debt = leakAndAdd(debt, time.Second/cancelRate); debt > 2 {
 			t.Fatalf("debt of %v at the allowed rate", debt)
 		}
 	}

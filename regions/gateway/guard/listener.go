@@ -18,7 +18,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if in := l.guard.enter(c); in != nil {
+		if in := l.guard.track(c); in != nil {
 			return in, nil
 		}
 		if tcp, ok := c.(interface{ SetLinger(int) error }); ok {

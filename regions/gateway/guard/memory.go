@@ -48,9 +48,9 @@ func MemoryLimit() int64 {
 	return 0
 }
 
-// alive returns the bytes in the live heap, stacks and runtime metadata. Total memory would
+// liveBytes returns the bytes in the live heap, stacks and runtime metadata. Total memory would
 // mislead: near GOMEMLIMIT, garbage fills it before every collection.
-func alive() int64 {
+func liveBytes() int64 {
 	samples := []counts.Sample{
 		{Name: "/gc/heap/live:bytes"},
 		{Name: "/memory/classes/heap/stacks:bytes"},
@@ -106,6 +106,6 @@ func (s stage) String() string { return [...]string{"enough", "scarce", "full"}[
 
 // Full reports whether a request on a guarded connection should be rejected for lack of memory.
 func Full(ctx context.Context) bool {
-	c := of(ctx)
+	c := connFrom(ctx)
 	return c != nil && stage(c.guard.stage.Load()) == full
 }

@@ -32,9 +32,9 @@ func (l *listener) Accept() (net.Conn, error) {
 // conn checks request headers as they are read. net/http never calls Read concurrently.
 type conn struct {
 	net.Conn
-	scan scanner
-	rest []byte // unread part of poison
-	over bool   // a request was rejected
+	scan     scanner
+	rest     []byte // unread part of poison
+	rejected bool   // a request was rejected
 }
 
 // NetConn returns the underlying connection.
@@ -59,7 +59,7 @@ func (c *conn) Read(p []byte) (int, error) {
 		c.rest = c.rest[n:]
 		return n, nil
 	}
-	if c.over {
+	if c.rejected {
 		return 0, io.EOF
 	}
 	n, err := c.Conn.Read(p)
@@ -67,7 +67,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	if ok {
 		return n, err
 	}
-	c.over, c.rest = true, []byte(poison)
+	c.rejected, c.rest = true, []byte(poison)
 	if good == 0 {
 		return c.Read(p)
 	}

@@ -66,17 +66,17 @@ func (s *Secure) Run() {
 		case errors.Is(err, net.ErrClosed):
 			return
 		case err != nil:
-			if !s.give(accepted{err: err}) {
+			if !s.deliver(accepted{err: err}) {
 				return
 			}
 		default:
-			shaking.Go(func() { s.shake(ctx, c) })
+			shaking.Go(func() { s.handshake(ctx, c) })
 		}
 	}
 }
 
-// give passes a result to Accept. It returns false if the listener is closed.
-func (s *Secure) give(a accepted) bool {
+// deliver passes a result to Accept. It returns false if the listener is closed.
+func (s *Secure) deliver(a accepted) bool {
 	select {
 	case s.ready <- a:
 		return true
@@ -85,7 +85,7 @@ func (s *Secure) give(a accepted) bool {
 	}
 }
 
-func (s *Secure) shake(ctx context.Context, raw net.Conn) {
+func (s *Secure) handshake(ctx context.Context, raw net.Conn) {
 	c := tls.Server(raw, s.config)
 	_ = c.SetDeadline(time.Now().Add(s.wait))
 	if err := c.HandshakeContext(ctx); err != nil {
@@ -102,7 +102,7 @@ func (s *Secure) shake(ctx context.Context, raw net.Conn) {
 	if c.ConnectionState().NegotiatedProtocol != "h2" {
 		a.conn = &secureConn{conn{Conn: c}, c}
 	}
-	if !s.give(a) {
+	if !s.deliver(a) {
 		_ = raw.Close()
 	}
 }

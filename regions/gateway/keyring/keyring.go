@@ -39,8 +39,8 @@ const (
 	maxRate = 1e6
 )
 
-// idShape leaves out '_', which ends the id in a token.
-var idShape = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
+// idPattern leaves out '_', which ends the id in a token.
+var idPattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
 // Key is one API key as the operator configures it.
 type Key struct {
@@ -113,7 +113,7 @@ func New(pepper []byte, keys []Key) (*Ring, error) {
 // priority) and an error of the form "problem; remedy".
 func (k *Key) Validate() (setting string, err error) {
 	switch {
-	case !idShape.MatchString(k.ID):
+	case !idPattern.MatchString(k.ID):
 		return "id", fmt.Errorf("%q is not an id; write at most 32 of a-z, 0-9 and inner hyphens", k.ID)
 	case k.Hash == [HashSize]byte{}:
 		return "hash", errors.New("the key has no hash; copy the entry that `rhumb keygen key` prints")

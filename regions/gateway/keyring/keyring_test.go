@@ -63,7 +63,7 @@ func TestNewNamesWhatIsWrong(t *testing.T) {
 	for want, keys := range map[string][]Key{
 		`key "A": "A" is not an id`:     {{ID: "A", Hash: hash}},
 		`key "a_b": "a_b" is not an id`: {{ID: "a_b", Hash: hash}},
-		`key "a": the key has no hash`:       {{ID: "a"}},
+		`key "a": the key has no hash`:  {{ID: "a"}},
 		`key "a": rate -1`:              {{ID: "a", Hash: hash, Rate: -1}},
 		`key "a": burst -1`:             {{ID: "a", Hash: hash, Rate: 1, Burst: -1}},
 		`key "a": a burst without`:      {{ID: "a", Hash: hash, Burst: 5}},
@@ -176,7 +176,7 @@ func TestLimiterRemembers(t *testing.T) {
 	if n := admitted(&free, start); n != 10 {
 		t.Errorf("%d of 10 without a limit", n)
 	}
-	if s := fmt.Sprint(shape(0.5, 0)); s != "2000000000 0" {
+	if s := fmt.Sprint(gcraParams(0.5, 0)); s != "2000000000 0" {
 		t.Errorf("one request every two seconds is %s", s)
 	}
 }

@@ -26,7 +26,7 @@ func NewLimiter(r *Ring, before *Limiter) *Limiter {
 		if k.Rate == 0 {
 			continue
 		}
-		apart, slack := shape(k.Rate, k.Burst)
+		apart, slack := gcraParams(k.Rate, k.Burst)
 		x := &limit{apart: apart, slack: slack, tat: new(atomic.Int64)}
 		if before != nil && before.limits[id] != nil {
 			x.tat = before.limits[id].tat
@@ -36,9 +36,9 @@ func NewLimiter(r *Ring, before *Limiter) *Limiter {
 	return l
 }
 
-// shape converts a rate and burst to the interval between requests and the tolerance for early
+// gcraParams converts a rate and burst to the interval between requests and the tolerance for early
 // ones.
-func shape(rate float64, burst int) (apart, slack int64) {
+func gcraParams(rate float64, burst int) (apart, slack int64) {
 	if burst == 0 {
 		burst = max(1, int(math.Ceil(rate)))
 	}

@@ -27,23 +27,23 @@ type Calls struct {
 	from   io.ReadCloser
 	pumped chan struct{} // closed when reading from the client stops; nil before the first Open
 
-	mu     sync.Mutex
-	change sync.Cond
-	turns  []*turn
-	wire   *wire  // sent to the current pod
-	slots  Slots  // the current pod's slots
-	held   int    // slots held in addition to the first
-	polled bool   // a poll for a slot is scheduled
-	rest   []byte // unparsed request bytes to forward
-	opaque bool   // a message could not be parsed
-	stays  bool   // the pod holds sequence state between requests
-	leaves bool   // the current pod only finishes the requests that it has
-	begun  bool   // a request has arrived
+	mu       sync.Mutex
+	change   sync.Cond
+	requests []*streamRequest
+	body     *podBody // sent to the current pod
+	slots    Slots    // the current pod's slots
+	held     int      // slots held in addition to the first
+	polled   bool     // a poll for a slot is scheduled
+	unparsed []byte   // unparsed request bytes to forward
+	opaque   bool     // a message could not be parsed
+	stateful bool     // the pod holds sequence state between requests
+	draining bool     // the current pod only finishes the requests that it has
+	begun    bool     // a request has arrived
 	// failed holds the IDs of failed requests. The pod may still send their final marker, which
 	// the client did not ask for.
-	failed  map[string]struct{}
-	aliases int
-	half    error // error that ended the client's side; io.EOF for a half-close
+	failed    map[string]struct{}
+	aliases   int
+	clientErr error // error that ended the client's side; io.EOF for a half-close
 
 	// Parser state for the current pod's response.
 	in   []byte // incomplete message
@@ -85,7 +85,7 @@ func (c *Calls) Whole() bool {
 func (c *Calls) Owed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.opaque || slices.ContainsFunc(c.turns, func(t *turn) bool { return t.sent && !t.over })
+	return c.opaque || slices.ContainsFunc(c.requests, func(t *streamRequest) bool { return t.sent && !t.complete })
 }
 
 // Size returns the total size of the unfinished requests in bytes.
@@ -93,7 +93,7 @@ func (c *Calls) Size() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n := 0
-	for _, t := range c.turns {
+	for _, t := range c.requests {
 		n += t.size
 	}
 	return n
@@ -102,7 +102,7 @@ func (c *Calls) Size() int {
 // Done waits until reading from the client has stopped. Release the client's body first.
 func (c *Calls) Done() {
 	c.mu.Lock()
-	c.half = cmp.Or(c.half, errDone)
+	c.clientErr = cmp.Or(c.clientErr, errDone)
 	pumped := c.pumped
 	c.change.Broadcast()
 	c.mu.Unlock()
@@ -127,7 +127,7 @@ func (c *Calls) Hear(p []byte) (h Heard) {
 	for h.Cut == nil && h.End == nil && len(c.in) >= prefix {
 		size := int(binary.BigEndian.Uint32(c.in[1:prefix]))
 		if c.in[0] != 0 || size > maxPart {
-			c.loseLocked()
+			c.stopTrackingLocked()
 			h.Output = true
 			n := min(prefix+size, len(c.in))
 			h.Out, h.Some, c.pass = append(h.Out, c.in[:n]...), true, prefix+size-n
@@ -153,7 +153,7 @@ func (c *Calls) messageLocked(h *Heard, frame []byte) {
 	h.Some = true
 	m := new(inferencepb.ModelStreamInferResponse)
 	if err := proto.Unmarshal(frame[prefix:], m); err != nil {
-		c.loseLocked()
+		c.stopTrackingLocked()
 		h.Out = append(h.Out, frame...)
 		return
 	}
@@ -161,29 +161,29 @@ func (c *Calls) messageLocked(h *Heard, frame []byte) {
 	if c.acknowledgeLocked(h, m, frame) {
 		return
 	}
-	t := c.ofLocked(m.GetInferResponse())
+	t := c.requestForLocked(m.GetInferResponse())
 	switch {
 	case t == nil:
-		if !c.lateLocked(m) {
+		if !c.isLateMarkerLocked(m) {
 			h.Out = append(h.Out, frame...)
 		}
 		return
-	case t.over:
+	case t.complete:
 		if _, err := t.text.Response(m); err != nil || t.text.Done() {
 			c.dropLocked(t)
 		}
 		return
 	}
 	out, err := t.text.Response(m)
-	if told, ok := errors.AsType[*resume.PodError](err); ok {
-		words := t.appendTo(nil, m, frame)
+	if podErr, ok := errors.AsType[*resume.PodError](err); ok {
+		encoded := t.appendTo(nil, m, frame)
 		if out == nil {
-			words = t.appendTo(nil, t.text.Terminal(told.Text), nil)
+			encoded = t.appendTo(nil, t.text.Terminal(podErr.Text), nil)
 		}
-		c.failLocked(h, t, told, words)
+		c.failLocked(h, t, podErr, encoded)
 		return
 	}
-	t.heard = true
+	t.responded = true
 	switch {
 	case out == m:
 		h.Out = t.appendTo(h.Out, m, frame)
@@ -192,45 +192,45 @@ func (c *Calls) messageLocked(h *Heard, frame []byte) {
 	}
 	if stopped := t.text.Stopped(); stopped || t.text.Done() {
 		c.finishLocked(h, t)
-		if t.over = stopped && !t.text.Done(); t.over && c.quietLocked() {
+		if t.complete = stopped && !t.text.Done(); t.complete && c.finishedLocked() {
 			h.End = io.EOF // further output would be discarded
 		}
 	}
 }
 
-// failLocked handles a pod's error for one request; words is that error encoded for the client.
+// failLocked handles a pod's error for one request; encoded is its form for the client.
 // After a retryable error, the stream's only request is resumed elsewhere. One of several is
 // retried once the others finish, provided that it has no output.
-func (c *Calls) failLocked(h *Heard, t *turn, told *resume.PodError, words []byte) {
+func (c *Calls) failLocked(h *Heard, t *streamRequest, podErr *resume.PodError, encoded []byte) {
 	if t.canceled {
-		h.Out = append(h.Out, words...)
+		h.Out = append(h.Out, encoded...)
 		c.dropLocked(t)
 		return
 	}
 	h.Told++
 	// An invalid request fails before any output, so a later error is the pod's.
-	h.Sick = h.Sick || t.heard
-	alone := !slices.ContainsFunc(c.turns, func(other *turn) bool { return other != t && !other.over })
-	if told.Retryable && alone && c.opts.Resume && !c.opaque && t.text.Refusal() == "" {
-		h.Cut, t.told = told, words
+	h.Sick = h.Sick || t.responded
+	alone := !slices.ContainsFunc(c.requests, func(other *streamRequest) bool { return other != t && !other.complete })
+	if podErr.Retryable && alone && c.opts.Resume && !c.opaque && t.text.Refusal() == "" {
+		h.Cut, t.podError = podErr, encoded
 		return
 	}
-	if told.Retryable && !t.heard && !t.begun && c.opts.Replay && !c.opaque {
+	if podErr.Retryable && !t.responded && !t.begun && c.opts.Replay && !c.opaque {
 		// Retry on another pod once the running requests have finished.
-		t.sent, t.begun, c.leaves = false, true, true
-		c.giveLocked()
-		c.forgetLocked(t)
+		t.sent, t.begun, c.draining = false, true, true
+		c.releaseSlotsLocked()
+		c.hideMarkerLocked(t)
 		return
 	}
-	h.Out = append(h.Out, words...)
+	h.Out = append(h.Out, encoded...)
 	c.dropLocked(t)
 	if !t.text.Wished() {
-		c.forgetLocked(t)
+		c.hideMarkerLocked(t)
 	}
 }
 
-// forgetLocked hides the final marker of a failed request from the client.
-func (c *Calls) forgetLocked(t *turn) {
+// hideMarkerLocked hides the final marker of a failed request from the client.
+func (c *Calls) hideMarkerLocked(t *streamRequest) {
 	if t.text.Done() {
 		return
 	}
@@ -244,8 +244,8 @@ func (c *Calls) forgetLocked(t *turn) {
 // follows immediately.
 const maxFailed = 64
 
-// lateLocked reports whether m is only the final marker of a failed request.
-func (c *Calls) lateLocked(m *inferencepb.ModelStreamInferResponse) bool {
+// isLateMarkerLocked reports whether m is only the final marker of a failed request.
+func (c *Calls) isLateMarkerLocked(m *inferencepb.ModelStreamInferResponse) bool {
 	r := m.GetInferResponse()
 	if _, failed := c.failed[r.GetId()]; !failed || m.GetErrorMessage() != "" || len(r.GetOutputs()) > 0 {
 		return false
@@ -255,7 +255,7 @@ func (c *Calls) lateLocked(m *inferencepb.ModelStreamInferResponse) bool {
 }
 
 // finishLocked ends a request whose response is complete.
-func (c *Calls) finishLocked(h *Heard, t *turn) {
+func (c *Calls) finishLocked(h *Heard, t *streamRequest) {
 	last, err := t.text.Finish()
 	switch {
 	case err != nil && (c.opaque || t.canceled): // not resumable, and other requests may still succeed
@@ -273,13 +273,13 @@ func (c *Calls) finishLocked(h *Heard, t *turn) {
 	}
 }
 
-// quietLocked reports whether the client has half-closed and received all responses.
-func (c *Calls) quietLocked() bool {
-	return errors.Is(c.half, io.EOF) && !slices.ContainsFunc(c.turns, func(t *turn) bool { return !t.over })
+// finishedLocked reports whether the client has half-closed and received all responses.
+func (c *Calls) finishedLocked() bool {
+	return errors.Is(c.clientErr, io.EOF) && !slices.ContainsFunc(c.requests, func(t *streamRequest) bool { return !t.complete })
 }
 
-// loseLocked stops tracking requests, which disables resumption.
-func (c *Calls) loseLocked() { c.opaque = true }
+// stopTrackingLocked stops tracking requests, which disables resumption.
+func (c *Calls) stopTrackingLocked() { c.opaque = true }
 
 // CallError is a non-OK status with which a pod ended a gRPC stream.
 type CallError struct{ Code rpc.Code }
@@ -300,9 +300,9 @@ func (c *Calls) Over(trailers http.Header) (h Heard) {
 		h.Cut = &CallError{code}
 		return h
 	}
-	for _, t := range slices.Clone(c.turns) {
+	for _, t := range slices.Clone(c.requests) {
 		switch {
-		case code != rpc.OK || t.over:
+		case code != rpc.OK || t.complete:
 		case !t.sent:
 			h.Cut = resume.ErrCut
 		default:
@@ -323,20 +323,20 @@ func (c *Calls) Continue(now time.Time) (out []byte, err error) {
 	if c.opaque {
 		return nil, &resume.RefusalError{Reason: resume.ReasonEvent}
 	}
-	if c.wire != nil {
-		c.wire.closed = true // it must not consume requests meant for the next pod
+	if c.body != nil {
+		c.body.closed = true // it must not consume requests meant for the next pod
 	}
 	out = c.dropCanceledLocked()
-	for _, t := range slices.Clone(c.turns) {
-		if t.over {
+	for _, t := range slices.Clone(c.requests) {
+		if t.complete {
 			c.dropLocked(t)
 			continue
 		}
 		if !t.sent {
 			continue // the lost pod never had it
 		}
-		if c.opts.Replay && !t.heard && !t.begun {
-			t.sent, t.begun, t.told = false, true, nil
+		if c.opts.Replay && !t.responded && !t.begun {
+			t.sent, t.begun, t.podError = false, true, nil
 			continue
 		}
 		next, err := t.text.Continue(now)
@@ -350,9 +350,9 @@ func (c *Calls) Continue(now time.Time) (out []byte, err error) {
 		case err != nil:
 			return out, err
 		}
-		t.frame, t.sent, t.begun, t.told = appendMessage(nil, next), false, true, nil
+		t.frame, t.sent, t.begun, t.podError = appendMessage(nil, next), false, true, nil
 	}
-	if c.quietLocked() {
+	if c.finishedLocked() {
 		return out, resume.ErrComplete
 	}
 	return out, nil
@@ -362,16 +362,16 @@ func (c *Calls) Continue(now time.Time) (out []byte, err error) {
 func (c *Calls) Interrupt(cause string) (out []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, t := range c.turns {
+	for _, t := range c.requests {
 		switch {
-		case t.over, c.pass > 0: // the client has half a message
-		case t.told != nil:
-			out = append(out, t.told...)
+		case t.complete, c.pass > 0: // the client has half a message
+		case t.podError != nil:
+			out = append(out, t.podError...)
 		default:
 			out = t.appendTo(out, t.text.Terminal(cause), nil)
 		}
 	}
-	c.turns = nil
+	c.requests = nil
 	return out
 }
 
@@ -379,10 +379,10 @@ func (c *Calls) Interrupt(cause string) (out []byte) {
 func (c *Calls) Refuse(cause string) (out []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, t := range c.turns {
+	for _, t := range c.requests {
 		out = t.appendTo(out, t.text.Failed(cause), nil)
 	}
-	c.turns = nil
+	c.requests = nil
 	c.change.Broadcast()
 	return out
 }
@@ -394,8 +394,8 @@ func (c *Calls) Refusal() resume.Reason {
 	if c.opaque {
 		return resume.ReasonEvent
 	}
-	for _, t := range c.turns {
-		if why := t.text.Refusal(); why != "" && !t.over && !t.canceled {
+	for _, t := range c.requests {
+		if why := t.text.Refusal(); why != "" && !t.complete && !t.canceled {
 			return why
 		}
 	}

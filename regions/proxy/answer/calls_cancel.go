@@ -15,12 +15,12 @@ import (
 const maxReadAhead = 64
 
 // targetLocked returns the request that m cancels, or nil.
-func (c *Calls) targetLocked(m *inferencepb.ModelInferRequest) *turn {
+func (c *Calls) targetLocked(m *inferencepb.ModelInferRequest) *streamRequest {
 	if !resume.IsCancellation(m) {
 		return nil
 	}
-	for _, t := range slices.Backward(c.turns) {
-		if t.own == m.GetId() && t.target == nil {
+	for _, t := range slices.Backward(c.requests) {
+		if t.clientID == m.GetId() && t.target == nil {
 			return t
 		}
 	}
@@ -31,12 +31,12 @@ func (c *Calls) targetLocked(m *inferencepb.ModelInferRequest) *turn {
 // slot, because a cancellation may follow them.
 func (c *Calls) readsAheadLocked() bool {
 	running := c.runningLocked()
-	return c.opts.Profile.CancelsByRequest() && !c.opaque && running > 0 && len(c.turns)-running < maxReadAhead
+	return c.opts.Profile.CancelsByRequest() && !c.opaque && running > 0 && len(c.requests)-running < maxReadAhead
 }
 
 // nextCancellationLocked returns a cancellation that can be sent now, or nil.
 func (c *Calls) nextCancellationLocked() []byte {
-	for _, t := range c.turns {
+	for _, t := range c.requests {
 		if !t.sent && t.target != nil && t.target.sent {
 			t.sent = true
 			return t.frame
@@ -49,13 +49,13 @@ func (c *Calls) nextCancellationLocked() []byte {
 // whether it is. That response is an error or empty, and no failure of the pod.
 func (c *Calls) acknowledgeLocked(h *Heard, m *inferencepb.ModelStreamInferResponse, frame []byte) bool {
 	r := m.GetInferResponse()
-	i := slices.IndexFunc(c.turns, func(t *turn) bool {
+	i := slices.IndexFunc(c.requests, func(t *streamRequest) bool {
 		return t.sent && t.target != nil && (t.id == r.GetId() || r.GetId() == "")
 	})
 	if i < 0 || m.GetErrorMessage() == "" && len(r.GetOutputs()) > 0 {
 		return false
 	}
-	t := c.turns[i]
+	t := c.requests[i]
 	if out, _ := t.text.Response(m); out != nil { // an error is expected
 		h.Out = t.appendTo(h.Out, m, frame)
 	}
@@ -68,8 +68,8 @@ func (c *Calls) acknowledgeLocked(h *Heard, m *inferencepb.ModelStreamInferRespo
 
 // dropCanceledLocked ends the canceled requests of a lost pod and their cancellations.
 func (c *Calls) dropCanceledLocked() (out []byte) {
-	for _, t := range slices.Clone(c.turns) {
-		if t.canceled && !t.over {
+	for _, t := range slices.Clone(c.requests) {
+		if t.canceled && !t.complete {
 			out = t.appendTo(out, t.text.Failed("the request was canceled by the client"), nil)
 			c.dropLocked(t)
 		}

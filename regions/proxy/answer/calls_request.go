@@ -11,22 +11,22 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// turn is one request on a gRPC stream.
-type turn struct {
-	id    string // ID sent to the pod
-	own   string // ID chosen by the client
-	text  *resume.Inference
-	frame []byte // encoded request for the current pod
-	size  int    // size of the original request in bytes
-	sent  bool   // sent to the current pod
-	begun bool   // sent to an earlier pod
-	heard bool   // a response has arrived
-	told  []byte // the pod's error, encoded for the client
-	// over means that the client's response is complete although the pod is still generating.
-	over bool
+// streamRequest is one request on a gRPC stream.
+type streamRequest struct {
+	id        string // ID sent to the pod
+	clientID  string // ID chosen by the client
+	text      *resume.Inference
+	frame     []byte // encoded request for the current pod
+	size      int    // size of the original request in bytes
+	sent      bool   // sent to the current pod
+	begun     bool   // sent to an earlier pod
+	responded bool   // a response has arrived
+	podError  []byte // the pod's error, encoded for the client
+	// complete means that the client's response is complete although the pod is still generating.
+	complete bool
 
-	target   *turn // the request that this one cancels
-	canceled bool  // set on a cancellation and on its target
+	target   *streamRequest // the request that this one cancels
+	canceled bool           // set on a cancellation and on its target
 }
 
 // Slots supplies a pod's slots for a stream's concurrent requests after the first.
@@ -49,9 +49,9 @@ func (c *Calls) Hold(s Slots) {
 
 // appendTo appends a response with the client's request ID. frame is its original encoding, or
 // nil if m was modified.
-func (t *turn) appendTo(b []byte, m *inferencepb.ModelStreamInferResponse, frame []byte) []byte {
-	if r := m.GetInferResponse(); r != nil && t.id != t.own {
-		r.Id, frame = t.own, nil
+func (t *streamRequest) appendTo(b []byte, m *inferencepb.ModelStreamInferResponse, frame []byte) []byte {
+	if r := m.GetInferResponse(); r != nil && t.id != t.clientID {
+		r.Id, frame = t.clientID, nil
 	}
 	if frame != nil {
 		return append(b, frame...)
@@ -59,12 +59,12 @@ func (t *turn) appendTo(b []byte, m *inferencepb.ModelStreamInferResponse, frame
 	return appendMessage(b, m)
 }
 
-// ofLocked returns the request that a response belongs to, or nil. A response without an ID
+// requestForLocked returns the request that a response belongs to, or nil. A response without an ID
 // matches only if exactly one request is running.
-func (c *Calls) ofLocked(r *inferencepb.ModelInferResponse) *turn {
-	var only *turn
+func (c *Calls) requestForLocked(r *inferencepb.ModelInferResponse) *streamRequest {
+	var only *streamRequest
 	sent := 0
-	for _, t := range c.turns {
+	for _, t := range c.requests {
 		switch {
 		case !t.sent, t.target != nil:
 			continue
@@ -81,13 +81,13 @@ func (c *Calls) ofLocked(r *inferencepb.ModelInferResponse) *turn {
 }
 
 // dropLocked removes a request and releases its slot.
-func (c *Calls) dropLocked(t *turn) {
-	c.turns = slices.DeleteFunc(c.turns, func(other *turn) bool { return other == t })
-	c.giveLocked()
+func (c *Calls) dropLocked(t *streamRequest) {
+	c.requests = slices.DeleteFunc(c.requests, func(other *streamRequest) bool { return other == t })
+	c.releaseSlotsLocked()
 }
 
-// giveLocked releases the slots that running requests no longer need.
-func (c *Calls) giveLocked() {
+// releaseSlotsLocked releases the slots that running requests no longer need.
+func (c *Calls) releaseSlotsLocked() {
 	for c.held > max(0, c.runningLocked()-1) {
 		c.held--
 		c.slots.Give()
@@ -97,7 +97,7 @@ func (c *Calls) giveLocked() {
 // runningLocked returns the number of requests on the current pod.
 func (c *Calls) runningLocked() int {
 	n := 0
-	for _, t := range c.turns {
+	for _, t := range c.requests {
 		if t.sent && t.target == nil {
 			n++
 		}

@@ -21,26 +21,26 @@ import (
 func (c *Calls) Open(moved func()) io.ReadCloser {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.wire != nil {
-		c.wire.closed = true
+	if c.body != nil {
+		c.body.closed = true
 	}
-	for _, t := range c.turns {
+	for _, t := range c.requests {
 		t.sent = false
 	}
-	c.in, c.pass, c.leaves = nil, 0, false
+	c.in, c.pass, c.draining = nil, 0, false
 	clear(c.failed)
-	c.wire = &wire{calls: c, moved: moved}
+	c.body = &podBody{calls: c, moved: moved}
 	if c.pumped == nil {
 		c.pumped = make(chan struct{})
 		go c.pump()
 	}
 	c.change.Broadcast()
-	return c.wire
+	return c.body
 }
 
-// wire is the request body for one pod. Read blocks until the client sends. Closing or
+// podBody is the request body for one pod. Read blocks until the client sends. Closing or
 // replacing the body unblocks it without consuming a request.
-type wire struct {
+type podBody struct {
 	calls  *Calls
 	moved  func()
 	out    []byte // rest of the message being sent
@@ -49,7 +49,7 @@ type wire struct {
 }
 
 // Read reads the requests.
-func (w *wire) Read(p []byte) (int, error) {
+func (w *podBody) Read(p []byte) (int, error) {
 	n, err := w.take(p)
 	if n > 0 {
 		w.moved()
@@ -57,7 +57,7 @@ func (w *wire) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (w *wire) take(p []byte) (int, error) {
+func (w *podBody) take(p []byte) (int, error) {
 	c := w.calls
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -77,15 +77,15 @@ func (w *wire) take(p []byte) (int, error) {
 			w.out = w.out[n:]
 			c.change.Broadcast()
 			return n, nil
-		case c.half != nil && (!errors.Is(c.half, io.EOF) || !c.unsentLocked()):
-			return 0, c.half
+		case c.clientErr != nil && (!errors.Is(c.clientErr, io.EOF) || !c.unsentLocked()):
+			return 0, c.clientErr
 		}
 		c.change.Wait()
 	}
 }
 
 // Close unblocks Read.
-func (w *wire) Close() error {
+func (w *podBody) Close() error {
 	c := w.calls
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -98,7 +98,7 @@ func (w *wire) Close() error {
 func (c *Calls) Leaves() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.leaves
+	return c.draining
 }
 
 // Rest half-closes the stream to the current pod if no response is outstanding, so that the pod
@@ -107,20 +107,20 @@ func (c *Calls) Leaves() bool {
 func (c *Calls) Rest() (rests, whole bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.opaque || c.stays || !c.begun || c.half != nil && !c.leaves || c.wire == nil || c.pass > 0 || len(c.in) > 0 {
+	if c.opaque || c.stateful || !c.begun || c.clientErr != nil && !c.draining || c.body == nil || c.pass > 0 || len(c.in) > 0 {
 		return false, false
 	}
 	whole = true
-	for _, t := range c.turns {
+	for _, t := range c.requests {
 		switch {
-		case t.over:
+		case t.complete:
 			whole = false
-		case t.sent, !c.leaves:
+		case t.sent, !c.draining:
 			return false, false
 		}
 	}
-	c.turns = slices.DeleteFunc(c.turns, func(t *turn) bool { return t.over })
-	c.wire.ended = true
+	c.requests = slices.DeleteFunc(c.requests, func(t *streamRequest) bool { return t.complete })
+	c.body.ended = true
 	c.change.Broadcast()
 	return true, whole
 }
@@ -139,8 +139,8 @@ func (c *Calls) Await(ctx context.Context) error {
 		switch {
 		case c.unsentLocked():
 			return nil
-		case c.half != nil:
-			return c.half
+		case c.clientErr != nil:
+			return c.clientErr
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		}
@@ -150,7 +150,7 @@ func (c *Calls) Await(ctx context.Context) error {
 
 // unsentLocked reports whether any input is waiting to be sent to the pod.
 func (c *Calls) unsentLocked() bool {
-	return len(c.rest) > 0 || slices.ContainsFunc(c.turns, func(t *turn) bool { return !t.sent })
+	return len(c.unparsed) > 0 || slices.ContainsFunc(c.requests, func(t *streamRequest) bool { return !t.sent })
 }
 
 // nextLocked returns the next message for the pod, or nil if there is none or no slot is free.
@@ -158,9 +158,9 @@ func (c *Calls) nextLocked() []byte {
 	if frame := c.nextCancellationLocked(); frame != nil {
 		return frame
 	}
-	for _, t := range c.turns {
+	for _, t := range c.requests {
 		switch {
-		case c.leaves:
+		case c.draining:
 			return nil
 		case t.sent:
 			continue
@@ -173,21 +173,21 @@ func (c *Calls) nextLocked() []byte {
 		t.sent = true
 		return t.frame
 	}
-	out := c.rest
-	c.rest = nil
+	out := c.unparsed
+	c.unparsed = nil
 	return out
 }
 
-// poll is the interval between tries for another slot. Streams are not notified of free slots,
+// slotPollInterval is the interval between tries for another slot. Streams are not notified of free slots,
 // because queued requests, which have none, come first.
-const poll = 20 * time.Millisecond
+const slotPollInterval = 20 * time.Millisecond
 
 func (c *Calls) pollLocked() {
 	if c.polled {
 		return
 	}
 	c.polled = true
-	time.AfterFunc(poll, func() {
+	time.AfterFunc(slotPollInterval, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.polled = false
@@ -200,17 +200,17 @@ func (c *Calls) pump() {
 	defer close(c.pumped)
 	var err error
 	for err == nil {
-		err = c.request()
+		err = c.readRequest()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.half = cmp.Or(c.half, err)
+	c.clientErr = cmp.Or(c.clientErr, err)
 	c.change.Broadcast()
 }
 
-// request reads one request, or one chunk of an unparsed stream.
-func (c *Calls) request() error {
-	if c.lost(true) {
+// readRequest reads one request, or one chunk of an unparsed stream.
+func (c *Calls) readRequest() error {
+	if c.waitToRead(true) {
 		part := make([]byte, 32<<10) // the proxy's copy buffer size
 		n, err := c.from.Read(part)
 		c.add(part[:n])
@@ -219,11 +219,11 @@ func (c *Calls) request() error {
 	var head [prefix]byte
 	if n, err := io.ReadFull(c.from, head[:]); err != nil {
 		c.add(head[:n])
-		return whole(n, err)
+		return unexpectedEOF(n, err)
 	}
 	size := int(binary.BigEndian.Uint32(head[1:]))
 	if size > c.opts.Keep-c.Size() {
-		c.lost(false) // waiting requests must not use up the room
+		c.waitToRead(false) // waiting requests must not use up the room
 	}
 	if head[0] != 0 || size > c.opts.Keep-c.Size() {
 		c.add(head[:])
@@ -234,26 +234,26 @@ func (c *Calls) request() error {
 	m := new(inferencepb.ModelInferRequest)
 	if err != nil || proto.Unmarshal(frame[prefix:], m) != nil {
 		c.add(frame[:prefix+n])
-		return whole(n+prefix, err)
+		return unexpectedEOF(n+prefix, err)
 	}
 	c.begin(m, frame)
 	return nil
 }
 
-// whole converts io.EOF within a message to io.ErrUnexpectedEOF.
-func whole(n int, err error) error {
+// unexpectedEOF converts io.EOF within a message to io.ErrUnexpectedEOF.
+func unexpectedEOF(n int, err error) error {
 	if n > 0 && err == io.EOF { //nolint:errorlint // of io.ReadFull
 		return io.ErrUnexpectedEOF
 	}
 	return err
 }
 
-// lost blocks until the client should be read again, and reports whether the stream is relayed
+// waitToRead blocks until the client should be read again, and reports whether the stream is relayed
 // unparsed. ahead allows reading past requests that wait for a slot.
-func (c *Calls) lost(ahead bool) bool {
+func (c *Calls) waitToRead(ahead bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.half == nil && c.unsentLocked() && (!ahead || !c.readsAheadLocked()) {
+	for c.clientErr == nil && c.unsentLocked() && (!ahead || !c.readsAheadLocked()) {
 		c.change.Wait()
 	}
 	return c.opaque
@@ -266,8 +266,8 @@ func (c *Calls) add(p []byte) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.loseLocked()
-	c.rest = append(c.rest, p...)
+	c.stopTrackingLocked()
+	c.unparsed = append(c.unparsed, p...)
 	c.change.Broadcast()
 }
 
@@ -276,21 +276,21 @@ func (c *Calls) begin(m *inferencepb.ModelInferRequest, frame []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.change.Broadcast()
-	t := &turn{own: m.GetId(), frame: frame, size: len(frame)}
-	c.stays = c.stays || m.GetParameters()[sequenceID] != nil
+	t := &streamRequest{clientID: m.GetId(), frame: frame, size: len(frame)}
+	c.stateful = c.stateful || m.GetParameters()[sequenceID] != nil
 	if t.target = c.targetLocked(m); t.target != nil {
 		m.Id, t.canceled, t.target.canceled = t.target.id, true, true
 	} else {
 		m.Id = c.aliasLocked(m.GetId())
 	}
-	if t.id = m.GetId(); t.id != t.own {
+	if t.id = m.GetId(); t.id != t.clientID {
 		t.frame = appendMessage(nil, m)
 	}
 	t.text = resume.OpenInference(c.opts.Profile, c.opts.Limits, m)
 	if first := t.text.Request(); first != m {
 		t.frame = appendMessage(nil, first)
 	}
-	c.turns = append(c.turns, t)
+	c.requests = append(c.requests, t)
 	if c.begun && t.target == nil && c.opts.Arrived != nil {
 		c.opts.Arrived()
 	}
@@ -306,7 +306,7 @@ const sequenceID = "sequence_id"
 func (c *Calls) aliasLocked(id string) string {
 	taken := func(id string) bool {
 		_, failed := c.failed[id]
-		return failed || slices.ContainsFunc(c.turns, func(t *turn) bool { return t.id == id })
+		return failed || slices.ContainsFunc(c.requests, func(t *streamRequest) bool { return t.id == id })
 	}
 	own := id
 	for taken(id) {

@@ -6,8 +6,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// maxTold bounds the bytes inspected per message. Triton's errors are one line long.
-const maxTold = 1 << 10
+// maxErrorPrefix bounds the bytes inspected per message. Triton's errors are one line long.
+const maxErrorPrefix = 1 << 10
 
 // errorTag is the first byte of a ModelStreamInferResponse with error_message (field 1). Other
 // responses start with field 2.
@@ -46,7 +46,7 @@ func (t *Told) wants() int {
 	if len(t.in) < prefix || t.in[0] != 0 {
 		return prefix
 	}
-	return prefix + int(min(binary.BigEndian.Uint32(t.in[1:prefix]), maxTold))
+	return prefix + int(min(binary.BigEndian.Uint32(t.in[1:prefix]), maxErrorPrefix))
 }
 
 // errorOf returns the error text at the start of a message, or "".

@@ -12,17 +12,17 @@ import (
 
 // Events is an [Answer] that relays complete server-sent events.
 type Events struct {
-	session  *resume.Session
-	opaque   Payload // the client's body, if it is sent unchanged
-	request  outline
-	body     []byte // request for the current pod
-	split    *sse.Splitter
-	own      []byte // the pod's error event
-	preamble []byte // events that wait for the first output
-	torn     bool   // an oversized event is being passed on in pieces
-	output   bool   // the current pod has sent model output
-	failed   bool   // the client has received an error event
-	heard    bool   // output has been received
+	session    *resume.Session
+	opaque     Payload // the client's body, if it is sent unchanged
+	request    outline
+	body       []byte // request for the current pod
+	split      *sse.Splitter
+	errorEvent []byte // the pod's error event
+	preamble   []byte // events that wait for the first output
+	torn       bool   // an oversized event is being passed on in pieces
+	output     bool   // the current pod has sent model output
+	failed     bool   // the client has received an error event
+	started    bool   // output has been received
 }
 
 // NewEvents returns the Answer for a streaming request. If the client's body is not whole, it
@@ -65,7 +65,7 @@ func (e *Events) Advance() (err error) {
 
 // Open implements Payload.
 func (e *Events) Open(moved func()) io.ReadCloser {
-	e.split, e.own, e.preamble, e.output = sse.NewSplitter(maxPart), nil, nil, false
+	e.split, e.errorEvent, e.preamble, e.output = sse.NewSplitter(maxPart), nil, nil, false
 	if e.opaque != nil {
 		return e.opaque.Open(moved)
 	}
@@ -98,12 +98,12 @@ func (e *Events) holdPreamble(h Heard) Heard {
 		h.Out, e.torn = nil, false
 		return h
 	}
-	if e.heard || h.Some || h.End != nil || len(e.preamble)+len(h.Out) > maxPreamble {
+	if e.started || h.Some || h.End != nil || len(e.preamble)+len(h.Out) > maxPreamble {
 		if e.preamble != nil {
 			h.Out, e.preamble = append(e.preamble, h.Out...), nil
 		}
 		if len(h.Out) > 0 {
-			h.Some, e.heard = true, true
+			h.Some, e.started = true, true
 		}
 		return h
 	}
@@ -133,10 +133,10 @@ func (e *Events) parse(p []byte) Heard {
 			continue
 		}
 		out, err := e.session.Event(event)
-		if told, ok := errors.AsType[*resume.PodError](err); ok {
-			h.Sick, h.Told = e.heard, h.Told+1
-			if told.Retryable {
-				h.Cut, e.own = told, out
+		if podErr, ok := errors.AsType[*resume.PodError](err); ok {
+			h.Sick, h.Told = e.started, h.Told+1
+			if podErr.Retryable {
+				h.Cut, e.errorEvent = podErr, out
 				break
 			}
 			h.Some, e.failed = true, true
@@ -146,8 +146,8 @@ func (e *Events) parse(p []byte) Heard {
 		}
 		e.output = e.output || err == nil && hasOutput(sse.Parse(event).Data)
 		h.Output = h.Output || e.output
-		e.heard = e.heard || e.output && !e.Probing()
-		h.Some = h.Some || e.heard || e.output
+		e.started = e.started || e.output && !e.Probing()
+		h.Some = h.Some || e.started || e.output
 		if h.Out = append(h.Out, out...); e.session.Stopped() {
 			return e.finish(h)
 		}
@@ -197,8 +197,8 @@ func (e *Events) Interrupt(cause string) (out []byte) {
 	if e.torn {
 		out = []byte("\n\n") // terminate a partly sent event
 	}
-	if len(e.own) > 0 {
-		return append(out, e.own...)
+	if len(e.errorEvent) > 0 {
+		return append(out, e.errorEvent...)
 	}
 	return append(out, e.session.Terminal(cause)...)
 }

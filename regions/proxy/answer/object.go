@@ -13,12 +13,12 @@ import (
 // Object is an [Answer] that assembles a pod's events into one JSON object. It emits nothing;
 // call Result at the end.
 type Object struct {
-	gather  *resume.Gathering
-	request outline
-	body    []byte
-	split   *sse.Splitter
-	told    *resume.PodError // error that ended the response
-	heard   bool             // output has been received
+	gather   *resume.Gathering
+	request  outline
+	body     []byte
+	split    *sse.Splitter
+	podError *resume.PodError // error that ended the response
+	started  bool             // output has been received
 }
 
 // NewObject returns the Answer for a non-streaming request, or nil if its response cannot be
@@ -43,7 +43,7 @@ func NewObjectFrom(p resume.Profile, l resume.Limits, content *io.SectionReader)
 
 // Open implements Payload.
 func (o *Object) Open(func()) io.ReadCloser {
-	o.split, o.told = sse.NewSplitter(maxPart), nil
+	o.split, o.podError = sse.NewSplitter(maxPart), nil
 	body, _ := o.request.expand(o.body)
 	return io.NopCloser(body)
 }
@@ -71,20 +71,20 @@ func (o *Object) Hear(p []byte) Heard {
 			return h
 		}
 		err := o.gather.Event(event)
-		switch told, ok := errors.AsType[*resume.PodError](err); {
+		switch podErr, ok := errors.AsType[*resume.PodError](err); {
 		case ok:
 			// An invalid request fails before any output, so a later error is the pod's.
-			o.told, h.Sick, h.Told = told, o.heard, 1
-			if h.End = io.EOF; told.Retryable {
-				h.Cut, h.End = told, nil
+			o.podError, h.Sick, h.Told = podErr, o.started, 1
+			if h.End = io.EOF; podErr.Retryable {
+				h.Cut, h.End = podErr, nil
 			}
-			h.Some = !told.Retryable
+			h.Some = !podErr.Retryable
 			return h
 		case err != nil:
 			h.End = err
 			return h
 		}
-		o.heard, h.Some = true, true
+		o.started, h.Some = true, true
 		h.Output = h.Output || !sse.Parse(event).Silent
 		if o.gather.Stopped() {
 			return o.finish(h)
@@ -125,10 +125,10 @@ func (o *Object) Refusal() resume.Reason { return o.gather.Refusal() }
 // Failed returns the status and body for the pod error that ended the response, or false if
 // there was none. status is the pod's HTTP status.
 func (o *Object) Failed(status int) (int, []byte, bool) {
-	if o.told == nil {
+	if o.podError == nil {
 		return 0, nil, false
 	}
-	status, body := o.gather.Failed(status, o.told)
+	status, body := o.gather.Failed(status, o.podError)
 	return status, body, true
 }
 

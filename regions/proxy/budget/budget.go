@@ -48,7 +48,7 @@ func (b *Budget) Doubt(now time.Time) bool {
 // Right refunds a [Budget.Doubt] whose retry succeeded, since the work was done only once. A
 // pod that fails every request thus cannot exhaust the budget; only retries that fail again use
 // it up.
-func (b *Budget) Right(now time.Time) { b.doubts.give(now) }
+func (b *Budget) Right(now time.Time) { b.doubts.refund(now) }
 
 // parts is the number of buckets per window, so spent budget returns at most 10% late.
 const parts = 10
@@ -97,8 +97,8 @@ func (w *window) take(now time.Time, most int) bool {
 	return true
 }
 
-// give removes the most recent event.
-func (w *window) give(now time.Time) {
+// refund removes the most recent event.
+func (w *window) refund(now time.Time) {
 	w.roll(now)
 	for i := range w.counts {
 		if n := &w.counts[(w.newest+len(w.counts)-i)%len(w.counts)]; *n > 0 {

@@ -10,8 +10,8 @@ import (
 // Models holds a [Budget] per known model. The zero value is ready, and it is safe for
 // concurrent use.
 type Models struct {
-	mu sync.Mutex
-	of map[regions.ModelName]*model // guarded by mu
+	mu      sync.Mutex
+	byModel map[regions.ModelName]*model // guarded by mu
 }
 
 // model holds one model's budget and its number of requests in flight.
@@ -24,28 +24,28 @@ type model struct {
 func (ms *Models) Begin(now time.Time, m regions.ModelName) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	if ms.of == nil {
-		ms.of = map[regions.ModelName]*model{}
+	if ms.byModel == nil {
+		ms.byModel = map[regions.ModelName]*model{}
 	}
-	if ms.of[m] == nil {
-		ms.of[m] = &model{}
+	if ms.byModel[m] == nil {
+		ms.byModel[m] = &model{}
 	}
-	ms.of[m].running++
-	ms.of[m].budget.Request(now)
+	ms.byModel[m].running++
+	ms.byModel[m].budget.Request(now)
 }
 
 // End unregisters a request.
 func (ms *Models) End(m regions.ModelName) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	ms.of[m].running--
+	ms.byModel[m].running--
 }
 
 // Death calls [Budget.Death] with the model's number of requests in flight.
 func (ms *Models) Death(now time.Time, m regions.ModelName) bool {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	of := ms.of[m]
+	of := ms.byModel[m]
 	return of.budget.Death(now, of.running)
 }
 
@@ -53,19 +53,19 @@ func (ms *Models) Death(now time.Time, m regions.ModelName) bool {
 func (ms *Models) Doubt(now time.Time, m regions.ModelName) bool {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	return ms.of[m].budget.Doubt(now)
+	return ms.byModel[m].budget.Doubt(now)
 }
 
 // Right calls [Budget.Right] for the model.
 func (ms *Models) Right(now time.Time, m regions.ModelName) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	ms.of[m].budget.Right(now)
+	ms.byModel[m].budget.Right(now)
 }
 
 // Error calls [Budget.Error] for the model.
 func (ms *Models) Error(now time.Time, m regions.ModelName) bool {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	return ms.of[m].budget.Error(now)
+	return ms.byModel[m].budget.Error(now)
 }

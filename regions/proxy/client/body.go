@@ -43,7 +43,7 @@ type Limits struct {
 // times, or the client's half of a gRPC stream.
 type Body struct {
 	stored spool.Buffer
-	rest   *source       // nil if the body is whole
+	stream *source       // nil if the body is whole
 	length int64         // in bytes, -1 for a stream
 	took   time.Duration // to receive a whole body
 }
@@ -143,11 +143,11 @@ func UploadTime(r *http.Request) time.Duration {
 // Stream wraps the client's side of a bidirectional stream. It is forwarded as it arrives, has
 // no deadline, and cannot be resent once any of it was read.
 func Stream(r *http.Request, ctl *http.ResponseController) *Body {
-	return &Body{rest: &source{from: r.Body, ctl: ctl, left: math.MaxInt64, patient: true}, length: -1}
+	return &Body{stream: &source{from: r.Body, ctl: ctl, left: math.MaxInt64, noDeadline: true}, length: -1}
 }
 
 // Whole reports whether all of the body has been received.
-func (b *Body) Whole() bool { return b.rest == nil }
+func (b *Body) Whole() bool { return b.stream == nil }
 
 // Length returns the size in bytes, or -1 if it is unknown.
 func (b *Body) Length() int64 { return b.length }
@@ -183,14 +183,14 @@ func (b *Body) Content() *io.SectionReader {
 }
 
 // Intact reports whether the body can still be sent from its start.
-func (b *Body) Intact() bool { return b.rest == nil || b.rest.read.Load() == 0 }
+func (b *Body) Intact() bool { return b.stream == nil || b.stream.read.Load() == 0 }
 
 // Failure returns the error that the client caused while a stream was read, or nil.
 func (b *Body) Failure() error {
-	if b == nil || b.rest == nil {
+	if b == nil || b.stream == nil {
 		return nil
 	}
-	if err := b.rest.failed.Load(); err != nil {
+	if err := b.stream.failed.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -210,24 +210,24 @@ func (b *Body) Open(moved func()) io.ReadCloser {
 	switch {
 	case b.length == 0:
 		return http.NoBody
-	case b.rest != nil:
-		return &restBody{movingReader{b.rest, moved}, b.rest}
+	case b.stream != nil:
+		return &streamBody{progressReader{b.stream, moved}, b.stream}
 	case b.stored.Bytes() != nil:
-		return io.NopCloser(&headReader{*bytes.NewReader(b.stored.Bytes())})
+		return io.NopCloser(&memoryReader{*bytes.NewReader(b.stored.Bytes())})
 	default:
-		return io.NopCloser(movingReader{b.stored.Reader(), moved})
+		return io.NopCloser(progressReader{b.stored.Reader(), moved})
 	}
 }
 
-// restBody is the client's half of a stream.
-type restBody struct {
+// streamBody is the client's half of a stream.
+type streamBody struct {
 	io.Reader
 	from *source
 }
 
 // Close interrupts a pending read, because net/http closes the body of a lost connection and
 // then waits for its reader. An unread body stays open for the next attempt.
-func (b *restBody) Close() error {
+func (b *streamBody) Close() error {
 	if b.from.read.Load() > 0 {
 		b.from.release()
 	}
@@ -238,12 +238,12 @@ func (b *restBody) Close() error {
 // follows, and streams are long-lived.
 func (b *Body) Forget() { b.stored.Forget() }
 
-// headReader reads from memory and drops the buffer at EOF, since the request keeps its reader
+// memoryReader reads from memory and drops the buffer at EOF, since the request keeps its reader
 // until the response ends.
-type headReader struct{ bytes.Reader }
+type memoryReader struct{ bytes.Reader }
 
 // Read reads from memory.
-func (h *headReader) Read(p []byte) (int, error) {
+func (h *memoryReader) Read(p []byte) (int, error) {
 	n, err := h.Reader.Read(p)
 	if h.Len() == 0 {
 		h.Reset(nil)
@@ -252,7 +252,7 @@ func (h *headReader) Read(p []byte) (int, error) {
 }
 
 // WriteTo writes what is left.
-func (h *headReader) WriteTo(w io.Writer) (int64, error) {
+func (h *memoryReader) WriteTo(w io.Writer) (int64, error) {
 	defer h.Reset(nil)
 	return h.Reader.WriteTo(w)
 }
@@ -264,17 +264,17 @@ func (b *Body) Release() {
 		return
 	}
 	b.stored.Close()
-	if b.rest != nil {
-		b.rest.release()
+	if b.stream != nil {
+		b.stream.release()
 	}
 }
 
-type movingReader struct {
+type progressReader struct {
 	r     io.Reader
 	moved func()
 }
 
-func (m movingReader) Read(p []byte) (int, error) {
+func (m progressReader) Read(p []byte) (int, error) {
 	n, err := m.r.Read(p)
 	m.moved()
 	return n, err

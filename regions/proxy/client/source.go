@@ -23,11 +23,11 @@ type source struct {
 	ctl   *http.ResponseController
 	stall time.Duration
 	until time.Time // zero for never
-	// patient disables the deadlines.
-	patient bool
-	read    atomic.Int64 // bytes
-	over    atomic.Bool  // the request has ended
-	ending  sync.Once    // concurrent releases must all wait: ctl is invalid after the handler returns
+	// noDeadline disables the deadlines.
+	noDeadline bool
+	read       atomic.Int64 // bytes
+	released   atomic.Bool  // the request has ended
+	ending     sync.Once    // concurrent releases must all wait: ctl is invalid after the handler returns
 	// failed holds only errors caused by the client.
 	failed atomic.Pointer[error]
 
@@ -42,7 +42,7 @@ type source struct {
 func (b *source) Read(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.over.Load() {
+	if b.released.Load() {
 		return 0, ErrClosed
 	}
 	if b.err != nil {
@@ -70,7 +70,7 @@ func (b *source) Read(p []byte) (int, error) {
 // waitLocked reads once under a deadline. It clears the deadline even at EOF, because net/http
 // then reads in the background and would treat a timeout as a disconnect.
 func (b *source) waitLocked(p []byte) (int, error) {
-	if b.patient {
+	if b.noDeadline {
 		return b.from.Read(p)
 	}
 	began := time.Now()
@@ -79,7 +79,7 @@ func (b *source) waitLocked(p []byte) (int, error) {
 		last = b.until
 	}
 	b.deadline(last)
-	if b.over.Load() {
+	if b.released.Load() {
 		return 0, ErrClosed
 	}
 	n, err := b.from.Read(p)
@@ -92,7 +92,7 @@ func (b *source) waitLocked(p []byte) (int, error) {
 // since not every ResponseWriter supports deadlines.
 func (b *source) deadline(t time.Time) {
 	_ = b.ctl.SetReadDeadline(t)
-	if b.over.Load() {
+	if b.released.Load() {
 		_ = b.ctl.SetReadDeadline(past)
 	}
 }
@@ -105,7 +105,7 @@ func (b *source) endLocked(err error) error {
 	switch {
 	case errors.Is(err, io.EOF):
 		return io.EOF
-	case b.over.Load():
+	case b.released.Load():
 		return ErrClosed
 	case errors.Is(err, ErrTooLarge):
 	case errors.Is(err, os.ErrDeadlineExceeded) && !b.until.IsZero() && !time.Now().Before(b.until):
@@ -124,11 +124,11 @@ func (b *source) endLocked(err error) error {
 func (b *source) release() { b.ending.Do(b.finish) }
 
 func (b *source) finish() {
-	b.over.Store(true)
+	b.released.Store(true)
 	if b.mu.TryLock() {
 		defer b.mu.Unlock()
 		switch {
-		case b.patient, errors.Is(b.err, io.EOF):
+		case b.noDeadline, errors.Is(b.err, io.EOF):
 		case errors.Is(b.err, ErrStalled), errors.Is(b.err, ErrBroken):
 			_ = b.ctl.SetReadDeadline(past) // do not wait for this client again
 		default:

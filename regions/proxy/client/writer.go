@@ -56,7 +56,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 	n, err := w.ResponseWriter.Write(p)
 	w.due -= n
 	w.Lift()
-	w.note(err)
+	w.recordError(err)
 	return n, err
 }
 
@@ -65,11 +65,11 @@ func (w *Writer) FlushError() error {
 	w.Extend()
 	err := w.ctl.Flush()
 	w.Lift()
-	w.note(err)
+	w.recordError(err)
 	return err
 }
 
-func (w *Writer) note(err error) {
+func (w *Writer) recordError(err error) {
 	if err != nil {
 		w.err.CompareAndSwap(nil, &err)
 	}

@@ -23,8 +23,8 @@ const (
 	// milliseconds. Triton's OpenAI frontend closes after 5 s, and a stopping pod waits for idle
 	// connections.
 	idleFor = 4 * time.Second
-	// maxAnswerFields bounds response headers in bytes. Triton's are under 1 KiB.
-	maxAnswerFields = 64 << 10
+	// maxResponseHeaders bounds response headers in bytes. Triton's are under 1 KiB.
+	maxResponseHeaders = 64 << 10
 	// idlePeer is the idle timeout toward peer regions, long enough that intermittent spillover
 	// does not pay three round trips each time. It is half the peer's own timeout, to avoid racing
 	// its close.
@@ -56,16 +56,16 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 // gRPC connections to pods send no pings, because Triton closes a connection after more than
 // two in five minutes without data. TCP keep-alive detects vanished hosts; see [Dialer].
 type Links struct {
-	pod      *http.Transport // HTTP/1.1, to pods
-	podFresh *http.Transport // the same, one connection per request
-	pooled   *http.Transport // HTTP/1.1, to regions
-	fresh    *http.Transport // the same, one connection per request
-	secure   *http.Transport // TLS with protocol negotiation, to regions
-	plain    *http.Transport // HTTP/2 over plain TCP, to regions
-	call     *http.Transport // HTTP/2 over plain TCP, to pods, for gRPC
-	recall   *http.Transport // the same, one connection per request
-	tunnel   *http.Transport // HTTP/2 over TLS, to regions, for gRPC
-	peers    peers
+	pod       *http.Transport // HTTP/1.1, to pods
+	podFresh  *http.Transport // the same, one connection per request
+	pooled    *http.Transport // HTTP/1.1, to regions
+	fresh     *http.Transport // the same, one connection per request
+	secure    *http.Transport // TLS with protocol negotiation, to regions
+	plain     *http.Transport // HTTP/2 over plain TCP, to regions
+	grpc      *http.Transport // HTTP/2 over plain TCP, to pods, for gRPC
+	grpcFresh *http.Transport // the same, one connection per request
+	grpcTLS   *http.Transport // HTTP/2 over TLS, to regions, for gRPC
+	peers     peers
 }
 
 // New returns Links without opening any connection.
@@ -81,17 +81,17 @@ func New(o Options) *Links {
 	l.pooled, l.fresh = newTransport(o, o.Dial), newTransport(o, o.Dial)
 	l.pooled.Protocols.SetHTTP1(true)
 	l.fresh.Protocols.SetHTTP1(true)
-	l.call, l.recall = newTransport(o, o.DialPod), newTransport(o, o.DialPod)
-	l.call.Protocols.SetUnencryptedHTTP2(true)
-	l.recall.Protocols.SetUnencryptedHTTP2(true)
-	l.fresh.DisableKeepAlives, l.recall.DisableKeepAlives = true, true
-	l.secure, l.tunnel = newTransport(o, o.Dial), newTransport(o, o.Dial)
+	l.grpc, l.grpcFresh = newTransport(o, o.DialPod), newTransport(o, o.DialPod)
+	l.grpc.Protocols.SetUnencryptedHTTP2(true)
+	l.grpcFresh.Protocols.SetUnencryptedHTTP2(true)
+	l.fresh.DisableKeepAlives, l.grpcFresh.DisableKeepAlives = true, true
+	l.secure, l.grpcTLS = newTransport(o, o.Dial), newTransport(o, o.Dial)
 	l.secure.Protocols.SetHTTP1(true)
 	l.secure.Protocols.SetHTTP2(true)
-	l.tunnel.Protocols.SetHTTP2(true)
+	l.grpcTLS.Protocols.SetHTTP2(true)
 	l.plain = newTransport(o, l.peers.dial(o.Dial))
 	l.plain.Protocols.SetUnencryptedHTTP2(true)
-	for _, t := range []*http.Transport{l.secure, l.tunnel, l.plain} {
+	for _, t := range []*http.Transport{l.secure, l.grpcTLS, l.plain} {
 		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: peerPingAfter, PingTimeout: peerPingWait}
 		t.IdleConnTimeout = idlePeer
 	}
@@ -115,11 +115,11 @@ type Target struct {
 func (l *Links) To(t Target) *http.Transport {
 	switch {
 	case t.GRPC && !t.Region && t.Fresh:
-		return l.recall
+		return l.grpcFresh
 	case t.GRPC && !t.Region:
-		return l.call
+		return l.grpc
 	case t.GRPC && t.Scheme == "https":
-		return l.tunnel
+		return l.grpcTLS
 	case t.GRPC:
 		return l.plain
 	case !t.Region && t.Fresh:
@@ -132,7 +132,7 @@ func (l *Links) To(t Target) *http.Transport {
 		return l.pooled
 	case t.Scheme == "https":
 		return l.secure
-	case l.peers.speaksOld(t.Host):
+	case l.peers.needsHTTP1(t.Host):
 		return l.pooled
 	default:
 		return l.plain
@@ -141,7 +141,7 @@ func (l *Links) To(t Target) *http.Transport {
 
 // CloseIdle closes the connections that no request uses.
 func (l *Links) CloseIdle() {
-	for _, t := range []*http.Transport{l.pod, l.pooled, l.secure, l.plain, l.call, l.tunnel} {
+	for _, t := range []*http.Transport{l.pod, l.pooled, l.secure, l.plain, l.grpc, l.grpcTLS} {
 		t.CloseIdleConnections()
 	}
 }
@@ -160,7 +160,7 @@ func newTransport(o Options, dial DialFunc) *http.Transport {
 		DisableCompression:     true,
 		MaxIdleConnsPerHost:    idleConns,
 		IdleConnTimeout:        idleFor,
-		MaxResponseHeaderBytes: maxAnswerFields,
+		MaxResponseHeaderBytes: maxResponseHeaders,
 		TLSClientConfig:        o.TLS.Clone(),
 		TLSHandshakeTimeout:    o.Timeout,
 		Protocols:              new(http.Protocols),
@@ -220,8 +220,8 @@ func Begun(err error) error {
 	if strings.HasPrefix(text, "http2: server sent GOAWAY and closed") { // contains text supplied by the peer
 		return err
 	}
-	for _, words := range notBegun {
-		if strings.Contains(text, words) {
+	for _, message := range notBegun {
+		if strings.Contains(text, message) {
 			return fmt.Errorf("%w: %w", ErrNotBegun, err)
 		}
 	}

@@ -14,9 +14,9 @@ import (
 // that point.
 var ErrNotHTTP2 = errors.New("the peer does not speak HTTP/2 over plain TCP")
 
-// oldFor is how long HTTP/1.1 is used before HTTP/2 is tried again. One connection a minute is
+// fallbackFor is how long HTTP/1.1 is used before HTTP/2 is tried again. One connection a minute is
 // cheap, and soon detects a gateway that replaced a load balancer.
-const oldFor = time.Minute
+const fallbackFor = time.Minute
 
 // maxPeers bounds the fallback table. Endpoints come from authenticated regions, of which there
 // are fewer.
@@ -24,26 +24,26 @@ const maxPeers = 4096
 
 // peers remembers which plaintext peer endpoints lack HTTP/2.
 type peers struct {
-	now func() time.Time
-	mu  sync.Mutex
-	old map[string]time.Time // end of the HTTP/1.1 fallback by host:port; guarded by mu
+	now        func() time.Time
+	mu         sync.Mutex
+	http1Until map[string]time.Time // end of the HTTP/1.1 fallback by host:port; guarded by mu
 }
 
-// speaksOld reports whether the endpoint recently rejected HTTP/2.
-func (p *peers) speaksOld(host string) bool {
+// needsHTTP1 reports whether the endpoint recently rejected HTTP/2.
+func (p *peers) needsHTTP1(host string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	until, ok := p.old[host]
+	until, ok := p.http1Until[host]
 	return ok && p.now().Before(until)
 }
 
-func (p *peers) note(host string) {
+func (p *peers) markHTTP1(host string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.old == nil || len(p.old) >= maxPeers {
-		p.old = map[string]time.Time{}
+	if p.http1Until == nil || len(p.http1Until) >= maxPeers {
+		p.http1Until = map[string]time.Time{}
 	}
-	p.old[host] = p.now().Add(oldFor)
+	p.http1Until[host] = p.now().Add(fallbackFor)
 }
 
 // dial wraps a DialFunc so that it fails unless the peer speaks HTTP/2.
@@ -53,13 +53,13 @@ func (p *peers) dial(dial DialFunc) DialFunc {
 		if err != nil {
 			return nil, err
 		}
-		greeted, err := greet(ctx, c)
+		greeted, err := exchangePreface(ctx, c)
 		switch {
 		case err == nil:
 			return greeted, nil
 		case TimedOut(err): // a hung peer may still support HTTP/2
 		default:
-			p.note(addr)
+			p.markHTTP1(addr)
 			err = fmt.Errorf("%w: %w", ErrNotHTTP2, err)
 		}
 		_ = c.Close()
@@ -76,9 +76,9 @@ const (
 	settingsType = 4 // type of the server's first frame
 )
 
-// greet sends the preface and waits for the server's first frame header. No request is sent
+// exchangePreface sends the preface and waits for the server's first frame header. No request is sent
 // earlier, because an HTTP/1.1 server could misinterpret its frames.
-func greet(ctx context.Context, c net.Conn) (net.Conn, error) {
+func exchangePreface(ctx context.Context, c net.Conn) (net.Conn, error) {
 	if t, ok := ctx.Deadline(); ok {
 		_ = c.SetDeadline(t) // fails only for test connections
 	}
@@ -93,19 +93,19 @@ func greet(ctx context.Context, c net.Conn) (net.Conn, error) {
 		return nil, fmt.Errorf("expected a SETTINGS frame, got %q", head)
 	}
 	_ = c.SetDeadline(time.Time{})
-	return &greetedConn{Conn: c, unread: head, unsent: len(preface)}, nil
+	return &prefacedConn{Conn: c, unread: head, unsent: len(preface)}, nil
 }
 
-// greetedConn hides the completed preface exchange from the transport. It allows one concurrent
+// prefacedConn hides the completed preface exchange from the transport. It allows one concurrent
 // reader and one concurrent writer.
-type greetedConn struct {
+type prefacedConn struct {
 	net.Conn
 	unread []byte // received bytes to replay to the transport
 	unsent int    // preface bytes to drop from the transport's writes
 }
 
 // Read returns the buffered frame header, then reads from the connection.
-func (c *greetedConn) Read(p []byte) (int, error) {
+func (c *prefacedConn) Read(p []byte) (int, error) {
 	if len(c.unread) > 0 {
 		n := copy(p, c.unread)
 		c.unread = c.unread[n:]
@@ -115,7 +115,7 @@ func (c *greetedConn) Read(p []byte) (int, error) {
 }
 
 // Write skips the preface, which was already sent.
-func (c *greetedConn) Write(p []byte) (int, error) {
+func (c *prefacedConn) Write(p []byte) (int, error) {
 	out := min(c.unsent, len(p))
 	c.unsent -= out
 	if out == len(p) {

@@ -25,13 +25,13 @@ const (
 	// plan is stale. Each costs a round trip before the request queues locally again.
 	spillTries = 2
 
-	// askAgain is the interval between further spillover attempts when there is no local pod. A
+	// spillRetryInterval is the interval between further spillover attempts when there is no local pod. A
 	// full pool frees some slots in about that time.
-	askAgain = time.Second
+	spillRetryInterval = time.Second
 
-	// forgiveAfter is the delay before pods that failed a request are tried again, if there are no
+	// retryFailedAfter is the delay before pods that failed a request are tried again, if there are no
 	// others. It covers a quick restart.
-	forgiveAfter = time.Second
+	retryFailedAfter = time.Second
 )
 
 // Search finds the destinations for one request. For each attempt, call [Search.Begin], pass
@@ -45,10 +45,10 @@ type Search struct {
 	// Rest is how long a resumed request waits while no pod with its fingerprint is available.
 	Rest time.Duration
 
-	spills int           // spillover attempts so far
-	asked  time.Time     // time of the latest one
-	again  regions.PodID // pod that failed on a reused connection and may be healthy
-	known  bool          // some region has the model
+	spills    int           // spillover attempts so far
+	lastSpill time.Time     // time of the latest one
+	again     regions.PodID // pod that failed on a reused connection and may be healthy
+	known     bool          // some region has the model
 
 	deadline time.Time // for all waiting; see Queued
 
@@ -143,7 +143,7 @@ func (s *Search) claim(now time.Time) pool.Refusal {
 		s.again = ""
 		lease, refusal = s.Places.Pool.Claim(now, *req)
 	}
-	if refusal == pool.AllTried && now.Sub(s.begun) >= forgiveAfter {
+	if refusal == pool.AllTried && now.Sub(s.begun) >= retryFailedAfter {
 		req.Tried = nil
 	}
 	if refusal == pool.Claimed {
@@ -161,7 +161,7 @@ func (s *Search) spillable(now time.Time, refusal pool.Refusal, line admit.Line)
 	case refusal == pool.Full:
 		return line.Overflow && s.spills < spillTries
 	default:
-		return s.spills < spillTries || now.Sub(s.asked) >= askAgain && !s.Expired(now)
+		return s.spills < spillTries || now.Sub(s.lastSpill) >= spillRetryInterval && !s.Expired(now)
 	}
 }
 
@@ -177,7 +177,7 @@ func (s *Search) spill(now time.Time, must bool) bool {
 		return false
 	}
 	s.known, s.found = true, Place{Region: lease}
-	s.spills, s.asked = s.spills+1, now
+	s.spills, s.lastSpill = s.spills+1, now
 	return true
 }
 

@@ -8,9 +8,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// hostFor is how long after receiving spillover from a region no overflow is sent back to it.
+// spillBackDelay is how long after receiving spillover from a region no overflow is sent back to it.
 // The directors' rows catch up in that time. Swapping requests would only add latency.
-const hostFor = 5 * time.Second
+const spillBackDelay = 5 * time.Second
 
 // Guests tracks spilled-in requests that run on local pods. The zero value is ready, and it is
 // safe for concurrent use.
@@ -56,7 +56,7 @@ func (g *Guests) From(now time.Time, m regions.ModelName) []regions.ID {
 	var out []regions.ID
 	for key, have := range g.of {
 		switch {
-		case now.Sub(have.last) >= hostFor:
+		case now.Sub(have.last) >= spillBackDelay:
 			if have.n == 0 {
 				delete(g.of, key)
 			}

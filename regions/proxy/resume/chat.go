@@ -77,7 +77,7 @@ func (r *request) prefill(text []byte) []change {
 }
 
 // readDelta reads the delta of a chat chunk.
-func (a *answer) readDelta(raw []byte) (ok bool) {
+func (a *decodedEvent) readDelta(raw []byte) (ok bool) {
 	if a.delta, ok = parseObject(raw); !ok {
 		return false
 	}
@@ -98,7 +98,7 @@ func (a *answer) readDelta(raw []byte) (ok bool) {
 }
 
 // intoDelta moves the changes of a choice that concern its delta there.
-func (a answer) intoDelta(changes []change) (choice []change) {
+func (a decodedEvent) intoDelta(changes []change) (choice []change) {
 	var delta []change
 	for _, c := range changes {
 		if c.name == "content" || c.name == "role" {

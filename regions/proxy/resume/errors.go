@@ -43,9 +43,9 @@ func (e *PodError) Status() int {
 	return statusInternal
 }
 
-// passing lists substrings of errors that indicate a pod failure: Triton is stopping, unloading
+// retryableMessages lists substrings of errors that indicate a pod failure: Triton is stopping, unloading
 // a model or rejecting from its queue, or the backend has died.
-var passing = []string{
+var retryableMessages = []string{
 	"shutting down",
 	"Server exiting",
 	"Server not ready",
@@ -82,7 +82,7 @@ func podError(o object) *PodError {
 // NewPodError classifies a pod's error message.
 func NewPodError(text string) *PodError {
 	e := &PodError{Text: text}
-	for _, part := range passing {
+	for _, part := range retryableMessages {
 		e.Retryable = e.Retryable || strings.Contains(text, part)
 	}
 	return e
@@ -91,9 +91,9 @@ func NewPodError(text string) *PodError {
 // errAborted is returned for an event whose finish reason indicates a failure.
 var errAborted = &PodError{Text: "the pod aborted the request in the middle of its response", Retryable: true}
 
-// gaveUp reports whether a finish reason means that vLLM dropped the request, for example at
+// isAborted reports whether a finish reason means that vLLM dropped the request, for example at
 // shutdown.
-func gaveUp(finish string) bool { return finish == "abort" || finish == "error" }
+func isAborted(finish string) bool { return finish == "abort" || finish == "error" }
 
 // Reason is why a stream cannot be resumed. It is safe as a metric label.
 type Reason string

@@ -2,8 +2,8 @@ package resume
 
 import "bytes"
 
-// answer is a decoded response event.
-type answer struct {
+// decodedEvent is a decoded response event.
+type decodedEvent struct {
 	portion
 	input  []byte // prompt token count, as raw JSON
 	silent bool   // the event has no text
@@ -19,7 +19,7 @@ type answer struct {
 }
 
 // read decodes an event. It returns false if the event is not fully understood.
-func (d *dialect) read(o object) (a answer, ok bool) {
+func (d *dialect) read(o object) (a decodedEvent, ok bool) {
 	in := o
 	if d.choices {
 		raw := o.value("choices")
@@ -70,7 +70,7 @@ func (d *dialect) read(o object) (a answer, ok bool) {
 
 // join re-encodes an event. inner changes apply to the object that holds the text, and outer
 // ones to the top level.
-func (d *dialect) join(o object, a answer, inner, outer []change) []byte {
+func (d *dialect) join(o object, a decodedEvent, inner, outer []change) []byte {
 	if !d.choices {
 		return o.with(append(inner, outer...)...)
 	}

@@ -12,25 +12,25 @@ import (
 // Triton's gRPC parameters that mark a request's final response, and that ask for this marker
 // even in an empty response.
 const (
-	finalMark = "triton_final_response"
-	finalWish = "triton_enable_empty_final_response"
+	finalMark       = "triton_final_response"
+	enableFinalMark = "triton_enable_empty_final_response"
 )
 
 // Inference adapts a [Session] to one request on a gRPC ModelStreamInfer stream. Text is in
 // BYTES tensors. The request is resumed by the same rules as the equivalent generate_stream
 // JSON. Messages passed in are never modified.
 type Inference struct {
-	session *Session
-	in      *inferencepb.ModelInferRequest
-	wished  bool // the client asked for the final marker
-	frame   *inferencepb.ModelInferResponse
-	final   bool // the pod's last response was seen
-	marked  bool // the client has received the final marker
+	session     *Session
+	in          *inferencepb.ModelInferRequest
+	wantsMarker bool // the client asked for the final marker
+	frame       *inferencepb.ModelInferResponse
+	final       bool // the pod's last response was seen
+	marked      bool // the client has received the final marker
 }
 
 // OpenInference parses the client's request, which it retains.
 func OpenInference(p Profile, l Limits, r *inferencepb.ModelInferRequest) *Inference {
-	i := &Inference{in: r, wished: r.GetParameters()[finalWish].GetBoolParam()}
+	i := &Inference{in: r, wantsMarker: r.GetParameters()[enableFinalMark].GetBoolParam()}
 	if p.Name == openai {
 		p = Profile{} // OpenAI has no gRPC API
 	}
@@ -127,7 +127,7 @@ func (i *Inference) Streams() bool {
 }
 
 // Wished reports whether the client asked for the final marker.
-func (i *Inference) Wished() bool { return i.wished }
+func (i *Inference) Wished() bool { return i.wantsMarker }
 
 // Refusal is like [Session.Refusal].
 func (i *Inference) Refusal() Reason { return i.session.Refusal() }
@@ -149,11 +149,11 @@ func (i *Inference) Done() bool { return i.final }
 // token counts and the final marker. Nothing but the marker signals the end of a response.
 func (i *Inference) Request() *inferencepb.ModelInferRequest {
 	if i.session.request.reason != "" {
-		if i.wished {
+		if i.wantsMarker {
 			return i.in
 		}
 		r := shallow(i.in)
-		r.Parameters[finalWish] = parameterOf([]byte("true"))
+		r.Parameters[enableFinalMark] = parameterOf([]byte("true"))
 		return r
 	}
 	return i.changed(i.session.request.first())
@@ -191,7 +191,7 @@ func (i *Inference) changed(body []byte) *inferencepb.ModelInferRequest {
 			}
 		}
 	}
-	r.Parameters[finalWish] = parameterOf([]byte("true"))
+	r.Parameters[enableFinalMark] = parameterOf([]byte("true"))
 	if len(r.GetOutputs()) > 0 {
 		for _, field := range i.session.strip {
 			r.Outputs = append(r.Outputs, &inferencepb.ModelInferRequest_InferRequestedOutputTensor{Name: field})
@@ -272,7 +272,7 @@ func (i *Inference) Response(r *inferencepb.ModelStreamInferResponse) (out *infe
 	i.final = i.final || mark
 	if s.request.reason != "" {
 		i.marked = i.marked || mark
-		if mark && len(in.GetOutputs()) == 0 && !i.wished {
+		if mark && len(in.GetOutputs()) == 0 && !i.wantsMarker {
 			return nil, nil
 		}
 		return r, nil
@@ -282,7 +282,7 @@ func (i *Inference) Response(r *inferencepb.ModelStreamInferResponse) (out *infe
 	}
 	data, ok := outputs(in, s.request.dialect)
 	if !ok {
-		s.lose(ReasonEvent)
+		s.disable(ReasonEvent)
 		i.marked = i.marked || mark
 		return r, nil
 	}
@@ -292,14 +292,14 @@ func (i *Inference) Response(r *inferencepb.ModelStreamInferResponse) (out *infe
 		i.frame = in
 	}
 	event := sse.Append(nil, data)
-	told, err := s.Event(event)
+	rewritten, err := s.Event(event)
 	switch {
-	case err != nil && told == nil:
+	case err != nil && rewritten == nil:
 		return nil, err
-	case err != nil, bytes.Equal(told, event):
+	case err != nil, bytes.Equal(rewritten, event):
 		return r, err
 	}
-	return &inferencepb.ModelStreamInferResponse{InferResponse: i.answer(in, told)}, nil
+	return &inferencepb.ModelStreamInferResponse{InferResponse: i.buildResponse(in, rewritten)}, nil
 }
 
 // outputs converts a response's known tensors to event JSON.
@@ -336,9 +336,9 @@ func output(r *inferencepb.ModelInferResponse, n int) tensor {
 	return t
 }
 
-// answer returns a copy of r with the event's values, omitting known tensors that the event
+// buildResponse returns a copy of r with the event's values, omitting known tensors that the event
 // lacks.
-func (i *Inference) answer(r *inferencepb.ModelInferResponse, event []byte) *inferencepb.ModelInferResponse {
+func (i *Inference) buildResponse(r *inferencepb.ModelInferResponse, event []byte) *inferencepb.ModelInferResponse {
 	d := i.session.request.dialect
 	o, ok := parseObject(sse.Parse(event).Data)
 	if !ok {
@@ -386,9 +386,9 @@ func (i *Inference) Finish() ([]*inferencepb.ModelStreamInferResponse, error) {
 	}
 	var list []*inferencepb.ModelStreamInferResponse
 	if len(event) > 0 && i.frame != nil {
-		list = append(list, &inferencepb.ModelStreamInferResponse{InferResponse: i.answer(i.frame, event)})
+		list = append(list, &inferencepb.ModelStreamInferResponse{InferResponse: i.buildResponse(i.frame, event)})
 	}
-	if i.wished && !i.marked && s.request.reason == "" {
+	if i.wantsMarker && !i.marked && s.request.reason == "" {
 		i.marked = true
 		list = append(list, &inferencepb.ModelStreamInferResponse{InferResponse: &inferencepb.ModelInferResponse{
 			ModelName: i.in.GetModelName(), ModelVersion: i.frame.GetModelVersion(), Id: i.in.GetId(),

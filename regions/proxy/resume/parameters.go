@@ -143,9 +143,9 @@ func parameter(profile, name string) (Parameter, bool) {
 	return Parameter{}, false
 }
 
-// without reports whether the value is equivalent to omitting the parameter. Numbers may be
+// isNeutral reports whether the value is equivalent to omitting the parameter. Numbers may be
 // strings, as in the vLLM backend's own examples.
-func (p Parameter) without(raw []byte) bool {
+func (p Parameter) isNeutral(raw []byte) bool {
 	if string(raw) == "null" {
 		return true
 	}

@@ -58,9 +58,9 @@ func (s *Session) ServedBy(engine Support) {
 	s.supported = true
 	switch {
 	case !engine.Continues:
-		s.lose(ReasonOff)
+		s.disable(ReasonOff)
 	case s.limit == 0 && !engine.Unlimited:
-		s.lose(ReasonLimit)
+		s.disable(ReasonLimit)
 	}
 }
 
@@ -78,9 +78,9 @@ func (s *Session) rewinds() bool { return s.probe.trims || s.request.greedy }
 // a lower bound on the tokens that were generated for it.
 func (s *Session) prefilled() (text []byte, tokens int) {
 	if s.rewinds() {
-		return s.given[:s.anchor], s.anchorTokens
+		return s.delivered[:s.anchor], s.anchorTokens
 	}
-	return s.given, s.tokens
+	return s.delivered, s.tokens
 }
 
 // startProbe returns the body of a probe.
@@ -144,14 +144,14 @@ func (s *Session) Advance() ([]byte, error) {
 	if len(text) > 0 && p.continued <= p.original || s.limit > 0 && tokens >= s.limit {
 		return nil, s.refuse(ReasonCount)
 	}
-	p.stage, s.overlap = notProbing, string(s.given[len(text):])
+	p.stage, s.overlap = notProbing, string(s.delivered[len(text):])
 	s.tokens, s.kept.carried = tokens, tokens
 	return s.request.continued(text, max(0, s.limit-tokens)), nil
 }
 
 // skipOverlap removes the text that the client already has from a continuation's
 // event. It reports false if the continuation departs from that text.
-func (s *Session) skipOverlap(a *answer) bool {
+func (s *Session) skipOverlap(a *decodedEvent) bool {
 	n := min(len(s.overlap), len(a.text))
 	if a.text[:n] != s.overlap[:n] || a.other == ReasonReasoning {
 		return false

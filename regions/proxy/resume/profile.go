@@ -73,17 +73,17 @@ const (
 // dialect holds a backend's field names. An empty name means that the field does not exist.
 type dialect struct {
 	// Request fields.
-	prompt   string
-	limit    string // token limit
-	stream   string // asks for a stream
-	echoes   bool   // the answer may include the prompt unless exclude is set
-	stops    string // stop strings
-	kept     bool   // the output includes the stop string
-	exclude  string // omits the prompt from the output
-	nested   string // object whose keys act like top-level ones
-	sampling string // JSON string that holds limit and stops
-	asks     bool   // supports the return_* inputs
-	folds    bool   // a generate response can be assembled from events
+	prompt          string
+	limit           string // token limit
+	stream          string // asks for a stream
+	echoes          bool   // the answer may include the prompt unless exclude is set
+	stops           string // stop strings
+	kept            bool   // the output includes the stop string
+	exclude         string // omits the prompt from the output
+	nested          string // object whose keys act like top-level ones
+	sampling        string // JSON string that holds limit and stops
+	hasReturnInputs bool   // supports the return_* inputs
+	folds           bool   // a generate response can be assembled from events
 	// Event fields.
 	text, finish, tokens, input string
 	unfinished                  string // value of finish before the last event
@@ -96,13 +96,13 @@ type dialect struct {
 }
 
 // An input named "return_" plus a field name asks the backend to include that field in events.
-const question = "return_"
+const returnPrefix = "return_"
 
 // dialects are those of vllm, trtllm, completions, chat and trtllm-llmapi.
 var dialects = [...]dialect{
 	{
 		prompt: "text_input", limit: "max_tokens", stream: "stream", stops: "stop", exclude: "exclude_input_in_output",
-		nested: "parameters", sampling: "sampling_parameters", asks: true, folds: true,
+		nested: "parameters", sampling: "sampling_parameters", hasReturnInputs: true, folds: true,
 		text: "text_output", finish: "finish_reason", tokens: "num_output_tokens", input: "num_input_tokens", unfinished: "None",
 	},
 	{
@@ -119,7 +119,7 @@ var dialects = [...]dialect{
 	},
 	{
 		prompt: "text_input", limit: "sampling_param_max_tokens", stream: "streaming", stops: "sampling_param_stop",
-		exclude: "sampling_param_exclude_input_from_output", echoes: true, nested: "parameters", asks: true,
+		exclude: "sampling_param_exclude_input_from_output", echoes: true, nested: "parameters", hasReturnInputs: true,
 		text: "text_output", finish: "finish_reason", unfinished: "None", stepwise: true,
 	},
 }

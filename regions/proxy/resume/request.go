@@ -26,15 +26,15 @@ type request struct {
 	opaque bool // events cannot be assembled into one response
 	many   bool // there may be several choices
 
-	limit   int      // 0 if there is none
-	limits  []string // the keys that set it
-	usage   bool     // the client asked for usage
-	greedy  bool     // the temperature is 0
-	streams bool     // the client asked for a stream
-	stops   stops
-	prompt  []byte // raw JSON
-	whole   bool   // the assembled response starts with the prompt
-	tells   bool   // the client expects a finish reason
+	limit       int      // 0 if there is none
+	limits      []string // the keys that set it
+	usage       bool     // the client asked for usage
+	greedy      bool     // the temperature is 0
+	streams     bool     // the client asked for a stream
+	stops       stops
+	prompt      []byte // raw JSON
+	whole       bool   // the assembled response starts with the prompt
+	wantsFinish bool   // the client expects a finish reason
 }
 
 // parseRequest parses a body, and sets reason if it cannot be resumed.
@@ -53,7 +53,7 @@ func parseRequest(p Profile, unary bool, body []byte) *request {
 	r.top = top
 	r.readLevels()
 	r.readAll()
-	r.tells = p.dialect.choices || p.dialect.asks && string(r.value(question+p.dialect.finish)) == "true"
+	r.wantsFinish = p.dialect.choices || p.dialect.hasReturnInputs && string(r.value(returnPrefix+p.dialect.finish)) == "true"
 	r.readPrompt()
 	r.readLimit()
 	r.readStops()
@@ -172,7 +172,7 @@ func (r *request) readOne(name string, raw []byte) {
 		if string(raw) != "true" && string(raw) != "false" {
 			r.refuse(ReasonBody, name, false)
 		}
-	case !p.without(raw):
+	case !p.isNeutral(raw):
 		r.refuse(p.Reason, name, p.foldable)
 	}
 }
@@ -247,14 +247,14 @@ func asStrings(raw []byte) ([]string, bool) {
 	return list, true
 }
 
-// questions returns the event fields that resumption needs and the client did not request.
-func (r *request) questions() []string {
-	if r.reason != "" || r.profile.Uncounted || !r.dialect.asks {
+// missingFields returns the event fields that resumption needs and the client did not request.
+func (r *request) missingFields() []string {
+	if r.reason != "" || r.profile.Uncounted || !r.dialect.hasReturnInputs {
 		return nil
 	}
 	var missing []string
 	for _, field := range []string{r.dialect.finish, r.dialect.tokens, r.dialect.input} {
-		if field != "" && string(r.value(question+field)) != "true" {
+		if field != "" && string(r.value(returnPrefix+field)) != "true" {
 			missing = append(missing, field)
 		}
 	}
@@ -265,8 +265,8 @@ func (r *request) questions() []string {
 // needs.
 func (r *request) first() []byte {
 	var changes []change
-	for _, field := range r.questions() {
-		changes = append(changes, change{question + field, []byte("true")})
+	for _, field := range r.missingFields() {
+		changes = append(changes, change{returnPrefix + field, []byte("true")})
 	}
 	if r.unary {
 		changes = append(changes, change{"stream", []byte("true")})
@@ -301,8 +301,8 @@ func (r *request) continued(given []byte, left int, extra ...change) []byte {
 	if r.unary {
 		changes = append(changes, change{"stream", []byte("true")})
 	}
-	for _, field := range r.questions() {
-		changes = append(changes, change{question + field, []byte("true")})
+	for _, field := range r.missingFields() {
+		changes = append(changes, change{returnPrefix + field, []byte("true")})
 	}
 	return r.with(changes, sampling)
 }

@@ -21,11 +21,11 @@ type Session struct {
 	request *request
 	strip   []string // fields of events that the client did not ask for
 
-	frame  []byte // template for synthesized events
-	kept   kept   // values that later pods' events must repeat
-	prefix string // cumulative profiles: text from earlier pods
-	pod    string // cumulative profiles: the current pod's text
-	sent   int    // bytes of that text delivered
+	template []byte // template for synthesized events
+	kept     kept   // values that later pods' events must repeat
+	prefix   string // cumulative profiles: text from earlier pods
+	pod      string // cumulative profiles: the current pod's text
+	sent     int    // bytes of that text delivered
 
 	probe     probe
 	supported bool   // ServedBy was called
@@ -33,12 +33,12 @@ type Session struct {
 	uncounted bool   // an event carried an unknown number of tokens
 	counted   bool   // the final usage was seen
 
-	stopped bool // a stop string spanned an interruption; the pod is still generating
-	closing bool // the final event was lost and must be synthesized
-	done    bool // [DONE] was seen
-	heard   bool // an event was seen
-	marks   bool // an OpenAI event was seen, so [DONE] is expected
-	final   bool // the gRPC response carried the final marker
+	stopped     bool // a stop string spanned an interruption; the pod is still generating
+	closing     bool // the final event was lost and must be synthesized
+	done        bool // [DONE] was seen
+	sawEvent    bool // an event was seen
+	expectsDone bool // an OpenAI event was seen, so [DONE] is expected
+	final       bool // the gRPC response carried the final marker
 }
 
 // kept holds values from the first pod's events.
@@ -60,7 +60,7 @@ func open(p Profile, l Limits, unary bool, body []byte) *Session {
 	}
 	s.limits, s.limit, s.many, s.stops = l, r.limit, r.many, r.stops
 	s.reason, s.detail = r.reason, label(r.detail)
-	s.strip = r.questions()
+	s.strip = r.missingFields()
 	return s
 }
 
@@ -106,7 +106,7 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	if s.reason != "" {
 		s.request.forget()
 	}
-	s.heard = true
+	s.sawEvent = true
 	e := sse.Parse(event)
 	if s.Probing() {
 		return nil, s.probeEvent(e)
@@ -119,7 +119,7 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	}
 	o, ok := parseObject(e.Data)
 	if !ok || e.Named {
-		s.lose(ReasonEvent)
+		s.disable(ReasonEvent)
 	}
 	if failed := podError(o); failed != nil {
 		return event, failed
@@ -127,18 +127,18 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	if !ok || d == nil {
 		return event, nil
 	}
-	s.marks = s.marks || d.choices && o.value("choices") != nil
+	s.expectsDone = s.expectsDone || d.choices && o.value("choices") != nil
 	a, ok := d.read(o)
 	switch {
 	case !ok:
-		s.lose(ReasonEvent)
+		s.disable(ReasonEvent)
 		return event, nil
-	case gaveUp(a.finish) && (s.reason == "" || len(s.strip) > 0):
+	case isAborted(a.finish) && (s.reason == "" || len(s.strip) > 0):
 		return nil, errAborted
 	case s.resumes.Count() > 0 && !s.skipOverlap(&a):
 		return nil, s.refuse(ReasonSeam)
 	case a.other != "":
-		s.lose(a.other)
+		s.disable(a.other)
 	}
 	data := s.rewrite(o, a)
 	s.counted = s.counted || s.finish != "" && !isEmpty(o.value("usage"))
@@ -155,11 +155,11 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 }
 
 // Skip records that output bypassed Event, such as an oversized event. It disables resumption.
-func (s *Session) Skip() { s.lose(ReasonEvent) }
+func (s *Session) Skip() { s.disable(ReasonEvent) }
 
 // rewrite records one event, which was read, and makes it what the client gets:
 // nil for nothing.
-func (s *Session) rewrite(o object, a answer) []byte {
+func (s *Session) rewrite(o object, a decodedEvent) []byte {
 	var inner, outer []change
 	if a.silent { // such as OpenAI's usage chunk
 		return o.with(s.repeat(o)...)
@@ -191,8 +191,8 @@ func (s *Session) rewrite(o object, a answer) []byte {
 		inner = append(inner, change{s.request.dialect.text, appendQuoted(nil, full)})
 	}
 	if s.resumes.Count() > 0 && a.tokens >= 0 {
-		if told := s.owe(a.tokens); told != a.tokens {
-			outer = append(outer, change{s.request.dialect.tokens, count(told)})
+		if reported := s.tokensToReport(a.tokens); reported != a.tokens {
+			outer = append(outer, change{s.request.dialect.tokens, count(reported)})
 		}
 	}
 	outer = append(outer, s.repeat(o)...)
@@ -201,7 +201,7 @@ func (s *Session) rewrite(o object, a answer) []byte {
 	}
 	data := s.request.dialect.join(o, a, inner, outer)
 	if !d.choices || text != "" {
-		s.keep(data)
+		s.saveTemplate(data)
 	}
 	return data
 }
@@ -215,7 +215,7 @@ func (s *Session) delta(in portion) portion {
 	text := strings.TrimRight(in.text, "\uFFFD")
 	if !strings.HasPrefix(text, s.pod) {
 		// The pod changed earlier text. Relay it unchanged.
-		s.lose(ReasonEvent)
+		s.disable(ReasonEvent)
 		s.pod, s.sent, s.seam, s.held = "", 0, "", ""
 	}
 	in.text, s.pod = text[len(s.pod):], text
@@ -236,7 +236,7 @@ func (s *Session) full(pod, text string) string {
 // repeat returns the changes that make a later pod's event consistent with the first pod's.
 func (s *Session) repeat(o object) []change {
 	d := s.request.dialect
-	if d.choices && s.frame == nil && (s.length == 0 || s.reason == "") { // until text is sent, a retry may change the id
+	if d.choices && s.template == nil && (s.length == 0 || s.reason == "") { // until text is sent, a retry may change the id
 		s.kept.id, s.kept.created = bytes.Clone(o.value("id")), bytes.Clone(o.value("created"))
 	}
 	if s.resumes.Count() == 0 {
@@ -277,20 +277,20 @@ func (s *Session) usage(o object) []byte {
 	return o.with(changes...)
 }
 
-// keep saves the first event as the template for synthesized events.
-func (s *Session) keep(data []byte) {
-	if s.frame != nil || s.reason != "" {
+// saveTemplate saves the first event as the template for synthesized events.
+func (s *Session) saveTemplate(data []byte) {
+	if s.template != nil || s.reason != "" {
 		return
 	}
 	if o, ok := parseObject(data); ok {
 		if a, ok := s.request.dialect.read(o); ok {
 			empty := []change{{s.request.dialect.text, []byte(`""`)}, {"role", nil}}
-			s.frame = bytes.Clone(s.request.dialect.join(o, a, empty, nil))
+			s.template = bytes.Clone(s.request.dialect.join(o, a, empty, nil))
 		}
 	}
-	if s.frame == nil || len(s.frame) > maxFrame {
-		s.frame = nil
-		s.lose(ReasonEvent)
+	if s.template == nil || len(s.template) > maxFrame {
+		s.template = nil
+		s.disable(ReasonEvent)
 	}
 }
 
@@ -307,11 +307,11 @@ func (s *Session) Continue(now time.Time) ([]byte, error) {
 	if ended && s.lacksUsage() || !ended && (s.uncounted || choices && !s.supported) {
 		return nil, s.refuse(ReasonCount)
 	}
-	if choices && s.request.dialect.chat && bytes.Contains(s.given, []byte("think>")) {
-		s.lose(ReasonReasoning) // chat templates rewrite <think> blocks
+	if choices && s.request.dialect.chat && bytes.Contains(s.delivered, []byte("think>")) {
+		s.disable(ReasonReasoning) // chat templates rewrite <think> blocks
 	}
 	left, err := s.cut(now)
-	if !ended && s.finish != "" && s.estimate && s.request.tells {
+	if !ended && s.finish != "" && s.estimate && s.request.wantsFinish {
 		s.finish = "" // only the pod could have said how the text ends
 		return nil, s.refuse(ReasonCount)
 	}
@@ -326,9 +326,9 @@ func (s *Session) Continue(now time.Time) ([]byte, error) {
 		return s.startProbe(probeContinued), nil
 	}
 	if s.request.profile.Cumulative {
-		s.prefix, s.pod, s.sent = string(s.given), "", 0
+		s.prefix, s.pod, s.sent = string(s.delivered), "", 0
 	}
-	return s.request.continued(s.given, left), nil
+	return s.request.continued(s.delivered, left), nil
 }
 
 // Finish returns the final output of a stream that is complete or ended cleanly: withheld text,
@@ -339,7 +339,7 @@ func (s *Session) Finish() ([]byte, error) {
 	if d == nil {
 		return nil, nil
 	}
-	if s.awaits() {
+	if s.incomplete() {
 		return nil, ErrCut
 	}
 	if s.Probing() {
@@ -347,10 +347,10 @@ func (s *Session) Finish() ([]byte, error) {
 	}
 	text := s.held
 	s.seam, s.held = "", ""
-	s.note(text)
+	s.recordText(text)
 	s.sent += len(text)
 	var out []byte
-	if text != "" || s.closing && s.request.tells {
+	if text != "" || s.closing && s.request.wantsFinish {
 		out = sse.Append(nil, s.ending(s.full("", text)))
 	}
 	s.closing = false
@@ -363,8 +363,8 @@ func (s *Session) Finish() ([]byte, error) {
 // lacksUsage reports whether the client asked for usage and has not received it.
 func (s *Session) lacksUsage() bool { return s.request.usage && !s.counted }
 
-// awaits reports whether the response would be incomplete if it ended now.
-func (s *Session) awaits() bool {
+// incomplete reports whether the response would be incomplete if it ended now.
+func (s *Session) incomplete() bool {
 	switch d := s.request.dialect; {
 	case s.Probing():
 		return !s.probe.reply.ended && s.probe.reply.tokens == 0
@@ -373,18 +373,18 @@ func (s *Session) awaits() bool {
 	case s.finish != "":
 		return s.lacksUsage()
 	case d.choices:
-		return s.marks || !s.heard // otherwise the events are not in OpenAI's format
+		return s.expectsDone || !s.sawEvent // otherwise the events are not in OpenAI's format
 	case s.reason != "":
 		return false // unknown format, so trust the clean end
 	default:
-		return len(s.strip) > 0 || s.request.tells
+		return len(s.strip) > 0 || s.request.wantsFinish
 	}
 }
 
 // ending synthesizes the JSON of a final event with the given text.
 func (s *Session) ending(text string) []byte {
 	d := s.request.dialect
-	o, ok := parseObject(s.frame)
+	o, ok := parseObject(s.template)
 	if !ok {
 		return nil
 	}
@@ -394,7 +394,7 @@ func (s *Session) ending(text string) []byte {
 	}
 	inner := []change{{d.text, appendQuoted(nil, text)}}
 	var outer []change
-	if s.finish != "" && s.request.tells {
+	if s.finish != "" && s.request.wantsFinish {
 		inner = append(inner, change{d.finish, appendQuoted(nil, s.finish)})
 	}
 	if a.tokens >= 0 {
