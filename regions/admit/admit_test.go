@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const llama = regions.ModelName("llama")
 
-// desk is an admission to a number of places, in a bubble of synctest.
+// desk is an Admission with a fixed number of slots, for use under synctest.
 type desk struct {
 	t  *testing.T
 	a  *admit.Admission
@@ -28,8 +28,8 @@ type desk struct {
 
 	mu    sync.Mutex
 	free  int
-	order []string     // names in the order in which they got a place
-	lines []admit.Line // as each of them saw it
+	order []string     // names in admission order
+	lines []admit.Line // queue state that each request saw
 	errs  map[string]error
 }
 
@@ -41,7 +41,7 @@ func newDesk(t *testing.T, free int, tune func(*admit.Options)) *desk {
 	return &desk{t: t, a: admit.New(o), free: free, errs: map[string]error{}}
 }
 
-// try takes a place if one is free.
+// try claims a slot if one is free.
 func (d *desk) try(name string) admit.Try {
 	return func(_ time.Time, line admit.Line) admit.Verdict {
 		d.mu.Lock()
@@ -55,7 +55,7 @@ func (d *desk) try(name string) admit.Try {
 	}
 }
 
-// come has a request enter, and waits until it is in or in line.
+// come submits a request and waits until it is admitted or queued.
 func (d *desk) come(name string, req regions.Request) {
 	d.enter(d.t.Context(), name, req, d.try(name))
 }
@@ -72,7 +72,7 @@ func (d *desk) enter(ctx context.Context, name string, req regions.Request, try 
 	synctest.Wait()
 }
 
-// release frees places.
+// release frees slots.
 func (d *desk) release(n int) {
 	d.mu.Lock()
 	d.free += n
@@ -102,7 +102,7 @@ func (d *desk) refusal(name string) *admit.RefusedError {
 	return refused
 }
 
-// pass lets the bubble's time go on.
+// pass advances virtual time.
 func pass(d time.Duration) { <-time.After(d) }
 
 func TestFirstComeFirstServedByClass(t *testing.T) {
@@ -128,18 +128,17 @@ func TestFirstComeFirstServedByClass(t *testing.T) {
 	})
 }
 
-// TestNobodyIsOvertaken: a newcomer that finds a free place and others in line does not
-// take it from them.
+// TestNobodyIsOvertaken checks that a new request does not take a free slot from queued ones.
 func TestNobodyIsOvertaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		d.come("a", regions.Request{})
 		d.mu.Lock()
-		d.free = 1 // and nobody was told
+		d.free = 1 // without calling Free
 		d.mu.Unlock()
 		d.come("b", regions.Request{})
 		d.wantOrder()
-		pass(admit.DefaultOptions().Poll) // found out all the same
+		pass(admit.DefaultOptions().Poll) // polling finds the slot
 		synctest.Wait()
 		d.wantOrder("a")
 		d.release(1)
@@ -147,7 +146,8 @@ func TestNobodyIsOvertaken(t *testing.T) {
 	})
 }
 
-// TestWhoComesBackKeepsItsPlace: a request that lost its pod is served by when it came.
+// TestWhoComesBackKeepsItsPlace checks that a retried request is ordered by its original
+// arrival.
 func TestWhoComesBackKeepsItsPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
@@ -191,8 +191,7 @@ func TestWhoCannotTakeWhatIsFreeIsPassed(t *testing.T) {
 	})
 }
 
-// TestNobodyIsStarved: many who can take nothing of what is free, of the same kind or each of
-// its own, stand before nobody else, who may come later.
+// TestNobodyIsStarved checks that requests that fit no free slot do not block later ones.
 func TestNobodyIsStarved(t *testing.T) {
 	for name, request := range map[string]regions.Request{
 		"calls":   {Frontend: regions.GRPC},
@@ -229,7 +228,7 @@ func TestNobodyIsStarved(t *testing.T) {
 
 func TestWaitsEndInTime(t *testing.T) {
 	for name, tt := range map[string]struct {
-		asked, own, want time.Duration // own is the model's
+		asked, own, want time.Duration // own is the model's timeout
 	}{
 		"by default":             {0, 0, 30 * time.Second},
 		"as asked":               {2 * time.Second, 0, 2 * time.Second},
@@ -303,8 +302,7 @@ func TestTheLineIsBounded(t *testing.T) {
 	})
 }
 
-// TestRetryAfterIsByTheDrainRate: a line that moves by two a second tells the one who
-// can't wait how long all before it take.
+// TestRetryAfterIsByTheDrainRate checks that Retry-After is the time needed to drain the queue.
 func TestRetryAfterIsByTheDrainRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, func(o *admit.Options) { o.Bound = 20 })
@@ -319,14 +317,14 @@ func TestRetryAfterIsByTheDrainRate(t *testing.T) {
 			d.come(fmt.Sprint(20+i), regions.Request{MaxWait: time.Minute})
 		}
 		d.come("one too many", regions.Request{MaxWait: time.Minute})
-		// 20 at two a second, and up to a fifth more lest all come back at once.
+		// Twenty requests at two per second, plus up to 20% of jitter.
 		if got := d.refusal("one too many").RetryAfter; got < 10*time.Second || got > 12*time.Second {
-			t.Errorf("told to come back in %v, want 10 to 12 s", got)
+			t.Errorf("RetryAfter = %v, want 10 to 12 s", got)
 		}
 		d.come("in a hurry", regions.Request{Class: regions.ClassHigh, MaxWait: time.Millisecond})
 		d.mu.Lock()
 		if d.errs["in a hurry"] != nil {
-			t.Errorf("nobody is ahead of the higher class, and yet it ended with %v", d.errs["in a hurry"])
+			t.Errorf("high-priority request at the head of the queue failed: %v", d.errs["in a hurry"])
 		}
 		d.mu.Unlock()
 		d.release(30)
@@ -335,7 +333,8 @@ func TestRetryAfterIsByTheDrainRate(t *testing.T) {
 	})
 }
 
-// TestWhoWouldWaitForTooLongIsToldAtOnce spares both sides the wait.
+// TestWhoWouldWaitForTooLongIsToldAtOnce checks early rejection when the expected wait exceeds
+// the timeout.
 func TestWhoWouldWaitForTooLongIsToldAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
@@ -360,7 +359,8 @@ func TestWhoWouldWaitForTooLongIsToldAtOnce(t *testing.T) {
 	})
 }
 
-// TestTroubleIsForgotten: how slowly a line moved does not keep out a burst after a calm.
+// TestTroubleIsForgotten checks that an old drain rate does not reject a burst after an idle
+// period.
 func TestTroubleIsForgotten(t *testing.T) {
 	for _, c := range []struct {
 		calm    time.Duration
@@ -398,8 +398,8 @@ func TestTroubleIsForgotten(t *testing.T) {
 	}
 }
 
-// TestOverflowHasTwoThresholds: a line is too long above half a second of wait, until
-// it is below a tenth.
+// TestOverflowHasTwoThresholds checks that overflow starts above 500 ms of wait and ends below
+// 100 ms.
 func TestOverflowHasTwoThresholds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
@@ -413,10 +413,9 @@ func TestOverflowHasTwoThresholds(t *testing.T) {
 		}
 		d.in.Wait()
 		for i, line := range d.lines {
-			// Too long once four have shown how fast it moves, and still with the last in
-			// line, who would wait for a tenth.
+			// Overflow starts once four samples give a rate, and lasts through the final 100 ms wait.
 			if line.Overflow != (i > 3) {
-				t.Errorf("%d: overflow %v with %d in line", i, line.Overflow, line.Waiting)
+				t.Errorf("%d: overflow %v with %d queued", i, line.Overflow, line.Waiting)
 			}
 		}
 		pass(time.Minute)
@@ -424,13 +423,13 @@ func TestOverflowHasTwoThresholds(t *testing.T) {
 		d.release(1)
 		d.in.Wait()
 		if last := d.lines[len(d.lines)-1]; last.Overflow {
-			t.Errorf("a single request in line is an overflow: %+v", last)
+			t.Errorf("one queued request caused an overflow: %+v", last)
 		}
 	})
 }
 
-// TestTheHurriedOverflow: who gives up before a line is too long is let go elsewhere at once. Nobody
-// would be sent on for a model whose requests are not to wait.
+// TestTheHurriedOverflow checks that a request with a very short timeout may spill immediately.
+// It would otherwise never spill.
 func TestTheHurriedOverflow(t *testing.T) {
 	for patience, want := range map[time.Duration]bool{
 		time.Millisecond: true, 499 * time.Millisecond: true, 500 * time.Millisecond: false, 30 * time.Second: false,
@@ -452,8 +451,8 @@ func TestTheHurriedOverflow(t *testing.T) {
 	}
 }
 
-// TestALineThatIsHalfFullOverflows however fast it moves: what it has no room for would
-// be refused while other regions have pods to spare.
+// TestALineThatIsHalfFullOverflows checks that length alone triggers spillover, before the
+// queue must reject.
 func TestALineThatIsHalfFullOverflows(t *testing.T) {
 	now, o := time.Unix(0, 0), admit.DefaultOptions()
 	o.Bound = 10
@@ -497,8 +496,8 @@ func TestALineOfNobody(t *testing.T) {
 	})
 }
 
-// TestRefusedLately: who could not wait counts for ten seconds, and who waited in
-// vain, or came from another region, does not.
+// TestRefusedLately checks that immediate rejections count for ten seconds, but timeouts and
+// spilled-in requests do not.
 func TestRefusedLately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, func(o *admit.Options) { o.Bound = 2 })

@@ -15,8 +15,7 @@ import (
 
 var noon = time.Date(2026, 4, 1, 12, 0, 0, 0, time.UTC)
 
-// hall is lines before a number of places, in the time that the test says, and a log of
-// what became of whom.
+// hall drives Lines with a fixed number of slots and a manual clock, and logs the outcomes.
 type hall struct {
 	lines   *admit.Lines
 	free    int
@@ -44,7 +43,7 @@ func (h *hall) said() []string {
 	return out
 }
 
-// come offers a request, and says what it got at once: in, the refusal, or when it is due.
+// come offers a request and logs its admission, rejection or deadline.
 func (h *hall) come(now time.Time, name string, req regions.Request) *admit.Ticket {
 	req.Model = llama
 	try := func(time.Time, admit.Line) admit.Verdict {
@@ -79,7 +78,7 @@ func TestLinesOverTime(t *testing.T) {
 	type step struct {
 		at   time.Duration
 		do   func(h *hall, now time.Time)
-		want string // what was said, joined
+		want string // the joined log
 	}
 	come := func(name string, req regions.Request) func(*hall, time.Time) {
 		return func(h *hall, now time.Time) { h.come(now, name, req) }
@@ -111,7 +110,7 @@ func TestLinesOverTime(t *testing.T) {
 			{0, come("b", regions.Request{}), ""},
 			{0, come("c", regions.Request{}), "0s c queue-full"},
 			{time.Second, come("high", high), "1s b queue-crowded"},
-			{2 * time.Second, leave("b"), "2s b queue-crowded"}, // its end stands
+			{2 * time.Second, leave("b"), "2s b queue-crowded"}, // the earlier result is kept
 			{2 * time.Second, release(2), "2s high in, 2s a in"},
 		},
 		"who leaves gives its place up": {
@@ -139,28 +138,28 @@ func TestLinesOverTime(t *testing.T) {
 	}
 }
 
-// TestOneOfALineHasItPolled: the holder of the first ticket, and again of the first after
-// everybody has gone and a poll has found so.
+// TestOneOfALineHasItPolled checks that only the first ticket starts polling, until a poll
+// finds the queue empty.
 func TestOneOfALineHasItPolled(t *testing.T) {
 	h := newHall(1, nil)
 	if h.lines.Poll(noon, llama) {
 		t.Error("an unknown model is to be polled")
 	}
 	if !h.come(noon, "a", regions.Request{}).Polls() || h.come(noon, "b", regions.Request{}).Polls() {
-		t.Error("not the first one alone is to have the line polled")
+		t.Error("only the first ticket should poll")
 	}
 	if !h.lines.Poll(noon.Add(50*time.Millisecond), llama) {
-		t.Error("two wait, and the line is not to be polled again")
+		t.Error("polling stopped with two requests queued")
 	}
-	h.free = 2 // and nobody was told
+	h.free = 2 // without calling Free
 	if h.lines.Poll(noon.Add(100*time.Millisecond), llama) {
-		t.Error("nobody waits, and the line is to be polled again")
+		t.Error("polling continues on an empty queue")
 	}
 	if got := strings.Join(h.said(), ", "); got != "100ms a in, 100ms b in" {
-		t.Errorf("a poll let in: %q", got)
+		t.Errorf("poll admitted %q", got)
 	}
 	if !h.come(noon.Add(time.Second), "c", regions.Request{}).Polls() {
-		t.Error("nobody polls for the next one")
+		t.Error("the next ticket does not restart polling")
 	}
 }
 
@@ -170,13 +169,12 @@ func TestTicketsAreDue(t *testing.T) {
 	} {
 		h := newHall(1, nil)
 		if got := h.come(noon, "a", regions.Request{MaxWait: asked}).Due().Sub(noon); got != want {
-			t.Errorf("who asks for %v is due after %v, want %v", asked, got, want)
+			t.Errorf("MaxWait %v: due after %v, want %v", asked, got, want)
 		}
 	}
 }
 
-// TestLinesAreTheSameForASeed: a busy quarter of an hour of two models ends for everybody
-// as it did before, with the same words of when to come back.
+// TestLinesAreTheSameForASeed checks that outcomes and retry delays are deterministic.
 func TestLinesAreTheSameForASeed(t *testing.T) {
 	busy := func(seed uint64) []string {
 		h := newHall(seed, func(o *admit.Options) { o.Bound = 20 })
@@ -209,11 +207,11 @@ func TestLinesAreTheSameForASeed(t *testing.T) {
 		t.Error("the same seed ended otherwise")
 	}
 	if slices.Equal(one, other) {
-		t.Error("another seed told nobody another time to come back")
+		t.Error("another seed did not change any retry delay")
 	}
 }
 
-// TestFindingAPlaceIsCheap: a request that need not wait makes no garbage here.
+// TestFindingAPlaceIsCheap checks that immediate admission does not allocate.
 func TestFindingAPlaceIsCheap(t *testing.T) {
 	lines := admit.NewLines(admit.DefaultOptions())
 	try := func(time.Time, admit.Line) admit.Verdict { return admit.Done }

@@ -36,8 +36,8 @@ func ring(tb testing.TB, keys ...keyring.Key) (r *keyring.Ring, tokens []string)
 	return r, tokens
 }
 
-// TestKeysOfRegions: a key that is bound to some is refused elsewhere, and where it may be served
-// its requests are not to leave them.
+// TestKeysOfRegions checks that a region-restricted key is rejected elsewhere, and that its
+// requests carry the restriction.
 func TestKeysOfRegions(t *testing.T) {
 	r, tokens := ring(t, keyring.Key{ID: "eu", Regions: []regions.ID{"eu-west", "eu-north"}})
 	for here, want := range map[regions.ID]int{"eu-west": 200, "us-east": 421} {
@@ -109,8 +109,7 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// TestWrongKeysAreAlike: nothing in an answer tells an unknown id from a wrong
-// secret, or a model that is there from one that is not.
+// TestWrongKeysAreAlike checks that responses reveal neither key IDs nor model names.
 func TestWrongKeysAreAlike(t *testing.T) {
 	r, tokens := ring(t, keyring.Key{ID: "known"})
 	d := open(t, func(o *gateway.Options) { o.Policy.Keys = r })
@@ -130,9 +129,7 @@ func TestWrongKeysAreAlike(t *testing.T) {
 	}
 }
 
-// TestRate: who heeds Retry-After is admitted, and not before.
-// TestStatusIsForDirectors: a question that is answered needs no key, and to all others the
-// path is one like any that is not there.
+// A valid status probe needs no key. To other clients the path looks unknown.
 func TestStatusIsForDirectors(t *testing.T) {
 	r, _ := ring(t, keyring.Key{ID: "known"})
 	status := func(question string, _ time.Time) []byte {

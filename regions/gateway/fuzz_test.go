@@ -20,8 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/heads"
 )
 
-// script is a connection whose client says fixed bytes, then nothing more, and
-// notes what it is sent.
+// script is a connection that yields fixed bytes and records what is written.
 type script struct {
 	mu     sync.Mutex
 	said   *bytes.Reader // under mu, like the following
@@ -61,7 +60,7 @@ func (s *script) SetDeadline(time.Time) error      { return nil }
 func (s *script) SetReadDeadline(time.Time) error  { return nil }
 func (s *script) SetWriteDeadline(time.Time) error { return nil }
 
-// scripts is a listener for them.
+// scripts is a listener of script connections.
 type scripts chan net.Conn
 
 func (s scripts) Accept() (net.Conn, error) {
@@ -73,8 +72,7 @@ func (s scripts) Accept() (net.Conn, error) {
 func (s scripts) Close() error   { return nil }
 func (s scripts) Addr() net.Addr { return &net.TCPAddr{} }
 
-// eater is a forwarder that takes a whole body, as the proxy does, and notes what
-// it is given.
+// eater is a Forwarder that consumes the body and records the request.
 type eater struct {
 	mu    sync.Mutex
 	paths []string // with method; under mu
@@ -90,7 +88,7 @@ func (e *eater) Forward(w http.ResponseWriter, r *http.Request, _ regions.Reques
 	_, _ = io.WriteString(w, "pod")
 }
 
-// complaints are what the server itself says.
+// complaints collects the server's error log.
 type complaints struct {
 	mu   sync.Mutex
 	text strings.Builder // under mu
@@ -106,23 +104,20 @@ var (
 	blank     = regexp.MustCompile(`\n\r?\n`)
 	framed    = regexp.MustCompile(`(?im)^Transfer-Encoding[ \t]*:`)
 	length    = regexp.MustCompile(`(?im)^Content-Length[ \t]*:[ \t]*([0-9]+)[ \t]*\r?$`)
-	lenient   = regexp.MustCompile(`(^|[^\r])\n|\n[ \t]`) // ends of lines that are not to be read
+	lenient   = regexp.MustCompile(`(^|[^\r])\n|\n[ \t]`) // bare LF and folded lines
 	broken    = regexp.MustCompile(`(?m)^HTTP/1\.[01] 50[0234] `)
 	forwarded = regexp.MustCompile(`^(GET /v2/models/[^/\\;%]+(/versions/[0-9]+)?(/(ready|config|stats))?|POST /v2/models/[^/\\;%]+(/versions/[0-9]+)?/(infer|generate|generate_stream)|POST /v1/(chat/completions|completions|embeddings))$`)
 )
 
-// next is the request behind the one that is fuzzed.
+// next is pipelined after the fuzzed request.
 const (
 	next     = "GET /v2/models/next/config HTTP/1.1\r\nHost: h\r\n\r\n"
 	nextSeen = "GET /v2/models/next/config"
 )
 
-// FuzzHead has a client send one head, any bytes as its body, and another request
-// behind them, to a real server. Nothing panics, what is forwarded is on the
-// allow-list, one head is forwarded once at most, none that net/http reads leniently,
-// nothing behind a body is taken for a request where another reader could see its
-// end elsewhere, and no answer takes the blame (501 is for an encoding, 505 for a
-// version).
+// FuzzHead sends arbitrary headers and body, then a second request, to a real server. It checks
+// that nothing panics, only allowlisted and unambiguous requests are forwarded, none is
+// forwarded twice or smuggled, and the only 5xx statuses are 501 (encoding) and 505 (version).
 func FuzzHead(f *testing.F) {
 	for _, seed := range []struct{ head, body string }{
 		{post + "Content-Length: 2", "{}"},

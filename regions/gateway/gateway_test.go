@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// notebook is a forwarder that notes what it is given and answers 200.
+// notebook is a Forwarder that records requests and responds with 200.
 type notebook struct {
 	mu    sync.Mutex
 	paths []string
@@ -112,7 +112,7 @@ func TestRoutes(t *testing.T) {
 		{"GET", "/v2/models/my%20model/ready", 200, "GET /v2/models/my%20model/ready"},
 		{"POST", "/v2/models/Llama-3.1/generate", 200, "POST /v2/models/Llama-3.1/generate"},
 
-		// What a client may not ask a pod.
+		// Admin routes.
 		{"POST", "/v2/repository/index", 404, notFound},
 		{"POST", "/v2/repository/models/llama/load", 404, notFound},
 		{"POST", "/v2/repository/models/llama/unload", 404, notFound},
@@ -288,7 +288,7 @@ func TestForwardingFieldsOfAStrangerAreDropped(t *testing.T) {
 	d := open(t, nil)
 	d.do("POST", "/v2/models/llama/generate", fields...)
 	if h := d.notes.heads[0]; h.Get("X-Forwarded-Proto") != "" || h.Get("X-Forwarded-Host") != "" {
-		t.Errorf("a stranger's word went on: %v", h)
+		t.Errorf("untrusted header was forwarded: %v", h)
 	}
 	d = open(t, func(o *gateway.Options) {
 		o.Policy.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
@@ -299,7 +299,7 @@ func TestForwardingFieldsOfAStrangerAreDropped(t *testing.T) {
 	}
 	d.do("POST", "/v2/models/llama/generate", "X-Forwarded-Proto", "gopher")
 	if h := d.notes.heads[1]; h.Get("X-Forwarded-Proto") != "" {
-		t.Errorf("scheme %q went on", h.Get("X-Forwarded-Proto"))
+		t.Errorf("scheme %q was forwarded", h.Get("X-Forwarded-Proto"))
 	}
 }
 
@@ -338,7 +338,7 @@ rhumb_gateway_requests_total{code="404",key="",model="",route="none"} 1
 	}
 }
 
-// cutter is a forwarder that gives up in the middle of an answer.
+// cutter is a Forwarder that aborts mid-response.
 type cutter struct{}
 
 func (cutter) Forward(w http.ResponseWriter, _ *http.Request, _ regions.Request) {
@@ -367,8 +367,8 @@ func TestCutAnswerPassesThroughAndIsLogged(t *testing.T) {
 	}
 }
 
-// TestArrivals: who counts clients is told of those that are let in for a model of this
-// region, and whether the connection is their own.
+// TestArrivals checks that Arrived is called for accepted requests for local models, and
+// reports direct connections.
 func TestArrivals(t *testing.T) {
 	var told []string
 	d := open(t, func(o *gateway.Options) {
@@ -389,6 +389,6 @@ func TestArrivals(t *testing.T) {
 	d.do("POST", "/v2/models/mistral/generate", "X-Forwarded-For", "81.2.69.1")
 	want := []string{"llama 81.2.69.1 false", "llama 127.0.0.1 false", "mistral 127.0.0.1 true"}
 	if !slices.Equal(told, want) {
-		t.Errorf("told %q, want %q", told, want)
+		t.Errorf("got %q, want %q", told, want)
 	}
 }

@@ -31,8 +31,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// speaker is a forwarder that answers each message of a call with one that has the
-// request's id, as a pod does.
+// speaker is a Forwarder that echoes the ID of each gRPC message.
 type speaker struct{ echo }
 
 func (s *speaker) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
@@ -64,7 +63,7 @@ func (s *speaker) Forward(w http.ResponseWriter, r *http.Request, req regions.Re
 		var asked inferencepb.ModelInferRequest
 		_ = proto.Unmarshal(message, &asked)
 		infer := &inferencepb.ModelInferResponse{ModelName: asked.GetModelName(), Id: asked.GetId()}
-		var answer proto.Message = &inferencepb.ServerLiveResponse{} // empty, as any may be
+		var answer proto.Message = &inferencepb.ServerLiveResponse{} // empty, so valid for any method
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/ModelInfer"):
 			answer = infer
@@ -79,7 +78,7 @@ func (s *speaker) Forward(w http.ResponseWriter, r *http.Request, req regions.Re
 	}
 }
 
-// caller is a client of Triton's by grpc-go.
+// caller returns a gRPC client of the gateway.
 func (d *door) caller(options ...grpc.DialOption) *grpc.ClientConn {
 	d.tb.Helper()
 	options = append(options, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -102,7 +101,7 @@ func TestCalls(t *testing.T) {
 	conn := d.caller()
 	triton, ctx := inferencepb.NewGRPCInferenceServiceClient(conn), t.Context()
 
-	// What goes to a pod.
+	// Forwarded methods.
 	raw := bytes.Repeat([]byte("x"), 2<<20)
 	for _, id := range []string{"small", "large"} {
 		in := &inferencepb.ModelInferRequest{ModelName: "mistral", Id: id}
@@ -148,7 +147,7 @@ func TestCalls(t *testing.T) {
 		}
 	}
 
-	// The agent's own.
+	// Methods served by the gateway.
 	for _, want := range []bool{true, false} {
 		ready = want
 		live, err := triton.ServerLive(ctx, &inferencepb.ServerLiveRequest{})
@@ -180,7 +179,7 @@ func TestStreamOfCalls(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Each answer comes before the next question is asked.
+	// Each response arrives before the next request is sent.
 	for i := range 20 {
 		id := fmt.Sprint(i)
 		if err := stream.Send(&inferencepb.ModelInferRequest{ModelName: "llama", Id: id}); err != nil {
@@ -266,8 +265,8 @@ func TestCallsRefused(t *testing.T) {
 	}
 }
 
-// TestSilentCalls: a call that does not say for whom it is ends, a stream later than
-// others, and when its client says that it would no longer wait.
+// TestSilentCalls checks the timeouts for a first message: unary, streaming and the client's
+// own.
 func TestSilentCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		door := listenInMemory()
@@ -309,7 +308,7 @@ func TestSilentCalls(t *testing.T) {
 	})
 }
 
-// TestCallsByHand: what no library would send, and what it would not show.
+// TestCallsByHand checks raw gRPC exchanges that a client library would not send or expose.
 func TestCallsByHand(t *testing.T) {
 	d := open(t, func(o *gateway.Options) { o.Forward = &speaker{} })
 	way := &http.Transport{Protocols: new(http.Protocols)}
@@ -349,7 +348,7 @@ func TestCallsByHand(t *testing.T) {
 		}
 		text, err := io.ReadAll(res.Body)
 		_ = res.Body.Close()
-		// A refusal has all in its head.
+		// A rejection is trailers-only.
 		code, message := res.Header.Get("Grpc-Status"), res.Header.Get("Grpc-Message")
 		if tt.grpc == "0" {
 			code = res.Trailer.Get("Grpc-Status")
@@ -360,7 +359,7 @@ func TestCallsByHand(t *testing.T) {
 	}
 }
 
-// TestKeysOfCalls: who has no key is told one thing, whatever it calls, but for health.
+// TestKeysOfCalls checks that all methods but health checks fail identically without a key.
 func TestKeysOfCalls(t *testing.T) {
 	r, tokens := ring(t, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}}, keyring.Key{ID: "slow", Rate: 0.001, Burst: 1, Class: regions.ClassHigh})
 	pods := &speaker{}

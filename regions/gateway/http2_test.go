@@ -23,7 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-// memory is a listener whose connections are pipes, so that time is the test's.
+// memory is an in-memory listener, for use with virtual time.
 type memory struct {
 	conns chan net.Conn
 	done  chan struct{}
@@ -67,9 +67,9 @@ func (m *memory) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 type bubble struct {
 	*http.Client
 	t          *testing.T
-	door       *memory          // the gateway's
-	pod        http.HandlerFunc // set before the first request, as is:
-	connecting time.Duration    // how long it takes to connect to it
+	door       *memory          // the gateway's listener
+	pod        http.HandlerFunc // set before the first request
+	connecting time.Duration    // dial delay to the pod
 }
 
 // inBubble runs a test over HTTP/1.1 and over HTTP/2 with prior knowledge.
@@ -110,7 +110,7 @@ func inBubble(t *testing.T, test func(*bubble)) {
 				forward.CloseIdle()
 				_ = podServer.Close()
 				g.Wait()
-				wait(time.Second) // a server lingers for half of it on a body that it left
+				wait(time.Second) // net/http lingers 500 ms after an unread body
 			})
 		})
 	}
@@ -144,9 +144,8 @@ func whole(res *http.Response, err error) (string, error) {
 // wait lets virtual time pass.
 func wait(d time.Duration) { <-time.After(d) }
 
-// TestSilenceIsNoStall: neither a pod that thinks for minutes, before its first
-// token or between two, nor one that takes a body in its own time, makes anybody
-// late. Over HTTP/2 a deadline that is left behind would cut the stream.
+// TestSilenceIsNoStall checks that a pod that is slow to read or respond trips no client
+// timeout. Over HTTP/2, a leftover deadline would reset the stream.
 func TestSilenceIsNoStall(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		const pause = 9 * time.Minute // below the limit of 10
@@ -174,9 +173,8 @@ func TestSilenceIsNoStall(t *testing.T) {
 	})
 }
 
-// TestStallsAreEnded: a pod that is silent for longer than allowed, a client that
-// sends no more of its body, and one that takes no more of its answer; and another
-// request of the same client goes well meanwhile and after.
+// TestStallsAreEnded checks that a stalled pod, upload or download times out without affecting
+// the client's other requests.
 func TestStallsAreEnded(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		const pause = time.Second
@@ -189,8 +187,8 @@ func TestStallsAreEnded(t *testing.T) {
 				<-r.Context().Done()
 				hung <- struct{}{}
 			case string(body) == `"endless"`:
-				// A first part by itself: the gateway flushes it by a timer, which must not
-				// wait for the lock of a write that is stuck, or virtual time stops.
+				// Send the first part separately. Its flush timer must not block on a stuck write's lock,
+				// or virtual time stops.
 				_, _ = io.WriteString(w, "begin")
 				_ = http.NewResponseController(w).Flush()
 				wait(pause)
@@ -248,8 +246,8 @@ func TestStallsAreEnded(t *testing.T) {
 	})
 }
 
-// TestEachEventByItself: an event is here before the next is made, and the end is
-// clean, or one that says that it is none, trailers and all.
+// TestEachEventByItself checks that events are flushed individually, and that trailers and
+// interruptions reach the client.
 func TestEachEventByItself(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		steps := make(chan string)
@@ -278,7 +276,7 @@ func TestEachEventByItself(t *testing.T) {
 		}
 		read := func(last string) (*http.Response, context.CancelFunc) {
 			ctx, cancel := context.WithCancel(b.t.Context())
-			go func() { steps <- "one" }() // the head comes with the first event
+			go func() { steps <- "one" }() // headers arrive with the first event
 			res, err := b.post(ctx, strings.NewReader("{}"))
 			if err != nil {
 				b.t.Fatal(err)
@@ -316,14 +314,13 @@ func TestEachEventByItself(t *testing.T) {
 		res, cancel = read("")
 		cancel()
 		if said := <-steps; said != "left" { // the pod's generation ends with its client
-			b.t.Errorf("the pod said %q", said)
+			b.t.Errorf("the pod reported %q", said)
 		}
 		_ = res.Body.Close()
 	})
 }
 
-// TestBodyIsAskedFor: who waits for 100 is sent it when the body is wanted, and not
-// when it is not.
+// TestBodyIsAskedFor checks that 100 Continue is sent only if the body will be read.
 func TestBodyIsAskedFor(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		b.pod = func(w http.ResponseWriter, r *http.Request) {
@@ -336,7 +333,7 @@ func TestBodyIsAskedFor(t *testing.T) {
 		if text, err := whole(b.post(b.t.Context(), strings.NewReader(`"wanted"`), "Expect", "100-continue")); err != nil || text != "8" {
 			b.t.Errorf("got %q, %v", text, err)
 		}
-		// A body of 101 MiB is refused by its announced length; nobody reads of it.
+		// A 101 MiB body is rejected by its Content-Length, without being read.
 		huge := &counting{r: io.LimitReader(zeros{}, 101<<20)}
 		r, err := http.NewRequestWithContext(b.t.Context(), http.MethodPost, "http://gateway/v2/models/llama/generate", huge)
 		if err != nil {
@@ -350,7 +347,7 @@ func TestBodyIsAskedFor(t *testing.T) {
 		}
 		_ = res.Body.Close()
 		if huge.n != 0 {
-			b.t.Errorf("%d bytes were sent of a body that nobody wants", huge.n)
+			b.t.Errorf("%d bytes of a rejected body were sent", huge.n)
 		}
 	})
 }
@@ -370,11 +367,10 @@ func (c *counting) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// digits are JSON of a size.
+// digits returns valid JSON of the given size.
 func digits(size int) []byte { return bytes.Repeat([]byte("1"), size) }
 
-// TestBodyMayWaitForItsPod: while a pod is yet to be connected to, nobody waits for
-// the client.
+// TestBodyMayWaitForItsPod checks that no read deadline expires while the pod is dialed.
 func TestBodyMayWaitForItsPod(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		b.connecting = 50 * time.Second // longer than any deadline of a read
@@ -391,8 +387,8 @@ func TestBodyMayWaitForItsPod(t *testing.T) {
 	})
 }
 
-// TestStuckBodiesLeaveRoom: bodies that a hung pod does not take, on the same
-// connection over HTTP/2, hold no other request up.
+// TestStuckBodiesLeaveRoom checks that bodies blocked on a hung pod do not delay other
+// requests, even on one HTTP/2 connection.
 func TestStuckBodiesLeaveRoom(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		const stuck = 40
@@ -429,8 +425,7 @@ func TestStuckBodiesLeaveRoom(t *testing.T) {
 	})
 }
 
-// TestRefusalSparesTheConnection: over HTTP/2 a bad request costs its client
-// nothing but the request.
+// TestRefusalSparesTheConnection checks that a bad request does not close an HTTP/2 connection.
 func TestRefusalSparesTheConnection(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		b.pod = func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "fine") }

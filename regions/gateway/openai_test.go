@@ -21,7 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// echo is a forwarder that sends the body back and notes what it is told.
+// echo is a Forwarder that returns the body and records the request.
 type echo struct {
 	mu   sync.Mutex
 	reqs []regions.Request // under mu
@@ -39,7 +39,7 @@ func (e *echo) Forward(w http.ResponseWriter, r *http.Request, req regions.Reque
 	_, _ = fmt.Fprintf(w, "%s %d %s", r.URL.Path, r.ContentLength, body)
 }
 
-// last is what it was told last.
+// last returns the latest request.
 func (e *echo) last() regions.Request {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -86,7 +86,7 @@ func TestOpenAI(t *testing.T) {
 		{"/v1/embeddings", " {\n\"model\" : \"mistr\\u0061l\" } ", "mistral", false},
 		{"/v1/embeddings", `{"model":"a/b c"}`, "a/b c", false},
 	} {
-		for _, length := range []int{len(tt.body), -1} { // told, or chunked
+		for _, length := range []int{len(tt.body), -1} { // Content-Length, then chunked
 			var body io.Reader = strings.NewReader(tt.body)
 			if length < 0 {
 				body = io.MultiReader(body)
@@ -150,7 +150,7 @@ func TestOpenAIRefuses(t *testing.T) {
 	}
 }
 
-// TestKeysOfBodies: a key is for the models that bodies name, whatever else they say.
+// TestKeysOfBodies checks that a key's model list applies to the model in the body.
 func TestKeysOfBodies(t *testing.T) {
 	r, tokens := ring(t, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}})
 	d := open(t, func(o *gateway.Options) { o.Policy.Keys, o.Forward = r, &echo{} })
@@ -166,7 +166,7 @@ func TestKeysOfBodies(t *testing.T) {
 			}
 		}
 	}
-	// Who has no key is told the same, whatever was sent, before any of it is read.
+	// Without a key, the response does not depend on the body.
 	var first string
 	for _, body := range []string{`{"model":"llama"}`, `{"model":"nobodys"}`, `rubbish`, ``} {
 		status, text := d.post("/v1/chat/completions", strings.NewReader(body), "X-Api-Key", "rhumb_one_x")
@@ -208,7 +208,7 @@ func TestClassAndWait(t *testing.T) {
 		{-1, []string{"Rhumb-Max-Wait", "0.25"}, 0, 250 * time.Millisecond, ""},
 		{-1, []string{"Rhumb-Max-Wait", "0"}, 0, 1, ""},
 		{-1, []string{"Rhumb-Max-Wait", "24h"}, 0, 24 * time.Hour, ""},
-		{-1, []string{"Grpc-Timeout", "rubbish"}, 0, 0, ""}, // it says nothing over HTTP
+		{-1, []string{"Grpc-Timeout", "rubbish"}, 0, 0, ""}, // ignored outside gRPC
 
 		{-1, []string{"Rhumb-Priority", "HIGH"}, 0, 0, "Rhumb-Priority"},
 		{-1, []string{"Rhumb-Priority", "low", "Rhumb-Priority", "high"}, 0, 0, "Rhumb-Priority"},
@@ -258,7 +258,7 @@ func TestAffinity(t *testing.T) {
 		{"/v2/models/prompt/generate", `{"text_input":"Once upon"}`, `"Once upon"`},
 		{"/v2/models/prompt/generate_stream", `{"x":"` + long + `","text_input":"Once upon"}`, `"Once upon"`},
 		{"/v2/models/prompt/generate", `{"text_input":"` + long + `"}`, `"` + long[:255]},
-		{"/v2/models/prompt/generate", `{"text_input":"O`, `"O`}, // the pod's to refuse
+		{"/v2/models/prompt/generate", `{"text_input":"O`, `"O`}, // left to the pod to reject
 		{"/v2/models/prompt/generate", `rubbish`, ``},
 		{"/v2/models/prompt/generate", ``, ``},
 		{"/v2/models/prompt/infer", `{"text_input":"Once upon"}`, ``},
@@ -283,9 +283,8 @@ func (p *patient) Forward(w http.ResponseWriter, r *http.Request, req regions.Re
 	p.echo.Forward(w, r, req)
 }
 
-// TestSlowHeads: a client that does not send what the gateway has to know is told so
-// after a while, and one that goes on sending is waited for; and nobody waits for it
-// while it is not read. Over both protocols.
+// TestSlowHeads checks that a stalled upload times out, but a slow upload or a slow forwarder
+// does not.
 func TestSlowHeads(t *testing.T) {
 	for name, choose := range map[string]func(*http.Protocols){
 		"1.1": func(p *http.Protocols) { p.SetHTTP1(true) },
@@ -332,7 +331,7 @@ func TestSlowHeads(t *testing.T) {
 					return res.StatusCode, took
 				}
 				if status, took := send(0, 0); status != http.StatusRequestTimeout || took != 30*time.Second {
-					t.Errorf("who says no more: %d after %v, want 408 after 30 s", status, took)
+					t.Errorf("stalled upload: %d after %v, want 408 after 30 s", status, took)
 				}
 				if status, took := send(10, 20*time.Second); status != http.StatusOK || took != 260*time.Second {
 					t.Errorf("a slow one: %d after %v, want 200 after 260 s", status, took)

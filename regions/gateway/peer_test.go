@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
-// away gives out one other region.
+// away is a Spiller with one peer region.
 type away struct{ ends chan regions.End }
 
 func (a away) Knows(regions.ModelName) bool { return true }
@@ -31,8 +31,7 @@ func (a away) Endpoint() regions.Endpoint {
 }
 func (a away) Done(_ time.Time, out regions.Outcome) { a.ends <- out.End }
 
-// link is a connection that can fall silent: what is written vanishes, and nothing
-// comes.
+// link is a connection that can be black-holed.
 type link struct {
 	net.Conn
 	dead *atomic.Bool
@@ -61,9 +60,8 @@ func (l *link) Close() error {
 	return l.Conn.Close()
 }
 
-// TestRegionThatVanishes: a stream from another region ends within five seconds of
-// the last word on its connection, though nobody closes it; one that only thinks for
-// minutes does not.
+// TestRegionThatVanishes checks that a stream from a black-holed region ends within five
+// seconds, while one from a slow region survives.
 func TestRegionThatVanishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		door := listenInMemory()

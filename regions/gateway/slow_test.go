@@ -28,16 +28,16 @@ var (
 	ack      = frame(4, 1, 0, "")
 )
 
-// TestSlowClientsAreCut: whatever a client says and then says no more, or says byte by
-// byte, its connection is closed, at the latest after what is given in virtual time.
+// TestSlowClientsAreCut checks that stalled and byte-at-a-time clients are disconnected in
+// time.
 func TestSlowClientsAreCut(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		if !b.Transport.(*http.Transport).Protocols.HTTP1() {
-			return // the same whatever other clients speak
+			return // independent of the client protocol
 		}
 		for _, tt := range []struct {
 			name, words string
-			again       string        // and again, every
+			again       string        // sent repeatedly
 			every       time.Duration //
 			within      time.Duration
 		}{
@@ -72,7 +72,7 @@ func TestSlowClientsAreCut(t *testing.T) {
 			began, done := time.Now(), make(chan struct{})
 			go func() {
 				defer close(done)
-				defer func() { _ = c.Close() }() // what is still to be said is not heard
+				defer func() { _ = c.Close() }() // discards the remaining input
 				_, _ = io.Copy(io.Discard, c)
 			}()
 			_, _ = io.WriteString(c, tt.words)
@@ -99,8 +99,8 @@ func TestSlowClientsAreCut(t *testing.T) {
 	})
 }
 
-// TestDeafClientsAreCut: a client of HTTP/2 that takes no byte but goes on sending
-// frames, so that it is never asked for a sign of life.
+// TestDeafClientsAreCut covers an HTTP/2 client that never reads, but keeps sending so that it
+// is never pinged.
 func TestDeafClientsAreCut(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		if b.Transport.(*http.Transport).Protocols.HTTP1() {
@@ -132,12 +132,12 @@ func TestDeafClientsAreCut(t *testing.T) {
 	})
 }
 
-// TestSlowReadersAreCut: who takes an answer that does not end byte by byte is cut
-// like who takes nothing, and who takes it slowly but well is not.
+// TestSlowReadersAreCut checks that a byte-at-a-time reader is disconnected, but a merely slow
+// one is not.
 func TestSlowReadersAreCut(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		if !b.Transport.(*http.Transport).Protocols.HTTP1() {
-			return // a client of HTTP/2 has its bytes by frames: see TestStallsAreEnded
+			return // HTTP/2 reads whole frames; see TestStallsAreEnded
 		}
 		gone := make(chan struct{}, 1)
 		b.pod = func(w http.ResponseWriter, r *http.Request) {
@@ -180,5 +180,5 @@ func TestSlowReadersAreCut(t *testing.T) {
 	})
 }
 
-// writeWait is how long a connection of HTTP/2 may take nothing.
+// writeWait mirrors the server's HTTP/2 write timeout.
 const writeWait = 30 * time.Second

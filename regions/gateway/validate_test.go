@@ -77,7 +77,7 @@ func FuzzNormalize(f *testing.F) {
 		if again, ok := normalize(encoded); !ok || again != p {
 			t.Fatalf("%q: normalize(%q) = %q, %v; want %q", raw, encoded, again, ok, p)
 		}
-		// What is routed is inside of the allow-list, and says the same again.
+		// A routed path is on the allowlist and round-trips.
 		if r, err := parse("POST", p, nil); err == nil && r.serve == nil {
 			if r.fixed == "" && !strings.HasPrefix(r.path(), "/v2/models/") || strings.Count(string(r.model), "/") != 0 {
 				t.Fatalf("%q is routed to %q", raw, r.path())

@@ -25,13 +25,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-// wire is a gateway with the real proxy, spoken to in raw bytes, in front of one
-// pod that notes what reaches it.
+// wire is a gateway and proxy in front of a recording pod, driven with raw bytes.
 type wire struct {
 	tb     testing.TB
 	addr   string
 	mu     sync.Mutex
-	heard  []string // by the pod: method, path and body
+	heard  []string // method, path and body received by the pod
 	sights []string
 }
 
@@ -122,14 +121,14 @@ const (
 	chunked = "Transfer-Encoding: chunked\r\n"
 )
 
-// TestPayloads: each is answered as it should be, and the pod hears what it should.
+// TestPayloads checks each payload's response and what reaches the pod.
 func TestPayloads(t *testing.T) {
 	for _, p := range gatewaytest.Payloads() {
 		t.Run(p.Name, func(t *testing.T) {
 			w := newWire(t)
 			want := 1
 			if p.Closed {
-				want = 2 // if it can be had
+				want = 2 // try for a second response
 			}
 			statuses, closed := w.exchange(p.Text, want)
 			if !slices.Equal(statuses, []int{p.Status}) || closed != p.Closed {
@@ -138,7 +137,7 @@ func TestPayloads(t *testing.T) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			if got := strings.Join(w.heard, "|"); got != p.Heard {
-				t.Errorf("the pod heard %q, want %q", got, p.Heard)
+				t.Errorf("the pod received %q, want %q", got, p.Heard)
 			}
 			if len(w.sights) != 0 {
 				t.Errorf("saw %v of a pod that did nothing wrong", w.sights)

@@ -46,7 +46,7 @@ func TestObject(t *testing.T) {
 		{`{"a":` + strings.Repeat("[", 256) + strings.Repeat("]", 256) + `}`, "", false, "256 levels"},
 		{`["model"]`, "", false, "JSON object"},
 		{`"model"`, "", false, "JSON object"},
-		{"\xef\xbb\xbf{}", "", false, "JSON object"}, // with a mark that Python would skip
+		{"\xef\xbb\xbf{}", "", false, "JSON object"}, // a byte order mark, which Python would skip
 		{"{\x00\"", "", false, "JSON object"},        // UTF-16, which Python would guess
 		{`{"model":"a",}`, "a", false, "JSON object"},
 		{`{"model":"a"}{`, "a", false, "JSON object"},
@@ -63,7 +63,7 @@ func TestObject(t *testing.T) {
 		} {
 			var o peek.Object
 			head, err := peek.Head(in, &o, peek.Most)
-			if err == nil { // what is behind the object
+			if err == nil { // scan the bytes after the object
 				_, err = io.ReadAll(peek.Whole(head, io.NopCloser(in), &o))
 			}
 			if o.Model != tt.model || o.Stream != tt.stream || (err == nil) != (tt.bad == "") || err != nil && !strings.Contains(err.Error(), tt.bad) {
@@ -94,8 +94,8 @@ func TestPromptOfObject(t *testing.T) {
 	}
 }
 
-// TestWhole: the body comes out as it went in, whatever of it was read before, and a
-// second name behind the part that was searched ends it.
+// TestWhole checks that the body is reproduced exactly, and that a later duplicate model fails
+// it.
 func TestWhole(t *testing.T) {
 	fill := strings.Repeat("x", 3*peek.Most)
 	for name, body := range map[string]string{

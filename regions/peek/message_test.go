@@ -71,8 +71,7 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// TestHeadOfStream: no more is read than is needed, so that a client that waits for
-// an answer to its first message is not waited for.
+// TestHeadOfStream checks that Head does not block on a second message.
 func TestHeadOfStream(t *testing.T) {
 	in, out := io.Pipe()
 	go func() { _, _ = out.Write(framed(0, named("llama"))) }()

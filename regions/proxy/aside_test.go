@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestMetadataIsNoServing: a pod that answers questions for metadata has not shown
-// that it generates.
+// TestMetadataIsNoServing checks that a metadata response is no evidence that a pod can
+// generate.
 func TestMetadataIsNoServing(t *testing.T) {
 	pod := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "{}")

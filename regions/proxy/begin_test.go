@@ -17,8 +17,7 @@ import (
 // lastEvent is a whole answer of one token.
 const lastEvent = `data: {"text_output":" ok","finish_reason":"stop","num_output_tokens":1,"num_input_tokens":1}` + "\n\n"
 
-// eventsPod answers with parts of an event stream, each as soon as it can be read. The
-// connection is cut behind them if cut.
+// eventsPod flushes each part of an event stream, then aborts if cut is set.
 func eventsPod(t *testing.T, asked *atomic.Int32, parts func(n int32) (said []string, cut bool)) string {
 	return startPod(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -34,7 +33,8 @@ func eventsPod(t *testing.T, asked *atomic.Int32, parts func(n int32) (said []st
 	})
 }
 
-// TestAnswersTooLongForOnePiece have a reason of their own, and are nobody's fault.
+// TestAnswersTooLongForOnePiece checks that an oversized response has its own reason and blames
+// no pod.
 func TestAnswersTooLongForOnePiece(t *testing.T) {
 	var asked atomic.Int32
 	event := fmt.Sprintf(`data: {"text_output":%q}`+"\n\n", strings.Repeat("long ", 20_000))
@@ -46,13 +46,12 @@ func TestAnswersTooLongForOnePiece(t *testing.T) {
 	}
 	g.ended(regions.EndFailed, 1)
 	if g.blamed() != 0 || asked.Load() != 1 {
-		t.Errorf("asked %d times, blamed %d", asked.Load(), g.blamed())
+		t.Errorf("%d attempts, %d blamed", asked.Load(), g.blamed())
 	}
 }
 
-// TestAnswersBeginWithText: a pod that says nothing of the answer before it is lost, or
-// before it says that it can't, has given nothing away. Another one is asked, if that is
-// harmless.
+// TestAnswersBeginWithText checks that a replayable request is retried if its pod fails before
+// any output.
 func TestAnswersBeginWithText(t *testing.T) {
 	const going = `data: {"error":"Server exiting: shutting down"}` + "\n\n"
 	for _, c := range []struct {
@@ -90,7 +89,7 @@ func TestAnswersBeginWithText(t *testing.T) {
 			// With a seed, so that it can't be resumed.
 			res, text, err := g.post("/v2/models/llama/generate_stream", `{"text_input":"x","parameters":{"stream":true,"max_tokens":9,"seed":1}}`)
 			if err != nil || res.StatusCode != c.status || !strings.Contains(text, c.text) || asked.Load() != c.asked {
-				t.Errorf("%v, %s %q, asked %d times", err, res.Status, text, asked.Load())
+				t.Errorf("%v, %s %q, %d attempts", err, res.Status, text, asked.Load())
 			}
 			if strings.Contains(text, "error") != strings.Contains(c.text, "such") && !c.off {
 				t.Errorf("the client gets %q", text)
@@ -99,8 +98,7 @@ func TestAnswersBeginWithText(t *testing.T) {
 	}
 }
 
-// TestNobodyCanAnswer: what the last pod says is the client's, with a status that says
-// the same.
+// TestNobodyCanAnswer checks that the client gets the last pod's error with a matching status.
 func TestNobodyCanAnswer(t *testing.T) {
 	var asked atomic.Int32
 	parts := func(int32) ([]string, bool) { return []string{`data: {"error":"Server exiting"}` + "\n\n"}, false }
@@ -108,13 +106,13 @@ func TestNobodyCanAnswer(t *testing.T) {
 	g.learn(2)
 	res, text, err := g.post("/v2/models/llama/generate_stream", `{"text_input":"x","parameters":{"stream":true,"seed":1}}`)
 	if err != nil || res.StatusCode != http.StatusServiceUnavailable || !strings.Contains(text, "Server exiting") || res.Header.Get("Retry-After") == "" || asked.Load() < 2 {
-		t.Errorf("%v, %s %q, asked %d times", err, res.Status, text, asked.Load())
+		t.Errorf("%v, %s %q, %d attempts", err, res.Status, text, asked.Load())
 	}
 	g.ended(regions.EndFailed, 1)
 }
 
-// TestEventsOfKnownLength: a server that buffers says how long its events are. The
-// client's are not of that length.
+// TestEventsOfKnownLength checks that a pod's Content-Length is dropped from a rewritten
+// stream.
 func TestEventsOfKnownLength(t *testing.T) {
 	g := newRig(t, resuming(t), startPod(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -129,8 +127,7 @@ func TestEventsOfKnownLength(t *testing.T) {
 	}
 }
 
-// TestSilenceInTheMiddle has a status and a reason of its own for an answer in one piece,
-// of which the client has nothing yet.
+// TestSilenceInTheMiddle checks the status and reason when a buffered response stalls.
 func TestSilenceInTheMiddle(t *testing.T) {
 	g := newRig(t, func(o *proxy.Options) {
 		resuming(t)(o)

@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// failing answers with 500 as long as it is told to, and counts.
+// failing is a pod that can be set to respond with 500, and counts requests.
 func failing(fails *atomic.Bool, asked *atomic.Int32) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -28,8 +28,8 @@ func failing(fails *atomic.Bool, asked *atomic.Int32) http.HandlerFunc {
 	}
 }
 
-// TestWhoseErrorIsIt: an error that may be the request's own is the pod's if another pod
-// serves the same request, and nobody's if not.
+// TestWhoseErrorIsIt checks that an ambiguous error counts against a pod only if another pod
+// serves the request.
 func TestWhoseErrorIsIt(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
@@ -37,8 +37,7 @@ func TestWhoseErrorIsIt(t *testing.T) {
 		other         bool // the other pod fails, too
 		asked, blamed int  // for ten requests
 	}{
-		// Of ten requests three may be repeated for nothing, and all whose pod is to blame,
-		// which is out after five.
+		// The budget allows three futile retries. Successful ones are free, and five eject the pod.
 		{"the pod's", "generate", false, 15, 5},
 		{"the request's", "generate", true, 13, 0},
 		{"what must not be asked twice", "infer", false, 10, 0},
@@ -60,19 +59,19 @@ func TestWhoseErrorIsIt(t *testing.T) {
 				}
 			}
 			if n := int(asked.Load()); g.blamed() != tt.blamed || n != tt.asked {
-				t.Errorf("blamed %d times, asked %d times; want %d and %d", g.blamed(), n, tt.blamed, tt.asked)
+				t.Errorf("%d blamed, %d attempts; want %d and %d", g.blamed(), n, tt.blamed, tt.asked)
 			}
 		})
 	}
 }
 
-// TestAPodsErrorIsAskedElsewhere: what a pod says of itself before an answer is asked of one
-// other pod, if running it twice is harmless, and held against each that says it.
+// TestAPodsErrorIsAskedElsewhere checks that a replayable request is retried once after a pod
+// error, and that each failing pod is blamed.
 func TestAPodsErrorIsAskedElsewhere(t *testing.T) {
 	for _, status := range []int{http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout} {
 		for _, c := range []struct {
 			name, path             string
-			fails                  int32 // pods that do
+			fails                  int32 // number of failing pods
 			asked, blamed, answers int
 		}{
 			{"one pod", "generate", 1, 2, 1, http.StatusOK},
@@ -93,14 +92,14 @@ func TestAPodsErrorIsAskedElsewhere(t *testing.T) {
 			g := newRig(t, nil, pod(), pod(), pod())
 			res, text, err := g.post("/v2/models/llama/"+c.path, "{}")
 			if err != nil || res.StatusCode != c.answers || int(asked.Load()) != c.asked || g.blamed() != c.blamed {
-				t.Errorf("%s, %d: %v, asked %d times, blamed %d: %d %s", c.name, status, err, asked.Load(), g.blamed(), res.StatusCode, text)
+				t.Errorf("%s, %d: %v, %d attempts, %d blamed: %d %s", c.name, status, err, asked.Load(), g.blamed(), res.StatusCode, text)
 			}
 		}
 	}
 }
 
-// TestAPodsStatusIsAskedElsewhere: so is a call's UNAVAILABLE, as a proxy before a pod says
-// it. What both say is the answer.
+// TestAPodsStatusIsAskedElsewhere checks that UNAVAILABLE is retried once, and relayed if it
+// recurs.
 func TestAPodsStatusIsAskedElsewhere(t *testing.T) {
 	var asked atomic.Int32
 	pod := func() string {
@@ -120,7 +119,7 @@ func TestAPodsStatusIsAskedElsewhere(t *testing.T) {
 	}
 	regionstest.Eventually(t, patience, func() bool { return g.blamed() == 2 }, "both that said so are blamed")
 	if n := asked.Load(); n != 2 {
-		t.Errorf("asked %d times", n)
+		t.Errorf("%d attempts", n)
 	}
 }
 
@@ -133,8 +132,8 @@ func (g *rig) blamed() int {
 	return n
 }
 
-// TestWhoseErrorInAStream: an error before anything else is the pod's if another pod serves
-// the request, whether it is asked from the beginning or to go on.
+// TestWhoseErrorInAStream checks that an error in the first event counts against the pod if a
+// retry or resumption succeeds.
 func TestWhoseErrorInAStream(t *testing.T) {
 	const going = `data: {"error":"Stub process is not healthy"}` + "\n\n"
 	for _, c := range []struct {
@@ -160,7 +159,7 @@ func TestWhoseErrorInAStream(t *testing.T) {
 				t.Fatal(err)
 			}
 			if n := g.blamed(); n != c.blamed || asked.Load() != 2 {
-				t.Errorf("asked %d times, blamed %d; want %d", asked.Load(), n, c.blamed)
+				t.Errorf("%d attempts, %d blamed; want %d", asked.Load(), n, c.blamed)
 			}
 		})
 	}
@@ -188,13 +187,13 @@ func TestAZombieIsBlamed(t *testing.T) {
 			t.Errorf("%v, %s %s", err, res.Status, text)
 		}
 		if n := g.blamed(); asked.Load() > 2 || both && n > 0 || !both && asked.Load() == 2 && n != 1 {
-			t.Errorf("both %v: asked %d times, blamed %d", both, asked.Load(), n)
+			t.Errorf("both %v: %d attempts, %d blamed", both, asked.Load(), n)
 		}
 	}
 }
 
-// TestAnotherErrorBlamesNobody: what the second pod finds wrong with a request, the first
-// one may have met with.
+// TestAnotherErrorBlamesNobody checks that the first pod is not blamed if the second rejects
+// the request.
 func TestAnotherErrorBlamesNobody(t *testing.T) {
 	answers := func(status int) string {
 		return startPod(t, func(w http.ResponseWriter, r *http.Request) {
@@ -213,8 +212,8 @@ func TestAnotherErrorBlamesNobody(t *testing.T) {
 	}
 }
 
-// TestMalformedJSONIsTheClients: Triton answers it with 500, so that it does not get that
-// far.
+// TestMalformedJSONIsTheClients checks that invalid JSON is rejected before Triton can return
+// 500 for it.
 func TestMalformedJSONIsTheClients(t *testing.T) {
 	var fails atomic.Bool
 	var asked atomic.Int32
@@ -229,7 +228,7 @@ func TestMalformedJSONIsTheClients(t *testing.T) {
 		}
 	}
 	if asked.Load() > 0 || g.blamed() > 0 {
-		t.Errorf("pods were asked %d times, and blamed %d times", asked.Load(), g.blamed())
+		t.Errorf("%d attempts, %d blamed", asked.Load(), g.blamed())
 	}
 	g.ended(regions.EndClientGone, 8)
 }

@@ -23,7 +23,7 @@ type talker struct {
 	inferencepb.UnimplementedGRPCInferenceServiceServer
 	refuses  atomic.Bool
 	requests atomic.Int32
-	// hears answers a request instead, unless it gives nil; it is called beside others.
+	// hears overrides the response unless it returns nil. It is called concurrently.
 	hears func(*inferencepb.ModelInferRequest) *inferencepb.ModelStreamInferResponse
 }
 
@@ -52,7 +52,7 @@ func (p *talker) ModelStreamInfer(s grpc.BidiStreamingServer[inferencepb.ModelIn
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			_ = s.Send(m) // who does not get it says so
+			_ = s.Send(m) // the receiver reports a missing message
 		})
 	}
 }
@@ -90,8 +90,8 @@ func marshal(m *inferencepb.ModelInferRequest) ([]byte, error) {
 	return b.Materialize(), err
 }
 
-// TestGarbageIsTheClients: a pod ends a stream on which something comes that is no message,
-// and is not blamed.
+// TestGarbageIsTheClients checks that a pod is not blamed for ending a stream on a malformed
+// message.
 func TestGarbageIsTheClients(t *testing.T) {
 	for _, c := range []struct {
 		name   string

@@ -19,9 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// TestAStreamThatRestsHasNoSlot: clients keep streams for hours on which they ask now and
-// then. As many as the pods have slots are silent, and everybody is served; then they ask
-// again.
+// TestAStreamThatRestsHasNoSlot checks that idle gRPC streams hold no slots and remain usable.
 func TestAStreamThatRestsHasNoSlot(t *testing.T) {
 	pods, addrs := callPods(t, 2)
 	g := newRig(t, resuming(t), addrs...) // 8 slots each
@@ -64,7 +62,7 @@ func TestAStreamThatRestsHasNoSlot(t *testing.T) {
 	g.ended(regions.EndServed, 16+3)
 }
 
-// TestARequestWithoutAPod ends in-band, and the stream goes on.
+// TestARequestWithoutAPod checks that the request fails in-band and the stream stays open.
 func TestARequestWithoutAPod(t *testing.T) {
 	pods, addrs := callPods(t, 1)
 	g := newRig(t, func(o *proxy.Options) { resuming(t)(o); o.Admit.MaxWait = 100 * time.Millisecond }, addrs...)
@@ -104,8 +102,8 @@ func asks(t *testing.T, c conversation, r *inferencepb.ModelInferRequest) {
 	}
 }
 
-// TestALargeRequestAfterARest can't be followed, so that nobody but the stream itself can
-// be told that no pod serves it.
+// TestALargeRequestAfterARest checks that the whole stream fails if no pod takes a request too
+// large to parse.
 func TestALargeRequestAfterARest(t *testing.T) {
 	for _, bound := range []int{1024, 0} {
 		for _, refuses := range []bool{false, true} {
@@ -155,12 +153,13 @@ func TestASequenceStaysOnItsPod(t *testing.T) {
 	}
 	for _, p := range all {
 		if n := p.requests.Load(); n != 0 && n != 6 {
-			t.Errorf("a pod was asked %d of 6", n)
+			t.Errorf("a pod received %d of 6 requests", n)
 		}
 	}
 }
 
-// TestAStreamMayEndAtItsRest: its time is over while its pod is let go.
+// TestAStreamMayEndAtItsRest covers a deadline that expires while an idle stream releases its
+// pod.
 func TestAStreamMayEndAtItsRest(t *testing.T) {
 	g := newRig(t, func(o *proxy.Options) {
 		resuming(t)(o)
@@ -189,7 +188,8 @@ func TestAStreamMayEndAtItsRest(t *testing.T) {
 	all.Wait()
 }
 
-// TestAPodThatTakesNoMore finishes what it has; what it refuses beside that goes elsewhere.
+// TestAPodThatTakesNoMore checks that a draining pod finishes its requests and that those it
+// rejects are retried.
 func TestAPodThatTakesNoMore(t *testing.T) {
 	for _, closes := range []bool{false, true} {
 		t.Run(fmt.Sprintf("half closed %v", closes), func(t *testing.T) { takesNoMore(t, closes) })
@@ -242,13 +242,12 @@ func takesNoMore(t *testing.T, closes bool) {
 		}
 	}
 	if a, b := all[0].requests.Load(), all[1].requests.Load(); a+b != 3 || a == 0 || b == 0 {
-		t.Errorf("the pods were asked %d and %d times", a, b)
+		t.Errorf("the pods received %d and %d requests", a, b)
 	}
 	regionstest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "all slots are given back")
 }
 
-// TestAStreamThatRestsEnds when its client has been silent for too long, and when the
-// gateway stops.
+// TestAStreamThatRestsEnds checks the idle timeout and shutdown.
 func TestAStreamThatRestsEnds(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -277,8 +276,8 @@ func TestAStreamThatRestsEnds(t *testing.T) {
 	}
 }
 
-// TestADeadPodAtTheNextRequest: of the request nothing has begun, and of two pods the other
-// answers it; of one it gets an error of its own.
+// TestADeadPodAtTheNextRequest checks that the request moves to another pod, or fails in-band
+// if there is none.
 func TestADeadPodAtTheNextRequest(t *testing.T) {
 	for _, others := range []int{1, 0} {
 		pods, addrs := callPods(t, 1+others)

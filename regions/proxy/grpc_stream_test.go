@@ -24,7 +24,7 @@ import (
 
 type conversation = grpc.BidiStreamingClient[inferencepb.ModelInferRequest, inferencepb.ModelStreamInferResponse]
 
-// converse opens a stream of calls.
+// converse opens a gRPC stream.
 func (g *rig) converse(t *testing.T) conversation {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -36,7 +36,7 @@ func (g *rig) converse(t *testing.T) conversation {
 	return c
 }
 
-// told is what one request of a stream was answered.
+// told collects the responses to one request.
 type told struct {
 	text  strings.Builder
 	parts int
@@ -44,7 +44,7 @@ type told struct {
 	err   string
 }
 
-// hear reads responses until each of the requests has ended, and gives them by id.
+// hear reads until the given requests end, and returns their responses by ID.
 func hear(c conversation, ids ...string) (map[string]*told, error) {
 	all := map[string]*told{}
 	for _, id := range ids {
@@ -84,25 +84,25 @@ func (o *told) add(m *inferencepb.ModelStreamInferResponse) {
 	o.ended = o.err != "" || r.GetParameters()["triton_final_response"].GetBoolParam()
 }
 
-// asking is a generation with a prompt of its own.
+// asking returns a generation request for a prompt.
 func asking(id, prompt string, tokens int64) *inferencepb.ModelInferRequest {
 	r := generation(id, tokens)
 	r.Inputs[0].Contents.BytesContents[0] = []byte(prompt)
 	return r
 }
 
-// written is what a pod writes without a crash.
+// written returns the text of an uninterrupted generation.
 func written(prompt string, tokens int) string {
 	return strings.Join(tritontest.Tokens("llama", prompt, tokens), "")
 }
 
-// TestCrashesAreNotSeenByCalls: pods crash under streams of gRPC, some with two requests at
-// once, and every client gets the text that no crash would have changed.
+// TestCrashesAreNotSeenByCalls checks that gRPC streams, some with two concurrent requests, get
+// the same text despite crashes.
 func TestCrashesAreNotSeenByCalls(t *testing.T) {
 	pods, addrs := callPods(t, 4)
 	g := newRig(t, resuming(t), addrs...)
 	g.learn(len(pods))
-	// On those that crash nothing ends before, however late this test gets to it.
+	// Slow the pods that will crash, so that their requests are still running.
 	for _, pod := range pods[:2] {
 		pod.Slow(20)
 	}
@@ -147,18 +147,18 @@ func TestCrashesAreNotSeenByCalls(t *testing.T) {
 	pods[0].Crash()
 	regionstest.Eventually(t, patience, func() bool {
 		n := g.metric("rhumb_proxy_resumes_total")
-		return len(n) > 0 && n[0] >= 3 && begun.Load() == streams // what is lost twice before it begins is given up
+		return len(n) > 0 && n[0] >= 3 && begun.Load() == streams // a request lost twice before any output would fail
 	}, "some go on, and others are about to")
 	pods[1].Crash()
 	all.Wait()
-	t.Logf("%d of %d streams went on at another pod", resumed.Load(), streams)
+	t.Logf("%d of %d streams were resumed", resumed.Load(), streams)
 	if resumed.Load() == 0 {
 		t.Error("nothing was resumed, so that nothing is shown")
 	}
 	g.ended(regions.EndServed, streams)
 }
 
-// TestAnIdleStreamMoves: a pod that is lost between two requests of a stream is not seen.
+// TestAnIdleStreamMoves checks that losing a pod between requests is invisible to the client.
 func TestAnIdleStreamMoves(t *testing.T) {
 	pods, addrs := callPods(t, 2)
 	g := newRig(t, resuming(t), addrs...)
@@ -187,8 +187,8 @@ func TestAnIdleStreamMoves(t *testing.T) {
 	g.ended(regions.EndServed, 1)
 }
 
-// TestACallThatCannotGoOn: it is told in-band which requests have failed, and why the
-// stream ends.
+// TestACallThatCannotGoOn checks the in-band errors and the status of a stream that cannot be
+// resumed.
 func TestACallThatCannotGoOn(t *testing.T) {
 	pods, addrs := callPods(t, 2)
 	g := newRig(t, resuming(t), addrs...)
@@ -214,8 +214,8 @@ func TestACallThatCannotGoOn(t *testing.T) {
 	g.ended(regions.EndPodLost, 1)
 }
 
-// TestAStreamTakesTheSlotsOfItsRequests: whatever a client asks for at once, a pod has no
-// more of it than it has slots.
+// TestAStreamTakesTheSlotsOfItsRequests checks that concurrent requests on a stream respect the
+// pod's slots.
 func TestAStreamTakesTheSlotsOfItsRequests(t *testing.T) {
 	pods, addrs := callPods(t, 1)
 	g := newRig(t, resuming(t), addrs...) // 8 slots
@@ -257,9 +257,9 @@ func TestAStreamTakesTheSlotsOfItsRequests(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", id, got.text.String(), want)
 		}
 	}
-	// The pod counts one to its end a little longer than who has read its last response.
+	// The pod counts a request slightly beyond its last response.
 	if peak := pods[0].Stats("llama").Peak; most > 8 || most < 2 || peak > 16 {
-		t.Errorf("%d at once on a pod of 8 slots, of which the pod says %d", most, peak)
+		t.Errorf("%d concurrent requests on 8 slots; the pod reports %d", most, peak)
 	}
 	if _, err := c.Recv(); !errors.Is(err, io.EOF) {
 		t.Error(err)

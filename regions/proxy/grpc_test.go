@@ -38,7 +38,7 @@ func callPods(t *testing.T, n int) (pods []*tritontest.Pod, addrs []string) {
 	return pods, addrs
 }
 
-// caller is a client of the rig's gateway.
+// caller returns a gRPC client of the gateway.
 func (g *rig) caller(t *testing.T) inferencepb.GRPCInferenceServiceClient {
 	t.Helper()
 	return inferencepb.NewGRPCInferenceServiceClient(g.conn(t))
@@ -68,7 +68,7 @@ func generation(id string, tokens int64) *inferencepb.ModelInferRequest {
 	}
 }
 
-// TestCalls: what a client asks for and is told goes through unchanged.
+// TestCalls checks that gRPC requests and responses pass unchanged.
 func TestCalls(t *testing.T) {
 	_, addrs := callPods(t, 1)
 	g := newRig(t, nil, addrs...)
@@ -81,7 +81,7 @@ func TestCalls(t *testing.T) {
 	if m, err := client.ModelMetadata(ctx, &inferencepb.ModelMetadataRequest{Name: "llama"}); err != nil || m.GetName() != "llama" {
 		t.Errorf("%v, %v", m, err)
 	}
-	// A decoupled model does not take a single answer.
+	// A decoupled model rejects unary calls.
 	if _, err := client.ModelInfer(ctx, generation("1", 3)); status.Code(err) != codes.Unimplemented {
 		t.Errorf("ModelInfer: %v, want UNIMPLEMENTED", err)
 	}
@@ -109,7 +109,7 @@ func TestCalls(t *testing.T) {
 	g.ended(regions.EndServed, 4)
 }
 
-// TestACutCallSaysSo: a stream whose pod is lost ends with a status, and never well.
+// TestACutCallSaysSo checks that an interrupted stream ends with an error status.
 func TestACutCallSaysSo(t *testing.T) {
 	pods, addrs := callPods(t, 1)
 	g := newRig(t, nil, addrs...)
@@ -133,7 +133,7 @@ func TestACutCallSaysSo(t *testing.T) {
 	g.ended(regions.EndPodLost, 1)
 }
 
-// TestACallToALostPod: nobody is there, and the client is told in its own way.
+// TestACallToALostPod checks that an unreachable pod yields a gRPC status.
 func TestACallToALostPod(t *testing.T) {
 	g := newRig(t, nil, nobody(t), nobody(t))
 	_, err := g.caller(t).ModelInfer(t.Context(), generation("1", 1))
@@ -142,7 +142,7 @@ func TestACallToALostPod(t *testing.T) {
 	}
 }
 
-// TestACancelledCallStopsThePod tells how soon.
+// TestACancelledCallStopsThePod checks that cancellation reaches the pod, and logs the delay.
 func TestACancelledCallStopsThePod(t *testing.T) {
 	pods, addrs := callPods(t, 1)
 	g := newRig(t, nil, addrs...)
@@ -167,6 +167,6 @@ func TestACancelledCallStopsThePod(t *testing.T) {
 		}
 		return false
 	}, "the pod has stopped")
-	t.Logf("the pod was told after %v at most", time.Since(left))
+	t.Logf("cancellation reached the pod within %v", time.Since(left))
 	g.ended(regions.EndClientGone, 1)
 }

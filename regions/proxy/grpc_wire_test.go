@@ -26,7 +26,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// service is a pod that answers as its functions say.
+// service is a gRPC pod with configurable handlers.
 type service struct {
 	inferencepb.UnimplementedGRPCInferenceServiceServer
 	ready func(ctx context.Context) error
@@ -76,8 +76,8 @@ func startH2(t *testing.T, h http.HandlerFunc) string {
 	return l.Addr().String()
 }
 
-// TestMetadata: what a client and a pod say to each other goes through exactly, but for
-// what is the gateway's own.
+// TestMetadata checks that metadata passes unchanged in both directions, except for Rhumb's
+// own.
 func TestMetadata(t *testing.T) {
 	var heard metadata.MD
 	pod := &service{ready: func(ctx context.Context) error {
@@ -95,22 +95,21 @@ func TestMetadata(t *testing.T) {
 	}
 	for name, want := range said {
 		if !slices.Equal(heard.Get(name), want) {
-			t.Errorf("the pod hears %s as %q, want %q", name, heard.Get(name), want)
+			t.Errorf("the pod received %s = %q, want %q", name, heard.Get(name), want)
 		}
 	}
 	if len(heard.Get("rhumb-spoof"))+len(tail.Get("rhumb-forged")) > 0 {
 		t.Error("the gateway's own fields come from elsewhere")
 	}
 	if h, tw := head.Get("head-bin"), head.Get("twice"); !slices.Equal(h, []string{"\x00\xff"}) || !slices.Equal(tw, []string{"1", "2"}) {
-		t.Errorf("the head is %v", head)
+		t.Errorf("headers = %v", head)
 	}
 	if b, tw := tail.Get("tail-bin"), tail.Get("twice"); !slices.Equal(b, []string{"\x00\xfe"}) || !slices.Equal(tw, []string{"3", "4"}) {
 		t.Errorf("the trailers are %v", tail)
 	}
 }
 
-// TestDeadline: a call ends when its client said that it gives up, and the pod is told
-// what is left of that time.
+// TestDeadline checks that grpc-timeout is enforced and its remainder forwarded.
 func TestDeadline(t *testing.T) {
 	told := make(chan string, 1)
 	g := newRig(t, nil, startH2(t, func(_ http.ResponseWriter, r *http.Request) {
@@ -132,7 +131,7 @@ func TestDeadline(t *testing.T) {
 	}
 	left, err := rpc.ParseTimeout(<-told)
 	if err != nil || left <= 0 || left >= 500*time.Millisecond {
-		t.Errorf("the pod was told %v, %v", left, err)
+		t.Errorf("the pod's deadline = %v, %v", left, err)
 	}
 	if saw := g.saw(); len(saw) > 0 {
 		t.Errorf("the client's time counts against the pod: %v", saw)
@@ -169,8 +168,8 @@ func framesPod(t *testing.T, act func(f *http2.Framer, stream uint32)) (addr str
 	}), calls
 }
 
-// TestNotBegun: of what a pod says that it has not begun, another one is asked; what may
-// have begun is sent once, since ModelInfer may be any model's.
+// TestNotBegun checks that ModelInfer, which may be stateful, is retried only if the pod did
+// not start it.
 func TestNotBegun(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -197,8 +196,8 @@ func TestNotBegun(t *testing.T) {
 	}
 }
 
-// TestSilentCalls: a pod that falls silent ends a stream by the limit that it is under,
-// whether or not the client keeps its half open.
+// TestSilentCalls checks that a stalled pod hits the right timeout, with or without a client
+// half-close.
 func TestSilentCalls(t *testing.T) {
 	once := &service{infer: func(s grpc.BidiStreamingServer[inferencepb.ModelInferRequest, inferencepb.ModelStreamInferResponse]) error {
 		r, err := s.Recv()
@@ -235,12 +234,12 @@ func TestSilentCalls(t *testing.T) {
 					if status.Code(err) != codes.DeadlineExceeded || !strings.Contains(err.Error(), "stream_interrupted") {
 						t.Errorf("it ended with %v, want DEADLINE_EXCEEDED", err)
 					}
-					if !slices.Equal(g.saw(), []string{"a:served"}) { // the probes know better
+					if !slices.Equal(g.saw(), []string{"a:served"}) { // left to the probes
 						t.Errorf("seen of the pod: %v", g.saw())
 					}
 					end := regions.EndTimeout
 					if name == "token" && !profile {
-						end = regions.EndClientGone // it may be the client's turn
+						end = regions.EndClientGone // the pod may be waiting for the client
 					}
 					if name == "total" {
 						end = regions.EndOverdue
@@ -252,7 +251,7 @@ func TestSilentCalls(t *testing.T) {
 	}
 }
 
-// TestAnIdleClientIsNoPodsFault: while nothing is asked, the pod owes nothing.
+// TestAnIdleClientIsNoPodsFault checks that no pod timeout runs without an outstanding request.
 func TestAnIdleClientIsNoPodsFault(t *testing.T) {
 	_, addrs := callPods(t, 1)
 	const token = 2 * time.Second
@@ -270,7 +269,7 @@ func TestAnIdleClientIsNoPodsFault(t *testing.T) {
 			t.Fatalf("turn %d: %v", turn, err)
 		}
 		if turn == 0 {
-			select { // what is waited for is that nothing happens
+			select { // expect nothing to happen
 			case <-time.After(token + token/4):
 			case <-t.Context().Done():
 			}
@@ -280,8 +279,8 @@ func TestAnIdleClientIsNoPodsFault(t *testing.T) {
 	g.ended(regions.EndServed, 1)
 }
 
-// TestSilentOverHTTP2: who does not answer is told from who is lost, and a request that may
-// run is not sent again.
+// TestSilentOverHTTP2 checks that a timeout is distinguished from a lost connection and is not
+// retried.
 func TestSilentOverHTTP2(t *testing.T) {
 	var asked atomic.Int32
 	silent := func(_ http.ResponseWriter, r *http.Request) {
@@ -295,7 +294,7 @@ func TestSilentOverHTTP2(t *testing.T) {
 		g := newRig(t, short, startH2(t, silent), startH2(t, silent))
 		_, err := g.caller(t).ModelInfer(t.Context(), generation("1", 1))
 		if status.Code(err) != codes.DeadlineExceeded || asked.Load() != 1 {
-			t.Errorf("%v, asked %d times", err, asked.Load())
+			t.Errorf("%v, %d attempts", err, asked.Load())
 		}
 		g.ended(regions.EndTimeout, 1)
 	})
@@ -305,13 +304,13 @@ func TestSilentOverHTTP2(t *testing.T) {
 		g := newRig(t, func(o *proxy.Options) { short(o); with(to)(o) })
 		res, text, err := g.post("/v2/models/llama/generate", "{}")
 		if err != nil || res.StatusCode != http.StatusGatewayTimeout || asked.Load() != 1 {
-			t.Errorf("%v %s %v, asked %d times", res, text, err, asked.Load())
+			t.Errorf("%v %s %v, %d attempts", res, text, err, asked.Load())
 		}
 	})
 }
 
-// TestAStatusAloneStaysAlone: a call that fails at once is answered by one block of header
-// fields, as gRPC's clients tell it from a stream that fails.
+// TestAStatusAloneStaysAlone checks that a trailers-only response is relayed as one HEADERS
+// frame.
 func TestAStatusAloneStaysAlone(t *testing.T) {
 	pod := &service{ready: func(context.Context) error { return status.Error(codes.NotFound, "no € such") }}
 	g := newRig(t, nil, pod.start(t))
@@ -345,7 +344,7 @@ func TestAStatusAloneStaysAlone(t *testing.T) {
 				}
 			case *http2.MetaHeadersFrame:
 				if ended = frame.StreamEnded(); !ended {
-					t.Fatalf("call %d: the head does not end the stream: %v", n, frame.Fields)
+					t.Fatalf("call %d: HEADERS does not end the stream: %v", n, frame.Fields)
 				}
 			case *http2.DataFrame:
 				t.Fatalf("call %d has data", n)
@@ -368,7 +367,7 @@ func TestCallsSpill(t *testing.T) {
 		t.Errorf("%q, %v", heard["1"].text.String(), err)
 	}
 	if h, _ := c.Header(); !slices.Equal(h.Get(proxy.RegionHeader), []string{"there"}) {
-		t.Errorf("the head is %v", h)
+		t.Errorf("headers = %v", h)
 	}
 	_ = c.CloseSend()
 	if _, err := c.Recv(); err != io.EOF { //nolint:errorlint // grpc's own

@@ -33,7 +33,7 @@ func TestFieldsTowardsThePod(t *testing.T) {
 		"Forwarded", "Idempotency-Key", "Rhumb-Whatever", "Expect",
 	} {
 		if v, ok := r.Header[gone]; ok {
-			t.Errorf("%s: %q went on to the pod", gone, v)
+			t.Errorf("%s: %q was forwarded to the pod", gone, v)
 		}
 	}
 	for name, want := range map[string]string{
@@ -64,7 +64,7 @@ func TestForwardedSchemeAndHostOfATrustedProxyStay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if h := <-heard; h.Get("X-Forwarded-Proto") != "https" || h.Get("X-Forwarded-Host") != "in.example" {
-		t.Errorf("the pod heard %v", h)
+		t.Errorf("the pod received %v", h)
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// TestErrorsInAStreamOfCalls are counted, and held against nobody as long as no other pod
-// does better: a client's words are among the pod's.
+// TestErrorsInAStreamOfCalls checks that in-band errors are counted but do not by themselves
+// blame a pod, since they may quote the client.
 func TestErrorsInAStreamOfCalls(t *testing.T) {
 	for _, known := range []bool{false, true} {
 		for _, name := range []string{"the request's", "the pod's", "the client's words"} {

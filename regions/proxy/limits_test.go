@@ -26,7 +26,7 @@ func TestPodThatStallsBeforeItsAnswer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Never replayed: the pod may still be at it.
+	// Not retried, because the pod may still be working on it.
 	if res.StatusCode != http.StatusGatewayTimeout {
 		t.Errorf("status %d %s, want 504", res.StatusCode, text)
 	}
@@ -48,8 +48,8 @@ func TestPodThatStallsInItsAnswer(t *testing.T) {
 	g.ended(regions.EndTimeout, 1)
 }
 
-// TestWholeTimeIsNobodysFault: that the time for all of a request is up says nothing of the
-// pod, unless it had the request for most of it and was silent.
+// TestWholeTimeIsNobodysFault checks that the total timeout blames a pod only if it was
+// unresponsive for most of that time.
 func TestWholeTimeIsNobodysFault(t *testing.T) {
 	const total = 400 * time.Millisecond
 	hung := func(t *testing.T) string {
@@ -201,7 +201,7 @@ func TestBodiesThatAreTheClientsFault(t *testing.T) {
 func TestContinueIsSentWhenTheBodyIsWanted(t *testing.T) {
 	g := newRig(t, nil, startPod(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Expect") != "" {
-			t.Error("the expectation went on to the pod")
+			t.Error("Expect was forwarded to the pod")
 		}
 		echo("a")(w, r)
 	}))

@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// completion is what a stream of OpenAI's adds up to.
+// completion is the accumulated content of an OpenAI stream.
 type completion struct {
 	text   string
 	ids    map[string]bool
@@ -70,8 +70,8 @@ func completionOf(events string) (c completion, err error) {
 	return c, nil
 }
 
-// TestCompletionsGoOn: pods crash under OpenAI's streams, and every client gets one
-// completion: one id, the whole text, one end, and tokens that are counted once.
+// TestCompletionsGoOn checks that a resumed completion has one ID, the whole text, one ending
+// and correct usage.
 func TestCompletionsGoOn(t *testing.T) {
 	model := tritontest.DefaultModel("llama")
 	model.Slots, model.InterToken, model.BatchPenalty, model.StopEvery = 12, 5*time.Millisecond, 0, 0
@@ -147,8 +147,8 @@ func TestCompletionsGoOn(t *testing.T) {
 	g.ended(regions.EndServed, 2*streams+1)
 }
 
-// TestSeveralChoices: one of them ends, and the pod is lost. Only the pod's own mark says
-// that all are whole.
+// TestSeveralChoices checks that one finished choice does not make an interrupted stream
+// complete.
 func TestSeveralChoices(t *testing.T) {
 	say := func(i int, text, finish string) string {
 		return fmt.Sprintf(`data: {"id":"c","choices":[{"index":%d,"text":%q,"finish_reason":%s}]}`+"\n\n", i, text, finish)

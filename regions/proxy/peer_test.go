@@ -19,7 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-// peer is another region's gateway as far as protocols go.
+// peer is a fake peer gateway.
 type peer struct {
 	*httptest.Server
 	conns    atomic.Int32
@@ -63,9 +63,8 @@ func (p *peer) served(proto string) int {
 	return p.versions[proto]
 }
 
-// TestSpillSharesAConnection: requests that go to another region at the same time
-// share a connection, each with its own end: one is cut there, one is left by its
-// client, the others are whole.
+// TestSpillSharesAConnection checks that concurrent spilled requests share a connection but
+// fail independently.
 func TestSpillSharesAConnection(t *testing.T) {
 	const n = 20
 	var here sync.WaitGroup
@@ -137,8 +136,8 @@ func TestSpillSharesAConnection(t *testing.T) {
 	g.ended(regions.EndServed, n-1)
 }
 
-// TestSpillToOldPeers: something on the way that speaks HTTP/1.1 only gets whole
-// requests by it, is asked for better only once, and is not blamed.
+// TestSpillToOldPeers checks the fallback to HTTP/1.1, after one HTTP/2 attempt and without
+// blame.
 func TestSpillToOldPeers(t *testing.T) {
 	for name, there := range map[string]func(*testing.T) (url string, greeted func() int){
 		"answers the preface": func(t *testing.T) (string, func() int) {
@@ -168,7 +167,7 @@ func TestSpillToOldPeers(t *testing.T) {
 			to := &elsewhere{urls: []string{url}}
 			g := newRig(t, with(to))
 			for range 3 {
-				// infer must not run twice: it goes on only as nothing of it was sent.
+				// An infer must not run twice. It is retried only because nothing was sent.
 				if res, text, err := g.post("/v2/models/llama/infer", "body"); err != nil || text != "there:4" {
 					t.Fatalf("%v %q %v", res, text, err)
 				}
@@ -184,8 +183,8 @@ func TestSpillToOldPeers(t *testing.T) {
 	}
 }
 
-// TestSpillPassesOverAHungPeer: who takes connections and says nothing, as a
-// process that is stopped does, is found out before a request is risked there.
+// TestSpillPassesOverAHungPeer checks that a peer that accepts but never responds is detected
+// before a request is sent.
 func TestSpillPassesOverAHungPeer(t *testing.T) {
 	done := make(chan struct{})
 	hung := rawPod(t, func(net.Conn) { <-done })

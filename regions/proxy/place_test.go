@@ -18,7 +18,7 @@ import (
 // rigSlots is how many requests a pod of a rig takes at a time.
 const rigSlots = 8
 
-// holdingPod answers a request when it is let go.
+// holdingPod blocks each request until it is released.
 func holdingPod(t *testing.T) (addr string, letGo func()) {
 	t.Helper()
 	hold := make(chan struct{})
@@ -36,7 +36,7 @@ func holdingPod(t *testing.T) (addr string, letGo func()) {
 	return addr, letGo
 }
 
-// fill takes all slots of the rig's pods, and has n more requests wait in line.
+// fill occupies all slots and queues n more requests.
 func (g *rig) fill(t *testing.T, pods, n int) (ended *sync.WaitGroup) {
 	t.Helper()
 	ended = &sync.WaitGroup{}
@@ -82,7 +82,8 @@ func TestWhoWaitsForTooLongIsToldWhenToComeBack(t *testing.T) {
 	ended.Wait()
 }
 
-// TestAFullLineWithoutAPod: who is turned away at once is told which of the two it is.
+// TestAFullLineWithoutAPod checks that an immediate rejection distinguishes busy pods from no
+// pods.
 func TestAFullLineWithoutAPod(t *testing.T) {
 	g := newRig(t, func(o *proxy.Options) { o.Admit.Bound = 1; patient(o) }, startPod(t, echo("a")))
 	g.pool.SetState(time.Now(), "a", llama, regions.PodGone)
@@ -101,7 +102,7 @@ func TestAFullLineWithoutAPod(t *testing.T) {
 	first.Wait()
 }
 
-// TestAGuestDoesNotWait: the region that sent it is told at once that there is no room.
+// TestAGuestDoesNotWait checks that a spilled-in request is rejected instead of queued.
 func TestAGuestDoesNotWait(t *testing.T) {
 	pod, letGo := holdingPod(t)
 	g := newRig(t, patient, pod)
@@ -114,7 +115,7 @@ func TestAGuestDoesNotWait(t *testing.T) {
 	ended.Wait()
 }
 
-// fullRegion says that it has no room, and counts how often.
+// fullRegion rejects all requests for lack of capacity, and counts them.
 func fullRegion(t *testing.T, asked *int) string {
 	t.Helper()
 	var mu sync.Mutex
@@ -133,8 +134,8 @@ func fullRegion(t *testing.T, asked *int) string {
 	return s.URL
 }
 
-// TestTheNextRegionIsTriedOnce: of regions that have no room two are asked, and nothing
-// that may have begun is sent twice.
+// TestTheNextRegionIsTriedOnce checks that two full regions are tried, and that no started
+// request is resent.
 func TestTheNextRegionIsTriedOnce(t *testing.T) {
 	var asked int
 	full := fullRegion(t, &asked)
@@ -155,8 +156,8 @@ func TestTheNextRegionIsTriedOnce(t *testing.T) {
 	to.check(t, regions.EndNotStarted, regions.EndNotStarted)
 }
 
-// TestALongLineSpills: a region with pods sends requests on when its line is too long,
-// but not to one whose own it takes in.
+// TestALongLineSpills checks that an overflowing queue spills, but not to a region that is
+// spilling here.
 func TestALongLineSpills(t *testing.T) {
 	for _, hosts := range []bool{false, true} {
 		t.Run(fmt.Sprintf("hosts %v", hosts), func(t *testing.T) {
@@ -222,7 +223,7 @@ func TestEachLimitHasItsReason(t *testing.T) {
 	}
 }
 
-// TestTotalEndsAStream: a stream whose time is over says so.
+// TestTotalEndsAStream checks that the total timeout produces an error event.
 func TestTotalEndsAStream(t *testing.T) {
 	words := make(chan string, 1)
 	words <- "one"
@@ -230,13 +231,13 @@ func TestTotalEndsAStream(t *testing.T) {
 	_, text, err := g.post("/v2/models/llama/generate_stream", "{}")
 	wantTerminal(t, text, err)
 	if !strings.Contains(text, "took too long") {
-		t.Errorf("the end says %q", text)
+		t.Errorf("final event = %q", text)
 	}
 	g.ended(regions.EndOverdue, 1)
 }
 
-// TestWhatAPodsQueueRefusedIsAskedElsewhere: it had not begun, and says nothing against
-// the pod; but who refuses all is heard in the end.
+// TestWhatAPodsQueueRefusedIsAskedElsewhere checks that a rejection by a pod's queue is retried
+// without blame, and relayed if all pods reject.
 func TestWhatAPodsQueueRefusedIsAskedElsewhere(t *testing.T) {
 	busy := func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -257,7 +258,8 @@ func TestWhatAPodsQueueRefusedIsAskedElsewhere(t *testing.T) {
 	}
 }
 
-// TestASlowConnectIsTriedElsewhere: within the budget for errors.
+// TestASlowConnectIsTriedElsewhere checks that a connect timeout is retried within the error
+// budget.
 func TestASlowConnectIsTriedElsewhere(t *testing.T) {
 	g := newRig(t, limits(func(l *proxy.Limits) { l.Dial = 50 * time.Millisecond }), "192.0.2.1:1", startPod(t, echo("b")))
 	res, text, err := g.post("/v2/models/llama/infer", "{}")

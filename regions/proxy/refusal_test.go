@@ -15,9 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-// TestCallsThatPodsRefuse: what a pod refuses with a status alone before it began is
-// asked of another one, if the words say so and the request is still here; one that shuts
-// down is seen to. Other words may come after the model ran.
+// TestCallsThatPodsRefuse checks that a trailers-only error is retried only if its text shows
+// that the request did not start and the body is still available.
 func TestCallsThatPodsRefuse(t *testing.T) {
 	const full = "[request id: 1] Exceeds maximum queue size"
 	const going = "GRPC server is shutting down and has stopped accepting new requests."
@@ -25,7 +24,7 @@ func TestCallsThatPodsRefuse(t *testing.T) {
 		name, code, words string
 		profile, streams  bool
 		calls             int32
-		sight             string // of each pod that was asked, as they are all alike
+		sight             string // expected observation for each pod tried
 	}{
 		{"infer, shutting down", "14", going, false, false, 2, "closed"},
 		{"infer, queue full", "14", full, false, false, 1, ""}, // it may be an ensemble's second step
@@ -71,10 +70,10 @@ func TestCallsThatPodsRefuse(t *testing.T) {
 				_, err = client.ModelInfer(t.Context(), asking("1", "hi", 1))
 			}
 			if want := map[string]codes.Code{"13": codes.Internal, "14": codes.Unavailable}[c.code]; status.Code(err) != want {
-				t.Errorf("the client is told %v, want %v", err, want)
+				t.Errorf("the client got %v, want %v", err, want)
 			}
 			if n := calls.Load(); n != c.calls {
-				t.Errorf("%d pods were asked, want %d", n, c.calls)
+				t.Errorf("%d pods were tried, want %d", n, c.calls)
 			}
 			saw := g.saw()
 			if c.sight == "" && len(saw) > 0 || c.sight != "" && len(saw) != int(c.calls) {

@@ -21,7 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// loaded is the fingerprint of the pods' model, as far as nothing else is said.
+// loaded is the default model fingerprint.
 var loaded = regions.Fingerprint{Version: 1, ConfigHash: 7}
 
 // resuming makes a rig resume llama's streams.
@@ -180,8 +180,8 @@ func TestCrashesAreNotSeen(t *testing.T) {
 	g.ended(regions.EndServed, 2*each)
 }
 
-// TestAnswersInOnePieceStartOver: of those the client has nothing yet, so that without a
-// resume they are asked for anew, once.
+// TestAnswersInOnePieceStartOver checks that a buffered response is retried once from scratch
+// if resumption is disabled.
 func TestAnswersInOnePieceStartOver(t *testing.T) {
 	pods, addrs := startTritons(t, 3)
 	g := newRig(t, func(o *proxy.Options) {

@@ -240,7 +240,7 @@ func TestOwnTroubleIsNotThePods(t *testing.T) {
 func TestWhatCountsAsThePodsError(t *testing.T) {
 	for status, want := range map[int]regions.End{
 		200: regions.EndServed, 204: regions.EndServed, 400: regions.EndServed, 404: regions.EndServed,
-		// Of this one can't tell.
+		// A 500 may be the fault of the pod or of the request.
 		500: regions.EndFailed, 503: regions.EndPodError,
 		// A request of the wrong kind for the model is the client's mistake.
 		501: regions.EndServed,

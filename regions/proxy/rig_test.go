@@ -54,7 +54,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	g := &rig{tb: tb, reg: prometheus.NewRegistry()}
 	pools := pool.DefaultOptions()
 	pools.OnFree = func(m regions.ModelName) {
-		if g.proxy != nil { // while it is made
+		if g.proxy != nil { // nil during setup
 			g.proxy.Free(m)
 		}
 	}
@@ -73,7 +73,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	}
 	o := proxy.DefaultOptions("here", g.pool)
 	o.Registry = g.reg
-	o.Admit.MaxWait = 100 * time.Millisecond // what is not there at once does not come
+	o.Admit.MaxWait = 100 * time.Millisecond // fail quickly if no slot is free
 	o.Observe = func(seen regions.Observation) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -158,7 +158,7 @@ func (g *rig) metric(name string) (out []float64) {
 	return out
 }
 
-// ended waits until the proxy has counted n requests for llama that ended so.
+// ended waits until n requests for llama have the given outcome.
 func (g *rig) ended(end regions.End, n int) {
 	g.tb.Helper()
 	want := fmt.Sprintf(`rhumb_proxy_requests_total{end=%q,model="llama"} %d`, end.String(), n)
@@ -168,7 +168,7 @@ func (g *rig) ended(end regions.End, n int) {
 	}, want)
 }
 
-// saw lists the sights so far, as "pod:sight".
+// saw returns the health observations so far, as "pod:kind".
 func (g *rig) saw() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -263,7 +263,7 @@ func listen(tb testing.TB) net.Listener {
 	return l
 }
 
-// nobody is an address where connections are refused.
+// nobody returns an address that refuses connections.
 func nobody(tb testing.TB) string {
 	tb.Helper()
 	l := listen(tb)

@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// elsewhere gives out the same regions in turn and notes how it went there.
+// elsewhere is a Spiller that cycles through regions and records the outcomes.
 type elsewhere struct {
 	mu    sync.Mutex
 	urls  []string
@@ -94,10 +94,10 @@ func TestSpillGoesOneHop(t *testing.T) {
 		t.Errorf("%s is %q, want the region that answered", proxy.RegionHeader, got)
 	}
 	if path != "/v2/models/llama/generate?x=1" || heard.Get("Authorization") != "Bearer k" {
-		t.Errorf("the pod there heard %s %v", path, heard)
+		t.Errorf("the remote pod received %s %v", path, heard)
 	}
 	if heard.Get(proxy.SpillHeader) != "" {
-		t.Errorf("the pod there heard %s, which is between gateways", proxy.SpillHeader)
+		t.Errorf("the remote pod received the gateway-only header %s", proxy.SpillHeader)
 	}
 	here.ended(regions.EndServed, 1)
 	to.check(t, regions.EndServed)
@@ -123,7 +123,7 @@ func TestSpillNeverLoops(t *testing.T) {
 		t.Fatalf("got %v %q %v, want the other region's 404", res, text, err)
 	}
 	if toThere.asked != 1 || toHere.asked != 0 {
-		t.Errorf("asked %d times here and %d there, want once and never", toThere.asked, toHere.asked)
+		t.Errorf("spilled %d times locally and %d remotely, want 1 and 0", toThere.asked, toHere.asked)
 	}
 	toThere.check(t, regions.EndServed)
 }
@@ -193,7 +193,7 @@ func TestSpilledStreamThatIsCutNeverLooksComplete(t *testing.T) {
 	if !strings.Contains(text, "one") {
 		t.Errorf("the event before the cut is missing: %q", text)
 	}
-	// The region has told of it in its own answer, which was whole.
+	// The peer reported the failure in a complete response.
 	here.ended(regions.EndPodError, 1)
 	to.check(t, regions.EndPodError)
 }
@@ -221,8 +221,7 @@ func TestSpillOverTLS(t *testing.T) {
 	to.check(t, regions.EndServed)
 }
 
-// TestResumesAreTold: how often an answer went on at another pod is told, here and where
-// the request was sent on to that region.
+// TestResumesAreTold checks the Rhumb-Resumed count, locally and through spillover.
 func TestResumesAreTold(t *testing.T) {
 	for _, c := range []struct {
 		verb, stream string

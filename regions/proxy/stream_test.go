@@ -20,8 +20,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// stepPod streams an event for each word that comes over the channel, and ends
-// well when it is closed or cuts when it gets "cut".
+// stepPod sends an event per word received. It ends cleanly when the channel closes, and aborts
+// on "cut".
 func stepPod(words <-chan string, gone chan<- struct{}) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -129,7 +129,7 @@ func TestClientThatLeavesStopsThePod(t *testing.T) {
 			leave()
 			select {
 			case <-gone:
-				t.Logf("the pod was told after %v", time.Since(left))
+				t.Logf("cancellation reached the pod after %v", time.Since(left))
 			case <-time.After(patience):
 				t.Fatal("the pod still works for a client that left")
 			}
@@ -144,7 +144,7 @@ func TestClientThatLeavesStopsThePod(t *testing.T) {
 	}
 }
 
-// wantTerminal checks that a stream ended with the event that says that it was cut.
+// wantTerminal checks that a stream ended with an interruption event.
 func wantTerminal(t *testing.T, text string, err error) {
 	t.Helper()
 	last := text[strings.LastIndex(strings.TrimSuffix(text, "\n\n"), "\n\n")+1:]
@@ -181,7 +181,8 @@ func TestCutAnswerOfKnownLengthIsCut(t *testing.T) {
 	g.ended(regions.EndPodLost, 1)
 }
 
-// TestCutAnswerOverHTTP10IsReset: an answer without events has no place for an error.
+// TestCutAnswerOverHTTP10IsReset checks for a TCP reset when the response cannot carry an
+// error.
 func TestCutAnswerOverHTTP10IsReset(t *testing.T) {
 	g := newRig(t, nil, startPod(t, func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "half")
@@ -195,8 +196,8 @@ func TestCutAnswerOverHTTP10IsReset(t *testing.T) {
 	g.ended(regions.EndPodLost, 1)
 }
 
-// startTritons starts simulated pods that are busy for long enough to be caught
-// in the act, and waits until they serve.
+// startTritons starts simulated pods that are slow enough to interrupt, and waits until they
+// are ready.
 func startTritons(t *testing.T, n int) (pods []*tritontest.Pod, addrs []string) {
 	t.Helper()
 	model := tritontest.DefaultModel("llama")
@@ -245,14 +246,13 @@ func TestCrashUnderStreams(t *testing.T) {
 		all.Go(func() {
 			res, err := g.client.Do(newRequest(t, http.MethodPost, g.url+"/v2/models/llama/"+verb, strings.NewReader(body)))
 			if err != nil {
-				t.Errorf("%s without an answer's head: %v", verb, err)
+				t.Errorf("%s without response headers: %v", verb, err)
 				return
 			}
 			defer res.Body.Close()
 			answer := bufio.NewReader(res.Body)
 			_, _ = answer.Peek(1)
-			// At once, while almost all are under way: what may be sent again is a share of
-			// those.
+			// Crash early, because the retry budget is a share of the requests in flight.
 			if res.Header.Get(proxy.PodHeader) == "a" && stream && begun.Add(1) == 3 {
 				pods[0].Crash()
 			}

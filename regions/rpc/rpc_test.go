@@ -69,7 +69,7 @@ func TestTimeouts(t *testing.T) {
 	}
 }
 
-// FuzzTimeout: what is written is read as the same, but for what is rounded off.
+// FuzzTimeout checks that timeouts round-trip, apart from rounding.
 func FuzzTimeout(f *testing.F) {
 	f.Add(int64(time.Second), "5S")
 	f.Add(int64(1<<63-1), "99999999H")
@@ -149,8 +149,8 @@ func say(w io.Writer, s string) error {
 	return err
 }
 
-// TestRefuseIsTrailersOnly: a refusal is one HEADERS frame that ends the stream, as
-// clients want it that take a status from nowhere else.
+// TestRefuseIsTrailersOnly checks that a rejection is one HEADERS frame that ends the stream,
+// as some clients require.
 func TestRefuseIsTrailersOnly(t *testing.T) {
 	kinds, fields := frames(t, func(w http.ResponseWriter, _ *http.Request) {
 		rpc.Refuse(w, rpc.Unavailable, "no pod: 100% of 'é' gone\n")

@@ -28,7 +28,7 @@ func usAgent(agent regions.AgentID, snapshot func() regions.Snapshot) *Spiller {
 	return New(Options{Region: "us", Agent: agent, Snapshot: snapshot})
 }
 
-// endpointOf is where a region is that nobody connects to.
+// endpointOf returns a dummy endpoint.
 func endpointOf(id regions.ID) regions.Endpoint {
 	return regions.Endpoint{Scheme: "https", Host: string(id) + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
 }
@@ -63,8 +63,8 @@ func TestSpillOverTime(t *testing.T) {
 	type step struct {
 		at   int // ms
 		row  *regions.SpillRow
-		from regions.ID // take a place; the region expected, "none" if nobody is
-		end  regions.ID // end the oldest place in that region
+		from regions.ID // lease a slot and expect this region, or "none"
+		end  regions.ID // release the oldest lease in this region
 		lost bool       // by losing it
 		part bool       // after a part of the answer
 		m    regions.ModelName
@@ -185,7 +185,7 @@ func TestSpillOverTime(t *testing.T) {
 					}
 				}
 			}
-			// All places end, each told twice: no slot may stay counted.
+			// Release every lease twice. No slot may stay counted.
 			for _, leases := range held {
 				for _, l := range leases {
 					l.Done(at(99_000), regions.Outcome{End: regions.EndServed})
@@ -199,8 +199,8 @@ func TestSpillOverTime(t *testing.T) {
 	}
 }
 
-// TestOwnPlanIsRenewed lets the known world change under a gateway that hears no
-// directors.
+// TestOwnPlanIsRenewed checks that fallback rows follow the snapshot while no director is
+// reachable.
 func TestOwnPlanIsRenewed(t *testing.T) {
 	places := map[regions.ID]int32{"us": 0, "eu": 70}
 	calls := 0
@@ -228,7 +228,7 @@ func TestOwnPlanIsRenewed(t *testing.T) {
 	if got := spill(500); got != "br" || calls != 2 {
 		t.Errorf("spills to %s, planned %d times", got, calls)
 	}
-	s.Heard(at(600), rowFrom("us", "mistral")) // a director speaks: no need for plans
+	s.Heard(at(600), rowFrom("us", "mistral")) // a director's row makes replanning unnecessary
 	s.Replan(at(700))
 	if calls != 2 {
 		t.Errorf("planned %d times although directors speak", calls)
@@ -237,18 +237,17 @@ func TestOwnPlanIsRenewed(t *testing.T) {
 	delete(places, "eu")
 	s.Replan(at(40_000))
 	if got := spill(40_000); got != "none" {
-		t.Errorf("spills to %s, which nobody speaks of any more", got)
+		t.Errorf("spills to %s, which is no longer in the snapshot", got)
 	}
 	places["eu"] = 70
-	s.Replan(at(46_000)) // the report is of the beginning
+	s.Replan(at(46_000)) // the report dates from time 0
 	if got := spill(46_000); got != "none" {
-		t.Errorf("spills to %s, which was not heard of for 46 s", got)
+		t.Errorf("spills to %s, whose status is 46 s old", got)
 	}
 }
 
-// TestSpillKeepsToBudgets claims and ends at random: no region is given more
-// than its budget while another has room, and what goes beyond all budgets goes
-// where least is over.
+// TestSpillKeepsToBudgets checks that no region exceeds its budget while another has room, and
+// that any excess goes to the least overloaded.
 func TestSpillKeepsToBudgets(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ids := []regions.ID{"ap", "br", "eu", "za"}[:rapid.IntRange(1, 4).Draw(t, "regions")]
@@ -323,8 +322,7 @@ func TestSpillByMany(t *testing.T) {
 	}
 }
 
-// TestPartsOfABudget: the parts of all agents are the budget's whole slots, and as
-// equal as whole slots are.
+// TestPartsOfABudget checks that the agents' shares are even and add up to the budget.
 func TestPartsOfABudget(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		budget := regions.MilliSlots(rapid.Int64Range(0, 1_000_000).Draw(t, "budget"))
@@ -343,8 +341,7 @@ func TestPartsOfABudget(t *testing.T) {
 	}
 }
 
-// TestAgentsShareARow: what the agents of a region have in other regions together is
-// within the row's budgets, while they are alive; those of other regions don't count.
+// TestAgentsShareARow checks that a region's live agents together stay within the budgets.
 func TestAgentsShareARow(t *testing.T) {
 	heard := map[regions.AgentID]time.Time{"us/a": epoch, "us/b": epoch, "us/c": epoch, "eu/a": epoch, "ap/a": epoch}
 	snapshot := func() regions.Snapshot {
@@ -359,7 +356,7 @@ func TestAgentsShareARow(t *testing.T) {
 	for _, s := range agents {
 		s.Heard(epoch, row)
 	}
-	// spent is what some agents get without need, by region.
+	// spent returns the leases that the agents get within budget, by region.
 	spent := func(ms int, agents ...*Spiller) map[regions.ID]int {
 		sum := map[regions.ID]int{}
 		for _, s := range agents {
@@ -385,7 +382,7 @@ func TestAgentsShareARow(t *testing.T) {
 	if got := spent(5001, agents[1]); got["eu"] != 7-2 || got["ap"] != 1 {
 		t.Errorf("when the others are gone: %v more", got)
 	}
-	// One that does not hear itself yet counts itself.
+	// An agent missing from its own snapshot still counts itself.
 	if got := spent(6000, usAgent("us/d", snapshot)); len(got) != 0 {
 		t.Errorf("without a row: %v", got)
 	}
@@ -424,7 +421,7 @@ func TestAFullRegionIsPassedOver(t *testing.T) {
 	}
 }
 
-// TestWhoIsKnown: a model by a row, however old, and a region by its word.
+// TestWhoIsKnown checks that a model stays known after its row expires.
 func TestWhoIsKnown(t *testing.T) {
 	s := usAgent("us/a", known(map[regions.ID]int32{"us": 0, "eu": 70}))
 	if s.Knows("llama") {
@@ -433,15 +430,14 @@ func TestWhoIsKnown(t *testing.T) {
 	s.Replan(epoch)
 	s.Heard(epoch, rowFrom("us", "mistral"))
 	if !s.Knows("llama") || !s.Knows("mistral") || s.Knows("other") {
-		t.Error("not the models are known that somebody spoke of")
+		t.Error("the known models do not match the rows")
 	}
 	if _, ok := s.Row(at(60_000), "mistral"); ok || !s.Knows("mistral") {
-		t.Error("an old row is gone by, or says nothing of its model any more")
+		t.Error("an expired row is still used, or its model is unknown")
 	}
 }
 
-// TestOnlyWhereAllowed: a request that is bound to some regions is sent to no other, however much
-// room that has and however full they are.
+// TestOnlyWhereAllowed checks that a region restriction holds regardless of capacity.
 func TestOnlyWhereAllowed(t *testing.T) {
 	s := usAgent("us/a", known(nil))
 	s.Heard(at(0), rowFrom("us", "llama", room("ap", 9), room("eu", 0)))

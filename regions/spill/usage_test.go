@@ -6,8 +6,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestBudgetsAreOfWhatIsFree: a director sees what is free in another region beside what
-// this one had there a while ago, which therefore takes nothing of the budget.
+// TestBudgetsAreOfWhatIsFree checks that load that a row already reflects is not charged to its
+// budget.
 func TestBudgetsAreOfWhatIsFree(t *testing.T) {
 	s := usAgent("us/a", func() regions.Snapshot { return regions.Snapshot{} })
 	req := regions.Request{Model: "llama"}

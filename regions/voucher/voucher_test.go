@@ -56,7 +56,7 @@ func TestVoucherIsGoodOnce(t *testing.T) {
 			t.Errorf("used again after %v: %v", later, err)
 		}
 	}
-	// It is remembered for as long as it could come, also across what is forgotten.
+	// A nonce is remembered for its token's lifetime, across cache rotations.
 	for sec := range 200 {
 		now := epoch.Add(time.Duration(sec) * time.Second)
 		mine := voucher.Issue(us, "eu-west", request, now.Add(29*time.Second))
@@ -108,7 +108,7 @@ func TestVouchersThatAreNotGood(t *testing.T) {
 	}
 }
 
-// FuzzCheck: whatever a client sends as a voucher is refused, and nothing breaks.
+// FuzzCheck checks that arbitrary tokens are rejected without a panic.
 func FuzzCheck(f *testing.F) {
 	a := authority(f)
 	c := voucher.NewChecker("eu-west", fleet.NewRoots(a))

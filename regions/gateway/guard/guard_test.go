@@ -31,7 +31,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const patience = 20 * time.Second
 
-// visitor is a connection from some address that notes its end.
+// visitor is a fake connection that records Close.
 type visitor struct {
 	net.Conn
 	from   net.Addr
@@ -45,13 +45,12 @@ func from(address string) *visitor {
 	return &visitor{from: net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(address), 4711))}
 }
 
-// TestRoom: a table of steps, each an event on a connection, and who was closed or
-// refused by it.
+// TestRoom checks which connection is evicted or refused at each step.
 func TestRoom(t *testing.T) {
 	type step struct {
 		what string // come, speak, rest, end
 		who  string
-		out  string // who is closed by it; "refused" for who comes itself
+		out  string // connection evicted, or "refused"
 	}
 	for name, tt := range map[string]struct {
 		limits    Limits
@@ -129,8 +128,7 @@ func TestRoom(t *testing.T) {
 	}
 }
 
-// TestNothingIsKept: whatever order things happen in, no count and no client is
-// left when all connections have ended.
+// TestNothingIsKept checks that no state remains after all connections close, in any order.
 func TestNothingIsKept(t *testing.T) {
 	g := New(Options{Limits: Limits{Connections: 50, PerClient: 3}})
 	var all []*conn
@@ -161,8 +159,8 @@ func TestNothingIsKept(t *testing.T) {
 	}
 }
 
-// TestLeaveAsksAShareOnce: of the clients of the model that a row is for, and of nobody
-// else, however often it comes.
+// TestLeaveAsksAShareOnce checks that Leave selects only the model's connections, and that
+// repeated calls do not compound.
 func TestLeaveAsksAShareOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reg := prometheus.NewRegistry()
@@ -177,7 +175,7 @@ func TestLeaveAsksAShareOnce(t *testing.T) {
 		come("mistral")
 		for range n {
 			ForPeer(withConn(t.Context(), g.track(from("192.0.2.1"))))
-			g.track(from("192.0.2.1")) // nothing was asked for yet
+			g.track(from("192.0.2.1")) // no request yet
 		}
 		asked := func(of func(*conn) bool) (now, ever int) {
 			for c := range g.conns {
@@ -195,30 +193,30 @@ func TestLeaveAsksAShareOnce(t *testing.T) {
 		others := func(c *conn) bool { return !llama(c) }
 		g.Leave("llama", 0, time.Minute)
 		if now, ever := asked(all); now != 0 || ever != 0 {
-			t.Fatalf("%d, %d were asked of none", now, ever)
+			t.Fatalf("%d due, %d scheduled with a share of zero", now, ever)
 		}
-		for range 30 { // a row each second says the same
+		for range 30 { // the same row arrives every second
 			g.Leave("llama", 300, time.Minute)
 			<-time.After(time.Second)
 		}
 		// Six standard deviations of a share of 0.3, and of a half of that.
 		if now, ever := asked(llama); ever < 477 || ever > 723 || now < ever/2-75 || now > ever/2+75 {
-			t.Errorf("%d of %d were asked, of these %d within half of the time; want some 600 and 300", ever, n, now)
+			t.Errorf("%d of %d scheduled, %d due at half time; want about 600 and 300", ever, n, now)
 		}
 		<-time.After(30 * time.Second)
 		if now, ever := asked(llama); now != ever {
-			t.Errorf("%d of %d were asked in time", now, ever)
+			t.Errorf("%d of %d were due in time", now, ever)
 		}
 		if now, ever := asked(others); now != 0 || ever != 0 {
-			t.Errorf("%d, %d of another model, of other regions, or of nobody yet were asked", now, ever)
+			t.Errorf("%d due, %d scheduled among unrelated connections", now, ever)
 		}
-		come("llama") // some of whom are asked by the next row
+		come("llama") // the next row selects some of these
 		g.Leave("llama", 300, time.Minute)
 		g.LeaveAll(time.Minute)
-		g.Leave("llama", 0, time.Minute) // LeaveAll is for good
+		g.Leave("llama", 0, time.Minute) // LeaveAll cannot be undone
 		<-time.After(time.Minute)
 		if now, _ := asked(all); now != 5*n {
-			t.Errorf("%d of %d were asked, want all", now, 5*n)
+			t.Errorf("%d of %d scheduled, want all", now, 5*n)
 		}
 		if got := testutil.ToFloat64(g.metrics.asked); got < 5*n+2*477 || got > 5*n+2*723 {
 			t.Errorf("%v counted", got)
@@ -226,14 +224,14 @@ func TestLeaveAsksAShareOnce(t *testing.T) {
 	})
 }
 
-// TestLeaveFollowsTheNewestShare: steps of rows over time, and how many of a thousand
-// connections are asked by then, and how many are due; of the latter none is taken back.
+// TestLeaveFollowsTheNewestShare checks that scheduled closes follow a changing share, and that
+// those already due stay due.
 func TestLeaveFollowsTheNewestShare(t *testing.T) {
 	type step struct {
 		at    int // seconds
 		model regions.ModelName
 		share regions.Permille
-		come  int // connections for llama that come before
+		come  int // connections opened before the step
 		asked int
 		due   int
 	}
@@ -284,9 +282,9 @@ func TestLeaveFollowsTheNewestShare(t *testing.T) {
 							due++
 						}
 					}
-					// What is due is so by a moment that is drawn: six standard deviations of a half of a thousand.
+					// Due times are random, so allow six standard deviations.
 					if far := max(asked-s.asked, s.asked-asked, due-s.due, s.due-due); far > 95 || s.at%30 == 0 && far > 0 {
-						t.Errorf("step %d: %d are asked, %d due; want %d and %d", i, asked, due, s.asked, s.due)
+						t.Errorf("step %d: %d scheduled, %d due; want %d and %d", i, asked, due, s.asked, s.due)
 					}
 				}
 			})
@@ -294,8 +292,7 @@ func TestLeaveFollowsTheNewestShare(t *testing.T) {
 	}
 }
 
-// TestNamesAreNotKept: what a client says that its request is for takes no more room
-// than a name.
+// TestNamesAreNotKept checks that a stored model name does not retain the request's headers.
 func TestNamesAreNotKept(t *testing.T) {
 	g := New(Options{})
 	c := g.track(from("192.0.2.1"))
@@ -308,7 +305,7 @@ func TestNamesAreNotKept(t *testing.T) {
 	head := strings.Repeat("x", maxModel) + strings.Repeat("y", 32<<10)
 	ForModel(on, regions.ModelName(head[:maxModel]))
 	if kept := string(c.use.Load().model); kept != head[:maxModel] || unsafe.StringData(kept) == unsafe.StringData(head) {
-		t.Error("the whole head was kept")
+		t.Error("the request headers were retained")
 	}
 	ForPeer(on)
 	if c.isFor(regions.ModelName(head[:maxModel])) {
@@ -369,12 +366,12 @@ func TestShortOfMemory(t *testing.T) {
 	now = 990
 	g.check()
 	if !Full(on) || busy.closed || g.track(from("192.0.2.5")) != nil {
-		t.Error("at 99 % something is still let in")
+		t.Error("still accepting at the memory limit")
 	}
 	now = 10
 	g.check()
 	if Full(on) || g.track(from("192.0.2.6")) == nil || Full(t.Context()) {
-		t.Error("memory is there again, and nothing is let in")
+		t.Error("still rejecting after memory recovered")
 	}
 	for _, want := range []string{"to=scarce", "to=full", "from=full to=enough"} {
 		if !strings.Contains(said.String(), want) {
@@ -488,8 +485,8 @@ func eachProtocol(t *testing.T, test func(t *testing.T, secure bool, choose func
 	}
 }
 
-// TestAskedToLeave: after being asked a client's next answer is its connection's
-// last, and a stream on it goes on to its end. It loses no request by it.
+// TestAskedToLeave checks that a scheduled close takes effect with the next response, and loses
+// no request or stream.
 func TestAskedToLeave(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, secure bool, choose func(*http.Protocols)) {
 		more := make(chan struct{})
@@ -544,8 +541,8 @@ func TestAskedToLeave(t *testing.T) {
 		}
 		p.guard.Leave("mistral", regions.Whole, 0)
 		p.guard.Leave("llama", regions.Whole, 0)
-		read(get("/", "Peer"))        // another region's gateway is not asked
-		read(get("/", "Rhumb-Spill")) // the last of its connection: who says so is not believed for it
+		read(get("/", "Peer"))        // peer gateways are exempt
+		read(get("/", "Rhumb-Spill")) // closes the connection: the header alone does not make a peer
 		if dials() != want {
 			t.Errorf("%d connections, want still %d", dials(), want)
 		}
@@ -557,7 +554,7 @@ func TestAskedToLeave(t *testing.T) {
 			read(get("/"))
 		}
 		if dials() != want+1 {
-			t.Errorf("%d connections, want %d: those that came since were not asked", dials(), want+1)
+			t.Errorf("%d connections, want %d: newer ones must stay open", dials(), want+1)
 		}
 		close(more)
 		read(stream)
@@ -565,7 +562,7 @@ func TestAskedToLeave(t *testing.T) {
 	})
 }
 
-// TestOldConnections: by age the same happens.
+// TestOldConnections checks the graceful close at the maximum age.
 func TestOldConnections(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, secure bool, choose func(*http.Protocols)) {
 		p := serve(t, secure, Limits{Age: time.Nanosecond}, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "fine") })
@@ -591,8 +588,8 @@ func TestOldConnections(t *testing.T) {
 	})
 }
 
-// TestResetsAreCut: a client that gives up request after request loses its
-// connection, and one that finishes them keeps it, however many there are.
+// TestResetsAreCut checks that many canceled requests close a connection, but many completed
+// ones do not.
 func TestResetsAreCut(t *testing.T) {
 	for _, exempt := range []bool{false, true} {
 		l := Limits{}
@@ -638,8 +635,8 @@ func TestResetsAreCut(t *testing.T) {
 	}
 }
 
-// TestRefusedAtTheDoor: what there is no room for is told at once, over real
-// sockets, and the next one is let in when there is.
+// TestRefusedAtTheDoor checks that a connection over the limit is reset immediately, and that
+// accepting resumes later.
 func TestRefusedAtTheDoor(t *testing.T) {
 	hold := make(chan struct{})
 	p := serve(t, false, Limits{Connections: 2}, func(w http.ResponseWriter, _ *http.Request) {
@@ -666,7 +663,7 @@ func TestRefusedAtTheDoor(t *testing.T) {
 	for range 5 {
 		if res, err := get(); err == nil {
 			_ = res.Body.Close()
-			t.Fatal("a third connection was let in")
+			t.Fatal("a third connection was accepted")
 		}
 	}
 	if got := testutil.ToFloat64(p.guard.metrics.refused.WithLabelValues("connections")); got < 5 {

@@ -14,7 +14,7 @@ const (
 	get  = "GET /next HTTP/1.1\r\nHost: h\r\n\r\n"
 )
 
-// told is a connection on which fixed bytes come, in parts of some size.
+// told is a connection that yields fixed bytes in chunks.
 type told struct {
 	net.Conn
 	text string
@@ -30,7 +30,7 @@ func (c *told) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// read is what the server sees of some bytes, that come in parts.
+// read returns what the server would read from chunked input.
 func read(t *testing.T, text string, part, buffer int) string {
 	t.Helper()
 	c, seen := &conn{Conn: &told{text: text, part: part}}, ""
@@ -46,7 +46,7 @@ func read(t *testing.T, text string, part, buffer int) string {
 	}
 }
 
-// TestHeads: "|" is where the server sees no further, if there is one.
+// TestHeads checks where input is cut off, marked by a vertical bar.
 func TestHeads(t *testing.T) {
 	for name, text := range map[string]string{
 		"plain":                      get + post + "Content-Length: 2\r\n\r\n{}" + get,
@@ -89,7 +89,7 @@ func TestHeads(t *testing.T) {
 	}
 }
 
-// TestDeadline: a read that times out in a line goes on there.
+// TestDeadline checks that scanning continues after a read timeout in mid-line.
 func TestDeadline(t *testing.T) {
 	here, there := net.Pipe()
 	defer func() { _ = there.Close() }()
@@ -122,8 +122,8 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-// FuzzHeads: however the bytes are cut into parts, the server sees the same, and
-// no byte that the client did not send but the poison.
+// FuzzHeads checks that the output is independent of read boundaries and adds nothing but
+// poison.
 func FuzzHeads(f *testing.F) {
 	f.Add(get+post+"Content-Length: 2\r\n\r\n{}"+get, 3)
 	f.Add(post+"Transfer-Encoding: chunked\r\nContent-Length: 2\r\n\r\n", 1)

@@ -57,7 +57,7 @@ func secure(t *testing.T, wait time.Duration) (addr string, trust *tls.Config) {
 	return l.Addr().String(), &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 }
 
-// say sends words by themselves and reads what comes until the end.
+// say sends raw text and reads until the connection closes.
 func say(t *testing.T, c net.Conn, words string) string {
 	t.Helper()
 	defer func() { _ = c.Close() }()
@@ -111,7 +111,7 @@ func TestOverTLS(t *testing.T) {
 	_ = res.Body.Close()
 }
 
-// TestNoTLS: plain words are answered, and who says nothing is not waited for.
+// TestNoTLS checks that plaintext HTTP gets an error and a silent client times out.
 func TestNoTLS(t *testing.T) {
 	addr, _ := secure(t, 50*time.Millisecond)
 	if text := say(t, dial(t, addr), "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); !strings.HasPrefix(text, "HTTP/1.0 400 ") || !strings.Contains(text, "HTTPS") {
@@ -124,8 +124,7 @@ func TestNoTLS(t *testing.T) {
 	}
 }
 
-// TestHandshakesEndWithTheListener: a client in its handshake does not hold up the
-// end.
+// TestHandshakesEndWithTheListener checks that a pending handshake does not delay Close.
 func TestHandshakesEndWithTheListener(t *testing.T) {
 	addr, _ := secure(t, time.Hour)
 	c := dial(t, addr)

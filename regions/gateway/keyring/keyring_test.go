@@ -121,7 +121,7 @@ func TestLimitHolds(t *testing.T) {
 				if rapid.Bool().Draw(t, "waits") {
 					now = now.Add(wait)
 					if _, ok := l.Admit(&k, now); !ok {
-						t.Fatalf("refused after the wait of %v that it was told", wait)
+						t.Fatalf("rejected after the advised wait of %v", wait)
 					}
 					taken = append(taken, now)
 				}

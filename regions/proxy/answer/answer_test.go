@@ -29,7 +29,7 @@ type (
 	parameter = inferencepb.InferParameter
 )
 
-// half is a client's half of a stream.
+// half is the client's side of a stream.
 type half struct{ io.Reader }
 
 func (h half) Open(func()) io.ReadCloser { return io.NopCloser(h.Reader) }
@@ -112,9 +112,7 @@ func promptOf(r *request) string { return string(r.GetInputs()[0].GetContents().
 
 var start = time.Unix(1_700_000_000, 0)
 
-// TestTurns: requests that are not answered go to the next pod, the others do not, and
-// what the client says later goes to the pod that is there then, although the lost one
-// was waiting for it.
+// TestTurns checks that only unfinished and later requests go to the next pod.
 func TestTurns(t *testing.T) {
 	from, client := io.Pipe()
 	c := newCalls(t, from, 1<<20)
@@ -167,7 +165,8 @@ func TestTurns(t *testing.T) {
 	c.Done()
 }
 
-// TestWhatCannotBeFollowedPasses byte by byte, and is not resumed.
+// TestWhatCannotBeFollowedPasses checks that unparsed messages pass unchanged and disable
+// resumption.
 func TestWhatCannotBeFollowedPasses(t *testing.T) {
 	odd := map[string][]byte{
 		"compressed": {1, 0, 0, 0, 3, 'x', 'y', 'z'},
@@ -189,7 +188,7 @@ func TestWhatCannotBeFollowedPasses(t *testing.T) {
 				t.Errorf("passed %q, %v; want %q", rest, err, extra)
 			}
 			if c.Whole() || c.Refusal() == "" || !c.Owed() {
-				t.Error("it is said to be resumable")
+				t.Error("the stream is still resumable")
 			}
 			if _, err := c.Continue(start); err == nil {
 				t.Error("it goes on elsewhere")
@@ -199,13 +198,13 @@ func TestWhatCannotBeFollowedPasses(t *testing.T) {
 	}
 }
 
-// fail is an error that a pod tells of a request.
+// fail returns an error response.
 func fail(t testing.TB, id, text string) []byte {
 	t.Helper()
 	return frame(t, &inferencepb.ModelStreamInferResponse{ErrorMessage: text, InferResponse: &response{Id: id}})
 }
 
-// final is a response that is nothing but the mark of the last one.
+// final returns a response with only the final marker.
 func final(t testing.TB, id string) []byte {
 	t.Helper()
 	return frame(t, &inferencepb.ModelStreamInferResponse{InferResponse: &response{
@@ -237,14 +236,14 @@ func answers(t *testing.T, b []byte) (all []string) {
 	return all
 }
 
-// TestRequestsTogether: what a pod says of one request of a stream does nothing to the
-// others, whatever they are called.
+// TestRequestsTogether checks that concurrent requests on a stream are independent, even with
+// equal IDs.
 func TestRequestsTogether(t *testing.T) {
 	const busy = "Exceeds maximum queue size"
 	for _, tt := range []struct {
 		name string
 		ids  []string
-		as   []string // as the pod has them
+		as   []string // IDs sent to the pod
 		says func(as []string) []byte
 		want []string
 		cut  bool
@@ -332,7 +331,7 @@ func TestRequestsTakeSlots(t *testing.T) {
 	}
 }
 
-// poll is longer than the time after which a slot is asked for again.
+// poll exceeds the slot polling interval.
 const poll = 25 * time.Millisecond
 
 // TestOver: how a pod may end a stream.
@@ -366,8 +365,7 @@ func TestOver(t *testing.T) {
 	}
 }
 
-// FuzzHear cuts any answer anywhere: the client gets the same bytes, and what is not
-// understood is passed on.
+// FuzzHear checks that the result does not depend on read boundaries.
 func FuzzHear(f *testing.F) {
 	f.Add(append(say(f, "a", "x", false), say(f, "a", "y", true)...), uint16(3), uint16(40))
 	f.Add([]byte{1, 0, 0, 0, 3, 'x', 'y', 'z', 0, 0, 0, 0, 0}, uint16(1), uint16(6))

@@ -10,12 +10,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// complain is a response that tells of an error.
+// complain returns an error response.
 func complain(t testing.TB, text string) []byte {
 	return frame(t, &inferencepb.ModelStreamInferResponse{ErrorMessage: text, InferResponse: &response{Id: "a"}})
 }
 
-// texts are the errors that are told in an answer that comes in parts.
+// texts returns the errors found in a chunked response.
 func texts(parts ...[]byte) (all []string) {
 	var t answer.Told
 	for _, p := range parts {
@@ -48,11 +48,11 @@ func TestTold(t *testing.T) {
 		})
 	}
 	if got := texts(complain(t, long)); len(got) != 1 || !strings.HasPrefix(long, got[0]) || len(got[0]) < 1000 || len(got[0]) > 1024 {
-		t.Errorf("of %d bytes %d are told", len(long), len(strings.Join(got, "")))
+		t.Errorf("an error of %d bytes was reported with %d", len(long), len(strings.Join(got, "")))
 	}
 }
 
-// FuzzTold cuts any answer anywhere: the same is told.
+// FuzzTold checks that the result does not depend on read boundaries.
 func FuzzTold(f *testing.F) {
 	f.Add(slices.Concat(say(f, "a", "x", false), complain(f, "one"), say(f, "a", "y", true)), uint16(3), uint16(40))
 	f.Add([]byte{0, 0xff, 0xff, 0xff, 0xff, 0x0a, 2}, uint16(5), uint16(6))

@@ -55,8 +55,7 @@ func TestTheBudgetsAreApart(t *testing.T) {
 	}
 }
 
-// TestRightDoubtsCostNothing: however few requests there are, a pod that fails each is found
-// out without one that fails for its client.
+// TestRightDoubtsCostNothing checks that successful retries of ambiguous errors are refunded.
 func TestRightDoubtsCostNothing(t *testing.T) {
 	var b budget.Budget
 	for i := range 50 {
@@ -65,18 +64,18 @@ func TestRightDoubtsCostNothing(t *testing.T) {
 		}
 		b.Right(at(100*i + 50))
 	}
-	b.Right(at(5000)) // of nothing
+	b.Right(at(5000)) // nothing to refund
 	if got := spend(10, func() bool { return b.Doubt(at(5001)) }); got != 3 {
 		t.Errorf("%d doubts at a time, want 3", got)
 	}
 }
 
-// TestBudgetsComeBack: what was spent comes back a span later, and not before.
+// TestBudgetsComeBack checks that spent budget returns after one window, and no earlier.
 func TestBudgetsComeBack(t *testing.T) {
 	var b budget.Budget
 	for _, step := range []struct {
 		ms   int
-		want int // of deaths that may be repeated then
+		want int // retries allowed at that time
 	}{{0, 3}, {5000, 0}, {9999, 0}, {11000, 3}, {11001, 0}, {20999, 0}, {22000, 3}, {100000, 3}} {
 		if got := spend(10, func() bool { return b.Death(at(step.ms), 0) }); got != step.want {
 			t.Errorf("at %d ms %d, want %d", step.ms, got, step.want)

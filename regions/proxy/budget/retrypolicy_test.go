@@ -8,20 +8,20 @@ import (
 
 const llama = "llama"
 
-// tries are those of a request that has begun, with budgets of its own.
+// tries returns the Tries of a new request with fresh budgets.
 func tries() *budget.Tries {
 	t := &budget.Tries{Budgets: &budget.Models{}, Model: llama, Replays: 1, Misses: 2}
 	t.Budgets.Begin(at(0), llama)
 	return t
 }
 
-// TestWhatMayFollow asks after one attempt that ended in each way, with all that speaks for
-// another, and with one thing that speaks against it.
+// TestWhatMayFollow checks each kind of failure with all retry conditions met, and with each
+// one violated.
 func TestWhatMayFollow(t *testing.T) {
 	all := budget.Attempt{Resendable: true, Repeatable: true}
 	for how, c := range map[budget.How]struct {
 		again                                bool
-		resendable, repeatable, shown, heard bool // what must be, and must not
+		resendable, repeatable, shown, heard bool // conditions that affect the decision
 		misses                               bool // it counts as a miss
 	}{
 		budget.Ended:     {},
@@ -68,7 +68,8 @@ func TestWhatMayFollow(t *testing.T) {
 	}
 }
 
-// TestTheBudgetsOfAModelBound: whoever asks, and each model for itself.
+// TestTheBudgetsOfAModelBound checks that budgets are shared by requests and separate per
+// model.
 func TestTheBudgetsOfAModelBound(t *testing.T) {
 	for how, least := range map[budget.How]int{budget.Lost: 3, budget.Unreached: 3, budget.Busy: 3, budget.BusyTold: 3, budget.Told: 3, budget.Ailing: 3, budget.Failed: 3} {
 		var models budget.Models
@@ -90,8 +91,8 @@ func TestTheBudgetsOfAModelBound(t *testing.T) {
 	}
 }
 
-// TestWhatWasPaidCostsNothing: an attempt that was given up because its pod is out has
-// asked before.
+// TestWhatWasPaidCostsNothing checks that a retry reserved by the watchdog is not charged
+// again.
 func TestWhatWasPaidCostsNothing(t *testing.T) {
 	x := tries()
 	for x.Budgets.Death(at(1), llama) {

@@ -13,14 +13,14 @@ import (
 
 var errGone = errors.New("gone")
 
-// gone is a client that takes nothing.
+// gone is a ResponseWriter of a disconnected client.
 type gone struct{ http.ResponseWriter }
 
 func (gone) Write([]byte) (int, error) { return 0, errGone }
 func (gone) FlushError() error         { return errGone }
 
-// TestFailedBesideAFlush: whether the client is there is asked by one goroutine while
-// another flushes, as the reverse proxy does with a head whose body is late.
+// TestFailedBesideAFlush checks that Failed is safe during a concurrent flush, as ReverseProxy
+// does.
 func TestFailedBesideAFlush(t *testing.T) {
 	w := client.NewWriter(gone{httptest.NewRecorder()}, time.Second)
 	if err := w.Failed(); err != nil {

@@ -41,11 +41,11 @@ func podsOf(slots int, ids ...regions.PodID) *pool.Pool {
 	return p
 }
 
-// elsewhere is a number of regions that have some models and room.
+// elsewhere is a fake Spiller.
 type elsewhere struct {
 	room  []regions.ID
 	knows []regions.ModelName
-	must  []bool // as it was asked
+	must  []bool // argument of each call
 }
 
 func (e *elsewhere) Knows(m regions.ModelName) bool { return slices.Contains(e.knows, m) }
@@ -99,7 +99,7 @@ func TestATry(t *testing.T) {
 		spill func() place.Spiller
 		req   regions.Request
 		line  admit.Line
-		guest regions.ID // whose request holds a pod here
+		guest regions.ID // source of a running spilled-in request
 		want  string
 		known bool
 	}{
@@ -151,7 +151,7 @@ func TestARequestOverTime(t *testing.T) {
 	for what, c := range map[string]struct {
 		pods  []regions.PodID
 		room  []regions.ID
-		same  bool // it is the rest of an answer
+		same  bool // a resumed request
 		steps []step
 	}{
 		"pods that failed are not tried again": {pods: []regions.PodID{"a", "b"}, steps: []step{
@@ -216,7 +216,7 @@ func TestARequestOverTime(t *testing.T) {
 	}
 }
 
-// TestARegionMustTakeWhatHasNoPod: only where there is one it may have had enough.
+// TestARegionMustTakeWhatHasNoPod checks that must is set only if there is no local pod.
 func TestARegionMustTakeWhatHasNoPod(t *testing.T) {
 	there := &elsewhere{knows: []regions.ModelName{llama}}
 	pods := podsOf(1, "a")

@@ -13,7 +13,7 @@ import (
 
 const plain = `{"text_input":"p","stream":true,"max_tokens":5}`
 
-// What the client did not ask for is taken out, and nothing else is touched.
+// Fields that the client did not request are removed, and nothing else changes.
 func TestEventsAreKept(t *testing.T) {
 	asks := strings.Replace(plain, "}", `,"return_finish_reason":true,"return_num_output_tokens":true,"return_num_input_tokens":true}`, 1)
 	full := `data: { "finish_reason" : "None","id":"7" , "num_input_tokens":1,"num_output_tokens":1, "text_output":"\u00e9\/" }` + "\n\n"
@@ -51,8 +51,7 @@ func TestEventsAreKept(t *testing.T) {
 	}
 }
 
-// A session that has met an event which it does not understand goes on as a
-// relay.
+// After an unrecognized event, a session only relays.
 func TestEventNotUnderstood(t *testing.T) {
 	for _, event := range []string{
 		"data: {\n\n", "data: [1]\n\n", "event: x\ndata: {}\n\n", "id: 1\n\n", "\ufeffdata: {}\n\n",
@@ -79,7 +78,7 @@ func TestRefusedIsForgotten(t *testing.T) {
 	}
 }
 
-// A backend that does not know the questions is asked none.
+// An uncounted backend gets no return_* inputs.
 func TestUncounted(t *testing.T) {
 	s := session(t, "vllm-uncounted", plain)
 	if string(s.Body()) != plain {
@@ -100,7 +99,7 @@ func TestComments(t *testing.T) {
 	}
 }
 
-// A first event from which no other could be made for want of room.
+// The first event is too large to serve as a template.
 func TestFrameIsBounded(t *testing.T) {
 	s := session(t, "vllm", plain)
 	event := `data: {"text_output":"a","x":"` + strings.Repeat("x", 16<<10) + `"}` + "\n\n"
@@ -126,8 +125,7 @@ func TestCumulativeHeld(t *testing.T) {
 	}
 }
 
-// Text so far: what a pod replaces of it is the end of a character, or not
-// understood.
+// Cumulative text may change only to complete a character.
 func TestCumulative(t *testing.T) {
 	p := profile(t, "trtllm-cumulative")
 	event := func(text string) string {
@@ -206,7 +204,7 @@ func TestPodErrors(t *testing.T) {
 	}
 }
 
-// An error of a pod in the middle: the text goes on behind what the client has.
+// After a mid-stream error, the text continues from what the client has.
 func TestErrorThenResume(t *testing.T) {
 	s := session(t, "vllm", plain)
 	stream := relay(t, s, []string{delta("a", "None")})
@@ -222,8 +220,7 @@ func TestErrorThenResume(t *testing.T) {
 	}
 }
 
-// A pod that gives a request up says so where it says why a text has ended, and some
-// clients have not asked for that.
+// An abort appears in the finish reason, which the client may not have requested.
 func TestGivenUp(t *testing.T) {
 	for _, c := range []struct{ name, body, event string }{
 		{"vllm", plain, delta("b", "abort")},
@@ -249,14 +246,14 @@ func TestGivenUp(t *testing.T) {
 			t.Errorf("%s: %s, %v", c.event, body, err)
 		}
 	}
-	// One that is not resumed gets the pod's own words.
+	// A request that is not resumable gets the pod's event unchanged.
 	s := session(t, "vllm", strings.Replace(plain, "}", `,"seed":1}`, 1))
 	if out, err := s.Event([]byte(delta("b", "abort"))); string(out) != delta("b", "abort") || err != nil {
 		t.Errorf("%q, %v", out, err)
 	}
 }
 
-// How a pod's clean end is taken: as the end, or as a cut.
+// A clean end is either completion or an interruption.
 func TestFinish(t *testing.T) {
 	choice := func(finish string) string {
 		return `data: {"id":"x","choices":[{"text":"a","finish_reason":` + finish + `}]}` + "\n\n"
@@ -289,8 +286,7 @@ func TestFinish(t *testing.T) {
 	}
 }
 
-// All tokens are there, and the last event was lost: the client gets one that says
-// so, if it was to get one.
+// If only the final event is lost, it is synthesized for clients that expect it.
 func TestLastEventLost(t *testing.T) {
 	for _, c := range []struct{ profile, body, event, want string }{
 		{"vllm", `{"text_input":"p","stream":true,"max_tokens":1}`, delta("a", "None"), ""},
@@ -313,7 +309,7 @@ func TestLastEventLost(t *testing.T) {
 	}
 }
 
-// Text that is held at the seam when the pod ends without a reason comes out.
+// Withheld text is released if the pod ends without a finish reason.
 func TestHeldText(t *testing.T) {
 	s := session(t, "trtllm", `{"text_input":"p","stream":true,"max_tokens":9,"stop_words":["</a>"]}`)
 	event := func(text string) string { return `data: {"id":"7","text_output":"` + text + `"}` + "\n\n" }
@@ -328,7 +324,7 @@ func TestHeldText(t *testing.T) {
 	if have := client(t, stream+finish(t, s), false); have.text != "x</" || len(have.ids) != 1 || s.Counts().Text != 3 {
 		t.Errorf("%+v, %+v", have, s.Counts())
 	}
-	// Cut again while it is held: the client does not have it, so it is asked for anew.
+	// After a second interruption, withheld text is generated again.
 	s = session(t, "trtllm", `{"text_input":"p","stream":true,"max_tokens":9,"stop_words":["</a>"]}`)
 	stream = relay(t, s, []string{event("x<")})
 	if _, err := s.Continue(start); err != nil {
@@ -345,7 +341,7 @@ func TestHeldText(t *testing.T) {
 	}
 }
 
-// OpenAI's mark is the end, whether a reason was given or not.
+// OpenAI's [DONE] ends the stream, with or without a finish reason.
 func TestDoneIsTheEnd(t *testing.T) {
 	s := session(t, "openai", `{"prompt":"p","stream":true}`)
 	relay(t, s, []string{`data: {"choices":[{"text":"a"}]}` + "\n\n", "data: [DONE]\n\n"})
@@ -365,7 +361,7 @@ func TestFinishOfAnotherFrontend(t *testing.T) {
 	}
 }
 
-// What went past the session can't be put behind the prompt.
+// Output that bypassed the session prevents resumption.
 func TestSkip(t *testing.T) {
 	s := session(t, "vllm", plain)
 	relay(t, s, []string{delta("a", "None")})
@@ -403,8 +399,7 @@ func TestTerminal(t *testing.T) {
 	}
 }
 
-// What an event costs with everything asked and stripped: some 2 microseconds are
-// nothing beside a token's tens of milliseconds.
+// Rewriting an event takes about 2 microseconds, against tens of milliseconds per token.
 func BenchmarkEvent(b *testing.B) {
 	event := []byte(`data: {"finish_reason":"None","id":"42","model_name":"llama","model_version":"1","num_input_tokens":12,"num_output_tokens":1,"text_output":" word"}` + "\n\n")
 	l := resume.DefaultLimits()
@@ -418,9 +413,8 @@ func BenchmarkEvent(b *testing.B) {
 	}
 }
 
-// FuzzEvent gives any events to sessions that are continued in between: what goes to
-// the client are whole events, and the text that it has is the text that the next
-// pod is given.
+// FuzzEvent checks that the client gets only complete events, and that a continuation's prompt
+// has exactly the delivered text.
 func FuzzEvent(f *testing.F) {
 	f.Add([]byte(delta("a", "None")), []byte(delta("<", "None")), []byte(delta("b", "stop")))
 	f.Add([]byte(`data: {"choices":[{"text":"a","finish_reason":null}],"usage":null}`+"\n\n"), []byte("data: [DONE]\n\n"), []byte(": x\n\n"))
@@ -489,7 +483,7 @@ func wholeEvent(raw []byte) bool {
 	return err == nil && len(e) == len(raw)
 }
 
-// heard is a client's text with one more event.
+// heard adds one event to the client's text.
 func heard(text string, event []byte, name string, cumulative bool) string {
 	var e struct {
 		Text    string `json:"text_output"`

@@ -12,7 +12,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
-// gathered asks by generate_stream and folds, with a cut after so many events.
+// gathered assembles a response from generate_stream, interrupted after the given number of
+// events.
 func gathered(t *testing.T, addr string, body []byte, cut int) (int, string) {
 	t.Helper()
 	g, why := resume.Gather(profile(t, "vllm"), resume.DefaultLimits(), body)
@@ -22,7 +23,7 @@ func gathered(t *testing.T, addr string, body []byte, cut int) (int, string) {
 	for next := g.Body(); ; {
 		status, answer := ask(t, addr, "/v2/models/llama/generate_stream", next)
 		if !strings.HasPrefix(answer, "data: ") {
-			return status, answer // met before the inference
+			return status, answer // rejected before inference
 		}
 		split := sse.NewSplitter(1 << 20)
 		split.Feed([]byte(answer))
@@ -60,7 +61,7 @@ func gathered(t *testing.T, addr string, body []byte, cut int) (int, string) {
 	}
 }
 
-// A gathered answer is the one that generate gives, whole or cut anywhere.
+// An assembled response equals that of generate, wherever it is interrupted.
 func TestGatherIsGenerate(t *testing.T) {
 	pod := simulator(t, "vllm")
 	for _, body := range []string{

@@ -104,7 +104,7 @@ func asBody(tb testing.TB, r *inferRequest) []byte {
 	return body
 }
 
-// responses are a pod's answer, raw or not, with the mark if it is wished for.
+// responses returns a pod's responses, with the final marker if requested.
 func (p pod) responses(tb testing.TB, r *inferRequest, raw bool) []*streamResponse {
 	tb.Helper()
 	var list []*streamResponse
@@ -144,7 +144,7 @@ func addOutput(r *inferResponse, raw bool, name, datatype string, bytes []byte, 
 	r.Outputs = append(r.Outputs, out)
 }
 
-// heardFrom is what a client makes of its responses.
+// heardFrom accumulates what a client receives.
 func heardFrom(tb testing.TB, list []*streamResponse) (text string, names []string, tokens int, finish string, marks int) {
 	tb.Helper()
 	for _, m := range list {
@@ -349,7 +349,7 @@ func TestInferenceRefusals(t *testing.T) {
 	}
 }
 
-// The pod's in-band error, its end without the mark, and ours.
+// Covers an in-band error, a missing final marker and the terminal response.
 func TestInferenceEnds(t *testing.T) {
 	c := inferRequests()["trtllm raw false"]
 	i := resume.OpenInference(profile(t, "trtllm"), resume.DefaultLimits(), c.request)
@@ -374,8 +374,7 @@ func last(text string, marked bool) *streamResponse {
 	return &streamResponse{InferResponse: r}
 }
 
-// A mark that comes with text: what is held at the seam comes with it, and the
-// client has the mark once.
+// A final marker with text releases withheld text and is delivered once.
 func TestInferenceMarkWithText(t *testing.T) {
 	r := &inferRequest{Id: "7", Parameters: map[string]*inferParameter{"triton_enable_empty_final_response": flag(true)}}
 	addInput(r, false, "text_input", "p")
@@ -399,7 +398,7 @@ func TestInferenceMarkWithText(t *testing.T) {
 	}
 }
 
-// A mark without the reason that was asked for is a cut.
+// A final marker without the requested finish reason is an interruption.
 func TestInferenceMarkTooEarly(t *testing.T) {
 	c := inferRequests()["vllm asks raw true"]
 	p := pod{profile: "vllm"}
@@ -426,8 +425,7 @@ func TestInferenceMarkTooEarly(t *testing.T) {
 	}
 }
 
-// onlyWishes reports that a pod is sent what the client sent, but for the wish to be told
-// of the last response.
+// onlyWishes reports whether the request is unchanged except for enabling the final marker.
 func onlyWishes(sent, client *inferRequest) bool {
 	const wish = "triton_enable_empty_final_response"
 	if !sent.GetParameters()[wish].GetBoolParam() {
@@ -440,8 +438,7 @@ func onlyWishes(sent, client *inferRequest) bool {
 		slices.EqualFunc(sent.GetRawInputContents(), client.GetRawInputContents(), bytes.Equal)
 }
 
-// FuzzInference reads any tensors: nothing panics, and what is resumed is asked for
-// with the same prompt.
+// FuzzInference checks that no tensor causes a panic, and that a continuation keeps the prompt.
 func FuzzInference(f *testing.F) {
 	f.Add(lengthed("p"), "BYTES", int64(1), []byte{1}, "BOOL", []byte(`{"max_tokens":3}`))
 	f.Add([]byte{255, 255, 255, 255}, "BYTES", int64(1), []byte{}, "FP32", []byte("{"))

@@ -210,8 +210,7 @@ func TestBodies(t *testing.T) {
 	}
 }
 
-// FuzzOpen opens any body: what is resumed is JSON that says the same but for what
-// has to differ, and what is refused is not touched.
+// FuzzOpen checks that a resumable body changes only where necessary, and any other not at all.
 func FuzzOpen(f *testing.F) {
 	for _, c := range streams {
 		f.Add([]byte(c.body), " text", 1)
@@ -241,7 +240,7 @@ func FuzzOpen(f *testing.F) {
 			}
 			given := text
 			if profile(t, name).Cumulative {
-				// The beginning of a character is shown as U+FFFD, and is not the text's yet.
+				// A trailing U+FFFD is an incomplete character and not yet part of the text.
 				given = strings.TrimRight(strings.ToValidUTF8(text, "\uFFFD"), "\uFFFD")
 			}
 			was, is := decoded(t, first), decoded(t, next)
@@ -268,7 +267,7 @@ func decoded(t *testing.T, body []byte) map[string]any {
 	return all
 }
 
-// The page has the table of what refuses.
+// The documentation contains the current parameter table.
 func TestDocs(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/resume.md")
 	if err != nil {

@@ -30,14 +30,13 @@ func session(tb testing.TB, name, body string) *resume.Session {
 	return resume.Open(profile(tb, name), resume.DefaultLimits(), []byte(body))
 }
 
-// pod is what a pod answers to a body: the tokens of the simulator, as events of
-// its profile.
+// pod generates the simulator's tokens as events of a profile.
 type pod struct {
 	profile    string
 	cumulative bool
 }
 
-// said is a body as a pod understands it.
+// said is a request as decoded by the fake pod.
 type said struct {
 	ID         string          `json:"id"`
 	TextInput  string          `json:"text_input"`
@@ -142,12 +141,12 @@ func (p pod) event(q said, token string, last bool) string {
 	return b.String()
 }
 
-// got is what a client makes of its events.
+// got accumulates what a client receives.
 type got struct {
 	raw    string
 	text   string
 	events int
-	tokens int // as told
+	tokens int // as reported
 	input  int
 	finish string
 	ids    map[string]bool

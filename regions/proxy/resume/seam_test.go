@@ -133,9 +133,8 @@ func raw(quoted, finish string) string {
 
 const stopping = `{"text_input":"p","stream":true,"max_tokens":50,"return_finish_reason":true,"return_num_output_tokens":true,"sampling_parameters":"{\"max_tokens\":50,\"stop\":%s}"}`
 
-// A stop string may be cut at any of its bytes, and the text after the seam come in
-// any pieces: the answer ends where it would have on one pod, but for what the
-// client had already.
+// A stop string split at any byte ends the response as on one pod, except for text already
+// delivered.
 func TestStopAcrossSeam(t *testing.T) {
 	const before, stop, after = "one two", "</ab>", " never"
 	for cut := 1; cut < len(stop); cut++ {
@@ -198,9 +197,8 @@ func TestNoStopAcrossSeam(t *testing.T) {
 	}
 }
 
-// All texts over two letters, cut everywhere, against the plain reading: of the
-// stop strings that straddle the seam, the first to be complete ends the text, at
-// once; without one, all of the text comes out.
+// Compares all two-letter texts and interruption points with a naive search for the first
+// spanning stop string.
 func TestStopsExhaustively(t *testing.T) {
 	for _, stops := range [][]string{{"aab"}, {"ab", "ba"}, {"abab", "bb"}, {"aaaa", "ab", "bab"}} {
 		body := fmt.Sprintf(stopping, `[\"`+strings.Join(stops, `\",\"`)+`\"]`)
@@ -218,8 +216,8 @@ func TestStopsExhaustively(t *testing.T) {
 	}
 }
 
-// checkStop wants the text to end with the byte before end, by what comes after the
-// cut in single bytes and at once; with 0, to come out whole.
+// checkStop checks that the text ends at end, or is complete if end is 0, with the continuation
+// sent bytewise and at once.
 func checkStop(t *testing.T, body, text string, cut, end int) {
 	t.Helper()
 	single := strings.Split(text[cut:], "")
@@ -293,8 +291,8 @@ func TestStopKept(t *testing.T) {
 	}
 }
 
-// Pods that look for stop strings in tokens may write one that is cut otherwise; it
-// is behind. Of two that straddle the seam, the first to be complete counts.
+// A stop string that the pod missed earlier is ignored. Of two that span the interruption, the
+// first to end wins.
 func TestStopsAtSeam(t *testing.T) {
 	event := func(text string) string { return fmt.Sprintf("data: {\"text_output\":%q}\n\n", text) }
 	for _, c := range []struct{ stops, before, after, want string }{
@@ -359,7 +357,7 @@ func TestBrokenCharacter(t *testing.T) {
 	}
 }
 
-// Tokens that gave no text are lost with the pod, generated again, and told once.
+// Tokens that produced no text are generated again and reported once.
 func TestTokensToldOnce(t *testing.T) {
 	for _, cuts := range [][]int{{3}, {1}, {5}, {3, 2}, {5, 5}} {
 		s := session(t, "vllm", `{"text_input":"p","stream":true,"max_tokens":9,"return_num_output_tokens":true}`)
@@ -385,7 +383,7 @@ func TestTokensToldOnce(t *testing.T) {
 		}
 		have := client(t, stream+finish(t, s), false)
 		if have.text != "abcde" || have.tokens != 9 || s.Counts().Tokens != 9 {
-			t.Errorf("cut after %v: %q, %d tokens told, counts %+v", cuts, have.text, have.tokens, s.Counts())
+			t.Errorf("cut after %v: %q, %d tokens reported, counts %+v", cuts, have.text, have.tokens, s.Counts())
 		}
 	}
 }

@@ -59,7 +59,7 @@ func ask(t *testing.T, addr, path string, body []byte) (int, string) {
 	return res.StatusCode, string(answer)
 }
 
-// asked are the events of a pod's answer.
+// asked returns the events of a pod's response.
 func asked(t *testing.T, addr, path string, body []byte) (events []string) {
 	t.Helper()
 	_, answer := ask(t, addr, path, body)

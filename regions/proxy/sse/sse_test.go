@@ -55,7 +55,7 @@ func TestSplit(t *testing.T) {
 	}
 }
 
-// An event must not be late: the bytes that end it give it.
+// An event is returned as soon as its last byte arrives.
 func TestSplitIsPrompt(t *testing.T) {
 	for _, end := range []string{"\n\n", "\r\n\r\n", "\r\r"} {
 		s := sse.NewSplitter(64)
