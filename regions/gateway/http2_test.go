@@ -392,6 +392,7 @@ func TestBodyMayWaitForItsPod(t *testing.T) {
 func TestStuckBodiesLeaveRoom(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		const stuck = 40
+		large := fmt.Appendf(nil, `"%s"`, digits(3<<20)) // a string scans faster than a number
 		here, healed := make(chan struct{}), make(chan struct{})
 		b.pod = func(w http.ResponseWriter, r *http.Request) {
 			if r.ContentLength > 1<<20 {
@@ -406,7 +407,7 @@ func TestStuckBodiesLeaveRoom(t *testing.T) {
 		var g sync.WaitGroup
 		for range stuck {
 			g.Go(func() {
-				if res, err := b.post(ctx, bytes.NewReader(digits(3<<20))); err == nil {
+				if res, err := b.post(ctx, bytes.NewReader(large)); err == nil {
 					_ = res.Body.Close()
 				}
 			})

@@ -101,6 +101,7 @@ func (e chatEngine) run(t *testing.T, name string, profile resume.Profile, body 
 const chatMessages = `"messages":[{"role":"user","content":"go"}]`
 
 func TestResumedStreamEqualsUncutStream(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name, body string
 		trims      bool

@@ -21,6 +21,7 @@ import (
 
 // TestAStreamThatRestsHasNoSlot checks that idle gRPC streams hold no slots and remain usable.
 func TestAStreamThatRestsHasNoSlot(t *testing.T) {
+	t.Parallel()
 	pods, addrs := callPods(t, 2)
 	g := newRig(t, resuming(t), addrs...) // 8 slots each
 	g.learn(len(pods))
@@ -161,6 +162,7 @@ func TestASequenceStaysOnItsPod(t *testing.T) {
 // TestAStreamMayEndAtItsRest covers a deadline that expires while an idle stream releases its
 // pod.
 func TestAStreamMayEndAtItsRest(t *testing.T) {
+	t.Parallel()
 	g := newRig(t, func(o *proxy.Options) {
 		resuming(t)(o)
 		o.Limits.Total = 20 * time.Millisecond

@@ -253,6 +253,7 @@ func TestSilentCalls(t *testing.T) {
 
 // TestAnIdleClientIsNoPodsFault checks that no pod timeout runs without an outstanding request.
 func TestAnIdleClientIsNoPodsFault(t *testing.T) {
+	t.Parallel()
 	_, addrs := callPods(t, 1)
 	const token = 2 * time.Second
 	g := newRig(t, func(o *proxy.Options) {

@@ -100,6 +100,7 @@ func (c *gatedConn) Read(p []byte) (int, error) {
 // TestCrashesAreNotSeen crashes two pods, each ten tokens into all of its responses. Every
 // client, streaming or not, must get the same text as without a crash.
 func TestCrashesAreNotSeen(t *testing.T) {
+	t.Parallel()
 	pods, addrs := startTritons(t, 4)
 	var gates [2]crashGate
 	var crash [2]func()
