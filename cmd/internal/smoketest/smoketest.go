@@ -5,6 +5,7 @@ package smoketest
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -92,22 +93,27 @@ func (o *Options) Check(ctx context.Context, region, model string) Result {
 		GotConn:              func(httptrace.GotConnInfo) { t.Ready = since() },
 		GotFirstResponseByte: func() { t.First = since() },
 	})
-	if err := o.send(ctx, region, model); err != nil {
+	status, err := o.send(ctx, region, "/v2/models/"+model+"/generate", `{"text_input":"Hello","parameters":{"max_tokens":1,"stream":false}}`)
+	if status == http.StatusNotImplemented || status == http.StatusNotFound { // the pods may serve only OpenAI's API
+		name, _ := json.Marshal(model)
+		_, err = o.send(ctx, region, "/v1/completions", `{"prompt":"Hello","max_tokens":1,"model":`+string(name)+`}`)
+	}
+	if err != nil {
 		t.Failed = err.Error()
 	}
 	t.All = since()
 	return t
 }
 
-func (o *Options) send(ctx context.Context, region, model string) error {
+func (o *Options) send(ctx context.Context, region, path, request string) (status int, err error) {
 	host := region + ".route." + strings.TrimSuffix(o.Zone, ".")
 	if o.Port != 0 {
 		host = net.JoinHostPort(host, strconv.Itoa(int(o.Port)))
 	}
-	to := url.URL{Scheme: o.Scheme, Host: host, Path: "/v2/models/" + model + "/generate"}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to.String(), strings.NewReader(`{"text_input":"Hello","parameters":{"max_tokens":1,"stream":false}}`))
+	to := url.URL{Scheme: o.Scheme, Host: host, Path: path}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to.String(), strings.NewReader(request))
 	if err != nil {
-		return err
+		return 0, err
 	}
 	req.Header.Set("Content-Type", "application/json")
 	if o.Key != "" {
@@ -128,12 +134,12 @@ func (o *Options) send(ctx context.Context, region, model string) error {
 		if inner := (*url.Error)(nil); errors.As(err, &inner) {
 			err = inner.Err // omit the URL; the result already names the region
 		}
-		return err
+		return 0, err
 	}
 	defer func() { _ = res.Body.Close() }()
 	body, err := io.ReadAll(io.LimitReader(res.Body, 1<<20))
 	if res.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", res.Status, strings.TrimSpace(string(body[:min(len(body), 200)])))
+		return res.StatusCode, fmt.Errorf("%s: %s", res.Status, strings.TrimSpace(string(body[:min(len(body), 200)])))
 	}
-	return err
+	return res.StatusCode, err
 }

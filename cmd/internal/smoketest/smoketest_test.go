@@ -49,6 +49,10 @@ func TestCheck(t *testing.T) {
 		switch {
 		case r.Header.Get("Authorization") != "Bearer secret":
 			http.Error(w, "who are you?", http.StatusUnauthorized)
+		case r.URL.Path == "/v2/models/smol/generate":
+			http.Error(w, "no such port", http.StatusNotImplemented)
+		case r.URL.Path == "/v1/completions" && strings.Contains(string(body), `smol"`):
+			_, _ = io.WriteString(w, `{"choices":[{"text":"!"}]}`)
 		case r.URL.Path != "/v2/models/llama/generate" || !strings.Contains(string(body), `"max_tokens":1`):
 			http.NotFound(w, r)
 		default:
@@ -64,6 +68,11 @@ func TestCheck(t *testing.T) {
 	good := o.Check(t.Context(), "eu", "llama")
 	if good.Failed != "" || good.Name <= 0 || good.Ready < good.Name || good.First < good.Ready || good.All < good.First {
 		t.Errorf("%+v", good)
+	}
+	for _, model := range []string{"smol", "org/smol"} {
+		if got := o.Check(t.Context(), "eu", model); got.Failed != "" {
+			t.Errorf("OpenAI-only model: %+v", got)
+		}
 	}
 	stranger, untrusting := o, o
 	stranger.Key, untrusting.Roots = "", nil
