@@ -21,7 +21,7 @@ func readLine(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	line := strings.TrimSpace(string(b))
+	line := strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff"))
 	if line == "" || len(b) > maxSecret || strings.ContainsAny(line, "\r\n") {
 		return "", fmt.Errorf("%s must contain exactly one line", file)
 	}
