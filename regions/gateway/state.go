@@ -143,7 +143,7 @@ func (g *Gateway) findResponse(v *requestState, r *http.Request) {
 	writeError(v, r, &refusal{status: http.StatusNotFound, text: "no ready pod in this region has the response " + v.route.response})
 }
 
-// missFilter discards a 404 or a refusal by the proxy, and passes any other response.
+// missFilter discards a response that says a model has no such response or no pods.
 type missFilter struct {
 	http.ResponseWriter
 	header http.Header
@@ -155,7 +155,9 @@ func (w *missFilter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 func (w *missFilter) Header() http.Header { return w.header }
 
 func (w *missFilter) WriteHeader(status int) {
-	if w.missed = status == http.StatusNotFound || w.header.Get(proxy.ReasonHeader) != ""; !w.missed {
+	reason := w.header.Get(proxy.ReasonHeader)
+	w.missed = status == http.StatusNotFound || reason == "no-pod" || reason == "no-port"
+	if !w.missed {
 		maps.Copy(w.ResponseWriter.Header(), w.header)
 		w.ResponseWriter.WriteHeader(status)
 	}

@@ -33,8 +33,8 @@ func (x *exchange) pin() {
 		}
 		return
 	}
-	// If this region has no pod, the request that created the state spilled over as well.
-	if pods := x.proxy.opts.Pool.Eligible(x.req); len(pods) > 0 {
+	// With no pod and no known owner, the request that created the state spilled over as well.
+	if pods := x.proxy.opts.Pool.Eligible(x.req); len(pods) > 0 || known {
 		x.candidates = searchOrder(key, pods, owner)
 		x.pinNext()
 	}

@@ -127,6 +127,13 @@ func TestStoredResponseIsFound(t *testing.T) {
 	if err != nil || res.StatusCode != http.StatusNotFound || text != "no such response\n" || misses.Load() != 3 {
 		t.Errorf("unknown ID: %v %q %v after %d misses", res, text, err, misses.Load())
 	}
+	for _, pod := range []regions.PodID{"a", "b", "c"} {
+		first.pool.SetState(time.Now(), pod, llama, regions.PodGone)
+	}
+	res, text, err = first.do(newRequest(t, "GET", first.url+"/v1/responses/"+ids[0], nil))
+	if err != nil || res.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("with the owner down: %v %q %v, want 503", res, text, err)
+	}
 }
 
 func TestStopReachesTheRunningRequest(t *testing.T) {
