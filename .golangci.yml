@@ -43,7 +43,7 @@ linters:
     - wastedassign
 
   settings:
-    # Each library behind one package, so that replacing it touches one package.
+    # Each library is confined to one package, so that it is easy to replace.
     depguard:
       rules:
         config:
@@ -185,18 +185,18 @@ linters:
     gocritic:
       enabled-tags: [diagnostic, performance]
       disabled-checks:
-        - hugeParam # values that are copied on purpose are how deciding code stays pure
+        - hugeParam # decision code copies values deliberately to stay pure
         - rangeValCopy
         - evalOrder
-        - sprintfQuotedString # JSON and metrics have quoting rules of their own
-        - unnecessaryDefer    # unlocking is always deferred, also on the last line
+        - sprintfQuotedString # JSON and metrics have their own quoting rules
+        - unnecessaryDefer    # unlocking is always deferred, even on the last line
         - weakCond
 
     govet:
       enable-all: true
       disable:
-        - fieldalignment # fields stand in the order in which they are read
-        - shadow         # "if err := …" inside of a function that has an err is fine
+        - fieldalignment # fields are ordered for readability
+        - shadow         # "if err := …" may shadow an outer err
 
     nakedret:
       max-func-lines: 0
@@ -243,12 +243,12 @@ linters:
     rules:
       - path: _test\.go$
         linters: [noctx, unparam, gocritic, bodyclose, misspell]
-      # Sleeping is forbidden in tests. Elsewhere a wait listens to its context too,
-      # which a reviewer sees; the simulated pods do sleep.
+      # Sleeping is forbidden in tests. Elsewhere, reviewers check that waits honor
+      # context cancellation; the simulated pods do sleep.
       - path-except: _test\.go$
         text: time\.Sleep
         linters: [forbidigo]
-      # The clock is forbidden in the packages that decide, and there not in tests.
+      # Decision packages must not read the clock, except in tests.
       - path-except: ^(director/([^/]+|latency/[^/]+|mind/[^/]+)|regions/(scale|spill|proxy/place|proxy/budget)/[^/]+)\.go$
         text: deciding code takes the time
         linters: [forbidigo]

@@ -24,7 +24,7 @@ type rankKey struct {
 // instead.
 //
 // The previous ranking is reused if the keys match, as they often do for the apex. Services with a policy have
-// their own costs and are always ranked afresh.
+// their own costs and are always re-ranked.
 func (p *planner) rank(s *Service, cost [][]regions.Micros) [][]uint16 {
 	by := make([]rankKey, len(s.Supply))
 	for i, have := range s.Supply {

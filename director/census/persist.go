@@ -12,7 +12,7 @@ import (
 type Memory struct {
 	// Misplaced lists the relocated networks.
 	Misplaced []Misplaced
-	// Nearer lists the networks measured to be nearer to another region, by [regions.CellNearer].
+	// Nearer lists the networks measured to be nearer to another region, keyed by [regions.CellNearer].
 	Nearer map[regions.CellID][]netip.Prefix
 }
 

@@ -106,8 +106,8 @@ func (m *Matrix) fillRows() {
 	}
 }
 
-// Rows returns all RTTs by cell and region, or nil if the matrix was built from other arguments. Callers must not
-// modify them.
+// Rows returns all RTTs by cell and region, or nil if the matrix was built for different cells, regions or
+// locations. Callers must not modify the result.
 func (m *Matrix) Rows(cells []regions.Cell, places []regions.ID, at []regions.Location) [][]regions.Micros {
 	if len(cells) != len(m.of) || len(cells) == 0 || &cells[0] != &m.of[0] || !slices.Equal(at, m.at) {
 		return nil

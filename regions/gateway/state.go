@@ -143,7 +143,7 @@ func (g *Gateway) findResponse(v *requestState, r *http.Request) {
 	writeError(v, r, &refusal{status: http.StatusNotFound, text: "no ready pod in this region has the response " + v.route.response})
 }
 
-// missFilter discards a response that says a model has no such response or no pods.
+// missFilter discards 404 responses and no-pod or no-port errors.
 type missFilter struct {
 	http.ResponseWriter
 	header http.Header

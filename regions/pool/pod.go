@@ -56,8 +56,8 @@ type backend struct {
 }
 
 // incarnation is a period in which a backend stays in rotation with the same
-// loaded model. Leases point to it, so that those claimed before the
-// fingerprint was fetched still learn it.
+// loaded model. Leases point to it, so that a lease can read the model's
+// fingerprint even if it was fetched after the lease was claimed.
 type incarnation struct{ fingerprint regions.Fingerprint }
 
 // model is one model's pool.

@@ -105,7 +105,7 @@ func (r *Runner) Run(ctx context.Context) error {
 }
 
 // SetPods replaces the pod set. State is kept while a pod's ID, address and
-// model stay the same; a known ID at a new address starts afresh. Update the
+// model stay the same; a known ID at a new address is a new pod. Update the
 // receiver of OnChange with the set first.
 func (r *Runner) SetPods(pods []regions.Pod) {
 	r.mu.Lock()

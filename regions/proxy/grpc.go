@@ -126,7 +126,7 @@ func (a *attempt) slots() answer.Slots {
 const halfCloseTimeout = time.Second
 
 // releaseIfIdle releases the pod of a gRPC stream with no outstanding requests, and reports whether the
-// stream is idle. Others can then use the slot, and the next request is balanced afresh.
+// stream is idle. Others can then use the slot, and the next request is load-balanced again.
 func (s *stream) releaseIfIdle() bool {
 	if s.calls == nil || s.idle {
 		return s.idle

@@ -35,7 +35,7 @@ func (a *attempt) discardIfStale(info httptrace.GotConnInfo) {
 	}
 }
 
-// lostKeptConn reports whether a failed round trip is to be repeated on a new
+// lostKeptConn reports whether a failed round trip should be retried on a new
 // connection to the same pod, without blame and outside the retry budgets.
 func (a *attempt) lostKeptConn() bool {
 	if a.x.cause() != nil || a.cancelCause() != nil || !a.usesKeepAlive() || !a.connected || a.first.Load() != 0 {

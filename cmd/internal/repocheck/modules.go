@@ -14,7 +14,7 @@ import (
 // MPL-2.0 binds changed files only, and we change none.
 var Allowed = []string{"Apache-2.0", "BSD", "CC0-1.0", "ISC", "MIT", "MPL-2.0"}
 
-// licences are told apart by a phrase of their text. The order matters: the
+// licences are identified by a phrase in their text. The order matters: the
 // MPL's text names the GPL.
 var licences = []struct{ name, phrase string }{
 	{"MPL-2.0", "mozilla public license"},

@@ -94,7 +94,7 @@ func (w *podBody) Close() error {
 	return nil
 }
 
-// Leaves reports whether the current pod is to get no more requests.
+// Leaves reports whether the current pod should receive no more requests.
 func (c *Calls) Leaves() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,8 +102,8 @@ func (c *Calls) Leaves() bool {
 }
 
 // Rest half-closes the stream to the current pod if no response is outstanding, so that the pod
-// can be released. rests reports whether it did. whole is false if the pod is still generating
-// output that is not needed.
+// can be released. The first result reports whether the stream was half-closed. If so, the second
+// is false when the pod is still generating unneeded output.
 func (c *Calls) Rest() (rests, whole bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
-// relay passes events on unchanged and tells a complete stream from a cut one.
+// relay passes events on unchanged and detects truncated streams.
 type relay struct {
 	Payload
 	api      api
@@ -175,8 +175,8 @@ func (r *relay) Continue(time.Time) ([]byte, error) {
 // Refusal implements Narrator.
 func (r *relay) Refusal() resume.Reason { return resume.ReasonOff }
 
-// Interrupt implements Narrator. OpenAI's SDKs raise on data with an error member,
-// which the Responses API's own error event lacks, so that event has both forms.
+// Interrupt implements Narrator. OpenAI's SDKs raise an exception when event data has an "error"
+// field. The Responses API's error event lacks that field, so Interrupt adds it.
 func (r *relay) Interrupt(cause string) (out []byte) {
 	const code = "stream_interrupted"
 	if r.progress.partial {

@@ -9,7 +9,7 @@ import (
 // Queued returns the request to offer to the queue, with MaxWait reduced to what is
 // left of limit. The first call starts the deadline, which then covers every wait,
 // failed connection and refusal by another region. Past it, a request still gets a
-// place that is free at once.
+// destination if one is immediately available.
 func (s *Search) Queued(now time.Time, limit time.Duration) regions.Request {
 	req := *s.Request
 	if s.deadline.IsZero() {

@@ -146,7 +146,7 @@ func (i *Inference) Stopped() bool { return i.session.Stopped() }
 func (i *Inference) Done() bool { return i.final }
 
 // Request returns the request for the first pod: the original, or a copy that also asks for
-// token counts and the final marker. Nothing but the marker signals the end of a response.
+// token counts and the final marker. Only the marker signals the end of a response.
 func (i *Inference) Request() *inferencepb.ModelInferRequest {
 	if i.session.request.reason != "" {
 		if i.wantsMarker {

@@ -312,7 +312,7 @@ func (s *Session) Continue(now time.Time) ([]byte, error) {
 	}
 	left, err := s.cut(now)
 	if !ended && s.finish != "" && s.estimate && s.request.wantsFinish {
-		s.finish = "" // only the pod could have said how the text ends
+		s.finish = "" // only the pod could have reported the finish reason
 		return nil, s.refuse(ReasonCount)
 	}
 	if err != nil {
