@@ -34,9 +34,9 @@ func (u unsure) Bounds() [][]regions.Micros {
 	return out
 }
 
-// TestScoutsGoWhereItMayPay checks exploration from c0, which is estimated to be 40 and 90 ms farther from b and c
+// TestExplorationTargets checks exploration from c0, which is estimated to be 40 and 90 ms farther from b and c
 // than from a.
-func TestScoutsGoWhereItMayPay(t *testing.T) {
+func TestExplorationTargets(t *testing.T) {
 	maybe := map[regions.ID]regions.Micros{"a": 1_000, "b": 500, "c": 800}
 	for _, tt := range []struct {
 		name   string
@@ -97,8 +97,8 @@ func TestScoutsGoWhereItMayPay(t *testing.T) {
 	}
 }
 
-// TestNoScoutsWhereAPolicyDecides checks that exploration respects a host's policy and region restriction.
-func TestNoScoutsWhereAPolicyDecides(t *testing.T) {
+// TestExplorationRespectsPolicy checks that exploration respects a host's policy and region restriction.
+func TestExplorationRespectsPolicy(t *testing.T) {
 	w := onALine(10)
 	w.in.Latency = unsure{w.in.Latency.(line), map[regions.ID]regions.Micros{"a": 1_000, "b": 500, "c": 800}}
 	w.in.Hosts = []Host{{Label: "law", Model: "llama", Only: []regions.ID{"a", "c"}}}

@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-func TestPace(t *testing.T) {
+func TestRelativeRegionSpeed(t *testing.T) {
 	const s = regions.Micros(1_000_000)
 	for _, c := range []struct {
 		name string
@@ -41,9 +41,9 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// TestASlowRegionGetsWhatItGetsDone checks that slots with four times the service time count as a quarter of the
+// TestCapacityScalesWithServiceTime checks that slots with four times the service time count as a quarter of the
 // capacity.
-func TestASlowRegionGetsWhatItGetsDone(t *testing.T) {
+func TestCapacityScalesWithServiceTime(t *testing.T) {
 	w := newWorld()
 	w.in.Settled = true
 	for i, id := range []regions.ID{"fast", "slow"} {

@@ -99,8 +99,8 @@ func TestEndpointThatNeverAnswered(t *testing.T) {
 	}
 }
 
-// TestSecondHandIsStale checks that a relayed status does not count as fresh.
-func TestSecondHandIsStale(t *testing.T) {
+// TestRelayedStatusIsStale checks that a relayed status does not count as fresh.
+func TestRelayedStatusIsStale(t *testing.T) {
 	if regions.SecondHand <= StaleAfter {
 		t.Errorf("a relayed status is at least %v old, but stale only after %v", regions.SecondHand, StaleAfter)
 	}
@@ -118,8 +118,8 @@ func TestJudgeRelayed(t *testing.T) {
 	}
 }
 
-// TestOthersHaveIt checks that a locally lost region stays in service while a majority of directors reach it.
-func TestOthersHaveIt(t *testing.T) {
+// TestMajorityKeepsRegionInService checks that a locally lost region stays in service while a majority of directors reach it.
+func TestMajorityKeepsRegionInService(t *testing.T) {
 	has, not := []regions.ID{"a", "b"}, []regions.ID{"b"}
 	for _, c := range []struct {
 		name   string
@@ -157,9 +157,9 @@ func TestOthersHaveIt(t *testing.T) {
 	}
 }
 
-// TestMostOfTheFleetIsNotLostByOne checks that a director cut off from most regions keeps using those that peers
+// TestIsolatedDirectorKeepsRegions checks that a director cut off from most regions keeps using those that peers
 // still see.
-func TestMostOfTheFleetIsNotLostByOne(t *testing.T) {
+func TestIsolatedDirectorKeepsRegions(t *testing.T) {
 	const at = 5 * time.Second // after the loss
 	for _, c := range []struct {
 		name   string
@@ -202,9 +202,9 @@ func TestMostOfTheFleetIsNotLostByOne(t *testing.T) {
 	}
 }
 
-// TestGivenUpByAndBy checks that regions lost by one director are removed gradually, and those lost by most at
+// TestLocalLossRemovesGradually checks that regions lost by one director are removed gradually, and those lost by most at
 // once.
-func TestGivenUpByAndBy(t *testing.T) {
+func TestLocalLossRemovesGradually(t *testing.T) {
 	const all = "abcde"
 	for _, c := range []struct {
 		name string

@@ -48,8 +48,8 @@ func TestARegionThatFlaps(t *testing.T) {
 	}
 }
 
-// TestWhoLosesAllHoldsNone checks that losing all regions at once causes no hold-down.
-func TestWhoLosesAllHoldsNone(t *testing.T) {
+// TestTotalLossSkipsHoldDown checks that losing all regions at once causes no hold-down.
+func TestTotalLossSkipsHoldDown(t *testing.T) {
 	w := newWorld().region("eu", 5, model("llama", 8, 0, 0)).region("us", 9, model("llama", 8, 0, 0))
 	for at, lost := range [][2]bool{{false, false}, {true, false}, {true, true}, {true, false}, {false, false}} {
 		now := epoch.Add(time.Duration(at) * time.Minute)
@@ -69,9 +69,9 @@ func TestWhoLosesAllHoldsNone(t *testing.T) {
 	}
 }
 
-// TestAHeldRegionHasWhatOthersCantTake checks that a region in hold-down takes only overflow, unless it is the
+// TestHoldDownTakesOnlyOverflow checks that a region in hold-down takes only overflow, unless it is the
 // only one.
-func TestAHeldRegionHasWhatOthersCantTake(t *testing.T) {
+func TestHoldDownTakesOnlyOverflow(t *testing.T) {
 	const all = rowEntries
 	for _, c := range []struct {
 		name     string
@@ -101,8 +101,8 @@ func TestAHeldRegionHasWhatOthersCantTake(t *testing.T) {
 	}
 }
 
-// TestClientsComeBackByAndBy checks that traffic ramps up over 30 s after hold-down.
-func TestClientsComeBackByAndBy(t *testing.T) {
+// TestRampUpAfterHoldDown checks that traffic ramps up over 30 s after hold-down.
+func TestRampUpAfterHoldDown(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		load uint32 // in the other region, of 100 slots

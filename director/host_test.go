@@ -76,8 +76,8 @@ func TestHostsWithRules(t *testing.T) {
 	}
 }
 
-// TestNextByPolicy checks that fallback reasons cite the policy, not distance.
-func TestNextByPolicy(t *testing.T) {
+// TestFallbackReasonCitesPolicy checks that fallback reasons cite the policy, not distance.
+func TestFallbackReasonCitesPolicy(t *testing.T) {
 	w := onALine(10)
 	w.in.Hosts = []Host{{Label: "eu", Model: "llama", Policy: tree(t, policy.Failover, policy.Choice{Region: "c"}, policy.Choice{Region: "b"}, policy.Choice{Region: "a"})}}
 	d, _ := Decide(w.plan(epoch).At("eu"), "llama", client(0, 0))
@@ -86,9 +86,9 @@ func TestNextByPolicy(t *testing.T) {
 	}
 }
 
-// TestOthersMakeRoom checks that unrestricted clients yield capacity to restricted ones, and that a full first
+// TestUnrestrictedClientsYieldCapacity checks that unrestricted clients yield capacity to restricted ones, and that a full first
 // choice overflows to the next.
-func TestOthersMakeRoom(t *testing.T) {
+func TestUnrestrictedClientsYieldCapacity(t *testing.T) {
 	w := onALine(60) // 180 of 300 slots
 	w.in.Hosts = []Host{{Label: "eu", Model: "llama", Only: []regions.ID{"a"}}}
 	w.in.Demand.Hosts = map[string]int64{"eu": million / 2} // 90 slots, of which a takes 85
@@ -112,8 +112,8 @@ func TestOthersMakeRoom(t *testing.T) {
 	}
 }
 
-// TestAnyModelByRules checks that an all-model host's restriction applies to every model.
-func TestAnyModelByRules(t *testing.T) {
+// TestHostRestrictionCoversAllModels checks that an all-model host's restriction applies to every model.
+func TestHostRestrictionCoversAllModels(t *testing.T) {
 	w := newWorld().region("a", 0, model("llama", 10, 1, 0), model("gpt", 10, 1, 0)).region("b", 9, model("llama", 10, 1, 0))
 	w.in.Hosts = []Host{{Label: "eu", Only: []regions.ID{"b"}}}
 	own := w.plan(epoch).At("eu")
@@ -128,8 +128,8 @@ func TestAnyModelByRules(t *testing.T) {
 	}
 }
 
-// TestNobodyLeaves checks that a restricted host never returns another region, whatever their health.
-func TestNobodyLeaves(t *testing.T) {
+// TestHostRestrictionIgnoresHealth checks that a restricted host never returns another region, whatever their health.
+func TestHostRestrictionIgnoresHealth(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
 		ids := []regions.ID{"a", "b", "c", "d"}

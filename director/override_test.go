@@ -80,8 +80,8 @@ func TestOverriddenPlans(t *testing.T) {
 	}
 }
 
-// TestWeighedWithNothing checks that a region of weight 0 takes only overflow.
-func TestWeighedWithNothing(t *testing.T) {
+// TestZeroWeightTakesOnlyOverflow checks that a region of weight 0 takes only overflow.
+func TestZeroWeightTakesOnlyOverflow(t *testing.T) {
 	for load, want := range map[uint32]regions.MilliSlots{50: 0, 80: regions.Slots(40), 100: regions.Slots(100)} {
 		w := onALine(load).orders(override.Override{Do: override.Weight, Region: "a"})
 		w.in.Settled = true
@@ -98,9 +98,9 @@ func TestWeighedWithNothing(t *testing.T) {
 	}
 }
 
-// TestGuestsByWeight checks that spillover follows weights, with zero-weight and recently lost regions as a last
+// TestSpilloverFollowsWeights checks that spillover follows weights, with zero-weight and recently lost regions as a last
 // resort.
-func TestGuestsByWeight(t *testing.T) {
+func TestSpilloverFollowsWeights(t *testing.T) {
 	rows := func(w *world, now time.Time) (out string) {
 		for _, to := range SpillRows(w.plan(now), w.in.Latency, "a")[0].Targets {
 			out += fmt.Sprintf("%s:%d ", to.Region, to.Budget/1000)
@@ -124,9 +124,9 @@ func TestGuestsByWeight(t *testing.T) {
 	}
 }
 
-// TestAFullRegionIsNoWantOfRoom checks that a briefly full region sheds clients to regular regions, not
+// TestSheddingSkipsOverflowOnlyRegions checks that a briefly full region sheds clients to regular regions, not
 // overflow-only ones.
-func TestAFullRegionIsNoWantOfRoom(t *testing.T) {
+func TestSheddingSkipsOverflowOnlyRegions(t *testing.T) {
 	w := newWorld().region("a", 0, model("llama", 100, 0, 0)).region("b", 4, model("llama", 100, 100, 0)).region("c", 9, model("llama", 100, 50, 0))
 	s := w.orders(override.Override{Do: override.Weight, Region: "a"}).plan(epoch).Services["llama"]
 	everyone(s, func(cell, _ int, region uint16) {
@@ -152,8 +152,8 @@ func TestDrainOverTime(t *testing.T) {
 	}
 }
 
-// TestDrainOfTheLost checks that a drained region ranks below lost ones and that its old load expires.
-func TestDrainOfTheLost(t *testing.T) {
+// TestDrainedRanksBelowLost checks that a drained region ranks below lost ones and that its old load expires.
+func TestDrainedRanksBelowLost(t *testing.T) {
 	w := onALine(10).orders(override.Override{Do: override.Drain, Region: "a"})
 	for _, id := range []regions.ID{"a", "b", "c"} {
 		w.probe(id, 5, 0)
@@ -323,9 +323,9 @@ func TestAdopt(t *testing.T) {
 	}
 }
 
-// TestExplainTurns checks that explanations match a resolver's rotation, that 256 intervals reproduce the shares,
+// TestExplainRotation checks that explanations match a resolver's rotation, that 256 intervals reproduce the shares,
 // and that pinned resolvers do not rotate.
-func TestExplainTurns(t *testing.T) {
+func TestExplainRotation(t *testing.T) {
 	w := onALine(10).orders(override.Override{Do: override.Weight, Region: "a", Weight: 500})
 	table := w.plan(epoch)
 	c, came, buckets := client(0, 1), map[regions.ID]int{}, map[int]bool{}

@@ -49,7 +49,7 @@ func TestUnknownClientsSpreadByCapacity(t *testing.T) {
 	}
 }
 
-func TestWhoGetsNothing(t *testing.T) {
+func TestExcludedRegions(t *testing.T) {
 	now := epoch.Add(wellHeard)
 	tests := []struct {
 		name     string
@@ -252,7 +252,7 @@ func TestHostileStatusesBreakNothing(t *testing.T) {
 	}
 }
 
-func TestALostRegionsLoadComesToTheOthers(t *testing.T) {
+func TestLostRegionLoadIsRedistributed(t *testing.T) {
 	// a's 80 sequences do not fit beside b's: the plan must know, and use c.
 	w := newWorld().region("a", 4, model("llama", 100, 80, 0)).region("b", 5, model("llama", 100, 60, 0)).region("c", 9, model("llama", 100, 0, 0))
 	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c4": 1_000_000}}
@@ -265,8 +265,8 @@ func TestALostRegionsLoadComesToTheOthers(t *testing.T) {
 	}
 }
 
-// TestOverfullAlike checks that fleet-wide overload is shared in proportion to capacity.
-func TestOverfullAlike(t *testing.T) {
+// TestOverloadIsSharedByCapacity checks that fleet-wide overload is shared in proportion to capacity.
+func TestOverloadIsSharedByCapacity(t *testing.T) {
 	w := newWorld().region("a", 1, model("llama", 10, 10, 20)).region("b", 8, model("llama", 10, 10, 14)).region("c", 9, model("llama", 20, 6, 0))
 	w.in.Settled = true
 	for _, have := range w.plan(epoch.Add(wellHeard)).Services["llama"].Supply {
@@ -302,8 +302,8 @@ func TestFullRegionsGetFewerNewClients(t *testing.T) {
 	}
 }
 
-// TestAnswersLiveAsLongAsThereIsRoom checks that an answer's TTL follows its region's headroom.
-func TestAnswersLiveAsLongAsThereIsRoom(t *testing.T) {
+// TestTTLFollowsHeadroom checks that an answer's TTL follows its region's headroom.
+func TestTTLFollowsHeadroom(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		load      uint32 // of 100 slots
@@ -365,7 +365,7 @@ func TestTTLsStayShort(t *testing.T) {
 	}
 }
 
-func TestARegionWithoutAnAddressIsNoAnswer(t *testing.T) {
+func TestRegionWithoutAddressIsSkipped(t *testing.T) {
 	w := three()
 	w.status("eu").Endpoints[0].Addrs = nil
 	if got := first(w.plan(epoch.Add(wellHeard)), "llama", client(5, 1)); got != "ap" {
@@ -380,7 +380,7 @@ func TestARegionWithoutModels(t *testing.T) {
 	}
 }
 
-func TestEmptyWorldDecidesNothing(t *testing.T) {
+func TestNoDecisionWithoutRegions(t *testing.T) {
 	table := newWorld().plan(epoch)
 	if _, ok := Decide(table, regions.Apex, client(0, 0)); ok {
 		t.Error("a decision without a region")
@@ -477,9 +477,9 @@ func TestPlanIsDeterministicAndConserves(t *testing.T) {
 	})
 }
 
-// TestACellOfLater checks that a cell missing from the table falls back to its home cell, then to the unknown
+// TestMissingCellFallback checks that a cell missing from the table falls back to its home cell, then to the unknown
 // cell.
-func TestACellOfLater(t *testing.T) {
+func TestMissingCellFallback(t *testing.T) {
 	table := newWorld().region("a", 1, model("llama", 8, 0, 0)).region("b", 8, model("llama", 8, 0, 0)).plan(epoch)
 	for cell, want := range map[regions.CellID]regions.CellID{"c9@a": "c9", "c9": "c9", "xx@a": regions.UnknownCell, "xx": regions.UnknownCell} {
 		who := client(0, 1)

@@ -72,9 +72,9 @@ func TestANewRegionMovesOnlyWhatItTakes(t *testing.T) {
 	})
 }
 
-// TestADrainedRegionGetsNobody checks that a drained region gets neither answers nor spillover while another has
+// TestDrainedRegionGetsNoTraffic checks that a drained region gets neither answers nor spillover while another has
 // the model.
-func TestADrainedRegionGetsNobody(t *testing.T) {
+func TestDrainedRegionGetsNoTraffic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := anyWorld(t, 5)
 		var orders []override.Override
@@ -111,8 +111,8 @@ func TestADrainedRegionGetsNobody(t *testing.T) {
 	})
 }
 
-// TestNoNameVanishes checks that a known model always resolves to a region of the best tier.
-func TestNoNameVanishes(t *testing.T) {
+// TestKnownModelAlwaysResolves checks that a known model always resolves to a region of the best tier.
+func TestKnownModelAlwaysResolves(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w, now := anyWorld(t, 5), epoch
 		w.plan(now)
@@ -145,9 +145,9 @@ func TestNoNameVanishes(t *testing.T) {
 	})
 }
 
-// TestAbsurdFigures checks that extreme reported values cause neither negative load nor routing outside the best
+// TestExtremeCapacityAndLoad checks that extreme reported values cause neither negative load nor routing outside the best
 // tier.
-func TestAbsurdFigures(t *testing.T) {
+func TestExtremeCapacityAndLoad(t *testing.T) {
 	count := rapid.OneOf(rapid.Just(int64(0)), rapid.Int64Range(0, 1000), rapid.Int64Range(0, math.MaxInt64), rapid.Just(int64(math.MaxInt64)))
 	few := func(t *rapid.T, what string) uint32 { return uint32(min(count.Draw(t, what), math.MaxUint32)) }
 	rapid.Check(t, func(t *rapid.T) {
@@ -185,8 +185,8 @@ func TestAbsurdFigures(t *testing.T) {
 	})
 }
 
-// TestMadeUpCounts checks that forged maximal counts for one cell do not reroute other cells.
-func TestMadeUpCounts(t *testing.T) {
+// TestForgedCountsAreContained checks that forged maximal counts for one cell do not reroute other cells.
+func TestForgedCountsAreContained(t *testing.T) {
 	w := newWorld().region("a", 1, model("llama", 100, 40, 0)).region("b", 5, model("llama", 100, 40, 0)).region("c", 9, model("llama", 100, 40, 0))
 	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 18_014_398_509_480, "c5": 1000, "c9": 1000}}
 	table := w.plan(epoch.Add(wellHeard))

@@ -75,7 +75,7 @@ func TestRowsHoldTheirCountsAndMoveLittle(t *testing.T) {
 	})
 }
 
-func TestUnitsFillBucketsEvenly(t *testing.T) {
+func TestPrefixesFillBucketsEvenly(t *testing.T) {
 	var seen [rowEntries]int
 	const each = 100
 	for n := range rowEntries * each {

@@ -93,8 +93,8 @@ func (s *subject) judged(e evidence, p Probe) State {
 	return s.in.Verdicts[0].State
 }
 
-// TestStatesAreAsDrawn checks that every documented transition can occur.
-func TestStatesAreAsDrawn(t *testing.T) {
+// TestDocumentedTransitionsOccur checks that every documented transition can occur.
+func TestDocumentedTransitionsOccur(t *testing.T) {
 	// The signals that lead to each state.
 	leads := map[State]evidence{
 		Ready: {talks: true, answers: true}, Degraded: {talks: true}, Leaving: {talks: true, answers: true, stopping: true},
@@ -140,8 +140,8 @@ func TestStatesAreAsDrawn(t *testing.T) {
 	}
 }
 
-// TestNoOtherStatesFollow checks that random signals cause only documented transitions.
-func TestNoOtherStatesFollow(t *testing.T) {
+// TestNoUndocumentedTransitions checks that random signals cause only documented transitions.
+func TestNoUndocumentedTransitions(t *testing.T) {
 	edges, g := drawn(t), rand.New(rand.NewPCG(1, 2))
 	for range 200 {
 		s, e := newSubject(), evidence{}

@@ -7,9 +7,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestStrays runs four minutes of partly unsteerable traffic (distant resolvers, clients that never resolve
+// TestUnsteerableTraffic runs four minutes of partly unsteerable traffic (distant resolvers, clients that never resolve
 // again). No region may stay above its target while another has room.
-func TestStrays(t *testing.T) {
+func TestUnsteerableTraffic(t *testing.T) {
 	const sequences, slots = 200, 100 // total load, and capacity per region
 	for _, c := range []struct {
 		name   string

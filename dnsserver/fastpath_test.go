@@ -28,8 +28,8 @@ func TestFastPathDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// TestSignedCopies compares signed fast-path and slow-path replies.
-func TestSignedCopies(t *testing.T) {
+// TestSignedFastPathMatchesSlowPath compares signed fast-path and slow-path replies.
+func TestSignedFastPathMatchesSlowPath(t *testing.T) {
 	h, _ := signedOffline(t)
 	worker := newWorkerState(1)
 	for _, name := range []string{"example.test.", "llama.example.test.", "eu.region.example.test."} {

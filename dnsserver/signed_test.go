@@ -165,9 +165,9 @@ func denied(t *testing.T, what string, msg *dns.Msg, qtype uint16, missing bool)
 	}
 }
 
-// TestProofsHideNothing checks that no NSEC record denies a type that the name has for any client
+// TestNSECNeverDeniesExistingTypes checks that no NSEC record denies a type that the name has for any client
 // (RFC 8198).
-func TestProofsHideNothing(t *testing.T) {
+func TestNSECNeverDeniesExistingTypes(t *testing.T) {
 	h, _ := signedOffline(t)
 	for _, name := range everyName {
 		name = (&zone{name: "example.test."}).absolute(name)
@@ -264,9 +264,9 @@ func TestDelv(t *testing.T) {
 	}
 }
 
-// TestCopiesFollowKeys checks that fast-path replies follow key changes immediately and renew their
+// TestFastPathFollowsKeyChanges checks that fast-path replies follow key changes immediately and renew their
 // signatures.
-func TestCopiesFollowKeys(t *testing.T) {
+func TestFastPathFollowsKeyChanges(t *testing.T) {
 	noon := time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 	change := noon.Add(90 * time.Minute)
 	long := noon.Add(-24 * time.Hour)
@@ -300,8 +300,8 @@ func TestCopiesFollowKeys(t *testing.T) {
 	}
 }
 
-// TestCopiedKeys checks that queries without DO also see key changes.
-func TestCopiedKeys(t *testing.T) {
+// TestKeyChangesWithoutDO checks that queries without DO also see key changes.
+func TestKeyChangesWithoutDO(t *testing.T) {
 	noon := time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 	long, change := noon.Add(-24*time.Hour), noon.Add(time.Minute)
 	keys, _ := generateKeys(t, dns.ED25519, 2, dnssec.Times{Created: long, Publish: long, Activate: long}, dnssec.Times{Created: long, Publish: change, Activate: change})

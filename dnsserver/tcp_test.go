@@ -224,9 +224,9 @@ func TestTCPIdle(t *testing.T) {
 	regionstest.Eventually(t, testTimeout, closedFor(s, closedIdle), "the idle connection's end")
 }
 
-// TestTCPDeafReader: a client that sends and never reads loses its connection
+// TestTCPClientNeverReads: a client that sends and never reads loses its connection
 // and costs others nothing.
-func TestTCPDeafReader(t *testing.T) {
+func TestTCPClientNeverReads(t *testing.T) {
 	s, addr := serve(t, func(o *Options) {
 		o.Limits.TCPWrite = 100 * time.Millisecond
 		o.Limits.TCPWorkers = 2

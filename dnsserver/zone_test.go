@@ -59,7 +59,7 @@ func TestZoneRefuses(t *testing.T) {
 	}
 }
 
-func TestZoneTakes(t *testing.T) {
+func TestZoneAcceptsValidRecords(t *testing.T) {
 	opts := testOptions().Zone
 	opts.Name = "Example.TEST."
 	opts.NS = append(opts.NS, NameServer{Name: "ns.elsewhere.test."})

@@ -11,7 +11,7 @@ import (
 
 // A peer with only the gossip key receives no records, is evicted quickly and cannot block key
 // rotation.
-func TestStrangerIsPutOut(t *testing.T) {
+func TestUncertifiedPeerIsEvicted(t *testing.T) {
 	for name, member := range map[string]func(w *cluster) (string, *thief){
 		"no certificate":     func(*cluster) (string, *thief) { return "d9", &thief{} },
 		"of another fleet":   func(w *cluster) (string, *thief) { return "d9", &thief{id: stranger(w)} },

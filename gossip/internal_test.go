@@ -125,7 +125,7 @@ type brokenEpochs struct{}
 func (brokenEpochs) Load() (uint64, error) { return 0, errors.New("no disk") }
 func (brokenEpochs) Save(uint64) error     { return nil }
 
-func TestJudgeExpiry(t *testing.T) {
+func TestRecordWithExpiredCertificate(t *testing.T) {
 	id := testIdentity(t, testFleet(t), fleet.RoleDirector, "d1")
 	body := &wire.Body{Kind: wire.Kind_RECORD, Origin: "d1", Epoch: 1, Version: 1}
 	raw, err := wire.EncodeBody(body)
@@ -177,7 +177,7 @@ func TestStoreBounds(t *testing.T) {
 }
 
 // Pruned records keep their version until the certificate expires.
-func TestStoreKeepsTheOrder(t *testing.T) {
+func TestPrunedRecordsKeepVersion(t *testing.T) {
 	s := newStore()
 	k := recordKey{kind: wire.Kind_STATUS, origin: "eu"}
 	r := func(version uint64, at time.Time) *record {
@@ -198,7 +198,7 @@ func TestStoreKeepsTheOrder(t *testing.T) {
 }
 
 // Receipt times include the relayed age and never move backwards.
-func TestHeardNeverGoesBack(t *testing.T) {
+func TestReceiptTimeIsMonotonic(t *testing.T) {
 	s := newStore()
 	k := recordKey{kind: wire.Kind_STATUS, origin: "eu"}
 	for i, step := range []struct{ heard, want time.Duration }{{0, 0}, {-5 * time.Second, 0}, {3 * time.Second, 3 * time.Second}} {
@@ -232,7 +232,7 @@ func TestStateIsBounded(t *testing.T) {
 }
 
 // Send queues coalesce by key, drop on overflow and never block the caller.
-func TestLanes(t *testing.T) {
+func TestSendQueues(t *testing.T) {
 	release, drops := make(chan struct{}), atomic.Int32{}
 	var sent [][]byte
 	l := &sendQueues{
@@ -275,9 +275,9 @@ func TestLanes(t *testing.T) {
 	}
 }
 
-// TestPacketRoom checks the sum of memberlist's overheads against what it really
+// TestPacketOverhead checks the sum of memberlist's overheads against what it really
 // sends.
-func TestPacketRoom(t *testing.T) {
+func TestPacketOverhead(t *testing.T) {
 	for _, label := range []string{"", "x", strings.Repeat("l", 40)} {
 		for _, key := range [][]byte{nil, make([]byte, 32)} {
 			sizes := &sizer{Transport: gossiptest.NewNetwork(1).Transport(netip.MustParseAddrPort("10.0.0.1:7946"))}

@@ -123,7 +123,7 @@ func TestKeyRotation(t *testing.T) {
 }
 
 // A key cannot be removed while it is a member's only persisted key.
-func TestKeysThatCannotBeKept(t *testing.T) {
+func TestOnlyPersistedKeyIsNotRemoved(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		f := &keyFile{broken: true, ring: ring.Ring{ring.Secret(gossipKey)}}
@@ -152,7 +152,7 @@ func TestKeysThatCannotBeKept(t *testing.T) {
 }
 
 // Members whose clocks differ by half a day stay connected across the daily key change.
-func TestMidnight(t *testing.T) {
+func TestDailyKeyChangeWithClockSkew(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		const before = 24*time.Hour - 30*time.Second // virtual time begins at midnight
 		d := w.add("d1", func(o *gossip.Options) { o.Now = func() time.Time { return time.Now().Add(before) } })
@@ -169,7 +169,7 @@ func TestMidnight(t *testing.T) {
 
 // After a revoked certificate is replaced, the keyring status is republished promptly so that
 // keys can be rotated. It is not counted as a replay.
-func TestKeysAreSaidAgain(t *testing.T) {
+func TestKeyringStatusIsRepublished(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		a := w.agent("eu-west/a")
@@ -193,7 +193,7 @@ func TestKeysAreSaidAgain(t *testing.T) {
 }
 
 // A member with the wrong key rejoins once it is given the current key file.
-func TestWrongKeyIsMended(t *testing.T) {
+func TestRejoinAfterKeyFix(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		a := w.add("eu-west/a", func(o *gossip.Options) { o.Keys = [][]byte{make([]byte, gossip.KeySize)} })

@@ -96,7 +96,7 @@ func TestLinkedAgent(t *testing.T) {
 }
 
 // A director can dial a linked agent.
-func TestLinkedAgentIsAsked(t *testing.T) {
+func TestDirectorDialsLinkedAgent(t *testing.T) {
 	t.Parallel()
 	l := newLive(t)
 	d := l.start(l.options("ns1"))

@@ -14,7 +14,7 @@ import (
 )
 
 // An agent keeps sending to a director that is marked dead, but only for a limited time.
-func TestWhoSeemsDeadIsStillSent(t *testing.T) {
+func TestAgentKeepsSendingToDeadDirector(t *testing.T) {
 	now := start
 	id := testIdentity(t, testFleet(t), fleet.RoleDirector, "ns1")
 	m := newMembers(func() time.Time { return now }, func(fleet.KeyID) *fleet.Cert { return id.Cert })
@@ -49,7 +49,7 @@ func TestWhoSeemsDeadIsStillSent(t *testing.T) {
 }
 
 // A linked agent's partial view counts as consistent if its overrides match.
-func TestLinkedAgentIsNoDifference(t *testing.T) {
+func TestLinkedAgentViewIsConsistent(t *testing.T) {
 	o := testOptions(t)
 	n, err := New(o)
 	if err != nil {

@@ -67,7 +67,7 @@ func TestForget(t *testing.T) {
 }
 
 // A second process with the same name is refused, and each side logs the conflict once.
-func TestTwoOfOneName(t *testing.T) {
+func TestDuplicateMemberName(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		var heard, own bytes.Buffer
 		logTo := func(b *bytes.Buffer) func(*gossip.Options) {
@@ -100,7 +100,7 @@ func TestTwoOfOneName(t *testing.T) {
 }
 
 // When a duplicate of a member leaves, the original keeps receiving records.
-func TestNamesakeLeaves(t *testing.T) {
+func TestDuplicateMemberLeaves(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		ns1 := w.add("ns1", nil)
 		w.add("ns2", nil)

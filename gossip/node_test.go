@@ -309,7 +309,7 @@ func TestSpillRows(t *testing.T) {
 }
 
 // Records of unknown kinds reach all members by push/pull.
-func TestRecordsTravel(t *testing.T) {
+func TestUnknownRecordKindsPropagate(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d1 := w.add("d1", nil)
 		a := w.agent("eu-west/a")

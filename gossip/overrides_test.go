@@ -85,7 +85,7 @@ func TestOverrideSpreads(t *testing.T) {
 
 // Conflicting overrides from both sides of a partition converge, and the drain that the other
 // operator had not seen stays active.
-func TestOverridesOfHalves(t *testing.T) {
+func TestOverridesConvergeAfterPartition(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		alice, bob := w.operator("alice"), w.operator("bob")
 		ns1, ns2 := w.add("ns1", nil), w.add("ns2", nil)
@@ -110,7 +110,7 @@ func TestOverridesOfHalves(t *testing.T) {
 }
 
 // Overrides survive a crash of the whole fleet, even for ten days.
-func TestOverridesOutlive(t *testing.T) {
+func TestOverridesSurviveFleetCrash(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		ns1 := w.add("ns1", nil)
 		w.submitOverride(w.operator("alice"), ns1, drainEU)

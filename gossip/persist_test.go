@@ -63,7 +63,7 @@ func TestMemory(t *testing.T) {
 }
 
 // Persisted state is verified like network input.
-func TestMemoryIsNotBelieved(t *testing.T) {
+func TestPersistedStateIsVerified(t *testing.T) {
 	a := testFleet(t)
 	honest := directorWithStatuses(t, a, newStatuses(t, a, "eu")).Memory()
 	other := testFleet(t)

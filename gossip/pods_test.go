@@ -52,7 +52,7 @@ func (p *proc) podLoadsFrom(t *testing.T, origin string) (loads []uint32, age ti
 }
 
 // Pod loads go only to agents of the same region, and only directly.
-func TestPodsAreForTheRegionsAgents(t *testing.T) {
+func TestPodLoadsStayInRegion(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		w.net.Delay(oneWay(10 * time.Millisecond))
 		d, a, b, us := w.add("d1", nil), w.agent("eu-west/a"), w.agent("eu-west/b"), w.agent("us-east/a")

@@ -45,7 +45,7 @@ func TestManySpillRows(t *testing.T) {
 }
 
 // Pod loads are not retained for push/pull or republishing.
-func TestPodsAreKeptByNobody(t *testing.T) {
+func TestPodLoadsAreNotRetained(t *testing.T) {
 	o := testOptions(t)
 	a := testFleet(t)
 	o.Name, o.Identity, o.Roots = "eu-west/a", testIdentity(t, a, fleet.RoleRegion, "eu-west"), fleet.NewRoots(a)
@@ -77,7 +77,7 @@ func TestPodsAreKeptByNobody(t *testing.T) {
 }
 
 // A member can supersede any valid record under its own name.
-func TestOutrank(t *testing.T) {
+func TestMemberSupersedesOwnRecords(t *testing.T) {
 	for name, c := range map[string]struct{ epoch, version, wantEpoch, wantVersion uint64 }{
 		"before":     {1, 0, 1, 1},
 		"same epoch": {1, 9, 2, 1},

@@ -159,7 +159,7 @@ func TestSynced(t *testing.T) {
 
 // Merges are atomic. The test observes one in progress through the clock, which is read for
 // each record.
-func TestNobodySeesHalfOfAState(t *testing.T) {
+func TestMergeIsAtomic(t *testing.T) {
 	a := testFleet(t)
 	var names []string
 	for i := range 20 {

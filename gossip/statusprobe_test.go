@@ -64,7 +64,7 @@ func (p *pair) stored() (age time.Duration, draining bool) {
 }
 
 // A probed status is fresh as long as the agent keeps updating it.
-func TestAskedStatusIsFresh(t *testing.T) {
+func TestProbedStatusIsFresh(t *testing.T) {
 	p := newPair(t, testFleet(t))
 	for _, draining := range []bool{false, true, false} {
 		p.now = p.now.Add(time.Minute)
@@ -85,7 +85,7 @@ func TestAskedStatusIsFresh(t *testing.T) {
 
 // A status that arrives by probe and then by gossip counts as directly received. Replaying it
 // later does not refresh that time.
-func TestAnswersOvertakeGossip(t *testing.T) {
+func TestProbedStatusArrivesBeforeGossip(t *testing.T) {
 	p := newPair(t, testFleet(t))
 	p.publish(false)
 	p.probe(nil)
@@ -106,7 +106,7 @@ func TestAnswersOvertakeGossip(t *testing.T) {
 }
 
 // Statuses from before the last probe cannot be replayed, even ones the director missed.
-func TestRecordingsAreWorthless(t *testing.T) {
+func TestReplayedStatusesAreRejected(t *testing.T) {
 	p := newPair(t, testFleet(t))
 	p.publish(false)
 	if _, err := p.agent.Account(nil); err != nil { // never delivered to the director
@@ -124,7 +124,7 @@ func TestRecordingsAreWorthless(t *testing.T) {
 }
 
 // A partitioned agent recovers its lost epoch from a status probe.
-func TestAskedWithoutItsEpoch(t *testing.T) {
+func TestProbeRestoresLostEpoch(t *testing.T) {
 	a := testFleet(t)
 	p := newPair(t, a)
 	before := newStatuses(t, a, "eu") // epoch 9
@@ -153,7 +153,7 @@ func TestAskedWithoutItsEpoch(t *testing.T) {
 }
 
 // Statuses of other regions in a probe response are ignored.
-func TestNobodyAnswersForOthers(t *testing.T) {
+func TestProbeIgnoresOtherRegions(t *testing.T) {
 	a := testFleet(t)
 	p := newPair(t, a)
 	us, err := wire.DecodeState(newStatuses(t, a, "us").state)
@@ -168,7 +168,7 @@ func TestNobodyAnswersForOthers(t *testing.T) {
 }
 
 // A relayed status is never fresh, whatever age the relay claims.
-func TestSecondHandIsNeverFresh(t *testing.T) {
+func TestRelayedStatusIsNeverFresh(t *testing.T) {
 	a := testFleet(t)
 	all := newStatuses(t, a, "eu")
 	held, err := wire.DecodeState(all.state)

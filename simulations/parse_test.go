@@ -132,7 +132,7 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-func TestCheckOfGo(t *testing.T) {
+func TestCheckDrillBuiltInCode(t *testing.T) {
 	for want, change := range map[string]func(*Drill){
 		"name: is empty":                                       func(d *Drill) { d.Name = "" },
 		"timeline[0]: crash needs region":                      func(d *Drill) { d.Timeline = []Fault{{Do: Crash}} },

@@ -210,7 +210,7 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-func TestRequestsCostNothing(t *testing.T) {
+func TestRecordingDoesNotAllocate(t *testing.T) {
 	r := NewRecorder(DefaultDrill(), []regions.ID{"eu", "us", "ap"})
 	q := Request{Arrived: time.Second, First: time.Second, Sent: 1, Away: true}
 	if n := testing.AllocsPerRun(1000, func() { r.Request(q); r.Load(time.Second, 1, 2, 3) }); n > 0.01 {
@@ -225,7 +225,7 @@ func BenchmarkRequest(b *testing.B) {
 	}
 }
 
-func TestFaultForPeople(t *testing.T) {
+func TestFaultFormatting(t *testing.T) {
 	for want, f := range map[string]Fault{
 		"slow region eu pods 2 by 2.5 for 10s": {At: time.Second, Do: Slow, Region: "eu", Pods: 2, By: 2.5, For: 10 * time.Second},
 		"fail region eu share 0.3":             {Do: Fail, Region: "eu", Share: 300},
@@ -237,9 +237,9 @@ func TestFaultForPeople(t *testing.T) {
 	}
 }
 
-// TestOrderIsNoMatter checks that the result does not depend on the order in which requests
+// TestResultIsOrderIndependent checks that the result does not depend on the order in which requests
 // end.
-func TestOrderIsNoMatter(t *testing.T) {
+func TestResultIsOrderIndependent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := DefaultDrill()
 		d.For, d.Warm = 12*time.Second, 2*time.Second

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestResolverKeeps(t *testing.T) {
+func TestResolverCacheLifetime(t *testing.T) {
 	const s = time.Second
 	for _, c := range []struct{ ttl, top, floor, want time.Duration }{
 		{20 * s, 0, 0, 20 * s}, {20 * s, 5 * s, 0, 5 * s}, {2 * s, 5 * s, 0, 2 * s}, {20 * s, 0, 300 * s, 300 * s}, {400 * s, 0, 300 * s, 400 * s}, {0, 0, 0, 0},

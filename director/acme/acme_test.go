@@ -68,8 +68,8 @@ func (f *fleet) add(name string) *Book {
 
 func token(i int) string { return fmt.Sprintf("%043d", i) }
 
-// TestAllKnow checks that every director serves a change once it succeeds.
-func TestAllKnow(t *testing.T) {
+// TestChangeReachesAllDirectors checks that every director serves a change once it succeeds.
+func TestChangeReachesAllDirectors(t *testing.T) {
 	for _, lost := range []int{0, 1, 5} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFleet("ns1", "ns2", "ns3")
@@ -103,8 +103,8 @@ func TestAllKnow(t *testing.T) {
 	}
 }
 
-// TestOneIsDeaf checks that a change fails while a live peer has not acknowledged it.
-func TestOneIsDeaf(t *testing.T) {
+// TestChangeFailsWithoutPeerAck checks that a change fails while a live peer has not acknowledged it.
+func TestChangeFailsWithoutPeerAck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet("ns1", "ns2", "ns3")
 		f.deaf["ns3"] = true

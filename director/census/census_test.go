@@ -96,8 +96,8 @@ func TestSum(t *testing.T) {
 	}
 }
 
-// TestClientsNextDoor checks that a 1 ms RTT is not mistaken for a missing one.
-func TestClientsNextDoor(t *testing.T) {
+// TestLowRTTIsNotMissing checks that a 1 ms RTT is not mistaken for a missing one.
+func TestLowRTTIsNotMissing(t *testing.T) {
 	c := New()
 	c.Take(noon, "eu/a", "eu", page(64_000, 1_000, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24"))
 	want := []regions.Reach{{Cell: "c1", Region: "eu", RTT: 1_000, Blocks: 2}}
@@ -106,8 +106,8 @@ func TestClientsNextDoor(t *testing.T) {
 	}
 }
 
-// TestWaysAreRemembered checks that idle networks' RTTs are kept for a day unless active networks need the space.
-func TestWaysAreRemembered(t *testing.T) {
+// TestIdleNetworkRTTRetention checks that idle networks' RTTs are kept for a day unless active networks need the space.
+func TestIdleNetworkRTTRetention(t *testing.T) {
 	c, there := New(), []string{"eu/a"}
 	c.Take(noon, "eu/a", "eu", page(64_000, 9_000, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24"))
 	for hours, want := range map[int]int{0: 1, 1: 1, 23: 1, 25: 0} {
@@ -195,8 +195,8 @@ func TestMisplaced(t *testing.T) {
 	}
 }
 
-// TestWhoIsNotMoved checks the override exemption, the per-region limit and persistence.
-func TestWhoIsNotMoved(t *testing.T) {
+// TestRelocationLimits checks the override exemption, the per-region limit and persistence.
+func TestRelocationLimits(t *testing.T) {
 	c, units := New(), []string{"10.1.9.0/24", "10.2.0.0/24"}
 	for i := range 300 {
 		units = append(units, fmt.Sprintf("10.1.%d.0/24", 10+i%200), fmt.Sprintf("10.21.%d.0/24", i%200))

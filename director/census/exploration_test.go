@@ -9,9 +9,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestScoutsSpeakForAll checks that a few of c1's 256 networks represent the cell only if exploration sent them,
+// TestExplorationRepresentsCell checks that a few of c1's 256 networks represent the cell only if exploration sent them,
 // even after the cell starts to follow.
-func TestScoutsSpeakForAll(t *testing.T) {
+func TestExplorationRepresentsCell(t *testing.T) {
 	var all, scouts, others []string
 	for i := range 256 {
 		unit := fmt.Sprintf("10.1.%d.0/24", i)

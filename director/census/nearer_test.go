@@ -74,9 +74,9 @@ func TestTrials(t *testing.T) {
 	}
 }
 
-// TestFewAreOnTrial checks that at most a sixteenth of networks are on trial, that all batches are scanned, and
+// TestTrialShareIsBounded checks that at most a sixteenth of networks are on trial, that all batches are scanned, and
 // that results persist.
-func TestFewAreOnTrial(t *testing.T) {
+func TestTrialShareIsBounded(t *testing.T) {
 	t.Parallel()
 	const cells, each = 100, 200
 	c := New()

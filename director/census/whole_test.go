@@ -187,9 +187,9 @@ func (w *whole) reaches(now time.Time, t *tally) (out []regions.Reach) {
 	return out
 }
 
-// TestSumIsTheWhole compares incremental and full aggregation under agent churn, shared networks, decay, expiry
+// TestIncrementalSumMatchesFull compares incremental and full aggregation under agent churn, shared networks, decay, expiry
 // and map changes.
-func TestSumIsTheWhole(t *testing.T) {
+func TestIncrementalSumMatchesFull(t *testing.T) {
 	t.Parallel()
 	agents := []struct {
 		name   string

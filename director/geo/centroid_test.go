@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-func TestCentroidsAreWherePeopleLive(t *testing.T) {
+func TestCentroidLocations(t *testing.T) {
 	cells, err := centroids()
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func TestCentroidsAreWherePeopleLive(t *testing.T) {
 	}
 }
 
-func TestCentroidsThatAreRefused(t *testing.T) {
+func TestInvalidCentroids(t *testing.T) {
 	const head = "code,lat_microdeg,lon_microdeg,population\n"
 	for name, rows := range map[string]string{
 		"nothing":          "",

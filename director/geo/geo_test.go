@@ -23,7 +23,7 @@ func embedded(tb testing.TB) *Map {
 	return m
 }
 
-func TestDefaultKnowsWherePeopleAre(t *testing.T) {
+func TestDefaultLocatesKnownAddresses(t *testing.T) {
 	m := embedded(t)
 	for _, c := range []struct {
 		addr string
@@ -54,13 +54,13 @@ func TestDefaultKnowsWherePeopleAre(t *testing.T) {
 	}
 }
 
-func TestNoAddressIsNowhere(t *testing.T) {
+func TestInvalidAddressIsUnknown(t *testing.T) {
 	if got, want := embedded(t).Locate(netip.Addr{}), (regions.Client{Cell: regions.UnknownCell}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
-func TestDefaultIsOneAndKnowsItsAge(t *testing.T) {
+func TestDefaultIsCachedWithBuildDate(t *testing.T) {
 	m := embedded(t)
 	if embedded(t) != m {
 		t.Error("the default was read twice")

@@ -200,7 +200,7 @@ func TestOneNetworkForEverything(t *testing.T) {
 	checkPlaces(t, m, []place{{"1.2.3.4", "NZ", "1.0.0.0/8"}, {"2a00::1", "NZ", "2a00::/20"}, {"::1", "NZ", "::/20"}})
 }
 
-func TestOpenRefusesWhatNamesNoCountry(t *testing.T) {
+func TestOpenRequiresCountryData(t *testing.T) {
 	asn := countryType
 	asn.DatabaseType = "GeoLite2-ASN"
 	number := mmdbtype.Map{"autonomous_system_number": mmdbtype.Uint32(64500)}
@@ -302,7 +302,7 @@ func handmade(nodes [][2]uint32) []byte {
 	return b
 }
 
-func TestTreesThatNobodyCanWalkAreRefused(t *testing.T) {
+func TestMalformedTreesAreRejected(t *testing.T) {
 	const n = 100
 	data := uint32(n + 16)
 	if _, err := Open(handmade([][2]uint32{{17, 17}})); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestInsertedIsOverlaid checks that inserted and overlay agree on disjoint spans.
-func TestInsertedIsOverlaid(t *testing.T) {
+// TestInsertedMatchesOverlay checks that inserted and overlay agree on disjoint spans.
+func TestInsertedMatchesOverlay(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		tab, all := smallTable.Draw(rt, "table"), smallSpans.Draw(rt, "spans")
 		slices.SortFunc(all, func(a, b span) int { return int(a.start) - int(b.start) })
@@ -26,7 +26,7 @@ func TestInsertedIsOverlaid(t *testing.T) {
 	})
 }
 
-func TestMovesYieldToTheOperator(t *testing.T) {
+func TestOverridesBeatRelocations(t *testing.T) {
 	m, err := small(t).WithOverrides([]Override{{Prefix: prefix("11.64.0.0/16"), Country: "US"}, {Prefix: prefix("2b00::/12"), Cell: "lab", Location: osaka}})
 	if err != nil {
 		t.Fatal(err)

@@ -27,7 +27,7 @@ func small(tb testing.TB) *Map {
 	return m
 }
 
-func TestOverridesCutWhatSurroundsThem(t *testing.T) {
+func TestOverridesSplitEnclosingPrefixes(t *testing.T) {
 	base := small(t)
 	m, err := base.WithOverrides([]Override{
 		{Prefix: prefix("11.64.0.0/16"), Cell: "office", Location: berlin, Weight: 5},
@@ -115,7 +115,7 @@ func TestOverrideOfEverything(t *testing.T) {
 	})
 }
 
-func TestOverridesThatAreRefused(t *testing.T) {
+func TestInvalidGeoOverrides(t *testing.T) {
 	good := Override{Prefix: prefix("192.0.2.0/24"), Cell: "office", Location: berlin}
 	with := func(change func(*Override)) []Override {
 		o := good

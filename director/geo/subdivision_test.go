@@ -36,8 +36,8 @@ func flatTown(country, state string, lat, lon float64) mmdbtype.Map {
 	return r
 }
 
-// TestFarStates checks that only distant subdivisions become cells.
-func TestFarStates(t *testing.T) {
+// TestDistantSubdivisions checks that only distant subdivisions become cells.
+func TestDistantSubdivisions(t *testing.T) {
 	for _, form := range []struct {
 		name   string
 		opts   mmdbwriter.Options
@@ -91,9 +91,9 @@ func TestFarStates(t *testing.T) {
 	}
 }
 
-// TestWantedParts checks that nearby subdivisions become cells only on request, including nested ones, and that
+// TestRequestedSubdivisions checks that nearby subdivisions become cells only on request, including nested ones, and that
 // unknown ones do not.
-func TestWantedParts(t *testing.T) {
+func TestRequestedSubdivisions(t *testing.T) {
 	london := town("GB", "ENG", 51.5, -0.1)
 	london["subdivisions"] = mmdbtype.Slice{mmdbtype.Map{"iso_code": mmdbtype.String("ENG")}, mmdbtype.Map{"iso_code": mmdbtype.String("LND")}}
 	data := makeDB(t, cityType,
@@ -122,8 +122,8 @@ func TestWantedParts(t *testing.T) {
 	}
 }
 
-// TestMostParts checks that subdivisions beyond the index limit fall back to their country.
-func TestMostParts(t *testing.T) {
+// TestSubdivisionLimit checks that subdivisions beyond the index limit fall back to their country.
+func TestSubdivisionLimit(t *testing.T) {
 	cells, err := centroids()
 	if err != nil {
 		t.Fatal(err)

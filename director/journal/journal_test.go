@@ -45,9 +45,9 @@ func stop(t *testing.T, j *journal.Journal) {
 	}
 }
 
-// TestADrillAgain records a failure drill with three directors and checks that each replayed decision has the same
+// TestReplayMatchesDrill records a failure drill with three directors and checks that each replayed decision has the same
 // ID and candidates.
-func TestADrillAgain(t *testing.T) {
+func TestReplayMatchesDrill(t *testing.T) {
 	t.Parallel()
 	d, err := drills.Load("everything-at-once")
 	if err != nil {
@@ -56,8 +56,8 @@ func TestADrillAgain(t *testing.T) {
 	again(t, d)
 }
 
-// TestScoutsAgain replays a drill with exploration traffic.
-func TestScoutsAgain(t *testing.T) {
+// TestReplayWithExploration replays a drill with exploration traffic.
+func TestReplayWithExploration(t *testing.T) {
 	t.Parallel()
 	d, err := simulations.Parse(t.Name(), []byte(`
 for: 3m
@@ -185,8 +185,8 @@ func plan(at time.Time, lon int32) journal.Plan {
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// TestRing checks rotation, the size limit and recovery from truncation.
-func TestRing(t *testing.T) {
+// TestJournalRotation checks rotation, the size limit and recovery from truncation.
+func TestJournalRotation(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "journal")
 	const most = 64 << 10
 	j := open(t, path, most)
@@ -257,8 +257,8 @@ func TestRing(t *testing.T) {
 	}
 }
 
-// TestWrittenInTime checks that entries are flushed within a second.
-func TestWrittenInTime(t *testing.T) {
+// TestFlushInterval checks that entries are flushed within a second.
+func TestFlushInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "journal")
 		j := open(t, path, 1<<20)

@@ -71,9 +71,9 @@ func TestLeast(t *testing.T) {
 	}
 }
 
-// TestALoneLiar checks that implausible RTT reports attract no clients, and plausible ones only those that lose
+// TestFalseRTTReports checks that implausible RTT reports attract no clients, and plausible ones only those that lose
 // little.
-func TestALoneLiar(t *testing.T) {
+func TestFalseRTTReports(t *testing.T) {
 	cells := []regions.Cell{{ID: "office", Location: at(48.9, 2.4), Known: true}} // in Paris
 	for id, place := range map[regions.CellID]regions.Location{
 		"US": at(37, -93), "BR": at(-19, -46), "AR": at(-34, -61), "ZA": at(-28, 28), "GB": at(52, -1), "DE": at(51, 10), "EG": at(30, 31), "JP": at(36, 138),

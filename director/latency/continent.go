@@ -19,7 +19,7 @@ const (
 )
 
 // paces is the RTT in microseconds per 10 km of great circle between two continents; ideal fibre is 100. Pacific
-// cables are nearly straight, while the southern continents connect through the north. TestPacesAreTheFit derives
+// cables are nearly straight, while the southern continents connect through the north. TestContinentFactorsMatchFit derives
 // the values from RTTs between 50 Azure regions (early 2026, CC BY 4.0).
 var paces = [continents][]regions.Micros{
 	northAmerica:  {171},

@@ -50,8 +50,8 @@ func fit(places []Place, rtt map[[2]regions.ID]regions.Micros) (out [continents]
 	return out
 }
 
-// TestPacesAreTheFit also cross-validates the fit, holding out all regions within 500 km.
-func TestPacesAreTheFit(t *testing.T) {
+// TestContinentFactorsMatchFit also cross-validates the fit, holding out all regions within 500 km.
+func TestContinentFactorsMatchFit(t *testing.T) {
 	places, rtt := measured(t)
 	if want := fit(places, rtt); !reflect.DeepEqual(paces, want) {
 		t.Errorf("the fit is %v", want)

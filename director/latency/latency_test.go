@@ -118,7 +118,7 @@ func TestRootIsTheFloor(t *testing.T) {
 
 // The numbers are golden: a change here changes plans between versions that run
 // side by side.
-func TestEstimateIsTheFit(t *testing.T) {
+func TestEstimateGolden(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		a, b regions.Location
@@ -144,14 +144,14 @@ func TestNoEstimateBeatsLight(t *testing.T) {
 	})
 }
 
-func TestNowhereIsTheMeanOfRandomPlaces(t *testing.T) {
+func TestUnknownLocationUsesMeanRTT(t *testing.T) {
 	want := 23_400 + 16.5*math.Pi*6371.009/2
 	if math.Abs(float64(Nowhere)-want) > 100 {
 		t.Errorf("nowhere is %d µs, want about %.0f", Nowhere, want)
 	}
 }
 
-func TestMatrixSaysWhatThePriorSays(t *testing.T) {
+func TestMatrixMatchesPrior(t *testing.T) {
 	cells := []regions.Cell{
 		{ID: "DE", Location: at(51, 10), Known: true},
 		{ID: "JP", Location: at(35, 137), Known: true},

@@ -10,7 +10,7 @@ import (
 // Frankfurt, London and New York, of which London is to be far from New York by a detour.
 var fleet = []Place{{"fra", at(50.11, 8.68)}, {"lon", at(51.51, -0.13)}, {"nyc", at(40.71, -74.01)}}
 
-func TestRegionsAreAsFarAsMeasured(t *testing.T) {
+func TestMeasuredRegionRTTs(t *testing.T) {
 	m := Estimates(nil, fleet, []regions.Trip{
 		{A: "fra", B: "lon", RTT: 15_000, Error: 40},
 		{A: "lon", B: "nyc", RTT: 40_000, Error: 40},   // light takes 56 ms
@@ -35,9 +35,9 @@ func TestRegionsAreAsFarAsMeasured(t *testing.T) {
 	}
 }
 
-// TestClientsShareTheirRegionsWays checks that a region's residual corrects nearby clients, fading with distance
+// TestMeshCorrectsNearbyClients checks that a region's residual corrects nearby clients, fading with distance
 // and capped at maxCorrection.
-func TestClientsShareTheirRegionsWays(t *testing.T) {
+func TestMeshCorrectsNearbyClients(t *testing.T) {
 	cells := []regions.Cell{
 		{ID: "at the region", Location: fleet[1].Location, Known: true},
 		{ID: "Paris", Location: at(48.86, 2.35), Known: true},

@@ -17,8 +17,8 @@ var (
 	coasts = []Place{{"east", at(38.9, -77.5)}, {"west", at(45.8, -119.7)}, {"canada", at(45.5, -73.6)}, {"ireland", at(53.4, -6.3)}}
 )
 
-// TestOneNetwork checks region selection for one network in a country whose default is east.
-func TestOneNetwork(t *testing.T) {
+// TestPerNetworkRegionSelection checks region selection for one network in a country whose default is east.
+func TestPerNetworkRegionSelection(t *testing.T) {
 	m := Estimates([]regions.Cell{states}, append([]Place{{"without the model", at(40, -83)}}, coasts...), nil).
 		Among(func(id regions.ID) bool { return id != "without the model" })
 	type ms = map[regions.ID]regions.Micros
@@ -62,7 +62,7 @@ func TestOneNetwork(t *testing.T) {
 	}
 }
 
-func TestAWideCountryIsWhereItsPeopleAre(t *testing.T) {
+func TestLargeCountryUsesTownLocations(t *testing.T) {
 	rtt, _ := Prior{}.RTT(states, "", states.Location)
 	if next := Estimate(states.Towns[1].At, states.Location); rtt <= next || rtt >= Estimate(losAngeles, states.Location) {
 		t.Errorf("a region in its middle is at %d µs, and its nearest town at %d", rtt, next)
@@ -75,9 +75,9 @@ func TestAWideCountryIsWhereItsPeopleAre(t *testing.T) {
 	}
 }
 
-// TestSlowLinesStayAtTheirRegion checks that unmeasured regions keep their order and do not look nearer to a slow
+// TestSlowNetworksKeepRegion checks that unmeasured regions keep their order and do not look nearer to a slow
 // network.
-func TestSlowLinesStayAtTheirRegion(t *testing.T) {
+func TestSlowNetworksKeepRegion(t *testing.T) {
 	m := Estimates([]regions.Cell{{ID: "US~west", Location: losAngeles, Known: true}}, coasts, nil)
 	m.Reached([]regions.Reach{{Cell: "US~west", Region: "west", RTT: 120_000, Blocks: 1}})
 	if r := m.rows[0]; r[1] != 120_000 || !slices.IsSorted([]regions.Micros{r[1], r[0] - 1, r[2] - 2, r[3] - 3}) {

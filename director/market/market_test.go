@@ -87,8 +87,8 @@ func amounts(s *Split[int64]) [][]int64 {
 	return out
 }
 
-// TestPricesProveIt checks optimality by duality: the cost must match the lower bound given by the prices.
-func TestPricesProveIt(t *testing.T) {
+// TestOptimalityByDuality checks optimality by duality: the cost must match the lower bound given by the prices.
+func TestOptimalityByDuality(t *testing.T) {
 	g := rand.New(rand.NewPCG(1, 2))
 	for _, n := range []int{3, 30, 100} {
 		for _, fill := range []float64{0.3, 0.7, 0.95, 0.999, 1} {

@@ -15,7 +15,7 @@ import (
 // near allows for rounding in decay.
 func near(got, want int64) bool { return got >= want-1-want/50 && got <= want+want/50 }
 
-func TestDemandFades(t *testing.T) {
+func TestDemandDecays(t *testing.T) {
 	d := newDemand()
 	now := epoch
 	for range 800 {
@@ -50,8 +50,8 @@ func TestDemandFades(t *testing.T) {
 	}
 }
 
-// TestDemandFadesInSmallSteps checks that rounding in frequent small steps does not shorten the half-life.
-func TestDemandFadesInSmallSteps(t *testing.T) {
+// TestDemandDecaysInSmallSteps checks that rounding in frequent small steps does not shorten the half-life.
+func TestDemandDecaysInSmallSteps(t *testing.T) {
 	d := newDemand()
 	for range 100 {
 		d.decided.add("llama", "GB", 1)
@@ -123,7 +123,7 @@ func TestHostileArrivals(t *testing.T) {
 	})
 }
 
-func TestDemandIsCountedByMany(t *testing.T) {
+func TestConcurrentDemandCounting(t *testing.T) {
 	d := newDemand()
 	var wg sync.WaitGroup
 	for range 8 {
@@ -144,9 +144,9 @@ func TestDemandIsCountedByMany(t *testing.T) {
 	}
 }
 
-// TestWhereRequestsComeFrom checks that demand uses request counts and falls back to the query counts of all
+// TestDemandSources checks that demand uses request counts and falls back to the query counts of all
 // directors.
-func TestWhereRequestsComeFrom(t *testing.T) {
+func TestDemandSources(t *testing.T) {
 	d := newDemand()
 	d.estimate(epoch, nil, nil)
 	for range 900 { // this director is near them

@@ -126,8 +126,8 @@ func TestStepsOverTime(t *testing.T) {
 	}
 }
 
-// TestARestartRemembers checks that a new controller resumes from saved planner state.
-func TestARestartRemembers(t *testing.T) {
+// TestRestartRestoresPlannerState checks that a new controller resumes from saved planner state.
+func TestRestartRestoresPlannerState(t *testing.T) {
 	s := newScene()
 	s.found.Of("eu").Record(s.now, false)
 	s.found.Of("eu").Record(s.now, false)
@@ -143,8 +143,8 @@ func TestARestartRemembers(t *testing.T) {
 	}
 }
 
-// TestMindsAgree checks that equal inputs give equal table hashes regardless of map order.
-func TestMindsAgree(t *testing.T) {
+// TestControllersAreDeterministic checks that equal inputs give equal table hashes regardless of map order.
+func TestControllersAreDeterministic(t *testing.T) {
 	live := func() (hashes []uint64, end director.Control) {
 		s, random := newScene(), rand.New(rand.NewPCG(3, 4))
 		for range 600 {
@@ -179,8 +179,8 @@ func TestMindsAgree(t *testing.T) {
 	}
 }
 
-// TestWhatIsMeasuredCounts checks that the next plan uses measured RTTs and demand.
-func TestWhatIsMeasuredCounts(t *testing.T) {
+// TestPlanUsesMeasurements checks that the next plan uses measured RTTs and demand.
+func TestPlanUsesMeasurements(t *testing.T) {
 	s := newScene()
 	client := regions.Client{Unit: netip.MustParsePrefix("192.0.2.0/24"), Cell: "IE"}
 	goes := func() regions.ID {
@@ -216,9 +216,9 @@ func TestWhatIsMeasuredCounts(t *testing.T) {
 	}
 }
 
-// TestAFreezeKeepsDistances checks that a freeze ignores new RTTs, even after reconfiguration, unless the
+// TestFreezeIgnoresNewRTTs checks that a freeze ignores new RTTs, even after reconfiguration, unless the
 // controller started during it.
-func TestAFreezeKeepsDistances(t *testing.T) {
+func TestFreezeIgnoresNewRTTs(t *testing.T) {
 	s := newScene()
 	near := func(id regions.ID) {
 		far := map[regions.ID]regions.ID{"eu": "us", "us": "eu"}[id]
@@ -252,8 +252,8 @@ func TestAFreezeKeepsDistances(t *testing.T) {
 	want("after it", "us")
 }
 
-// TestOnlyWhatAllHaveLostIsHeld checks that hold-down is skipped if a live peer reached the region throughout.
-func TestOnlyWhatAllHaveLostIsHeld(t *testing.T) {
+// TestHoldDownRequiresUnanimousLoss checks that hold-down is skipped if a live peer reached the region throughout.
+func TestHoldDownRequiresUnanimousLoss(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		said   bool

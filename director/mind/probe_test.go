@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestCountsInARow checks consecutive counts, and that late results of earlier probes are ignored.
-func TestCountsInARow(t *testing.T) {
+// TestConsecutiveProbeCounts checks consecutive counts, and that late results of earlier probes are ignored.
+func TestConsecutiveProbeCounts(t *testing.T) {
 	found := Findings{}
 	for i, step := range []struct {
 		ok               bool
@@ -35,8 +35,8 @@ func TestCountsInARow(t *testing.T) {
 	}
 }
 
-// TestWhatCountsAsAnAnswer checks that unsigned responses count only while the status is fresh.
-func TestWhatCountsAsAnAnswer(t *testing.T) {
+// TestUnsignedProbeNeedsFreshStatus checks that unsigned responses count only while the status is fresh.
+func TestUnsignedProbeNeedsFreshStatus(t *testing.T) {
 	for reply, counts := range map[Reply][2]bool{Silence: {false, false}, Stranger: {true, false}, Account: {true, true}} {
 		if got := [2]bool{reply.Counts(director.StaleAfter - 1), reply.Counts(director.StaleAfter)}; got != counts {
 			t.Errorf("%s with a fresh and a stale status: Counts = %v, want %v", reply, got, counts)
@@ -44,14 +44,14 @@ func TestWhatCountsAsAnAnswer(t *testing.T) {
 	}
 }
 
-// TestADarkRegionIsFoundInTime checks the probe constants against the documented detection time.
-func TestADarkRegionIsFoundInTime(t *testing.T) {
+// TestBlackHoleDetectionTime checks the probe constants against the documented detection time.
+func TestBlackHoleDetectionTime(t *testing.T) {
 	if ProbeEvery+ProbeEvery+ProbeTimeout > 2200*time.Millisecond {
 		t.Error("a dark region is found later than promised")
 	}
 }
 
-func TestFindingsGoWithTheirRegions(t *testing.T) {
+func TestProbeResultsRemovedWithRegion(t *testing.T) {
 	found := Findings{}
 	for _, id := range []regions.ID{"us", "eu", "ap"} {
 		found.Of(id).Record(epoch, true)

@@ -90,9 +90,9 @@ func journey(t *testing.T, places map[regions.ID]regions.Location, cells []regio
 	return answers
 }
 
-// TestANetworkNearerThanTheMap gives an office cell in Tokyo a 20 ms link to Oregon, estimated at 140 ms. It must
+// TestMeasuredRTTOverridesEstimate gives an office cell in Tokyo a 20 ms link to Oregon, estimated at 140 ms. It must
 // be routed there within a minute, and no other cell may move.
-func TestANetworkNearerThanTheMap(t *testing.T) {
+func TestMeasuredRTTOverridesEstimate(t *testing.T) {
 	for _, units := range []int{1, 4} {
 		t.Run(fmt.Sprint(units), func(t *testing.T) { nearerThanTheMap(t, units) })
 	}
@@ -125,9 +125,9 @@ func nearerThanTheMap(t *testing.T, units int) {
 	t.Logf("by the map %v; moved after %v", latency.Estimate(tokyo, oregon).Duration(), moved-line)
 }
 
-// TestNothingGoesToAndFro checks that measurements move a country at most once, or there and back if the new
+// TestMeasurementsDoNotCauseFlapping checks that measurements move a country at most once, or there and back if the new
 // region proves farther than estimated.
-func TestNothingGoesToAndFro(t *testing.T) {
+func TestMeasurementsDoNotCauseFlapping(t *testing.T) {
 	sydney := regions.Location{Lat: -33_000_000, Lon: 147_000_000} // Australia's population centroid
 	cells := []regions.Cell{
 		{ID: "AU", Location: sydney, Known: true, Weight: 100},

@@ -264,8 +264,8 @@ func TestHealthNeverHidesAName(t *testing.T) {
 	}
 }
 
-// TestTheSameDecisionIsTheSameAnswer checks answer identity, on which the packed reply cache relies.
-func TestTheSameDecisionIsTheSameAnswer(t *testing.T) {
+// TestEqualDecisionsShareAnswer checks answer identity, on which the packed reply cache relies.
+func TestEqualDecisionsShareAnswer(t *testing.T) {
 	r := three(t)
 	a := r.answers()
 	r.decided = func(regions.ModelName, regions.CellID, int64) {} // demand would move the split
@@ -311,9 +311,9 @@ func TestTheSameDecisionIsTheSameAnswer(t *testing.T) {
 	}
 }
 
-// TestAnswersOfOneGenerationAreOne keeps answers over plans that change nothing,
+// TestAnswersCachedPerGeneration keeps answers over plans that change nothing,
 // and makes new ones with a new generation.
-func TestAnswersOfOneGenerationAreOne(t *testing.T) {
+func TestAnswersCachedPerGeneration(t *testing.T) {
 	r := three(t)
 	r.after(mind.PlanEvery)
 	a := r.answers()

@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestControlTravels checks that planner state survives encoding and fits in one message for a nearly full fleet.
-func TestControlTravels(t *testing.T) {
+// TestPlannerStateRoundTrip checks that planner state survives encoding and fits in one message for a nearly full fleet.
+func TestPlannerStateRoundTrip(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	said := director.Shared{
 		Plan: 7, By: "ns1", Common: []regions.ModelName{"llama"}, Steady: []regions.ID{"eu-west"},
@@ -53,8 +53,8 @@ func travel(t *testing.T, s *director.Shared, sent, came time.Time) director.Sha
 	return decodeControl(c, s.By, came)
 }
 
-// TestHearsayEnds checks that exchanging a reduced TTL never lowers its age, which would keep it from expiring.
-func TestHearsayEnds(t *testing.T) {
+// TestSharedTTLReductionExpires checks that exchanging a reduced TTL never lowers its age, which would keep it from expiring.
+func TestSharedTTLReductionExpires(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	needed := now
 	a, b := director.Control{Shared: director.Shared{Plan: 1, By: "ns1"}}, director.Control{Shared: director.Shared{Plan: 1, By: "ns2"}}

@@ -18,9 +18,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestANetworkThatTheMapHasElsewhere checks that an Oregon network that GeoIP puts in Australia is relocated for
+// TestMislocatedNetworkIsRelocated checks that an Oregon network that GeoIP puts in Australia is relocated for
 // good, that no other network moves, and that a false report moves nothing.
-func TestANetworkThatTheMapHasElsewhere(t *testing.T) {
+func TestMislocatedNetworkIsRelocated(t *testing.T) {
 	t.Parallel()
 	earth, err := geo.Default()
 	if err != nil {
@@ -84,8 +84,8 @@ func TestANetworkThatTheMapHasElsewhere(t *testing.T) {
 	}
 }
 
-// TestAFreezeKeepsPlaces checks that relocations do not change during a freeze, even across a reload.
-func TestAFreezeKeepsPlaces(t *testing.T) {
+// TestFreezeKeepsRelocations checks that relocations do not change during a freeze, even across a reload.
+func TestFreezeKeepsRelocations(t *testing.T) {
 	earth, err := geo.Default()
 	if err != nil {
 		t.Fatal(err)
@@ -121,8 +121,8 @@ func TestAFreezeKeepsPlaces(t *testing.T) {
 	want("after it", second)
 }
 
-// TestMovesOutliveARestart checks that a restored relocation is served, explained and saved again.
-func TestMovesOutliveARestart(t *testing.T) {
+// TestRelocationsSurviveRestart checks that a restored relocation is served, explained and saved again.
+func TestRelocationsSurviveRestart(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o := m.options()

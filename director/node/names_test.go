@@ -149,7 +149,7 @@ func TestLabels(t *testing.T) {
 	}
 }
 
-func TestTheZoneItselfCanBeOneModel(t *testing.T) {
+func TestApexCanServeOneModel(t *testing.T) {
 	// Tokyo is nearest but has no mistral.
 	r := three(t, Host{Label: "@", Model: "mistral"})
 	a := r.answers()
@@ -164,7 +164,7 @@ func TestTheZoneItselfCanBeOneModel(t *testing.T) {
 	}
 }
 
-func TestNamesOfEverything(t *testing.T) {
+func TestAllServedNames(t *testing.T) {
 	r := three(t)
 	r.set.why = false
 	r.step(r.now)
@@ -211,8 +211,8 @@ func TestLabelsEndWithTheirModels(t *testing.T) {
 	}
 }
 
-// TestABrokenPlanIsSurvived checks that the routing state survives a panic in a step.
-func TestABrokenPlanIsSurvived(t *testing.T) {
+// TestRoutingSurvivesPlannerPanic checks that the routing state survives a panic in a step.
+func TestRoutingSurvivesPlannerPanic(t *testing.T) {
 	r := three(t)
 	r.after(mind.PlanEvery)
 	before := r.state.Load()

@@ -265,9 +265,9 @@ func twoRegions(t *testing.T) (m *members, d *running, eu, us *agent) {
 	return m, d, eu, us
 }
 
-// TestNewcomerDeniesNoName checks that a new director whose first contact is an equally new agent never denies
+// TestNewDirectorDeniesNoName checks that a new director whose first contact is an equally new agent never denies
 // other regions' names.
-func TestNewcomerDeniesNoName(t *testing.T) {
+func TestNewDirectorDeniesNoName(t *testing.T) {
 	t.Parallel()
 	m, _, _, _ := twoRegions(t)
 	o := m.options()
@@ -287,9 +287,9 @@ func TestNewcomerDeniesNoName(t *testing.T) {
 	regionstest.Eventually(t, patience, answered, "the name is answered")
 }
 
-// TestDirectorFromTheFirstWordToTheLast covers a director's lifecycle: startup, DNS and redirects, a drain, spill
+// TestDirectorLifecycle covers a director's lifecycle: startup, DNS and redirects, a drain, spill
 // rows and shutdown.
-func TestDirectorFromTheFirstWordToTheLast(t *testing.T) {
+func TestDirectorLifecycle(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	d := m.director(m.options())

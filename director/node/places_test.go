@@ -109,8 +109,8 @@ func TestASharedAddressIsNamedOnce(t *testing.T) {
 	}
 }
 
-// TestOnlyWhoHasRoomIsNamedBeside checks that extra regions follow headroom even when the table does not change.
-func TestOnlyWhoHasRoomIsNamedBeside(t *testing.T) {
+// TestExtraRegionsNeedHeadroom checks that extra regions follow headroom even when the table does not change.
+func TestExtraRegionsNeedHeadroom(t *testing.T) {
 	r := newRig(t, Host{Label: "two", Model: "llama", Places: 2}).
 		region("eu-west", dublin, serves("llama", 24, 0)).region("us-east", virginia, serves("llama", 24, 0)).region("ap-northeast", tokyo, serves("llama", 24, 0))
 	r.decided = func(regions.ModelName, regions.CellID, int64) {} // demand would change the plan

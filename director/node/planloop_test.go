@@ -16,8 +16,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// TestMindOverTime checks when plans are urgent and when the answer generation changes.
-func TestMindOverTime(t *testing.T) {
+// TestPlanUrgencyAndGeneration checks when plans are urgent and when the answer generation changes.
+func TestPlanUrgencyAndGeneration(t *testing.T) {
 	type step struct {
 		what    string
 		after   time.Duration
@@ -184,8 +184,8 @@ func TestDemandMovesThePlan(t *testing.T) {
 	}
 }
 
-// TestMindRuns checks that probes, gossip and the timer each trigger a step.
-func TestMindRuns(t *testing.T) {
+// TestPlanLoopTriggers checks that probes, gossip and the timer each trigger a step.
+func TestPlanLoopTriggers(t *testing.T) {
 	r := newRig(t)
 	begin(r)
 	synctest.Test(t, func(t *testing.T) {
@@ -231,8 +231,8 @@ func TestMindRuns(t *testing.T) {
 	})
 }
 
-// TestDoubt checks that operators are warned when a region's client RTTs are ignored.
-func TestDoubt(t *testing.T) {
+// TestIgnoredRTTWarning checks that operators are warned when a region's client RTTs are ignored.
+func TestIgnoredRTTWarning(t *testing.T) {
 	r, all := three(t), prometheus.NewRegistry()
 	r.metrics = newMetrics(all)
 	r.measured = func() mind.Measured {
@@ -269,8 +269,8 @@ func TestDoubt(t *testing.T) {
 	}
 }
 
-// TestComing checks the arrival window of immediate and gradual drains.
-func TestComing(t *testing.T) {
+// TestDrainArrivalWindow checks the arrival window of immediate and gradual drains.
+func TestDrainArrivalWindow(t *testing.T) {
 	r := three(t)
 	drain := override.Override{Do: override.Drain, Region: "eu-west", Owner: "alice", Reason: "a test", At: override.Next(epoch, 0), Expires: epoch.Add(time.Hour)}
 	for _, tt := range []struct {

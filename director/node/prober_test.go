@@ -262,8 +262,8 @@ func TestProber(t *testing.T) {
 	}
 }
 
-// TestProberSeesAWreckAndItsRepair covers a region's failure and recovery.
-func TestProberSeesAWreckAndItsRepair(t *testing.T) {
+// TestProberDetectsFailureAndRecovery covers a region's failure and recovery.
+func TestProberDetectsFailureAndRecovery(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	d := newDoor(t, 0).answerAs(t, "eu", fleet.NewRoots(m.fleet), m.party(fleet.RoleRegion, "eu"))
@@ -301,8 +301,8 @@ func TestProberWithoutDNS(t *testing.T) {
 	regionstest.Eventually(t, patience, func() bool { return p.of("eu").Answered > 0 }, "it answers at its address")
 }
 
-// TestStoppedProbesFindNothing checks that a probe canceled by shutdown is not a failure.
-func TestStoppedProbesFindNothing(t *testing.T) {
+// TestCanceledProbeIsNotFailure checks that a probe canceled by shutdown is not a failure.
+func TestCanceledProbeIsNotFailure(t *testing.T) {
 	t.Parallel()
 	for name, cause := range map[string]error{"stopped": nil, "another part failed": errors.New("another part failed")} {
 		t.Run(name, func(t *testing.T) {
@@ -329,8 +329,8 @@ func TestStoppedProbesFindNothing(t *testing.T) {
 	}
 }
 
-// TestNewsWakeTheMind checks that results that may change health wake the planner.
-func TestNewsWakeTheMind(t *testing.T) {
+// TestProbeResultsWakePlanner checks that results that may change health wake the planner.
+func TestProbeResultsWakePlanner(t *testing.T) {
 	t.Parallel()
 	woken := 0
 	p, _ := newProber(newMembers(t), nil, func() { woken++ })

@@ -114,8 +114,8 @@ func (r *rig) asks(a *answerer, path, client string) *http.Response {
 	return res
 }
 
-// TestOneMind checks that redirects, /v1/route and DNS agree as region health changes.
-func TestOneMind(t *testing.T) {
+// TestRedirectRouteAndDNSAgree checks that redirects, /v1/route and DNS agree as region health changes.
+func TestRedirectRouteAndDNSAgree(t *testing.T) {
 	drain := func(s *regions.Status) { s.Draining = true }
 	silence := func(r *rig, ids ...regions.ID) {
 		for _, id := range ids {
@@ -240,7 +240,7 @@ func TestRouteTokenFollowsReload(t *testing.T) {
 	}
 }
 
-func TestRedirectOfNobody(t *testing.T) {
+func TestRedirectWithoutClientAddress(t *testing.T) {
 	a := three(t).answers()
 	d, err := a.Decide("", "llama", netip.Addr{})
 	if err != nil || d.Candidates[0].Region == "" || d.Client.Cell != regions.UnknownCell {

@@ -17,10 +17,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestOneDirectorFirst checks that the second director waits for the first, even with an unchanged serial. It then
+// TestStagedRollout checks that the second director waits for the first, even with an unchanged serial. It then
 // applies a restriction whose impact appears only when a region regains pods: the first rolls back and the second
 // never applies it.
-func TestOneDirectorFirst(t *testing.T) {
+func TestStagedRollout(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o1 := m.options()
@@ -79,8 +79,8 @@ func TestOneDirectorFirst(t *testing.T) {
 	}
 }
 
-// TestWhatGoesToOneFirst checks that exactly the options that affect answers are staged and can be rolled back.
-func TestWhatGoesToOneFirst(t *testing.T) {
+// TestStagedOptions checks that exactly the options that affect answers are staged and can be rolled back.
+func TestStagedOptions(t *testing.T) {
 	policed := func(weight int) []Host {
 		below := &policy.Tree{Kind: policy.Weighted, To: []policy.Branch{{Choice: policy.Choice{Region: "eu", Weight: weight}}}}
 		return []Host{{Label: "a", Policy: &policy.Tree{Kind: policy.Failover, To: []policy.Branch{{Below: below}}}}}
@@ -119,8 +119,8 @@ func TestWhatGoesToOneFirst(t *testing.T) {
 	}
 }
 
-// TestANewHostStays checks that adding a host does not cause a rollback.
-func TestANewHostStays(t *testing.T) {
+// TestNewHostIsNotRolledBack checks that adding a host does not cause a rollback.
+func TestNewHostIsNotRolledBack(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o := m.options()

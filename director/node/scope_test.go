@@ -148,9 +148,9 @@ func (s *scopes) check() {
 	}
 }
 
-// TestClientsAreUnits sends what resolvers send: prefixes of any length, and IPv4
+// TestClientPrefixScopes sends what resolvers send: prefixes of any length, and IPv4
 // in IPv6 form, of which the scope must be in that form too.
-func TestClientsAreUnits(t *testing.T) {
+func TestClientPrefixScopes(t *testing.T) {
 	t.Parallel()
 	a := three(t).answers()
 	for _, same := range [][]string{

@@ -12,9 +12,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestRegionWithoutGossipIsAsked checks that probes keep a region in service and up to date after its gossip
+// TestRegionWithoutGossipIsProbed checks that probes keep a region in service and up to date after its gossip
 // stops.
-func TestRegionWithoutGossipIsAsked(t *testing.T) {
+func TestRegionWithoutGossipIsProbed(t *testing.T) {
 	t.Parallel()
 	_, d, eu, _ := twoRegions(t)
 	eu.Kill()
@@ -31,9 +31,9 @@ func TestRegionWithoutGossipIsAsked(t *testing.T) {
 	regionstest.Eventually(t, patience, func() bool { return at().Verdict.State == director.Draining }, "its drain is known")
 }
 
-// TestNewcomerTakesNoDeadRegionForAlive checks that a new director does not trust the recent relayed status of a
+// TestNewDirectorDistrustsRelayedStatus checks that a new director does not trust the recent relayed status of a
 // dead region.
-func TestNewcomerTakesNoDeadRegionForAlive(t *testing.T) {
+func TestNewDirectorDistrustsRelayedStatus(t *testing.T) {
 	t.Parallel()
 	m, _, eu, us := twoRegions(t)
 	eu.Kill()

@@ -180,7 +180,7 @@ func TestModelIsNamedByPathHostHeaderOrBody(t *testing.T) {
 	}
 }
 
-func TestAnswerOfARedirect(t *testing.T) {
+func TestRedirectResponse(t *testing.T) {
 	d := euWest()
 	res, body := ask(t, serve(t, options(d)), post("/v2/models/llama/generate?a=%2F&b", "", "{}"))
 	for name, want := range map[string]string{
@@ -299,7 +299,7 @@ func TestRefusals(t *testing.T) {
 }
 
 // Client input must not change the redirect's host.
-func TestNoTargetLeadsAstray(t *testing.T) {
+func TestNoOpenRedirect(t *testing.T) {
 	const base = "http://192.0.2.7:8080"
 	addr := serve(t, options(euWest()))
 	for target, want := range map[string]string{
@@ -366,7 +366,7 @@ func TestNoTargetLeadsAstray(t *testing.T) {
 	}
 }
 
-func TestClientIsThePeerOrWhomProxiesName(t *testing.T) {
+func TestClientAddressFromTrustedProxies(t *testing.T) {
 	trusted := []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::ffff:10.0.0.0/104"), netip.MustParsePrefix("2001:db8::/32")}
 	for _, c := range []struct {
 		name    string
@@ -399,7 +399,7 @@ func TestClientIsThePeerOrWhomProxiesName(t *testing.T) {
 	}
 }
 
-func TestOptionsThatAreRefused(t *testing.T) {
+func TestInvalidRedirectOptions(t *testing.T) {
 	for want, change := range map[string]func(*Options){
 		"decider":  func(o *Options) { o.Decider = nil },
 		"zone":     func(o *Options) { o.Zone = "a/b" },

@@ -157,7 +157,7 @@ func TestModelOfARoute(t *testing.T) {
 	}
 }
 
-func TestWhoMayAskForWhom(t *testing.T) {
+func TestRouteAuthorization(t *testing.T) {
 	const bearer = "Authorization: Bearer " + theToken + "\r\n"
 	for _, c := range []struct {
 		name, query, header string
@@ -209,7 +209,7 @@ func TestWhoMayAskForWhom(t *testing.T) {
 	}
 }
 
-func TestRefusalsOfARoute(t *testing.T) {
+func TestRouteErrors(t *testing.T) {
 	unnamed, drained := world(), world()
 	for i := range unnamed.choice.Candidates {
 		unnamed.choice.Candidates[i].Endpoints = nil
@@ -250,7 +250,7 @@ func TestRefusalsOfARoute(t *testing.T) {
 }
 
 // A region without a usable URL is skipped.
-func TestRankingWithoutTheNameless(t *testing.T) {
+func TestRankingSkipsRegionsWithoutURL(t *testing.T) {
 	d := world()
 	d.choice.Candidates[0].Region = "x/evil.example"
 	o := routeOptions(d)
@@ -325,7 +325,7 @@ func TestRouteOverBothFamilies(t *testing.T) {
 }
 
 // A client with an unknown address is routed but cannot query for others.
-func TestRouteOfNobody(t *testing.T) {
+func TestRouteWithoutClientAddress(t *testing.T) {
 	d := world()
 	o := options(d)
 	h, err := New(o)

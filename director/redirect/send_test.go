@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-func TestAnswerComesBeforeTheBody(t *testing.T) {
+func TestRedirectDoesNotWaitForBody(t *testing.T) {
 	head := "POST %s HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n%s\r\n\r\n%s"
 	for _, c := range []struct{ name, path, header, sent string }{
 		{"a body that is held back", "/v2/models/llama/generate", "Content-Length: 1000", ""},

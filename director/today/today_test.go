@@ -114,8 +114,8 @@ func TestSent(t *testing.T) {
 	}
 }
 
-// TestNobodyAnswers: without a single answer there is nothing to compare.
-func TestNobodyAnswers(t *testing.T) {
+// TestComparisonWithoutAnswers: without a single answer there is nothing to compare.
+func TestComparisonWithoutAnswers(t *testing.T) {
 	err := fleet().Ask(t.Context(), Question{Name: "chat.example.com", Servers: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:1")}})
 	if err == nil || !strings.Contains(err.Error(), "127.0.0.1:1") {
 		t.Errorf("%v", err)

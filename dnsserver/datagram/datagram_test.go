@@ -105,9 +105,9 @@ func TestReplySourceAddress(t *testing.T) {
 	}
 }
 
-// TestManyAtOnce sends more than one batch, leaves some messages unanswered, and checks that
+// TestMultipleBatches sends more than one batch, leaves some messages unanswered, and checks that
 // replies are not mixed up.
-func TestManyAtOnce(t *testing.T) {
+func TestMultipleBatches(t *testing.T) {
 	sockets, err := Listen(t.Context(), netip.MustParseAddrPort("127.0.0.1:0"), 1)
 	if err != nil {
 		t.Fatal(err)

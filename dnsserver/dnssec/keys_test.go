@@ -145,8 +145,8 @@ func TestWithdraw(t *testing.T) {
 	}
 }
 
-// TestForgottenKeys checks that a fallback key signs when all keys are retired or not yet active.
-func TestForgottenKeys(t *testing.T) {
+// TestFallbackSigningKey checks that a fallback key signs when all keys are retired or not yet active.
+func TestFallbackSigningKey(t *testing.T) {
 	all := []*Key{timed(t, true, 1, 1, 20, 20), timed(t, true, 10, 10, 30, 31), timed(t, false, 10, 10, 25, 25)}
 	keys, err := NewKeys(all, hour, false)
 	if err != nil {

@@ -67,8 +67,8 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// TestBystanders checks that a flood does not affect other sources and that limits recover.
-func TestBystanders(t *testing.T) {
+// TestFloodSparesOtherSources checks that a flood does not affect other sources and that limits recover.
+func TestFloodSparesOtherSources(t *testing.T) {
 	l := New(Options{Data: 100, Other: 10, Slip: 1}, start)
 	victim, other := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 	if got := flood(l, Other, start, 1000, 2, victim); got[Send] > 31 || got[Drop] != 0 {
@@ -90,8 +90,8 @@ func TestBystanders(t *testing.T) {
 	}
 }
 
-// TestCrowd checks that a limited source stays limited while spoofed sources fill the table.
-func TestCrowd(t *testing.T) {
+// TestLimitSurvivesFullTable checks that a limited source stays limited while spoofed sources fill the table.
+func TestLimitSurvivesFullTable(t *testing.T) {
 	l := New(Options{Data: 1, Slip: 1}, start) // a reply takes a second: the table is full at once
 	victim := netip.MustParseAddr("192.0.2.1")
 	sent := 0

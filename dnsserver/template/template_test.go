@@ -56,8 +56,8 @@ func replier(fault string) func([]byte, uint8) []byte {
 	}
 }
 
-// TestCopies compares template output with packed replies for every kind of query.
-func TestCopies(t *testing.T) {
+// TestTemplateMatchesPackedReply compares template output with packed replies for every kind of query.
+func TestTemplateMatchesPackedReply(t *testing.T) {
 	for _, kind := range []Kind{
 		KindOf(1, false, false, false, false), KindOf(1, true, false, false, false), KindOf(1, true, true, false, false),
 		KindOf(1, true, false, true, false), KindOf(1, true, true, true, false),
@@ -92,8 +92,8 @@ func TestCopies(t *testing.T) {
 	}
 }
 
-// TestWhatCanNotBeCopied checks that replies which vary in unpatched fields get no template.
-func TestWhatCanNotBeCopied(t *testing.T) {
+// TestVaryingRepliesGetNoTemplate checks that replies which vary in unpatched fields get no template.
+func TestVaryingRepliesGetNoTemplate(t *testing.T) {
 	kind := KindOf(1, true, false, true, false)
 	for _, fault := range []string{"flags", "case", "scope"} {
 		var set Set

@@ -74,7 +74,7 @@ func TestAnswer(t *testing.T) {
 }
 
 // Only valid requests from directors are answered.
-func TestQuestionsThatAreNotAnswered(t *testing.T) {
+func TestInvalidRequestsAreRejected(t *testing.T) {
 	a, other := authority(t), authority(t)
 	ns1 := identity(t, a, fleet.RoleDirector, "ns1")
 	ask := func(by *fleet.Identity, region regions.ID) string {
@@ -140,7 +140,7 @@ func TestRate(t *testing.T) {
 }
 
 // Replayed, foreign and modified responses are rejected.
-func TestAnswersThatAreNotBelieved(t *testing.T) {
+func TestInvalidResponsesAreRejected(t *testing.T) {
 	a, other := authority(t), authority(t)
 	roots := fleet.NewRoots(a)
 	ns1 := identity(t, a, fleet.RoleDirector, "ns1")

@@ -258,7 +258,7 @@ func place(c *wire.Coord, axis int, at int32) *wire.Coord {
 // A member that falsifies its position or delays responses shifts estimates for unmeasured
 // pairs by less than 30 ms (at most 26 in 1,800 trials; noise alone gives 12). Measured pairs
 // vary only by jitter.
-func TestLiar(t *testing.T) {
+func TestFalseCoordinatesHaveBoundedEffect(t *testing.T) {
 	const others, theirs = 30 * time.Millisecond, jitter
 	e := theEarth(t, 12)
 	honest := e.run(t, 1, 400, nil)

@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // Seeds are joined periodically and failed members every round. Self and live members are
 // skipped.
-func TestWhoIsLookedFor(t *testing.T) {
+func TestRejoinTargets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		self, seed, there, away := addr("10.0.0.1:1"), addr("10.0.0.2:1"), addr("10.0.0.3:1"), addr("10.0.0.4:1")
 		var mu sync.Mutex
@@ -78,7 +78,7 @@ func TestWhoIsLookedFor(t *testing.T) {
 
 // Isolation is logged after a delay, periodically and on recovery, but not if no peers are
 // expected.
-func TestNobodyIsReached(t *testing.T) {
+func TestIsolationIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		expected, alone := false, true

@@ -63,7 +63,7 @@ func TestEqualLengths(t *testing.T) {
 }
 
 // The retransmit limit is Retransmit·ceil(log10(n+1)), with a floor.
-func TestTimes(t *testing.T) {
+func TestRetransmitLimit(t *testing.T) {
 	for members, want := range map[int]int{0: 4, 1: 4, 9: 4, 10: 4, 24: 4, 99: 4, 100: 6, 200: 6, 999: 6, 1000: 8} {
 		q := queue(1)
 		put(t, q, message(relay.Digest, "a", 1, "x"))

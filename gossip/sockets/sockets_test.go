@@ -71,7 +71,7 @@ func TestPacketsAndStreams(t *testing.T) {
 }
 
 // Packets and streams from outside the allowed networks are dropped.
-func TestOtherNetworksAreNotHeard(t *testing.T) {
+func TestDisallowedNetworksAreDropped(t *testing.T) {
 	refused := make(chan string, 2)
 	a := open(t, Options{})
 	b := open(t, Options{Allowed: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}, Count: func(direction, way string, _ int) { refused <- direction + " " + way }})

@@ -12,7 +12,7 @@ import (
 )
 
 // Rejection errors name the signer and the claimed origin.
-func TestWhoSaysWhat(t *testing.T) {
+func TestRejectionNamesSignerAndOrigin(t *testing.T) {
 	now := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 	a, err := fleet.NewAuthority("test", now, 1000*time.Hour)
 	if err != nil {

@@ -180,7 +180,7 @@ func TestCall(t *testing.T) {
 
 // A link requires a region certificate that covers the agent's name, and a director at the
 // other end.
-func TestWhoIsLetIn(t *testing.T) {
+func TestLinkAuthentication(t *testing.T) {
 	type member struct {
 		stranger          bool
 		role              fleet.Role
@@ -221,8 +221,8 @@ func TestWhoIsLetIn(t *testing.T) {
 	}
 }
 
-// TestTwiceTheSameDirector opens no second stream.
-func TestTwiceTheSameDirector(t *testing.T) {
+// TestDuplicateDirectorSharesStream opens no second stream.
+func TestDuplicateDirectorSharesStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := authority(t)
 		d, eu := newEnd(t, a, a, fleet.RoleDirector, "ns1", "ns1"), newEnd(t, a, a, fleet.RoleRegion, "eu", "eu/a")

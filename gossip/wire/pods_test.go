@@ -53,7 +53,7 @@ func TestPodsFitAPacket(t *testing.T) {
 }
 
 // Loads of colliding pods are summed without overflow.
-func TestPodsOfOneHash(t *testing.T) {
+func TestPodHashCollision(t *testing.T) {
 	b, err := wire.EncodePods("eu-west", []regions.PodLoad{{Pod: "a", Model: "m", InFlight: 2}, {Pod: "a", Model: "m", InFlight: 1<<32 - 1}})
 	if err != nil {
 		t.Fatal(err)

@@ -128,8 +128,8 @@ func TestFirstComeFirstServedByClass(t *testing.T) {
 	})
 }
 
-// TestNobodyIsOvertaken checks that a new request does not take a free slot from queued ones.
-func TestNobodyIsOvertaken(t *testing.T) {
+// TestNewRequestDoesNotSkipQueue checks that a new request does not take a free slot from queued ones.
+func TestNewRequestDoesNotSkipQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		d.come("a", regions.Request{})
@@ -146,9 +146,9 @@ func TestNobodyIsOvertaken(t *testing.T) {
 	})
 }
 
-// TestWhoComesBackKeepsItsPlace checks that a retried request is ordered by its original
+// TestRetryKeepsQueuePosition checks that a retried request is ordered by its original
 // arrival.
-func TestWhoComesBackKeepsItsPlace(t *testing.T) {
+func TestRetryKeepsQueuePosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		came := time.Now()
@@ -166,7 +166,7 @@ func TestWhoComesBackKeepsItsPlace(t *testing.T) {
 	})
 }
 
-func TestWhoCannotTakeWhatIsFreeIsPassed(t *testing.T) {
+func TestIneligibleWaiterIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		picky := true
@@ -191,8 +191,8 @@ func TestWhoCannotTakeWhatIsFreeIsPassed(t *testing.T) {
 	})
 }
 
-// TestNobodyIsStarved checks that requests that fit no free slot do not block later ones.
-func TestNobodyIsStarved(t *testing.T) {
+// TestNoHeadOfLineBlocking checks that requests that fit no free slot do not block later ones.
+func TestNoHeadOfLineBlocking(t *testing.T) {
 	for name, request := range map[string]regions.Request{
 		"calls":   {Frontend: regions.GRPC},
 		"resumes": {Same: regions.Fingerprint{Version: 7}},
@@ -226,7 +226,7 @@ func TestNobodyIsStarved(t *testing.T) {
 	}
 }
 
-func TestWaitsEndInTime(t *testing.T) {
+func TestQueueWaitTimeouts(t *testing.T) {
 	for name, tt := range map[string]struct {
 		asked, own, want time.Duration // own is the model's timeout
 	}{
@@ -260,7 +260,7 @@ func TestWaitsEndInTime(t *testing.T) {
 	}
 }
 
-func TestWhoLeavesGivesUpItsPlace(t *testing.T) {
+func TestCanceledRequestLeavesQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		ctx, leave := context.WithCancel(t.Context())
@@ -277,7 +277,7 @@ func TestWhoLeavesGivesUpItsPlace(t *testing.T) {
 	})
 }
 
-func TestTheLineIsBounded(t *testing.T) {
+func TestQueueLengthIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, func(o *admit.Options) { o.Bound = 3 })
 		for _, name := range []string{"a", "b", "c"} {
@@ -333,9 +333,9 @@ func TestRetryAfterIsByTheDrainRate(t *testing.T) {
 	})
 }
 
-// TestWhoWouldWaitForTooLongIsToldAtOnce checks early rejection when the expected wait exceeds
+// TestLongWaitIsRejectedEarly checks early rejection when the expected wait exceeds
 // the timeout.
-func TestWhoWouldWaitForTooLongIsToldAtOnce(t *testing.T) {
+func TestLongWaitIsRejectedEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		for i := range 20 {
@@ -359,9 +359,9 @@ func TestWhoWouldWaitForTooLongIsToldAtOnce(t *testing.T) {
 	})
 }
 
-// TestTroubleIsForgotten checks that an old drain rate does not reject a burst after an idle
+// TestStaleDrainRateIsIgnored checks that an old drain rate does not reject a burst after an idle
 // period.
-func TestTroubleIsForgotten(t *testing.T) {
+func TestStaleDrainRateIsIgnored(t *testing.T) {
 	for _, c := range []struct {
 		calm    time.Duration
 		refused int
@@ -428,9 +428,9 @@ func TestOverflowHasTwoThresholds(t *testing.T) {
 	})
 }
 
-// TestTheHurriedOverflow checks that a request with a very short timeout may spill immediately.
+// TestShortTimeoutSpillsImmediately checks that a request with a very short timeout may spill immediately.
 // It would otherwise never spill.
-func TestTheHurriedOverflow(t *testing.T) {
+func TestShortTimeoutSpillsImmediately(t *testing.T) {
 	for patience, want := range map[time.Duration]bool{
 		time.Millisecond: true, 499 * time.Millisecond: true, 500 * time.Millisecond: false, 30 * time.Second: false,
 	} {
@@ -451,9 +451,9 @@ func TestTheHurriedOverflow(t *testing.T) {
 	}
 }
 
-// TestALineThatIsHalfFullOverflows checks that length alone triggers spillover, before the
+// TestHalfFullQueueOverflows checks that length alone triggers spillover, before the
 // queue must reject.
-func TestALineThatIsHalfFullOverflows(t *testing.T) {
+func TestHalfFullQueueOverflows(t *testing.T) {
 	now, o := time.Unix(0, 0), admit.DefaultOptions()
 	o.Bound = 10
 	lines := admit.NewLines(o)
@@ -484,7 +484,7 @@ func TestALineThatIsHalfFullOverflows(t *testing.T) {
 	}
 }
 
-func TestALineOfNobody(t *testing.T) {
+func TestZeroLengthQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 1, func(o *admit.Options) { o.Bound = 0 })
 		d.come("a", regions.Request{})
@@ -496,9 +496,9 @@ func TestALineOfNobody(t *testing.T) {
 	})
 }
 
-// TestRefusedLately checks that immediate rejections count for ten seconds, but timeouts and
+// TestRecentRejections checks that immediate rejections count for ten seconds, but timeouts and
 // spilled-in requests do not.
-func TestRefusedLately(t *testing.T) {
+func TestRecentRejections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, func(o *admit.Options) { o.Bound = 2 })
 		counts := func(want int) {

@@ -74,7 +74,7 @@ func told(err error) string {
 	return err.Error()
 }
 
-func TestLinesOverTime(t *testing.T) {
+func TestQueuesOverTime(t *testing.T) {
 	type step struct {
 		at   time.Duration
 		do   func(h *hall, now time.Time)
@@ -138,9 +138,9 @@ func TestLinesOverTime(t *testing.T) {
 	}
 }
 
-// TestOneOfALineHasItPolled checks that only the first ticket starts polling, until a poll
+// TestFirstTicketStartsPolling checks that only the first ticket starts polling, until a poll
 // finds the queue empty.
-func TestOneOfALineHasItPolled(t *testing.T) {
+func TestFirstTicketStartsPolling(t *testing.T) {
 	h := newHall(1, nil)
 	if h.lines.Poll(noon, llama) {
 		t.Error("an unknown model is to be polled")
@@ -163,7 +163,7 @@ func TestOneOfALineHasItPolled(t *testing.T) {
 	}
 }
 
-func TestTicketsAreDue(t *testing.T) {
+func TestTicketDeadlines(t *testing.T) {
 	for asked, want := range map[time.Duration]time.Duration{
 		0: 30 * time.Second, 2 * time.Second: 2 * time.Second, time.Hour: 10 * time.Minute,
 	} {
@@ -174,8 +174,8 @@ func TestTicketsAreDue(t *testing.T) {
 	}
 }
 
-// TestLinesAreTheSameForASeed checks that outcomes and retry delays are deterministic.
-func TestLinesAreTheSameForASeed(t *testing.T) {
+// TestQueuesAreDeterministic checks that outcomes and retry delays are deterministic.
+func TestQueuesAreDeterministic(t *testing.T) {
 	busy := func(seed uint64) []string {
 		h := newHall(seed, func(o *admit.Options) { o.Bound = 20 })
 		random := rand.New(rand.NewPCG(7, 0))
@@ -211,8 +211,8 @@ func TestLinesAreTheSameForASeed(t *testing.T) {
 	}
 }
 
-// TestFindingAPlaceIsCheap checks that immediate admission does not allocate.
-func TestFindingAPlaceIsCheap(t *testing.T) {
+// TestAdmissionDoesNotAllocate checks that immediate admission does not allocate.
+func TestAdmissionDoesNotAllocate(t *testing.T) {
 	lines := admit.NewLines(admit.DefaultOptions())
 	try := func(time.Time, admit.Line) admit.Verdict { return admit.Done }
 	req := regions.Request{Model: llama}

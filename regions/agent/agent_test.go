@@ -154,7 +154,7 @@ func TestDrainByAdmin(t *testing.T) {
 	m.sees("eu-west", "it drains no more", func(r *regions.Region) bool { return !r.Draining })
 }
 
-func TestAdminShows(t *testing.T) {
+func TestAdminStatusAndMetrics(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	s := m.start(m.options("eu-west", "llama", "mistral"))

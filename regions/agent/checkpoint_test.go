@@ -49,9 +49,9 @@ func replaced(t *testing.T, at *tritontest.Pod) *tritontest.Pod {
 	return p
 }
 
-// TestAnotherCheckpointDoesNotGoOn checks that a stream never resumes on a pod
+// TestNoResumeOnDifferentCheckpoint checks that a stream never resumes on a pod
 // that restarted with different weights.
-func TestAnotherCheckpointDoesNotGoOn(t *testing.T) {
+func TestNoResumeOnDifferentCheckpoint(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o, pods := m.options("eu-west", "llama")
@@ -109,11 +109,11 @@ func TestAnotherCheckpointDoesNotGoOn(t *testing.T) {
 	}
 }
 
-// TestAnswersGoOnInAnotherRegion crashes all of a region's pods in
+// TestResumeInAnotherRegion crashes all of a region's pods in
 // mid-response. The response resumes in another region if its weights match.
 // Otherwise a stream ends promptly with an error event, and a non-streamed
 // request restarts there.
-func TestAnswersGoOnInAnotherRegion(t *testing.T) {
+func TestResumeInAnotherRegion(t *testing.T) {
 	t.Parallel()
 	const tokens = 100
 	for name, c := range map[string]struct {

@@ -15,9 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// TestClientsAreToldToDirectors checks that only directors can read client
+// TestOnlyDirectorsReadClientStats checks that only directors can read client
 // statistics, over TLS on the gossip port.
-func TestClientsAreToldToDirectors(t *testing.T) {
+func TestOnlyDirectorsReadClientStats(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	s := m.start(m.options("eu-west", "llama"))

@@ -39,9 +39,9 @@ func (h *headless) Lookup(_ context.Context, _ string, t resolver.Type) (resolve
 	return a, nil
 }
 
-// TestPodsByName checks that DNS discovery adds a new pod and lets a removed
+// TestAgentDiscoversPodsByDNS checks that DNS discovery adds a new pod and lets a removed
 // pod finish its stream.
-func TestPodsByName(t *testing.T) {
+func TestAgentDiscoversPodsByDNS(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o, _ := m.options("us-east", "llama")

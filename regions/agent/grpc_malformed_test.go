@@ -15,9 +15,9 @@ import (
 	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// TestLaterMessagesAreReadToo checks that a malformed message ends a stream as
+// TestMalformedMessageEndsStream checks that a malformed message ends a stream as
 // a client error, with or without requests in flight.
-func TestLaterMessagesAreReadToo(t *testing.T) {
+func TestMalformedMessageEndsStream(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o, pods := m.options("eu-west", "llama")

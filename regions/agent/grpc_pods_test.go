@@ -70,9 +70,9 @@ func (c *streamGroup) ask(streams int) {
 // on is how many requests a pod has.
 func on(p *tritontest.Pod) int { return int(p.Stats("llama").InFlight) }
 
-// TestPodsGoUnderCalls checks that gRPC streams finish on a pod that shuts
+// TestGRPCSurvivesPodLoss checks that gRPC streams finish on a pod that shuts
 // down, and resume transparently if it crashes or hangs.
-func TestPodsGoUnderCalls(t *testing.T) {
+func TestGRPCSurvivesPodLoss(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		goes func(*testing.T, *site) // takes down the first pod
@@ -126,9 +126,9 @@ func TestPodsGoUnderCalls(t *testing.T) {
 	}
 }
 
-// TestCallsGoToAnotherRegion checks that gRPC spills over by HTTP/2, with and
+// TestGRPCSpillover checks that gRPC spills over by HTTP/2, with and
 // without TLS.
-func TestCallsGoToAnotherRegion(t *testing.T) {
+func TestGRPCSpillover(t *testing.T) {
 	t.Parallel()
 	pair, trust := webPair(t)
 	for _, scheme := range []string{"http", "https"} {
@@ -178,9 +178,9 @@ func TestCallsGoToAnotherRegion(t *testing.T) {
 	}
 }
 
-// TestCallsDoNotGoToOldPeers checks that gRPC does not spill over to a peer
+// TestGRPCSkipsHTTP1Peers checks that gRPC does not spill over to a peer
 // that supports only HTTP/1.1.
-func TestCallsDoNotGoToOldPeers(t *testing.T) {
+func TestGRPCSkipsHTTP1Peers(t *testing.T) {
 	t.Parallel()
 	pair, trust := webPair(t)
 	for _, scheme := range []string{"http", "https"} {

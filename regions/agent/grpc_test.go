@@ -34,9 +34,9 @@ type receivedCall struct {
 	body   []byte
 }
 
-// TestCallsPassUnchanged checks that every method's messages and metadata pass
+// TestGRPCPassesUnchanged checks that every method's messages and metadata pass
 // unchanged, except for Rhumb's headers and the API key.
-func TestCallsPassUnchanged(t *testing.T) {
+func TestGRPCPassesUnchanged(t *testing.T) {
 	t.Parallel()
 	pair, trust := webPair(t)
 	for _, secure := range []bool{false, true} {
@@ -165,9 +165,9 @@ func sameMessage(body, want []byte, like proto.Message) bool {
 	return proto.Unmarshal(body[5:], m) == nil && proto.Equal(m, like)
 }
 
-// TestConversation checks that messages are not buffered in either direction,
+// TestGRPCBidirectionalStreaming checks that messages are not buffered in either direction,
 // and that the client may half-close early.
-func TestConversation(t *testing.T) {
+func TestGRPCBidirectionalStreaming(t *testing.T) {
 	t.Parallel()
 	for _, profiled := range []bool{false, true} {
 		t.Run(fmt.Sprintf("profile %v", profiled), func(t *testing.T) {
@@ -312,8 +312,8 @@ func TestCancelReachesThePod(t *testing.T) {
 	regionstest.Eventually(t, testTimeout, func() bool { return s.counted("llama", regions.EndClientGone) == 20 }, "all have left")
 }
 
-// TestHowCallsEnd checks how gRPC statuses map to request outcomes.
-func TestHowCallsEnd(t *testing.T) {
+// TestGRPCStatusOutcomes checks how gRPC statuses map to request outcomes.
+func TestGRPCStatusOutcomes(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o, _ := m.options("eu-west", "llama")

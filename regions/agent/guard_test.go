@@ -47,9 +47,9 @@ func TestConnectionsAreBounded(t *testing.T) {
 	}
 }
 
-// TestStoppingAgentAsksConnectionsToGo checks that connections are closed
+// TestShutdownClosesConnectionsGradually checks that connections are closed
 // gradually during Linger.
-func TestStoppingAgentAsksConnectionsToGo(t *testing.T) {
+func TestShutdownClosesConnectionsGradually(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o, pods := m.options("eu-west", "llama")
@@ -146,10 +146,10 @@ func (v *visitors) streams(model string, tokens int) (all []*stream) {
 	return all
 }
 
-// TestRowsAskConnectionsToGo checks that a spillover plan makes only that
+// TestSpillPlanTriggersReconnects checks that a spillover plan makes only that
 // model's clients reconnect, and not other regions' gateways. Streams continue,
 // and a repeated plan closes no more connections.
-func TestRowsAskConnectionsToGo(t *testing.T) {
+func TestSpillPlanTriggersReconnects(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	clock, accepted := new(shifted), new(atomic.Int64)
@@ -247,9 +247,9 @@ func (l countedListener) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// TestConnectionsGrowOld checks that connections are recycled after four to six
+// TestConnectionsAreRecycled checks that connections are recycled after four to six
 // minutes without losing a request or stream.
-func TestConnectionsGrowOld(t *testing.T) {
+func TestConnectionsAreRecycled(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	clock := new(shifted)

@@ -220,8 +220,8 @@ func (b brokenSource) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	}
 }
 
-// TestAPartThatFailsEndsAll checks that the agent exits when a component fails.
-func TestAPartThatFailsEndsAll(t *testing.T) {
+// TestComponentFailureStopsAgent checks that the agent exits when a component fails.
+func TestComponentFailureStopsAgent(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o, pods := m.options("eu-west", "llama")

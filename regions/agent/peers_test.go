@@ -98,8 +98,8 @@ func TestAgentsSeeEachOthersLoad(t *testing.T) {
 	regionstest.Eventually(t, testTimeout, func() bool { return two.proxy.Waiting()["llama"] == 0 && !two.full() }, "its requests have the slots of the dead agent")
 }
 
-// TestLoadOfStrangers: another region's agent can't take slots here.
-func TestLoadOfStrangers(t *testing.T) {
+// TestOtherRegionLoadIsIgnored: another region's agent can't take slots here.
+func TestOtherRegionLoadIsIgnored(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	eu, us := m.start(m.options("eu-west", "llama")), m.start(m.options("us-east", "llama"))

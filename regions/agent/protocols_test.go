@@ -71,8 +71,8 @@ func TestProtocols(t *testing.T) {
 	}
 }
 
-// TestPlainWordsToTLS checks the error for plain HTTP on a TLS port.
-func TestPlainWordsToTLS(t *testing.T) {
+// TestPlainHTTPOnTLSPort checks the error for plain HTTP on a TLS port.
+func TestPlainHTTPOnTLSPort(t *testing.T) {
 	t.Parallel()
 	pair, _ := webPair(t)
 	m := newMembers(t)

@@ -163,9 +163,9 @@ func TestDemandIsAbsentWhileUnknown(t *testing.T) {
 	}
 }
 
-// TestDemandOfThoseWhoWait checks that queued requests count as demand when all
+// TestDemandIncludesQueuedRequests checks that queued requests count as demand when all
 // pods are down and there is no spillover target.
-func TestDemandOfThoseWhoWait(t *testing.T) {
+func TestDemandIncludesQueuedRequests(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	s := m.start(m.options("eu-west", "llama"))

@@ -21,8 +21,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// TestSharing checks the schedule of load reports to peers.
-func TestSharing(t *testing.T) {
+// TestLoadReportSchedule checks the schedule of load reports to peers.
+func TestLoadReportSchedule(t *testing.T) {
 	s := shareSchedule{changed: true}
 	for i, x := range []struct {
 		at   int // ms
@@ -369,10 +369,10 @@ func TestOverloadOfAgents(t *testing.T) {
 	}
 }
 
-// TestFirstPodOfMany checks that two agents with 400 queued requests each do
+// TestFirstReadyPodIsNotFlooded checks that two agents with 400 queued requests each do
 // not flood the first of 30 pods to become ready. Each may fill its slow start
 // capacity once, before the peer's first report.
-func TestFirstPodOfMany(t *testing.T) {
+func TestFirstReadyPodIsNotFlooded(t *testing.T) {
 	const slots = 32
 	inSimRegion(t, 2, 30, slots, regions.PodGone, func(c *simRegion) {
 		c.fill(time.Second, 400, 400)
@@ -407,9 +407,9 @@ func TestFirstPodOfMany(t *testing.T) {
 	})
 }
 
-// TestAgentIsGone checks that a peer's slots are released 2 to 3 s after it
+// TestDepartedPeerReleasesSlots checks that a peer's slots are released 2 to 3 s after it
 // dies, and immediately when it leaves.
-func TestAgentIsGone(t *testing.T) {
+func TestDepartedPeerReleasesSlots(t *testing.T) {
 	const slots, pods = 8, 10
 	for _, x := range []struct {
 		name      string
@@ -466,9 +466,9 @@ func (h *simAgent) room() int {
 	return len(held)
 }
 
-// TestPodThatIsFoundLater checks that stored peer reports apply to a newly
+// TestPeerLoadAppliesToNewPod checks that stored peer reports apply to a newly
 // discovered pod.
-func TestPodThatIsFoundLater(t *testing.T) {
+func TestPeerLoadAppliesToNewPod(t *testing.T) {
 	const slots = 8
 	inSimRegion(t, 2, 2, slots, regions.PodReady, func(c *simRegion) {
 		late := c.agents[1]
@@ -495,9 +495,9 @@ func TestPodThatIsFoundLater(t *testing.T) {
 	})
 }
 
-// TestLoadOfOneThatIsCutOff checks that a partitioned peer's load expires after
+// TestPartitionedPeerLoadExpires checks that a partitioned peer's load expires after
 // 3 s and counts again once it reconnects.
-func TestLoadOfOneThatIsCutOff(t *testing.T) {
+func TestPartitionedPeerLoadExpires(t *testing.T) {
 	const slots = 8
 	inSimRegion(t, 2, 1, slots, regions.PodReady, func(c *simRegion) {
 		c.fill(time.Millisecond, slots/2, 0)

@@ -83,9 +83,9 @@ func TestFailuresAreNotFast(t *testing.T) {
 	}
 }
 
-// TestFastAgainIsFound checks that a pod that is no longer slow regains its
+// TestRecoveredPodRegainsShare checks that a pod that is no longer slow regains its
 // share.
-func TestFastAgainIsFound(t *testing.T) {
+func TestRecoveredPodRegainsShare(t *testing.T) {
 	for name, s := range timed() {
 		f := newFleet(1000, 1000, 5000)
 		for n := range 300 {
@@ -127,9 +127,9 @@ func TestLoadCountsAtOnce(t *testing.T) {
 	}
 }
 
-// TestNewPodIsTriedByOne checks that a pod without samples gets only one
+// TestNewPodGetsOneRequest checks that a pod without samples gets only one
 // request until it responds.
-func TestNewPodIsTriedByOne(t *testing.T) {
+func TestNewPodGetsOneRequest(t *testing.T) {
 	for name, s := range timed() {
 		f := newFleet(1000, 1000, 1000)
 		for n := range 100 {
@@ -152,8 +152,8 @@ func TestNewPodIsTriedByOne(t *testing.T) {
 	}
 }
 
-// TestPaceCounts: a pod that takes three times as long is filled to a third.
-func TestPaceCounts(t *testing.T) {
+// TestSlowPodGetsLessLoad: a pod that takes three times as long is filled to a third.
+func TestSlowPodGetsLessLoad(t *testing.T) {
 	all := candidates(3, 24)
 	all[1].Pace, all[2].Pace = 3000, 1000
 	got := [3]int{}
@@ -168,9 +168,9 @@ func TestPaceCounts(t *testing.T) {
 	}
 }
 
-// TestDrawDecides checks that agents with identical state start with different
+// TestRandomTieBreak checks that agents with identical state start with different
 // pods.
-func TestDrawDecides(t *testing.T) {
+func TestRandomTieBreak(t *testing.T) {
 	all := candidates(4, 8)
 	for i := range all {
 		all[i].Draw = uint32((i + 2) % 4)
@@ -310,9 +310,9 @@ func BenchmarkSelect(b *testing.B) {
 	}
 }
 
-// TestClientIsOneAddress checks that IPv4 and IPv4-mapped addresses hash alike,
+// TestClientAddressHashing checks that IPv4 and IPv4-mapped addresses hash alike,
 // and that an unknown client goes to the least loaded pod.
-func TestClientIsOneAddress(t *testing.T) {
+func TestClientAddressHashing(t *testing.T) {
 	s, all := Hash{Key: clientKey}, candidates(32, 8)
 	for last := range byte(20) {
 		plain := netip.AddrFrom4([4]byte{192, 0, 2, last})
@@ -329,9 +329,9 @@ func TestClientIsOneAddress(t *testing.T) {
 	}
 }
 
-// TestPaceIsNoOlderThanItsSamples compares the cached median with a recomputed
+// TestCachedMedianIsCurrent compares the cached median with a recomputed
 // one as samples arrive and expire.
-func TestPaceIsNoOlderThanItsSamples(t *testing.T) {
+func TestCachedMedianIsCurrent(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	rng := rand.New(rand.NewPCG(1, 2))
 	var r Record

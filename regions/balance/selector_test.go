@@ -66,8 +66,8 @@ func TestWeightedIsInProportion(t *testing.T) {
 	}
 }
 
-// TestHashLosesOnlyTheLost: when a pod goes, only its keys move.
-func TestHashLosesOnlyTheLost(t *testing.T) {
+// TestHashMovesOnlyRemovedPodKeys: when a pod goes, only its keys move.
+func TestHashMovesOnlyRemovedPodKeys(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(2, 20).Draw(t, "pods")
 		gone := rapid.IntRange(0, n-1).Draw(t, "gone")

@@ -42,9 +42,9 @@ func equal(t *testing.T, got, want map[string]string) {
 	}
 }
 
-// TestFewAreNotTold checks that prefixes with fewer than ten requests are
+// TestLowTrafficPrefixesAreAggregated checks that prefixes with fewer than ten requests are
 // reported only in aggregate.
-func TestFewAreNotTold(t *testing.T) {
+func TestLowTrafficPrefixesAreAggregated(t *testing.T) {
 	table := clients.New(noon)
 	arrive(table, noon, "192.0.2.1", "llama", 6)
 	arrive(table, noon, "192.0.2.77", "llama", 6) // one /24
@@ -71,9 +71,9 @@ func TestFewAreNotTold(t *testing.T) {
 	equal(t, told(table.Since(noon.Add(25*time.Hour), clients.Cursor{})), map[string]string{})
 }
 
-// TestFewAreToldByCountry checks that low-traffic aggregates are merged by
+// TestLowTrafficIsMergedByCountry checks that low-traffic aggregates are merged by
 // country.
-func TestFewAreToldByCountry(t *testing.T) {
+func TestLowTrafficIsMergedByCountry(t *testing.T) {
 	table := clients.New(noon)
 	table.Locate(func(a netip.Addr) regions.CellID {
 		if a.Is6() {

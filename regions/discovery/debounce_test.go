@@ -55,9 +55,9 @@ func lacking(all []lookupResult, pod netip.AddrPort) (n int, since time.Time) {
 	return n, since
 }
 
-// TestSightingsWhateverIsHeard checks that listed pods are present, errors
+// TestDebounceProperties checks that listed pods are present, errors
 // remove nothing, and missing pods are removed eventually but not early.
-func TestSightingsWhateverIsHeard(t *testing.T) {
+func TestDebounceProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s debouncer
 		var all []lookupResult
@@ -104,9 +104,9 @@ func TestSightingsWhateverIsHeard(t *testing.T) {
 	})
 }
 
-// TestSightingsPatience checks that empty answers take effect after half a
+// TestDebounceEmptyAnswers checks that empty answers take effect after half a
 // minute or their TTL, up to a cap.
-func TestSightingsPatience(t *testing.T) {
+func TestDebounceEmptyAnswers(t *testing.T) {
 	for _, c := range []struct{ holds, every, want time.Duration }{
 		{0, time.Second, timeToEmpty},
 		{5 * time.Second, 5 * time.Second, 35 * time.Second},

@@ -144,9 +144,9 @@ func TestDNSOnTheWire(t *testing.T) {
 	}
 }
 
-// TestDNSAsksHere checks that the default resolver finds localhost in the hosts
+// TestDNSDefaultResolver checks that the default resolver finds localhost in the hosts
 // file.
-func TestDNSAsksHere(t *testing.T) {
+func TestDNSDefaultResolver(t *testing.T) {
 	o := options(nil)
 	o.Name = "localhost"
 	d, err := discovery.NewDNS(o)
@@ -173,8 +173,8 @@ func (f lookups) Lookup(_ context.Context, name string, t resolver.Type) (resolv
 	return f(name, t)
 }
 
-// TestDNSAsksAgain checks the refresh interval after answers and failures.
-func TestDNSAsksAgain(t *testing.T) {
+// TestDNSRefreshInterval checks the refresh interval after answers and failures.
+func TestDNSRefreshInterval(t *testing.T) {
 	for _, c := range []struct {
 		v4, v6 time.Duration
 		err    error
@@ -258,9 +258,9 @@ func TestSRVOverTime(t *testing.T) {
 	})
 }
 
-// TestSRVGivenAlong checks that additional records are filtered by address
+// TestSRVAdditionalRecords checks that additional records are filtered by address
 // family.
-func TestSRVGivenAlong(t *testing.T) {
+func TestSRVAdditionalRecords(t *testing.T) {
 	for family, want := range map[string]string{"": "10.0.0.97:9000", "ip4": "10.0.0.97:9000", "ip6": "[fd00::1]:9000"} {
 		synctest.Test(t, func(t *testing.T) {
 			o := options(lookups(func(name string, typ resolver.Type) (resolver.Answer, error) {

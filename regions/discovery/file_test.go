@@ -206,8 +206,8 @@ func TestFileOverTime(t *testing.T) {
 	}
 }
 
-// TestEachMistakeIsLogged checks that each distinct file error is logged once.
-func TestEachMistakeIsLogged(t *testing.T) {
+// TestFileErrorsAreLoggedOnce checks that each distinct file error is logged once.
+func TestFileErrorsAreLoggedOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pods")
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -36,9 +36,9 @@ func ring(tb testing.TB, keys ...keyring.Key) (r *keyring.Ring, tokens []string)
 	return r, tokens
 }
 
-// TestKeysOfRegions checks that a region-restricted key is rejected elsewhere, and that its
+// TestRegionRestrictedKeys checks that a region-restricted key is rejected elsewhere, and that its
 // requests carry the restriction.
-func TestKeysOfRegions(t *testing.T) {
+func TestRegionRestrictedKeys(t *testing.T) {
 	r, tokens := ring(t, keyring.Key{ID: "eu", Regions: []regions.ID{"eu-west", "eu-north"}})
 	for here, want := range map[regions.ID]int{"eu-west": 200, "us-east": 421} {
 		d := open(t, func(o *gateway.Options) { o.Policy.Keys, o.Region = r, here })
@@ -109,8 +109,8 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// TestWrongKeysAreAlike checks that responses reveal neither key IDs nor model names.
-func TestWrongKeysAreAlike(t *testing.T) {
+// TestAuthErrorsAreIndistinguishable checks that responses reveal neither key IDs nor model names.
+func TestAuthErrorsAreIndistinguishable(t *testing.T) {
 	r, tokens := ring(t, keyring.Key{ID: "known"})
 	d := open(t, func(o *gateway.Options) { o.Policy.Keys = r })
 	var first string

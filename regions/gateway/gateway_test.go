@@ -178,7 +178,7 @@ func TestRoutes(t *testing.T) {
 	}
 }
 
-func TestWhatTheForwarderIsTold(t *testing.T) {
+func TestForwardedRequestAttributes(t *testing.T) {
 	d := open(t, nil)
 	for _, tt := range []struct {
 		method, path        string
@@ -203,7 +203,7 @@ func TestWhatTheForwarderIsTold(t *testing.T) {
 	}
 }
 
-func TestHealthIsTheRegionsOwn(t *testing.T) {
+func TestHealthReflectsLocalRegion(t *testing.T) {
 	d := open(t, func(o *gateway.Options) { o.Ready = func() bool { return false } })
 	for path, want := range map[string]int{"/v2/health/live": 200, "/v2/health/ready": 400} {
 		res, text := d.do("GET", path)
@@ -224,7 +224,7 @@ func TestServerMetadata(t *testing.T) {
 	}
 }
 
-func TestModelsInOpenAIsShape(t *testing.T) {
+func TestOpenAIModelList(t *testing.T) {
 	d := open(t, nil)
 	var list struct {
 		Object string
@@ -283,7 +283,7 @@ func TestClientAddress(t *testing.T) {
 	}
 }
 
-func TestForwardingFieldsOfAStrangerAreDropped(t *testing.T) {
+func TestUntrustedForwardingHeadersAreDropped(t *testing.T) {
 	fields := []string{"X-Forwarded-Proto", "https", "X-Forwarded-Host", "evil.example"}
 	d := open(t, nil)
 	d.do("POST", "/v2/models/llama/generate", fields...)
@@ -303,7 +303,7 @@ func TestForwardingFieldsOfAStrangerAreDropped(t *testing.T) {
 	}
 }
 
-func TestLogAndMetricsGiveNothingAway(t *testing.T) {
+func TestLogAndMetricsOmitSecrets(t *testing.T) {
 	d := open(t, nil)
 	d.do("POST", "/v2/models/llama/generate?key=SECRET", "Authorization", "Bearer SECRET")
 	d.do("POST", "/v2/models/made-up-by-a-client/generate")
@@ -347,7 +347,7 @@ func (cutter) Forward(w http.ResponseWriter, _ *http.Request, _ regions.Request)
 	panic(http.ErrAbortHandler)
 }
 
-func TestCutAnswerPassesThroughAndIsLogged(t *testing.T) {
+func TestTruncatedResponseIsRelayedAndLogged(t *testing.T) {
 	d := open(t, func(o *gateway.Options) { o.Forward = cutter{} })
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodPost, d.server.URL+"/v2/models/llama/generate_stream", nil)
 	if err != nil {

@@ -169,7 +169,7 @@ func TestCalls(t *testing.T) {
 	}
 }
 
-func TestStreamOfCalls(t *testing.T) {
+func TestGRPCStreamRouting(t *testing.T) {
 	pods := &speaker{}
 	d := open(t, func(o *gateway.Options) {
 		o.Forward, o.Generates = pods, func(m regions.ModelName) bool { return m == "llama" }
@@ -222,7 +222,7 @@ func TestStreamOfCalls(t *testing.T) {
 	}
 }
 
-func TestCallsRefused(t *testing.T) {
+func TestGRPCRejections(t *testing.T) {
 	pods := &speaker{}
 	d := open(t, func(o *gateway.Options) { o.Forward = pods })
 	conn := d.caller()
@@ -308,8 +308,8 @@ func TestSilentCalls(t *testing.T) {
 	})
 }
 
-// TestCallsByHand checks raw gRPC exchanges that a client library would not send or expose.
-func TestCallsByHand(t *testing.T) {
+// TestRawGRPCExchanges checks raw gRPC exchanges that a client library would not send or expose.
+func TestRawGRPCExchanges(t *testing.T) {
 	d := open(t, func(o *gateway.Options) { o.Forward = &speaker{} })
 	way := &http.Transport{Protocols: new(http.Protocols)}
 	way.Protocols.SetUnencryptedHTTP2(true)
@@ -359,8 +359,8 @@ func TestCallsByHand(t *testing.T) {
 	}
 }
 
-// TestKeysOfCalls checks that all methods but health checks fail identically without a key.
-func TestKeysOfCalls(t *testing.T) {
+// TestGRPCAuthentication checks that all methods but health checks fail identically without a key.
+func TestGRPCAuthentication(t *testing.T) {
 	r, tokens := ring(t, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}}, keyring.Key{ID: "slow", Rate: 0.001, Burst: 1, Class: regions.ClassHigh})
 	pods := &speaker{}
 	d := open(t, func(o *gateway.Options) { o.Forward, o.Policy.Keys = pods, r })
@@ -418,7 +418,7 @@ func TestKeysOfCalls(t *testing.T) {
 	}
 }
 
-func TestCallsAreCounted(t *testing.T) {
+func TestGRPCMetrics(t *testing.T) {
 	d := open(t, func(o *gateway.Options) { o.Forward = &speaker{} })
 	triton := inferencepb.NewGRPCInferenceServiceClient(d.caller())
 	for _, model := range []string{"llama", "llama", "made-up", ""} {

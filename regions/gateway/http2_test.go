@@ -144,9 +144,9 @@ func whole(res *http.Response, err error) (string, error) {
 // wait lets virtual time pass.
 func wait(d time.Duration) { <-time.After(d) }
 
-// TestSilenceIsNoStall checks that a pod that is slow to read or respond trips no client
+// TestSlowPodTripsNoClientTimeout checks that a pod that is slow to read or respond trips no client
 // timeout. Over HTTP/2, a leftover deadline would reset the stream.
-func TestSilenceIsNoStall(t *testing.T) {
+func TestSlowPodTripsNoClientTimeout(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		const pause = 9 * time.Minute // below the limit of 10
 		body := digits(3 << 20)
@@ -246,9 +246,9 @@ func TestStallsAreEnded(t *testing.T) {
 	})
 }
 
-// TestEachEventByItself checks that events are flushed individually, and that trailers and
+// TestEventsAreFlushedIndividually checks that events are flushed individually, and that trailers and
 // interruptions reach the client.
-func TestEachEventByItself(t *testing.T) {
+func TestEventsAreFlushedIndividually(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		steps := make(chan string)
 		b.pod = func(w http.ResponseWriter, r *http.Request) {
@@ -320,8 +320,8 @@ func TestEachEventByItself(t *testing.T) {
 	})
 }
 
-// TestBodyIsAskedFor checks that 100 Continue is sent only if the body will be read.
-func TestBodyIsAskedFor(t *testing.T) {
+// TestExpectContinue checks that 100 Continue is sent only if the body will be read.
+func TestExpectContinue(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		b.pod = func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Expect") != "" {
@@ -387,9 +387,9 @@ func TestBodyMayWaitForItsPod(t *testing.T) {
 	})
 }
 
-// TestStuckBodiesLeaveRoom checks that bodies blocked on a hung pod do not delay other
+// TestBlockedBodiesDoNotDelayOthers checks that bodies blocked on a hung pod do not delay other
 // requests, even on one HTTP/2 connection.
-func TestStuckBodiesLeaveRoom(t *testing.T) {
+func TestBlockedBodiesDoNotDelayOthers(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		const stuck = 40
 		large := fmt.Appendf(nil, `"%s"`, digits(3<<20)) // a string scans faster than a number

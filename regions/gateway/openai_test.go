@@ -150,8 +150,8 @@ func TestOpenAIRefuses(t *testing.T) {
 	}
 }
 
-// TestKeysOfBodies checks that a key's model list applies to the model in the body.
-func TestKeysOfBodies(t *testing.T) {
+// TestKeyRestrictsModelInBody checks that a key's model list applies to the model in the body.
+func TestKeyRestrictsModelInBody(t *testing.T) {
 	r, tokens := ring(t, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}})
 	d := open(t, func(o *gateway.Options) { o.Policy.Keys, o.Forward = r, &echo{} })
 	key := []string{"Authorization", "Bearer " + tokens[0]}
@@ -283,9 +283,9 @@ func (p *patient) Forward(w http.ResponseWriter, r *http.Request, req regions.Re
 	p.echo.Forward(w, r, req)
 }
 
-// TestSlowHeads checks that a stalled upload times out, but a slow upload or a slow forwarder
+// TestStalledUploadTimesOut checks that a stalled upload times out, but a slow upload or a slow forwarder
 // does not.
-func TestSlowHeads(t *testing.T) {
+func TestStalledUploadTimesOut(t *testing.T) {
 	for name, choose := range map[string]func(*http.Protocols){
 		"1.1": func(p *http.Protocols) { p.SetHTTP1(true) },
 		"h2c": func(p *http.Protocols) { p.SetUnencryptedHTTP2(true) },

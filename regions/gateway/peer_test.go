@@ -60,9 +60,9 @@ func (l *link) Close() error {
 	return l.Conn.Close()
 }
 
-// TestRegionThatVanishes checks that a stream from a black-holed region ends within five
+// TestBlackHoledRegionEndsStream checks that a stream from a black-holed region ends within five
 // seconds, while one from a slow region survives.
-func TestRegionThatVanishes(t *testing.T) {
+func TestBlackHoledRegionEndsStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		door := listenInMemory()
 		protocols := new(http.Protocols)

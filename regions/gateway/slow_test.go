@@ -99,9 +99,9 @@ func TestSlowClientsAreCut(t *testing.T) {
 	})
 }
 
-// TestDeafClientsAreCut covers an HTTP/2 client that never reads, but keeps sending so that it
+// TestNonReadingClientsAreDisconnected covers an HTTP/2 client that never reads, but keeps sending so that it
 // is never pinged.
-func TestDeafClientsAreCut(t *testing.T) {
+func TestNonReadingClientsAreDisconnected(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		if b.Transport.(*http.Transport).Protocols.HTTP1() {
 			return

@@ -146,7 +146,7 @@ func TestPayloads(t *testing.T) {
 	}
 }
 
-func TestLongBodyThatNobodyWantsIsNotWaitedFor(t *testing.T) {
+func TestLargeRejectedBodyIsNotDrained(t *testing.T) {
 	w := newWire(t)
 	statuses, closed := w.exchange("POST /nope HTTP/1.1\r\nHost: h\r\nContent-Length: 400000\r\n\r\n", 1)
 	if !slices.Equal(statuses, []int{404}) || !closed {

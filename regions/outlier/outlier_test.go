@@ -244,7 +244,7 @@ func TestSlow(t *testing.T) {
 	}
 }
 
-func TestHalfStays(t *testing.T) {
+func TestEjectionLimit(t *testing.T) {
 	for taking := range 20 {
 		ejected := 0
 		for outlier.MayEject(taking, ejected) {
@@ -259,7 +259,7 @@ func TestHalfStays(t *testing.T) {
 	}
 }
 
-func TestPaces(t *testing.T) {
+func TestRelativeServiceTimes(t *testing.T) {
 	for _, c := range []struct {
 		own     regions.Permille
 		samples int
@@ -308,8 +308,8 @@ func TestOpenIsBounded(t *testing.T) {
 	})
 }
 
-// TestSmallSteps checks that the tick frequency does not affect the result.
-func TestSmallSteps(t *testing.T) {
+// TestTickFrequencyIndependence checks that the tick frequency does not affect the result.
+func TestTickFrequencyIndependence(t *testing.T) {
 	p := outlier.DefaultPolicy()
 	for _, every := range []time.Duration{700 * time.Nanosecond, 333 * time.Microsecond, 7 * time.Millisecond} {
 		s := p.Step(outlier.State{}, outlier.Event{Kind: outlier.Up, Slots: slots}, epoch)

@@ -125,7 +125,7 @@ func TestWhole(t *testing.T) {
 	}
 }
 
-func TestHeadHandsOnErrors(t *testing.T) {
+func TestHeadPropagatesErrors(t *testing.T) {
 	broken := errors.New("broken")
 	var o peek.Object
 	head, err := peek.Head(io.MultiReader(strings.NewReader(`{"mod`), iotest.ErrReader(broken)), &o, peek.Most)

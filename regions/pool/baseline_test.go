@@ -22,10 +22,10 @@ func shares(t *testing.T, p *pool.Pool, now time.Time, n int) map[regions.PodID]
 	return got
 }
 
-// TestLongAnswersAreNotSlow checks that long responses, streamed or not, do not
+// TestLongResponsesAreNotSlow checks that long responses, streamed or not, do not
 // make a pod look slow, and that a pod four times slower is filled to a
 // quarter.
-func TestLongAnswersAreNotSlow(t *testing.T) {
+func TestLongResponsesAreNotSlow(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		parts bool
@@ -66,9 +66,9 @@ func TestLongAnswersAreNotSlow(t *testing.T) {
 	}
 }
 
-// TestWhoComesBackIsSomebodyElse checks that a restarted pod does not inherit
+// TestRestartClearsPodFailures checks that a restarted pod does not inherit
 // earlier failures.
-func TestWhoComesBackIsSomebodyElse(t *testing.T) {
+func TestRestartClearsPodFailures(t *testing.T) {
 	p := ready("a=llama:8 b=llama:8 c=llama:8")
 	for i := range 24 {
 		claim(t, p, "llama").Done(at(time.Duration(i)*time.Millisecond), regions.Outcome{
@@ -99,9 +99,9 @@ func TestWhoComesBackIsSomebodyElse(t *testing.T) {
 	}
 }
 
-// TestLongRequestsAreNotTheirPodsFault checks that five timeouts eject a pod,
+// TestLongRequestTimeoutsDoNotEject checks that five timeouts eject a pod,
 // unless they were non-streamed and it completed other requests meanwhile.
-func TestLongRequestsAreNotTheirPodsFault(t *testing.T) {
+func TestLongRequestTimeoutsDoNotEject(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		served, parts bool

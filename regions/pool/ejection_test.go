@@ -96,9 +96,9 @@ func TestErrorsEject(t *testing.T) {
 	}
 }
 
-// TestDoubted checks that a suspect pod is used last while its failed request
+// TestSuspectPodIsLastDuringRetry checks that a suspect pod is used last while its failed request
 // is retried elsewhere.
-func TestDoubted(t *testing.T) {
+func TestSuspectPodIsLastDuringRetry(t *testing.T) {
 	claim := func(p *pool.Pool) *pool.Lease {
 		l, refusal := p.Claim(epoch, regions.Request{Model: "llama", Replayable: true})
 		if refusal != pool.Claimed {
@@ -178,9 +178,9 @@ func TestSlowIsEjected(t *testing.T) {
 	}
 }
 
-// TestSlowIsNeeded checks that a slow pod stays if the others cannot absorb its
+// TestSlowPodStaysWhenNeeded checks that a slow pod stays if the others cannot absorb its
 // load, unless it is extremely slow.
-func TestSlowIsNeeded(t *testing.T) {
+func TestSlowPodStaysWhenNeeded(t *testing.T) {
 	for _, x := range []struct {
 		ttft       time.Duration // the others' is 200 ms
 		full, room string        // ejected pods while the others are nearly full, and afterwards
@@ -235,8 +235,8 @@ func TestLongPromptsAreNotSlow(t *testing.T) {
 	}
 }
 
-// TestAllSlowTogether checks that a uniformly slow pool ejects no pod.
-func TestAllSlowTogether(t *testing.T) {
+// TestUniformlySlowPoolEjectsNone checks that a uniformly slow pool ejects no pod.
+func TestUniformlySlowPoolEjectsNone(t *testing.T) {
 	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8 e=llama:8")
 	c.serve(200)
 	for _, id := range []regions.PodID{"a", "b", "c", "d", "e"} {
@@ -250,8 +250,8 @@ func TestAllSlowTogether(t *testing.T) {
 	}
 }
 
-// TestNeverMoreThanHalf: all pods fail all requests, and yet half of them stay.
-func TestNeverMoreThanHalf(t *testing.T) {
+// TestAtMostHalfAreEjected: all pods fail all requests, and yet half of them stay.
+func TestAtMostHalfAreEjected(t *testing.T) {
 	for n := 1; n <= 6; n++ {
 		text := ""
 		for i := range n {
@@ -273,9 +273,9 @@ func TestNeverMoreThanHalf(t *testing.T) {
 	}
 }
 
-// TestPardon checks that ejected pods are readmitted, oldest first, when others
+// TestReadmissionWhenOtherPodsFail checks that ejected pods are readmitted, oldest first, when others
 // fail their probes.
-func TestPardon(t *testing.T) {
+func TestReadmissionWhenOtherPodsFail(t *testing.T) {
 	for name, leave := range map[string]func(*clinic){
 		"probes": func(c *clinic) {
 			c.SetState(c.now, "c", "llama", regions.PodGone)
@@ -299,9 +299,9 @@ func TestPardon(t *testing.T) {
 	}
 }
 
-// TestFullNeedsTheSlow: a pool that has been full for half a minute takes slow
+// TestFullPoolReadmitsSlowPods: a pool that has been full for half a minute takes slow
 // pods back, and keeps them until it has room.
-func TestFullNeedsTheSlow(t *testing.T) {
+func TestFullPoolReadmitsSlowPods(t *testing.T) {
 	c := newClinic(t, "a=llama:2 b=llama:2 c=llama:2 d=llama:2")
 	c.serve(60)
 	c.ttft["d"] = 2 * time.Second
@@ -370,9 +370,9 @@ func TestTrialOfOneSlot(t *testing.T) {
 	}
 }
 
-// TestTrialByWhatCanBeReplayed checks that only retryable requests test a
+// TestTrialUsesRetryableRequests checks that only retryable requests test a
 // readmitted pod.
-func TestTrialByWhatCanBeReplayed(t *testing.T) {
+func TestTrialUsesRetryableRequests(t *testing.T) {
 	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8")
 	c.ends["b"] = regions.EndPodError
 	c.serve(40)
@@ -393,9 +393,9 @@ func TestTrialByWhatCanBeReplayed(t *testing.T) {
 	}
 }
 
-// TestClientsThatLeaveDoNotHoldAPod checks that slow start continues after a
+// TestSlowStartContinuesAfterDisconnect checks that slow start continues after a
 // client disconnects before the first byte.
-func TestClientsThatLeaveDoNotHoldAPod(t *testing.T) {
+func TestSlowStartContinuesAfterDisconnect(t *testing.T) {
 	p := ready("a=llama:8")
 	p.SetState(epoch, "a", "llama", regions.PodGone)
 	p.SetState(epoch, "a", "llama", regions.PodWarming)

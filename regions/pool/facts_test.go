@@ -33,7 +33,7 @@ func silent(slots int, source regions.SlotsSource) regions.Facts {
 	return regions.Facts{Slots: slots, Source: source, Waiting: -1, Active: -1}
 }
 
-func TestSlotsOfWhoKnowsBest(t *testing.T) {
+func TestSlotSourcePrecedence(t *testing.T) {
 	for _, c := range []struct {
 		configured int
 		facts      regions.Facts
@@ -58,9 +58,9 @@ func TestSlotsOfWhoKnowsBest(t *testing.T) {
 	}
 }
 
-// TestLeastFirmSource checks that the pool reports its least certain slot
+// TestLeastCertainSlotSource checks that the pool reports its least certain slot
 // source.
-func TestLeastFirmSource(t *testing.T) {
+func TestLeastCertainSlotSource(t *testing.T) {
 	p := ready("a=llama:4 b=llama:4 c=llama:0")
 	p.Learn(epoch, "a", "llama", silent(8, regions.SlotsReported))
 	if got := p.Models(epoch, nil)[0].SlotsSource; got != regions.SlotsLearned {
@@ -173,9 +173,9 @@ func TestRefusalsByKind(t *testing.T) {
 	}
 }
 
-// TestAside checks that requests without a slot add no load, rotate over pods
+// TestSlotlessRequests checks that requests without a slot add no load, rotate over pods
 // and keep a removed pod draining.
-func TestAside(t *testing.T) {
+func TestSlotlessRequests(t *testing.T) {
 	p := ready("a=llama:2 b=llama:2")
 	var held []*pool.Lease
 	var turns []regions.PodID
@@ -293,9 +293,9 @@ func TestPeers(t *testing.T) {
 	}
 }
 
-// TestPeersUnheard checks that extrapolating a peer's load keeps agents from
+// TestPeerLoadExtrapolation checks that extrapolating a peer's load keeps agents from
 // overfilling a pod.
-func TestPeersUnheard(t *testing.T) {
+func TestPeerLoadExtrapolation(t *testing.T) {
 	p := ready("a=llama:8")
 	load := func(n uint32) []regions.PodLoad { return []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: n}} }
 	p.SetPeers(epoch, "two", load(2))
@@ -461,9 +461,9 @@ func TestSelectorsOfModels(t *testing.T) {
 	}
 }
 
-// TestOnePodOneGPU checks that a draining model's requests still count toward
+// TestDrainingModelCountsTowardPodLoad checks that a draining model's requests still count toward
 // the pod's load.
-func TestOnePodOneGPU(t *testing.T) {
+func TestDrainingModelCountsTowardPodLoad(t *testing.T) {
 	p := ready("a=llama:4,mistral:4")
 	for range 3 {
 		claim(t, p, "mistral")

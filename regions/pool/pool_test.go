@@ -179,9 +179,9 @@ func TestSetPodsDiff(t *testing.T) {
 	}
 }
 
-// TestReturn checks that a briefly removed pod must pass a probe again and
+// TestReaddedPodNeedsProbe checks that a briefly removed pod must pass a probe again and
 // keeps its request count.
-func TestReturn(t *testing.T) {
+func TestReaddedPodNeedsProbe(t *testing.T) {
 	p := ready("a=llama:8")
 	l := claim(t, p, "llama")
 	p.SetPods(epoch, nil)
@@ -296,7 +296,7 @@ func TestDoneOnce(t *testing.T) {
 	}
 }
 
-func TestOutcomesThatCount(t *testing.T) {
+func TestServedAndFailedCounts(t *testing.T) {
 	p := ready("a=llama:8")
 	for _, end := range []regions.End{
 		regions.EndServed, regions.EndClientGone, regions.EndNotStarted, // not attributable to the pod

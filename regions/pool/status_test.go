@@ -79,9 +79,9 @@ func TestFailuresDoNotLookFast(t *testing.T) {
 	}
 }
 
-// TestMeansForget checks that samples decay by half-life but persist until
+// TestMeansDecay checks that samples decay by half-life but persist until
 // there are newer ones.
-func TestMeansForget(t *testing.T) {
+func TestMeansDecay(t *testing.T) {
 	p := ready("a=llama:8")
 	serve := func(now time.Time, ttft time.Duration, n int) {
 		for range n {

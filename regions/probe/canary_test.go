@@ -243,9 +243,9 @@ func TestRequestsSpareTheCanary(t *testing.T) {
 	})
 }
 
-// TestModelsOfAPodAreJudgedEach: one model of a pod that is not ready is out within
+// TestHealthIsPerModel: one model of a pod that is not ready is out within
 // a second, and the other stays.
-func TestModelsOfAPodAreJudgedEach(t *testing.T) {
+func TestHealthIsPerModel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var broken atomic.Bool
 		models := proberFunc(func(_ context.Context, _ regions.Pod, model regions.ModelName) regions.Observation {

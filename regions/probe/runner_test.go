@@ -151,9 +151,9 @@ func TestCrashIsOutWithinASecond(t *testing.T) {
 	}
 }
 
-// TestSuspicionIsTold checks that OnSuspect is called within a second of a hang
+// TestOnSuspectIsCalled checks that OnSuspect is called within a second of a hang
 // and again on recovery.
-func TestSuspicionIsTold(t *testing.T) {
+func TestOnSuspectIsCalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		w.set("a", regions.SawReady)
@@ -196,7 +196,7 @@ func TestSuspicionIsTold(t *testing.T) {
 	})
 }
 
-func TestLostRequestIsAskedAboutAtOnce(t *testing.T) {
+func TestLostRequestTriggersProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		w.set("a", regions.SawReady)
@@ -250,7 +250,7 @@ func TestTwoLostRequestsNeedNoProbe(t *testing.T) {
 	})
 }
 
-func TestSlowPodDelaysNobody(t *testing.T) {
+func TestSlowPodDoesNotDelayProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		w.set("slow", regions.SawTimeout)

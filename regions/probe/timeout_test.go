@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestPatience checks how scheduling delay stretches the timeout.
-func TestPatience(t *testing.T) {
+// TestTimeoutGrowsWithSchedulingDelay checks how scheduling delay stretches the timeout.
+func TestTimeoutGrowsWithSchedulingDelay(t *testing.T) {
 	const ms = time.Millisecond
 	for _, x := range []struct {
 		name string

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// TestMetadataIsNoServing checks that a metadata response is no evidence that a pod can
+// TestMetadataIsNotHealthEvidence checks that a metadata response is no evidence that a pod can
 // generate.
-func TestMetadataIsNoServing(t *testing.T) {
+func TestMetadataIsNotHealthEvidence(t *testing.T) {
 	pod := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "{}")
 	}))

@@ -33,9 +33,9 @@ func eventsPod(t *testing.T, asked *atomic.Int32, parts func(n int32) (said []st
 	})
 }
 
-// TestAnswersTooLongForOnePiece checks that an oversized response has its own reason and blames
+// TestOversizedBufferedResponse checks that an oversized response has its own reason and blames
 // no pod.
-func TestAnswersTooLongForOnePiece(t *testing.T) {
+func TestOversizedBufferedResponse(t *testing.T) {
 	var asked atomic.Int32
 	event := fmt.Sprintf(`data: {"text_output":%q}`+"\n\n", strings.Repeat("long ", 20_000))
 	g := newRig(t, resuming(t), eventsPod(t, &asked, func(int32) ([]string, bool) { return slices.Repeat([]string{event}, 50), false }))
@@ -50,9 +50,9 @@ func TestAnswersTooLongForOnePiece(t *testing.T) {
 	}
 }
 
-// TestAnswersBeginWithText checks that a replayable request is retried if its pod fails before
+// TestRetryBeforeFirstOutput checks that a replayable request is retried if its pod fails before
 // any output.
-func TestAnswersBeginWithText(t *testing.T) {
+func TestRetryBeforeFirstOutput(t *testing.T) {
 	const going = `data: {"error":"Server exiting: shutting down"}` + "\n\n"
 	for _, c := range []struct {
 		name   string
@@ -98,8 +98,8 @@ func TestAnswersBeginWithText(t *testing.T) {
 	}
 }
 
-// TestNobodyCanAnswer checks that the client gets the last pod's error with a matching status.
-func TestNobodyCanAnswer(t *testing.T) {
+// TestLastPodErrorIsRelayed checks that the client gets the last pod's error with a matching status.
+func TestLastPodErrorIsRelayed(t *testing.T) {
 	var asked atomic.Int32
 	parts := func(int32) ([]string, bool) { return []string{`data: {"error":"Server exiting"}` + "\n\n"}, false }
 	g := newRig(t, resuming(t), eventsPod(t, &asked, parts), eventsPod(t, &asked, parts))
@@ -127,8 +127,8 @@ func TestEventsOfKnownLength(t *testing.T) {
 	}
 }
 
-// TestSilenceInTheMiddle checks the status and reason when a buffered response stalls.
-func TestSilenceInTheMiddle(t *testing.T) {
+// TestBufferedResponseStalls checks the status and reason when a buffered response stalls.
+func TestBufferedResponseStalls(t *testing.T) {
 	g := newRig(t, func(o *proxy.Options) {
 		resuming(t)(o)
 		o.Limits.Token = 200 * time.Millisecond

@@ -28,9 +28,9 @@ func failing(fails *atomic.Bool, asked *atomic.Int32) http.HandlerFunc {
 	}
 }
 
-// TestWhoseErrorIsIt checks that an ambiguous error counts against a pod only if another pod
+// TestAmbiguousErrorAttribution checks that an ambiguous error counts against a pod only if another pod
 // serves the request.
-func TestWhoseErrorIsIt(t *testing.T) {
+func TestAmbiguousErrorAttribution(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
 		path          string
@@ -65,9 +65,9 @@ func TestWhoseErrorIsIt(t *testing.T) {
 	}
 }
 
-// TestAPodsErrorIsAskedElsewhere checks that a replayable request is retried once after a pod
+// TestPodErrorIsRetriedOnce checks that a replayable request is retried once after a pod
 // error, and that each failing pod is blamed.
-func TestAPodsErrorIsAskedElsewhere(t *testing.T) {
+func TestPodErrorIsRetriedOnce(t *testing.T) {
 	for _, status := range []int{http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout} {
 		for _, c := range []struct {
 			name, path             string
@@ -98,9 +98,9 @@ func TestAPodsErrorIsAskedElsewhere(t *testing.T) {
 	}
 }
 
-// TestAPodsStatusIsAskedElsewhere checks that UNAVAILABLE is retried once, and relayed if it
+// TestUnavailableIsRetriedOnce checks that UNAVAILABLE is retried once, and relayed if it
 // recurs.
-func TestAPodsStatusIsAskedElsewhere(t *testing.T) {
+func TestUnavailableIsRetriedOnce(t *testing.T) {
 	var asked atomic.Int32
 	pod := func() string {
 		return startH2(t, func(w http.ResponseWriter, r *http.Request) {
@@ -132,9 +132,9 @@ func (g *rig) blamed() int {
 	return n
 }
 
-// TestWhoseErrorInAStream checks that an error in the first event counts against the pod if a
+// TestStreamErrorAttribution checks that an error in the first event counts against the pod if a
 // retry or resumption succeeds.
-func TestWhoseErrorInAStream(t *testing.T) {
+func TestStreamErrorAttribution(t *testing.T) {
 	const going = `data: {"error":"Stub process is not healthy"}` + "\n\n"
 	for _, c := range []struct {
 		name, more string
@@ -165,9 +165,9 @@ func TestWhoseErrorInAStream(t *testing.T) {
 	}
 }
 
-// TestAZombieIsBlamed: Triton answers 400 to a generation whose backend has died, and
+// TestDeadBackendCountsAsPodFailure: Triton answers 400 to a generation whose backend has died, and
 // readiness with 200.
-func TestAZombieIsBlamed(t *testing.T) {
+func TestDeadBackendCountsAsPodFailure(t *testing.T) {
 	for _, both := range []bool{false, true} {
 		var asked atomic.Int32
 		pod := func(dead bool) string {
@@ -192,9 +192,9 @@ func TestAZombieIsBlamed(t *testing.T) {
 	}
 }
 
-// TestAnotherErrorBlamesNobody checks that the first pod is not blamed if the second rejects
+// TestRejectedRetryIsNotPodFailure checks that the first pod is not blamed if the second rejects
 // the request.
-func TestAnotherErrorBlamesNobody(t *testing.T) {
+func TestRejectedRetryIsNotPodFailure(t *testing.T) {
 	answers := func(status int) string {
 		return startPod(t, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
@@ -212,9 +212,9 @@ func TestAnotherErrorBlamesNobody(t *testing.T) {
 	}
 }
 
-// TestMalformedJSONIsTheClients checks that invalid JSON is rejected before Triton can return
+// TestMalformedJSONIsClientError checks that invalid JSON is rejected before Triton can return
 // 500 for it.
-func TestMalformedJSONIsTheClients(t *testing.T) {
+func TestMalformedJSONIsClientError(t *testing.T) {
 	var fails atomic.Bool
 	var asked atomic.Int32
 	fails.Store(true)

@@ -90,9 +90,9 @@ func marshal(m *inferencepb.ModelInferRequest) ([]byte, error) {
 	return b.Materialize(), err
 }
 
-// TestGarbageIsTheClients checks that a pod is not blamed for ending a stream on a malformed
+// TestMalformedMessageIsClientError checks that a pod is not blamed for ending a stream on a malformed
 // message.
-func TestGarbageIsTheClients(t *testing.T) {
+func TestMalformedMessageIsClientError(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		tokens int64 // of a request before

@@ -19,8 +19,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// TestAStreamThatRestsHasNoSlot checks that idle gRPC streams hold no slots and remain usable.
-func TestAStreamThatRestsHasNoSlot(t *testing.T) {
+// TestIdleStreamHoldsNoSlot checks that idle gRPC streams hold no slots and remain usable.
+func TestIdleStreamHoldsNoSlot(t *testing.T) {
 	t.Parallel()
 	pods, addrs := callPods(t, 2)
 	g := newRig(t, resuming(t), addrs...) // 8 slots each
@@ -103,9 +103,9 @@ func asks(t *testing.T, c conversation, r *inferencepb.ModelInferRequest) {
 	}
 }
 
-// TestALargeRequestAfterARest checks that the whole stream fails if no pod takes a request too
+// TestLargeRequestAfterIdle checks that the whole stream fails if no pod takes a request too
 // large to parse.
-func TestALargeRequestAfterARest(t *testing.T) {
+func TestLargeRequestAfterIdle(t *testing.T) {
 	for _, bound := range []int{1024, 0} {
 		for _, refuses := range []bool{false, true} {
 			p := &talker{}
@@ -159,9 +159,9 @@ func TestASequenceStaysOnItsPod(t *testing.T) {
 	}
 }
 
-// TestAStreamMayEndAtItsRest covers a deadline that expires while an idle stream releases its
+// TestDeadlineDuringIdleRelease covers a deadline that expires while an idle stream releases its
 // pod.
-func TestAStreamMayEndAtItsRest(t *testing.T) {
+func TestDeadlineDuringIdleRelease(t *testing.T) {
 	t.Parallel()
 	g := newRig(t, func(o *proxy.Options) {
 		resuming(t)(o)
@@ -190,9 +190,9 @@ func TestAStreamMayEndAtItsRest(t *testing.T) {
 	all.Wait()
 }
 
-// TestAPodThatTakesNoMore checks that a draining pod finishes its requests and that those it
+// TestDrainingPodRejectionsAreRetried checks that a draining pod finishes its requests and that those it
 // rejects are retried.
-func TestAPodThatTakesNoMore(t *testing.T) {
+func TestDrainingPodRejectionsAreRetried(t *testing.T) {
 	for _, closes := range []bool{false, true} {
 		t.Run(fmt.Sprintf("half closed %v", closes), func(t *testing.T) { takesNoMore(t, closes) })
 	}
@@ -249,8 +249,8 @@ func takesNoMore(t *testing.T, closes bool) {
 	regionstest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "all slots are given back")
 }
 
-// TestAStreamThatRestsEnds checks the idle timeout and shutdown.
-func TestAStreamThatRestsEnds(t *testing.T) {
+// TestIdleStreamTimeoutAndShutdown checks the idle timeout and shutdown.
+func TestIdleStreamTimeoutAndShutdown(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		idle time.Duration

@@ -96,9 +96,9 @@ func written(prompt string, tokens int) string {
 	return strings.Join(tritontest.Tokens("llama", prompt, tokens), "")
 }
 
-// TestCrashesAreNotSeenByCalls checks that gRPC streams, some with two concurrent requests, get
+// TestGRPCStreamsSurviveCrashes checks that gRPC streams, some with two concurrent requests, get
 // the same text despite crashes.
-func TestCrashesAreNotSeenByCalls(t *testing.T) {
+func TestGRPCStreamsSurviveCrashes(t *testing.T) {
 	pods, addrs := callPods(t, 4)
 	g := newRig(t, resuming(t), addrs...)
 	g.learn(len(pods))
@@ -187,9 +187,9 @@ func TestAnIdleStreamMoves(t *testing.T) {
 	g.ended(regions.EndServed, 1)
 }
 
-// TestACallThatCannotGoOn checks the in-band errors and the status of a stream that cannot be
+// TestUnresumableGRPCStream checks the in-band errors and the status of a stream that cannot be
 // resumed.
-func TestACallThatCannotGoOn(t *testing.T) {
+func TestUnresumableGRPCStream(t *testing.T) {
 	pods, addrs := callPods(t, 2)
 	g := newRig(t, resuming(t), addrs...)
 	g.learn(len(pods))

@@ -109,8 +109,8 @@ func TestCalls(t *testing.T) {
 	g.ended(regions.EndServed, 4)
 }
 
-// TestACutCallSaysSo checks that an interrupted stream ends with an error status.
-func TestACutCallSaysSo(t *testing.T) {
+// TestInterruptedGRPCReturnsError checks that an interrupted stream ends with an error status.
+func TestInterruptedGRPCReturnsError(t *testing.T) {
 	pods, addrs := callPods(t, 1)
 	g := newRig(t, nil, addrs...)
 	stream, err := g.caller(t).ModelStreamInfer(t.Context())
@@ -133,8 +133,8 @@ func TestACutCallSaysSo(t *testing.T) {
 	g.ended(regions.EndPodLost, 1)
 }
 
-// TestACallToALostPod checks that an unreachable pod yields a gRPC status.
-func TestACallToALostPod(t *testing.T) {
+// TestGRPCToUnreachablePod checks that an unreachable pod yields a gRPC status.
+func TestGRPCToUnreachablePod(t *testing.T) {
 	g := newRig(t, nil, nobody(t), nobody(t))
 	_, err := g.caller(t).ModelInfer(t.Context(), generation("1", 1))
 	if status.Code(err) != codes.Unavailable {

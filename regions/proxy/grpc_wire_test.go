@@ -168,9 +168,9 @@ func framesPod(t *testing.T, act func(f *http2.Framer, stream uint32)) (addr str
 	}), calls
 }
 
-// TestNotBegun checks that ModelInfer, which may be stateful, is retried only if the pod did
+// TestInferRetriedOnlyIfNotStarted checks that ModelInfer, which may be stateful, is retried only if the pod did
 // not start it.
-func TestNotBegun(t *testing.T) {
+func TestInferRetriedOnlyIfNotStarted(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		act   func(f *http2.Framer, stream uint32)
@@ -251,8 +251,8 @@ func TestSilentCalls(t *testing.T) {
 	}
 }
 
-// TestAnIdleClientIsNoPodsFault checks that no pod timeout runs without an outstanding request.
-func TestAnIdleClientIsNoPodsFault(t *testing.T) {
+// TestIdleClientTripsNoPodTimeout checks that no pod timeout runs without an outstanding request.
+func TestIdleClientTripsNoPodTimeout(t *testing.T) {
 	t.Parallel()
 	_, addrs := callPods(t, 1)
 	const token = 2 * time.Second
@@ -280,9 +280,9 @@ func TestAnIdleClientIsNoPodsFault(t *testing.T) {
 	g.ended(regions.EndServed, 1)
 }
 
-// TestSilentOverHTTP2 checks that a timeout is distinguished from a lost connection and is not
+// TestHTTP2TimeoutIsNotRetried checks that a timeout is distinguished from a lost connection and is not
 // retried.
-func TestSilentOverHTTP2(t *testing.T) {
+func TestHTTP2TimeoutIsNotRetried(t *testing.T) {
 	var asked atomic.Int32
 	silent := func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -354,8 +354,8 @@ func TestAStatusAloneStaysAlone(t *testing.T) {
 	}
 }
 
-// TestCallsSpill: a call goes one hop, over the same protocol.
-func TestCallsSpill(t *testing.T) {
+// TestGRPCSpillsOneHop: a call goes one hop, over the same protocol.
+func TestGRPCSpillsOneHop(t *testing.T) {
 	_, addrs := callPods(t, 1)
 	there := newRig(t, func(o *proxy.Options) { o.Region = "there" }, addrs...)
 	here := newRig(t, with(&elsewhere{urls: []string{there.url}, knows: true})) // no pods

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-func TestFieldsTowardsThePod(t *testing.T) {
+func TestUpstreamRequestHeaders(t *testing.T) {
 	heard := make(chan *http.Request, 1)
 	g := newRig(t, nil, startPod(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)

@@ -10,9 +10,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-// TestErrorsInAStreamOfCalls checks that in-band errors are counted but do not by themselves
+// TestGRPCInBandErrors checks that in-band errors are counted but do not by themselves
 // blame a pod, since they may quote the client.
-func TestErrorsInAStreamOfCalls(t *testing.T) {
+func TestGRPCInBandErrors(t *testing.T) {
 	for _, known := range []bool{false, true} {
 		for _, name := range []string{"the request's", "the pod's", "the client's words"} {
 			t.Run(fmt.Sprintf("%s, known %v", name, known), func(t *testing.T) {

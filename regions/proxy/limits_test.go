@@ -18,7 +18,7 @@ func limits(change func(*proxy.Limits)) func(*proxy.Options) {
 	return func(o *proxy.Options) { change(&o.Limits) }
 }
 
-func TestPodThatStallsBeforeItsAnswer(t *testing.T) {
+func TestPodStallsBeforeResponse(t *testing.T) {
 	gone := make(chan struct{})
 	g := newRig(t, limits(func(l *proxy.Limits) { l.FirstByte = 30 * time.Millisecond }),
 		startPod(t, stepPod(nil, gone)), startPod(t, echo("b")))
@@ -37,7 +37,7 @@ func TestPodThatStallsBeforeItsAnswer(t *testing.T) {
 	}
 }
 
-func TestPodThatStallsInItsAnswer(t *testing.T) {
+func TestPodStallsMidResponse(t *testing.T) {
 	t.Parallel()
 	words, gone := make(chan string, 1), make(chan struct{})
 	words <- "one"
@@ -48,9 +48,9 @@ func TestPodThatStallsInItsAnswer(t *testing.T) {
 	g.ended(regions.EndTimeout, 1)
 }
 
-// TestWholeTimeIsNobodysFault checks that the total timeout blames a pod only if it was
+// TestTotalTimeoutAttribution checks that the total timeout blames a pod only if it was
 // unresponsive for most of that time.
-func TestWholeTimeIsNobodysFault(t *testing.T) {
+func TestTotalTimeoutAttribution(t *testing.T) {
 	const total = 400 * time.Millisecond
 	hung := func(t *testing.T) string {
 		pod, _ := holdingPod(t)
@@ -151,7 +151,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	g.ended(regions.EndClientGone, 1)
 }
 
-func TestBodiesThatAreTheClientsFault(t *testing.T) {
+func TestInvalidBodiesAreClientErrors(t *testing.T) {
 	const head = "POST /v2/models/llama/generate HTTP/1.1\r\nHost: x\r\n"
 	small := limits(func(l *proxy.Limits) { l.Body, l.Buffer, l.BodyStall = 1000, 100, 300*time.Millisecond })
 	chunk := func(n int) string { return fmt.Sprintf("%x\r\n%s\r\n", n, strings.Repeat("x", n)) }

@@ -70,9 +70,9 @@ func completionOf(events string) (c completion, err error) {
 	return c, nil
 }
 
-// TestCompletionsGoOn checks that a resumed completion has one ID, the whole text, one ending
+// TestCompletionsResume checks that a resumed completion has one ID, the whole text, one ending
 // and correct usage.
-func TestCompletionsGoOn(t *testing.T) {
+func TestCompletionsResume(t *testing.T) {
 	model := tritontest.DefaultModel("llama")
 	model.Slots, model.InterToken, model.BatchPenalty, model.StopEvery = 12, 5*time.Millisecond, 0, 0
 	var pods []*tritontest.Pod

@@ -70,7 +70,7 @@ func TestRequestsWaitForASlot(t *testing.T) {
 	ended.Wait()
 }
 
-func TestWhoWaitsForTooLongIsToldWhenToComeBack(t *testing.T) {
+func TestQueueTimeoutSetsRetryAfter(t *testing.T) {
 	pod, letGo := holdingPod(t)
 	g := newRig(t, patient, pod)
 	ended := g.fill(t, 1, 0)
@@ -82,9 +82,9 @@ func TestWhoWaitsForTooLongIsToldWhenToComeBack(t *testing.T) {
 	ended.Wait()
 }
 
-// TestAFullLineWithoutAPod checks that an immediate rejection distinguishes busy pods from no
+// TestFullQueueWithoutPods checks that an immediate rejection distinguishes busy pods from no
 // pods.
-func TestAFullLineWithoutAPod(t *testing.T) {
+func TestFullQueueWithoutPods(t *testing.T) {
 	g := newRig(t, func(o *proxy.Options) { o.Admit.Bound = 1; patient(o) }, startPod(t, echo("a")))
 	g.pool.SetState(time.Now(), "a", llama, regions.PodGone)
 	var first sync.WaitGroup
@@ -102,8 +102,8 @@ func TestAFullLineWithoutAPod(t *testing.T) {
 	first.Wait()
 }
 
-// TestAGuestDoesNotWait checks that a spilled-in request is rejected instead of queued.
-func TestAGuestDoesNotWait(t *testing.T) {
+// TestSpilledInRequestIsNotQueued checks that a spilled-in request is rejected instead of queued.
+func TestSpilledInRequestIsNotQueued(t *testing.T) {
 	pod, letGo := holdingPod(t)
 	g := newRig(t, patient, pod)
 	ended := g.fill(t, 1, 0)
@@ -156,9 +156,9 @@ func TestTheNextRegionIsTriedOnce(t *testing.T) {
 	to.check(t, regions.EndNotStarted, regions.EndNotStarted)
 }
 
-// TestALongLineSpills checks that an overflowing queue spills, but not to a region that is
+// TestOverflowingQueueSpills checks that an overflowing queue spills, but not to a region that is
 // spilling here.
-func TestALongLineSpills(t *testing.T) {
+func TestOverflowingQueueSpills(t *testing.T) {
 	for _, hosts := range []bool{false, true} {
 		t.Run(fmt.Sprintf("hosts %v", hosts), func(t *testing.T) {
 			there := newPeer(t, both, echo("there"))
@@ -236,9 +236,9 @@ func TestTotalEndsAStream(t *testing.T) {
 	g.ended(regions.EndOverdue, 1)
 }
 
-// TestWhatAPodsQueueRefusedIsAskedElsewhere checks that a rejection by a pod's queue is retried
+// TestPodQueueRejectionIsRetried checks that a rejection by a pod's queue is retried
 // without blame, and relayed if all pods reject.
-func TestWhatAPodsQueueRefusedIsAskedElsewhere(t *testing.T) {
+func TestPodQueueRejectionIsRetried(t *testing.T) {
 	busy := func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.WriteHeader(http.StatusServiceUnavailable)

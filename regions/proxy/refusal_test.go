@@ -15,9 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-// TestCallsThatPodsRefuse checks that a trailers-only error is retried only if its text shows
+// TestTrailersOnlyErrorRetries checks that a trailers-only error is retried only if its text shows
 // that the request did not start and the body is still available.
-func TestCallsThatPodsRefuse(t *testing.T) {
+func TestTrailersOnlyErrorRetries(t *testing.T) {
 	const full = "[request id: 1] Exceeds maximum queue size"
 	const going = "GRPC server is shutting down and has stopped accepting new requests."
 	for _, c := range []struct {

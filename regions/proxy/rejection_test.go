@@ -92,7 +92,7 @@ func (g *rig) wantBlameless() {
 	}
 }
 
-func TestRejectedRequestsBlameNoPod(t *testing.T) {
+func TestRejectedRequestsAreNotPodFailures(t *testing.T) {
 	for name, reject := range map[string]http.HandlerFunc{
 		"dropped":                    dropsConnection,
 		"abort after headers":        abortsAfter(),
@@ -166,7 +166,7 @@ func TestRejectionDuringUploadReachesTheClient(t *testing.T) {
 	g.wantBlameless()
 }
 
-func TestClosedKeepAliveCostsNothing(t *testing.T) {
+func TestClosedKeepAliveIsNotPodFailure(t *testing.T) {
 	for _, c := range []struct {
 		path     string
 		requests int

@@ -181,9 +181,9 @@ func TestCrashesAreNotSeen(t *testing.T) {
 	g.ended(regions.EndServed, 2*each)
 }
 
-// TestAnswersInOnePieceStartOver checks that a buffered response is retried once from scratch
+// TestBufferedResponseRestarts checks that a buffered response is retried once from scratch
 // if resumption is disabled.
-func TestAnswersInOnePieceStartOver(t *testing.T) {
+func TestBufferedResponseRestarts(t *testing.T) {
 	pods, addrs := startTritons(t, 3)
 	g := newRig(t, func(o *proxy.Options) {
 		resuming(t)(o)

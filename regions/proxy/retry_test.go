@@ -203,7 +203,7 @@ func (c *deadConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func TestNothingWrittenOnAKeptConnectionIsReplayedForInferToo(t *testing.T) {
+func TestUnsentInferIsRetried(t *testing.T) {
 	var last *deadConn
 	g := newRig(t, func(o *proxy.Options) {
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -221,7 +221,7 @@ func TestNothingWrittenOnAKeptConnectionIsReplayedForInferToo(t *testing.T) {
 	}
 }
 
-func TestOwnTroubleIsNotThePods(t *testing.T) {
+func TestLocalErrorIsNotPodFailure(t *testing.T) {
 	g := newRig(t, func(o *proxy.Options) {
 		o.Dial = func(context.Context, string, string) (net.Conn, error) {
 			return nil, &net.OpError{Op: "dial", Err: syscall.EMFILE}
@@ -237,7 +237,7 @@ func TestOwnTroubleIsNotThePods(t *testing.T) {
 	g.ended(regions.EndNotStarted, 1)
 }
 
-func TestWhatCountsAsThePodsError(t *testing.T) {
+func TestPodErrorClassification(t *testing.T) {
 	for status, want := range map[int]regions.End{
 		200: regions.EndServed, 204: regions.EndServed, 400: regions.EndServed, 404: regions.EndServed,
 		// A 500 may be the fault of the pod or of the request.

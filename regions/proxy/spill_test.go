@@ -221,8 +221,8 @@ func TestSpillOverTLS(t *testing.T) {
 	to.check(t, regions.EndServed)
 }
 
-// TestResumesAreTold checks the Rhumb-Resumed count, locally and through spillover.
-func TestResumesAreTold(t *testing.T) {
+// TestResumeCountIsReported checks the Rhumb-Resumed count, locally and through spillover.
+func TestResumeCountIsReported(t *testing.T) {
 	for _, c := range []struct {
 		verb, stream string
 		spilled      bool

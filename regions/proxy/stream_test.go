@@ -168,7 +168,7 @@ func TestCutStreamNeverLooksComplete(t *testing.T) {
 	}
 }
 
-func TestCutAnswerOfKnownLengthIsCut(t *testing.T) {
+func TestTruncatedFixedLengthResponse(t *testing.T) {
 	g := newRig(t, nil, startPod(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", "100")
 		_, _ = io.WriteString(w, "half")
@@ -181,9 +181,9 @@ func TestCutAnswerOfKnownLengthIsCut(t *testing.T) {
 	g.ended(regions.EndPodLost, 1)
 }
 
-// TestCutAnswerOverHTTP10IsReset checks for a TCP reset when the response cannot carry an
+// TestTruncatedHTTP10ResponseIsReset checks for a TCP reset when the response cannot carry an
 // error.
-func TestCutAnswerOverHTTP10IsReset(t *testing.T) {
+func TestTruncatedHTTP10ResponseIsReset(t *testing.T) {
 	g := newRig(t, nil, startPod(t, func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "half")
 		_ = http.NewResponseController(w).Flush()

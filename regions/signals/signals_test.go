@@ -337,9 +337,9 @@ func TestFacts(t *testing.T) {
 	})
 }
 
-// TestWhoseEngine checks that ambiguous backend metrics are not attributed to a
+// TestAmbiguousBackendMetrics checks that ambiguous backend metrics are not attributed to a
 // model.
-func TestWhoseEngine(t *testing.T) {
+func TestAmbiguousBackendMetrics(t *testing.T) {
 	second := `nv_trt_llm_request_metrics{model="other",request_type="max",version="1"} 16` + "\n"
 	own := `nv_trt_llm_request_metrics{model="llama",request_type="max",version="1"} 32` + "\n"
 	llama := regions.PodModel{Name: "llama", Slots: 8}
@@ -395,9 +395,9 @@ func TestTritonsQueue(t *testing.T) {
 	})
 }
 
-// TestPeriods checks that busy pods are scraped every second, idle and failing
+// TestScrapeIntervals checks that busy pods are scraped every second, idle and failing
 // ones every 5 s, and that a hung pod delays no other.
-func TestPeriods(t *testing.T) {
+func TestScrapeIntervals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		const idlePage = "nv_gpu_utilization 0.5\n"
@@ -434,9 +434,9 @@ func TestPeriods(t *testing.T) {
 	})
 }
 
-// TestFingerprintsAreAskedFor checks that fingerprints are fetched on entering
+// TestFingerprintFetchSchedule checks that fingerprints are fetched on entering
 // rotation and every 30 s while in it.
-func TestFingerprintsAreAskedFor(t *testing.T) {
+func TestFingerprintFetchSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		const llama, mistral = "192.0.2.1:8000 llama", "192.0.2.1:8000 mistral"
@@ -468,9 +468,9 @@ func TestFingerprintsAreAskedFor(t *testing.T) {
 	})
 }
 
-// TestAFingerprintThatFailsIsAskedForAgain checks that a failed fetch is
+// TestFailedFingerprintFetchIsRetried checks that a failed fetch is
 // retried soon, since stream resumption depends on it.
-func TestAFingerprintThatFailsIsAskedForAgain(t *testing.T) {
+func TestFailedFingerprintFetchIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		w.pages[oneAt] = busyPage(0, 0)
@@ -487,9 +487,9 @@ func TestAFingerprintThatFailsIsAskedForAgain(t *testing.T) {
 	})
 }
 
-// TestFingerprintsAreOfOneLife checks that leaving rotation discards the
+// TestLeavingRotationDropsFingerprint checks that leaving rotation discards the
 // fingerprint and any fetch in progress.
-func TestFingerprintsAreOfOneLife(t *testing.T) {
+func TestLeavingRotationDropsFingerprint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		const llama = "192.0.2.1:8000 llama"
@@ -531,9 +531,9 @@ func TestFingerprintsAreOfOneLife(t *testing.T) {
 	})
 }
 
-// TestReportsAreToldSeldom checks that a burst of load reports causes one
+// TestLoadReportsAreCoalesced checks that a burst of load reports causes one
 // callback and that the latest is stored.
-func TestReportsAreToldSeldom(t *testing.T) {
+func TestLoadReportsAreCoalesced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		s := run(t, w, signals.Options{})
@@ -605,9 +605,9 @@ func TestLearn(t *testing.T) {
 	}
 }
 
-// TestReadingOfAServerThatIsNoMore checks that a scrape of a pod's previous
+// TestScrapeOfOldAddressIsDiscarded checks that a scrape of a pod's previous
 // address is discarded.
-func TestReadingOfAServerThatIsNoMore(t *testing.T) {
+func TestScrapeOfOldAddressIsDiscarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
 		w.hangs[oneAt], w.pages[movedAt] = true, busyPage(1, 7)
@@ -623,9 +623,9 @@ func TestReadingOfAServerThatIsNoMore(t *testing.T) {
 	})
 }
 
-// TestRunEndsWithItsReadings checks that scrapes interrupted by shutdown are
+// TestCanceledScrapesAreNotFailures checks that scrapes interrupted by shutdown are
 // not counted as failures.
-func TestRunEndsWithItsReadings(t *testing.T) {
+func TestCanceledScrapesAreNotFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
 		w.hangs[oneAt] = true

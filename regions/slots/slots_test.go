@@ -146,9 +146,9 @@ func TestBounds(t *testing.T) {
 	})
 }
 
-// TestSlowerIsNotMore checks that a higher TTFT never raises the estimate, and
+// TestEstimateIsMonotonic checks that a higher TTFT never raises the estimate, and
 // a higher load never lowers it.
-func TestSlowerIsNotMore(t *testing.T) {
+func TestEstimateIsMonotonic(t *testing.T) {
 	p := slots.DefaultPolicy()
 	p.Window = 2
 	rapid.Check(t, func(t *rapid.T) {

@@ -295,7 +295,7 @@ func TestSpillKeepsToBudgets(t *testing.T) {
 	})
 }
 
-func TestSpillByMany(t *testing.T) {
+func TestConcurrentSpill(t *testing.T) {
 	s := usAgent("us/a", known(map[regions.ID]int32{"us": 0, "eu": 70, "ap": 140}))
 	s.Heard(epoch, rowFrom("us", "llama", room("eu", 2), room("ap", 2)))
 	var wg sync.WaitGroup
@@ -322,8 +322,8 @@ func TestSpillByMany(t *testing.T) {
 	}
 }
 
-// TestPartsOfABudget checks that the agents' shares are even and add up to the budget.
-func TestPartsOfABudget(t *testing.T) {
+// TestBudgetSplitsEvenly checks that the agents' shares are even and add up to the budget.
+func TestBudgetSplitsEvenly(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		budget := regions.MilliSlots(rapid.Int64Range(0, 1_000_000).Draw(t, "budget"))
 		agents, target := rapid.IntRange(2, 50).Draw(t, "agents"), rapid.IntRange(0, 16).Draw(t, "target")
@@ -421,8 +421,8 @@ func TestAFullRegionIsPassedOver(t *testing.T) {
 	}
 }
 
-// TestWhoIsKnown checks that a model stays known after its row expires.
-func TestWhoIsKnown(t *testing.T) {
+// TestModelStaysKnownAfterRowExpires checks that a model stays known after its row expires.
+func TestModelStaysKnownAfterRowExpires(t *testing.T) {
 	s := usAgent("us/a", known(map[regions.ID]int32{"us": 0, "eu": 70}))
 	if s.Knows("llama") {
 		t.Error("a model is known before anybody spoke of it")
@@ -437,8 +437,8 @@ func TestWhoIsKnown(t *testing.T) {
 	}
 }
 
-// TestOnlyWhereAllowed checks that a region restriction holds regardless of capacity.
-func TestOnlyWhereAllowed(t *testing.T) {
+// TestSpillRespectsRegionRestriction checks that a region restriction holds regardless of capacity.
+func TestSpillRespectsRegionRestriction(t *testing.T) {
 	s := usAgent("us/a", known(nil))
 	s.Heard(at(0), rowFrom("us", "llama", room("ap", 9), room("eu", 0)))
 	for only, want := range map[regions.ID]regions.ID{"eu": "eu", "sa": ""} {

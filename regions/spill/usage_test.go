@@ -6,9 +6,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestBudgetsAreOfWhatIsFree checks that load that a row already reflects is not charged to its
+// TestBudgetExcludesReportedLoad checks that load that a row already reflects is not charged to its
 // budget.
-func TestBudgetsAreOfWhatIsFree(t *testing.T) {
+func TestBudgetExcludesReportedLoad(t *testing.T) {
 	s := usAgent("us/a", func() regions.Snapshot { return regions.Snapshot{} })
 	req := regions.Request{Model: "llama"}
 	var leases []*Lease

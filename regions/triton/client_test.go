@@ -153,8 +153,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestNotThePodsDoing covers failures that must not count against a pod.
-func TestNotThePodsDoing(t *testing.T) {
+// TestFailuresNotAttributedToPod covers failures that must not count against a pod.
+func TestFailuresNotAttributedToPod(t *testing.T) {
 	for _, lack := range []error{syscall.EMFILE, syscall.ENFILE, syscall.EADDRNOTAVAIL, context.Canceled} {
 		ctx, cancel := context.WithCancel(t.Context())
 		o := triton.DefaultOptions()

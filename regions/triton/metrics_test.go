@@ -121,9 +121,9 @@ func TestDecodeMetrics(t *testing.T) {
 	}
 }
 
-// TestFullness checks KV cache utilization from block counts, a fraction or
+// TestKVCacheUtilization checks KV cache utilization from block counts, a fraction or
 // neither.
-func TestFullness(t *testing.T) {
+func TestKVCacheUtilization(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		kv   *triton.KVCache
@@ -143,8 +143,8 @@ func TestFullness(t *testing.T) {
 	}
 }
 
-// TestWaitBetweenPages checks the mean queue time between two scrapes.
-func TestWaitBetweenPages(t *testing.T) {
+// TestQueueTimeBetweenScrapes checks the mean queue time between two scrapes.
+func TestQueueTimeBetweenScrapes(t *testing.T) {
 	before := triton.ModelMetrics{Served: 100, Queued: 5_000}
 	for _, c := range []struct {
 		name string

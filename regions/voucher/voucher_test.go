@@ -42,7 +42,7 @@ func identity(t testing.TB, a *fleet.Authority, role fleet.Role, name string) *f
 
 var request = regions.Request{Model: "llama", Key: "team-1", Class: regions.ClassHigh}
 
-func TestVoucherIsGoodOnce(t *testing.T) {
+func TestVoucherIsSingleUse(t *testing.T) {
 	a := authority(t)
 	us := identity(t, a, fleet.RoleRegion, "us-east")
 	c := voucher.NewChecker("eu-west", fleet.NewRoots(a))
@@ -69,7 +69,7 @@ func TestVoucherIsGoodOnce(t *testing.T) {
 	}
 }
 
-func TestVouchersThatAreNotGood(t *testing.T) {
+func TestInvalidVouchers(t *testing.T) {
 	a, stranger := authority(t), authority(t)
 	us := identity(t, a, fleet.RoleRegion, "us-east")
 	good := voucher.Issue(us, "eu-west", request, epoch)

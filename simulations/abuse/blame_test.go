@@ -77,10 +77,10 @@ var retryHeaders = []string{
 	"Rhumb-Reason: pod-lost", "Rhumb-Max-Wait: 5s", "Rhumb-Priority: high", "Early-Data: 1",
 }
 
-// TestBlame checks that a pod that drops connections is blamed, which shows that
+// TestPodFailureAttribution checks that a pod that drops connections is blamed, which shows that
 // [victim.blameless] can fail. It also checks that no header makes the gateway retry a
 // request other than a stateless generation.
-func TestBlame(t *testing.T) {
+func TestPodFailureAttribution(t *testing.T) {
 	for _, urge := range append(retryHeaders, strings.Join(retryHeaders, "\r\n")) {
 		v := attack(t, nil)
 		for _, body := range []string{"Content-Length: 3\r\n\r\ndie", "Content-Length: 0\r\n\r\n"} {

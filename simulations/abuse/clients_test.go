@@ -350,9 +350,9 @@ func TestBadBodies(t *testing.T) {
 	v.blameless()
 }
 
-// TestTenMinutes checks that a ten-minute stream and a normal client survive repeated
+// TestLongStreamSurvivesSlowClients checks that a ten-minute stream and a normal client survive repeated
 // waves of slow clients.
-func TestTenMinutes(t *testing.T) {
+func TestLongStreamSurvivesSlowClients(t *testing.T) {
 	if !*heavy {
 		t.Skip("ten minutes; run with -args -heavy")
 	}

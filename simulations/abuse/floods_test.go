@@ -139,8 +139,8 @@ func TestFloods(t *testing.T) {
 	}
 }
 
-// TestDeafFloods sends frames that require a reply and never reads the replies.
-func TestDeafFloods(t *testing.T) {
+// TestFloodsWithUnreadReplies sends frames that require a reply and never reads the replies.
+func TestFloodsWithUnreadReplies(t *testing.T) {
 	for _, x := range floods() {
 		if x.name != "ping" && x.name != "settings" && !strings.HasPrefix(x.name, "made you") {
 			continue

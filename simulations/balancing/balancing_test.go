@@ -87,9 +87,9 @@ func TestDefaultIsNearTheBest(t *testing.T) {
 	}
 }
 
-// TestFirstOfThirtyIsNotRunOver checks that when scaling from zero, the first ready pod never
+// TestFirstReadyPodIsNotOverloaded checks that when scaling from zero, the first ready pod never
 // gets more requests than it has slots.
-func TestFirstOfThirtyIsNotRunOver(t *testing.T) {
+func TestFirstReadyPodIsNotOverloaded(t *testing.T) {
 	for _, name := range balance.Names() {
 		s := FromZero(8 * time.Minute)
 		r := run(t, s, name, 1, pool.DefaultOptions())

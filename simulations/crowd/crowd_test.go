@@ -68,8 +68,8 @@ func world(t *testing.T, sdk string, gateway http.HandlerFunc) (*Crowd, *[]simul
 // runNow backdates the start of the drill, so that all requests are due at once.
 func runNow(t *testing.T, c *Crowd) { c.Run(t.Context(), time.Now().Add(-c.opts.Drill.For)) }
 
-// TestAnswers checks how complete, truncated and error responses are recorded.
-func TestAnswers(t *testing.T) {
+// TestResponseOutcomes checks how complete, truncated and error responses are recorded.
+func TestResponseOutcomes(t *testing.T) {
 	event := func(w http.ResponseWriter, text string) {
 		_, _ = fmt.Fprintf(w, "data: %s\n\n", text)
 		w.(http.Flusher).Flush()

@@ -76,8 +76,8 @@ const faults = `
   - {at: 75s, do: poison-rtt, region: eu, by: 0.1}
 `
 
-// TestSameToTheByte checks that a drill with every fault is deterministic for each seed.
-func TestSameToTheByte(t *testing.T) {
+// TestDrillIsDeterministic checks that a drill with every fault is deterministic for each seed.
+func TestDrillIsDeterministic(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(2) {
 		var got [2]string
@@ -128,8 +128,8 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 }
 
-// TestFaultsDoWhatTheySay checks each fault's effect while it is active and afterwards.
-func TestFaultsDoWhatTheySay(t *testing.T) {
+// TestFaultEffects checks each fault's effect while it is active and afterwards.
+func TestFaultEffects(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		fault  string
@@ -238,8 +238,8 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 	}
 }
 
-// TestEveryFaultIsDone checks that no kind of fault is silently ignored.
-func TestEveryFaultIsDone(t *testing.T) {
+// TestEveryFaultIsImplemented checks that no kind of fault is silently ignored.
+func TestEveryFaultIsImplemented(t *testing.T) {
 	t.Parallel()
 	for _, takes := range simulations.Faults {
 		if injectors[takes.Do] == nil {

@@ -9,11 +9,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestAPlaceFindsItsNearestRegion tests RTT exploration. Estimates put Taiwan 8 ms closer to jp
+// TestExplorationFindsNearestRegion tests RTT exploration. Estimates put Taiwan 8 ms closer to jp
 // than to sg, and one network in 64 is sent to sg to measure it. If sg is really 15 ms closer,
 // all of Taiwan must move within minutes. Otherwise those networks must return, at a cost of at
 // most one request in 200.
-func TestAPlaceFindsItsNearestRegion(t *testing.T) {
+func TestExplorationFindsNearestRegion(t *testing.T) {
 	t.Parallel()
 	for name, truth := range map[string]time.Duration{"a cable": 40 * time.Millisecond, "as by the map": 0} {
 		t.Run(name, func(t *testing.T) {

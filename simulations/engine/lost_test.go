@@ -8,9 +8,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// TestAnswersLeaveTheLost checks that within three seconds of losing most of the fleet, no new
+// TestAnswersAvoidLostRegions checks that within three seconds of losing most of the fleet, no new
 // answer puts a lost region first.
-func TestAnswersLeaveTheLost(t *testing.T) {
+func TestAnswersAvoidLostRegions(t *testing.T) {
 	t.Parallel()
 	const at, within = 20 * time.Second, 3 * time.Second
 	for _, c := range []struct {

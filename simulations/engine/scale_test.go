@@ -38,8 +38,8 @@ timeline:
 	}
 }
 
-// TestAutoscaleWithoutWord checks that a region is not scaled while its demand is unknown.
-func TestAutoscaleWithoutWord(t *testing.T) {
+// TestAutoscaleWithUnknownDemand checks that a region is not scaled while its demand is unknown.
+func TestAutoscaleWithUnknownDemand(t *testing.T) {
 	d := parse(t, `
 for: 3m
 world:

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// TestClientsThatNeverAskAgain has a quarter of the clients cache their first answer forever.
+// TestClientsThatCacheDNSForever has a quarter of the clients cache their first answer forever.
 // When a surge fills their region, DNS alone must move other clients away and end the overload
 // within two control loop delays.
-func TestClientsThatNeverAskAgain(t *testing.T) {
+func TestClientsThatCacheDNSForever(t *testing.T) {
 	t.Parallel()
 	for seed := range 3 {
 		r, err := Watch(context.Background(), parse(t, fmt.Sprintf(`

@@ -10,9 +10,9 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 )
 
-// TestACrowdByDNSAlone checks that flash-crowd holds without spillover and with any number of
+// TestFlashCrowdWithoutSpillover checks that flash-crowd holds without spillover and with any number of
 // directors. No director may mistake the others' traffic shifts for its own.
-func TestACrowdByDNSAlone(t *testing.T) {
+func TestFlashCrowdWithoutSpillover(t *testing.T) {
 	t.Parallel()
 	const seeds = 3
 	var fullest []float64 // by number of directors

@@ -57,7 +57,7 @@ func TestTrace(t *testing.T) {
 	}
 }
 
-func TestTraceMistake(t *testing.T) {
+func TestMissingTraceFile(t *testing.T) {
 	d := parse(t, "load: [{shape: trace, trace: nowhere.csv}]\n")
 	_, err := newWorld(d, &Rhumb{})
 	if err == nil || !strings.Contains(err.Error(), "load[0].trace") || !strings.Contains(err.Error(), "nowhere.csv") {

@@ -50,8 +50,8 @@ func TestDraw(t *testing.T) {
 	}
 }
 
-// TestHunt fuzzes briefly with seeds that are known to pass.
-func TestHunt(t *testing.T) {
+// TestFuzzKnownGoodSeeds fuzzes briefly with seeds that are known to pass.
+func TestFuzzKnownGoodSeeds(t *testing.T) {
 	report, err := Run(context.Background(), Options{Drills: 8, Seed: 50, Workers: 2, Keep: t.TempDir()})
 	if err != nil || report.Drills != 8 || report.Requests < 5000 || len(report.Failed) > 0 {
 		t.Errorf("%s, %v", report, err)

@@ -22,7 +22,7 @@ func TestLayoutCheck(t *testing.T) {
 	}
 }
 
-func TestNoNetIsDrawnWhileItIsClaimed(t *testing.T) {
+func TestClaimedNetworkIsNotReused(t *testing.T) {
 	drawn := map[netip.Prefix]int{}
 	for i := range 1000 {
 		l := Random()

@@ -25,8 +25,8 @@ func place(dir string) *Place {
 	}
 }
 
-// TestAccepted checks that each installed server accepts its generated configuration.
-func TestAccepted(t *testing.T) {
+// TestServersAcceptGeneratedConfig checks that each installed server accepts its generated configuration.
+func TestServersAcceptGeneratedConfig(t *testing.T) {
 	for name, check := range map[string]string{
 		"gdnsd":   "gdnsd -c DIR checkconf",
 		"pdns":    "pdnsutil --config-dir=DIR check-all-zones exit-on-error",

@@ -89,8 +89,8 @@ func TestLive(t *testing.T) {
 	}
 }
 
-// TestEndsEarly checks that a canceled drill leaves no process behind.
-func TestEndsEarly(t *testing.T) {
+// TestCanceledDrillLeavesNoProcess checks that a canceled drill leaves no process behind.
+func TestCanceledDrillLeavesNoProcess(t *testing.T) {
 	t.Parallel()
 	o := options(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)

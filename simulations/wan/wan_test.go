@@ -168,8 +168,8 @@ func TestDestination(t *testing.T) {
 	}
 }
 
-// TestMoves sends packets in virtual time and takes them when they are due.
-func TestMoves(t *testing.T) {
+// TestPacketDeliveryTimes sends packets in virtual time and takes them when they are due.
+func TestPacketDeliveryTimes(t *testing.T) {
 	o := three()
 	o.All.Delay = ptr(40 * ms)
 	w, err := newWAN(o)

@@ -71,10 +71,10 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestMutedRegionStaysIn checks that directors keep a region that is partitioned from
+// TestGossipPartitionKeepsRegionInService checks that directors keep a region that is partitioned from
 // gossip in service, by probing its status. That no traffic moves in the meantime is
 // checked in virtual time, by the gossip-partition drill.
-func TestMutedRegionStaysIn(t *testing.T) {
+func TestGossipPartitionKeepsRegionInService(t *testing.T) {
 	t.Parallel()
 	w := run(t)
 	if err := w.Ready(t.Context()); err != nil {
@@ -146,7 +146,7 @@ func TestOrders(t *testing.T) {
 	}
 }
 
-func TestNoDemoThere(t *testing.T) {
+func TestDemoNotRunning(t *testing.T) {
 	l := layout.Random()
 	l.Port = 39999
 	if err := Send(t.Context(), l, Order{Do: "heal", Region: "eu-west"}); err == nil || !strings.Contains(err.Error(), "start one with rhumb demo") {
@@ -207,8 +207,8 @@ func TestCancelWhileItStarts(t *testing.T) {
 	}
 }
 
-// TestNoControl occupies the control address between New and Run.
-func TestNoControl(t *testing.T) {
+// TestControlAddressInUse occupies the control address between New and Run.
+func TestControlAddressInUse(t *testing.T) {
 	w, err := NewAnywhere(t.Context(), Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -227,8 +227,8 @@ func TestNoControl(t *testing.T) {
 	nothingRuns(t, w.opts.Layout)
 }
 
-// TestRegionEndsByItself closes a gateway's listener, which must fail the run.
-func TestRegionEndsByItself(t *testing.T) {
+// TestGatewayExitFailsRun closes a gateway's listener, which must fail the run.
+func TestGatewayExitFailsRun(t *testing.T) {
 	t.Parallel()
 	w, err := NewAnywhere(t.Context(), Options{})
 	if err != nil {

@@ -121,7 +121,7 @@ func TestOneFileForKeyAndCertificate(t *testing.T) {
 }
 
 // A policy may list a country subdivision only if the GeoIP database resolves it.
-func TestStatesOfPolicies(t *testing.T) {
+func TestPolicySubdivisions(t *testing.T) {
 	f := fixtureFiles(t)
 	data, err := geotest.States(map[string]string{"11.0.0.0/16": "DE-BY", "11.1.0.0/16": "DE-HE", "12.0.0.0/16": "US-CA"})
 	if err != nil {

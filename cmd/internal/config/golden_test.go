@@ -78,8 +78,8 @@ var mistakes = []string{
 	"missing-certificate", "expired-certificate", "overlapping-overrides", "impossible-limits",
 }
 
-// TestBroken reads every broken file and compares the whole report.
-func TestBroken(t *testing.T) {
+// TestInvalidConfigReports reads every broken file and compares the whole report.
+func TestInvalidConfigReports(t *testing.T) {
 	files, err := filepath.Glob("testdata/broken/*.yaml")
 	if err != nil {
 		t.Fatal(err)

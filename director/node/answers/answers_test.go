@@ -92,8 +92,8 @@ func earth(tb testing.TB) *geo.Map {
 	return m
 }
 
-// TestAnswersAreDecisions compares answers with director.Decide, with and without rotation and pins.
-func TestAnswersAreDecisions(t *testing.T) {
+// TestAnswersMatchDecide compares answers with director.Decide, with and without rotation and pins.
+func TestAnswersMatchDecide(t *testing.T) {
 	f, random := newFleet(t, earth(t), 7, 2), rand.New(rand.NewPCG(1, 2))
 	f.in.Hosts = []director.Host{{Label: "eu", Model: "m0000", Only: []regions.ID{"r02", "r03"}}}
 	keys := []Key{{Model: "m0000"}, {Model: "m0001"}, {Host: "eu", Model: "m0000"}, {Model: regions.Apex}, {Model: "none"}}
@@ -168,8 +168,8 @@ func TestAnswersAreDecisions(t *testing.T) {
 	}
 }
 
-// TestAnswersNameMore checks that A and AAAA answers list the selected region and up to three eligible fallbacks.
-func TestAnswersNameMore(t *testing.T) {
+// TestAnswersIncludeFallbacks checks that A and AAAA answers list the selected region and up to three eligible fallbacks.
+func TestAnswersIncludeFallbacks(t *testing.T) {
 	f, random := newFleet(t, earth(t), 12, 1), rand.New(rand.NewPCG(1, 2))
 	f.in.Hosts = []director.Host{{Label: "eu", Model: "m0000", Only: []regions.ID{"r02", "r04", "r05"}}}
 	for i := range f.all {
@@ -293,8 +293,8 @@ func bothFamilies(t *testing.T, without int, lost bool) {
 	}
 }
 
-// TestWhatStaysIsShared changes one region and checks which answers are rebuilt.
-func TestWhatStaysIsShared(t *testing.T) {
+// TestUnchangedAnswersAreReused changes one region and checks which answers are rebuilt.
+func TestUnchangedAnswersAreReused(t *testing.T) {
 	f := newFleet(t, earth(t), 7, 1)
 	key := Key{Model: "m0000"}
 	before := Make(nil, f.plan(nil), f.earth, []Key{key})

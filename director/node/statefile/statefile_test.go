@@ -83,8 +83,8 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// TestEndedEarly covers a file that has only an epoch and no save time.
-func TestEndedEarly(t *testing.T) {
+// TestEpochOnlyStateFile covers a file that has only an epoch and no save time.
+func TestEpochOnlyStateFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ns1.state")
 	for k := range uint64(3) {
 		var said strings.Builder
@@ -163,7 +163,7 @@ func seal(body string) string {
 	return string(text)
 }
 
-func TestFewAreKeptAside(t *testing.T) {
+func TestCorruptFileBackupsAreBounded(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "s")
 	for k := range 8 {
@@ -181,8 +181,8 @@ func TestFewAreKeptAside(t *testing.T) {
 	}
 }
 
-// TestEveryBitCounts checks that corruption is always detected.
-func TestEveryBitCounts(t *testing.T) {
+// TestCorruptionIsDetected checks that corruption is always detected.
+func TestCorruptionIsDetected(t *testing.T) {
 	good, err := encode(state(7))
 	if err != nil {
 		t.Fatal(err)

@@ -198,9 +198,9 @@ func twice(all []*discoveryv1.EndpointSlice, e discoveryv1.Endpoint) bool {
 	return n > 1
 }
 
-// TestReadWhatever checks that arbitrary slices yield a valid, deterministic
+// TestReadArbitrarySlices checks that arbitrary slices yield a valid, deterministic
 // set with every usable endpoint that is not a duplicate.
-func TestReadWhatever(t *testing.T) {
+func TestReadArbitrarySlices(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var all []*discoveryv1.EndpointSlice
 		for i := range rapid.IntRange(0, 4).Draw(t, "slices") {

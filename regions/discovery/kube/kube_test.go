@@ -133,7 +133,7 @@ func (r *rig) healed() string {
 	return "0"
 }
 
-func TestFollows(t *testing.T) {
+func TestWatchFollowsChanges(t *testing.T) {
 	for what, json := range map[string]bool{"protobuf": false, "JSON": true} {
 		t.Run(what, func(t *testing.T) { follows(t, json) })
 	}
@@ -220,9 +220,9 @@ func TestWatchesEnd(t *testing.T) {
 	}
 }
 
-// TestAway checks that a long API server outage keeps the pods, is logged once
+// TestAPIServerOutage checks that a long API server outage keeps the pods, is logged once
 // and causes backoff.
-func TestAway(t *testing.T) {
+func TestAPIServerOutage(t *testing.T) {
 	for what, refuse := range map[string]*apierrors.StatusError{
 		"not there":             nil,
 		"fails":                 apierrors.NewInternalError(fmt.Errorf("etcd has no leader")),
@@ -267,8 +267,8 @@ func TestAway(t *testing.T) {
 	}
 }
 
-// TestAwayAtTheStart checks that nothing is emitted before the first list.
-func TestAwayAtTheStart(t *testing.T) {
+// TestAPIServerDownAtStartup checks that nothing is emitted before the first list.
+func TestAPIServerDownAtStartup(t *testing.T) {
 	inBubble(t, func(a *apiServer) { a.deaf = true }, func(r *rig) {
 		r.pass(time.Hour)
 		r.want("away", "-", 0, true)
@@ -298,9 +298,9 @@ func TestWatchForbidden(t *testing.T) {
 	})
 }
 
-// TestEmptied checks that an empty set is emitted only after an immediate list
+// TestEmptySetNeedsConfirmation checks that an empty set is emitted only after an immediate list
 // confirms it.
-func TestEmptied(t *testing.T) {
+func TestEmptySetNeedsConfirmation(t *testing.T) {
 	for what, empty := range map[string]func(a *apiServer){
 		"the service is deleted": func(a *apiServer) { a.delete("s-1") },
 		"it is scaled to zero":   func(a *apiServer) { a.put(slice("s-1", v4)) },

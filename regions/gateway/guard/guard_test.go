@@ -45,8 +45,8 @@ func from(address string) *visitor {
 	return &visitor{from: net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(address), 4711))}
 }
 
-// TestRoom checks which connection is evicted or refused at each step.
-func TestRoom(t *testing.T) {
+// TestConnectionEviction checks which connection is evicted or refused at each step.
+func TestConnectionEviction(t *testing.T) {
 	type step struct {
 		what string // come, speak, rest, end
 		who  string
@@ -128,8 +128,8 @@ func TestRoom(t *testing.T) {
 	}
 }
 
-// TestNothingIsKept checks that no state remains after all connections close, in any order.
-func TestNothingIsKept(t *testing.T) {
+// TestClosedConnectionsLeaveNoState checks that no state remains after all connections close, in any order.
+func TestClosedConnectionsLeaveNoState(t *testing.T) {
 	g := New(Options{Limits: Limits{Connections: 50, PerClient: 3}})
 	var all []*conn
 	for i := range 500 {
@@ -159,9 +159,9 @@ func TestNothingIsKept(t *testing.T) {
 	}
 }
 
-// TestLeaveAsksAShareOnce checks that Leave selects only the model's connections, and that
+// TestLeaveDoesNotCompound checks that Leave selects only the model's connections, and that
 // repeated calls do not compound.
-func TestLeaveAsksAShareOnce(t *testing.T) {
+func TestLeaveDoesNotCompound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reg := prometheus.NewRegistry()
 		g := New(Options{Registry: reg})
@@ -292,8 +292,8 @@ func TestLeaveFollowsTheNewestShare(t *testing.T) {
 	}
 }
 
-// TestNamesAreNotKept checks that a stored model name does not retain the request's headers.
-func TestNamesAreNotKept(t *testing.T) {
+// TestModelNameDoesNotRetainHeaders checks that a stored model name does not retain the request's headers.
+func TestModelNameDoesNotRetainHeaders(t *testing.T) {
 	g := New(Options{})
 	c := g.track(from("192.0.2.1"))
 	on := withConn(t.Context(), c)
@@ -315,7 +315,7 @@ func TestNamesAreNotKept(t *testing.T) {
 	ForPeer(t.Context())
 }
 
-func TestAgesDiffer(t *testing.T) {
+func TestMaxAgeJitter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := New(Options{Limits: Limits{Age: 5 * time.Minute}})
 		low, high := time.Hour, time.Duration(0)
@@ -329,7 +329,7 @@ func TestAgesDiffer(t *testing.T) {
 	})
 }
 
-func TestStages(t *testing.T) {
+func TestMemoryPressureStages(t *testing.T) {
 	for _, tt := range []struct {
 		alive, limit int64
 		want         stage
@@ -380,14 +380,14 @@ func TestShortOfMemory(t *testing.T) {
 	}
 }
 
-func TestWhatIsAliveIsCounted(t *testing.T) {
+func TestLiveMemoryMeasurement(t *testing.T) {
 	before := liveBytes()
 	if before < 100<<10 || before > 4<<30 {
 		t.Fatalf("%d bytes alive", before)
 	}
 }
 
-func TestRequestsGivenUp(t *testing.T) {
+func TestCancellationRateLimit(t *testing.T) {
 	debt, n := 0.0, 0
 	for debt <= cancelBurst {
 		debt, n = leakAndAdd(debt, time.Millisecond), n+1
@@ -485,9 +485,9 @@ func eachProtocol(t *testing.T, test func(t *testing.T, secure bool, choose func
 	}
 }
 
-// TestAskedToLeave checks that a scheduled close takes effect with the next response, and loses
+// TestScheduledCloseIsGraceful checks that a scheduled close takes effect with the next response, and loses
 // no request or stream.
-func TestAskedToLeave(t *testing.T) {
+func TestScheduledCloseIsGraceful(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, secure bool, choose func(*http.Protocols)) {
 		more := make(chan struct{})
 		p := serve(t, secure, Limits{}, func(w http.ResponseWriter, r *http.Request) {
@@ -635,9 +635,9 @@ func TestResetsAreCut(t *testing.T) {
 	}
 }
 
-// TestRefusedAtTheDoor checks that a connection over the limit is reset immediately, and that
+// TestExcessConnectionIsReset checks that a connection over the limit is reset immediately, and that
 // accepting resumes later.
-func TestRefusedAtTheDoor(t *testing.T) {
+func TestExcessConnectionIsReset(t *testing.T) {
 	hold := make(chan struct{})
 	p := serve(t, false, Limits{Connections: 2}, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusOK)

@@ -46,8 +46,8 @@ func read(t *testing.T, text string, part, buffer int) string {
 	}
 }
 
-// TestHeads checks where input is cut off, marked by a vertical bar.
-func TestHeads(t *testing.T) {
+// TestHeaderScanning checks where input is cut off, marked by a vertical bar.
+func TestHeaderScanning(t *testing.T) {
 	for name, text := range map[string]string{
 		"plain":                      get + post + "Content-Length: 2\r\n\r\n{}" + get,
 		"body looks like a head":     post + "content-length:\t9 \r\n\r\nX: a\n b\nX" + get,

@@ -58,7 +58,7 @@ func TestHash(t *testing.T) {
 	}
 }
 
-func TestNewNamesWhatIsWrong(t *testing.T) {
+func TestNewValidationErrors(t *testing.T) {
 	hash := Hash(pepper, "x")
 	for want, keys := range map[string][]Key{
 		`key "A": "A" is not an id`:     {{ID: "A", Hash: hash}},
@@ -139,7 +139,7 @@ func TestLimitHolds(t *testing.T) {
 	})
 }
 
-func TestLimiterRemembers(t *testing.T) {
+func TestLimiterSurvivesReload(t *testing.T) {
 	k := Key{ID: "a", Hash: Hash(pepper, "x"), Rate: 1, Burst: 2}
 	ring := func(k Key) *Ring {
 		r, err := New(pepper, []Key{k})

@@ -165,9 +165,9 @@ func TestTurns(t *testing.T) {
 	c.Done()
 }
 
-// TestWhatCannotBeFollowedPasses checks that unparsed messages pass unchanged and disable
+// TestUnparsedMessagesPassThrough checks that unparsed messages pass unchanged and disable
 // resumption.
-func TestWhatCannotBeFollowedPasses(t *testing.T) {
+func TestUnparsedMessagesPassThrough(t *testing.T) {
 	odd := map[string][]byte{
 		"compressed": {1, 0, 0, 0, 3, 'x', 'y', 'z'},
 		"large":      frame(t, &request{ModelName: strings.Repeat("m", 4000)}),
@@ -236,9 +236,9 @@ func answers(t *testing.T, b []byte) (all []string) {
 	return all
 }
 
-// TestRequestsTogether checks that concurrent requests on a stream are independent, even with
+// TestConcurrentRequestsAreIndependent checks that concurrent requests on a stream are independent, even with
 // equal IDs.
-func TestRequestsTogether(t *testing.T) {
+func TestConcurrentRequestsAreIndependent(t *testing.T) {
 	const busy = "Exceeds maximum queue size"
 	for _, tt := range []struct {
 		name string

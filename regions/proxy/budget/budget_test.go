@@ -21,7 +21,7 @@ func spend(most int, take func() bool) int {
 	return most
 }
 
-func TestDeathsAreBoundedByWhatRuns(t *testing.T) {
+func TestLossBudgetScalesWithInFlight(t *testing.T) {
 	for _, tt := range []struct{ running, want int }{{0, 3}, {1, 3}, {10, 3}, {11, 3}, {14, 4}, {300, 90}} {
 		var b budget.Budget
 		if got := spend(1000, func() bool { return b.Death(at(0), tt.running) }); got != tt.want {
@@ -30,7 +30,7 @@ func TestDeathsAreBoundedByWhatRuns(t *testing.T) {
 	}
 }
 
-func TestErrorsAreBoundedByWhatComes(t *testing.T) {
+func TestErrorBudgetScalesWithRequests(t *testing.T) {
 	for _, tt := range []struct{ requests, want int }{{0, 3}, {30, 3}, {39, 3}, {40, 4}, {1000, 100}} {
 		var b budget.Budget
 		for i := range tt.requests {
@@ -42,7 +42,7 @@ func TestErrorsAreBoundedByWhatComes(t *testing.T) {
 	}
 }
 
-func TestTheBudgetsAreApart(t *testing.T) {
+func TestBudgetsAreIndependent(t *testing.T) {
 	var b budget.Budget
 	if got := spend(1000, func() bool { return b.Doubt(at(0)) }); got != 3 {
 		t.Errorf("%d of no requests may be repeated in doubt", got)
@@ -55,8 +55,8 @@ func TestTheBudgetsAreApart(t *testing.T) {
 	}
 }
 
-// TestRightDoubtsCostNothing checks that successful retries of ambiguous errors are refunded.
-func TestRightDoubtsCostNothing(t *testing.T) {
+// TestSuccessfulRetriesAreRefunded checks that successful retries of ambiguous errors are refunded.
+func TestSuccessfulRetriesAreRefunded(t *testing.T) {
 	var b budget.Budget
 	for i := range 50 {
 		if !b.Doubt(at(100 * i)) {
@@ -70,8 +70,8 @@ func TestRightDoubtsCostNothing(t *testing.T) {
 	}
 }
 
-// TestBudgetsComeBack checks that spent budget returns after one window, and no earlier.
-func TestBudgetsComeBack(t *testing.T) {
+// TestBudgetsRefill checks that spent budget returns after one window, and no earlier.
+func TestBudgetsRefill(t *testing.T) {
 	var b budget.Budget
 	for _, step := range []struct {
 		ms   int

@@ -15,9 +15,9 @@ func tries() *budget.Tries {
 	return t
 }
 
-// TestWhatMayFollow checks each kind of failure with all retry conditions met, and with each
+// TestRetryConditions checks each kind of failure with all retry conditions met, and with each
 // one violated.
-func TestWhatMayFollow(t *testing.T) {
+func TestRetryConditions(t *testing.T) {
 	all := budget.Attempt{Resendable: true, Repeatable: true}
 	for how, c := range map[budget.How]struct {
 		again                                bool
@@ -68,9 +68,9 @@ func TestWhatMayFollow(t *testing.T) {
 	}
 }
 
-// TestTheBudgetsOfAModelBound checks that budgets are shared by requests and separate per
+// TestBudgetsArePerModel checks that budgets are shared by requests and separate per
 // model.
-func TestTheBudgetsOfAModelBound(t *testing.T) {
+func TestBudgetsArePerModel(t *testing.T) {
 	for how, least := range map[budget.How]int{budget.Lost: 3, budget.Unreached: 3, budget.Busy: 3, budget.BusyTold: 3, budget.Told: 3, budget.Ailing: 3, budget.Failed: 3} {
 		var models budget.Models
 		models.Begin(at(0), llama)
@@ -91,9 +91,9 @@ func TestTheBudgetsOfAModelBound(t *testing.T) {
 	}
 }
 
-// TestWhatWasPaidCostsNothing checks that a retry reserved by the watchdog is not charged
+// TestReservedRetryIsChargedOnce checks that a retry reserved by the watchdog is not charged
 // again.
-func TestWhatWasPaidCostsNothing(t *testing.T) {
+func TestReservedRetryIsChargedOnce(t *testing.T) {
 	x := tries()
 	for x.Budgets.Death(at(1), llama) {
 		continue
@@ -115,8 +115,8 @@ func TestWhatWasPaidCostsNothing(t *testing.T) {
 	}
 }
 
-// TestDeathsAreBoundedByWhatHasNotEnded counts requests in and out.
-func TestDeathsAreBoundedByWhatHasNotEnded(t *testing.T) {
+// TestLossBudgetExcludesFinishedRequests counts requests in and out.
+func TestLossBudgetExcludesFinishedRequests(t *testing.T) {
 	var models budget.Models
 	for range 100 {
 		models.Begin(at(0), llama)

@@ -19,9 +19,9 @@ type gone struct{ http.ResponseWriter }
 func (gone) Write([]byte) (int, error) { return 0, errGone }
 func (gone) FlushError() error         { return errGone }
 
-// TestFailedBesideAFlush checks that Failed is safe during a concurrent flush, as ReverseProxy
+// TestFailedDuringFlush checks that Failed is safe during a concurrent flush, as ReverseProxy
 // does.
-func TestFailedBesideAFlush(t *testing.T) {
+func TestFailedDuringFlush(t *testing.T) {
 	w := client.NewWriter(gone{httptest.NewRecorder()}, time.Second)
 	if err := w.Failed(); err != nil {
 		t.Fatal(err)

@@ -85,8 +85,8 @@ func word(v admit.Verdict, s *place.Search) string {
 	}
 }
 
-// TestATry has one request try once.
-func TestATry(t *testing.T) {
+// TestSingleAttempt has one request try once.
+func TestSingleAttempt(t *testing.T) {
 	there := func(knows ...regions.ModelName) func() place.Spiller {
 		return func() place.Spiller { return &elsewhere{room: []regions.ID{"eu"}, knows: knows} }
 	}
@@ -216,8 +216,8 @@ func TestARequestOverTime(t *testing.T) {
 	}
 }
 
-// TestARegionMustTakeWhatHasNoPod checks that must is set only if there is no local pod.
-func TestARegionMustTakeWhatHasNoPod(t *testing.T) {
+// TestSpillIsForcedWithoutLocalPods checks that must is set only if there is no local pod.
+func TestSpillIsForcedWithoutLocalPods(t *testing.T) {
 	there := &elsewhere{knows: []regions.ModelName{llama}}
 	pods := podsOf(1, "a")
 	s := place.Search{Places: &place.Places{Pool: pods, Spill: there, Guests: &place.Guests{}}, Request: &regions.Request{Model: llama}}
@@ -240,7 +240,7 @@ func TestARegionMustTakeWhatHasNoPod(t *testing.T) {
 	}
 }
 
-func TestGuestsOverTime(t *testing.T) {
+func TestSpilledInRequestsOverTime(t *testing.T) {
 	var g place.Guests
 	for i, step := range []struct {
 		at     int

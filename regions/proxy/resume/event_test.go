@@ -52,7 +52,7 @@ func TestEventsAreKept(t *testing.T) {
 }
 
 // After an unrecognized event, a session only relays.
-func TestEventNotUnderstood(t *testing.T) {
+func TestUnrecognizedEventDisablesResume(t *testing.T) {
 	for _, event := range []string{
 		"data: {\n\n", "data: [1]\n\n", "event: x\ndata: {}\n\n", "id: 1\n\n", "\ufeffdata: {}\n\n",
 		"data: {\"text_output\":[\"a\"]}\n\n", "data: {\"other\":1}\n\n",
@@ -71,7 +71,7 @@ func TestEventNotUnderstood(t *testing.T) {
 }
 
 // A request that can't be resumed is not kept for the life of its stream.
-func TestRefusedIsForgotten(t *testing.T) {
+func TestUnresumableRequestIsReleased(t *testing.T) {
 	s := session(t, "vllm", strings.Replace(plain, "}", `,"seed":1}`, 1))
 	if relay(t, s, []string{delta("a", "None")}); len(s.Body()) != 0 {
 		t.Errorf("%s", s.Body())
@@ -221,7 +221,7 @@ func TestErrorThenResume(t *testing.T) {
 }
 
 // An abort appears in the finish reason, which the client may not have requested.
-func TestGivenUp(t *testing.T) {
+func TestAbortFinishReason(t *testing.T) {
 	for _, c := range []struct{ name, body, event string }{
 		{"vllm", plain, delta("b", "abort")},
 		{"vllm", plain, delta("b", "error")},

@@ -62,7 +62,7 @@ func gathered(t *testing.T, addr string, body []byte, cut int) (int, string) {
 }
 
 // An assembled response equals that of generate, wherever it is interrupted.
-func TestGatherIsGenerate(t *testing.T) {
+func TestGatherMatchesGenerate(t *testing.T) {
 	pod := simulator(t, "vllm")
 	for _, body := range []string{
 		`{"text_input":"Set \"sail\" \u00e9 <&>","max_tokens":5}`,

@@ -315,7 +315,7 @@ func TestStopsAtSeam(t *testing.T) {
 }
 
 // Bytes at the seam are neither dropped nor doubled, white space least of all.
-func TestSeamIsBytes(t *testing.T) {
+func TestResumeIsByteExact(t *testing.T) {
 	for _, end := range []string{" ", "\n\n", "\t", "\u00a0", "é", "𝄞", `\"`, "\x7f", "<|x|>", "e\u0301"} {
 		for _, begin := range []string{" ", "\n", "", "é"} {
 			s := session(t, "vllm", `{"text_input":"p \u00e9 ","stream":true,"max_tokens":50}`)
@@ -358,7 +358,7 @@ func TestBrokenCharacter(t *testing.T) {
 }
 
 // Tokens that produced no text are generated again and reported once.
-func TestTokensToldOnce(t *testing.T) {
+func TestTokensAreReportedOnce(t *testing.T) {
 	for _, cuts := range [][]int{{3}, {1}, {5}, {3, 2}, {5, 5}} {
 		s := session(t, "vllm", `{"text_input":"p","stream":true,"max_tokens":9,"return_num_output_tokens":true}`)
 		text := []string{"a", "b", "", "", "", "c", "d", "", "e"}
@@ -388,7 +388,7 @@ func TestTokensToldOnce(t *testing.T) {
 	}
 }
 
-func TestResumesAreFew(t *testing.T) {
+func TestResumesAreLimited(t *testing.T) {
 	s := session(t, "vllm", `{"text_input":"p","stream":true,"max_tokens":50}`)
 	for _, step := range []struct {
 		at   time.Duration

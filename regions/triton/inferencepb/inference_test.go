@@ -13,9 +13,9 @@ func text(b []byte, number protowire.Number, s string) []byte {
 	return protowire.AppendString(protowire.AppendTag(b, number, protowire.BytesType), s)
 }
 
-// TestNumbers builds messages by the numbers that Triton's clients and servers
+// TestProtoFieldNumbers builds messages by the numbers that Triton's clients and servers
 // use, which no later edit may change.
-func TestNumbers(t *testing.T) {
+func TestProtoFieldNumbers(t *testing.T) {
 	flag := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), 1)
 	final := text(text(nil, 1, "triton_final_response"), 2, string(flag))
 	input := text(text(nil, 1, "text_input"), 2, "BYTES")

@@ -242,7 +242,7 @@ func TestCutStreamsLeavesThePodAndTheRestAlone(t *testing.T) {
 	}
 }
 
-func TestHangStallsEverythingAndThenGoesOn(t *testing.T) {
+func TestHangAndRecovery(t *testing.T) {
 	m := fast("llama")
 	m.Slots = 1
 	m.InterToken = time.Millisecond

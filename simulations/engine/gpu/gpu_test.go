@@ -20,10 +20,10 @@ func kind(t testing.TB) gpu.Kind {
 	return k
 }
 
-// TestPublished reproduces the published benchmark with closed-loop clients, 5,000 tokens in
+// TestMatchesPublishedBenchmark reproduces the published benchmark with closed-loop clients, 5,000 tokens in
 // and about 500 out. Output lengths vary, or the clients would synchronize and prefills would
 // rarely overlap.
-func TestPublished(t *testing.T) {
+func TestMatchesPublishedBenchmark(t *testing.T) {
 	for _, row := range []struct {
 		clients     int
 		first, next float64 // ms, as published
@@ -67,8 +67,8 @@ func mean(x []float64) float64 {
 	return sum / float64(len(x))
 }
 
-// TestLife takes a pod through slowdown, hang, cancellation, full memory and kill.
-func TestLife(t *testing.T) {
+// TestGPULifecycle takes a pod through slowdown, hang, cancellation, full memory and kill.
+func TestGPULifecycle(t *testing.T) {
 	var c clock.Clock
 	k := gpu.Kind{Prompt: 1000, Token: 10 * time.Millisecond, Room: 1000}
 	p := gpu.New(k, 2, &c)

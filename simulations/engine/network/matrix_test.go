@@ -51,7 +51,7 @@ func TestMatrix(t *testing.T) {
 	}
 }
 
-func TestMatrixMistakes(t *testing.T) {
+func TestMatrixErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"a,b\n":                 ":1: expected the columns from,to,rtt_ms",
 		"a,b,1\na,c,x\n":        ":2: ",

@@ -140,9 +140,9 @@ func TestRate(t *testing.T) {
 	})
 }
 
-// TestChances checks that observed frequencies are within five standard deviations of the
+// TestImpairmentProbabilities checks that observed frequencies are within five standard deviations of the
 // settings. The seed is fixed.
-func TestChances(t *testing.T) {
+func TestImpairmentProbabilities(t *testing.T) {
 	const n = 200_000
 	l := seeded(Shape{Delay: 10 * ms, Jitter: 10 * ms, Loss: 10_000, Duplicate: 20_000, Reorder: 50_000}, 7)
 	var now, sum time.Duration

@@ -36,7 +36,7 @@ func TestAmounts(t *testing.T) {
 	}
 }
 
-func TestShapeSays(t *testing.T) {
+func TestShapeString(t *testing.T) {
 	s := Shape{Delay: 40 * ms, Loss: 1000, Rate: 10 * mbit}
 	if got := s.String(); got != "delay 40ms, loss 0.1%, rate 10Mbit" {
 		t.Error(got)

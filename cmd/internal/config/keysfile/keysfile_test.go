@@ -103,7 +103,7 @@ func TestAppendThroughLink(t *testing.T) {
 	}
 }
 
-func TestAppendLeavesAlone(t *testing.T) {
+func TestFailedAppendKeepsFile(t *testing.T) {
 	for want, before := range map[string]string{
 		"has no value":                   "keys:\n",
 		`already has a key "a"`:          "keys:\n" + Entry(key("a")),

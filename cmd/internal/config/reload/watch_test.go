@@ -46,7 +46,7 @@ func withNewBuildTime(t *testing.T, db []byte) []byte {
 }
 
 // Each reloadable change is applied automatically, exactly once.
-func TestApplied(t *testing.T) {
+func TestReloadAppliesChangesOnce(t *testing.T) {
 	for what, c := range map[string]struct {
 		file   string
 		change func(r *rig)
@@ -169,7 +169,7 @@ func TestRefused(t *testing.T) {
 }
 
 // Logged changes are relative to the previous reload, not to startup.
-func TestChangesSinceTheLast(t *testing.T) {
+func TestReloadLogsIncrementalChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.watch()
@@ -254,8 +254,8 @@ func TestSighup(t *testing.T) {
 	})
 }
 
-// TestReplaced: a change is seen whichever way files are replaced.
-func TestReplaced(t *testing.T) {
+// TestWatchDetectsReplacedFiles: a change is seen whichever way files are replaced.
+func TestWatchDetectsReplacedFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		must := func(err error) {
@@ -336,8 +336,8 @@ func TestNewFile(t *testing.T) {
 	})
 }
 
-// TestEnvironmentAndFlagsStay: a reload gives the same precedence as the start.
-func TestEnvironmentAndFlagsStay(t *testing.T) {
+// TestReloadKeepsPrecedence: a reload gives the same precedence as the start.
+func TestReloadKeepsPrecedence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.source.Environ = []string{"RHUMB_AGENT_LIMITS_BODY=2MiB", "RHUMB_AGENT_LINGER=3s", "HOME=x"}

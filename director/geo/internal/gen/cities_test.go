@@ -30,7 +30,7 @@ func place(country, feature string, population, dLon, dLat int64) []byte {
 	return append(binary.AppendUvarint(nil, uint64(len(msg))), msg...)
 }
 
-func TestCentroidsWeighPeople(t *testing.T) {
+func TestCentroidsArePopulationWeighted(t *testing.T) {
 	var raw []byte
 	raw = append(raw, place("DE", "PPL", 300, 1_000_000, 5_000_000)...) // 10 E 50 N
 	raw = append(raw, place("DE", "PPLX", 900, 500_000, 0)...)          // counted elsewhere
@@ -49,7 +49,7 @@ func TestCentroidsWeighPeople(t *testing.T) {
 	}
 }
 
-func TestTownsTakeInTheirSurroundings(t *testing.T) {
+func TestNearbyTownsAreMerged(t *testing.T) {
 	got := string(towns(map[string][]city{
 		"AU": {{lat: -33e5, lon: 152e5, population: 100}, {lat: -34e5, lon: 151e5, population: 700}, {lat: -32e5, lon: 116e5, population: 199}, {lat: -24e5, lon: 134e5, population: 1}},
 		"BE": {{lat: 51e5, lon: 4e5, population: 10}, {lat: 50e5, lon: 5e5, population: 10}},

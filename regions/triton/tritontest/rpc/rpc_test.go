@@ -183,7 +183,7 @@ func TestHealth(t *testing.T) {
 	wantCode(t, err, codes.Unavailable, "Server not ready")
 }
 
-func TestDescriptions(t *testing.T) {
+func TestMetadataAndModelConfig(t *testing.T) {
 	queued := ensemble("trt")
 	queued.QueueLimit, queued.QueueTimeout, queued.Checkpoint = 7, time.Second, "v2"
 	p := newPod(t, nil, fast("llama"), queued)
