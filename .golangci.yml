@@ -59,7 +59,7 @@ linters:
           files: ["!**/cmd/internal/config/**", "!**/simulations/yamlfile/**"]
           deny:
             - pkg: go.yaml.in/yaml
-              desc: YAML is read strictly, in cmd/internal/config, and of drills in simulations/yamlfile
+              desc: YAML is read strictly, in cmd/internal/config, and for drills in simulations/yamlfile
         dns:
           list-mode: lax
           files: ["!**/dnsserver/**", "!**/simulations/**", "!**/regions/discovery/resolver/**", "!**/regions/discovery/*_test.go"]
@@ -79,9 +79,9 @@ linters:
           files: ["**/regions/discovery/kube/**"]
           deny:
             - pkg: k8s.io/client-go/kubernetes
-              desc: the whole API is 380 packages; rest with a scheme of one group does
+              desc: the whole API is 380 packages; use rest with a single-group scheme
             - pkg: k8s.io/client-go/informers
-              desc: the whole API is 380 packages; rest with a scheme of one group does
+              desc: the whole API is 380 packages; use rest with a single-group scheme
         gossip:
           list-mode: lax
           files: ["!**/gossip/**"]
@@ -95,7 +95,7 @@ linters:
           files: ["!**/gossip/mesh/**"]
           deny:
             - pkg: github.com/hashicorp/serf
-              desc: only its network coordinates are used, in gossip/mesh; what they say travels as regions.Trip
+              desc: only its network coordinates are used, in gossip/mesh; other packages use regions.Trip
         grpc:
           list-mode: lax
           files: ["$all", "!$test", "!**/regions/triton/**", "!**/simulations/**"]
@@ -125,7 +125,7 @@ linters:
           files: ["$all", "!$test", "!**/regions/triton/*.go", "!**/simulations/attrition/*.go"]
           deny:
             - pkg: github.com/prometheus/common
-              desc: metrics of others are read in regions/triton, and of our own by drills
+              desc: only regions/triton and drills parse metrics
         tests:
           list-mode: lax
           files: ["$all", "!$test", "!**/gossip/gossiptest/**"]
@@ -145,7 +145,7 @@ linters:
           files: ["!**/dnsserver/datagram/**", "!**/simulations/wan/*_linux.go", "!**/simulations/wan/*_linux_test.go", "!**/regions/clients/*_linux.go"]
           deny:
             - pkg: golang.org/x/sys
-              desc: namespaces and their devices are simulations/wan's, how far clients are regions/clients', and many messages at once dnsserver/datagram's; syscall has what else daemons need
+              desc: only simulations/wan, regions/clients and dnsserver/datagram need it; use syscall elsewhere
         nowhere:
           list-mode: lax
           files: ["$all", "!**/internal/gen/**"]
@@ -153,7 +153,7 @@ linters:
             - pkg: math/rand$
               desc: use math/rand/v2
             - pkg: log$
-              desc: use an injected *slog.Logger; slog.NewLogLogger makes what libraries want
+              desc: use an injected *slog.Logger; slog.NewLogLogger adapts it for libraries
             - pkg: io/ioutil
               desc: use io and os
 
@@ -163,7 +163,7 @@ linters:
         - pattern: ^time\.Sleep$
           msg: wait for a condition (regionstest.Eventually), a timer beside ctx.Done, or use testing/synctest
         - pattern: ^time\.(Now|Since|Until|After|AfterFunc|NewTimer|NewTicker|Tick)$
-          msg: deciding code takes the time as an argument
+          msg: decision code takes the time as an argument
         - pattern: ^fmt\.Print
           msg: write to the io.Writer or the logger that was handed in
         - pattern: ^prometheus\.(Register|MustRegister|Unregister|DefaultRegisterer|DefaultGatherer)$
@@ -250,10 +250,10 @@ linters:
         linters: [forbidigo]
       # Decision packages must not read the clock, except in tests.
       - path-except: ^(director/([^/]+|latency/[^/]+|mind/[^/]+)|regions/(scale|spill|proxy/place|proxy/budget)/[^/]+)\.go$
-        text: deciding code takes the time
+        text: decision code takes the time
         linters: [forbidigo]
       - path: _test\.go$
-        text: deciding code takes the time|http\.Default
+        text: decision code takes the time|http\.Default
         linters: [forbidigo]
       - path: ^cmd/
         text: fmt\.Print

@@ -135,12 +135,12 @@ geodata: ## regenerate the built-in geographic data (needs npm)
 	go generate ./director/geo
 
 # Packages that mostly wait start first, so that they overlap with the others.
-EVERYTHING := ./simulations/world ./...
+EVERYTHING := ./simulations/world ./simulations/wan ./simulations/live ./...
 
-# -count=1: a cached "ok" is no proof that this machine passes.
+# -count=1: a cached "ok" is no proof that this machine passes. make lint runs vet.
 .PHONY: test
 test: build ## run all tests
-	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 $(EVERYTHING)
+	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -vet=off $(EVERYTHING)
 
 # Installs a pinned CPU build of Triton, and Debian's python3 if it is missing.
 TRITON := .tools/triton
@@ -169,7 +169,7 @@ NO_RACE := /(repocheck|compat|deploy|internal/config|director(/(market|geo|geo/g
 
 .PHONY: race
 race: build ## run the concurrent tests under the race detector
-	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 go test -race -count=1 $$(go list $(EVERYTHING) | grep -vE '$(NO_RACE)')
+	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 go test -race -count=1 -vet=off $$(go list $(EVERYTHING) | grep -vE '$(NO_RACE)')
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
 .PHONY: fuzz
