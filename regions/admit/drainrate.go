@@ -39,7 +39,7 @@ func (d *drainRate) step(now time.Time, waited bool) {
 		return
 	}
 	d.idle = 0
-	// Time beyond the window would only overwrite it again.
+	// Cap the elapsed time at one window, which already overwrites every bucket.
 	for passed = min(passed, bucketCount*bucketWidth); passed > 0; {
 		room := bucketWidth - d.busy[d.now]
 		if room <= 0 {

@@ -18,9 +18,9 @@ type Options struct {
 	Waits map[regions.ModelName]time.Duration
 	// CurrentWaits, if not nil, replaces Waits with a map that can change between calls.
 	CurrentWaits func() map[regions.ModelName]time.Duration
-	// A queue overflows from when its expected wait exceeds OverflowAbove until it drops below
-	// OverflowBelow, and while it is more than half full. A request whose timeout is below
-	// OverflowAbove always sees an overflow.
+	// A queue starts to overflow (its requests should spill over) when its expected wait exceeds
+	// OverflowAbove, and stops when the wait drops below OverflowBelow. It also overflows while more
+	// than half full. A request whose timeout is below OverflowAbove always sees an overflow.
 	OverflowAbove, OverflowBelow time.Duration
 	// Poll is the interval at which a queue is retried without a call to Free.
 	Poll time.Duration

@@ -14,7 +14,7 @@ type queue struct {
 	drained  drainRate
 	overflow bool // long enough to spill over, with hysteresis
 	polled   bool // a poll is scheduled
-	passing  bool // every queued request needs something other than just a free slot
+	passing  bool // Try returned Pass for the queued requests, so new ones may overtake them
 	rejected rejections
 }
 
@@ -92,7 +92,7 @@ func (l *queue) updateOverflow(now time.Time, o *Options) {
 }
 
 // maxSkipped bounds how many requests that fit no free slot are tried in one scan, which keeps
-// releasing a slot cheap. Of requests with equal needs only one is tried.
+// releasing a slot cheap. Once a request does not fit, others with equal needs are skipped.
 const maxSkipped = 16
 
 // serve admits the requests for which a slot is free. A request that fits no free slot does not

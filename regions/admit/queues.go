@@ -107,7 +107,7 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 		// here.
 		return nil, ls.refuse(Full, l.expectedWait(now, n))
 	}
-	// By try has ruled out unknown models, so clients cannot grow the map.
+	// The try callback has already rejected unknown models, so clients cannot grow the map.
 	ls.byModel[req.Model] = l
 	if wait := l.expectedWait(now, n); wait > due.Sub(now) {
 		l.countRejection(now, &req)
@@ -157,8 +157,8 @@ func (ls *Lines) Free(now time.Time, m regions.ModelName) {
 }
 
 // Poll is like [Lines.Free], for slots that become free without a signal. It reports whether to
-// call it again after Options.Poll. The first call is due that long after Offer returns a
-// ticket for which [Ticket.Polls] is true.
+// call it again after Options.Poll. If Offer returns a ticket for which [Ticket.Polls] is true,
+// make the first call one such interval later.
 func (ls *Lines) Poll(now time.Time, m regions.ModelName) bool {
 	l := ls.byModel[m]
 	if l == nil {

@@ -36,7 +36,7 @@ func (t *Ticket) finish(now time.Time, err error) {
 type needs struct {
 	frontend regions.Frontend
 	same     regions.Fingerprint
-	tried    bool // the request excludes its own set of pods
+	tried    bool // the request excludes pods that it has already tried
 }
 
 func needsOf(req *regions.Request) needs {

@@ -19,7 +19,7 @@ func unauthenticated(text string) error {
 	return &refusal{status: http.StatusUnauthorized, text: text}
 }
 
-// invalidKeyText answers a missing key and a wrong one alike.
+// invalidKeyText is the error message for both a missing key and a wrong one.
 const invalidKeyText = "send a valid API key as Authorization: Bearer KEY. Most clients drop Authorization when they follow " +
 	"a redirect to another host; if yours did, send X-Api-Key: KEY, which survives redirects, or use the service's DNS name"
 
@@ -59,7 +59,7 @@ func (g *Gateway) credential(v *requestState, r *http.Request, sealed string) (s
 		return tokenOf(r), nil
 	}
 	if err != nil {
-		// OpenAI's and Anthropic's SDKs then start again at the redirector.
+		// This header makes OpenAI's and Anthropic's SDKs retry, starting at the redirector.
 		v.Header().Set("X-Should-Retry", "true")
 		return "", unauthenticated(err.Error() + "; repeat the request at the redirector, or send X-Api-Key: KEY, which survives redirects")
 	}
@@ -125,9 +125,9 @@ func notStarted(text string) error {
 	return &refusal{status: http.StatusServiceUnavailable, text: text, notStarted: true}
 }
 
-// identify authenticates a request by its API key or its spillover token. The source region of a
-// spilled-in request has already verified and rate-limited the key, which must also be
-// configured here if any are. The client address that it reports is trusted.
+// identify authenticates a request by its API key or its spillover token. For a spilled-in request,
+// the source region has already verified and rate-limited the key, and is trusted to report the
+// client's address. If this region uses API keys, it must know that key too.
 func (g *Gateway) identify(d *accessPolicy, v *requestState, r *http.Request, path string) error {
 	sealed := takeTicket(r)
 	if _, ok := r.Header[spillHeader]; !ok {

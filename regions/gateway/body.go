@@ -21,10 +21,10 @@ const modelHeader = "Rhumb-Model"
 
 const errTruncatedCall = peek.BodyError("the call ends before its first message does")
 
-// read receives the body and finds the fields that affect routing, wherever they are.
+// read receives the body and finds the fields that affect routing, at any position in it.
 func (g *Gateway) read(v *requestState, r *http.Request) error {
 	limits := g.bodyLimits()
-	var deadline time.Time // the client's own
+	var deadline time.Time // set by the client's timeout, if any
 	if v.timeout > 0 {
 		deadline = time.Now().Add(v.timeout)
 	}

@@ -142,7 +142,7 @@ type Gateway struct {
 	policy        atomic.Pointer[accessPolicy]
 	started       time.Time
 	badSpillToken sync.Once // logs the first invalid spillover token
-	spoolFull     sync.Once // a body could not be stored
+	spoolFull     sync.Once // logs the first failure to store a body
 	log           *slog.Logger
 	metrics       *metrics
 }

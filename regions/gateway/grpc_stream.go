@@ -35,7 +35,7 @@ func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	var prefix bytes.Buffer // compression flag and length
 	_, err := io.CopyN(to, io.TeeReader(messages, &prefix), 5)
 	if err == nil {
-		// The rest of an even larger message passes without being stored.
+		// Store at most limits.Size bytes. The rest of a larger message is only forwarded.
 		_, err = io.CopyN(to, messages, min(int64(binary.BigEndian.Uint32(prefix.Bytes()[1:])), limits.Size))
 	}
 	if errors.Is(err, io.EOF) {
@@ -56,7 +56,8 @@ func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	return nil
 }
 
-// closeOnRead is an empty reader that frees a buffer, since a stream may last for hours.
+// closeOnRead is an empty reader that frees a buffer when read. Placed after the buffer in an
+// io.MultiReader, it avoids holding the buffer for a stream that may last hours.
 type closeOnRead struct{ buffer *spool.Buffer }
 
 func (c closeOnRead) Read([]byte) (int, error) {

@@ -42,8 +42,8 @@ func (f *stateFields) set(key, value string) {
 	}
 }
 
-// maxDecoded bounds how much of an inference request is decoded in full. That is
-// enough for its parameters, and for all of a request that only stops another.
+// maxDecoded bounds how much of an inference request is fully decoded. That covers the parameters
+// of a normal request, and the whole of one that only cancels another.
 const maxDecoded = 16 << 10
 
 // messageField collects one field of a ModelInferRequest for decodeMessage.
@@ -77,7 +77,7 @@ func (f *stateFields) decodeMessage() {
 	}
 }
 
-// decodeInfer looks for a true input "stop" in the body of an HTTP infer request.
+// decodeInfer sets f.stop if an HTTP infer request has an input "stop" whose value is true.
 func (f *stateFields) decodeInfer(body []byte) {
 	if !bytes.Contains(body, []byte(`"stop"`)) {
 		return
@@ -105,7 +105,8 @@ func (f *stateFields) decodeInfer(body []byte) {
 	}
 }
 
-// of returns the state that the fields mean on a route.
+// of returns the pod-held state, if any, that a request with these fields uses or creates on route
+// r.
 func (f *stateFields) of(r route) regions.State {
 	switch {
 	case r.response != "":
@@ -128,7 +129,7 @@ func (f *stateFields) of(r route) regions.State {
 // findResponse serves a request that names a stored response but no model. It
 // tries each model that the client's key allows.
 func (g *Gateway) findResponse(v *requestState, r *http.Request) {
-	r.Body, r.ContentLength = http.NoBody, 0 // these routes take none
+	r.Body, r.ContentLength = http.NoBody, 0 // these routes take no body
 	for _, model := range g.opts.Models() {
 		if !v.key.Allows(model) {
 			continue
@@ -143,7 +144,8 @@ func (g *Gateway) findResponse(v *requestState, r *http.Request) {
 	writeError(v, r, &refusal{status: http.StatusNotFound, text: "no ready pod in this region has the response " + v.route.response})
 }
 
-// missFilter discards 404 responses and no-pod or no-port errors.
+// missFilter is a ResponseWriter that discards 404 responses and "no-pod" or "no-port" errors, so
+// that findResponse can try the next model.
 type missFilter struct {
 	http.ResponseWriter
 	header http.Header

@@ -15,8 +15,8 @@ import (
 // send 10 to 30.
 const maxHeaders = 100
 
-// Timeouts for responses that the gateway generates. They are small, but net/http first drains
-// up to 256 KiB of an unread body. The proxy sets its own deadlines.
+// Timeouts for responses that the gateway generates. Such responses are small, but net/http first
+// drains up to 256 KiB of an unread body. The proxy sets its own deadlines.
 const (
 	localWriteTimeout = 30 * time.Second
 	localReadTimeout  = 10 * time.Second
@@ -83,7 +83,7 @@ func validate(r *http.Request) (string, error) {
 		// SDKs encode the slash in a name like org/model.
 		p, ok = normalize(modelsPrefix + strings.NewReplacer("%2F", "/", "%2f", "/").Replace(name))
 		found, _, _ := find(p)
-		ok = ok && found.name == routeList // which never reaches a pod
+		ok = ok && found.name == routeList // safe, because this route never reaches a pod
 	}
 	if !ok {
 		return "", badRequest("the request path must be canonical: no empty or dot segments, encoded slashes, semicolons, backslashes or control characters")

@@ -52,7 +52,7 @@ type Object struct {
 	arrays [maxDepth/64 + 1]uint64 // bit per level, set for arrays
 	seen   struct{ model, stream bool }
 	member member // current top-level member
-	name   string // the latest key for which atMember held
+	name   string // latest key read at the top level or in "parameters"
 	prompt bool   // inside the prompt's value
 
 	key       bool   // the current string is a key
@@ -100,7 +100,7 @@ const (
 	stateExpDigits
 )
 
-// literals are JSON's and Triton's, by their first letters.
+// literals maps a first letter to its literal: those of JSON, plus Triton's NaN and Infinity.
 var literals = map[byte]string{'t': "true", 'f': "false", 'n': "null", 'N': "NaN", 'I': "Infinity"}
 
 // Enough reports whether the object is complete.

@@ -20,8 +20,8 @@ const prefixSize = 5
 const maxField = 512
 
 // Messages incrementally scans length-prefixed gRPC messages for field 1, the model name in
-// Triton's requests. It rejects a repeated name, of which protobuf would take the last, and a
-// later message that names another model. The zero value is ready to use.
+// Triton's requests. It rejects a message that repeats the field, since protobuf would use the last
+// value. It also rejects a later message that names another model. The zero value is ready to use.
 type Messages struct {
 	// Model is the name in the first message.
 	Model string
@@ -148,7 +148,7 @@ func (m *Messages) settle() {
 	m.First = true // even if the message had no name
 }
 
-// check compares a name with the first.
+// check compares a message's model name with that of the first message.
 func (m *Messages) check(name string) error {
 	if !m.First {
 		m.Model, m.First = name, true

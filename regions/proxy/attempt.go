@@ -39,9 +39,9 @@ type attempt struct {
 	answered  atomic.Bool  // response headers have arrived
 	first     atomic.Int64 // nanoseconds to the first byte, plus one; 0 until then
 
-	// sent is the request body. repeatable means that it may be resent even if it has started to
-	// run. paid means that the retry budget was already charged, and events that a stream is
-	// reading the response.
+	// sent is the request body. repeatable means that the request may be resent even if it has
+	// started to run. paid means that the retry budget was already charged. events means that the
+	// response is being read as a stream.
 	sent         payload
 	repeatable   bool
 	paid, events atomic.Bool
@@ -63,10 +63,10 @@ type attempt struct {
 	halfClosed      bool // the slot is released, and the pod ends its stream itself
 
 	producing bool        // firstToken was called
-	tokenDue  time.Time   // by the system's clock
+	tokenDue  time.Time   // deadline for the first token, by time.Now rather than Options.Now
 	aborted   bool        // the connection was lost, perhaps as a rejection of the request
-	noPort    bool        // the region has no pod with the request's port
-	discarded atomic.Bool // the kept connection was closed unused
+	noPort    bool        // no pod in the peer region serves the request's API
+	discarded atomic.Bool // a stale keep-alive connection was closed before use
 	resent    bool        // the request was also written to an earlier connection
 
 	// For pods that ignore a disconnect; see outlivesClient.
@@ -127,7 +127,7 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 	}
 	if err != nil && a.lostKeptConn() {
 		a.resent, to.Fresh = !a.discarded.Load() && !a.nothingWritten(), true
-		again := *req // the transport may still read the first
+		again := *req // copy, because the transport may still be reading req
 		again.Body = a.sent.Open(a.onBodyProgress)
 		res, err = a.roundTrip(to, &again)
 	}
@@ -153,8 +153,8 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 		res.Body = &answerBody{a}
 		return res, nil
 	}
-	// Trailers of gRPC are not announced. Give ReverseProxy a copy, so that it sees only the
-	// trailers that we set.
+	// gRPC does not announce its trailers. Give ReverseProxy a copy of the response, so that it sees
+	// only the trailers that we set.
 	own := *res
 	own.Body, own.Trailer = &answerBody{a}, nil
 	a.clientRes = &own
@@ -264,8 +264,9 @@ func (a *attempt) checkResponse(res *http.Response) error {
 	}
 }
 
-// A pod may reject a large body and close the connection without reading it all. The
-// transport would report the failed write and drop the response, so that report is delayed.
+// A pod may reject a large body and close the connection without reading it all. The transport
+// would report the failed write and drop the response, so for bodies over largeBody the write error
+// is delayed by earlyResponseWait.
 const (
 	largeBody         = 32 << 10
 	earlyResponseWait = 250 * time.Millisecond
@@ -324,8 +325,8 @@ func (a *attempt) withCause(err error) error {
 	return why
 }
 
-// answerBody reads the answer, under FirstByte until the first token and then each read
-// under Token, and notes its end.
+// answerBody reads the upstream response and records the error that ends it. Limits.FirstByte
+// bounds the wait for the first token, and Limits.Token bounds each later read.
 type answerBody struct{ a *attempt }
 
 // Read reads from the pod.
@@ -353,7 +354,8 @@ func (b *answerBody) Read(p []byte) (int, error) {
 // Close stops reading.
 func (b *answerBody) Close() error { return b.a.body.Close() }
 
-// ttft is the time to the first token of a stream or else to the first byte, 0 if none came.
+// ttft returns the time to a stream's first token, or to the first byte of any other response. It
+// returns 0 if nothing arrived.
 func (a *attempt) ttft() time.Duration { return time.Duration(max(0, a.first.Load()-1)) }
 
 // nothingWritten reports whether it is certain that no byte of the request was sent.

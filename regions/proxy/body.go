@@ -17,7 +17,7 @@ func (x *exchange) readBody() (*client.Body, error) {
 	until, _ := x.in.Context().Deadline()
 	body, err := client.Read(x.in, x.w.Control(), client.Limits{Size: l.Body, Buffer: l.Buffer, Stall: l.BodyStall, Until: until})
 	switch {
-	case !errors.Is(err, client.ErrOverdue): // otherwise name the deadline: net/http reports a disconnect
+	case !errors.Is(err, client.ErrOverdue): // if overdue, say which deadline passed; net/http reports only a disconnect
 	case l.Total == 0, !x.req.Until.IsZero() && x.req.Until.Sub(x.begun) < l.Total:
 		return body, errDeadline
 	default:
@@ -28,7 +28,7 @@ func (x *exchange) readBody() (*client.Body, error) {
 	}
 	x.prompt = int(body.Length())
 	if x.generates() && !isJSON(body) {
-		// Triton would respond with 500, as it does to faults of its own.
+		// Triton would answer invalid JSON with 500, which looks like a pod failure.
 		return body, errNotJSON
 	}
 	return body, nil

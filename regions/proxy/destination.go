@@ -39,7 +39,7 @@ func (x *exchange) choose() (place.Place, error) {
 // try implements [admit.Try].
 func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
 	if x.req.State.Kind == regions.StateResponse {
-		line.Overflow = false // the next turn could not reach a response stored in another region
+		line.Overflow = false // a follow-up request could not reach a response stored in another region
 	}
 	verdict := x.search.Try(now, line)
 	if x.search.Known() {

@@ -69,7 +69,7 @@ func (e *refusedError) Error() string {
 	return fmt.Sprintf("no pod can take a request for model '%s' at the moment, try again", e.model)
 }
 
-// noPortError is a request for an API that none of the model's pods serves.
+// noPortError reports a request for an API that none of the model's pods serves.
 type noPortError struct {
 	model    regions.ModelName
 	frontend regions.Frontend
@@ -189,7 +189,7 @@ func responseForClientError(err error) (errorResponse, bool) {
 	return f, f.status != 0
 }
 
-// retryAfter returns 1 to 3 seconds. A crashed pod leaves rotation within one, and the jitter
+// retryAfter returns 1 to 3 seconds. A crashed pod leaves rotation within a second, and the jitter
 // keeps clients from retrying in step.
 func retryAfter() time.Duration { return time.Second + rand.N(2*time.Second) }
 

@@ -32,7 +32,7 @@ type exchange struct {
 	known   bool         // some region has the model
 	resumed int          // number of resumptions
 	current *attempt
-	// candidates are the pods that may yet hold the state that req names.
+	// candidates are the untried pods that may hold req.State, such as a stored response.
 	candidates   []regions.PodID
 	retriedError bool        // an error response was already retried on another pod
 	suspect      *pool.Lease // pod that returned an error which the request may have caused

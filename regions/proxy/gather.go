@@ -83,7 +83,8 @@ func (s *stream) gathered(res *http.Response) (*http.Response, error) {
 // maxRefusal bounds an error response in bytes. Triton's are short.
 const maxRefusal = 64 << 10
 
-// handleErrorResponse handles an error response, which is an event if inference had started.
+// handleErrorResponse converts a pod's error response to JSON if it arrived as an event stream,
+// which happens once inference has started.
 func (s *stream) handleErrorResponse(res *http.Response) (*http.Response, error) {
 	if !strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") {
 		return res, nil

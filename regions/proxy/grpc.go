@@ -84,8 +84,8 @@ func (a *attempt) trailer() http.Header {
 	return a.res.Trailer
 }
 
-// callTrailer returns the gRPC trailers for the client: the pod's, or a status that describes
-// lost.
+// callTrailer returns the gRPC trailers for the client: the pod's own, or a status that describes
+// the interruption. lost is the error that interrupted the call, or nil.
 func (a *attempt) callTrailer(lost error) http.Header {
 	code, hasStatus := rpc.Answered(a.trailer())
 	ended, theirs := errors.AsType[*answer.CallError](lost)

@@ -7,9 +7,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// A pod may close a kept connection just as a request is written to it, which looks
-// the same as a pod that read the request and failed. A request that may run twice is
-// resent on a new connection. Any other request avoids connections that are at risk.
+// A pod may close a keep-alive connection just as a request is written to it, which looks the same
+// as a pod that read the request and failed. A request that is safe to run twice is resent on a new
+// connection. Any other request avoids connections that the pod may be about to close.
 
 // safeIdle is shorter than any server's keep-alive timeout, and long enough for a busy
 // pod's connections to be reused.
@@ -20,13 +20,14 @@ func (a *attempt) usesKeepAlive() bool {
 	return a.dest.Pod != nil && a.x.req.Frontend != regions.GRPC
 }
 
-// needsNewConn reports whether the attempt must not use a kept connection. OpenAI
-// servers may also close one unannounced right after a stream or an error.
+// needsNewConn reports whether the attempt must not reuse a connection. OpenAI-compatible servers
+// may close even a recently used one without warning, right after a stream or an error.
 func (a *attempt) needsNewConn() bool {
 	return a.x.tries.Replayed() || a.usesKeepAlive() && !a.repeatable && a.x.req.Frontend == regions.OpenAI
 }
 
-// discardIfStale closes a connection that is at risk before anything is written to it.
+// discardIfStale closes a connection that has been idle for longer than safeIdle, before a request
+// that cannot be repeated is written to it.
 func (a *attempt) discardIfStale(info httptrace.GotConnInfo) {
 	stale := a.usesKeepAlive() && !a.repeatable && info.IdleTime > safeIdle
 	a.discarded.Store(stale)
@@ -35,8 +36,8 @@ func (a *attempt) discardIfStale(info httptrace.GotConnInfo) {
 	}
 }
 
-// lostKeptConn reports whether a failed round trip should be retried on a new
-// connection to the same pod, without blame and outside the retry budgets.
+// lostKeptConn reports whether a failed round trip should be retried on a new connection to the
+// same pod. Such a retry counts against neither the pod nor the retry budgets.
 func (a *attempt) lostKeptConn() bool {
 	if a.x.cause() != nil || a.cancelCause() != nil || !a.usesKeepAlive() || !a.connected || a.first.Load() != 0 {
 		return false

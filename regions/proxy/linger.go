@@ -57,9 +57,9 @@ func (a *attempt) roundTripDetached(via http.RoundTripper, req *http.Request) (*
 	return nil, context.Cause(client)
 }
 
-// linger waits until the pod has finished a request that has no client any more. It
-// gives up after Limits.FirstByte, the time allowed for a whole unstreamed response,
-// when the pod is taken out, and when the proxy shuts down.
+// linger waits until the pod has finished a request whose client has disconnected. It gives up if
+// Limits.FirstByte (the time allowed for a whole unstreamed response) passes, the pod leaves
+// rotation, or the proxy shuts down.
 func (a *attempt) linger() {
 	a.lingering.Store(true)
 	a.watchdog.Wait(a.x.limits.FirstByte, errFirstByteTimeout)

@@ -43,8 +43,8 @@ type Options struct {
 	// ReportsLoad reports whether a pod can send load reports for a model. It must
 	// not block. If it is nil, every pod is asked.
 	ReportsLoad func(regions.PodID, regions.ModelName) bool
-	// Now is the clock for claiming pods and timing requests. The default is time.Now, which
-	// socket deadlines always use.
+	// Now is the clock for claiming pods and timing requests. The default is time.Now. Socket
+	// deadlines use time.Now regardless.
 	Now func() time.Time
 	// Dial connects to pods and regions. The default uses [link.Dialer].
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -83,7 +83,7 @@ type Limits struct {
 	// FirstByte is the timeout from choosing a pod to its first response byte, or a stream's first
 	// token.
 	FirstByte time.Duration
-	// Token is the longest wait between two reads from a pod after that.
+	// Token is the longest wait between two reads from a pod once its output has begun.
 	Token time.Duration
 	// Idle is how long a gRPC stream may stay idle between requests.
 	Idle time.Duration

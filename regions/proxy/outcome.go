@@ -20,8 +20,9 @@ import (
 func (a *attempt) classifyResponse() regions.End {
 	switch {
 	case a.failedMidStream && (a.x.req.Frontend != regions.OpenAI || a.producing && errors.As(a.bodyErr, new(*resume.PodError))):
-		// OpenAI servers also report a request's own errors in mid-stream, such as a full
-		// context. Only an error known to be the engine's cuts the stream.
+		// OpenAI servers also report errors caused by the request in mid-stream, such as a full
+		// context. For them, only a known engine failure interrupts the stream and counts against the
+		// pod.
 		return regions.EndPodError
 	case a.full:
 		return regions.EndNotStarted
@@ -34,8 +35,8 @@ func (a *attempt) classifyResponse() regions.End {
 	}
 }
 
-// quickClose separates a draining pod, which closes new connections immediately, from one that fails
-// during a generation.
+// quickClose is the time within which a closed connection suggests a draining pod, which closes new
+// connections immediately, rather than a failure during generation.
 const quickClose = time.Second
 
 // classifyFailure classifies a failure before the response began, reports the health observation, and

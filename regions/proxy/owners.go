@@ -14,7 +14,8 @@ import (
 // ownerTable maps a stateKey to the pod that last served the state.
 type ownerTable = lru.Cache[uint64, regions.PodID]
 
-// maxOwners bounds the table to about 8 MiB. An evicted entry costs a search.
+// maxOwners bounds the table to about 8 MiB. If an entry is evicted, the next request for that
+// state has to try the pods in turn.
 const maxOwners = 1 << 16
 
 func newOwnerTable() *ownerTable {
@@ -22,7 +23,7 @@ func newOwnerTable() *ownerTable {
 	return table
 }
 
-// stateKey identifies the state with the given ID that belongs to req's kind and model.
+// stateKey returns the ownerTable key for a state ID, scoped to req's model and kind of state.
 func stateKey(req *regions.Request, id string) uint64 {
 	if req.State.Kind == regions.StateRequest {
 		id += "\x00" + req.Key // clients commonly number their requests from 1
@@ -30,8 +31,8 @@ func stateKey(req *regions.Request, id string) uint64 {
 	return xxhash.Sum64String(strconv.Itoa(int(req.State.Kind)) + string(req.Model) + "\x00" + id)
 }
 
-// searchOrder sorts pods by rendezvous hash, with the remembered owner first. An
-// owner that takes no requests comes last, so that a search ends with that cause.
+// searchOrder sorts pods by rendezvous hash, with the remembered owner first. If the owner is not
+// among pods, it is added last, so that a failed search reports that the owner is unavailable.
 func searchOrder(key uint64, pods []regions.PodID, owner regions.PodID) []regions.PodID {
 	rank := make(map[regions.PodID]uint64, len(pods))
 	for _, pod := range pods {

@@ -109,7 +109,7 @@ func (s *stream) sendContinuation(lost *attempt) error {
 	}
 	x.avoid(lost)
 	if s.openai != nil && x.req.Affinity == "" {
-		x.req.Affinity = rand.Text() // the probes fill one pod's prefix cache for the continuation
+		x.req.Affinity = rand.Text() // keep probes and continuation on one pod, to reuse its prefix cache
 	}
 	err := s.relaunch()
 	if x.current != lost { // a destination was found
@@ -129,8 +129,8 @@ func (s *stream) sendContinuation(lost *attempt) error {
 	return nil
 }
 
-// endWithError ends the stream with an error event. cut is the interruption, and why the reason it was
-// not resumed.
+// endWithError ends the stream with an error event. cut is the error that interrupted the stream,
+// and the parameter why explains the failure to resume it.
 func (s *stream) endWithError(cut, why error) {
 	s.out = append(s.out, s.Interrupt(interruptionMessage(cut))...)
 	s.lost, s.cut, s.end = cut, nil, io.EOF
@@ -156,7 +156,7 @@ func interruptionMessage(cut error) string {
 	}
 }
 
-// noteEngine tells an OpenAI stream what the current pod's engine can continue.
+// noteEngine tells an OpenAI stream whether the current pod's engine supports resumption.
 func (s *stream) noteEngine() {
 	x := s.x
 	if s.openai == nil || x.current.dest.Pod == nil {
@@ -208,8 +208,8 @@ func (s *stream) finishProbe() error {
 	return s.openai.Advance()
 }
 
-// release ends the current attempt without blaming its pod. The request counts as
-// lost until a continuation ends it.
+// release ends the current attempt without blaming its pod. The request's outcome is EndPodLost
+// unless a later attempt replaces it.
 func (s *stream) release() {
 	if a := s.x.current; !a.settled {
 		a.bodyErr = io.EOF

@@ -70,7 +70,7 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 
 // avoid excludes the attempt's destination from the next choice.
 func (x *exchange) avoid(a *attempt) {
-	switch { // a region's lease records its other failures
+	switch { // other failures of a peer region are recorded by its lease
 	case a.aborted, a.dest.Pod != nil && a.erred && x.req.From != "":
 		// The request may be at fault. With nowhere else to go it is retried on this pod at
 		// once, so that it ends with its own error instead of a wait or "no room".
@@ -89,7 +89,7 @@ func (x *exchange) shouldRetry(a *attempt, end regions.End, err error) bool {
 	if failure.How == budget.Told || a.aborted {
 		x.markSuspect(a)
 	}
-	if failure.How == budget.Unreached && x.search.Expired(a.begun) { // one failover may outlast a short deadline
+	if failure.How == budget.Unreached && x.search.Expired(a.begun) { // uses the attempt's start, so a short deadline still allows one failover
 		return false
 	}
 	again := x.tries.Again(x.proxy.opts.Now(), failure)

@@ -1,10 +1,9 @@
 package proxy
 
-// Stateful requests must reach the pod that holds their state, although the agents
-// of a region share no table. Each agent tries the pod that it remembers, and then
-// the others in an order that all agents compute alike, until one does not reject
-// the request for lack of the state. A new sequence starts on the first pod of that
-// order, so that another agent's first guess is right.
+// Stateful requests must reach the pod that holds their state, but the agents of a region do not
+// share which pod that is. Each agent first tries the pod that it remembers. While pods report that
+// they lack the state, it tries the others, in an order that is the same for all agents. A new
+// sequence starts on the first pod in that order, so that another agent's first guess is right.
 
 import (
 	"bytes"
@@ -17,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// pin restricts a request that names state to the pod most likely to hold it.
+// pin restricts a stateful request to the pod most likely to hold its state.
 func (x *exchange) pin() {
 	state := x.req.State
 	if state.ID == "" || state.Kind == regions.StateRequest && state.Creates {
@@ -26,14 +25,16 @@ func (x *exchange) pin() {
 	key := stateKey(&x.req, state.ID)
 	owner, known := x.proxy.owners.Get(key)
 	if state.Kind == regions.StateRequest {
-		// A stop must not queue behind the request that it stops. Removing the entry
-		// grants that once per running request. A stream may carry more than the stop.
+		// A cancellation must not queue behind the request that it cancels. Removing the owner entry
+		// allows only one such bypass per running request. A gRPC stream still needs a slot, because it
+		// may carry other requests too.
 		if known && x.proxy.owners.Remove(key) {
 			x.req.Pods, x.req.Aside, x.req.Replayable = []regions.PodID{owner}, !x.duplex(), false
 		}
 		return
 	}
-	// With no pod and no known owner, the request that created the state spilled over as well.
+	// With no eligible pod and no known owner, leave the request free to spill over, as the one that
+	// created the state will have done.
 	if pods := x.proxy.opts.Pool.Eligible(x.req); len(pods) > 0 || known {
 		x.candidates = searchOrder(key, pods, owner)
 		x.pinNext()
@@ -60,7 +61,8 @@ func (x *exchange) lacksState(res *http.Response) bool {
 	return res.StatusCode == http.StatusNotFound || strings.Contains(message, x.req.State.ID) && strings.Contains(message, "not found")
 }
 
-// trackRunning records which pod runs a request with an ID, or with "" that none does.
+// trackRunning records which pod runs a request that has an ID, so that a cancellation can find it.
+// An empty pod ID deletes the record.
 func (x *exchange) trackRunning(pod regions.PodID) {
 	switch state := x.req.State; {
 	case state.Kind != regions.StateRequest || !state.Creates:

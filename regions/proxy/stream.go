@@ -83,8 +83,8 @@ func (x *exchange) newStream() *stream {
 	return s
 }
 
-// adoptStream follows an event stream that the request did not announce, so that
-// it too ends with an error event if it is cut.
+// adoptStream wraps an event stream that the request did not ask for, so that it ends with an error
+// event if interrupted, like any other stream.
 func (x *exchange) adoptStream(res *http.Response) {
 	decodeResponse(res)
 	s := &stream{Answer: answer.NewRelay(x.in.URL.Path, x.body), x: x, from: res.Body, buf: make([]byte, readSize), clientRes: new(http.Response)}
@@ -238,8 +238,8 @@ func (s *stream) step() {
 	s.resumable.Store(!s.x.route.NoResume && s.Refusal() == "")
 }
 
-// complete reports whether the client has the last event, after which a broken
-// connection is no interruption.
+// complete reports whether the client has received the last event. A connection that breaks after
+// that does not count as an interruption.
 func (s *stream) complete() bool {
 	c, ok := s.Answer.(interface{ Complete() bool })
 	return ok && c.Complete()

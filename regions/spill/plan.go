@@ -65,8 +65,8 @@ func (s *Spiller) stale(now time.Time) bool {
 	return true
 }
 
-// plan runs the director's planner on this agent's snapshot. It needs only the unknown cell,
-// because spillover depends on the source region's location.
+// plan runs the director's planner on this agent's snapshot. It plans only the cell for clients of
+// unknown location, because spillover depends on where the source region is, not the client.
 func (s *Spiller) plan(now time.Time) map[regions.ModelName]regions.SpillRow {
 	in := director.Inputs{Snapshot: s.opts.Snapshot(), Cells: []regions.Cell{{ID: regions.UnknownCell}}}
 	var trips []regions.Trip

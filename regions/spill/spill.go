@@ -88,7 +88,7 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, 
 	defer s.mu.Unlock()
 	row, _ := s.rowLocked(now, req.Model)
 	var least *regions.SpillTarget
-	var over regions.MilliSlots // usage of least, in permille of its budget
+	var over regions.MilliSlots // budget use of the least loaded target, in permille
 	for i := range row.Targets {
 		t := &row.Targets[i]
 		if !same(t.Region) || !allows(&req, t.Region) || s.failedLocked(t.Region, now) || s.fullLocked(target{t.Region, req.Model}, now) {

@@ -7,9 +7,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// A row reflects a target's load with a delay: 200 ms of network, up to 0.5 s for its status, 1
-// s for the plan and 1 s for the row. It thus describes a time between unseenFor and
-// unseenFor+seenFor ago.
+// A spillover row reflects a target's load with a delay: 200 ms for the network, up to 0.5 s for
+// the target's status, 1 s for the plan and 1 s for the row. It thus describes a time between
+// unseenFor and unseenFor+seenFor ago.
 const (
 	unseenFor = time.Second
 	seenFor   = 3 * time.Second

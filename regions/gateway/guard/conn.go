@@ -152,8 +152,8 @@ func (g *Guard) closeLocked(c *conn, reason string) {
 	_ = c.Conn.Close()
 }
 
-// moveLocked moves a connection to the back of the lists selected by of. Nil removes it from
-// all lists.
+// moveLocked moves a connection to the back of the global and per-client lists that the function
+// "of" selects. If that function is nil, the connection is removed from all lists.
 func (g *Guard) moveLocked(c *conn, of func(*connSet) *list.List) {
 	for i, p := range [...]*connSet{&g.all, g.clients[c.client]} {
 		if was := &c.entries[i]; was.in != nil {

@@ -18,7 +18,7 @@ type limit struct {
 	tat          *atomic.Int64
 }
 
-// NewLimiter returns a Limiter for r. Keys keep their state from before, which may be nil. A
+// NewLimiter returns a Limiter for r. If before is not nil, keys inherit their state from it. A
 // changed rate applies immediately.
 func NewLimiter(r *Ring, before *Limiter) *Limiter {
 	l := &Limiter{limits: make(map[string]*limit, len(r.keys))}

@@ -17,8 +17,8 @@ const maxPart = 1 << 20
 
 // Payload is a request body for a pod.
 type Payload interface {
-	// Open returns the body from its start, for a new attempt. moved is called as a body that is
-	// not in memory makes progress.
+	// Open returns the body from its start, for a new attempt. If the body is not in memory, reading
+	// it calls moved to report progress.
 	Open(moved func()) io.ReadCloser
 	// Length returns the size in bytes, or -1 if it is unknown.
 	Length() int64

@@ -198,9 +198,9 @@ func (c *Calls) messageLocked(h *Heard, frame []byte) {
 	}
 }
 
-// failLocked handles a pod's error for one request; encoded is its form for the client.
-// After a retryable error, the stream's only request is resumed elsewhere. One of several is
-// retried once the others finish, provided that it has no output.
+// failLocked handles a pod's error for request t. encoded is the error as the client would receive
+// it. If the error is retryable and t is the only unfinished request, t is resumed on another pod.
+// Otherwise a retryable request without output is retried once the others finish.
 func (c *Calls) failLocked(h *Heard, t *streamRequest, podErr *resume.PodError, encoded []byte) {
 	if t.canceled {
 		h.Out = append(h.Out, encoded...)
@@ -324,7 +324,7 @@ func (c *Calls) Continue(now time.Time) (out []byte, err error) {
 		return nil, &resume.RefusalError{Reason: resume.ReasonEvent}
 	}
 	if c.body != nil {
-		c.body.closed = true // it must not consume requests meant for the next pod
+		c.body.closed = true // the old body must not consume requests meant for the next pod
 	}
 	out = c.dropCanceledLocked()
 	for _, t := range slices.Clone(c.requests) {
@@ -333,7 +333,7 @@ func (c *Calls) Continue(now time.Time) (out []byte, err error) {
 			continue
 		}
 		if !t.sent {
-			continue // the lost pod never had it
+			continue // this request was never sent to the lost pod
 		}
 		if c.opts.Replay && !t.responded && !t.begun {
 			t.sent, t.begun, t.podError = false, true, nil

@@ -7,9 +7,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// TensorRT-LLM cancels a request when it receives a second one with the same id
-// and the input stop. Such a turn shares its target's id, takes no slot and
-// overtakes requests that wait for one.
+// TensorRT-LLM cancels a request when it receives a second one with the same ID and the input
+// "stop". Such a cancellation keeps its target's ID, takes no slot, and overtakes requests that are
+// waiting for a slot.
 
 // maxReadAhead is how many waiting requests a cancellation can overtake.
 const maxReadAhead = 64
@@ -27,8 +27,8 @@ func (c *Calls) targetLocked(m *inferencepb.ModelInferRequest) *streamRequest {
 	return nil
 }
 
-// readsAheadLocked reports whether the client is read although requests wait for a
-// slot, because a cancellation may follow them.
+// readsAheadLocked reports whether to keep reading from the client while requests wait for a slot,
+// because a cancellation may follow them.
 func (c *Calls) readsAheadLocked() bool {
 	running := c.runningLocked()
 	return c.opts.Profile.CancelsByRequest() && !c.opaque && running > 0 && len(c.requests)-running < maxReadAhead
@@ -45,8 +45,8 @@ func (c *Calls) nextCancellationLocked() []byte {
 	return nil
 }
 
-// acknowledgeLocked relays m if it is the response to a cancellation, and reports
-// whether it is. That response is an error or empty, and no failure of the pod.
+// acknowledgeLocked reports whether m is the response to a cancellation, and if so relays it. Such
+// a response is empty or an error, but does not count against the pod.
 func (c *Calls) acknowledgeLocked(h *Heard, m *inferencepb.ModelStreamInferResponse, frame []byte) bool {
 	r := m.GetInferResponse()
 	i := slices.IndexFunc(c.requests, func(t *streamRequest) bool {
@@ -60,7 +60,7 @@ func (c *Calls) acknowledgeLocked(h *Heard, m *inferencepb.ModelStreamInferRespo
 		h.Out = t.appendTo(h.Out, m, frame)
 	}
 	c.dropLocked(t)
-	if !t.target.text.Streams() { // it gets no response of its own
+	if !t.target.text.Streams() { // a canceled non-streaming request gets no response
 		c.dropLocked(t.target)
 	}
 	return true

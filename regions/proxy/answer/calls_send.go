@@ -101,9 +101,9 @@ func (c *Calls) Leaves() bool {
 	return c.draining
 }
 
-// Rest half-closes the stream to the current pod if no response is outstanding, so that the pod
-// can be released. The first result reports whether the stream was half-closed. If so, the second
-// is false when the pod is still generating unneeded output.
+// Rest half-closes the stream to the current pod if no response is outstanding, so that the pod can
+// be released. The first result reports whether the stream was half-closed. The second is true if,
+// in addition, the pod is not still generating output that the client no longer needs.
 func (c *Calls) Rest() (rests, whole bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -178,8 +178,8 @@ func (c *Calls) nextLocked() []byte {
 	return out
 }
 
-// slotPollInterval is the interval between tries for another slot. Streams are not notified of free slots,
-// because queued requests, which have none, come first.
+// slotPollInterval is how often a stream tries to claim an additional slot. Streams are not
+// notified of free slots, because queued requests have no slot at all and take priority.
 const slotPollInterval = 20 * time.Millisecond
 
 func (c *Calls) pollLocked() {
@@ -195,7 +195,7 @@ func (c *Calls) pollLocked() {
 	})
 }
 
-// pump reads the client's requests, each once the previous one is being sent.
+// pump reads the client's requests until an error or EOF, at the pace set by waitToRead.
 func (c *Calls) pump() {
 	defer close(c.pumped)
 	var err error
@@ -223,7 +223,7 @@ func (c *Calls) readRequest() error {
 	}
 	size := int(binary.BigEndian.Uint32(head[1:]))
 	if size > c.opts.Keep-c.Size() {
-		c.waitToRead(false) // waiting requests must not use up the room
+		c.waitToRead(false) // send the waiting requests first, which may free room under Keep
 	}
 	if head[0] != 0 || size > c.opts.Keep-c.Size() {
 		c.add(head[:])

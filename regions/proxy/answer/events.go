@@ -25,8 +25,8 @@ type Events struct {
 	started    bool   // output has been received
 }
 
-// NewEvents returns the Answer for a streaming request. If the client's body is not whole, it
-// is forwarded unchanged and the response is not resumed.
+// NewEvents returns the Answer for a streaming request. If client.Whole() is false, the client's
+// body is forwarded unchanged and the response is not resumed.
 func NewEvents(p resume.Profile, l resume.Limits, client Payload, body []byte) *Events {
 	e := &Events{session: resume.Open(p, l, body), split: sse.NewSplitter(maxPart)}
 	if !client.Whole() {
@@ -37,8 +37,8 @@ func NewEvents(p resume.Profile, l resume.Limits, client Payload, body []byte) *
 	return e
 }
 
-// NewEventsFrom is like NewEvents for a body of any size, which must stay readable.
-// content is nil if the body is not whole.
+// NewEventsFrom is like NewEvents, but reads a body of any size from content, which must stay
+// readable. content is nil if the body has not been fully received.
 func NewEventsFrom(p resume.Profile, l resume.Limits, client Payload, content *io.SectionReader) *Events {
 	var request outline
 	if content != nil {
@@ -54,10 +54,11 @@ func NewEventsFrom(p resume.Profile, l resume.Limits, client Payload, content *i
 // ServedBy calls [resume.Session.ServedBy].
 func (e *Events) ServedBy(engine resume.Support) { e.session.ServedBy(engine) }
 
-// Probing reports whether the payload is a probe, whose response is not for the client.
+// Probing reports whether the payload is a token-counting probe, whose response is not for the
+// client. See [resume.Session.Probing].
 func (e *Events) Probing() bool { return e.session.Probing() }
 
-// Advance makes the payload that follows a finished probe.
+// Advance prepares the next payload after a probe has finished.
 func (e *Events) Advance() (err error) {
 	e.body, err = e.session.Advance()
 	return err
@@ -166,7 +167,7 @@ func (e *Events) Over(http.Header) Heard { return e.holdPreamble(e.finish(Heard{
 func (e *Events) finish(h Heard) Heard {
 	last, err := e.session.Finish()
 	if err != nil && !e.failed {
-		if h.Cut = err; e.session.Stopped() { // the pod is healthy, but its usage is not the client's
+		if h.Cut = err; e.session.Stopped() { // the pod is healthy, but its token usage would be wrong
 			h.Cut = &resume.RefusalError{Reason: resume.ReasonCount}
 		}
 		return h

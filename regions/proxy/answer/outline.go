@@ -13,7 +13,7 @@ const (
 	maxInline = 4 << 10
 	// maxOutline bounds an outline's text.
 	maxOutline = 512 << 10
-	// maxGaps bounds the values that are left out: the members of two objects.
+	// maxGaps bounds the number of values left out. It allows for all members of two objects.
 	maxGaps = 128
 )
 
@@ -32,7 +32,8 @@ type gap struct {
 	from, to    int64
 }
 
-// newOutline reads content once. The syntax within large values is the pod's to check.
+// newOutline builds an outline in one pass over content. It leaves the validation of large values
+// to the pod.
 func newOutline(content *io.SectionReader) outline {
 	s := outliner{outline: outline{content: content}, in: bufio.NewReader(io.NewSectionReader(content, 0, content.Size()))}
 	if content.Size() > maxInline {
@@ -50,8 +51,8 @@ func newOutline(content *io.SectionReader) outline {
 	return s.outline
 }
 
-// expand returns text, which derives from the outline, with its placeholders
-// replaced by their values, and the size of the result.
+// expand restores the original values in text, a possibly edited copy of the outline. It returns
+// the result and its size.
 func (o outline) expand(text []byte) (io.Reader, int64) {
 	var parts []io.Reader
 	size := int64(len(text))
@@ -190,7 +191,7 @@ func (s *outliner) elide(name string) {
 		s.skipValue()
 	}
 	if s.at-from <= maxInline || name == "stop" || name == "stop_words" || name == "sampling_param_stop" || name == "sampling_parameters" {
-		return // package resume reads these
+		return // the value is small, or package resume needs to read it
 	}
 	placeholder := []byte(rand.Text())
 	switch kind {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// hasOutput reports whether an event's data shows that the model has run. Engines
-// send role chunks and announcements earlier. Unknown formats count as output.
+// hasOutput reports whether an event's data shows that the model has run. Role chunks and start
+// events do not, because engines send them beforehand. Unknown formats count as output.
 func hasOutput(data []byte) bool {
 	var e struct {
 		Type    string `json:"type"`

@@ -40,7 +40,7 @@ const (
 	audioAPI
 )
 
-// NewRelay follows the event stream of an OpenAI-compatible server on a path whose
+// NewRelay returns an Answer that relays the events of an OpenAI-compatible server, for paths whose
 // streams cannot be resumed.
 func NewRelay(path string, request Payload) Answer {
 	r := &relay{Payload: request, split: sse.NewSplitter(maxPart)}
@@ -96,7 +96,7 @@ func (r *relay) Hear(b []byte) (h Heard) {
 		case p.partial:
 			p.partial = false
 			p.sequence++
-			p.expects = p.expects && p.kind != "" // it may have been the final event
+			p.expects = p.expects && p.kind != "" // an event of unknown type may have been the final one
 			r.noteType(p.kind)
 		default:
 			r.inspect(&h, event)
@@ -121,8 +121,8 @@ func (r *relay) inspect(h *Heard, event []byte) {
 	kind := cmp.Or(e.Type, peekType(event))
 	if kind == "error" || kind == "response.failed" || e.Error != nil {
 		h.Told++
-		// Anthropic's SDKs raise only on an event that is named error, and on
-		// other paths an error need not end the stream.
+		// Anthropic's SDKs raise an exception only for an event named "error". For otherAPI, an error
+		// need not end the stream.
 		p.ended = p.ended || r.api != otherAPI && (r.api != messagesAPI || kind == "error")
 		return
 	}

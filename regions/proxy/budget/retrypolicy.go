@@ -94,7 +94,7 @@ func (t *Tries) Again(now time.Time, a Attempt) bool {
 			return false
 		}
 		t.replays++
-		// Rejected requests must not be the first to use up the budget for crashes.
+		// An abort may be a rejection, so charge the Doubt budget before the one for crashes.
 		doubt := a.How == Aborted && !a.Paid && t.Budgets.Doubt(now, t.Model)
 		return a.Paid || doubt || t.Budgets.Death(now, t.Model)
 	default:

@@ -39,8 +39,8 @@ type Limits struct {
 	Until time.Time
 }
 
-// Body is a request body. It is either whole, and can be sent any number of
-// times, or the client's half of a gRPC stream.
+// Body is a request body. It is either whole (fully received, so it can be sent any number of
+// times) or the client's side of a gRPC stream.
 type Body struct {
 	stored spool.Buffer
 	stream *source       // nil if the body is whole
@@ -71,7 +71,7 @@ func Read(r *http.Request, ctl *http.ResponseController, l Limits) (*Body, error
 		from.release()
 		b.Release()
 		if from.err != nil && !errors.Is(from.err, io.EOF) {
-			err = from.err // rather than what a decompressor made of it
+			err = from.err // prefer the read error to the decompressor error that it caused
 		}
 		return nil, err
 	}
@@ -204,8 +204,8 @@ func (b *Body) Peek() io.ReadCloser {
 	return io.NopCloser(bytes.NewReader(nil))
 }
 
-// Open is the body from its beginning, for one attempt. moved is called as a stream
-// or a large body is read.
+// Open returns the body from its start, for one attempt. Reading a stream or a large body calls
+// moved to report progress.
 func (b *Body) Open(moved func()) io.ReadCloser {
 	switch {
 	case b.length == 0:

@@ -29,7 +29,7 @@ type Writer struct {
 	since time.Time     // start of the current write
 }
 
-// NewWriter returns a Writer that allows the client stall for each KiB.
+// NewWriter returns a Writer. stall is how long the client may take to accept each KiB.
 func NewWriter(w http.ResponseWriter, stall time.Duration) *Writer {
 	return &Writer{ResponseWriter: w, ctl: http.NewResponseController(w), stall: stall}
 }

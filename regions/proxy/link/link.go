@@ -176,8 +176,8 @@ func newTransport(o Options, dial DialFunc) *http.Transport {
 	}
 }
 
-// Conn counts written bytes, the only proof that a request that failed on a reused connection
-// was never sent.
+// Conn counts the bytes written to a connection. When a request fails on a reused connection, only
+// this count can prove that it was never sent.
 type Conn struct {
 	net.Conn
 	wrote atomic.Int64

@@ -18,8 +18,8 @@ var ErrNotHTTP2 = errors.New("the peer does not speak HTTP/2 over plain TCP")
 // cheap, and soon detects a gateway that replaced a load balancer.
 const fallbackFor = time.Minute
 
-// maxPeers bounds the fallback table. Endpoints come from authenticated regions, of which there
-// are fewer.
+// maxPeers bounds the fallback table. Endpoints come only from authenticated regions, and a fleet
+// has fewer regions than this.
 const maxPeers = 4096
 
 // peers remembers which plaintext peer endpoints lack HTTP/2.

@@ -6,10 +6,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Queued returns the request to offer to the queue, with MaxWait reduced to what is
-// left of limit. The first call starts the deadline, which then covers every wait,
-// failed connection and refusal by another region. Past it, a request still gets a
-// destination if one is immediately available.
+// Queued returns the request to offer to the queue, with MaxWait reduced to what is left of limit.
+// The first call sets a single deadline for all waits, failed connections and refusals by other
+// regions. After the deadline, a request gets a destination only if one is available immediately.
 func (s *Search) Queued(now time.Time, limit time.Duration) regions.Request {
 	req := *s.Request
 	if s.deadline.IsZero() {

@@ -16,7 +16,7 @@ type Pool interface {
 	Takes(model regions.ModelName) bool
 }
 
-// portChecker is a Pool whose pods may differ in their ports.
+// portChecker is a Pool that knows which APIs (ports) each of its pods serves.
 type portChecker interface {
 	Check(req regions.Request) pool.Refusal
 	AllServe(model regions.ModelName, f regions.Frontend) bool
@@ -24,7 +24,8 @@ type portChecker interface {
 
 var _ portChecker = (*pool.Pool)(nil)
 
-// targetChecker is a Spiller that can tell full regions from no regions.
+// targetChecker is a Spiller that can report whether a request has any target region, even a full
+// one.
 type targetChecker interface {
 	HasTarget(now time.Time, req regions.Request) bool
 }

@@ -56,8 +56,8 @@ type Search struct {
 	begun   time.Time
 	found   Place
 	refusal pool.Refusal // why no destination was found
-	// tried means that Try has run, and none that it last found no pod at all rather than busy
-	// ones.
+	// tried means that Try has run. none means that the latest Try found no pod at all, as opposed to
+	// only busy ones.
 	tried, none bool
 }
 
@@ -111,8 +111,8 @@ func (s *Search) check() pool.Refusal {
 	return pool.Claimed
 }
 
-// allServe reports whether every pod has the request's port. If not, a request further
-// back in the queue may find a pod where this one found none.
+// allServe reports whether every pod serves the request's API. If not, a request further back in
+// the queue may find a pod even though this request found none.
 func (s *Search) allServe() bool {
 	p, ok := s.Places.Pool.(portChecker)
 	return !ok || p.AllServe(s.Request.Model, s.Request.Frontend)

@@ -8,8 +8,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// spillBackDelay is how long after receiving spillover from a region no overflow is sent back to it.
-// The directors' rows catch up in that time. Swapping requests would only add latency.
+// spillBackDelay is how long to avoid sending overflow to a region that has just spilled requests
+// here. The directors' spillover rows catch up in that time. Swapping requests would only add
+// latency.
 const spillBackDelay = 5 * time.Second
 
 // Guests tracks spilled-in requests that run on local pods. The zero value is ready, and it is

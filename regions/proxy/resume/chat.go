@@ -10,8 +10,8 @@ import (
 // chatLimit is the newer name of max_tokens in chat requests.
 const chatLimit = "max_completion_tokens"
 
-// readOpenAI checks the parameters that the table cannot describe, and reports
-// whether name is one of them.
+// readOpenAI handles OpenAI parameters that need more than a lookup in the parameter table. It
+// returns false if the caller must still look the parameter up.
 func (r *request) readOpenAI(name string, raw []byte) bool {
 	switch {
 	case name == "stream_options":
@@ -48,8 +48,8 @@ func (r *request) readOpenAI(name string, raw []byte) bool {
 	return false
 }
 
-// readMessages checks that an assistant message can be appended. Engines disagree
-// on whether a final assistant message of the client's is continued or answered.
+// readMessages checks that an assistant message can be appended. It cannot if the client's last
+// message is already the assistant's: some engines continue such a message, and others answer it.
 func (r *request) readMessages() {
 	var messages []struct {
 		Role string `json:"role"`
@@ -97,7 +97,7 @@ func (a *decodedEvent) readDelta(raw []byte) (ok bool) {
 	return ok
 }
 
-// intoDelta moves the changes of a choice that concern its delta there.
+// intoDelta adapts changes to a chat choice, by nesting those to "content" and "role" in "delta".
 func (a decodedEvent) intoDelta(changes []change) (choice []change) {
 	var delta []change
 	for _, c := range changes {

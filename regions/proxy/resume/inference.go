@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// Triton's gRPC parameters that mark a request's final response, and that ask for this marker
-// even in an empty response.
+// Triton's gRPC parameters for the final marker, which flags a request's last response. One is the
+// marker itself. The other asks Triton to send it even if that takes an empty response.
 const (
 	finalMark       = "triton_final_response"
 	enableFinalMark = "triton_enable_empty_final_response"
@@ -169,7 +169,8 @@ func (i *Inference) Continue(now time.Time) (*inferencepb.ModelInferRequest, err
 	return i.changed(body), nil
 }
 
-// changed returns a copy of the client's request with the values in which body differs.
+// changed returns a copy of the client's gRPC request, updated with the values that the session
+// changed in body, the request's JSON form.
 func (i *Inference) changed(body []byte) *inferencepb.ModelInferRequest {
 	r := shallow(i.in)
 	now, ok := parseObject(body)
@@ -226,7 +227,7 @@ func parameterOf(value []byte) *inferencepb.InferParameter {
 	return &inferencepb.InferParameter{ParameterChoice: &inferencepb.InferParameter_BoolParam{BoolParam: string(value) == "true"}}
 }
 
-// setInput sets an input, or puts it in.
+// setInput sets the value of an input tensor, adding the tensor if it is missing.
 func (i *Inference) setInput(r *inferencepb.ModelInferRequest, name string, value []byte) {
 	prompt := i.in.GetInputs()
 	at, shape := -1, []int64{1}

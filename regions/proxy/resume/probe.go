@@ -9,14 +9,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
-// OpenAI's events do not say how many tokens they carry. Before such a stream is
-// continued, short requests called probes measure the delivered text: it is the
-// difference between usage.prompt_tokens with the text and without it.
+// OpenAI's events do not say how many tokens they carry. Before such a stream is continued, short
+// requests called probes count the tokens in the delivered text. The count is the difference
+// between usage.prompt_tokens with and without that text.
 
 // probeTokens is a probe's token limit. One character can take four tokens.
 const probeTokens = 4
 
-// padding adds tokens to a message unless the chat template trims it.
+// padding is appended to a probe's message to detect a chat template that trims white space: the
+// prompt's token count then stays the same.
 const padding = " \t\n \t\n \t"
 
 type probeStage int
@@ -32,7 +33,7 @@ const (
 type probe struct {
 	stage     probeStage
 	original  int  // prompt tokens of the client's request; 0 until measured
-	continued int  // prompt tokens with the prefill
+	continued int  // prompt tokens with the delivered text appended
 	trims     bool // the chat template drops trailing white space
 	reply     probeReply
 }
@@ -48,12 +49,12 @@ type probeReply struct {
 type Support struct {
 	// Continues means that the engine can continue the response.
 	Continues bool
-	// Unlimited means that a request without a token limit has none.
+	// Unlimited means that the engine applies no default token limit.
 	Unlimited bool
 }
 
-// ServedBy records the abilities of the current pod. An OpenAI stream is resumed
-// only after this call, whose caller must also handle [Session.Probing].
+// ServedBy records what the current pod's engine supports. An OpenAI stream cannot be resumed until
+// it is called. The caller must then also handle probes; see [Session.Probing].
 func (s *Session) ServedBy(engine Support) {
 	s.supported = true
 	switch {
@@ -69,9 +70,9 @@ func (s *Session) ServedBy(engine Support) {
 // has succeeded, Advance returns the next body.
 func (s *Session) Probing() bool { return s.probe.stage != notProbing }
 
-// rewinds reports whether the events that end in white space are left out of the
-// prefill and generated again. A trimming template requires it. Greedy sampling
-// allows it, and it avoids a prompt that is tokenized differently at its end.
+// rewinds reports whether trailing events that end in white space are left out of the next pod's
+// prompt and generated again. This is required if the chat template trims white space. With greedy
+// sampling it is safe, and keeps the end of the prompt from being tokenized differently.
 func (s *Session) rewinds() bool { return s.probe.trims || s.request.greedy }
 
 // prefilled returns the part of the text that the next pod gets as its prompt, and

@@ -59,8 +59,8 @@ func OpenAI() Profile { return Profile{Name: openai, dialect: &dialects[2]} }
 // Chat returns the profile of /v1/chat/completions.
 func Chat() Profile { return Profile{Name: openai, dialect: &dialects[3]} }
 
-// CancelsByRequest reports whether the backend takes requests for which
-// [IsCancellation] is true.
+// CancelsByRequest reports whether the backend lets a client cancel a request by sending another.
+// See [IsCancellation].
 func (p Profile) CancelsByRequest() bool { return p.Name == trtllm || p.Name == llmapi }
 
 const (

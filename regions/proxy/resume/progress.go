@@ -31,8 +31,8 @@ type progress struct {
 	debt      int    // lost tokens that were already reported to the client
 	estimate  bool   // tokens is an estimate
 
-	// anchor is the length of delivered, and anchorTokens the value of tokens, after the
-	// latest event that did not end in white space.
+	// anchor and anchorTokens are the values that len(delivered) and tokens had after the latest
+	// event that did not end in white space.
 	anchor, anchorTokens int
 
 	seam   string // text before the interruption that may begin a stop string
@@ -184,9 +184,9 @@ func (s stops) seam(text []byte) string {
 	return ""
 }
 
-// straddle finds the earliest-ending stop string that starts in before and ends in after. end
-// is how much of after to deliver, or -1 without a match. open reports whether more text could
-// still match.
+// straddle finds the earliest-ending stop string that spans the boundary in before+after. It
+// returns the number of bytes of the second string to deliver, or -1 without a match, and whether
+// more text could still produce a match.
 func (s stops) straddle(before, after string) (end int, open bool) {
 	text := before + after
 	first := -1

@@ -164,7 +164,7 @@ func (r *request) readOne(name string, raw []byte) {
 		r.refuse(ReasonBody, name, false)
 	case p.Reason == "":
 	case r.unary && name == "stream":
-		// With stream set, leave it to Triton how generate handles several responses.
+		// With "stream" set, the model may send several responses. Let Triton's generate handle that.
 		if string(raw) != "false" {
 			r.refuse(ReasonUnary, "", false)
 		}
@@ -201,7 +201,7 @@ func (r *request) readLimit() {
 	}
 	if r.limits == nil {
 		r.limits = []string{r.dialect.limit}
-		if !r.dialect.choices { // there it depends on the engine
+		if !r.dialect.choices { // for OpenAI, the default limit depends on the engine; see ServedBy
 			r.refuse(ReasonLimit, r.dialect.limit, true)
 		}
 	}
@@ -277,8 +277,8 @@ func (r *request) first() []byte {
 	return r.with(changes, nil)
 }
 
-// continued returns the body for the next pod, with given appended to the prompt and a limit of
-// left tokens. Zero sets no limit.
+// continued returns the body for the next pod. given is the text to append to the prompt, and left
+// is the new token limit, or 0 for none.
 func (r *request) continued(given []byte, left int, extra ...change) []byte {
 	changes := append(r.prefill(given), extra...)
 	var sampling []change

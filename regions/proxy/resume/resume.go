@@ -52,8 +52,8 @@ func (e *EarlyError) Unwrap() error { return ErrSpent }
 type Limits struct {
 	// Text is the maximum output kept, in bytes. A longer stream is relayed but not resumed.
 	Text int
-	// Resumes is the number of resumptions allowed without delay. One more is allowed Pause after
-	// the last. Zero disables resumption.
+	// Resumes is the number of resumptions allowed without delay. One more is allowed once Pause has
+	// passed since the previous one. Zero disables resumption.
 	Resumes int
 	Pause   time.Duration
 	// Answer is the maximum text of a [Gathering], in bytes.
@@ -62,10 +62,10 @@ type Limits struct {
 
 // DefaultLimits returns the default limits.
 //
-// 256 KiB is about 60,000 tokens, more than models produce in one response. Two resumptions
-// survive the crash of a pod and of its replacement. An immediate third failure suggests that
-// the request crashes pods; after 10 s, a rollout is likelier. An assembled response may be
-// longer than is resumable, up to a million tokens.
+// 256 KiB is about 60,000 tokens, more than models produce in one response. Two resumptions survive
+// the crash of a pod and of its replacement. An immediate third failure suggests that the request
+// crashes pods; after 10 s, a rollout is likelier. An assembled response may grow to a million
+// tokens, although it cannot be resumed once it exceeds Text.
 func DefaultLimits() Limits {
 	return Limits{Text: 256 << 10, Resumes: 2, Pause: 10 * time.Second, Answer: 4 << 20}
 }

@@ -157,8 +157,7 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 // Skip records that output bypassed Event, such as an oversized event. It disables resumption.
 func (s *Session) Skip() { s.disable(ReasonEvent) }
 
-// rewrite records one event, which was read, and makes it what the client gets:
-// nil for nothing.
+// rewrite records a decoded event and returns its JSON for the client, or nil to send nothing.
 func (s *Session) rewrite(o object, a decodedEvent) []byte {
 	var inner, outer []change
 	if a.silent { // such as OpenAI's usage chunk

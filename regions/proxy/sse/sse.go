@@ -20,8 +20,8 @@ type Splitter struct {
 	kept    []byte // buffered input, starting at the next event
 	seen    int    // bytes of kept already scanned
 	line    lineEnd
-	// filled means that the current line is not empty, and wait that it ended with a CR that an LF
-	// may follow.
+	// filled means that the current line is not empty. wait means that the line ended with a CR,
+	// which an LF may still follow.
 	filled, wait bool
 }
 

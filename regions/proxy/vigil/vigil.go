@@ -16,8 +16,8 @@ const (
 	// abandonedWait is the stall timeout on a pod out of rotation, for requests that can move. It
 	// is about ten token intervals, so a pod that is merely draining keeps its requests.
 	abandonedWait = time.Second
-	// abandonedLast is the same for requests that cannot move. They fail then, instead of waiting
-	// for the full timeout.
+	// abandonedLast is like abandonedWait, for requests that cannot move to another pod. They fail
+	// after this time instead of waiting for the full timeout.
 	abandonedLast = 30 * time.Second
 	// late is the tolerated timer delay. A longer one means that this process was not scheduled,
 	// and could not have read the response either.
