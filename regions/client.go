@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Lengths of a client prefix, the granularity of routing decisions. A /24 and a
-// /48 are the longest prefixes that public resolvers send (RFC 7871 section
-// 11.1 recommends them for privacy) and that networks route.
+// Lengths of a client prefix, the granularity of routing decisions. /24 and /48 are the longest
+// prefixes that are routed between networks. They are also the longest that public resolvers send
+// (RFC 7871 section 11.1 recommends them for privacy).
 const (
 	UnitBits4 = 24
 	UnitBits6 = 48
@@ -36,14 +36,14 @@ func Unit(addr netip.Addr) netip.Prefix {
 // needed to measure their RTT.
 const Scouts = 1 << scoutBits
 
-// scoutBits is log2 of the number of adjacent client prefixes that contain
+// scoutBits is log2 of [Scouts]. Each aligned block of Scouts adjacent client prefixes contains
 // exactly one exploration prefix.
 const scoutBits = 6
 
-// Scout reports whether a client prefix carries exploration traffic, which
-// directors send to a region only to measure the RTT. scope is the length of
-// the widest enclosing prefix with the same result throughout. The choice is
-// deterministic, so all directors and agents agree on it.
+// Scout reports whether a client prefix carries exploration traffic, which directors send to a
+// region only to measure the RTT. scope is the length of the widest enclosing prefix whose client
+// prefixes all get the same result. The choice is deterministic, so all directors and agents agree
+// on it.
 func Scout(unit netip.Prefix) (scout bool, scope int) {
 	var number uint64
 	if a := unit.Addr(); a.Is4() {
@@ -75,8 +75,8 @@ func (id CellID) Country() bool {
 // measured RTT places them next to region, such as "AU@us-west".
 func CellBeside(home CellID, region ID) CellID { return home + "@" + CellID(region) }
 
-// CellNearer returns the cell for clients of home that are closer to region
-// than to the region serving the rest of home, such as "US~us-west".
+// CellNearer returns the cell, such as "US~us-west", for those clients in cell home that are closer
+// to the given region than to the region that serves home's other clients.
 func CellNearer(home CellID, region ID) CellID { return home + "~" + CellID(region) }
 
 // Nearer returns the region of a cell created by [CellNearer], or "" for any
@@ -153,8 +153,8 @@ type Reach struct {
 	RTT    Micros // median over the measured client prefixes; 0 if there are none
 	Blocks int    // prefixes measured, or represented by exploration traffic
 	Others int    // other prefixes known to have clients in the cell
-	// Scouts is set if the cell has enough exploration prefixes ([Scout]) to
-	// represent it. Tried is set once they have reached the region.
+	// Scouts is set if the cell has enough exploration prefixes ([Scout]) to represent it. Tried is
+	// set once traffic from those prefixes has reached the region.
 	Scouts, Tried bool
 }
 

@@ -47,9 +47,9 @@ func ReservedLabel(label string) (use string) {
 	}
 }
 
-// NameServerLabel reports whether label is one of ns1 to ns99, the labels of
-// the zone's name servers. They are unlikely to collide with other names, and
-// more than a delegation can hold.
+// NameServerLabel reports whether label is one of ns1 to ns99, the labels of the zone's name
+// servers. These labels are unlikely to collide with other names, and 99 is more servers than a
+// delegation can hold.
 func NameServerLabel(label string) bool {
 	n, ok := strings.CutPrefix(label, "ns")
 	if !ok || len(n) == 0 || len(n) > 2 || n[0] == '0' {

@@ -121,7 +121,7 @@ const (
 	SawTimeout                   // no response before the timeout
 	SawLost                      // a request in flight lost its connection
 	SawServed                    // a request completed
-	SawAborted                   // a request was dropped before any output, which is how some engines reject one
+	SawAborted                   // a request was dropped before any output; some engines reject requests this way
 )
 
 // String returns the name used in logs and metrics.

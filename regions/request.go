@@ -43,9 +43,9 @@ type Request struct {
 	// Not lists regions excluded from spillover. Only, if not empty, lists the
 	// only regions that may serve the request.
 	Not, Only []ID
-	// Adapter is the name that the client used if that is a LoRA adapter of Model.
+	// Adapter is the LoRA adapter that the client requested, if any. Model is then its base model.
 	Adapter ModelName
-	// State is what the request needs from, or leaves on, one particular pod.
+	// State identifies the pod-local state that the request uses or creates.
 	State State
 	// Pods restricts the request to these pods of the region. Nil allows all.
 	Pods []PodID

@@ -18,5 +18,5 @@ type StateKind uint8
 const (
 	StateSequence StateKind = iota + 1 // a sequence of Triton's sequence batcher
 	StateResponse                      // a stored response of OpenAI's Responses API
-	StateRequest                       // a running request, which a second one with its ID can stop
+	StateRequest                       // a running request, which another request with the same ID can stop
 )

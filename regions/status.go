@@ -11,10 +11,10 @@ const ProtocolVersion = 1
 // failure.
 const StatusEvery = 500 * time.Millisecond
 
-// SecondHand is the minimum age assigned to a status relayed from outside its
-// region. It may be the last status of a dead region, and the relay's clock may
-// have been suspended with its machine. No director treats a status five
-// intervals old as a sign of life, so only direct contact proves liveness.
+// SecondHand is the minimum age assigned to a status relayed from outside its region. Such a status
+// may be the last one of a dead region, and the relay's clock may have been suspended with its
+// machine. No director treats a status five intervals old as a sign of life, so only direct contact
+// proves liveness.
 const SecondHand = 5 * StatusEvery
 
 // SlotsSource is the origin of a slot count, ordered from most to least

@@ -19,8 +19,9 @@ func (m Micros) Duration() time.Duration {
 	return time.Duration(m) * time.Microsecond
 }
 
-// MilliSlots is load or capacity in thousandths of a slot. A slot is one
-// sequence that a pod runs at a time; as demand it is slot-seconds per second.
+// MilliSlots is load or capacity in thousandths of a slot. A slot is a pod's capacity for one
+// running sequence. Demand is measured as the mean number of occupied slots (slot-seconds per
+// second).
 type MilliSlots int64
 
 // Slots converts a number of whole slots to MilliSlots.

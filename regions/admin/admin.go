@@ -171,7 +171,7 @@ func (m *Mux) Serve(ctx context.Context, l net.Listener) error {
 		l = tls.NewListener(l, m.tls.Server("http/1.1")) // too little traffic to need HTTP/2
 	}
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("admin API on %s: %w", l.Addr(), err)
+		return fmt.Errorf("serve admin API on %s: %w", l.Addr(), err)
 	}
 	return nil
 }

@@ -28,16 +28,16 @@ func (p adapterRouter) Forward(w http.ResponseWriter, r *http.Request, req regio
 	p.Proxy.Forward(w, r, req)
 }
 
-// withClientName returns req with the model name that the client used, which is
-// the one by which other regions know it.
+// withClientName returns req with the model name that the client used. Other regions need that
+// name, not the base model's, to route a request for a LoRA adapter.
 func withClientName(req regions.Request) regions.Request {
 	req.Model = cmp.Or(req.Adapter, req.Model)
 	return req
 }
 
-// withAdapters adds a status for each adapter: that of its base model on the pods
-// that have the adapter. Directors and other regions then route it like any model.
-// It has the base's pool ID and no load, so that slots and requests count once.
+// withAdapters adds a status for each LoRA adapter, so that directors and other regions route it
+// like any model. The status is the base model's, restricted to the pods that have the adapter. It
+// has the base model's pool ID and no load, so that slots and requests are not counted twice.
 func (a *Agent) withAdapters(c *catalog, models []regions.ModelStatus) []regions.ModelStatus {
 	bases := regions.Status{Models: models}
 	for _, name := range c.names {

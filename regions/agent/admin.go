@@ -32,7 +32,7 @@ type adminPod struct {
 	Age     *float64 `json:"metrics_age_seconds,omitempty"`
 	Version uint32   `json:"version,omitempty"`
 	Config  string   `json:"config,omitempty"` // hash of the model's configuration
-	Engine  string   `json:"engine,omitempty"` // on the OpenAI port
+	Engine  string   `json:"engine,omitempty"` // engine that serves the OpenAI port
 }
 
 // adminPods lists the pool's pods with their latest metrics.

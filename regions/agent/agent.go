@@ -105,7 +105,7 @@ func (a *Agent) bind() error {
 	for _, address := range a.opts.Listen {
 		l, err := a.opts.ListenStream(ctx, "tcp", address)
 		if err != nil {
-			return fmt.Errorf("gateway: %w", err)
+			return fmt.Errorf("bind gateway: %w", err)
 		}
 		a.listeners = append(a.listeners, a.guard.Listen(l))
 	}
@@ -114,7 +114,7 @@ func (a *Agent) bind() error {
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", a.opts.Admin.Listen)
 	if err != nil {
-		return fmt.Errorf("admin API: %w", err)
+		return fmt.Errorf("bind admin API: %w", err)
 	}
 	a.adminListener = l
 	return nil

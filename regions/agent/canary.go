@@ -12,9 +12,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
-// Canary configures synthetic inference probes. A pod that has served no
-// request for Every must generate one token from Text. Zero Every disables
-// them.
+// Canary configures synthetic inference probes. A pod that has served no request for Every must
+// generate one token from Text. Zero Every disables the probes.
 type Canary struct {
 	Every time.Duration
 	Text  string
@@ -34,7 +33,7 @@ type canary struct {
 func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
 	sight, err := c.generate(ctx, pod, model, c.text)
 	if sight == regions.SawTimeout && !pod.HTTP.IsValid() && c.full(pod.ID) {
-		return regions.Observation{} // it waited in the engine's queue behind long requests
+		return regions.Observation{} // inconclusive: the canary was queued behind long requests
 	}
 	if sight == regions.SawReady {
 		c.good.Store(model, true)

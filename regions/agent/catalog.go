@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-// catalog is what the region serves, by configuration and by inspection of its
-// pods. It is immutable.
+// catalog lists the models and pods of the region, combining the configuration with the results of
+// pod inspection. It is immutable.
 type catalog struct {
 	inventory.Catalog
 	configured []Model
@@ -26,19 +26,20 @@ func (c *catalog) model(name regions.ModelName) Model {
 	return c.settings[cmp.Or(c.Adapters[name].Base, name)]
 }
 
-// newCatalog combines the pods' and the configured models.
+// newCatalog merges the models found on pods with the configured models.
 func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *catalog {
 	c := &catalog{Catalog: found, configured: configured, settings: map[regions.ModelName]Model{}}
 	for _, p := range c.Pods {
 		for _, m := range p.Models {
-			// Models that only a source names are left to the pool, which never forgets them.
+			// A model named only by a discovery source needs no entry: the pool learns of it from
+			// the pod set and never forgets it.
 			if c.Discovered[m.Name] {
 				c.settings[m.Name] = Model{Name: m.Name}
 			}
 		}
 	}
 	if len(c.settings) == 0 && len(configured) == 0 {
-		// A region that has lost all pods still spills requests for its models.
+		// Keep the previous models, so that a region that has lost all pods still spills requests.
 		maps.Copy(c.settings, last.settings)
 	}
 	for _, m := range configured {
@@ -49,7 +50,7 @@ func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *cat
 	return c
 }
 
-// applyLocked rebuilds the catalog and passes it to the agent's parts.
+// applyLocked rebuilds the catalog and passes it to the agent's components.
 func (a *Agent) applyLocked(configured []Model) {
 	now, last := a.opts.Now(), a.catalog.Load()
 	bases := map[regions.ModelName]regions.ModelName{}
@@ -89,7 +90,7 @@ func (a *Agent) applyLocked(configured []Model) {
 	a.reapplyPeersLocked()
 	a.signals.SetPods(c.Pods)
 	a.proxy.Keep(c.Pods)
-	a.runner.SetPods(c.Pods) // last, because it reports to the others
+	a.runner.SetPods(c.Pods) // last, because probe results go to the components above
 }
 
 // followInventory applies the results of inspections until ctx is done.

@@ -25,24 +25,24 @@ func (a *Agent) drainedBy() *drain {
 	return a.drainOverride.Load()
 }
 
-// applyDrainOverride mirrors an operator's drain override in the agent's own
-// state. Directors see the override directly; this makes it visible to
-// readiness checks, and to other regions when no director is running.
+// applyDrainOverride mirrors an operator's drain override in the agent's own state. Directors see
+// the override directly; the copy makes the drain visible to readiness checks, and to other regions
+// when no director is running.
 func (a *Agent) applyDrainOverride(now time.Time) {
 	standing := override.Stand(a.gossip.Overrides(), now)
 	o, was := standing.Drained(a.opts.Region), a.drainOverride.Load()
 	switch {
 	case o == nil && was != nil:
 		a.drainOverride.Store(nil)
-		a.log.Info("drain", "from", true, "to", a.drain.Load().Draining, "reason", "the drain override expired or was removed")
+		a.log.Info("drain state changed", "from", true, "to", a.drain.Load().Draining, "reason", "the drain override expired or was removed")
 	case o != nil && (was == nil || !was.Since.Equal(o.At.Time())):
 		a.drainOverride.Store(&drain{Draining: true, Reason: o.By(), Since: o.At.Time()})
-		a.log.Info("drain", "from", was != nil, "to", true, "reason", o.By())
+		a.log.Info("drain state changed", "from", was != nil, "to", true, "reason", o.By())
 	}
 }
 
-// Drain removes the region from the routing plan or restores it. Requests that
-// still arrive, from clients with cached answers, are served.
+// Drain removes the region from the routing plan or restores it. Requests that still arrive, from
+// clients with cached DNS answers, are served.
 func (a *Agent) Drain(draining bool, reason string) {
 	old := a.drain.Load()
 	if old.Draining == draining {
@@ -53,6 +53,6 @@ func (a *Agent) Drain(draining bool, reason string) {
 		d.Since = a.opts.Now()
 	}
 	a.drain.Store(d)
-	a.log.Info("drain", "from", old.Draining, "to", draining, "reason", reason)
+	a.log.Info("drain state changed", "from", old.Draining, "to", draining, "reason", reason)
 	a.requestPublish()
 }

@@ -19,8 +19,8 @@ var demandDesc = prometheus.NewDesc(
 	[]string{"model"}, nil,
 )
 
-// demand collects the autoscaling metric. It omits the series while demand is
-// unknown, so that an autoscaler keeps the current replica count.
+// demand is the Prometheus collector for the autoscaling metric. It omits the series while demand
+// is unknown, so that an autoscaler keeps the current replica count.
 type demand struct {
 	facts func() *scale.Facts
 	now   func() time.Time

@@ -30,7 +30,7 @@ import (
 
 // Options configure an [Agent]. Start with [DefaultOptions].
 type Options struct {
-	// Region is the region's name, and Location where it is.
+	// Region and Location are the region's name and geographic position.
 	Region   regions.ID
 	Location regions.Location
 	// Endpoints are the region's public addresses, in order of preference.
@@ -40,8 +40,8 @@ type Options struct {
 	Models []Model
 	// Sources find the pods. Two sources must not find the same pod.
 	Sources []discovery.Source
-	// SourcesKey identifies the configuration of Sources. [Agent.Reload] replaces the
-	// running sources if it has changed.
+	// SourcesKey identifies the configuration of Sources. [Agent.Reload] replaces the running
+	// sources if the key has changed.
 	SourcesKey string
 	// Upstream holds the credential and TLS settings for pods.
 	Upstream Upstream
@@ -84,17 +84,16 @@ type Options struct {
 	Linger time.Duration
 	// Grace is how long the agent waits for open streams after Linger.
 	Grace time.Duration
-	// SpillTLS is used towards https endpoints of other regions; nil trusts the
-	// system's roots.
+	// SpillTLS is the client TLS config for spillover to other regions' https endpoints. Nil trusts
+	// the system's root CAs.
 	SpillTLS *tls.Config
 	// ListenStream opens the gateway's listeners, and Dial connects to pods and
 	// other regions. Nil uses package net; simulations supply their own.
 	ListenStream func(ctx context.Context, network, address string) (net.Listener, error)
 	Dial         func(ctx context.Context, network, address string) (net.Conn, error)
-	// Countries loads a function that maps an address to its country, by which
-	// client statistics group low-traffic networks. If nil, those are reported
-	// without a location. It may be slow, so it is called after the agent has
-	// started.
+	// Countries loads a function that maps an address to its country. Client statistics use it to
+	// group low-traffic networks; if Countries is nil, those networks are reported without a
+	// location. Loading may be slow, so it happens after the agent has started.
 	Countries func() (func(netip.Addr) regions.CellID, error)
 	// Now returns the current time. Nil means time.Now.
 	Now      func() time.Time

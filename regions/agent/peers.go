@@ -10,11 +10,10 @@ import (
 )
 
 const (
-	// shareGap is the minimum interval between load reports to peer agents. With
-	// ten busy agents, each sends each peer 20 packets of 1 KB per second (1.8
-	// MB/s in total) and verifies 180 signatures per second (1% of a core). Two
-	// agents can overfill a pod by the difference in their arrivals during this
-	// interval.
+	// shareGap is the minimum interval between load reports to peer agents. With ten busy agents,
+	// each sends each peer 20 packets of 1 KB per second (1.8 MB/s in total) and verifies 180
+	// signatures per second (1% of a core). Between reports, two agents can overfill a pod by the
+	// difference between the numbers of requests that they receive.
 	shareGap = 50 * time.Millisecond
 	// shareSize is the largest report that fits in a packet. Larger reports use
 	// a stream and are sent proportionally less often, which bounds the

@@ -69,7 +69,7 @@ func (a *Agent) reloadModels(o *Options) {
 	a.applyLocked(slices.Clone(o.Models))
 	if o.SourcesKey != a.sourcesKey {
 		select {
-		case <-a.newSources: // superseded before they ran
+		case <-a.newSources: // discard an earlier reload's sources that have not started yet
 		default:
 		}
 		a.sourcesKey = o.SourcesKey

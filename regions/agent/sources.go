@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
 
-// discover runs the sources of pods, and those that reloads replace them with,
-// until ctx is done or one of the initial sources fails.
+// discover runs the discovery sources, switching to new ones when a reload replaces them. It
+// returns when ctx is done or one of the initial sources fails.
 func (a *Agent) discover(ctx context.Context) error {
 	sources := a.opts.Sources
 	for initial := true; ; initial = false {

@@ -59,10 +59,9 @@ func (o *Options) serverTLS() *tls.Config {
 	return c
 }
 
-// spillVerifier returns a function that verifies the token of a spilled-in
-// request. If the connection has a client certificate, as it does unless a load
-// balancer terminates TLS, that must belong to the region that signed the
-// token.
+// spillVerifier returns a function that verifies the token of a request spilled over from another
+// region. The client certificate, which is present unless a load balancer terminates TLS, must
+// belong to the region that signed the token.
 func (a *Agent) spillVerifier(vouchers *voucher.Checker) func(*http.Request, time.Time) (regions.Guest, error) {
 	roots := a.opts.Gossip.Roots
 	return func(r *http.Request, now time.Time) (regions.Guest, error) {
@@ -81,8 +80,8 @@ func (a *Agent) spillVerifier(vouchers *voucher.Checker) func(*http.Request, tim
 	}
 }
 
-// leaveOver is the period over which connections are closed when the plan moves
-// their clients elsewhere. It matches the lifetime of a spillover plan, and
-// gives directors time to lower the share as the first clients move. Clients
-// then re-resolve and reconnect gradually.
+// leaveOver is the period over which connections are closed when the plan moves their clients
+// elsewhere. It matches the lifetime of a spillover plan, and gives directors time to lower the
+// share of connections to close as the first clients move. Clients then re-resolve and reconnect
+// gradually.
 const leaveOver = 30 * time.Second

@@ -10,7 +10,8 @@ import (
 
 const ticketDomain fleet.Domain = "rhumb ticket key v1"
 
-// tickets opens the redirector's tickets for an agent that is part of a fleet.
+// tickets decrypts redirect tickets, which carry a client's API key across a redirect. Only an
+// agent that is part of a fleet uses it.
 type tickets struct {
 	agent  *Agent
 	opener *ticket.Opener
@@ -23,10 +24,9 @@ func newTickets(a *Agent) *tickets {
 	return t
 }
 
-// publicKey switches to the ticket key of the agent's current certificate and
-// returns its public half. Agents that share a certificate share the key, so a
-// new replica opens tickets before any director knows of it. It returns nil if t
-// is nil.
+// publicKey derives the ticket key pair for the agent's current certificate, starts using it, and
+// returns the public key. Agents that share a certificate share the key pair, so a new replica can
+// decrypt tickets before any director knows the replica. It returns nil if t is nil.
 func (t *tickets) publicKey() []byte {
 	if t == nil {
 		return nil

@@ -99,7 +99,7 @@ func (a *Agent) assembleProbes() {
 	probes.OnSuspect = a.pool.SetSuspect
 	probes.Ports = prober(a.inventory.ProbePorts)
 	if o.Standalone {
-		probes.Timeout = probes.PortsTimeout // its pods may be far away
+		probes.Timeout = probes.PortsTimeout // a standalone agent's pods may be far away
 	}
 	a.runner = probe.NewRunner(probes, prober(a.inventory.Probe))
 
@@ -245,8 +245,8 @@ func (a *Agent) handleLoadReport(pod regions.PodID, model regions.ModelName, rep
 // engine returns the name of the server on a pod's OpenAI port, or "".
 func (a *Agent) engine(pod regions.PodID) string { return a.inventory.Server(pod).Engine.Name }
 
-// podReader is a signals.Asker that withholds fingerprints which could let a
-// stream resume on other weights.
+// podReader is a signals.Asker that withholds a fingerprint that does not identify the model's
+// weights. Such a fingerprint could let a stream resume on a pod with different weights.
 type podReader struct {
 	*inventory.Inventory
 	catalog func() *catalog

@@ -28,9 +28,9 @@ const (
 	// sweepEvery is how often expired prefixes are deleted.
 	sweepEvery = 10 * time.Minute
 
-	// maxUnits and maxWide bound the number of client and aggregate prefixes,
-	// which clients control. 16,384 entries of about 200 bytes take 3 MB. Beyond
-	// that, the least active are evicted.
+	// maxUnits and maxWide limit the number of client prefixes and aggregate prefixes, which
+	// clients could otherwise grow without bound. 16,384 entries of about 200 bytes take 3 MB. At
+	// the limit, the least active entries are evicted.
 	maxUnits, maxWide = 16_384, 4096
 	// evictionSample is the number of random entries considered for each
 	// eviction.
@@ -61,8 +61,8 @@ type Table struct {
 	country func(netip.Addr) regions.CellID // nil until Locate is called
 }
 
-// location is a client prefix, or a /0 prefix that stands for the remaining
-// clients of a country. An empty country means unknown.
+// location is the key of an entry: a network prefix, or a /0 prefix that stands for all of a
+// country's clients that have no entry of their own. An empty country means unknown.
 type location struct {
 	prefix  netip.Prefix
 	country regions.CellID
@@ -102,7 +102,7 @@ func (t *Table) countryLocked(addr netip.Addr) regions.CellID {
 	return ""
 }
 
-// restOf returns the key for a country's remaining clients in addr's family.
+// restOf returns the key of a country's catch-all entry for addr's address family.
 func restOf(addr netip.Addr, country regions.CellID) location {
 	everything, _ := addr.Prefix(0)
 	return location{everything, country}
@@ -211,8 +211,7 @@ func (b *block) add(now time.Time, other *block) {
 	b.version = max(b.version, other.version)
 }
 
-// evictLocked merges the least active of a sample of client prefixes into its
-// aggregate.
+// evictLocked samples a few client prefixes and merges the least active one into its aggregate.
 func (t *Table) evictLocked(now time.Time) {
 	var least netip.Prefix
 	lightest, seen := math.Inf(1), 0

@@ -39,8 +39,8 @@ type Page struct {
 // Block holds the recent request counts and RTT of one client network.
 type Block struct {
 	Prefix netip.Prefix `json:"prefix"` // a client prefix, or an aggregate minus those reported separately
-	// Country, with a /0 Prefix, marks the entry for a country's remaining
-	// clients. It is empty if unknown.
+	// Country is set, with a /0 Prefix, on the catch-all entry for a country's clients that no
+	// other entry covers. It is empty if the country is unknown.
 	Country regions.CellID `json:"country,omitempty"`
 	// Loads are request counts in thousandths, indexed like Page.Models. They
 	// decay with [HalfLife], which the reader must continue to apply.

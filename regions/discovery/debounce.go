@@ -26,10 +26,9 @@ const (
 	// rotation meanwhile.
 	timeToEmpty = 32 * time.Second
 
-	// maxTimeToEmpty caps the wait when the first empty answer has a longer
-	// negative TTL, during which later answers may be cached copies of the same
-	// mistake. It honors a TTL of 15 minutes, but not an accidental one of a
-	// day.
+	// maxTimeToEmpty caps the wait before the pod set is emptied. The wait extends to the negative
+	// TTL of the first empty answer, because until then later answers may be cached copies of the
+	// same mistake. The cap honors a TTL of 15 minutes, but not an accidental TTL of a day.
 	maxTimeToEmpty = time.Hour
 )
 
@@ -72,8 +71,8 @@ type debouncer struct {
 	keepUntil time.Time // empty answers are ignored until then
 }
 
-// missed counts the consecutive answers that lacked a pod. since is the time of
-// the answer before them.
+// missed counts the consecutive answers that lacked a pod. since is the time of the last answer
+// that preceded the misses.
 type missed struct {
 	answers int
 	since   time.Time
@@ -83,9 +82,8 @@ type missed struct {
 // lists it and removed after several that do not. Errors neither add to nor
 // reset that count.
 //
-// Empty answers are counted separately, not against individual pods. Otherwise
-// the first pods to reappear after an outage would remove those about to
-// follow.
+// Empty answers are counted separately, not against individual pods. Otherwise the first partial
+// answer after an outage would remove all pods that have not reappeared yet.
 func (s *debouncer) update(now time.Time, answers [families]answer) {
 	for f, a := range answers {
 		if s.misses[f] == nil {

@@ -75,7 +75,7 @@ func validateAddresses(p regions.Pod) error {
 		}
 		for _, b := range all[:i] {
 			if a.addr == b.addr && (a.addr != p.OpenAI || a.addr == p.GRPC) {
-				// Triton's metrics server answers 200 to any path, a probe's included.
+				// Triton's metrics server returns 200 for any path, so probes would always pass.
 				return fmt.Errorf("%s and %s addresses are both %s; by default Triton serves HTTP at port "+
 					"8000, gRPC at 8001, metrics at 8002 and OpenAI at 9000", b.name, a.name, a.addr)
 			}

@@ -16,7 +16,7 @@ type Static struct {
 // NewStatic returns a source for a copy of pods, which must pass [Validate].
 func NewStatic(pods []regions.Pod) (*Static, error) {
 	if err := Validate(pods); err != nil {
-		return nil, fmt.Errorf("static pods: %w", err)
+		return nil, fmt.Errorf("validate static pods: %w", err)
 	}
 	return &Static{pods: clone(pods)}, nil
 }

@@ -67,8 +67,8 @@ func (u *Union) Set(source int, pods []regions.Pod) {
 	u.metrics.duplicates.Set(float64(len(duplicates)))
 }
 
-// Reset starts over with a number of new sources. The current pods are kept until
-// each of them has reported.
+// Reset replaces all sources with the given number of new ones. The current pods are kept until
+// every new source has reported.
 func (u *Union) Reset(sources int) {
 	u.previous, u.sets = u.all, make([][]regions.Pod, sources)
 }

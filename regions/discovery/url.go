@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// urlSource is a [Source] of the one server at a URL.
+// urlSource is a [Source] that emits a single pod: the server at a URL.
 type urlSource struct {
 	*Journal
 	pod    regions.Pod // without its address
@@ -52,7 +52,7 @@ func NewURL(raw string) (Source, error) {
 	if addr, err := netip.ParseAddr(s.host); err != nil {
 		s.pod.Host = s.host
 	} else if addr.IsUnspecified() {
-		s.host = "localhost" // engines print the address that they listen on
+		s.host = "localhost" // engines print their wildcard listen address, which users copy
 	}
 	return s, nil
 }
@@ -80,8 +80,8 @@ func (s *urlSource) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	}
 }
 
-// resolve returns an address of the host, preferring one that accepts connections
-// and then the current one. A server on localhost often listens on one family only.
+// resolve returns an address of the host. It prefers addresses that accept connections, because a
+// server on localhost often listens on only one address family. Ties go to current.
 func (s *urlSource) resolve(ctx context.Context, current netip.AddrPort) (netip.AddrPort, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()

@@ -19,14 +19,15 @@ type Policy struct {
 	// SlowStart is how long an idle warming pod takes to reach full capacity.
 	// Zero disables slow start.
 	SlowStart time.Duration
-	// FirstShare is the fraction of slots usable when slow start begins. At
-	// least one slot is.
+	// FirstShare is the fraction of slots usable when slow start begins. At least one slot is
+	// always usable.
 	FirstShare regions.Permille
 	// Errors is the number of consecutive failures that ejects a pod. Zero
 	// disables ejection for errors.
 	Errors int
-	// Hold is the duration of the first ejection. It doubles with each further
-	// one, up to HoldMax. Each Forget spent back in service undoes one doubling.
+	// Hold is the duration of the first ejection. It doubles with each further ejection, up to
+	// HoldMax. One doubling is undone for each period of length Forget that the pod spends back in
+	// service.
 	Hold, HoldMax, Forget time.Duration
 	// Slower and Excess are the ratio and the margin by which a pod's time to
 	// first byte must exceed the pool's for ejection. Zero Slower disables
@@ -43,9 +44,9 @@ type Policy struct {
 // everything is ejected after five requests, each of which was retried
 // elsewhere.
 //
-// A pod is slow if its median over eight requests is three times the pool's and
-// 250 ms longer. Less is noise or imperceptible, and one long concurrent prompt
-// can double the latency. It takes three pods to tell which is the outlier.
+// A pod is slow if its median latency over eight requests is both three times the pool's and 250 ms
+// longer. A smaller difference is noise or imperceptible, and one long concurrent prompt can double
+// the latency. It takes three pods to tell which is the outlier.
 //
 // The first ejection lasts 5 s, about one worker restart. The pod then gets one
 // trial request. If that fails or is slow, the duration doubles, up to five
@@ -77,14 +78,14 @@ func (p Policy) hold(n int) time.Duration {
 // may be ejected, so the last pod never is.
 func MayEject(taking, ejected int) bool { return 2*(ejected+1) <= taking }
 
-// Excessive reports whether more than half are ejected, which can happen after
-// other pods go down.
+// Excessive reports whether more than half of the pods are ejected, which can happen after other
+// pods go down.
 func Excessive(taking, ejected int) bool { return 2*ejected > taking }
 
-// Slow reports whether a pod is a latency outlier. pace is its recent time to
-// first byte relative to similar requests, median is the median pace over pods
-// pods, and typical is the pool's absolute time to first byte. One sample
-// suffices for a pod that was just readmitted.
+// Slow reports whether a pod is a latency outlier. pace is its recent time to first byte relative
+// to similar requests, median is the pool's median pace, pods is the number of pods in that median,
+// and typical is the pool's absolute time to first byte. One sample suffices for a pod that was
+// just readmitted.
 //
 // The comparison is relative, so a uniformly slow pool has no outliers.
 func (p Policy) Slow(s *State, pace regions.Permille, samples int, median regions.Permille, pods int, typical regions.Micros) bool {
@@ -103,19 +104,19 @@ func (p Policy) Slow(s *State, pace regions.Permille, samples int, median region
 	return samples >= needed && ratio > int64(p.Slower) && excess > p.Excess
 }
 
-// Clearly reports whether a pod exceeds twice the ejection ratio over a full
-// set of samples. Random variation in a saturated pool cannot explain that, and
-// such a pod does so little work that ejecting it costs almost no capacity.
+// Clearly reports whether a pod is severely slow: its pace relative to median exceeds twice
+// [Policy.Slower] over a full set of samples. Random variation in a saturated pool cannot explain
+// that, and such a pod does so little work that ejecting it costs almost no capacity.
 func (p Policy) Clearly(pace regions.Permille, samples int, median regions.Permille) bool {
 	return samples >= p.Samples && p.isSevere(int64(pace)*int64(regions.Whole)/int64(max(1, median)))
 }
 
 func (p Policy) isSevere(ratio int64) bool { return ratio > int64(p.Slower)*severeFactor }
 
-// The balancer treats a pod as slow from 1.5 times the pool's time to first
-// byte or twice its service time. The latter threshold is higher because a full
-// batch slows every response. It also needs more samples, because response
-// sizes are bucketed by powers of two.
+// The balancer treats a pod as slow once it reaches 1.5 times the pool's time to first byte or
+// twice the pool's service time. The service time threshold is higher because a full batch slows
+// every response. Service time also needs more samples, because response sizes are bucketed by
+// powers of two.
 const (
 	paceSamples      = 4
 	slowPace         = regions.Permille(1500)
@@ -124,9 +125,8 @@ const (
 	slowest          = 100 * regions.Whole // prevents overflow in products
 )
 
-// Pace returns a pod's latency weight for balancing: [regions.Whole] unless the
-// pod is clearly slow, and otherwise own/median. These are the pod's and the
-// pool's relative times to first byte.
+// Pace returns a pod's latency weight for balancing: own/median if the pod is slow, and otherwise
+// [regions.Whole]. own and median are the relative times to first byte of the pod and the pool.
 func Pace(own regions.Permille, samples int, median regions.Permille) regions.Permille {
 	if samples < paceSamples {
 		return regions.Whole
@@ -150,8 +150,8 @@ func proportion(own, median int64, from regions.Permille) regions.Permille {
 	return regions.Permille(min(own*int64(regions.Whole)/median, int64(slowest)))
 }
 
-// Three samples suffice for a pod at twice the ejection ratio, since it may
-// finish no more than that in two minutes.
+// Three samples suffice to eject a pod whose latency ratio is twice [Policy.Slower], since such a
+// pod may finish only three requests in two minutes.
 const (
 	severeFactor  = 2
 	severeSamples = 3

@@ -39,10 +39,10 @@ type State struct {
 	pod    regions.PodState // gone, warming, ready or ejected
 	opened int64            // slow start capacity, in millionths of a slot
 	at     time.Time        // time of the last update
-	waited bool             // a request has been awaiting its first byte since then
+	waited bool             // a request has been awaiting its first byte since the last update
 
 	errors    int // consecutive failures
-	refusals  int // failures before the first byte, since the last first byte
+	refusals  int // consecutive Refused events; reset by Answered
 	trial     bool
 	ejections int
 	until     time.Time // the end of the newest ejection

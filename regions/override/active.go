@@ -177,9 +177,9 @@ func (s *Standing) Clients() []Override {
 	return out
 }
 
-// PinOf returns the most specific pin that contains block, or nil. pins must
-// come from [Standing.Clients]. same is the widest prefix within scope that
-// contains block and has the same result throughout.
+// PinOf returns the most specific pin that contains block, or nil. pins must come from
+// [Standing.Clients]. same is the widest prefix within scope that contains block and in which every
+// address gets the same pin.
 func PinOf(pins []Override, block, scope netip.Prefix) (pin *Override, same netip.Prefix) {
 	same = scope
 	for i := range pins {

@@ -84,10 +84,10 @@ type Override struct {
 	Owner  string `json:"owner"` // operator name from the certificate
 	Reason string `json:"reason"`
 	At     Stamp  `json:"at"`
-	// Seen is the stamp of the latest override on this subject that the owner
-	// knew of. This override supersedes all up to that stamp.
+	// Seen is the stamp of the latest override on this subject that the owner knew of. This
+	// override supersedes all overrides on the subject up to that stamp.
 	Seen    Stamp     `json:"seen,omitzero"`
-	Expires time.Time `json:"expires,omitzero"` // zero for a removal, which lasts as long as its targets could
+	Expires time.Time `json:"expires,omitzero"` // zero for a removal, which is kept until all that it cancels must have expired
 }
 
 // Subject returns the action and its target. An override supersedes only others

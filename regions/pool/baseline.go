@@ -51,7 +51,7 @@ func (u *baseline) serviceTimeFor(out regions.Outcome) *balance.Mean[regions.Mic
 	return &u.whole[sizeBucket(out.Prompt)/2][sizeBucket(out.Answer)]
 }
 
-// pace returns took relative to a baseline mean, then adds it to that mean.
+// pace returns the ratio of took to the given baseline mean, then adds took to that mean.
 func (o *Options) pace(now time.Time, of *balance.Mean[regions.Micros], took regions.Micros) regions.Permille {
 	expected := of.Value()
 	of.Add(now, took, o.HalfLife)

@@ -6,9 +6,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Check returns [NoPort] or [PinnedOut] if waiting for a pod of this pool is futile,
-// and [Claimed] otherwise. It claims nothing. A model without pods is worth waiting
-// for, because it may be scaling up from zero.
+// Check returns [NoPort] or [PinnedOut] if waiting for a pod of this pool is futile, and [Claimed]
+// otherwise. It does not reserve a slot. A model without pods is worth waiting for, because it may
+// be scaling up from zero.
 func (p *Pool) Check(req regions.Request) Refusal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -33,7 +33,7 @@ func (p *Pool) Check(req regions.Request) Refusal {
 	return refusal
 }
 
-// Pinned reports whether a request needs state that only its Pods hold.
+// Pinned reports whether a request needs state that only the pods in req.Pods hold.
 func Pinned(req regions.Request) bool { return req.Pods != nil && req.Adapter == "" }
 
 // AllServe reports whether every pod of a model has the frontend's port.
@@ -44,8 +44,8 @@ func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
 	return m == nil || !slices.ContainsFunc(m.backends, func(s *backend) bool { return !s.hasPort(f) })
 }
 
-// hasPort reports whether the pod has a frontend. Only a pod with an OpenAI port can
-// lack KServe's HTTP port.
+// hasPort reports whether the pod has a port for f. A pod without an OpenAI port is assumed to have
+// the KServe HTTP port.
 func (s *backend) hasPort(f regions.Frontend) bool {
 	return s.pod.spec.At(f).IsValid() || f == regions.HTTP && !s.pod.spec.OpenAI.IsValid()
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Load reports have full weight for freshFor, which spans four peer reports; at
-// 10% packet loss all four are lost about once in two hours. A peer's weight
-// then falls linearly until goneAfter, when it and its requests are presumed
-// dead. A hard cutoff would release all of its slots at once.
+// Load reports have full weight for freshFor, which spans four peer reports; at 10% packet loss all
+// four are lost about once in two hours. A peer's weight then falls linearly until goneAfter, when
+// the peer and its requests are presumed dead. A hard cutoff would release all of its slots at
+// once.
 const (
 	freshFor  = 2 * time.Second
 	goneAfter = 3 * time.Second
@@ -40,8 +40,7 @@ type report struct {
 // Learn replaces the facts for a model on a pod. Unknown pods and models are
 // ignored.
 //
-// Reported slots take precedence over configured slots, and those over
-// estimates.
+// Slots reported by the pod take precedence, then configured slots, then estimates.
 func (p *Pool) Learn(_ time.Time, id regions.PodID, name regions.ModelName, f regions.Facts) {
 	p.mu.Lock()
 	s := p.backendLocked(id, name)
@@ -97,10 +96,10 @@ func (s *backend) updateSlots(o *Options) bool {
 	return changed
 }
 
-// load estimates the model's requests on the pod from all agents: local plus
-// peer counts, or the pod's own report if higher. That report is adjusted for
-// local requests started and finished since, so that a burst between two
-// reports does not all go to one pod.
+// load estimates the model's requests on the pod from all agents. It is the sum of the local and
+// peer counts, or the pod's self-reported load if that is higher. The self-reported load is
+// adjusted for local requests that started or finished after the report, so that a burst between
+// two reports does not all go to one pod.
 func (s *backend) load(now time.Time) int {
 	known := s.inFlight + s.reportedByPeers(now)
 	if s.reported.at.IsZero() || now.Sub(s.reported.at) > freshFor {

@@ -29,10 +29,9 @@ type Lease struct {
 // Pod returns the pod as of the claim. Its Models must not be modified.
 func (l *Lease) Pod() regions.Pod { return *l.spec }
 
-// Fingerprint returns the fingerprint of the model serving the request, or zero
-// if unknown. One fetched after the claim applies only if it arrived before the
-// request ended or the pod left rotation. Later, the pod may have reloaded the
-// model.
+// Fingerprint returns the fingerprint of the model serving the request, or zero if unknown. A
+// fingerprint fetched after the claim is used only if it arrived while the request was running and
+// the pod was still in rotation. After that, the pod may have reloaded the model.
 func (l *Lease) Fingerprint() regions.Fingerprint {
 	if l.fingerprint != (regions.Fingerprint{}) {
 		return l.fingerprint
@@ -248,9 +247,8 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 // measure adds a completed request to the latency means. An outcome without a
 // TTFT was not a generation and is ignored.
 //
-// The service time r excludes queueing inside the pod. With a requests ahead
-// and c slots, a request waits about r·a/c, so took = r + r·a/c and r = took·c
-// / (c+a).
+// The service time r excludes queueing inside the pod. With n requests ahead and c slots, a request
+// waits about r·n/c, so took = r + r·n/c and r = took·c/(c+n).
 func (l *Lease) measure(now time.Time, out regions.Outcome) {
 	if out.TTFT <= 0 {
 		return

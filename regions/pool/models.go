@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/balance"
 )
 
-// AddModel makes a model known, as [Options.Models] does, and sets its selector.
+// AddModel registers a model, as [Options.Models] does, and sets its selector.
 func (p *Pool) AddModel(name regions.ModelName, selector balance.Selector) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -16,8 +16,8 @@ func (p *Pool) AddModel(name regions.ModelName, selector balance.Selector) {
 	p.notify()
 }
 
-// RemoveModel makes a model unknown unless a pod of the current set has it.
-// Requests in flight finish normally.
+// RemoveModel unregisters a model, unless a current pod still lists it. Requests in flight finish
+// normally.
 func (p *Pool) RemoveModel(name regions.ModelName) {
 	p.mu.Lock()
 	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.backends, func(s *backend) bool { return s.listed }) {

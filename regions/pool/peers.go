@@ -93,11 +93,10 @@ func (s *backend) peerEntry(from *peer) *peerLoad {
 	return &s.peerLoads[len(s.peerLoads)-1]
 }
 
-// extrapolateFor is how long after a report a peer is assumed to add load at
-// this agent's rate. It spans five minimum report intervals, to tolerate loss
-// and scheduling delay in a burst; a peer that is silent for longer has had no
-// change. Requests may queue needlessly for this long, which is half the wait
-// that triggers spillover.
+// extrapolateFor is how long after its last report a peer is assumed to add load at this agent's
+// rate. It spans five minimum report intervals, to tolerate packet loss and scheduling delay in a
+// burst; a longer silence means that the peer's load has not changed. An overestimate can make
+// requests queue needlessly for this long, which is half the wait that triggers spillover.
 const extrapolateFor = 250 * time.Millisecond
 
 // reportedByPeers returns the peers' in-flight requests, weighted by report age
@@ -111,10 +110,10 @@ func (s *backend) reportedByPeers(now time.Time) int {
 	return sum
 }
 
-// unreportedByPeers estimates the requests that peers have added since their
-// reports, assuming that each added as many, net, as this agent. Traffic is
-// usually spread evenly over agents, and the next report corrects any error.
-// Without the estimate, every agent would hand out the same last free slots.
+// unreportedByPeers estimates the requests that peers have added since their reports, assuming that
+// each peer's count has grown as much as this agent's. Traffic is usually spread evenly over
+// agents, and the next report corrects any error. Without the estimate, every agent would hand out
+// the same last free slots.
 func (s *backend) unreportedByPeers(now time.Time) int {
 	sum := 0
 	for i := range s.peerLoads {

@@ -29,7 +29,7 @@ func (p Policy) StepCanary(s State, obs regions.Observation, now time.Time) Stat
 	switch {
 	case obs.Sight == regions.SawReady && s.canaryDown:
 		if began.Before(s.failed) {
-			return s // may have come from the process before the failure
+			return s // the response may predate the pod's latest failure
 		}
 		s.canaryDown = false
 		return p.onReady(s, began, now)

@@ -23,8 +23,8 @@ type Options struct {
 	Policy Policy
 	// Timeout is how long a probe waits for a response.
 	Timeout time.Duration
-	// Ports continues each probe that finds the model ready, to check ports that may
-	// respond more slowly. It may be nil.
+	// Ports, if not nil, runs after each probe that finds the model ready. It checks the pod's
+	// other ports, which may respond more slowly.
 	Ports Prober
 	// PortsTimeout is how long Ports waits for a response.
 	PortsTimeout time.Duration
@@ -56,8 +56,8 @@ type Options struct {
 // concurrency of 256 lets that many pods hang without delaying each other, at
 // the cost of 256 file descriptors.
 //
-// Ports get 2 s, because most OpenAI servers run one event loop, which a large
-// prompt blocks while it is parsed.
+// PortsTimeout is 2 s, because most OpenAI servers run one event loop, which a large prompt blocks
+// while it is parsed.
 //
 // A canary gets 10 s, ample for one token from a short prompt on an idle pod. A
 // concurrency of 32 allows 3 per second if all hang, and hundreds otherwise.

@@ -27,9 +27,9 @@ type Policy struct {
 	// SlowStart is how long a recovered pod stays in the warming state. Zero
 	// makes it ready immediately.
 	SlowStart time.Duration
-	// Hold is the hold-down time after a pod's second failure within FallMemory.
-	// It doubles with each further failure, up to HoldMax. The first failure has
-	// no hold-down.
+	// Hold is the hold-down time, for which a pod must stay out of rotation, after its second
+	// failure within FallMemory. It doubles with each further failure, up to HoldMax. The first
+	// failure has no hold-down.
 	Hold, HoldMax, FallMemory time.Duration
 	// Canary is the interval between one-token inference probes of a pod that is
 	// completing no requests. Zero disables them.
@@ -41,20 +41,19 @@ type Policy struct {
 
 // DefaultPolicy removes a crashed pod from rotation within 1 s.
 //
-// After a crash, the next probe is refused within 500 ms. A hung pod needs two
-// timeouts, since a loaded server can miss one of 400 ms. It is suspect after
-// 0.9 s and down after 1.3 s, or sooner if a request fails. One lost request
-// triggers an immediate probe. Two within a second eject the pod, because a
-// crash breaks all connections at once.
+// After a crash, the next probe is refused within 500 ms. A hung pod needs two timeouts, since a
+// loaded server can miss a single 400 ms deadline. The pod is suspect after 0.9 s and down after
+// 1.3 s, or sooner if a request fails. One lost request triggers an immediate probe. Two within a
+// second eject the pod, because a crash breaks all connections at once.
 //
-// A pod that is down is probed at an eighth of its downtime so far, and at
-// least every 5 s. That adds at most an eighth to an outage, and costs little
-// for pods that load for minutes or never return. Ten seconds of slow start
-// cover Triton's warm-up (kernel tuning, graph capture, an empty KV cache).
+// A pod that is down is probed at intervals of an eighth of its downtime so far, and at least every
+// 5 s. That adds at most an eighth to an outage, and costs little for pods that load for minutes or
+// never return. Ten seconds of slow start cover Triton's warm-up (kernel tuning, graph capture, an
+// empty KV cache).
 //
-// The hold-down keeps a pod that passes probes but breaks requests from
-// returning after every probe. A single crash incurs none. With failures less
-// than a minute apart, the fifth incurs 8 s and later ones 10 s.
+// The hold-down keeps a pod that passes probes but breaks requests from returning after every
+// probe. A single crash incurs no hold-down. With failures less than a minute apart, the fifth
+// incurs 8 s and later ones 10 s.
 func DefaultPolicy() Policy {
 	return Policy{
 		Every:      500 * time.Millisecond,

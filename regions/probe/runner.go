@@ -104,9 +104,9 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 }
 
-// SetPods replaces the pod set. State is kept while a pod's ID, address and
-// model stay the same; a known ID at a new address is a new pod. Update the
-// receiver of OnChange with the set first.
+// SetPods replaces the pod set. State is kept while a pod's ID, address and model stay the same; a
+// known ID at a new address is a new pod. Pass the new set to the component that handles OnChange
+// before calling SetPods.
 func (r *Runner) SetPods(pods []regions.Pod) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -252,7 +252,7 @@ func (r *Runner) step(w *watch, obs regions.Observation, by func(State, regions.
 	if first {
 		was = "new"
 	}
-	r.options.Logger.Info("pod state", "pod", w.key.Pod, "model", w.key.Model, "from", was, "to", to, "why", why)
+	r.options.Logger.Info("pod state changed", "pod", w.key.Pod, "model", w.key.Model, "from", was, "to", to, "why", why)
 	r.options.OnChange(w.key.Pod, w.key.Model, from, to, why)
 }
 
@@ -263,7 +263,7 @@ func (w *watch) snapshot() (regions.Pod, State) {
 	return w.pod, w.state
 }
 
-// updateIfSame stores pod if it is the same server, and reports whether it is.
+// updateIfSame replaces w.pod and returns true if pod is the same server as w.pod.
 func (w *watch) updateIfSame(pod regions.Pod) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -10,9 +10,8 @@ import (
 // without occupying a core.
 const pollEvery = 5 * time.Millisecond
 
-// Eventually waits until cond holds and fails the test if it does not within
-// the given time. Choose within generously (seconds): it bounds a hang, it does
-// not assert speed.
+// Eventually waits until cond returns true, and fails the test after the timeout within. Choose a
+// generous timeout (seconds): its purpose is to catch a hang, not to assert speed.
 func Eventually(tb testing.TB, within time.Duration, cond func() bool, what string) {
 	tb.Helper()
 	deadline := time.NewTimer(within)

@@ -78,9 +78,8 @@ func (w *watch) readingLocked(name regions.ModelName, m *model, now time.Time) R
 	return r
 }
 
-// factsLocked builds the facts for a model. Reported slots reflect what the pod
-// actually runs, so they take precedence over configured slots, and those over
-// estimates.
+// factsLocked builds the facts for a model. Reported slots reflect what the pod actually runs, so
+// they take precedence over configured slots, which in turn take precedence over estimates.
 func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	f := regions.Facts{Fingerprint: m.fingerprint, Waiting: -1, Active: -1, At: w.at}
 	if m.kvReported.After(w.at) {
@@ -94,7 +93,7 @@ func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	case m.slots.Learned():
 		f.Slots, f.Source = m.slots.Slots(), regions.SlotsLearned
 	}
-	// Facts have a single timestamp, so omit data that is much older than it.
+	// Facts has a single timestamp, so omit data that is much older than f.At.
 	if full, at := w.kvUsageLocked(name, m); full > 0 && f.At.Sub(at) <= staleAfter {
 		f.KV = full
 	}

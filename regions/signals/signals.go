@@ -165,9 +165,10 @@ func (s *Signals) Heard(pod regions.PodID, model regions.ModelName, header strin
 	}
 }
 
-// WantsReport reports whether the next request to a pod should ask for a load
-// report, and if so assumes that it does. Triton serializes all of its metrics for
-// each report, and logs errors if they lack TensorRT-LLM's KV cache gauges.
+// WantsReport reports whether the next request to a pod should ask for a load report. If it returns
+// true, it records the report as requested. Reports are requested sparingly, because Triton
+// serializes all of its metrics for each one, and logs errors if the metrics lack TensorRT-LLM's KV
+// cache gauges.
 func (s *Signals) WantsReport(pod regions.PodID, model regions.ModelName) bool {
 	w := s.find(pod)
 	if w == nil {

@@ -53,7 +53,7 @@ func newWatch(pod regions.Pod, assumed int) *watch {
 	return w
 }
 
-// updateIfSame stores pod if it is the same server, and reports whether it is.
+// updateIfSame replaces w.pod and returns true if pod is the same server as w.pod.
 func (w *watch) updateIfSame(pod regions.Pod, assumed int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -70,8 +70,8 @@ func (w *watch) updateIfSame(pod regions.Pod, assumed int) bool {
 	return true
 }
 
-// setPodLocked stores pod and syncs its models. Those without configured slots
-// start with assumed.
+// setPodLocked stores pod and syncs its models. assumed is the initial slot count for models
+// without a configured one.
 func (w *watch) setPodLocked(pod regions.Pod, assumed int) {
 	w.pod = pod
 	next := make(map[regions.ModelName]*model, len(pod.Models))

@@ -141,9 +141,9 @@ type Observation struct {
 //	up to the limit                    queued     evidence of fewer slots
 //	near or over it, with a backlog    undelayed  evidence of more slots
 //
-// The first requests of a size set the baseline at any load up to the limit,
-// because a pod may be busy from the start. Near means within a sixteenth,
-// because the limit may move while a request runs.
+// The first requests in a prompt size bucket set its baseline at any load up to the limit, because
+// a pod may be busy from the start. "Near" means within a sixteenth of the limit, because the limit
+// may move while a request runs.
 //
 // The limit rises by one if three quarters of a window indicate more slots. It
 // falls by a sixteenth if half indicate fewer, and then stays below its old
@@ -175,7 +175,7 @@ func (p Policy) Step(s State, obs Observation, now time.Time) State {
 		}
 	}
 	if 2*ttft < base.mean {
-		base.add(ttft, p.Baseline) // this fast under load means the baseline is too high
+		base.add(ttft, p.Baseline) // such a low TTFT under load means the baseline is too high
 	}
 	return p.decide(s, now)
 }

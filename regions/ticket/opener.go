@@ -34,15 +34,15 @@ type Opener struct {
 	used   replayCache
 }
 
-// NewOpener returns an Opener that rejects tickets issued before start, which an
-// earlier process may have accepted. keyID returns the ID of an API key and
-// reports whether the key is valid.
+// NewOpener returns an Opener that rejects tickets issued before start, because an earlier process
+// may already have accepted them. keyID returns the ID of an API key and reports whether the key is
+// valid.
 func NewOpener(start time.Time, keyID func(token string) (id string, ok bool)) *Opener {
 	return &Opener{keyID: keyID, used: replayCache{notBefore: start.UnixMilli(), limit: maxUsed, reserve: reservePerKey}}
 }
 
-// SetSecret derives the Opener's key pair from secret and returns the public key.
-// Tickets for the previous secret still open. Repeating a secret changes nothing.
+// SetSecret derives the Opener's key pair from secret and returns the public key. Tickets for the
+// previous secret can still be opened. Setting the current secret again has no effect.
 func (o *Opener) SetSecret(secret []byte) ([]byte, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

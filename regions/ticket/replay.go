@@ -1,13 +1,13 @@
 package ticket
 
 const (
-	// windowMillis is the span of issue times whose tickets are forgotten together.
-	// At most ten windows are live.
+	// windowMillis is the length of a window. Used tickets are grouped into windows by issue time,
+	// and each window expires as a whole. At most ten windows are live.
 	windowMillis = 10_000
 	// maxUsed is the number of tickets per window: 5,000 a second, in about 1 MB.
 	maxUsed = 50_000
-	// reservePerKey is the number of tickets that an API key may have in a window
-	// even if it is full, so that one key cannot lock out the others.
+	// reservePerKey is the number of tickets that an API key may have in a window even if the
+	// window is full, so that one key cannot lock out the others.
 	reservePerKey = 500
 )
 
@@ -23,7 +23,7 @@ type window struct {
 	perKey map[string]int
 }
 
-// expire drops the windows that ended by oldest. Their tickets stay invalid even
+// expire drops the windows that ended at or before the time oldest. Their tickets stay invalid even
 // if the clock is set back.
 func (c *replayCache) expire(oldest int64) {
 	for end := range c.windows {

@@ -63,8 +63,8 @@ func (s Scope) info() []byte {
 	return fmt.Appendf(nil, "rhumb ticket v1\x00%s\x00%s\x00%s", s.Region, s.Method, s.Path)
 }
 
-// Seal returns a ticket for the API key token that the holder of any of the
-// public keys can open. It returns "" and no error if token cannot be an API key.
+// Seal encrypts token, an API key, into a ticket that can be opened with the private key of any of
+// publicKeys. It returns "" and no error if token cannot be an API key.
 func Seal(publicKeys [][]byte, scope Scope, token string, now time.Time) (string, error) {
 	if token == "" || len(token) > maxToken {
 		return "", nil

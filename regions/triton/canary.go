@@ -31,9 +31,9 @@ var queueErrors = []string{"Exceeds maximum queue size", "Request timeout expire
 //     the request. A dead backend also yields 400, which a caller that knows
 //     the request to be valid can treat as a failure.
 //
-// The model's inputs determine the request format: max_tokens means a
-// TensorRT-LLM ensemble, sampling_param_max_tokens its LLM API, and neither
-// vLLM.
+// The model's inputs determine the request format. A max_tokens input indicates a TensorRT-LLM
+// ensemble, and sampling_param_max_tokens indicates TensorRT-LLM's LLM API. A model with neither is
+// treated as vLLM.
 func (c *Client) Canary(ctx context.Context, at netip.AddrPort, model regions.ModelName, text string) (regions.Sight, time.Duration, error) {
 	began := time.Now()
 	sight, err := c.canary(ctx, at, "/v2/models/"+url.PathEscape(string(model)), text)

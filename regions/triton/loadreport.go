@@ -18,8 +18,8 @@ const (
 	LoadField       = "Endpoint-Load-Metrics"
 )
 
-// maxLoad limits a load report's size in bytes. Triton's has 90, and this fits
-// 64 metrics of 60 bytes, well below Envoy's 60 KiB header limit.
+// maxLoad limits a load report's size in bytes. Triton's report takes 90 bytes. The limit fits 64
+// metrics of 60 bytes, and is well below Envoy's 60 KiB header limit.
 const maxLoad = 4 << 10
 
 // Load is the load report from a response header. Triton reports on the last

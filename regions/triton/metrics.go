@@ -75,7 +75,8 @@ func (k *KVCache) Full() (regions.Permille, bool) {
 // REPORT_CUSTOM_METRICS is true.
 type Tokens struct {
 	Prompt, Generated int64
-	// TTFT and PerToken are total times, over FirstTokens and LaterTokens.
+	// TTFT is the total time taken by the tokens counted in FirstTokens, and PerToken the total for
+	// those in LaterTokens.
 	TTFT, PerToken           regions.Micros
 	FirstTokens, LaterTokens int64
 }
@@ -100,8 +101,8 @@ const (
 	// TensorRT-LLM, it fits two versions of 128 models.
 	maxSeries = 4096
 
-	// maxValue bounds a value, so that no sum of maxSeries overflows: 35 years in
-	// microseconds, a pebibyte.
+	// maxValue caps each sample, so that a sum of maxSeries samples cannot overflow. It equals 35
+	// years in microseconds, or one pebibyte.
 	maxValue = 1 << 50
 )
 
@@ -129,9 +130,9 @@ func (c *Client) Metrics(ctx context.Context, at netip.AddrPort) (Metrics, error
 	return m, nil
 }
 
-// DecodeMetrics parses the Prometheus text format. Unused metrics are skipped
-// unparsed, since backends may emit anything. A malformed metric that is used
-// fails the whole page, because a partial sum would be misleading.
+// DecodeMetrics parses the Prometheus text format. Unused metrics are skipped unparsed, since
+// backends may emit anything. A syntax error in a needed metric fails the whole page, because a
+// partial sum would be misleading.
 func DecodeMetrics(page []byte) (Metrics, error) {
 	wanted, err := wantedLines(page)
 	if err != nil {

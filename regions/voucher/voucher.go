@@ -1,7 +1,7 @@
 // Package voucher implements signed, single-use spillover tokens. A token names a forwarded
-// request's source region, API key and priority, and shows that it has made its one hop. It is
-// signed with the source region's fleet identity, sent in a header, and valid briefly at one
-// target region.
+// request's source region, API key and priority, and shows that the request must not be forwarded
+// again. The token is signed with the source region's fleet identity, sent in a header, and valid
+// briefly at one target region.
 package voucher
 
 import (

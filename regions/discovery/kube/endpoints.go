@@ -146,9 +146,9 @@ func (o *Options) endpoint(slice *discoveryv1.EndpointSlice, e *discoveryv1.Endp
 	return key, podEndpoint{pod: p, v6: addr.Is6(), ready: value(c.Ready, true)}, nil
 }
 
-// merge combines two endpoints of one pod, whose slices may be updated at
-// different times. The pod is terminating if either is, since termination is
-// irreversible, and ready if either is.
+// merge combines two endpoints of one pod, whose slices may be updated at different times. The pod
+// is terminating if either endpoint is, since termination is irreversible. It is ready if either
+// endpoint is ready.
 func merge(a, b podEndpoint) podEndpoint {
 	out := a
 	if a.v6 && !b.v6 {

@@ -1,7 +1,6 @@
-// Package kube discovers the pods of a Kubernetes Service from its
-// EndpointSlices, which show at once when a pod is added, terminating or
-// removed. It uses client-go's REST client directly: list and watch need no
-// more, and a reflector would not relist periodically.
+// Package kube discovers the pods of a Kubernetes Service from its EndpointSlices, which show at
+// once when a pod is added, terminating or removed. It uses client-go's REST client directly: that
+// is enough for list and watch, and a reflector would not relist periodically.
 package kube
 
 import (

@@ -1,7 +1,6 @@
-// Package resolver is a DNS stub resolver (RFC 1034, section 5.3.1) that
-// queries the servers in resolv.conf. Discovery needs TTLs and must distinguish
-// negative answers from failures. Go's resolver hides the former and does not
-// always do the latter.
+// Package resolver is a DNS stub resolver (RFC 1034, section 5.3.1) that queries the servers in
+// resolv.conf. Discovery needs TTLs and must distinguish negative answers from failures. Go's
+// resolver hides TTLs and does not always make that distinction.
 package resolver
 
 import (
@@ -77,9 +76,8 @@ func New(o Options) *Resolver { return &Resolver{o} }
 // exists, even without records of type t, so that A and AAAA results never come
 // from different domains.
 //
-// A negative answer is not an error. A timeout, server failure, refusal or
-// malformed response is, and it ends the search, because the name may exist in
-// the domain that failed.
+// A negative answer is not an error. A timeout, server failure, refusal or malformed response is an
+// error and ends the search, because the name may exist in the domain that failed.
 func (r *Resolver) Lookup(ctx context.Context, name string, t Type) (Answer, error) {
 	if !isName(name) {
 		return Answer{}, fmt.Errorf("look up %q: invalid domain name", name)

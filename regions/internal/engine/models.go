@@ -13,13 +13,13 @@ import (
 // ModelsPath is where every engine lists its models.
 const ModelsPath = "/v1/models"
 
-// maxListed bounds the names that are read from one list.
+// maxListed limits the number of models read from one model list.
 const maxListed = 1024
 
 // Model is an entry of a server's model list.
 type Model struct {
 	Name regions.ModelName `json:"name"`
-	// Base is the model that this one is a LoRA adapter of, if any.
+	// Base is the base model if this entry is a LoRA adapter, and otherwise empty.
 	Base regions.ModelName `json:"base,omitempty"`
 
 	weights weights
@@ -48,8 +48,8 @@ func ParseModels(body []byte) (Engine, []Model, error) {
 			Owner   string              `json:"owned_by"`
 		} `json:"data"`
 	}
-	// Invalid JSON leaves Data nil. Other errors concern optional fields, to which
-	// unknown servers may give other types.
+	// The error is ignored: invalid JSON leaves Data nil, and any other error is a type mismatch in
+	// an optional field, which an unknown server may define differently.
 	if _ = json.Unmarshal(body, &list); list.Data == nil {
 		return Engine{}, nil, errors.New(`the response is not a model list: want {"data": [...]}`)
 	}

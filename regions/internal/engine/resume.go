@@ -1,8 +1,8 @@
 package engine
 
-// Resumes reports whether the engine can continue a chat or, if chat is false, a
-// completion. declared means that the operator has configured a profile for it,
-// which decides where the engine's name does not.
+// Resumes reports whether the engine can continue an interrupted chat or, if chat is false, a
+// completion. declared means that the operator has configured a resume profile. It matters only
+// when support cannot be inferred from the engine's name.
 func (e Engine) Resumes(chat, declared bool) bool {
 	switch {
 	case e.ContinuesChat:

@@ -49,7 +49,7 @@ func (v *Inventory) Dial(ctx context.Context, network, addr string) (net.Conn, e
 		return nil, err
 	}
 	access, pod := v.access.Load(), v.at(at).pod
-	if pod.ID == "" { // whether it needs TLS is unknown
+	if pod.ID == "" { // without the pod, there is no way to tell whether to use TLS
 		return nil, fmt.Errorf("%s is no longer the address of a pod", addr)
 	}
 	conn, err := v.dial(ctx, network, addr)

@@ -10,31 +10,34 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
 
-// Limits on discovered names. Together they fit in a region's gossiped status.
+// Limits on the number of discovered models and adapters, so that all of them fit in a region's
+// gossiped status.
 const (
 	maxModels   = 64
 	maxAdapters = 128
 )
 
-// Catalog is what a region serves.
+// Catalog lists the pods, models and LoRA adapters of a region.
 type Catalog struct {
-	// Pods have the addresses that were found to serve, and no adapters among their models.
+	// Pods are the discovered pods, without the ports that they turned out not to serve. Their
+	// Models exclude adapters.
 	Pods     []regions.Pod
 	Adapters map[regions.ModelName]Adapter
-	// Discovered holds the models and adapters that were taken from pods' lists.
+	// Discovered holds the models and adapters that were taken from the pods' model lists.
 	Discovered map[regions.ModelName]bool
-	// Dropped is the number of names beyond the limits.
+	// Dropped is the number of names left out because of maxModels or maxAdapters.
 	Dropped int
 }
 
 // Adapter is a LoRA adapter. Its requests use the slots of its base model.
 type Adapter struct {
 	Base regions.ModelName
-	Pods []regions.PodID // that have the adapter; never nil
+	Pods []regions.PodID // pods that have the adapter; never nil
 }
 
-// Catalog combines discovery and inspection. bases maps adapters to their
-// configured base models. Names in the last catalog take precedence over new ones.
+// Catalog builds a catalog from the discovered pods and their inspection results. bases maps
+// adapters to their configured base models. If pods list too many names, those already in last are
+// kept in preference to new ones.
 func (v *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, last *Catalog) Catalog {
 	v.mu.RLock()
 	states := make([]state, len(v.entries))
@@ -82,7 +85,8 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 	return c
 }
 
-// discover selects the names to take from pods' lists.
+// discover fills c.Discovered from the pods' model lists, up to the limits. Names in known are
+// taken first.
 func (c *Catalog) discover(states []state, known map[regions.ModelName]bool) {
 	isAdapter := map[regions.ModelName]bool{}
 	for _, s := range states {
@@ -105,7 +109,8 @@ func (c *Catalog) discover(states []state, known map[regions.ModelName]bool) {
 	c.Dropped = len(isAdapter) - len(c.Discovered)
 }
 
-// addresses returns the pod with the addresses that were found to serve.
+// addresses returns the pod with its addresses corrected to match the protocols that it was found
+// to serve.
 func (s *state) addresses() regions.Pod {
 	p := s.pod
 	if s.server.identified() && !s.server.KServe {
@@ -127,7 +132,8 @@ func (s *state) addresses() regions.Pod {
 	return p
 }
 
-// wildcard reports whether a pod's models are to be discovered, and their configured slots.
+// wildcard reports whether a pod is configured with [regions.AnyModel], meaning that its models are
+// discovered. slots is the slot count configured for those models.
 func wildcard(p regions.Pod) (slots int, ok bool) {
 	if len(p.Models) == 1 && p.Models[0].Name == regions.AnyModel {
 		return p.Models[0].Slots, true

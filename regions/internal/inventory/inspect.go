@@ -21,7 +21,7 @@ import (
 // frontend, whose list does not mark adapters in any other way.
 const loraSeparator = "_lora_"
 
-// Server is what an inspection found.
+// Server is the result of inspecting a pod.
 type Server struct {
 	// KServe reports that the pod serves /v2.
 	KServe bool
@@ -31,8 +31,8 @@ type Server struct {
 	Models []engine.Model
 	// Slots is the number of sequences that the engine reports it can run, or 0.
 	Slots int
-	// rejectsKey reports that the pod refused the agent's credential. llama.cpp
-	// serves its health path and model list without checking it.
+	// rejectsKey reports that the pod refused the agent's credential. Probes alone would miss this,
+	// because llama.cpp serves its health path and model list without authentication.
 	rejectsKey bool
 }
 
@@ -107,8 +107,9 @@ func (v *Inventory) inspect(ctx context.Context, pod regions.Pod, last Server) (
 	return s, err
 }
 
-// hasKServe reports whether a pod may serve /v2, and the error of the check. A
-// separate HTTP port is given up only if it has never accepted a connection.
+// hasKServe reports whether a pod may serve /v2, along with any error from the check. had is the
+// previous result. An HTTP port distinct from the OpenAI port is assumed to serve /v2 unless it
+// refuses the connection and had is false.
 func (v *Inventory) hasKServe(ctx context.Context, pod regions.Pod, had bool) (bool, error) {
 	separate := pod.OpenAI.IsValid() && pod.OpenAI != pod.HTTP
 	if !pod.HTTP.IsValid() || separate && had {
@@ -125,12 +126,13 @@ func (v *Inventory) hasKServe(ctx context.Context, pod regions.Pod, had bool) (b
 	}
 }
 
-// findHealth returns e with the first health path that the server has, or with none.
+// findHealth returns e or the NIM engine, whichever first has a health path that the server
+// implements. If neither does, it returns e with an empty HealthPath.
 func (v *Inventory) findHealth(ctx context.Context, at netip.AddrPort, e engine.Engine) (engine.Engine, error) {
 	if e.HealthPath == "" {
 		return e, nil
 	}
-	// NIM has no owner name of its own, and may use that of the engine inside it.
+	// Also try NIM, which has no owned_by value of its own and may report the engine that it wraps.
 	for _, candidate := range [...]engine.Engine{e, engine.Named(engine.NIM)} {
 		_, err := v.get(ctx, at, candidate.HealthPath)
 		switch status := statusOf(err); {
@@ -153,15 +155,15 @@ func (v *Inventory) markAdapters(ctx context.Context, pod regions.Pod, s *Server
 		}
 		if s.KServe {
 			if sight, _, _ := v.client.ModelReady(ctx, pod.HTTP, m.Name); sight == regions.SawReady {
-				continue // a model of its own
+				continue // a separate model, not an adapter
 			}
 		}
 		s.Models[i].Base = regions.ModelName(base)
 	}
 }
 
-// addRepository lists the ready models of a Triton that has no OpenAI model
-// list, if its models are to be discovered.
+// addRepository adds the ready models in Triton's repository index to s. It applies only to a pod
+// that is configured with [regions.AnyModel] and has no OpenAI model list.
 func (v *Inventory) addRepository(ctx context.Context, pod regions.Pod, s *Server) error {
 	if _, ok := wildcard(pod); !ok || s.Engine.Name != "" {
 		return nil
@@ -189,7 +191,7 @@ func (v *Inventory) info(ctx context.Context, at netip.AddrPort, e engine.Engine
 	}
 	body, err := v.get(ctx, at, e.InfoPath)
 	if statusOf(err) == http.StatusNotFound {
-		return info, nil // another version, or a proxy that passes only /v1
+		return info, nil // an engine version without this path, or a proxy that passes only /v1
 	}
 	if err == nil {
 		err = json.Unmarshal(body, &info)
@@ -197,7 +199,7 @@ func (v *Inventory) info(ctx context.Context, at netip.AddrPort, e engine.Engine
 	return info, err
 }
 
-// requestError is a failed request and what it shows about the pod.
+// requestError is a request's error with its health classification.
 type requestError struct {
 	sight regions.Sight
 	err   error
@@ -214,7 +216,7 @@ func (v *Inventory) get(ctx context.Context, at netip.AddrPort, path string) ([]
 	return body, nil
 }
 
-// sightOf returns what the result of a request shows about the pod.
+// sightOf converts a request's error, which may be nil, to a health observation.
 func sightOf(err error) regions.Sight {
 	if e, ok := errors.AsType[*requestError](err); ok {
 		return e.sight

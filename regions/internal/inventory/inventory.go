@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// inspectEvery is how soon a new model or adapter is noticed.
+	// inspectEvery is the interval between inspections, which detect new models and adapters.
 	inspectEvery = 5 * time.Second
 	// retryEvery replaces inspectEvery until a pod has been identified.
 	retryEvery = 500 * time.Millisecond
@@ -139,7 +139,7 @@ func (v *Inventory) snapshot(e *entry) state {
 	return e.state
 }
 
-// at returns the state of the pod that has an address, or the zero state.
+// at returns the state of the pod at addr, or the zero state.
 func (v *Inventory) at(addr netip.AddrPort) state {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
@@ -193,8 +193,8 @@ func (v *Inventory) watch(ctx context.Context, e *entry) {
 	}
 }
 
-// report logs a problem unless it is the one that was last logged for a check.
-// A nil err marks the problem as solved.
+// report logs err unless the same problem was the last one logged for this pod and check. A nil err
+// marks the problem as solved.
 func (v *Inventory) report(e *entry, check string, err error) {
 	v.mu.Lock()
 	id, last, kind := e.pod.ID, e.logged[check], kindOf(err)

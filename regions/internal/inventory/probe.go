@@ -33,8 +33,9 @@ const (
 // however many models it has.
 const portsEvery = 2 * time.Second
 
-// Probe is the quick part of a probe. It checks the model's readiness on the
-// KServe port or, if there is none, that the host accepts a connection.
+// Probe is the fast first stage of a health check; [Inventory.ProbePorts] is the second. It checks
+// the model's readiness on the KServe port or, if there is none, that the host accepts a
+// connection.
 func (v *Inventory) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Sight {
 	if !pod.HTTP.IsValid() {
 		conn, err := v.dial(ctx, "tcp", pod.OpenAI.String())
@@ -54,13 +55,14 @@ func (v *Inventory) Probe(ctx context.Context, pod regions.Pod, model regions.Mo
 	return sight
 }
 
-// kserveName returns the name by which the KServe port knows a model.
+// kserveName returns the model name to use on the KServe port: the base model for an adapter, and
+// otherwise name itself.
 func (s *state) kserveName(name regions.ModelName) regions.ModelName {
 	m, _ := findModel(s.server.Models, name)
 	return cmp.Or(m.Base, name)
 }
 
-// ProbePorts is the part of a probe that checks the OpenAI and gRPC ports.
+// ProbePorts is the second stage of a health check. It checks the OpenAI and gRPC ports.
 func (v *Inventory) ProbePorts(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Sight {
 	e, s := v.find(pod.ID)
 	if e == nil {
@@ -89,7 +91,7 @@ func (v *Inventory) ProbePorts(ctx context.Context, pod regions.Pod, model regio
 			return sightOf(err)
 		}
 		if ctx.Err() != nil {
-			return regions.SawReady // an unused port took all the time; the next probe skips it
+			return regions.SawReady // a port that never worked timed out; the next probe skips it
 		}
 	}
 	v.mu.Lock()
@@ -98,8 +100,8 @@ func (v *Inventory) ProbePorts(ctx context.Context, pod regions.Pod, model regio
 	return regions.SawReady
 }
 
-// probeOpenAI checks that a pod without KServe is healthy and lists a model. The
-// list is read every time because some engines serve a request for any name.
+// probeOpenAI checks that a pod without KServe is healthy and lists the given model. The list is
+// read every time because some engines serve a request for any name.
 func (v *Inventory) probeOpenAI(ctx context.Context, e *entry, s state, model regions.ModelName) regions.Sight {
 	at := cmp.Or(s.pod.OpenAI, s.pod.HTTP)
 	_, models, err := v.list(ctx, at)
@@ -146,7 +148,8 @@ func (v *Inventory) recordPort(e *entry, f regions.Frontend, err error) portStat
 	return e.ports[f]
 }
 
-// reopen pings a pod's unused ports and reports whether none is left.
+// reopen pings a pod's unused ports and puts those that respond into use. It reports whether all of
+// them responded.
 func (v *Inventory) reopen(ctx context.Context, e *entry) bool {
 	s := v.snapshot(e)
 	all := true
@@ -178,8 +181,8 @@ func (v *Inventory) ping(ctx context.Context, s *state, f regions.Frontend) erro
 	return err
 }
 
-// pingGRPC checks that the server starts an HTTP/2 connection (RFC 9113, section 3.4).
-// Unlike a call, this works whichever of Triton's APIs are restricted.
+// pingGRPC checks that the server starts an HTTP/2 connection (RFC 9113, section 3.4). Unlike an
+// RPC, this works even if Triton restricts access to its APIs.
 func (v *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 	const (
 		preface       = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -205,7 +208,8 @@ func (v *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 	return nil
 }
 
-// transportSight returns what the result of a network operation shows about the pod.
+// transportSight converts the result of a network operation to a health observation. It returns
+// failed for any error other than a timeout, a cancellation or a lack of local resources.
 func transportSight(ctx context.Context, err error, failed regions.Sight) regions.Sight {
 	switch {
 	case err == nil:

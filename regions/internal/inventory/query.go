@@ -18,8 +18,8 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 	return v.client.Metrics(ctx, at)
 }
 
-// Fingerprint identifies the weights that the pod at an address has for a model.
-// It uses no cached result, because the pod may just have restarted.
+// Fingerprint fetches a model's fingerprint from the pod at the given address. It uses no cached
+// result, because the pod may just have restarted.
 func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
 	if s := v.at(at); s.addresses().HTTP.IsValid() {
 		return v.client.Fingerprint(ctx, at, s.kserveName(model))
@@ -39,9 +39,9 @@ func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model re
 	return e.Fingerprint(m, info), nil
 }
 
-// CheckWeights returns an error if a Triton model's fingerprint does not cover its
-// weights. The vLLM backend reads their name from model.json, which no API shows,
-// so its configuration needs a parameter that stands for them.
+// CheckWeights returns an error if a Triton model's fingerprint does not identify its weights. The
+// vLLM backend reads the name of the weights from model.json, which no API exposes, so the model
+// configuration must also name them in a "model" parameter.
 func (v *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model regions.ModelName) error {
 	s := v.at(at)
 	if !s.addresses().HTTP.IsValid() {

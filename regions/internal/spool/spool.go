@@ -29,8 +29,9 @@ type budget struct {
 	used  atomic.Int64
 }
 
-// take reserves n more bytes for a buffer that has reserved held. A buffer that
-// is alone may exceed the limit, so that every permitted body can be served.
+// take reserves n more bytes for a buffer that already has held bytes, and reports whether it
+// succeeded. A buffer that is the budget's only user may exceed the limit, so that every body of a
+// permitted size can be served.
 func (b *budget) take(n, held int64) bool {
 	if used := b.used.Add(n); used > b.limit && used > held+n {
 		b.used.Add(-n)
@@ -48,7 +49,7 @@ type Buffer struct {
 	data   []byte
 	file   *os.File
 	size   int64
-	budget *budget // nil up to Threshold
+	budget *budget // nil until the size exceeds Threshold
 	closed sync.Once
 	held   int64 // bytes reserved from budget
 }
@@ -85,8 +86,7 @@ func (b *Buffer) reserve(size int64) error {
 	return nil
 }
 
-// moveToFile moves the data to a file that has no name, so that a crash leaves
-// no prompt behind.
+// moveToFile moves the data to an unlinked temporary file, so that a crash leaves no prompt behind.
 func (b *Buffer) moveToFile() error {
 	f, err := os.CreateTemp("", "rhumb-body-")
 	if err != nil {
@@ -117,7 +117,7 @@ func (b *Buffer) Bytes() []byte { return b.data }
 // keep theirs.
 func (b *Buffer) Forget() { b.data = nil }
 
-// Close frees the storage. Calls of Close may be repeated and concurrent.
+// Close frees the storage. It is safe to call repeatedly and concurrently.
 func (b *Buffer) Close() {
 	b.closed.Do(func() {
 		if b.file != nil {

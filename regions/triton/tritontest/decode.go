@@ -20,9 +20,9 @@ func newFields() fields {
 	return fields{core.Fields{Inputs: make(map[string]json.RawMessage), Params: make(map[string]json.RawMessage)}}
 }
 
-// decodeGenerate reads the body of generate and generate_stream as Triton's
-// front end maps it: every key at the top or in "parameters" that names an
-// input of the model is a tensor, every other one a request parameter.
+// decodeGenerate parses the body of generate and generate_stream as Triton does. A key at the top
+// level or in "parameters" becomes a tensor if it names a model input, and a request parameter
+// otherwise.
 func decodeGenerate(body []byte, m Model) (core.Request, *core.Error) {
 	if len(body) > maxInput {
 		return core.Request{}, tooLarge(len(body))

@@ -148,8 +148,8 @@ func (p *process) serveSettings(w http.ResponseWriter, r *http.Request, settings
 	}
 }
 
-// serveMemory answers as a server without shared memory regions that refuses
-// new ones (--allow-client-shm=false).
+// serveMemory serves the shared memory endpoints like Triton with --allow-client-shm=false: it
+// lists no regions and refuses to register any.
 func serveMemory(w http.ResponseWriter, r *http.Request, kind, region, action string) {
 	method := http.MethodPost
 	if action == "status" {

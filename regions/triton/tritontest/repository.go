@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-// serveRepository answers index, load and unload. Load answers when the model
-// is READY.
+// serveRepository serves the index, load and unload endpoints. A load request blocks until the
+// model is READY.
 func (p *process) serveRepository(w http.ResponseWriter, r *http.Request, repo, model, action string) {
 	if !allowed(w, r, jsonType, http.MethodPost) {
 		return

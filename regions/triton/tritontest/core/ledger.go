@@ -135,8 +135,9 @@ func (j *Job) Ended(end End) {
 	j.end = end
 }
 
-// Settle records the job's final outcome. An incomplete response is attributed to the pod if cut
-// is true, and to a client disconnect otherwise.
+// Settle records the job's final outcome. whole is true if the entire response was sent. An
+// incomplete response is attributed to the pod if cut is true, and to a client disconnect
+// otherwise.
 func (j *Job) Settle(whole, cut bool) {
 	j.mu.Lock()
 	end := j.end

@@ -74,9 +74,9 @@ type Model struct {
 	KVBlocks int
 }
 
-// DefaultModel returns a small vLLM model: 8 slots, 0.2 ms of prefill and 20 ms
-// of decoding per token, twice that in a full batch (decoding is bound by
-// memory, so a batch costs far less than its size).
+// DefaultModel returns a small vLLM model: 8 slots, 0.2 ms of prefill and 20 ms of decoding per
+// token, twice that in a full batch (decoding is bound by memory, so a batch of n takes far less
+// than n times as long).
 func DefaultModel(name string) Model {
 	return Model{
 		Name:            name,
