@@ -39,7 +39,7 @@ func DefaultDrill() *Drill {
 		},
 		Clients: Clients{
 			Places: world,
-			// 50,000 requests per minute at an office's rate of ten per prefix.
+			// This gives 50,000 requests per minute if each prefix sends ten, as an office does.
 			Prefixes:  5000,
 			Resolvers: defaultResolvers(),
 			SDK:       defaultSDK(),
@@ -66,9 +66,9 @@ func worldPlaces() ([]Place, error) {
 	return all, nil
 }
 
-// defaultResolvers approximates the internet's mix. Up to 20% of queries use a public resolver,
-// and 80% of those send ECS. The shares here are somewhat higher, within the reported 10 to 30%
-// of clients.
+// defaultResolvers approximates the internet's mix of resolvers. Up to 20% of queries use a public
+// resolver, and 80% of those send ECS. The public shares here are somewhat higher, but within the
+// 10 to 30% reported when counting clients instead of queries.
 func defaultResolvers() []Resolver {
 	all := []Resolver{{Kind: "isp", Share: 700}, {Kind: "public-ecs", Share: 250}, {Kind: "public", Share: 50}}
 	for i := range all {
@@ -97,8 +97,8 @@ func defaultSDK() SDK {
 var kinds = map[string]Resolver{
 	// An ISP resolver without ECS, shared by the networks of one town.
 	"isp": {Clients: 50},
-	// A public resolver that sends the client's /24 and caches by scope, so one cache serves
-	// all.
+	// A public resolver that sends the client's /24 and caches by ECS scope, so all clients can
+	// share one cache.
 	"public-ecs": {ECS: true},
 	// A public resolver that omits ECS for privacy. Many towns get the same answer.
 	"public": {Clients: 200},
@@ -123,10 +123,10 @@ func Kinds() []string {
 // given reports whether the file sets a key.
 type given func(key string) bool
 
-// noKeys is the given function of an empty file.
+// noKeys reports every key as unset, as in an empty file.
 func noKeys(string) bool { return false }
 
-// below returns a given function for keys relative to a path.
+// below returns a version of g that looks up keys relative to the formatted path.
 func (g given) below(format string, args ...any) given {
 	prefix := fmt.Sprintf(format, args...) + "."
 	return func(key string) bool { return g(prefix + key) }
@@ -219,7 +219,7 @@ func (l *Load) fill(has given) {
 		set(has, "fill", &l.Fill, 500)
 	}
 	set(has, "shape", &l.Shape, "constant")
-	// The busiest hour is 1.2 to 2.2 times the mean, by service (ServeGen).
+	// The busiest hour has 1.2 to 2.2 times the mean load, depending on the service (ServeGen).
 	set(has, "peak", &l.Peak, 1.7)
 	set(has, "day", &l.Day, 24*time.Hour)
 	// Between Azure's conversation trace (median 1,020 tokens, geometric mean 760, sigma 0.99)

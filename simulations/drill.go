@@ -25,8 +25,8 @@ type Drill struct {
 	Load     []Load        `yaml:"load"`
 	Timeline []Fault       `yaml:"timeline"`
 	Want     []Expectation `yaml:"want"`
-	// Awaits marks the drill as an expected failure and names what is missing. A marked drill
-	// that passes fails the run, so that the mark gets removed.
+	// Awaits marks the drill as an expected failure and names what is missing for it to pass. If a
+	// marked drill meets its expectations, the run fails as a reminder to remove the mark.
 	Awaits string `yaml:"awaits"`
 }
 
@@ -38,7 +38,7 @@ type World struct {
 	TTL time.Duration `yaml:"ttl"`
 	// Network connects regions, directors and clients.
 	Network Network `yaml:"network"`
-	// Resume enables resuming streams on another pod when theirs is lost.
+	// Resume lets a stream continue on another pod when its own pod is lost.
 	Resume bool `yaml:"resume"`
 	// Forward enables spillover to other regions. Turn it off to test DNS alone.
 	Forward bool `yaml:"forward"`
@@ -126,7 +126,7 @@ type Resolver struct {
 	Kind string `yaml:"kind"`
 	// Share is the fraction of clients that use this class, in thousandths.
 	Share regions.Permille `yaml:"share"`
-	// Clients is the number of prefixes per cache. Zero means one cache for all.
+	// Clients is the number of client networks that share a cache. Zero means that all share one.
 	Clients int `yaml:"clients"`
 	// ECS makes the resolver send the client's /24 and cache answers by scope.
 	ECS bool `yaml:"ecs"`
@@ -183,7 +183,8 @@ type Load struct {
 	Streams regions.Permille `yaml:"streams"`
 }
 
-// Shared describes the prefixes that come before each request's own [Load.Prompt] tokens.
+// Shared describes prompt prefixes that requests have in common. They come before each request's
+// own [Load.Prompt] tokens.
 type Shared struct {
 	// Prompts is the number of equally likely system prompts, or 0. Tokens is their length.
 	Prompts int `yaml:"prompts"`

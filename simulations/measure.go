@@ -11,9 +11,9 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/histogram"
 )
 
-// windowSeconds is the length of the sliding window for noisy measures. It holds hundreds of
-// requests in most drills and is at most half a control loop delay. In smaller samples, the
-// slowest outliersIgnored requests are discarded.
+// row is the length in seconds of the sliding window for noisy measures. The window holds hundreds
+// of requests in most drills and spans at most half of the control loop's delay. outliersIgnored is
+// the number of slowest requests discarded from a window with few requests.
 const (
 	row             = 5
 	outliersIgnored = 2
@@ -184,15 +184,16 @@ func (m measure) recovered() value {
 	return v
 }
 
-// tailLatency returns the TTFT p99 of the sliding window that starts at second i. With under
-// 200 requests one long prompt would set the p99, so it drops the two slowest, but at most 10%.
+// tailLatency returns the TTFT p99 of the sliding window that starts at second i. With under 200
+// requests, one long prompt would determine the p99. In that case it uses the quantile that
+// excludes the two slowest requests, but never one below the p90.
 func (m measure) tailLatency(i int) time.Duration {
 	all := m.times(i, min(i+row, m.to))
 	return all.Quantile(min(0.99, max(0.9, 1-outliersIgnored/float64(all.Count()))))
 }
 
-// turnWindow is the number of seconds over which traffic shares are computed when counting
-// turns.
+// turnWindow is the number of seconds over which traffic shares are computed when counting turns
+// (reversals of a region's share).
 const turnWindow = 10
 
 func (m measure) turns(e *Expectation) value {
@@ -217,12 +218,13 @@ func (m measure) turns(e *Expectation) value {
 	return some(float64(most))
 }
 
-// share is a region's traffic share in one window, with the smallest change that counts as a
-// move.
+// share holds a region's traffic share in one window (of) and the smallest change in that share
+// that is significant (swing).
 type share struct{ of, swing float64 }
 
 // minSwing returns the smallest significant change in a share: 0.1 or, for small samples, four
-// standard deviations of the difference, which chance exceeds once in 16,000.
+// standard deviations of the difference between two windows. Random noise exceeds four standard
+// deviations once in 16,000 comparisons.
 func minSwing(usual float64, answers int) float64 {
 	return max(0.1, 4*math.Sqrt(2*usual*(1-usual)/float64(answers)))
 }

@@ -30,7 +30,7 @@ type Request struct {
 	Forwarded bool
 	// Away means that the request was not served in the client's nearest region.
 	Away bool
-	// Sent is how many pods it was sent to.
+	// Sent is the number of pods that the request was sent to.
 	Sent int
 }
 

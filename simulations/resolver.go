@@ -33,9 +33,9 @@ func (r *Resolver) Refreshes(left, life time.Duration) bool {
 	return r.Prefetch && left < life/prefetchAt
 }
 
-// Servers returns the order in which a resolver tries name servers. It is nearest first, but
-// one time in ten another server goes first, as real resolvers re-measure them. draw(n) must
-// return a random number in [0, n).
+// Servers returns the order in which a resolver tries name servers. The nearest normally comes
+// first. One time in ten another does, because real resolvers occasionally re-measure the other
+// servers' RTTs. draw(n) must return a random number in [0, n).
 func Servers(nearest []int, draw func(below int) int) []int {
 	if len(nearest) < 2 || draw(10) != 0 {
 		return nearest

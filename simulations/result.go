@@ -121,8 +121,9 @@ type Totals struct {
 	Turns int `json:"turns"`
 }
 
-// InTime is the longest wait that keeps a user's flow of thought (Nielsen, Usability
-// Engineering, 1993, chapter 5).
+// InTime is the time to first byte above which a request counts as late. It is the longest wait
+// that does not interrupt a user's flow of thought (Nielsen, Usability Engineering, 1993, chapter
+// 5).
 const InTime = time.Second
 
 // Never is the recovery time of a run that had not recovered by its end.

@@ -164,10 +164,10 @@ type podConfig struct {
 	HTTP, Metrics, GRPC netip.AddrPort
 }
 
-// config renders the agent's configuration. Go clients open spare connections under load.
-// The agent closes those after header_timeout, which fails any request sent at that
-// instant. The timeout is raised because the default of 5 s coincides with the burst of
-// requests at the next fault.
+// config renders the agent's configuration. Go clients open spare connections under load, and the
+// agent closes unused ones after header_timeout, failing any request sent on them at that instant.
+// The timeout is raised because the default of 5 s would expire during the burst of requests caused
+// by the next fault.
 var config = template.Must(template.New("agent").Parse(`
 log: {level: debug}
 admin: {listen: "{{.Admin}}"}

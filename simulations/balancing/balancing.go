@@ -60,8 +60,8 @@ type Result struct {
 	Starve int             // requests that were still waiting at the end
 }
 
-// The request model: lognormal lengths, and the speed of a mid-size model on one GPU (0.25 ms
-// per input token, 25 ms per output token). Each concurrent request adds 3%.
+// The request model: lognormal lengths, and the speed of a mid-size model on one GPU (0.25 ms per
+// input token, 25 ms per output token). Each other request on the pod adds 3% to the time.
 const (
 	promptMedian, promptSigma = 500, 1.0
 	answerMedian, answerSigma = 150, 0.8

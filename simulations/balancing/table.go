@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// pods returns n pods with 8 slots, applying change to the last few.
+// pods returns n pods with 8 slots each, applying change to those from index n-last onward.
 func pods(n, last int, change func(*Server)) []Server {
 	out := make([]Server, n)
 	for i := range out {
@@ -46,8 +46,8 @@ func Scenarios(length time.Duration) []Scenario {
 	}
 }
 
-// FromZero returns a scenario that scales from 0 to 30 pods under load for 15, with one pod
-// ready long before the others.
+// FromZero returns a scenario that scales from 0 to 30 pods under enough load to fill 15 pods. One
+// pod is ready long before the others.
 func FromZero(length time.Duration) Scenario {
 	servers := pods(30, 30, func(*Server) {})
 	for i := range servers {

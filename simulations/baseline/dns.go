@@ -100,8 +100,9 @@ func (d *dns) by(among []int, cost func(int) int64) []int {
 	return out
 }
 
-// healthChecks probes each region from the next one. A region goes down after fall consecutive
-// failures and up after rise consecutive successes.
+// healthChecks probes each region from the next region in the list. fall is the number of
+// consecutive failures that mark a region down, and rise the number of consecutive successes that
+// mark it up.
 func healthChecks(every, timeout time.Duration, fall, rise int) func(*dns) {
 	return func(d *dns) {
 		rows := make([]streak, len(d.places))
@@ -138,9 +139,10 @@ func (s *streak) record(healthy, was bool, fall, rise int) bool {
 	}
 }
 
-// route53 is latency-based routing with fast health checks (docs.aws.amazon.com, "How
-// Amazon Route 53 chooses records": the best latency among the healthy, all if none is;
-// fast interval 10 s, threshold 3 by default; 60 s is the advised TTL).
+// route53 models latency-based routing with fast health checks (docs.aws.amazon.com, "How Amazon
+// Route 53 chooses records"). It picks the healthy region with the lowest latency, and considers
+// all regions if none is healthy. It uses the fast check interval (10 s), the default threshold (3)
+// and the advised TTL (60 s).
 func route53() engine.Policy {
 	return &dns{name: "route53", ttl: time.Minute, scoped: true, choose: byLatency, watch: healthChecks(10*time.Second, 4*time.Second, 3, 3)}
 }

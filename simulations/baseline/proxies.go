@@ -30,9 +30,9 @@ func nearFirst(w *engine.World) [][]int {
 	return out
 }
 
-// envoy models priority load balancing (envoyproxy.io, "priority levels"). A level takes 1.4
-// times its fraction of healthy pods and passes the remainder to the next. Totals below 1 are
-// normalized. Load is ignored.
+// envoy models priority load balancing (envoyproxy.io, "priority levels"). Each region is a
+// priority level. Its share of the traffic is 1.4 times its fraction of healthy pods, and the
+// remainder goes to the next level. Shares that sum to less than 1 are scaled up. Load is ignored.
 type envoy struct {
 	noDNS
 	w      *engine.World
@@ -95,9 +95,10 @@ func (e *envoy) Route(front int, m regions.ModelName, tried []int) (int, bool) {
 func (*envoy) Ended(int, int, regions.ModelName) {}
 
 // waterfall models Google's WATERFALL_BY_REGION with IN_FLIGHT capacity
-// (cloud.google.com/load-balancing/docs/service-lb-policy). Each edge proxy fills regions in
-// order of distance, using load reported every second plus its own requests since. Capacity
-// includes unhealthy pods, and a region under 25% healthy is drained.
+// (cloud.google.com/load-balancing/docs/service-lb-policy). Each edge proxy fills regions in order
+// of distance. Regions report their load every second, and the proxy adds the requests it has sent
+// since the last report. Capacity includes unhealthy pods, and a region with under 25% of its pods
+// healthy is drained.
 type waterfall struct {
 	noDNS
 	w        *engine.World

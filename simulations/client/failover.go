@@ -15,8 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// stablePolls is the number of consecutive answers, one second's worth, that must avoid
-// the failed region. A single one could be chance.
+// stablePolls is the number of consecutive answers, one second's worth, that must avoid the failed
+// region. A single answer could avoid it by chance.
 const stablePolls = 20
 
 // Victim is the region in which faults are injected. It is the nearest to London, where
@@ -88,9 +88,9 @@ func (c *Client) Failover(ctx context.Context, inject func() error, fallbacks ..
 	return out, g.Wait()
 }
 
-// waitForFailover polls until Victim stays out of the answers and returns the time from at to the
-// first such answer. A failed lookup or an unexpected region is an error, because
-// directors must keep answering during a failover.
+// waitForFailover polls until stablePolls consecutive answers avoid Victim. It returns the time of
+// the first of those answers, relative to at. A failed lookup or an unexpected region is an error,
+// because directors must keep answering during a failover.
 func waitForFailover(ctx context.Context, at time.Time, resolve func(context.Context) (regions.ID, error), fallbacks []regions.ID) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()

@@ -70,8 +70,9 @@ func (b *block) net(n, bits int) netip.Prefix {
 	return netip.PrefixFrom(addr, bits).Masked()
 }
 
-// overrides returns geo entries for the allocated addresses. Countries get /20s. Other
-// locations get one entry each, because every such entry becomes a cell.
+// overrides returns geo entries for the allocated addresses. A country gets one entry per /20. Any
+// other location gets a single entry, because directors create a separate cell for every entry that
+// has coordinates.
 func (a *addresses) overrides() []Override {
 	var out []Override
 	for at, b := range a.blocks {

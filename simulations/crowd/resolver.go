@@ -78,9 +78,10 @@ func (r *resolver) resolve(ctx context.Context, network netip.Prefix, model regi
 	return got, err
 }
 
-// TellsNetwork reports whether queries to a real resolver of this kind carry an ECS subnet for
-// it to forward, either the client's or the resolver's own. Unbound disables prefetch and
-// serve-stale with ECS, so those kinds are identified by source address instead.
+// TellsNetwork reports whether queries to a real resolver of this kind include an ECS subnet (the
+// client's network or the resolver's own) to forward to the directors. Unbound disables prefetch
+// and serve-stale when ECS is in use, so a non-ECS resolver that needs either feature gets no
+// subnet, and directors locate it by its source address.
 func TellsNetwork(kind *simulations.Resolver) bool {
 	return kind.ECS || !kind.Prefetch && kind.Stale == 0
 }

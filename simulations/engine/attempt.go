@@ -52,8 +52,8 @@ func (s *exchange) start(lease *pool.Lease) {
 // errorLatency is the time a pod takes to return an error.
 const errorLatency = 5 * time.Millisecond
 
-// onFirstToken handles the pod's first token. Only a streamed response is sent on at this
-// point.
+// onFirstToken handles the pod's first token. A streamed response starts flowing to the caller now;
+// a unary response waits until it is complete.
 func (s *exchange) onFirstToken() {
 	if s.work.streams {
 		s.lease.Began(s.now(), s.now().Sub(s.began), s.work.prompt*bytesPerToken)
@@ -71,8 +71,8 @@ func (s *exchange) sendFirstByte() {
 	}
 }
 
-// blameSuspect records a failure against the suspect pod. The retry succeeded on another pod,
-// so the request itself was not at fault.
+// blameSuspect records a failure against the pod that returned an error earlier. The retry
+// succeeded on another pod, so the request itself was not at fault.
 func (s *exchange) blameSuspect() {
 	s.suspect.Blame(s.now())
 	s.suspect = nil
@@ -190,8 +190,8 @@ func (s *exchange) onPodLost() {
 	s.failOver(p)
 }
 
-// evacuate moves requests off a hung pod that probes have marked as gone. They would otherwise
-// wait until they time out.
+// evacuate moves requests off a hung pod that probes have marked as gone. The requests would
+// otherwise wait until they time out.
 func (a *agent) evacuate(p *pod) {
 	if p.state != hung {
 		return

@@ -8,8 +8,9 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// request is a client request, including its retries. Finished requests are reused, so memory
-// grows only with requests in flight. Stale events are recognized by their generation.
+// request is a client request, including its retries. Finished requests are reused, so memory grows
+// only with requests in flight. Events left over from an earlier try or an earlier use carry an old
+// generation number and are ignored.
 type request struct {
 	w       *World
 	id      uint64 // sequence number

@@ -32,7 +32,7 @@ type directorNode struct {
 	findings   mind.Findings
 	controller *mind.Mind
 	table      *director.Table
-	latency    director.Latency    // latencies behind the current plan
+	latency    director.Latency    // latencies used to compute the current plan
 	answers    map[rankedKey][]int // answer cache for the current plan
 	overrides  []override.Override
 	generation int // number of starts
@@ -319,8 +319,9 @@ func (d *directorNode) ranked(m regions.ModelName, drawn *director.Drawn) []int 
 	return out
 }
 
-// capacityHistory returns the trusted capacity that directors start with, as if in the past
-// week each region had run the most pods that the drill gives it.
+// capacityHistory returns the initial capacity history, which directors use to decide how much
+// reported capacity to trust. Each region is treated as having run, during the past week, the
+// highest pod count set by its definition or a scale fault.
 func (w *World) capacityHistory() []credit.Account {
 	var out []credit.Account
 	for _, r := range w.regions {

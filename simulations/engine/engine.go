@@ -80,7 +80,8 @@ func Watch(ctx context.Context, d *simulations.Drill, p Policy, o Observer) (*si
 	}
 	w.begin()
 	const step = time.Second
-	// Requests count by arrival time, so run past the end until those in flight finish.
+	// Results include every request that arrived during the drill, so run past the end until the
+	// requests in flight finish.
 	sdk := &d.Clients.SDK
 	clientTimeout := time.Duration(1+sdk.Retries) * (sdk.Connect + sdk.First)
 	for t := step; t <= d.For || w.open > 0 && t <= d.For+clientTimeout+maxResponseTime; t += step {

@@ -266,7 +266,7 @@ func (r *region) sheds(m regions.ModelName, c *client, now time.Duration) bool {
 	if !ok || regions.Permille(c.shedRank) >= ask.share {
 		return false
 	}
-	// Hash the prefix so that the closing time is independent of the client's rank.
+	// Derive the closing time from a hash of the prefix, so that it is independent of shedRank.
 	moment := leaveOver * time.Duration(c.prefix*2654435761>>22) >> 10
 	return now >= ask.since+moment
 }

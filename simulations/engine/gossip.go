@@ -16,9 +16,9 @@ const (
 	// digestEvery is the number of statuses per periodic digest (10 s). Urgent changes trigger
 	// an extra digest.
 	digestEvery = 20
-	// digestDelay is the time from a digest until members that missed the status have it: 250
-	// ms to spread, a 500 ms wait for the status itself, and the fetch. TestGossipIsAsReal
-	// checks it against real gossip.
+	// digestDelay is the time from sending a digest until members that missed the status have
+	// fetched it: 250 ms for the digest to spread, 500 ms of waiting in case the status still
+	// arrives, and then the fetch. TestGossipIsAsReal checks this value against real gossip.
 	digestDelay = time.Second
 )
 
@@ -55,8 +55,9 @@ func (d *directorNode) receive(r regions.Report) {
 // urgent holds the status fields whose changes trigger an immediate digest.
 type urgent struct{ draining, serving bool }
 
-// digest models gossip repair. A digest prompts members to fetch a status they lack: directors
-// that the agent cannot reach, and other regions' agents, which never get it directly.
+// digest models gossip repair. A digest announces the agent's latest status, so that members that
+// lack the status fetch it. Those members are the directors that the agent cannot reach, and the
+// agents of other regions, which never receive the status directly.
 func (a *agent) digest(s *regions.Status) {
 	u := urgent{s.Draining, slices.ContainsFunc(s.Models, func(m regions.ModelStatus) bool { return m.Slots > 0 })}
 	changed := u != a.urgent

@@ -119,8 +119,8 @@ func (l *load) begin() {
 	}
 }
 
-// next schedules the next Poisson arrival. Arrivals are generated at the peak rate and thinned
-// by the load factor of the client's cell.
+// next schedules the next Poisson arrival. Arrivals are generated at the peak rate, and each is
+// kept with a probability proportional to the load factor of the client's cell.
 func (l *load) next() {
 	after := workload.Gap(l.rng, l.rate*l.maxFactor)
 	if l.w.clock.Now()+after >= l.w.drill.For {

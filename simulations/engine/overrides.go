@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// overrideDelay is the time an override takes to reach a director, and overrideTTL is its
-// lifetime unless lifted.
+// orderTakes is the time an override takes to reach a director. overrideTTL is how long the
+// override lasts unless it is lifted.
 const (
 	orderTakes  = 100 * time.Millisecond
 	overrideTTL = 24 * time.Hour
@@ -37,8 +37,8 @@ func (w *World) flushOverrides() {
 	})
 }
 
-// deliverOverride sends o to every reachable director, superseding the overrides they hold, and
-// reports whether there was one. The others receive it by push/pull.
+// deliverOverride sends o to every reachable director, superseding the overrides they hold. It
+// reports whether any director was reachable. The rest receive o in a later push/pull sync.
 func (w *World) deliverOverride(o override.Override) bool {
 	now := w.clock.Time()
 	if o.Owner, o.Reason = "operator", "a drill"; !o.Lifts {
@@ -63,8 +63,8 @@ func (r *region) setRTTFactor(by float64) {
 	r.w.measureRTTs()
 }
 
-// reportedRTT returns the RTT that the region reports for a true one. Zero (unknown) is
-// preserved.
+// reportedRTT converts a true RTT to the possibly falsified value that the region reports. Zero
+// (unknown) stays zero.
 func (r *region) reportedRTT(rtt regions.Micros) regions.Micros {
 	if r.rttFactor == 1 || rtt == 0 {
 		return rtt

@@ -19,7 +19,7 @@ const (
 	up
 	hung        // stopped: the kernel accepts connections but nothing responds
 	dead        // not listening
-	terminating // terminating: finishes its requests and refuses new connections
+	terminating // finishes its requests and refuses new connections
 )
 
 // pod is one Triton server.

@@ -20,7 +20,7 @@ type Question struct {
 
 // Answer tells a client which regions to use.
 type Answer struct {
-	// Regions holds region indexes, best first. The rest are fallbacks.
+	// Regions holds region indexes, best first. All but the first are fallbacks.
 	Regions []int
 	// Halved means that half of the clients start with the second region, because resolvers
 	// rotate or shuffle addresses (BIND's rrset-order, Unbound's rrset-roundrobin).

@@ -132,7 +132,7 @@ func (p *population) drawCounts(d *simulations.Drill, rng *rand.Rand) []int {
 func (p *population) assignResolvers(kinds []simulations.Resolver, rng *rand.Rand) {
 	p.kinds = make([][]int, len(kinds))
 	open := make([]int, len(kinds)) // cache being filled, by kind
-	left := make([]int, len(kinds)) // clients that cache can still take
+	left := make([]int, len(kinds)) // remaining client capacity of open[k]
 	for cell := range p.cells {
 		for k := range kinds {
 			if kinds[k].Clients > 0 {
@@ -202,7 +202,8 @@ func (p *population) identity(cell int, unit uint32) regions.Client {
 	}
 }
 
-// Cell is the simulated GeoIP lookup. It returns the cell of the first client at or above addr.
+// Cell is the simulated GeoIP lookup. It returns the cell of the client network that contains addr,
+// or else of the next client network in address order.
 func (p *population) Cell(addr netip.Addr) regions.CellID {
 	b := addr.As4()
 	unit := uint32(b[0])<<16 | uint32(b[1])<<8 | uint32(b[2])

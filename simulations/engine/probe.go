@@ -7,8 +7,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/probe"
 )
 
-// prober runs one agent's health probes of one pod. To save events, it does not probe a healthy
-// pod until something happens to that pod.
+// prober runs one agent's health probes of one pod. To reduce the number of simulation events, it
+// does not probe a healthy pod until something happens to that pod.
 type prober struct {
 	agent  *agent
 	pod    *pod

@@ -130,8 +130,8 @@ func (r *region) replicas(m regions.ModelName) []*pod {
 	return out
 }
 
-// scale sets the number of pods of a model. New pods are ready after start or, if that is zero,
-// after their GPU's load time.
+// scale sets the number of pods of a model. start is the delay until new pods are ready; zero means
+// their GPU's model load time.
 func (r *region) scale(m regions.ModelName, to int, start time.Duration) {
 	have := r.replicas(m)
 	// Like Kubernetes, remove unready pods first, then the newest.

@@ -82,10 +82,11 @@ const (
 	abortWindow = 20
 	// maxProbes limits concurrent probes, so that they do not pile up on a hung fleet.
 	maxProbes = 100
-	// expiryMargin is added to an override's expiry, which is only a fallback for explicit removal.
+	// expiryMargin is added to an override's lifetime. The drill removes its overrides itself, so
+	// expiry matters only if that removal fails.
 	expiryMargin = time.Minute
-	// effectTimeout is how long an override may take to change the directors' answers. They normally
-	// receive it within a second and replan every second.
+	// effectTimeout is how long an override may take to change the directors' answers. Directors
+	// normally receive an override within a second and replan every second.
 	effectTimeout = 15 * time.Second
 	// rollbackTimeout bounds the removal of the remaining overrides.
 	rollbackTimeout = 30 * time.Second

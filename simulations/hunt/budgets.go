@@ -48,14 +48,14 @@ func (s *spills) spilled(x engine.Spill) func() {
 	return func() { s.change(key, -1) }
 }
 
-// A spillover budget accounts for spilled requests as they were between minLag and maxLag
-// before it arrived.
+// A spillover budget is computed from delayed reports. It reflects the spilled requests that were
+// in flight between minLag and maxLag before the budget reached the agent.
 const (
 	minLag = time.Second
 	maxLag = 4 * time.Second
 )
 
-// level is the number of requests on a path starting at a given time.
+// level records that a path had n spilled requests in flight from a given time onward.
 type level struct {
 	from time.Duration
 	n    int
@@ -66,8 +66,8 @@ func (s *spills) change(key path, by int) {
 	s.levels[key] = append(s.levels[key], level{s.world.Now(), s.out[key]})
 }
 
-// accountedFor returns the most requests on a path that a budget received at the given time may
-// already include.
+// accountedFor returns an upper bound on the spilled requests on a path that were already counted
+// when a budget was computed. came is the time at which the agent received that budget.
 func (s *spills) accountedFor(key path, came time.Duration) int {
 	all := s.levels[key]
 	for len(all) > 1 && came-all[1].from >= maxLag {
@@ -95,8 +95,9 @@ const (
 	minBudget = 3
 )
 
-// repeated checks a retry against its budget: 30% of active requests after pod loss, and 5% of
-// arrivals after error responses, not counting retries that succeeded.
+// repeated checks a retry against its budget. Retries after pod loss are limited to 30% of the
+// active requests. Retries after an error response are limited to 5% of recent arrivals, not
+// counting retries that succeeded.
 func (s *spills) repeated(r engine.Repeat) {
 	key, now := process{r.Process, r.Model}, s.world.Now()
 	if s.again[key] == nil {
@@ -121,7 +122,7 @@ func (s *spills) repeated(r engine.Repeat) {
 	}
 }
 
-// since counts the sorted times that are later than after.
+// since returns the number of times t with t > after. The slice must be sorted.
 func since(times []time.Duration, after time.Duration) int {
 	n := 0
 	for i := len(times) - 1; i >= 0 && times[i] > after; i-- {

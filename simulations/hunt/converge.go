@@ -18,8 +18,9 @@ func (w *watcher) settles() bool {
 	return w.drill.For >= lastFaultEnd(w.drill)+convergeTime(w.drill)+finalWindow
 }
 
-// hasHeadroom reports whether each model's load is below the given fraction of the final
-// throughput of its undrained regions. Slot counts would mislead, because GPUs differ in speed.
+// hasHeadroom reports whether each model's request rate is below the given fraction of what its
+// undrained regions can serve at the end of the drill. It compares throughput rather than slots,
+// because GPUs differ in speed.
 func (w *watcher) hasHeadroom(share float64) bool {
 	for i := range w.drill.Load {
 		l := &w.drill.Load[i]
@@ -110,7 +111,7 @@ func (w *watcher) checkServed(r *simulations.Result) {
 			by[i] += n
 		}
 	}
-	// Two consecutive lost SYNs exceed the connect timeout.
+	// Allow a few failures under packet loss: a connection times out if two SYNs in a row are lost.
 	allowed := 0
 	if loss := float64(w.drill.World.Network.Loss) / float64(regions.Whole); loss > 0 {
 		allowed = 1 + int(5*loss*loss*float64(requests))
@@ -123,8 +124,8 @@ func (w *watcher) checkServed(r *simulations.Result) {
 	}
 }
 
-// clientsFollowPlan reports whether clients look up regions often and individually enough to
-// track the plan.
+// clientsFollowPlan reports whether traffic can be expected to match the plan. That takes many
+// clients that look up regions often and get answers specific to their own network.
 func (w *watcher) clientsFollowPlan() bool {
 	c := &w.drill.Clients
 	if c.SDK.Reuse > 10*time.Second || c.Prefixes < 1000 || w.drill.World.Network.Loss > maxLoss {

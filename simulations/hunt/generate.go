@@ -172,7 +172,7 @@ func (g *generator) load() error {
 			l.Answer.Median *= 2 // longer responses fill the same slots with fewer requests
 		}
 		if l.Answer.Median > 400 {
-			l.Answer.Sigma = 0 // the tail would outlast the run
+			l.Answer.Sigma = 0 // the longest responses would outlast the run
 		}
 		if l.Streams < regions.Whole {
 			// A non-streamed response sends no byte until it is complete.

@@ -101,7 +101,7 @@ func Again(ctx context.Context, drills []*simulations.Drill) (Report, error) {
 }
 
 const (
-	// rerunEvery selects the drills that run twice to check determinism: one in this many.
+	// One drill in every rerunEvery runs twice, to check determinism.
 	rerunEvery = 50
 	// maxFindings is the number of failures minimized per invariant. More would be slow and add
 	// little.
@@ -223,7 +223,8 @@ func (h *fuzzer) differs(ctx context.Context, d *simulations.Drill, first *simul
 	return !bytes.Equal(a, b), err
 }
 
-// recordFailure counts a violation, and minimizes and saves the drill up to maxFindings times.
+// recordFailure counts a violation. For the first maxFindings violations of each invariant, it also
+// minimizes and saves the drill.
 func (h *fuzzer) recordFailure(ctx context.Context, d *simulations.Drill, v Violation) error {
 	h.mu.Lock()
 	h.out.Failed[v.Invariant]++

@@ -33,8 +33,8 @@ func (p *plans) begin(w *watcher) {
 	p.turns, p.sums = map[shareKey]*swing{}, map[regions.ID]float64{}
 }
 
-// replanEvery is the sampling interval for recomputing plans. It is enough to find differences
-// without dominating the run time.
+// One plan in every replanEvery is recomputed to check determinism. That is enough to find
+// differences without dominating the run time.
 const replanEvery = 10
 
 func (p *plans) planned(x engine.Planning) {
@@ -76,9 +76,10 @@ func shuffled(in director.Inputs, ahead time.Duration) director.Inputs {
 	return in
 }
 
-// checkOverload verifies that no region is planned above capacity while another has room. Room
-// must exist both now and in the plan, because a full region gets few new clients until its
-// backlog clears. Regions with a weight override do not count as having room.
+// checkOverload verifies that no region is planned above capacity while another has room. A region
+// has room only if both its current and its planned load are below capacity, because a full region
+// gets few new clients until its backlog clears. Regions with a weight override do not count as
+// having room.
 func (p *plans) checkOverload(x engine.Planning) {
 	for _, m := range x.Table.Models() {
 		supply := x.Table.Services[m].Supply
@@ -114,7 +115,7 @@ func noise(load regions.MilliSlots) float64 { return 2 * math.Sqrt(max(1, float6
 // swing counts reversals of a traffic share.
 type swing struct {
 	load, seen regions.MilliSlots // sum and count of load samples
-	least      float64            // threshold for a move
+	least      float64            // smallest change that counts as a rise or fall
 	extreme    float64
 	up, moving bool
 	turns      int

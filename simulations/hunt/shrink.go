@@ -12,8 +12,8 @@ import (
 // maxShrinks limits the candidates tried per failure, to about 90 seconds of CPU time.
 const maxShrinks = 200
 
-// shrink simplifies a drill while it still violates the same invariant, running at most tries
-// candidates.
+// shrink simplifies a drill for as long as it still violates the same invariant. tries limits the
+// number of candidate drills that are run.
 func shrink(ctx context.Context, d *simulations.Drill, v Violation, tries int, fails func(*simulations.Drill) (Violation, bool)) (*simulations.Drill, Violation) {
 	for again := true; again; {
 		again = false
@@ -55,8 +55,8 @@ func changed(d *simulations.Drill, change func(*simulations.Drill)) *simulations
 	return &c
 }
 
-// fewerFaults returns candidates with runs of faults removed, halving the run from all faults
-// down to one.
+// fewerFaults returns candidates that each omit a block of consecutive faults. The block size
+// starts at the whole timeline and is halved down to one fault.
 func fewerFaults(d *simulations.Drill) []*simulations.Drill {
 	var out []*simulations.Drill
 	n := len(d.Timeline)

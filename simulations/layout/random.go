@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// claimPort is bound on the last address of a /16 to reserve that network. Probing a
-	// cluster's own ports is not enough: it may be about to start, or have a region down.
+	// claimPort is bound on the last address of a /16 to reserve that network. Probing a cluster's
+	// own ports is not enough: the cluster may be about to start, or have a region down.
 	claimPort = 7945
-	// maxClaims is the number of most recent reservations that a process keeps. It exceeds
-	// the clusters that one process runs at once, and leaves room for 15 processes.
+	// maxClaims is the number of reservations that a process keeps before it releases the oldest.
+	// No process runs that many clusters at once, and there are enough networks for 15 processes.
 	maxClaims = 16
 )
 

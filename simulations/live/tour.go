@@ -235,9 +235,9 @@ func (w *World) restartFromState(ctx context.Context) (string, error) {
 	return fmt.Sprintf("resolved a model name from saved state after %.2f s", took.Seconds()), w.restore(ctx)
 }
 
-// restartWithoutState restarts a director without its state file and polls it for a model name. Until
-// it has learned the name it may time out or return SERVFAIL, but never a negative
-// answer.
+// restartWithoutState restarts a director without its state file and polls it for a model name.
+// Until the director has learned the name, queries may time out or return SERVFAIL, but must never
+// get a negative answer.
 func (w *World) restartWithoutState(ctx context.Context) (string, error) {
 	if err := w.directors[1].Kill(); err != nil {
 		return "", err

@@ -143,8 +143,8 @@ func (w *Fleet) director(i int) {
 	w.all.Go(func() { w.publishPlans(m) })
 }
 
-// publishPlans publishes planner state every second, like a real director. A member that is
-// silent for longer is treated as back from a partition and sent the full state.
+// publishPlans publishes planner state every second, like a real director. If a member were silent
+// for longer, its peers would assume that it had been partitioned and send it the full state.
 func (w *Fleet) publishPlans(m *Member) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()

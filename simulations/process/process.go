@@ -125,8 +125,8 @@ func (p *Process) PID() int {
 // ErrNotRunning is returned when signaling a process that is not running.
 var ErrNotRunning = errors.New("process is not running")
 
-// Signal sends s and returns a channel that is closed when the process exits. Set
-// expectExit for a signal that terminates the process, or the exit is reported to Failed.
+// Signal sends s and returns a channel that is closed when the process exits. Set expectExit if the
+// signal terminates the process; otherwise the exit is reported to Failed.
 func (p *Process) Signal(s syscall.Signal, expectExit bool) (exited <-chan struct{}, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -175,9 +175,9 @@ func student(degrees int) float64 {
 	return 1.96 + 2.5/float64(degrees) // accurate to 0.003 beyond the table
 }
 
-// beats reports whether e is significantly better than other. Either its confidence interval is
-// entirely lower, or it has fewer missing values by at least half of all runs. With ten runs, a
-// smaller gap could be chance.
+// beats reports whether e is significantly better than other. That is so if e's confidence interval
+// lies entirely below other's. It is also so if other has more runs without a value, by a margin of
+// at least half of all runs; with ten runs, a smaller margin could be chance.
 func (e estimate) beats(other estimate) bool {
 	runs := e.n + e.missing
 	switch {

@@ -149,7 +149,8 @@ func (r Run) class() string {
 // step is the number of seconds per table row and per traffic share window.
 const step = 5
 
-// row aggregates step seconds. Percentiles cannot be summed, so it takes their maximum.
+// row builds a table row that covers step seconds. Percentiles cannot be summed, so it takes their
+// maximum.
 func row(res *simulations.Result, from int) rowView {
 	var sum simulations.Second
 	some := res.Seconds[from:min(from+step, len(res.Seconds))]

@@ -34,7 +34,8 @@ type message struct {
 }
 
 // JUnit writes a testsuite per run and a testcase per check. Failed checks of baselines and of
-// expected failures are reported as skipped. A stale awaits mark adds a failing case.
+// expected failures are reported as skipped. A drill that sets Awaits but meets its expectations
+// gets an extra failing testcase.
 func JUnit(w io.Writer, runs []Run) error {
 	var all suites
 	for _, r := range runs {

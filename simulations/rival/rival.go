@@ -19,8 +19,8 @@ type Server struct {
 	About string
 	// Files holds the configuration templates, which are rendered with a [Place].
 	Files fs.FS
-	// Start runs the server in the foreground. Reload makes it reread its files, and is nil
-	// if it watches them itself.
+	// Start runs the server in the foreground. Reload makes the server reread its files, and is nil
+	// for a server that detects file changes by itself.
 	Start, Reload Command
 }
 

@@ -10,8 +10,8 @@ import (
 )
 
 // maxStreams is the number of concurrent streams that two cores can run without distorting the
-// results. Each passes about 45 events per second through a pod, a gateway and a client. At
-// 110, a small VM was 96% busy and TTFT rose by a third of a second.
+// results. Each stream passes about 45 events per second through a pod, a gateway and a client.
+// With 110 streams, a small VM was 96% busy and TTFT rose by a third of a second.
 const maxStreams = 70
 
 // Affordable returns the default scale for a live run: the largest that suits two cores, at

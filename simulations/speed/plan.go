@@ -35,8 +35,8 @@ func Fleets() (out []Fleet) {
 // cells is about the number of populated cells in a city-level GeoIP database.
 const cells = 2500
 
-// largestCell is the population of the largest cell. Cell n has 1/n of it, like city sizes
-// (Zipf's law; Gabaix, Quarterly Journal of Economics 114, 1999).
+// largestCell is the population of the largest cell. The nth largest has 1/n of that population, as
+// cities do (Zipf's law; Gabaix, Quarterly Journal of Economics 114, 1999).
 const largestCell = 30_000_000
 
 // Inputs returns planner inputs with cells and regions at fixed pseudo-random locations in the

@@ -29,9 +29,9 @@ type Size struct {
 	Warm, For time.Duration
 }
 
-// Sizes returns sizes from that of the built-in drills up to 100 regions of 100 pods with a
-// million client prefixes. Larger ones run for less time, so that each has a few hundred
-// thousand requests.
+// Sizes returns the benchmark sizes, from a fleet like those in the built-in drills up to 100
+// regions of 100 pods with a million client prefixes. Larger fleets run for less time, so that each
+// run has a few hundred thousand requests.
 func Sizes() []Size {
 	const warm = 20 * time.Second // twice the duration of most responses
 	return []Size{
@@ -48,7 +48,7 @@ func Sizes() []Size {
 func (s Size) Drill() (*simulations.Drill, error) {
 	clouds, err := places.Clouds()
 	if err != nil {
-		return nil, fmt.Errorf("speed: %w", err)
+		return nil, fmt.Errorf("speed: load cloud regions: %w", err)
 	}
 	d := simulations.DefaultDrill()
 	d.Name = fmt.Sprintf("%d-regions", s.Regions)

@@ -29,8 +29,8 @@ type routingMethod struct {
 	name     string
 	by       string
 	resolver simulations.Resolver
-	// pinned clients keep using the victim's gateway, so they are not reported for faults
-	// that take it down.
+	// pinned means that the clients keep using the victim's gateway. Their results are omitted for
+	// faults that take that gateway down.
 	pinned bool
 }
 
@@ -80,7 +80,8 @@ func (l *clientGroup) since(at time.Duration) []sample {
 	return out
 }
 
-// last returns the last matching request after from, with its time made relative to from.
+// last returns the last request that matches kind, among those that arrived at or after the given
+// time. The result's arrival time is relative to that time.
 func (l *clientGroup) last(from time.Duration, kind func(sample) bool) sample {
 	var out sample
 	for _, s := range l.since(from) {
@@ -301,8 +302,8 @@ func (t *failoverRun) print(name string, last []sample) {
 	_, _ = fmt.Fprintf(t.out, "  %-36s %6.2f %6.2f %6.2f  (%s)\n", name, last[0].at.Seconds(), last[len(last)/2].at.Seconds(), most.at.Seconds(), most)
 }
 
-// waitRecovered waits until the cluster is ready and the victim serves all clients normally, then
-// for a random fraction of a second.
+// waitRecovered waits until the cluster is ready and the victim serves all clients normally. It
+// then sleeps for a random fraction of a second.
 func (t *failoverRun) waitRecovered(ctx context.Context) error {
 	const most, still = 90 * time.Second, 2 * time.Second
 	begun := time.Now()

@@ -69,8 +69,8 @@ func (r *site) newPod(m *simulations.Model, loads bool) error {
 	return nil
 }
 
-// permille is the scale of --batch-penalty. exitTimeout is effectively unlimited, because
-// the drill kills a terminating pod when its grace period ends.
+// permille converts a fraction to thousandths, the unit of --batch-penalty. exitTimeout is
+// effectively unlimited, because the drill kills a terminating pod when its grace period ends.
 const (
 	permille    = 1000
 	exitTimeout = time.Hour

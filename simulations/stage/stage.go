@@ -257,7 +257,7 @@ func (s *drillRun) runFault(ctx context.Context, f *simulations.Fault) error {
 	s.event("%s", f)
 	end, err := s.deployment.inject(ctx, f)
 	if err != nil && ctx.Err() == nil {
-		return fmt.Errorf("%s: %w", f, err)
+		return fmt.Errorf("inject %s: %w", f, err)
 	}
 	if f.For == 0 || !s.sleepUntil(ctx, f.At+f.For) {
 		return nil

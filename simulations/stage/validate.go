@@ -21,7 +21,7 @@ var (
 		simulations.BadConfig, simulations.Upgrade,
 	}
 	wanFaults = []simulations.Do{simulations.HideRegion, simulations.Weather, simulations.Partition}
-	// onlySimulated cannot be injected into a real Triton server.
+	// onlySimulated lists the faults that cannot be injected into a real Triton server.
 	onlySimulated = []simulations.Do{simulations.Slow, simulations.Fail}
 )
 

@@ -80,7 +80,7 @@ func Enter(s Site, resolver netip.Addr, command []string) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%s: %w", path, unix.Exec(path, command, os.Environ()))
+	return fmt.Errorf("exec %s: %w", path, unix.Exec(path, command, os.Environ()))
 }
 
 // mountResolvConf gives the current thread a private /etc/resolv.conf.

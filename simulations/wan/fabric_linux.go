@@ -35,7 +35,7 @@ func Open(ctx context.Context, o Options) (*WAN, error) {
 	w.fabric.clock = os.NewFile(uintptr(clock), "timer")
 	for i := range w.sites {
 		if err := w.createSite(ctx, i); err != nil {
-			return nil, errors.Join(fmt.Errorf("wan: site %s: %w", w.sites[i].Name, err), w.Close())
+			return nil, errors.Join(fmt.Errorf("wan: create site %s: %w", w.sites[i].Name, err), w.Close())
 		}
 	}
 	return w, nil
@@ -78,7 +78,7 @@ func (w *WAN) Run(ctx context.Context) error {
 	files := append(slices.Clone(w.fabric.tuns), w.fabric.clock)
 	for _, f := range files {
 		if err := f.SetReadDeadline(time.Time{}); err != nil {
-			return fmt.Errorf("wan: %w", err)
+			return fmt.Errorf("wan: clear read deadline: %w", err)
 		}
 	}
 	for i := range w.fabric.tuns {
@@ -111,7 +111,7 @@ func (w *WAN) read(site int) error {
 	for {
 		n, err := w.fabric.tuns[site].Read(buffer)
 		if err != nil {
-			return fmt.Errorf("wan: site %s: %w", w.sites[site].Name, err)
+			return fmt.Errorf("wan: read packet from site %s: %w", w.sites[site].Name, err)
 		}
 		w.mu.Lock()
 		now := w.elapsed()
@@ -154,7 +154,7 @@ func (w *WAN) deliver() error {
 		}
 		if len(due) == 0 {
 			if _, err := w.fabric.clock.Read(rung[:]); err != nil {
-				return fmt.Errorf("wan: timer: %w", err)
+				return fmt.Errorf("wan: wait for timer: %w", err)
 			}
 		}
 	}
@@ -165,7 +165,7 @@ func (w *WAN) deliver() error {
 func (f *fabric) arm(after time.Duration) error {
 	raw, err := f.clock.SyscallConn()
 	if err != nil {
-		return fmt.Errorf("wan: timer: %w", err)
+		return fmt.Errorf("wan: access timer: %w", err)
 	}
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(after, 1)))} // 0 would disarm it
 	failed := raw.Control(func(fd uintptr) { err = unix.TimerfdSettime(int(fd), 0, &spec, nil) })

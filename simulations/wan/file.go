@@ -32,7 +32,7 @@ type FileSite struct {
 	Networks []string `mapstructure:"networks"`
 }
 
-// FileLink is an [Override] of a [File].
+// FileLink is the form that an [Override] takes in a [File].
 type FileLink struct {
 	From   string      `mapstructure:"from"`
 	To     string      `mapstructure:"to"`

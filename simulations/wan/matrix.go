@@ -12,8 +12,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// Matrix holds measured RTTs by pair of location names. An entry also serves for the
-// reverse direction if that has none.
+// Matrix holds measured RTTs by pair of location names. If only one direction of a pair has an
+// entry, that entry is used for both.
 type Matrix map[[2]string]time.Duration
 
 // RTT returns the round-trip time between two locations, and whether it is known.

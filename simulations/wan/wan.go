@@ -100,7 +100,8 @@ func (w *WAN) Sites() []Site { return slices.Clone(w.sites) }
 // times.
 func (w *WAN) elapsed() time.Duration { return time.Since(w.began) }
 
-// Special values of WAN.wakeAt: the delivery loop is running, or no packet is in flight.
+// Special values of WAN.wakeAt: awake means that the delivery loop is running, and never means that
+// no packet is in flight.
 const (
 	awake time.Duration = -1
 	never time.Duration = 1<<63 - 1
@@ -127,8 +128,8 @@ func (w *WAN) enqueueLocked(from int, packet []byte, now time.Duration) (earlier
 	return earlier
 }
 
-// dueLocked appends the packets that are due to into. If there are none, it sets w.wakeAt
-// to the next arrival.
+// dueLocked appends the packets whose arrival time has come to the given slice. If there are none,
+// it sets w.wakeAt to the next arrival.
 func (w *WAN) dueLocked(now time.Duration, into []link.Parcel) []link.Parcel {
 	into = w.flight.Due(now, into)
 	for _, p := range into {

@@ -13,7 +13,7 @@ import (
 // nothing is accepted, read or written, and datagrams are dropped.
 type gate struct {
 	mu   sync.Mutex
-	open chan struct{} // closed while the gate is open
+	open chan struct{} // a closed channel lets traffic pass
 	shut bool
 	mute atomic.Bool // block gossip only
 }

@@ -35,7 +35,7 @@ var vllm = func() resume.Profile {
 	return p
 }()
 
-// site is one demo region: its pods, its agent and the gate that their traffic passes.
+// site is one demo region: its pods, its agent and the gate that can block their traffic.
 type site struct {
 	layout.Place
 	index    int

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-// tour holds the state shared by the steps of [World.Check].
+// smokeTest holds the state shared by the steps of [World.Check].
 type smokeTest struct {
 	w      *World
 	l      layout.Layout
@@ -125,8 +125,8 @@ func (t *smokeTest) checkPartialModel(ctx context.Context) (string, error) {
 	if err := t.check.DNS(ctx, "mistral."+layout.Zone, tokyo, want); err != nil {
 		return "", err
 	}
-	// A request sent to Tokyo's gateway anyway spills over, once the gateway has received
-	// the current plan by gossip.
+	// If a request is sent to Tokyo's gateway regardless, it spills over, provided that the gateway
+	// has received the current plan by gossip.
 	err := client.Until(ctx, func() error {
 		return t.check.Completion(ctx, t.l.GatewayURL(2), client.Question{Model: "mistral", Tokens: 4, From: tokyo}, want)
 	})

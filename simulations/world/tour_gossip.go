@@ -20,13 +20,13 @@ const (
 	lossyDropRate regions.Permille = 100
 )
 
-// lossyDuration is eight times the silence after which a status is stale. It covers about 200
-// statuses from three regions to two directors.
+// lossyDuration is how long gossip stays impaired: eight times the age at which a status becomes
+// stale. In that time the three regions send about 200 statuses to the two directors.
 const lossyDuration = 16 * time.Second
 
 // minObservedLoss is the share of statuses, in permille, that must be lost to show that the
-// impairment took effect. At 10% loss, fewer than 4 of 192 are lost in one of 500,000
-// runs. Without impairment none is lost.
+// impairment took effect. At 10% loss, the chance of losing less (fewer than 4 of 192 statuses) is
+// 1 in 500,000. Without impairment no status is lost.
 const minObservedLoss = 20
 
 // statusCounter counts the statuses that a director received by gossip, and infers missed

@@ -92,10 +92,10 @@ func (l *load) runRequest(ctx context.Context, q client.Question) {
 	l.outcomes[q.ID] = outcome{got, err}
 }
 
-// fill sends 50 streaming and 50 unary requests such that every pod has a running stream
-// and no stream is just starting. It opens one more stream than two pods can hold and
-// fills the remaining slots with unary requests. The rest queue at the gateway or spill
-// over.
+// fill sends 50 streaming and 50 unary requests such that every pod has a running stream and each
+// of those streams has delivered an event. It first opens one more stream than two pods can hold,
+// then fills the remaining slots with unary requests. The other requests queue at the gateway or
+// spill over.
 func (l *load) fill(ctx context.Context) error {
 	const each, streams, slots = 50, (layout.PodsPerRegion-1)*podSlots + 1, layout.PodsPerRegion * podSlots
 	if err := l.sendAndWait(ctx, streams, false); err != nil {

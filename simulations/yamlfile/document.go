@@ -30,7 +30,7 @@ type Problem struct {
 	Remedy string // how to fix it
 }
 
-// String is "FILE:LINE: path: what is wrong; what to do".
+// String formats the problem as "FILE:LINE: path: what is wrong; what to do".
 func (p Problem) String() string {
 	var b strings.Builder
 	if p.Source != "" {
@@ -45,7 +45,7 @@ func (p Problem) String() string {
 // Problems lists a file's errors in line order.
 type Problems []Problem
 
-// Error has one problem per line.
+// Error lists the problems, one per line.
 func (ps Problems) Error() string {
 	lines := make([]string, len(ps))
 	for i, p := range ps {

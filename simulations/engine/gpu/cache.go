@@ -33,7 +33,8 @@ type cache struct {
 	tokens  int
 }
 
-// cacheEntry is a cached prefix. own excludes the tokens of the shorter prefix that it extends.
+// cacheEntry is a cached prefix. The own field counts only the tokens that this prefix adds to the
+// shorter prefix it extends.
 type cacheEntry struct {
 	Prefix
 	own int
@@ -50,8 +51,8 @@ func (c *cache) find(all []Prefix) int {
 	return most
 }
 
-// store caches prefixes, given shortest first. The shortest becomes the most recent, because
-// the others depend on it.
+// store caches prefixes, given shortest first. The shortest is marked most recently used, so that
+// it is evicted after the longer prefixes that depend on it.
 func (c *cache) store(all []Prefix) {
 	for i := len(all) - 1; i >= 0; i-- {
 		p := cacheEntry{all[i], all[i].Tokens}

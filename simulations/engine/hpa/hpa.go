@@ -62,7 +62,7 @@ type Autoscaler struct {
 	added, gone []event
 }
 
-// event is a number of pods at a time.
+// event is a timestamped pod count: a recommendation, or the size of a scaling step.
 type event struct {
 	at time.Duration
 	n  int
@@ -137,8 +137,8 @@ func (a *Autoscaler) limit(now time.Duration, pods, want int) int {
 	}
 }
 
-// most returns the highest count allowed, given the count at the start of the period. It rounds
-// up, or one pod could never become two.
+// most returns the highest pod count allowed, given the count at the start of the period. It rounds
+// up; otherwise a percentage below 100 could never scale one pod to two.
 func (p Policy) most(pods int) int {
 	if p.Percent > 0 {
 		return int(math.Ceil(float64(pods) * (1 + float64(p.Percent)/100)))
@@ -153,7 +153,7 @@ func (p Policy) least(pods int) int {
 	return pods - p.Pods
 }
 
-// replicasBefore reconstructs an earlier replica count from the scaling events since.
+// replicasBefore returns the replica count at time now-ago, by undoing later scaling events.
 func (a *Autoscaler) replicasBefore(now time.Duration, pods int, ago time.Duration) int {
 	return pods - sum(since(a.added, now-ago)) + sum(since(a.gone, now-ago))
 }

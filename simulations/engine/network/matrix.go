@@ -97,9 +97,9 @@ func (m *Matrix) spot(code string) int {
 	return -1
 }
 
-// matchRadius is the distance in metres within which a location uses a measured region's RTTs.
-// A cloud region can span that far, nearby clouds share exchanges, and it is 3 ms of RTT in
-// fibre.
+// matchRadius is the distance in metres within which a location uses a measured region's RTTs. A
+// cloud region can span that far, nearby clouds share internet exchanges, and the distance adds
+// only 3 ms of RTT in fibre.
 const matchRadius = 300_000
 
 // name returns the matrix code for s: its own, that of the nearest region within matchRadius,

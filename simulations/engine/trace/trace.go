@@ -29,7 +29,7 @@ var columns = [...]string{"t_ms", "in_tok", "out_tok"}
 func Read(path string) (*Trace, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("trace: %w", err)
+		return nil, fmt.Errorf("read trace: %w", err)
 	}
 	defer func() { _ = f.Close() }()
 	t, err := read(f)

@@ -23,8 +23,9 @@ func Surges(f *simulations.Fault, l *simulations.Load) bool {
 	return f.Do == simulations.Surge && (f.Model == "" || f.Model == l.Model)
 }
 
-// MaxFactor returns an upper bound on the ratio of load to mean load at any location
-// and time. Callers generate arrivals at this multiple of the mean rate and thin them.
+// MaxFactor returns an upper bound on the ratio of load to mean load at any location and time.
+// Callers generate arrivals at this multiple of the mean rate, then drop some at random to get the
+// actual rate.
 func MaxFactor(d *simulations.Drill, l *simulations.Load) float64 {
 	factor := 1.0
 	for i := range d.Timeline {

@@ -47,8 +47,8 @@ func (l *Link) Counts() Counts { return l.counts }
 // Refused counts a packet that [Link.Send] accepted but the caller had no room to queue.
 func (l *Link) Refused() { l.counts.Full++ }
 
-// Fate is the outcome for a packet: Copies copies arrive at time At. Zero copies is a
-// drop.
+// Fate is the outcome for a packet: when it arrives, and in how many copies. Copies is zero for a
+// dropped packet.
 type Fate struct {
 	At     time.Duration
 	Copies int
@@ -87,9 +87,10 @@ func (l *Link) Send(size int, now time.Duration) Fate {
 	return Fate{At: at, Copies: 1}
 }
 
-// reorderDelay returns the extra delay of a reordered packet. Half the one-way delay is about
-// the quarter RTT that TCP waits before treating a gap as loss (RFC 8985, section 6.2),
-// so both reactions occur. The 1 ms minimum lets other packets overtake on fast links.
+// reorderDelay returns the extra delay of a reordered packet. Half the one-way delay is about the
+// quarter RTT that TCP waits before treating a gap as loss (RFC 8985, section 6.2), so TCP
+// retransmits some reordered packets and tolerates others. The 1 ms minimum lets other packets
+// overtake on fast links.
 func reorderDelay(delay time.Duration) time.Duration { return max(delay/2, time.Millisecond) }
 
 // transmit returns when a packet finishes transmission, or false if it is dropped. It

@@ -49,8 +49,8 @@ func (f *Flight) Next() (time.Duration, bool) {
 	return f.heap[0].At, true
 }
 
-// Due appends the packets due by now to into, in order and up to its capacity. The caller
-// owns them until it calls [Flight.Reuse].
+// Due removes the packets whose arrival time has come and appends them, in order, to the given
+// slice until it reaches its capacity. The caller owns them until it calls [Flight.Reuse].
 func (f *Flight) Due(now time.Duration, into []Parcel) []Parcel {
 	for len(f.heap) > 0 && f.heap[0].At <= now && len(into) < cap(into) {
 		into = append(into, f.heap[0])
