@@ -76,7 +76,7 @@ func loadOf(ms *regions.ModelStatus) regions.MilliSlots {
 	return regions.Slots(int(min(ms.InFlight, maxSequences)) + int(min(ms.Queued, maxSequences)))
 }
 
-// basis builds a Basis from the current inputs.
+// currentBasis builds a Basis from the current inputs.
 func (p *planner) currentBasis() *Basis {
 	b := &Basis{Demand: p.in.Demand}
 	before := p.in.Control.Basis
@@ -103,8 +103,9 @@ func (p *planner) currentBasis() *Basis {
 	return b
 }
 
-// smoothLoad sets f.Lasting. Answers are cached for at least [TurnEvery], so a spike of shorter requests is over
-// before clients can move. Load is therefore averaged over TurnEvery minus the service time.
+// smoothLoad sets f.Lasting. Answers are cached for at least [TurnEvery], so a spike of requests
+// that finish faster than that is over before clients can move. Load is therefore averaged over
+// TurnEvery minus the service time.
 func (f *Figures) smoothLoad(before Figures, passed time.Duration) {
 	over := TurnEvery - f.Residence.Duration()
 	if f.Lasting = f.Load; over <= 0 || f.Residence <= 0 || before.Residence <= 0 || passed < 0 {

@@ -19,7 +19,8 @@ type Control struct {
 	Shared
 }
 
-// Shared is the planner state that directors exchange, so that all know the same models and freeze the same plan.
+// Shared is the planner state that directors exchange, so that they all know the same models and
+// freeze the same plan.
 type Shared struct {
 	// Plan is the plan's sequence number, and By the director that computed it.
 	Plan uint64
@@ -28,11 +29,11 @@ type Shared struct {
 	Known []Known
 	// Common lists, sorted, the popular models that a region needed in the previous plan to serve the apex.
 	Common []regions.ModelName
-	// Asked is the director's query counts, in thousandths. Directors sum the per-cell counts and take the model
-	// mix from the leading director.
+	// Asked holds the director's query counts, in thousandths. Directors sum the per-cell counts,
+	// but take the model mix from the director whose state supersedes the others.
 	Asked Demand
-	// Steady lists, sorted, the regions this director has not recently lost. Peers skip hold-down for these,
-	// because a loss that only they saw was a failure of their own network path.
+	// Steady lists, sorted, the regions this director has not recently lost. A peer that did lose
+	// one of them skips the hold-down, because the fault was in that peer's own network path.
 	Steady []regions.ID
 	// Short lists the TTLs reduced within [shortTTLRetention], sorted by region and model. All directors keep a
 	// TTL short while any of them needs it.
@@ -104,8 +105,9 @@ func (c Control) Adopt(peer Shared) (Control, bool) {
 	return c, leads
 }
 
-// KnownFor is how long a region keeps a model, with no pods, after it stops reporting it. It matches the retention
-// of silent regions. A DNS name must not vanish because a restarted agent has not yet found its pods.
+// KnownFor is how long a model stays listed for a region, with no pods, after the region stops
+// reporting the model. Regions that stop reporting altogether are kept equally long. A DNS name must
+// not vanish because a restarted agent has not yet found its pods.
 const KnownFor = 7 * 24 * time.Hour
 
 // maxKnown limits the models kept per region to the most a status can list, so a compromised region cannot exhaust

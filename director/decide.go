@@ -120,8 +120,8 @@ func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool
 type Split struct {
 	// Draw is indexed by [Bucket]. It is nil if no region has the service.
 	Draw *[rowEntries]uint16
-	// Turns is the rotation table for shared resolvers, indexed by [TurnBucket]; see [Split.Turn]. If it is nil
-	// they use Draw.
+	// Turns is the rotation table for shared resolvers, indexed by [TurnBucket]; see [Split.Turn].
+	// Shared resolvers are those that send no client subnet. If Turns is nil they use Draw.
 	Turns *[rowEntries]uint16
 	// Ranked lists the service's regions in failover order.
 	Ranked    []uint16

@@ -24,8 +24,9 @@ func (d Demand) Sane() bool {
 	return ok
 }
 
-// priorDecisions is the weight of the population prior, in decisions. It keeps the split defined without traffic;
-// after a few hundred decisions observed demand dominates.
+// priorDecisions is the weight, in routing decisions, of the population prior: the assumption that
+// demand is proportional to population. It keeps the split defined without traffic; after a few
+// hundred decisions observed demand dominates.
 const priorDecisions = 20
 
 // spread divides a model's total load among cells by observed demand plus the population prior. Every cell gets at
@@ -53,18 +54,20 @@ func (d Demand) spread(model regions.ModelName, cells []regions.Cell, total regi
 	return out
 }
 
-// minMixSamples is the number of requests needed before the apex uses the model mix. With fewer, a 10% share is
-// uncertain by 6 points or more, and one request could move the whole zone.
+// minMixSamples is the number of requests needed before the apex uses the model mix. With fewer, a
+// 10% share is uncertain by 6 percentage points or more, and one request could move the whole zone.
 const minMixSamples = 100
 
-// Apex traffic prefers regions that serve all common models. A model becomes common at commonAbove and stays so
-// until it falls below commonBelow. The hysteresis matters because each change can reroute whole continents.
+// Apex traffic prefers regions that serve all common models. A model becomes common when its share
+// of requests reaches commonAbove, and stays common until the share falls below commonBelow. The
+// hysteresis matters because each change can reroute whole continents.
 const (
 	commonAbove regions.Permille = 120
 	commonBelow regions.Permille = 80
 )
 
-// common returns the common models, sorted. With too few samples it returns before.
+// common returns the common models, sorted. With too few samples it returns the previous list,
+// before.
 func (d Demand) common(before []regions.ModelName) []regions.ModelName {
 	var total int64
 	for _, n := range d.Mix {

@@ -33,7 +33,7 @@ const (
 	noiseSigmas = 2
 )
 
-// advance updates l for the time passed under the given planned share.
+// advance returns l as it stands after the planned share has applied for the elapsed time.
 func (l Landing) advance(share int64, passed, ttl time.Duration) Landing {
 	step := func(from, to int64, over time.Duration) int64 {
 		return from + int64(float64(to-from)*(1-math.Exp(-passed.Seconds()/over.Seconds())))

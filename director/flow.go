@@ -141,9 +141,9 @@ func (f *flow) fill(amount microSlots, most []microSlots) []part {
 	return nil
 }
 
-// limits returns each region's load limit: its target, raised to equal utilization if demand exceeds the targets.
-// Reserved capacity is subtracted as far as other regions can make up for it. It returns nil if there is almost no
-// capacity.
+// limits returns each region's load limit, normally its target load. If demand exceeds the sum of
+// the targets, the limits are raised to equal utilization. Reserved capacity is subtracted as far as
+// other regions can make up for it. The result is nil if there is almost no capacity.
 func (f *flow) limits() []microSlots {
 	var demand microSlots
 	for _, load := range f.load {
@@ -217,8 +217,9 @@ func (f *flow) room(r int, level int64) microSlots {
 	return max(0, f.cap[r].part(max(level, f.fillLevel(r)))-f.deviation[r]-f.hostLoad[r])
 }
 
-// fillLevel returns the utilization, in millionths, that r must reach before a more reserved region gets clients.
-// It is 100% if that region is in hold-down, since it is likely to fail again.
+// fillLevel returns the utilization, in millionths, that r must reach before a region with a larger
+// reserved fraction gets clients. It is 100% if that region is in hold-down, since it is likely to
+// fail again.
 func (f *flow) fillLevel(r int) int64 {
 	return supplyTarget + (million-supplyTarget)*int64(f.maxReserved-f.reserved[r])/int64(regions.Whole)
 }

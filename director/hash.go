@@ -44,7 +44,8 @@ func (d *digest) sum() uint64 {
 	return d.h.Sum64()
 }
 
-// key is a cheaper digest for short per-request inputs. Equal values hash the same in both.
+// key is a cheaper digest for short per-request inputs. A key and a digest of the same values give
+// the same hash.
 type key []byte
 
 // keySize fits most keys without a heap allocation.

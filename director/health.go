@@ -47,9 +47,9 @@ type Verdict struct {
 	State      State
 	Confidence regions.Permille // fraction of the reported capacity that plans use
 	Reason     string
-	// Losses counts losses that each came within [longestHold] of the previous recovery, and Back is the last
-	// recovery. Aside is the fraction of capacity used only for overflow: all of it during hold-down, then falling
-	// to zero over [slowStart].
+	// Losses counts how often the region was lost, restarting once it stays up for [longestHold].
+	// Back is the time of the last recovery. Aside is the fraction of capacity used only for
+	// overflow: all of it during hold-down, then falling to zero over [slowStart].
 	Losses int
 	Back   time.Time
 	Aside  regions.Permille
@@ -73,16 +73,18 @@ const (
 	// failedProbes consecutive failures mark an endpoint unreachable. A single failure may be a lost SYN.
 	failedProbes = 2
 
-	// shunProbes consecutive failures take a region out of service despite a fresh status, as when the gateway
-	// hangs but gossip works. At 10% packet loss up to 19% of probes fail (a handshake packet is lost and the
-	// retransmission is late): two in a row every 14 s, eight once in three days.
+	// shunProbes consecutive failures take a region out of service despite a fresh status, as when
+	// the gateway hangs but gossip works. At 10% packet loss up to 19% of probes fail (a handshake
+	// packet is lost and the retransmission is late). Two would then fail in a row every 14 s, but
+	// eight only once in three days.
 	shunProbes = 8
 
 	// returnProbes consecutive successes restore a lost region. A restarting gateway may answer just once.
 	returnProbes = 2
 
-	// DefaultHold is the hold-down after a region's first loss. It is long enough to catch an immediate second
-	// failure, and shorter than the 20 s TTL that delays returning clients anyway.
+	// DefaultHold is the hold-down after a region's first loss: the time for which the recovered
+	// region takes only overflow traffic. It is long enough to catch an immediate second failure,
+	// and shorter than the 20 s TTL that delays returning clients anyway.
 	DefaultHold = 15 * time.Second
 
 	// longestHold caps the hold-down, which doubles with each loss as in route flap damping (RFC 2439). A flapping
@@ -111,8 +113,9 @@ const (
 // probe. A draining or leaving region keeps that state while either signal is good. A lost region needs two
 // consecutive successes to recover, and then enters hold-down.
 //
-// A region that is down from here stays in service if a majority of directors reach it a second later. Without a
-// majority, [Inputs.limitRemovals] bounds how much capacity one director removes.
+// A region that this director sees as down stays in service if a majority of directors still reach
+// it a second later. Without a majority, [Inputs.limitRemovals] bounds how much capacity one
+// director removes.
 //
 // An operator's drain overrides both signals.
 func Judge(in Inputs, now time.Time) []Verdict {
@@ -197,8 +200,9 @@ func evaluateSignals(r *regions.Region, probe Probe, now time.Time) Verdict {
 	return v
 }
 
-// JudgeRelayed evaluates health from relayed statuses alone, as gateways receive them by push/pull. Regions with a
-// status younger than within are ready at half confidence; the others are lost.
+// JudgeRelayed evaluates health from relayed statuses alone, as gateways receive them by push/pull.
+// The argument within limits the age of a status: regions with a newer one are ready at half
+// confidence, and the others are lost.
 func JudgeRelayed(s regions.Snapshot, now time.Time, within time.Duration) []Verdict {
 	var out []Verdict
 	for _, r := range s.Regions() {

@@ -6,8 +6,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// applyHoldDown tracks losses and recoveries and puts a recovered region in hold-down, unless a peer reached it
-// throughout (steady). An announced shutdown does not count as a loss.
+// applyHoldDown tracks losses and recoveries and puts a recovered region in hold-down, unless steady
+// is set, meaning that a peer director could reach it all along. An announced shutdown does not
+// count as a loss.
 func (v *Verdict) applyHoldDown(old *Verdict, now time.Time, first time.Duration, steady bool) {
 	if old == nil {
 		return
@@ -49,7 +50,8 @@ func steadyRegions(all []Verdict) []regions.ID {
 	return out
 }
 
-// holdDuration returns first, doubled for each further loss, up to longestHold.
+// holdDuration returns the initial hold-down (first), doubled for each further loss, up to
+// longestHold.
 func holdDuration(first time.Duration, losses int) time.Duration {
 	if losses <= 0 {
 		return 0

@@ -151,8 +151,8 @@ func tier(v Verdict, pods bool) Tier {
 	}
 }
 
-// apex returns each region's supply summed over its models, in the best tier of any. A region that lacks a common
-// model is demoted if another region has them all.
+// apex returns each region's supply summed over its models. The region gets the best tier that it
+// has for any model. A region that lacks a common model is demoted if another region has them all.
 func (p *planner) apex(t *Table) []Supply {
 	out := make([]Supply, len(p.regions))
 	lacks := make([]bool, len(p.regions))
@@ -221,7 +221,7 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 	for c := range p.in.Cells {
 		b := p.divide(f.x[c])
 		s.rows[c] = row{buckets: b.draw, sum: b.sum, ranked: ranked[c], rtt: p.rtt[c], pure: b.turns == nil}
-		if p.in.Cells[c].Known { // unlocated cells are split for lack of an RTT, not of capacity, and need no rotation
+		if p.in.Cells[c].Known { // only located cells rotate: the others are split because their RTTs tie, not for capacity
 			s.rows[c].turns = b.turns
 		}
 	}

@@ -8,15 +8,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// confirmDelay is how long after a local loss a peer's view must arrive to contradict it. Peers detect a real
-// loss within 0.7 s and publish it at once.
+// confirmDelay is the minimum time between this director losing a region and a peer's report that
+// may count against that loss. Peers detect a real loss within 0.7 s and publish it at once.
 const confirmDelay = time.Second
 
 // isDown reports whether the health signals take the region out of service.
 func (v *Verdict) isDown() bool { return v.State == Lost || v.State == Degraded && v.Confidence == 0 }
 
-// applyQuorum restores a region that is down from here if a majority of directors reach it. The region is out
-// until they report: waiting for them would delay every real failover by a second.
+// applyQuorum restores a region that this director sees as down if a majority of directors reach it.
+// The region is out of service until they report: waiting for them before removing it would delay
+// every real failover by a second.
 func (v *Verdict) applyQuorum(old *Verdict, in *Inputs, now time.Time) {
 	if !v.isDown() {
 		return
@@ -52,10 +53,12 @@ const (
 	removalWindow = time.Minute
 )
 
-// limitRemovals keeps regions in service that are down from here but alive according to peers: all of them if
-// more than half of all slots are down, otherwise those beyond a third of all slots per [removalWindow]. A local
-// network failure is then the likelier cause, and the remaining regions would be overloaded. One region may always
-// be removed per window. Regions that no peer sees are removed without limit.
+// limitRemovals limits the removal of regions that this director sees as down but peers see as
+// alive. If more than half of all slots are down, all such regions stay in service. Otherwise they
+// are removed up to a third of all slots per [removalWindow]. Beyond these limits a local network
+// failure is the likelier cause, and the remaining regions would be overloaded. One region may
+// exceed the one-third limit if it is the first in its window. Regions that no peer sees are removed
+// without limit.
 func (in *Inputs) limitRemovals(all []Verdict, merged []regions.Region, now time.Time) {
 	var gone, slots int64
 	var alone []int

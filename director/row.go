@@ -79,9 +79,9 @@ func newRowMaker(ids []regions.ID) *rowMaker {
 	return &rowMaker{ids: ids, made: map[string]*split{}, pure: make([]*split, len(ids)), scoreCache: map[int][]bucketScore{}}
 }
 
-// row gives each region exactly its count of buckets, moving few buckets when counts change. It takes (bucket,
-// region) pairs by descending rendezvous score while both are available. In this stable matching, a change of one
-// displaces at most one bucket per region.
+// row gives each region exactly its count of buckets, moving few buckets when counts change. It
+// takes (bucket, region) pairs by descending rendezvous score while both are available. In this
+// stable matching, changing a count by one displaces at most one bucket per region.
 func (m *rowMaker) row(n counts) *split {
 	key := make([]byte, 0, 4*len(n))
 	for i, c := range n {

@@ -8,21 +8,23 @@ import (
 
 // Load shedding parameters.
 const (
-	// shedWithin is the width of the shedding ramp, in standard deviations of a full region's load (the square
-	// root of its slots). The ramp is quadratic, because overreacting to a small excess causes oscillation. It was
-	// tuned on 144 slots, where it spans 22 points: at 15 steady-state plans changed more, and at 25 surges queued
-	// longer. shedMost caps the width, in millionths; without it the backlog after losing most pods lasts a third
-	// longer.
+	// shedWithin is the width of the shedding ramp, in standard deviations of a full region's load
+	// (the square root of its slots). The ramp is quadratic, because overreacting to a small excess
+	// causes oscillation. It was tuned on 144 slots, where it spans 22 percentage points of
+	// utilization. With 15 points, plans changed more under steady load; with 25, surges queued
+	// longer. shedMost caps the width, in millionths; without it the backlog after losing most pods
+	// lasts a third longer.
 	shedWithin, shedMost = 2.65, 300_000
 
-	// shedSlots is the smallest capacity that sheds load. In smaller regions one resolver's clients are too coarse
-	// a step.
+	// shedSlots is the smallest capacity that sheds load. In smaller regions moving even one
+	// resolver's clients shifts too much of the load.
 	shedSlots = 40
 )
 
-// admitFractions returns the fraction of each region's capacity offered to new clients, in millionths. It falls
-// once utilization exceeds both the target and the tier's average. Capacity in hold-down is left out of that
-// average, so the other regions fill up instead of trading clients.
+// admitFractions returns the fraction of each region's capacity offered to new clients, in
+// millionths. It falls once utilization exceeds both the target and the tier's average. Capacity in
+// hold-down is left out of that average, so the other regions fill up instead of shedding clients to
+// each other.
 //
 // The split assumes steady, known load. Shedding corrects the rest within a TTL: surges, backlogs after GPU loss,
 // and clients that ignore DNS. NS1 uses a similar ramp, but also sheds when all regions are equally full.

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// SpillLifetime is how long a gateway may use a spill row: enough to survive a restart of all directors,
-	// without following an outdated plan for long.
+	// SpillLifetime is how long a gateway may use a spill row (its spillover targets for one model):
+	// enough to survive a restart of all directors, without following an outdated plan for long.
 	SpillLifetime = 30 * time.Second
 
 	// maxSpillTargets limits the size of a row. Requests are forwarded only one hop, so further targets are not
@@ -56,7 +56,7 @@ func (t *Table) spillShare(region int) (part regions.Permille, last bool) {
 	return regions.Whole, p.Verdict.Held()
 }
 
-// targets returns the healthy regions nearest to from, by RTT plus queue wait.
+// targets returns the healthy regions nearest to the source region (from), by RTT plus queue wait.
 func (t *Table) targets(s *Service, from int, rtt []regions.Micros) []regions.SpillTarget {
 	type target struct {
 		region int
@@ -91,9 +91,10 @@ func (t *Table) targets(s *Service, from int, rtt []regions.Micros) []regions.Sp
 // arrivals.
 const loadTolerance regions.Permille = 100
 
-// leave returns the fraction of a region's load that should reconnect elsewhere: the excess over its plan, or
-// everything if other regions are in a better tier. It is zero within the plan, because closing connections in
-// only one region would skew load toward the others. Load added since a freeze is not excess.
+// leave returns the fraction of a region's load that should reconnect elsewhere: the excess over its
+// plan, or everything if other regions are in a better tier. It is zero while the load is within the
+// planned load, because closing connections in only one region would skew load toward the others.
+// Load added since a freeze is not excess.
 func leave(s *Service, source int) regions.Permille {
 	have := s.Supply[source]
 	load := min(have.Load, have.Now)

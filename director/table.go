@@ -152,9 +152,9 @@ func (t *Table) Models() []regions.ModelName {
 	return out
 }
 
-// Choice returns the candidates for routing individual networks by measured RTT. serving lists the regions with
-// the most models in common (all models if common is empty). open lists those that currently accept all their
-// nearest clients; see [Table.Beside].
+// Choice returns the candidates for routing individual networks by measured RTT. serving lists the
+// regions that serve the largest number of the given common models (or of all models, if none are
+// given). open lists those that currently accept all their nearest clients; see [Table.Beside].
 func (t *Table) Choice(common []regions.ModelName) (serving, open []regions.ID) {
 	if len(common) == 0 {
 		common = t.Models()

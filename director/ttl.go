@@ -66,7 +66,8 @@ func (p *planner) chooseTTLs(s *Service) []time.Duration {
 // threshold would keep changing the TTL, and with it the table, signed answers and gossip.
 const shortTTLRetention = 5 * time.Minute
 
-// retainShortTTL returns the lower of needs and any recently needed TTL, and records it for the next plan.
+// retainShortTTL returns the lower of the TTL needed now (needs) and any recently needed TTL, and
+// records it for the next plan.
 func (p *planner) retainShortTTL(region regions.ID, key regions.ModelName, needs time.Duration) time.Duration {
 	now := ShortTTL{region, key, needs, p.now}
 	if i, had := slices.BinarySearchFunc(p.in.Control.Short, now, ShortTTL.compare); had {
@@ -80,8 +81,8 @@ func (p *planner) retainShortTTL(region regions.ID, key regions.ModelName, needs
 	return now.TTL
 }
 
-// headroomTTL returns how long the region's headroom lasts, capped at most. It is rounded down to minTTL times a
-// power of two, so the table does not change with every request.
+// headroomTTL returns how long the region's headroom lasts, up to the given maximum. It is rounded
+// down to minTTL times a power of two, so the table does not change with every request.
 func (s *Supply) headroomTTL(most time.Duration) time.Duration {
 	load := max(s.Load, s.Planned)
 	if load == 0 || s.Capacity == 0 {

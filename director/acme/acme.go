@@ -22,13 +22,14 @@ const (
 	// Lifetime is how long a record is kept unless removed. Authorities read it within minutes, and clients that
 	// retry set it again.
 	Lifetime = time.Hour
-	// maxRecords allows thirty regions to renew four-name certificates within an hour, and fits in one gossip
-	// record.
+	// maxRecords is enough for thirty regions to each renew a certificate with four names within an
+	// hour, and small enough to fit in one gossip record.
 	maxRecords    = 150
 	maxNameLength = 253
 	// Wait is the timeout for all peers to acknowledge a change.
 	Wait = 2 * time.Second
-	// resendInterval covers packet loss while allowing a distant peer 300 ms to respond.
+	// resendInterval is the delay before resending an unacknowledged change, in case of packet loss.
+	// It allows a distant peer 300 ms to respond.
 	resendInterval = 350 * time.Millisecond
 )
 
@@ -208,7 +209,7 @@ func (b *Book) missing() (updated <-chan struct{}, out []string) {
 func (b *Book) Hear(director string, payload []byte) error {
 	var s syncMessage
 	if err := json.Unmarshal(payload, &s); err != nil {
-		return fmt.Errorf("ACME challenge records: %w", err)
+		return fmt.Errorf("decode ACME challenge records: %w", err)
 	}
 	if len(s.Records) > maxRecords {
 		return fmt.Errorf("received %d ACME challenge records, the limit is %d", len(s.Records), maxRecords)
@@ -243,7 +244,7 @@ func (b *Book) publish(asks bool) error {
 	b.mu.Unlock()
 	payload, err := json.Marshal(syncMessage{all, asks})
 	if err != nil {
-		return fmt.Errorf("ACME challenge records: %w", err)
+		return fmt.Errorf("encode ACME challenge records: %w", err)
 	}
 	return b.opts.Publish(payload)
 }

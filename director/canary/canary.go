@@ -56,7 +56,8 @@ func (m Move) String() string {
 	return fmt.Sprintf("%s: %.0f %% of clients would be rerouted; the largest group is in %s, moving from %s to %s", name, 100*m.Part, m.Cell, m.From, m.To)
 }
 
-// Compare returns a Move for each name in now that is routed differently in then, largest first.
+// Compare returns a Move for each name that the proposed view (then) routes differently from the
+// current view (now), largest first.
 func Compare(now, then *View, places []Place) []Move {
 	var out []Move
 	for _, label := range slices.Sorted(maps.Keys(now.Names)) {

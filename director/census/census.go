@@ -15,8 +15,8 @@ import (
 const (
 	// maxBlocks limits the address blocks stored per agent, to about 1 MB. Further blocks are ignored.
 	maxBlocks = 8192
-	// idleThreshold is the decayed count, in thousandths of a request, below which a block is idle. Reaching it
-	// takes a few minutes.
+	// idleThreshold is the decayed count, in thousandths of a request, below which a block is idle.
+	// A count decays to this level in a few minutes.
 	idleThreshold = 100
 	// rttRetention is how long an idle block's RTT is kept, as in agents. Forgetting it sooner would keep sending
 	// clients back to a region that they left for its high RTT.
@@ -65,7 +65,7 @@ type Census struct {
 	stale     []uint32 // paths whose medians must be recomputed
 	sums      uint32   // number of calls to Sum
 	misplaced map[netip.Prefix]Misplaced
-	// tracked holds the networks that were rerouted or recently on trial.
+	// tracked holds the networks that are rerouted or recently had a trial; see [Nearer].
 	tracked    map[netip.Prefix]*trackedNetwork
 	closed     map[regions.ID]time.Time // when each formerly open region was last closed
 	scanCursor int                      // last network examined by Nearer
@@ -104,7 +104,7 @@ type networkKey struct {
 
 type block struct {
 	network, path uint32
-	unit, scout   bool // whether it is a single client prefix, and an exploration prefix
+	unit, scout   bool // unit: a single client prefix; scout: an exploration prefix
 	at            time.Time
 	rtt           regions.Micros
 	loads         []load // nil when idle
@@ -261,7 +261,7 @@ func (c *Census) locate(at networkKey) regions.CellID {
 	return cmp.Or(at.country, regions.UnknownCell)
 }
 
-// setMap relocates all networks if the map has changed.
+// setMap looks up the cell of every network again if the map has changed.
 func (c *Census) setMap(by Map) {
 	if by == c.by {
 		return

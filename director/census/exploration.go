@@ -2,11 +2,13 @@ package census
 
 import "time"
 
-// explorationTimeout is how long to wait for exploration prefixes to reach a region.
+// explorationTimeout is how long to wait for exploration prefixes to reach a region. These are the
+// client prefixes that directors send to a region only to measure the RTT.
 const explorationTimeout = time.Hour
 
-// trackExploration records when exploration of the path began, given the cell's number of active exploration
-// prefixes. This cannot be inferred later, once the whole cell uses the region.
+// trackExploration records when exploration of the path began, given the cell's number of active
+// exploration prefixes. The start time cannot be inferred later, once the whole cell uses the
+// region.
 func (w *pathStats) trackExploration(now time.Time, active int) {
 	switch {
 	case w.scouts == 0:
@@ -28,8 +30,8 @@ func (w *pathStats) explored(now time.Time) bool {
 	return !w.since.IsZero() && (w.scouts >= minBlocks || now.Sub(w.since) > explorationTimeout)
 }
 
-// representative reports whether the exploration prefixes are a fair sample of the cell: numerous enough, and
-// steered here instead of self-selected.
+// representative reports whether the exploration prefixes are a fair sample of the cell: enough of
+// them were measured, and they reached the region because a director steered them there.
 func (w *pathStats) representative() bool {
 	return !w.since.IsZero() && w.exploration.count >= minBlocks
 }

@@ -17,12 +17,13 @@ const (
 	// revertDelay is how long measurements must contradict a relocation before it is undone or replaced, which
 	// limits flapping. Agents keep the minimum RTT over 10 to 20 minutes, so a shorter delay would gain little.
 	revertDelay = 5 * time.Minute
-	// maxMoved limits the networks relocated to one region, and so what a lying region can attract. It equals a
-	// /16, the typical size of a database error.
+	// maxMoved limits the networks relocated to one region, and so the traffic that a region can
+	// attract with false RTTs. 256 networks make a /16, the typical size of a GeoIP database error.
 	maxMoved = 256
 )
 
-// Corrected is a [Map] with measured corrections applied. [regions.CellID.Home] gives a corrected cell's original.
+// Corrected is a [Map] with measured corrections applied. [regions.CellID.Home] maps a corrected
+// cell back to the original one.
 type Corrected interface {
 	Map
 	// Home returns an address's cell before corrections, and whether an operator override set it.

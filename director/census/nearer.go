@@ -13,17 +13,19 @@ const (
 	// reopenDelay is how long a reopened region must stay open before traffic patterns are trusted. Until then
 	// clients keep connections to their failover region.
 	reopenDelay = 6 * time.Minute
-	// One in onTrial of a country's networks may be on trial at once. If none follows its answer, 6% of the
-	// country's load is misplanned, within the 15% headroom.
+	// onTrial limits concurrent trials to one in this many of a country's networks. Even if none of
+	// them goes to its trial region, only 6% of the country's load is planned for the wrong region,
+	// which is within the 15% headroom.
 	onTrial = 16
 	// maxTracked bounds tracked networks to about 25 MB of memory and 1.5 MB of state file.
 	maxTracked = 1 << 16
-	// scanBatch is the number of networks examined per survey, besides those on trial: two full agents, or a
-	// million networks in five minutes.
+	// scanBatch is the number of networks examined per survey, besides those on trial. It equals two
+	// full agent tables, and covers a million networks in five minutes.
 	scanBatch = 1 << 14
 )
 
-// Nearer is a network routed to a different region than the rest of its country.
+// Nearer is a network routed to a different region than the rest of its country, either because that
+// region has a lower RTT or as a trial: a temporary reroute to measure the RTT.
 type Nearer struct {
 	Network netip.Prefix
 	Cell    regions.CellID // according to the GeoIP map
@@ -38,7 +40,8 @@ func (n *Nearer) To() regions.ID { return cmp.Or(n.Trial, n.Region) }
 type Distances interface {
 	// Own returns a cell's default regions.
 	Own(cell regions.CellID) []regions.ID
-	// Nearer returns a region nearer to the network than its cell's default, or "". was is the previous result.
+	// Nearer returns a region nearer to the network than its cell's default, or "". The argument was
+	// holds the previous result.
 	Nearer(cell regions.CellID, trips []regions.Reach, was regions.ID) regions.ID
 	// Promising returns an untried region that may be nearer than all measured ones, or "".
 	Promising(cell regions.CellID, trips []regions.Reach, tried func(regions.ID) bool) regions.ID
@@ -73,7 +76,8 @@ func (c *Census) Nearer(now time.Time, by Corrected, model Distances, open []reg
 	return c.nearer()
 }
 
-// steady returns a predicate for regions that have been open for [reopenDelay], or ever since they first opened.
+// steady returns a function that reports whether a region has been open (accepting all its nearest
+// clients) for at least [reopenDelay], or without a break since it first opened.
 func (c *Census) steady(now time.Time, open []regions.ID) func(regions.ID) bool {
 	for region := range c.closed {
 		if !slices.Contains(open, region) {

@@ -12,7 +12,8 @@ import (
 type Memory struct {
 	// Misplaced lists the relocated networks.
 	Misplaced []Misplaced
-	// Nearer lists the networks measured to be nearer to another region, keyed by [regions.CellNearer].
+	// Nearer lists the networks that have a lower RTT to another region than to their country's
+	// default. Each key is a cell ID built by [regions.CellNearer].
 	Nearer map[regions.CellID][]netip.Prefix
 }
 

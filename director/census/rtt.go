@@ -11,13 +11,14 @@ import (
 // pathStats holds RTT statistics between a cell's client prefixes and a region.
 type pathStats struct {
 	stale bool // a sample was added, removed or changed
-	// samples is scratch space for measure. last and agents count the contributing agents.
+	// samples is scratch space for measure. agents counts the agents that contributed samples, and
+	// last is the most recent of them.
 	samples  []rttSample
 	last     *agent
 	agents   int
 	networks int // approximate: counted once per reporting agent
-	// overall is the median over all measured networks, and exploration that over the exploration prefixes, of
-	// which there are scouts.
+	// overall is the median over all measured networks, and exploration is the median over the
+	// exploration prefixes only. scouts is the number of exploration prefixes.
 	overall, exploration medianRTT
 	scouts               int
 	published            regions.Reach // result of the last Sum; Blocks is 0 if there was none
@@ -37,8 +38,8 @@ type medianRTT struct {
 	rtt   regions.Micros
 }
 
-// medianOf bisects the value range. For thousands of samples of any distribution, this is four times faster than
-// sorting.
+// medianOf finds the median by bisecting the value range. For thousands of samples of any
+// distribution, this is four times faster than sorting.
 func medianOf(all []regions.Micros) medianRTT {
 	if len(all) == 0 {
 		return medianRTT{}

@@ -9,9 +9,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
-// Elsewhere returns, per model, the fraction of recent requests that came from the prefix and went to other
-// regions than the given one: the load that a pin would add to it. Aggregated blocks are prorated by address
-// count.
+// Elsewhere returns, per model, the fraction of recent requests that came from the prefix and did
+// not go to the given region. This is the load that pinning the prefix would add to that region.
+// Aggregated blocks are prorated by address count.
 func (r *Reader) Elsewhere(from netip.Prefix, than regions.ID) map[regions.ModelName]float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()

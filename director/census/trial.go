@@ -11,7 +11,8 @@ const (
 	// trialFor is how long to wait for a network to appear at a trial region. Connections last five minutes, and
 	// agents report a network after ten requests. Networks whose resolver sends no client subnet never appear.
 	trialFor = 15 * time.Minute
-	// trialAgain is the delay before repeating a trial. Agents accumulate a quiet network's requests over a day.
+	// trialAgain is the delay before repeating a trial. Agents accumulate a low-traffic network's
+	// requests over a day.
 	trialAgain = 6 * time.Hour
 	// maxTrials limits the regions tried per trialAgain. Four RTTs are enough to locate a network.
 	maxTrials = 3
@@ -26,7 +27,7 @@ type trackedNetwork struct {
 	nearer, trial regions.ID
 	tried         []trialStart // recent trials, oldest first
 	seen          time.Time    // last request; zero if none since startup
-	missed        time.Time    // when its requests stopped reaching the open nearer region
+	missed        time.Time    // when its requests stopped reaching the nearer region although that was open
 	checked       time.Time    // when it left its home region or was last measured there
 	recheckAfter  time.Duration
 }
@@ -89,7 +90,7 @@ func (f *trackedNetwork) evaluate(now time.Time, s *observation, model Distances
 		return !steady(region) || slices.ContainsFunc(f.tried, func(v trialStart) bool { return v.region == region })
 	}
 	switch {
-	case f.trial != "" || home < 0 || !s.at(f.nearer) && !slices.ContainsFunc(own, s.at): // reports from a third region cannot start a trial
+	case f.trial != "" || home < 0 || !s.at(f.nearer) && !slices.ContainsFunc(own, s.at): // a trial starts only from the default or the nearer region
 		return ""
 	case f.nearer != "" && now.Sub(f.checked) >= f.recheckAfter:
 		return own[home]

@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// Delay is the time for a plan change to show in a region's load: a 20 s TTL plus reporting and planning. With
-	// less, a false claim could be granted several doublings before its queue shows.
+	// Delay is the time for a plan change to show in a region's load: a 20 s TTL plus reporting and
+	// planning. With a shorter delay, the grant of a region that overstates its capacity could
+	// double several times before a queue exposes the error.
 	Delay = 25 * time.Second
 	// completionWindow is how long a completed request counts as evidence of work. It exceeds the duration of
 	// long responses.
@@ -55,7 +56,7 @@ func dayOf(now time.Time) int64 { return now.Unix() / int64(24*time.Hour/time.Se
 // no queue, otherwise its in-flight load. Plans leave headroom, so a healthy region is never full, while an
 // overrated one builds a queue.
 func (a *Account) demonstrated(w Work) regions.MilliSlots {
-	const part = 4 // busy is a quarter of the grant in flight; a short queue is a quarter of the in-flight load
+	const part = 4 // busy: in flight >= grant/4; almost no queue: queued <= in flight/4
 	if part*w.InFlight >= a.Granted && part*w.Queued <= w.InFlight {
 		return a.Granted
 	}
@@ -85,12 +86,12 @@ func (a Account) Next(w Work, now time.Time) Account {
 	return a
 }
 
-// Past returns an account whose history justifies a grant of slots.
+// Past returns an account whose history justifies granting the given number of slots.
 func Past(id regions.ID, m regions.ModelName, slots regions.MilliSlots, now time.Time) Account {
 	return Account{Region: id, Model: m, Day: dayOf(now)}.grant(slots, now)
 }
 
-// grant trusts a claim without evidence.
+// grant trusts the claimed capacity without evidence of work.
 func (a Account) grant(claimed regions.MilliSlots, now time.Time) Account {
 	most := &a.Most[a.Day%days]
 	*most = max(*most, (claimed+1)/2)

@@ -90,7 +90,8 @@ func Countries() ([]regions.Cell, error) {
 	return cells[unknown+1:], nil
 }
 
-// HasCountry reports whether a country has a centroid. Addresses in the others are in the unknown cell.
+// HasCountry reports whether a country has a centroid. Addresses in countries without one are in the
+// unknown cell.
 func HasCountry(code string) bool {
 	cells, err := Countries()
 	return err == nil && slices.ContainsFunc(cells, func(c regions.Cell) bool { return string(c.ID) == code })

@@ -3,7 +3,7 @@ package geo
 import (
 	"bytes"
 	"compress/gzip"
-	_ "embed" // the country by address
+	_ "embed" // the address-to-country database
 	"fmt"
 	"io"
 	"net/netip"

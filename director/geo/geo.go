@@ -49,7 +49,7 @@ const (
 	minScope6 = 20
 )
 
-// maxFile is twice the size of the largest city databases.
+// maxFile limits the size of a database file, to twice that of the largest city databases.
 const maxFile = 1 << 30
 
 // Open validates and reads a MaxMind-format database: City, Country, Enterprise and compatible types, or a flat

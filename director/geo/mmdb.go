@@ -44,7 +44,8 @@ type record struct {
 // country returns the upper-case country code, or "".
 func (r *record) country() string { return strings.ToUpper(cmp.Or(r.Code, r.Country.Code)) }
 
-// subdivision returns the state, county and coordinates. state is empty if it or the coordinates are missing.
+// subdivision returns the state, county and coordinates. state is empty if the state name or the
+// coordinates are missing.
 func (r *record) subdivision() (state, county string, at regions.Location) {
 	state, county, lat, lon := r.State, r.County, r.Lat, r.Lon
 	if n := len(r.Subdivisions); n > 0 {

@@ -15,8 +15,9 @@ type Move struct {
 	At   regions.Location // location of Cell
 }
 
-// WithMoves returns a map with moves, which must be sorted by prefix, replacing any earlier ones. It skips
-// overridden prefixes, and moves whose home cell does not match because they were derived from another database.
+// WithMoves returns a map in which the given moves replace any earlier ones. They must be sorted by
+// prefix. A move is skipped if its prefix is overridden, or if its home cell does not match because
+// it was derived from another database.
 func (m *Map) WithMoves(moves []Move) *Map {
 	if m.before != nil {
 		m = m.before

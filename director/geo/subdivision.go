@@ -30,7 +30,8 @@ type subdivisionKey struct {
 	state, county string // county may be empty
 }
 
-// subdivisions collects the subdivisions of all countries. Their indices follow the countries'.
+// subdivisions collects the subdivisions of all countries. Their indices come after those of the
+// countries.
 type subdivisions struct {
 	cells     []regions.Cell // the countries, and the unknown cell
 	all       []subdivision
@@ -49,8 +50,9 @@ func newParts(cells []regions.Cell, wanted []regions.CellID) *subdivisions {
 	}
 }
 
-// number returns a subdivision's index, or its country's if a limit is exceeded. A county is merged into its state
-// unless it is wanted; its ID then has both, as in "GB-ENG/LND".
+// number returns a subdivision's index, or its country's if a limit is exceeded. A county is merged
+// into its state unless it is wanted; a wanted county's ID names both state and county, as in
+// "GB-ENG/LND".
 func (p *subdivisions) number(x subdivisionKey) uint16 {
 	if n, ok := p.numbers[x]; ok {
 		return n

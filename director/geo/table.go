@@ -82,7 +82,8 @@ func (t *table) find(unit uint64) (cell uint16, scope int) {
 			end = middle
 		}
 	}
-	// A block of 2^k units excludes a unit if the two differ above the last k bits.
+	// The aligned block of 2^k units around unit excludes a neighbouring step if that step's closest
+	// unit differs from unit above the low k bits.
 	k := t.bits - t.min
 	if start := t.steps[i].start(); start > 0 {
 		k = min(k, bits.Len64(unit^(start-1))-1)

@@ -52,7 +52,7 @@ type Decision struct {
 const (
 	// writeEvery is the flush interval, and so the most that a crash can lose.
 	writeEvery = time.Second
-	// maxPending bounds buffered decisions to one second of a busy redirector.
+	// maxPending bounds buffered decisions to what a busy redirector makes in one second.
 	maxPending = 10_000
 	// maxPlans bounds the plans buffered while the disk hangs. At most ten arrive per second.
 	maxPlans = 100
@@ -73,12 +73,12 @@ type Journal struct {
 	broken bool // the last write failed
 }
 
-// Open opens or creates a journal limited to most bytes. failed is called for each failed write and dropped
-// decision.
+// Open opens or creates a journal whose size limit in bytes is given by most. failed is called for
+// each failed write and dropped decision.
 func Open(path string, most int64, log *slog.Logger, failed func()) (*Journal, error) {
 	r, err := openRing(path, most)
 	if err != nil {
-		return nil, fmt.Errorf("journal: %w", err)
+		return nil, fmt.Errorf("open journal: %w", err)
 	}
 	return &Journal{ring: r, log: log, failed: failed}, nil
 }

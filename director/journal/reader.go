@@ -50,7 +50,7 @@ func entries(f *os.File) iter.Seq[entryRef] {
 func (s entryRef) content(into any) error {
 	packed := make([]byte, s.length)
 	if _, err := s.file.ReadAt(packed, s.from); err != nil {
-		return fmt.Errorf("journal: %w", err)
+		return fmt.Errorf("read journal: %w", err)
 	}
 	if crc32.ChecksumIEEE(packed) != s.sum {
 		return errors.New("journal: an entry is damaged")
@@ -77,7 +77,7 @@ func openReader(path string) (*reader, error) {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			r.close()
-			return nil, fmt.Errorf("journal: %w", err)
+			return nil, fmt.Errorf("open journal: %w", err)
 		default:
 			r.files = append(r.files, f)
 		}

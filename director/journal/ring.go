@@ -23,9 +23,9 @@ import (
 // magic starts each journal file and guards against overwriting unrelated files.
 const magic = "rhumb-journal 1\n"
 
-// A journal consists of the files path and path+".old". The first replaces the second on reaching half the size
-// limit. Each is a sequence of entries: a header followed by compressed JSON. An incomplete tail is truncated on
-// open.
+// A journal consists of the files path and path+".old". When path reaches half the size limit, it
+// replaces the old file. Each file is a sequence of entries: a header followed by compressed JSON.
+// An incomplete tail is truncated on open.
 
 // kind is an entry's type tag.
 type kind byte
@@ -47,7 +47,8 @@ type entry struct {
 
 const (
 	headSize = 1 + 8 + 8 + 4 + 4
-	// maxEntry is far above the roughly 200 KB of a plan with a hundred regions and thousands of cells.
+	// maxEntry limits the size of an entry. It is far above the roughly 200 KB of a plan with a
+	// hundred regions and thousands of cells.
 	maxEntry = 64 << 20
 )
 

@@ -11,7 +11,8 @@ const maxOverestimate regions.Micros = 34_000
 // not modify them.
 func (m *Matrix) Bounds() [][]regions.Micros { return m.bounds }
 
-// computeBounds must run after reaches have been applied to the rows.
+// computeBounds fills m.bounds. It must run after the measured RTTs (reaches) have been applied to
+// the rows.
 func (m *Matrix) computeBounds(reaches []regions.Reach) {
 	m.bounds = make([][]regions.Micros, len(m.of))
 	for k := range reaches {

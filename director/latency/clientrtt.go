@@ -3,13 +3,16 @@ package latency
 import "github.com/rhumb-lb/rhumb/regions"
 
 const (
-	// priorBlocks is the estimate's minimum weight, in address blocks, against a higher measured RTT.
+	// priorBlocks is the minimum weight, in address blocks, that the distance estimate gets when it
+	// is blended with a higher measured RTT.
 	priorBlocks = 10
-	// maxAboveEstimate caps how far a measurement can exceed the estimate; more indicates queueing or a lie. A
-	// tenth of real region pairs are 53 ms above, and a last mile can add as much.
+	// maxAboveEstimate caps how far a measurement can exceed the estimate; more indicates queueing
+	// or a false report. A tenth of real region pairs are 53 ms above their estimate, and a client's
+	// last mile can add as much again.
 	maxAboveEstimate regions.Micros = 200_000
-	// maxBelowEstimate caps how far one region can lower a country's estimate: a fast last mile plus a top-decile
-	// route. It bounds the harm from a lying region even where cables take long detours.
+	// maxBelowEstimate caps how far one region can lower a country's estimate. It allows for a fast
+	// last mile plus a route among the fastest 10%. It bounds the harm from a lying region even
+	// where cables take long detours.
 	maxBelowEstimate regions.Micros = 45_000
 	// extent is the radius in metres around a country's centroid that contains 99% of clients.
 	extent = 2_500_000
@@ -84,8 +87,9 @@ func (m *Matrix) samples(reaches []regions.Reach) []sample {
 	return out
 }
 
-// refuse marks regions for which most blocks have impossible RTTs, or most distant countries are below
-// [plausibleFloor]. For real regions the latter share is at most a third.
+// refuse marks the regions whose client RTTs are ignored: those for which most blocks have
+// impossible RTTs, or most distant countries are below [plausibleFloor]. For real regions, at most a
+// third of distant countries are below it.
 func (m *Matrix) refuse(all []sample) {
 	type sum struct{ blocks, odd, far, near int }
 	sums := make([]sum, len(m.at))
@@ -125,7 +129,7 @@ func (m *Matrix) Least(country regions.CellID, region regions.ID) regions.Micros
 	return least(m.paths[i][j].metres)
 }
 
-// least returns the lowest possible RTT from a country whose centroid is metres away.
+// least returns the lowest possible RTT from a country whose centroid is at the given distance.
 func least(metres int64) regions.Micros { return Floor(max(0, metres-extent)) }
 
 // triangleBound returns the lower bound on all[k] implied by the cell's other samples, which must be adjacent in

@@ -4,9 +4,10 @@ package latency
 
 import "github.com/rhumb-lb/rhumb/regions"
 
-// The prior is linear in distance for each pair of continents ([paces]), plus the client's last mile. On held-out
-// locations it explains 89% of RTT variance, against 78% for one global line. A tenth of RTTs are over 25 ms lower
-// and a tenth over 30 ms higher, so smaller differences need measurements.
+// The prior is linear in distance for each pair of continents ([paces]), plus the client's last
+// mile. On locations left out of the fit it explains 89% of RTT variance, against 78% for a single
+// worldwide slope. A tenth of RTTs are over 25 ms below the estimate and a tenth over 30 ms above
+// it, so smaller differences need measurements.
 const (
 	// fixedOverhead is the distance-independent RTT. Regions in one city measure 3 to 8 ms.
 	fixedOverhead regions.Micros = 6_000

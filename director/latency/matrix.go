@@ -39,7 +39,7 @@ type geometry struct {
 	ids    []regions.ID // ids, at and spots are indexed by region
 	at     []regions.Location
 	spots  []spot
-	of     []regions.Cell // of, paths and towns are indexed by cell and exclude [regions.CellAt] cells
+	of     []regions.Cell // this field, paths and towns are indexed by cell and exclude [regions.CellAt] cells
 	paths  [][]pathEstimate
 	towns  [][]town
 }

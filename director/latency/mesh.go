@@ -73,7 +73,7 @@ type near struct {
 // from appends a location's RTT to each region: the distance estimate, corrected by the residual of the nearest
 // region that measured the same destination.
 func (m *mesh) from(paths []pathEstimate, pairs []pair) []pair {
-	// One extra, since the destination may be among them.
+	// Keep one extra neighbour, since the destination itself may be one of the nearest regions.
 	var around [neighbours + 1]near
 	found, first := 0, len(pairs)
 	for j, path := range paths {

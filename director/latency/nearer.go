@@ -14,8 +14,9 @@ const (
 	tieMargin regions.Micros = 2_000
 	// scatter is the spread of last-mile RTTs. An error of this size halves a town's likelihood.
 	scatter regions.Micros = 10_000
-	// A trial needs a success chance above 1 in odds. A failure costs a detour for ten requests and one connection
-	// lifetime; a success removes the detour permanently.
+	// odds sets the threshold for a trial (rerouting a network to measure its RTT): the chance of
+	// finding a nearer region must exceed 1/odds. A failure costs a detour for ten requests and one
+	// connection lifetime; a success removes a detour permanently.
 	odds = 8
 )
 
@@ -83,8 +84,8 @@ func (m *Choice) first(t *town) int {
 	return slices.MinFunc(m.among, func(a, b int) int { return cmp.Compare(t.paths[a].backbone, t.paths[b].backbone) })
 }
 
-// Nearer returns a region measured to be nearer to a network than its country's default, or "". was is the
-// previous result.
+// Nearer returns a region measured to be nearer to a network than its country's default, or "". The
+// argument was holds the previous result.
 //
 // No region can claim a network on its own. The default or current region must supply a reference RTT, and other
 // RTTs are raised to the minimum possible from towns consistent with it. A lying region thus gains only networks
@@ -222,9 +223,10 @@ func (t *town) likelihood(trips []trip) int64 {
 	return int64(t.Share) << 48 / int64(off)
 }
 
-// preferMeasured makes each [regions.CellNearer] cell's own region its nearest. That fact was measured, whereas
-// the cell's location is a guess, and a slow last mile also affects unmeasured regions. Adding a sixteenth of
-// their RTT preserves the order of the others.
+// preferMeasured raises RTTs so that each [regions.CellNearer] cell is nearest to the region that it
+// names. That region was measured to be nearer, whereas the cell's location is a guess, and a slow
+// last mile also affects unmeasured regions. Every other region gets at least the named region's RTT
+// plus a sixteenth of its own, which keeps those regions in order.
 func (m *Matrix) preferMeasured() {
 	for i, c := range m.of {
 		own, placed := m.places[c.ID.Nearer()]

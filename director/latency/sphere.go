@@ -19,9 +19,9 @@ const (
 	one                 = 1 << 30
 )
 
-// metresPerUnit is two (the angle is halved) times the arc of one unit on the
-// mean radius R1 = 6,371,009 m of the GRS 80 ellipsoid (Moritz, Geodetic
-// Reference System 1980), in 2^38ths of a metre: 2*pi*R1/180/10^6/1024*2^38.
+// metresPerUnit converts half of a central angle to a distance, so it is twice the arc length of one
+// angle unit. It is in 2^38ths of a metre: 2*pi*R1/180/10^6/1024*2^38, where R1 = 6,371,009 m is the
+// mean radius of the GRS 80 ellipsoid (Moritz, Geodetic Reference System 1980).
 const (
 	metresPerUnit = 59_697_406
 	metresShift   = 38

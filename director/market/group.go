@@ -93,8 +93,8 @@ func (t *tree) priceArcs(i int32) int64 {
 	return least
 }
 
-// choose records as candidates the regions that cost at most more above group i's best. It returns the gap between
-// the best two.
+// choose records group i's candidates: the regions whose cost plus price is within a margin (more)
+// of the cheapest. It returns the gap between the best two.
 func (t *tree) choose(i int32, more int64) int64 {
 	least, g := t.priceArcs(i), &t.groups[i]
 	bound := least + more

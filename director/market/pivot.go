@@ -64,8 +64,8 @@ func (t *tree) pass() (moved bool) {
 	return moved
 }
 
-// widen rebuilds the candidates of groups that have a better region outside them. It skips groups for which prices
-// have not fallen enough to allow that.
+// widen rebuilds the candidate list of each group whose best region is not on that list. It skips a
+// group if prices have not fallen enough for an unlisted region to be better.
 func (t *tree) widen(before []int64, more int64) (found bool) {
 	fell := int64(0)
 	for at, price := range t.price {
@@ -76,7 +76,7 @@ func (t *tree) widen(before []int64, more int64) (found bool) {
 		now := g.here + t.price[g.at]
 		if now > max(t.bound[i]-fell, -t.clients[i].homeBonus()) && now > t.priceArcs(i) {
 			t.choose(i, more)
-			t.bound[i], found = math.MinInt64/2, true // the bound no longer relates to before, so always recheck
+			t.bound[i], found = math.MinInt64/2, true // the new bound is not based on the old prices, so always recheck
 		}
 	}
 	return found
@@ -85,8 +85,9 @@ func (t *tree) widen(before []int64, more int64) (found bool) {
 // ancestor is the lowest common ancestor of two nodes: a group or a region. The other field is -1.
 type ancestor struct{ group, place int32 }
 
-// pivot adds the arc from group i to region to, with cost loss and negative reduced cost gain. It pushes flow
-// around the resulting cycle and removes the arc that drops to zero.
+// pivot adds the arc from group i to the region given by to. loss is the arc's cost, and gain is its
+// reduced cost, which is negative. pivot pushes flow around the resulting cycle and removes the arc
+// whose flow drops to zero.
 func (t *tree) pivot(i, to int32, loss, gain int64) {
 	top := t.commonAncestor(i, to)
 	amount, place, group := t.leavingArc(i, to, top)
@@ -184,8 +185,8 @@ func (t *tree) childCost(i, at int32) int64 {
 	return g.here + t.price[g.at] - t.price[at]
 }
 
-// reverseFromGroup attaches group i to region to and reverses the parent links up to group last, whose arc leaves
-// the tree.
+// reverseFromGroup attaches group i below the region given by to, and reverses the parent links up
+// to group last, whose arc leaves the tree.
 func (t *tree) reverseFromGroup(i, to, last int32, loss, amount int64) {
 	for {
 		g := &t.groups[i]
@@ -204,7 +205,8 @@ func (t *tree) reverseFromGroup(i, to, last int32, loss, amount int64) {
 	}
 }
 
-// reverseFromRegion attaches region to below group i and reverses the parent links up to region last.
+// reverseFromRegion makes group i the parent of the region given by to, and reverses the parent
+// links up to region last.
 func (t *tree) reverseFromRegion(i, to, last int32, amount int64) {
 	for {
 		p := &t.nodes[to]

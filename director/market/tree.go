@@ -175,7 +175,7 @@ func (t *tree) best(i int32) (at int32, loss int64) {
 	return at, least - t.price[at]
 }
 
-// attach makes region at a child of group i.
+// attach makes the given region a child of group i.
 func (t *tree) attach(at, i int32) {
 	p, over := &t.nodes[at], &t.nodes[t.groups[i].at]
 	p.parent, p.next, over.first = i, over.first, at

@@ -77,11 +77,12 @@ func (t *decayingCounter) decay(passed time.Duration) {
 	}
 }
 
-// halfLife is short enough to follow a surge as cached answers expire, and long enough to collect the samples
-// needed to split a country.
+// halfLife is the half-life of the counts. It is short enough to follow a surge as cached answers
+// expire, and long enough to collect the samples needed to split a country.
 const halfLife = time.Minute
 
-// decayFactor returns the fraction left after passed, or 1 if the clock went backwards.
+// decayFactor returns the fraction of a count left after the elapsed time, or 1 if the clock went
+// backwards.
 func decayFactor(passed time.Duration) float64 {
 	return math.Exp2(-max(0, passed).Seconds() / halfLife.Seconds())
 }
@@ -101,7 +102,8 @@ func (x counts) sum(m regions.ModelName) (sum int64) {
 	return sum
 }
 
-// total returns the count over all models, skipping host keys, which duplicate them.
+// total returns the count over all models, skipping host keys, whose decisions are also counted
+// under their model.
 func (x counts) total() (sum int64) {
 	for m := range x {
 		if !strings.HasPrefix(string(m), "/") {

@@ -15,7 +15,7 @@ import (
 // Built-in labels. [regions.ReservedLabel] keeps models and hosts from using them.
 const (
 	regionLabel = answers.RegionLabel
-	routeLabel  = "route" // route.<zone> is the directors' redirector, <region>.route.<zone> that region
+	routeLabel  = "route" // route.<zone> names the directors' redirector; <region>.route.<zone> names a region
 	whyLabel    = "_why"  // TXT record that explains the client's decision
 	apexLabel   = "@"     // the zone itself, in a Host
 )
@@ -93,8 +93,8 @@ func (l *labels) learnt() []statefile.Name {
 	return out
 }
 
-// learn assigns each new model the label configured on its agents, or one derived from its name. It returns the
-// models refused a label for the first time.
+// learn assigns each new model the label configured on its agents, or one derived from its name. It
+// returns the models that were denied a label for the first time.
 func (l *labels) learn(s regions.Snapshot) (refused []regions.ModelName) {
 	for _, r := range s.Reports {
 		for _, m := range r.Status.Models {

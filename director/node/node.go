@@ -154,21 +154,21 @@ func (n *Node) bind() error {
 	for _, address := range n.opts.Redirect {
 		l, err := lc.Listen(ctx, "tcp", address)
 		if err != nil {
-			return fmt.Errorf("redirect: %w", err)
+			return fmt.Errorf("listen for redirect: %w", err)
 		}
 		n.listeners = append(n.listeners, l)
 	}
 	for _, address := range n.opts.DNSOverTLS {
 		l, err := lc.Listen(ctx, "tcp", address)
 		if err != nil {
-			return fmt.Errorf("DNS over TLS: %w", err)
+			return fmt.Errorf("listen for DNS over TLS: %w", err)
 		}
 		n.secure = append(n.secure, tls.NewListener(l, n.http.tls.Server("dot")))
 	}
 	if n.opts.Admin.Listen != "" {
 		l, err := lc.Listen(ctx, "tcp", n.opts.Admin.Listen)
 		if err != nil {
-			return fmt.Errorf("admin API: %w", err)
+			return fmt.Errorf("listen for admin API: %w", err)
 		}
 		n.private = l
 	}

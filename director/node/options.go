@@ -115,7 +115,8 @@ func DefaultOptions() Options {
 	}
 }
 
-// DefaultMoves usually admits a new region or a GeoIP update, but not an inverted policy or a mislocated country.
+// DefaultMoves is the default for [Options.Moves]. It usually allows a new region or a GeoIP update,
+// but not an inverted policy or a mislocated country.
 const DefaultMoves = 0.25
 
 // TTL limits. Resolvers ignore TTLs below 5 s, and above a minute failover is too slow.

@@ -56,7 +56,7 @@ type planLoop struct {
 	controller *mind.Mind
 	snapshot   func() regions.Snapshot
 	synced     func() bool // enough of the fleet is known to route
-	complete   func() bool // enough is known to deny unknown names
+	complete   func() bool // enough of the fleet is known to answer NXDOMAIN for unknown names
 	probes     func() []director.Probe
 	overrides  func() []override.Override
 	measured   func() mind.Measured
@@ -126,7 +126,7 @@ func (l *planLoop) step(now time.Time) {
 		return
 	}
 	for _, v := range change.Verdicts {
-		l.log.Info("verdict", "region", v.Region, "from", v.Before, "to", v.State, "reason", v.Reason)
+		l.log.Info("region health verdict changed", "region", v.Region, "from", v.Before, "to", v.State, "reason", v.Reason)
 	}
 	l.publish(snapshot, &change)
 	l.metrics.planned(change.Table, change.Inputs.Latency)
@@ -158,7 +158,8 @@ func (l *planLoop) correctMap(s regions.Snapshot) {
 	}
 	cells := l.set.geo.Cells()
 	l.set, l.rebuild = l.set.withMoves(l.moves), true
-	// Networks move often but cells rarely change, and only that requires recomputing distances.
+	// Networks move often but cells rarely change, and only a change of cells requires recomputing
+	// distances.
 	if !slices.EqualFunc(cells, l.set.geo.Cells(), func(a, b regions.Cell) bool { return a.ID == b.ID && a.Location == b.Location }) {
 		l.log.Info("routing client networks by measured RTT", "networks", len(l.moves))
 		l.controller.Configure(l.set.controllerSettings())

@@ -17,10 +17,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Reload applies new options without interrupting service. It can change the zone's records, serial, name servers
-// and hosts; Cookies, Rate, Proxies, UpdateKeys, TTL, Hold, Geo, TrustedProxies and Why; redirect URLs;
-// certificates, gossip keys and the admin token. Static records change before it returns, and routed answers with
-// an immediate replan.
+// Reload applies new options without interrupting service. It can change the zone's records, serial,
+// name servers and hosts; Cookies, Rate, Proxies, UpdateKeys, TTL, Hold, Geo, TrustedProxies and
+// Why; redirect URLs; certificates, gossip keys and the admin token. Static records change before it
+// returns, and routed answers change with the replan that follows at once.
 //
 // If an option is invalid or needs a restart, nothing changes. If another director must go first, the error is a
 // [rollout.Later].
@@ -67,9 +67,9 @@ func (o *Options) digest() uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Review rolls back the last reload, and returns the reason, if it now reroutes more clients than [Options.Moves]
-// allows. Some effects appear only as load changes, so the check applies for the duration of [Options.Rollout]. It
-// must not run concurrently with [Node.Reload].
+// Review rolls back the last reload if that reload now reroutes more clients than [Options.Moves]
+// allows, and returns the reason as an error. Some effects appear only as load changes, so the check
+// applies for the duration of [Options.Rollout]. It must not run concurrently with [Node.Reload].
 func (n *Node) Review() error {
 	if n.before == nil {
 		return nil
@@ -175,7 +175,7 @@ func (n *Node) predictMoves(o *Options) []canary.Move {
 	return canary.Compare(now, then, places)
 }
 
-// checkMoves returns an error if the largest move exceeds most.
+// checkMoves returns an error if the largest move affects more than the given fraction of clients.
 func checkMoves(moves []canary.Move, most float64) error {
 	if len(moves) == 0 || moves[0].Part <= most {
 		return nil

@@ -30,11 +30,12 @@ func (n *Node) adminShadow(*http.Request) (any, error) {
 	return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: fmt.Errorf("the first comparison is still running; it takes %v", n.opts.Shadow.Every)}
 }
 
-// sampleNetworks is the approximate sample size, on top of one network per cell. A country with 10% of clients
-// gets forty, which gives its split to within 8 points.
+// sampleNetworks is the approximate sample size, on top of one network per cell. A country with 10%
+// of clients gets forty, which gives its split to within 8 percentage points.
 const sampleNetworks = 400
 
-// sampleAnswers returns a host's current routing with sample networks, which vary with turn.
+// sampleAnswers returns a host's current routing with sample networks, which differ for each value
+// of turn.
 func (n *Node) sampleAnswers(label string, turn int) (*today.Answers, error) {
 	w := n.loop.state.Load()
 	t, known := w.lookupHost(label)

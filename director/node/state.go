@@ -17,15 +17,15 @@ import (
 // routingState is everything needed to answer clients. It is immutable and replaced atomically.
 type routingState struct {
 	table   *director.Table
-	latency director.Latency // used to plan table
+	latency director.Latency // the RTTs that table was planned with
 	inputs  director.Inputs
 	geo     *geo.Map
 	names   map[string]name // relative to the zone
 	labels  map[string]regions.ModelName
 	// route lists the addresses of all directors' redirectors.
 	route []netip.Addr
-	// synced is set once enough of the fleet is known to route, and complete once enough is known to deny unknown
-	// names.
+	// synced is set once enough of the fleet is known to route, and complete once enough is known to
+	// answer NXDOMAIN for unknown names.
 	synced, complete bool
 	gen              uint64
 	// control, credit and learnt are persisted in the state file.
@@ -43,7 +43,8 @@ type name struct {
 	service *answers.Service
 }
 
-// buildAnswers sets up the answers for targets, reusing unchanged ones from before, which may be nil.
+// buildAnswers sets up the answers for targets, reusing unchanged ones from the previous state
+// (before), which may be nil.
 func (w *routingState) buildAnswers(targets map[string]target, before *routingState) {
 	if before == nil {
 		before = &routingState{}
@@ -75,7 +76,8 @@ func (t *target) key() answers.Key {
 	return answers.Key{Host: t.host, Model: t.model, Places: t.places}
 }
 
-// fixed returns an answer that is the same for every client, reusing before if it is unchanged.
+// fixed returns an answer that is the same for every client, reusing the previous answer (before) if
+// it is unchanged.
 func (w *routingState) fixed(addrs []netip.Addr, before *dnsserver.Answer) *dnsserver.Answer {
 	if before != nil && before.TTL == w.table.TTL && slices.Equal(before.Targets[0].Addrs, addrs) {
 		return before

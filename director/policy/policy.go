@@ -114,10 +114,12 @@ const (
 	// maxBias keeps biased RTTs above zero.
 	maxBias = 99
 
-	// maxPrice is about twice around the world by cable. Use Failover for a strict order.
+	// maxPrice limits [Choice.Price] to roughly the RTT of a path twice around the world by cable.
+	// Use Failover for a strict order.
 	maxPrice regions.Micros = 1e6
 
-	// maxStandby is enough to verify a backup. Use Weighted to share load.
+	// maxStandby limits [Policy.Standby] to a share that is enough to verify a backup. Use Weighted
+	// to share load.
 	maxStandby = whole / 20
 )
 
@@ -340,7 +342,8 @@ func (t *Tree) byLocation(a *Asker) []Part {
 	return nil
 }
 
-// add merges parts, scaled by times/over, into out. A region may appear in several choices.
+// add merges parts, scaled by the fraction times/over, into out. A region may appear in several
+// choices.
 func add(out, parts []Part, times, over int64) []Part {
 	for _, p := range parts {
 		p.Share = p.Share * times / over

@@ -7,8 +7,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Empties estimates the time until a draining region is idle, if clients keep arriving for the duration coming. It
-// returns false if a busy model reports no service time.
+// Empties estimates the time until a draining region is idle. coming is how long new clients will
+// keep arriving. Empties returns false if a busy model reports no service time.
 //
 // Service times are modeled as exponential, so the last of k requests ends after 1 + 1/2 + … + 1/k mean service
 // times: 23 s for ten requests of 8 s. One long stream can outlast the estimate, and uniform requests finish

@@ -19,12 +19,13 @@ import (
 const modelHeader = "Rhumb-Model"
 
 const (
-	// A client has peekWait for each peekStep bytes of a body that names the model.
+	// While a body is searched for the model, each peekStep bytes must arrive within peekWait.
 	peekWait = 10 * time.Second
 	peekStep = 64 << 10
 
-	// peekLimit is how far a body is searched. A director does not know the agents'
-	// limits.body, so this is ten times its default. Nothing of the body is kept.
+	// peekLimit is how many bytes of a body are searched for the model. A director does not know the
+	// agents' limits.body setting, so this is ten times that setting's default. The body is not
+	// stored.
 	peekLimit = 1 << 30
 )
 
@@ -68,7 +69,7 @@ func (h *Handler) hostModel(host string) (regions.ModelName, bool) {
 	}
 	model, ok := h.opts.Labels(label)
 	if !ok && regions.ReservedLabel(label) == "" {
-		return regions.ModelName(label), true // DNS denies this name too, so treat it as an unknown model
+		return regions.ModelName(label), true // the name does not exist in DNS either, so treat it as an unknown model
 	}
 	return model, ok && model != regions.Apex
 }

@@ -70,12 +70,12 @@ type Options struct {
 	Decider Decider
 	// Labels returns the model served under a label. If it is nil, the host never selects a model.
 	Labels func(label string) (regions.ModelName, bool)
-	// Snapshot returns the agents' statuses, which advertise ticket keys and extra
-	// paths. It must be cheap. If it is nil, there are neither.
+	// Snapshot returns the agents' statuses, which advertise ticket keys and extra paths. It must be
+	// cheap. If it is nil, no tickets are issued and no extra paths are recognized.
 	Snapshot func() regions.Snapshot
 	// DisableTickets leaves tickets out of all redirects.
 	DisableTickets bool
-	// Now is the clock of tickets; nil uses the system's.
+	// Now is the clock used to issue tickets; nil uses the system's.
 	Now      func() time.Time
 	Logger   *slog.Logger
 	Registry *prometheus.Registry // nil exports no metrics
@@ -123,8 +123,8 @@ func New(opts Options) (*Handler, error) {
 	}, nil
 }
 
-// ServeHTTP answers with 307, at /v1/route with the regions in order, or with an
-// error in the format that the path's clients expect.
+// ServeHTTP answers with a 307 redirect or, at /v1/route, with a ranked list of regions. Errors use
+// the format that clients of the requested path expect.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	if rpc.IsCall(r) {
@@ -140,8 +140,8 @@ func (h *Handler) useDNS() string {
 	return "connect to the DNS name " + h.zone + ", or to the model's name under it, instead"
 }
 
-// redirection is the body of a 307. Only clients that do not follow it see the
-// body, and SDKs show them its "error".
+// redirection is the body of a 307. Only clients that do not follow the redirect see the body, and
+// SDKs show its "error" field to the user.
 type redirection struct {
 	Region regions.ID `json:"region"`
 	Error  string     `json:"error"`
@@ -157,8 +157,8 @@ type outcome struct {
 	location     string
 	decision     string
 	degraded     bool
-	allow        string // methods
-	authenticate string // scheme
+	allow        string // methods for the Allow header
+	authenticate string // scheme for the WWW-Authenticate header
 	retryAfter   int    // seconds
 }
 

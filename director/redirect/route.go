@@ -18,8 +18,9 @@ const routePath = "/v1/route"
 // allLost marks a response as a best guess because no region is healthy.
 const allLost = "all-lost"
 
-// ranking is the /v1/route response. Clients may use it for TTL, but HTTP caches must not store it: it depends on
-// the client's location, and an early request usually means that a region has failed.
+// ranking is the /v1/route response. Clients may use it for TTL, but HTTP caches must not store it:
+// it depends on the client's location, and a repeat request within the TTL usually means that a
+// region has failed.
 type ranking struct {
 	Decision  string            `json:"decision"`
 	Model     regions.ModelName `json:"model"`  // empty if none was named

@@ -49,17 +49,17 @@ func (b *bufferedResponse) Write(p []byte) (int, error) { return b.body.Write(p)
 // send responds at once, even if the request body has not arrived. By default
 // net/http would first wait for up to 256 KiB of it.
 //
-// Full duplex turns that off, and makes the handler responsible for the rest of
-// the body: if net/http reaches its end after the handler returns, the next read
-// of the connection panics. So send reads it to the end or closes the connection.
+// Full duplex mode disables that wait, and makes the handler responsible for the rest of the body:
+// if net/http reaches the end of the body after the handler returns, the next read of the connection
+// panics. So send reads the body to the end or closes the connection.
 //
-// Over HTTP/2 an early response resets the stream, which curl and httpx report as
-// an error. Draining afterwards would stall clients that abandon the upload and
-// wait for the stream to end, so there a body of known length is drained first.
+// Over HTTP/2 an early response resets the stream, which curl and httpx report as an error. Draining
+// afterwards would stall clients that abandon the upload and wait for the stream to end, so over
+// HTTP/2 a body of known length is drained first.
 func send(w http.ResponseWriter, r *http.Request, status int, body []byte) {
 	control := http.NewResponseController(w)
 	if r.ProtoMajor == 2 && r.ContentLength > 0 && r.Header.Get("Expect") == "" && status != http.StatusRequestTimeout {
-		_ = control.SetWriteDeadline(time.Time{}) // it would reset the stream too
+		_ = control.SetWriteDeadline(time.Time{}) // an expired write deadline would also reset the stream
 		drain(control, r.Body)
 	}
 	ahead := r.ProtoMajor == 1 && r.Body != nil && r.Body != http.NoBody && control.EnableFullDuplex() == nil
@@ -68,16 +68,16 @@ func send(w http.ResponseWriter, r *http.Request, status int, body []byte) {
 		w.Header().Set("Connection", "close")
 	}
 	_ = control.SetWriteDeadline(time.Now().Add(writeWait))
-	// With a length, the response is complete before the handler returns.
+	// Content-Length lets the client see a complete response before the handler returns.
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
 	_, _ = w.Write(body)                               // an error means that the client is gone
-	if !ahead || status == http.StatusRequestTimeout { // the body had its time
+	if !ahead || status == http.StatusRequestTimeout { // do not wait again for a body that has timed out
 		return
 	}
 	_ = control.Flush()
 	if !drain(control, r.Body) {
-		panic(http.ErrAbortHandler) // closes the connection silently; the response is out
+		panic(http.ErrAbortHandler) // closes the connection silently; the response is already sent
 	}
 }
 

@@ -46,9 +46,9 @@ func (t target) clean() bool {
 	return true
 }
 
-// builtIn reports whether the path can be one of a gateway's built-in routes.
-// Triton's repository, shared memory, trace and logging routes are not. All of /v1
-// is left to the gateway, which may be newer than the director.
+// builtIn reports whether the path can be one of a gateway's built-in routes. Triton's repository,
+// shared memory, trace and logging routes are not. Every path under /v1 is accepted, because the
+// gateway may be newer than the director and have more routes.
 func (t target) builtIn() bool {
 	switch t.path {
 	case "/v2", "/rerank", "/v2/rerank", "/tokenize", "/detokenize":

@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/ticket"
 )
 
-// withTicket returns uri with a ticket for the request's Bearer key, if the client
-// needs one and the region can open it. A ticket already in uri is dropped.
+// withTicket returns uri with a ticket for the request's Bearer key, if the client needs one and the
+// region can decrypt it. A ticket already in uri is dropped.
 func (h *Handler) withTicket(uri string, r *http.Request, region regions.ID) string {
 	uri, _ = ticket.Cut(uri)
 	auth := r.Header.Values("Authorization")
@@ -32,9 +32,9 @@ func (h *Handler) withTicket(uri string, r *http.Request, region regions.ID) str
 	return ticket.Add(uri, sealed)
 }
 
-// ticketKeys returns the distinct ticket keys of a region's live agents, any of
-// which may receive the request. It returns nil if one of them has no key: that
-// agent would pass the ticket on to a pod.
+// ticketKeys returns the distinct ticket keys of a region's live agents, any of which may receive
+// the request. It returns nil if any of those agents has no key: that agent would pass the ticket on
+// to a pod.
 //
 // Liveness is relative to the region's newest report, so a director that is cut
 // off keeps using the keys it last saw.

@@ -14,7 +14,7 @@ import (
 // Word is a director's report of its active settings.
 type Word struct {
 	Settings  uint64        // digest, or 0 if not reported
-	Age       time.Duration // time since they were applied
+	Age       time.Duration // time since the settings were applied
 	TakenBack uint64        // digest of the settings it last rolled back, or 0
 }
 
@@ -92,9 +92,10 @@ func (s *Stage) TakenBack(to uint64, now time.Time) {
 
 // Turn returns nil if this director may apply settings now, or else a [Later]. alive lists its peers.
 //
-// The director with the lowest name goes first, and the others follow once any has run the settings for trial. If
-// earlier directors do not apply them in time, the change is assumed to be local and proceeds. Peers that report
-// no settings serve no clients and are ignored. Reverting to the previous settings is always allowed.
+// The director with the lowest name goes first, and the others follow once any director has run the
+// settings for the trial period. If earlier directors do not apply them in time, the change is
+// assumed to be local and proceeds. Peers that report no settings serve no clients and are ignored.
+// Reverting to the previous settings is always allowed.
 func (s *Stage) Turn(settings uint64, alive []string, trial time.Duration, now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

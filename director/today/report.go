@@ -11,8 +11,9 @@ import (
 // Sum summarizes a comparison as fractions of all sampled clients.
 type Sum struct {
 	Alike, Nearer, Further float64
-	// Less and More are the mean RTT decrease of Nearer and increase of Further, in milliseconds. Change is the
-	// mean increase over all clients whose existing region is known.
+	// Less is the mean RTT decrease of the clients in Nearer, and More is the mean increase of those
+	// in Further, in milliseconds. Change is the mean increase over all clients whose existing
+	// region is known.
 	Less, More, Change float64
 }
 

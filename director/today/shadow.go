@@ -35,8 +35,8 @@ type Shadow struct {
 	last    atomic.Pointer[Answers]
 }
 
-// NewShadow returns a Shadow. would returns the director's routing and sample networks for a round, and look
-// refreshes the routing of one cell.
+// NewShadow returns a Shadow. The would callback returns the director's routing and sample networks
+// for a round, and the look callback refreshes the routing of one cell.
 func NewShadow(o Options, would func(turn int) (*Answers, error), look func(*Cell), log *slog.Logger, r *prometheus.Registry) *Shadow {
 	return &Shadow{opts: o, sample: would, refresh: look, log: log, metrics: newMetrics(r)}
 }
@@ -44,7 +44,8 @@ func NewShadow(o Options, would func(turn int) (*Answers, error), look func(*Cel
 // Last returns the latest comparison, or nil.
 func (s *Shadow) Last() *Answers { return s.last.Load() }
 
-// retryDelay follows a failed comparison. A new director discovers its regions within seconds.
+// retryDelay is the wait after a failed comparison. A new director discovers its regions within
+// seconds.
 const retryDelay = 5 * time.Second
 
 // Run compares until ctx is canceled. A single failure is normal at startup and is not logged.

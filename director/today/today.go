@@ -59,7 +59,7 @@ type Network struct {
 	Today string `json:"today,omitempty"`
 }
 
-// Other stands in [Answers.Pairs] for existing answers that are not a fleet region.
+// Other is the name used in [Answers.Pairs] for existing answers that are not a fleet region.
 const Other = "other"
 
 // Move is a group of clients with the same existing and proposed regions, which may be equal.

@@ -1,5 +1,5 @@
-// Package answers builds and caches DNS answers from a routing table. An answer that a new plan does not change
-// keeps its identity, and with it the packed replies.
+// Package answers builds and caches DNS answers from a routing table. If a new plan does not change
+// an answer, the same object is reused, along with its packed (wire-format) replies.
 //
 // Answers are built on first use, so a new plan needs no work per name and cell.
 package answers
@@ -69,8 +69,8 @@ type Service struct {
 	queries *queryCounter
 }
 
-// Make returns the answer table for a plan and the given services. It reuses the cache and counters of before,
-// which may be nil.
+// Make returns the answer table for a plan and the given services. It reuses the cache and counters
+// of the previous table (before), which may be nil.
 func Make(before *Table, plan *director.Table, earth *geo.Map, keys []Key) *Table {
 	if before == nil || before.geo != earth {
 		before = &Table{cache: &answerCache{}}
@@ -252,8 +252,9 @@ func (s *Service) answer(c cacheKey, first, second uint16, ranked []uint16) *dns
 
 func (s *Service) hasIPv4(region uint16) bool { return len(s.table.places[region].addrs[ipv4]) > 0 }
 
-// setIPv4Fallback selects the region for A records when the first has no IPv4 address: second if it has one,
-// otherwise the next that does, even if it is lost.
+// setIPv4Fallback selects the region for A records when the answer's first region has no IPv4
+// address. It uses the second region if that has one, and otherwise the best-ranked region that
+// does, even a lost one.
 func (s *Service) setIPv4Fallback(c *cacheKey, second uint16, ranked []uint16) {
 	other := second
 	if other == director.None || !s.hasIPv4(other) {

@@ -57,7 +57,7 @@ func (s *State) check() error {
 func checkControl(c *director.Control) error {
 	for _, v := range c.Verdicts {
 		if err := v.Region.Validate(); err != nil {
-			return fmt.Errorf("region health: %w", err)
+			return fmt.Errorf("check region health: %w", err)
 		}
 		if v.State > director.Lost || v.Confidence < 0 || v.Confidence > regions.Whole {
 			return fmt.Errorf("invalid health of region %s: state %d with confidence %d", v.Region, v.State, v.Confidence)
@@ -65,7 +65,7 @@ func checkControl(c *director.Control) error {
 	}
 	for _, k := range c.Known {
 		if err := k.Region.Validate(); err != nil {
-			return fmt.Errorf("known model: %w", err)
+			return fmt.Errorf("check known model: %w", err)
 		}
 	}
 	for _, t := range c.Short {

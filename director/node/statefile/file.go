@@ -27,8 +27,8 @@ const (
 	// maxHead exceeds the longest valid header.
 	maxHead = 128
 
-	// maxBody is far above a large fleet: 100 regions with 64 KiB of status each
-	// are 9 MB in base64.
+	// maxBody limits the JSON to far more than a large fleet needs: 100 regions with 64 KiB of
+	// status each are 9 MB in base64.
 	maxBody = 64 << 20
 )
 

@@ -16,7 +16,7 @@ import (
 type State struct {
 	// Owner identifies the only director that may load this state.
 	Owner
-	// Saved is when it was written, by the wall clock.
+	// Saved is when the state was written, by the wall clock.
 	Saved time.Time
 	// Epoch is the director's latest gossip epoch.
 	Epoch  uint64
