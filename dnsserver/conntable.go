@@ -85,7 +85,7 @@ func (t *connTable) count() int {
 	return len(t.open)
 }
 
-// stop refuses new connections and calls each for the open ones.
+// stop refuses new connections and runs the callback on every open one.
 func (t *connTable) stop(each func(net.Conn)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -169,8 +169,8 @@ func (h *handler) expireTemplates(keys *dnssec.Keys, now time.Time) {
 	}
 }
 
-// packSample packs the untruncated reply to a template's sample query, using f instead of calling the
-// Answerer. It returns nil if the reply must not be cached.
+// packSample packs the untruncated reply to a template's sample query, using the lookup result f
+// instead of calling the Answerer. It returns nil if the reply must not be cached.
 func (h *handler) packSample(wire []byte, f lookupResult) []byte {
 	q := query{found: f}
 	if q.parse(wire) != nil {

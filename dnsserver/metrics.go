@@ -65,8 +65,8 @@ const (
 // metrics holds the server's collectors. All labels have low cardinality.
 type metrics struct {
 	queries *prometheus.CounterVec
-	// replies caches the children of queries, because a lookup by label costs as much as building a
-	// reply. Types from numTypes upward share the last index.
+	// replies caches the individual counters of the queries vector, because a lookup by label costs
+	// as much as building a reply. Types from numTypes upward share the last index.
 	replies    [transports][numTypes + 1][numRcodes]atomic.Pointer[prometheus.Counter]
 	packs      [transports]prometheus.Counter
 	packed     *prometheus.CounterVec

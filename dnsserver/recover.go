@@ -39,8 +39,8 @@ func (p *panicLogger) log(log *slog.Logger, fault any) {
 	log.Error("recovered from a panic while answering a query; further panics at this location are counted but not logged", "at", location, "panic", what)
 }
 
-// panicLocation returns the function and line that panicked: the first frame
-// below the runtime's, called from within a recovering deferred function.
+// panicLocation returns the function and line that panicked: the first stack frame below the
+// runtime's panic frames. It must be called while a deferred function is handling the panic.
 func panicLocation() string {
 	pcs := make([]uintptr, 32)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs)])

@@ -105,8 +105,8 @@ func (h *handler) resolveWildcard(z *zone, q *query, client Client) outcome {
 			}
 			break
 		}
-		// An encloser known only to the Answerer has no wildcard below it, because a static name
-		// creates nodes for all its ancestors.
+		// Stop if the Answerer serves this ancestor. It cannot have a wildcard below it, because a
+		// static wildcard would have created a node for each of its ancestors.
 		if _, _, result := h.answerer.Lookup(at, client); result == Found || result == Empty {
 			break
 		}

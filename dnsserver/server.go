@@ -276,7 +276,7 @@ func (s *Server) Run(ctx context.Context) error {
 	for _, socket := range sockets {
 		children.Go(func() { s.serveUDP(serving, socket.packets) })
 		children.Go(func() { s.serveTCP(serving, socket.listener, overTCP) })
-		s.log.Info("serving", "address", socket.addr, "zone", s.handler.zone.Load().name)
+		s.log.Info("serving DNS", "address", socket.addr, "zone", s.handler.zone.Load().name)
 	}
 	var err error
 	select {
@@ -291,7 +291,7 @@ func (s *Server) Run(ctx context.Context) error {
 	for _, socket := range sockets {
 		socket.close()
 	}
-	s.log.Info("stopped", "zone", s.handler.zone.Load().name)
+	s.log.Info("stopped serving DNS", "zone", s.handler.zone.Load().name)
 	return err
 }
 

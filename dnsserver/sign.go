@@ -26,7 +26,8 @@ func (h *handler) sign(q *query, out outcome) outcome {
 	}
 	switch {
 	case q.qtype == dns.TypeNSEC || q.qtype == dns.TypeRRSIG:
-		// Every NSEC bitmap lists both types. One RRSIG is enough (RFC 8482 section 7).
+		// Every NSEC bitmap lists NSEC and RRSIG, so neither type can be denied. Answer with the NSEC
+		// record, or just its signature for an RRSIG query (RFC 8482 section 7).
 		out.answer = prove()
 		out.rcode, out.ns, out.extra = dns.RcodeSuccess, nil, nil
 		if q.qtype == dns.TypeRRSIG && len(out.answer) > 0 {

@@ -186,8 +186,8 @@ func (c *tcpConn) readQuery(reader *bufio.Reader) (query []byte, reason string) 
 	return query, ""
 }
 
-// readUntil sets the read deadline. It fails if the server is stopping, because it may have
-// overwritten the shutdown deadline.
+// readUntil sets the read deadline. It fails if the server is stopping, because the new deadline
+// may have overwritten the one that shutdown set to interrupt reads.
 func (c *tcpConn) readUntil(deadline time.Time) error {
 	if err := c.conn.SetReadDeadline(deadline); err != nil {
 		return err
@@ -198,7 +198,7 @@ func (c *tcpConn) readUntil(deadline time.Time) error {
 	return nil
 }
 
-// closeReason maps a read error to a close reason, returning late for a timeout.
+// closeReason maps a read error to a close reason. late is the reason to use for a timeout.
 func (c *tcpConn) closeReason(err error, late string) string {
 	if errors.Is(err, os.ErrDeadlineExceeded) && !c.server.stopped() {
 		return late

@@ -87,8 +87,8 @@ func plain(name string) bool {
 	}) < 0
 }
 
-// absolute returns a configured name in canonical form: relative to the zone
-// unless it ends in a dot, "@" is the zone.
+// absolute returns a configured name in canonical form. The input is relative to the zone unless it
+// ends in a dot, and "@" stands for the apex.
 func (z *zone) absolute(name string) string {
 	switch {
 	case name == "@":

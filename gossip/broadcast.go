@@ -76,8 +76,8 @@ func encodeRelayed(raw []byte, age time.Duration) ([]byte, error) {
 	return message(typeRelayed, b), err
 }
 
-// propagate propagates a newly accepted record. It rebroadcasts relayed records, resyncs a sender
-// that has been silent, and forwards overrides to linked peers, which receive no broadcasts.
+// propagate passes on a newly accepted record. It rebroadcasts relayed records, resyncs a sender
+// that has been silent, and forwards overrides to peers on TLS links, which receive no broadcasts.
 func (i *receiver) propagate(k recordKey, body *wire.Body, cert *fleet.Cert, raw []byte, received time.Time, by arrival) {
 	order := k.kind == wire.Kind_OVERRIDE
 	switch {

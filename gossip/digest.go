@@ -7,10 +7,11 @@ import (
 )
 
 const (
-	// digestInterval and digestJitter set how often an agent publishes an unchanged digest. With 200
-	// agents each member relays 20 digests per second, each 2·ceil(log10(201)) = 6 times in at
-	// most 214 bytes. That uses 26 of the 48 kB/s available (four 1,200-byte packets every 100
-	// ms). The jitter desynchronizes agents that started together.
+	// digestInterval and digestJitter set how often an agent publishes an unchanged digest, the
+	// summary by which members detect a missed status. With 200 agents each member relays 20 digests
+	// per second. A digest takes at most 214 bytes and is sent 2·ceil(log10(201)) = 6 times. That
+	// uses 26 of the 48 kB/s available (four 1,200-byte packets every 100 ms). The jitter
+	// desynchronizes agents that started together.
 	digestInterval = 9500 * time.Millisecond
 	digestJitter   = time.Second
 	// An urgent digest is published urgentDigestCount times, urgentDigestInterval apart. At 10% packet loss one

@@ -22,8 +22,8 @@ func (memoryEpochs) Load() (uint64, error) { return 0, nil }
 
 func (memoryEpochs) Save(uint64) error { return nil }
 
-// firstEpoch picks an epoch above the stored one and above this member's persisted marks. At
-// the maximum epoch it continues the version sequence instead.
+// firstEpoch picks an epoch above the stored one and above any in this member's persisted
+// high-water marks (see [Mark]). At the maximum epoch it continues the version sequence instead.
 func (n *Node) firstEpoch() error {
 	stored, err := n.epochs.Load()
 	if err != nil {
@@ -46,9 +46,9 @@ func (n *Node) firstEpoch() error {
 	return nil
 }
 
-// advanceEpoch moves past a newer record that bears this member's name and republishes everything.
-// Such a record comes from before a restart that lost the epoch, or from a process with the
-// same name. At the maximum epoch only the version advances.
+// advanceEpoch raises this member's epoch above that of a newer record bearing its name, then
+// republishes its records. Such a record comes from before a restart that lost the epoch, or from a
+// process with the same name. At the maximum epoch only the version advances.
 func (n *Node) advanceEpoch(epoch, version uint64) {
 	p := &n.own
 	p.mu.Lock()
@@ -74,8 +74,9 @@ func (n *Node) advanceEpoch(epoch, version uint64) {
 	p.notify()
 }
 
-// sendCorrection sends an origin its own newest record so that it can recover a lost epoch.
-// Duplicated or reordered packets also trigger this, and the origin ignores it.
+// sendCorrection sends the stored record for k back to the member that published it, so that the
+// member can recover a lost epoch. Duplicated or reordered packets also trigger a correction, which
+// the member then ignores.
 func (i *receiver) sendCorrection(k recordKey) {
 	node, raw := i.members.find(k.origin), i.store.raw(k)
 	if node == nil || raw == nil || !allowSend(i.lastCorrected, k.origin, i.now()) {

@@ -25,9 +25,10 @@ func (n *Node) Identity() *fleet.Identity { return n.identity.Load() }
 
 func (n *Node) cert() *fleet.Cert { return n.identity.Load().Cert }
 
-// Reload applies the options that can change at run time: a renewed certificate, the gossip
-// keys and newer revocation lists. The options compared by [Options.Fixed] must be unchanged.
-// On error, only changes that a peer could also have delivered may have been applied.
+// Reload applies the options that can change at run time: a renewed certificate, the gossip keys
+// and newer revocation lists. The options compared by [Options.Fixed] must be unchanged. On error,
+// revocation lists and gossip keys may already have been applied. That is acceptable because a peer
+// could have delivered the same changes.
 func (n *Node) Reload(o *Options) error {
 	if err := n.checkRenewal(o.Identity); err != nil {
 		return fmt.Errorf("gossip member %q: %w", n.opts.Name, err)

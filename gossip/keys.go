@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// keyCheckInterval is the key maintenance interval. It bounds the wait for a missing key; daily
-	// packet keys are installed a day ahead.
+	// keyCheckInterval is how often keyLoop runs, and so bounds how long a member waits for a key it
+	// lacks. The daily packet keys do not depend on it, because they are installed a day ahead.
 	keyCheckInterval = time.Second
 	// keyResendInterval is how long to wait for a member to confirm a key before resending it.
 	keyResendInterval = 3 * time.Second
@@ -196,7 +196,7 @@ func (t *keyManager) distributeKeys(now time.Time) {
 	}
 	t.sealed = now
 	if len(sealed) == 0 {
-		t.sealed = time.Time{} // the update just published replaced the one with sealed keys
+		t.sealed = time.Time{} // done: the update just published cleared the sealed keys
 	}
 }
 

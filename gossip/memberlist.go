@@ -17,9 +17,9 @@ import (
 //   - Probes run every second with a 700 ms timeout, above any inter-region RTT plus jitter.
 //     Failure detection takes 6 to 14 s, so nothing urgent depends on membership.
 //   - Packets are limited to 1,200 bytes to fit tunnels and IPv6 paths.
-//   - Gossip goes to 4 members every 100 ms with a retransmit multiplier of 8. A suspect
-//     refutes only once, and peers that miss it declare it dead. With 4, that happened in 10
-//     of 150 twelve-member fleets at 10% loss.
+//   - Gossip goes to 4 members every 100 ms with a retransmit multiplier of 8. A member suspected
+//     of failure announces only once that it is alive, and peers that miss the message declare it
+//     dead. With a multiplier of 4, that happened in 10 of 150 twelve-member fleets at 10% loss.
 //   - Push/pull runs every 20 s, and streams time out after 5 s.
 //   - Dead members receive gossip for a minute. Their names can be reused from another address
 //     after 10 s, as by a restarted pod.

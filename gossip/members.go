@@ -278,9 +278,9 @@ func (m *members) markLeft(name string, role Role, received time.Time) {
 	}
 }
 
-// silenceThreshold is the gap after which a peer is assumed to have missed messages too. Directors send
-// once a second, so at 10% loss four consecutive packets are lost about every three hours.
-// Losing an agent's eight is negligible.
+// silenceThreshold is how long a peer must be silent before we assume that it has also missed our
+// messages. Directors send four packets in that time, so 10% loss causes a false alarm about every
+// three hours. Agents send eight, which are almost never all lost.
 const silenceThreshold = 4 * time.Second
 
 // recordContact notes a direct message from a member. It returns a copy of the entry if the member
@@ -293,8 +293,8 @@ func (m *members) recordContact(name string, now time.Time) *member {
 		return nil
 	}
 	if e.State == MemberLeft && !e.Linked && now.Sub(e.Since) > leaveTimeout {
-		// The leave came from another process with the same name. Mark this one dead instead, so that
-		// it is rejoined and keeps receiving records.
+		// The member is still sending, so the leave record came from another process with the same
+		// name. Mark the member dead instead, so that it is rejoined and keeps receiving records.
 		e.State, e.leftAt = MemberDead, time.Time{}
 	}
 	before := e.lastContact
@@ -322,7 +322,7 @@ func (m *members) all() []Member {
 // director. An hour is ample for the rejoin loop and keeps replaced pods from accumulating.
 const sendToDeadFor = time.Hour
 
-// audience returns the verified peers that match to and are alive or recently marked dead.
+// audience returns the verified peers in the given audience that are alive or recently marked dead.
 func (m *members) audience(self string, to Audience) []*memberlist.Node {
 	now := m.now()
 	return m.filter(func(e *member) bool {
@@ -380,8 +380,8 @@ func (m *members) find(name string) *memberlist.Node {
 	return nil
 }
 
-// prune removes members that have been dead for longer than after. Those that left or were
-// evicted stay listed for up to an hour so that operators can see them.
+// prune removes members that have been dead for longer than the given duration. Those that left or
+// were evicted stay listed for up to an hour so that operators can see them.
 func (m *members) prune(now time.Time, after time.Duration) {
 	const leftShown = time.Hour
 	m.mu.Lock()

@@ -171,8 +171,8 @@ func (n *Node) Members() []Member { return n.members.all() }
 func (n *Node) Heeds(to Audience) bool { return len(n.members.audience(n.opts.Name, to)) > 0 }
 
 // Run joins the cluster and runs until ctx is canceled, then leaves and closes the sockets. It
-// waits for its own goroutines; memberlist's exit within one probe interval. Run may be called
-// only once.
+// waits for its own goroutines but not for those of memberlist, which exit within one probe
+// interval. Run may be called only once.
 func (n *Node) Run(ctx context.Context) error {
 	if !n.running.CompareAndSwap(false, true) {
 		return fmt.Errorf("gossip member %q: Run called twice", n.opts.Name)

@@ -122,9 +122,10 @@ func (i *receiver) resendOverrides(to *memberlist.Node, by *fleet.Cert) {
 	i.sendMessage(to, "told "+by.KeyID.String(), msg)
 }
 
-// resyncMember updates a member that is reachable again; back may be nil. Overrides are sent only
-// once, and the next push/pull with that member may be minutes away. Directors are few, so
-// they exchange their full state.
+// resyncMember resends the stored overrides to a member that is reachable again, and does nothing
+// if back is nil. Overrides are otherwise sent only once, and the next push/pull with that member
+// may be minutes away. Two directors exchange their full state instead, which is affordable because
+// directors are few.
 func (i *receiver) resyncMember(back *member) {
 	switch {
 	case back == nil:

@@ -46,8 +46,8 @@ type Mark struct {
 // Memory returns the state to persist and pass as [Options.Memory] after a restart. The order
 // is deterministic. Callers must not modify the result.
 //
-// The member's own records are omitted because it republishes them. Their marks are included
-// because new versions must exceed them.
+// The member's own records are omitted because it republishes them. Their high-water marks are
+// included so that it can choose higher versions after the restart.
 func (n *Node) Memory() Memory {
 	m := n.store.persistedState(n.isOwn)
 	m.Complete = n.Complete()
@@ -90,10 +90,10 @@ func (s *store) persistedState(own func(fleet.Role, string) bool) Memory {
 	return m
 }
 
-// restore loads persisted state. The disk is untrusted, so certificates and records are
-// verified as if received from the network; failures are skipped and counted. If any peer's
-// status is restored, the node is synced immediately, and complete if it was before: an old
-// view of the fleet is still usable.
+// restore loads persisted state. The disk is untrusted, so certificates and records are verified as
+// if received from the network; failures are skipped and counted. An old view of the fleet is still
+// usable, so restoring any peer's status makes [Node.Synced] true at once, and also [Node.Complete]
+// if that was true when the state was saved.
 func (n *Node) restore(m Memory) {
 	now := n.now()
 	statuses, refused := 0, map[trust.Reason]int{}
@@ -139,9 +139,9 @@ func (n *Node) restore(m Memory) {
 	}
 }
 
-// restoreRecord loads one persisted record unless it has expired or is older than its mark or the
-// stored version. held is true only for statuses, since other records do not make the node
-// synced.
+// restoreRecord loads one persisted record unless it has expired or is older than its high-water
+// mark or the stored version. held reports whether a status was stored; other kinds of record do
+// not count toward [Node.Synced].
 func (n *Node) restoreRecord(r Remembered, marks map[recordKey]Mark, now time.Time) (held bool, reason trust.Reason) {
 	env, body, err := unpack(r.Envelope)
 	if err != nil || !isPersisted(body.GetKind()) {
@@ -174,8 +174,8 @@ func (x *Mark) key() recordKey {
 	return recordKey{role: fleet.Role(x.Role), kind: wire.Kind(x.Kind), origin: x.Origin, key: x.Key}
 }
 
-// restoreMark restores one high-water mark. Marks are unsigned, but they can only make the node
-// stricter, and only until NotAfter. The member's own marks are handled by firstEpoch.
+// restoreMark restores one high-water mark. Marks are unsigned, but a forged one can only make the
+// node reject more records, and only until NotAfter. firstEpoch handles the member's own marks.
 func (n *Node) restoreMark(k recordKey, x Mark, now time.Time) trust.Reason {
 	body := &wire.Body{Kind: k.kind, Origin: x.Origin, Key: x.Key, Epoch: x.Epoch, Version: x.Version}
 	if _, err := wire.EncodeBody(body); err != nil {

@@ -26,7 +26,7 @@ type inbound struct {
 type receiver struct {
 	*Node
 	// Per member, the time of the last certificate request, response and epoch correction. These
-	// are rate-limited so that forged packets cannot be amplified into streams.
+	// messages are rate-limited so that forged packets cannot trigger a flood of them.
 	lastRequest, lastResponse, lastCorrected map[string]time.Time
 
 	missing                     map[string]*missingStatus // by agent name
@@ -199,8 +199,9 @@ func unpack(raw []byte) (*wire.Envelope, *wire.Body, error) {
 	return env, body, err
 }
 
-// handleEnvelope verifies and stores a record received at the given time. It reports whether the
-// record is another member's status that is either new or, for push/pull, already stored.
+// handleEnvelope verifies and stores a record received at the given time. It returns true only for
+// another member's status: one that it has just stored, or one from push/pull that is no newer than
+// the stored version.
 func (i *receiver) handleEnvelope(raw []byte, received time.Time, by arrival) (status bool) {
 	env, body, err := unpack(raw)
 	if err != nil {
@@ -277,8 +278,8 @@ func (i *receiver) applyRecord(body *wire.Body, cert *fleet.Cert, received time.
 	}
 }
 
-// handleDuplicate counts a record that is not newer than the stored one. If the origin is behind, it
-// is sent a correction.
+// handleDuplicate counts a record that is not newer than the stored one. If behind is true, the
+// record's publisher may have lost its epoch and is sent the stored version.
 func (i *receiver) handleDuplicate(k recordKey, raw []byte, by arrival, behind bool) {
 	if by == viaDirect {
 		i.store.markDirect(k, raw)
@@ -314,9 +315,9 @@ func isReadOnDemand(kind wire.Kind) bool {
 	return kind == wire.Kind_KEYS || kind == wire.Kind_COORD || kind == wire.Kind_VIEW
 }
 
-// isOriginBehind reports whether a stale record indicates a replay or an origin that lost its epoch.
-// KEYS records within an epoch are exempt: they arrive both directly and by push/pull, and are
-// sent twice at startup.
+// isOriginBehind reports whether a stale record indicates a replay or a publisher that lost its
+// epoch. Duplicate KEYS records from the current epoch are normal and do not count: they arrive
+// both directly and by push/pull, and are sent twice at startup.
 func isOriginBehind(body *wire.Body, by arrival, epoch uint64) bool {
 	switch by {
 	case viaDirect:
@@ -328,8 +329,9 @@ func isOriginBehind(body *wire.Body, by arrival, epoch uint64) bool {
 	}
 }
 
-// handleUnstored handles a valid record that the store rejected, because it is full or the same or a
-// newer version arrived concurrently. The result has the same meaning as handleEnvelope's.
+// handleUnstored handles a valid record that the store rejected. Either the signer's quota is full,
+// or an equal or newer version arrived concurrently. The result has the same meaning as
+// handleEnvelope's.
 func (i *receiver) handleUnstored(k recordKey, body *wire.Body, by arrival, reason trust.Reason) bool {
 	if reason != trust.Replayed {
 		i.refuse(k.kind, k.origin, reason, nil)

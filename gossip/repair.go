@@ -49,8 +49,8 @@ type missingStatus struct {
 }
 
 // handleDigest schedules a status request if a verified digest shows that the local copy is
-// outdated. A digest never lowers a status's age, or a relaying member could make a region
-// look fresher than it is.
+// outdated. A digest never lowers a status's age, because that would let a relaying member make a
+// region look fresher than it is.
 func (i *receiver) handleDigest(body *wire.Body, d *wire.Digest, now time.Time) {
 	origin := body.GetOrigin()
 	delete(i.missing, origin)

@@ -34,9 +34,9 @@ func (n *Node) Synced() bool {
 // director.
 const completeGrace = 10 * time.Second
 
-// Complete reports whether names absent from Snapshot can be treated as nonexistent, a
-// stronger condition than [Node.Synced]. It becomes true on merging a complete director's
-// state, on restoring complete persisted state, or ten seconds after the first peer status. It
+// Complete reports whether names absent from Snapshot can be treated as nonexistent, a stronger
+// condition than [Node.Synced]. It becomes true ten seconds after the first peer status, or sooner
+// if the node merges a director's state or restores persisted state that is marked complete. It
 // then stays true.
 func (n *Node) Complete() bool { return n.reached(&n.completeAt) }
 
@@ -65,7 +65,8 @@ func (i *receiver) syncBy(synced, complete time.Time) {
 	storeIfEarlier(&i.completeAt, complete)
 }
 
-// storeIfEarlier stores at if have is unset or later, and reports whether it did.
+// storeIfEarlier stores the given time if the pointer is unset or holds a later one. It reports
+// whether the value changed.
 func storeIfEarlier(have *atomic.Pointer[time.Time], at time.Time) bool {
 	if t := have.Load(); t != nil && !at.Before(*t) {
 		return false

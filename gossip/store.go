@@ -47,7 +47,7 @@ type recordKey struct {
 type record struct {
 	signer         subject
 	epoch, version uint64
-	raw            []byte          // original envelope; nil if expired, a digest or pod loads
+	raw            []byte          // original envelope; nil once expired, and for digests and pod loads
 	status         *regions.Status // of a STATUS
 	override       *override.Override
 	received       time.Time
@@ -155,8 +155,8 @@ func (s *store) markDirect(k recordKey, raw []byte) {
 	}
 }
 
-// makeRoomLocked evicts the signer's oldest records until r fits its quota, and reports whether it
-// does. Other signers' records are never evicted.
+// makeRoomLocked evicts the signer's oldest records to make room for r, and reports whether r now
+// fits the signer's quota. Other signers' records are never evicted.
 func (s *store) makeRoomLocked(k recordKey, r *record, now time.Time) bool {
 	for {
 		u := s.usage[r.signer]
@@ -211,8 +211,8 @@ func (s *store) dropLocked(k recordKey) {
 	}
 }
 
-// prune drops the content of records older than after. Their versions are kept to block
-// replays until the signer's certificate expires. Overrides are never refreshed, so they stay
+// prune drops the content of records older than the given duration. Their versions are kept to
+// block replays until the signer's certificate expires. Overrides are never refreshed, so they stay
 // until they have no effect.
 func (s *store) prune(now time.Time, after time.Duration) {
 	s.mu.Lock()

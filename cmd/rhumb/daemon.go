@@ -156,7 +156,9 @@ func (r role[O]) load(cmd *cobra.Command, file string, src config.Source) (*conf
 	return cfg, k, nil
 }
 
-func (k *daemonEnv) warn(p config.Problem) { k.log.Warn("configuration", "warning", p.String()) }
+func (k *daemonEnv) warn(p config.Problem) {
+	k.log.Warn("configuration problem found", "warning", p.String())
+}
 
 // watcher returns a watcher whose baseline is the configuration just loaded.
 func (r role[O]) watcher(cfg *config.Config, k *daemonEnv, file string, src config.Source) *reload.Watcher {

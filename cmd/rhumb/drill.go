@@ -73,7 +73,7 @@ func loadDrill(arg string) (*simulations.Drill, error) {
 	}
 	data, err := os.ReadFile(filepath.Clean(arg))
 	if err != nil {
-		return nil, fmt.Errorf("drill: %w", err)
+		return nil, fmt.Errorf("read drill: %w", err)
 	}
 	return simulations.Parse(arg, data)
 }

@@ -325,7 +325,7 @@ func (d *drillRun) writeFiles(runs []report.Run, table func(io.Writer, []report.
 func writeTo(path string, write func(io.Writer) error) error {
 	f, err := os.Create(path)
 	if err != nil {
-		return fmt.Errorf("report: %w", err)
+		return fmt.Errorf("create report: %w", err)
 	}
 	return errors.Join(write(f), f.Close())
 }

@@ -71,7 +71,8 @@ type explanation struct {
 	Candidates []candidate `json:"candidates"`
 }
 
-// candidate shadows the API's last two fields, because -o json includes a zero target, before reason.
+// candidate redeclares two fields of adminapi.Candidate for -o json: Target so that it is printed
+// even when zero, and Reason so that it still follows Target.
 type candidate struct {
 	adminapi.Candidate
 	Target float64 `json:"target"`

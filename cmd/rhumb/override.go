@@ -32,8 +32,8 @@ type issuer struct {
 	force     bool
 }
 
-// newOverrideCommand returns a command that submits the override that read parses from its
-// arguments.
+// newOverrideCommand returns a command that submits an override. The read function builds the
+// override from the command's arguments.
 func newOverrideCommand(use, short, long string, args cobra.PositionalArgs, read func([]string) (override.Override, error)) (*cobra.Command, *issuer) {
 	op := &issuer{}
 	cmd := &cobra.Command{
@@ -68,7 +68,8 @@ func (op *issuer) addCreateFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&op.force, "force", false, "apply even if regions would be overloaded")
 }
 
-// submit signs o as the successor of the overrides known to the director, and posts it.
+// submit fetches the director's current overrides so that o can supersede the matching ones, then
+// signs and posts o.
 func (op *issuer) submit(cmd *cobra.Command, c *adminclient.Client, o override.Override) (*overrideResult, error) {
 	if op.as == "" {
 		return nil, badInput{fmt.Errorf("rhumb %s: --as NAME is required; create NAME.pem and NAME.key with rhumb keygen operator NAME", cmd.Name())}

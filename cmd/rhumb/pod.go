@@ -66,7 +66,7 @@ func runPod(ctx context.Context, p *tritontest.Pod, control string) error {
 	g.Go(func() error { return p.Run(ctx) })
 	err := g.Wait()
 	if errors.Is(err, tritontest.ErrExitTimeout) {
-		return fmt.Errorf("pod: %w", err)
+		return fmt.Errorf("stop pod: %w", err)
 	}
 	if err != nil {
 		return badInput{err}

@@ -109,8 +109,8 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	return g.Wait()
 }
 
-// pointsAt reports whether a backend URL evidently leads to the listener at addr,
-// which would forward requests to itself.
+// pointsAt reports whether a backend URL obviously refers to the gateway's own listen address,
+// addr. The gateway would then forward requests to itself.
 func pointsAt(backend string, addr netip.AddrPort) bool {
 	u, err := url.Parse(backend)
 	if err != nil || u.Port() != strconv.Itoa(int(addr.Port())) {

@@ -22,9 +22,9 @@ const (
 	// bufferPadding staggers the buffers by a cache line so that their first octets do not compete for the
 	// same cache set.
 	bufferPadding = 64
-	// backlogThreshold is how long the queue must stay non-empty before receive timestamps are enabled.
-	// No message can have waited longer until then, and timestamps add a few percent to the cost of
-	// every packet on the host.
+	// backlogThreshold is how long the queue must stay non-empty before receive timestamps are
+	// enabled. They are off otherwise because they add a few percent to the cost of every packet on
+	// the host, and during a shorter backlog no message can have waited longer than this.
 	backlogThreshold = 100 * time.Millisecond
 	// controlSize fits the control messages for destination address and receive time.
 	controlSize = 96

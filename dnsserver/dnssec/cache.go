@@ -37,8 +37,9 @@ func (j *job) cache() *cache {
 	return &j.signer.stable
 }
 
-// find returns the set's signatures, generating them once on a miss even with concurrent callers.
-// The first caller to find them due renews them, while others keep using the old ones.
+// find returns the record set's signatures. On a cache miss, concurrent callers share one signing
+// operation. When renewal is due, the first caller signs again while the others keep using the old
+// signatures.
 func (j *job) find() (*signatures, error) {
 	buf := j.signer.buffers.Get().(*keyBuffer)
 	defer j.signer.buffers.Put(buf)
@@ -206,7 +207,7 @@ func (r *keyBuffer) append(to []byte, set []dns.RR) []byte {
 	if err != nil {
 		return append(to, fmt.Sprint(set)...) // signing it will fail, too
 	}
-	const header, fixed = 12, 2 + 2 + 4 // of the message; type, class and TTL
+	const header, fixed = 12, 2 + 2 + 4 // sizes of the message header and of a record's type, class and TTL
 	for at := header; at < len(wire); {
 		for wire[at] != 0 {
 			at += int(wire[at]) + 1

@@ -9,9 +9,9 @@ import (
 // maxName is the longest name on the wire (RFC 1035 section 2.3.4).
 const maxName = 255
 
-// Deny returns a compact denial NSEC record (RFC 9824 section 3) that lists types except the
-// queried one. Pass no types for an empty non-terminal, and only dns.TypeNXNAME for a nonexistent
-// name.
+// Deny returns a compact denial NSEC record (RFC 9824 section 3) that lists the given types, minus
+// the queried type asked. Pass no types for an empty non-terminal, and only dns.TypeNXNAME for a
+// nonexistent name.
 //
 // types must include every type that the name can ever have, because resolvers reuse the record for
 // other types (RFC 8198) and other clients.

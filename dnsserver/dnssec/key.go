@@ -61,8 +61,9 @@ func during(now, from, until time.Time) bool {
 	return !now.Before(from) && (until.IsZero() || now.Before(until))
 }
 
-// scheduled reports whether the key is ever to be used. A key without timestamps comes from a tool
-// that writes none and is always used; BIND always writes Created.
+// scheduled reports whether the key will ever be used, which normally requires a Publish or
+// Activate time. A key without a Created time also qualifies: BIND always writes that field, so the
+// key comes from a tool that writes no schedule.
 func (t *Times) scheduled() bool {
 	return t.Created.IsZero() || !t.Publish.IsZero() || !t.Activate.IsZero()
 }

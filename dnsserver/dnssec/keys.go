@@ -140,8 +140,8 @@ func (k *Key) betterFallback(other *Key, now time.Time) bool {
 	return begun == late
 }
 
-// bound narrows the state's validity interval around now so that it does not span the event time
-// at.
+// bound narrows the state's validity interval, which contains now, so that it does not extend
+// across the given key event.
 func (s *state) bound(at, now time.Time) {
 	switch {
 	case at.IsZero():

@@ -17,9 +17,10 @@ const (
 	// backdate moves signature inception into the past for resolvers whose clocks are up to a day
 	// behind.
 	backdate = 24 * time.Hour
-	// signatureLifetime is the time from signing to expiry. A signature is renewed on first use after a random
-	// 3/8 to 5/8 of it, which spreads out renewals. The remaining day and a half or more covers
-	// cached answers and fast clocks. A longer lifetime would extend the window for replay attacks.
+	// signatureLifetime is the time from signing to expiry. A signature is renewed on its first use
+	// after 3/8 to 5/8 of its lifetime, chosen at random to spread out renewals. That leaves at
+	// least a day and a half for cached answers and resolvers with fast clocks. A longer lifetime
+	// would extend the window for replay attacks.
 	signatureLifetime = 4 * 24 * time.Hour
 
 	// minOriginalTTL is the minimum original TTL in a signature. Routed answers have varying TTLs of up
@@ -59,8 +60,8 @@ func New(metrics *Metrics) *Signer {
 }
 
 // ErrClock is returned while the clock is more than a day before a key's creation time, as on a
-// machine that boots in 1970. Its signatures would be rejected, whereas a failure makes resolvers
-// try another server.
+// machine that boots in 1970. Resolvers would reject signatures made with that clock, whereas a
+// failure makes them try another server.
 var ErrClock = errors.New("system clock is earlier than the creation time of the zone's keys")
 
 // Reply tracks the signing of one DNS reply.
@@ -141,8 +142,8 @@ type signatures struct {
 	renewing        atomic.Bool
 }
 
-// usable reports whether the signatures are valid now and will outlast any resolver's cache. They
-// may not be after long disuse or a clock change.
+// usable reports whether the signatures are valid now and will outlast any resolver's cache. Cached
+// signatures can fail this test after a long time without queries or after a clock change.
 func (s *signatures) usable(now time.Time) bool {
 	const day = 24 * time.Hour // the maximum configurable TTL
 	return during(now, s.begin, s.end.Add(-day))

@@ -61,16 +61,17 @@ const (
 	// bounds floods spread across a victim's network while allowing 32 busy resolvers in one
 	// network.
 	networkFactor = 32
-	// burst is how much of its rate a source may use at once, in microseconds. Resolvers query many
-	// names together after a restart.
+	// burst lets a source use one second's worth of replies at once, because resolvers query many
+	// names together after a restart. The unit is microseconds.
 	burst = uint64(time.Second / time.Microsecond)
 	// ways is the table's associativity; one set fills a cache line.
 	ways = 8
 	// sets × ways × 8 octets is 512 KiB. A source occupies an entry for 1/rate per reply (10 ms for
 	// a negative answer), so a million spoofed queries per second fill a sixth of the table.
 	sets = 1 << 13
-	// timeBits is the width of an entry's timestamp in microseconds; the other bits identify the
-	// source. The timestamp wraps after 12 days, which can wrongly limit a source for one second.
+	// timeBits is the number of bits in an entry that hold its microsecond timestamp; the other bits
+	// identify the source. The timestamp wraps after 12 days, which can wrongly limit a source for
+	// one second.
 	timeBits = 40
 	timeMask = 1<<timeBits - 1
 )

@@ -34,9 +34,9 @@ func (k Kind) cookie() bool { return k&(1<<19) != 0 }
 // name, each plain, with EDNS, with DO and with a client subnet. Further kinds use the slow path.
 const maxTemplates = 16
 
-// missesPerEviction is the mean number of misses on a full Set per random eviction. Frequent kinds are
-// therefore nearly always cached, while building templates (two packed replies each) stays at a few
-// percent of the work.
+// missesPerEviction limits turnover in a full Set: on average, one in this many misses evicts a
+// random template. Frequent kinds are therefore nearly always cached, while building templates (two
+// packed replies each) stays at a few percent of the work.
 const missesPerEviction = 64
 
 // Set holds the templates of one answer. Its zero value is empty; it is safe for concurrent
@@ -55,8 +55,8 @@ type entry struct {
 	template *Template // nil if this kind of reply cannot use a template
 }
 
-// Find returns the template for a lower-case name and kind of query. A nil template with known set
-// means that none can be built. Entries from other epochs are ignored.
+// Find returns the template for a lower-case name and kind of query. It returns (nil, true) if an
+// earlier attempt showed that no template can be built. Entries from other epochs are ignored.
 func (s *Set) Find(epoch uint64, name string, kind Kind) (t *Template, known bool) {
 	for e := s.first.Load(); e != nil && e.epoch == epoch; e = e.next {
 		if e.kind == kind && e.name == name {
@@ -136,7 +136,8 @@ func buildVerified(kind Kind, question []byte, reply func(wire []byte, scope uin
 	return t
 }
 
-// sample builds a query of the given kind. Setting other changes every field that a reply echoes.
+// sample builds a query of the given kind. If other is true, it builds a second variant that
+// differs in every field that a reply echoes.
 func sample(kind Kind, question []byte, other bool) Query {
 	wire := make([]byte, headerSize, 128)
 	wire[5] = 1

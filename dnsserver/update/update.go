@@ -90,7 +90,7 @@ const (
 func Answer(ctx context.Context, keys []Key, zone string, wire []byte, apply Apply) (reply []byte, result string, err error) {
 	var m dns.Msg
 	if err := m.Unpack(wire); err != nil {
-		return nil, Refused, fmt.Errorf("update: %w", err)
+		return nil, Refused, fmt.Errorf("parse update: %w", err)
 	}
 	key, fault, err := verify(&m, wire, keys)
 	if err != nil {

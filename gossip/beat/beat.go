@@ -15,8 +15,8 @@ const (
 	// minGap is the minimum interval between sends of a rapidly changing status.
 	minGap = 50 * time.Millisecond
 	// leeway is how far a heartbeat may shift to coincide with a status update. It is well above
-	// ticker jitter and half of what directors tolerate. On an independent timer, a status would
-	// be 250 ms old on average when sent, and 500 ms at worst.
+	// ticker jitter, but only half the deviation that directors tolerate. If heartbeats ran on an
+	// independent timer, a status would be 250 ms old on average when sent, and 500 ms at worst.
 	leeway = 50 * time.Millisecond
 )
 
@@ -60,7 +60,7 @@ func (b *Beats) earliestSend(now time.Time) time.Time {
 	return now
 }
 
-// Sent records a send, which satisfies everything due up to now.
+// Sent records a send and clears all pending sends that were due by now.
 func (b *Beats) Sent(now time.Time) {
 	if !b.deadline().After(now) {
 		b.lastHeartbeat = now

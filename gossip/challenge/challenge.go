@@ -40,8 +40,9 @@ const (
 	// nonceSize is 128 bits, which rules out precomputed responses.
 	nonceSize = 16
 
-	// maxSeen is the minimum number of nonces remembered to reject replayed requests: three
-	// minutes at maxRate. The response to an older replay proves nothing.
+	// maxSeen is the minimum number of nonces remembered to reject replayed requests: three minutes'
+	// worth at maxRate. An older request can be replayed, but the response is signed for the old
+	// nonce and so cannot satisfy a new probe.
 	maxSeen = 4096
 
 	// maxRate is the maximum number of probes answered per second, enough for ten directors. Each
@@ -70,8 +71,8 @@ type Mark struct {
 type Question struct {
 	Region regions.ID `json:"region"`
 	Nonce  []byte     `json:"nonce"`
-	// Above is the mark that the agent must exceed. It is set if the previous response was stale,
-	// as after a restart that lost the epoch.
+	// Above is the epoch and version that the agent's next status must exceed. It is set if the
+	// previous response was stale, as after a restart that lost the epoch.
 	Above *Mark `json:"above,omitempty"`
 }
 
@@ -105,8 +106,8 @@ func NewRespondent(region regions.ID, roots *fleet.Roots) *Respondent {
 // Speaker supplies the content of responses. gossip.Node implements it.
 type Speaker interface {
 	Identity() *fleet.Identity
-	// Account returns the latest status of each agent in the region, with its own freshly signed.
-	// If above is not nil, it is a mark that the agent must exceed.
+	// Account returns the latest status of each agent in the region, signing the local agent's
+	// afresh. If above is not nil, it gives an epoch and version that the named agent must exceed.
 	Account(above *Mark) (*wire.State, error)
 }
 

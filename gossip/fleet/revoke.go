@@ -39,8 +39,8 @@ func (l *Revoked) Count() int { return len(l.serials) }
 // revocations holds the newest list of each CA, or nil, indexed like Roots.certs.
 type revocations []*Revoked
 
-// Revoke signs a new list containing the entries of before, which may be nil, and the given
-// PEM certificates.
+// Revoke signs a new list that adds the given PEM certificates to the previous list, before, which
+// may be nil.
 func (a *Authority) Revoke(before *Revoked, certsPEM [][]byte, now time.Time) (*Revoked, error) {
 	if a.key == nil {
 		return nil, errors.New("revoke certificates: the fleet's private key is not loaded")

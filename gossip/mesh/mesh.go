@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// pingInterval is the interval between pings of 100 bytes each way; with 50 regions each is measured
-	// every 100 s. initialInterval applies until every site has been tried.
+	// pingInterval is the interval between pings, which take 100 bytes each way. With 50 regions,
+	// each region is measured every 100 s. initialInterval applies until every site has been tried.
 	pingInterval    = 2 * time.Second
 	initialInterval = 200 * time.Millisecond
 	// window is the number of samples kept per site. The minimum is used, to filter out queueing
@@ -203,8 +203,8 @@ func (m *Mesh) publish(now time.Time, members int) {
 	m.published, m.last, m.next = c, now, now.Add(gap+rand.N(gap/4))
 }
 
-// changed builds the next record and reports whether it differs significantly from the last. RTTs
-// that barely changed keep their published value.
+// buildRecord builds the next record and reports whether it differs significantly from the last.
+// RTTs that barely changed keep their published value.
 func (m *Mesh) buildRecord() (c *wire.Coord, changed bool) {
 	type trip struct{ to, rtt uint32 }
 	var trips []trip

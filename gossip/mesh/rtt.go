@@ -32,10 +32,10 @@ type site struct {
 	coord    *wire.Coord               // from the agent with the lowest error
 }
 
-// Trips returns the RTT for every pair of regions in all, in deterministic order. If both
-// sides measured a pair, the larger value is used, so a region cannot make itself look closer
-// and third parties have no influence. Unmeasured pairs are estimated from coordinates, with
-// the larger of their errors.
+// Trips returns the RTT for every pair of regions in the given records, in deterministic order. If
+// both sides measured a pair, the larger value is used, so a region cannot make itself look closer
+// and third parties have no influence. An unmeasured pair is estimated from the two regions'
+// coordinates and gets the larger of their errors.
 func Trips(all []Said) []regions.Trip {
 	sites := sitesOf(all)
 	var out []regions.Trip

@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// maxDeviation caps how far a sample may deviate from the predicted RTT, which limits the influence of
-	// a lying member. At 10 ms, estimates between 49 Azure regions are as good as with no cap
-	// (median error 7%), and the worst liar moves others by less than the noise.
+	// maxDeviation caps how far a sample may deviate from the predicted RTT, which limits the
+	// influence of a dishonest member. At 10 ms, estimates between 49 Azure regions are as good as
+	// with no cap (median error 7%), and even the worst false reports shift other members'
+	// coordinates by less than the noise.
 	maxDeviation = 10 * time.Millisecond
 	// minPeerError is the floor on a peer's reported error. A peer claiming zero error would
 	// otherwise get full weight.
@@ -64,7 +65,7 @@ func newPoint(name string, at *regions.Location) (*point, error) {
 	return p, client.SetCoordinate(begin)
 }
 
-// update updates the point from an RTT sample and the site's published coordinates.
+// update adjusts the point using an RTT sample and the site's published coordinates.
 func (p *point) update(site string, at *wire.Coord, rtt time.Duration) error {
 	other := &coordinate.Coordinate{
 		Vec: make([]float64, len(at.GetAt())), Error: max(float64(at.GetError())/float64(regions.Whole), minPeerError),

@@ -17,7 +17,7 @@ import (
 // Class is a message's priority. Lower values are sent first.
 type Class uint8
 
-// Priority classes. They take turns leading a packet, so none starves.
+// Priority classes. The first message of a packet comes from each class in turn, so none starves.
 const (
 	Control Class = iota // planner state, overrides and certificates
 	Digest               // status digests
@@ -177,9 +177,10 @@ func (q *Queue) Take(now time.Time, members, overhead, limit int) []Passed {
 	return out
 }
 
-// retransmitLimit returns the retransmit limit for a cluster size. If each recipient relays a message k
-// times, it misses the fraction x of members where x = e^(-k(1-x)): one in five for k = 2 and
-// one in fifty for k = 4. Hence the minimum of twice Retransmit.
+// retransmitLimit returns how many times each message is sent in a cluster of the given size. If
+// each recipient relays a message k times, the fraction x of members that never receive it
+// satisfies x = e^(-k(1-x)): one in five for k = 2 and one in fifty for k = 4. The limit is
+// therefore at least 2·Retransmit.
 func (l *Limits) retransmitLimit(members int) int {
 	digits := 2
 	for reach := 100; reach < members+1; reach *= 10 {

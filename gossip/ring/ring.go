@@ -1,8 +1,8 @@
 // Package ring implements the gossip keyring: packet key derivation, safety checks for
 // rotation, and encrypted key transfer between members. It performs no I/O.
 //
-// Operators manage secrets. AES-GCM keys are derived from them daily (see [Ring.Packet]), so a
-// key's message count does not grow with the age of its secret.
+// Operators manage long-lived secrets. AES-GCM keys are derived from them daily (see
+// [Ring.Packet]), so no key encrypts more than a day's traffic, however old its secret is.
 package ring
 
 import (

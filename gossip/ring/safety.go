@@ -58,7 +58,7 @@ func MayRemove(id ID, members []Holding) error {
 	return nil
 }
 
-// installedExcept returns a predicate that matches installed keys other than without.
+// installedExcept returns a predicate that matches every installed key except the given one.
 func (m Holding) installedExcept(without ID) func(ID) bool {
 	return func(id ID) bool { return id != without && slices.Contains(m.Held, id) }
 }

@@ -52,7 +52,7 @@ type Options struct {
 	// Allowed restricts incoming traffic to these networks. Empty allows all.
 	Allowed []netip.Prefix
 	// Secure, if set, takes ownership of connections that start with a TLS handshake. memberlist's
-	// never do.
+	// own connections never start with one.
 	Secure func(net.Conn)
 	// Count records traffic. direction is "sent", "received" or "refused" (outside Allowed), and
 	// way is "packet" or "stream".
@@ -303,8 +303,8 @@ func (s *Sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration
 	return s.DialTimeout(a.Addr, timeout)
 }
 
-// cancelOnShutdown registers cancel with Shutdown until forget is called. ok is false after
-// Shutdown.
+// cancelOnShutdown arranges for Shutdown to call cancel, and returns a function that undoes this.
+// ok is false if Shutdown has already been called.
 func (s *Sockets) cancelOnShutdown(cancel context.CancelFunc) (forget func(), ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

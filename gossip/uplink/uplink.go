@@ -34,9 +34,9 @@ const (
 	// handshakeTimeout bounds setup through the first frame. It allows six worst-case RTTs and one
 	// lost packet.
 	handshakeTimeout = 5 * time.Second
-	// keepaliveInterval is the keepalive interval. A link is replaced after idleTimeout without data: four
-	// keepalives plus a second for TCP retransmission. A status delayed by less counts as fresh on
-	// arrival, but the newest one follows immediately.
+	// keepaliveInterval is the time between keepalives. A link is replaced after idleTimeout without
+	// data: four keepalives plus a second for TCP retransmission. After a shorter stall, a delayed
+	// status wrongly counts as fresh on arrival, but the newest one follows immediately.
 	keepaliveInterval = time.Second
 	idleTimeout       = 5 * time.Second
 	// minBackoff and maxBackoff bound the reconnect backoff, which doubles on each failure and adds
@@ -96,7 +96,7 @@ func (h *Hub) Put(name, key string, m []byte) bool {
 	return true
 }
 
-// Leave refuses new links and waits up to within for the existing ones to flush and close.
+// Leave refuses new links and waits up to the given duration for existing ones to flush and close.
 func (h *Hub) Leave(within time.Duration) {
 	h.mu.Lock()
 	h.closed = true

@@ -14,8 +14,8 @@ const (
 	// maxPlan is the exclusive limit on plan numbers: 3 billion years at ten plans a second.
 	// Without it, a director publishing the largest integer could never be superseded.
 	maxPlan = 1 << 60
-	// maxFigure is the exclusive limit on loads, capacities and times. 256 models with a million
-	// sequences each are 3·10¹¹ thousandths of a slot.
+	// maxFigure is the exclusive limit on loads, capacities and times. It exceeds the largest
+	// capacity: 256 models with a million slots each, or about 3·10¹¹ thousandths of a slot.
 	maxFigure = 1 << 40
 	// maxDemand is the exclusive limit on a cell's query count in thousandths. It can be multiplied
 	// by a million without overflow.

@@ -35,7 +35,8 @@ func EncodeOverride(o *override.Override) (*Body, error) {
 }
 
 // DecodeOverride decodes an override. It rejects a body whose key or epoch does not match the
-// content, since such a record could be irreplaceable or replace an unrelated one.
+// content, since such a record could be impossible to supersede or could replace an unrelated
+// override.
 func DecodeOverride(body *Body) (*override.Override, error) {
 	m := &Override{}
 	if err := proto.Unmarshal(body.GetPayload(), m); err != nil {

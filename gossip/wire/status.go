@@ -249,8 +249,8 @@ func encodeEndpoint(e *regions.Endpoint) *Endpoint {
 	return m
 }
 
-// decodeEndpoint converts a checked endpoint; known is false for a scheme of a
-// newer version.
+// decodeEndpoint converts a validated endpoint. known is false if this version does not recognize
+// the endpoint's scheme.
 func decodeEndpoint(m *Endpoint) (e regions.Endpoint, known bool) {
 	e = regions.Endpoint{Host: m.GetHost(), Port: uint16(m.GetPort())}
 	switch m.GetScheme() {

@@ -308,7 +308,7 @@ func (c *checker) addresses(path string, addrs []netip.Addr) {
 	}
 }
 
-// optional is the maker argument of checker.file for a file that is not required.
+// optional is passed to checker.file in place of a command to mark the file as not required.
 const optional = ""
 
 // file resolves *name and checks that the file is readable. For a required file, maker is the

@@ -227,8 +227,8 @@ func (c *checker) limits(l Limits) {
 	}
 }
 
-// auth checks gateway authentication. A keys file with mode none is rejected because the gateway
-// would look protected.
+// auth checks gateway authentication. It rejects a keys file combined with mode "none", because the
+// gateway would look protected while accepting every client.
 func (c *checker) auth(a *Auth) {
 	c.oneOf("agent.auth.mode", a.Mode, "none", "keys")
 	if a.Mode == "none" {

@@ -223,9 +223,9 @@ func (c *checker) podModels(at string, models []string, known map[string]bool) {
 	c.distinct(at+".models", models)
 }
 
-// podFiles checks the contents of pods files. For a daemon an invalid file is only a warning: it
-// starts and waits for a fix while other regions serve, so a restart does not make a bad edit
-// worse.
+// podFiles checks the contents of pods files. A daemon only warns about an invalid file, so that a
+// bad edit cannot keep it from restarting. It starts and waits for the file to be fixed while other
+// regions serve the traffic.
 func (c *checker) podFiles(a *Agent) {
 	for i, d := range a.Discovery {
 		path := index("agent.discovery", i) + ".file"

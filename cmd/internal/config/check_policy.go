@@ -35,7 +35,7 @@ func (c *checker) rules(at string, z *Zone, n *ServiceName) {
 	}
 }
 
-// policies checks each policy in isolation. References between policies are checked by rules.
+// policies checks each policy in isolation. checker.rules checks the references between policies.
 func (c *checker) policies(z *Zone) {
 	names := map[string]int{}
 	for i, p := range z.Policies {
@@ -100,8 +100,8 @@ func (z *Zone) places() iter.Seq2[string, string] {
 // stateShape matches a country subdivision, given as an ISO 3166-2 code or by its database name.
 var stateShape = regexp.MustCompile(`^[A-Z]{2}-.`)
 
-// subdivisions rejects subdivisions that are not in parts, the ones that the GeoIP database
-// resolves. Their clients would silently be routed elsewhere.
+// subdivisions checks that every country subdivision named in a policy is in parts, the list that
+// the GeoIP database knows. Clients in an unknown subdivision would silently be routed elsewhere.
 func (c *checker) subdivisions(database string, parts []regions.CellID) {
 	for at, place := range c.cfg.Zone.places() {
 		if !stateShape.MatchString(place) || slices.Contains(parts, regions.CellID(place)) {
@@ -121,7 +121,7 @@ func (c *checker) subdivisions(database string, parts []regions.CellID) {
 	}
 }
 
-// ownCell reports whether place is a network that director.geo.overrides makes a separate cell.
+// ownCell reports whether place is a network that has its own cell in director.geo.overrides.
 func (c *checker) ownCell(place string) bool {
 	p, err := netip.ParsePrefix(place)
 	return err == nil && c.cfg.Director != nil && slices.ContainsFunc(c.cfg.Director.Geo.Overrides, func(o Override) bool { return o.CIDR == p && o.Country == "" })

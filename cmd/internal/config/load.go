@@ -71,8 +71,8 @@ func Parse(name string, data []byte, src Source) (*Config, error) {
 	setDefaults(v, doc)
 	cfg := new(Config)
 	if err := v.UnmarshalExact(cfg, strict.Exactly); err != nil {
-		// All values already passed the schema check, so the two decoders disagree. Fail instead of
-		// guessing.
+		// All values passed the schema check, so this error means that package strict and
+		// mapstructure disagree. Fail instead of guessing which is right.
 		doc.Fail(1, "", err.Error(), "fix the file")
 		return nil, doc.Err()
 	}

@@ -187,8 +187,9 @@ func (a *Agent) sources() ([]discovery.Source, error) {
 	return out, nil
 }
 
-// slots returns the names of all models and a function that lists a pod's models with their slots.
-// An empty only selects every model, and a nonzero own overrides each model's slots.
+// slots returns a function that lists a pod's models with their slots, and the names of all models.
+// The function takes the pod's model names (empty selects all) and the pod's slot count, which
+// overrides each model's count unless it is zero.
 func (a *Agent) slots() (of func(only []string, own int) []regions.PodModel, names []string) {
 	slots := map[string]int{}
 	for _, m := range a.Models {

@@ -91,9 +91,9 @@ func (s Source) Metrics() []Metric {
 	return metrics
 }
 
-// metrics reads the declarations of a file: option literals, calls of
-// prometheus.NewDesc, and calls of the file's own helpers that pass a name on
-// into such a literal.
+// metrics finds the metrics that a file declares through Prometheus option literals,
+// prometheus.NewDesc or local helpers that wrap an option literal. unread holds a violation for
+// each metric whose name is not a literal.
 func (s Source) metrics() (metrics []Metric, unread []string) {
 	helpers := map[string]helper{}
 	ast.Inspect(s.File, func(n ast.Node) bool {
@@ -104,7 +104,7 @@ func (s Source) metrics() (metrics []Metric, unread []string) {
 		}
 		return true
 	})
-	nextArgs := map[ast.Expr][]ast.Expr{} // by first argument: labels follow the options in NewCounterVec
+	nextArgs := map[ast.Expr][]ast.Expr{} // maps a call's first argument to the rest, which hold the labels in NewCounterVec
 	ast.Inspect(s.File, func(n ast.Node) bool {
 		m, ok := Metric{}, false
 		switch n := n.(type) {
@@ -166,7 +166,7 @@ func optsLiteral(n *ast.CompositeLit) (declaration, bool) {
 type helper struct {
 	kind       string
 	name, help int
-	param      string // name of the name parameter
+	param      string // identifier of the parameter that holds the metric name
 }
 
 // namedFunc returns a function with a name: a declaration, or a literal that is
@@ -186,8 +186,8 @@ func namedFunc(n ast.Node) (string, *ast.FuncLit) {
 	return "", nil
 }
 
-// helperOf recognises a helper: a literal in its body takes the name from a
-// parameter.
+// helperOf reports whether fn is a metric helper: a function that passes one of its parameters as
+// the metric name in an option literal.
 func helperOf(fn *ast.FuncLit) (helper, bool) {
 	params := map[string]int{}
 	for _, field := range fn.Type.Params.List {
@@ -233,8 +233,7 @@ func isHelperParam(helpers map[string]helper, name string) bool {
 	return false
 }
 
-// metricCall reads a call that declares a metric: of a helper, or of
-// prometheus.NewDesc(name, help, …).
+// metricCall returns the metric declared by a call to a helper or to prometheus.NewDesc.
 func (s Source) metricCall(n *ast.CallExpr, helpers map[string]helper) (Metric, bool) {
 	switch fn := n.Fun.(type) {
 	case *ast.Ident:

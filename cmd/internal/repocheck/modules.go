@@ -10,8 +10,8 @@ import (
 	"golang.org/x/mod/semver"
 )
 
-// Allowed are the licences of modules that may be linked into the product.
-// MPL-2.0 binds changed files only, and we change none.
+// Allowed are the licences of modules that may be linked into the product. MPL-2.0 is allowed
+// because its copyleft applies per file, and we modify none of those files.
 var Allowed = []string{"Apache-2.0", "BSD", "CC0-1.0", "ISC", "MIT", "MPL-2.0"}
 
 // licences are identified by a phrase in their text. The order matters: the

@@ -11,8 +11,8 @@ import (
 // word is a pattern that must not appear in the repository. Patterns are split into pieces so that
 // this file does not match them.
 type word struct {
-	// hints are lower-case substrings, one of which occurs in every match. They keep the slow
-	// pattern off almost all lines.
+	// hints are lower-case substrings, one of which occurs in every match. Almost all lines contain
+	// no hint and can skip the slow regular expression.
 	hints []string
 	shape *regexp.Regexp
 	why   string

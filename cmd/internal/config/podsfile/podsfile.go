@@ -34,8 +34,8 @@ type entry struct {
 type Rules struct {
 	// Models lists the model names that a pod may use.
 	Models []string
-	// Slots returns a pod's models with their slots. Empty models selects all, and a nonzero own
-	// overrides each model's slots.
+	// Slots returns a pod's models with their slots. It takes the pod's model names (empty selects
+	// all) and the pod's slot count, which overrides each model's count unless it is zero.
 	Slots func(models []string, own int) []regions.PodModel
 	// Most is the highest slot count allowed.
 	Most int

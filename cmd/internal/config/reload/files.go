@@ -14,7 +14,8 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 )
 
-// references caches the files referenced by the configuration file with a given digest.
+// references caches the list of files that one version of the configuration file refers to. The
+// version is identified by its digest.
 type references struct {
 	by    digest
 	files []file

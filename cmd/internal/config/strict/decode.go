@@ -8,7 +8,8 @@ import (
 	"github.com/go-viper/mapstructure/v2"
 )
 
-// Read decodes YAML into the struct that into points to. The returned document holds any problems.
+// Read decodes YAML and stores the result in the struct pointer into. The returned document holds
+// any problems.
 func Read(name string, data []byte, into any) *Document {
 	d := New(name, reflect.TypeOf(into).Elem())
 	tree := map[string]any{}
@@ -20,8 +21,8 @@ func Read(name string, data []byte, into any) *Document {
 		err = decoder.Decode(tree)
 	}
 	if err != nil {
-		// The document already passed the schema check, so the two decoders disagree. Fail instead of
-		// guessing.
+		// The document passed the schema check, so this error means that the check and mapstructure
+		// disagree. Fail instead of guessing which is right.
 		d.Fail(1, "", err.Error(), "fix the file")
 	}
 	return d

@@ -32,7 +32,7 @@ func New(name string, shape reflect.Type) *Document {
 	return &Document{name: name, shape: shape, lines: map[string]int{}, bad: map[string]bool{}, above: map[string]bool{}}
 }
 
-// Decode stores the valid values in into and records problems in d. It always returns nil.
+// Decode adds the valid values to the given map and records problems in d. It always returns nil.
 func (d *Document) Decode(data []byte, into map[string]any) error {
 	root, ok := d.parse(data)
 	if !ok {
