@@ -9,11 +9,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// orderTakes is the time an override takes to reach a director. overrideTTL is how long the
+// overrideDelay is the time an override takes to reach a director. overrideTTL is how long the
 // override lasts unless it is lifted.
 const (
-	orderTakes  = 100 * time.Millisecond
-	overrideTTL = 24 * time.Hour
+	overrideDelay = 100 * time.Millisecond
+	overrideTTL   = 24 * time.Hour
 )
 
 // submitOverride queues an operator override behind any that are pending.
@@ -30,7 +30,7 @@ func (w *World) flushOverrides() {
 		w.clock.After(time.Second, w.flushOverrides)
 		return
 	}
-	w.clock.After(orderTakes+time.Millisecond, func() {
+	w.clock.After(overrideDelay+time.Millisecond, func() {
 		if w.pendingOverrides = w.pendingOverrides[1:]; len(w.pendingOverrides) > 0 {
 			w.flushOverrides()
 		}
@@ -52,7 +52,7 @@ func (w *World) deliverOverride(o override.Override) bool {
 	standing := override.Stand(known, now)
 	o, _ = standing.Answer(o, now)
 	for _, d := range reached {
-		w.clock.After(orderTakes, func() { d.overrides = override.Merge(d.overrides, []override.Override{o}) })
+		w.clock.After(overrideDelay, func() { d.overrides = override.Merge(d.overrides, []override.Override{o}) })
 	}
 	return len(reached) > 0
 }
