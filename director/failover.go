@@ -19,9 +19,9 @@ type rankKey struct {
 	wait regions.Micros
 }
 
-// rank returns each cell's failover order: by tier, then by cost plus queue wait. Wait affects only this order. In
-// the split it would make all cells of a busy region oscillate together, so queued requests count as demand there
-// instead.
+// rank returns each cell's failover order: by tier, then by cost plus queue wait. Queue wait
+// affects only this order. Using it to compute traffic shares would make all cells of a busy region
+// leave and return together, so that computation counts queued requests as demand instead.
 //
 // The previous ranking is reused if the keys match, as they often do for the apex. Services with a policy have
 // their own costs and are always re-ranked.

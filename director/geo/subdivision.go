@@ -14,7 +14,8 @@ import (
 // answers. About 700 qualify, most in a dozen countries. Subdivisions named in policies are always cells.
 const minSubdivisionDistance = 300_000
 
-// subdivision accumulates a state or province while the database is read.
+// subdivision holds the address count and summed location offsets of one state, province or county
+// while the GeoIP database is read.
 type subdivision struct {
 	country   uint16
 	id        regions.CellID

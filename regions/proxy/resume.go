@@ -99,9 +99,9 @@ func (s *stream) prepareContinuation(lost *attempt) ([]byte, error) {
 	}
 }
 
-// sendContinuation sends the continuation to another pod. A pod that is ejected without responding does
-// not count toward the resume limit. A lost one does, since the request may be what crashes
-// pods.
+// sendContinuation sends the continuation to another pod. An attempt that is abandoned because its
+// pod was ejected before responding does not count toward the resume limit. An attempt during which
+// the pod fails does count, since the request itself may be crashing pods.
 func (s *stream) sendContinuation(lost *attempt) error {
 	x := s.x
 	if x.req.Same == (regions.Fingerprint{}) {

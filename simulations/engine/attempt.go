@@ -302,7 +302,7 @@ type spillCaller struct {
 	remote *exchange // the request at the remote agent
 }
 
-// later runs do after the one-way delay from the remote region.
+// later schedules the callback to run after the one-way network delay from the remote region.
 func (h *spillCaller) later(do func()) {
 	w := h.origin.agent.w
 	h.origin.after(w.net.Peer(h.origin.agent.region.index, h.at.index)/2, do)

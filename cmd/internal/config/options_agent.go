@@ -167,7 +167,7 @@ func (a *Agent) endpoints(cert *fleet.Cert) ([]regions.Endpoint, error) {
 			return nil, fmt.Errorf("%s: %w", at, err)
 		}
 		if err := cert.Grant.AllowsEndpoint(parsed); err != nil {
-			return nil, fmt.Errorf("%s: not allowed by the region's certificate: %w; issue a new one with rhumb keygen region %s --endpoint %s", at, err, a.Region, e.URL)
+			return nil, fmt.Errorf("%s: not allowed by the region's certificate: %w; issue a new certificate with rhumb keygen region %s --endpoint %s", at, err, a.Region, e.URL)
 		}
 		out = append(out, parsed)
 	}
