@@ -30,7 +30,8 @@ const lossyDuration = 16 * time.Second
 const minObservedLoss = 20
 
 // statusCounter counts the statuses that a director received by gossip, and infers missed
-// ones from the gaps between them.
+// ones from the gaps between them. A status is missed if it is lost, or delayed until after a
+// newer one has arrived by probe.
 type statusCounter struct {
 	lastSent         map[regions.ID]time.Time
 	received, missed int
@@ -48,6 +49,14 @@ func (b *statusCounter) read(n *node.Node) {
 			b.received++
 			b.missed += max(0, int((gap+regions.StatusEvery/2)/regions.StatusEvery)-1)
 		}
+	}
+}
+
+// finish counts the statuses missed since each region's last one. Probes and statuses have the same
+// period, so a probe that overtakes one delayed status can overtake all that follow.
+func (b *statusCounter) finish(now time.Time) {
+	for _, last := range b.lastSent {
+		b.missed += max(0, int(min(now.Sub(last), lossyDuration)/regions.StatusEvery)-1)
 	}
 }
 
@@ -74,6 +83,7 @@ func (w *World) countStatuses(period context.Context) (statusCounter, error) {
 		}
 	}
 	for _, b := range each {
+		b.finish(time.Now())
 		all.received, all.missed, all.oldest = all.received+b.received, all.missed+b.missed, max(all.oldest, b.oldest)
 	}
 	return all, nil
@@ -112,6 +122,6 @@ func (t *smokeTest) impairGossip(ctx context.Context) (string, error) {
 	if due := counts.received + counts.missed; counts.missed*int(regions.Whole) < due*minObservedLoss {
 		return "", fmt.Errorf("impairment had no effect: only %d of %d statuses were lost", counts.missed, due)
 	}
-	return fmt.Sprintf("no region withdrawn in %v; %d of %d statuses lost, maximum status age %v; %d streams completed",
+	return fmt.Sprintf("no region withdrawn in %v; %d of %d statuses lost or late, maximum status age %v; %d streams completed",
 		lossyDuration, counts.missed, counts.received+counts.missed, counts.oldest.Round(10*time.Millisecond), streams.Load()), nil
 }
