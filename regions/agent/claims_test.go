@@ -17,7 +17,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
-var claimRuns = flag.Int("claims", 1, "how often each loss happens in the tests TestTimeTo, each time in a new region")
+var claimRuns = flag.Int("claims", 1, "number of times the TestTimeTo tests inject each fault; above 1, they run in real time")
+
+// timedRun runs f in virtual time, because on a busy machine the agent deliberately stretches its probe
+// timeouts. Repeated runs are a measurement, so they use real time and sockets.
+func timedRun(t *testing.T, name string, f func(m *members)) {
+	t.Run(name, func(t *testing.T) {
+		if *claimRuns > 1 {
+			f(newMembers(t))
+		} else {
+			inVirtualTime(t, f)
+		}
+	})
+}
 
 // claims is how many requests a pod was ever given.
 func claims(p pool.PodInfo) uint64 { return p.Served + p.Failed + uint64(p.InFlight) }
@@ -113,8 +125,7 @@ func TestTimeToTheLastClaim(t *testing.T) {
 	} {
 		var took []time.Duration
 		for run := range *claimRuns {
-			t.Run(name+" "+strconv.Itoa(run), func(t *testing.T) {
-				m := newMembers(t)
+			timedRun(t, name+" "+strconv.Itoa(run), func(m *members) {
 				m.slots = 100
 				o, pods := m.options("eu-west", "llama")
 				o.Balance = c.balance
@@ -130,8 +141,7 @@ func TestTimeToTheLastClaim(t *testing.T) {
 func TestTimeToTheFirstForward(t *testing.T) {
 	var took []time.Duration
 	for run := range *claimRuns {
-		t.Run(strconv.Itoa(run), func(t *testing.T) {
-			m := newMembers(t)
+		timedRun(t, strconv.Itoa(run), func(m *members) {
 			eu, us := m.start(m.options("eu-west", "llama")), m.start(m.options("us-east", "llama"))
 			m.sends(us, spillRowFrom("us-east", "llama", eu.target(100)))
 			forwarded := make(chan time.Time, 1)
@@ -152,7 +162,7 @@ func TestTimeToTheFirstForward(t *testing.T) {
 			case at := <-forwarded:
 				took = append(took, at.Sub(begun))
 			case <-time.After(testTimeout):
-				t.Error("no request is answered by the other region")
+				m.t.Error("no request is answered by the other region")
 			}
 		})
 	}

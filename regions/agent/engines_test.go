@@ -64,7 +64,7 @@ func startWithEngines(t *testing.T, o *Options, servers ...*httptest.Server) *si
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &site{Agent: a, t: t, scheme: "http", ended: make(chan error, 1), client: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+	s := &site{Agent: a, t: t, scheme: "http", ended: make(chan error, 1), client: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: o.Dial}}}
 	go func() { s.ended <- a.Run(t.Context()) }()
 	t.Cleanup(func() {
 		if err := s.end(); err != nil {

@@ -50,14 +50,17 @@ func TestConnectionsAreBounded(t *testing.T) {
 // TestShutdownClosesConnectionsGradually checks that connections are closed
 // gradually during Linger.
 func TestShutdownClosesConnectionsGradually(t *testing.T) {
-	t.Parallel()
-	m := newMembers(t)
+	inVirtualTime(t, testShutdownClosesConnectionsGradually)
+}
+
+func testShutdownClosesConnectionsGradually(m *members) {
+	t := m.t
 	o, pods := m.options("eu-west", "llama")
 	o.Linger = 3 * time.Second
 	s := m.start(o, pods)
 	var clients []*http.Client // so many that some are asked early enough
 	for range 8 {
-		way := &http.Transport{}
+		way := &http.Transport{DialContext: m.memory.dial}
 		t.Cleanup(way.CloseIdleConnections)
 		clients = append(clients, &http.Client{Transport: way})
 	}
@@ -74,9 +77,11 @@ func TestShutdownClosesConnectionsGradually(t *testing.T) {
 	}
 	s.stop()
 	regionstest.Eventually(t, testTimeout, func() bool { return asked() > 0 }, "a connection is closed")
-	if refused(s.Addrs()[0].String()) {
-		t.Error("new connections are refused already")
+	c, err := m.memory.dial(t.Context(), "tcp", s.Addrs()[0].String())
+	if err != nil {
+		t.Fatalf("new connections are refused already: %v", err)
 	}
+	_ = c.Close()
 }
 
 // offsetClock is the system clock plus an adjustable offset.
@@ -98,7 +103,7 @@ func (s *site) newClientGroup(n int) *clientGroup {
 	for i := range n {
 		way := &http.Transport{Protocols: new(http.Protocols), DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			v.dial.Add(1)
-			return new(net.Dialer).DialContext(ctx, network, addr)
+			return s.memory.dial(ctx, network, addr)
 		}}
 		way.Protocols.SetHTTP1(i%2 == 0)
 		way.Protocols.SetUnencryptedHTTP2(i%2 == 1)
@@ -150,8 +155,11 @@ func (v *clientGroup) streams(model string, tokens int) (all []*stream) {
 // model's clients reconnect, and not other regions' gateways. Streams continue,
 // and a repeated plan closes no more connections.
 func TestSpillPlanTriggersReconnects(t *testing.T) {
-	t.Parallel()
-	m := newMembers(t)
+	inVirtualTime(t, testSpillPlanTriggersReconnects)
+}
+
+func testSpillPlanTriggersReconnects(m *members) {
+	t := m.t
 	clock, accepted := new(offsetClock), new(atomic.Int64)
 	us, eu := regions.ID("us-east"), regions.ID("eu-west")
 	o, pods := m.options(eu, "llama", "mistral")
@@ -257,9 +265,10 @@ func (l countedListener) Accept() (net.Conn, error) {
 
 // TestConnectionsAreRecycled checks that connections are recycled after four to six
 // minutes without losing a request or stream.
-func TestConnectionsAreRecycled(t *testing.T) {
-	t.Parallel()
-	m := newMembers(t)
+func TestConnectionsAreRecycled(t *testing.T) { inVirtualTime(t, testConnectionsAreRecycled) }
+
+func testConnectionsAreRecycled(m *members) {
+	t := m.t
 	clock := new(offsetClock)
 	o, pods := m.options("eu-west", "llama")
 	o.Now = clock.now

@@ -64,9 +64,10 @@ func spillRowFrom(source regions.ID, m regions.ModelName, targets ...regions.Spi
 // podSlots is how many sequences a pod of these tests runs at a time.
 const podSlots = 8
 
-// members is a fleet on loopback, with a director that only gossips.
+// members is a fleet on loopback or in memory, with a director that only gossips.
 type members struct {
 	t          *testing.T
+	memory     *memoryNetwork // nil on loopback
 	fleet      *fleet.Authority
 	director   *gossip.Node
 	slots      int           // of each pod
@@ -79,11 +80,16 @@ type members struct {
 
 func newMembers(t *testing.T) *members {
 	t.Helper()
+	return newMembersOn(t, nil)
+}
+
+func newMembersOn(t *testing.T, memory *memoryNetwork) *members {
+	t.Helper()
 	a, err := fleet.NewAuthority("test", time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &members{t: t, fleet: a, slots: podSlots, count: 3, token: 5 * time.Millisecond}
+	m := &members{t: t, memory: memory, fleet: a, slots: podSlots, count: 3, token: 5 * time.Millisecond}
 	if m.director, err = gossip.New(m.gossip("ns1", fleet.Request{Role: fleet.RoleDirector, Name: "ns1"})); err != nil {
 		t.Fatal(err)
 	}
@@ -109,6 +115,9 @@ func (m *members) gossip(name string, r fleet.Request) gossip.Options {
 	o := gossip.DefaultOptions()
 	o.Name, o.Identity, o.Roots = name, id, fleet.NewRoots(m.fleet)
 	o.Bind, o.Keys, o.Label = netip.MustParseAddrPort("127.0.0.1:0"), [][]byte{bytes.Repeat([]byte{7}, gossip.KeySize)}, "test"
+	if m.memory != nil {
+		o.Bind, o.Transport = netip.AddrPort{}, m.memory.packets.Transport(m.memory.newAddr().AddrPort())
+	}
 	if m.director != nil {
 		o.Seeds = gossip.StaticSeeds(m.director.Addrs()[0].String())
 	}
@@ -139,6 +148,7 @@ func (m *members) waitForRegion(id regions.ID, what string, cond func(*regions.R
 type site struct {
 	*Agent
 	t      *testing.T
+	memory *memoryNetwork // nil on loopback
 	pods   []*tritontest.Pod
 	client *http.Client
 	scheme string
@@ -152,7 +162,7 @@ type site struct {
 // free ports.
 func (m *members) options(id regions.ID, models ...string) (Options, []*tritontest.Pod) {
 	m.t.Helper()
-	l, err := new(net.ListenConfig).Listen(m.t.Context(), "tcp", "127.0.0.1:0")
+	l, err := m.memory.listen(m.t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -168,6 +178,9 @@ func (m *members) options(id regions.ID, models ...string) (Options, []*tritonte
 	o.Gossip = m.gossip(string(id)+"/agent-1", fleet.Request{Role: fleet.RoleRegion, Name: string(id), Grant: fleet.Grant{Endpoints: o.Endpoints}})
 	o.Linger, o.Grace = 300*time.Millisecond, testTimeout
 	o.Dial = m.dial
+	if m.memory != nil {
+		o.Dial, o.Admin.Listen = m.memory.dial, ""
+	}
 	o.Registry = prometheus.NewRegistry()
 	pods, found := m.pods(id, models...)
 	for _, name := range models {
@@ -187,6 +200,7 @@ func (m *members) pods(id regions.ID, models ...string) (pods []*tritontest.Pod,
 	for k := range m.count {
 		o := tritontest.DefaultOptions()
 		o.Name, o.MetricsAddr = fmt.Sprintf("%s-%d", id, k), ""
+		o.Listen = m.memory.listen
 		spec := regions.Pod{ID: regions.PodID(o.Name)}
 		for _, name := range models {
 			model := tritontest.DefaultModel(name)
@@ -218,8 +232,8 @@ func (m *members) start(o Options, pods []*tritontest.Pod) *site {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &site{
-		Agent: a, t: m.t, pods: pods, scheme: "http", stop: cancel, ended: make(chan error, 1),
-		client: &http.Client{Transport: &http.Transport{DisableCompression: true}},
+		Agent: a, t: m.t, memory: m.memory, pods: pods, scheme: "http", stop: cancel, ended: make(chan error, 1),
+		client: &http.Client{Transport: &http.Transport{DisableCompression: true, DialContext: m.memory.dial}},
 	}
 	go func() { s.ended <- a.Run(ctx) }()
 	m.t.Cleanup(func() {
