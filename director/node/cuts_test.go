@@ -21,7 +21,6 @@ var whole = flag.Bool("whole", false, "cut directors off in every way for every 
 // TestCuts checks that each side of a partition stays stable, and that five seconds after healing all directors
 // agree on statuses, plans and overrides. A drain wins over a concurrent removal.
 func TestCuts(t *testing.T) {
-	t.Parallel()
 	for _, how := range []struct {
 		name   string
 		oneWay bool

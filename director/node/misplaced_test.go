@@ -21,7 +21,6 @@ import (
 // TestMislocatedNetworkIsRelocated checks that an Oregon network that GeoIP puts in Australia is relocated for
 // good, that no other network moves, and that a false report moves nothing.
 func TestMislocatedNetworkIsRelocated(t *testing.T) {
-	t.Parallel()
 	earth, err := geo.Default()
 	if err != nil {
 		t.Fatal(err)

@@ -108,7 +108,6 @@ var newYork, losAngeles = regions.Location{Lat: 40_700_000, Lon: -74_000_000}, r
 // TestNetworksRerouteWithinCountry checks that US networks in California move to Oregon, also over IPv6, and stay after agents drop
 // their data. In New York only slow links are tried, once.
 func TestNetworksRerouteWithinCountry(t *testing.T) {
-	t.Parallel()
 	type end struct {
 		at    regions.ID
 		moves int
@@ -147,7 +146,6 @@ func TestNetworksRerouteWithinCountry(t *testing.T) {
 
 // TestNetworkReroutingUnderDisruption has 10 networks in California and 30 in New York, and counts those that go west.
 func TestNetworkReroutingUnderDisruption(t *testing.T) {
-	t.Parallel()
 	order := func(u *users, o override.Override, long time.Duration) {
 		o.Owner, o.Reason, o.At, o.Expires = "alice", "a test", override.Next(u.now, 0), u.now.Add(long)
 		u.issued = []override.Override{o}

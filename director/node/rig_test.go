@@ -18,9 +18,13 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(gossiptest.Patient{M: m}) }
+func TestMain(m *testing.M) {
+	regionstest.MinParallel(5) // each new director waits seconds for its gossip to sync
+	goleak.VerifyTestMain(gossiptest.Patient{M: m})
+}
 
 // waitLimit bounds waiting on a loaded machine.
 const waitLimit = 20 * time.Second

@@ -5,15 +5,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/netip"
-	"runtime"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -34,11 +31,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// These tests mostly wait for probes and heartbeats, so run more of them than a
-	// small machine has CPUs. A -parallel flag is parsed later and takes precedence.
-	if err := flag.Set("test.parallel", strconv.Itoa(max(6, runtime.GOMAXPROCS(0)))); err != nil {
-		panic(err)
-	}
+	regionstest.MinParallel(6) // these tests mostly wait for probes and heartbeats
 	goleak.VerifyTestMain(gossiptest.Patient{M: m})
 }
 

@@ -30,11 +30,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/heads"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 var heavy = flag.Bool("heavy", false, "run at full scale against an agent process")
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	regionstest.MinParallel(3) // the parallel tests wait for the gateway's timeouts
+	goleak.VerifyTestMain(m)
+}
 
 // waitTimeout bounds waiting on a loaded machine.
 const waitTimeout = 2 * time.Minute

@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
 
-// step selects every nth drill.
-var step = 1
+// step selects every nth drill, and rounds is how often each is run.
+var step, rounds = 1, 2
 
 // TestAllDrills runs every built-in drill twice. Each must pass or be an expected failure, and
 // both runs must be byte-identical.
@@ -28,7 +28,7 @@ func TestAllDrills(t *testing.T) {
 		all = append(all, d)
 	}
 	var first []byte
-	for range 2 {
+	for range rounds {
 		runs, err := campaign.Run(t.Context(), campaign.Options{Drills: all})
 		if err != nil {
 			t.Fatal(err)

@@ -3,5 +3,5 @@
 package campaign_test
 
 // The race detector is ten times slower, and every eighth drill exercises the same concurrent
-// code.
-func init() { step = 8 }
+// code. The build without it checks that a second run gives the same results.
+func init() { step, rounds = 8, 1 }

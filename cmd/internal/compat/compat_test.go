@@ -155,10 +155,14 @@ func run(t *testing.T, program string, args ...string) string {
 	return string(out)
 }
 
-// build builds the rhumb command and returns its path. It cannot use regionstest.Binary, because
-// ./regenerate compiles this package in the released tree, which lacks that helper.
+// build returns the path of the rhumb command, which it builds unless "make test" already has. It
+// cannot use regionstest.Binary, because ./regenerate compiles this package in the released tree,
+// which lacks that helper.
 func build(t *testing.T) string {
 	t.Helper()
+	if prebuilt := os.Getenv("RHUMB_TEST_BINARY"); prebuilt != "" {
+		return prebuilt
+	}
 	bin := filepath.Join(t.TempDir(), "rhumb")
 	run(t, "go", "build", "-ldflags=-s", "-o", bin, root+"/cmd/rhumb")
 	return bin

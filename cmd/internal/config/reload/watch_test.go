@@ -2,8 +2,6 @@ package reload
 
 import (
 	"bytes"
-	"compress/gzip"
-	"io"
 	"os"
 	"strings"
 	"testing"
@@ -11,25 +9,17 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
+	"github.com/rhumb-lb/rhumb/director/geo/geotest"
 )
 
-// geoDatabase returns the built-in GeoIP database.
+// geoDatabase returns a GeoIP database of one network, which loads much faster than the built-in one.
 func geoDatabase(t *testing.T) []byte {
 	t.Helper()
-	f, err := os.Open("../../../../director/geo/data/country.mmdb.gz")
+	db, err := geotest.States(map[string]string{"81.2.69.0/24": "DE-BY"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = f.Close() }()
-	z, err := gzip.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := io.ReadAll(z)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b
+	return db
 }
 
 // withNewBuildTime returns a copy of db with a different build timestamp.
@@ -121,7 +111,7 @@ func TestRefused(t *testing.T) {
 		"broken keys":        {agentFile, func(r *rig) { r.Write("keys.yaml", "keys: 7\n") }, func(r *rig) { r.Write("keys.yaml", strings.Replace(keysOf, "NAME", "new", 1)) }, "keys.yaml:1: keys: is not a list"},
 		"no keys":            {agentFile, func(r *rig) { r.Remove("keys.yaml") }, func(r *rig) { r.Write("keys.yaml", "keys: []") }, "keys.yaml does not exist"},
 		"a key file emptied": {agentFile, func(r *rig) { r.Write("gateway.key", "") }, func(r *rig) { r.Server("gateway", 8, noon, noon.Add(99*configtest.Day)) }, "gateway.key is empty"},
-		"a truncated GeoIP database": {mappedFile, func(r *rig) { r.Write("world.mmdb", string(geoDatabase(r.t)[:5000])) }, func(r *rig) { r.Write("world.mmdb", string(geoDatabase(r.t))) },
+		"a truncated GeoIP database": {mappedFile, func(r *rig) { r.Write("world.mmdb", string(geoDatabase(r.t)[:100])) }, func(r *rig) { r.Write("world.mmdb", string(geoDatabase(r.t))) },
 			"rhumb.yaml:10: director.geo.file: load the GeoIP database"},
 		"another fleet":      {agentFile, another, nil, "eu-west.pem was not signed by the CA in"},
 		"no gossip key":      {agentFile, func(r *rig) { r.Write("gossip.key", "short") }, func(r *rig) { r.Write("gossip.key", configtest.Secret("other")) }, "gossip.key: line 1 must contain 32 bytes"},
