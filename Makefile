@@ -158,13 +158,15 @@ wan-bench: ## measure the added delay and throughput of rhumb wan (needs root)
 geodata: ## regenerate the built-in geographic data (needs npm)
 	go generate ./director/geo
 
-# Packages that mostly wait start first, so that they overlap with the others.
-EVERYTHING := ./simulations/world ./simulations/wan ./simulations/live ./...
+# Long packages start first, so that they overlap with the others.
+EVERYTHING := ./simulations/world ./simulations/wan ./simulations/live ./simulations/engine ./...
+CPUS = $$(getconf _NPROCESSORS_ONLN)
 
 # -count=1: a cached "ok" is no proof that this machine passes. make lint runs vet.
+# -p exceeds the number of CPUs, because many tests wait for real timers and would leave them idle.
 .PHONY: test
 test: build ## run all tests
-	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -vet=off $(EVERYTHING)
+	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -vet=off -p $$(($(CPUS) + 2)) $(EVERYTHING)
 
 # Installs a pinned CPU build of Triton, and Debian's python3 if it is missing.
 TRITON := .tools/triton
@@ -240,13 +242,24 @@ dashboard: ## rebuild the dashboard's assets from its TypeScript source
 test-browser: build ## test the dashboard in Chromium; SCREENSHOTS=folder keeps pictures of every view
 	$(if $(SCREENSHOTS),mkdir -p $(SCREENSHOTS) && SCREENSHOTS=$(abspath $(SCREENSHOTS))) $(DASHBOARD) test
 
-# Skipped by the race detector: source checks, pure functions, single-goroutine
-# simulations, and tests of subprocesses, which are built without it.
-NO_RACE := /(repocheck|compat|deploy|internal/config|director(/(market|geo|geo/geotest))?|simulations/(engine|hunt|balancing|speed|live|attrition|abuse|wan))$$
+# The race detector runs only on packages whose files match CONCURRENT. Of those it skips the ones in
+# NO_RACE: source checks, single-goroutine simulations, and tests of subprocesses, which are built
+# without it. It also skips the tests in NO_RACE_TESTS, which are long computations in one goroutine.
+CONCURRENT := ^[[:space:]]*go |"sync|errgroup|goleak|httptest|synctest|AfterFunc
+NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed|live|attrition|abuse|wan))$$
+NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestReplayMatchesDrill TestReplayWithExploration \
+	TestMeasurementsDoNotCauseFlapping TestAnswersMatchDecide TestLimitSurvivesFullTable TestMislocatedNetworkIsRelocated \
+	TestNetworksRerouteWithinCountry TestNetworkReroutingUnderDisruption
+RACE_PACKAGES = go list -f '{{.Dir}}' $(EVERYTHING) | grep -vE '$(NO_RACE)' | \
+	while read -r dir; do if grep -qE '$(CONCURRENT)' "$$dir"/*.go; then echo ".$${dir\#"$$PWD"}"; fi; done
+# Signatures and loading the GeoIP table would take most of the time, so their libraries are not instrumented.
+RACE_FLAGS := -race $(foreach p,crypto/internal/fips140/edwards25519/... github.com/oschwald/maxminddb-golang/... compress/flate,-gcflags=$(p)=-race=false)
 
+# By default, every test binary built with -race sleeps for a second before it exits.
 .PHONY: race
 race: build ## run the concurrent tests under the race detector
-	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 go test -race -count=1 -vet=off $$(go list $(EVERYTHING) | grep -vE '$(NO_RACE)')
+	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
+		go test $(RACE_FLAGS) -count=1 -vet=off -p $$(($(CPUS) + 1)) -skip "^($$(echo $(NO_RACE_TESTS) | tr ' ' '|'))$$" $$($(RACE_PACKAGES))
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
 .PHONY: fuzz
