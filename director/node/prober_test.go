@@ -246,12 +246,11 @@ func TestProber(t *testing.T) {
 	if p.woken.Load() == 0 {
 		t.Error("the planner was not woken")
 	}
-	p.stop()
+	// Compare before stopping the prober, which may cancel a probe that has connected but sent nothing.
 	for _, d := range []*fakeEndpoint{well, before, parked, thief} {
-		if d.asked.Load() != d.conns.Load() {
-			t.Errorf("%d probes came on %d connections, want one each", d.asked.Load(), d.conns.Load())
-		}
+		regionstest.Eventually(t, waitLimit, func() bool { return d.asked.Load() == d.conns.Load() }, "each probe has come on its own connection")
 	}
+	p.stop()
 	if heard, asked := p.as.heard.Load(), well.asked.Load(); heard == 0 || heard > asked {
 		t.Errorf("received %d statuses of the %d that one region sent", heard, asked)
 	}
