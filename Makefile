@@ -160,13 +160,14 @@ geodata: ## regenerate the built-in geographic data (needs npm)
 
 # Long packages start first, so that they overlap with the others.
 EVERYTHING := ./simulations/world ./simulations/wan ./simulations/live ./simulations/engine ./...
-CPUS = $$(getconf _NPROCESSORS_ONLN)
+# JOBS is how many packages make test runs at once. It exceeds the number of CPUs, because many tests
+# wait for real timers. A much larger value starves those tests until they time out.
+JOBS ?= $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 
 # -count=1: a cached "ok" is no proof that this machine passes. make lint runs vet.
-# -p exceeds the number of CPUs, because many tests wait for real timers and would leave them idle.
 .PHONY: test
-test: build ## run all tests
-	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -vet=off -p $$(($(CPUS) + 2)) $(EVERYTHING)
+test: build ## run all tests; JOBS=2 runs fewer packages at once
+	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -vet=off -p $(JOBS) $(EVERYTHING)
 
 # Installs a pinned CPU build of Triton, and Debian's python3 if it is missing.
 TRITON := .tools/triton
@@ -259,7 +260,7 @@ RACE_FLAGS := -race $(foreach p,crypto/internal/fips140/edwards25519/... github.
 .PHONY: race
 race: build ## run the concurrent tests under the race detector
 	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
-		go test $(RACE_FLAGS) -count=1 -vet=off -p $$(($(CPUS) + 1)) -skip "^($$(echo $(NO_RACE_TESTS) | tr ' ' '|'))$$" $$($(RACE_PACKAGES))
+		go test $(RACE_FLAGS) -count=1 -vet=off -skip "^($$(echo $(NO_RACE_TESTS) | tr ' ' '|'))$$" $$($(RACE_PACKAGES))
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
 .PHONY: fuzz

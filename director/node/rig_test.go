@@ -22,7 +22,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	regionstest.MinParallel(5) // each new director waits seconds for its gossip to sync
+	regionstest.MinParallel(4) // each new director waits seconds for its gossip to sync
 	goleak.VerifyTestMain(gossiptest.Patient{M: m})
 }
 

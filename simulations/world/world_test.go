@@ -19,10 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-func TestMain(m *testing.M) {
-	regionstest.MinParallel(3) // these tests mostly wait for failures to be detected
-	goleak.VerifyTestMain(gossiptest.Patient{M: m})
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(gossiptest.Patient{M: m}) }
 
 // run runs a cluster on a random network until the test ends.
 func run(t *testing.T) *World {
