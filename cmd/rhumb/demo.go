@@ -129,7 +129,7 @@ func demoActions(at *layout.Layout) []*cobra.Command {
 		demoAction(at, "lose", "Kill a region's agent and pods without warning"),
 		demoAction(at, "darken", "Black-hole a region, so that connections to it hang"),
 		demoAction(at, "mute", "Partition a region from gossip; it keeps serving and directors probe it"),
-		demoAction(at, "heal", "Undo a region's faults and rhumb demo drain, but not overrides such as rhumb drain"),
+		demoAction(at, "heal", "Undo a region's faults and end its drain"),
 		demoAction(at, "drain", "Drain a region: running requests finish and new ones go elsewhere"),
 		demoAction(at, "undrain", "End a region's drain"),
 		demoImpairment(at),

@@ -22,8 +22,8 @@ import (
 // Order is a command for a running demo.
 type Order struct {
 	// Do names the command: crash (crash one pod), lose (kill a region), darken (black-hole a
-	// region), mute (cut a region off from gossip), heal (clear a region's faults), drain, undrain
-	// or weather (add delay and loss to gossip links).
+	// region), mute (cut a region off from gossip), heal (clear a region's faults and drain), drain,
+	// undrain or weather (add delay and loss to gossip links).
 	Do     string `json:"do"`
 	Region string `json:"region,omitempty"`
 	Pod    int    `json:"pod,omitempty"`
@@ -44,11 +44,14 @@ func (w *World) Do(ctx context.Context, o Order) error {
 	case "mute":
 		return w.Mute(o.Region)
 	case "heal":
-		return w.Heal(ctx, o.Region)
+		if err := w.Heal(ctx, o.Region); err != nil {
+			return err
+		}
+		return w.overrideDrain(ctx, o.Region, false)
 	case "drain":
-		return w.Drain(o.Region, true)
+		return w.overrideDrain(ctx, o.Region, true)
 	case "undrain":
-		return w.Drain(o.Region, false)
+		return w.overrideDrain(ctx, o.Region, false)
 	case "weather":
 		return w.Weather(o.Delay, o.Loss)
 	default:
@@ -79,13 +82,27 @@ var ErrRefused = errors.New("refused")
 // Send sends a command to the demo running at l. The error wraps [ErrRefused] if the demo
 // rejects it.
 func Send(ctx context.Context, l layout.Layout, o Order) error {
-	body, err := json.Marshal(o)
-	if err != nil {
-		return err
+	err := callAPI(ctx, http.MethodPost, "http://"+l.Control().String()+"/api/v1/orders", o, &o)
+	if errors.Is(err, errNoResponse) {
+		return fmt.Errorf("cannot reach a demo at %s; start one with rhumb demo, or pass its --net and --port: %w", l.Control(), err)
+	}
+	return err
+}
+
+var errNoResponse = errors.New("no response")
+
+// callAPI sends in, unless it is nil, to one of the demo's JSON APIs, and decodes the response into out. The error
+// wraps [ErrRefused] if the API rejects the request, and errNoResponse if it cannot be reached.
+func callAPI(ctx context.Context, method, url string, in, out any) error {
+	var body bytes.Buffer
+	if in != nil {
+		if err := json.NewEncoder(&body).Encode(in); err != nil {
+			return err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+l.Control().String()+"/api/v1/orders", bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, url, &body)
 	if err != nil {
 		return err
 	}
@@ -93,11 +110,11 @@ func Send(ctx context.Context, l layout.Layout, o Order) error {
 	transport := &http.Transport{DisableKeepAlives: true}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return fmt.Errorf("cannot reach a demo at %s; start one with rhumb demo, or pass its --net and --port: %w", l.Control(), err)
+		return fmt.Errorf("%w: %w", errNoResponse, err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode == http.StatusOK {
-		return nil
+		return json.NewDecoder(resp.Body).Decode(out)
 	}
 	var reply struct {
 		Error string `json:"error"`
@@ -106,5 +123,5 @@ func Send(ctx context.Context, l layout.Layout, o Order) error {
 	if json.Unmarshal(text, &reply) == nil && reply.Error != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, reply.Error)
 	}
-	return fmt.Errorf("demo control API returned %s: %s", resp.Status, text)
+	return fmt.Errorf("%s returned %s: %s", url, resp.Status, text)
 }

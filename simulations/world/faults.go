@@ -52,7 +52,7 @@ func (w *World) Mute(region string) error {
 	return nil
 }
 
-// Heal clears a region's faults and undrains it.
+// Heal clears a region's faults and undoes [World.Drain].
 func (w *World) Heal(ctx context.Context, region string) error {
 	s, err := w.site(region)
 	if err != nil {
@@ -61,7 +61,7 @@ func (w *World) Heal(ctx context.Context, region string) error {
 	return s.start(ctx)
 }
 
-// Drain drains or undrains a region.
+// Drain drains or undrains a region in its agent, without an override.
 func (w *World) Drain(region string, on bool) error {
 	s, err := w.site(region)
 	if err != nil {

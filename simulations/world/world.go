@@ -28,6 +28,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
@@ -73,7 +74,8 @@ type World struct {
 	directors   []*node.Node
 	impairment  atomic.Pointer[gossip.Impairment] // applies to all gossip links
 	authority   *fleet.Authority
-	operatorDir string // holds the operator's certificate; empty if there is none
+	operator    *fleet.Identity // signs the demo's drains and the user's overrides
+	operatorDir string          // holds the operator's certificate; empty if it has not been saved
 }
 
 // New creates a cluster and binds the directors' addresses. Call [World.Run] to start the
@@ -97,6 +99,9 @@ func New(ctx context.Context, o Options) (*World, error) {
 		return nil, err
 	}
 	w.authority = authority
+	if w.operator, err = authority.Issue(fleet.Request{Role: fleet.RoleOperator, Name: cluster.Operator}, now); err != nil {
+		return nil, err
+	}
 	common := w.gossipOptions(authority)
 	if err := w.makeSites(authority, common, now); err != nil {
 		return nil, err
