@@ -51,7 +51,8 @@ type Traffic struct {
 	Regions     []Supply `json:"regions"`
 	Flows       []Flow   `json:"flows"` // the largest only, in descending order
 	Moves       []Move   `json:"moves"` // in descending order
-	// Estimated is set if there were no recent requests, so that Flows and Moves weigh clients by population.
+	// Estimated is set if no recent request came from a known location, so that Flows and Moves weigh clients by
+	// population.
 	Estimated bool `json:"estimated,omitempty"`
 }
 

@@ -66,6 +66,22 @@ func drain(id regions.ID) override.Override {
 	return override.Override{Do: override.Drain, Region: id, Owner: "alice", Reason: "upgrade", At: override.Next(noon.Add(-time.Minute), 0), Expires: noon.Add(time.Hour)}
 }
 
+// Clients on a private network have no location. Their requests must not hide where the plan sends the others.
+func TestFlowsWithoutLocatedClients(t *testing.T) {
+	in := fleet(50)
+	in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {regions.UnknownCell: 5}}
+	if got := Traffic(plan(in), in, nil)[0]; !got.Estimated || len(got.Flows) != 3 {
+		t.Errorf("estimated %t, flows %+v; want an estimated flow for each cell", got.Estimated, got.Flows)
+	}
+	if got := WhatIf(in, noon, "eu").Models[0].Moves; len(got) == 0 || got[0].From != "eu" || got[0].To != "us" {
+		t.Errorf("moves %+v, want eu to us first", got)
+	}
+	in.Demand.Cells["llama"]["EU"] = 5
+	if got := Traffic(plan(in), in, nil)[0]; got.Estimated || len(got.Flows) != 1 || got.Flows[0].Share != 0.5 {
+		t.Errorf("estimated %t, flows %+v; want one measured flow with half of the requests", got.Estimated, got.Flows)
+	}
+}
+
 func TestWhatIfMatchesADrainAndALoss(t *testing.T) {
 	predicted := WhatIf(fleet(50), noon, "eu").Models[0]
 	if !predicted.Loss.Survives || predicted.Moves[0].From != "eu" || predicted.Moves[0].To != "us" {

@@ -72,23 +72,26 @@ func usableCapacity(s *director.Service, i int) regions.MilliSlots {
 	return 0
 }
 
-// cellShares returns each cell's fraction of a model's recent requests, indexed like in.Cells. Without recent requests
-// it returns their fractions of the population, and estimated is set.
+// cellShares returns each cell's fraction of a model's recent requests, indexed like in.Cells. If no recent request
+// came from a known location, it returns the cells' fractions of the population, and estimated is set.
 func cellShares(in *director.Inputs, m regions.ModelName) (shares []float64, estimated bool) {
 	var requests, people float64
+	estimated = true
 	for _, c := range in.Cells {
-		requests += float64(in.Demand.Cells[m][c.ID])
+		n := in.Demand.Cells[m][c.ID]
+		requests += float64(n)
 		people += float64(c.Weight)
+		estimated = estimated && (n == 0 || !c.Known)
 	}
 	shares = make([]float64, len(in.Cells))
 	for i, c := range in.Cells {
-		if requests > 0 {
-			shares[i] = float64(in.Demand.Cells[m][c.ID]) / requests
-		} else {
+		if estimated {
 			shares[i] = float64(c.Weight) / max(1, people)
+		} else {
+			shares[i] = float64(in.Demand.Cells[m][c.ID]) / requests
 		}
 	}
-	return shares, requests == 0
+	return shares, estimated
 }
 
 // flows returns where a plan sends a model's clients, and which of them it sends past their nearest region. It follows
