@@ -173,7 +173,7 @@ func describeMoves(o *adminapi.Overview, region, model string) string {
 }
 
 // describeNeighbors says where the clients of the cell nearest to r are sent for its first model. A large fleet needs
-// this in place of describeMoves, because most of its regions are not the nearest region of any cell.
+// this in place of describeMoves, because many of its regions are not the nearest region of any cell.
 func describeNeighbors(t *director.Table, cells []regions.Cell, r *adminapi.Region) string {
 	if len(r.Models) == 0 {
 		return ""

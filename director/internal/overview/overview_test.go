@@ -82,6 +82,24 @@ func TestFlowsWithoutLocatedClients(t *testing.T) {
 	}
 }
 
+// The fleet has more regions than a failover order lists, and eu2 is in the same city as eu.
+func TestMovesInALargeFleet(t *testing.T) {
+	in := fleet(10)
+	reports := append(slices.Clone(in.Snapshot.Reports), report("eu2", 0, pool("llama", 10, 10)))
+	for i := range int32(30) {
+		reports = append(reports, report(regions.ID(fmt.Sprint("far", i)), 140+i, pool("llama", 10, 0)))
+	}
+	in.Snapshot = regions.NewSnapshot(reports)
+	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
+	if got := Traffic(plan(in), in, nil)[0].Moves; len(got) != 0 {
+		t.Errorf("a healthy fleet has the moves %+v", got)
+	}
+	want := []adminapi.Move{{From: "eu", To: "eu2", Share: round(1.0 / 6)}}
+	if got := Traffic(plan(lose(in, "eu")), in, nil)[0].Moves; !slices.Equal(got, want) {
+		t.Errorf("moves %+v, want %+v", got, want)
+	}
+}
+
 func TestWhatIfMatchesADrainAndALoss(t *testing.T) {
 	predicted := WhatIf(fleet(50), noon, "eu").Models[0]
 	if !predicted.Loss.Survives || predicted.Moves[0].From != "eu" || predicted.Moves[0].To != "us" {

@@ -109,11 +109,15 @@ func flows(t *director.Table, in *director.Inputs, m regions.ModelName) (all []a
 			continue
 		}
 		rtt := t.Away(m, cell.ID)
-		nearest := int(slices.MinFunc(split.Ranked, func(a, b uint16) int { return cmp.Compare(rtt[a], rtt[b]) }))
+		nearest := nearestRegions(s, rtt)
 		for to, part := range bucketShares(split) {
-			share, rerouted := shares[c]*part, rtt[to] > rtt[nearest]
-			if rerouted {
-				moved[[2]int{nearest, to}] += share
+			share, rerouted := shares[c]*part, false
+			for _, from := range nearest {
+				// Regions in one city are equally near, so each of them has an equal part of the cell's clients.
+				if rtt[to] > rtt[from] || s.Supply[from].Tier > s.Supply[to].Tier {
+					moved[[2]int{from, to}] += share / float64(len(nearest))
+					rerouted = true
+				}
 			}
 			all = append(all, adminapi.Flow{
 				Cell: string(cell.ID), Lat: round(float64(cell.Location.Lat) / 1e6), Lon: round(float64(cell.Location.Lon) / 1e6),
@@ -133,6 +137,21 @@ func flows(t *director.Table, in *director.Inputs, m regions.ModelName) (all []a
 		return cmp.Or(cmp.Compare(b.Share, a.Share), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
 	})
 	return all[:min(len(all), limit)], moves, estimated
+}
+
+// nearestRegions returns the regions that have the service and the lowest RTT, whatever their state. A split's failover
+// order cannot be used for this, because in a large fleet it omits the regions that are out of service.
+func nearestRegions(s *director.Service, rtt []regions.Micros) (out []int) {
+	for i, have := range s.Supply {
+		switch {
+		case have.Tier == director.Absent:
+		case len(out) == 0 || rtt[i] < rtt[out[0]]:
+			out = append(out[:0], i)
+		case rtt[i] == rtt[out[0]]:
+			out = append(out, i)
+		}
+	}
+	return out
 }
 
 // bucketShares returns the fraction of a cell's clients that each region gets, by index into the table's regions.
