@@ -24,7 +24,7 @@ const (
 var gzipHeader = []byte{0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff}
 
 // Feed shares one changing JSON document among any number of readers. It builds, encodes and compresses the document at
-// most once per call to [Feed.Expire], and only if somebody reads it.
+// most once per call to [Feed.Expire], and only when a client requests it.
 type Feed struct {
 	build   func() any
 	streams atomic.Int32

@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	// pollInterval is how often agents are read when nobody asks for a report. It bounds the usage that
+	// pollInterval is how often agents are read when no report is requested. It bounds the usage that
 	// is missing from reports after an agent is lost.
 	pollInterval = 30 * time.Second
 	// freshFor is how long the result of a poll is reused, so that frequent reports do not load the agents.

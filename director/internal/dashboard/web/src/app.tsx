@@ -33,11 +33,14 @@ function applyTheme(): void {
 function ThemeSelect() {
   const [theme, setTheme] = useState(localStorage.getItem(themeKey) ?? "");
   return (
-    <Select label="Theme" value={theme} options={[["", "Auto"], ["light", "Light"], ["dark", "Dark"]]} onChange={(value) => {
-      localStorage.setItem(themeKey, value);
-      setTheme(value);
-      applyTheme();
-    }} />
+    <label class="theme">
+      <span class="muted wide">Theme</span>
+      <Select label="Theme" value={theme} options={[["", "Auto"], ["light", "Light"], ["dark", "Dark"]]} onChange={(value) => {
+        localStorage.setItem(themeKey, value);
+        setTheme(value);
+        applyTheme();
+      }} />
+    </label>
   );
 }
 
@@ -105,7 +108,7 @@ function App() {
       <header>
         <div class="masthead">
           <a class="brand" href={href("")}><img src="assets/icon.svg" alt="" width="22" height="22" />Rhumb</a>
-          <span class="muted zone">{overview && `${overview.zone} · ${overview.director}`}</span>
+          <span class="muted zone">{overview && `${overview.zone} · director ${overview.director}`}</span>
           <span role="status">{overview && (isStale ? <Badge label="Stale" tone="warning" /> : <Badge label="Live" tone="good" />)}</span>
           <ThemeSelect />
           {overview && savedToken() && <button onClick={() => changeToken(null)}>Sign out</button>}

@@ -4,7 +4,7 @@ import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 import { missing } from "./format";
 import type { History, Point } from "./schema";
-import { useWidth } from "./widgets";
+import { Empty, useWidth } from "./widgets";
 
 export interface Line {
   label: string;
@@ -56,7 +56,7 @@ export function Chart({ spec, history, now }: { spec: ChartSpec; history: Histor
         { ...axis, size: 56, values: (_, ticks) => ticks.map(spec.format) },
       ],
       series: [
-        { label: "At", value: (_, at) => (at === null ? "latest" : new Date(at * 1000).toTimeString().slice(0, 8)) },
+        { value: (_, at) => (at === null ? "" : `at ${new Date(at * 1000).toTimeString().slice(0, 8)}`) },
         ...spec.lines.map((line): uPlot.Series => ({
           label: line.label, stroke: cssColor(line.color), width: line.isLimit ? 1 : 1.75, dash: line.isLimit ? [4, 4] : undefined,
           points: { show: false },
@@ -69,15 +69,21 @@ export function Chart({ spec, history, now }: { spec: ChartSpec; history: Histor
       ],
     }, undefined, element.current!);
     plot.current = chart;
-    return () => chart.destroy();
+    // A canvas does not follow CSS, so it must be drawn again when the theme changes.
+    const theme = new MutationObserver(() => chart.redraw());
+    theme.observe(document.documentElement, { attributeFilter: ["data-theme"] });
+    return () => {
+      theme.disconnect();
+      chart.destroy();
+    };
   }, [spec, width]);
-  // Setting the data also redraws the canvas, which picks up a change of theme.
   useEffect(() => plot.current?.setData(columns(history, spec.lines, now)), [spec, width, history, now]);
   const isReported = history.points.some((point) => spec.lines[0]?.value(point) !== undefined);
   return (
     <figure class="chart">
-      <figcaption>{spec.title}{!isReported && <span class="muted"> · not reported</span>}</figcaption>
-      <div ref={element} />
+      <figcaption>{spec.title}</figcaption>
+      <div ref={element} hidden={!isReported} />
+      {!isReported && <Empty>The region has not reported this.</Empty>}
     </figure>
   );
 }

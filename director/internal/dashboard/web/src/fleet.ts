@@ -1,5 +1,5 @@
 // Figures that several views derive from the overview.
-import type { Model, ModelResilience, Region } from "./schema";
+import type { Model, ModelResilience, Overview, Region, Traffic } from "./schema";
 
 export type Tone = "good" | "warning" | "critical" | "neutral";
 
@@ -53,10 +53,29 @@ export function conditionOf(region: Region, name = ""): Condition {
 export const dependence = ({ needs = [] }: ModelResilience): string =>
   `Depends on ${needs.length === 1 ? needs[0] : `${needs.length} regions`}`;
 
+/**
+ * Returns the regions that a region's clients are rerouted to, and the regions whose clients it takes. Both lists start
+ * with the largest share of the given models' traffic.
+ */
+export function reroutesOf(region: Region, models: Traffic[]): { to: string[]; from: string[] } {
+  const moves = models.flatMap((model) => model.moves).filter((move) => move.share >= 0.0005).sort((a, b) => b.share - a.share);
+  return {
+    to: [...new Set(moves.filter((move) => move.from === region.id).map((move) => move.to))],
+    from: [...new Set(moves.filter((move) => move.to === region.id).map((move) => move.from))],
+  };
+}
+
 const toneOrder: Tone[] = ["critical", "warning", "neutral", "good"];
 
-/** Sorts regions in trouble first, then by name. Load is ignored so that rows do not move every second. */
-export function worstFirst(regions: Region[], model = ""): Region[] {
-  const rank = new Map(regions.map((region) => [region, toneOrder.indexOf(conditionOf(region, model).tone)]));
-  return [...regions].sort((a, b) => rank.get(a)! - rank.get(b)! || a.id.localeCompare(b.id));
+/**
+ * Sorts regions in trouble first, then those that take their clients, then those that overflow, then by name. Load is
+ * ignored so that rows do not move every second.
+ */
+export function worstFirst({ regions, models }: Overview, model = ""): Region[] {
+  const tones = new Map(regions.map((region) => [region.id, conditionOf(region, model).tone]));
+  const moves = models.filter((traffic) => !model || traffic.model === model).flatMap((traffic) => traffic.moves);
+  const takers = new Set(moves.filter((move) => tones.get(move.from) !== "good").map((move) => move.to));
+  const givers = new Set(moves.map((move) => move.from));
+  const rank = ({ id }: Region) => 3 * toneOrder.indexOf(tones.get(id)!) + (takers.has(id) ? 0 : givers.has(id) ? 1 : 2);
+  return regions.toSorted((a, b) => rank(a) - rank(b) || a.id.localeCompare(b.id));
 }

@@ -5,13 +5,16 @@ export const missing = "–";
 
 const whole = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
 const tenths = new Intl.NumberFormat("en-US", { maximumFractionDigits: 1 });
+const abbreviated = new Intl.NumberFormat("en-US", { notation: "compact", maximumSignificantDigits: 3 });
 const conjunction = new Intl.ListFormat("en-GB");
 const countries = new Intl.DisplayNames("en", { type: "region" });
 
 export const count = (n: number): string => whole.format(n);
+export const shortCount = (n: number): string => (n < 100_000 ? whole : abbreviated).format(n);
 export const decimal = (n: number): string => (Math.abs(n) < 100 ? tenths : whole).format(n);
 export const plural = (n: number, noun: string): string => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
 export const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+export const sentence = (text: string): string => capitalize(text.endsWith(".") ? text : `${text}.`);
 
 export function percent(fraction: number): string {
   if (!Number.isFinite(fraction)) return missing;

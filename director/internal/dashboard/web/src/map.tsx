@@ -83,8 +83,8 @@ function placeLabels(markers: (Marker & { at: Point })[], radius: number, width:
   const labels: Label[] = [];
   for (const marker of markers) {
     const isGood = marker.tone === "good";
-    const state = isGood ? (markers.length > crowded ? "" : percent(marker.utilization ?? NaN)) : marker.label.toLowerCase();
-    const text = state ? `${marker.id} · ${state}` : marker.id;
+    const state = isGood ? percent(marker.utilization ?? NaN) : marker.label.toLowerCase();
+    const text = markers.length > crowded && (isGood || width < 500) ? marker.id : `${marker.id} · ${state}`;
     const w = text.length * 6.3 + 14; // an estimate for 11.5px text, which avoids measuring it
     const [x, y] = marker.at;
     const gap = radius + 4;
@@ -133,7 +133,7 @@ function RegionMarker({ marker, at, radius }: { marker: Marker; at: Point; radiu
 }
 
 /** Markers are listed most important first. The tables beside the map give the same data to keyboards and screen readers. */
-export function WorldMap({ markers, flows, spillover = [] }: { markers: Marker[]; flows: Flow[]; spillover?: Spillover[] }) {
+export function WorldMap({ markers, flows, spillover }: { markers: Marker[]; flows: Flow[]; spillover?: Spillover[] }) {
   const [element, width] = useWidth();
   const [area, setArea] = useState("World");
   const height = Math.round(Math.min(width * 0.52, 440));
@@ -168,7 +168,7 @@ export function WorldMap({ markers, flows, spillover = [] }: { markers: Marker[]
               </g>
             );
           })}
-          {spillover.map(({ from, to, requests }) => positions.has(from) && positions.has(to) && (
+          {spillover?.map(({ from, to, requests }) => positions.has(from) && positions.has(to) && (
             <path key={`${from} ${to}`} class="spill" d={curve(positions.get(from)!, positions.get(to)!, -0.22)}>
               <title>{`${from} spills ${plural(requests, "request")} over to ${to}`}</title>
             </path>
@@ -186,7 +186,7 @@ export function WorldMap({ markers, flows, spillover = [] }: { markers: Marker[]
         <span><i class="key ring" />Region and its load</span>
         <span><i class="key" />Clients</span>
         <span><i class="key rerouted" />Rerouted clients</span>
-        <span><i class="key spillover" />Spillover</span>
+        {spillover && <span><i class="key spillover" />Spillover</span>}
         {isCrowded && <Select label="Map area" value={area} options={Object.keys(areas).map((name) => [name, name])} onChange={setArea} />}
       </div>
     </div>

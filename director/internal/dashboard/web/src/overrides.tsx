@@ -13,7 +13,8 @@ const savedOperator = (): string => localStorage.getItem(operatorKey) ?? "";
 function Command({ args }: { args: string[] }) {
   const admin = location.protocol === "https:" ? location.origin : location.host.replace(/^localhost\b/, "127.0.0.1");
   const operator = savedOperator() ? ["--as", savedOperator()] : [];
-  const text = ["rhumb", ...args, ...operator, "--admin", admin].map(shellWord).join(" ");
+  const words = ["rhumb", ...args, ...operator, "--admin", admin].map(shellWord);
+  const text = words.join(" ");
   const [copied, setCopied] = useState("");
   const code = useRef<HTMLElement>(null);
   const copy = async () => {
@@ -26,7 +27,7 @@ function Command({ args }: { args: string[] }) {
   };
   return (
     <div class="command">
-      <code ref={code}>{text}</code>
+      <code ref={code}>{words.map((word, i) => <>{i > 0 && " "}<span>{word}</span></>)}</code>
       <button onClick={() => void copy()}>{copied === text ? "Copied" : "Copy"}</button>
     </div>
   );

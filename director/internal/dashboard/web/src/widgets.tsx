@@ -1,9 +1,9 @@
 // Small components that several views share.
-import type { ComponentChildren, RefObject } from "preact";
+import { type ComponentChildren, Fragment, type RefObject } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Resource } from "./api";
 import { type Condition, type Tone, targetUtilization } from "./fleet";
-import { capitalize, count, decimal, duration, percent } from "./format";
+import { count, decimal, duration, percent, sentence } from "./format";
 import { href } from "./route";
 import type { Finding, Region } from "./schema";
 
@@ -75,7 +75,7 @@ export function Progress({ of }: { of: Resource<unknown> }) {
   return (
     <div role="alert">
       <Notice tone="warning">
-        {capitalize(of.error)}
+        {sentence(of.error)}
         {of.data !== undefined && " The data below is stale."}
       </Notice>
     </div>
@@ -97,18 +97,32 @@ export function Meter({ load, capacity }: { load: number; capacity: number }) {
     <span class="meter">
       <Bar fraction={fraction} tone={fraction > 1 ? "critical" : fraction > targetUtilization + 0.005 ? "warning" : "accent"} />
       <span class="meter-value">{capacity > 0 ? percent(fraction) : ""}</span>
-      <span class="muted wide">{decimal(load)} of {count(capacity)}</span>
+      <span class="muted wide">{decimal(load)} of {count(capacity)} slots</span>
     </span>
   );
+}
+
+/** Returns the first items, up to limit, and a button with which the user can ask for all of them. */
+export function useLimit<T>(items: T[], limit: number): [shown: T[], button: ComponentChildren] {
+  const [isExpanded, setExpanded] = useState(false);
+  return [isExpanded ? items : items.slice(0, limit), items.length > limit && (
+    <button class="more" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
+      {isExpanded ? "Show fewer" : `Show all ${count(items.length)}`}
+    </button>
+  )];
 }
 
 /** A column's heading and the classes of its cells: "number" aligns them right, and "wide" hides them on phones. */
 export type Column<T> = [heading: string, cell: (row: T) => ComponentChildren, classes?: string];
 
-/** A table that shows only its first rows, up to limit, until the user asks for all of them. */
+/**
+ * A table that shows only its first rows, up to limit, until the user asks for all of them. On phones, a column with the
+ * class "below" is shown under its row instead.
+ */
 export function Table<T>(props: { label: string; rows: T[]; id: (row: T) => string; columns: Column<T>[]; limit?: number }) {
-  const [isExpanded, setExpanded] = useState(false);
-  const limit = props.limit ?? Infinity;
+  const [rows, more] = useLimit(props.rows, props.limit ?? Infinity);
+  const below = props.columns.find(([, , classes]) => classes?.includes("below"));
+  const phoneColumns = props.columns.filter(([, , classes]) => !classes?.includes("wide")).length;
   return (
     <>
       <div class="scroll" tabIndex={0} role="group" aria-label={props.label}>
@@ -117,17 +131,16 @@ export function Table<T>(props: { label: string; rows: T[]; id: (row: T) => stri
             <tr>{props.columns.map(([heading, , classes]) => <th scope="col" class={classes}>{heading}</th>)}</tr>
           </thead>
           <tbody>
-            {(isExpanded ? props.rows : props.rows.slice(0, limit)).map((row) => (
-              <tr key={props.id(row)}>{props.columns.map(([, cell, classes]) => <td class={classes}>{cell(row)}</td>)}</tr>
+            {rows.map((row) => (
+              <Fragment key={props.id(row)}>
+                <tr>{props.columns.map(([, cell, classes]) => <td class={classes}>{cell(row)}</td>)}</tr>
+                {below && <tr class="narrow"><td colSpan={phoneColumns}>{below[1](row)}</td></tr>}
+              </Fragment>
             ))}
           </tbody>
         </table>
       </div>
-      {props.rows.length > limit && (
-        <button class="more" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
-          {isExpanded ? "Show fewer" : `Show all ${count(props.rows.length)}`}
-        </button>
-      )}
+      {more}
     </>
   );
 }

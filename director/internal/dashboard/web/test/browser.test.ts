@@ -5,11 +5,12 @@ import { after, afterEach, before, describe, it } from "node:test";
 import axe from "axe-core";
 import { type Browser, type Page, chromium } from "playwright-core";
 import type { Overview, Plan } from "../src/schema";
-import { Daemons, Demo, type Fleet, eventually, patience } from "./fleets";
+import { Daemons, Demo, type Fleet, LargeFleet, eventually, patience } from "./fleets";
 
 const desktop = { width: 1280, height: 800 };
 const phone = { width: 375, height: 740 };
 const london = "81.2.69.1";
+const screenshots = process.env.SCREENSHOTS;
 
 let browser: Browser;
 let page: Page;
@@ -33,6 +34,12 @@ async function openPage(fleet: Fleet): Promise<void> {
   await page.goto(fleet.url);
 }
 
+/** Closes the browser before it stops the fleet. Otherwise the next test would be blamed for the broken event stream. */
+async function closePage(fleet: Fleet): Promise<void> {
+  await browser?.close();
+  await fleet.stop();
+}
+
 function checkNoProblems(): void {
   const found = problems;
   problems = [];
@@ -48,18 +55,35 @@ const card = (name: string) => page.getByRole("region", { name, exact: true });
 const tab = (name: string) => page.getByRole("navigation").getByRole("link", { name });
 const rowOf = (title: string, region: string) => card(title).getByRole("row").filter({ has: page.getByRole("link", { name: region, exact: true }) });
 
-/** Checks the current view with axe-core in both themes, and at a phone's width. */
+/** Switches the theme and the window's size, and checks that the view fits. */
+async function display(name: string, colorScheme: "light" | "dark", size: typeof desktop): Promise<void> {
+  await page.emulateMedia({ colorScheme });
+  await page.setViewportSize(size);
+  await page.locator(`html[data-theme=${colorScheme}]`).waitFor();
+  await eventually(async () => assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than the window`));
+}
+
+/** Saves the current view in both themes and at both widths, if SCREENSHOTS is set. */
+async function photograph(name: string): Promise<void> {
+  if (!screenshots) return;
+  await page.mouse.move(0, 0);
+  for (const size of [phone, desktop]) {
+    for (const colorScheme of ["dark", "light"] as const) {
+      await display(name, colorScheme, size);
+      await page.screenshot({ path: join(screenshots, `${name}-${colorScheme}-${size.width}.png`), fullPage: true });
+    }
+  }
+}
+
+/** Checks the current view of three regions with axe-core in both themes, and at a phone's width. */
 async function audit(name: string): Promise<void> {
+  await photograph(`3-${name}`);
   await page.evaluate(axe.source);
   for (const [colorScheme, size] of [["light", phone], ["dark", desktop], ["light", desktop]] as const) {
-    await page.emulateMedia({ colorScheme });
-    await page.setViewportSize(size);
-    await page.locator(`html[data-theme=${colorScheme}]`).waitFor();
-    await eventually(async () => assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than the window`));
+    await display(name, colorScheme, size);
     const { violations } = await page.evaluate(() => (window as unknown as { axe: typeof axe }).axe.run({ resultTypes: ["violations"] }));
     const serious = violations.filter(({ impact }) => impact === "serious" || impact === "critical");
     assert.deepEqual(serious.map(({ id, nodes }) => `${name}, ${colorScheme}: ${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`), []);
-    if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}-${colorScheme}-${size.width}.png`), fullPage: true });
   }
 }
 
@@ -70,7 +94,7 @@ await describe("rhumb demo", () => {
     await openPage(demo);
   });
   afterEach(checkNoProblems);
-  after(() => Promise.all([browser?.close(), demo.stop()]));
+  after(() => closePage(demo));
 
   void it("Why agrees with dig, and works by keyboard", async () => {
     await tab("Why").press("Enter");
@@ -111,6 +135,9 @@ await describe("rhumb demo", () => {
     await page.getByRole("link", { name: "us-east" }).click();
     await page.getByRole("figure", { name: "Time to first token" }).getByText(/\d m?s$/).waitFor();
     await audit("region");
+    await page.goto(`${demo.url}#/region?id=eu-west`);
+    await card("Needs attention").getByText("eu-west is lost").waitFor();
+    await photograph("3-region-lost");
     await tab("Events").click();
     await page.getByText(/eu-west changed from \w+ to lost/).first().waitFor();
     await audit("events");
@@ -119,12 +146,18 @@ await describe("rhumb demo", () => {
     await audit("usage");
   });
 
-  void it("the buttons heal and drain a region", async () => {
+  void it("the buttons heal and drain a region, and work together with rhumb drain and undrain", async () => {
     await tab("Overview").click();
     await page.getByRole("button", { name: "Heal eu-west" }).click();
     await rowOf("llama", "eu-west").getByText("Ready").waitFor();
     await page.getByRole("button", { name: "Drain ap-northeast" }).click();
     await rowOf("llama", "ap-northeast").getByText("Draining").waitFor();
+    await demo.shell("rhumb undrain ap-northeast");
+    await rowOf("llama", "ap-northeast").getByText("Ready").waitFor();
+    await demo.shell("rhumb drain ap-northeast --reason test --force");
+    await rowOf("llama", "ap-northeast").getByText("Draining").waitFor();
+    await page.getByRole("button", { name: "Heal ap-northeast" }).click();
+    await rowOf("llama", "ap-northeast").getByText("Ready").waitFor();
   });
 });
 
@@ -138,7 +171,7 @@ await describe("separate daemons", () => {
     await openPage(fleet);
   });
   afterEach(checkNoProblems);
-  after(() => Promise.all([browser?.close(), fleet.stop()]));
+  after(() => closePage(fleet));
 
   void it("the page asks for a token and accepts the read-only one", async () => {
     await page.getByLabel("Token").fill("wrong");
@@ -160,6 +193,7 @@ await describe("separate daemons", () => {
     await page.getByLabel("Operator").fill("operator");
     await eventually(async () => assert.match(await command(), /--as operator/));
     await page.getByRole("listitem").getByText("no region would be left for mistral").waitFor();
+    await photograph("3-whatif-rejected");
     await assert.rejects(fleet.shell(await command()), /no region would be left for mistral/);
   });
 
@@ -168,7 +202,7 @@ await describe("separate daemons", () => {
     const verdict = card("Without eu-west").getByText(/The clients of eu-west would go to us-east.*would use 5 of 16 slots/);
     const predicted = await eventually(async () => {
       await verdict.waitFor();
-      const rows = await card("Without eu-west").locator("tbody tr").allInnerTexts();
+      const rows = await card("Without eu-west").locator("tbody tr:visible").allInnerTexts();
       const loads = new Map(rows.map((row) => [row.split(/\s/)[0], Number(/([\d.]+) of \d+/.exec(row)?.[1] ?? 0)]));
       assert.ok(await verdict.isVisible());
       return loads;
@@ -226,5 +260,34 @@ await describe("separate daemons", () => {
     await tab("Overview").click();
     await rowOf("llama", "eu-west").getByText("Ready").waitFor();
     forgiveFailedRequests();
+  });
+});
+
+await describe("100 regions", { skip: !screenshots && "SCREENSHOTS is not set" }, () => {
+  const fleet = new LargeFleet();
+  afterEach(checkNoProblems);
+  after(() => closePage(fleet));
+
+  void it("every view fits the window during an incident", async () => {
+    const { attention, regions } = await fleet.start();
+    const overloaded = attention.find(({ title }) => title.includes("overloaded"))!.region!;
+    const busiest = regions.sort((a, b) => b.traffic_share - a.traffic_share)[0]!.id;
+    await openPage(fleet);
+    for (const [name, route, content] of [
+      ["overview", "", card("Needs attention")],
+      ["regions", "regions", page.getByRole("button", { name: "Show all 100" })],
+      ["region", `region?id=${overloaded}`, page.getByRole("figure", { name: "Load" })],
+      ["why", `why?client=${london}&model=llama`, card("Decision")],
+      ["whatif", `whatif?region=${busiest}`, card(`Without ${busiest}`)],
+      ["events", "events", page.getByText("Override applied")],
+      ["usage", "usage", page.getByRole("button", { name: "Show all 90" })],
+    ] as const) {
+      await page.goto(`${fleet.url}#/${route}`);
+      await content.waitFor();
+      await photograph(`100-${name}`);
+    }
+    await tab("Overview").click();
+    await page.getByRole("combobox", { name: "Map area" }).selectOption("Europe");
+    await photograph("100-overview-europe");
   });
 });

@@ -1,4 +1,4 @@
-// Starts the fleets that the browser tests look at. Both run bin/rhumb on a loopback network of their own.
+// Starts the fleets that the browser tests look at. They run on a loopback network of their own.
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
@@ -30,14 +30,14 @@ const running = new Set<ChildProcess>();
 process.on("exit", () => running.forEach((child) => child.kill("SIGKILL")));
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
-function start(args: string[], dir: string): ChildProcess {
-  const child = spawn(rhumb, args, { cwd: dir, env: { TMPDIR: dir }, stdio: ["ignore", "pipe", "pipe"] });
+function start(args: string[], dir: string, program = rhumb): ChildProcess {
+  const child = spawn(program, args, { cwd: dir, env: { TMPDIR: dir }, stdio: ["ignore", "pipe", "pipe"] });
   let log = "";
   child.stdout.resume();
   child.stderr.on("data", (chunk) => (log = (log + String(chunk)).slice(-4000)));
   child.on("exit", (code) => {
     running.delete(child);
-    if (code) console.error(`rhumb ${args.join(" ")} exited with status ${code}:\n${log}`);
+    if (code) console.error(`${program} ${args.join(" ")} exited with status ${code}:\n${log}`);
   });
   running.add(child);
   return child;
@@ -65,6 +65,13 @@ export class Fleet {
   readonly url = `http://${net}.0.1:8088/`;
   token = "";
   protected dir = "";
+  /** The environment of the operator's commands. */
+  protected env: Record<string, string> = {};
+
+  /** Runs a shell command in the fleet's folder, as an operator would. */
+  async shell(command: string): Promise<void> {
+    await run("sh", ["-ec", command], { cwd: this.dir, env: { PATH: `${dirname(rhumb)}:${process.env.PATH}`, ...this.env } });
+  }
 
   gateway(region: string): string {
     return `${net}.${regionNames.indexOf(region) + 1}.1`;
@@ -103,6 +110,7 @@ export class Demo extends Fleet {
     this.dir = await mkdtemp(join(tmpdir(), "rhumb-browser-"));
     start(["demo", "--net", `${net}.0.0/16`], this.dir).stdout!.on("data", (chunk) => (output += String(chunk)));
     await this.ready();
+    this.env = { RHUMB_ADMIN: `${net}.0.1:8088`, RHUMB_OPERATOR: /RHUMB_OPERATOR="(.*)"/.exec(output)![1]! };
     return output.split("\n")[0]!;
   }
 }
@@ -110,13 +118,9 @@ export class Demo extends Fleet {
 /** One process per daemon, with keys, configuration files and admin tokens as in production. Only us-east has mistral. */
 export class Daemons extends Fleet {
   override token = "read-only-token";
+  protected override env = { RHUMB_TOKEN_FILE: "admin.token" };
   private director?: ChildProcess;
   private readonly streams = new AbortController();
-
-  /** Runs a shell command in the folder with the keys, as an operator would. */
-  async shell(command: string): Promise<void> {
-    await run("sh", ["-ec", command], { cwd: this.dir, env: { PATH: `${dirname(rhumb)}:${process.env.PATH}`, RHUMB_TOKEN_FILE: "admin.token" } });
-  }
 
   private common(name: string, host: string) {
     return {
@@ -179,5 +183,16 @@ export class Daemons extends Fleet {
   override async stop(): Promise<void> {
     this.streams.abort();
     await super.stop();
+  }
+}
+
+/** A simulated incident in 100 regions, served by the program in ../../largefleet. */
+export class LargeFleet extends Fleet {
+  async start(): Promise<Overview> {
+    this.dir = await mkdtemp(join(tmpdir(), "rhumb-browser-"));
+    const program = join(this.dir, "largefleet");
+    await run("go", ["build", "-o", program, "../largefleet"]);
+    start([`${net}.0.1:8088`], this.dir, program);
+    return eventually(() => this.get<Overview>("overview"));
   }
 }

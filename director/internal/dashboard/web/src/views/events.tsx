@@ -5,22 +5,26 @@ import { time } from "../format";
 import { ActiveOverrides } from "../overrides";
 import { type ViewProps, href } from "../route";
 import type { Event } from "../schema";
-import { Empty, Heading, Icon, Progress, Search, Select, matches, toneOf } from "../widgets";
+import { Empty, Heading, Icon, Progress, Search, Select, matches, toneOf, useLimit } from "../widgets";
 
-export function EventList({ events }: { events: Event[] }) {
+export function EventList({ events, limit }: { events: Event[]; limit: number }) {
+  const [shown, more] = useLimit(events, limit);
   return events.length === 0 ? <Empty>No events.</Empty> : (
-    <ul class="items events">
-      {events.map((event) => (
-        <li key={event.id}>
-          <time class="muted" dateTime={event.time} title={event.time}>{time(event.time)}</time>
-          <Icon tone={toneOf(event.severity)} />
-          <div>
-            {event.region ? <a href={href("region", { id: event.region })}>{event.title}</a> : event.title}
-            {event.detail && <p class="muted">{event.detail}</p>}
-          </div>
-        </li>
-      ))}
-    </ul>
+    <>
+      <ul class="items events">
+        {shown.map((event) => (
+          <li key={event.id}>
+            <time class="muted" dateTime={event.time} title={event.time}>{time(event.time)}</time>
+            <Icon tone={toneOf(event.severity)} />
+            <div>
+              {event.region ? <a href={href("region", { id: event.region })}>{event.title}</a> : event.title}
+              {event.detail && <p class="muted">{event.detail}</p>}
+            </div>
+          </li>
+        ))}
+      </ul>
+      {more}
+    </>
   );
 }
 
@@ -39,7 +43,7 @@ export function EventsView({ overview, eventVersion }: ViewProps) {
       <Progress of={events} />
       {events.data && (
         <div class="card">
-          <EventList events={events.data.filter((event) => (!kind || event.kind === kind) && matches(filter, event.title, event.detail))} />
+          <EventList limit={25} events={events.data.filter((event) => (!kind || event.kind === kind) && matches(filter, event.title, event.detail))} />
         </div>
       )}
     </>

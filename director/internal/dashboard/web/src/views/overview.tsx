@@ -1,26 +1,30 @@
 // The first view: what needs attention, the map, and a table per model.
 import { useState } from "preact/hooks";
-import { conditionOf, dependence, isStale, loadOf, modelsOf, sum, utilization, worstFirst } from "../fleet";
+import { conditionOf, dependence, isStale, loadOf, modelsOf, reroutesOf, sum, utilization, worstFirst } from "../fleet";
 import { count, decimal, duration, list, missing, percent, plural } from "../format";
 import { type Spillover, WorldMap, mergeFlows } from "../map";
 import { DemoControls } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
 import type { Finding, Model, Overview, Region, Traffic } from "../schema";
-import { Badge, Card, type Column, Heading, Icon, Meter, NoStatus, RegionLink, Select, Table, optionsOf, toneOf } from "../widgets";
+import { Badge, Card, type Column, Heading, Icon, Meter, NoStatus, RegionLink, Select, Table, optionsOf, toneOf, useLimit } from "../widgets";
 
 export function Findings({ findings }: { findings: Finding[] }) {
+  const [shown, more] = useLimit(findings, 5);
   return (
-    <ul class="items">
-      {findings.map((finding) => (
-        <li>
-          <Icon tone={toneOf(finding.severity)} />
-          <div>
-            <strong>{finding.region ? <a href={href("region", { id: finding.region })}>{finding.title}</a> : finding.title}</strong>
-            {finding.detail && <p class="muted">{finding.detail}</p>}
-          </div>
-        </li>
-      ))}
-    </ul>
+    <>
+      <ul class="items">
+        {shown.map((finding) => (
+          <li>
+            <Icon tone={toneOf(finding.severity)} />
+            <div>
+              <strong>{finding.region ? <a href={href("region", { id: finding.region })}>{finding.title}</a> : finding.title}</strong>
+              {finding.detail && <p class={finding.severity === "info" ? "muted" : ""}>{finding.detail}</p>}
+            </div>
+          </li>
+        ))}
+      </ul>
+      {more}
+    </>
   );
 }
 
@@ -56,7 +60,7 @@ function Headline({ overview }: { overview: Overview }) {
         <div><dt>Regions ready</dt><dd>{ready} <span class="muted">of {regions.length}</span></dd></div>
         <div><dt>Requests/s</dt><dd>{decimal(rate)}</dd></div>
         <div><dt>Errors</dt><dd>{rate > 0 ? percent(Math.min(1, errors / rate)) : missing}</dd></div>
-        <div><dt>Highest model load</dt><dd>{percent(peak)}</dd></div>
+        <div><dt>Busiest model</dt><dd>{percent(peak)} <span class="muted">full</span></dd></div>
       </dl>
     </Heading>
   );
@@ -79,14 +83,17 @@ export interface Pool {
   traffic?: Traffic;
 }
 
-function Detours({ region, model, traffic }: Pool) {
-  const moves = (traffic?.moves ?? []).filter((move) => move.from === region.id && move.share >= 0.0005);
-  const spills = model.spillover ?? [];
-  const isServing = region.state === "ready" && model.pods_taking > 0;
+/** Says where a region's clients and requests go instead, and whose clients it takes, for the given models. */
+export function Rerouting({ region, models }: { region: Region; models: Traffic[] }) {
+  const { to, from } = reroutesOf(region, models);
+  const statuses = models.flatMap((traffic) => modelsOf(region, traffic.model));
+  const spills = isStale(region) ? [] : statuses.flatMap((model) => model.spillover ?? []);
+  const isServing = region.state === "ready" && statuses.some((model) => model.pods_taking > 0);
   return (
     <>
-      {moves.length > 0 && <div>{isServing ? "Overflows to" : "Clients go to"} {list(moves.map((move) => move.to), 2)}</div>}
-      {spills.length > 0 && <div>Spills {count(sum(spills, (spill) => spill.in_flight))} to {list(spills.map((spill) => spill.region), 2)}</div>}
+      {to.length > 0 && <div>{isServing ? "Overflows to" : "Clients go to"} {list(to, 2)}</div>}
+      {from.length > 0 && <div>Takes clients from {list(from, 2)}</div>}
+      {spills.length > 0 && <div>Spills {plural(sum(spills, (spill) => spill.in_flight), "request")} to {list([...new Set(spills.map((spill) => spill.region))], 2)}</div>}
     </>
   );
 }
@@ -104,11 +111,11 @@ export const poolColumns: Column<Pool>[] = [
   ["TTFT", ifFresh((model) => (model.ttft_ms ? duration(model.ttft_ms) : missing)), "number wide"],
   ["Errors/s", ifFresh((model) => decimal(model.errors_per_second)), "number wide"],
   ["Share", ifFresh((model) => percent(model.traffic_share)), "number wide"],
-  ["Rerouting", (pool) => <Detours {...pool} />, "detours wide"],
+  ["Rerouting", ({ region, traffic }) => <Rerouting region={region} models={traffic ? [traffic] : []} />, "detours wide below"],
 ];
 
 function ModelTable({ overview, traffic }: { overview: Overview; traffic: Traffic }) {
-  const pools = worstFirst(overview.regions, traffic.model).flatMap((region) =>
+  const pools = worstFirst(overview, traffic.model).flatMap((region) =>
     modelsOf(region, traffic.model).map((model): Pool => ({ region, model, traffic })));
   const resilience = overview.resilience?.models.find((model) => model.model === traffic.model);
   return (
@@ -138,7 +145,7 @@ export function OverviewView({ overview, params }: ViewProps) {
   const models = overview.models
     .filter((traffic) => !model || traffic.model === model)
     .sort((a, b) => Number(inTrouble.has(b.model)) - Number(inTrouble.has(a.model)));
-  const markers = worstFirst(overview.regions, model)
+  const markers = worstFirst(overview, model)
     .filter((region) => !model || modelsOf(region, model).length > 0)
     .map((region) => ({ ...region, ...conditionOf(region, model), utilization: isStale(region) ? undefined : utilization(region, model) }));
   return (

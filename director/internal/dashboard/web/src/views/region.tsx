@@ -2,7 +2,7 @@
 import { useResource, withQuery } from "../api";
 import { Chart, type ChartSpec } from "../chart";
 import { type Tone, conditionOf, isStale } from "../fleet";
-import { capitalize, count, decimal, duration, missing, percent } from "../format";
+import { capitalize, count, decimal, duration, missing, percent, sentence } from "../format";
 import { ActiveOverrides, DemoControls } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
 import type { Event, History, Model, PodCounts, Region } from "../schema";
@@ -60,13 +60,8 @@ function Addresses({ region }: { region: Region }) {
     <Card title="Addresses">
       {region.addresses ? (
         <Table label="Addresses" rows={region.addresses} id={(row) => `${row.endpoint} ${row.address}`} columns={[
-          ["Address", (row) => <><code>{row.address}</code><div class="muted">{row.endpoint}</div></>],
-          ["State", (row) => (
-            <>
-              <Badge label={capitalize(row.state)} tone={addressTones[row.state] ?? "warning"} />
-              {row.reason && <div class="muted">{row.reason}</div>}
-            </>
-          )],
+          ["Address", (row) => <><code>{row.address}</code><div class="muted">{row.endpoint}</div>{row.reason && <div class="muted">{sentence(row.reason)}</div>}</>],
+          ["State", (row) => <Badge label={capitalize(row.state)} tone={addressTones[row.state] ?? "warning"} />],
         ]} />
       ) : <Empty>No address is known for {region.endpoints.join(", ")}.</Empty>}
     </Card>
@@ -84,7 +79,7 @@ export function RegionView({ overview, params, eventVersion }: ViewProps) {
   const idle = region.empty_in_ms ? ` Expected to be idle in ${duration(region.empty_in_ms)}.` : "";
   return (
     <>
-      <Heading title={<>{region.id} <Badge {...conditionOf(region)} /></>} lead={`${capitalize(region.reason)}.${idle}`}>
+      <Heading title={<>{region.id} <Badge {...conditionOf(region)} /></>} lead={sentence(region.reason) + idle}>
         <a class="button" href={href("whatif", { region: region.id })}>Plan a drain…</a>
       </Heading>
       {findings.length > 0 && <Card title="Needs attention"><Findings findings={findings.map((finding) => ({ ...finding, region: undefined }))} /></Card>}
@@ -101,7 +96,7 @@ export function RegionView({ overview, params, eventVersion }: ViewProps) {
       {overview.demo && <DemoControls regions={[region]} />}
       <Card title="Recent events">
         <Progress of={events} />
-        {events.data && <EventList events={events.data.slice(0, 10)} />}
+        {events.data && <EventList events={events.data} limit={6} />}
       </Card>
     </>
   );

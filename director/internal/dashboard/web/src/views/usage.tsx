@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { useResource, withQuery } from "../api";
 import { sum } from "../fleet";
-import { capitalize, count, percent, plural } from "../format";
+import { capitalize, count, percent, plural, sentence, shortCount } from "../format";
 import { type ViewProps, navigate } from "../route";
 import type { UsageReport, UsageRow } from "../schema";
 import { Bar, Card, type Column, Empty, Heading, Notice, type Option, Progress, Search, Select, Table, matches } from "../widgets";
@@ -11,6 +11,9 @@ const periods: Option[] = [["1", "Today"], ["7", "Last 7 days"], ["30", "Last 30
 const splits: Option[] = [["model", "By key and model"], ["region", "By key and region"], ["day", "By key and day"], ["none", "By key"]];
 
 const tokens = (row: UsageRow): number => row.input_tokens + row.output_tokens;
+
+/** Shows a count in full, or abbreviated on phones. */
+const Total = ({ n }: { n: number }) => <><span class="wide">{count(n)}</span><span class="narrow">{shortCount(n)}</span></>;
 
 export function UsageView({ overview, params }: ViewProps) {
   const days = periods.find(([value]) => value === params.days)?.[0] ?? "1";
@@ -32,7 +35,7 @@ export function UsageView({ overview, params }: ViewProps) {
         <Select label="Grouping" value={by} options={splits} onChange={(value) => navigate("usage", { days, by: value })} />
       </Heading>
       <Progress of={usage} />
-      {usage.data?.warnings?.slice(0, 5).map((warning) => <Notice tone="warning">{capitalize(warning)}</Notice>)}
+      {usage.data?.warnings?.slice(0, 5).map((warning) => <Notice tone="warning">{sentence(warning)}</Notice>)}
       {usage.data && (
         <Card title={`${plural(sum(rows, (row) => row.requests), "request")}, ${plural(total, "token")}`}
           aside={estimated > 0 && <span class="muted">{percent(estimated / total)} of the tokens are estimated</span>}>
@@ -40,11 +43,11 @@ export function UsageView({ overview, params }: ViewProps) {
             <Table label="Usage" rows={rows} id={(row) => JSON.stringify([row.key, detail(row)])} limit={50} columns={[
               ["Key", (row) => (row.key ? <strong>{row.key}</strong> : <span class="muted">No key</span>)],
               ...split,
-              ["Requests", (row) => count(row.requests), "number"],
+              ["Requests", (row) => <Total n={row.requests} />, "number"],
               ["Input", (row) => count(row.input_tokens), "number wide"],
               ["Cached input", (row) => count(row.cached_tokens), "number wide"],
               ["Output", (row) => count(row.output_tokens), "number wide"],
-              ["Tokens", (row) => count(tokens(row)), "number"],
+              ["Tokens", (row) => <Total n={tokens(row)} />, "number"],
               ["Share of tokens", (row) => (
                 <span class="meter"><Bar fraction={tokens(row) / total} tone="accent" /><span class="meter-value">{percent(tokens(row) / total)}</span></span>
               ), "detours wide"],

@@ -16,7 +16,7 @@ function remedy(loss: Loss): string {
 function ResilienceTable({ overview }: { overview: Overview }) {
   const { resilience } = overview;
   return (
-    <Card title="Does each model survive the loss of any one region?" aside={resilience && <span class="muted">At the load of {time(resilience.planned)}</span>}>
+    <Card title="Does each model survive the loss of any one region?" aside={resilience && <span class="muted">Checked at {time(resilience.planned)}</span>}>
       {!resilience ? <Empty>Planning without each region in turn…</Empty> : (
         <Table label="Resilience" rows={resilience.models.toSorted((a, b) => Number(a.survives) - Number(b.survives))} id={({ model }) => model} limit={10} columns={[
           ["Model", ({ model }) => <strong>{model}</strong>],
@@ -26,7 +26,7 @@ function ResilienceTable({ overview }: { overview: Overview }) {
           }],
           ["Worst loss", ({ model, worst }) => (worst ? <a class="name" href={href("whatif", { region: worst.region, model })}>{worst.region}</a> : missing), "wide"],
           ["Load after that loss", ({ worst }) => (worst && !worst.unavailable ? <Meter load={worst.load} capacity={worst.capacity} /> : "No region left"), "load wide"],
-          ["Missing replicas", ({ worst }) => (worst && remedy(worst)) || <span class="muted">None</span>],
+          ["Missing replicas", ({ worst }) => worst && remedy(worst), "wide below"],
         ]} />
       )}
     </Card>
@@ -45,14 +45,21 @@ function markersOf(overview: Overview, without: string, result: ModelWhatIf): Ma
   }).sort((a, b) => Number(b.id === without) - Number(a.id === without) || Number(a.tone === "good") - Number(b.tone === "good"));
 }
 
+const change = (shift: Shift): number => shift.after - shift.before;
+const isChanged = (shift: Shift): boolean => Math.abs(change(shift)) >= 0.05;
+
 function Verdict({ result }: { result: ModelWhatIf }) {
   const { loss, model } = result;
-  const targets = result.moves.filter((move) => move.from === loss.region);
+  const moves = result.moves.filter((move) => move.from === loss.region);
+  // A region that only takes overflow is no client's nearest, so it has no moves. Name the regions that gain load instead.
+  const gains = result.regions.filter((shift) => isChanged(shift) && change(shift) > 0).map((shift) => ({ to: shift.region, share: change(shift) }));
+  const targets = moves.length > 0 ? moves : gains.sort((a, b) => b.share - a.share);
   const moved = sum(targets, (move) => move.share);
   const destinations = targets.map((move) => (targets.length > 1 ? `${move.to} (${percent(move.share / moved)})` : move.to));
   const overloaded = result.regions.filter((shift) => shift.overloaded).map((shift) => shift.region);
   if (loss.unavailable) {
-    return <Notice tone="critical"><strong>No region would be left for {model}</strong>, or for a host that is restricted to {loss.region}. {remedy(loss)}.</Notice>;
+    const stranded = loss.capacity > 0 ? `a host that restricts ${model} to ${loss.region}` : model;
+    return <Notice tone="critical"><strong>No region would be left for {stranded}.</strong> {remedy(loss)}.</Notice>;
   }
   return (
     <Notice tone={loss.survives ? "good" : "critical"}>
@@ -67,9 +74,8 @@ function Verdict({ result }: { result: ModelWhatIf }) {
 function Outcome({ overview, whatIf, model }: { overview: Overview; whatIf: WhatIf; model?: string }) {
   const result = whatIf.models.find((x) => x.model === model) ?? whatIf.models.find((x) => !x.loss.survives) ?? whatIf.models[0];
   if (!result) return <Notice tone="neutral">{whatIf.region} has no models, so its loss would change nothing.</Notice>;
-  const change = (shift: Shift) => shift.after - shift.before;
   const isOut = (shift: Shift) => shift.region === whatIf.region;
-  const rows = result.regions.toSorted((a, b) => Number(isOut(b)) - Number(isOut(a)) || change(b) - change(a));
+  const rows = result.regions.toSorted((a, b) => Number(isOut(b)) - Number(isOut(a)) || Number(isChanged(b)) - Number(isChanged(a)) || change(b) - change(a));
   return (
     <Card title={`Without ${whatIf.region}`} aside={
       <Select label="Model" value={result.model} onChange={(name) => navigate("whatif", { region: whatIf.region, model: name })}
@@ -79,10 +85,10 @@ function Outcome({ overview, whatIf, model }: { overview: Overview; whatIf: What
       <div class="outcome">
         <WorldMap markers={markersOf(overview, whatIf.region, result)} flows={result.flows} />
         <div>
-          <Table label="Planned load" rows={rows} id={(shift) => shift.region} limit={7} columns={[
+          <Table label="Planned load" rows={rows} id={(shift) => shift.region} limit={rows.length <= 7 ? 7 : Math.min(7, Math.max(3, rows.filter(isChanged).length))} columns={[
             ["Region", (shift) => <RegionLink id={shift.region} />],
-            ["Now", (shift) => decimal(shift.before), "number wide"],
-            ["Change", (shift) => (Math.abs(change(shift)) < 0.05 ? <span class="muted">0</span> : `${change(shift) > 0 ? "+" : "−"}${decimal(Math.abs(change(shift)))}`), "number"],
+            ["Planned now", (shift) => decimal(shift.before), "number wide"],
+            ["Change", (shift) => (!isChanged(shift) ? <span class="muted">0</span> : `${change(shift) > 0 ? "+" : "−"}${decimal(Math.abs(change(shift)))}`), "number"],
             ["Load after", (shift) => (shift.capacity > 0 ? <Meter load={shift.after} capacity={shift.capacity} /> : <span class="muted">Out of service</span>), "detours"],
           ]} />
         </div>
@@ -96,7 +102,7 @@ export function WhatIfView({ overview, params }: ViewProps) {
   const whatIf = useResource<WhatIf>(region ? withQuery("whatif", { region }) : null, { every: 3000 });
   return (
     <>
-      <Heading title="What if a region is lost?" lead="The director's planner, run on the current load without that region. A drain has the same effect.">
+      <Heading title="What if a region is lost?" lead="Choose a region to see where the planner would send its clients at the current load. A drain has the same effect.">
         <Select label="Region" value={region} onChange={(id) => navigate("whatif", { region: id, model: params.model ?? "" })}
           options={[["", "Choose a region…"], ...optionsOf(overview.regions.map(({ id }) => id))]} />
       </Heading>

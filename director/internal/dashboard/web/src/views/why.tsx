@@ -1,8 +1,8 @@
 // Explains where one client is sent, and what the alternatives are.
 import { useEffect, useState } from "preact/hooks";
 import { useResource, withQuery } from "../api";
-import { conditionOf } from "../fleet";
-import { capitalize, cellName, duration, missing, percent, time } from "../format";
+import { conditionOf, modelsOf } from "../fleet";
+import { capitalize, cellName, duration, list, missing, percent, sentence, time } from "../format";
 import { type ViewProps, href, navigate } from "../route";
 import type { Candidate, Explanation, Overview } from "../schema";
 import { Badge, Card, Heading, Meter, Notice, Progress, RegionLink, Select, Table, optionsOf } from "../widgets";
@@ -11,28 +11,29 @@ const examples = [["London", "81.2.69.1"], ["Tokyo", "133.242.0.1"], ["Californi
 
 const rttSources: Record<string, string> = { clients: "measured", map: "estimated" };
 
-function Decision({ explanation, overview }: { explanation: Explanation; overview: Overview }) {
+function Decision({ explanation, overview, model }: { explanation: Explanation; overview: Overview; model: string }) {
   const { candidates, turn, cell } = explanation;
   const [chosen] = candidates;
   if (!chosen) return null;
   const addresses = overview.regions.find(({ id }) => id === chosen.region)?.addresses ?? [];
   const served = addresses.filter(({ state }) => state !== "down" && state !== "not-granted").map(({ address }) => address);
+  const lacking = overview.regions.filter((region) => model && modelsOf(region, model).length === 0).map(({ id }) => id);
   const state = ({ region, state }: Candidate) => {
     const current = overview.regions.find(({ id }) => id === region);
     return current ? <Badge {...conditionOf({ ...current, state })} /> : state;
   };
   return (
     <>
-      <Card title="Decision" aside={<span class="muted">Plan of {time(explanation.planned)}</span>}>
+      <Card title="Decision" aside={<span class="muted">Planned at {time(explanation.planned)}</span>}>
         <div class="body stack">
           <div>
             <p class="verdict">{explanation.client} is sent to <RegionLink id={chosen.region} /></p>
-            <p class="muted">{capitalize(chosen.reason)}.</p>
+            <p class="muted">{sentence(chosen.reason)}{lacking.length > 0 && ` The model is not in ${list(lacking)}.`}</p>
           </div>
           {turn && <Notice tone="neutral">This resolver's answers rotate. It gets {turn.regions.join(" and ")} until {time(turn.until)}.</Notice>}
-          {explanation.warnings?.map((warning) => <Notice tone="warning">{capitalize(warning)}</Notice>)}
+          {explanation.warnings?.map((warning) => <Notice tone="warning">{sentence(warning)}</Notice>)}
           <dl class="facts">
-            <div><dt>Client's location</dt><dd>{cellName(cell)}{explanation.found && <div class="muted">From {explanation.found}</div>}</dd></div>
+            <div><dt>Client's location</dt><dd>{cellName(cell)}{explanation.found && <div class="muted">Source: {explanation.found}</div>}</dd></div>
             <div><dt>Region's addresses</dt><dd><code>{[...new Set(served)].join(", ") || missing}</code></dd></div>
             <div><dt>Decision ID</dt><dd><code>{explanation.decision}</code></dd></div>
           </dl>
@@ -45,8 +46,8 @@ function Decision({ explanation, overview }: { explanation: Explanation; overvie
           ["RTT", ({ rtt_ms, rtt_by }) => (rttSources[rtt_by] ? <>{duration(rtt_ms)} <span class="muted wide">{rttSources[rtt_by]}</span></> : missing), "number"],
           ["Queue wait", ({ wait_ms }) => duration(wait_ms), "number wide"],
           ["Load", ({ load, capacity }) => (capacity > 0 ? <Meter load={load} capacity={capacity} /> : missing), "load detours wide"],
-          ["Share of location", ({ region }) => percent((explanation.shares_of_256[region] ?? 0) / 256), "number wide"],
-          ["Reason", ({ reason }) => capitalize(reason), "detours wide"],
+          ["Share of these clients", ({ region }) => percent((explanation.shares_of_256[region] ?? 0) / 256), "number wide"],
+          ["Reason", ({ reason }) => capitalize(reason), "detours wide below"],
         ]} />
       </Card>
     </>
@@ -89,7 +90,7 @@ export function WhyView({ overview, params, eventVersion }: ViewProps) {
         </div>
       </form>
       {client && <Progress of={explanation} />}
-      {explanation.data && <Decision explanation={explanation.data} overview={overview} />}
+      {explanation.data && <Decision explanation={explanation.data} overview={overview} model={model} />}
     </>
   );
 }
