@@ -44,14 +44,13 @@ func run(ctx context.Context) error {
 		return err
 	}
 	o := f.overview(ctx)
-	feed := dashboard.NewFeed(func() any { return o })
-	go func() {
-		for range time.Tick(time.Second) {
-			feed.Expire()
-		}
-	}()
+	var feed *dashboard.Feed
+	feed = dashboard.NewFeed(func() any {
+		time.AfterFunc(time.Second, feed.Expire) // the page marks its data as stale unless the overview is sent again
+		return o
+	})
 
-	m := admin.NewMux(prometheus.NewRegistry(), func() error { return nil }, slog.Default())
+	m := admin.NewMux(prometheus.NewRegistry(), func() error { return nil }, slog.New(slog.DiscardHandler))
 	dashboard.Mount(m)
 	m.HandleHTTP("GET /api/v1/stream", feed.Stream(m.Allows))
 	get := func(path string, respond func(region regions.ID, model regions.ModelName) any) {

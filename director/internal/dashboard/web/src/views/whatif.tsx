@@ -54,6 +54,7 @@ function Verdict({ result }: { result: ModelWhatIf }) {
   // A region that only takes overflow is no client's nearest, so it has no moves. Name the regions that gain load instead.
   const gains = result.regions.filter((shift) => isChanged(shift) && change(shift) > 0).map((shift) => ({ to: shift.region, share: change(shift) }));
   const targets = moves.length > 0 ? moves : gains.sort((a, b) => b.share - a.share);
+  const indirect = gains.filter((gain) => !targets.some(({ to }) => to === gain.to)).map(({ to }) => to);
   const moved = sum(targets, (move) => move.share);
   const destinations = targets.map((move) => (targets.length > 1 ? `${move.to} (${percent(move.share / moved)})` : move.to));
   const overloaded = result.regions.filter((shift) => shift.overloaded).map((shift) => shift.region);
@@ -65,6 +66,7 @@ function Verdict({ result }: { result: ModelWhatIf }) {
     <Notice tone={loss.survives ? "good" : "critical"}>
       <strong>{loss.survives ? `The other regions can carry ${model}.` : `${list(overloaded)} would be overloaded.`}</strong>
       {destinations.length > 0 && ` The clients of ${loss.region} would go to ${list(destinations)}.`}
+      {indirect.length > 0 && ` Other clients would move to ${list(indirect)}.`}
       {` The fleet would use ${count(loss.load)} of ${count(loss.capacity)} slots.`}
       {!loss.survives && ` ${remedy(loss)}.`}
     </Notice>
