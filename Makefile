@@ -253,14 +253,12 @@ NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestRepla
 	TestNetworksRerouteWithinCountry TestNetworkReroutingUnderDisruption
 RACE_PACKAGES = go list -f '{{.Dir}}' $(EVERYTHING) | grep -vE '$(NO_RACE)' | \
 	while read -r dir; do if grep -qE '$(CONCURRENT)' "$$dir"/*.go; then echo ".$${dir\#"$$PWD"}"; fi; done
-# Signatures and loading the GeoIP table would take most of the time, so their libraries are not instrumented.
-RACE_FLAGS := -race $(foreach p,crypto/internal/fips140/edwards25519/... github.com/oschwald/maxminddb-golang/... compress/flate,-gcflags=$(p)=-race=false)
 
 # By default, every test binary built with -race sleeps for a second before it exits.
 .PHONY: race
 race: build ## run the concurrent tests under the race detector
 	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
-		go test $(RACE_FLAGS) -count=1 -vet=off -skip "^($$(echo $(NO_RACE_TESTS) | tr ' ' '|'))$$" $$($(RACE_PACKAGES))
+		go test -race -count=1 -vet=off -skip "^($$(echo $(NO_RACE_TESTS) | tr ' ' '|'))$$" $$($(RACE_PACKAGES))
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
 .PHONY: fuzz
