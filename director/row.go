@@ -113,7 +113,7 @@ func (m *rowMaker) one(region int) *split {
 	return m.pure[region]
 }
 
-// split is how the clients of a cell are divided.
+// split holds the lookup tables that divide a cell's clients among regions.
 type split struct {
 	draw  *buckets // indexed by client prefix hash
 	turns *buckets // indexed by prefix hash and time; nil for a single region

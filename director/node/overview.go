@@ -37,7 +37,7 @@ type dashboardState struct {
 	feed     *dashboard.Feed
 	// read is signaled whenever an overview is built, and keeps the resilience check running.
 	read       chan struct{}
-	resilience atomic.Pointer[adminapi.Resilience] // nil while nobody reads the overview
+	resilience atomic.Pointer[adminapi.Resilience] // nil while no client reads the overview
 	// configProblem describes the last reload if it was rejected or rolled back, and is nil otherwise.
 	configProblem atomic.Pointer[adminapi.Finding]
 
@@ -175,7 +175,7 @@ func (n *Node) sampleLoop(ctx context.Context) error {
 	}
 }
 
-// resilienceLoop repeats the resilience check for as long as somebody reads the overview, until ctx is canceled.
+// resilienceLoop repeats the resilience check for as long as a client reads the overview, until ctx is canceled.
 func (n *Node) resilienceLoop(ctx context.Context) error {
 	d := &n.dashboard
 	for {

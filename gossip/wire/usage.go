@@ -90,7 +90,7 @@ func checkUsage(u *Usage) error {
 			return fmt.Errorf("entry %d has a count above %d", i, uint64(quota.MaxCount))
 		}
 		if len(x.GetSlots())%slotFields != 0 {
-			return fmt.Errorf("entry %d has an incomplete slot", i)
+			return fmt.Errorf("entry %d: the slots field has %d values, want a multiple of %d", i, len(x.GetSlots()), slotFields)
 		}
 		for s := x.GetSlots(); len(s) > 0; s = s[slotFields:] {
 			if s[0] >= maxSlotAge || s[0] > u.GetClock() || max(s[1], s[2]) > quota.MaxCount {

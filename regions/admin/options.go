@@ -20,7 +20,7 @@ type Options struct {
 }
 
 // Check rejects a non-loopback address unless both TLS and a token are set. It
-// also rejects a read-only token that would restrict nothing.
+// also rejects a ReadToken if Token is empty or equal to it.
 func (o Options) Check() error {
 	if o.ReadToken != "" && (o.Token == "" || o.Token == o.ReadToken) {
 		return errors.New("the read-only admin token requires an admin token that differs from it")

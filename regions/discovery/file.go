@@ -81,7 +81,8 @@ func (f *File) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	}
 }
 
-// poll reads the file and reports whether there is a set to emit.
+// poll reads the file and returns its pods. ok is true for the first valid list, and for a changed list
+// once two consecutive reads agree.
 func (f *File) poll(w *fileState) (pods []regions.Pod, ok bool) {
 	text, err := read(f.opts.Path)
 	if err != nil {

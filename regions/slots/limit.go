@@ -90,9 +90,9 @@ type Load struct {
 // After two in a row the pod is full for as long as the queue lasts.
 //
 // A queue alone does not show how many sequences fit, because the requests may only be waiting for
-// the engine to read earlier prompts. But if the pod has stalled (see Load.Stalled), or stays at
-// the most sequences that it has ever run, the number of running sequences is remembered as its
-// limit. That limit then rises again gradually.
+// the prefill of earlier prompts. The queue sets a lasting limit only if the pod has stalled (see
+// Load.Stalled), or if the running count is unchanged and at least l.proven. That limit then rises
+// gradually.
 func (l Limit) Queue(load Load, now time.Time) Limit {
 	running, waiting, service := load.Running, load.Waiting, load.Service
 	l.blocked = 0

@@ -63,7 +63,7 @@ func (s *State) check() error {
 func checkControl(c *director.Control) error {
 	for _, v := range c.Verdicts {
 		if err := v.Region.Validate(); err != nil {
-			return fmt.Errorf("check region health: %w", err)
+			return fmt.Errorf("invalid region name in the saved health state: %w", err)
 		}
 		if v.State > director.Lost || v.Confidence < 0 || v.Confidence > regions.Whole {
 			return fmt.Errorf("invalid health of region %s: state %d with confidence %d; want a state of at most %d "+

@@ -130,8 +130,8 @@ func (v *Inventory) hasKServe(ctx context.Context, pod regions.Pod, hadKServe bo
 	}
 }
 
-// findHealth returns e or the NIM engine, whichever first has a health path that the server
-// implements. If neither does, it returns e with an empty HealthPath.
+// findHealth tries e's health path and then NVIDIA NIM's, and returns the engine for the first path that
+// the server implements. If it implements neither, findHealth returns e with an empty HealthPath.
 func (v *Inventory) findHealth(ctx context.Context, at netip.AddrPort, e engine.Engine) (engine.Engine, error) {
 	if e.HealthPath == "" {
 		return e, nil
