@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"compress/gzip"
 	_ "embed" // the address-to-country database
+	"encoding/binary"
 	"fmt"
 	"io"
 	"net/netip"
 	"sync"
+
+	"github.com/oschwald/maxminddb-golang/v2"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -32,19 +35,42 @@ var readDefault = sync.OnceValues(func() (*Map, error) {
 // Default returns the shared embedded map. The first call unpacks it, which takes a few hundred milliseconds.
 func Default() (*Map, error) { return readDefault() }
 
-// CountryOf returns a function that looks up cells in the [Default] map.
+// CountryOf returns a function that looks up the country cell of an address in the embedded database. It suits
+// infrequent lookups: unlike [Default], it builds no tables, and so needs much less time and memory to start.
 func CountryOf() (func(netip.Addr) regions.CellID, error) {
-	m, err := Default()
+	db, err := openDefault()
+	if err != nil {
+		return nil, fmt.Errorf("read the embedded GeoIP database: %w", err)
+	}
+	cells, err := readCentroids()
 	if err != nil {
 		return nil, err
 	}
-	return func(a netip.Addr) regions.CellID { return m.Locate(a).Cell }, nil
+	countries := newRecordDecoder(newParts(cells, nil)).countries
+	return func(a netip.Addr) regions.CellID {
+		var r record
+		if db.Lookup(a.Unmap()).Decode(&r) != nil {
+			return regions.UnknownCell
+		}
+		return cells[countries[r.country()]].ID
+	}, nil
 }
 
+var openDefault = sync.OnceValues(func() (*maxminddb.Reader, error) {
+	data, err := inflate(countryDB)
+	if err != nil {
+		return nil, err
+	}
+	return maxminddb.OpenBytes(data)
+})
+
+// inflate unpacks a trusted gzip file, whose last four bytes give the size of its content.
 func inflate(packed []byte) ([]byte, error) {
 	zr, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
 		return nil, err
 	}
-	return io.ReadAll(zr)
+	data := make([]byte, binary.LittleEndian.Uint32(packed[len(packed)-4:]))
+	_, err = io.ReadFull(zr, data)
+	return data, err
 }
