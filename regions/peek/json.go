@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"unicode/utf8"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
 )
 
 const (
@@ -298,15 +300,11 @@ func (o *Object) report(value string) {
 
 // text consumes part of a string and returns the number of bytes used.
 func (o *Object) text(p []byte) int {
-	n := 0
-	for n < len(p) && p[n] != '"' && p[n] != '\\' && p[n] >= ' ' {
-		n++
-	}
-	switch {
+	switch n := jsontext.StringRun(p); {
 	case n > 0:
 		o.keep(p[:n])
 		return n
-	case p[0] == '\\':
+	case p[0] == '\\': // the escape is invalid, or continues in the next write
 		o.keep(p[:1])
 		o.state = stateEscape
 	case p[0] == '"':
@@ -364,7 +362,7 @@ func (o *Object) endString() error {
 		}
 		o.Model = name
 	}
-	if o.Scalar != nil {
+	if o.Scalar != nil && o.atMember() {
 		if value, ok := o.unescape(); ok {
 			o.report(value)
 		}
@@ -404,7 +402,7 @@ func (o *Object) handleKey(name string) error {
 
 // unescape decodes the captured string. ok is false if the string was
 // truncated.
-func (o *Object) unescape() (text string, ok bool) {
+func (o *Object) unescape() (_ string, ok bool) {
 	if o.truncated {
 		return "", false
 	}
@@ -412,7 +410,9 @@ func (o *Object) unescape() (text string, ok bool) {
 		return string(o.raw), true
 	}
 	quoted := append(append([]byte{'"'}, o.raw...), '"')
-	return text, json.Unmarshal(quoted, &text) == nil
+	var text string
+	ok = json.Unmarshal(quoted, &text) == nil
+	return text, ok
 }
 
 // number returns the state after c, or false if c does not continue the number.

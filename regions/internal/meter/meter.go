@@ -149,17 +149,31 @@ type Attachments struct {
 
 var _ io.Writer = (*Attachments)(nil)
 
-// Write scans the next bytes of the body.
+// Write scans the next bytes of the body. Only long runs matter, so it looks at few bytes of ordinary text.
 func (a *Attachments) Write(p []byte) (int, error) {
-	for _, c := range p {
-		// Some JSON encoders escape a slash, so a backslash does not end a run.
-		if c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '/' && c <= '9' || c == '+' || c == '\\' {
-			if a.run++; a.run > attachmentBytes {
-				a.Excess++
-			}
-		} else {
-			a.run = 0
+	for at := 0; at < len(p); {
+		// The run is too short unless it reaches this far, so search backwards from there for its end.
+		far := min(len(p), at+max(1, attachmentBytes-a.run))
+		start := far
+		for start > at && isBase64(p[start-1]) {
+			start--
 		}
+		if start > at {
+			a.run, at = far-start, far
+			continue
+		}
+		for far < len(p) && isBase64(p[far]) {
+			far++
+		}
+		before := max(a.run, attachmentBytes)
+		a.run += far - at
+		a.Excess += max(0, a.run-before)
+		at = far
 	}
 	return len(p), nil
+}
+
+// isBase64 reports whether c continues a run. Some JSON encoders escape a slash, so a backslash does.
+func isBase64(c byte) bool {
+	return c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '/' && c <= '9' || c == '+' || c == '\\'
 }

@@ -1,7 +1,9 @@
 package meter
 
 import (
+	"bytes"
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -75,6 +77,27 @@ func FuzzBody(f *testing.F) {
 		}
 		if got := count(`{"choices":` + text + `,"usage":{"prompt_tokens":3,"completion_tokens":4}}`); json.Valid([]byte(text)) && got != (usage.Tokens{Input: 3, Output: 4}) {
 			t.Errorf("got %+v after the value", got)
+		}
+	})
+}
+
+// FuzzAttachments compares the scanner, which skips bytes, with one that reads them all.
+func FuzzAttachments(f *testing.F) {
+	f.Add([]byte{64, 1, 65, 200, 63, 0, 129}, uint16(1000))
+	f.Add([]byte{255, 255, 64}, uint16(65535))
+	f.Fuzz(func(t *testing.T, runs []byte, part uint16) {
+		var body []byte
+		want := 0
+		for i, n := range runs[:min(len(runs), 16)] {
+			size := int(n)*64 + i%3
+			body, want = append(append(body, bytes.Repeat([]byte("A"), size)...), ' '), want+max(0, size-4096)
+		}
+		var got Attachments
+		for p := range slices.Chunk(body, int(part)+1) {
+			_, _ = got.Write(p)
+		}
+		if got.Excess != want {
+			t.Fatalf("Excess = %d, want %d", got.Excess, want)
 		}
 	})
 }

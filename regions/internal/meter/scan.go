@@ -1,5 +1,7 @@
 package meter
 
+import "github.com/rhumb-lb/rhumb/regions/internal/jsontext"
+
 // maxCount is the largest token count that is believed. It keeps sums far from overflow.
 const maxCount = 1 << 30
 
@@ -143,7 +145,12 @@ func (m *Meter) Scan(p []byte) {
 // that quote, or len(p).
 func (s *scanner) readString(p []byte) int {
 	n := 0
-	for ; n < len(p) && (s.escaped || p[n] != '"'); n++ {
+	for ; n < len(p); n++ {
+		if !s.escaped {
+			if n += jsontext.StringRun(p[n:]); n == len(p) || p[n] == '"' {
+				break
+			}
+		}
 		s.escaped = !s.escaped && p[n] == '\\'
 	}
 	if s.last.size < len(s.last.bytes) {

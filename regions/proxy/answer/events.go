@@ -1,6 +1,7 @@
 package answer
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net/http"
@@ -21,6 +22,7 @@ type Events struct {
 	split      *sse.Splitter
 	errorEvent []byte // the pod's error event
 	preamble   []byte // events that wait for the first output
+	spare      []byte // output buffer to use again
 	torn       bool   // an oversized event is being passed on in pieces
 	output     bool   // the current pod has sent model output
 	failed     bool   // the client has received an error event
@@ -90,7 +92,16 @@ func (e *Events) Length() int64 {
 func (e *Events) Whole() bool { return e.opaque == nil || e.opaque.Whole() }
 
 // Hear implements Listener.
-func (e *Events) Hear(p []byte) Heard { return e.holdPreamble(e.parse(p)) }
+func (e *Events) Hear(p []byte) Heard {
+	h := e.parse(p)
+	if cap(h.Out) <= maxSpare {
+		e.spare = h.Out
+	}
+	return e.holdPreamble(h)
+}
+
+// maxSpare is the size of the largest output buffer that is kept for the next call of Hear.
+const maxSpare = 1 << 10
 
 // maxPreamble bounds the bytes that are held before the first output.
 const maxPreamble = 16 << 10
@@ -120,7 +131,7 @@ func (e *Events) holdPreamble(h Heard) Heard {
 
 // parse passes the complete events in p through the session.
 func (e *Events) parse(p []byte) Heard {
-	var h Heard
+	h := Heard{Out: e.spare[:0]}
 	e.split.Feed(p)
 	for h.Cut == nil && h.End == nil {
 		event, tooLong := e.split.Next()
@@ -140,7 +151,7 @@ func (e *Events) parse(p []byte) Heard {
 		if podErr, ok := errors.AsType[*resume.PodError](err); ok {
 			h.Sick, h.Told = e.started, h.Told+1
 			if podErr.Retryable {
-				h.Cut, e.errorEvent = podErr, out
+				h.Cut, e.errorEvent = podErr, bytes.Clone(out)
 				break
 			}
 			h.Some, e.failed = true, true

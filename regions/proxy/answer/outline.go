@@ -6,6 +6,8 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"io"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
 )
 
 const (
@@ -39,8 +41,9 @@ type gap struct {
 // newOutline builds an outline in one pass over content. It leaves the validation of large values
 // to the pod.
 func newOutline(content *io.SectionReader) outline {
-	s := outliner{outline: outline{content: content}, in: bufio.NewReader(io.NewSectionReader(content, 0, content.Size()))}
+	s := outliner{outline: outline{content: content}}
 	if content.Size() > maxInline {
+		s.in = bufio.NewReader(io.NewSectionReader(content, 0, content.Size()))
 		s.members(func(name string) {
 			if name == "parameters" && s.peek() == '{' {
 				s.members(s.elide)
@@ -68,8 +71,6 @@ func (o outline) expand(text []byte) (io.Reader, int64) {
 		}
 	}
 	if parts == nil {
-		// Avoid a MultiReader here, because net/http can send a *bytes.Reader in the same write as
-		// the headers.
 		return bytes.NewReader(text), size
 	}
 	return io.MultiReader(append(parts, bytes.NewReader(text))...), size
@@ -113,6 +114,13 @@ func (s *outliner) skipString() {
 	s.expect('"')
 	s.short = append(s.short[:0], '"')
 	for escaped := false; !s.failed; {
+		if !escaped {
+			buffered, _ := s.in.Peek(s.in.Buffered())
+			n := jsontext.StringRun(buffered)
+			s.short = append(s.short, buffered[:min(n, 128-len(s.short))]...)
+			_, _ = s.in.Discard(n) // the bytes are in the buffer
+			s.at += int64(n)
+		}
 		c := s.next()
 		if len(s.short) < 128 {
 			s.short = append(s.short, c)
@@ -125,10 +133,14 @@ func (s *outliner) skipString() {
 }
 
 // word consumes a string and returns it, or "" if it is long.
-func (s *outliner) word() (text string) {
+func (s *outliner) word() string {
 	s.skipString()
-	_ = json.Unmarshal(s.short, &text) // a truncated string leaves text empty
-	return text
+	if n := len(s.short); n > 1 && s.short[n-1] == '"' && bytes.IndexByte(s.short, '\\') < 0 {
+		return string(s.short[1 : n-1])
+	}
+	var decoded string
+	_ = json.Unmarshal(s.short, &decoded) // a truncated string leaves decoded empty
+	return decoded
 }
 
 // skipValue consumes a member's value.

@@ -3,7 +3,6 @@ package resume
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 	"strconv"
 )
 
@@ -17,7 +16,7 @@ func (r *request) readOpenAI(name string, raw []byte) bool {
 	case name == streamOptions:
 		o, ok := parseObject(raw)
 		for _, m := range o.members {
-			ok = ok && (m.name == "include_usage" || m.name == "continuous_usage_stats" || m.name == "include_obfuscation")
+			ok = ok && (m.name() == "include_usage" || m.name() == "continuous_usage_stats" || m.name() == "include_obfuscation")
 		}
 		if !ok && !isEmpty(raw) {
 			r.refuse(ReasonUnknown, name, false)
@@ -79,18 +78,18 @@ func (r *request) prefill(text []byte) []change {
 }
 
 // readDelta reads the delta of a chat chunk.
-func (a *decodedEvent) readDelta(raw []byte) (ok bool) {
-	if a.delta, ok = parseObject(raw); !ok {
+func (a *decodedEvent) readDelta(raw []byte, index []member) (ok bool) {
+	if a.delta, ok = indexObject(raw, index); !ok {
 		return false
 	}
 	for _, m := range a.delta.members {
-		switch value := raw[m.at:m.to]; {
-		case isEmpty(value), m.name == "role":
-		case m.name == "content":
+		switch value, name := raw[m.at:m.to], string(m.key); {
+		case isEmpty(value), name == "role":
+		case name == "content":
 			a.text, ok = asString(value)
-		case m.name == "tool_calls":
+		case name == "tool_calls":
 			a.other = ReasonTools
-		case m.name == "reasoning", m.name == "reasoning_content":
+		case name == "reasoning", name == "reasoning_content":
 			a.other = ReasonReasoning
 		default:
 			a.other = ReasonEvent
@@ -115,5 +114,10 @@ func (a decodedEvent) intoDelta(changes []change) (choice []change) {
 
 // isEmpty reports whether a raw value is absent, null or empty.
 func isEmpty(raw []byte) bool {
-	return slices.Contains([]string{"", "null", `""`, "[]", "{}"}, string(raw))
+	switch string(raw) {
+	case "", "null", `""`, "[]", "{}":
+		return true
+	default:
+		return false
+	}
 }

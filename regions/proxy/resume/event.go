@@ -1,6 +1,9 @@
 package resume
 
-import "bytes"
+import (
+	"bytes"
+	"sync"
+)
 
 // decodedEvent is a decoded response event.
 type decodedEvent struct {
@@ -19,8 +22,21 @@ type decodedEvent struct {
 	repeated int    // leading bytes of text that the client already has
 }
 
+// eventIndex is room for the indexes of an event, its choice and its delta.
+type eventIndex struct {
+	top    [usualMembers]member
+	choice [6]member
+	delta  [4]member
+}
+
+// eventIndexes saves an allocation for each event, and memory for each stream that is waiting.
+var eventIndexes = sync.Pool{New: func() any { return new(eventIndex) }}
+
 // read decodes an event. It returns false if the event is not fully understood.
-func (d *dialect) read(o object) (a decodedEvent, ok bool) {
+func (d *dialect) read(o object) (decodedEvent, bool) { return d.readInto(o, new(eventIndex)) }
+
+// readInto is like read, and returns an event that refers to index.
+func (d *dialect) readInto(o object, index *eventIndex) (a decodedEvent, ok bool) {
 	in := o
 	if d.choices {
 		raw := o.value("choices")
@@ -34,14 +50,14 @@ func (d *dialect) read(o object) (a decodedEvent, ok bool) {
 		}
 		at := bytes.Index(raw, inner)
 		a.brackets = [2][]byte{raw[:at], raw[at+len(inner):]}
-		if in, ok = parseObject(inner); !ok {
+		if in, ok = indexObject(inner, index.choice[:]); !ok {
 			return a, false
 		}
 		a.choice = in
 	}
 	a.tokens = -1
 	if d.chat {
-		ok = a.readDelta(in.value("delta"))
+		ok = a.readDelta(in.value("delta"), index.delta[:])
 	} else {
 		a.text, ok = asString(in.value(d.text))
 	}

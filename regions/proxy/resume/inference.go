@@ -182,15 +182,15 @@ func (i *Inference) changed(body []byte) *inferencepb.ModelInferRequest {
 	was := i.session.request
 	for _, m := range now.members {
 		value := body[m.at:m.to]
-		if m.name == "parameters" || m.name == "id" || bytes.Equal(value, was.top.value(m.name)) {
+		if m.name() == "parameters" || m.name() == "id" || bytes.Equal(value, was.top.value(m.name())) {
 			continue
 		}
-		i.setInput(r, m.name, value)
+		i.setInput(r, m.name(), value)
 	}
 	if params, ok := parseObject(now.value("parameters")); ok {
 		for _, m := range params.members {
-			if value := params.text[m.at:m.to]; !bytes.Equal(value, was.nested.value(m.name)) {
-				r.Parameters[m.name] = parameterOf(value)
+			if value := params.text[m.at:m.to]; !bytes.Equal(value, was.nested.value(m.name())) {
+				r.Parameters[m.name()] = parameterOf(value)
 			}
 		}
 	}

@@ -3,8 +3,11 @@ package resume
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"unicode/utf8"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
 )
 
 // maxMembers is how many keys a JSON object may have. Typical requests and
@@ -22,82 +25,50 @@ type object struct {
 
 // member locates a key and value at text[from:to]. The value starts at offset at.
 type member struct {
-	name         string
+	key          []byte // unescaped
 	from, at, to int
 }
 
+func (m member) name() string { return string(m.key) }
+
 // parseObject indexes a valid UTF-8 JSON object. It returns false for anything else, and for
 // duplicate keys, on which parsers disagree.
-func parseObject(text []byte) (o object, ok bool) {
-	if !utf8.Valid(text) || !json.Valid(text) {
+func parseObject(text []byte) (object, bool) { return indexObject(text, nil) }
+
+// indexObject is like parseObject, but stores the index in members as far as that has room.
+func indexObject(text []byte, members []member) (object, bool) {
+	at := jsontext.Skip(text, 0, '{')
+	if at < 0 || !utf8.Valid(text) {
 		return object{}, false
 	}
-	o.text, o.members = text, make([]member, 0, usualMembers)
-	at := skipSpace(text, 0)
-	if text[at] != '{' {
-		return object{}, false
+	if members == nil {
+		members = make([]member, 0, usualMembers)
 	}
-	for at = skipSpace(text, at+1); text[at] != '}'; at = skipSpace(text, at) {
-		if text[at] == ',' {
-			at = skipSpace(text, at+1)
+	o := object{text, members[:0]}
+	for next := at; next >= 0 && jsontext.Skip(text, at, '}') < 0; next = jsontext.Skip(text, at, ',') {
+		m := member{from: jsontext.SkipSpace(text, next)}
+		end := jsontext.SkipString(text, m.from)
+		m.at = jsontext.SkipSpace(text, jsontext.Skip(text, end, ':'))
+		if m.to = jsontext.SkipValue(text, m.at); m.to < 0 {
+			return object{}, false
 		}
-		m := member{from: at}
-		at = skipString(text, at)
-		m.name = decode(text[m.from:at])
-		m.at = skipSpace(text, skipSpace(text, at)+1)
-		m.to = skipValue(text, m.at)
-		if at = m.to; len(o.members) == maxMembers || o.find(m.name) >= 0 {
+		if m.key = text[m.from+1 : end-1]; bytes.IndexByte(m.key, '\\') >= 0 {
+			m.key = []byte(decode(text[m.from:end]))
+		}
+		if at = m.to; len(o.members) == maxMembers || slices.ContainsFunc(o.members, func(n member) bool { return bytes.Equal(n.key, m.key) }) {
 			return object{}, false
 		}
 		o.members = append(o.members, m)
 	}
+	if jsontext.SkipSpace(text, jsontext.Skip(text, at, '}')) != len(text) {
+		return object{}, false
+	}
 	return o, true
 }
 
-func skipSpace(text []byte, at int) int {
-	for at < len(text) && (text[at] == ' ' || text[at] == '\t' || text[at] == '\r' || text[at] == '\n') {
-		at++
-	}
-	return at
-}
-
-// skipString returns the offset after the string that starts at text[at].
-func skipString(text []byte, at int) int {
-	for at++; text[at] != '"'; at++ {
-		if text[at] == '\\' {
-			at++
-		}
-	}
-	return at + 1
-}
-
-// skipValue returns the offset after the value that starts at text[at].
-func skipValue(text []byte, at int) int {
-	for depth := 0; ; {
-		switch text[at] {
-		case '"':
-			at = skipString(text, at) - 1
-		case '{', '[':
-			depth++
-		case '}', ']':
-			depth--
-		default:
-			if depth == 0 { // a number or literal, which ends at a delimiter
-				for at < len(text) && text[at] != ',' && text[at] != '}' && text[at] != ']' && text[at] > ' ' {
-					at++
-				}
-				return at
-			}
-		}
-		if at++; depth == 0 {
-			return at
-		}
-	}
-}
-
 func (o object) find(name string) int {
-	for i, m := range o.members {
-		if m.name == name {
+	for i := range o.members {
+		if string(o.members[i].key) == name {
 			return i
 		}
 	}
@@ -124,13 +95,13 @@ func (o object) with(changes ...change) []byte {
 	if len(changes) == 0 {
 		return o.text
 	}
-	head := skipSpace(o.text, skipSpace(o.text, 0)+1)
+	head := jsontext.SkipSpace(o.text, jsontext.Skip(o.text, 0, '{'))
 	tail, first := o.text[head:], true
 	out := append(make([]byte, 0, len(o.text)), o.text[:head]...)
 	for i, m := range o.members {
 		value := o.text[m.at:m.to]
 		for _, c := range changes {
-			if c.name == m.name {
+			if c.name == m.name() {
 				value = c.value // the last change wins
 			}
 		}
@@ -158,10 +129,11 @@ func (o object) with(changes ...change) []byte {
 }
 
 // decode unquotes a JSON string.
-func decode(raw []byte) (text string) {
+func decode(raw []byte) string {
 	if bytes.IndexByte(raw, '\\') < 0 {
 		return string(raw[1 : len(raw)-1]) // the common case
 	}
+	var text string
 	_ = json.Unmarshal(raw, &text) // validated by parseObject
 	return text
 }

@@ -3,6 +3,8 @@ package resume
 import (
 	"bytes"
 	"unicode/utf8"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
 )
 
 // maxStops is the maximum number of stop strings in a resumable request, and maxStop the maximum
@@ -132,20 +134,20 @@ func (r *request) readAll() {
 	seen := make(map[string]bool)
 	for _, level := range r.levels() {
 		for _, m := range level.members {
-			if level != r.sampling && seen[m.name] {
-				r.refuse(ReasonBody, m.name, false)
+			if level != r.sampling && seen[m.name()] {
+				r.refuse(ReasonBody, m.name(), false)
 			}
-			seen[m.name] = true
+			seen[m.name()] = true
 			raw := level.text[m.at:m.to]
-			switch m.name {
+			switch m.name() {
 			case r.dialect.prompt, r.dialect.limit, r.dialect.stops, r.dialect.sampling:
 				// These keys are parsed by other methods.
 			case r.dialect.nested:
 				if level != &r.top {
-					r.refuse(ReasonUnknown, m.name, false)
+					r.refuse(ReasonUnknown, m.name(), false)
 				}
 			default:
-				r.readOne(m.name, raw)
+				r.readOne(m.name(), raw)
 			}
 		}
 	}
@@ -237,11 +239,11 @@ func asStrings(raw []byte) ([]string, bool) {
 		return nil, false
 	}
 	var list []string
-	for at := skipSpace(raw, 1); raw[at] != ']'; at = skipSpace(raw, at) {
+	for at := jsontext.SkipSpace(raw, 1); raw[at] != ']'; at = jsontext.SkipSpace(raw, at) {
 		if raw[at] == ',' {
-			at = skipSpace(raw, at+1)
+			at = jsontext.SkipSpace(raw, at+1)
 		}
-		end := skipValue(raw, at)
+		end := jsontext.SkipValue(raw, at)
 		one, ok := asString(raw[at:end])
 		if !ok || len(list) > maxStops {
 			return nil, false

@@ -2,6 +2,7 @@ package resume
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"time"
 
@@ -126,7 +127,9 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	if e.Silent || s.done {
 		return event, nil
 	}
-	o, ok := parseObject(e.Data)
+	index := eventIndexes.Get().(*eventIndex)
+	defer eventIndexes.Put(index)
+	o, ok := indexObject(e.Data, index.top[:])
 	if !ok || e.Named {
 		s.disable(ReasonEvent)
 	}
@@ -138,7 +141,7 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 		return event, nil
 	}
 	s.expectsDone = s.expectsDone || d.choices && o.value("choices") != nil
-	a, ok := d.read(o)
+	a, ok := d.readInto(o, index)
 	if ok {
 		s.meterEvent(o, max(len(a.text), min(1, len(a.other))))
 	}
@@ -165,8 +168,7 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	case bytes.Equal(data, e.Data):
 		return event, nil
 	case e.To > 0:
-		out = append(bytes.Clone(event[:e.From]), data...)
-		return append(out, event[e.To:]...), nil
+		return slices.Concat(event[:e.From], data, event[e.To:]), nil
 	}
 	return sse.Append(nil, bytes.ReplaceAll(data, []byte("\n"), []byte(" "))), nil
 }
@@ -176,8 +178,8 @@ func (s *Session) Skip() { s.disable(ReasonEvent) }
 
 // rewrite records a decoded event and returns its JSON for the client, or nil to send nothing.
 func (s *Session) rewrite(o object, a decodedEvent) []byte {
-	var inner, outer []change
-	if a.silent { // an event without text, such as OpenAI's usage chunk
+	inner, outer := make([]change, 0, 8), make([]change, 0, 8) // on the stack
+	if a.silent {                                              // an event without text, such as OpenAI's usage chunk
 		return o.with(s.repeat(o)...)
 	}
 	a.last = s.final

@@ -18,6 +18,7 @@ var ErrTooLong = errors.New("server-sent event exceeds the size limit")
 type Splitter struct {
 	longest int
 	kept    []byte // buffered input, starting at the next event
+	spare   []byte // buffer to use again once kept is empty
 	seen    int    // bytes of kept already scanned
 	line    lineEnd
 	// filled means that the current line is not empty. wait means that the line ended with a CR,
@@ -40,12 +41,26 @@ func NewSplitter(longest int) *Splitter { return &Splitter{longest: longest} }
 
 // Feed copies p into the buffer. Call [Splitter.Next] until it returns nil before feeding
 // again.
-func (s *Splitter) Feed(p []byte) { s.kept = append(s.kept, p...) }
+func (s *Splitter) Feed(p []byte) {
+	if len(s.kept) > 0 || len(p) > maxSpare {
+		s.kept = append(s.kept, p...)
+		return
+	}
+	s.spare = append(s.spare[:0], p...)
+	s.kept = s.spare
+}
+
+// maxSpare is the size of the largest input whose buffer is kept for the life of the stream.
+const maxSpare = 1 << 10
 
 // Next returns the next complete event, or nil. The event is valid until the next Feed.
 // ErrTooLong persists until [Splitter.Drain]; [Splitter.Rest] returns the unconsumed bytes.
 func (s *Splitter) Next() ([]byte, error) {
 	for s.seen < len(s.kept) && s.seen < s.longest {
+		if n := lineLength(s.kept[s.seen:min(len(s.kept), s.longest)]); n > 0 && !s.wait {
+			s.seen, s.filled = s.seen+n, true
+			continue
+		}
 		if end := s.step(s.kept[s.seen]); end > 0 {
 			event := s.kept[:end:end]
 			s.kept = s.kept[end:]
@@ -60,6 +75,26 @@ func (s *Splitter) Next() ([]byte, error) {
 		s.kept = nil // do not retain a burst's buffer for the life of the stream
 	}
 	return nil, nil
+}
+
+// lineLength returns the number of bytes before the first CR or LF in p.
+func lineLength(p []byte) int {
+	// Search a bounded window, so that text with only CRs does not take quadratic time.
+	const window = 512
+	for at := 0; at < len(p); at += window {
+		part := p[at:min(len(p), at+window)]
+		lf := bytes.IndexByte(part, '\n')
+		if lf >= 0 {
+			part = part[:lf]
+		}
+		if cr := bytes.IndexByte(part, '\r'); cr >= 0 {
+			return at + cr
+		}
+		if lf >= 0 {
+			return at + lf
+		}
+	}
+	return len(p)
 }
 
 // step scans one byte and returns the event's end offset, or 0 if it continues.
@@ -132,10 +167,7 @@ func Parse(event []byte) Event {
 	e := Event{Silent: true}
 	lines := 0
 	for at := 0; at < len(event); {
-		end := len(event)
-		if i := bytes.IndexAny(event[at:], "\r\n"); i >= 0 {
-			end = at + i
-		}
+		end := at + lineLength(event[at:])
 		line := event[at:end]
 		name, _, _ := bytes.Cut(line, []byte(":"))
 		switch {

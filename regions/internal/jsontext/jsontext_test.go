@@ -1,0 +1,55 @@
+package jsontext
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+// TestStringRun puts every byte at every position of a word and of the tail after it.
+func TestStringRun(t *testing.T) {
+	for _, filler := range []string{"x", "!", "]", "\x80", "\xa2", "\xdc"} {
+		for c := range 256 {
+			for at := range 20 {
+				p := []byte(strings.Repeat(filler, 20))
+				p[at] = byte(c)
+				want := len(p)
+				if c == '"' || c == '\\' || c < ' ' {
+					want = at
+				}
+				if got := StringRun(p); got != want {
+					t.Fatalf("StringRun(%q) = %d, want %d", p, got, want)
+				}
+			}
+		}
+	}
+	for text, want := range map[string]int{`a\n\"\u00e9b"`: 12, `a\`: 1, `a\u00e`: 1, `a\u00eg`: 1, `a\x`: 1, `\\"`: 2, ``: 0} {
+		if got := StringRun([]byte(text)); got != want {
+			t.Errorf("StringRun(%q) = %d, want %d", text, got, want)
+		}
+	}
+}
+
+func valid(text []byte) bool { return SkipSpace(text, SkipValue(text, 0)) == len(text) }
+
+func TestDepthIsBounded(t *testing.T) {
+	nested := func(n int) []byte { return []byte(strings.Repeat("[", n) + strings.Repeat("]", n)) }
+	if !valid(nested(maxDepth)) || valid(nested(maxDepth+1)) {
+		t.Errorf("the limit is not %d levels", maxDepth)
+	}
+}
+
+// FuzzSkipValue compares the scanner with encoding/json.
+func FuzzSkipValue(f *testing.F) {
+	for _, seed := range []string{
+		` {"a" : [1, -0.5e+3, true, false, null, "b\n\u00e9"], "c": {}, "d": [ ]} `, `[1,]`, `{"a":1,}`, `{"a"}`, `{1:2}`, `[1}`,
+		`01`, `1.`, `-`, `1e`, `-.5`, `.5`, `tru`, `"a`, "\"\t\"", `1 2`, ``, `[,1]`, `{"a":}`,
+	} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if got, want := valid(text), json.Valid(text); got != want && len(text) < 2*maxDepth {
+			t.Fatalf("%q: valid is %v, want %v", text, got, want)
+		}
+	})
+}
