@@ -56,13 +56,10 @@ func (t TrustedProxies) Client(peer string, forwardedFor []string) netip.Addr {
 // RemoteAddr and forwarding headers, and drops any IPv6 zone. It returns an
 // invalid address on failure.
 func ParseHop(s string) netip.Addr {
-	addr, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(s, "["), "]"))
+	withPort, err := netip.ParseAddrPort(s) // first, because every RemoteAddr has a port
+	addr := withPort.Addr()
 	if err != nil {
-		withPort, err := netip.ParseAddrPort(s)
-		if err != nil {
-			return netip.Addr{}
-		}
-		addr = withPort.Addr()
+		addr, _ = netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(s, "["), "]"))
 	}
 	return addr.Unmap().WithZone("")
 }

@@ -37,9 +37,8 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 
 // countResult counts a request if it was not admitted.
 func (m *metrics) countResult(model regions.ModelName, err error) {
-	var refused *RefusedError
-	switch {
-	case errors.As(err, &refused):
+	switch refused, ok := errors.AsType[*RefusedError](err); {
+	case ok:
 		m.ends.WithLabelValues(string(model), refused.Reason.String()).Inc()
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		m.ends.WithLabelValues(string(model), "left").Inc()

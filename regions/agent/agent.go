@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -19,7 +18,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
+	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
+	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 	"github.com/rhumb-lb/rhumb/regions/livetls"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
@@ -45,7 +46,7 @@ type Agent struct {
 	gateway  *gateway.Gateway
 	guard    *guard.Guard
 	counts   *keeper.Keeper // usage of the keys that have fleet-wide limits
-	server   *http.Server
+	server   *http1.Server
 	tls      *livetls.Config
 	admin    *admin.Mux
 	records  records
@@ -129,7 +130,7 @@ func (a *Agent) bind() error {
 		if err != nil {
 			return fmt.Errorf("bind gateway: %w", err)
 		}
-		a.listeners = append(a.listeners, a.guard.Listen(l))
+		a.listeners = append(a.listeners, a.guard.Listen(sock.Listen(l)))
 	}
 	if a.opts.Admin.Listen == "" {
 		return nil

@@ -18,10 +18,11 @@ import (
 // client is connected directly.
 func (a *Agent) recordArrival(r *http.Request, req regions.Request, direct bool) {
 	var rtt regions.Micros
+	now := a.opts.Now()
 	if direct {
-		rtt = clients.RTT(guard.Socket(r.Context()))
+		rtt = guard.RTT(r.Context(), now, clients.RTT)
 	}
-	a.clients.Arrived(a.opts.Now(), req.Client, req.Model, rtt)
+	a.clients.Arrived(now, req.Client, req.Model, rtt)
 }
 
 // serveClientStats serves client statistics and usage totals to directors over HTTP

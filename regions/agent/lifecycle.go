@@ -78,7 +78,7 @@ func (a *Agent) Run(ctx context.Context) error {
 func (a *Agent) serve(l net.Listener) error {
 	var err error
 	if a.tls.On() {
-		secure := heads.ListenTLS(l, a.server.TLSConfig, a.opts.Head.Time, a.log)
+		secure := heads.ListenTLS(l, a.server.HTTP.TLSConfig, a.opts.Head.Time, a.log)
 		var handshakes sync.WaitGroup
 		handshakes.Go(secure.Run)
 		err = a.server.Serve(secure)

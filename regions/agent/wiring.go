@@ -18,6 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
+	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
 	"github.com/rhumb-lb/rhumb/regions/livetls"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -181,11 +182,11 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Arrived = a.recordArrival
 	a.records.connect(&gw)
 	a.gateway = gateway.New(gw)
-	a.server = gateway.NewServer(a.records.track(a.gateway), o.Head, a.log)
+	a.server = &http1.Server{HTTP: gateway.NewServer(a.records.track(a.gateway), o.Head, a.log)}
 	a.guard = guard.New(guard.Options{Limits: o.connections(), Now: o.Now, Logger: parts, Registry: o.Registry})
-	a.guard.Attach(a.server)
+	a.guard.Attach(a.server.HTTP)
 	a.tls = livetls.New(o.serverTLS())
-	a.server.TLSConfig = a.tls.Server("h2", "http/1.1")
+	a.server.HTTP.TLSConfig = a.tls.Server("h2", "http/1.1")
 }
 
 // handleRecord handles spillover plans and peer loads received by gossip.

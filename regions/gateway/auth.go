@@ -55,8 +55,8 @@ func (g *Gateway) KeyID(token string) (id string, ok bool) {
 func (g *Gateway) credential(v *requestState, r *http.Request, sealed string) (string, error) {
 	token, err := "", errNoTickets
 	if sealed != "" && g.opts.Redeem != nil {
-		// A ticket is valid only once. Redeem it even if a header supplies the key, so that nobody
-		// can use the ticket later.
+		// A ticket is valid only once. Redeem it even if a header supplies the key, so that the
+		// ticket cannot be used later.
 		token, err = g.opts.Redeem(sealed, r, v.begun)
 	}
 	if sealed == "" || r.Header["Authorization"] != nil || r.Header[keyHeader] != nil {
@@ -93,7 +93,7 @@ func (g *Gateway) authenticate(d *accessPolicy, v *requestState, r *http.Request
 
 // tokenOf returns the request's API key, or "" if it has none or conflicting ones.
 func tokenOf(r *http.Request) string {
-	bearer, found := "", r.Header.Values("Authorization")
+	bearer, found := "", r.Header["Authorization"]
 	if len(found) > 1 {
 		return ""
 	}
@@ -104,7 +104,7 @@ func tokenOf(r *http.Request) string {
 		}
 		bearer = token
 	}
-	switch value := r.Header.Values(keyHeader); {
+	switch value := r.Header[keyHeader]; {
 	case len(value) == 0:
 		return bearer
 	case len(value) == 1 && (bearer == "" || bearer == value[0]):

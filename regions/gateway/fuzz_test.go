@@ -2,7 +2,6 @@ package gateway_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -17,7 +16,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/gateway/heads"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 )
 
 // script is a connection that yields fixed bytes and records what is written.
@@ -69,7 +68,11 @@ func (s scripts) Accept() (net.Conn, error) {
 	}
 	return nil, net.ErrClosed
 }
-func (s scripts) Close() error   { return nil }
+func (s scripts) Close() error {
+	close(s)
+	return nil
+}
+
 func (s scripts) Addr() net.Addr { return &net.TCPAddr{} }
 
 // bodyConsumer is a Forwarder that consumes the body and records the request.
@@ -140,14 +143,8 @@ func FuzzHead(f *testing.F) {
 	said, pods := &errorLog{}, &bodyConsumer{}
 	log := slog.New(slog.NewTextHandler(said, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	server := gateway.NewServer(gateway.New(gateway.DefaultOptions(pods)), gateway.DefaultHeadLimits(), log)
-	listener, ended := make(scripts), make(chan error, 1)
-	go func() { ended <- server.Serve(heads.Listen(listener)) }()
-	f.Cleanup(func() {
-		close(listener)
-		if err := <-ended; !errors.Is(err, net.ErrClosed) {
-			f.Error(err)
-		}
-	})
+	listener := make(scripts)
+	gatewaytest.Serve(f, server, listener)
 	f.Fuzz(func(t *testing.T, head, body []byte) {
 		head = bytes.Trim(head, "\r\n")
 		if end := blank.FindIndex(head); end != nil {

@@ -232,6 +232,9 @@ func (g *Gateway) SetPolicy(p Policy) {
 // ServeHTTP handles, logs and counts one request. It does not recover the panic that aborts a
 // response.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.ProtoMajor == 2 {
+		growStack()
+	}
 	v := &requestState{recorder: recorder{ResponseWriter: w}, begun: g.opts.Now(), release: func() {}}
 	defer func() { v.release() }()
 	r = g.begin(v, r)
@@ -251,7 +254,8 @@ func (g *Gateway) handle(v *requestState, r *http.Request) {
 		writeError(v, r, err)
 		return
 	}
-	v.client = clientOf(r, d.trusted)
+	var direct bool
+	v.client, direct = clientOf(r, d.trusted)
 	if len(d.origins) > 0 && cors.IsPreflight(r) {
 		preflight(v, r, originAllowed)
 		return
@@ -276,9 +280,9 @@ func (g *Gateway) handle(v *requestState, r *http.Request) {
 		v.route.serve(g, v)
 		return
 	}
-	u := *r.URL
-	u.Path, u.RawPath = v.route.path(), ""
-	r.URL = &u
+	v.url = *r.URL
+	v.url.Path, v.url.RawPath = v.route.path(), ""
+	r.URL = &v.url
 	if v.route.model == "" {
 		g.findResponse(d, v, r)
 		return
@@ -289,8 +293,7 @@ func (g *Gateway) handle(v *requestState, r *http.Request) {
 	}
 	req := g.request(v, r)
 	if req.From == "" && g.hasModel(req.Model) {
-		remote := regions.ParseHop(r.RemoteAddr)
-		g.opts.Arrived(r, req, remote == v.client && !d.trusted.Has(remote))
+		g.opts.Arrived(r, req, direct)
 	}
 	g.forward(d, v, r, req)
 }

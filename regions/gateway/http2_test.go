@@ -18,7 +18,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/gateway/heads"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -103,10 +103,10 @@ func inBubble(t *testing.T, test func(*bubble)) {
 				server := gateway.NewServer(gateway.New(gateway.DefaultOptions(forward)), gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler))
 				var g sync.WaitGroup
 				g.Go(func() { _ = podServer.Serve(podAt) })
-				g.Go(func() { _ = server.Serve(heads.Listen(door)) })
+				stop := gatewaytest.Serve(t, server, door)
 				test(b)
 				way.CloseIdleConnections()
-				_ = server.Close()
+				stop()
 				forward.CloseIdle()
 				_ = podServer.Close()
 				g.Wait()

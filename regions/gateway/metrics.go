@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/series"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -25,6 +26,9 @@ type metrics struct {
 	badSpillTokens prometheus.Counter
 	tokens         *prometheus.CounterVec // key, model, type, source
 	skipped        prometheus.Counter
+
+	ended  *series.Cache[endLabels, endSeries]
+	counts *series.Cache[tokenLabels, [3]prometheus.Counter] // input, cached, output
 
 	mu        sync.Mutex
 	tokenKeys map[string]bool // the values of the key label in tokens; guarded by mu
@@ -77,8 +81,29 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 		Name: "rhumb_gateway_records_skipped_total",
 		Help: "Refused requests that got no record because too many were refused in the same second.",
 	})
+	m.ended = series.NewCache(func(l endLabels) endSeries {
+		return endSeries{m.requests.WithLabelValues(l.route, l.model, l.key, strconv.Itoa(l.status)), m.duration.WithLabelValues(l.route, l.model)}
+	})
+	m.counts = series.NewCache(func(l tokenLabels) (counters [3]prometheus.Counter) {
+		for i, kind := range [...]string{"input", "cached", "output"} {
+			counters[i] = m.tokens.WithLabelValues(l.key, l.model, kind, l.source)
+		}
+		return counters
+	})
 	return m
 }
+
+type endLabels struct {
+	route, model, key string
+	status            int
+}
+
+type endSeries struct {
+	requests prometheus.Counter
+	duration prometheus.Observer
+}
+
+type tokenLabels struct{ key, model, source string }
 
 // maxTokenKeys bounds the keys that have their own series of tokens, up to six for each model.
 // Further keys share the label otherKey.
@@ -105,12 +130,14 @@ func (m *metrics) countTokens(key, model string, t usage.Tokens) {
 	if t.Estimated {
 		source = "estimate"
 	}
-	m.tokens.WithLabelValues(key, model, "input", source).Add(float64(t.Input))
-	m.tokens.WithLabelValues(key, model, "cached", source).Add(float64(t.Cached))
-	m.tokens.WithLabelValues(key, model, "output", source).Add(float64(t.Output))
+	counters := m.counts.Get(tokenLabels{key, model, source})
+	for i, n := range [...]int64{t.Input, t.Cached, t.Output} {
+		counters[i].Add(float64(n))
+	}
 }
 
 func (m *metrics) observe(route, model, key string, status int, took time.Duration) {
-	m.requests.WithLabelValues(route, model, key, strconv.Itoa(status)).Inc()
-	m.duration.WithLabelValues(route, model).Observe(took.Seconds())
+	s := m.ended.Get(endLabels{route, model, key, status})
+	s.requests.Inc()
+	s.duration.Observe(took.Seconds())
 }

@@ -3,6 +3,7 @@ package gateway
 import (
 	"net/http"
 	"net/netip"
+	"net/url"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -21,6 +22,7 @@ type requestState struct {
 	key     *keyring.Key  // nil if unauthenticated
 	spilled regions.Guest // From is set if another region spilled the request over
 	route   route
+	url     url.URL // the URL for the pod
 	routing routing
 	state   stateFields
 	release func() // frees the stored body

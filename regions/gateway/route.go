@@ -186,8 +186,10 @@ func find(path string) (r route, allow string, ok bool) {
 		r.frontend, r.fixed = regions.GRPC, path
 		return r, http.MethodPost, true
 	}
-	if m := storedResponse.FindStringSubmatch(path); m != nil {
-		return route{name: routeStoredResponse, frontend: regions.OpenAI, fixed: path, response: m[1]}, responseMethods[m[2]], true
+	if strings.HasPrefix(path, "/v1/responses/") {
+		if m := storedResponse.FindStringSubmatch(path); m != nil {
+			return route{name: routeStoredResponse, frontend: regions.OpenAI, fixed: path, response: m[1]}, responseMethods[m[2]], true
+		}
 	}
 	family, rest, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/models/")
 	if family != "v1" && family != "v2" {

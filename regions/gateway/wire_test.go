@@ -20,7 +20,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
-	"github.com/rhumb-lb/rhumb/regions/gateway/heads"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -64,12 +63,12 @@ func newWire(tb testing.TB) *wire {
 	}
 	forward := proxy.New(o)
 	tb.Cleanup(forward.CloseIdle)
-	server := httptest.NewUnstartedServer(nil)
-	server.Config = gateway.NewServer(gateway.New(gateway.DefaultOptions(forward)), gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler))
-	server.Listener = heads.Listen(server.Listener)
-	server.Start()
-	tb.Cleanup(server.Close)
-	w.addr = server.Listener.Addr().String()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	gatewaytest.Serve(tb, gateway.NewServer(gateway.New(gateway.DefaultOptions(forward)), gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler)), l)
+	w.addr = l.Addr().String()
 	return w
 }
 

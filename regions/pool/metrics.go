@@ -5,13 +5,29 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/series"
 )
 
 type metrics struct {
-	claims    *prometheus.CounterVec
-	ends      *prometheus.CounterVec
+	claims    *series.Cache[labels[Refusal], prometheus.Counter]
+	ends      *series.Cache[labels[regions.End], prometheus.Counter]
 	ejections *prometheus.CounterVec
 	doubles   prometheus.Counter
+}
+
+// labels are the label values of a counter by model and result.
+type labels[R result] struct {
+	model  regions.ModelName
+	result R
+}
+
+type result interface {
+	comparable
+	String() string
+}
+
+func byResult[R result](vec *prometheus.CounterVec) *series.Cache[labels[R], prometheus.Counter] {
+	return series.NewCache(func(l labels[R]) prometheus.Counter { return vec.WithLabelValues(string(l.model), l.result.String()) })
 }
 
 func newMetrics(registry *prometheus.Registry) *metrics {
@@ -20,14 +36,14 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 		factory = promauto.With(registry)
 	}
 	return &metrics{
-		claims: factory.NewCounterVec(prometheus.CounterOpts{
+		claims: byResult[Refusal](factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_claims_total",
 			Help: "Attempts to assign a request to a pod, by result. The model label is empty for unknown models.",
-		}, []string{"model", "result"}),
-		ends: factory.NewCounterVec(prometheus.CounterOpts{
+		}, []string{"model", "result"})),
+		ends: byResult[regions.End](factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_requests_total",
 			Help: "Finished requests that were assigned a pod, by outcome.",
-		}, []string{"model", "end"}),
+		}, []string{"model", "end"})),
 		ejections: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_ejections_total",
 			Help: "Pods ejected by outlier detection, by reason: errors or slow.",
@@ -45,9 +61,9 @@ func (m *metrics) claim(model regions.ModelName, refusal Refusal) {
 	if refusal == UnknownModel {
 		model = ""
 	}
-	m.claims.WithLabelValues(string(model), refusal.String()).Inc()
+	m.claims.Get(labels[Refusal]{model, refusal}).Inc()
 }
 
 func (m *metrics) end(model regions.ModelName, end regions.End) {
-	m.ends.WithLabelValues(string(model), end.String()).Inc()
+	m.ends.Get(labels[regions.End]{model, end}).Inc()
 }

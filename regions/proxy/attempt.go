@@ -1,13 +1,11 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
-	"maps"
 	"net/http"
-	"net/http/httptrace"
-	"net/url"
 	"sync/atomic"
 	"time"
 
@@ -25,12 +23,12 @@ import (
 // attempt is one try of a request on one pod or peer region, from claiming a slot to releasing
 // it.
 type attempt struct {
-	x           *exchange
-	dest        place.Place
-	begun       time.Time
-	stop        context.CancelCauseFunc
-	cancelCause func() error // returns the cancellation cause, or nil
-	watchdog    *vigil.Vigil // armed only while waiting for the pod
+	x        *exchange
+	dest     place.Place
+	begun    time.Time
+	ctx      context.Context //nolint:containedctx // an attempt is one request
+	stop     context.CancelCauseFunc
+	watchdog *vigil.Vigil // armed only while waiting for the pod
 
 	scheme, host string // of the destination
 
@@ -72,10 +70,9 @@ type attempt struct {
 	tokenDue  time.Time // deadline for the first token, by time.Now rather than Options.Now
 	// aborted means that the connection was lost in a way that may be the engine's rejection of the
 	// request; see mayBeRejected.
-	aborted   bool
-	noPort    bool        // no pod in the peer region serves the request's API
-	discarded atomic.Bool // a stale keep-alive connection was closed before use
-	resent    bool        // the request was also written to an earlier connection
+	aborted bool
+	noPort  bool // no pod in the peer region serves the request's API
+	resent  bool // the request was also written to an earlier connection
 
 	// These fields are used for pods that keep working after a disconnect; see
 	// outlivesClient.
@@ -91,7 +88,7 @@ func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	a.streamed = x.req.Streams || x.stream != nil // until the response shows otherwise
 	a.whole = body.Whole()
 	a.repeatable = x.req.Replayable && !x.route.NoReplay && x.tries.Repeatable() && a.whole
-	x.proxy.metrics.inFlight.WithLabelValues(string(x.req.Model)).Inc()
+	x.series().inFlight.Inc()
 	if x.req.From != "" && to.Pod != nil {
 		x.proxy.spilledIn.Add(a.begun, x.req.Model, x.req.From, 1)
 	}
@@ -105,14 +102,13 @@ func (a *attempt) podModel() regions.Seat {
 }
 
 // send sends the request and waits for the response headers.
-func (a *attempt) send(out *http.Request) (*http.Response, error) {
-	ctx := out.Context()
+func (a *attempt) send() (*http.Response, error) {
+	ctx := a.x.ctx
 	if a.detached = a.outlivesClient(); a.detached {
 		ctx = context.WithoutCancel(ctx)
 	}
-	ctx, stop := context.WithCancelCause(ctx)
+	a.ctx, a.stop = context.WithCancelCause(ctx)
 	a.tokenDue = time.Now().Add(a.x.limits.FirstByte)
-	a.stop, a.cancelCause = stop, func() error { return context.Cause(ctx) }
 	if a.dest.Pod != nil {
 		a.x.proxy.inFlight.begin(a)
 	}
@@ -120,10 +116,10 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 		a.watchdog.Wait(a.x.limits.FirstByte, errFirstByteTimeout)
 	}
 	a.askUsage()
-	req := a.request(out.WithContext(httptrace.WithClientTrace(ctx, a.trace(ctx))))
+	req := a.request()
 	if a.x.duplex() {
 		// The transport does not notice cancellation while it is blocked reading from the client.
-		context.AfterFunc(ctx, func() { _ = req.Body.Close() })
+		context.AfterFunc(a.ctx, func() { _ = req.Body.Close() })
 	}
 	to := link.Target{
 		Scheme: a.scheme, Host: a.host, Region: a.dest.Region != nil,
@@ -136,7 +132,7 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 		res, err = a.roundTrip(to, req)
 	}
 	if err != nil && a.lostKeptConn() {
-		a.resent, to.Fresh = !a.discarded.Load() && !a.nothingWritten(), true
+		a.resent, to.Fresh = !a.nothingWritten(), true
 		again := *req // copy, because the transport may still be reading req
 		again.Body = a.sent.Open(a.onBodyProgress)
 		res, err = a.roundTrip(to, &again)
@@ -149,7 +145,7 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 		return nil, link.Begun(a.withCause(err))
 	}
 	a.answered.Store(true)
-	a.watchdog.Rest()
+	a.watchdog.Pause()
 	a.status = res.StatusCode
 	a.streamed = a.x.duplex() || a.x.stream != nil && a.x.stream.accepts(res)
 	if err := a.checkResponse(res); err != nil {
@@ -167,21 +163,12 @@ func (a *attempt) send(out *http.Request) (*http.Response, error) {
 		res.Body = &answerBody{a}
 		return res, nil
 	}
-	// gRPC does not announce its trailers. Give ReverseProxy a copy of the
-	// response, so that it sees only the trailers that the proxy sets.
+	// gRPC does not announce its trailers. Relay a copy of the response, which gets only the trailers
+	// that the proxy sets.
 	own := *res
 	own.Body, own.Trailer = &answerBody{a}, nil
 	a.clientRes = &own
 	return a.clientRes, nil
-}
-
-// roundTrip sends the request once.
-func (a *attempt) roundTrip(to link.Target, req *http.Request) (*http.Response, error) {
-	via := a.x.proxy.links.To(to)
-	if a.detached {
-		return a.roundTripDetached(via, req)
-	}
-	return via.RoundTrip(req)
 }
 
 // awaitsToken reports whether the response is an event stream without output so far.
@@ -225,48 +212,6 @@ func (a *attempt) hasOutput() bool {
 // payload is a request body: the client's, or one derived from it.
 type payload = answer.Payload
 
-// request adapts out to the attempt's destination.
-func (a *attempt) request(out *http.Request) *http.Request {
-	req, body := out, a.sent
-	req.URL = &url.URL{Scheme: a.scheme, Host: a.host, Path: out.URL.Path, RawPath: out.URL.RawPath, RawQuery: out.URL.RawQuery}
-	req.Host = a.host
-	req.Header = maps.Clone(out.Header)
-	if a.dest.Region != nil {
-		req.Header.Set(SpillHeader, a.x.proxy.opts.Vouch(a.dest.Region.Region(), a.x.req))
-		if a.asksUsage {
-			req.Header.Set(usageHeader, "1")
-		}
-	}
-	if a.x.req.Key != "" {
-		req.Header.Del("Authorization")
-		req.Header.Del("X-Api-Key")
-	}
-	if a.dest.Pod != nil {
-		a.x.proxy.opts.Prepare(req)
-	}
-	if a.x.stream != nil && a.x.stream.calls != nil {
-		req.Header.Set(rpc.AcceptEncodingHeader, "identity") // the proxy parses the messages
-	}
-	if !a.x.req.Until.IsZero() {
-		req.Header.Set(rpc.TimeoutHeader, rpc.FormatTimeout(a.x.req.Until.Sub(a.begun)))
-	}
-	if a.dest.Pod != nil && a.x.proxy.opts.Load != nil && a.x.req.Replayable && a.x.req.Frontend == regions.HTTP && a.x.proxy.opts.ReportsLoad(a.dest.PodID(), a.x.req.Model) {
-		req.Header.Set(loadFormatHeader, "text")
-	}
-	if a.x.stream != nil && a.x.stream.calls != nil {
-		a.x.stream.calls.Hold(a.slots())
-	}
-	req.Body, req.ContentLength = body.Open(a.onBodyProgress), body.Length()
-	// A chunked body has been stored by now, and is sent with its length.
-	req.TransferEncoding, req.Trailer = nil, nil
-	if (a.dest.Region != nil || a.x.req.Frontend == regions.GRPC) && a.x.req.Replayable && body.Whole() {
-		// Let net/http resend requests that an HTTP/2 peer refused. It also resends some that may
-		// have started, so this is only for replayable requests.
-		req.GetBody = func() (io.ReadCloser, error) { return body.Open(a.onBodyProgress), nil }
-	}
-	return req
-}
-
 // checkResponse returns an error if the headers show that the response must not be relayed.
 func (a *attempt) checkResponse(res *http.Response) error {
 	switch {
@@ -279,43 +224,6 @@ func (a *attempt) checkResponse(res *http.Response) error {
 		return a.checkGRPCResponse(res)
 	default:
 		return nil
-	}
-}
-
-// A pod may reject a large body and close the connection without reading it
-// all. The transport would report the failed write and drop the response, so
-// for bodies over largeBody the write error is delayed by earlyResponseWait.
-const (
-	largeBody         = 32 << 10
-	earlyResponseWait = 250 * time.Millisecond
-)
-
-// trace records the transport's progress. The connection hooks run on the RoundTrip goroutine,
-// the others on the transport's. The transport redials by itself when it is sure that nothing
-// was sent.
-func (a *attempt) trace(ctx context.Context) *httptrace.ClientTrace {
-	large := a.usesKeepAlive() && a.sent.Length() > largeBody
-	return &httptrace.ClientTrace{
-		GetConn: func(string) { a.connected, a.conn = false, nil },
-		GotConn: func(info httptrace.GotConnInfo) {
-			a.connected, a.reused = true, info.Reused
-			if c, ok := info.Conn.(*link.Conn); ok {
-				a.conn, a.wrote = c, c.Wrote()
-			}
-			a.discardIfStale(info)
-		},
-		WroteRequest: func(info httptrace.WroteRequestInfo) {
-			a.delivered.Store(info.Err == nil)
-			if info.Err != nil && large && !a.discarded.Load() {
-				select {
-				case <-ctx.Done():
-				case <-time.After(earlyResponseWait):
-				}
-			}
-		},
-		GotFirstResponseByte: func() {
-			a.first.CompareAndSwap(0, int64(a.x.proxy.opts.Now().Sub(a.begun))+1)
-		},
 	}
 }
 
@@ -334,14 +242,16 @@ func (a *attempt) onBodyProgress() {
 	}
 }
 
-// withCause replaces err with the attempt's cancellation cause, which the HTTP/2 transport does not
+// cancelCause returns why the attempt was canceled, or nil.
+func (a *attempt) cancelCause() error { return context.Cause(a.ctx) }
+
+// withCause replaces err with the attempt's cancellation cause, which the transports do not
 // report. It leaves nil and io.EOF unchanged.
 func (a *attempt) withCause(err error) error {
-	why := a.cancelCause()
-	if err == nil || errors.Is(err, io.EOF) || why == nil {
+	if err == nil || errors.Is(err, io.EOF) {
 		return err
 	}
-	return why
+	return cmp.Or(a.cancelCause(), err)
 }
 
 // answerBody reads the upstream response and records the error that ends it. Limits.FirstByte
@@ -358,7 +268,7 @@ func (b *answerBody) Read(p []byte) (int, error) {
 	}
 	n, err := b.a.body.Read(p)
 	b.a.read += n
-	b.a.watchdog.Rest()
+	b.a.watchdog.Pause()
 	b.a.scanErrors(p[:n])
 	b.a.meterBody(p[:n])
 	err = b.a.withCause(err)
@@ -408,7 +318,7 @@ func (a *attempt) settle(end regions.End) {
 			x.produced, x.account.TTFT = true, usage.Duration(a.begun.Sub(x.begun)+a.ttft())
 		}
 		if !a.resuming {
-			x.proxy.metrics.observeTTFT(x.req.Model, a.begun.Sub(x.begun)+a.ttft(), a.streamed && !x.duplex())
+			x.series().observeTTFT(a.begun.Sub(x.begun)+a.ttft(), a.streamed && !x.duplex())
 		}
 	}
 	if a.aborted || a.noPort {
@@ -447,5 +357,5 @@ func (a *attempt) release(outcome regions.Outcome) {
 	if a.dest.Region != nil {
 		x.proxy.admission.Free(x.req.Model)
 	}
-	x.proxy.metrics.inFlight.WithLabelValues(string(x.req.Model)).Dec()
+	x.series().inFlight.Dec()
 }

@@ -14,7 +14,7 @@ func (x *exchange) readBody() (*client.Body, error) {
 		return client.Stream(x.in, x.w.Control()), nil
 	}
 	l := x.limits
-	until, _ := x.in.Context().Deadline()
+	until, _ := x.ctx.Deadline()
 	body, err := client.Read(x.in, x.w.Control(), client.Limits{Size: l.Body, Buffer: l.Buffer, Stall: l.BodyStall, Until: until})
 	switch {
 	case !errors.Is(err, client.ErrOverdue):

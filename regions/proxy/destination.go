@@ -23,15 +23,14 @@ func (x *exchange) choose() (place.Place, error) {
 	if x.search.Futile() && x.try(now, admit.Line{}) == admit.Done {
 		return x.found()
 	}
-	err := x.proxy.admission.Enter(x.in.Context(), queued, x.begun, x.try)
+	err := x.proxy.admission.Enter(x.ctx, queued, x.begun, x.try)
 	x.account.Queue += usage.Duration(x.proxy.opts.Now().Sub(now))
-	var refused *admit.RefusedError
-	switch {
+	switch refused, isRefusal := errors.AsType[*admit.RefusedError](err); {
 	case err == nil:
 		return x.found()
-	case errors.As(err, &refused) && x.req.From != "":
+	case isRefusal && x.req.From != "":
 		return place.Place{}, &refusedError{pool.Full, x.req.Model, true}
-	case errors.As(err, &refused):
+	case isRefusal:
 		return place.Place{}, &queueError{refused, x.search.Podless(), x.req.Model}
 	default:
 		return place.Place{}, x.cause()

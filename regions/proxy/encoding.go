@@ -4,27 +4,33 @@ import (
 	"compress/gzip"
 	"compress/zlib"
 	"io"
-	"mime"
 	"net/http"
 	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/header"
 )
 
 // isEventStream reports whether res is a successful event stream in a content
 // coding that decodeResponse can remove.
 func isEventStream(res *http.Response) bool {
-	switch strings.ToLower(res.Header.Get("Content-Encoding")) {
+	switch strings.ToLower(header.Get(res.Header, "Content-Encoding")) {
 	case "", "identity", "gzip", "deflate":
-		kind, _, _ := mime.ParseMediaType(res.Header.Get("Content-Type"))
-		return res.StatusCode == http.StatusOK && kind == "text/event-stream"
+		return res.StatusCode == http.StatusOK && hasEvents(res.Header)
 	default:
 		return false
 	}
 }
 
+// hasEvents reports whether a body's type is that of an event stream.
+func hasEvents(h http.Header) bool {
+	kind, _, _ := strings.Cut(header.Get(h, "Content-Type"), ";")
+	return strings.EqualFold(strings.TrimSpace(kind), "text/event-stream")
+}
+
 // decodeResponse removes the content coding of a server that has ignored
 // Accept-Encoding: identity.
 func decodeResponse(res *http.Response) {
-	coding := strings.ToLower(res.Header.Get("Content-Encoding"))
+	coding := strings.ToLower(header.Get(res.Header, "Content-Encoding"))
 	if coding != "gzip" && coding != "deflate" {
 		return
 	}

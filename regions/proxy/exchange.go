@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -14,13 +15,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
-// exchange is the state of one client request across all its attempts. It is also the
-// ReverseProxy's transport for that request.
+// exchange is the state of one client request across all its attempts.
 type exchange struct {
 	proxy  *Proxy
-	limits Limits        // snapshot taken on arrival
-	in     *http.Request // its context carries the total timeout
-	out    *http.Request // outbound request, without a destination
+	limits Limits // snapshot taken on arrival
+	in     *http.Request
+	ctx    context.Context //nolint:containedctx // in's context, with the total timeout
+	path   string          // path of the outbound request
 	w      *client.Writer
 	req    regions.Request
 	route  Route
@@ -39,6 +40,11 @@ type exchange struct {
 	suspect      *pool.Lease // pod that returned an error; either the pod or the request is at fault
 	stream       *stream     // nil unless the response is streamed
 	end          regions.End
+	modelSeries  *modelSeries // nil until series is called
+
+	// headMu orders 1xx responses, which a transport's goroutine relays, before the final response.
+	headMu sync.Mutex
+	final  bool // no more 1xx responses may be relayed
 
 	// These fields are for the request's record; see usage.go.
 	account    *meter.Account
@@ -50,16 +56,16 @@ type exchange struct {
 }
 
 func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req regions.Request) *exchange {
-	x := &exchange{proxy: p, limits: limits, in: in, w: w, req: req, route: (*p.routes.Load())[req.Model], begun: p.opts.Now()}
+	x := &exchange{proxy: p, limits: limits, in: in, ctx: in.Context(), path: in.URL.Path, w: w, req: req, route: (*p.routes.Load())[req.Model], begun: p.opts.Now()}
 	x.account = meter.FromContext(in.Context())
 	x.search = place.Search{Places: &p.places, Request: &x.req, Rest: limits.Rest}
 	x.tries = budget.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
 	return x
 }
 
-// RoundTrip makes attempts until a response begins or no retry is allowed.
-func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
-	x.out = out
+// roundTrip makes attempts until a response begins or no retry is allowed.
+func (x *exchange) roundTrip() (*http.Response, error) {
+	defer x.end1xx()
 	x.pin()
 	var body payload = x.body
 	if x.stream = x.newStream(); x.stream != nil {
@@ -83,7 +89,7 @@ func (x *exchange) tracksRequests() bool {
 }
 
 // fail writes the error response for a request that no pod responded to.
-func (x *exchange) fail(_ http.ResponseWriter, r *http.Request, err error) {
+func (x *exchange) fail(err error) {
 	f := responseForError(err)
 	if f.reason == "pod-lost" && !x.written {
 		f.text = "failed to connect to a pod or to another region; the request did not run"
@@ -99,9 +105,9 @@ func (x *exchange) fail(_ http.ResponseWriter, r *http.Request, err error) {
 		}
 	}
 	if f.status == http.StatusBadGateway || f.status == http.StatusGatewayTimeout {
-		x.proxy.log.Warn("request failed", "model", x.req.Model, "path", r.URL.Path, "status", f.status, "err", err)
+		x.proxy.log.Warn("request failed", "model", x.req.Model, "path", x.in.URL.Path, "status", f.status, "err", err)
 	}
-	f.write(x.w, r, x)
+	f.write(x.w, x.in, x)
 }
 
 // finish releases resources and records the outcome. It also runs after a panic.
@@ -126,13 +132,13 @@ func (x *exchange) finish() {
 	if x.known {
 		x.proxy.budgets.End(x.req.Model)
 	}
-	x.proxy.metrics.ended(x.req.Model, x.known || x.proxy.opts.Pool.Lists(x.req.Model), x.end)
+	x.countEnd()
 	x.w.Extend() // set a write deadline for the flush that the server does after the handler returns
 }
 
 // cause returns why the request's context ended, or nil.
 func (x *exchange) cause() error {
-	switch cause := context.Cause(x.in.Context()); {
+	switch cause := context.Cause(x.ctx); {
 	case cause == nil:
 		return nil
 	case errors.Is(cause, errTotal), errors.Is(cause, errDeadline):
@@ -149,7 +155,7 @@ func (x *exchange) sleepUntil(until time.Time) bool {
 	select {
 	case <-timer.C:
 		return true
-	case <-x.in.Context().Done():
+	case <-x.ctx.Done():
 		return false
 	}
 }

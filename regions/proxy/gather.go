@@ -17,10 +17,7 @@ import (
 // response.
 func (s *stream) gather() (*http.Response, error) {
 	x := s.x
-	u := *x.out.URL
-	u.Path = strings.TrimSuffix(u.Path, generatePath) + generateStreamPath
-	x.out = x.out.Clone(x.out.Context())
-	x.out.URL = &u
+	x.path = strings.TrimSuffix(x.path, generatePath) + generateStreamPath
 	for {
 		res, err := x.sendWithRetries(s)
 		if err != nil {

@@ -193,7 +193,7 @@ func (s *stream) routeNextRequest() {
 
 // await waits for the client's next request, the idle timeout or shutdown.
 func (s *stream) await() error {
-	ctx, stop := context.WithCancelCause(s.x.in.Context())
+	ctx, stop := context.WithCancelCause(s.x.ctx)
 	defer stop(nil)
 	idle := time.AfterFunc(s.x.limits.Idle, func() { stop(errIdle) })
 	defer idle.Stop()

@@ -2,14 +2,16 @@ package proxy
 
 import (
 	"cmp"
-	"mime"
 	"net/http"
-	"net/http/httputil"
 	"net/textproto"
+	"slices"
 	"strconv"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/header"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -39,66 +41,92 @@ func checkHeaders(h http.Header) error {
 	return nil
 }
 
-var idempotent = [...]string{"Idempotency-Key", "X-Idempotency-Key"}
-
-// rewrite prepares the outbound headers. Each attempt sets the destination.
-func (x *exchange) rewrite(pr *httputil.ProxyRequest) {
-	h := pr.Out.Header
-	// The gateway's server sends "100 Continue" itself when the body is first
-	// read.
-	h.Del("Expect")
-	call := x.req.Frontend == regions.GRPC
-	if !call && (x.req.Frontend == regions.OpenAI || x.req.Streams || x.generates()) {
-		h.Set("Accept-Encoding", "identity") // the proxy reads events and errors
+// isHopByHop reports whether a header applies only to one connection (RFC 9110 section 7.6.1).
+func isHopByHop(name string) bool {
+	switch name {
+	case "Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization", "Proxy-Connection",
+		"Te", "Trailer", "Transfer-Encoding", "Upgrade", "Http2-Settings":
+		return true
+	default:
+		return false
 	}
-	for _, name := range idempotent {
-		// These headers would let a client make net/http resend a POST. gRPC metadata must be
-		// preserved, so it is kept in lower case, which net/http does not look up.
-		if v, ok := h[name]; ok && call {
-			h[strings.ToLower(name)] = v
-		}
-		delete(h, name)
-	}
-	for name := range h {
-		// Drop names with underscores too: many HTTP/1.1 servers read
-		// X_Forwarded_For as X-Forwarded-For.
-		if strings.HasPrefix(name, "Rhumb-") || strings.Contains(name, "_") && !call {
-			delete(h, name)
-		}
-	}
-	if x.account.ID != "" {
-		h[usage.IDHeader] = []string{x.account.ID}
-	}
-	if x.req.Client.IsValid() {
-		h.Set("X-Forwarded-For", x.req.Client.Unmap().WithZone("").String())
-	}
-	proto := "http"
-	if pr.In.TLS != nil {
-		proto = "https"
-	}
-	h.Set("X-Forwarded-Proto", cmp.Or(pr.In.Header.Get("X-Forwarded-Proto"), proto))
-	h.Set("X-Forwarded-Host", cmp.Or(pr.In.Header.Get("X-Forwarded-Host"), pr.In.Host))
 }
 
-// modifyResponse removes Rhumb-* headers sent by a pod and adds the proxy's own.
-func (x *exchange) modifyResponse(res *http.Response) error {
+// outboundHeader returns the headers of the outbound request that do not depend on its destination.
+func (x *exchange) outboundHeader() http.Header {
+	in, call := x.in.Header, x.req.Frontend == regions.GRPC
+	h := make(http.Header, len(in)+4)
+	for name, values := range in {
+		switch name {
+		case "Content-Length", "Forwarded", "X-Forwarded-For":
+		case "Expect": // the gateway's server has sent "100 Continue" itself
+		case "Authorization", "X-Api-Key":
+			if x.req.Key == "" {
+				h[name] = values
+			}
+		case "Idempotency-Key", "X-Idempotency-Key":
+			// These headers would let a client make net/http resend a POST. gRPC metadata must be
+			// preserved, so it is kept in lower case, which net/http does not look up.
+			if call {
+				h[strings.ToLower(name)] = values
+			}
+		default:
+			// Drop names with underscores too: many HTTP/1.1 servers read X_Forwarded_For as X-Forwarded-For.
+			if !isHopByHop(name) && !strings.HasPrefix(name, "Rhumb-") && (call || !strings.Contains(name, "_")) {
+				h[name] = values
+			}
+		}
+	}
+	values := make([]string, 0, 6) // one allocation for all
+	set := func(name, value string) {
+		values = append(values, value)
+		h[name] = slices.Clip(values[len(values)-1:])
+	}
+	if httpguts.HeaderValuesContainsToken(in["Te"], "trailers") {
+		set("Te", "trailers")
+	}
+	if !call && (x.req.Frontend == regions.OpenAI || x.req.Streams || x.generates()) {
+		set("Accept-Encoding", "identity") // the proxy reads events and errors
+	}
+	if x.account.ID != "" {
+		set(usage.IDHeader, x.account.ID)
+	}
+	if x.req.Client.IsValid() {
+		set("X-Forwarded-For", x.req.Client.Unmap().WithZone("").String())
+	}
+	proto := "http"
+	if x.in.TLS != nil {
+		proto = "https"
+	}
+	set("X-Forwarded-Proto", cmp.Or(header.Get(in, "X-Forwarded-Proto"), proto))
+	set("X-Forwarded-Host", cmp.Or(header.Get(in, "X-Forwarded-Host"), x.in.Host))
+	return h
+}
+
+// editResponse removes hop-by-hop headers and the Rhumb-* headers of a pod, and adds the proxy's own.
+func (x *exchange) editResponse(res *http.Response) {
 	a, s := x.current, x.stream
 	if s != nil && s.head != nil {
 		a = s.head // later attempts may have resumed the response
 	}
-	if a.dest.Pod != nil {
-		for name := range res.Header {
-			if strings.HasPrefix(name, "Rhumb-") {
-				delete(res.Header, name)
-			}
+	for _, list := range res.Header["Connection"] {
+		for name := range strings.SplitSeq(list, ",") {
+			res.Header.Del(textproto.TrimString(name))
 		}
+	}
+	for name := range res.Header {
+		if isHopByHop(name) || a.dest.Pod != nil && strings.HasPrefix(name, "Rhumb-") {
+			delete(res.Header, name)
+		}
+	}
+	if a.dest.Pod != nil {
 		for name := range res.Trailer {
 			if strings.HasPrefix(name, "Rhumb-") && name != ResumedHeader {
 				delete(res.Trailer, name)
 			}
 		}
 		x.reportLoad(a, res.Header)
-		res.Header.Set(RegionHeader, string(x.proxy.opts.Region))
+		res.Header[RegionHeader] = []string{string(x.proxy.opts.Region)}
 		if x.proxy.opts.ExposePod {
 			res.Header.Set(PodHeader, string(a.dest.PodID()))
 		}
@@ -109,20 +137,19 @@ func (x *exchange) modifyResponse(res *http.Response) error {
 	if s != nil && s.object != nil && s.resumed() > 0 {
 		res.Header.Set(ResumedHeader, strconv.Itoa(s.resumed())) // a header rather than a trailer, since the response is already complete
 	}
-	if kind, _, _ := mime.ParseMediaType(res.Header.Get("Content-Type")); kind == "text/event-stream" {
+	if hasEvents(res.Header) {
 		// Intermediate proxies must not buffer or compress events.
 		res.Header.Set("X-Accel-Buffering", "no")
 		if res.Header.Get("Cache-Control") == "" {
 			res.Header.Set("Cache-Control", "no-transform")
 		}
 	}
-	return nil
 }
 
 // reportLoad passes a pod's load report to Options.Load, and removes the header unless the client
 // also asked for it.
 func (x *exchange) reportLoad(a *attempt, h http.Header) {
-	report := h.Get(loadHeader)
+	report := header.Get(h, loadHeader)
 	if report == "" || x.proxy.opts.Load == nil {
 		return
 	}

@@ -36,9 +36,6 @@ func (f *inFlight) end(a *attempt) {
 	defer f.mu.Unlock()
 	s := a.podModel()
 	delete(f.at[s], a)
-	if len(f.at[s]) == 0 {
-		delete(f.at, s)
-	}
 }
 
 // PodOut records whether a pod is out of rotation for a model. Requests that
@@ -72,6 +69,7 @@ func (p *Proxy) Keep(pods []regions.Pod) {
 	}
 	p.inFlight.mu.Lock()
 	defer p.inFlight.mu.Unlock()
+	maps.DeleteFunc(p.inFlight.at, func(_ regions.Seat, running map[*attempt]struct{}) bool { return len(running) == 0 })
 	maps.DeleteFunc(p.inFlight.out, func(s regions.Seat, _ bool) bool { return !there[s.Pod] })
 }
 

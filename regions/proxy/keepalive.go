@@ -1,7 +1,7 @@
 package proxy
 
 import (
-	"net/http/httptrace"
+	"net/http"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -27,14 +27,12 @@ func (a *attempt) needsNewConn() bool {
 	return a.x.tries.Replayed() || a.usesKeepAlive() && !a.repeatable && a.x.req.Frontend == regions.OpenAI
 }
 
-// discardIfStale closes a connection that has been idle for longer than safeIdle, before a request
-// that cannot be repeated is written to it.
-func (a *attempt) discardIfStale(info httptrace.GotConnInfo) {
-	stale := a.usesKeepAlive() && !a.repeatable && info.IdleTime > safeIdle
-	a.discarded.Store(stale)
-	if stale {
-		_ = info.Conn.Close()
+// maxIdle returns the longest that the attempt's connection may have been idle, or 0 for no limit.
+func (a *attempt) maxIdle() time.Duration {
+	if a.repeatable {
+		return 0
 	}
+	return safeIdle
 }
 
 // lostKeptConn reports whether a failed round trip should be retried on a new connection to the
@@ -43,5 +41,6 @@ func (a *attempt) lostKeptConn() bool {
 	if a.x.cause() != nil || a.cancelCause() != nil || !a.usesKeepAlive() || !a.connected || a.first.Load() != 0 {
 		return false
 	}
-	return a.discarded.Load() || a.reused && (a.nothingWritten() || a.repeatable && a.x.proxy.opts.Now().Sub(a.begun) < quickClose)
+	harmless := a.repeatable || a.x.in.Method == http.MethodGet
+	return a.reused && (a.nothingWritten() || harmless && a.x.proxy.opts.Now().Sub(a.begun) < quickClose)
 }

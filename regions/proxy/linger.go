@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
 // outlivesClient reports whether the pod would keep working on the request after a
@@ -20,16 +21,16 @@ func (a *attempt) outlivesClient() bool {
 // roundTripDetached sends a request whose context does not end with the client's.
 // The call and reads of the body return when the client's context ends, while a
 // goroutine reads the response to its end and then closes a.finished.
-func (a *attempt) roundTripDetached(via http.RoundTripper, req *http.Request) (*http.Response, error) {
+func (a *attempt) roundTripDetached(to link.Target, req *http.Request) (*http.Response, error) {
 	type result struct {
 		res *http.Response
 		err error
 	}
-	client, head, finished := a.x.in.Context(), make(chan result, 1), make(chan struct{})
+	client, head, finished := a.x.ctx, make(chan result, 1), make(chan struct{})
 	a.finished = finished
 	go func() {
 		defer close(finished)
-		res, err := via.RoundTrip(req)
+		res, err := a.transmit(to, req)
 		if err != nil {
 			head <- result{nil, err}
 			return
@@ -37,7 +38,7 @@ func (a *attempt) roundTripDetached(via http.RoundTripper, req *http.Request) (*
 		defer func() { _ = res.Body.Close() }()
 		r, w := io.Pipe()
 		defer context.AfterFunc(client, func() { w.CloseWithError(context.Cause(client)) })()
-		defer context.AfterFunc(req.Context(), func() { w.CloseWithError(a.cancelCause()) })()
+		defer context.AfterFunc(a.ctx, func() { w.CloseWithError(a.cancelCause()) })()
 		piped := *res
 		piped.Body, piped.Trailer = r, nil // do not share the trailers, which the transport writes on this goroutine
 		head <- result{&piped, nil}

@@ -2,11 +2,13 @@ package proxy
 
 import (
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/series"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
@@ -24,6 +26,34 @@ type metrics struct {
 	errors   *prometheus.CounterVec   // model
 
 	streamTTFT *prometheus.HistogramVec // model
+
+	models *series.Cache[regions.ModelName, *modelSeries]
+}
+
+// modelSeries holds the series of one model that most requests update, to save looking up their labels.
+// Each series is created on first use.
+type modelSeries struct {
+	inFlight         prometheus.Gauge
+	served           func() prometheus.Counter
+	ttft, streamTTFT func() prometheus.Observer
+}
+
+// series returns the series of the request's model, which must be known to exist.
+func (x *exchange) series() *modelSeries {
+	if x.modelSeries == nil {
+		x.modelSeries = x.proxy.metrics.models.Get(x.req.Model)
+	}
+	return x.modelSeries
+}
+
+func (m *metrics) newModelSeries(model regions.ModelName) *modelSeries {
+	label := string(model)
+	return &modelSeries{
+		inFlight:   m.inFlight.WithLabelValues(label),
+		served:     sync.OnceValue(func() prometheus.Counter { return m.requests.WithLabelValues(label, regions.EndServed.String()) }),
+		ttft:       sync.OnceValue(func() prometheus.Observer { return m.ttft.WithLabelValues(label) }),
+		streamTTFT: sync.OnceValue(func() prometheus.Observer { return m.streamTTFT.WithLabelValues(label) }),
+	}
 }
 
 // newMetrics creates the metrics and registers them if reg is not nil.
@@ -74,28 +104,32 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 			"It excludes responses that are not streamed, whose first byte comes only after the last token.",
 		Buckets: []float64{.025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 180, 600},
 	}, []string{"model"})
+	m.models = series.NewCache(m.newModelSeries)
 	return m
 }
 
 // observeTTFT records the time to the first output of a response. isToken is true if that output is
 // the first token of a stream.
-func (m *metrics) observeTTFT(model regions.ModelName, ttft time.Duration, isToken bool) {
-	m.ttft.WithLabelValues(string(model)).Observe(ttft.Seconds())
+func (s *modelSeries) observeTTFT(ttft time.Duration, isToken bool) {
+	s.ttft().Observe(ttft.Seconds())
 	if isToken {
-		m.streamTTFT.WithLabelValues(string(model)).Observe(ttft.Seconds())
+		s.streamTTFT().Observe(ttft.Seconds())
 	}
 }
 
-// ended counts a finished request. Only known models get their own label.
-func (m *metrics) ended(model regions.ModelName, known bool, end regions.End) {
-	label := otherModel
-	if known {
-		label = string(model)
+// countEnd counts a finished request. Only known models get their own label.
+func (x *exchange) countEnd() {
+	m := x.proxy.metrics
+	if !x.known && !x.proxy.opts.Pool.Lists(x.req.Model) {
+		m.requests.WithLabelValues(otherModel, x.end.String()).Inc()
+		return
 	}
-	m.requests.WithLabelValues(label, end.String()).Inc()
-	if known {
-		m.failures.count(model, end)
+	if x.end == regions.EndServed {
+		x.series().served().Inc()
+	} else {
+		m.requests.WithLabelValues(string(x.req.Model), x.end.String()).Inc()
 	}
+	m.failures.count(x.req.Model, x.end)
 }
 
 // countInBandErrors counts n errors that a pod reported inside a successful

@@ -83,10 +83,10 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 	return regions.EndPodLost, &lostError{a.dest, err}
 }
 
-// mayBeRejected reports whether a lost connection may be the engine's way to reject the request.
-// The pod is then blamed only if a probe fails or another pod serves the request. Only
-// OpenAI-compatible servers reject a request by closing before they send a status; if Triton's
-// KServe HTTP port does so, the pod is draining or dead.
+// mayBeRejected reports whether the engine may have closed the connection to reject the request. If so,
+// the failure counts against the pod only if a probe fails or the same request succeeds on another pod.
+// A close before the response status can be a rejection only on OpenAI-compatible servers. On Triton's
+// KServe HTTP port, it means that the pod is draining or dead.
 func (a *attempt) mayBeRejected() bool {
 	switch {
 	case a.dest.Pod == nil, a.x.req.Frontend == regions.GRPC:
@@ -111,8 +111,7 @@ func (a *attempt) classifyTimeout(took time.Duration) regions.End {
 
 // classifyEnd classifies an attempt whose response had begun.
 func (a *attempt) classifyEnd() regions.End {
-	var callErr *answer.CallError
-	switch {
+	switch callErr, _ := errors.AsType[*answer.CallError](a.bodyErr); {
 	case errors.Is(a.bodyErr, io.EOF):
 		return a.classifyResponse()
 	case errors.Is(a.bodyErr, errStalled) && a.x.duplex() && !a.x.tracksRequests():
@@ -123,7 +122,7 @@ func (a *attempt) classifyEnd() regions.End {
 		return regions.EndPodLost
 	case errors.As(a.bodyErr, new(*resume.PodError)):
 		return a.classifyResponse()
-	case errors.As(a.bodyErr, &callErr) && callErr.Code == rpc.Internal: // for example, a malformed message
+	case callErr != nil && callErr.Code == rpc.Internal: // for example, a malformed message
 		return regions.EndFailed
 	case callErr != nil:
 		return regions.EndPodError

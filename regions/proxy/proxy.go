@@ -1,13 +1,13 @@
 // Package proxy forwards requests to local pods over HTTP/1.1 or gRPC, or to peer regions over
 // HTTP/2, and streams the responses back.
 //
-// It wraps a custom RoundTripper in httputil.ReverseProxy, which handles hop-by-hop headers,
-// trailers, 1xx responses, flushing and aborts. Read the files in this order:
+// Read the files in this order:
 //
 //   - proxy.go, exchange.go: the entry point and the per-request state.
 //   - retry.go: the retry loop. The rules and budgets are in package budget.
 //   - destination.go: queueing for a pod, or spilling over by one hop.
-//   - attempt.go, outcome.go: sending once, and reporting the outcome exactly once.
+//   - attempt.go, upstream.go, outcome.go: sending once, and reporting the outcome exactly once.
+//   - relay.go, headers.go: copying the response to the client.
 //   - stream.go, resume.go: relaying a stream, and continuing it on another pod.
 //
 // A client's faults never count against a pod: malformed bodies, disconnects
@@ -18,8 +18,6 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"net/http/httputil"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -65,7 +63,6 @@ type Proxy struct {
 	idleStreams idleStreams
 	owners      *ownerTable
 	rejecters   *lru.Cache[regions.Seat, time.Time] // when each pod last rejected the request for token counts
-	buffers     bufferPool
 	log         *slog.Logger
 	metrics     *metrics
 }
@@ -128,16 +125,15 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 	x := newExchange(p, limits, cw, r, req)
 	defer x.finish()
 	if err := checkHeaders(r.Header); err != nil {
-		x.fail(cw, r, err)
+		x.fail(err)
 		return
 	}
-	ctx, cancel := x.withDeadlines(r.Context())
+	var cancel context.CancelFunc
+	x.ctx, cancel = x.withDeadlines(x.ctx)
 	defer cancel()
-	r = r.WithContext(ctx)
-	x.in = r
 	var err error
 	if x.body, err = x.readBody(); err != nil {
-		x.fail(cw, r, err)
+		x.fail(err)
 		return
 	}
 	x.measurePrompt()
@@ -147,26 +143,12 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 		// before it gets a pod.
 		x.markKnown()
 	}
-	out := r.WithContext(r.Context())
-	out.Body, out.ContentLength = x.body.Peek(), x.body.Length()
-	if _, ok := r.Header["Upgrade"]; ok {
-		// Triton supports no upgrade, and an upgrade to h2c would tunnel past the
-		// gateway's checks. Remove the header here, because ReverseProxy fails on a
-		// malformed value.
-		out.Header = r.Header.Clone()
-		out.Header.Del("Upgrade")
+	res, err := x.roundTrip()
+	if err != nil {
+		x.fail(err)
+		return
 	}
-	rp := httputil.ReverseProxy{
-		Rewrite:        x.rewrite,
-		Transport:      x,
-		ModifyResponse: x.modifyResponse,
-		ErrorHandler:   x.fail,
-		ErrorLog:       discardLog,
-		BufferPool:     &p.buffers,
-		// FlushInterval stays 0. Event streams and responses of unknown length are flushed after each
-		// read anyway, and -1 would separate the last HTTP/2 frame from the trailers.
-	}
-	rp.ServeHTTP(cw, out)
+	x.relay(res)
 }
 
 // withDeadlines applies the client's deadline and the total timeout to ctx.
@@ -181,24 +163,3 @@ func (x *exchange) withDeadlines(ctx context.Context) (context.Context, context.
 	ctx, last := context.WithTimeoutCause(ctx, x.limits.Total-client.UploadTime(x.in), errTotal)
 	return ctx, func() { last(); cancel() }
 }
-
-// discardLog discards ReverseProxy's log. The exchange logs the same errors with the pod's name.
-var discardLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
-
-// bufferSize is the copy buffer size, the same as io.Copy's. It matters for large tensors; a
-// token event is about 100 bytes.
-const bufferSize = 32 << 10
-
-// bufferPool reuses copy buffers, so that short requests do not allocate 32 KiB each.
-type bufferPool struct{ pool sync.Pool }
-
-// Get implements httputil.BufferPool.
-func (b *bufferPool) Get() []byte {
-	if buf, ok := b.pool.Get().(*[bufferSize]byte); ok {
-		return buf[:]
-	}
-	return new([bufferSize]byte)[:]
-}
-
-// Put implements httputil.BufferPool.
-func (b *bufferPool) Put(buf []byte) { b.pool.Put((*[bufferSize]byte)(buf)) }

@@ -30,7 +30,7 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 		a := newAttempt(x, to, body)
 		x.current = a
 		x.trackRunning(to.PodID())
-		res, err := a.send(x.out)
+		res, err := a.send()
 		if err == nil && x.stream != nil && x.stream.accepts(res) {
 			res, err = x.stream.open(res)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/common/expfmt"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -83,7 +84,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 		tune(&o)
 	}
 	g.proxy = proxy.New(o)
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		model := llama
 		if m := r.Header.Get("Test-Model"); m != "" {
 			model = regions.ModelName(m)
@@ -103,18 +104,19 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 			MaxWait:    wait,
 			Until:      until,
 		})
-	}))
-	server.Config.Protocols = new(http.Protocols) // those of the gateway's server
-	server.Config.Protocols.SetHTTP1(true)
-	server.Config.Protocols.SetUnencryptedHTTP2(true)
-	server.Start()
-	g.url, g.addr = server.URL, server.Listener.Addr().String()
+	})}
+	server.Protocols = new(http.Protocols) // those of the gateway's server
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2(true)
+	l := listen(tb)
+	stop := gatewaytest.Serve(tb, server, l)
+	g.url, g.addr = "http://"+l.Addr().String(), l.Addr().String()
 	g.client = &http.Client{Transport: &http.Transport{DisableCompression: true}}
 	tb.Cleanup(func() {
 		g.client.CloseIdleConnections()
-		server.Close()
-		g.proxy.CloseIdle()
+		stop()
 		g.waitForRelease()
+		g.proxy.CloseIdle()
 	})
 	return g
 }

@@ -48,6 +48,9 @@ type stream struct {
 // newStream returns a stream if the request is streamed or can be converted to one, and
 // otherwise nil.
 func (x *exchange) newStream() *stream {
+	if !x.req.Streams && !x.unary() {
+		return nil
+	}
 	s := &stream{x: x}
 	profile, limits := x.route.Profile, resume.DefaultLimits()
 	switch {
@@ -76,13 +79,11 @@ func (x *exchange) newStream() *stream {
 			profile = resume.Profile{}
 		}
 		s.Answer = answer.NewEventsFrom(profile, limits, x.body, x.body.Content())
-	case x.unary():
+	default:
 		if s.object = answer.NewObjectFrom(profile, limits, x.body.Content()); s.object == nil {
 			return nil
 		}
 		s.Answer = s.object
-	default:
-		return nil
 	}
 	return s
 }
@@ -96,8 +97,8 @@ func (x *exchange) adoptStream(res *http.Response) {
 	res.Header.Del("Content-Length")
 }
 
-// readSize is the size of a stream's read buffer, enough for a burst of events.
-const readSize = 4 << 10
+// A stream's read buffer starts with room for a typical event, and grows if a read fills it.
+const readSize, maxReadSize = 512, 4 << 10
 
 // duplex reports whether the request is a bidirectional gRPC stream.
 func (x *exchange) duplex() bool { return x.req.Frontend == regions.GRPC && x.req.Streams }
@@ -160,24 +161,33 @@ func (s *stream) opensWithError() bool {
 	return isPodErr && (s.movable(s.x.current) || !s.x.current.repeatable)
 }
 
-// Read returns the next bytes for the client, resuming the stream if necessary.
-func (s *stream) Read(p []byte) (int, error) {
+// next returns the next bytes for the client, resuming the stream if necessary. They are valid until the
+// following call.
+func (s *stream) next() ([]byte, error) {
 	for len(s.out) == 0 {
 		switch {
 		case s.cut != nil:
 			s.resumeOrFail()
 		case s.end != nil:
 			s.setTrailers()
-			return 0, s.end
+			return nil, s.end
 		case s.releaseIfIdle():
 			s.routeNextRequest()
 		default:
 			s.step()
 		}
 	}
-	n := copy(p, s.out)
-	s.out = s.out[n:]
-	return n, nil
+	out := s.out
+	s.out = nil
+	return out, nil
+}
+
+// Read reads the bytes that next returns.
+func (s *stream) Read(p []byte) (int, error) {
+	out, err := s.next()
+	n := copy(p, out)
+	s.out = out[n:]
+	return n, err
 }
 
 // setTrailers sets the pod's announced trailers and the proxy's own.
@@ -220,6 +230,9 @@ func (s *stream) Close() error { return s.from.Close() }
 func (s *stream) step() {
 	n, err := s.from.Read(s.buf)
 	h := s.Hear(s.buf[:n])
+	if n == len(s.buf) && n < maxReadSize {
+		s.buf = make([]byte, maxReadSize)
+	}
 	switch {
 	case h.Cut != nil || h.End != nil || err == nil:
 	case errors.Is(err, io.EOF):

@@ -120,8 +120,10 @@ func (x *exchange) measurePrompt() {
 // tokens returns the tokens of a request that a pod has worked on.
 func (x *exchange) tokens() usage.Tokens {
 	a, s := x.current, cmp.Or(x.adopted, x.stream)
-	if m := new(inferencepb.ModelInferResponse); len(a.message) > 5 && proto.Unmarshal(a.message[5:], m) == nil {
-		a.meter.Tensors(m) // the first five bytes are gRPC's message header
+	if len(a.message) > 5 { // the first five bytes are gRPC's message header
+		if m := new(inferencepb.ModelInferResponse); proto.Unmarshal(a.message[5:], m) == nil {
+			a.meter.Tensors(m)
+		}
 	}
 	t := a.meter.Tokens()
 	if s != nil && (s == x.adopted || s.begun.Load()) {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -44,11 +44,9 @@ func newRecordingRig(t *testing.T, name string, tune func(*proxy.Options), pods 
 	o.Guest = func(*http.Request, time.Time) (regions.Guest, error) {
 		return regions.Guest{From: "here", Model: llama}, nil
 	}
-	server := httptest.NewUnstartedServer(nil)
-	server.Config = gateway.NewServer(gateway.New(o), gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler))
-	server.Start()
-	t.Cleanup(server.Close)
-	g.url, g.addr = server.URL, server.Listener.Addr().String()
+	l := listen(t)
+	gatewaytest.Serve(t, gateway.NewServer(gateway.New(o), gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler)), l)
+	g.url, g.addr = "http://"+l.Addr().String(), l.Addr().String()
 	return g
 }
 

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/header"
 )
 
 // Names of gRPC headers, in net/http's canonical form.
@@ -97,7 +99,7 @@ func IsType(contentType string) bool {
 
 // IsCall reports whether r is a gRPC call.
 func IsCall(r *http.Request) bool {
-	return r.ProtoMajor == 2 && r.Method == http.MethodPost && IsType(r.Header.Get("Content-Type"))
+	return r.ProtoMajor == 2 && r.Method == http.MethodPost && IsType(header.Get(r.Header, "Content-Type"))
 }
 
 // Refuse writes a trailers-only response. Nothing else may be written to w, before or after.
@@ -131,19 +133,18 @@ func Trailer(code Code, message string) http.Header {
 // Answered returns the gRPC status in h, as a header or an http.TrailerPrefix trailer, or false
 // if there is none.
 func Answered(h http.Header) (Code, bool) {
-	value := h.Get(StatusHeader)
+	value := header.Get(h, StatusHeader)
 	if value == "" {
-		value = h.Get(http.TrailerPrefix + StatusHeader)
+		value = header.Get(h, http.TrailerPrefix+StatusHeader)
+	}
+	if value == "" {
+		return Unknown, false
 	}
 	n, err := strconv.ParseUint(value, 10, 8)
-	switch {
-	case value == "":
-		return Unknown, false
-	case err != nil:
+	if err != nil {
 		return Code(len(names)), true
-	default:
-		return Code(n), true
 	}
+	return Code(n), true
 }
 
 // escape percent-encodes a grpc-message value.

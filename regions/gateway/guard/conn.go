@@ -21,6 +21,7 @@ type conn struct {
 	client   netip.Addr          // zero if exempt or unknown
 	schedule Schedule            // changed under the guard's mu
 	use      atomic.Pointer[use] // nil before its first request; written under the guard's mu
+	rtt      atomic.Pointer[rttSample]
 
 	gone    bool         // no longer tracked; guard.mu protects this and the following fields
 	entries [2]listEntry // entries in the global and the per-client list
@@ -45,6 +46,30 @@ func Socket(ctx context.Context) net.Conn {
 		return c.Conn
 	}
 	return nil
+}
+
+// rttInterval is how often a connection's RTT is read from the kernel. The value is a minimum, and so
+// changes rarely.
+const rttInterval = time.Second
+
+// RTT returns the result of measure for the raw connection on which a request arrived, or 0 if that is
+// unknown. The result is reused for a second.
+func RTT(ctx context.Context, now time.Time, measure func(net.Conn) regions.Micros) regions.Micros {
+	c := connFrom(ctx)
+	if c == nil {
+		return 0
+	}
+	last := c.rtt.Load()
+	if last == nil || now.Sub(last.at) >= rttInterval {
+		last = &rttSample{now, measure(c.Conn)}
+		c.rtt.Store(last)
+	}
+	return last.rtt
+}
+
+type rttSample struct {
+	at  time.Time
+	rtt regions.Micros
 }
 
 // CloseWrite half-closes the connection. net/http uses it while a client is still sending, when

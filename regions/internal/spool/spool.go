@@ -49,6 +49,7 @@ type Buffer struct {
 	Threshold int64
 
 	data   []byte
+	block  *block // holds data; nil if there is none
 	file   *os.File
 	size   int64
 	budget *budget // nil until the size exceeds Threshold
@@ -65,12 +66,39 @@ func (b *Buffer) Write(p []byte) (int, error) {
 		}
 	}
 	if b.file == nil {
+		b.grow(len(p))
 		b.data = append(b.data, p...)
 	} else if _, err := b.file.Write(p); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	b.size = size
 	return len(p), nil
+}
+
+// Fill reads from r until the buffer has size bytes, which must not exceed Threshold. It returns r's
+// error if there is one, even with the last bytes.
+func (b *Buffer) Fill(r io.Reader, size int) (err error) {
+	for len(b.data) < size && err == nil {
+		// The size is only the client's claim, so memory grows in step with the bytes that arrive.
+		if len(b.data) == cap(b.data) {
+			b.grow(min(size, max(16<<10, 8*len(b.data))) - len(b.data))
+		}
+		var n int
+		n, err = r.Read(b.data[len(b.data):min(size, cap(b.data))])
+		b.data, b.size = b.data[:len(b.data)+n], b.size+int64(n)
+	}
+	return err
+}
+
+// grow makes room for n more bytes in memory.
+func (b *Buffer) grow(n int) {
+	if len(b.data)+n <= cap(b.data) {
+		return
+	}
+	larger := newBlock(len(b.data) + n)
+	b.data = append(larger.bytes[:0], b.data...)
+	b.block.release()
+	b.block = larger
 }
 
 // reserve makes room for a size above the threshold.
@@ -100,7 +128,8 @@ func (b *Buffer) moveToFile() error {
 	if _, err := f.Write(b.data); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	b.file, b.data = f, nil
+	b.file = f
+	b.Forget()
 	return nil
 }
 
@@ -109,15 +138,29 @@ func (b *Buffer) Reader() *io.SectionReader {
 	if b.file != nil {
 		return io.NewSectionReader(b.file, 0, b.size)
 	}
+	b.block.retain() // for good, since there is no telling when the reader is done
 	return io.NewSectionReader(bytes.NewReader(b.data), 0, int64(len(b.data)))
 }
 
-// Bytes returns the content if it is in memory, and nil otherwise.
+// Size returns the number of bytes written.
+func (b *Buffer) Size() int64 { return b.size }
+
+// Open returns a reader of the content, which must be in memory. It is cheaper than Reader, because the
+// memory can be reused once it has been read to its end.
+func (b *Buffer) Open() io.ReadCloser {
+	b.block.retain()
+	return &blockReader{b.block, b.data}
+}
+
+// Bytes returns the content if it is in memory, and nil otherwise. It is valid until Forget or Close.
 func (b *Buffer) Bytes() []byte { return b.data }
 
 // Forget drops the buffer's reference to content in memory. Existing readers
 // keep theirs.
-func (b *Buffer) Forget() { b.data = nil }
+func (b *Buffer) Forget() {
+	b.block.release()
+	b.data, b.block = nil, nil
+}
 
 // Close frees the storage. It is safe to call repeatedly and concurrently.
 func (b *Buffer) Close() {

@@ -85,13 +85,24 @@ func Read(r *http.Request, ctl *http.ResponseController, l Limits) (*Body, error
 }
 
 func (b *Body) receive(r *http.Request, from io.Reader, l Limits) (err error) {
-	if rpc.IsCall(r) {
+	_, encoded := r.Header["Content-Encoding"]
+	switch {
+	case !encoded && !rpc.IsCall(r) && r.ContentLength > 0 && r.ContentLength <= l.Buffer:
+		// Read straight into memory. If the body goes on beyond its declared length, decode gets the rest.
+		err = b.stored.Fill(from, int(r.ContentLength))
+		if b.length = b.stored.Size(); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	case rpc.IsCall(r):
 		messages := Inflate(r.Header, io.NopCloser(from), l)
 		defer messages.Close()
 		from = messages
 	}
-	b.length, err = decode(&b.stored, from, strings.Join(r.Header["Content-Encoding"], ","), l.Size)
-	r.Header.Del("Content-Encoding")
+	_, err = decode(&b.stored, from, strings.Join(r.Header["Content-Encoding"], ","), l.Size)
+	b.length = b.stored.Size()
+	delete(r.Header, "Content-Encoding")
 	return err
 }
 
@@ -153,11 +164,10 @@ func (b *Body) Whole() bool { return b.stream == nil }
 // Length returns the size in bytes, or -1 if it is unknown.
 func (b *Body) Length() int64 { return b.length }
 
-// Bytes returns a whole body, which must not be modified. It loads a large body
-// into memory; prefer Content or WriteTo.
+// Bytes returns a copy of a whole body. It loads a large body into memory; prefer Content or WriteTo.
 func (b *Body) Bytes() []byte {
 	if data := b.stored.Bytes(); data != nil {
-		return data
+		return bytes.Clone(data)
 	}
 	data, err := io.ReadAll(b.stored.Reader())
 	if err != nil || len(data) == 0 {
@@ -169,7 +179,8 @@ func (b *Body) Bytes() []byte {
 // WriteTo writes a whole body to w.
 func (b *Body) WriteTo(w io.Writer) (int64, error) {
 	if data := b.stored.Bytes(); data != nil {
-		return bytes.NewReader(data).WriteTo(w)
+		n, err := w.Write(data)
+		return int64(n), err
 	}
 	return io.Copy(w, b.stored.Reader())
 }
@@ -215,7 +226,7 @@ func (b *Body) Open(onProgress func()) io.ReadCloser {
 	case b.stream != nil:
 		return &streamBody{progressReader{b.stream, onProgress}, b.stream}
 	case b.stored.Bytes() != nil:
-		return io.NopCloser(&memoryReader{*bytes.NewReader(b.stored.Bytes())})
+		return b.stored.Open()
 	default:
 		return io.NopCloser(progressReader{b.stored.Reader(), onProgress})
 	}
@@ -239,25 +250,6 @@ func (b *streamBody) Close() error {
 // Forget drops the in-memory copy of the body. Call it once the response has begun: no retry
 // follows, and streams are long-lived.
 func (b *Body) Forget() { b.stored.Forget() }
-
-// memoryReader reads from memory and drops the buffer at EOF, since the request keeps its reader
-// until the response ends.
-type memoryReader struct{ bytes.Reader }
-
-// Read implements io.Reader.
-func (h *memoryReader) Read(p []byte) (int, error) {
-	n, err := h.Reader.Read(p)
-	if h.Len() == 0 {
-		h.Reset(nil)
-	}
-	return n, err
-}
-
-// WriteTo writes the unread bytes to w.
-func (h *memoryReader) WriteTo(w io.Writer) (int64, error) {
-	defer h.Reset(nil)
-	return h.Reader.WriteTo(w)
-}
 
 // Release frees the storage and waits for any reader of a stream to stop. A read after the
 // handler returns would consume the next request's bytes.

@@ -15,7 +15,7 @@ func Replace(r *http.Request, l Limits, write func(io.Writer) error) (*Body, err
 		b.Release()
 		return nil, err
 	}
-	b.length = b.stored.Reader().Size()
+	b.length = b.stored.Size()
 	r.Body = &storedBody{body: b}
 	if r.ContentLength > 0 {
 		r.ContentLength = b.length

@@ -119,7 +119,7 @@ func (b *source) endLocked(err error) error {
 	default:
 		err = fmt.Errorf("%w: %w", ErrBroken, err)
 	}
-	b.failed.Store(&err)
+	b.failed.Store(new(err))
 	return err
 }
 

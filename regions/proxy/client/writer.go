@@ -20,9 +20,7 @@ type Writer struct {
 	stall time.Duration
 	Begun bool // the response headers were written
 
-	// err is the first write error. It is atomic because ReverseProxy may flush the headers from
-	// another goroutine.
-	err atomic.Pointer[error]
+	err atomic.Pointer[error] // first write error
 
 	due   int           // bytes left to write before the time allowance is renewed
 	wait  time.Duration // time left for those bytes
@@ -42,10 +40,12 @@ func (w *Writer) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // WriteHeader implements http.ResponseWriter. A 1xx status does not start the response.
 func (w *Writer) WriteHeader(status int) {
-	w.Extend()
-	if status >= http.StatusOK {
+	if status >= http.StatusOK { // buffered until the next write or flush
 		w.Begun = true
+		w.ResponseWriter.WriteHeader(status)
+		return
 	}
+	w.Extend()
 	w.ResponseWriter.WriteHeader(status)
 	w.Lift()
 }
@@ -69,13 +69,25 @@ func (w *Writer) FlushError() error {
 	return err
 }
 
+// Send writes a part of the body and flushes it.
+func (w *Writer) Send(p []byte) error {
+	w.Extend()
+	n, err := w.ResponseWriter.Write(p)
+	if w.due -= n; err == nil {
+		err = w.ctl.Flush()
+	}
+	w.Lift()
+	w.recordError(err)
+	return err
+}
+
 func (w *Writer) recordError(err error) {
 	if err != nil {
-		w.err.CompareAndSwap(nil, &err)
+		w.err.CompareAndSwap(nil, new(err))
 	}
 }
 
-// Failed returns the first write error, or nil.
+// Failed returns the first write error, or nil. It may be called during a write.
 func (w *Writer) Failed() error {
 	if err := w.err.Load(); err != nil {
 		return *err
@@ -106,12 +118,16 @@ func (w *Writer) Reset() {
 		return // the server will close it
 	}
 	// Bypass TLS, whose close_notify would look like a clean end.
-	under := conn
-	if secure, ok := conn.(interface{ NetConn() net.Conn }); ok {
-		under = secure.NetConn()
+	for {
+		if tcp, ok := conn.(interface{ SetLinger(int) error }); ok {
+			_ = tcp.SetLinger(0)
+			break
+		}
+		wrapper, ok := conn.(interface{ NetConn() net.Conn })
+		if !ok {
+			break
+		}
+		conn = wrapper.NetConn()
 	}
-	if tcp, ok := under.(interface{ SetLinger(int) error }); ok {
-		_ = tcp.SetLinger(0)
-	}
-	_ = under.Close()
+	_ = conn.Close()
 }

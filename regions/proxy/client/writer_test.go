@@ -19,8 +19,7 @@ type disconnectedWriter struct{ http.ResponseWriter }
 func (disconnectedWriter) Write([]byte) (int, error) { return 0, errGone }
 func (disconnectedWriter) FlushError() error         { return errGone }
 
-// TestFailedDuringFlush checks that Failed is safe during a concurrent flush, as ReverseProxy
-// does.
+// TestFailedDuringFlush checks that Failed is safe during a concurrent flush.
 func TestFailedDuringFlush(t *testing.T) {
 	w := client.NewWriter(disconnectedWriter{httptest.NewRecorder()}, time.Second)
 	if err := w.Failed(); err != nil {

@@ -13,6 +13,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/http1"
+	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 )
 
 const (
@@ -60,8 +63,7 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 // after more than two pings in five minutes without data. TCP keep-alive
 // detects vanished hosts instead; see [Dialer].
 type Links struct {
-	pod       *http.Transport // HTTP/1.1, to pods
-	podFresh  *http.Transport // like pod, with one connection per request
+	pods      *http1.Transport
 	pooled    *http.Transport // HTTP/1.1, to regions
 	fresh     *http.Transport // like pooled, with one connection per request
 	secure    *http.Transport // TLS with protocol negotiation, to regions
@@ -77,15 +79,13 @@ func New(o Options) *Links {
 	if o.DialPod == nil {
 		o.DialPod = o.Dial
 	}
-	l := &Links{}
-	l.pod, l.podFresh = newTransport(o, o.DialPod), newTransport(o, o.DialPod)
-	l.pod.Protocols.SetHTTP1(true)
-	l.podFresh.Protocols.SetHTTP1(true)
-	l.podFresh.DisableKeepAlives = true
+	l := &Links{pods: &http1.Transport{
+		Dial: countingDialer(o, o.DialPod), IdleConns: idleConns, IdleTimeout: idleFor, MaxHead: maxResponseHeaders,
+	}}
 	l.pooled, l.fresh = newTransport(o, o.Dial), newTransport(o, o.Dial)
 	l.pooled.Protocols.SetHTTP1(true)
 	l.fresh.Protocols.SetHTTP1(true)
-	l.grpc, l.grpcFresh = newTransport(o, o.DialPod), newTransport(o, o.DialPod)
+	l.grpc, l.grpcFresh = newTransport(o, coalescing(o.DialPod)), newTransport(o, o.DialPod)
 	l.grpc.Protocols.SetUnencryptedHTTP2(true)
 	l.grpcFresh.Protocols.SetUnencryptedHTTP2(true)
 	l.fresh.DisableKeepAlives, l.grpcFresh.DisableKeepAlives = true, true
@@ -115,7 +115,11 @@ type Target struct {
 	Whole bool
 }
 
-// To returns the transport for a target.
+// Pods returns the transport for HTTP/1.1 requests to pods.
+func (l *Links) Pods() *http1.Transport { return l.pods }
+
+// To returns the transport for a target. For HTTP/1.1 to a pod, prefer [Links.Pods], which is faster and
+// uses Options.DialPod.
 func (l *Links) To(t Target) *http.Transport {
 	switch {
 	case t.GRPC && !t.Region && t.Fresh:
@@ -126,13 +130,9 @@ func (l *Links) To(t Target) *http.Transport {
 		return l.grpcTLS
 	case t.GRPC:
 		return l.plain
-	case !t.Region && t.Fresh:
-		return l.podFresh
-	case !t.Region:
-		return l.pod
 	case t.Fresh:
 		return l.fresh
-	case !t.Whole:
+	case !t.Region, !t.Whole:
 		return l.pooled
 	case t.Scheme == "https":
 		return l.secure
@@ -145,7 +145,8 @@ func (l *Links) To(t Target) *http.Transport {
 
 // CloseIdle closes the connections that no request uses.
 func (l *Links) CloseIdle() {
-	for _, t := range []*http.Transport{l.pod, l.pooled, l.secure, l.plain, l.grpc, l.grpcTLS} {
+	l.pods.CloseIdle()
+	for _, t := range []*http.Transport{l.pooled, l.secure, l.plain, l.grpc, l.grpcTLS} {
 		t.CloseIdleConnections()
 	}
 }
@@ -168,15 +169,30 @@ func newTransport(o Options, dial DialFunc) *http.Transport {
 		TLSClientConfig:        o.TLS.Clone(),
 		TLSHandshakeTimeout:    o.Timeout,
 		Protocols:              new(http.Protocols),
-		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(ctx, o.Timeout)
-			defer cancel()
-			c, err := dial(ctx, network, addr)
-			if err != nil {
-				return nil, err
-			}
-			return &Conn{Conn: c}, nil
-		},
+		DialContext:            countingDialer(o, dial),
+	}
+}
+
+// countingDialer wraps dial so that it observes the timeout and returns a [Conn].
+func countingDialer(o Options, dial DialFunc) DialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+		defer cancel()
+		c, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return &Conn{Conn: sock.Wrap(c)}, nil
+	}
+}
+
+// coalescing wraps dial for connections that carry many requests at once.
+func coalescing(dial DialFunc) DialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		c, err := dial(ctx, network, addr)
+		c = sock.Wrap(c)
+		sock.Coalesce(c)
+		return c, err
 	}
 }
 

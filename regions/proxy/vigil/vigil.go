@@ -31,7 +31,7 @@ type Vigil struct {
 	timer     *time.Timer
 	waits     bool
 	since     time.Time // start of the current wait
-	due       time.Time // when the timer is to fire
+	due       time.Time // when the timer is to fire; zero if it is not running
 	limit     time.Duration
 	why       error // passed to end on timeout
 	abandoned bool
@@ -51,7 +51,7 @@ func (v *Vigil) Wait(limit time.Duration, why error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.waits, v.since, v.limit, v.why = true, time.Now(), limit, why
-	v.armLocked()
+	v.armLocked(v.since)
 }
 
 // Again restarts the timer if it is running.
@@ -60,15 +60,22 @@ func (v *Vigil) Again() {
 	defer v.mu.Unlock()
 	if v.waits {
 		v.since = time.Now()
-		v.armLocked()
+		v.armLocked(v.since)
 	}
 }
 
-// Rest stops the timer.
-func (v *Vigil) Rest() {
+// Pause ends the current wait. It leaves the timer running, which makes the next Wait cheap.
+func (v *Vigil) Pause() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.waits = false
+}
+
+// Rest ends the current wait and stops the timer.
+func (v *Vigil) Rest() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.waits, v.due = false, time.Time{}
 	if v.timer != nil {
 		v.timer.Stop()
 	}
@@ -80,17 +87,24 @@ func (v *Vigil) Abandon(out bool) {
 	defer v.mu.Unlock()
 	v.abandoned = out
 	if v.waits {
-		v.armLocked()
+		v.armLocked(time.Now())
 	}
 }
 
-func (v *Vigil) armLocked() {
-	left := v.limit - time.Since(v.since)
+// armLocked makes sure that the timer fires by the end of the current wait. A timer that fires earlier
+// is left alone, because fire starts it again.
+func (v *Vigil) armLocked(now time.Time) {
+	left := v.limit - now.Sub(v.since)
 	if v.abandoned {
-		left = min(left, abandonedWait)
+		// Check when the wait has lasted abandonedWait, and at that interval from then on.
+		left = min(left, abandonedWait-now.Sub(v.since)%abandonedWait)
 	}
 	left = max(left, 0)
-	v.due = time.Now().Add(left)
+	due := now.Add(left)
+	if !v.due.IsZero() && !v.due.After(due) {
+		return
+	}
+	v.due = due
 	if v.timer == nil {
 		v.timer = time.AfterFunc(left, v.fire)
 		return
@@ -101,9 +115,10 @@ func (v *Vigil) armLocked() {
 func (v *Vigil) fire() {
 	runtime.Gosched() // let a runnable reader of the response go first
 	v.mu.Lock()
-	if by := time.Since(v.due); by > late {
+	if by := min(time.Since(v.due), time.Since(v.since)); by > late && !v.due.IsZero() {
 		v.since = v.since.Add(by) // a pause of this process does not count against the pod
 	}
+	v.due = time.Time{}
 	silent := time.Since(v.since)
 	over, out, why := v.waits && silent >= v.limit, v.waits && v.abandoned, v.why
 	v.mu.Unlock()
@@ -116,7 +131,7 @@ func (v *Vigil) fire() {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		if v.waits {
-			v.armLocked()
+			v.armLocked(time.Now())
 		}
 	}
 }

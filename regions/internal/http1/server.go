@@ -1,0 +1,210 @@
+package http1
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/sock"
+)
+
+// Server serves plain HTTP/1.1 requests itself. At the first other request on a connection, it passes
+// that connection to HTTP for good.
+//
+// A handler sees three differences from net/http. The request, its headers and the ResponseWriter are
+// reused after it returns. The request's context ends only when the connection does. A disconnect is
+// noticed only once the request has run for watchAfter.
+type Server struct {
+	// HTTP supplies the handler, the hooks ConnState and ConnContext, ErrorLog, ReadHeaderTimeout and
+	// IdleTimeout.
+	HTTP *http.Server
+
+	stopping atomic.Bool
+	mu       sync.Mutex
+	conns    map[*serverConn]struct{} // guarded by mu
+	serving  sync.WaitGroup           // counts conns; Add is called under mu, and only until stopping
+}
+
+// Serve is like [http.Server.Serve].
+func (s *Server) Serve(l net.Listener) error {
+	to := &handoff{Listener: l, conns: make(chan net.Conn), errs: make(chan error), closed: make(chan struct{})}
+	go s.accept(to)
+	return s.HTTP.Serve(to)
+}
+
+// accept accepts connections until the listener is closed. It passes errors to net/http, which either
+// waits before the next Accept or closes the listener.
+func (s *Server) accept(to *handoff) {
+	for {
+		nc, err := to.Listener.Accept()
+		switch _, negotiates := nc.(*tls.Conn); {
+		case err != nil:
+			select {
+			case to.errs <- err:
+			case <-to.closed:
+				return
+			}
+		case negotiates: // net/http needs this very type to speak HTTP/2
+			sock.Coalesce(nc)
+			to.pass(nc)
+		default:
+			s.start(&serverConn{server: s, conn: nc, fallback: to})
+		}
+	}
+}
+
+func (s *Server) start(c *serverConn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopping.Load() {
+		_ = c.conn.Close()
+		return
+	}
+	if s.conns == nil {
+		s.conns = map[*serverConn]struct{}{}
+	}
+	s.conns[c] = struct{}{}
+	s.serving.Go(func() {
+		c.serve()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.conns, c)
+	})
+}
+
+// Shutdown is like [http.Server.Shutdown].
+func (s *Server) Shutdown(ctx context.Context) error {
+	s.stop((*serverConn).closeIfIdle)
+	done := make(chan struct{})
+	go func() {
+		s.serving.Wait()
+		close(done)
+	}()
+	err := s.HTTP.Shutdown(ctx)
+	select {
+	case <-done:
+		return err
+	case <-ctx.Done():
+		return cmp.Or(err, ctx.Err())
+	}
+}
+
+// Close is like [http.Server.Close].
+func (s *Server) Close() error {
+	err := s.HTTP.Close()
+	s.stop(func(c *serverConn) { _ = c.conn.Close() })
+	return err
+}
+
+// stop refuses further connections and calls end for each open one. It does so without the lock,
+// because closing a TLS connection writes to the client.
+func (s *Server) stop(end func(*serverConn)) {
+	s.mu.Lock()
+	s.stopping.Store(true)
+	conns := slices.Collect(maps.Keys(s.conns))
+	s.mu.Unlock()
+	for _, c := range conns {
+		end(c)
+	}
+}
+
+// handoff is the listener from which net/http receives connections.
+type handoff struct {
+	net.Listener
+	conns   chan net.Conn
+	errs    chan error
+	closed  chan struct{}
+	closing sync.Once
+}
+
+func (h *handoff) Accept() (net.Conn, error) {
+	select {
+	case c := <-h.conns:
+		return c, nil
+	case err := <-h.errs:
+		return nil, err
+	case <-h.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (h *handoff) Close() error {
+	h.closing.Do(func() { close(h.closed) })
+	return h.Listener.Close()
+}
+
+func (h *handoff) pass(c net.Conn) {
+	select {
+	case h.conns <- c:
+	case <-h.closed:
+		_ = c.Close()
+	}
+}
+
+// secure is a TLS connection that has completed its handshake.
+type secure interface{ ConnectionState() tls.ConnectionState }
+
+// replay returns a connection that yields the bytes in in's buffer before those of c. The head that
+// they begin must be complete by headBy, unless that is zero.
+func replay(c net.Conn, in *bufio.Reader, headBy time.Time) net.Conn {
+	unread, _ := in.Peek(in.Buffered())
+	r := &replayConn{Conn: c, unread: unread, headBy: headBy}
+	if s, ok := c.(secure); ok {
+		return struct {
+			*replayConn
+			secure
+		}{r, s}
+	}
+	return r
+}
+
+type replayConn struct {
+	net.Conn
+	unread []byte
+	headBy time.Time // zero once the first head has been read
+}
+
+// SetReadDeadline keeps net/http from granting the first head its time again. net/http clears the
+// deadline when it has read that head, before it starts any other goroutine.
+func (c *replayConn) SetReadDeadline(t time.Time) error {
+	switch {
+	case c.headBy.IsZero():
+	case t.IsZero():
+		c.headBy = time.Time{}
+	case c.headBy.Before(t):
+		t = c.headBy
+	}
+	return c.Conn.SetReadDeadline(t)
+}
+
+func (c *replayConn) Read(p []byte) (int, error) {
+	if c.unread == nil {
+		return c.Conn.Read(p)
+	}
+	n := copy(p, c.unread)
+	if c.unread = c.unread[n:]; len(c.unread) == 0 {
+		c.unread = nil
+	}
+	return n, nil
+}
+
+// NetConn returns the underlying connection.
+func (c *replayConn) NetConn() net.Conn { return c.Conn }
+
+// CloseWrite half-closes the connection, if it supports that.
+func (c *replayConn) CloseWrite() error { return closeWrite(c.Conn) }
+
+func closeWrite(c net.Conn) error {
+	if half, ok := c.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return nil
+}

@@ -1,0 +1,138 @@
+package proxy
+
+import (
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// relay sends a response to the client. If its body fails, relay aborts the response by panicking with
+// [http.ErrAbortHandler].
+func (x *exchange) relay(res *http.Response) {
+	x.editResponse(res)
+	defer res.Body.Close()
+	h := x.w.Header()
+	for name, values := range res.Header {
+		if own, ok := h[name]; ok {
+			values = slices.Concat(own, values)
+		}
+		h[name] = values
+	}
+	announced := len(res.Trailer)
+	if announced > 0 {
+		h.Add("Trailer", strings.Join(slices.Sorted(maps.Keys(res.Trailer)), ", "))
+	}
+	// A unary gRPC response is one message, which is best sent together with its headers and trailers.
+	unaryCall := x.req.Frontend == regions.GRPC && !x.duplex()
+	if unaryCall && res.ContentLength < 0 {
+		h["Content-Length"] = nil // or the server would add one
+	}
+	x.w.WriteHeader(res.StatusCode)
+	var err error
+	if s, ok := res.Body.(*stream); ok {
+		err = x.copyStream(s)
+	} else {
+		err = x.copyBody(res.Body, !unaryCall && (res.ContentLength < 0 || hasEvents(res.Header)))
+	}
+	if err != nil {
+		// Outside a server, as when a test calls Forward, nothing would recover the panic.
+		if x.ctx.Value(http.ServerContextKey) != nil {
+			panic(http.ErrAbortHandler)
+		}
+		return
+	}
+	if len(res.Trailer) > 0 && !unaryCall {
+		_ = x.w.FlushError() // makes an HTTP/1.1 response chunked; the Writer records any error
+	}
+	prefix := ""
+	if len(res.Trailer) != announced {
+		prefix = http.TrailerPrefix
+	}
+	for name, values := range res.Trailer {
+		if len(values) > 0 {
+			h[prefix+name] = slices.Concat(h[prefix+name], values)
+		}
+	}
+}
+
+// copyStream sends each part of a stream as soon as it is ready. It needs no buffer of its own.
+func (x *exchange) copyStream(s *stream) error {
+	if len(s.out) == 0 { // there is no first event to send the headers with
+		if err := x.w.FlushError(); err != nil {
+			return err
+		}
+	}
+	for {
+		out, err := s.next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		// Send a large event in parts, so that a slow client has the stall timeout for each.
+		for n := 0; len(out) > 0 && err == nil; out = out[n:] {
+			n = min(len(out), copySize)
+			err = x.w.Send(out[:n])
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// copySize is the size of io.Copy's buffer. It matters for large tensors.
+const copySize = 32 << 10
+
+var copyBuffers = sync.Pool{New: func() any { return new([copySize]byte) }}
+
+// copyBody copies a body to the client. If flush is set, it sends the headers and each read at once.
+func (x *exchange) copyBody(body io.Reader, flush bool) (failed error) {
+	buf := copyBuffers.Get().(*[copySize]byte)
+	if flush {
+		failed = x.w.FlushError()
+	}
+	for failed == nil {
+		n, err := body.Read(buf[:])
+		switch {
+		case n > 0 && flush:
+			failed = x.w.Send(buf[:n])
+		case n > 0:
+			_, failed = x.w.Write(buf[:n])
+		}
+		if failed == nil && errors.Is(err, io.EOF) {
+			// After a failure the buffer is not reused, because an HTTP/2 server may still be reading it.
+			copyBuffers.Put(buf)
+			return nil
+		}
+		if failed == nil {
+			failed = err
+		}
+	}
+	return failed
+}
+
+// relay1xx relays an informational response, unless the final response may have begun.
+func (x *exchange) relay1xx(status int, fields http.Header) {
+	x.headMu.Lock()
+	defer x.headMu.Unlock()
+	if x.final {
+		return
+	}
+	h := x.w.Header()
+	own := maps.Clone(h)
+	clear(h)
+	maps.Copy(h, fields)
+	x.w.WriteHeader(status)
+	clear(h)
+	maps.Copy(h, own)
+}
+
+func (x *exchange) end1xx() {
+	x.headMu.Lock()
+	defer x.headMu.Unlock()
+	x.final = true
+}

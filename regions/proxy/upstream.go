@@ -1,0 +1,111 @@
+package proxy
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/textproto"
+	"net/url"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/http1"
+	"github.com/rhumb-lb/rhumb/regions/proxy/link"
+	"github.com/rhumb-lb/rhumb/regions/rpc"
+)
+
+// request returns the request for the attempt's destination. It has no context; see transmit.
+func (a *attempt) request() *http.Request {
+	x, body := a.x, a.sent
+	req := &http.Request{Method: x.in.Method, Host: a.host, Header: x.outboundHeader()}
+	req.URL = &url.URL{Scheme: a.scheme, Host: a.host, Path: x.path, RawPath: x.in.URL.RawPath, RawQuery: cleanQuery(x.in.URL.RawQuery)}
+	if a.dest.Region != nil {
+		req.Header.Set(SpillHeader, x.proxy.opts.Vouch(a.dest.Region.Region(), x.req))
+		if a.asksUsage {
+			req.Header.Set(usageHeader, "1")
+		}
+	}
+	if a.dest.Pod != nil {
+		x.proxy.opts.Prepare(req)
+	}
+	if !x.req.Until.IsZero() {
+		req.Header.Set(rpc.TimeoutHeader, rpc.FormatTimeout(x.req.Until.Sub(a.begun)))
+	}
+	if a.dest.Pod != nil && x.proxy.opts.Load != nil && x.req.Replayable && x.req.Frontend == regions.HTTP && x.proxy.opts.ReportsLoad(a.dest.PodID(), x.req.Model) {
+		req.Header.Set(loadFormatHeader, "text")
+	}
+	if x.stream != nil && x.stream.calls != nil {
+		req.Header.Set(rpc.AcceptEncodingHeader, "identity") // the proxy parses the messages
+		x.stream.calls.Hold(a.slots())
+	}
+	// A chunked body has been stored by now, and is sent with its length.
+	req.Body, req.ContentLength = body.Open(a.onBodyProgress), body.Length()
+	if !a.usesKeepAlive() && x.req.Replayable && body.Whole() {
+		// Let net/http resend requests that an HTTP/2 peer refused. It also resends some that may
+		// have started, so this is only for replayable requests.
+		req.GetBody = func() (io.ReadCloser, error) { return body.Open(a.onBodyProgress), nil }
+	}
+	return req
+}
+
+// cleanQuery drops the parameters that Go does not parse, such as those with a semicolon or an invalid
+// escape, because a pod might read them differently from the gateway.
+func cleanQuery(query string) string {
+	if query == "" {
+		return query
+	}
+	if valid, err := url.ParseQuery(query); err != nil {
+		return valid.Encode()
+	}
+	return query
+}
+
+// roundTrip sends the request once.
+func (a *attempt) roundTrip(to link.Target, req *http.Request) (*http.Response, error) {
+	if a.detached {
+		return a.roundTripDetached(to, req)
+	}
+	return a.transmit(to, req)
+}
+
+// transmit passes the request to the transport for its target.
+func (a *attempt) transmit(to link.Target, req *http.Request) (*http.Response, error) {
+	links, t := a.x.proxy.links, attemptTrace{a}
+	if a.usesKeepAlive() {
+		a.connected, a.conn = false, nil
+		return links.Pods().Do(a.ctx, req, http1.Options{Fresh: to.Fresh, MaxIdle: a.maxIdle(), Trace: t})
+	}
+	if _, ok := req.Header["User-Agent"]; !ok {
+		req.Header["User-Agent"] = nil // or net/http would send its own
+	}
+	// net/http redials by itself when it is sure that nothing was sent.
+	return links.To(to).RoundTrip(req.WithContext(httptrace.WithClientTrace(a.ctx, &httptrace.ClientTrace{
+		GetConn:              func(string) { a.connected, a.conn = false, nil },
+		GotConn:              func(info httptrace.GotConnInfo) { t.GotConn(info.Conn, info.Reused) },
+		WroteRequest:         func(info httptrace.WroteRequestInfo) { t.WroteRequest(info.Err) },
+		GotFirstResponseByte: t.GotFirstByte,
+		Got1xxResponse: func(status int, h textproto.MIMEHeader) error {
+			t.Got1xx(status, http.Header(h))
+			return nil
+		},
+	})))
+}
+
+// attemptTrace records a transport's progress. It implements [http1.Trace]. All methods but GotConn may
+// run on a goroutine of the transport.
+type attemptTrace struct{ a *attempt }
+
+func (t attemptTrace) GotConn(conn net.Conn, reused bool) {
+	t.a.connected, t.a.reused = true, reused
+	if c, ok := conn.(*link.Conn); ok {
+		t.a.conn, t.a.wrote = c, c.Wrote()
+	}
+}
+
+func (t attemptTrace) WroteRequest(err error) { t.a.delivered.Store(err == nil) }
+
+func (t attemptTrace) GotFirstByte() {
+	t.a.first.CompareAndSwap(0, int64(t.a.x.proxy.opts.Now().Sub(t.a.begun))+1)
+}
+
+func (t attemptTrace) Got1xx(status int, h http.Header) { t.a.x.relay1xx(status, h) }
