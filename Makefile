@@ -206,6 +206,12 @@ bench-routing: build ## compare cache hits and TTFT with sglang-router, vllm-rou
 	$(ENGINES)/setup routing
 	.tools/engines/routers/bin/python $(ENGINES)/routing.py $(ARGS)
 
+.PHONY: bench-gateway
+bench-gateway: build ## compare the gateway's CPU time and memory with NGINX, HAProxy and sglang-router; ARGS=--help
+	$(ENGINES)/setup gateway
+	go build -o bin/instantpod ./simulations/internal/instantpod
+	.tools/engines/routers/bin/python $(ENGINES)/gateway.py $(ARGS)
+
 CHART_TEST = RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -vet=off ./deploy -helm $(CURDIR)/.tools/engines/helm/bin/helm
 
 .PHONY: helm

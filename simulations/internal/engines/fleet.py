@@ -70,6 +70,7 @@ class Fleet:
         self.network = network
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.directors: list[str] = []
+        self.log_level = "info"  # of the agents and directors started from now on
         for kind in ("fleet", "gossip", "pepper"):
             self.keygen(kind)
         self.key: str = self.keygen("key", "team", "--keys", "keys.yaml")["token"]
@@ -172,6 +173,7 @@ class Fleet:
     def start_member(self, role: str, name: str, host: str, identity: str, **sections: Any) -> None:
         seeds = [f"{director}:{GOSSIP_PORT}" for director in self.directors if director != host]
         config = {
+            "log": {"level": self.log_level},
             "admin": {"listen": f"{host}:{ADMIN_PORT}"},
             "gossip": {"bind": f"{host}:{GOSSIP_PORT}", "seeds": seeds, "key_file": "gossip.key"},
             "fleet": {"ca_file": "fleet.pem", "cert_file": f"{identity}.pem", "key_file": f"{identity}.key"},
