@@ -173,7 +173,8 @@ def report(results: Results, names: list[str], shapes: dict[str, Shape]) -> None
 def prepare(fleet: Fleet, options: argparse.Namespace) -> Site:
     """Writes the certificate and the key that proxies need, and starts the pods."""
     host, pods = fleet.host(1, 1), [fleet.host(2 + n // 250, 1 + n % 250) for n in range(options.pods)]
-    certificate = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=bench -keyout tls.key -out tls.crt"
+    certificate = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=bench"
+    certificate += " -keyout tls.key -out tls.crt"
     subprocess.run([program("openssl"), *certificate.split()], cwd=fleet.folder, check=True, capture_output=True)
     (fleet.folder / "tls.pem").write_bytes(b"".join((fleet.folder / f).read_bytes() for f in ("tls.crt", "tls.key")))
     # These limits are checked for every request, but never reached.

@@ -135,7 +135,9 @@ def start_sglang_router(site: Site) -> None:
 def start_rhumb(features: bool, site: Site) -> None:
     """Starts an agent that can resume streams. features adds keys, limits, a usage file and the access log."""
     ports = {"http": POD_PORT, "grpc": GRPC_PORT, "openai": OPENAI_PORT}
-    pods = [{"name": pod, "models": [MODEL]} | {api: f"{pod}:{port}" for api, port in ports.items()} for pod in site.pods]
+    pods = [
+        {"name": pod, "models": [MODEL]} | {api: f"{pod}:{port}" for api, port in ports.items()} for pod in site.pods
+    ]
     settings: dict[str, Any] = {
         "models": [{"name": MODEL, "profile": "vllm", "slots": MAX_CONNECTIONS}],
         "limits": {"connections_per_client": MAX_CONNECTIONS},
