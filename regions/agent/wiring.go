@@ -125,6 +125,7 @@ func (a *Agent) assembleProbes() {
 	scrapes.Logger = a.log
 	scrapes.Registry = o.Registry
 	scrapes.ReportedSlots = func(pod regions.PodID) int { return a.inventory.Server(pod).Slots }
+	scrapes.Pause = a.scrapePause
 	a.signals = signals.New(scrapes, podReader{a.inventory, a.catalog.Load})
 }
 
@@ -272,6 +273,15 @@ func (a *Agent) handleLoadReport(pod regions.PodID, model regions.ModelName, rep
 
 // engine returns the name of the server on a pod's OpenAI port, or "".
 func (a *Agent) engine(pod regions.PodID) string { return a.inventory.Server(pod).Engine.Name }
+
+// scrapePause leaves quiet seconds to an engine that needs them, even if two agents scrape it. It would
+// otherwise keep generating for clients that have left.
+func (a *Agent) scrapePause(pod regions.PodID) time.Duration {
+	if a.inventory.Server(pod).Engine.NeedsQuiet {
+		return 3 * time.Second
+	}
+	return 0
+}
 
 // podReader is a signals.Asker that returns an error instead of a model
 // fingerprint when the fingerprint would not identify the model's weights. Such

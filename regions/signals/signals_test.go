@@ -407,8 +407,10 @@ func TestScrapeIntervals(t *testing.T) {
 		w.inFlight["one"] = 3
 		o := signals.DefaultOptions()
 		o.Concurrency = 6
+		o.Pause = func(id regions.PodID) time.Duration { return map[regions.PodID]time.Duration{"paused": 3 * second}[id] }
+		w.pages["192.0.2.5:8002"], w.inFlight["paused"] = idlePage, 1
 		s := run(t, w, o)
-		set := []regions.Pod{pod("one", 1), pod("two", 2), pod("others", 3, regions.PodModel{Name: "llama"}), pod("failing", 4)}
+		set := []regions.Pod{pod("one", 1), pod("two", 2), pod("others", 3, regions.PodModel{Name: "llama"}), pod("failing", 4), pod("paused", 5)}
 		w.inFlight["failing"] = 1
 		for n := range byte(5) {
 			w.hangs[fmt.Sprintf("192.0.2.%d:8002", 10+n)] = true
@@ -416,7 +418,7 @@ func TestScrapeIntervals(t *testing.T) {
 		}
 		s.SetPods(set)
 		wait(100 * second)
-		for at, want := range map[string][2]int{oneAt: {100, 112}, movedAt: {100, 112}, twoAt: {18, 26}, "192.0.2.4:8002": {18, 26}, "192.0.2.10:8002": {12, 26}} {
+		for at, want := range map[string][2]int{oneAt: {100, 112}, movedAt: {100, 112}, twoAt: {18, 26}, "192.0.2.4:8002": {18, 26}, "192.0.2.5:8002": {25, 34}, "192.0.2.10:8002": {12, 26}} {
 			if n := len(w.scraped(at)); n < want[0] || n > want[1] {
 				t.Errorf("%s: read %d times in 100 s, want %v", at, n, want)
 			}

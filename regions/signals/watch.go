@@ -116,6 +116,8 @@ func (s *Signals) scrape(ctx context.Context, w *watch) {
 	case tried.IsZero():
 	case now.Sub(tried) < s.options.Busy*8/10: // woken early, to fetch a fingerprint
 		return
+	case s.options.Pause != nil && now.Sub(tried) < s.options.Pause(pod.ID):
+		return
 	case now.Sub(tried) < s.options.Idle*9/10 && (failing || !reported && !s.busy(pod.ID)):
 		return
 	}

@@ -12,6 +12,9 @@ type Engine struct {
 	// IgnoresDisconnect reports that the OpenAI port keeps generating after its
 	// client has disconnected.
 	IgnoresDisconnect bool
+	// NeedsQuiet reports that the engine notices the disconnect of an unstreamed request only after a
+	// second in which it has not been scraped.
+	NeedsQuiet bool
 	// Owner is the owned_by value by which the engine is recognized in its model list.
 	Owner string
 	// HealthPath is the HTTP path that responds with 200 while the engine can serve. If it is
@@ -64,7 +67,7 @@ var engines = []Engine{
 		Metrics: Metrics{"/v1/metrics", "num_requests_running", "num_requests_waiting", "gpu_cache_usage_perc"},
 	},
 	{
-		Name: LlamaCPP, Owner: "llamacpp", HealthPath: "/health", InfoPath: "/props", ContinuesChat: true,
+		Name: LlamaCPP, Owner: "llamacpp", HealthPath: "/health", InfoPath: "/props", ContinuesChat: true, NeedsQuiet: true,
 		Metrics: Metrics{Path: "/metrics", Running: "llamacpp:requests_processing", Waiting: "llamacpp:requests_deferred"},
 	},
 	{Name: Generic, HealthPath: "/health"},

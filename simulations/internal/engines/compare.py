@@ -6,7 +6,8 @@ from typing import Any
 
 CLOCK_FIELD = re.compile(r"created|(created|completed)_at|(prompt|predicted)_(ms|per_token_ms|per_second)")
 ID_FIELDS = {"id", "item_id"}
-RANDOM_ID = re.compile(r"[A-Za-z0-9]{32}$")
+# The first form is a response ID that Rhumb has sealed, so that only the creator's key can use it.
+RANDOM_ID = re.compile(r"(?<=^resp_)r1[\w-]{64,}$|[A-Za-z0-9]{32}$")
 
 
 def normalize(result: Any) -> Any:
