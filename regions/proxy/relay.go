@@ -74,9 +74,9 @@ func (x *exchange) copyStream(s *stream) error {
 			return nil
 		}
 		// Send a large event in parts, so that a slow client has the stall timeout for each.
-		for n := 0; len(out) > 0 && err == nil; out = out[n:] {
-			n = min(len(out), copySize)
-			err = x.w.Send(out[:n])
+		for len(out) > 0 && err == nil {
+			n := min(len(out), copySize)
+			out, err = out[n:], x.w.Send(out[:n])
 		}
 		if err != nil {
 			return err
