@@ -156,10 +156,10 @@ linters:
               desc: net/http speaks HTTP/2, with and without TLS (http.Protocols)
         kernel:
           list-mode: lax
-          files: ["!**/dnsserver/datagram/**", "!**/simulations/wan/*_linux.go", "!**/simulations/wan/*_linux_test.go", "!**/regions/clients/*_linux.go"]
+          files: ["!**/dnsserver/datagram/**", "!**/simulations/wan/*_linux.go", "!**/simulations/wan/*_linux_test.go", "!**/regions/clients/*_linux.go", "!**/regions/internal/jsontext/*_amd64.go"]
           deny:
             - pkg: golang.org/x/sys
-              desc: only simulations/wan, regions/clients and dnsserver/datagram need it; use syscall elsewhere
+              desc: only simulations/wan, regions/clients, regions/internal/jsontext and dnsserver/datagram need it; use syscall elsewhere
         nowhere:
           list-mode: lax
           files: ["$all", "!**/internal/gen/**"]

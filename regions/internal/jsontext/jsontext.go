@@ -1,6 +1,6 @@
 // Package jsontext scans JSON text (RFC 8259) without decoding or copying it. The gateway scans every
 // prompt and every event, and nearly all of their bytes are in strings, so strings are scanned eight
-// bytes at a time.
+// bytes at a time, or 32 with AVX2.
 package jsontext
 
 import (
@@ -30,10 +30,13 @@ var escapes = [256]uint8{'"': 2, '\\': 2, '/': 2, 'b': 2, 'f': 2, 'n': 2, 'r': 2
 func StringRun(p []byte) int {
 	n := 0
 	for {
-		for ; n+8 <= len(p); n += 8 {
+		for n+8 <= len(p) {
 			if mask := special(binary.LittleEndian.Uint64(p[n:])); mask != 0 {
 				n += bits.TrailingZeros64(mask) / 8
 				goto found
+			}
+			if n += 8; hasVectors && len(p)-n > 64 {
+				n += skipPlain(p[n:])
 			}
 		}
 		for n < len(p) && p[n] != '"' && p[n] != '\\' && p[n] >= ' ' {

@@ -2,16 +2,17 @@ package jsontext
 
 import (
 	"encoding/json"
+	"regexp"
 	"strings"
 	"testing"
 )
 
-// TestStringRun puts every byte at every position of a word and of the tail after it.
+// TestStringRun puts every byte at every position of the words, vectors and tail of a string.
 func TestStringRun(t *testing.T) {
 	for _, filler := range []string{"x", "!", "]", "\x80", "\xa2", "\xdc"} {
 		for c := range 256 {
-			for at := range 20 {
-				p := []byte(strings.Repeat(filler, 20))
+			for at := range 110 {
+				p := []byte(strings.Repeat(filler, 110))
 				p[at] = byte(c)
 				want := len(p)
 				if c == '"' || c == '\\' || c < ' ' {
@@ -28,6 +29,24 @@ func TestStringRun(t *testing.T) {
 			t.Errorf("StringRun(%q) = %d, want %d", text, got, want)
 		}
 	}
+}
+
+// FuzzStringRun compares long strings with a regular expression. The padding moves the text across the
+// boundaries of vectors.
+func FuzzStringRun(f *testing.F) {
+	content := regexp.MustCompile(`^(?:[^"\\\x00-\x1f]|\\["\\/bfnrt]|\\u[[:xdigit:]]{4})*`)
+	for pad := range uint8(80) {
+		for _, text := range []string{`\n\n`, `\\n"`, `\\\n\"`, `\n"`, `\u00e9\nn\x`, `\`} {
+			f.Add(text, pad, uint8(0))
+			f.Add(text, pad, uint8(70))
+		}
+	}
+	f.Fuzz(func(t *testing.T, text string, before, after uint8) {
+		p := []byte(strings.Repeat("x", int(before)) + text + strings.Repeat("n", int(after)))
+		if got, want := StringRun(p), len(content.Find(p)); got != want {
+			t.Fatalf("StringRun(%q) = %d, want %d", p, got, want)
+		}
+	})
 }
 
 func valid(text []byte) bool { return SkipSpace(text, SkipValue(text, 0)) == len(text) }

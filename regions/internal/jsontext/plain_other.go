@@ -1,0 +1,7 @@
+//go:build !amd64
+
+package jsontext
+
+const hasVectors = false
+
+func skipPlain([]byte) int { return 0 }
