@@ -35,8 +35,8 @@ func New(o Options) *Admission {
 // Enter claims a slot for a request that arrived at since, waiting if necessary. It returns a
 // [*RefusedError] or the cause of ctx if the request is not admitted.
 func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.Time, try Try) error {
-	now, done := a.opts.Now(), make(waitResult, 1)
-	t, err := a.offer(now, req, since, try, done)
+	now := a.opts.Now()
+	t, done, err := a.offer(now, &req, since, try)
 	if t == nil {
 		a.metrics.countResult(req.Model, err)
 		return err
@@ -57,19 +57,19 @@ func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.T
 	return err
 }
 
-// waitResult receives the result of a wait, once.
-type waitResult chan error
-
-func (e waitResult) send(_ time.Time, err error) { e <- err }
-
-func (a *Admission) offer(now time.Time, req regions.Request, since time.Time, try Try, done waitResult) (*Ticket, error) {
+// offer returns a request's ticket, if it must wait, and the channel that then receives the result.
+func (a *Admission) offer(now time.Time, req *regions.Request, since time.Time, try Try) (*Ticket, <-chan error, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	t, err := a.lines.Offer(now, req, since, try, done.send)
-	if t != nil && t.Polls() {
+	t, err := a.lines.Offer(now, *req, since, try, nil)
+	if t == nil {
+		return nil, nil, err
+	}
+	done := make(chan error, 1)
+	if t.end = func(_ time.Time, err error) { done <- err }; t.Polls() {
 		a.poll(req.Model)
 	}
-	return t, err
+	return t, done, nil
 }
 
 // withdraw removes a request from its queue. If the wait has already ended, it returns that
@@ -103,6 +103,16 @@ func (a *Admission) Waiting() map[regions.ModelName]int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lines.Waiting()
+}
+
+// WaitingFor returns the number of queued requests for one model.
+func (a *Admission) WaitingFor(m regions.ModelName) int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if l := a.lines.byModel[m]; l != nil {
+		return l.length
+	}
+	return 0
 }
 
 // Refused returns the number of requests per model that were recently rejected without waiting.

@@ -88,20 +88,23 @@ func NewLines(o Options) *Lines {
 // eviction. It must not call back into the Lines. The caller handles timeouts and cancellation
 // with [Lines.Withdraw].
 func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
-	l := ls.byModel[req.Model]
-	if l == nil {
-		l = &queue{}
+	l, due := ls.byModel[req.Model], now.Add(ls.opts.WaitLimit(req))
+	n, line, passing := 0, Line{Overflow: due.Sub(now) < ls.opts.OverflowAbove}, false
+	if l != nil {
+		l.updateOverflow(now, &ls.opts)
+		n, line, passing = l.lanes.position(req.Class, req.Key, since), l.view(due.Sub(now), &ls.opts), l.passing
 	}
-	due := now.Add(ls.opts.WaitLimit(req))
-	n := l.lanes.position(req.Class, req.Key, since)
-	l.updateOverflow(now, &ls.opts)
-	if n == 0 || l.passing {
-		verdict := try(now, l.view(due.Sub(now), &ls.opts))
+	if n == 0 || passing {
+		verdict := try(now, line)
 		if verdict == Done {
 			return nil, nil
 		}
-		l.passing = verdict == Pass
+		passing = verdict == Pass
 	}
+	if l == nil {
+		l = new(queue)
+	}
+	l.passing = passing
 	if req.From != "" {
 		// The source region has its own queue and other peers to try, which is quicker than waiting
 		// here.

@@ -85,7 +85,7 @@ func (a *Agent) serve(l net.Listener) error {
 		_ = secure.Close() // in case Serve returned without closing it
 		handshakes.Wait()
 	} else {
-		err = a.server.Serve(heads.Listen(l))
+		err = a.server.Serve(l)
 	}
 	if !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("gateway on %s: %w", l.Addr(), err)

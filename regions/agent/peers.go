@@ -63,15 +63,24 @@ func (a *Agent) share(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
+		loaded := a.pool.Loaded()
+		if due.changed {
+			loaded = nil // a report is already due, so do not wake up for every request
+		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-a.pool.Loaded():
+		case <-loaded:
 			due.changed = true
 		case <-timer.C:
 		}
 		now := a.opts.Now()
 		if due.wait(now) == 0 {
+			select {
+			case <-a.pool.Loaded(): // the report covers this change
+				due.changed = true
+			default:
+			}
 			busy, size := a.sharePods()
 			due.markSent(now, busy, size)
 		}

@@ -263,7 +263,7 @@ func (a *Agent) requestDone(now time.Time, r pool.Result) {
 	if r.Outcome.Parts {
 		return
 	}
-	a.signals.Observe(now, r.Pod, r.Model, r.InFlight+1, r.Ahead+a.proxy.Waiting()[r.Model], r.Outcome)
+	a.signals.Observe(now, r.Pod, r.Model, r.InFlight+1, r.Ahead+a.proxy.WaitingFor(r.Model), r.Outcome)
 }
 
 // handleLoadReport records the load report from a pod's response header.

@@ -31,8 +31,7 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 		deadline = time.Now().Add(v.timeout)
 	}
 	// Over HTTP/2, a write deadline that expired during the upload would reset the stream.
-	ctl := http.NewResponseController(v)
-	_ = ctl.SetWriteDeadline(time.Time{})
+	_ = v.deadlines.SetWriteDeadline(time.Time{})
 	var err error
 	if v.route.name == callStreamInfer {
 		limits.Until = deadline
@@ -48,7 +47,7 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 		}
 		err = v.readBody(r, limits)
 	}
-	_ = ctl.SetWriteDeadline(time.Now().Add(localWriteTimeout))
+	_ = v.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
 	if err == nil {
 		return g.defaultModel(v, r)
 	}

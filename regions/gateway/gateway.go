@@ -29,6 +29,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -235,7 +236,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor == 2 {
 		growStack()
 	}
-	v := &requestState{recorder: recorder{ResponseWriter: w}, begun: g.opts.Now(), release: func() {}}
+	v := &requestState{recorder: recorder{ResponseWriter: w}, deadlines: deadlines.Of(w), begun: g.opts.Now(), release: func() {}}
 	defer func() { v.release() }()
 	r = g.begin(v, r)
 	defer g.endGrant(v) // after record, which counts the request's tokens

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/quota"
@@ -17,16 +18,17 @@ import (
 // requestState holds the state of one request and wraps its ResponseWriter.
 type requestState struct {
 	recorder
-	begun   time.Time
-	client  netip.Addr
-	key     *keyring.Key  // nil if unauthenticated
-	spilled regions.Guest // From is set if another region spilled the request over
-	route   route
-	url     url.URL // the URL for the pod
-	routing routing
-	state   stateFields
-	release func() // frees the stored body
-	class   regions.Class
+	deadlines deadlines.Setter
+	begun     time.Time
+	client    netip.Addr
+	key       *keyring.Key  // nil if unauthenticated
+	spilled   regions.Guest // From is set if another region spilled the request over
+	route     route
+	url       url.URL // the URL for the pod
+	routing   routing
+	state     stateFields
+	release   func() // frees the stored body
+	class     regions.Class
 	// maxWait is the client's queue timeout, and timeout its overall one. Zero means unset.
 	maxWait, timeout time.Duration
 	streams          bool           // the client asked for an event stream

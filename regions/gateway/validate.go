@@ -47,10 +47,10 @@ func overloaded() error {
 // over HTTP/1.0. Bytes that another parser would treat as body must not become the next request
 // (RFC 9112 section 6.1).
 func setDeadlines(v *requestState, r *http.Request) {
-	ctl := http.NewResponseController(v)
-	_ = ctl.SetWriteDeadline(time.Now().Add(localWriteTimeout))
+	now := time.Now()
+	_ = v.deadlines.SetWriteDeadline(now.Add(localWriteTimeout))
 	if r.ContentLength != 0 {
-		_ = ctl.SetReadDeadline(time.Now().Add(localReadTimeout))
+		_ = v.deadlines.SetReadDeadline(now.Add(localReadTimeout))
 	}
 	if r.ProtoMajor == 1 && (len(r.TransferEncoding) > 0 || r.ProtoMinor == 0) {
 		v.Header().Set("Connection", "close")
@@ -99,6 +99,9 @@ func validate(r *http.Request) (string, error) {
 // backslashes, control characters, encoded slashes or double encoding. A trailing slash is
 // significant.
 func normalize(raw string) (string, bool) {
+	if isPlainPath(raw) {
+		return raw, true
+	}
 	if lower := strings.ToLower(raw); strings.Contains(lower, "%2f") || strings.Contains(lower, "%5c") || strings.Contains(raw, "#") {
 		return "", false
 	}
@@ -116,4 +119,18 @@ func normalize(raw string) (string, bool) {
 		clean += "/"
 	}
 	return p, clean == p
+}
+
+// isPlainPath reports whether a path consists of nonempty segments of lowercase letters, digits, hyphens
+// and underscores, as nearly all do.
+func isPlainPath(path string) bool {
+	last := byte(0)
+	for _, c := range []byte(path) {
+		word := c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '-' || c == '_'
+		if word && last == 0 || !word && (c != '/' || last == '/') {
+			return false
+		}
+		last = c
+	}
+	return last != 0
 }

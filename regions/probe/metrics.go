@@ -42,8 +42,8 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 	}
 }
 
-func (m *metrics) countObservation(obs regions.Observation) {
-	m.observations.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Sight.String()).Inc()
+func (m *metrics) observed(obs regions.Observation) prometheus.Counter {
+	return m.observations.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Sight.String())
 }
 
 func (m *metrics) countCanary(obs regions.Observation) {

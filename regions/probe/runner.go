@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -42,6 +44,7 @@ type watch struct {
 	state   State
 	seen    bool
 	stopped bool
+	served  prometheus.Counter // the series that every request updates; nil before the first
 }
 
 // NewRunner returns a runner that uses prober. Probing starts with
@@ -218,7 +221,16 @@ func probeWithin(ctx context.Context, timeout time.Duration, p Prober, pod regio
 
 // apply records an observation from a probe or a request.
 func (r *Runner) apply(w *watch, obs regions.Observation) {
-	r.step(w, obs, r.options.Policy.Step, r.metrics.countObservation)
+	r.step(w, obs, r.options.Policy.Step, func(obs regions.Observation) {
+		if obs.Sight != regions.SawServed {
+			r.metrics.observed(obs).Inc()
+			return
+		}
+		if w.served == nil {
+			w.served = r.metrics.observed(obs)
+		}
+		w.served.Inc()
+	})
 }
 
 // step advances w's state with the given transition function and reports any

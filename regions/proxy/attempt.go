@@ -160,13 +160,13 @@ func (a *attempt) send() (*http.Response, error) {
 		a.reportOutput()
 	}
 	if a.x.req.Frontend != regions.GRPC {
-		res.Body = &answerBody{a}
+		res.Body = answerBody{a}
 		return res, nil
 	}
 	// gRPC does not announce its trailers. Relay a copy of the response, which gets only the trailers
 	// that the proxy sets.
 	own := *res
-	own.Body, own.Trailer = &answerBody{a}, nil
+	own.Body, own.Trailer = answerBody{a}, nil
 	a.clientRes = &own
 	return a.clientRes, nil
 }
@@ -259,18 +259,28 @@ func (a *attempt) withCause(err error) error {
 type answerBody struct{ a *attempt }
 
 // Read reads from the pod.
-func (b *answerBody) Read(p []byte) (int, error) {
+func (b answerBody) Read(p []byte) (int, error) {
+	b.await()
+	n, err := b.a.body.Read(p)
+	return n, b.received(p[:n], err)
+}
+
+// await starts the timeout for a read.
+func (b answerBody) await() {
 	switch {
 	case b.a.awaitsToken():
 		b.a.watchdog.Wait(time.Until(b.a.tokenDue), errFirstByteTimeout)
 	case b.a.x.awaitsPod():
 		b.a.watchdog.Wait(b.a.x.limits.Token, errStalled)
 	}
-	n, err := b.a.body.Read(p)
-	b.a.read += n
+}
+
+// received records the result of a read, and returns the error to report.
+func (b answerBody) received(p []byte, err error) error {
+	b.a.read += len(p)
 	b.a.watchdog.Pause()
-	b.a.scanErrors(p[:n])
-	b.a.meterBody(p[:n])
+	b.a.scanErrors(p)
+	b.a.meterBody(p)
 	err = b.a.withCause(err)
 	if err != nil && b.a.bodyErr == nil {
 		b.a.bodyErr = err
@@ -278,11 +288,11 @@ func (b *answerBody) Read(p []byte) (int, error) {
 	if err != nil && b.a.x.req.Frontend == regions.GRPC && b.a.x.stream == nil {
 		err = b.a.callEnded(err)
 	}
-	return n, err
+	return err
 }
 
 // Close closes the upstream response body.
-func (b *answerBody) Close() error { return b.a.body.Close() }
+func (b answerBody) Close() error { return b.a.body.Close() }
 
 // ttft returns the time to a stream's first token, or to the first byte of any other response. It
 // returns 0 if nothing arrived.

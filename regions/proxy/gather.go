@@ -84,7 +84,7 @@ const maxRefusal = 64 << 10
 // handleErrorResponse converts a pod's error response to JSON if it arrived as an event stream,
 // which happens once inference has started.
 func (s *stream) handleErrorResponse(res *http.Response) (*http.Response, error) {
-	if !strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") {
+	if !hasEvents(res.Header) {
 		return res, nil
 	}
 	decodeResponse(res)

@@ -25,6 +25,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
@@ -94,6 +95,9 @@ func (p *Proxy) Refused() map[regions.ModelName]int { return p.admission.Refused
 // Waiting returns the number of queued requests per model.
 func (p *Proxy) Waiting() map[regions.ModelName]int { return p.admission.Waiting() }
 
+// WaitingFor returns the number of queued requests for one model.
+func (p *Proxy) WaitingFor(m regions.ModelName) int { return p.admission.WaitingFor(m) }
+
 // SetLimits replaces the limits for new requests, except for Dial. Pooled connections stay
 // open.
 func (p *Proxy) SetLimits(l Limits) { p.limits.Store(&l) }
@@ -120,8 +124,8 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 	limits := *p.limits.Load()
 	cw := client.NewWriter(w, limits.ClientStall)
 	// Clear the caller's deadlines, which are meant for short responses.
-	cw.Lift()
-	_ = cw.Control().SetReadDeadline(time.Time{})
+	timer := deadlines.Of(w)
+	_, _ = timer.SetReadDeadline(time.Time{}), timer.SetWriteDeadline(time.Time{})
 	x := newExchange(p, limits, cw, r, req)
 	defer x.finish()
 	if err := checkHeaders(r.Header); err != nil {

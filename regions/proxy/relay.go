@@ -68,20 +68,28 @@ func (x *exchange) copyStream(s *stream) error {
 			return err
 		}
 	}
+	s.relaying = true
 	for {
 		out, err := s.next()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		// Send a large event in parts, so that a slow client has the stall timeout for each.
-		for len(out) > 0 && err == nil {
-			n := min(len(out), copySize)
-			out, err = out[n:], x.w.Send(out[:n])
+		if err == nil {
+			err = x.sendEvents(out)
 		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+// sendEvents sends a large event in parts, so that a slow client has the stall timeout for each.
+func (x *exchange) sendEvents(out []byte) (err error) {
+	for len(out) > 0 && err == nil {
+		n := min(len(out), copySize)
+		out, err = out[n:], x.w.Send(out[:n])
+	}
+	return err
 }
 
 // copySize is the size of io.Copy's buffer. It matters for large tensors.

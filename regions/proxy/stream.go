@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
@@ -26,6 +27,7 @@ type stream struct {
 
 	head     *attempt      // attempt that supplied the headers of an assembled response
 	from     io.ReadCloser // current pod's response body
+	relaying bool          // the output goes to the client unchanged, so that follow may send it
 	buf      []byte
 	out      []byte // pending output for the client
 	cut      error  // interruption that has yet to be handled
@@ -92,7 +94,7 @@ func (x *exchange) newStream() *stream {
 // event if interrupted, like any other stream.
 func (x *exchange) adoptStream(res *http.Response) {
 	decodeResponse(res)
-	s := &stream{Answer: answer.NewRelay(x.in.URL.Path, x.body), x: x, from: res.Body, buf: make([]byte, readSize), clientRes: new(http.Response)}
+	s := &stream{Answer: answer.NewRelay(x.in.URL.Path, x.body), x: x, from: res.Body, clientRes: new(http.Response)}
 	res.Body, res.ContentLength, x.adopted = s, -1, s
 	res.Header.Del("Content-Length")
 }
@@ -121,9 +123,6 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 	decodeResponse(res)
 	s.noteEngine()
 	s.from, s.cut = res.Body, nil
-	if s.buf == nil {
-		s.buf = make([]byte, readSize)
-	}
 	for s.gotEvent = false; !s.gotEvent && s.end == nil && s.cut == nil; {
 		s.step()
 	}
@@ -173,7 +172,7 @@ func (s *stream) next() ([]byte, error) {
 			return nil, s.end
 		case s.releaseIfIdle():
 			s.routeNextRequest()
-		default:
+		case !s.follow():
 			s.step()
 		}
 	}
@@ -228,11 +227,64 @@ func (s *stream) Close() error { return s.from.Close() }
 
 // step reads once from the current pod.
 func (s *stream) step() {
+	if s.buf == nil {
+		s.buf = make([]byte, readSize)
+	}
 	n, err := s.from.Read(s.buf)
-	h := s.Hear(s.buf[:n])
-	if n == len(s.buf) && n < maxReadSize {
+	if s.hear(s.buf[:n], err); n == len(s.buf) && n < maxReadSize {
 		s.buf = make([]byte, maxReadSize)
 	}
+}
+
+// follow is a cheaper loop of step and sendEvents, for a pod's plain HTTP/1.1 response. It returns when the
+// response ends or is interrupted, or false at once for any other kind of response.
+func (s *stream) follow() bool {
+	body, ok := s.from.(answerBody)
+	if !ok || !s.relaying {
+		return false
+	}
+	chunks, ok := body.a.body.(*http1.Chunks)
+	if !ok {
+		return false
+	}
+	// The shortcut gets by without the stream, the attempt and the exchange. A token's cost is mostly that of
+	// bringing memory back into the CPU's cache.
+	events, _ := s.Answer.(*answer.Events)
+	w, watchdog, limit, read := s.x.w, body.a.watchdog, s.x.limits.Token, new(0)
+	s.buf = nil
+	body.await()
+	last, err := chunks.Follow(func(p []byte) bool {
+		if events != nil {
+			if out, rest := events.Repeat(p); len(out) > 0 {
+				watchdog.Pause()
+				if *read += len(p) - len(rest); w.Send(out) != nil {
+					s.end = w.Failed()
+					return false
+				}
+				if p = rest; len(p) == 0 {
+					watchdog.Wait(limit, errStalled)
+					return true
+				}
+			}
+		}
+		if s.hear(p, body.received(p, nil)); s.cut == nil && s.end == nil {
+			s.out, s.end = nil, s.x.sendEvents(s.out)
+		}
+		if s.cut != nil || s.end != nil {
+			return false
+		}
+		body.await()
+		return true
+	})
+	if body.a.read += *read; err != nil {
+		s.hear(last, body.received(last, err))
+	}
+	return true
+}
+
+// hear handles the result of a read from the current pod.
+func (s *stream) hear(p []byte, err error) {
+	h := s.Hear(p)
 	switch {
 	case h.Cut != nil || h.End != nil || err == nil:
 	case errors.Is(err, io.EOF):

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/heads"
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 )
@@ -15,7 +14,7 @@ import (
 // Serve serves l as an agent does, until stop is called or the test ends.
 func Serve(tb testing.TB, s *http.Server, l net.Listener) (stop func()) {
 	server, ended := &http1.Server{HTTP: s}, make(chan error, 1)
-	go func() { ended <- server.Serve(heads.Listen(sock.Listen(l))) }()
+	go func() { ended <- server.Serve(sock.Listen(l)) }()
 	stop = sync.OnceFunc(func() {
 		_ = server.Close()
 		if err := <-ended; !errors.Is(err, http.ErrServerClosed) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 )
 
 // conn is a client connection tracked by a Guard.
@@ -219,16 +220,8 @@ func (g *Guard) onConnState(nc net.Conn, to http.ConnState) {
 
 // unwrapConn unwraps nc to the tracked connection, or returns nil.
 func unwrapConn(nc net.Conn) *conn {
-	for {
-		if c, ok := nc.(*conn); ok {
-			return c
-		}
-		wrapped, ok := nc.(interface{ NetConn() net.Conn })
-		if !ok {
-			return nil
-		}
-		nc = wrapped.NetConn()
-	}
+	c, _ := sock.Find[*conn](nc)
+	return c
 }
 
 type connKey struct{}

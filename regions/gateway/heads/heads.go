@@ -26,7 +26,23 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &conn{Conn: c}, nil
+	return Check(c), nil
+}
+
+// Check adds the check to a connection whose next bytes begin a request.
+func Check(c net.Conn) net.Conn { return &conn{Conn: c} }
+
+// Unchecked removes the check from a connection that has not been read, for a server that is at least
+// as strict itself. It returns a connection without the check unchanged.
+func Unchecked(c net.Conn) net.Conn {
+	switch c := c.(type) {
+	case *conn:
+		return c.Conn
+	case *secureConn:
+		return c.Conn
+	default:
+		return c
+	}
 }
 
 // conn checks request headers as they are read. net/http never calls Read concurrently.

@@ -2,14 +2,12 @@
 // of net/http's, because one goroutine does all the work of a request.
 //
 // Their parser accepts only the plain form of a message, which is what SDKs and engines send: a head
-// (the first line and the header fields) that has arrived whole, and a body of declared length. Every
-// other message, valid or not, is left to net/http, so this package never has to reject one. Fuzz
-// tests check that net/http reads each accepted message in the same way.
+// (the first line and the header fields) that has arrived in one read, and a body of declared length or,
+// in a response, chunks. Every other head, valid or not, is left to net/http. Fuzz tests check that
+// net/http reads each accepted message in the same way.
 package http1
 
 import (
-	"bufio"
-	"bytes"
 	"net/http"
 	"net/textproto"
 	"net/url"
@@ -18,20 +16,6 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 )
-
-// readSize is the size of a connection's read buffer, and thus of the largest head that is accepted.
-const readSize = 4 << 10
-
-// bufferedHead returns the head at the start of in's buffer with its final blank line, or "" if the
-// head is incomplete. It consumes nothing.
-func bufferedHead(in *bufio.Reader) string {
-	p, _ := in.Peek(in.Buffered())
-	end := bytes.Index(p, []byte("\r\n\r\n"))
-	if end < 0 {
-		return ""
-	}
-	return string(p[:end+4])
-}
 
 // cutLine cuts text after its first line. ok is false unless that line ends with CRLF.
 func cutLine(text string) (line, rest string, ok bool) {
@@ -42,10 +26,13 @@ func cutLine(text string) (line, rest string, ok bool) {
 	return text[:end-1], text[end+1:], true
 }
 
-// parseFields adds the header fields in text to h. It returns the Content-Length, or -1 if there is
-// none, and reports whether the fields are in the plain form.
+// These stand for the length of a body without Content-Length.
+const noLength, chunked = -1, -2
+
+// parseFields adds the header fields in text to h. It returns the length of the body, and reports whether
+// the fields are in the plain form.
 func parseFields(text string, h http.Header) (length int64, ok bool) {
-	length = -1
+	length = noLength
 	values := make([]string, strings.Count(text, "\n")) // one allocation for all fields
 	for i := range values {
 		var line string
@@ -53,16 +40,22 @@ func parseFields(text string, h http.Header) (length int64, ok bool) {
 			break
 		}
 		name, value, found := strings.Cut(line, ":")
-		if !found || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
+		if name = canonicalName(name); !found || name == "" || !httpguts.ValidHeaderFieldValue(value) {
 			return 0, false
 		}
-		name, values[i] = textproto.CanonicalMIMEHeaderKey(name), textproto.TrimString(value)
+		values[i] = textproto.TrimString(value)
 		switch name {
-		case "Transfer-Encoding", "Trailer", "Expect", "Upgrade", "Pragma":
+		case "Trailer", "Expect", "Upgrade", "Pragma":
 			return 0, false
+		case "Transfer-Encoding":
+			if values[i] != "chunked" || length != noLength {
+				return 0, false
+			}
+			length = chunked
+			continue
 		case "Content-Length":
 			n, err := strconv.ParseUint(values[i], 10, 63)
-			if err != nil || length >= 0 {
+			if err != nil || length != noLength {
 				return 0, false
 			}
 			length = int64(n)
@@ -74,6 +67,30 @@ func parseFields(text string, h http.Header) (length int64, ok bool) {
 		}
 	}
 	return length, ok
+}
+
+// canonicalName returns the canonical form of a field's name, or "" if the name is invalid.
+func canonicalName(name string) string {
+	switch name { // most fields have one of these names
+	case "Host", "host":
+		return "Host"
+	case "Date", "date":
+		return "Date"
+	case "Accept", "accept":
+		return "Accept"
+	case "User-Agent", "user-agent":
+		return "User-Agent"
+	case "Content-Type", "content-type":
+		return "Content-Type"
+	case "Authorization", "authorization":
+		return "Authorization"
+	case "Content-Length", "content-length":
+		return "Content-Length"
+	}
+	if !httpguts.ValidHeaderFieldName(name) {
+		return ""
+	}
+	return textproto.CanonicalMIMEHeaderKey(name)
 }
 
 // parseRequest fills in r from a head, and reports whether the head is in the plain form. r.URL and
@@ -88,7 +105,7 @@ func parseRequest(head string, r *http.Request) bool {
 	}
 	length, ok := parseFields(fields, r.Header)
 	hosts := r.Header["Host"]
-	if !ok || len(hosts) != 1 || !httpguts.ValidHostHeader(hosts[0]) {
+	if !ok || length == chunked || len(hosts) != 1 || !httpguts.ValidHostHeader(hosts[0]) {
 		return false
 	}
 	delete(r.Header, "Host")
@@ -123,21 +140,23 @@ func isPlainPath(path string) bool {
 	return true
 }
 
-// parseResponse returns the response with the given head, or nil unless it is a 200 in the plain form
-// that leaves the connection open.
-func parseResponse(head string) *http.Response {
+// parseResponse fills in res from a head, and reports whether the head is that of a 200 in the plain form.
+func parseResponse(head string, res *http.Response) bool {
 	fields, ok := strings.CutPrefix(head, "HTTP/1.1 200 OK\r\n")
 	if !ok {
-		return nil
+		return false
 	}
-	h := http.Header{}
-	length, ok := parseFields(fields, h)
-	if !ok || length < 0 || asksToClose(h) {
-		return nil
+	*res = http.Response{Status: "200 OK", StatusCode: http.StatusOK, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: http.Header{}}
+	if res.ContentLength, ok = parseFields(fields, res.Header); !ok || res.ContentLength == noLength {
+		return false
 	}
-	return &http.Response{
-		Status: "200 OK", StatusCode: http.StatusOK, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: h, ContentLength: length,
+	if res.ContentLength == chunked {
+		res.ContentLength, res.TransferEncoding = -1, []string{"chunked"}
 	}
+	if res.Close = asksToClose(res.Header); res.Close {
+		delete(res.Header, "Connection")
+	}
+	return true
 }
 
 func asksToClose(h http.Header) bool {

@@ -53,7 +53,7 @@ func (t *Transport) put(c *clientConn) {
 }
 
 func (c *clientConn) awaitByte() {
-	_, err := c.in.Peek(1)
+	err := c.in.fill()
 	t := c.transport
 	t.mu.Lock()
 	unasked := c.pooled

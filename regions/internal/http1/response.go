@@ -46,8 +46,8 @@ type response struct {
 func (w *response) Header() http.Header { return w.header }
 
 // SetReadDeadline and SetWriteDeadline serve [http.ResponseController].
-func (w *response) SetReadDeadline(t time.Time) error  { return w.conn.conn.SetReadDeadline(t) }
-func (w *response) SetWriteDeadline(t time.Time) error { return w.conn.conn.SetWriteDeadline(t) }
+func (w *response) SetReadDeadline(t time.Time) error  { return w.conn.socket.SetReadDeadline(t) }
+func (w *response) SetWriteDeadline(t time.Time) error { return w.conn.socket.SetWriteDeadline(t) }
 
 func (w *response) buffer() []byte {
 	if w.out == nil {
@@ -173,7 +173,7 @@ func (w *response) send() {
 		return
 	}
 	if w.err == nil && len(*w.out) > 0 {
-		if _, w.err = w.conn.conn.Write(*w.out); w.err != nil {
+		if _, w.err = w.conn.socket.Write(*w.out); w.err != nil {
 			w.conn.cancel()
 		}
 	}

@@ -1,7 +1,6 @@
 package http1
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -13,11 +12,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/gateway/heads"
 	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 )
 
 // Server serves plain HTTP/1.1 requests itself. At the first other request on a connection, it passes
-// that connection to HTTP for good.
+// that connection to HTTP for good, with the check of package heads. Apart from that check and TLS, the
+// wrappers of a connection must not change its bytes.
 //
 // A handler sees three differences from net/http. The request, its headers and the ResponseWriter are
 // reused after it returns. The request's context ends only when the connection does. A disconnect is
@@ -56,7 +57,7 @@ func (s *Server) accept(to *handoff) {
 			sock.Coalesce(nc)
 			to.pass(nc)
 		default:
-			s.start(&serverConn{server: s, conn: nc, fallback: to})
+			s.start(&serverConn{server: s, conn: heads.Unchecked(nc), fallback: to})
 		}
 	}
 }
@@ -152,16 +153,22 @@ func (h *handoff) pass(c net.Conn) {
 // secure is a TLS connection that has completed its handshake.
 type secure interface{ ConnectionState() tls.ConnectionState }
 
-// replay returns a connection that yields the bytes in in's buffer before those of c. The head that
-// they begin must be complete by headBy, unless that is zero.
-func replay(c net.Conn, in *bufio.Reader, headBy time.Time) net.Conn {
-	unread, _ := in.Peek(in.Buffered())
-	r := &replayConn{Conn: c, unread: unread, headBy: headBy}
+// wrapper is a connection on top of another.
+type wrapper interface {
+	net.Conn
+	NetConn() net.Conn
+	CloseWrite() error
+}
+
+// replay returns a checked connection that yields unread before the bytes of c. The head that they begin
+// must be complete by headBy, unless that is zero.
+func replay(c net.Conn, unread []byte, headBy time.Time) net.Conn {
+	r := heads.Check(&replayConn{Conn: c, unread: unread, headBy: headBy})
 	if s, ok := c.(secure); ok {
 		return struct {
-			*replayConn
+			wrapper
 			secure
-		}{r, s}
+		}{r.(wrapper), s}
 	}
 	return r
 }

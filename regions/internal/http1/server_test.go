@@ -169,6 +169,19 @@ func TestPipelineContinuesInNetHTTP(t *testing.T) {
 	})
 }
 
+// TestAmbiguousHeadsAreRejected sends heads that net/http alone would accept, after a plain request.
+func TestAmbiguousHeadsAreRejected(t *testing.T) {
+	for _, head := range []string{"A: b\n", "A: b\r\n c\r\n", "Content-Length: 0\r\nContent-Length: 0\r\n", "Content-Length: 0\r\nTransfer-Encoding: chunked\r\n"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := start(t, newServer(func(http.ResponseWriter, *http.Request) {})).dial(t)
+			c.send(small + post + head + "\r\n")
+			if first, second := c.receive(), c.receive(); !strings.HasPrefix(first, "200") || !strings.HasPrefix(second, "400") {
+				t.Errorf("%q: the responses are %s and %s", head, first, second)
+			}
+		})
+	}
+}
+
 func TestDisconnectCancelsRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		canceled := make(chan time.Time)

@@ -1,7 +1,7 @@
 package http1
 
 import (
-	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -29,8 +29,9 @@ const (
 type serverConn struct {
 	server   *Server
 	conn     net.Conn
+	socket   net.Conn // conn without the wrappers that matter only for closing it
 	fallback *handoff
-	in       *bufio.Reader
+	in       input
 	cancel   context.CancelFunc
 	// busy is false while the connection waits for a request. Whoever sets it owns the connection: either
 	// serve, for the next request, or closeIfIdle.
@@ -57,7 +58,8 @@ func (c *serverConn) serve() {
 	}
 	ctx, c.cancel = context.WithCancel(ctx)
 	defer c.cancel()
-	c.in, c.watched = bufio.NewReaderSize(c.conn, readSize), make(chan struct{}, 1)
+	c.socket = sock.Direct(c.conn)
+	c.in.conn, c.watched = c.socket, make(chan struct{}, 1)
 	c.request = (&http.Request{URL: new(url.URL), Header: http.Header{}, RemoteAddr: c.conn.RemoteAddr().String()}).WithContext(ctx)
 	if tls, ok := c.conn.(secure); ok {
 		c.request.TLS = new(tls.ConnectionState())
@@ -66,15 +68,15 @@ func (c *serverConn) serve() {
 	blank, header := *c.request, http.Header{}
 	headBy := deadline(s.ReadHeaderTimeout) // only the first request's time runs from before its first byte
 	for until := headBy; c.await(until); until, headBy = deadline(s.IdleTimeout), (time.Time{}) {
-		head := bufferedHead(c.in)
+		head := c.in.head()
 		if !parseRequest(head, c.request) {
 			if strings.HasPrefix(head, "PRI * HTTP/2.0") {
 				sock.Coalesce(c.conn)
 			}
-			c.fallback.pass(replay(c.conn, c.in, headBy))
+			c.fallback.pass(replay(c.conn, c.in.unread(), headBy))
 			return
 		}
-		_, _ = c.in.Discard(len(head)) // the bytes are in the buffer
+		c.in.discard(len(head))
 		c.setState(http.StateActive)
 		c.response = response{conn: c, header: header}
 		if !c.handle() {
@@ -118,13 +120,13 @@ func (c *serverConn) await(until time.Time) bool {
 	if c.server.stopping.Load() {
 		return false
 	}
-	_ = c.conn.SetReadDeadline(until)
-	_, err := c.in.Peek(1)
-	if p, _ := c.in.Peek(min(2, c.in.Buffered())); c.response.status != 0 && string(p) == "\r\n" {
-		_, _ = c.in.Discard(2) // some clients end a body with a blank line (RFC 9112 section 2.2)
-		_, err = c.in.Peek(1)
+	_ = c.socket.SetReadDeadline(until)
+	err := c.in.fill()
+	if c.response.status != 0 && bytes.HasPrefix(c.in.unread(), []byte("\r\n")) {
+		c.in.discard(2) // some clients end a body with a blank line (RFC 9112 section 2.2)
+		err = c.in.fill()
 	}
-	_ = c.conn.SetDeadline(time.Time{})
+	_ = c.socket.SetDeadline(time.Time{})
 	return err == nil && c.busy.CompareAndSwap(false, true)
 }
 
@@ -143,7 +145,7 @@ func (c *serverConn) handle() (reusable bool) {
 		}
 	}()
 	r := c.request
-	c.body, c.bodyErr, r.Body = sizedBody{c.in, r.ContentLength}, nil, (*requestBody)(c)
+	c.body, c.bodyErr, r.Body = sizedBody{&c.in, r.ContentLength}, nil, (*requestBody)(c)
 	if r.ContentLength == 0 {
 		r.Body = http.NoBody
 		c.bodyEnded(io.EOF)
@@ -152,8 +154,8 @@ func (c *serverConn) handle() (reusable bool) {
 	reusable = c.response.finish()
 	if c.body.left > 0 {
 		_ = closeWrite(c.conn)
-		_ = c.conn.SetReadDeadline(time.Now().Add(lingerFor))
-		_, _ = io.Copy(io.Discard, c.in)
+		_ = c.socket.SetReadDeadline(time.Now().Add(lingerFor))
+		_, _ = io.Copy(io.Discard, &c.in)
 	}
 	return reusable && r.Context().Err() == nil
 }
@@ -180,7 +182,7 @@ func (c *serverConn) bodyEnded(err error) {
 		c.cancel()
 		return
 	}
-	_ = c.conn.SetReadDeadline(time.Time{})
+	_ = c.socket.SetReadDeadline(time.Time{})
 	if c.armed = true; c.watcher == nil {
 		c.watcher = time.AfterFunc(watchAfter, c.watch)
 	} else {
@@ -190,7 +192,7 @@ func (c *serverConn) bodyEnded(err error) {
 
 // watch cancels the request if the client disconnects. A pipelined request ends the watch.
 func (c *serverConn) watch() {
-	if _, err := c.in.Peek(1); err != nil && !c.ending.Load() {
+	if c.in.fill() != nil && !c.ending.Load() {
 		c.cancel()
 	}
 	c.watched <- struct{}{}
@@ -199,7 +201,7 @@ func (c *serverConn) watch() {
 func (c *serverConn) stopWatching() {
 	if c.armed && !c.watcher.Stop() {
 		c.ending.Store(true)
-		_ = c.conn.SetReadDeadline(time.Unix(1, 0))
+		_ = c.socket.SetReadDeadline(time.Unix(1, 0))
 		<-c.watched
 		c.ending.Store(false)
 	}

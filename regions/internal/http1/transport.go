@@ -3,7 +3,6 @@ package http1
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -12,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 )
 
 // Transport sends requests over HTTP/1.1 and keeps connections open for reuse. Unlike net/http's, it
@@ -52,8 +53,7 @@ type clientConn struct {
 	transport *Transport
 	addr      string
 	conn      net.Conn
-	limit     io.LimitedReader // between conn and in
-	in        *bufio.Reader
+	in        input
 	reused    bool
 	arrived   chan error  // receives the result of awaitByte
 	sent      atomic.Bool // the whole request has been written
@@ -74,20 +74,21 @@ func (t *Transport) Do(ctx context.Context, r *http.Request, o Options) (*http.R
 	if err != nil {
 		return nil, err
 	}
-	body := &responseBody{conn: c, stop: context.AfterFunc(ctx, c.abort)}
+	stop := context.AfterFunc(ctx, c.abort)
 	o.Trace.GotConn(c.conn, c.reused)
 	if c.sent.Store(false); r.ContentLength <= smallBody {
 		c.send(r, o)
 	} else {
 		go c.send(r, o)
 	}
-	res, err := c.receive(r, o.Trace, body)
+	res, body, err := c.receive(r, o.Trace)
 	if err != nil {
-		_ = body.Close()
+		stop()
+		c.abort()
 		return nil, err
 	}
+	res.Request, body.conn, body.stop = r, c, stop
 	body.reusable = !o.Fresh && !res.Close && res.StatusCode >= http.StatusOK
-	res.Request, res.Body = r, body
 	return res, nil
 }
 
@@ -105,8 +106,7 @@ func (t *Transport) connect(ctx context.Context, addr string, o Options) (*clien
 		return nil, err
 	}
 	c := &clientConn{transport: t, addr: addr, conn: conn, arrived: make(chan error, 1), abort: func() { _ = conn.Close() }}
-	c.limit = io.LimitedReader{R: conn, N: math.MaxInt64}
-	c.in = bufio.NewReaderSize(&c.limit, readSize)
+	c.in.conn = sock.Direct(conn)
 	return c, nil
 }
 
@@ -166,77 +166,55 @@ func appendRequest(b []byte, r *http.Request, closes bool) []byte {
 	return append(b, "\r\n"...)
 }
 
-// receive reads the head of the final response, and sets the source of body.
-func (c *clientConn) receive(r *http.Request, trace Trace, body *responseBody) (*http.Response, error) {
-	var err error
+// receive reads the head of the final response. The caller must complete body, on which res.Body relies.
+func (c *clientConn) receive(r *http.Request, trace Trace) (res *http.Response, body *responseBody, err error) {
 	if c.reused {
 		err = <-c.arrived
 	} else {
-		_, err = c.in.Peek(1)
+		err = c.in.fill()
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	trace.GotFirstByte()
-	head := bufferedHead(c.in)
-	if res := parseResponse(head); res != nil && r.Method != http.MethodHead {
-		_, _ = c.in.Discard(len(head)) // the bytes are in the buffer
-		body.sized = sizedBody{c.in, res.ContentLength}
-		body.from = &body.sized
-		return res, nil
+	both := new(struct { // one allocation
+		res  http.Response
+		body responseBody
+	})
+	res, body = &both.res, &both.body
+	head := c.in.head()
+	if r.Method == http.MethodHead || !parseResponse(head, res) {
+		res, err = c.receiveOther(r, trace, body)
+		return res, body, err
 	}
-	c.limit.N = c.transport.MaxHead - int64(c.in.Buffered())
-	defer func() { c.limit.N = math.MaxInt64 }()
+	if c.in.discard(len(head)); res.ContentLength < 0 {
+		chunks := &Chunks{res: res}
+		res.Body = chunks
+		return res, &chunks.body, nil
+	}
+	body.sized = sizedBody{&c.in, res.ContentLength}
+	body.from, res.Body = &body.sized, body
+	return res, body, nil
+}
+
+// receiveOther lets net/http read a response that is not in the plain form.
+func (c *clientConn) receiveOther(r *http.Request, trace Trace, body *responseBody) (*http.Response, error) {
+	limit := &io.LimitedReader{R: &c.in, N: c.transport.MaxHead}
+	in := bufio.NewReader(limit)
 	for {
-		res, err := http.ReadResponse(c.in, r)
+		res, err := http.ReadResponse(in, r)
 		switch {
-		case err != nil && c.limit.N <= 0:
+		case err != nil && limit.N <= 0:
 			return nil, fmt.Errorf("the response headers exceed %d bytes", c.transport.MaxHead)
 		case err != nil:
 			return nil, err
 		case res.StatusCode < http.StatusContinue:
 			return nil, fmt.Errorf("the response has the invalid status %d", res.StatusCode)
 		case res.StatusCode >= http.StatusOK || res.StatusCode == http.StatusSwitchingProtocols:
-			body.from = res.Body // never closed, because that would read the rest
+			limit.N, body.overruns = math.MaxInt64, func() bool { return in.Buffered() > 0 }
+			body.from, res.Body = res.Body, body // the original is never closed, because that would read the rest
 			return res, nil
 		}
 		trace.Got1xx(res.StatusCode, res.Header)
-	}
-}
-
-// responseBody releases its connection when it ends. Close may interrupt Read.
-type responseBody struct {
-	conn     *clientConn
-	from     io.Reader
-	sized    sizedBody
-	stop     func() bool // detaches the connection from the request's context
-	reusable bool
-	err      error // ended the body
-	released atomic.Bool
-}
-
-func (b *responseBody) Read(p []byte) (n int, err error) {
-	if b.err != nil {
-		return 0, b.err
-	}
-	if n, b.err = b.from.Read(p); b.err != nil {
-		b.release(errors.Is(b.err, io.EOF) && b.conn.in.Buffered() == 0)
-	}
-	return n, b.err
-}
-
-func (b *responseBody) Close() error {
-	b.release(false)
-	return nil
-}
-
-func (b *responseBody) release(complete bool) {
-	if b.released.Swap(true) {
-		return
-	}
-	if c := b.conn; b.stop() && complete && b.reusable && c.sent.Load() {
-		c.transport.put(c)
-	} else {
-		c.abort()
 	}
 }

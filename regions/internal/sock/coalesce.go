@@ -12,16 +12,8 @@ import (
 // c may wrap the result of [Wrap] through NetConn methods. Coalesce ignores any other connection, and
 // must be called before the connection is shared between goroutines.
 func Coalesce(c net.Conn) {
-	for {
-		switch inner := c.(type) {
-		case *conn:
-			inner.out.hold = canHold
-			return
-		case interface{ NetConn() net.Conn }:
-			c = inner.NetConn()
-		default:
-			return
-		}
+	if inner, ok := Find[*conn](c); ok {
+		inner.out.hold = canHold
 	}
 }
 

@@ -1,7 +1,8 @@
 // Package sock wraps TCP connections to make small reads and writes cheaper, which matters because
-// the gateway does one of each for every token. It saves two costs:
+// the gateway does one of each for every token. It saves three costs:
 //
-//   - A deadline reaches the runtime's timers only when an operation has to wait.
+//   - A deadline reaches the runtime's timers only when an operation has to wait, and no timer is due earlier.
+//   - A connection needs no buffer while it waits; see [Receive].
 //   - On Linux, system calls bypass the scheduler. The socket is non-blocking, so they cannot stall it.
 package sock
 
@@ -50,6 +51,9 @@ type conn struct {
 	raw     syscall.RawConn
 	in, out direction
 	pushing atomic.Bool // a push is scheduled; see Coalesce
+
+	hungUp    atomic.Bool // see hangUp
+	watchedAs int32       // the descriptor; see watchHangup
 }
 
 // direction is the state of reading or of writing.
@@ -59,81 +63,111 @@ type direction struct {
 	try   func(fd uintptr) (done bool) // stored, because a method value allocates
 	apply func(time.Time) error        // sets the runtime's deadline
 
-	running sync.Mutex // held during an operation; guards p, n and err
-	p       []byte
+	running sync.Mutex // held during an operation; guards p, buffer, n and err
+	p       []byte     // nil for a read into a pooled buffer
+	buffer  *Buffer
 	n       int
 	err     error
 
 	mu       sync.Mutex // guards the following
 	deadline time.Time
-	waiting  bool // the running operation has had to wait
-	applied  bool // the runtime has a deadline
+	waiting  bool      // the running operation has had to wait
+	applied  time.Time // the runtime's deadline, which may be left over from an earlier operation
 }
 
 func (c *conn) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
+	n, _, err := c.read(p)
+	return n, err
+}
+
+// read reads into p or, if that is nil, into a pooled buffer.
+func (c *conn) read(p []byte) (int, *Buffer, error) {
 	d := &c.in
 	d.running.Lock()
 	defer d.running.Unlock()
-	if !d.begin(p) {
-		return c.end(d, os.ErrDeadlineExceeded)
+	err := d.begin(p)
+	for again := err == nil; again; again = d.end(err) {
+		err = c.raw.Read(d.try)
 	}
-	n, err := c.end(d, c.raw.Read(d.try))
-	if n == 0 && err == nil {
-		return 0, io.EOF
+	b := d.buffer
+	d.p, d.buffer = nil, nil
+	if err = c.failure(d, err); d.n == 0 && err == nil {
+		err = io.EOF
 	}
-	return n, err
+	return d.n, b, err
 }
 
 func (c *conn) Write(p []byte) (int, error) {
 	d := &c.out
 	d.running.Lock()
 	defer d.running.Unlock()
-	if !d.begin(p) {
-		return c.end(d, os.ErrDeadlineExceeded)
+	err := d.begin(p)
+	for again := err == nil; again; again = d.end(err) {
+		err = c.raw.Write(d.try)
 	}
-	if d.hold {
-		defer c.schedulePush()
+	if d.p = nil; d.hold {
+		c.schedulePush()
 	}
-	return c.end(d, c.raw.Write(d.try))
+	return d.n, c.failure(d, err)
 }
 
-// begin starts an operation on p. It returns false if the deadline has passed.
-func (d *direction) begin(p []byte) bool {
+// begin starts an operation on p. It fails if the deadline has passed.
+func (d *direction) begin(p []byte) error {
 	d.p, d.n, d.err = p, 0, nil
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.deadline.IsZero() || time.Until(d.deadline) > 0
+	if d.overdueLocked() {
+		return os.ErrDeadlineExceeded
+	}
+	return nil
 }
 
-// end finishes an operation and returns its result, with errors in the form that package net uses.
-func (c *conn) end(d *direction, err error) (int, error) {
-	d.p = nil
+func (d *direction) overdueLocked() bool { return !d.deadline.IsZero() && time.Until(d.deadline) <= 0 }
+
+// end handles the runtime's result. It reports whether to try again, because the deadline that has
+// passed is a leftover.
+func (d *direction) end(err error) (again bool) {
 	d.mu.Lock()
-	if d.applied {
-		_ = d.apply(time.Time{}) // fails only on a closed connection
+	defer d.mu.Unlock()
+	if d.waiting = false; err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
+		return false
 	}
-	d.waiting, d.applied = false, false
-	d.mu.Unlock()
+	d.applied = time.Time{}
+	_ = d.apply(d.applied) // fails only on a closed connection
+	return !d.overdueLocked()
+}
+
+// failure returns an operation's error, if any, in the form that package net uses.
+func (c *conn) failure(d *direction, err error) error {
 	if err == nil && d.err == nil {
-		return d.n, nil
+		return nil
 	}
 	if raw, ok := errors.AsType[*net.OpError](err); ok {
 		err = raw.Err
 	}
 	err = cmp.Or(err, os.NewSyscallError(d.op, d.err))
-	return d.n, &net.OpError{Op: d.op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
+	return &net.OpError{Op: d.op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
 }
 
 func (d *direction) tryRead(fd uintptr) bool {
-	for {
-		n, errno := receive(fd, d.p)
-		if errno != syscall.EINTR {
-			return d.done(n, errno)
-		}
+	p, b := d.p, (*Buffer)(nil)
+	if p == nil {
+		b = buffers.Get().(*Buffer)
+		p = b.room[:]
 	}
+	n, errno := receive(fd, p)
+	for errno == syscall.EINTR {
+		n, errno = receive(fd, p)
+	}
+	if b != nil && n > 0 {
+		b.Bytes, d.buffer = p[:n], b
+	} else {
+		b.Release()
+	}
+	return d.done(n, errno)
 }
 
 // maxHeld is the size of the largest write that may be held back. Larger ones fill packets anyway.
@@ -167,9 +201,9 @@ func (d *direction) done(n int, errno syscall.Errno) bool {
 }
 
 func (d *direction) applyLocked() {
-	if d.waiting && (d.applied || !d.deadline.IsZero()) {
-		_ = d.apply(d.deadline) // fails only on a closed connection
-		d.applied = true
+	if d.waiting && !d.deadline.IsZero() && (d.applied.IsZero() || d.deadline.Before(d.applied)) {
+		d.applied = d.deadline
+		_ = d.apply(d.applied) // fails only on a closed connection
 	}
 }
 

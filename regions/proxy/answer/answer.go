@@ -59,7 +59,7 @@ type Narrator interface {
 
 // Heard is the result of parsing part of a response. At most one of Cut and End is set.
 type Heard struct {
-	// Out is the output for the client. It is valid until the next call.
+	// Out is the output for the client. It is valid until the next call, and may be a part of the input.
 	Out []byte
 	// Some reports that the pod has really begun to respond: a complete event or a final error
 	// arrived, as opposed to a keep-alive or a retryable error.

@@ -14,6 +14,7 @@ import (
 // Events is an [Answer] that relays complete server-sent events.
 type Events struct {
 	session    *resume.Session
+	steady     bool    // the client is receiving the current pod's output, and the next byte begins an event
 	opaque     Payload // the client's body, if it is sent unchanged
 	request    outline
 	body       []byte // request for the current pod
@@ -71,7 +72,7 @@ func (e *Events) Advance() (err error) {
 
 // Open implements Payload.
 func (e *Events) Open(onProgress func()) io.ReadCloser {
-	e.split, e.errorEvent, e.preamble, e.output = sse.NewSplitter(maxPart), nil, nil, false
+	e.split, e.errorEvent, e.preamble, e.output, e.steady = sse.NewSplitter(maxPart), nil, nil, false, false
 	if e.opaque != nil {
 		return e.opaque.Open(onProgress)
 	}
@@ -93,11 +94,33 @@ func (e *Events) Whole() bool { return e.opaque == nil || e.opaque.Whole() }
 
 // Hear implements Listener.
 func (e *Events) Hear(p []byte) Heard {
-	h := e.parse(p)
-	if cap(h.Out) <= maxSpare {
-		e.spare = h.Out
+	out, rest := e.Repeat(p)
+	h := Heard{Out: out, Some: len(out) > 0, Output: len(out) > 0}
+	if len(rest) > 0 {
+		if h = e.parse(h, rest); cap(h.Out) <= maxSpare {
+			e.spare = h.Out
+		}
+		e.steady = e.output && e.started && !e.torn && len(e.split.Rest()) == 0
 	}
 	return e.holdPreamble(h)
+}
+
+// Repeat is a shortcut for Hear. It handles the leading events of p that only add text to a response
+// under way (see [resume.Session.Repeat]), and returns their output and the rest of p.
+func (e *Events) Repeat(p []byte) (out, rest []byte) {
+	for out = e.spare[:0]; e.steady && len(p) > 0; {
+		event, n := e.session.Repeat(p, out[len(out):])
+		if n == 0 {
+			break
+		}
+		if len(out) == 0 && n == len(p) && &event[0] == &p[0] && !e.hidesNull {
+			return event, nil // one unchanged event needs no copy
+		}
+		if out, p = e.appendEvent(out, event), p[n:]; cap(out) <= maxSpare {
+			e.spare = out
+		}
+	}
+	return out, p
 }
 
 // maxSpare is the size of the largest output buffer that is kept for the next call of Hear.
@@ -129,9 +152,8 @@ func (e *Events) holdPreamble(h Heard) Heard {
 	return h
 }
 
-// parse passes the complete events in p through the session.
-func (e *Events) parse(p []byte) Heard {
-	h := Heard{Out: e.spare[:0]}
+// parse passes the complete events in p through the session, and adds the result to h.
+func (e *Events) parse(h Heard, p []byte) Heard {
 	e.split.Feed(p)
 	for h.Cut == nil && h.End == nil {
 		event, tooLong := e.split.Next()

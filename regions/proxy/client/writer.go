@@ -1,10 +1,12 @@
 package client
 
 import (
-	"net"
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 )
 
 // writeStep is the number of bytes that a client must accept to restart the
@@ -16,7 +18,8 @@ const writeStep = 1 << 10
 // stream. Time between writes does not count.
 type Writer struct {
 	http.ResponseWriter
-	ctl   *http.ResponseController
+	ctl   http.ResponseController
+	timer deadlines.Setter // sets the deadlines that ctl would
 	stall time.Duration
 	Begun bool // the response headers were written
 
@@ -29,11 +32,11 @@ type Writer struct {
 
 // NewWriter returns a Writer. stall is how long the client may take to accept each KiB.
 func NewWriter(w http.ResponseWriter, stall time.Duration) *Writer {
-	return &Writer{ResponseWriter: w, ctl: http.NewResponseController(w), stall: stall}
+	return &Writer{ResponseWriter: w, ctl: *http.NewResponseController(w), timer: deadlines.Of(w), stall: stall}
 }
 
 // Control returns the controller of the underlying writer.
-func (w *Writer) Control() *http.ResponseController { return w.ctl }
+func (w *Writer) Control() *http.ResponseController { return &w.ctl }
 
 // Unwrap lets http.ResponseController reach the server's writer.
 func (w *Writer) Unwrap() http.ResponseWriter { return w.ResponseWriter }
@@ -101,13 +104,13 @@ func (w *Writer) Extend() {
 		w.due, w.wait = writeStep, w.stall
 	}
 	w.since = time.Now()
-	_ = w.ctl.SetWriteDeadline(w.since.Add(w.wait))
+	_ = w.timer.SetWriteDeadline(w.since.Add(w.wait))
 }
 
 // Lift clears the write deadline.
 func (w *Writer) Lift() {
 	w.wait -= time.Since(w.since)
-	_ = w.ctl.SetWriteDeadline(time.Time{})
+	_ = w.timer.SetWriteDeadline(time.Time{})
 }
 
 // Reset aborts the connection with a TCP reset. An HTTP/1.0 client reads until the connection
@@ -118,16 +121,8 @@ func (w *Writer) Reset() {
 		return // the server will close it
 	}
 	// Bypass TLS, whose close_notify would look like a clean end.
-	for {
-		if tcp, ok := conn.(interface{ SetLinger(int) error }); ok {
-			_ = tcp.SetLinger(0)
-			break
-		}
-		wrapper, ok := conn.(interface{ NetConn() net.Conn })
-		if !ok {
-			break
-		}
-		conn = wrapper.NetConn()
+	if tcp, ok := sock.Find[interface{ SetLinger(int) error }](conn); ok {
+		_ = tcp.SetLinger(0)
 	}
 	_ = conn.Close()
 }

@@ -21,7 +21,7 @@ import (
 const (
 	// idleConns bounds the idle connections per pod. It exceeds the number of requests that one GPU
 	// runs at once, so every connection can be kept for reuse.
-	idleConns = 128
+	idleConns = 1024
 	// idleFor is the idle timeout toward pods. It can be short, because under load a connection is
 	// reused within milliseconds. It must be short, because Triton's OpenAI frontend closes idle
 	// connections after 5 s, and a stopping pod waits for its idle connections to close.
@@ -210,6 +210,9 @@ func (c *Conn) Write(p []byte) (int, error) {
 	c.wrote.Add(int64(n - len(p)))
 	return n, err
 }
+
+// NetConn returns the underlying connection.
+func (c *Conn) NetConn() net.Conn { return c.Conn }
 
 // Wrote returns the number of bytes written.
 func (c *Conn) Wrote() int64 { return c.wrote.Load() }

@@ -20,6 +20,7 @@ var doneMark = []byte("[DONE]")
 // concurrent use.
 type Session struct {
 	progress
+	frame   frame
 	request *request
 	strip   []string // fields of events that the client did not ask for
 
@@ -117,6 +118,9 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	}
 	s.sawEvent = true
 	e := sse.Parse(event)
+	if !e.Silent {
+		s.dropFrame()
+	}
 	if s.Probing() {
 		return nil, s.probeEvent(e)
 	}
@@ -161,6 +165,7 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 		s.disable(a.other)
 	}
 	data := s.rewrite(o, a)
+	s.keepFrame(event, e, o, a)
 	s.counted = s.counted || s.finish != "" && !isEmpty(o.value("usage"))
 	switch {
 	case data == nil:
@@ -168,9 +173,14 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	case bytes.Equal(data, e.Data):
 		return event, nil
 	case e.To > 0:
-		return slices.Concat(event[:e.From], data, event[e.To:]), nil
+		return replaceData(event, e, data), nil
 	}
 	return sse.Append(nil, bytes.ReplaceAll(data, []byte("\n"), []byte(" "))), nil
+}
+
+// replaceData returns a copy of an event with one data line, in which that line has other data.
+func replaceData(event []byte, e sse.Event, data []byte) []byte {
+	return slices.Concat(event[:e.From], data, event[e.To:])
 }
 
 // Skip records that output bypassed Event, such as an oversized event. It disables resumption.
@@ -180,7 +190,7 @@ func (s *Session) Skip() { s.disable(ReasonEvent) }
 func (s *Session) rewrite(o object, a decodedEvent) []byte {
 	inner, outer := make([]change, 0, 8), make([]change, 0, 8) // on the stack
 	if a.silent {                                              // an event without text, such as OpenAI's usage chunk
-		return o.with(s.repeat(o)...)
+		return o.with(s.matchFirstPod(o)...)
 	}
 	a.last = s.final
 	if s.kept.input == nil {
@@ -216,15 +226,20 @@ func (s *Session) rewrite(o object, a decodedEvent) []byte {
 			outer = append(outer, change{s.request.dialect.tokens, count(reported)})
 		}
 	}
-	outer = append(outer, s.repeat(o)...)
-	for _, field := range s.strip {
-		outer = append(outer, change{field, nil})
-	}
+	outer = s.appendStripped(append(outer, s.matchFirstPod(o)...))
 	data := s.request.dialect.join(o, a, inner, outer)
 	if !d.choices || text != "" {
 		s.saveTemplate(data)
 	}
 	return data
+}
+
+// appendStripped appends the changes that remove the fields that the client did not ask for.
+func (s *Session) appendStripped(changes []change) []change {
+	for _, field := range s.strip {
+		changes = append(changes, change{field, nil})
+	}
+	return changes
 }
 
 // delta reduces a cumulative event to its new text.
@@ -256,8 +271,8 @@ func (s *Session) full(pod, text string) string {
 	return s.prefix + s.pod[:s.sent]
 }
 
-// repeat returns the changes that make a later pod's event consistent with the first pod's.
-func (s *Session) repeat(o object) []change {
+// matchFirstPod returns the changes that make a later pod's event consistent with the first pod's.
+func (s *Session) matchFirstPod(o object) []change {
 	d := s.request.dialect
 	if d.choices && s.template == nil && (s.length == 0 || s.reason == "") {
 		// Record the ID that later pods must repeat. Until text is sent, a retry may still replace
@@ -325,7 +340,7 @@ func (s *Session) saveTemplate(data []byte) {
 // to another without calling Continue again. For an OpenAI stream the body is a probe; see
 // [Session.Probing].
 func (s *Session) Continue(now time.Time) ([]byte, error) {
-	if s.done {
+	if s.dropFrame(); s.done {
 		return nil, ErrComplete
 	}
 	ended := s.finish != ""

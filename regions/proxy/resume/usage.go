@@ -52,13 +52,18 @@ func (s *Session) meterEvent(o object, size int) {
 	}
 	s.meter.Event(size)
 	if d := s.request.dialect; d == nil || !d.choices {
-		input, _ := asCount(o.value("num_input_tokens"))
-		output, _ := asCount(o.value("num_output_tokens"))
-		s.meter.Step(input, output)
+		s.meter.Step(stepCounts(o))
 	}
 	if !isEmpty(o.value("usage")) || o.value("timings") != nil {
 		s.meter.Document(o.text)
 	}
+}
+
+// stepCounts returns the token counts in an event of Triton, or 0 for those that it lacks.
+func stepCounts(o object) (input, output int) {
+	input, _ = asCount(o.value("num_input_tokens"))
+	output, _ = asCount(o.value("num_output_tokens"))
+	return input, output
 }
 
 // outputSize returns the approximate bytes of output in an event that the dialect cannot decode.

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package sock
+
+func watchHangup(*conn) bool { return false }
+
+func forgetHangup(*conn) {}
