@@ -150,10 +150,10 @@ linters:
               desc: for tests only
         frames:
           list-mode: lax
-          files: ["$all", "!**/simulations/abuse/*_test.go", "!**/regions/agent/*_test.go"]
+          files: ["$all", "!**/simulations/abuse/*_test.go", "!**/regions/agent/*_test.go", "!**/regions/internal/unary/**"]
           deny:
             - pkg: golang.org/x/net/http2
-              desc: net/http speaks HTTP/2, with and without TLS (http.Protocols)
+              desc: net/http speaks HTTP/2, with and without TLS (http.Protocols); regions/internal/unary is the one exception
         kernel:
           list-mode: lax
           files: ["!**/dnsserver/datagram/**", "!**/simulations/wan/*_linux.go", "!**/simulations/wan/*_linux_test.go", "!**/regions/clients/*_linux.go", "!**/regions/internal/jsontext/*_amd64.go"]

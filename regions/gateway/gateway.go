@@ -235,6 +235,9 @@ func (g *Gateway) SetPolicy(p Policy) {
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor == 2 {
 		growStack()
+		lazy := deadlines.NewLazy(w)
+		defer lazy.Finish()
+		w = lazy
 	}
 	v := &requestState{recorder: recorder{ResponseWriter: w}, deadlines: deadlines.Of(w), begun: g.opts.Now(), release: func() {}}
 	defer func() { v.release() }()

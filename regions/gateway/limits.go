@@ -64,11 +64,11 @@ func describeLimit(l quota.Limits, which quota.Reason) string {
 // setAllowance sets the headers in which OpenAI's API reports limits. It replaces those of a pod,
 // which describe the gateway's own credential rather than the client's key.
 func setAllowance(h http.Header, d *quota.Decision) {
+	values := make([]string, 0, 6) // one allocation for all
 	set := func(a quota.Allowance, limit, remaining, reset string) {
 		if a.Limit > 0 {
-			h[limit] = []string{strconv.FormatInt(a.Limit, 10)}
-			h[remaining] = []string{strconv.FormatInt(a.Remaining, 10)}
-			h[reset] = []string{a.Reset.String()}
+			values = append(values[len(values):], strconv.FormatInt(a.Limit, 10), strconv.FormatInt(a.Remaining, 10), a.Reset.String())
+			h[limit], h[remaining], h[reset] = values[0:1:1], values[1:2:2], values[2:3:3]
 		}
 	}
 	set(d.Requests, "X-Ratelimit-Limit-Requests", "X-Ratelimit-Remaining-Requests", "X-Ratelimit-Reset-Requests")

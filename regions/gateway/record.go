@@ -151,7 +151,9 @@ func (g *Gateway) logRequest(level slog.Level, v *requestState, r *http.Request)
 	if rec.Skipped > 0 {
 		attrs = append(attrs, slog.Int("skipped", rec.Skipped))
 	}
-	g.log.LogAttrs(context.Background(), level, "request", attrs...)
+	line := slog.NewRecord(time.Now(), level, "request", 0) // Logger.LogAttrs would walk the stack for the caller
+	line.AddAttrs(attrs...)
+	_ = g.log.Handler().Handle(context.Background(), line) // there is nowhere to report an error
 }
 
 // refused notes in the record that the gateway itself rejected the request with the given status.

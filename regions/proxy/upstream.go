@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
+	"github.com/rhumb-lb/rhumb/regions/internal/unary"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
@@ -74,6 +75,9 @@ func (a *attempt) transmit(to link.Target, req *http.Request) (*http.Response, e
 	if a.usesKeepAlive() {
 		a.connected, a.conn = false, nil
 		return links.Pods().Do(a.ctx, req, http1.Options{Fresh: to.Fresh, MaxIdle: a.maxIdle(), Trace: t})
+	}
+	if to.GRPC && !to.Region && !to.Fresh && to.Whole && !a.x.duplex() && unary.Fits(req) {
+		return links.Calls().Do(a.ctx, req, t)
 	}
 	if _, ok := req.Header["User-Agent"]; !ok {
 		req.Header["User-Agent"] = nil // or net/http would send its own

@@ -9,10 +9,12 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"hash"
 	"math"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -97,6 +99,7 @@ func (k *Key) Bound() []regions.ID {
 type Ring struct {
 	pepper []byte
 	keys   map[string]*Key
+	macs   sync.Pool // of hash.Hash, keyed with pepper
 }
 
 // New returns a Ring of keys hashed with pepper, which must be HashSize bytes long. The error
@@ -156,9 +159,20 @@ func (r *Ring) Check(token string) (*Key, bool) {
 	if k != nil {
 		want = k.Hash
 	}
-	got := Hash(r.pepper, secret)
+	got := r.hash(secret)
 	ok := hmac.Equal(got[:], want[:])
 	return k, ok && shaped && k != nil
+}
+
+// hash is like [Hash], but reuses the keyed state, which halves the work.
+func (r *Ring) hash(secret string) [HashSize]byte {
+	mac, ok := r.macs.Get().(hash.Hash)
+	if !ok {
+		mac = hmac.New(sha256.New, r.pepper)
+	}
+	defer r.macs.Put(mac)
+	mac.Reset()
+	return sum(mac, secret)
 }
 
 // Named returns the key with the given ID, or nil. Use it only for keys that were verified
@@ -176,7 +190,10 @@ func split(token string) (id, secret string, ok bool) {
 
 // Hash returns the stored form of a secret.
 func Hash(pepper []byte, secret string) [HashSize]byte {
-	mac := hmac.New(sha256.New, pepper)
+	return sum(hmac.New(sha256.New, pepper), secret)
+}
+
+func sum(mac hash.Hash, secret string) [HashSize]byte {
 	_, _ = mac.Write([]byte(secret)) // never fails
 	return [HashSize]byte(mac.Sum(nil))
 }

@@ -160,10 +160,10 @@ type wrapper interface {
 	CloseWrite() error
 }
 
-// replay returns a checked connection that yields unread before the bytes of c. The head that they begin
-// must be complete by headBy, unless that is zero.
-func replay(c net.Conn, unread []byte, headBy time.Time) net.Conn {
-	r := heads.Check(&replayConn{Conn: c, unread: unread, headBy: headBy})
+// replay returns a checked connection that reads c through in. The head that is unread there must be
+// complete by headBy, unless that is zero.
+func replay(c net.Conn, in input, headBy time.Time) net.Conn {
+	r := heads.Check(&replayConn{Conn: c, in: in, headBy: headBy})
 	if s, ok := c.(secure); ok {
 		return struct {
 			wrapper
@@ -175,7 +175,7 @@ func replay(c net.Conn, unread []byte, headBy time.Time) net.Conn {
 
 type replayConn struct {
 	net.Conn
-	unread []byte
+	in     input
 	headBy time.Time // zero once the first head has been read
 }
 
@@ -192,15 +192,14 @@ func (c *replayConn) SetReadDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
+// Read keeps buffering, because net/http's HTTP/2 server reads twice for every frame.
 func (c *replayConn) Read(p []byte) (int, error) {
-	if c.unread == nil {
-		return c.Conn.Read(p)
+	if len(p) > 0 && len(p) < sock.BufferSize {
+		if err := c.in.fill(); err != nil {
+			return 0, err
+		}
 	}
-	n := copy(p, c.unread)
-	if c.unread = c.unread[n:]; len(c.unread) == 0 {
-		c.unread = nil
-	}
-	return n, nil
+	return c.in.Read(p)
 }
 
 // NetConn returns the underlying connection.

@@ -73,7 +73,7 @@ func (c *serverConn) serve() {
 			if strings.HasPrefix(head, "PRI * HTTP/2.0") {
 				sock.Coalesce(c.conn)
 			}
-			c.fallback.pass(replay(c.conn, c.in.unread(), headBy))
+			c.fallback.pass(replay(c.conn, c.in, headBy))
 			return
 		}
 		c.in.discard(len(head))

@@ -7,7 +7,6 @@ package usagefile
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -74,15 +73,14 @@ func Open(o Options) (*File, error) {
 
 // Add queues a record for writing and adds it to the totals.
 func (f *File) Add(r *usage.Record) {
-	line, err := json.Marshal(r)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.Ledger.Add(r)
-	if err != nil || len(f.pending)+len(line) >= maxPending {
+	if len(f.pending) >= maxPending {
 		f.dropped.Inc()
 		return
 	}
-	f.pending = append(append(f.pending, line...), '\n')
+	f.pending = appendRecord(f.pending, r)
 }
 
 // Run writes records until ctx is canceled. A write that fails is logged and tried again.
@@ -136,7 +134,7 @@ func (f *File) flush() error {
 	}
 	f.mu.Lock()
 	lines := f.pending
-	f.pending = nil
+	f.pending = make([]byte, 0, len(lines)+len(lines)/8) // growing it would copy the records again and again
 	var totals *usage.Page
 	if f.stale || f.size+int64(len(lines)) >= f.opts.MaxSize {
 		totals = new(f.Ledger.All())

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/internal/sock"
+	"github.com/rhumb-lb/rhumb/regions/internal/unary"
 )
 
 const (
@@ -64,6 +65,7 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 // detects vanished hosts instead; see [Dialer].
 type Links struct {
 	pods      *http1.Transport
+	calls     *unary.Transport
 	pooled    *http.Transport // HTTP/1.1, to regions
 	fresh     *http.Transport // like pooled, with one connection per request
 	secure    *http.Transport // TLS with protocol negotiation, to regions
@@ -82,6 +84,7 @@ func New(o Options) *Links {
 	l := &Links{pods: &http1.Transport{
 		Dial: countingDialer(o, o.DialPod), IdleConns: idleConns, IdleTimeout: idleFor, MaxHead: maxResponseHeaders,
 	}}
+	l.calls = &unary.Transport{Dial: countingDialer(o, o.DialPod), IdleTimeout: idleFor, MaxHead: maxResponseHeaders}
 	l.pooled, l.fresh = newTransport(o, o.Dial), newTransport(o, o.Dial)
 	l.pooled.Protocols.SetHTTP1(true)
 	l.fresh.Protocols.SetHTTP1(true)
@@ -118,6 +121,9 @@ type Target struct {
 // Pods returns the transport for HTTP/1.1 requests to pods.
 func (l *Links) Pods() *http1.Transport { return l.pods }
 
+// Calls returns the transport for unary gRPC calls to pods, if their body is in memory.
+func (l *Links) Calls() *unary.Transport { return l.calls }
+
 // To returns the transport for a target. For HTTP/1.1 to a pod, prefer [Links.Pods], which is faster and
 // uses Options.DialPod.
 func (l *Links) To(t Target) *http.Transport {
@@ -146,6 +152,7 @@ func (l *Links) To(t Target) *http.Transport {
 // CloseIdle closes the connections that no request uses.
 func (l *Links) CloseIdle() {
 	l.pods.CloseIdle()
+	l.calls.CloseIdle()
 	for _, t := range []*http.Transport{l.pooled, l.secure, l.plain, l.grpc, l.grpcTLS} {
 		t.CloseIdleConnections()
 	}
@@ -241,6 +248,9 @@ var notBegun = [...]string{"REFUSED_STREAM", "graceful shutdown GOAWAY"}
 
 // Begun wraps a round trip error with ErrNotBegun if the request was not processed.
 func Begun(err error) error {
+	if errors.Is(err, unary.ErrRefused) {
+		return fmt.Errorf("%w: %w", ErrNotBegun, err)
+	}
 	text := err.Error()
 	if strings.HasPrefix(text, "http2: server sent GOAWAY and closed") { // this message quotes text from the peer, which must not be matched
 		return err
