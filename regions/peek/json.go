@@ -127,7 +127,9 @@ func (o *Object) Write(p []byte) (int, error) {
 		// The bytes belong to the prompt if the scanner was inside it either before or after this
 		// step. Checking both includes the prompt's first and last bytes.
 		if prompt || o.prompt {
-			o.Prompt = append(o.Prompt, p[n:n+min(used, o.Keep-len(o.Prompt))]...)
+			if len(o.Prompt) < o.Keep {
+				o.Prompt = append(o.Prompt, p[n:n+min(used, o.Keep-len(o.Prompt))]...)
+			}
 			o.PromptSize += used
 			if o.PromptTo != nil {
 				_, _ = o.PromptTo.Write(p[n : n+used])
@@ -317,9 +319,10 @@ func (o *Object) text(p []byte) int {
 
 func (o *Object) keep(p []byte) {
 	o.truncated = o.truncated || len(p) > o.room
-	p = p[:min(len(p), o.room)]
-	o.raw = append(o.raw, p...)
-	o.room -= len(p)
+	if p = p[:min(len(p), o.room)]; len(p) > 0 {
+		o.raw = append(o.raw, p...)
+		o.room -= len(p)
+	}
 }
 
 // escaped reads what follows a backslash.
