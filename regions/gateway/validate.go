@@ -121,16 +121,16 @@ func normalize(raw string) (string, bool) {
 	return p, clean == p
 }
 
-// isPlainPath reports whether a path consists of nonempty segments of lowercase letters, digits, hyphens
-// and underscores, as nearly all do.
+// isPlainPath reports whether a path consists of nonempty segments of letters, digits, hyphens, underscores
+// and dots, none of which begins with a dot. Nearly all paths do.
 func isPlainPath(path string) bool {
-	last := byte(0)
+	last := byte('x')
 	for _, c := range []byte(path) {
-		word := c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '-' || c == '_'
-		if word && last == 0 || !word && (c != '/' || last == '/') {
+		word := c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '0' && c <= '9' || c == '-' || c == '_'
+		if !word && (c != '/' && c != '.' || last == '/') {
 			return false
 		}
 		last = c
 	}
-	return last != 0
+	return strings.HasPrefix(path, "/")
 }

@@ -8,7 +8,8 @@
 //   - destination.go: queueing for a pod, or spilling over by one hop.
 //   - attempt.go, upstream.go, outcome.go: sending once, and reporting the outcome exactly once.
 //   - relay.go, headers.go: copying the response to the client.
-//   - stream.go, resume.go: relaying a stream, and continuing it on another pod.
+//   - stream.go, resume.go: relaying a stream, and continuing it on another pod. follow.go is the loop
+//     that most tokens take.
 //
 // A client's faults never count against a pod: malformed bodies, disconnects
 // and stalls end as [regions.EndClientGone].

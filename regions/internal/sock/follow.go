@@ -50,7 +50,7 @@ func (c *conn) follow(use func(p []byte) bool) error {
 		for again := err == nil; again; again = d.end(err) {
 			err = c.raw.Read(try)
 		}
-		if err = c.failure(d, err); err != nil {
+		if err := c.failure(d, err); err != nil {
 			return err
 		}
 		if d.n == 0 {

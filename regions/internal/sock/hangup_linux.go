@@ -75,7 +75,7 @@ func reportHangups(epoll uintptr) (done bool) {
 	var events [32]syscall.EpollEvent
 	for {
 		n, err := syscall.EpollWait(int(epoll), events[:], 0)
-		if n <= 0 && err != syscall.EINTR { //nolint:errorlint // package syscall returns the bare number
+		if n <= 0 && err != syscall.EINTR {
 			return false
 		}
 		hangups.Lock()

@@ -52,10 +52,36 @@ func newRig(t *testing.T, serve func(net.Conn)) *rig {
 	return r
 }
 
-// serving returns a rig in front of Go's HTTP/2 server, with small limits.
+// oneConn is a listener that accepts one connection, and then waits until it is closed.
+type oneConn struct {
+	net.Listener
+	conns chan net.Conn
+}
+
+func (l oneConn) Accept() (net.Conn, error) {
+	if c, ok := <-l.conns; ok {
+		return c, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (oneConn) Close() error { return nil }
+
+// serving returns a rig in front of net/http's server, with small limits.
 func serving(t *testing.T, h http.HandlerFunc) *rig {
-	s := &http2.Server{MaxConcurrentStreams: 3, MaxUploadBufferPerStream: 64 << 10, MaxUploadBufferPerConnection: 64 << 10}
-	return newRig(t, func(c net.Conn) { s.ServeConn(c, &http2.ServeConnOpts{Handler: h}) })
+	return newRig(t, func(c net.Conn) {
+		l := oneConn{conns: make(chan net.Conn, 1)}
+		l.conns <- c
+		ended := sync.OnceFunc(func() { close(l.conns) })
+		s := &http.Server{Handler: h, Protocols: new(http.Protocols), ConnState: func(_ net.Conn, state http.ConnState) {
+			if state == http.StateClosed {
+				ended()
+			}
+		}}
+		s.Protocols.SetUnencryptedHTTP2(true)
+		s.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: 3, MaxReceiveBufferPerStream: 64 << 10, MaxReceiveBufferPerConnection: 64 << 10}
+		_ = s.Serve(l)
+	})
 }
 
 func (r *rig) call(ctx context.Context, body string) (*http.Response, string, error) {

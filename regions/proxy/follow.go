@@ -1,0 +1,52 @@
+package proxy
+
+import (
+	"github.com/rhumb-lb/rhumb/regions/internal/http1"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
+)
+
+// follow is a cheaper loop of step and sendEvents, for a pod's plain HTTP/1.1 response. It returns when the
+// response ends or is interrupted, or false at once for any other kind of response.
+func (s *stream) follow() bool {
+	body, ok := s.from.(answerBody)
+	if !ok || !s.relaying {
+		return false
+	}
+	chunks, ok := body.a.body.(*http1.Chunks)
+	if !ok {
+		return false
+	}
+	// The shortcut gets by without the stream, the attempt and the exchange. A token's cost is mostly that of
+	// bringing memory back into the CPU's cache.
+	events, _ := s.Answer.(*answer.Events)
+	w, watchdog, limit, read := s.x.w, body.a.watchdog, s.x.limits.Token, new(0)
+	s.buf = nil
+	body.await()
+	last, err := chunks.Follow(func(p []byte) bool {
+		if events != nil {
+			if out, rest := events.Repeat(p); len(out) > 0 {
+				watchdog.Pause()
+				if *read += len(p) - len(rest); w.Send(out) != nil {
+					s.end = w.Failed()
+					return false
+				}
+				if p = rest; len(p) == 0 {
+					watchdog.Wait(limit, errStalled)
+					return true
+				}
+			}
+		}
+		if s.hear(p, body.received(p, nil)); s.cut == nil && s.end == nil {
+			s.out, s.end = nil, s.x.sendEvents(s.out)
+		}
+		if s.cut != nil || s.end != nil {
+			return false
+		}
+		body.await()
+		return true
+	})
+	if body.a.read += *read; err != nil {
+		s.hear(last, body.received(last, err))
+	}
+	return true
+}
