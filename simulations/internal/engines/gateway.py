@@ -180,7 +180,10 @@ def prepare(fleet: Fleet, options: argparse.Namespace) -> Site:
     # These limits are checked for every request, but never reached.
     limits = (f"--{name}=1000000000" for name in ("requests-per-minute", "tokens-per-minute"))
     fleet.key = fleet.keygen("key", "limited", "--keys", "limited.yaml", *limits)["token"]
-    fleet.start("pods", options.pod, *(f"{pod}:{port}" for pod in pods for port in (POD_PORT, GRPC_PORT, OPENAI_PORT)))
+    # A stream has 40 tokens per second, or fewer if all together would have more than 20,000.
+    interval = f"-interval={max(25, options.streams // 20)}ms"
+    addresses = [f"{pod}:{port}" for pod in pods for port in (POD_PORT, GRPC_PORT, OPENAI_PORT)]
+    fleet.start("pods", options.pod, interval, *addresses)
     wait_for_port(fleet, pods[-1], OPENAI_PORT)
     return Site(fleet, host, pods, options.tls)
 

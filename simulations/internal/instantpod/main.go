@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,8 +13,10 @@ import (
 	"time"
 )
 
-// A stream has 100 tokens at 40 per second, a typical rate for one sequence.
-const tokens, tokenInterval = 100, 25 * time.Millisecond
+// tokens is the length of a stream.
+const tokens = 100
+
+var tokenInterval = flag.Duration("interval", 25*time.Millisecond, "time between the tokens of a stream")
 
 const (
 	chunk       = `data: {"id":"chatcmpl-0123456789abcdef","object":"chat.completion.chunk","created":1700000000,"model":"llama","choices":[%s]%s}` + "\n\n"
@@ -73,16 +76,17 @@ func stream(w http.ResponseWriter, event string) {
 	for range tokens - 1 {
 		_, _ = io.WriteString(w, event)
 		_ = http.NewResponseController(w).Flush()
-		time.Sleep(tokenInterval)
+		time.Sleep(*tokenInterval)
 	}
 }
 
 func main() {
+	flag.Parse()
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	failed := make(chan error)
-	for _, addr := range os.Args[1:] {
+	for _, addr := range flag.Args() {
 		go func() {
 			failed <- (&http.Server{Addr: addr, Handler: http.HandlerFunc(serve), Protocols: protocols}).ListenAndServe()
 		}()
