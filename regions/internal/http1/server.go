@@ -192,15 +192,7 @@ func (c *replayConn) SetReadDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-// Read keeps buffering, because net/http's HTTP/2 server reads twice for every frame.
-func (c *replayConn) Read(p []byte) (int, error) {
-	if len(p) > 0 && len(p) < sock.BufferSize {
-		if err := c.in.fill(); err != nil {
-			return 0, err
-		}
-	}
-	return c.in.Read(p)
-}
+func (c *replayConn) Read(p []byte) (int, error) { return c.in.Read(p) }
 
 // NetConn returns the underlying connection.
 func (c *replayConn) NetConn() net.Conn { return c.Conn }
