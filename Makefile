@@ -164,6 +164,9 @@ EVERYTHING := ./simulations/world ./simulations/wan ./simulations/live ./simulat
 # wait for real timers. A much larger value starves those tests until they time out.
 JOBS ?= $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 
+# Property tests draw the same cases in every run. RAPID_SEED=0 explores random ones.
+export RAPID_SEED ?= 1
+
 # -count=1: a cached "ok" is no proof that this machine passes. make lint runs vet.
 .PHONY: test
 test: build ## run all tests; JOBS=2 runs fewer packages at once
