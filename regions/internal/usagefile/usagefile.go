@@ -76,11 +76,11 @@ func (f *File) Add(r *usage.Record) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.Ledger.Add(r)
-	if len(f.pending) >= maxPending {
+	before := len(f.pending)
+	if f.pending = appendRecord(f.pending, r); len(f.pending) > maxPending {
+		f.pending = f.pending[:before]
 		f.dropped.Inc()
-		return
 	}
-	f.pending = appendRecord(f.pending, r)
 }
 
 // Run writes records until ctx is canceled. A write that fails is logged and tried again.
