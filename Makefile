@@ -167,10 +167,13 @@ JOBS ?= $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # Property tests draw the same cases in every run. RAPID_SEED=0 explores random ones.
 export RAPID_SEED ?= 1
 
+# Later packages compile while earlier ones run tests with real timers, which must get the CPU first.
+NICE := $(if $(shell command -v nice),-toolexec=nice)
+
 # -count=1: a cached "ok" is no proof that this machine passes. make lint runs vet.
 .PHONY: test
 test: build ## run all tests; JOBS=2 runs fewer packages at once
-	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -vet=off -p $(JOBS) $(EVERYTHING)
+	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test $(NICE) -count=1 -vet=off -p $(JOBS) $(EVERYTHING)
 
 # Installs a pinned CPU build of Triton, and Debian's python3 if it is missing.
 TRITON := .tools/triton
@@ -263,11 +266,15 @@ NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestRepla
 RACE_PACKAGES = go list -f '{{.Dir}}' $(EVERYTHING) | grep -vE '$(NO_RACE)' | \
 	while read -r dir; do if grep -qE '$(CONCURRENT)' "$$dir"/*.go; then echo ".$${dir\#"$$PWD"}"; fi; done
 
+# These packages only compute. Instrumented, their signatures and decompression starve whole fleets.
+UNINSTRUMENTED := compress/flate $(addprefix crypto/internal/fips140/,edwards25519/... nistec/... bigmod)
+
 # By default, every test binary built with -race sleeps for a second before it exits.
 .PHONY: race
 race: build ## run the concurrent tests under the race detector
 	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
-		go test -race -count=1 -vet=off -skip "^($$(echo $(NO_RACE_TESTS) | tr ' ' '|'))$$" $$($(RACE_PACKAGES))
+		go test $(NICE) -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -count=1 -vet=off \
+		-skip "^($$(echo $(NO_RACE_TESTS) | tr ' ' '|'))$$" $$($(RACE_PACKAGES))
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
 .PHONY: fuzz

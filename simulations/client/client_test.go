@@ -49,3 +49,24 @@ func TestWaitForFailover(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitForVictim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		recovers := time.Now().Add(Patience + time.Second)
+		lookups := []lookup{
+			{"ns1", func(context.Context) (regions.ID, error) { return Victim, nil }},
+			{"ns2", func(context.Context) (regions.ID, error) {
+				if time.Now().Before(recovers) {
+					return Heir, nil
+				}
+				return Victim, nil
+			}},
+		}
+		if err := waitForVictim(t.Context(), lookups); err == nil || !strings.Contains(err.Error(), "ns2 returned us-east") {
+			t.Errorf("before the recovery: %v", err)
+		}
+		if err := waitForVictim(t.Context(), lookups); err != nil || time.Now().Before(recovers) {
+			t.Errorf("returned %v after the recovery: %v", time.Since(recovers), err)
+		}
+	})
+}

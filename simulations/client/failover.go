@@ -51,23 +51,17 @@ func (c *Client) lookups() []lookup {
 	return out
 }
 
-// Failover injects a fault and measures, per director and for both DNS and redirects, the
-// time to the first of 20 consecutive polls that return a fallback region instead of
-// [Victim].
+// Failover waits until directors route to [Victim] and injects a fault. It measures, per director
+// and for both DNS and redirects, the time to the first of 20 consecutive polls that return a
+// fallback region instead.
 //
 // It polls directors directly, so it measures failure detection alone ("rhumb demo
 // --failover"). For the impact on clients, which includes DNS caching and spillover, see
 // FailoverTimes in package stage ("rhumb drill failover").
 func (c *Client) Failover(ctx context.Context, inject func() error, fallbacks ...regions.ID) ([]Measurement, error) {
 	lookups := c.lookups()
-	for _, x := range lookups {
-		got, err := x.resolve(ctx)
-		if err != nil {
-			return nil, fmt.Errorf("before the fault: %w", err)
-		}
-		if got != Victim {
-			return nil, fmt.Errorf("before the fault, %s returned %s, want %s", x.by, got, Victim)
-		}
+	if err := waitForVictim(ctx, lookups); err != nil {
+		return nil, fmt.Errorf("before the fault: %w", err)
 	}
 	at := time.Now()
 	if err := inject(); err != nil {
@@ -86,6 +80,23 @@ func (c *Client) Failover(ctx context.Context, inject func() error, fallbacks ..
 		})
 	}
 	return out, g.Wait()
+}
+
+// waitForVictim waits until every lookup returns Victim. One check is not enough, because a stalled
+// machine makes directors route around a healthy region for a moment.
+func waitForVictim(ctx context.Context, lookups []lookup) error {
+	return Until(ctx, func() error {
+		for _, x := range lookups {
+			got, err := x.resolve(ctx)
+			if err != nil {
+				return err
+			}
+			if got != Victim {
+				return fmt.Errorf("%s returned %s, want %s", x.by, got, Victim)
+			}
+		}
+		return nil
+	})
 }
 
 // waitForFailover polls until stablePolls consecutive answers avoid Victim. It returns the time of

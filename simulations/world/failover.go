@@ -30,7 +30,7 @@ func Failover(ctx context.Context, runs int, out io.Writer) error {
 func (x scenario) run(ctx context.Context) ([]client.Measurement, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w, err := NewAnywhere(ctx, Options{})
+	w, err := NewAnywhere(ctx, Options{noHoldDown: true}) // the region never recovers from the fault
 	if err != nil {
 		return nil, err
 	}

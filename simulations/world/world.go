@@ -49,7 +49,7 @@ type Options struct {
 	// Idle stops [Demo] from sending background traffic.
 	Idle bool
 
-	// noHoldDown disables flap damping, for tests. With damping, a recovered region regains
+	// noHoldDown disables flap damping. With damping, a recovered region regains
 	// its clients over 30 s, during which routing depends on timing and load.
 	noHoldDown bool
 }
