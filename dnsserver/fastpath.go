@@ -24,7 +24,8 @@ type workerState struct {
 	// once, instead of one by one, avoids contention between cores.
 	counter prometheus.Counter
 	replies int
-	cookie  []byte // reused buffer holding the latest reply cookie
+	cookie  []byte       // reused buffer holding the latest reply cookie
+	clients []netip.Addr // reused buffer for prefetching
 }
 
 // cachedName is a lower-case query name with the result of its static zone lookup.

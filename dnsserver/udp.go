@@ -65,6 +65,7 @@ func (s *Server) udpWorker(ctx context.Context, socket *datagram.Socket, shard i
 		}
 		start := time.Now()
 		worker.now = s.handler.now()
+		s.handler.prefetch(worker, messages)
 		for i := range messages {
 			m := &messages[i]
 			client, proxied := m.From.Addr(), false

@@ -12,6 +12,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net/netip"
+	"runtime"
 	"slices"
 	"time"
 
@@ -219,6 +220,37 @@ func (m *Map) Find(addr netip.Addr) (cell uint16, unit netip.Prefix, scope int) 
 	}
 	cell, scope = t.find(number(first))
 	return cell, unit, scope
+}
+
+// Prefetch brings the entries for addrs into the processor's cache. A lookup waits for two cache misses in
+// turn, in the index and in the steps. Short loops of independent loads let the misses of many addresses overlap.
+func (m *Map) Prefetch(addrs []netip.Addr) {
+	const group = 32
+	for some := range slices.Chunk(addrs, group) {
+		var lookups [group]struct {
+			steps []step
+			entry *uint32 // in the index
+			at    uint32  // in steps
+		}
+		all := lookups[:len(some)]
+		for i, addr := range some {
+			t := &m.v6
+			if addr = addr.Unmap(); addr.Is4() {
+				t = &m.v4
+			}
+			all[i].steps, all[i].entry = t.steps, &t.index[number(addr)>>t.unindexedBits()]
+		}
+		for i := range all {
+			all[i].at = *all[i].entry
+		}
+		var loaded step
+		for i := range all {
+			const line = 8 // steps per cache line
+			steps, at := all[i].steps, int(all[i].at)
+			loaded += steps[max(at-1, 0)] + steps[min(at-1+line, len(steps)-1)]
+		}
+		runtime.KeepAlive(loaded)
+	}
 }
 
 // Numbered returns the cells as indexed by [Map.Find]. Callers must not modify the slice.

@@ -293,6 +293,18 @@ func TestLocateDoesNotAllocate(t *testing.T) {
 	}
 }
 
+// TestPrefetchAcceptsAnyAddress covers both ends of both tables, in more than one group.
+func TestPrefetchAcceptsAnyAddress(t *testing.T) {
+	m, addrs := embedded(t), []netip.Addr{{}, netip.MustParseAddr("::ffff:81.2.69.1"), netip.MustParseAddr("fe80::1%eth0")}
+	for _, all := range []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")} {
+		addrs = append(addrs, all.Addr(), last(all))
+	}
+	addrs = slices.Repeat(addrs, 10)
+	if n := testing.AllocsPerRun(10, func() { m.Prefetch(addrs) }); n != 0 {
+		t.Errorf("%v allocations, want none", n)
+	}
+}
+
 func BenchmarkLocate(b *testing.B) {
 	m, r := embedded(b), rand.New(rand.NewPCG(7, 8))
 	addrs := make([]netip.Addr, 1<<12)

@@ -35,6 +35,9 @@ type answerer struct {
 // Generation implements dnsserver.Answerer.
 func (a *answerer) Generation() uint64 { return a.state.Load().gen + director.Turn(a.now()) }
 
+// Prefetch is called by the DNS server before it looks up a batch of clients.
+func (a *answerer) Prefetch(clients []netip.Addr) { a.state.Load().geo.Prefetch(clients) }
+
 // Lookup implements dnsserver.Answerer.
 func (a *answerer) Lookup(name string, client dnsserver.Client) (*dnsserver.Answer, uint8, dnsserver.Result) {
 	w := a.state.Load()
