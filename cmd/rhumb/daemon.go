@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -109,7 +110,13 @@ func (r role[O]) run(cmd *cobra.Command, file string, src config.Source) error {
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP) // register first: by default SIGHUP kills the process
 	defer signal.Stop(hangup)
-	cfg, k, err := r.load(cmd, file, src)
+	logTo := cmd.ErrOrStderr()
+	if _, isFile := logTo.(*os.File); isFile {
+		batched := telemetry.NewBatchWriter(logTo)
+		defer batched.Flush()
+		logTo = batched
+	}
+	cfg, k, err := r.load(logTo, file, src)
 	if err != nil {
 		return badInput{err}
 	}
@@ -137,7 +144,7 @@ func (r role[O]) run(cmd *cobra.Command, file string, src config.Source) error {
 }
 
 // load reads the configuration and sets up logging and metrics.
-func (r role[O]) load(cmd *cobra.Command, file string, src config.Source) (*config.Config, *daemonEnv, error) {
+func (r role[O]) load(logTo io.Writer, file string, src config.Source) (*config.Config, *daemonEnv, error) {
 	var warnings config.Problems
 	src.Serving, src.Warn = true, func(p config.Problem) { warnings = append(warnings, p) }
 	cfg, err := config.Load(file, src)
@@ -154,7 +161,7 @@ func (r role[O]) load(cmd *cobra.Command, file string, src config.Source) (*conf
 		return nil, nil, err
 	}
 	k.level.Set(level)
-	k.log, err = telemetry.NewLogger(cmd.ErrOrStderr(), k.level, cfg.Log.Format)
+	k.log, err = telemetry.NewLogger(logTo, k.level, cfg.Log.Format)
 	if err != nil {
 		return nil, nil, err
 	}
