@@ -139,7 +139,7 @@ def start_rhumb(features: bool, site: Site) -> None:
         {"name": pod, "models": [MODEL]} | {api: f"{pod}:{port}" for api, port in ports.items()} for pod in site.pods
     ]
     settings: dict[str, Any] = {
-        "models": [{"name": MODEL, "profile": "vllm", "slots": MAX_CONNECTIONS}],
+        "models": [{"name": MODEL, "profile": "vllm", "resume": "on", "slots": MAX_CONNECTIONS}],
         "limits": {"connections_per_client": MAX_CONNECTIONS},
     }
     if site.tls:
