@@ -10,8 +10,8 @@ const (
 	// In each batchPeriod, the first unbatchedLines lines are written at once. Only a busy access log has more.
 	batchPeriod    = 50 * time.Millisecond
 	unbatchedLines = 16
-	// maxBatch is the largest write that Linux keeps in one piece on a pipe.
-	maxBatch = 4096
+	// maxBatch is half the capacity of a pipe on Linux, so that a write seldom waits for the reader.
+	maxBatch = 32 << 10
 )
 
 // BatchWriter saves system calls by joining log lines while they arrive at a high rate. It delays a line
