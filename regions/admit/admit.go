@@ -65,8 +65,10 @@ func (a *Admission) offer(now time.Time, req *regions.Request, since time.Time, 
 	if t == nil {
 		return nil, nil, err
 	}
+	// Most requests never wait, so the channel is made only now. Offer does not end the ticket that it returns.
 	done := make(chan error, 1)
-	if t.end = func(_ time.Time, err error) { done <- err }; t.Polls() {
+	t.end = func(_ time.Time, err error) { done <- err }
+	if t.Polls() {
 		a.poll(req.Model)
 	}
 	return t, done, nil

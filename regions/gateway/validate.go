@@ -99,7 +99,7 @@ func validate(r *http.Request) (string, error) {
 // backslashes, control characters, encoded slashes or double encoding. A trailing slash is
 // significant.
 func normalize(raw string) (string, bool) {
-	if isPlainPath(raw) {
+	if isCleanPath(raw) {
 		return raw, true
 	}
 	if lower := strings.ToLower(raw); strings.Contains(lower, "%2f") || strings.Contains(lower, "%5c") || strings.Contains(raw, "#") {
@@ -121,9 +121,9 @@ func normalize(raw string) (string, bool) {
 	return p, clean == p
 }
 
-// isPlainPath reports whether a path consists of nonempty segments of letters, digits, hyphens, underscores
+// isCleanPath reports whether a path consists of nonempty segments of letters, digits, hyphens, underscores
 // and dots, none of which begins with a dot. Nearly all paths do.
-func isPlainPath(path string) bool {
+func isCleanPath(path string) bool {
 	last := byte('x')
 	for _, c := range []byte(path) {
 		word := c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '0' && c <= '9' || c == '-' || c == '_'

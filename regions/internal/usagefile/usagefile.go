@@ -134,7 +134,10 @@ func (f *File) flush() error {
 	}
 	f.mu.Lock()
 	lines := f.pending
-	f.pending = make([]byte, 0, len(lines)+len(lines)/8) // growing it would copy the records again and again
+	f.pending = nil
+	if !f.failing { // or else lines is a backlog, and is likely to be put back
+		f.pending = make([]byte, 0, len(lines)+len(lines)/8) // growing it would copy the records again and again
+	}
 	var totals *usage.Page
 	if f.stale || f.size+int64(len(lines)) >= f.opts.MaxSize {
 		totals = new(f.Ledger.All())
