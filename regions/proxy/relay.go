@@ -41,6 +41,11 @@ func (x *exchange) relay(res *http.Response) {
 		err = x.copyBody(res.Body, !unaryCall && (res.ContentLength < 0 || hasEvents(res.Header)))
 	}
 	if err != nil {
+		if res.ContentLength > 0 && x.w.Failed() == nil {
+			// The server may still hold the start of the response. A client that got nothing would take the
+			// connection for a stale one, and might repeat the request. The length shows that the rest is missing.
+			_ = x.w.FlushError() // the Writer records any error
+		}
 		// Outside a server, as when a test calls Forward, nothing would recover the panic.
 		if x.ctx.Value(http.ServerContextKey) != nil {
 			panic(http.ErrAbortHandler)

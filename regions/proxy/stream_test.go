@@ -175,8 +175,8 @@ func TestTruncatedFixedLengthResponse(t *testing.T) {
 		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler)
 	}))
-	if _, text, err := g.post("/v2/models/llama/generate", "{}"); !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("the client got %q and %v, want an unexpected end", text, err)
+	if _, text, err := g.post("/v2/models/llama/generate", "{}"); text != "half" || !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("the client got %q and %v, want what the pod sent and an unexpected end", text, err)
 	}
 	g.ended(regions.EndPodLost, 1)
 }
