@@ -166,7 +166,7 @@ agent:
   # How long a stopping agent keeps accepting requests while cached DNS answers expire.
   # linger: 25s
 
-  # Saves the keys' daily token counts. Only a standalone agent needs it.
+  # Saves the keys' daily token counts. Only an agent without directors needs it.
   # state_file: /var/lib/rhumb/agent.state   (for example)
 
   # The gateway.

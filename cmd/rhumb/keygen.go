@@ -43,6 +43,9 @@ func newKeygen() *cobra.Command {
 
 // memberRequest builds a certificate request from the flags.
 func memberRequest(role fleet.Role, name string, endpoints []string, slots, days int) (fleet.Request, error) {
+	if role == fleet.RoleRegion && len(endpoints) == 0 {
+		return fleet.Request{}, errors.New("a region certificate must allow at least one endpoint; add --endpoint https://HOST")
+	}
 	grant, err := parseGrant(endpoints, slots)
 	if err != nil {
 		return fleet.Request{}, err

@@ -30,6 +30,9 @@ func TestKeygen(t *testing.T) {
 		}
 	}
 	must("keygen", "fleet", "--out", dir)
+	if code, _, stderr := rhumb(t, "keygen", "region", "eu", "--fleet", ca, "--fleet-key", key); code != exitUsage || !strings.Contains(stderr, "add --endpoint") {
+		t.Errorf("a region without endpoints: exit %d: %s", code, stderr)
+	}
 	must("keygen", "region", "eu-west", "--fleet", ca, "--fleet-key", key, "--out", dir,
 		"--endpoint", "https://eu.example.com=192.0.2.1,2001:db8::1", "--endpoint", "http://192.0.2.2:8080", "--max-slots", "64")
 	must("keygen", "director", "ns1", "--fleet", ca, "--fleet-key", key, "--out", dir)

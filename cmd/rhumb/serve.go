@@ -201,6 +201,9 @@ func newServeLogger(w io.Writer) *slog.Logger {
 		case time.Time:
 			return slog.String(a.Key, v.Format(time.TimeOnly))
 		case error:
+			if a.Key == "err" && errors.Is(v, io.ErrUnexpectedEOF) {
+				break // a request failed, so the backend has passed its health checks and its URL is right
+			}
 			if hint := backendHint(v); hint != "" {
 				return slog.Group("", a.Key, v.Error(), "hint", hint)
 			}

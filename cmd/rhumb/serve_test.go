@@ -146,4 +146,11 @@ func TestServeLogAddsHints(t *testing.T) {
 	if !strings.Contains(out.String(), `msg=failed error="dial: connection refused" hint="start the backend`) {
 		t.Error(out.String())
 	}
+	for key, want := range map[string]bool{"error": true, "err": false} { // of a health check, and of a request
+		out.Reset()
+		newServeLogger(&out).Warn("failed", key, io.ErrUnexpectedEOF)
+		if strings.Contains(out.String(), "https://") != want {
+			t.Errorf("want a hint about TLS: %v: %s", want, out.String())
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -137,7 +138,7 @@ func (c *checker) keygen() string {
 	if c.cfg.Agent == nil {
 		return "rhumb keygen director NAME"
 	}
-	command := "rhumb keygen region " + c.cfg.Agent.Region
+	command := "rhumb keygen region " + cmp.Or(c.cfg.Agent.Region, "NAME")
 	for _, e := range c.cfg.Agent.Endpoints {
 		addrs := make([]string, len(e.Addresses))
 		for i, a := range e.Addresses {
