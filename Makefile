@@ -266,7 +266,7 @@ NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestRepla
 RACE_PACKAGES = go list -f '{{.Dir}}' $(EVERYTHING) | grep -vE '$(NO_RACE)' | \
 	while read -r dir; do if grep -qE '$(CONCURRENT)' "$$dir"/*.go; then echo ".$${dir\#"$$PWD"}"; fi; done
 
-# These packages only compute. Instrumented, their signatures and decompression starve whole fleets.
+# These packages only compute. With instrumentation they are slow enough to delay the health checks of a test fleet.
 UNINSTRUMENTED := compress/flate $(addprefix crypto/internal/fips140/,edwards25519/... nistec/... bigmod)
 
 # By default, every test binary built with -race sleeps for a second before it exits.
