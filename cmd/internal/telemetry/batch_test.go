@@ -41,7 +41,7 @@ func TestSlowLogIsNotDelayed(t *testing.T) {
 			if got := out.take(); !slices.Equal(got, []string{line}) {
 				t.Fatalf("line %d: wrote %q", i, got)
 			}
-			time.Sleep(7 * time.Millisecond)
+			<-time.After(7 * time.Millisecond)
 		}
 	})
 }
@@ -49,7 +49,7 @@ func TestSlowLogIsNotDelayed(t *testing.T) {
 func TestBurstIsJoinedInOrder(t *testing.T) {
 	for name, end := range map[string]func(*BatchWriter){
 		"flush": (*BatchWriter).Flush,
-		"timer": func(*BatchWriter) { time.Sleep(batchPeriod); synctest.Wait() },
+		"timer": func(*BatchWriter) { <-time.After(batchPeriod); synctest.Wait() },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out writeRecorder
