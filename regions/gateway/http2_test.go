@@ -446,6 +446,7 @@ func TestRefusalSparesTheConnection(t *testing.T) {
 				b.t.Fatalf("%v, %v", res, err)
 			}
 			_ = res.Body.Close()
+			synctest.Wait() // until the client has pooled the connection, or it would dial a spare one
 		}
 		want := 5
 		if way.Protocols.UnencryptedHTTP2() {

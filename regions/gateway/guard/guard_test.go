@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"net/netip"
 	"strings"
 	"sync"
@@ -448,24 +449,38 @@ func serve(t *testing.T, secure bool, l Limits, h http.HandlerFunc) *port {
 	return p
 }
 
-// client speaks one protocol and counts its connections.
-func (p *port) client(choose func(*http.Protocols)) (client *http.Client, dials func() int) {
+// client returns a client, and a function that counts the connections that have carried its requests.
+// Counting dials would not do: net/http sometimes opens a spare HTTP/2 connection and closes it unused.
+func (p *port) client(choose func(*http.Protocols)) (client *http.Client, used func() int) {
 	p.t.Helper()
-	var mu sync.Mutex
-	n := 0
-	way := &http.Transport{Protocols: new(http.Protocols), DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-		mu.Lock()
-		n++
-		mu.Unlock()
-		return new(net.Dialer).DialContext(ctx, network, addr)
-	}, TLSClientConfig: p.trust.Clone()}
+	way := &http.Transport{Protocols: new(http.Protocols), TLSClientConfig: p.trust.Clone()}
 	choose(way.Protocols)
 	p.t.Cleanup(way.CloseIdleConnections)
-	return &http.Client{Transport: way}, func() int {
-		mu.Lock()
-		defer mu.Unlock()
-		return n
-	}
+	counter := &connCounter{next: way, used: map[net.Conn]bool{}}
+	return &http.Client{Transport: counter}, counter.count
+}
+
+// connCounter is a transport that records the connections of its requests.
+type connCounter struct {
+	next *http.Transport
+	mu   sync.Mutex
+	used map[net.Conn]bool
+}
+
+func (c *connCounter) RoundTrip(r *http.Request) (*http.Response, error) {
+	return c.next.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.used[got.Conn] = true
+	}})))
+}
+
+func (c *connCounter) CloseIdleConnections() { c.next.CloseIdleConnections() }
+
+func (c *connCounter) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.used)
 }
 
 // eachProtocol runs a test over HTTP/1.1 and HTTP/2, with TLS and without.
@@ -503,7 +518,7 @@ func TestScheduledCloseIsGraceful(t *testing.T) {
 			}
 			_, _ = io.WriteString(w, "two")
 		})
-		client, dials := p.client(choose)
+		client, used := p.client(choose)
 		get := func(path string, fields ...string) *http.Response {
 			t.Helper()
 			r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, p.url+path, http.NoBody)
@@ -536,25 +551,25 @@ func TestScheduledCloseIsGraceful(t *testing.T) {
 		if old {
 			want = 2
 		}
-		if dials() != want {
-			t.Fatalf("%d connections, want %d", dials(), want)
+		if used() != want {
+			t.Fatalf("%d connections, want %d", used(), want)
 		}
 		p.guard.Leave("mistral", regions.Whole, 0)
 		p.guard.Leave("llama", regions.Whole, 0)
 		read(get("/", "Peer"))        // peer gateways are exempt
 		read(get("/", "Rhumb-Spill")) // closes the connection: the header alone does not make a peer
-		if dials() != want {
-			t.Errorf("%d connections, want still %d", dials(), want)
+		if used() != want {
+			t.Errorf("%d connections, want still %d", used(), want)
 		}
 		regionstest.Eventually(t, patience, func() bool {
 			read(get("/"))
-			return dials() == want+1
+			return used() == want+1
 		}, "the client opens another connection")
 		for range 3 {
 			read(get("/"))
 		}
-		if dials() != want+1 {
-			t.Errorf("%d connections, want %d: newer ones must stay open", dials(), want+1)
+		if used() != want+1 {
+			t.Errorf("%d connections, want %d: newer ones must stay open", used(), want+1)
 		}
 		close(more)
 		read(stream)
@@ -566,7 +581,7 @@ func TestScheduledCloseIsGraceful(t *testing.T) {
 func TestOldConnections(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, secure bool, choose func(*http.Protocols)) {
 		p := serve(t, secure, Limits{Age: time.Nanosecond}, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "fine") })
-		client, dials := p.client(choose)
+		client, used := p.client(choose)
 		for range 4 {
 			r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, p.url, http.NoBody)
 			if err != nil {
@@ -582,8 +597,8 @@ func TestOldConnections(t *testing.T) {
 			_ = res.Body.Close()
 			regionstest.Eventually(t, patience, func() bool { return p.guard.Connections() == 0 }, "the connection is closed")
 		}
-		if dials() != 4 {
-			t.Errorf("%d connections for four requests, want as many", dials())
+		if used() != 4 {
+			t.Errorf("%d connections for four requests, want as many", used())
 		}
 	})
 }
@@ -601,7 +616,7 @@ func TestResetsAreCut(t *testing.T) {
 				<-r.Context().Done()
 			}
 		})
-		client, dials := p.client(func(p *http.Protocols) { p.SetUnencryptedHTTP2(true) })
+		client, used := p.client(func(p *http.Protocols) { p.SetUnencryptedHTTP2(true) })
 		ask := func(path string, giveUp bool) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
@@ -619,18 +634,18 @@ func TestResetsAreCut(t *testing.T) {
 		for range 1000 {
 			ask("/", false)
 		}
-		if dials() != 1 {
-			t.Fatalf("%d connections for finished requests, want 1", dials())
+		if used() != 1 {
+			t.Fatalf("%d connections for finished requests, want 1", used())
 		}
 		if exempt {
 			for range 300 {
 				ask("/hang", true)
 			}
 		} else {
-			regionstest.Eventually(t, patience, func() bool { ask("/hang", true); return dials() > 1 }, "the connection is cut")
+			regionstest.Eventually(t, patience, func() bool { ask("/hang", true); return used() > 1 }, "the connection is cut")
 		}
-		if cut := testutil.ToFloat64(p.guard.metrics.closed.WithLabelValues("resets")); exempt == (cut > 0) || exempt && dials() != 1 {
-			t.Errorf("exempt %v: %v connections cut, %d dialled", exempt, cut, dials())
+		if cut := testutil.ToFloat64(p.guard.metrics.closed.WithLabelValues("resets")); exempt == (cut > 0) || exempt && used() != 1 {
+			t.Errorf("exempt %v: %v connections cut, %d used", exempt, cut, used())
 		}
 	}
 }
