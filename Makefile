@@ -316,8 +316,8 @@ $(APICHECK): .tools/go.mod .tools/go.sum .tools/apicheck/main.go
 	cd .tools && go build -o bin/apicheck ./apicheck
 
 .PHONY: compat
-compat: $(APICHECK) ## check compatibility with the last release
-	$(APICHECK) cmd/internal/compat/testdata/released/api.gz
+compat: $(APICHECK) ## check compatibility with every release
+	for api in cmd/internal/compat/testdata/*/api.gz; do $(APICHECK) "$$api" || exit; done
 	go test -count=1 ./cmd/internal/compat
 
 .PHONY: tidy

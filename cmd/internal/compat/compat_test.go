@@ -16,11 +16,26 @@ import (
 	"time"
 )
 
-const (
-	root     = "../../.."
-	input    = "testdata/input"
-	released = "testdata/released"
-)
+const root = "../../.."
+
+// release is the commit of a release. It names a folder in testdata, which holds the release's baselines.
+type release string
+
+// input returns the folder of the files that a user of the release could have written.
+func (r release) input() string { return filepath.Join("testdata", string(r), "input") }
+
+// files returns the folder of the files that the release's code wrote.
+func (r release) files() string { return filepath.Join("testdata", string(r), "files") }
+
+// releases returns all releases. While regenerate runs, there is only the one that it rewrites.
+func releases() (all []release) {
+	for _, e := range must(os.ReadDir("testdata")) {
+		if e.IsDir() {
+			all = append(all, release(e.Name()))
+		}
+	}
+	return all
+}
 
 var (
 	writeFixtures  = flag.Bool("write-fixtures", false, "write the fixture files (used by regenerate)")
@@ -91,20 +106,20 @@ func (f *facts) add(path string, v any) {
 // changedDefaults maps a released default to the one that replaces it. CHANGELOG.md announces each.
 var changedDefaults = map[string]string{"agent.zone.ttl = 20s": "agent.zone.ttl = 5s"}
 
-// baseline runs a subtest that requires observe to produce every line of name.txt.
-func baseline(t *testing.T, name string, observe func(*testing.T, *facts)) {
+// baseline runs a subtest that requires observe to produce every line of the release's name.txt.
+func (r release) baseline(t *testing.T, name string, observe func(*testing.T, *facts)) {
 	t.Helper()
-	t.Run(name, func(t *testing.T) {
+	t.Run(string(r)+"/"+name, func(t *testing.T) {
 		defer func() {
-			switch r := recover().(type) {
+			switch p := recover().(type) {
 			case nil:
 			case failure:
-				t.Error(r)
+				t.Error(p)
 			default:
-				panic(r)
+				panic(p)
 			}
 		}()
-		file := must(filepath.Abs(filepath.Join(released, name+".txt")))
+		file := must(filepath.Abs(filepath.Join("testdata", string(r), name+".txt")))
 		var got facts
 		observe(t, &got)
 		slices.Sort(got)
@@ -156,7 +171,7 @@ func run(t *testing.T, program string, args ...string) string {
 }
 
 // build returns the path of the rhumb command, which it builds unless "make test" already has. It
-// cannot use regionstest.Binary, because ./regenerate compiles this package in the released tree,
+// cannot use regionstest.Binary, because ./regenerate compiles this package in the tree of 0cb4fc6,
 // which lacks that helper.
 func build(t *testing.T) string {
 	t.Helper()

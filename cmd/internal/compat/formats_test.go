@@ -41,11 +41,19 @@ func TestFormats(t *testing.T) {
 		"certificates": readCertificates, "keys": readKeys, "messages": readMessages, "state": readState,
 		"journal": readJournal, "replay": readReplay, "config": readConfig, "pods": readPods, "drill": readDrill,
 	} {
-		baseline(t, name, func(t *testing.T, f *facts) {
-			enterCopy(t, input, released+"/files")
-			read(t, f)
-		})
+		for _, r := range releases() {
+			r.checkFormat(t, name, read)
+		}
 	}
+}
+
+// checkFormat runs read among copies of the release's files, and compares the result with a baseline.
+func (r release) checkFormat(t *testing.T, name string, read func(*testing.T, *facts)) {
+	t.Helper()
+	r.baseline(t, name, func(t *testing.T, f *facts) {
+		enterCopy(t, r.input(), r.files())
+		read(t, f)
+	})
 }
 
 func loadRoots() *fleet.Roots { return must(fleet.LoadRoots("fleet.pem")) }

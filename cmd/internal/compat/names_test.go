@@ -13,19 +13,25 @@ import (
 )
 
 func TestNames(t *testing.T) {
-	baseline(t, "config-keys", func(_ *testing.T, f *facts) { listKeys(f, "", reflect.TypeFor[config.Config]()) })
-	baseline(t, "metrics", listMetrics)
-	baseline(t, "make-targets", func(_ *testing.T, f *facts) {
-		for _, m := range regexp.MustCompile(`(?m)^([a-z][a-z0-9-]*):`).FindAllSubmatch(readFile(root+"/Makefile"), -1) {
-			f.addf("%s", m[1])
-		}
-	})
+	for _, r := range releases() {
+		r.baseline(t, "config-keys", func(_ *testing.T, f *facts) { listKeys(f, "", reflect.TypeFor[config.Config]()) })
+		r.baseline(t, "metrics", listMetrics)
+		r.baseline(t, "make-targets", listMakeTargets)
+	}
 }
 
 func TestBinary(t *testing.T) {
 	bin := build(t)
-	baseline(t, "commands", func(t *testing.T, f *facts) { listCommands(t, f, bin, nil) })
-	baseline(t, "routes", func(t *testing.T, f *facts) { requestRoutes(t, f, bin) })
+	for _, r := range releases() {
+		r.baseline(t, "commands", func(t *testing.T, f *facts) { listCommands(t, f, bin, nil) })
+		r.baseline(t, "routes", func(t *testing.T, f *facts) { requestRoutes(t, f, bin, r.input()+"/requests.txt") })
+	}
+}
+
+func listMakeTargets(_ *testing.T, f *facts) {
+	for _, m := range regexp.MustCompile(`(?m)^([a-z][a-z0-9-]*):`).FindAllSubmatch(readFile(root+"/Makefile"), -1) {
+		f.addf("%s", m[1])
+	}
 }
 
 func listKeys(f *facts, prefix string, typ reflect.Type) {

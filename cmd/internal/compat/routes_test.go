@@ -143,12 +143,12 @@ func (c *cluster) request(server, method, path, body string) string {
 	return fmt.Sprint(res.StatusCode)
 }
 
-// requestRoutes sends each request of requests.txt and records the result.
-func requestRoutes(t *testing.T, f *facts, bin string) {
+// requestRoutes sends each request in a file and records the result.
+func requestRoutes(t *testing.T, f *facts, bin, requests string) {
 	c := startCluster(t, bin)
 	conn := must(grpc.NewClient(net.JoinHostPort(c.host, "16003"), grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials())))
 	defer conn.Close()
-	for line := range strings.Lines(string(readFile(input + "/requests.txt"))) {
+	for line := range strings.Lines(string(readFile(requests))) {
 		fields := strings.Fields(line)
 		if len(fields) == 0 || fields[0] == "#" {
 			continue

@@ -34,7 +34,7 @@ func TestWriteFixtures(t *testing.T) {
 	}
 	bin := build(t)
 	drill := readFile(root + "/simulations/testdata/whole.yaml")
-	t.Chdir(released + "/files")
+	t.Chdir(releases()[0].files())
 	writeFile("whole.yaml", drill)
 	writeCertificates(t)
 	writeKeys(t, bin)
@@ -52,6 +52,13 @@ func sample[T any]() *T {
 	v, n := new(T), 0
 	fill(reflect.ValueOf(v).Elem(), &n, nil)
 	return v
+}
+
+// constrainedFields holds sample values for the fields that accept only certain ones. It selects them by name,
+// because not every release has them.
+var constrainedFields = map[string]any{
+	"TicketKey":  slices.Repeat([]byte{7}, 32),
+	"ExtraPaths": []string{"/v1/score"},
 }
 
 func fill(v reflect.Value, n *int, parents []reflect.Type) {
@@ -82,7 +89,9 @@ func fill(v reflect.Value, n *int, parents []reflect.Type) {
 		fill(v.Elem(), n, parents)
 	case reflect.Struct:
 		for field, value := range v.Fields() {
-			if field.IsExported() {
+			if valid, ok := constrainedFields[field.Name]; ok {
+				value.Set(reflect.ValueOf(valid))
+			} else if field.IsExported() {
 				fill(value, n, parents)
 			}
 		}
