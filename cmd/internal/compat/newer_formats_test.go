@@ -1,0 +1,132 @@
+//go:build !release_0cb4fc6
+
+package compat
+
+import (
+	"bytes"
+	"context"
+	"crypto/ed25519"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
+	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/quota/keeper"
+)
+
+// TestNewerFormats checks the formats that the first release does not have.
+func TestNewerFormats(t *testing.T) {
+	for _, r := range releases() {
+		if r == "0cb4fc6" {
+			continue
+		}
+		r.checkFormat(t, "init", readInitState)
+		r.checkFormat(t, "limits", readLimits)
+		r.checkFormat(t, "issuers", readIssuerKeys)
+	}
+}
+
+func TestWriteFixturesOfNewerFormats(t *testing.T) {
+	if !*writeFixtures {
+		t.Skip("run by the regenerate script")
+	}
+	t.Chdir(releases()[0].files())
+	writeInitState(t)
+	writeLimits(t)
+	writeIssuerKeys(t)
+}
+
+func writeInitState(t *testing.T) {
+	dir := t.TempDir()
+	must(scaffold.Run(dir, scaffold.Change{
+		Zone:      "example.test",
+		Namespace: "llm",
+		Image:     "registry.test/rhumb:1",
+		Routed:    new(true),
+		Models:    []string{"llama,host=chat,service=llama-pods,profile=vllm", "embed"},
+		Regions:   []string{"eu,location=aws/eu-west-1,address=192.0.2.10", "us,lat=39,lon=-77,host=us.gateway.test,model=llama"},
+		Directors: []string{"ns1,address=192.0.2.1,region=eu", "ns2,address=192.0.2.2"},
+	}, written))
+	writeFile(scaffold.StateFile, readFile(dir+"/"+scaffold.StateFile))
+}
+
+func readInitState(_ *testing.T, f *facts) { f.add("init", must(scaffold.Load("."))) }
+
+var dailyLimit = quota.Limits{TokensPerDay: 1000}
+
+func openLimits() *keeper.Keeper {
+	return keeper.New(keeper.Options{
+		Name:     "eu/a",
+		Path:     "limits",
+		Now:      clock,
+		Logger:   slog.New(slog.DiscardHandler),
+		Registry: prometheus.NewRegistry(),
+	})
+}
+
+// writeLimits saves the counts of a key that is over its daily limit, and a gossip message with such counts.
+func writeLimits(t *testing.T) {
+	k := openLimits()
+	grant, _ := k.Ledger.Admit(written, "spent", dailyLimit, 0)
+	grant.Use(written, 1234)
+	grant.End(written)
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	check(k.Run(stopped))
+
+	message := sample[quota.Message]()
+	message.Clock = message.Entries[0].Slots[0].At + 1
+	writeFile("usage.pb", must(wire.EncodeUsage(message)))
+}
+
+func readLimits(_ *testing.T, f *facts) {
+	ledger := openLimits().Ledger
+	f.add("daily", ledger.Daily(written))
+	for _, key := range []string{"spent", "unused"} {
+		grant, _ := ledger.Admit(written, key, dailyLimit, 0)
+		f.add(key+".admitted", grant != nil)
+	}
+	f.add("message", must(wire.DecodeUsage(readFile("usage.pb"))))
+}
+
+var corp = issuer.Issuer{Name: "corp", URL: "http://login.test", KeysURL: "http://login.test/keys", Audience: "rhumb"}
+
+// checkToken verifies the token fixture and returns its key's ID. It reaches the issuer through dial.
+func checkToken(t *testing.T, dial func() (net.Conn, error)) string {
+	v := issuer.New(issuer.Options{
+		Now:  clock,
+		Dial: func(context.Context, string, string) (net.Conn, error) { return dial() },
+	})
+	v.Set([]issuer.Issuer{corp}, "issuers.json")
+	return must(v.Check(t.Context(), string(readFile("issuer.token")), written)).ID
+}
+
+func writeIssuerKeys(t *testing.T) {
+	key := jose.JSONWebKey{KeyID: "1", Key: ed25519.NewKeyFromSeed(slices.Repeat([]byte{1}, ed25519.SeedSize))}
+	signer := must(jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: key}, nil))
+	claims := must(json.Marshal(map[string]any{"iss": corp.URL, "aud": corp.Audience, "sub": "ada", "exp": written.Add(time.Hour).Unix()}))
+	writeFile("issuer.token", []byte(must(must(signer.Sign(claims)).CompactSerialize())))
+
+	keys := must(json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}}))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.ServeContent(w, r, "keys.json", time.Time{}, bytes.NewReader(keys))
+	}))
+	defer server.Close()
+	checkToken(t, func() (net.Conn, error) { return net.Dial("tcp", server.Listener.Addr().String()) })
+}
+
+func readIssuerKeys(t *testing.T, f *facts) {
+	f.add("key.ID", checkToken(t, func() (net.Conn, error) { return nil, errors.New("the issuer is down") }))
+}
