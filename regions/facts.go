@@ -48,4 +48,7 @@ type PodLoad struct {
 	Pod      PodID
 	Model    ModelName
 	InFlight uint32
+	// Starting is how many of those requests are streams that await their first token, and
+	// Prefill is the number of prompt bytes that the pod must read for them.
+	Starting, Prefill uint32
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"hash/fnv"
+	"math"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -20,6 +21,8 @@ type PodLoad struct {
 	Pod      uint32
 	Model    regions.ModelName
 	InFlight uint32
+	// Starting and Prefill are as in [regions.PodLoad]. Older agents do not report them.
+	Starting, Prefill uint32
 }
 
 // PodHash returns the hash that identifies a pod in a PODS record.
@@ -41,6 +44,13 @@ func EncodePods(region regions.ID, loads []regions.PodLoad) ([]byte, error) {
 // maxPrefixes bounds the prefix keys in one PODS payload, which then take 8 KiB.
 const maxPrefixes = 1024
 
+// prefillUnit is the unit in which prompt bytes are sent. A prompt of up to 8,000 tokens then takes
+// one byte, so the report for a hundred busy pods still fits in a packet.
+const (
+	prefillUnit     = 256
+	maxPrefillUnits = math.MaxUint32 / prefillUnit
+)
+
 // EncodePodsAndPrefixes is like [EncodePods], but also encodes keys that the receiving agents add to
 // their index of cached prompt prefixes. Keys beyond the first 1,024 are dropped.
 func EncodePodsAndPrefixes(region regions.ID, loads []regions.PodLoad, prefixes []uint64) ([]byte, error) {
@@ -53,11 +63,22 @@ func EncodePodsAndPrefixes(region regions.ID, loads []regions.PodLoad, prefixes 
 	slices.Sort(m.Pods)
 	m.Models, m.Pods = slices.Compact(m.Models), slices.Compact(m.Pods)
 	m.InFlight = make([]uint32, len(m.Pods)*len(m.Models))
+	starting := make([]uint64, len(m.InFlight))
+	prefill := make([]uint64, len(m.InFlight))
 	for _, l := range loads {
 		pod, _ := slices.BinarySearch(m.Pods, PodHash(l.Pod))
 		model, _ := slices.BinarySearch(m.Models, string(l.Model))
-		at := &m.InFlight[pod*len(m.Models)+model]
-		*at = min(*at+min(l.InFlight, MaxRequests), MaxRequests)
+		i := pod*len(m.Models) + model
+		m.InFlight[i] = min(m.InFlight[i]+min(l.InFlight, MaxRequests), MaxRequests)
+		starting[i] += uint64(l.Starting)
+		prefill[i] += uint64(l.Prefill)
+	}
+	for i, n := range starting {
+		if n > 0 {
+			m.StartingAt = append(m.StartingAt, uint32(i))
+			m.Starting = append(m.Starting, uint32(min(n, MaxRequests)))
+			m.Prefill = append(m.Prefill, uint32(min((prefill[i]+prefillUnit-1)/prefillUnit, maxPrefillUnits)))
+		}
 	}
 	if err := checkPods(m); err != nil {
 		return nil, fmt.Errorf("encode pod loads: %w", err)
@@ -89,10 +110,16 @@ func DecodePodsAndPrefixes(b []byte) (regions.ID, []PodLoad, []uint64, error) {
 	}
 	var out []PodLoad
 	for i, n := range m.GetInFlight() {
-		if n > 0 {
-			models := len(m.GetModels())
-			out = append(out, PodLoad{m.GetPods()[i/models], regions.ModelName(m.GetModels()[i%models]), n})
+		if n == 0 {
+			continue
 		}
+		models := len(m.GetModels())
+		load := PodLoad{Pod: m.GetPods()[i/models], Model: regions.ModelName(m.GetModels()[i%models]), InFlight: n}
+		if j, found := slices.BinarySearch(m.GetStartingAt(), uint32(i)); found {
+			load.Starting = m.GetStarting()[j]
+			load.Prefill = min(m.GetPrefill()[j], maxPrefillUnits) * prefillUnit
+		}
+		out = append(out, load)
 	}
 	return regions.ID(m.GetRegion()), out, m.GetPrefixes(), nil
 }
@@ -115,6 +142,8 @@ func checkPods(m *Pods) error {
 		return fmt.Errorf("%d pods, at most %d allowed", pods, MaxPods)
 	case len(m.GetInFlight()) != pods*models:
 		return fmt.Errorf("%d loads for %d pods and %d models, want one per pod and model", len(m.GetInFlight()), pods, models)
+	case len(m.GetStarting()) != len(m.GetStartingAt()), len(m.GetPrefill()) != len(m.GetStartingAt()), !ascends(m.GetStartingAt()):
+		return fmt.Errorf("starting streams need ascending indexes, each with one count and one prompt size")
 	case !ascends(m.GetModels()) || !ascends(m.GetPods()):
 		return fmt.Errorf("model names or pod hashes are not in order; they must be strictly ascending")
 	case slices.ContainsFunc(m.GetInFlight(), func(n uint32) bool { return n > MaxRequests }):

@@ -37,6 +37,27 @@ func TestPods(t *testing.T) {
 	}
 }
 
+func TestPodsWithStartingStreams(t *testing.T) {
+	b, err := wire.EncodePods("eu-west", []regions.PodLoad{
+		{Pod: "a", Model: "llama", InFlight: 7},
+		{Pod: "b", Model: "llama", InFlight: 5, Starting: 2, Prefill: 1000},
+		{Pod: "b", Model: "mistral", InFlight: 1, Starting: 1, Prefill: 1<<32 - 1},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, got, err := wire.DecodePods(b)
+	for _, want := range []wire.PodLoad{
+		{Pod: wire.PodHash("a"), Model: "llama", InFlight: 7},
+		{Pod: wire.PodHash("b"), Model: "llama", InFlight: 5, Starting: 2, Prefill: 1024},
+		{Pod: wire.PodHash("b"), Model: "mistral", InFlight: 1, Starting: 1, Prefill: 1<<32 - 256},
+	} {
+		if !slices.Contains(got, want) {
+			t.Errorf("%+v is not among %v; error: %v", want, got, err)
+		}
+	}
+}
+
 // TestPodsFitAPacket: a hundred pods with two models, as their names are in Kubernetes.
 func TestPodsFitAPacket(t *testing.T) {
 	var loads []regions.PodLoad
@@ -44,6 +65,8 @@ func TestPodsFitAPacket(t *testing.T) {
 		for _, m := range []regions.ModelName{"llama-3.1-70b-instruct", "mistral-7b"} {
 			loads = append(loads, regions.PodLoad{Pod: regions.PodID(fmt.Sprintf("inference/triton-llama-%d-6f9c5d7b8-abcde", i)), Model: m, InFlight: 100})
 		}
+		loads[2*i].Starting = 2 // every pod is reading prompts
+		loads[2*i].Prefill = 20_000
 	}
 	b, err := wire.EncodePods("eu-west", loads)
 	const room = 1000 // 1,200 minus envelope and memberlist overhead
@@ -75,6 +98,7 @@ func TestBadPods(t *testing.T) {
 		"in order":              {Region: "eu", Models: []string{"m"}, Pods: []uint32{2, 1}, InFlight: []uint32{1, 1}},
 		"not in":                {Region: "eu", Models: []string{"m", "m"}, Pods: []uint32{1}, InFlight: []uint32{1, 1}},
 		"more than":             {Region: "eu", Models: []string{"m"}, Pods: []uint32{1}, InFlight: []uint32{wire.MaxRequests + 1}},
+		"one count":             {Region: "eu", Models: []string{"m"}, Pods: []uint32{1}, InFlight: []uint32{1}, StartingAt: []uint32{0}},
 		"at most":               {Region: "eu", Models: []string{"m"}, Pods: many, InFlight: many},
 	} {
 		b, err := proto.Marshal(m)

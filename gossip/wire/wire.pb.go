@@ -1092,12 +1092,16 @@ func (x *SpillTarget) GetBudget() uint64 {
 // ID. Among 100 pods a collision has a probability of one in a million, and colliding pods are
 // ignored.
 type Pods struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Region        string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
-	Models        []string               `protobuf:"bytes,2,rep,name=models,proto3" json:"models,omitempty"`                             // strictly ascending
-	Pods          []uint32               `protobuf:"fixed32,3,rep,packed,name=pods,proto3" json:"pods,omitempty"`                        // strictly ascending
-	InFlight      []uint32               `protobuf:"varint,4,rep,packed,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"` // one entry per pod and model, grouped by pod
-	Prefixes      []uint64               `protobuf:"fixed64,5,rep,packed,name=prefixes,proto3" json:"prefixes,omitempty"`                // opaque keys of prompt blocks placed since the last report
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Region   string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
+	Models   []string               `protobuf:"bytes,2,rep,name=models,proto3" json:"models,omitempty"`                             // strictly ascending
+	Pods     []uint32               `protobuf:"fixed32,3,rep,packed,name=pods,proto3" json:"pods,omitempty"`                        // strictly ascending
+	InFlight []uint32               `protobuf:"varint,4,rep,packed,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"` // one entry per pod and model, grouped by pod
+	Prefixes []uint64               `protobuf:"fixed64,5,rep,packed,name=prefixes,proto3" json:"prefixes,omitempty"`                // opaque keys of prompt blocks placed since the last report
+	// The next three fields have one entry for each load with streams that await their first token.
+	StartingAt    []uint32 `protobuf:"varint,6,rep,packed,name=starting_at,json=startingAt,proto3" json:"starting_at,omitempty"` // index in in_flight, strictly ascending
+	Starting      []uint32 `protobuf:"varint,7,rep,packed,name=starting,proto3" json:"starting,omitempty"`                       // number of such streams
+	Prefill       []uint32 `protobuf:"varint,8,rep,packed,name=prefill,proto3" json:"prefill,omitempty"`                         // their uncached prompts, in units of 256 bytes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1163,6 +1167,27 @@ func (x *Pods) GetInFlight() []uint32 {
 func (x *Pods) GetPrefixes() []uint64 {
 	if x != nil {
 		return x.Prefixes
+	}
+	return nil
+}
+
+func (x *Pods) GetStartingAt() []uint32 {
+	if x != nil {
+		return x.StartingAt
+	}
+	return nil
+}
+
+func (x *Pods) GetStarting() []uint32 {
+	if x != nil {
+		return x.Starting
+	}
+	return nil
+}
+
+func (x *Pods) GetPrefill() []uint32 {
+	if x != nil {
+		return x.Prefill
 	}
 	return nil
 }
@@ -2036,13 +2061,17 @@ const file_wire_proto_rawDesc = "" +
 	"\vSpillTarget\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x125\n" +
 	"\bendpoint\x18\x02 \x01(\v2\x19.rhumb.gossip.v1.EndpointR\bendpoint\x12\x16\n" +
-	"\x06budget\x18\x03 \x01(\x04R\x06budget\"\x83\x01\n" +
+	"\x06budget\x18\x03 \x01(\x04R\x06budget\"\xda\x01\n" +
 	"\x04Pods\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x16\n" +
 	"\x06models\x18\x02 \x03(\tR\x06models\x12\x12\n" +
 	"\x04pods\x18\x03 \x03(\aR\x04pods\x12\x1b\n" +
 	"\tin_flight\x18\x04 \x03(\rR\binFlight\x12\x1a\n" +
-	"\bprefixes\x18\x05 \x03(\x06R\bprefixes\"\x91\x01\n" +
+	"\bprefixes\x18\x05 \x03(\x06R\bprefixes\x12\x1f\n" +
+	"\vstarting_at\x18\x06 \x03(\rR\n" +
+	"startingAt\x12\x1a\n" +
+	"\bstarting\x18\a \x03(\rR\bstarting\x12\x18\n" +
+	"\aprefill\x18\b \x03(\rR\aprefill\"\x91\x01\n" +
 	"\x05Coord\x12\x0e\n" +
 	"\x02at\x18\x01 \x03(\x11R\x02at\x12\x16\n" +
 	"\x06height\x18\x02 \x01(\rR\x06height\x12\x1e\n" +

@@ -145,7 +145,7 @@ func (a *Agent) applyPeerLocked(agent string, w peerReport, names map[uint32]reg
 	var out []regions.PodLoad
 	for _, l := range w.loads {
 		if id := names[l.Pod]; id != "" {
-			out = append(out, regions.PodLoad{Pod: id, Model: l.Model, InFlight: l.InFlight})
+			out = append(out, regions.PodLoad{Pod: id, Model: l.Model, InFlight: l.InFlight, Starting: l.Starting, Prefill: l.Prefill})
 		}
 	}
 	a.pool.SetPeers(w.received, agent, out)
