@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -19,6 +20,10 @@ const (
 	// the last values showed a full pod, it would get no more requests and the gauges would never
 	// change.
 	frozenAfter = 30 * time.Second
+
+	// gaugeTolerance is the divisor that gives how far the agents' count of a pod's running requests may
+	// exceed the engine's before the engine's count is considered out of date.
+	gaugeTolerance = 8
 
 	// A stream is overdue if it has no first token after overdueFactor times the usual delay plus
 	// overdueSlack. The margin allows for a prefix cache miss, and for the pod reading a few other
@@ -88,10 +93,15 @@ func (s *backend) applyGauges(now time.Time, f regions.Facts) {
 	s.limit = s.limit.Memory(f.Active, f.KV, now)
 	if f.Waiting >= 0 {
 		// The gauges can miss short requests that start and end between two updates, so count at
-		// least the requests that the agents know to be on the pod.
+		// least the requests that the agents know to be on the pod. A small excess is only the delay
+		// of the reports, and would hide that the pod always stops at the same count.
 		load := s.streamLoad(now)
-		load.Running, load.Waiting = max(f.Active, known-f.Waiting), f.Waiting
+		load.Running, load.Waiting, load.Plateau = f.Active, f.Waiting, s.model.plateau
+		if counted := known - f.Waiting; counted > f.Active+f.Active/gaugeTolerance {
+			load.Running = counted
+		}
 		s.limit, s.gauged = s.limit.Queue(load, now), now
+		s.model.plateau = cmp.Or(s.limit.Plateau(), s.model.plateau)
 	}
 }
 
@@ -107,7 +117,7 @@ func (s *backend) inferQueue(now time.Time, o *Options) {
 		load = slots.Load{Service: load.Service} // no evidence, so an old limit may lapse
 	case load.Waiting == 0:
 		// Count only the streams that have started, because the other requests may be queued.
-		load.Running = min(load.Running, s.streaming+s.reportedByPeers(now))
+		load.Running = min(load.Running, s.started(now))
 	case load.Waiting < minOverdue:
 		return
 	case load.Stalled: // the pod may be out of memory: leave a tenth free for running sequences to grow
@@ -164,7 +174,7 @@ func (l *Lease) ownShare(ttft regions.Micros) regions.Micros {
 func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 	s := l.backend
 	s.prefill += uncached
-	l.claimedAt, l.order, l.uncached, l.work = now, s.claimed, uncached, s.prefill
+	l.claimedAt, l.order, l.uncached, l.work = now, s.claimed, uncached, s.backlog(now)
 	s.starting = append(s.starting, l)
 }
 
@@ -187,6 +197,7 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 	if !l.endPrefill() {
 		return
 	}
+	l.pool.notifyLoaded()
 	l.streaming = true
 	s.streaming++
 	s.lastStarted = max(s.lastStarted, l.order)
@@ -196,7 +207,7 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 		// barely raises the mean, while a lasting slowdown still raises it gradually.
 		own = min(own, 2*m.promptTTFT.Value())
 	} else if o.Infer {
-		s.limit = s.limit.Started(min(l.inFlight+1, s.streaming+s.reportedByPeers(now)))
+		s.limit = s.limit.Started(min(l.inFlight+1, s.started(now)))
 		s.updateSlots(o)
 	}
 	m.promptTTFT.Add(now, own, o.HalfLife)

@@ -18,6 +18,8 @@ type peer struct {
 type peerLoad struct {
 	peer     *peer
 	inFlight int
+	starting int // streams that await their first token
+	prefill  int // their uncached prompt bytes
 	own      int
 }
 
@@ -35,7 +37,10 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
 	}
 	for _, l := range loads {
 		if s := p.backendLocked(l.Pod, l.Model); s != nil {
-			s.peerEntry(from).inFlight = int(min(l.InFlight, maxPeerLoad))
+			entry := s.peerEntry(from)
+			entry.inFlight = int(min(l.InFlight, maxPeerLoad))
+			entry.starting = min(int(min(l.Starting, maxPeerLoad)), entry.inFlight)
+			entry.prefill = int(min(l.Prefill, maxPrefill))
 		}
 	}
 	p.mu.Unlock()
@@ -53,6 +58,9 @@ func (p *Pool) ForgetPeer(agent string) {
 // maxPeerLoad caps a peer's count for one pod. It is above any real load and
 // far below overflow.
 const maxPeerLoad = 1 << 20
+
+// maxPrefill caps the prompt bytes that an agent reports for one pod, at hours of work.
+const maxPrefill = 1 << 30
 
 func (p *Pool) peerLocked(agent string) *peer {
 	i := slices.IndexFunc(p.peers, func(x *peer) bool { return x.agent == agent })
@@ -106,9 +114,36 @@ func (s *backend) reportedByPeers(now time.Time) int {
 	sum := 0
 	for i := range s.peerLoads {
 		f := &s.peerLoads[i]
-		sum += (f.inFlight*int(reportWeight(now.Sub(f.peer.at))) + int(regions.Whole) - 1) / int(regions.Whole)
+		sum += f.weigh(now, f.inFlight)
 	}
 	return sum
+}
+
+// started returns the requests of all agents that are known to be past the pod's queue: this
+// agent's streams that have had their first token, and the peers' requests that do not await one.
+func (s *backend) started(now time.Time) int {
+	sum := s.streaming
+	for i := range s.peerLoads {
+		f := &s.peerLoads[i]
+		sum += f.weigh(now, f.inFlight-f.starting)
+	}
+	return sum
+}
+
+// backlog returns the prompt bytes that the pod has yet to read for the streams of all agents.
+func (s *backend) backlog(now time.Time) int {
+	sum := s.prefill
+	for i := range s.peerLoads {
+		f := &s.peerLoads[i]
+		sum += f.weigh(now, f.prefill)
+	}
+	return sum
+}
+
+// weigh returns a figure of the peer's report, weighted by the report's age and rounded up.
+func (f *peerLoad) weigh(now time.Time, n int) int {
+	const whole = int64(regions.Whole)
+	return int((int64(n)*int64(reportWeight(now.Sub(f.peer.at))) + whole - 1) / whole)
 }
 
 // unreportedByPeers estimates the requests that peers have added since their reports, assuming that
@@ -146,7 +181,10 @@ func (p *Pool) Loads() []regions.PodLoad {
 	for id, current := range p.pods {
 		for _, s := range current.backends {
 			if s.inFlight > 0 {
-				out = append(out, regions.PodLoad{Pod: id, Model: s.model.name, InFlight: uint32(s.inFlight)})
+				out = append(out, regions.PodLoad{
+					Pod: id, Model: s.model.name, InFlight: uint32(s.inFlight),
+					Starting: uint32(len(s.starting)), Prefill: uint32(min(s.prefill, maxPrefill)),
+				})
 			}
 		}
 	}

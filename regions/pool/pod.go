@@ -84,6 +84,7 @@ type model struct {
 	promptBytes balance.Mean[int64]          // uncached bytes of the streams in promptTTFT
 	baseline    baseline
 	guess       int              // guessed maximum slots for pods with no configured or reported value
+	plateau     int              // the latest slots.Limit.Plateau of any pod; 0 if none
 	median      regions.Permille // median relative latency at the last comparison
 	compared    int              // number of pods in that median
 	fullSince   time.Time        // when the pool became full; zero while a slot is free
@@ -123,11 +124,11 @@ func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 		ModelInFlight: s.load(now) + s.unreportedByPeers(now), ModelSlots: regions.Slots(open), Pace: s.pace, Record: &s.record,
 	}
 	all := open
-	c.InFlight, c.Prefill = c.ModelInFlight, s.prefill
+	c.InFlight, c.Prefill = c.ModelInFlight, s.backlog(now)
 	for _, other := range s.pod.backends {
 		if other != s {
 			all += other.open()
-			c.Prefill += other.prefill
+			c.Prefill += other.backlog(now)
 			c.InFlight += other.load(now) + other.unreportedByPeers(now)
 		}
 	}

@@ -28,6 +28,10 @@ const (
 	// maxSlots is the largest slot estimate. It is vLLM's default limit on concurrent sequences on
 	// the largest GPUs.
 	maxSlots = 1024
+
+	// minBatch is the smallest maximum batch size that is recognized as one. A pod that runs only a
+	// few long prompts often queues twice at the same count by chance.
+	minBatch = 8
 )
 
 // Limit tracks how many sequences fit in a pod now. That is often far fewer than its configured
@@ -47,6 +51,12 @@ type Limit struct {
 	adjusted time.Time // when byQueue last changed
 
 	proven int // most sequences seen running without a queue
+	// peak is like proven, but counts only reports of the pod's load. It is exact, whereas proven may
+	// include a peer agent's request that had just ended.
+	peak int
+
+	plateau int // see Limit.Plateau
+	batch   int // the engine's maximum batch size; 0 if unknown
 }
 
 // Memory returns the limit after a report that running sequences use the fraction kv of the pod's KV
@@ -82,6 +92,8 @@ type Load struct {
 	Stalled bool
 	// Service is the mean time that a request holds a slot, or 0 if unknown.
 	Service time.Duration
+	// Plateau is the latest [Limit.Plateau] of any pod of the model, or 0.
+	Plateau int
 }
 
 // Queue returns the limit after a report of the pod's load.
@@ -91,20 +103,40 @@ type Load struct {
 //
 // A queue alone does not show how many sequences fit, because the requests may only be waiting for
 // the prefill of earlier prompts. The queue sets a lasting limit only if the pod has stalled (see
-// Load.Stalled), or if the running count is unchanged and at least l.proven. That limit then rises
+// Load.Stalled), or if the running count is unchanged and at least l.peak. That limit then rises
 // gradually.
+//
+// A pod that queues at its peak, and at exactly the count where a pod of the model has stopped before,
+// has reached its engine's maximum batch size. That setting does not depend on the workload, so the
+// limit stays there. It is only tested with one more sequence while the pod is full.
 func (l Limit) Queue(load Load, now time.Time) Limit {
 	running, waiting, service := load.Running, load.Waiting, load.Service
 	l.blocked = 0
-	switch since := now.Sub(l.adjusted); {
-	case waiting > 0 && l.waited:
+	if waiting > 0 && l.waited {
 		l.blocked = max(1, running)
-		if load.Stalled || running == l.running && running >= l.proven {
-			// A pod may also stall briefly, so one report removes at most a quarter of its limit.
-			l.proven = max(l.blocked, l.proven*3/4)
-			l.byQueue, l.step, l.adjusted = l.proven, 0, now
-		}
+	}
+	if running > l.batch {
+		l.batch = 0
+	}
+	atPeak := waiting > 0 && running >= l.peak
+	l.plateau = 0
+	if atPeak && l.waited && running == l.running {
+		l.plateau = l.blocked
+	}
+	switch since := now.Sub(l.adjusted); {
+	case atPeak && running >= minBatch && (running == l.batch || running == load.Plateau):
+		l.batch, l.proven, l.peak = running, running, running
+		l.byQueue, l.step, l.adjusted = running, 0, now
+	case l.blocked > 0 && load.Stalled, l.plateau > 0:
+		// A pod may also stall briefly, so one report removes at most a quarter of its limit.
+		l.proven = max(l.blocked, l.proven*3/4)
+		l.peak, l.batch = l.proven, 0
+		l.byQueue, l.step, l.adjusted = l.proven, 0, now
 	case waiting > 0, l.byQueue == 0:
+	case l.batch > 0:
+		if running >= l.byQueue && since >= max(raiseIdle, 2*service) {
+			l.byQueue, l.adjusted = l.batch+1, now
+		}
 	case running >= l.byQueue && since >= max(raiseFull, service/2):
 		l.step = max(1, 2*l.step)
 		l.byQueue, l.adjusted = l.byQueue+l.step, now
@@ -116,6 +148,7 @@ func (l Limit) Queue(load Load, now time.Time) Limit {
 	}
 	if waiting == 0 {
 		l = l.Started(running)
+		l.peak = max(l.peak, running)
 	}
 	l.waited, l.running = waiting > 0, running
 	return l
@@ -126,6 +159,10 @@ func (l Limit) Started(running int) Limit {
 	l.proven = max(l.proven, running)
 	return l
 }
+
+// Plateau returns the pod's running sequences if the last two reports showed a queue and that same
+// count, which is also the most that the pod has run. Otherwise it returns 0.
+func (l Limit) Plateau() int { return l.plateau }
 
 // Guess returns a maximum slot count for pods that have no configured or reported one: twice the
 // most sequences that this pod has run without a queue.

@@ -45,3 +45,24 @@ func TestLimit(t *testing.T) {
 		}
 	}
 }
+
+// TestBatchSize follows a pod of a model whose pods have stopped at 32 sequences before.
+func TestBatchSize(t *testing.T) {
+	type report struct{ at, running, waiting, want int } // at is in seconds
+	for name, reports := range map[string][]report{
+		"it does not drift":     {{0, 32, 1, 32}, {60, 20, 0, 32}, {600, 20, 0, 32}},
+		"a full pod is tested":  {{0, 32, 1, 32}, {1, 32, 0, 32}, {10, 32, 0, 33}, {11, 32, 1, 32}},
+		"a mistake is undone":   {{0, 32, 1, 32}, {10, 32, 0, 33}, {11, 33, 0, 34}, {12, 34, 0, 36}, {13, 36, 0, 40}},
+		"a larger pod":          {{0, 40, 0, 256}, {1, 32, 1, 256}},
+		"a queue at other size": {{0, 31, 1, 256}},
+	} {
+		var l slots.Limit
+		for _, r := range reports {
+			now := time.Unix(int64(1_700_000_000+r.at), 0)
+			l = l.Queue(slots.Load{Running: r.running, Waiting: r.waiting, Service: time.Second, Plateau: 32}, now)
+			if got := l.Slots(256); got != r.want {
+				t.Errorf("%s: %d slots after %+v", name, got, r)
+			}
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package pool_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+func TestLoadsShowStartingStreams(t *testing.T) {
+	p := ready("a=llama:8")
+	first := openStream(t, p, epoch)
+	openStream(t, p, epoch)
+	<-p.Loaded()
+	first.Began(epoch, time.Second, 1000)
+	if len(p.Loaded()) == 0 {
+		t.Error("a first token does not cause a report")
+	}
+	want := []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 2, Starting: 1, Prefill: 1000}}
+	if got := p.Loads(); !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestPeerPromptsAreAvoided(t *testing.T) {
+	for after, want := range map[time.Duration]regions.PodID{time.Second: "b", 3 * time.Second: "a"} {
+		p := ready("a=llama:64 b=llama:64")
+		p.SetPeers(epoch, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 10, Starting: 1, Prefill: 20_000}})
+		p.SetPeers(at(after), "three", []regions.PodLoad{{Pod: "b", Model: "llama", InFlight: 15}})
+		if got := openStream(t, p, at(after)).Pod().ID; got != want {
+			t.Errorf("%v after the report: got pod %s, want %s", after, got, want)
+		}
+	}
+}
+
+// A peer's streams that await their first token may be queued, so they do not show that the pod has
+// room for them.
+func TestPeerQueueDoesNotRaiseSlots(t *testing.T) {
+	p := inferring("a=llama")
+	p.Learn(epoch, "a", "llama", regions.Facts{Active: 20, At: epoch})
+	p.SetPeers(epoch, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 30, Starting: 9}})
+	runStreams(t, p, 1)
+	wantShow(t, p, "a/llama ready 1/44")
+}
+
+// The agents' counts lag behind the engine's, so they may exceed the batch size by a few requests.
+func TestBatchSizeIsFoundDespiteLatePeerReports(t *testing.T) {
+	p := inferring("a=llama b=llama")
+	report := func(second int, pod regions.PodID, peer uint32, waiting int) {
+		now := at(time.Duration(second) * time.Second)
+		p.SetPeers(now, "two", []regions.PodLoad{{Pod: pod, Model: "llama", InFlight: peer}})
+		p.Learn(now, pod, "llama", regions.Facts{Active: 96, Waiting: waiting, At: now})
+	}
+	report(1, "a", 98, 0)
+	report(2, "a", 99, 2)
+	report(3, "a", 97, 1)
+	report(4, "a", 96, 0)
+	report(5, "a", 98, 1)
+	if got := p.Estimate("a", "llama"); got != 96 {
+		t.Errorf("pod a has %d slots, want 96", got)
+	}
+	report(6, "b", 97, 1)
+	if got := p.Estimate("b", "llama"); got != 96 {
+		t.Errorf("pod b has %d slots after queueing once at the batch size of pod a, want 96", got)
+	}
+}
