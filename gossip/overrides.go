@@ -132,7 +132,11 @@ func (i *receiver) resyncMember(m *member) {
 	switch {
 	case m == nil:
 	case m.Role == RoleDirector && i.opts.role() == RoleDirector:
-		i.requestJoin(m.Addr)
+		select {
+		case i.resyncs <- m.Addr:
+		//  The queue is full, so skip this resync. The other directors will still sync with each other.
+		default:
+		}
 	default:
 		for _, by := range i.store.operators() {
 			i.resendOverrides(&m.node, by)

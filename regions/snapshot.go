@@ -154,6 +154,10 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.Wait = max(a.Wait, b.Wait)
 	a.TTFT = max(a.TTFT, b.TTFT)
 	a.Residence = max(a.Residence, b.Residence)
+	a.Failing = max(a.Failing, b.Failing)
+	if b.Curve.faster(&a.Curve) { // a region is slow only if all its agents find it so
+		a.Curve, a.UsualTTFT = b.Curve, b.UsualTTFT
+	}
 	return a
 }
 

@@ -118,6 +118,14 @@ type ModelStatus struct {
 	// KV is the mean KV cache utilization of the pods in rotation. It is valid only if HasKV is set.
 	KV    Permille `json:",omitempty"`
 	HasKV bool     `json:",omitempty"`
+	// Failing is the share of new requests that the agent sends to other regions because its pods fail or
+	// stall them. It is [Whole] while they do, and falls to zero as the region recovers.
+	Failing Permille `json:",omitempty"`
+	// Curve is the TTFT by prompt size. It changes only when the pods' speed clearly has.
+	Curve TTFTCurve `json:",omitzero"`
+	// UsualTTFT is set while the pods are slower than they used to be. It is the mean TTFT that the prompts of
+	// Curve had before.
+	UsualTTFT Micros `json:",omitempty"`
 }
 
 // PodCounts counts a pool's pods by state.

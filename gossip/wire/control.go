@@ -102,7 +102,7 @@ func (c *Control) checkEntries() error {
 		all = all && good(s.GetRegion(), s.GetModel()) && s.GetSeconds() > 0
 	}
 	for _, f := range c.GetBasis().GetFigures() {
-		all = all && good(f.GetRegion(), f.GetModel(), f.GetCapacity(), f.GetLoad(), f.GetWait(), f.GetResidence()) && f.GetStray() >= -1_000_000 && f.GetStray() <= 1_000_000
+		all = all && good(f.GetRegion(), f.GetModel(), f.GetCapacity(), f.GetLoad(), f.GetWait(), f.GetResidence(), f.GetSlowdown()) && f.GetStray() >= -1_000_000 && f.GetStray() <= 1_000_000
 	}
 	for _, asked := range []*Asked{c.GetAsked(), c.GetBasis().GetAsked()} {
 		for _, a := range slices.Concat(asked.GetCells(), asked.GetMix()) {

@@ -531,7 +531,8 @@ type Figures struct {
 	Load          uint64                 `protobuf:"varint,4,opt,name=load,proto3" json:"load,omitempty"`
 	Wait          uint64                 `protobuf:"varint,5,opt,name=wait,proto3" json:"wait,omitempty"`
 	Residence     uint64                 `protobuf:"varint,6,opt,name=residence,proto3" json:"residence,omitempty"`
-	Stray         int64                  `protobuf:"zigzag64,7,opt,name=stray,proto3" json:"stray,omitempty"` // deviation from the expected traffic share, in millionths
+	Stray         int64                  `protobuf:"zigzag64,7,opt,name=stray,proto3" json:"stray,omitempty"`     // deviation from the expected traffic share, in millionths
+	Slowdown      uint64                 `protobuf:"varint,8,opt,name=slowdown,proto3" json:"slowdown,omitempty"` // extra time to first token, in microseconds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -611,6 +612,13 @@ func (x *Figures) GetResidence() uint64 {
 func (x *Figures) GetStray() int64 {
 	if x != nil {
 		return x.Stray
+	}
+	return 0
+}
+
+func (x *Figures) GetSlowdown() uint64 {
+	if x != nil {
+		return x.Slowdown
 	}
 	return 0
 }
@@ -839,7 +847,7 @@ const file_operate_proto_rawDesc = "" +
 	"\x06listed\x18\x03 \x01(\x04R\x06listed\"i\n" +
 	"\x05Basis\x122\n" +
 	"\afigures\x18\x01 \x03(\v2\x18.rhumb.gossip.v1.FiguresR\afigures\x12,\n" +
-	"\x05asked\x18\x02 \x01(\v2\x16.rhumb.gossip.v1.AskedR\x05asked\"\xaf\x01\n" +
+	"\x05asked\x18\x02 \x01(\v2\x16.rhumb.gossip.v1.AskedR\x05asked\"\xcb\x01\n" +
 	"\aFigures\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\rR\x06region\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\rR\x05model\x12\x1a\n" +
@@ -847,7 +855,8 @@ const file_operate_proto_rawDesc = "" +
 	"\x04load\x18\x04 \x01(\x04R\x04load\x12\x12\n" +
 	"\x04wait\x18\x05 \x01(\x04R\x04wait\x12\x1c\n" +
 	"\tresidence\x18\x06 \x01(\x04R\tresidence\x12\x14\n" +
-	"\x05stray\x18\a \x01(\x12R\x05stray\"\x8c\x01\n" +
+	"\x05stray\x18\a \x01(\x12R\x05stray\x12\x1a\n" +
+	"\bslowdown\x18\b \x01(\x04R\bslowdown\"\x8c\x01\n" +
 	"\x05Asked\x12,\n" +
 	"\x05cells\x18\x01 \x03(\v2\x16.rhumb.gossip.v1.TimesR\x05cells\x12(\n" +
 	"\x03mix\x18\x02 \x03(\v2\x16.rhumb.gossip.v1.TimesR\x03mix\x12+\n" +

@@ -197,6 +197,8 @@ func checkModel(m *Model) error {
 		return fmt.Errorf("%d requests in flight and %d queued, at most %d of each allowed", m.GetInFlight(), m.GetQueued(), MaxRequests)
 	case m.GetKv() > uint32(regions.Whole):
 		return fmt.Errorf("KV cache utilization of %d thousandths, at most 1000 allowed", m.GetKv())
+	case m.GetFailing() > uint32(regions.Whole):
+		return fmt.Errorf("failing share of %d thousandths, at most 1000 allowed", m.GetFailing())
 	case m.GetWait() > uint64(maxTime):
 		return fmt.Errorf("queue wait of %d µs, at most a day allowed", m.GetWait())
 	case m.GetTtft() > uint64(maxTime):
@@ -231,7 +233,7 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		Arrivals: s.Arrivals, Completions: s.Completions, Failures: s.Failures, Kv: kv,
 		PodsReady: uint32(s.Pods.Ready), PodsWarming: uint32(s.Pods.Warming), PodsEjected: uint32(s.Pods.Ejected),
 		PodsDraining: uint32(s.Pods.Draining), PodsGone: uint32(s.Pods.Gone),
-		Host: s.Host,
+		Host: s.Host, Failing: uint32(s.Failing), Curve: encodeCurve(&s.Curve), UsualTtft: uint64(max(0, s.UsualTTFT)),
 	}
 }
 
@@ -247,6 +249,7 @@ func decodeModel(m *Model) regions.ModelStatus {
 		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		KV: regions.Permille(m.GetKv()), HasKV: m.Kv != nil,
+		Failing: regions.Permille(m.GetFailing()), Curve: decodeCurve(m.GetCurve()), UsualTTFT: regions.Micros(min(m.GetUsualTtft(), uint64(maxTime))),
 		Pods: regions.PodCounts{
 			Ready: uint16(m.GetPodsReady()), Warming: uint16(m.GetPodsWarming()), Ejected: uint16(m.GetPodsEjected()),
 			Draining: uint16(m.GetPodsDraining()), Gone: uint16(m.GetPodsGone()),

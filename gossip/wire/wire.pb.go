@@ -647,7 +647,10 @@ type Model struct {
 	Host          string                 `protobuf:"bytes,18,opt,name=host,proto3" json:"host,omitempty"` // DNS label, if configured
 	Residence     uint64                 `protobuf:"varint,19,opt,name=residence,proto3" json:"residence,omitempty"`
 	Failures      uint64                 `protobuf:"varint,20,opt,name=failures,proto3" json:"failures,omitempty"`
-	Kv            *uint32                `protobuf:"varint,21,opt,name=kv,proto3,oneof" json:"kv,omitempty"` // mean KV cache utilization in thousandths; absent if no pod reports it
+	Kv            *uint32                `protobuf:"varint,21,opt,name=kv,proto3,oneof" json:"kv,omitempty"`        // mean KV cache utilization in thousandths; absent if no pod reports it
+	Failing       uint32                 `protobuf:"varint,22,opt,name=failing,proto3" json:"failing,omitempty"`    // share of new requests sent elsewhere because pods fail them, in thousandths
+	Curve         []uint32               `protobuf:"varint,23,rep,packed,name=curve,proto3" json:"curve,omitempty"` // pairs of prompt bytes and time to first token in milliseconds
+	UsualTtft     uint64                 `protobuf:"varint,24,opt,name=usual_ttft,json=usualTtft,proto3" json:"usual_ttft,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -825,6 +828,27 @@ func (x *Model) GetFailures() uint64 {
 func (x *Model) GetKv() uint32 {
 	if x != nil && x.Kv != nil {
 		return *x.Kv
+	}
+	return 0
+}
+
+func (x *Model) GetFailing() uint32 {
+	if x != nil {
+		return x.Failing
+	}
+	return 0
+}
+
+func (x *Model) GetCurve() []uint32 {
+	if x != nil {
+		return x.Curve
+	}
+	return nil
+}
+
+func (x *Model) GetUsualTtft() uint64 {
+	if x != nil {
+		return x.UsualTtft
 	}
 	return 0
 }
@@ -2013,7 +2037,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xdf\x04\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xae\x05\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2038,7 +2062,11 @@ const file_wire_proto_rawDesc = "" +
 	"\x04host\x18\x12 \x01(\tR\x04host\x12\x1c\n" +
 	"\tresidence\x18\x13 \x01(\x04R\tresidence\x12\x1a\n" +
 	"\bfailures\x18\x14 \x01(\x04R\bfailures\x12\x13\n" +
-	"\x02kv\x18\x15 \x01(\rH\x00R\x02kv\x88\x01\x01B\x05\n" +
+	"\x02kv\x18\x15 \x01(\rH\x00R\x02kv\x88\x01\x01\x12\x18\n" +
+	"\afailing\x18\x16 \x01(\rR\afailing\x12\x14\n" +
+	"\x05curve\x18\x17 \x03(\rR\x05curve\x12\x1d\n" +
+	"\n" +
+	"usual_ttft\x18\x18 \x01(\x04R\tusualTtftB\x05\n" +
 	"\x03_kv\"\xa0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +

@@ -48,6 +48,7 @@ func (a *Agent) withAdapters(c *catalog, models []regions.ModelStatus) []regions
 			models = append(models, regions.ModelStatus{
 				Name: name, Fingerprint: part.Fingerprint, Pods: part.Pods, Slots: part.Slots, SlotsSource: part.SlotsSource,
 				PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
+				Failing: base.Failing, Curve: base.Curve, UsualTTFT: base.UsualTTFT,
 			})
 		}
 	}

@@ -39,6 +39,7 @@ type Agent struct {
 	pool     *pool.Pool
 	prefixes prefix.Index
 	runner   *probe.Runner
+	canary   *canary
 	signals  *signals.Signals
 	gossip   *gossip.Node   // nil if standalone
 	spill    *spill.Spiller // nil if standalone

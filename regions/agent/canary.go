@@ -14,7 +14,7 @@ import (
 
 // Canary configures synthetic inference probes. A pod that has served no
 // request for the duration Every is asked to generate one token from the prompt
-// Text. If Every is zero, the probes are disabled.
+// Text. If Every is zero, a pod gets one only after requests have failed or stalled.
 type Canary struct {
 	Every time.Duration
 	Text  string
@@ -31,12 +31,12 @@ type canary struct {
 	good     sync.Map // models whose canary has succeeded on some pod
 }
 
-// Probe implements probe.Prober.
-func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
+// defaultCanaryText is the prompt of canaries if [Canary.Text] is empty.
+const defaultCanaryText = "Hello"
+
+// send has the pod generate one token. The result is zero if it is inconclusive.
+func (c *canary) send(ctx context.Context, pod regions.Pod, model regions.ModelName) (regions.Sight, error) {
 	sight, err := c.generate(ctx, pod, model, c.text)
-	if sight == regions.SawTimeout && !pod.HTTP.IsValid() && c.full(pod.ID) {
-		return regions.Observation{} // inconclusive: the canary was queued behind long requests
-	}
 	if sight == regions.SawReady {
 		c.good.Store(model, true)
 	}
@@ -46,6 +46,15 @@ func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.Model
 		if _, good := c.good.Load(model); good {
 			sight = regions.SawNotReady
 		}
+	}
+	return sight, err
+}
+
+// Probe implements probe.Prober.
+func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
+	sight, err := c.send(ctx, pod, model)
+	if sight == regions.SawTimeout && !pod.HTTP.IsValid() && c.full(pod.ID) {
+		return regions.Observation{} // inconclusive: the canary was queued behind long requests
 	}
 	if sight == 0 && ctx.Err() == nil {
 		// Warn once per model, since the cause is the same on all of the model's

@@ -37,6 +37,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		g.Go(func() error { return a.serveClientStats(parts) })
 	}
 	g.Go(func() error { return a.runner.Run(parts) })
+	g.Go(func() error { return a.checkSuspicions(parts) })
 	g.Go(func() error { return a.signals.Run(parts) })
 	g.Go(func() error { return a.publish(parts) })
 	g.Go(func() error { return a.guard.Run(parts) })

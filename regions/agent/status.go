@@ -51,10 +51,12 @@ func (a *Agent) publish(ctx context.Context) error {
 	tick := time.NewTicker(regions.StatusEvery)
 	defer tick.Stop()
 	ejections := ejectionLog{log: a.log}
+	failing := map[regions.ModelName]bool{}
 	for {
 		now := a.opts.Now()
 		ejections.update(now, a.pool.Pods())
 		models := a.pool.Models(now, a.proxy.Waiting())
+		a.logFailing(failing, models)
 		a.facts.Store(a.scaleFacts(now, models))
 		if !a.opts.Standalone {
 			a.applyDrainOverride(now)

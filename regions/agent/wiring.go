@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math/rand/v2"
@@ -104,7 +105,8 @@ func (a *Agent) assembleProbes() {
 
 	probes := probe.DefaultOptions()
 	probes.Policy.Canary = o.Canary.Every
-	probes.Canary = &canary{generate: a.inventory.Canary, full: a.full, text: o.Canary.Text, log: a.log}
+	a.canary = &canary{generate: a.inventory.Canary, full: a.full, text: cmp.Or(o.Canary.Text, defaultCanaryText), log: a.log}
+	probes.Canary = a.canary
 	probes.Logger = a.log
 	probes.Registry = o.Registry
 	probes.OnChange = a.podChanged

@@ -87,7 +87,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 			continue
 		}
 		c, room := s.candidate(now, open)
-		if !room && !req.Aside {
+		if (!room || s.fenced() && !Pinned(*req)) && !req.Aside {
 			refusal = Full
 			continue
 		}
@@ -123,6 +123,8 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	if req.Streams {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-p.candidates[i].Cached))
 	}
+	l.claimedAt = now
+	s.expectPrompt(now, max(l.work, req.PromptBytes))
 	return l, Claimed
 }
 

@@ -30,6 +30,7 @@ func (p *Pool) tickLocked(now time.Time) {
 	if now.Sub(p.ticked) < TickEvery {
 		return
 	}
+	passed := min(now.Sub(p.ticked), maxTick)
 	p.ticked = now
 	p.forgetPeersLocked(now)
 	compare := now.Sub(p.compared) >= compareEvery
@@ -47,8 +48,10 @@ func (p *Pool) tickLocked(now time.Time) {
 			changed = changed || s.state() != old
 		}
 		changed = p.checkSaturationLocked(now, m) || changed
+		p.tickHealthLocked(now, m, passed)
 		if compare {
 			p.compareLocked(now, m)
+			m.speed.update(now, m.lateStreams(now))
 		}
 	}
 	if changed {

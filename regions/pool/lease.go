@@ -23,8 +23,9 @@ type Lease struct {
 	ahead       int    // the pod's reported queue length at claim time
 	served      uint64 // the pod's completed requests at claim time
 
-	// These are set only for streams.
 	claimedAt time.Time
+
+	// These are set only for streams.
 	order     uint64 // position among the backend's claims
 	uncached  int    // prompt bytes that the pod must read
 	work      int    // uncached plus the uncached bytes of earlier streams awaiting a first token
@@ -82,7 +83,9 @@ func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 	m, o := l.backend.model, &l.pool.options
 	if l.ahead == 0 {
 		m.ttft.Add(now, ttft, o.HalfLife)
+		m.speed.add(now, l.speedPoint(ttft))
 	}
+	m.health.generates = true
 	l.recordFirstByte(now, ttft, o.pace(now, m.baseline.ttftFor(cmp.Or(l.uncached, prompt)), l.ownShare(ttft)))
 }
 
@@ -91,6 +94,7 @@ func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions.Permille) {
 	l.began = true
 	p, s := l.pool, l.backend
+	s.recordStart(now)
 	s.model.first.Add(now, took, p.options.HalfLife)
 	s.record.Answered(now, pace, l.inFlight)
 	s.step(now, outlier.Answered, &p.options)

@@ -12,6 +12,7 @@ type metrics struct {
 	claims    *series.Cache[labels[Refusal], prometheus.Counter]
 	ends      *series.Cache[labels[regions.End], prometheus.Counter]
 	ejections *prometheus.CounterVec
+	trips     *prometheus.CounterVec
 	doubles   prometheus.Counter
 }
 
@@ -47,6 +48,10 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 		ejections: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_ejections_total",
 			Help: "Pods ejected by outlier detection, by reason: errors or slow.",
+		}, []string{"model", "reason"}),
+		trips: factory.NewCounterVec(prometheus.CounterOpts{
+			Name: "rhumb_pool_failing_total",
+			Help: "Times that a model was found to be failing in this region, by reason: errors or stalled.",
 		}, []string{"model", "reason"}),
 		doubles: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_pool_double_releases_total",

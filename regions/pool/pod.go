@@ -57,6 +57,9 @@ type backend struct {
 	lastStarted uint64    // Lease.order of the newest stream that has had its first token
 	streaming   int       // running streams that have had their first token
 
+	stall    stall
+	failures failures
+
 	slotless int // requests that take no slot
 	claimed  uint64
 	ended    uint64
@@ -83,6 +86,8 @@ type model struct {
 	promptTTFT  balance.Mean[regions.Micros] // time to first token without queueing in the pod
 	promptBytes balance.Mean[int64]          // uncached bytes of the streams in promptTTFT
 	baseline    baseline
+	speed       speed
+	health      health
 	guess       int              // guessed maximum slots for pods with no configured or reported value
 	plateau     int              // the latest slots.Limit.Plateau of any pod; 0 if none
 	median      regions.Permille // median relative latency at the last comparison

@@ -22,7 +22,10 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 	p.tickLocked(now)
 	out := make([]regions.ModelStatus, 0, len(p.models))
 	for _, m := range p.models {
-		out = append(out, m.status(max(0, queued[m.name])))
+		status := m.status(max(0, queued[m.name]))
+		status.Failing = m.health.breaker.withheld(now)
+		status.Curve, status.UsualTTFT = m.speed.published, m.speed.usualTTFT()
+		out = append(out, status)
 	}
 	slices.SortFunc(out, func(a, b regions.ModelStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return out
@@ -34,8 +37,12 @@ func (m *model) status(queued int) regions.ModelStatus {
 		Queued: uint32(queued), TTFT: cmp.Or(m.ttft.Value(), m.first.Value()), Residence: m.residence.Value(), Arrivals: m.arrivals, Completions: m.completions,
 	}
 	for _, s := range m.backends {
-		count(&out.Pods, s.state())
-		out.Slots += regions.Slots(s.open())
+		if s.fenced() && s.state().Takes() {
+			out.Pods.Ejected++
+		} else {
+			count(&out.Pods, s.state())
+			out.Slots += regions.Slots(s.open())
+		}
 		out.InFlight += uint32(s.inFlight)
 		if s.listed {
 			out.SlotsSource = max(out.SlotsSource, s.source)
@@ -105,6 +112,7 @@ type PodInfo struct {
 	Source   regions.SlotsSource
 	Served   uint64 // completed requests
 	Failed   uint64 // failures attributed to the pod
+	Stalled  bool   `json:",omitempty"` // the pod passes its health checks but does not generate
 }
 
 // Lists reports whether the pool knows a model, regardless of pod health.
@@ -132,7 +140,7 @@ func (p *Pool) Pods() []PodInfo {
 		for _, s := range m.backends {
 			info := PodInfo{
 				ID: s.pod.id, Model: m.name, State: s.state(),
-				InFlight: s.inFlight, Slots: s.slots, Source: s.source, Served: s.served, Failed: s.failed,
+				InFlight: s.inFlight, Slots: s.slots, Source: s.source, Served: s.served, Failed: s.failed, Stalled: s.stall.stalled,
 			}
 			if info.State == regions.PodEjected && s.probed.Takes() {
 				info.Why, info.Until = s.why, s.outlier.Until()

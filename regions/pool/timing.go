@@ -6,6 +6,10 @@ const (
 	// TickEvery is the minimum interval between time-based updates. Slow start needs no finer resolution.
 	TickEvery = 100 * time.Millisecond
 
+	// maxTick is the most time that one update counts against silent pods. After a longer gap this process was
+	// paused, and could not have read their output.
+	maxTick = 500 * time.Millisecond
+
 	// ShareEvery is the interval at which an agent sends changing [Pool.Loads] to the other agents of its region.
 	// With ten busy agents, each sends each peer 20 packets of 1 KB per second (1.8 MB/s in total) and verifies
 	// 180 signatures per second (1% of a core). A longer interval costs accuracy: until the next report, an

@@ -45,6 +45,7 @@ type attempt struct {
 	sent         payload
 	repeatable   bool
 	paid, events atomic.Bool
+	stalled      atomic.Bool // the attempt was canceled because its pod has stalled
 
 	res             *http.Response // upstream response; has trailers once its body ends
 	clientRes       *http.Response // copy of a gRPC response for the client
@@ -279,6 +280,9 @@ func (b answerBody) await() {
 func (b answerBody) received(p []byte, err error) error {
 	b.a.read += len(p)
 	b.a.watchdog.Pause()
+	if len(p) > 0 && b.a.status < http.StatusBadRequest && !b.a.awaitsToken() && !b.a.x.req.Aside {
+		b.a.dest.Pod.Progress().Mark()
+	}
 	b.a.scanErrors(p)
 	b.a.meterBody(p)
 	err = b.a.withCause(err)
@@ -345,6 +349,7 @@ func (a *attempt) settle(end regions.End) {
 	}
 	if end.Resumable() && !a.nothingWritten() {
 		x.search.Ran(outcome.Took, a.hasOutput())
+		x.search.Failed(a.dest, end, a.hasOutput())
 	}
 	a.release(outcome)
 }

@@ -60,10 +60,16 @@ func (x *exchange) found() (place.Place, error) {
 		return to, &noPortError{x.req.Model, x.req.Frontend}
 	case to.None():
 		return to, &refusedError{refusal, x.req.Model, x.req.From != ""}
-	case to.Region != nil:
+	}
+	x.countSpill(to)
+	return to, nil
+}
+
+// countSpill counts a request that is sent to another region.
+func (x *exchange) countSpill(to place.Place) {
+	if to.Region != nil {
 		x.proxy.metrics.spilled.WithLabelValues(string(x.req.Model), "out").Inc()
 	}
-	return to, nil
 }
 
 // markKnown records that the model exists, which makes it safe as a metric label and budget key.

@@ -36,7 +36,8 @@ type exchange struct {
 	current *attempt
 	// candidates are the untried pods that may hold req.State, such as a stored response.
 	candidates   []regions.PodID
-	retriedError bool        // an error response was already retried on another pod
+	retriedError bool        // an error response was already retried
+	doubting     bool        // a retry is charged to the budget for errors that the request may have caused
 	suspect      *pool.Lease // pod that returned an error; either the pod or the request is at fault
 	stream       *stream     // nil unless the response is streamed
 	end          regions.End
@@ -128,6 +129,9 @@ func (x *exchange) finish() {
 		}
 	}
 	x.clearSuspect()
+	if x.end != regions.EndServed {
+		x.search.End(x.proxy.opts.Now())
+	}
 	x.fillRecord()
 	if x.known {
 		x.proxy.budgets.End(x.req.Model)

@@ -20,12 +20,14 @@ func (s *stream) follow() bool {
 	// bringing memory back into the CPU's cache.
 	events, _ := s.Answer.(*answer.Events)
 	w, watchdog, limit, read := s.x.w, body.a.watchdog, s.x.limits.Token, new(0)
+	progress := body.a.dest.Pod.Progress()
 	s.buf = nil
 	body.await()
 	last, err := chunks.Follow(func(p []byte) bool {
 		if events != nil {
 			if out, rest := events.Repeat(p); len(out) > 0 {
 				watchdog.Pause()
+				progress.Mark()
 				if *read += len(p) - len(rest); w.Send(out) != nil {
 					s.end = w.Failed()
 					return false

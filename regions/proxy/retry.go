@@ -46,7 +46,7 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 			x.avoid(a)
 			continue
 		case err == nil:
-			if to, asked := x.retryOnOtherPod(a); asked {
+			if to, asked := x.retryError(a); asked {
 				_ = res.Body.Close()
 				a.settle(a.classifyResponse())
 				next = to
@@ -61,7 +61,10 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 		end, err := a.classifyFailure(err)
 		a.settle(end)
 		if !x.shouldRetry(a, end, err) {
-			return nil, err
+			if next = x.failOver(a, err); next.None() {
+				return nil, err
+			}
+			continue
 		}
 		x.proxy.log.Debug("retrying request", "model", x.req.Model, "after", err)
 		x.avoid(a)
@@ -70,6 +73,9 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 
 // avoid excludes the attempt's destination from the next choice.
 func (x *exchange) avoid(a *attempt) {
+	if a.stalled.Load() {
+		x.search.Stalled(x.proxy.opts.Now(), x.outputSent(a))
+	}
 	switch {
 	// Only pods, and regions that lack the request's API, are excluded here. A region's other
 	// failures are recorded when its lease is released.
@@ -101,6 +107,7 @@ func (x *exchange) shouldRetry(a *attempt, end regions.End, err error) bool {
 	if again && failure.How != budget.NoRoom {
 		x.countRetry()
 	}
+	x.doubting = x.doubting || again && failure.How == budget.Told
 	return again
 }
 
@@ -130,11 +137,14 @@ func (x *exchange) describeAttempt(a *attempt, end regions.End, err error) budge
 	return failure
 }
 
-// retryOnOtherPod claims another pod to retry an error response, at most once and without
-// queueing. The result shows whether the first pod or the request was at fault.
-func (x *exchange) retryOnOtherPod(a *attempt) (to place.Place, asked bool) {
-	failure := budget.Attempt{Repeatable: a.repeatable && a.dest.Pod != nil, Doubted: x.retriedError || x.suspect != nil}
+// retryError reports whether to retry an error response, and returns the destination if it has claimed one; see
+// [place.Search.AfterError]. The result shows whether the pods or the request were at fault.
+func (x *exchange) retryError(a *attempt) (to place.Place, asked bool) {
+	failure := budget.Attempt{Repeatable: a.repeatable}
 	switch {
+	case !a.repeatable, a.dest.Region != nil && (x.req.Frontend == regions.GRPC || a.res.Header.Get(ReasonHeader) != ""):
+		// An error of the peer's gateway means that it has used up the request's retries.
+		return place.Place{}, false
 	case a.status == http.StatusBadGateway, a.status == http.StatusServiceUnavailable, a.status == http.StatusGatewayTimeout:
 		failure.How = budget.Ailing
 	case x.req.Frontend == regions.GRPC, a.status < http.StatusBadRequest, a.classifyResponse() != regions.EndFailed:
@@ -142,15 +152,32 @@ func (x *exchange) retryOnOtherPod(a *attempt) (to place.Place, asked bool) {
 	default:
 		failure.How = budget.Failed
 	}
-	now := x.proxy.opts.Now()
-	if !x.tries.Again(now, failure) {
+	now, first := x.proxy.opts.Now(), !x.retriedError && x.suspect == nil
+	if first && !x.tries.Again(now, failure) {
 		return place.Place{}, false
 	}
-	if to, x.retriedError = x.search.Another(now, a.dest.PodID()); x.retriedError {
-		x.markSuspect(a)
-		x.countRetry()
+	if to, asked = x.search.AfterError(now, a.dest, first); !asked {
+		return to, false
 	}
-	return to, x.retriedError
+	x.retriedError = true
+	x.doubting = x.doubting || first && failure.How == budget.Failed
+	x.markSuspect(a)
+	x.countRetry()
+	x.countSpill(to)
+	return to, true
+}
+
+// failOver claims another region for a stream that a second pod has opened with an error.
+func (x *exchange) failOver(a *attempt, err error) place.Place {
+	if !x.doubting || !a.repeatable || a.dest.Pod == nil || x.outputSent(a) || !errors.As(err, new(*resume.PodError)) {
+		return place.Place{}
+	}
+	to, asked := x.search.AfterError(x.proxy.opts.Now(), a.dest, false)
+	if asked {
+		x.countRetry()
+		x.countSpill(to)
+	}
+	return to
 }
 
 // markSuspect marks the attempt's pod as suspect after an error that either the
@@ -163,17 +190,22 @@ func (x *exchange) markSuspect(a *attempt) {
 	}
 }
 
-// resolveSuspect counts the earlier error against the suspect pod if this
+// resolveSuspect counts an earlier error against the suspect pod and the region if this
 // attempt succeeded, and clears the suspicion in any case.
 func (x *exchange) resolveSuspect(a *attempt) {
-	if x.suspect != nil && a.status < http.StatusBadRequest && a.classifyResponse() == regions.EndServed {
-		now := x.proxy.opts.Now()
-		if a.dest.Pod != nil { // success in another region proves nothing: its limits, such as context length, may differ
-			x.suspect.Blame(now)
-		}
+	defer x.clearSuspect()
+	if a.status >= http.StatusBadRequest || a.classifyResponse() != regions.EndServed {
+		return
+	}
+	now := x.proxy.opts.Now()
+	x.search.Served(now, a.dest)
+	if x.suspect != nil && a.dest.Pod != nil { // another region proves less: its limits, such as context length, may differ
+		x.suspect.Blame(now)
+	}
+	if x.suspect != nil || x.doubting {
+		x.doubting = false
 		x.proxy.budgets.Right(now, x.req.Model)
 	}
-	x.clearSuspect()
 }
 
 // clearSuspect clears any suspicion without blaming the pod.

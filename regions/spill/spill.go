@@ -134,11 +134,12 @@ func allows(req *regions.Request, id regions.ID) bool {
 // HasTarget reports whether the request may be sent to some reachable region, even if
 // that region is full at the moment.
 func (s *Spiller) HasTarget(now time.Time, req regions.Request) bool {
+	same := s.sameAs(req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	row, _ := s.rowLocked(now, req.Model)
 	return slices.ContainsFunc(row.Targets, func(t regions.SpillTarget) bool {
-		return allows(&req, t.Region) && !s.failedLocked(t.Region, now)
+		return same(t.Region) && allows(&req, t.Region) && !s.failedLocked(t.Region, now)
 	})
 }
 

@@ -52,6 +52,7 @@ type Search struct {
 	known     bool          // some region has the model
 
 	deadline time.Time // for all waiting; see Queued
+	failover
 
 	// State of the current attempt.
 	begun   time.Time
@@ -71,6 +72,12 @@ func (s *Search) Begin(now time.Time) {
 // rejected.
 func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	req, spill := s.Request, s.Places.Spill
+	if s.leaves && req.From != "" {
+		return s.refuse(pool.NoPod)
+	}
+	if s.divert(now) {
+		return admit.Done
+	}
 	refusal := s.claim(now)
 	if refusal == pool.Claimed {
 		return admit.Done
@@ -238,5 +245,6 @@ func (s *Search) Another(now time.Time, failed regions.PodID) (Place, bool) {
 // Renew resets the search, for the next request on a stream.
 func (s *Search) Renew() {
 	s.spills, s.again, s.deadline = 0, "", time.Time{}
+	s.failover = failover{}
 	s.Request.Tried, s.Request.Same = nil, regions.Fingerprint{}
 }

@@ -71,6 +71,13 @@ func (v *Vigil) Pause() {
 	v.waits = false
 }
 
+// Waiting reports whether the proxy is waiting for the pod.
+func (v *Vigil) Waiting() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.waits
+}
+
 // Rest ends the current wait and stops the timer.
 func (v *Vigil) Rest() {
 	v.mu.Lock()

@@ -1,0 +1,56 @@
+package agent
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// checkSuspicions sends the canaries that the pool asks for when requests fail or stall, and moves requests off
+// stalled pods, until ctx is canceled.
+func (a *Agent) checkSuspicions(ctx context.Context) error {
+	var running sync.WaitGroup
+	defer running.Wait()
+	tick := time.NewTicker(pool.CanariesEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		for _, c := range a.pool.Canaries(a.opts.Now()) {
+			running.Go(func() { a.sendCanary(ctx, c) })
+		}
+		a.proxy.MoveStalled()
+	}
+}
+
+func (a *Agent) sendCanary(ctx context.Context, c pool.Canary) {
+	timed, cancel := context.WithTimeout(ctx, pool.CanaryTimeout)
+	defer cancel()
+	sight, err := a.canary.send(timed, c.Pod, c.Model)
+	if ctx.Err() != nil {
+		return // the result reflects the agent's shutdown
+	}
+	a.log.Debug("sent a canary on suspicion", "pod", c.Pod.ID, "model", c.Model, "result", sight, "error", err)
+	a.pool.CanaryDone(a.opts.Now(), c, sight)
+}
+
+// logFailing logs the models that have begun or ceased to fail. was holds the failing ones, and is updated.
+func (a *Agent) logFailing(was map[regions.ModelName]bool, models []regions.ModelStatus) {
+	for i := range models {
+		name := models[i].Name
+		switch failing := models[i].Failing == regions.Whole; {
+		case failing && !was[name]:
+			was[name] = true
+			a.log.Warn("model is failing: its pods pass health checks but fail or stall requests; using other regions where possible", "model", name)
+		case !failing && was[name]:
+			delete(was, name)
+			a.log.Info("model is recovering: requests return gradually", "model", name)
+		}
+	}
+}

@@ -1,0 +1,134 @@
+package pool
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+const (
+	// CanaryTimeout is how long a canary from [Pool.Canaries] may take.
+	CanaryTimeout = 4 * time.Second
+
+	// CanariesEvery is the interval at which to call [Pool.Canaries].
+	CanariesEvery = 250 * time.Millisecond
+
+	// canaryPause is the least time between a canary that did not fail and the next, to the same pod or for
+	// the same suspicion. Clients can raise suspicions at will.
+	canaryPause = time.Second
+)
+
+// Canary is an order to have a pod generate one token, because the pod or its model is under suspicion.
+type Canary struct {
+	Pod   regions.Pod
+	Model regions.ModelName
+
+	backend  *backend
+	began    time.Time
+	forModel bool // it checks the model, on any pod, and not this pod's silence
+}
+
+// Canaries returns the canaries that are due. The caller must send each and pass the result to
+// [Pool.CanaryDone].
+func (p *Pool) Canaries(now time.Time) []Canary {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.tickLocked(now)
+	var out []Canary
+	for _, m := range p.sortedModelsLocked() {
+		for _, s := range m.backends {
+			st := &s.stall
+			if (st.stalled || st.silent >= suspectSilence) && s.listed && !st.checking && !now.Before(st.nextCanary) {
+				st.checking = true
+				out = append(out, Canary{Pod: *s.pod.spec, Model: m.name, backend: s, began: now})
+			}
+		}
+		if s := m.nextToCheck(now); s != nil {
+			m.health.checking = true
+			out = append(out, Canary{Pod: *s.pod.spec, Model: m.name, backend: s, began: now, forModel: true})
+		}
+	}
+	return out
+}
+
+func (p *Pool) sortedModelsLocked() []*model {
+	return slices.SortedFunc(maps.Values(p.models), func(a, b *model) int { return cmp.Compare(a.name, b.name) })
+}
+
+// nextToCheck returns the pod that should get the model's next canary, or nil if none is due.
+func (m *model) nextToCheck(now time.Time) *backend {
+	h := &m.health
+	if !h.suspected && !h.breaker.open || h.checking || now.Before(h.nextCanary) {
+		return nil
+	}
+	for range m.backends {
+		h.canaries++
+		if s := m.backends[h.canaries%len(m.backends)]; s.open() > 0 && !s.stall.stalled {
+			return s
+		}
+	}
+	return nil
+}
+
+// CanaryDone records a canary's result: [regions.SawReady] if the pod generated a token, zero if the result
+// is inconclusive, and otherwise the kind of failure.
+func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := c.backend
+	s.watchProgress(now, 0)
+	if sight == regions.SawTimeout && (s.stall.lastOutput.After(c.began) || s.explainsSilence(now)) {
+		sight = 0 // the pod is busy
+	}
+	p.judgePodLocked(now, s, sight)
+	if !c.forModel {
+		s.stall.checking = false
+		s.stall.nextCanary = now.Add(canaryPause)
+		return
+	}
+	p.judgeModelLocked(now, s.model, sight)
+}
+
+// judgePodLocked decides from a canary's result whether a pod has stalled.
+func (p *Pool) judgePodLocked(now time.Time, s *backend, sight regions.Sight) {
+	switch {
+	case sight == regions.SawReady:
+		s.model.health.generates = true
+		s.recordStart(now)
+	case !s.probed.Takes():
+	case sight == regions.SawTimeout, s.inFlight > 0 && s.overdue() && !s.explainsSilence(now):
+		p.markStalled(s)
+	case s.inFlight == 0:
+		// The canary cannot tell, so let requests try the pod again.
+		s.stall.silent, s.stall.stalled = 0, false
+	}
+	s.watchProgress(now, 0)
+}
+
+// judgeModelLocked adds a canary's result to the evidence about a model. A suspicion lasts, and further
+// canaries follow at once, until one does not fail or the breaker opens.
+func (p *Pool) judgeModelLocked(now time.Time, m *model, sight regions.Sight) {
+	h := &m.health
+	h.checking = false
+	failed := sight != 0 && sight != regions.SawReady
+	h.suspected = failed && !h.breaker.open && h.failedCanaries < evidencePerWitness
+	if !h.suspected {
+		h.nextCanary = now.Add(canaryPause)
+	}
+	switch {
+	case failed:
+		h.failedCanaries++
+		h.breaker.passes = 0
+		h.evidence.add(testimony{by: canaryWitness, at: now, result: FailedHere})
+	case sight == regions.SawReady:
+		h.evidence.add(testimony{by: canaryWitness, at: now, result: Served})
+		fallthrough
+	default:
+		h.failedCanaries = 0
+		h.breaker.passes++
+	}
+	p.judgeLocked(now, m)
+}

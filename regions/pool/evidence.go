@@ -1,0 +1,101 @@
+package pool
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// evidenceSize is how many recent results are kept for a model, and evidencePerWitness how many of
+	// them may come from one witness. A client that floods the gateway therefore weighs little.
+	evidenceSize       = 32
+	evidencePerWitness = 6
+
+	// evidenceFor is how long a result counts.
+	evidenceFor = 30 * time.Second
+
+	// A model is failing if at least minFailures results, and at least one in failingOneIn, are failures. A
+	// failure has usually defeated a retry on a second pod, so pods must fail about half of all attempts.
+	minFailures  = 3
+	failingOneIn = 4
+)
+
+// witness is the source of a result: a hash of a client's identity, or canaryWitness.
+type witness uint64
+
+const canaryWitness witness = 0
+
+// testimony is one request's result.
+type testimony struct {
+	by     witness
+	at     time.Time
+	result Evidence
+}
+
+// evidence holds the recent results of a model's requests, oldest first.
+type evidence []testimony
+
+// add records a result, replacing the witness's oldest if it has its fill, or else the oldest of all.
+func (e *evidence) add(t testimony) {
+	all, own, oldest := *e, 0, 0
+	for i := len(all) - 1; i >= 0; i-- {
+		if all[i].by == t.by {
+			own++
+			oldest = i
+		}
+	}
+	switch {
+	case own >= evidencePerWitness:
+		all = slices.Delete(all, oldest, oldest+1)
+	case len(all) >= evidenceSize:
+		all = slices.Delete(all, 0, 1)
+	}
+	*e = append(all, t)
+}
+
+// tally counts one witness's results.
+type tally struct{ failures, results int }
+
+// tallies counts the unexpired results by witness. Errors that the request may have caused count only if
+// unconfirmed is set.
+func (e evidence) tallies(now time.Time, unconfirmed bool) map[witness]tally {
+	out := map[witness]tally{}
+	for _, t := range e {
+		if now.Sub(t.at) > evidenceFor || t.result == Erred && !unconfirmed {
+			continue
+		}
+		n := out[t.by]
+		n.results++
+		if t.result != Served {
+			n.failures++
+		}
+		out[t.by] = n
+	}
+	return out
+}
+
+// failing reports whether the results show that the pods fail valid requests.
+//
+// The witness with the most failures is left out, so that no client can make a model fail for others. It
+// is believed only if it is the sole witness, which requires that canaries have nothing to add. generates
+// means that the model generates text, so that a failed canary cannot be an invalid request. In that case the
+// canary's failure also confirms the errors that clients got.
+func (e evidence) failing(now time.Time, generates, canaryPending bool) bool {
+	byWitness := e.tallies(now, false)
+	if generates && byWitness[canaryWitness].failures > 0 {
+		byWitness = e.tallies(now, true)
+	}
+	var all, worst tally
+	for _, n := range byWitness {
+		all.failures += n.failures
+		all.results += n.results
+		if n.failures > worst.failures || n.failures == worst.failures && n.results < worst.results {
+			worst = n
+		}
+	}
+	if _, canary := byWitness[canaryWitness]; len(byWitness) > 1 || canary || canaryPending {
+		all.failures -= worst.failures
+		all.results -= worst.results
+	}
+	return all.failures >= minFailures && failingOneIn*all.failures >= all.results
+}

@@ -1,0 +1,157 @@
+package pool
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Evidence is what the result of a request says about the health of a model in this region.
+type Evidence uint8
+
+// The kinds of evidence.
+const (
+	Served      Evidence = iota + 1 // a pod began a valid response
+	Erred                           // the client got an error, which its request may have caused
+	FailedHere                      // pods failed a request that another region then served
+	Interrupted                     // a pod broke off a response, and no other could finish it
+)
+
+// patternWithin is the longest interval between two failures of a pod that makes them a pattern.
+const patternWithin = time.Minute
+
+// health is the state from which a model is judged to be failing in this region.
+type health struct {
+	evidence  evidence
+	breaker   breaker
+	generates bool             // the model has generated text, so a canary is a valid request
+	diverted  regions.Permille // carries the fraction of a request between calls of Diverts
+
+	failedCanaries int       // consecutive
+	suspected      bool      // a canary is wanted
+	checking       bool      // that canary is running
+	nextCanary     time.Time // when the next may start
+	canaries       int       // number started, to rotate over the pods
+
+	stalledPods int // pods in rotation that are stalled, as of the last tick
+	takingPods  int
+	// newStalls counts the pods that were found stalled since lastStart, when any pod last began a response.
+	newStalls int
+	lastStart time.Time
+}
+
+// failures records when a pod failed requests.
+type failures struct {
+	first, last time.Time
+	of          *incarnation
+}
+
+// repeats records that the pod failed a request that began at the given time, and reports whether it had failed
+// an earlier one by then. A crash fails many requests at once, but is no pattern.
+func (s *backend) repeats(now, began time.Time) bool {
+	if !s.probed.Takes() {
+		return false
+	}
+	if s.failures.of != s.incarnation || now.Sub(s.failures.last) > patternWithin {
+		s.failures = failures{first: now, of: s.incarnation}
+	}
+	s.failures.last = now
+	return began.After(s.failures.first)
+}
+
+// Testify records the final result of a request that ran on this lease's pod. It may be called after
+// [Lease.Done].
+func (l *Lease) Testify(now time.Time, req *regions.Request, result Evidence) {
+	if l.slotless {
+		return
+	}
+	by := witnessOf(req)
+	p, m := l.pool, l.backend.model
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if result == Served {
+		m.health.evidence.add(testimony{by: by, at: now, result: result})
+		return
+	}
+	// A one-token canary can confirm an error, but says nothing about long responses.
+	m.health.suspected = m.health.suspected || result != Interrupted
+	if l.backend.repeats(now, l.claimedAt) {
+		m.health.evidence.add(testimony{by: by, at: now, result: result})
+		p.judgeLocked(now, m)
+	}
+}
+
+// witnessOf identifies who controls a request: the region that forwarded it, or else its API key, or else
+// the client's network.
+func witnessOf(req *regions.Request) witness {
+	if name := cmp.Or(string(req.From), req.Key); name != "" {
+		return witness(xxhash.Sum64String(name) | 1)
+	}
+	network := regions.Unit(req.Client).Addr().As16()
+	return witness(xxhash.Sum64(network[:]) | 1)
+}
+
+// judgeLocked opens the model's breaker if the evidence calls for it.
+func (p *Pool) judgeLocked(now time.Time, m *model) {
+	if h := &m.health; !h.breaker.open && h.evidence.failing(now, h.generates, h.suspected) {
+		p.tripLocked(now, m, "errors")
+	}
+}
+
+func (p *Pool) tripLocked(now time.Time, m *model, reason string) {
+	m.health.breaker.trip(now)
+	p.metrics.trips.WithLabelValues(string(m.name), reason).Inc()
+	p.notify()
+}
+
+// tickHealthLocked looks for stalls, and opens or closes the model's breaker.
+func (p *Pool) tickHealthLocked(now time.Time, m *model, passed time.Duration) {
+	h := &m.health
+	h.stalledPods, h.takingPods = 0, 0
+	for _, s := range m.backends {
+		s.watchProgress(now, passed)
+		if s.state().Takes() {
+			h.takingPods++
+			if s.stall.stalled {
+				h.stalledPods++
+			}
+		}
+	}
+	switch stalled := h.stalled(); {
+	case stalled && !h.breaker.open:
+		p.tripLocked(now, m, "stalled")
+	case !stalled && h.breaker.open && h.breaker.mayClose(now):
+		// Results and timings from before the recovery say nothing about the repaired pods.
+		h.breaker.close(now)
+		h.evidence = h.evidence[:0]
+		m.speed.forget()
+		p.notify()
+	}
+}
+
+// stalled reports whether the model as a whole has stalled: all its pods, or two in a row while none began
+// a response. The second rule spares a quiet region from losing one request to each pod.
+func (h *health) stalled() bool {
+	return h.stalledPods > 0 && h.stalledPods >= h.takingPods || min(h.stalledPods, h.newStalls) >= 2
+}
+
+// Diverts reports whether a new request should go to another region if one can take it, because the model
+// is failing here or has only begun to recover.
+func (p *Pool) Diverts(now time.Time, name regions.ModelName) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[name]
+	if m == nil {
+		return false
+	}
+	h := &m.health
+	h.diverted += h.breaker.withheld(now)
+	if h.diverted < regions.Whole {
+		return false
+	}
+	h.diverted -= regions.Whole
+	return true
+}

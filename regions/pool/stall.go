@@ -1,0 +1,154 @@
+package pool
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+const (
+	// suspectSilence is how long a pod may hold requests without any output before it is sent a canary.
+	suspectSilence = 3 * time.Second
+
+	// assumedPrefill is the prompt bytes per second that a pod is assumed to read until streams have shown its
+	// speed. It is about 2,000 tokens, which the slowest GPUs in use achieve.
+	assumedPrefill = 8000
+
+	// Responses that are not streamed are overdue after overdueFactor times the usual service time, or after
+	// unknownService if there is none yet.
+	unknownService = time.Minute
+)
+
+// stall tracks whether a pod makes progress with the requests that it has accepted.
+type stall struct {
+	progress   Progress
+	silent     time.Duration // time with requests but without output
+	lastOutput time.Time
+	stalled    bool
+	checking   bool      // a canary is running
+	nextCanary time.Time // when the next may start
+	// readingUntil is when the pod should have read the prompts that it got before it fell under suspicion.
+	readingUntil time.Time
+	// wasFull means that those requests took all slots, so that a canary must wait for one of them to end.
+	wasFull bool
+}
+
+// Progress is a pod's flag for output since the pool last looked.
+type Progress struct{ marked atomic.Bool }
+
+// Progress returns the flag to mark whenever the pod sends output for the request. A nil lease has a nil flag.
+func (l *Lease) Progress() *Progress {
+	if l == nil {
+		return nil
+	}
+	return &l.backend.stall.progress
+}
+
+// Mark records output. It takes no lock, so it may be called for every token. It does nothing if p is nil.
+func (p *Progress) Mark() {
+	if p != nil && !p.marked.Load() {
+		p.marked.Store(true)
+	}
+}
+
+// recordStart records that the pod began a response.
+func (s *backend) recordStart(now time.Time) {
+	s.stall.progress.Mark()
+	s.model.health.newStalls = 0
+	s.model.health.lastStart = now
+}
+
+// expectPrompt extends the silence that is normal for the pod by the time that it needs for more prompt bytes.
+func (s *backend) expectPrompt(now time.Time, bytes int) {
+	if s.stall.silent >= suspectSilence {
+		return
+	}
+	needs := s.model.firstTokenDue(bytes)
+	if needs == 0 {
+		needs = time.Duration(bytes) * (time.Second / assumedPrefill)
+	}
+	if until := now.Add(needs); until.After(s.stall.readingUntil) {
+		s.stall.readingUntil = until
+	}
+}
+
+// watchProgress updates the pod's silence after some time has passed.
+func (s *backend) watchProgress(now time.Time, passed time.Duration) {
+	st := &s.stall
+	switch {
+	case st.progress.marked.Swap(false), !s.probed.Takes():
+		st.silent, st.stalled, st.lastOutput = 0, false, now
+	case s.inFlight > 0:
+		st.silent += passed
+	}
+	if st.silent < suspectSilence {
+		st.wasFull = s.inFlight >= s.slots
+	}
+}
+
+// overdue reports whether the pod's silence has outlasted even a response that is not streamed.
+func (s *backend) overdue() bool {
+	usual := s.model.residence.Value().Duration()
+	if usual == 0 {
+		return s.stall.silent >= unknownService
+	}
+	return s.stall.silent >= suspectSilence+CanaryTimeout+overdueFactor*usual
+}
+
+// explainsSilence reports whether the pod's work could keep a healthy pod from answering a canary: long
+// prompts, or all slots taken by responses that are not streamed.
+func (s *backend) explainsSilence(now time.Time) bool {
+	streams := s.streaming > 0 || len(s.starting) == s.inFlight
+	return now.Before(s.stall.readingUntil) || s.stall.wasFull && !streams && !s.overdue()
+}
+
+// markStalled records that the pod has stalled. The first of several also puts the others under suspicion.
+func (p *Pool) markStalled(s *backend) {
+	if s.stall.stalled {
+		return
+	}
+	s.stall.stalled = true
+	s.model.health.stalledPods++
+	s.model.health.newStalls++
+	s.model.health.suspected = true
+	p.notify()
+}
+
+// fenced reports whether the pod gets no new requests because it has stalled and others have not.
+func (s *backend) fenced() bool {
+	return s.stall.stalled && s.model.health.stalledPods < s.model.health.takingPods
+}
+
+// Stall is a pod that passes its health checks, but has stopped generating for a model.
+type Stall struct {
+	regions.Seat
+	// Others reports whether the model has a pod in rotation that is not stalled.
+	Others bool
+}
+
+// Stalls returns the stalled pods that hold requests, sorted by model and pod.
+func (p *Pool) Stalls() []Stall {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var out []Stall
+	for _, m := range p.sortedModelsLocked() {
+		for _, s := range m.backends {
+			if s.stall.stalled && s.inFlight > 0 {
+				others := slices.ContainsFunc(m.backends, func(o *backend) bool { return o.open() > 0 && !o.stall.stalled })
+				out = append(out, Stall{regions.Seat{Pod: s.pod.id, Model: m.name}, others})
+			}
+		}
+	}
+	return out
+}
+
+// Working reports whether a pod has begun a response for the model just now. If none has, a request that
+// stalled on one pod is likely to stall on the next.
+func (p *Pool) Working(now time.Time, name regions.ModelName) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[name]
+	return m != nil && now.Sub(m.health.lastStart) < suspectSilence
+}

@@ -1,0 +1,123 @@
+package place
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// healthJudge is a Pool that judges whether its pods serve a model.
+type healthJudge interface {
+	Diverts(now time.Time, model regions.ModelName) bool
+	Working(now time.Time, model regions.ModelName) bool
+}
+
+var _ healthJudge = (*pool.Pool)(nil)
+
+// failover is the state with which a request leaves pods that fail it.
+type failover struct {
+	leaves  bool // the request stalled, and should not try another local pod
+	crossed bool // it was retried across regions after an error
+	served  bool // its success on a local pod is recorded
+
+	// failedOn is the pod that last failed the request, until the result is recorded, and result is what that
+	// failure shows if no other region serves the request.
+	failedOn *pool.Lease
+	result   pool.Evidence
+}
+
+// mayLeave reports whether the request may go to another region because of failures here.
+func (s *Search) mayLeave() bool {
+	req := s.Request
+	_, judges := s.Places.Pool.(healthJudge)
+	return judges && s.Places.Spill != nil && req.From == "" && !req.Aside && !pool.Pinned(*req)
+}
+
+// divert tries to lease a peer region before any local pod, if those are likely to fail the request.
+func (s *Search) divert(now time.Time) bool {
+	judge, ok := s.Places.Pool.(healthJudge)
+	return ok && s.mayLeave() && s.spills < spillTries && (s.leaves || judge.Diverts(now, s.Request.Model)) && s.spill(now, true)
+}
+
+// AfterError decides where to retry a request that got an error at failed. first means that this is the
+// request's first error, and that the retry budget has been charged for it.
+//
+// A request tries one other pod, and then one other region. Both must be available at once, so that an
+// invalid request gets its error without delay. After an error from a peer region, retry is true although
+// there is no destination yet: the request queues again.
+func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, retry bool) {
+	if first && failed.Pod != nil {
+		if to, ok := s.Another(now, failed.PodID()); ok {
+			return to, true
+		}
+	}
+	if s.crossed || !s.mayLeave() {
+		return Place{}, false
+	}
+	s.crossed = true
+	if failed.Region != nil {
+		s.Exclude(failed.Region.Region())
+		return Place{}, first && (s.Places.Pool.Takes(s.Request.Model) || s.CanSpill(now))
+	}
+	if s.Begin(now); !s.spill(now, true) {
+		return Place{}, false
+	}
+	s.Avoid(failed.PodID(), false)
+	return s.found, true
+}
+
+// CanMove reports whether a request on a stalled pod has somewhere else to go. begun means that the client has
+// received output. It is safe for concurrent use.
+func (p *Places) CanMove(now time.Time, req regions.Request, stall pool.Stall, begun bool) bool {
+	if req.State.ID != "" { // the request needs the state that its pod holds
+		return false
+	}
+	// A request from another region can be handed back to it, unless the response has begun.
+	t, ok := p.Spill.(targetChecker)
+	return stall.Others || ok && (req.From == "" || !begun) && t.HasTarget(now, req)
+}
+
+// Stalled records that the request was taken off a stalled pod. Unless other pods evidently work, it then
+// prefers another region, or returns to the region that it came from.
+func (s *Search) Stalled(now time.Time, begun bool) {
+	judge, ok := s.Places.Pool.(healthJudge)
+	s.leaves = ok && !judge.Working(now, s.Request.Model) && (s.Request.From == "" || !begun)
+	s.failedOn = nil // the pool knows of the stall already
+}
+
+// Failed records that the request failed at a destination that had received it. output means that the response
+// had begun.
+func (s *Search) Failed(at Place, end regions.End, output bool) {
+	if at.Pod == nil {
+		return
+	}
+	s.failedOn, s.result = at.Pod, pool.Erred
+	if output && end != regions.EndFailed {
+		s.result = pool.Interrupted
+	}
+}
+
+// Served records that a destination has begun a valid response. If it is another region, an earlier failure here
+// was not the request's fault.
+func (s *Search) Served(now time.Time, at Place) {
+	switch {
+	case at.Pod != nil && !s.served:
+		s.served = true
+		at.Pod.Testify(now, s.Request, pool.Served)
+	case at.Pod == nil && s.result == pool.Erred:
+		s.result = pool.FailedHere
+		fallthrough
+	case at.Pod == nil:
+		s.End(now)
+	}
+	s.failedOn = nil
+}
+
+// End records the failure that the request ended with, if any. Call it when the request is over.
+func (s *Search) End(now time.Time) {
+	if s.failedOn != nil {
+		s.failedOn.Testify(now, s.Request, s.result)
+		s.failedOn = nil
+	}
+}
