@@ -30,6 +30,8 @@ type Figures struct {
 	// Stray is the region's observed share of the model's requests minus the share that the plan expected, in
 	// millionths.
 	Stray int64
+	// Slowdown is [Supply.Slowdown].
+	Slowdown regions.Micros `json:",omitempty"`
 }
 
 func (f Figures) compare(g Figures) int {
@@ -86,16 +88,19 @@ func (p *planner) currentBasis() *Basis {
 		before = &Basis{}
 	}
 	stray := map[regions.ModelName][]int64{}
+	slowdowns := map[regions.ModelName][]regions.Micros{}
 	for i := range p.regions {
 		r := &p.regions[i]
 		for _, ms := range r.Models {
 			if stray[ms.Name] == nil {
 				stray[ms.Name] = p.deviations(ms.Name)
+				slowdowns[ms.Name] = p.slowdowns(ms.Name)
 			}
 			now := Figures{
 				Region: r.ID, Model: ms.Name,
 				Capacity: capacityOf(&ms), Load: loadOf(&ms),
 				Wait: min(ms.Wait, maxWait), Residence: min(ms.Residence, maxWait), Stray: stray[ms.Name][i],
+				Slowdown: slowdowns[ms.Name][i],
 			}
 			now.smoothLoad(before.of(r.ID, ms.Name), p.now.Sub(p.in.Control.Landed))
 			b.Figures = append(b.Figures, now)

@@ -43,8 +43,10 @@ type Candidate struct {
 	Endpoints []regions.Endpoint
 	RTT       regions.Micros
 	Wait      regions.Micros
-	State     State // the region's health as seen by this director
-	Reason    string
+	// TTFT and Slowdown are [Supply.TTFT] and [Supply.Slowdown].
+	TTFT, Slowdown regions.Micros `json:",omitempty"`
+	State          State          // the region's health as seen by this director
+	Reason         string
 }
 
 // Drawn is the result of [Draw]: a [Decision] without failover candidates and reasons.
@@ -215,17 +217,18 @@ func candidate(t *Table, s *Service, r *row, i uint16, reason string) Candidate 
 	return Candidate{
 		Region: t.Regions[i].ID, Endpoints: t.Regions[i].Endpoints,
 		RTT: r.rtt[i], Wait: s.Supply[i].Wait, State: t.Regions[i].Verdict.State, Reason: reason,
+		TTFT: s.Supply[i].TTFT, Slowdown: s.Supply[i].Slowdown,
 	}
 }
 
 // Beside reports, by index into [Table.Regions], which regions may be added to a multi-region answer. Clients may
-// try any listed address first, so these must be healthy, below target load, and not subject to a pin, weight or
+// try any listed address first, so these must be healthy, not slow, below target load, and not subject to a pin, weight or
 // policy.
 func (t *Table) Beside(s *Service) []bool {
 	out := make([]bool, len(t.Regions))
 	for i, have := range s.Supply {
 		p := &t.Regions[i]
-		well := have.Tier == Fit && p.Verdict.State == Ready && p.Verdict.Aside == 0 && have.Load < have.Target()
+		well := have.Tier == Fit && p.Verdict.State == Ready && p.Verdict.Aside == 0 && have.untroubled()
 		out[i] = well && s.pinned < 0 && !s.hasPolicy() && t.Orders.Weighed(p.ID) == nil
 	}
 	return out

@@ -37,10 +37,20 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 		return "no region is healthy; this is a best guess"
 	case s.pinned >= 0:
 		return "the model is pinned here " + t.Orders.Pinned(s.Model).By()
+	case s.Supply[first].failing():
+		return "no healthy region has room, although " + failingReason
 	case s.hasPolicy():
 		return "selected by the policy of host " + s.host.Label
 	case weighed != nil && near != first:
 		return fmt.Sprintf("the nearest region has a weight of %g%% %s", float64(weighed.Weight)/10, weighed.By())
+	case s.failingNearer(r, first):
+		return "a nearer region fails or stalls requests for the model"
+	case r.rtt[near] < r.rtt[first] && s.Supply[near].Failing > 0:
+		return "the nearest is " + recoveringReason
+	case r.rtt[near] < r.rtt[first] && s.cost(r, near) > s.cost(r, first):
+		return fmt.Sprintf("soonest first token; the nearest, %s, takes %s longer for like prompts", t.Regions[near].ID, inMillis(s.Supply[near].Slowdown-s.Supply[first].Slowdown))
+	case s.Supply[first].Slowdown > 0 && !r.pure && s.cost(r, r.ranked[0]) < s.cost(r, first):
+		return "slower than another region; this client is a trial or overflows here"
 	case r.rtt[near] < r.rtt[first]:
 		return "the nearest is full; this client overflows here"
 	case r.hasTie(first):
@@ -53,6 +63,16 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 		return "nearest that can serve"
 	}
 }
+
+// cost returns a region's RTT plus its slowdown.
+func (s *Service) cost(r *row, i uint16) regions.Micros { return r.rtt[i] + s.Supply[i].Slowdown }
+
+// failingNearer reports whether the model is failing in a region that is nearer than the first.
+func (s *Service) failingNearer(r *row, first uint16) bool {
+	return slices.ContainsFunc(r.ranked, func(i uint16) bool { return s.Supply[i].failing() && r.rtt[i] < r.rtt[first] })
+}
+
+func inMillis(d regions.Micros) string { return fmt.Sprintf("%d ms", d.Duration().Milliseconds()) }
 
 // hasTie reports whether another region has exactly the same RTT, as happens for clients of unknown location.
 func (r *row) hasTie(first uint16) bool {
@@ -71,10 +91,16 @@ func (s *Service) nearest(r *row) uint16 {
 }
 
 func rankReason(t *Table, s *Service, i uint16) string {
+	if have := &s.Supply[i]; have.failing() && have.Tier <= Shaky {
+		return "failing: " + failingReason
+	}
 	switch s.Supply[i].Tier {
 	case Fit:
 		if s.hasPolicy() {
 			return "next in the policy of host " + s.host.Label
+		}
+		if extra := s.Supply[i].Slowdown; extra > 0 {
+			return "next by RTT and queue wait, plus " + inMillis(extra) + " for slower first tokens"
 		}
 		return "next by RTT and queue wait"
 	case Closed:

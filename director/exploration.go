@@ -19,7 +19,7 @@ func (p *planner) planExploration(s *Service, f *flow) {
 	able := make([]bool, len(p.places))
 	for i, x := range p.places {
 		have := &s.Supply[i]
-		able[i] = f.usable[i] && x.Verdict.State == Ready && x.Verdict.Aside == 0 && p.overrides.Weighed(x.ID) == nil && have.Load < have.Target()
+		able[i] = f.usable[i] && x.Verdict.State == Ready && x.Verdict.Aside == 0 && p.overrides.Weighed(x.ID) == nil && have.untroubled()
 	}
 	brought := make([]microSlots, len(p.places))
 	for c := range s.rows {

@@ -15,20 +15,24 @@ type ranking struct {
 
 // rankKey holds the ranking criteria that are the same for all cells.
 type rankKey struct {
-	tier Tier
-	wait regions.Micros
+	tier     Tier
+	wait     regions.Micros
+	slowdown regions.Micros // already part of the costs; it tells whether a ranking can be reused
 }
 
 // rank returns each cell's failover order: by tier, then by cost plus queue wait. Queue wait affects only this order.
 // If it also affected traffic shares, all cells of a busy region would leave and return together. The computation of
 // shares counts queued requests as demand instead.
 //
-// The previous service's ranking is reused if the tiers and waits are the same, as they often are for the apex.
+// The previous service's ranking is reused if the tiers, waits and slowdowns are the same, as they often are for the apex.
 // Services with a policy have their own costs and are always re-ranked.
 func (p *planner) rank(s *Service, cost [][]regions.Micros) [][]uint16 {
 	by := make([]rankKey, len(s.Supply))
 	for i, have := range s.Supply {
-		by[i] = rankKey{have.Tier, have.Wait}
+		by[i] = rankKey{have.Tier, have.Wait, have.Slowdown}
+		if have.failing() {
+			by[i].tier = max(have.Tier, Shaky)
+		}
 	}
 	if !s.hasPolicy() && slices.Equal(by, p.ranked.by) {
 		return p.ranked.cells

@@ -124,7 +124,7 @@ func (p *planner) restrict(h *Host, all []Supply) []Supply {
 const rankCost regions.Micros = 1e9
 
 // applyPolicy sets each cell's initial split and costs from the host's policy. Regions in hold-down rank last.
-func (p *planner) applyPolicy(h *Host, f *flow) {
+func (p *planner) applyPolicy(h *Host, f *flow, slowdowns []regions.Micros) {
 	f.closest = nil
 	f.cost, f.policyShares = make([][]regions.Micros, len(p.in.Cells)), make([][]int64, len(p.in.Cells))
 	left, prices := make([]bool, len(p.places)), make([]regions.Micros, len(p.places))
@@ -142,6 +142,9 @@ func (p *planner) applyPolicy(h *Host, f *flow) {
 			Cell: p.in.Cells[c].ID,
 			Left: func(id regions.ID) bool { i := indexOf(p.places, id); return i >= 0 && left[i] },
 			Away: func(id regions.ID) regions.Micros { return p.rtt[c][indexOf(p.places, id)] },
+		}
+		if slowdowns != nil {
+			ask.Slowdown = func(id regions.ID) regions.Micros { return slowdowns[indexOf(p.places, id)] }
 		}
 		behind, others := regions.Micros(0), false
 		for _, held := range []bool{false, true} {

@@ -130,6 +130,7 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 	return Supply{
 		Tier: tier(v, ms.Pods.Taking() > 0), Capacity: scale(have.Capacity), Load: have.Load, Lasting: have.Lasting,
 		Now: now, Free: max(0, scale(can)-now), Wait: have.Wait, Residence: have.Residence,
+		Failing: ms.Failing, TTFT: ms.Curve.Mean(), Slowdown: have.Slowdown,
 	}
 }
 
@@ -142,7 +143,7 @@ func tier(v Verdict, pods bool) Tier {
 	switch {
 	case v.State == Draining:
 		return Closed
-	case v.State == Lost && !v.presumedUp() || v.State == Unknown:
+	case v.State == Lost || v.State == Unknown:
 		return Silent
 	case !pods:
 		return Empty
@@ -163,7 +164,10 @@ func (p *planner) apex(t *Table) []Supply {
 		out[i] = p.apexOf(t, i)
 		for _, m := range p.control.Common {
 			s := t.Services[m]
-			lacks[i] = lacks[i] || s != nil && s.Supply[i].Tier != Fit
+			if s != nil {
+				lacks[i] = lacks[i] || s.Supply[i].Tier != Fit
+				out[i].Failing = max(out[i].Failing, s.Supply[i].Failing)
+			}
 		}
 		all = all || !lacks[i] && out[i].Tier == Fit
 	}
@@ -175,12 +179,20 @@ func (p *planner) apex(t *Table) []Supply {
 	return out
 }
 
-// apexOf sums a region's models. Slots of a pool that serves several models count once.
+// apexOf sums a region's models. Slots of a pool that serves several models count once. Times to first token
+// are averaged over the fleet's mix of requests.
 func (p *planner) apexOf(t *Table, i int) Supply {
 	out := Supply{Tier: Absent}
 	pools := map[uint64]regions.MilliSlots{}
+	var requests int64
+	for _, m := range t.Models() {
+		requests += min(p.base.Demand.Mix[m], maxCellCount)
+	}
 	for _, m := range t.Models() {
 		have := t.Services[m].Supply[i]
+		weight := min(p.base.Demand.Mix[m], maxCellCount)
+		out.TTFT += regions.Micros(mulDiv(int64(have.TTFT), weight, max(1, requests)))
+		out.Slowdown += regions.Micros(mulDiv(int64(have.Slowdown), weight, max(1, requests)))
 		out.Tier = min(out.Tier, have.Tier)
 		out.Load += have.Load
 		out.Lasting += have.Lasting
@@ -197,6 +209,7 @@ func (p *planner) apexOf(t *Table, i int) Supply {
 // service splits a model's load over the regions and builds each cell's row: its assignment of hash buckets to regions
 // and its failover order. h is the host whose rules apply, or nil.
 func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Service {
+	demoteFailing(supply)
 	s := &Service{Model: m, Supply: supply, pinned: -1, host: h}
 	best := s.best()
 	if pin := p.overrides.Pinned(m); pin != nil && best <= Shaky {
@@ -204,13 +217,18 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 			s.pinned = i
 		}
 	}
-	s.AllLost = best == Empty || best == Silent || best < Silent && keepsLastView(p.places)
+	s.AllLost = best == Empty || best == Silent
 	s.Barred = best == Closed
 	s.rows = make([]row, len(p.in.Cells))
 	if best == Absent {
 		return s
 	}
-	f := p.flow(s, best)
+	slowdowns := slowdownsOf(supply)
+	f := p.flow(s, best, slowdowns)
+	if slowdowns != nil {
+		byDistance := p.flow(s, best, nil)
+		f.keepTrials(&byDistance)
+	}
 	if h == nil && m != regions.Apex {
 		p.updateExpectedShares(m, &f)
 	}
@@ -246,11 +264,14 @@ func (p *planner) divide(parts []part) *split {
 	return p.rows.row(shares(amounts))
 }
 
-// flow splits a service's load over the regions of the best tier.
-func (p *planner) flow(s *Service, best Tier) flow {
+// flow splits a service's load over the regions of the best tier. slowdowns, if not nil, are added to the RTTs.
+func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 	n := len(s.Supply)
 	speed := relativeSpeeds(s.Supply, best)
 	f := flow{speed: speed, cost: p.rtt, closest: p.closest, usable: make([]bool, n), reserved: p.reservedFractions(s.Supply, best), cap: make([]microSlots, n), hostLoad: make([]microSlots, n), deviation: make([]microSlots, n), slots: make([]microSlots, n)}
+	if slowdowns != nil {
+		f.cost, f.closest = withSlowdowns(p.rtt, slowdowns), nil
+	}
 	var total regions.MilliSlots
 	open := p.admitFractions(s.Supply, best, f.reserved)
 	for i, have := range s.Supply {
@@ -261,12 +282,9 @@ func (p *planner) flow(s *Service, best Tier) flow {
 			total += speed.normalize(i, micro(have.Load)).milli()
 		}
 	}
-	if best == Silent {
-		p.excludeEarlierLosses(f.usable)
-	}
 	if h := s.host; h != nil {
 		if s.hasPolicy() {
-			p.applyPolicy(h, &f)
+			p.applyPolicy(h, &f, slowdowns)
 		}
 		f.demand = p.base.Demand.spread(h.Key(), p.in.Cells, regions.MilliSlots(mulDiv(int64(total), p.base.Demand.Hosts[h.Label], million)))
 	} else {
@@ -314,18 +332,18 @@ func (p *planner) setDefaultDemand(s *Service, f *flow, total regions.MilliSlots
 // regions' loads are not updated.
 func (p *planner) countsAsDemand(i int) bool {
 	gone := []State{Unknown, Lost, Draining}
-	return p.frozen || p.places[i].Verdict.presumedUp() || !slices.Contains(gone, p.places[i].Verdict.State) || p.now.Sub(p.regions[i].Heard) < StaleAfter+p.in.TTL
+	return p.frozen || !slices.Contains(gone, p.places[i].Verdict.State) || p.now.Sub(p.regions[i].Heard) < StaleAfter+p.in.TTL
 }
 
-// reservedFractions returns the fraction of each region's capacity used only for overflow, because of a recent loss or
-// a zero weight. Zero weights are ignored if every region of the best tier has one.
+// reservedFractions returns the fraction of each region's capacity used only for overflow, because of a recent loss,
+// failed requests or a zero weight. Zero weights are ignored if every region of the best tier has one.
 func (p *planner) reservedFractions(all []Supply, best Tier) []regions.Permille {
 	out, some := make([]regions.Permille, len(all)), false
 	for i, have := range all {
 		some = some || have.Tier == best && p.weights[i] > 0
 	}
 	for i := range out {
-		if out[i] = p.places[i].Verdict.Aside; some && p.weights[i] == 0 {
+		if out[i] = max(p.places[i].Verdict.Aside, all[i].Failing); some && p.weights[i] == 0 {
 			out[i] = regions.Whole
 		}
 	}

@@ -26,7 +26,7 @@ const (
 // a frozen plan. Planned load takes a TTL to arrive, and a target that has filled up by then rejects spillover itself.
 func SpillRows(t *Table, latency Latency, source regions.ID) []regions.SpillRow {
 	from := indexOf(t.Regions, source)
-	if from < 0 || keepsLastView(t.Regions) { // an old view must not replace the rows from a peer
+	if from < 0 {
 		return nil
 	}
 	cell := regions.Cell{ID: regions.CellAt(source), Location: t.Regions[from].Location, Known: true}
@@ -60,8 +60,17 @@ func (t *Table) spillShare(region int) (part regions.Permille, last bool) {
 	return regions.Whole, p.Verdict.Held()
 }
 
-// targets returns the healthy regions nearest to the source region (from), by RTT plus queue wait.
+// targets returns the healthy regions nearest to the source region (from), by RTT, queue wait and slowdown.
+// Regions where the model is failing are listed only if the source has neither pods nor another target.
 func (t *Table) targets(s *Service, from int, rtt []regions.Micros) []regions.SpillTarget {
+	out := t.nearestTargets(s, from, rtt, func(i int) bool { return s.Supply[i].Tier == Fit && !s.Supply[i].failing() })
+	if len(out) == 0 && s.Supply[from].Tier > Shaky {
+		out = t.nearestTargets(s, from, rtt, func(i int) bool { return s.Supply[i].Tier == Fit })
+	}
+	return out
+}
+
+func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligible func(region int) bool) []regions.SpillTarget {
 	type target struct {
 		region int
 		cost   regions.Micros
@@ -69,11 +78,11 @@ func (t *Table) targets(s *Service, from int, rtt []regions.Micros) []regions.Sp
 	var nearest [maxSpillTargets + 1]target // the last element is scratch space
 	n := 0
 	for i, have := range s.Supply {
-		if have.Tier != Fit || i == from {
+		if i == from || !eligible(i) {
 			continue
 		}
-		nearest[n] = target{i, rtt[i] + have.Wait}
-		if _, last := t.spillShare(i); last {
+		nearest[n] = target{i, rtt[i] + have.Wait + have.Slowdown}
+		if _, last := t.spillShare(i); last || have.Failing > 0 {
 			nearest[n].cost += lastResortCost
 		}
 		for j := n; j > 0 && nearest[j].cost < nearest[j-1].cost; j-- {
@@ -85,6 +94,7 @@ func (t *Table) targets(s *Service, from int, rtt []regions.Micros) []regions.Sp
 	for _, to := range nearest[:n] {
 		have, p := &s.Supply[to.region], &t.Regions[to.region]
 		part, _ := t.spillShare(to.region)
+		part = part * (regions.Whole - have.Failing) / regions.Whole
 		spare := have.Free * regions.MilliSlots(part) / regions.MilliSlots(regions.Whole) / regions.MilliSlots(max(1, len(t.Regions)-1))
 		out = append(out, regions.SpillTarget{Region: p.ID, Endpoint: p.Endpoints[0], Budget: spare})
 	}

@@ -63,7 +63,7 @@ type Tier uint8
 // The tiers, best first.
 const (
 	Fit    Tier = iota // ready, with pods for the model
-	Shaky              // has pods for the model, but is leaving or unreachable
+	Shaky              // has pods for the model, but is leaving, unreachable or failing
 	Empty              // up, but has no pod for the model
 	Silent             // lost
 	Closed             // drained by an operator
@@ -84,12 +84,21 @@ type Supply struct {
 	Wait     regions.Micros     // expected time in queue
 	// Residence is the service time: how long a request holds a slot. It is 0 if unknown.
 	Residence regions.Micros
+	// Failing is the fraction of Capacity that takes only overflow because the region's pods fail or stall
+	// requests: all of it while they do, and then falling to zero.
+	Failing regions.Permille
+	// TTFT is the typical time to first token of the region's own prompts, or 0 if unknown. Slowdown is how much
+	// longer like prompts take here than in the fastest region. It is added to the RTT.
+	TTFT, Slowdown regions.Micros
 }
 
 // Target returns the load at which clients start to overflow to other regions.
 func (s *Supply) Target() regions.MilliSlots {
 	return regions.MilliSlots(mulDiv(int64(s.Capacity), supplyTarget, million))
 }
+
+// untroubled reports whether the region has room, and is neither slow nor failing.
+func (s *Supply) untroubled() bool { return s.Load < s.Target() && s.Failing == 0 && s.Slowdown == 0 }
 
 // row is one cell's split and failover order.
 type row struct {

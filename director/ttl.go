@@ -49,11 +49,11 @@ const (
 
 // chooseTTLs returns the answer TTL for each region. A cached answer cannot be revoked, so the TTL is at most the
 // time that the region's headroom would last if no request finished. All TTLs are capped while any region is
-// degraded, leaving or recently lost.
+// degraded, leaving, failing or recently lost.
 func (p *planner) chooseTTLs(s *Service) []time.Duration {
 	most := p.in.TTL
 	for i, have := range s.Supply {
-		if v := p.places[i].Verdict; have.Tier != Absent && (s.AllLost || v.State == Degraded || v.State == Leaving || v.Aside > 0) {
+		if v := p.places[i].Verdict; have.Tier != Absent && (s.AllLost || v.State == Degraded || v.State == Leaving || v.Aside > 0 || have.Failing > 0) {
 			most = min(most, unstableTTL)
 		}
 	}

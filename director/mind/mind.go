@@ -240,6 +240,9 @@ func replanKey(in director.Inputs, orders []override.Override) string {
 			if m.Pods.Taking() > 0 {
 				b.WriteByte('+')
 			}
+			if m.Failing == regions.Whole {
+				b.WriteByte('!')
+			}
 			b.WriteByte(';')
 		}
 		b.WriteByte('\n')

@@ -89,6 +89,7 @@ func (x *nameTables) basis(b *director.Basis) *wire.Basis {
 		out.Figures = append(out.Figures, &wire.Figures{
 			Region: x.regions.number(f.Region), Model: x.models.number(f.Model),
 			Capacity: uint64(f.Capacity), Load: uint64(f.Load), Wait: uint64(f.Wait), Residence: uint64(f.Residence), Stray: f.Stray,
+			Slowdown: uint64(f.Slowdown),
 		})
 	}
 	return out
@@ -160,7 +161,7 @@ func decodeControl(c *wire.Control, by string, now time.Time) director.Shared {
 			s.Basis.Figures = append(s.Basis.Figures, director.Figures{
 				Region: region(f.GetRegion()), Model: model(f.GetModel()),
 				Capacity: regions.MilliSlots(f.GetCapacity()), Load: regions.MilliSlots(f.GetLoad()), Lasting: regions.MilliSlots(f.GetLoad()), Wait: regions.Micros(f.GetWait()),
-				Residence: regions.Micros(f.GetResidence()), Stray: f.GetStray(),
+				Residence: regions.Micros(f.GetResidence()), Stray: f.GetStray(), Slowdown: regions.Micros(f.GetSlowdown()),
 			})
 		}
 	}

@@ -15,8 +15,6 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
-	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -30,7 +28,6 @@ type settings struct {
 	ttl     time.Duration
 	hold    time.Duration
 	route   []netip.Addr
-	servers []dnsserver.NameServer
 	why     bool
 	hosts   []Host
 	static  map[string]string // see overridingRecords
@@ -39,7 +36,7 @@ type settings struct {
 func (o *Options) settings() *settings {
 	return &settings{
 		name: o.Gossip.Name, geo: o.Geo, correct: o.Correct, ttl: o.TTL, hold: o.Hold, route: o.RouteAddrs, why: o.Why, hosts: o.Hosts,
-		static: overridingRecords(&o.Zone), servers: o.Zone.NS,
+		static: overridingRecords(&o.Zone),
 	}
 }
 
@@ -68,7 +65,6 @@ type planLoop struct {
 	overrides  func() []override.Override
 	measured   func() mind.Measured
 	surveyed   func() *census.Result
-	members    func() []gossip.Member // may be nil
 	decided    demandCounter
 	peers      peerQueue
 	log        *slog.Logger
@@ -80,8 +76,6 @@ type planLoop struct {
 	set     *settings
 	moves   []geo.Move // latest corrections to the GeoIP map
 	labels  *labels
-	roster  roster
-	contact fleetContact
 	gen     uint64
 	rebuild bool // the next state must rebuild its answers
 
@@ -126,13 +120,9 @@ func (l *planLoop) step(now time.Time) {
 	l.correctMap(snapshot)
 	if w := l.state.Load(); w != nil {
 		w.answers.Asked(func(s answers.Key, cell regions.CellID, times int64) { l.decided.count(s.Host, s.Model, cell, times) })
-		if !w.synced && l.synced() {
-			l.controller.Configure(l.set.controllerSettings()) // forces a plan, so that answers begin now and not up to a second later
-		}
 	}
 	for _, other := range l.peers.take() {
 		l.controller.Heard(now, other)
-		l.roster.hear(&other, now)
 	}
 	l.controller.Measured(l.measured())
 	change, planned := l.controller.Step(now, snapshot, l.probes(), l.overrides())
@@ -146,7 +136,6 @@ func (l *planLoop) step(now time.Time) {
 		}
 		l.log.Log(context.Background(), level, "region health verdict changed", "region", v.Region, "from", v.Before.String(), "to", v.State.String(), "reason", l.reason(&v.Verdict))
 	}
-	l.updateContact(&change.Inputs, now)
 	l.publish(snapshot, &change)
 	l.metrics.planned(change.Table, change.Inputs.Latency)
 	if l.onPlan != nil {
@@ -185,7 +174,7 @@ func (l *planLoop) publish(s regions.Snapshot, change *mind.Change) {
 	}
 	w := &routingState{
 		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: l.set.geo, labels: maps.Clone(l.labels.byLabel),
-		static: l.set.static, route: l.liveRoute(), contact: l.contact, control: l.controller.Control(), credit: l.controller.Accounts(), learnt: l.labels.learnt(), synced: l.synced(), complete: l.complete(),
+		static: l.set.static, route: l.set.route, control: l.controller.Control(), credit: l.controller.Accounts(), learnt: l.labels.learnt(), synced: l.synced(), complete: l.complete(),
 	}
 	targets, old := l.labels.names(table, l.set.why), l.state.Load()
 	if old != nil && !l.rebuild && old.sameAnswers(w, targets) {

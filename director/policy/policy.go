@@ -15,9 +15,9 @@ type Kind string
 
 // Policy kinds.
 const (
-	// Latency selects the choice with the lowest RTT.
+	// Latency selects the choice that sends the first token soonest: the lowest RTT plus [Asker.Slowdown].
 	Latency Kind = "latency"
-	// Geoproximity is like Latency, with RTTs scaled by [Choice.Bias].
+	// Geoproximity selects by network distance alone: the lowest RTT, scaled by [Choice.Bias].
 	Geoproximity Kind = "geoproximity"
 	// Geo selects the most specific match for the client's location in [Choice.Places].
 	Geo Kind = "geo"
@@ -183,6 +183,8 @@ type Asker struct {
 	Left func(regions.ID) bool
 	// Away returns the RTT from the cell to a region.
 	Away func(regions.ID) regions.Micros
+	// Slowdown returns how much later a region sends the first token than the fastest does. It may be nil.
+	Slowdown func(regions.ID) regions.Micros
 }
 
 // Choose returns the top-ranked available regions and their shares, or nil if there are none. To get the next rank,
@@ -288,7 +290,7 @@ func (t *Tree) nearest(a *Asker) []Part {
 		if len(parts) == 0 {
 			continue
 		}
-		d := b.biased(lowestRTT(a, parts)) + b.Price
+		d := b.biased(t.lowestCost(a, parts)) + b.Price
 		all, far = append(all, parts), append(far, d)
 		switch {
 		case least < 0 || d < least:
@@ -308,11 +310,15 @@ func (t *Tree) nearest(a *Asker) []Part {
 	return out
 }
 
-// lowestRTT returns the lowest RTT among the parts with a non-standby share.
-func lowestRTT(a *Asker, parts []Part) regions.Micros {
+// lowestCost returns the lowest RTT, plus slowdown for a latency policy, among the parts with a non-standby share.
+func (t *Tree) lowestCost(a *Asker, parts []Part) regions.Micros {
 	least := regions.Micros(-1)
 	for _, p := range parts {
-		if d := a.Away(p.Region); p.Share > 0 && !p.Standby && (least < 0 || d < least) {
+		d := a.Away(p.Region)
+		if t.Kind == Latency && a.Slowdown != nil {
+			d += a.Slowdown(p.Region)
+		}
+		if p.Share > 0 && !p.Standby && (least < 0 || d < least) {
 			least = d
 		}
 	}

@@ -1,0 +1,139 @@
+package director
+
+import (
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+const (
+	// A region's time to first token (TTFT) counts as equal to another's up to equalTTFT times as much, and
+	// in full from slowTTFT times, in thousandths. A full batch alone adds up to half, and moving clients
+	// because of load would make them oscillate.
+	equalTTFT, slowTTFT = 1500, 2000
+
+	// ignoredSlowdown is the largest difference in TTFT that is ignored. The first token of a short prompt
+	// waits for one decoding step, which takes that much longer on a busy pod.
+	ignoredSlowdown regions.Micros = 50_000
+
+	// ignoredChange replaces ignoredSlowdown when a region can be compared only with its own past, since the
+	// other regions may prove no faster.
+	ignoredChange regions.Micros = 250_000
+
+	// maxUnconfirmed caps the advantage that the fastest region gets on its own word, if a third region is
+	// there to confirm it and does not. A false report can therefore attract only clients from nearby.
+	maxUnconfirmed regions.Micros = 100_000
+
+	// trialOneIn is the fraction of a slow region's clients that it keeps, so that it goes on measuring itself.
+	trialOneIn = 64
+)
+
+// slowdowns returns, by region, how much later the first token of a model comes than in the fastest region
+// that serves like prompts. Agents publish a new curve only after a clear change, so the result is steady.
+func (p *planner) slowdowns(m regions.ModelName) []regions.Micros {
+	statuses := make([]*regions.ModelStatus, len(p.regions))
+	var references []*regions.ModelStatus
+	for i := range p.regions {
+		ms := p.regions[i].Model(m)
+		if ms == nil || ms.Curve == (regions.TTFTCurve{}) {
+			continue
+		}
+		statuses[i] = ms
+		if tier(p.places[i].Verdict, ms.Pods.Taking() > 0) == Fit && ms.Failing < regions.Whole {
+			references = append(references, ms)
+		}
+	}
+	out := make([]regions.Micros, len(p.regions))
+	for i, ms := range statuses {
+		if ms != nil {
+			out[i] = min(slowdown(ms, references), maxWait)
+		}
+	}
+	return out
+}
+
+// slowdown compares one region's status with those of the healthy regions, which may include it.
+func slowdown(ms *regions.ModelStatus, references []*regions.ModelStatus) regions.Micros {
+	var most, second regions.Micros
+	compared := 0
+	for _, other := range references {
+		own, theirs := ms.Curve.Versus(&other.Curve)
+		if other == ms || own == 0 {
+			continue
+		}
+		compared++
+		extra := excessTTFT(own, theirs, ignoredSlowdown)
+		most, second = max(most, extra), max(second, min(most, extra))
+	}
+	// A region's own past confirms a slowdown as well as a third region does.
+	var sincePast regions.Micros
+	if ms.UsualTTFT > 0 {
+		sincePast = excessTTFT(ms.Curve.Mean(), ms.UsualTTFT, ignoredChange)
+	}
+	switch compared {
+	case 0:
+		return sincePast
+	case 1:
+		return most
+	default:
+		return min(most, max(second, sincePast, maxUnconfirmed))
+	}
+}
+
+// excessTTFT returns the part of the difference between two TTFTs that routing takes into account.
+func excessTTFT(own, reference, ignored regions.Micros) regions.Micros {
+	if own <= reference+ignored {
+		return 0
+	}
+	ratio := mulDiv(int64(own), int64(regions.Whole), int64(max(1, reference)))
+	counted := min(max(ratio, equalTTFT), slowTTFT) - equalTTFT
+	return regions.Micros(mulDiv(int64(own-reference), counted, slowTTFT-equalTTFT))
+}
+
+// slowdownsOf returns each region's slowdown, or nil if no region has one.
+func slowdownsOf(all []Supply) []regions.Micros {
+	if !slices.ContainsFunc(all, func(have Supply) bool { return have.Slowdown > 0 }) {
+		return nil
+	}
+	out := make([]regions.Micros, len(all))
+	for i, have := range all {
+		out[i] = have.Slowdown
+	}
+	return out
+}
+
+// withSlowdowns returns the RTTs of each cell and region plus the region's slowdown.
+func withSlowdowns(rtt [][]regions.Micros, slowdowns []regions.Micros) [][]regions.Micros {
+	out := make([][]regions.Micros, len(rtt))
+	for c := range rtt {
+		out[c] = slices.Clone(rtt[c])
+		for r, extra := range slowdowns {
+			out[c][r] += extra
+		}
+	}
+	return out
+}
+
+// keepTrials gives one in [trialOneIn] of each cell's clients the region that they have in byDistance, a
+// solution of the same flow without slowdowns. Both solutions respect the regions' limits, and so does a mix.
+func (f *flow) keepTrials(byDistance *flow) {
+	clear(f.load)
+	for c := range f.x {
+		mixed := slices.Clone(f.x[c])
+		for i := range mixed {
+			mixed[i].Amount -= mixed[i].Amount / trialOneIn
+		}
+		for _, trial := range byDistance.x[c] {
+			trial.Amount /= trialOneIn
+			if i := slices.IndexFunc(mixed, func(x part) bool { return x.Region == trial.Region }); i >= 0 {
+				mixed[i].Amount += trial.Amount
+			} else if trial.Amount > 0 {
+				mixed = append(mixed, trial)
+			}
+		}
+		f.x[c] = mixed
+		for _, x := range mixed {
+			f.load[x.Region] += x.Amount
+		}
+	}
+}
