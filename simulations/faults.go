@@ -47,6 +47,8 @@ var Faults = []Takes{
 	{BadConfig, []string{"region|director"}, nil},
 	{Late, []string{"director", "delay"}, []string{"for"}},
 	{Upgrade, []string{"region|director"}, []string{"every"}},
+	{Stall, []string{"region"}, []string{"model", "pods", "for"}},
+	{Invalid, []string{"region", "every"}, []string{"model", "for"}},
 }
 
 // Dos returns the names of all kinds of fault.

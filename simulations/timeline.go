@@ -18,6 +18,8 @@ const (
 	Hang         Do = "hang"          // pods are stopped (SIGSTOP)
 	Slow         Do = "slow"          // pods take By times as long
 	Fail         Do = "fail"          // pods return 500 for Share of requests but pass their probes
+	Stall        Do = "stall"         // pods accept requests and pass their probes, but generate nothing
+	Invalid      Do = "invalid"       // one client sends a region an invalid request at intervals of Every
 	Preempt      Do = "preempt"       // pods are terminated and have Grace to finish their requests
 	Rollout      Do = "rollout"       // pods are replaced one at a time, at intervals of Every
 	Drain        Do = "drain"         // an operator drains a region

@@ -67,6 +67,9 @@ func newAgent(r *region, i int) *agent {
 		Snapshot: func() regions.Snapshot { return a.view }, Trips: func() []regions.Trip { return a.w.trips },
 	})
 	a.places = place.Places{Pool: a.pool, Guests: &a.guests}
+	if !r.w.native() {
+		a.places.Pool = struct{ place.Pool }{a.pool} // other products do not judge a region by its results
+	}
 	a.admit = admit.DefaultOptions()
 	switch f, own := r.w.policy.(Forwarder); {
 	case own:
@@ -102,6 +105,7 @@ func (a *agent) start() {
 	a.w.clock.Every(phase(regions.StatusEvery), regions.StatusEvery, alive(a.publish))
 	if a.w.native() {
 		a.w.clock.Every(phase(scrapeEvery), scrapeEvery, alive(a.scrape))
+		a.w.clock.Every(now+pool.CanariesEvery, pool.CanariesEvery, alive(a.checkSuspicions))
 	}
 	if len(a.region.agents) > 1 {
 		a.w.clock.Every(phase(pool.ShareEvery), pool.ShareEvery, alive(a.shareLoads))

@@ -28,7 +28,11 @@ func (s *exchange) start(lease *pool.Lease) {
 	}
 	p.exchanges = append(p.exchanges, s)
 	s.caller.notify(requestEvent{sent: true})
-	if a.w.net.Chance(p.fails) {
+	fails := s.work.invalid || a.w.net.Chance(p.fails)
+	if fails || p.stalls > 0 {
+		s.caller.notify(requestEvent{harm: &Harm{Region: a.region.spec.Name, Model: s.req.Model, Stalled: !fails}})
+	}
+	if fails {
 		s.after(errorLatency, func() { s.failed(lease) })
 		return
 	}
@@ -57,25 +61,35 @@ const errorLatency = 5 * time.Millisecond
 func (s *exchange) onFirstToken() {
 	if s.work.streams {
 		s.lease.Began(s.now(), s.now().Sub(s.began), s.work.prompt*bytesPerToken)
-		s.sendFirstByte()
+		s.streaming = true
+		s.sendFirstByte(place.Place{Pod: s.lease})
 	}
 }
 
-func (s *exchange) sendFirstByte() {
-	if s.suspect != nil {
-		s.blameSuspect()
-	}
+// sendFirstByte handles the start of a valid response from a pod or another region.
+func (s *exchange) sendFirstByte(from place.Place) {
+	s.search.Served(s.now(), from)
+	s.resolveSuspect(from)
 	if !s.started {
 		s.started = true
 		s.caller.first()
 	}
 }
 
-// blameSuspect records a failure against the pod that returned an error earlier. The retry
-// succeeded on another pod, so the request itself was not at fault.
-func (s *exchange) blameSuspect() {
-	s.suspect.Blame(s.now())
-	s.suspect = nil
+// resolveSuspect refunds a retry that succeeded. If it did so on another pod, the pod that returned the error
+// was at fault.
+func (s *exchange) resolveSuspect(from place.Place) {
+	if s.suspect != nil {
+		if from.Pod != nil {
+			s.suspect.Blame(s.now())
+		}
+		s.suspect.Trust()
+		s.suspect = nil
+	}
+	if !s.doubting {
+		return
+	}
+	s.doubting = false
 	s.agent.budgets.Right(s.now(), s.req.Model)
 	if notify := s.agent.w.observer.Repeated; notify != nil {
 		notify(Repeat{Process: s.agent.process(), Model: s.req.Model, How: budget.Failed, Right: true})
@@ -84,10 +98,10 @@ func (s *exchange) blameSuspect() {
 
 // finished handles a complete response from the pod.
 func (s *exchange) finished() {
-	p := s.pod
+	p, lease := s.pod, s.lease
 	s.release(regions.EndServed)
 	s.agent.observe(p, regions.SawServed)
-	s.sendFirstByte()
+	s.sendFirstByte(place.Place{Pod: lease})
 	s.end(served)
 }
 
@@ -102,7 +116,10 @@ func (s *exchange) release(how regions.End) {
 	}
 	s.search.Ran(out.Took, s.started && s.seq != nil)
 	lease, p := s.lease, s.pod
-	s.lease, s.seq, s.pod = nil, nil, nil
+	if how.Resumable() && (s.seq != nil || how == regions.EndFailed) {
+		s.search.Failed(place.Place{Pod: lease}, how, s.streaming)
+	}
+	s.lease, s.seq, s.pod, s.streaming = nil, nil, nil, false
 	if p != nil {
 		if i := slices.Index(p.exchanges, s); i >= 0 {
 			p.exchanges = slices.Delete(p.exchanges, i, i+1)
@@ -149,7 +166,7 @@ func (s *exchange) retry(was budget.Attempt) {
 // takeRetry reports whether another attempt is allowed and charges it to the budgets.
 func (s *exchange) takeRetry(was budget.Attempt) bool {
 	ok := s.tries.Again(s.now(), was)
-	if notify := s.agent.w.observer.Repeated; ok && notify != nil {
+	if notify := s.agent.w.observer.Repeated; ok && !was.Paid && notify != nil {
 		running := 0
 		for _, other := range s.agent.exchanges {
 			if other.req.Model == s.req.Model {
@@ -161,27 +178,44 @@ func (s *exchange) takeRetry(was budget.Attempt) bool {
 	return ok
 }
 
-// failed handles an error response from a pod. The request is retried on one other pod, to find out whether
-// the request or the first pod was at fault.
+// failed handles an error response from a pod.
 func (s *exchange) failed(lease *pool.Lease) {
-	if s.lease != lease {
+	if s.lease == lease {
+		s.release(regions.EndFailed)
+		s.retryError(place.Place{Pod: lease})
+	}
+}
+
+// retryError retries an error response on another pod or in another region, to find out whether the request
+// was at fault. Without a retry, a stream that has begun may still be resumed once more.
+func (s *exchange) retryError(at place.Place) {
+	first := !s.retried
+	var to place.Place
+	again := s.tries.Repeatable() && (!first || s.takeRetry(budget.Attempt{How: budget.Failed, Repeatable: true}))
+	if again {
+		to, again = s.search.AfterError(s.now(), at, first)
+	}
+	switch {
+	case !again && s.started:
+		if at.Pod != nil {
+			s.search.Avoid(at.PodID(), false)
+		}
+		s.resumeStream()
+		return
+	case !again:
+		s.end(erred)
 		return
 	}
-	p := s.pod
-	s.release(regions.EndFailed)
-	was := budget.Attempt{How: budget.Failed, Repeatable: s.tries.Repeatable(), Doubted: s.suspect != nil}
-	if s.started || !s.takeRetry(was) {
-		s.end(broken)
+	s.retried, s.doubting = true, s.doubting || first
+	if s.suspect == nil && at.Pod != nil {
+		s.suspect = at.Pod
+		s.suspect.Doubt()
+	}
+	if to.None() {
+		s.acquire()
 		return
 	}
-	to, ok := s.search.Another(s.now(), p.id)
-	if !ok {
-		s.end(broken)
-		return
-	}
-	s.suspect = lease
-	lease.Doubt()
-	s.start(to.Pod)
+	s.dispatch(nil)
 }
 
 // onPodLost handles the death of the pod that was serving the request.
@@ -311,7 +345,9 @@ func (h *spillCaller) later(do func()) {
 	h.origin.after(w.net.Peer(h.origin.agent.region.index, h.at.index)/2, do)
 }
 
-func (h *spillCaller) first() { h.later(h.origin.sendFirstByte) }
+func (h *spillCaller) first() {
+	h.later(func() { h.origin.sendFirstByte(place.Place{Region: h.origin.spillLease}) })
+}
 
 func (h *spillCaller) ended(how outcome) {
 	h.later(func() {
@@ -324,18 +360,24 @@ func (h *spillCaller) ended(how outcome) {
 			return
 		}
 		out := regions.Outcome{End: regions.EndServed, SawBytes: s.started}
-		if how != served {
+		if how == erred {
+			out.End = regions.EndFailed
+		} else if how != served {
 			out.End = regions.EndPodLost
 		}
 		lease := s.spillLease
 		s.spillLease, s.remote = nil, nil
 		lease.Done(s.now(), out)
 		if how == served {
-			s.sendFirstByte()
+			s.sendFirstByte(place.Place{Region: lease})
 			s.end(served)
 			return
 		}
 		s.search.Ran(s.now().Sub(s.began), s.started)
+		if how == erred {
+			s.retryError(place.Place{Region: lease})
+			return
+		}
 		s.delivered += h.remote.delivered
 		s.resumeStream()
 	})

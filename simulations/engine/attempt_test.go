@@ -86,6 +86,8 @@ func TestFailureSequences(t *testing.T) {
 		{"crash then cut", []podAction{diesEarly, diesMidStream, serves}, false, gotResponse},
 		{"error then cut", []podAction{returns500, diesMidStream, serves}, false, gotResponse},
 		{"cut then refused", []podAction{diesMidStream, refusesConn, serves}, false, gotResponse},
+		{"cut then error", []podAction{diesMidStream, returns500, serves}, false, gotResponse},
+		{"cut then two errors", []podAction{diesMidStream, returns500, returns500, serves}, false, gotResponse},
 		{"cut then crash", []podAction{diesMidStream, diesEarly, serves}, false, gotResponse},
 	} {
 		for name, play := range map[string]func(*testing.T, failureSequence) (int, clientResult){
@@ -97,19 +99,6 @@ func TestFailureSequences(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-// TestErrorDuringResume pins a known difference. If the pod that takes over a stream
-// returns an error, the proxy tries another pod but the engine gives up. When the engine
-// is fixed, move this sequence into TestFailureSequences and update docs/drills.md.
-func TestErrorDuringResume(t *testing.T) {
-	s := failureSequence{attempts: []podAction{diesMidStream, returns500, serves}}
-	if attempts, got := playOnProxy(t, s); attempts != 3 || got != gotResponse {
-		t.Errorf("proxy: got %s after %d attempts, want %s after 3", got, attempts, gotResponse)
-	}
-	if attempts, got := playOnEngine(t, s); attempts != 2 || got != gotTruncated {
-		t.Errorf("engine: got %s after %d attempts, want %s after 2", got, attempts, gotTruncated)
 	}
 }
 

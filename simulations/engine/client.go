@@ -342,6 +342,9 @@ func (q *request) notify(n requestEvent) {
 		q.sent++
 	case n.resumed:
 		q.resumed = true
+	case n.harm != nil && q.w.observer.Harmed != nil:
+		n.harm.Request = q.id
+		q.w.observer.Harmed(*n.harm)
 	case n.moved:
 		q.server, q.forwarded = n.region, n.region != q.region
 	}

@@ -40,6 +40,8 @@ var injectors = map[simulations.Do]func(*World, *simulations.Fault) func(){
 	simulations.LoseResolver: func(w *World, f *simulations.Fault) func() {
 		return w.toggle(f, func(on bool) { w.setResolversDown(f, on) })
 	},
+	simulations.Stall:   (*World).injectPodFault,
+	simulations.Invalid: (*World).sendInvalid,
 	simulations.Freeze:  (*World).freeze,
 	simulations.Surge:   (*World).surge,
 	simulations.Upgrade: (*World).upgrade,
@@ -198,6 +200,9 @@ func (w *World) injectPodFault(f *simulations.Fault) func() {
 	case simulations.Hang:
 		each(func(p *pod) { p.hang(true) })
 		return func() { each(func(p *pod) { p.hang(false) }) }
+	case simulations.Stall:
+		each(func(p *pod) { p.stall(1) })
+		return func() { each(func(p *pod) { p.stall(-1) }) }
 	case simulations.Slow:
 		each(func(p *pod) { p.gpu.Slow(f.By) })
 		return func() { each(func(p *pod) { p.gpu.Slow(1) }) }

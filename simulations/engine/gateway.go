@@ -21,7 +21,8 @@ type outcome uint8
 const (
 	served outcome = iota + 1
 	busy           // rejected before starting: no pod or no capacity
-	broken         // an error response or a truncated stream
+	broken         // a truncated stream, or an error of the gateway
+	erred          // a pod's error response
 )
 
 // caller receives a gateway's response. It is a client, or the gateway that spilled the
@@ -38,6 +39,7 @@ type requestEvent struct {
 	resumed bool // the stream was resumed on another pod
 	moved   bool // spilled over to the region whose index is in the next field
 	region  int
+	harm    *Harm // sent to a faulty pod
 }
 
 // exchange is the state of a request at one agent.
@@ -61,16 +63,21 @@ type exchange struct {
 	spillLease place.SpillLease
 	remote     *exchange
 	began      time.Time
+	streaming  bool // the pod has sent its first token
+	made       int  // tokens when markProgress last looked
 
 	started   bool // the first byte was sent to the caller
 	delivered int  // output tokens delivered by earlier attempts
 	suspect   *pool.Lease
+	retried   bool // the request was retried after an error response
+	doubting  bool // that retry is charged to the budget
 }
 
 // work describes the size and content of a request.
 type work struct {
 	prompt, answer int // tokens
 	streams        bool
+	invalid        bool         // every pod answers with an error
 	prefixes       []gpu.Prefix // prompt prefixes shared with other requests
 	conversation   uint64       // conversation ID, or 0
 }
@@ -177,6 +184,9 @@ func (s *exchange) abandon(how regions.End) {
 // end closes the exchange and reports the outcome to the caller.
 func (s *exchange) end(how outcome) {
 	if !s.over {
+		if how != served {
+			s.search.End(s.now())
+		}
 		s.close()
 		s.caller.ended(how)
 	}

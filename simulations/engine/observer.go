@@ -24,6 +24,8 @@ type Observer struct {
 	Planned func(Planning)
 	// Entered is called when a request, spilled or not, reaches a gateway.
 	Entered func(at Process, m regions.ModelName)
+	// Harmed is called when a client's request reaches a pod that fails it or is stalled.
+	Harmed func(Harm)
 	// Repeated is called when a gateway's budget allows a retry.
 	Repeated func(Repeat)
 	// Spilled is called when a spillover lease is granted. The returned function is called when
@@ -37,6 +39,14 @@ type Planning struct {
 	Life     int       // number of times the director has started
 	Now      time.Time // on the director's clock
 	mind.Change
+}
+
+// Harm describes an attempt on a pod that passes its probes, but returns an error or is stalled.
+type Harm struct {
+	Request uint64
+	Region  regions.ID
+	Model   regions.ModelName
+	Stalled bool
 }
 
 // Process identifies one run of an agent.
@@ -84,7 +94,7 @@ func (w *World) Left() []string {
 	var out []string
 	for _, r := range w.regions {
 		for _, p := range r.pods {
-			if n := p.gpu.Running() + p.gpu.Waiting(); n+len(p.exchanges) > 0 {
+			if n := p.gpu.Running() + p.gpu.Waiting(); n > p.canaries || len(p.exchanges) > 0 {
 				out = append(out, fmt.Sprintf("pod %s has %d sequences and %d requests", p.id, n, len(p.exchanges)))
 			}
 		}

@@ -35,6 +35,8 @@ type pod struct {
 	exchanges []*exchange // active requests
 	deleted   bool        // marked for deletion by Kubernetes
 	starts    int
+	stalls    int // active faults that keep it from generating
+	canaries  int // sent within their timeout
 }
 
 func (r *region) newPod(m *simulations.Model, kind gpu.Kind) *pod {
@@ -62,6 +64,7 @@ func (p *pod) setState(to podState) {
 func (p *pod) kill() {
 	p.setState(dead)
 	p.gpu.Kill()
+	p.gpu.Hang(p.stalls > 0)
 	for _, s := range slices.Clone(p.exchanges) {
 		s.onPodLost()
 	}
@@ -105,9 +108,15 @@ func (p *pod) hang(stopped bool) {
 		p.gpu.Hang(true)
 		p.setState(hung)
 	case !stopped && p.state == hung:
-		p.gpu.Hang(false)
+		p.gpu.Hang(p.stalls > 0)
 		p.setState(up)
 	}
+}
+
+// stall adjusts the number of faults that keep the pod from generating while it passes its probes.
+func (p *pod) stall(by int) {
+	p.stalls += by
+	p.gpu.Hang(p.stalls > 0 || p.state == hung)
 }
 
 // terminate shuts the pod down as Kubernetes does: discovery reports it at once, and it is

@@ -87,7 +87,7 @@ func TestPlantedBugs(t *testing.T) {
 		as   Invariant
 	}{
 		{"answers are empty while a region is drained", 486, func() injectedBug { return injectedBug{policy: &silentPolicy{}} }, Answered},
-		{"a resumed request is never reported as ended", 482, func() injectedBug {
+		{"a resumed request is never reported as ended", 499, func() injectedBug {
 			return injectedBug{tamper: func(o *engine.Observer) {
 				ended := o.Ended
 				o.Ended = func(id uint64, r simulations.Request) {

@@ -37,13 +37,16 @@ const (
 	Converged Invariant = "converged"
 	// Repeated requires gateways to stay within their retry budgets.
 	Repeated Invariant = "repeated"
+	// Spared requires a region whose pods fail or stall to stop costing requests within 20 s, while other
+	// regions are healthy and have room.
+	Spared Invariant = "spared"
 	// Same requires two runs of a drill to be byte-identical.
 	Same Invariant = "same"
 )
 
 // Invariants returns all invariants.
 func Invariants() []Invariant {
-	return []Invariant{Answered, Conserved, Drained, Spilled, Planned, Calm, Converged, Repeated, Same}
+	return []Invariant{Answered, Conserved, Drained, Spilled, Planned, Calm, Converged, Repeated, Spared, Same}
 }
 
 // Violation is an invariant that did not hold.
@@ -76,6 +79,7 @@ func run(ctx context.Context, d *simulations.Drill, p injectedBug) (*simulations
 	w.requests.begin(w)
 	w.spills.begin(w)
 	w.plans.begin(w)
+	w.harm.begin(w)
 	o := engine.Observer{
 		Begin: func(world *engine.World) { w.world = world },
 		Second: func(*engine.World) {
@@ -86,7 +90,11 @@ func run(ctx context.Context, d *simulations.Drill, p injectedBug) (*simulations
 			w.answers.planned(p)
 			w.plans.planned(p)
 		},
-		Answered: w.answers.answered, Began: w.requests.began, Ended: w.requests.ended,
+		Ended: func(id uint64, r simulations.Request) {
+			w.harm.ended(id, r)
+			w.requests.ended(id, r)
+		},
+		Answered: w.answers.answered, Began: w.requests.began, Harmed: w.harm.harmed,
 		Entered: w.spills.entered, Repeated: w.spills.repeated, Spilled: w.spills.spilled,
 	}
 	if p.tamper != nil {
@@ -114,6 +122,7 @@ type watcher struct {
 	requests ledger
 	spills   spills
 	plans    plans
+	harm     harm
 }
 
 // fail notes the first violation of an invariant.

@@ -2,6 +2,7 @@ package hunt
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"time"
@@ -14,7 +15,9 @@ import (
 // timeline generates overlapping faults that end within faultWindow. It never freezes the
 // directors' plans, because most invariants assume that plans follow load.
 func (g *generator) timeline() error {
-	kinds := slices.DeleteFunc(slices.Clone(simulations.Faults), func(t simulations.Takes) bool { return t.Do == simulations.Freeze })
+	kinds := slices.DeleteFunc(slices.Clone(simulations.Faults), func(t simulations.Takes) bool {
+		return t.Do == simulations.Freeze || t.Do == simulations.Stall || t.Do == simulations.Invalid
+	})
 	for range g.IntN(9) {
 		f, ok, err := g.fault(kinds[g.IntN(len(kinds))])
 		if err != nil {
@@ -24,8 +27,35 @@ func (g *generator) timeline() error {
 			g.d.Timeline = append(g.d.Timeline, f)
 		}
 	}
+	g.badRollout()
 	slices.SortStableFunc(g.d.Timeline, func(a, b simulations.Fault) int { return cmp.Compare(a.At, b.At) })
 	return nil
+}
+
+// badRollout may add a region whose pods pass their probes but fail or stall, for long enough to test that
+// clients leave it, and a client that sends invalid requests. It has random numbers of its own, so that the
+// rest of the drill does not depend on it.
+func (g *generator) badRollout() {
+	own := &generator{Rand: rand.New(rand.NewPCG(g.d.Seed, 0x67726579)), d: g.d}
+	all := g.d.World.Regions
+	if own.maybe(0.4) {
+		r := &all[own.IntN(len(all))]
+		f := simulations.Fault{Do: simulations.Stall, At: own.duration(warm, warm+10*time.Second), Region: r.Name}
+		f.For = warm + faultWindow - f.At
+		if own.maybe(0.5) {
+			f.Do = simulations.Fail
+			own.amount(&f, "share")
+		}
+		if own.maybe(0.2) {
+			f.Pods = own.IntN(r.Models[0].Pods + 1)
+		}
+		g.d.Timeline = append(g.d.Timeline, f)
+	}
+	if own.maybe(0.15) {
+		g.d.Timeline = append(g.d.Timeline, simulations.Fault{
+			Do: simulations.Invalid, At: warm, For: faultWindow, Region: all[own.IntN(len(all))].Name, Every: pick(own, 50*time.Millisecond, time.Second),
+		})
+	}
 }
 
 // rolloutSlack is how far a rollout may run past faultWindow.

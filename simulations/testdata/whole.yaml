@@ -70,6 +70,8 @@ timeline:
   - {at: 1s, do: bad-config, director: ns1}
   - {at: 1s, do: late, director: ns1, delay: 5s}
   - {at: 1s, do: upgrade, region: eu, every: 2s}
+  - {at: 1s, do: stall, region: eu, pods: 1, for: 5s}
+  - {at: 1s, do: invalid, region: eu, every: 100ms, for: 5s}
 want:
   - from: 33s
     to: 60s

@@ -1,0 +1,97 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
+	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
+)
+
+// checkSuspicions sends the canaries that the pool asks for, and moves requests off stalled pods.
+func (a *agent) checkSuspicions() {
+	now := a.w.clock.Time()
+	for _, p := range a.region.pods {
+		a.markProgress(p)
+	}
+	for _, c := range a.pool.Canaries(now) {
+		a.sendCanary(c)
+	}
+	for _, stall := range a.pool.Stalls() {
+		p := a.region.pod(stall.Pod)
+		if p == nil {
+			continue
+		}
+		for _, s := range slices.Clone(p.exchanges) {
+			movable := s.tries.Repeatable()
+			if s.started {
+				movable = a.w.drill.World.Resume
+			}
+			if s.agent == a && s.pod == p && movable && s.search.Places.CanMove(now, s.req, stall, s.started) {
+				s.leaveStalledPod()
+			}
+		}
+	}
+}
+
+// markProgress tells the pool if the pod has sent the agent a token since the last call. Tokens are not events, so
+// it looks at the oldest running stream: a pod's streams advance together.
+func (a *agent) markProgress(p *pod) {
+	for _, s := range p.exchanges {
+		if s.agent != a || s.seq == nil || !s.streaming {
+			continue
+		}
+		if made := p.gpu.Made(s.seq); made != s.made {
+			s.made = made
+			s.lease.Progress().Mark()
+		}
+		return
+	}
+}
+
+// leaveStalledPod gives up the current attempt, and retries or resumes the request elsewhere.
+func (s *exchange) leaveStalledPod() {
+	p := s.pod
+	s.countTokens()
+	s.abandon(regions.EndPodLost)
+	s.search.Stalled(s.now(), s.started)
+	s.search.Avoid(p.id, false)
+	if s.started {
+		s.resumeStream()
+		return
+	}
+	s.retry(budget.Attempt{How: budget.Lost, Resendable: true, Paid: true})
+}
+
+// canaryPrompt is the length of a canary's prompt in tokens.
+const canaryPrompt = 2
+
+// sendCanary has a pod generate one token, and reports the result to the pool.
+func (a *agent) sendCanary(c pool.Canary) {
+	over := false
+	report := func(sight regions.Sight) {
+		if !over && !a.ended {
+			a.pool.CanaryDone(a.w.clock.Time(), c, sight)
+		}
+		over = true
+	}
+	p := a.region.pod(c.Pod.ID)
+	switch {
+	case p == nil || p.state != up && p.state != hung:
+		report(regions.SawRefused)
+	case a.w.net.Chance(p.fails):
+		a.w.clock.After(errorLatency, func() { report(regions.SawNotReady) })
+	default:
+		seq := &gpu.Sequence{Prompt: canaryPrompt, Answer: 1, First: func() {}, Done: func() { report(regions.SawReady) }}
+		p.canaries++
+		p.gpu.Add(seq)
+		a.w.clock.After(pool.CanaryTimeout, func() {
+			p.canaries--
+			if !over {
+				p.gpu.Drop(seq)
+			}
+			report(regions.SawTimeout)
+		})
+	}
+}
