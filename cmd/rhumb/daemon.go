@@ -110,13 +110,8 @@ func (r role[O]) run(cmd *cobra.Command, file string, src config.Source) error {
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP) // register first: by default SIGHUP kills the process
 	defer signal.Stop(hangup)
-	logTo := cmd.ErrOrStderr()
-	if _, isFile := logTo.(*os.File); isFile {
-		batched := telemetry.NewBatchWriter(logTo)
-		defer batched.Flush()
-		logTo = batched
-	}
-	cfg, k, err := r.load(logTo, file, src)
+	queueStreams(cmd)
+	cfg, k, err := r.load(cmd.ErrOrStderr(), file, src)
 	if err != nil {
 		return badInput{err}
 	}
@@ -164,6 +159,10 @@ func (r role[O]) load(logTo io.Writer, file string, src config.Source) (*config.
 	k.log, err = telemetry.NewLogger(logTo, k.level, cfg.Log.Format)
 	if err != nil {
 		return nil, nil, err
+	}
+	adoptLog(logTo, k.log)
+	if queue, ok := logTo.(*telemetry.Queue); ok {
+		queue.Register(k.registry)
 	}
 	for _, p := range warnings {
 		k.warn(p)

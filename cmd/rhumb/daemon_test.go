@@ -57,12 +57,13 @@ type testAgent struct {
 	*configtest.Files
 	t    *testing.T
 	at   netip.Addr
+	pod  *tritontest.Pod
 	path string
 	log  *logBuffer
 }
 
-// startAgent starts a pod and an agent that requires API keys.
-func startAgent(t *testing.T) *testAgent {
+// prepareAgent starts a pod and writes the files of an agent that requires API keys.
+func prepareAgent(t *testing.T) *testAgent {
 	t.Helper()
 	a := layout.Random().Net.Addr().As4()
 	at := netip.AddrFrom4([4]byte{a[0], a[1], 7, 1})
@@ -77,13 +78,19 @@ func startAgent(t *testing.T) *testAgent {
 	}
 	t.Cleanup(pod.Close)
 
-	s := &testAgent{Files: configtest.New(t, time.Now()), t: t, at: at, log: &logBuffer{}}
+	s := &testAgent{Files: configtest.New(t, time.Now()), t: t, at: at, pod: pod, log: &logBuffer{}}
 	s.Region("eu-west", "eu-west", s.Now, 90*configtest.Day, configtest.Endpoint(t, "http://"+at.String()+":8080"))
 	s.Write("keys.yaml", "keys: []\n")
 	s.path = s.Write("agent.yaml", strings.NewReplacer(
 		"127.0.0.1:0", at.String()+":7946", "127.0.0.1:1", pod.Addr(), "127.0.0.1:8080", at.String()+":8080",
 	).Replace(keyedAgentConfig)+"  linger: 0s\nadmin: {listen: \""+at.String()+":8088\"}\n")
+	return s
+}
 
+// startAgent starts a pod and an agent that requires API keys.
+func startAgent(t *testing.T) *testAgent {
+	t.Helper()
+	s := prepareAgent(t)
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan int, 1)
 	go func() {

@@ -57,6 +57,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	cmd, err := root.ExecuteContextC(ctx)
+	defer flushStreams(cmd)
+	stderr = cmd.ErrOrStderr() // a daemon has replaced it by a queue
 	var bad badInput
 	switch {
 	case err == nil:

@@ -95,7 +95,9 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return badInput{err}
 	}
+	queueStreams(cmd)
 	o.Logger = newServeLogger(cmd.ErrOrStderr())
+	adoptLog(cmd.ErrOrStderr(), o.Logger)
 	a, err := agent.New(o)
 	if cause, ok := errors.AsType[*net.OpError](err); ok {
 		return badInput{fmt.Errorf("--listen %s: %w; choose a free HOST:PORT, such as 127.0.0.1:8401", f.listen, cause.Err)}

@@ -18,3 +18,11 @@ func NewRegistry(b Build) *prometheus.Registry {
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), info)
 	return registry
 }
+
+// Register exports the number of lines that the queue of a daemon's log has dropped.
+func (q *Queue) Register(registry *prometheus.Registry) {
+	registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "rhumb_log_lines_dropped_total",
+		Help: "Log lines, including the access log's, that were dropped because standard error was blocked, too slow or closed.",
+	}, func() float64 { return float64(q.Dropped()) }))
+}
