@@ -1,0 +1,19 @@
+package stall
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+// Register exports the watchdog's state.
+func (w *Watchdog) Register(registry *prometheus.Registry) {
+	promauto.With(registry).NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "rhumb_main_loop_stalled",
+		Help: "1 if a director's planning loop or an agent's status loop has not advanced for 15 s.",
+	}, func() float64 {
+		if w.Check() != nil {
+			return 1
+		}
+		return 0
+	})
+}
