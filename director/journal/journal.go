@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -61,35 +63,59 @@ const (
 
 // Journal is safe for concurrent use, but only one process may write its files.
 type Journal struct {
+	path   string
+	most   int64
 	log    *slog.Logger
 	failed func()
 
-	mu        sync.Mutex // guards the buffers; never held during disk I/O
+	mu        sync.Mutex // guards the fields below; never held during disk I/O
 	plans     []Plan
 	decisions []Decision
 	last      uint64 // table hash of the last buffered plan
+	broken    bool   // the last write failed
 
-	disk   sync.Mutex // guards the files; acquired before mu
-	ring   *ring
-	broken bool // the last write failed
+	disk stall.Disk // runs all operations on ring
+	ring *ring      // nil until the file is open
 }
 
-// Open opens or creates the journal at path, and limits its size to most bytes. failed is called for each failed write
-// and dropped decision.
+// New returns the journal at path, and limits its size to most bytes. The file is opened or created by the first
+// write that succeeds, so a disk that is read-only, full or hung only loses entries. Damaged contents are moved to
+// path.damaged-N. failed is called for each failed write and dropped entry.
+func New(path string, most int64, log *slog.Logger, failed func()) *Journal {
+	return &Journal{path: path, most: most, log: log, failed: failed}
+}
+
+// Open is like [New], but opens the file at once and returns an error if it cannot.
 func Open(path string, most int64, log *slog.Logger, failed func()) (*Journal, error) {
-	r, err := openRing(path, most)
-	if err != nil {
-		return nil, fmt.Errorf("open journal: %w", err)
+	j := New(path, most, log, failed)
+	if err := j.open(); err != nil {
+		return nil, err
 	}
-	return &Journal{ring: r, log: log, failed: failed}, nil
+	return j, nil
 }
 
-// Planned queues a plan for writing, unless its table equals the previous one.
+// open opens the file unless it is open.
+func (j *Journal) open() (err error) {
+	if j.ring != nil {
+		return nil
+	}
+	if j.ring, err = openRing(j.path, j.most, j.log); err != nil {
+		return fmt.Errorf("open journal: %w", err)
+	}
+	return nil
+}
+
+// Planned queues a plan for writing, unless its table equals the previous one. If the buffer is full, it drops the
+// oldest plan, because later decisions refer to the newest.
 func (j *Journal) Planned(p Plan) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if p.Table == j.last || len(j.plans) >= maxPlans {
+	if p.Table == j.last {
 		return
+	}
+	if len(j.plans) >= maxPlans {
+		j.failed()
+		j.plans = slices.Delete(j.plans, 0, 1)
 	}
 	j.last = p.Table
 	j.plans = append(j.plans, p)
@@ -106,44 +132,76 @@ func (j *Journal) Told(d Decision) {
 	j.decisions = append(j.decisions, d)
 }
 
-// Run flushes periodically until ctx is canceled, then flushes and closes the journal.
+// Run flushes periodically until ctx is canceled, then flushes and closes the journal. It logs failures and always
+// returns nil.
 func (j *Journal) Run(ctx context.Context) error {
 	tick := time.NewTicker(writeEvery)
 	defer tick.Stop()
-	for ctx.Err() == nil {
+	for stopping := false; !stopping; {
 		select {
 		case <-ctx.Done():
+			stopping = true
 		case <-tick.C:
 		}
-		j.disk.Lock()
-		j.writeLocked()
-		j.disk.Unlock()
+		j.flush()
 	}
-	j.disk.Lock()
-	defer j.disk.Unlock()
+	if err := j.disk.Do(j.close); err != nil {
+		j.log.Warn("failed to close the decision journal", "file", j.path, "error", err)
+	}
+	return nil
+}
+
+func (j *Journal) close() error {
+	if j.ring == nil {
+		return nil
+	}
 	return j.ring.close()
 }
 
-// writeLocked flushes the buffers. On failure the entries are lost and the director keeps running.
-func (j *Journal) writeLocked() {
+// flush writes the buffers. It counts a failure, and logs when failures begin and end.
+func (j *Journal) flush() {
+	err := j.disk.Do(j.write)
+	if err != nil {
+		j.failed()
+	}
+	j.mu.Lock()
+	wasBroken := j.broken
+	j.broken = err != nil
+	j.mu.Unlock()
+	switch {
+	case err != nil && !wasBroken:
+		j.log.Warn("failed to write the decision journal; dropping entries until it can be written", "file", j.path, "error", err)
+	case err == nil && wasBroken:
+		j.log.Info("the decision journal can be written again", "file", j.path)
+	}
+}
+
+// write empties the buffers into the file. On failure the entries are lost, except for the plan in force.
+func (j *Journal) write() error {
 	j.mu.Lock()
 	plans, decisions := j.plans, j.decisions
 	j.plans, j.decisions = nil, nil
 	j.mu.Unlock()
-	var errs []error
-	for i := range plans {
-		errs = append(errs, j.ring.plan(&plans[i]))
+	err := j.open()
+	for i := 0; i < len(plans) && err == nil; i++ {
+		err = j.ring.plan(&plans[i])
 	}
-	if len(decisions) > 0 {
-		errs = append(errs, j.ring.decisions(decisions))
-	}
-	err := errors.Join(errs...)
 	if err != nil {
-		j.failed()
+		j.requeueNewest(plans)
+		return err
 	}
-	if broken := err != nil; broken != j.broken {
-		j.broken = broken
-		j.log.Warn("decision journal write status changed", "broken", broken, "error", err)
+	if len(decisions) == 0 {
+		return nil
+	}
+	return j.ring.decisions(decisions)
+}
+
+// requeueNewest buffers the last of plans again, so that decisions can be replayed as soon as writes succeed.
+func (j *Journal) requeueNewest(plans []Plan) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(plans) > 0 {
+		j.plans = slices.Insert(j.plans, 0, plans[len(plans)-1])
 	}
 }
 
@@ -175,10 +233,8 @@ func (j *Journal) At(t time.Time) (Plan, error) {
 	return r.plan(func(e entry) bool { return !e.at.After(t) })
 }
 
-// read flushes and opens both files under the lock, so that rotation cannot intervene.
+// read flushes, then opens both files in one operation, so that rotation cannot intervene.
 func (j *Journal) read() (*reader, error) {
-	j.disk.Lock()
-	defer j.disk.Unlock()
-	j.writeLocked()
-	return openReader(j.ring.path)
+	j.flush()
+	return stall.Get(&j.disk, func() (*reader, error) { return openReader(j.path) })
 }

@@ -6,17 +6,17 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/internal/damaged"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -25,7 +25,7 @@ const magic = "rhumb-journal 1\n"
 
 // A journal consists of the files path and path+".old". When path reaches half the size limit, it
 // replaces the old file. Each file is a sequence of entries: a header followed by compressed JSON.
-// An incomplete tail is truncated on open.
+// An incomplete or invalid tail is moved to another file on open.
 
 // kind is an entry's type tag.
 type kind byte
@@ -75,39 +75,52 @@ type ring struct {
 	last  *Plan  // current plan
 }
 
-func openRing(path string, most int64) (*ring, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+// openRing opens or creates the file at path. It sets damaged contents aside.
+func openRing(path string, most int64, log *slog.Logger) (*ring, error) {
+	f, size, err := openForAppend(path, log)
+	if errors.Is(err, errDamaged) {
+		var kept string
+		if kept, err = damaged.SetAside(path); err != nil {
+			return nil, err
+		}
+		log.Warn("the decision journal is damaged; starting a new one", "file", path, "kept_as", kept)
+		f, size, err = openForAppend(path, log)
+	}
 	if err != nil {
 		return nil, err
 	}
-	whole, err := writeMagic(f)
-	for e := range entries(f) {
-		whole = e.end()
+	return &ring{path: path, most: most, file: f, size: size}, nil
+}
+
+// openForAppend returns the file at path, positioned after its last intact entry, and that position.
+func openForAppend(path string, log *slog.Logger) (*os.File, int64, error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, 0, err
+	}
+	intact, err := writeMagic(f)
+	if err == nil {
+		for e := range entries(f) {
+			intact = e.end()
+		}
+		err = cutTail(f, intact, log)
 	}
 	if err == nil {
-		err = f.Truncate(whole)
-	}
-	if err == nil {
-		_, err = f.Seek(whole, io.SeekStart)
+		_, err = f.Seek(intact, io.SeekStart)
 	}
 	if err != nil {
-		return nil, errors.Join(err, f.Close())
+		return nil, 0, errors.Join(err, f.Close())
 	}
-	return &ring{path: path, most: most, file: f, size: whole}, nil
+	return f, intact, nil
 }
 
 // writeMagic writes or completes the file's magic string and returns its length. It fails if the file starts with
 // anything else.
 func writeMagic(f *os.File) (int64, error) {
-	have := make([]byte, len(magic))
-	n, err := f.ReadAt(have, 0)
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err := checkMagic(f); err != nil {
 		return 0, err
 	}
-	if !strings.HasPrefix(magic, string(have[:n])) {
-		return 0, fmt.Errorf("%s is not a journal file; choose another path", f.Name())
-	}
-	_, err = f.WriteAt([]byte(magic), 0)
+	_, err := f.WriteAt([]byte(magic), 0)
 	return int64(len(magic)), err
 }
 
