@@ -34,7 +34,7 @@ func TestWriteFixtures(t *testing.T) {
 	f := open(t, *fixtureDir, 0)
 	f.Add(&releasedRecord)
 	must(t, f.flush())
-	must(t, f.rotate(f.Ledger.All()))
+	must(t, f.rotate(f.ledger.All()))
 	must(t, os.Remove(f.rotatedPath(1)))
 	f.Add(&releasedRecord)
 	f.Add(&releasedSpill)
@@ -53,7 +53,7 @@ func TestReleasedFilesOpen(t *testing.T) {
 				Day: "2024-01-01", Key: "key", Model: "llama", Region: "eu",
 				Requests: 2, Input: 200, Cached: 40, Output: 14, Estimated: 214,
 			}}
-			if got := f.Ledger.All().Rows; !slices.Equal(got, want) {
+			if got := f.ledger.All().Rows; !slices.Equal(got, want) {
 				t.Errorf("totals = %+v, want %+v", got, want)
 			}
 

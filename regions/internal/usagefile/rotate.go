@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/damaged"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -88,43 +89,72 @@ func (f *File) saveTotals(totals usage.Page) error {
 // restore loads the saved totals and adds the records that were written after them.
 func (f *File) restore() error {
 	if info, err := os.Stat(f.opts.Path); err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is not a regular file", f.opts.Path)
+		return misconfigured{fmt.Errorf("%s is not a regular file", f.opts.Path)}
 	}
-	var saved savedTotals
-	text, err := os.ReadFile(f.totalsPath())
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		f.Ledger = usage.NewLedger("")
-		err = f.saveTotals(f.Ledger.All()) // so that the ledger keeps its ID from now on
-	case err != nil:
-	case json.Unmarshal(text, &saved) != nil || saved.Format != totalsFormat || saved.Ledger == "":
-		err = fmt.Errorf("%s is damaged or from a newer version; move it away to rebuild the totals from the record files", f.totalsPath())
-	default:
-		f.Ledger = usage.NewLedger(saved.Ledger)
-		f.Ledger.Merge(saved.Page)
-	}
+	saved, err := f.loadTotals()
 	if err != nil {
 		return err
 	}
 	numbers, err := f.rotatedNumbers()
+	if err != nil {
+		return err
+	}
+	ledger := usage.NewLedger(saved.Ledger)
+	ledger.Merge(saved.Page)
 	f.rotated = saved.Through
+	if saved.Ledger == "" {
+		// Saving makes the ledger keep its ID from now on. If that fails, the next flush saves it.
+		f.stale = f.saveTotals(ledger.All()) != nil
+	}
 	for _, n := range numbers {
 		if n > saved.Through {
-			f.rotated, err = n, errors.Join(err, f.replay(f.rotatedPath(n)))
+			f.rotated = n
+			if err := f.replay(f.rotatedPath(n), ledger); err != nil {
+				return err
+			}
 		}
 	}
-	return errors.Join(err, f.replay(f.opts.Path))
+	if err := f.replay(f.opts.Path, ledger); err != nil {
+		return err
+	}
+	f.setTotals(ledger)
+	return nil
 }
 
-// replay adds the records of a file to the totals. A missing file has none.
-func (f *File) replay(path string) error {
+// loadTotals returns the saved totals, which are zero if there are none. It sets a damaged file aside.
+func (f *File) loadTotals() (savedTotals, error) {
+	text, err := os.ReadFile(f.totalsPath())
+	if errors.Is(err, fs.ErrNotExist) {
+		return savedTotals{}, nil
+	} else if err != nil {
+		return savedTotals{}, err
+	}
+	var saved savedTotals
+	err = json.Unmarshal(text, &saved)
+	switch {
+	case saved.Format > totalsFormat:
+		return savedTotals{}, misconfigured{fmt.Errorf("%s is from a newer version; move it away to rebuild the totals from the record files", f.totalsPath())}
+	case err == nil && saved.Format == totalsFormat && saved.Ledger != "":
+		return saved, nil
+	}
+	kept, err := damaged.SetAside(f.totalsPath())
+	if err != nil {
+		return savedTotals{}, err
+	}
+	f.opts.Logger.Warn("the saved usage totals are damaged; rebuilding them from the record files, which directors count twice until they restart",
+		"file", f.totalsPath(), "kept_as", kept)
+	return savedTotals{}, nil
+}
+
+// replay adds the records of a file to ledger. A missing file has none.
+func (f *File) replay(path string, ledger *usage.Ledger) error {
 	in, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	bad, first, err := usage.ReadRecords(in, f.Ledger.Add)
+	bad, first, err := usage.ReadRecords(in, ledger.Add)
 	if bad > 0 {
 		f.opts.Logger.Warn("ignored lines of the usage file that are not records", "file", path, "lines", bad, "first_line", first)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -39,47 +40,92 @@ type Options struct {
 	Registry *prometheus.Registry
 }
 
-// File writes records and keeps their totals. Add is safe for concurrent use and never waits for the
-// disk. The other methods must be called from one goroutine at a time.
+// File writes records and keeps their totals. Add and Totals are safe for concurrent use and never wait
+// for the disk. The other methods must be called from one goroutine at a time.
 type File struct {
-	// Ledger has the totals of all records, including those from before a restart.
-	Ledger *usage.Ledger
-
 	opts    Options
 	dropped prometheus.Counter
+	failed  prometheus.Counter
+	failing bool // the latest flush failed, which has been logged
 
-	mu      sync.Mutex // also orders changes of Ledger, so that saved totals match the rotated files
+	mu      sync.Mutex     // also orders changes of ledger, so that saved totals match the rotated files
+	ledger  *usage.Ledger  // the totals of all records, including those from before a restart; nil until restored
+	early   []usage.Record // the pending records, while ledger is nil
 	pending []byte
 
-	out     *os.File // nil after a rotation, until the next write
+	disk    stall.Disk // runs all operations on the files and on the fields below
+	out     *os.File   // nil after a rotation, until the next write
 	size    int64
 	rotated int  // number of the latest rotated file
-	stale   bool // another program changed the file, so the saved totals and the file no longer add up
-	failing bool // the latest flush failed, which has been logged
+	stale   bool // the saved totals and the file no longer add up, as after another program has changed the file
+	backlog bool // the latest write failed
 }
 
-// Open opens or creates the file and restores the totals.
+// misconfigured marks an error that waiting for the disk does not fix.
+type misconfigured struct{ error }
+
+// Open restores the totals and opens or creates the file. It fails only if the path is not this agent's to
+// write. If the disk is read-only, full or hung, records wait in memory and [File.Run] keeps trying.
 func Open(o Options) (*File, error) {
-	f := &File{opts: o, dropped: newDroppedCounter(o.Registry)}
-	err := f.restore()
-	if err == nil {
-		err = f.reopen()
-	}
-	if err != nil {
+	f := &File{opts: o, dropped: newDroppedCounter(o.Registry), failed: newFailedCounter(o.Registry)}
+	err := f.disk.Do(f.open)
+	if errors.As(err, new(misconfigured)) {
 		return nil, fmt.Errorf("open usage file: %w", err)
 	}
+	f.report(err)
 	return f, nil
+}
+
+// open restores the totals and opens the file, unless that has been done.
+func (f *File) open() error {
+	if _, err := f.Totals(); err != nil {
+		if err := f.restore(); err != nil {
+			return err
+		}
+	}
+	if f.out != nil {
+		return nil
+	}
+	return f.reopen()
+}
+
+// Totals returns the totals of all records. It fails until those from before a restart have been read,
+// because directors would count records twice if the ledger changed its ID later.
+func (f *File) Totals() (*usage.Ledger, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.ledger == nil {
+		return nil, fmt.Errorf("the totals in %s have not been read yet; the agent's log gives the reason", f.opts.Path)
+	}
+	return f.ledger, nil
+}
+
+// setTotals starts to use restored totals, and adds the records that arrived meanwhile.
+func (f *File) setTotals(ledger *usage.Ledger) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i := range f.early {
+		ledger.Add(&f.early[i])
+	}
+	f.ledger = ledger
+	f.early = nil
 }
 
 // Add queues a record for writing and adds it to the totals.
 func (f *File) Add(r *usage.Record) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.Ledger.Add(r)
+	if f.ledger != nil {
+		f.ledger.Add(r)
+	}
 	before := len(f.pending)
-	if f.pending = appendRecord(f.pending, r); len(f.pending) > maxPending {
+	f.pending = appendRecord(f.pending, r)
+	switch {
+	case len(f.pending) > maxPending:
 		f.pending = f.pending[:before]
 		f.dropped.Inc()
+	case f.ledger == nil:
+		f.early = append(f.early, *r)
 	}
 }
 
@@ -92,21 +138,28 @@ func (f *File) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			f.report(f.disk.Do(f.flush))
 		}
-		err := f.flush()
-		switch {
-		case err != nil && !f.failing:
-			f.opts.Logger.Error("failed to write the usage file; up to 32 MiB of records wait in memory until it can be written", "error", err)
-		case err == nil && f.failing:
-			f.opts.Logger.Info("the usage file can be written again")
-		}
-		f.failing = err != nil
 	}
+}
+
+// report counts a failure, and logs when failures begin and end.
+func (f *File) report(err error) {
+	if err != nil {
+		f.failed.Inc()
+	}
+	switch {
+	case err != nil && !f.failing:
+		f.opts.Logger.Error("failed to write the usage file; up to 32 MiB of records wait in memory until it can be written", "file", f.opts.Path, "error", err)
+	case err == nil && f.failing:
+		f.opts.Logger.Info("the usage file can be written again")
+	}
+	f.failing = err != nil
 }
 
 // Close writes the remaining records and closes the file.
 func (f *File) Close() error {
-	if err := errors.Join(f.flush(), f.closeFile()); err != nil {
+	if err := f.disk.Do(func() error { return errors.Join(f.flush(), f.closeFile()) }); err != nil {
 		return fmt.Errorf("close usage file: %w", err)
 	}
 	return nil
@@ -127,23 +180,23 @@ func (f *File) flush() error {
 		f.stale = true
 		_ = f.closeFile() // the file is no longer ours
 	}
-	if f.out == nil {
-		if err := f.reopen(); err != nil {
-			return err
-		}
+	if err := f.open(); err != nil {
+		return err
 	}
 	f.mu.Lock()
 	lines := f.pending
 	f.pending = nil
-	if !f.failing { // or else lines is a backlog, and is likely to be put back
+	if !f.backlog { // or else lines is large, and is likely to be put back
 		f.pending = make([]byte, 0, len(lines)+len(lines)/8) // growing it would copy the records again and again
 	}
 	var totals *usage.Page
 	if f.stale || f.size+int64(len(lines)) >= f.opts.MaxSize {
-		totals = new(f.Ledger.All())
+		totals = new(f.ledger.All())
 	}
 	f.mu.Unlock()
-	if err := f.write(lines); err != nil {
+	err := f.write(lines)
+	f.backlog = err != nil
+	if err != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.pending = append(lines, f.pending...)
@@ -182,7 +235,7 @@ func (f *File) reopen() error {
 	}
 	// File systems without locks return other errors, which are ignored.
 	if errors.Is(syscall.Flock(int(out.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
-		return errors.Join(fmt.Errorf("another agent is writing %s; give each agent its own file", f.opts.Path), out.Close())
+		return errors.Join(misconfigured{fmt.Errorf("another agent is writing %s; give each agent its own file", f.opts.Path)}, out.Close())
 	}
 	if f.size, err = endLastLine(out); err != nil {
 		return errors.Join(err, out.Close())

@@ -2,6 +2,7 @@ package usagefile
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -12,8 +13,11 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/stall"
+	"github.com/rhumb-lb/rhumb/internal/stall/stalltest"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -39,7 +43,7 @@ func open(t *testing.T, dir string, want int64) *File {
 	must(t, err)
 	t.Cleanup(func() { _ = f.closeFile() })
 	var got int64
-	for _, row := range f.Ledger.All().Rows {
+	for _, row := range f.ledger.All().Rows {
 		got += row.Requests
 	}
 	if got != want {
@@ -53,7 +57,7 @@ func restart(t *testing.T, f *File, want int64) *File {
 	t.Helper()
 	must(t, f.closeFile())
 	again := open(t, filepath.Dir(f.opts.Path), want)
-	if again.Ledger.All().Ledger != f.Ledger.All().Ledger {
+	if again.ledger.All().Ledger != f.ledger.All().Ledger {
 		t.Error("the ledger's ID has changed")
 	}
 	return again
@@ -155,5 +159,60 @@ func TestOpenErrors(t *testing.T) {
 	must(t, os.WriteFile(f.totalsPath(), []byte(`{"format":2}`), 0o600))
 	if _, err := Open(options(dir)); err == nil || !strings.Contains(err.Error(), "move it away") {
 		t.Errorf("got %v for totals in an unknown format", err)
+	}
+}
+
+func TestDamagedTotalsAreSetAside(t *testing.T) {
+	dir := t.TempDir()
+	f := open(t, dir, 0)
+	write(t, f, 2)
+	must(t, f.Close())
+	const zeros = "\x00\x00\x00"
+	must(t, os.WriteFile(f.totalsPath(), []byte(zeros), 0o600))
+	restart(t, open(t, dir, 2), 2)
+	if kept, err := os.ReadFile(f.totalsPath() + ".damaged-1"); string(kept) != zeros {
+		t.Errorf("kept %q, %v; want the damaged file", kept, err)
+	}
+}
+
+func TestOpenOutlastsAnUnreadableDisk(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "volume")
+	must(t, os.Mkdir(dir, 0o700))
+	before := open(t, dir, 0)
+	write(t, before, 2)
+	must(t, before.Close())
+	must(t, os.Rename(dir, dir+".away"))
+
+	f, err := Open(options(dir))
+	must(t, err)
+	f.Add(&record)
+	if _, err := f.Totals(); err == nil || testutil.ToFloat64(f.failed) != 1 {
+		t.Errorf("got %v and %v failed writes, want no totals and 1", err, testutil.ToFloat64(f.failed))
+	}
+	must(t, os.Rename(dir+".away", dir))
+	must(t, f.flush())
+	totals, err := f.Totals()
+	must(t, err)
+	if all := totals.All(); all.Ledger != before.ledger.All().Ledger || all.Rows[0].Requests != 3 {
+		t.Errorf("got %+v, want the earlier ledger with 3 requests", all)
+	}
+	restart(t, f, 3)
+}
+
+func TestHungDiskBlocksNeitherAddNorClose(t *testing.T) {
+	f, err := Open(options(t.TempDir()))
+	must(t, err)
+	stalltest.HangWrites(t, &f.disk, f.totalsPath()+".new")
+	for range 10 { // enough for a rotation, which saves the totals
+		f.Add(&record)
+	}
+	if err := f.Close(); !errors.Is(err, stall.ErrDisk) {
+		t.Errorf("Close returned %v, want an error about the disk", err)
+	}
+	long := record
+	long.Reason = strings.Repeat("x", maxPending)
+	f.Add(&long)
+	if dropped := testutil.ToFloat64(f.dropped); dropped != 1 {
+		t.Errorf("%v records were dropped, want 1", dropped)
 	}
 }
