@@ -3,11 +3,11 @@
 package compat
 
 import (
-	"bytes"
 	"context"
 	"crypto/ed25519"
-	"encoding/json"
+	"encoding/base64"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-jose/go-jose/v4"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
@@ -64,6 +63,12 @@ func writeInitState(t *testing.T) {
 
 func readInitState(_ *testing.T, f *facts) { f.add("init", must(scaffold.Load("."))) }
 
+func canceled(t *testing.T) context.Context {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	return ctx
+}
+
 var dailyLimit = quota.Limits{TokensPerDay: 1000}
 
 func openLimits() *keeper.Keeper {
@@ -82,9 +87,7 @@ func writeLimits(t *testing.T) {
 	grant, _ := k.Ledger.Admit(written, "spent", dailyLimit, 0)
 	grant.Use(written, 1234)
 	grant.End(written)
-	stopped, stop := context.WithCancel(t.Context())
-	stop()
-	check(k.Run(stopped))
+	check(k.Run(canceled(t)))
 
 	message := sample[quota.Message]()
 	message.Clock = message.Entries[0].Slots[0].At + 1
@@ -110,18 +113,20 @@ func checkToken(t *testing.T, dial func() (net.Conn, error)) string {
 		Dial: func(context.Context, string, string) (net.Conn, error) { return dial() },
 	})
 	v.Set([]issuer.Issuer{corp}, "issuers.json")
-	return must(v.Check(t.Context(), string(readFile("issuer.token")), written)).ID
+	key := must(v.Check(t.Context(), string(readFile("issuer.token")), written))
+	check(v.Run(canceled(t))) // saves the keys
+	return key.ID
 }
 
 func writeIssuerKeys(t *testing.T) {
-	key := jose.JSONWebKey{KeyID: "1", Key: ed25519.NewKeyFromSeed(slices.Repeat([]byte{1}, ed25519.SeedSize))}
-	signer := must(jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: key}, nil))
-	claims := must(json.Marshal(map[string]any{"iss": corp.URL, "aud": corp.Audience, "sub": "ada", "exp": written.Add(time.Hour).Unix()}))
-	writeFile("issuer.token", []byte(must(must(signer.Sign(claims)).CompactSerialize())))
+	key := ed25519.NewKeyFromSeed(slices.Repeat([]byte{1}, ed25519.SeedSize))
+	encode := base64.RawURLEncoding.EncodeToString
+	claims := fmt.Appendf(nil, `{"iss":%q,"aud":%q,"sub":"ada","exp":%d}`, corp.URL, corp.Audience, written.Add(time.Hour).Unix())
+	signed := encode([]byte(`{"alg":"EdDSA","kid":"1"}`)) + "." + encode(claims)
+	writeFile("issuer.token", []byte(signed+"."+encode(ed25519.Sign(key, []byte(signed)))))
 
-	keys := must(json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}}))
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		http.ServeContent(w, r, "keys.json", time.Time{}, bytes.NewReader(keys))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"1","x":%q}]}`, encode(key.Public().(ed25519.PublicKey)))
 	}))
 	defer server.Close()
 	checkToken(t, func() (net.Conn, error) { return net.Dial("tcp", server.Listener.Addr().String()) })

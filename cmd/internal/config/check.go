@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/internal/stall"
 )
 
 // checker finds invalid, conflicting and missing values in a decoded configuration. It also
@@ -25,6 +26,7 @@ type checker struct {
 	origins map[string]string // variable or flag that set each overridden path
 	dir     string            // base of relative paths
 	servers []server          // listeners seen so far, to detect port conflicts
+	disk    stall.Disk        // opens the directories of output files
 
 	skip        bool            // do not read referenced files
 	now         time.Time       // time at which certificates must be valid

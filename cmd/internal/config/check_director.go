@@ -17,6 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/dnsserver/tap"
+	"github.com/rhumb-lb/rhumb/internal/stall"
 )
 
 func (c *checker) director(d *Director) {
@@ -128,7 +129,10 @@ func (c *checker) outputFile(path string, name *string) {
 		return
 	}
 	dir := filepath.Dir(*name)
-	switch err := openFile(dir, true); {
+	switch err := c.disk.Do(func() error { return openFile(dir, true) }); {
+	case isDiskFailure(err):
+		c.warn(path, "cannot use the directory: "+err.Error(), "repair the volume; until then, rhumb runs without this file")
+		return
 	case errors.Is(err, fs.ErrNotExist):
 		c.fail(path, fmt.Sprintf("directory %s does not exist", dir), "create the directory or correct the path")
 	case err != nil:
@@ -233,4 +237,9 @@ func (c *checker) location(at string, lat, lon float64) {
 			c.fail(path, fmt.Sprintf("%v is out of range", v.value), fmt.Sprintf("write degrees from -%v to %v", v.bound, v.bound))
 		}
 	}
+}
+
+// isDiskFailure reports whether err comes from a failed disk or network file system rather than from a wrong path.
+func isDiskFailure(err error) bool {
+	return errors.Is(err, stall.ErrDisk) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ESTALE) || errors.Is(err, syscall.ENOTCONN)
 }

@@ -6,13 +6,16 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/stall"
 )
 
-// Keeper persists one director's state. Write failures are logged and do not stop the director.
+// Keeper persists one director's state. A write that fails or hangs is logged and does not stop the director.
 type Keeper struct {
 	path   string // empty disables persistence
 	log    *slog.Logger
 	failed func()
+	disk   stall.Disk
 
 	mu        sync.Mutex // held for a write; guards the fields below
 	state     State
@@ -24,7 +27,7 @@ type Keeper struct {
 func NewKeeper(path string, o Owner, now time.Time, log *slog.Logger, failed func()) *Keeper {
 	k := &Keeper{path: path, log: log, failed: failed}
 	if path != "" {
-		s, err := Load(path, o)
+		s, err := stall.Get(&k.disk, func() (State, error) { return Load(path, o) })
 		switch {
 		case err == nil && s.Saved.IsZero(): // the previous process saved only its gossip epoch; see [State.Epoch]
 			k.state = s
@@ -35,7 +38,7 @@ func NewKeeper(path string, o Owner, now time.Time, log *slog.Logger, failed fun
 		case errors.Is(err, fs.ErrNotExist):
 			log.Info("no state yet", "file", path)
 		default:
-			log.Error("starting without state: the state file could not be used", "error", err)
+			log.Error("starting without state: the state file could not be used", "file", path, "error", err)
 		}
 	}
 	k.state.Owner = o
@@ -80,7 +83,9 @@ func (k *Keeper) writeLocked() {
 	if k.path == "" {
 		return
 	}
-	err, message := Save(k.path, k.state), ""
+	state := k.state
+	err := k.disk.Do(func() error { return Save(k.path, state) })
+	message := ""
 	if err != nil {
 		k.failed()
 		message = err.Error()
@@ -90,7 +95,7 @@ func (k *Keeper) writeLocked() {
 	case message == "":
 		k.log.Info("state file is writable again", "file", k.path)
 	default:
-		k.log.Error("failed to save state; a restart will use the last saved state", "error", err)
+		k.log.Error("failed to save state; a restart will use the last saved state", "file", k.path, "error", err)
 	}
 	k.lastError = message
 }

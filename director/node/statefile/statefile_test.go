@@ -18,6 +18,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/stall/stalltest"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -253,4 +254,15 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("decoded state does not round-trip: %v", err)
 		}
 	})
+}
+
+func TestHungDiskDoesNotBlockKeeper(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "state")
+	failures := 0
+	k := NewKeeper(path, state(1).Owner, start, slog.New(slog.DiscardHandler), func() { failures++ })
+	stalltest.HangWrites(t, &k.disk, path+".new")
+	k.Keep(state(1))
+	if err := k.Save(7); err != nil || k.State().Epoch != 7 || failures != 2 {
+		t.Errorf("got %v, epoch %d and %d failed writes; want no error, 7 and 2", err, k.State().Epoch, failures)
+	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -24,7 +25,7 @@ func (v *Verifier) load(path string) map[string]json.RawMessage {
 		return nil
 	}
 	var cache cacheFormat[json.RawMessage]
-	data, err := userfile.Read(path, 16*maxDocument)
+	data, err := stall.Get(&v.disk, func() ([]byte, error) { return userfile.Read(path, 16*maxDocument) })
 	if err == nil {
 		err = json.Unmarshal(data, &cache)
 	}
@@ -34,23 +35,27 @@ func (v *Verifier) load(path string) map[string]json.RawMessage {
 	return cache.Issuers
 }
 
-// save writes the current keys of all issuers to the cache file, if one is configured.
+// save writes the current keys of all issuers to the cache file, if one is configured and keys have been
+// fetched since the last save.
 func (v *Verifier) save() {
-	v.saving.Lock()
-	defer v.saving.Unlock()
 	c := v.current.Load()
-	if c.cacheFile == "" {
+	if !v.unsaved.Swap(false) || c.cacheFile == "" {
 		return
 	}
+	if err := v.disk.Do(c.writeCache); err != nil {
+		v.failedSaves.Inc()
+		v.log.Warn("failed to save the signing keys; after a restart, tokens are accepted only once the issuer responds", "file", c.cacheFile, "error", err)
+	}
+}
+
+func (c *config) writeCache() error {
 	cache := cacheFormat[*jose.JSONWebKeySet]{map[string]*jose.JSONWebKeySet{}}
 	for _, t := range c.issuers {
 		if set := t.keys.latest.Load(); set != nil {
 			cache.Issuers[t.keys.source.String()] = set
 		}
 	}
-	if err := writeJSON(c.cacheFile, cache); err != nil {
-		v.log.Warn("failed to save the signing keys; after a restart, tokens are accepted only once the issuer responds", "error", err)
-	}
+	return writeJSON(c.cacheFile, cache)
 }
 
 // writeJSON replaces a file atomically.

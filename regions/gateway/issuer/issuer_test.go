@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -175,6 +176,20 @@ func TestKeysSurviveAnOutage(t *testing.T) {
 	newClocked(t, file, corp(s)).expect("after a restart", token, nil)
 	v.Set(nil, "")
 	v.expect("after the issuer was removed", token, errIssuer)
+}
+
+func TestRequestsDoNotWriteTheCache(t *testing.T) {
+	s := issuertest.New(t)
+	v := newClocked(t, filepath.Join(t.TempDir(), "missing", "issuers.json"), corp(s))
+	v.expect("a token that causes a fetch", s.Token(nil), nil)
+	if failed := testutil.ToFloat64(v.failedSaves); failed != 0 {
+		t.Errorf("a request made %v attempts to write the cache", failed)
+	}
+	v.tick(retryEvery)
+	if failed := testutil.ToFloat64(v.failedSaves); failed != 1 {
+		t.Errorf("%v failed saves were counted, want 1", failed)
+	}
+	v.expect("after the failed save", s.Token(nil), nil)
 }
 
 func TestRotation(t *testing.T) {

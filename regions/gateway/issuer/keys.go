@@ -80,7 +80,7 @@ func (s signatures) VerifySignature(ctx context.Context, token string) ([]byte, 
 	header := signed.Signatures[0].Header
 	if len(s.issuer.keys.candidates(header.KeyID)) == 0 {
 		// The issuer may have added a key. Other requests wait for this fetch, so a disconnect must not end it.
-		s.verifier.refresh(context.WithoutCancel(ctx), s.issuer, retryEvery)
+		s.verifier.update(context.WithoutCancel(ctx), s.issuer, retryEvery)
 	}
 	for _, key := range s.issuer.keys.candidates(header.KeyID) {
 		if payload, err := signed.Verify(key); err == nil {
@@ -105,6 +105,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
+			v.save()
 			return nil
 		case <-v.changed:
 		case <-again:
@@ -112,9 +113,15 @@ func (v *Verifier) Run(ctx context.Context) error {
 	}
 }
 
-// refresh fetches an issuer's keys unless the last attempt is more recent than maxAge or, if it failed,
-// than retryEvery. A failure leaves the previous keys in use.
+// refresh updates an issuer's keys and the cache file. Requests only update, so that they never wait for the disk.
 func (v *Verifier) refresh(ctx context.Context, t *trusted, maxAge time.Duration) {
+	v.update(ctx, t, maxAge)
+	v.save()
+}
+
+// update fetches an issuer's keys unless the last attempt is more recent than maxAge or, if it failed,
+// than retryEvery. A failure leaves the previous keys in use.
+func (v *Verifier) update(ctx context.Context, t *trusted, maxAge time.Duration) {
 	s := t.keys
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,7 +137,7 @@ func (v *Verifier) refresh(ctx context.Context, t *trusted, maxAge time.Duration
 		if s.latest.Swap(set) == nil || failedBefore {
 			v.log.Info("fetched the issuer's signing keys", "issuer", t.Name, "keys", len(set.Keys))
 		}
-		v.save()
+		v.unsaved.Store(true)
 	case ctx.Err() == nil:
 		v.fetches.WithLabelValues(t.Name, "error").Inc()
 		if !failedBefore {

@@ -5,14 +5,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// newFetchCounter creates the counter of key fetches and registers it if reg is not nil.
-func newFetchCounter(reg *prometheus.Registry) *prometheus.CounterVec {
+// registerMetrics creates the verifier's counters and registers them if reg is not nil.
+func (v *Verifier) registerMetrics(reg *prometheus.Registry) {
 	var factory promauto.Factory
 	if reg != nil {
 		factory = promauto.With(reg)
 	}
-	return factory.NewCounterVec(prometheus.CounterOpts{
+	v.fetches = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_issuer_fetches_total",
 		Help: "Attempts to fetch a token issuer's signing keys, by result: ok or error. After an error the previous keys stay in use.",
 	}, []string{"issuer", "result"})
+	v.failedSaves = factory.NewCounter(prometheus.CounterOpts{
+		Name: "rhumb_issuer_saves_failed_total",
+		Help: "Writes of the cached signing keys that failed or timed out. The keys stay in use.",
+	})
 }

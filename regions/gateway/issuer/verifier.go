@@ -11,13 +11,13 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
@@ -57,7 +57,10 @@ type Verifier struct {
 	fetches *prometheus.CounterVec // issuer, result
 	current atomic.Pointer[config]
 	changed chan struct{} // wakes Run; capacity 1
-	saving  sync.Mutex    // held while the cache file is written
+
+	disk        stall.Disk  // runs the operations on the cache file
+	unsaved     atomic.Bool // keys have been fetched since the last save
+	failedSaves prometheus.Counter
 }
 
 // config is the result of one call to [Verifier.Set].
@@ -83,7 +86,7 @@ func New(o Options) *Verifier {
 		v.log = slog.New(slog.DiscardHandler)
 	}
 	v.log = v.log.With("component", "issuer")
-	v.fetches = newFetchCounter(o.Registry)
+	v.registerMetrics(o.Registry)
 	v.current.Store(&config{})
 	return v
 }

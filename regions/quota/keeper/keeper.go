@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
 
@@ -40,6 +41,8 @@ type Keeper struct {
 	Ledger *quota.Ledger
 
 	opts    Options
+	disk    stall.Disk
+	failed  prometheus.Counter
 	saved   uint64 // the ledger's Stats.Changes at the last save
 	failing bool   // the last save failed
 }
@@ -47,21 +50,26 @@ type Keeper struct {
 // New creates a ledger and restores the saved counts into it. An unusable file is logged and renamed
 // rather than treated as an error, because peers can usually supply the counts.
 func New(o Options) *Keeper {
-	k := &Keeper{Ledger: quota.New(o.Name, rand.Uint64(), o.Now()), opts: o}
+	k := &Keeper{Ledger: quota.New(o.Name, rand.Uint64(), o.Now()), opts: o, failed: newFailedSavesCounter(o.Registry)}
 	registerMetrics(o.Registry, k.Ledger)
 	if o.Path == "" {
 		return k
 	}
-	switch entries, err := load(o.Path); {
+	entries, err := stall.Get(&k.disk, func() ([]quota.Entry, error) { return load(o.Path) })
+	switch {
 	case err == nil:
 		k.Ledger.Restore(o.Now(), entries)
 		k.saved = k.Ledger.Stats().Changes
 	case errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, stall.ErrDisk):
+		k.opts.Path = "" // the file may be another program's
+		k.failed.Inc()
+		o.Logger.Warn("daily token counts will not be saved until a restart, because their file could not be read", "file", o.Path, "error", err)
 	case errors.Is(err, errForeign):
 		k.opts.Path = ""
 		o.Logger.Warn("daily token counts will not be saved, because their path is in use; move that file or configure another path", "file", o.Path, "error", err)
 	default:
-		err = errors.Join(err, os.Rename(o.Path, o.Path+".refused"))
+		err = errors.Join(err, k.disk.Do(func() error { return os.Rename(o.Path, o.Path+".refused") }))
 		o.Logger.Warn("failed to read the saved daily token counts; starting without them", "file", o.Path, "kept_as", o.Path+".refused", "error", err)
 	}
 	return k
@@ -93,11 +101,13 @@ func (k *Keeper) save() int {
 		return 0
 	}
 	data := encode(k.Ledger.Daily(k.opts.Now()))
-	err := replace(k.opts.Path, data)
-	switch {
-	case err == nil:
+	err := k.disk.Do(func() error { return replace(k.opts.Path, data) })
+	if err == nil {
 		k.saved = changes
-	case !k.failing:
+	} else {
+		k.failed.Inc()
+	}
+	if err != nil && !k.failing {
 		k.opts.Logger.Warn("failed to save the daily token counts; retrying", "file", k.opts.Path, "error", err)
 	}
 	k.failing = err != nil

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/rhumb-lb/rhumb/internal/stall/stalltest"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
 
@@ -83,6 +85,19 @@ func TestUnusableFilesAreKept(t *testing.T) {
 		if kept, err := os.ReadFile(path + tt.keptAs); err != nil || !bytes.Equal(kept, tt.data) || !strings.Contains(log.String(), path) {
 			t.Errorf("%s: kept %q, %v; log: %s", name, kept, err, log)
 		}
+	}
+}
+
+func TestHungDiskDoesNotBlockShutdown(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "counts")
+	k, _ := open(path)
+	stalltest.HangWrites(t, &k.disk, path+".new")
+	spend(k, 100)
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	_ = k.Run(ctx)
+	if failed := testutil.ToFloat64(k.failed); failed == 0 || spend(k, 1) {
+		t.Errorf("%v saves failed; want a failure, and the limit to still apply", failed)
 	}
 }
 

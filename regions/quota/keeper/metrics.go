@@ -19,3 +19,10 @@ func registerMetrics(registry *prometheus.Registry, l *quota.Ledger) {
 		Help: "Counters for fleet-wide limits that were discarded for lack of room. Their keys can exceed their limits.",
 	}, func() float64 { return float64(l.Stats().Evicted) })
 }
+
+func newFailedSavesCounter(registry *prometheus.Registry) prometheus.Counter {
+	return promauto.With(registry).NewCounter(prometheus.CounterOpts{
+		Name: "rhumb_limits_saves_failed_total",
+		Help: "Writes of the daily token counts that failed or timed out. The limits still apply.",
+	})
+}
