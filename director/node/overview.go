@@ -50,6 +50,7 @@ type dashboardState struct {
 func (n *Node) mountDashboard(m *admin.Mux) {
 	d := &n.dashboard
 	d.feed, d.read = dashboard.NewFeed(func() any { return n.overview() }), make(chan struct{}, 1)
+	d.feed.Register(n.opts.Registry)
 	dashboard.Mount(m)
 	m.Handle("GET /api/v1/overview", func(*http.Request) (any, error) { return d.feed.JSON() })
 	m.HandleHTTP("GET /api/v1/stream", d.feed.Stream(m.Allows))

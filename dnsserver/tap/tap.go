@@ -25,8 +25,8 @@ const (
 	flushEvery = time.Second
 	// retryEvery is the delay between connection attempts.
 	retryEvery = 5 * time.Second
-	// handshakeTimeout bounds the wait for the collector when a stream opens or closes.
-	handshakeTimeout = 5 * time.Second
+	// collectorTimeout bounds each wait for the collector, so that a stalled one cannot hold up shutdown.
+	collectorTimeout = 5 * time.Second
 )
 
 // Tap sends messages to one collector. Create it with [New], then call [Tap.Run].
@@ -128,7 +128,7 @@ func (t *Tap) stream(ctx context.Context) (connected bool, err error) {
 		return false, err
 	}
 	defer func() { _ = conn.Close() }()
-	w, err := framestream.NewWriter(conn, &framestream.WriterOptions{ContentTypes: [][]byte{dnstap.FSContentType}, Bidirectional: true, Timeout: handshakeTimeout})
+	w, err := framestream.NewWriter(conn, &framestream.WriterOptions{ContentTypes: [][]byte{dnstap.FSContentType}, Bidirectional: true, Timeout: collectorTimeout})
 	if err != nil {
 		return false, err
 	}
@@ -141,7 +141,9 @@ func (t *Tap) stream(ctx context.Context) (connected bool, err error) {
 		case <-flush.C:
 			err = w.Flush()
 		case frame := <-t.queue:
-			_, err = w.WriteFrame(frame)
+			if _, err = w.WriteFrame(frame); err != nil {
+				t.lost()
+			}
 		}
 		if err != nil {
 			return true, err

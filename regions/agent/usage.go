@@ -38,7 +38,7 @@ type Tracing struct {
 
 // records holds the destinations of request records.
 type records struct {
-	ledger  *usage.Ledger
+	ledger  *usage.Ledger   // nil with Usage.File; see totals
 	file    *usagefile.File // nil without Usage.File
 	tracer  *tracing.Tracer // nil without Tracing.Endpoint
 	running atomic.Int64    // requests in progress; counted only if there is a file
@@ -48,28 +48,39 @@ type records struct {
 // must call closeRecords, even after an error.
 func (a *Agent) openRecords() (err error) {
 	o, r := &a.opts, &a.records
-	r.ledger = usage.NewLedger("")
-	if o.Usage.File != "" {
+	if o.Usage.File == "" {
+		r.ledger = usage.NewLedger("")
+	} else {
 		r.file, err = usagefile.Open(usagefile.Options{
 			Path: o.Usage.File, MaxSize: o.Usage.MaxSize, MaxFiles: o.Usage.MaxFiles, Logger: a.log, Registry: o.Registry,
 		})
 		if err != nil {
 			return err
 		}
-		r.ledger = r.file.Ledger
 	}
 	if o.Tracing.Endpoint != "" {
 		r.tracer, err = tracing.New(tracing.Options{
 			Endpoint: o.Tracing.Endpoint, Sample: o.Tracing.Sample, Region: string(o.Region), Agent: o.Gossip.Name, Version: o.Version, Logger: a.log,
+			Registry: o.Registry,
 		})
 	}
 	return err
 }
 
+// totals returns the agent's totals, or an error while they cannot be restored from the usage file.
+func (r *records) totals() (*usage.Ledger, error) {
+	if r.file == nil {
+		return r.ledger, nil
+	}
+	return r.file.Totals()
+}
+
 // connect makes a gateway with the given options send its records to r.
 func (r *records) connect(o *gateway.Options) {
-	if o.Record = r.ledger.Add; r.file != nil {
+	if r.file != nil {
 		o.Record = r.file.Add
+	} else {
+		o.Record = r.ledger.Add
 	}
 	if r.tracer != nil {
 		o.Tracer = r.tracer
@@ -128,7 +139,11 @@ func (a *Agent) adminUsage(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, admin.Invalid("%w", err)
 	}
-	return q.Report(a.opts.Now(), a.records.ledger), nil
+	totals, err := a.records.totals()
+	if err != nil {
+		return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: err}
+	}
+	return q.Report(a.opts.Now(), totals), nil
 }
 
 // withUsagePages adds the route from which directors collect this agent's totals to h.
@@ -136,9 +151,14 @@ func (a *Agent) withUsagePages(h http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", h)
 	mux.HandleFunc("GET "+usage.PagePath, func(w http.ResponseWriter, r *http.Request) {
+		totals, err := a.records.totals()
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
 		version, _ := strconv.ParseUint(r.FormValue("version"), 10, 64) // an invalid version gets the first page
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(a.records.ledger.Since(r.FormValue("run"), version)) // the reader detects a truncated response
+		_ = json.NewEncoder(w).Encode(totals.Since(r.FormValue("run"), version)) // the reader detects a truncated response
 	})
 	return mux
 }

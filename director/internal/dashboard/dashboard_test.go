@@ -5,13 +5,17 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
@@ -103,7 +107,38 @@ func TestStreamLimit(t *testing.T) {
 	feed, w := NewFeed(func() any { return nil }), httptest.NewRecorder()
 	feed.streams.Store(maxStreams)
 	feed.Stream(func(*http.Request) bool { return true }).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
-	if w.Code != http.StatusServiceUnavailable || feed.streams.Load() != maxStreams {
-		t.Errorf("status %d, %d streams counted", w.Code, feed.streams.Load())
+	if w.Code != http.StatusServiceUnavailable || feed.streams.Load() != maxStreams || feed.dropped.Load() != 1 {
+		t.Errorf("status %d, %d streams counted, %d dropped", w.Code, feed.streams.Load(), feed.dropped.Load())
 	}
+}
+
+// pipeResponse is a response whose body goes to a connection.
+type pipeResponse struct {
+	http.ResponseWriter
+	conn net.Conn
+}
+
+func (p pipeResponse) Write(b []byte) (int, error)        { return p.conn.Write(b) }
+func (p pipeResponse) SetWriteDeadline(t time.Time) error { return p.conn.SetWriteDeadline(t) }
+
+func TestClientThatStopsReadingIsDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		feed := NewFeed(func() any { return nil })
+		registry := prometheus.NewRegistry()
+		feed.Register(registry)
+		conn, _ := net.Pipe()
+		defer conn.Close()
+		stream := feed.Stream(func(*http.Request) bool { return true })
+		go stream.ServeHTTP(pipeResponse{httptest.NewRecorder(), conn}, httptest.NewRequest(http.MethodGet, "/", nil))
+		synctest.Wait()
+		feed.Expire()
+		if _, err := feed.JSON(); err != nil || feed.streams.Load() != 1 {
+			t.Errorf("beside a blocked stream: got %v and %d open streams", err, feed.streams.Load())
+		}
+		<-time.After(writeTimeout)
+		synctest.Wait()
+		if dropped := testutil.ToFloat64(registry); dropped != 1 || feed.streams.Load() != 0 {
+			t.Errorf("%v streams were dropped and %d are open, want 1 and 0", dropped, feed.streams.Load())
+		}
+	})
 }

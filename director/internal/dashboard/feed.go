@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"compress/flate"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,6 +30,7 @@ var gzipHeader = []byte{0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff}
 type Feed struct {
 	build   func() any
 	streams atomic.Int32
+	dropped atomic.Int64 // streams refused, or closed because their client stopped reading
 
 	mu         sync.Mutex // guards the fields below, and is held while building
 	current    *frame     // nil if expired
@@ -95,6 +98,7 @@ func (f *Feed) Stream(allows func(*http.Request) bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer f.streams.Add(-1)
 		if f.streams.Add(1) > maxStreams {
+			f.dropped.Add(1)
 			http.Error(w, fmt.Sprintf("%d event streams are open already; close one, or poll /api/v1/overview", maxStreams), http.StatusServiceUnavailable)
 			return
 		}
@@ -123,7 +127,13 @@ func (f *Feed) Stream(allows func(*http.Request) bool) http.Handler {
 				event = current.deflated
 			}
 			_ = control.SetWriteDeadline(time.Now().Add(writeTimeout))
-			if _, err := w.Write(event); err != nil || control.Flush() != nil {
+			if _, err = w.Write(event); err == nil {
+				err = control.Flush()
+			}
+			if errors.Is(err, os.ErrDeadlineExceeded) {
+				f.dropped.Add(1)
+			}
+			if err != nil {
 				return
 			}
 			select {

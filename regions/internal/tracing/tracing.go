@@ -9,8 +9,10 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
@@ -33,15 +35,21 @@ type Options struct {
 	// Region, Agent and Version describe the process.
 	Region, Agent, Version string
 	Logger                 *slog.Logger
+	Registry               *prometheus.Registry
 }
+
+// maxQueued bounds the spans that wait for the collector. The SDK does not report the spans that it drops, so
+// the tracer drops them before the SDK's queue is full.
+const maxQueued = 4096
 
 // Tracer creates the spans of requests. It is safe for concurrent use.
 type Tracer struct {
 	provider *sdktrace.TracerProvider
 	tracer   trace.Tracer
+	exporter *countingExporter
 }
 
-// New returns a tracer. The SDK exports spans in the background until [Tracer.Close], and drops them
+// New returns a tracer. It exports spans in the background until [Tracer.Close], and drops and counts them
 // rather than delaying requests if the collector cannot keep up.
 func New(o Options) (*Tracer, error) {
 	u, err := url.Parse(o.Endpoint)
@@ -63,12 +71,18 @@ func New(o Options) (*Tracer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read OTEL_RESOURCE_ATTRIBUTES: %w", err)
 	}
+	counting := &countingExporter{
+		SpanExporter: exporter,
+		dropped:      newDroppedCounter(o.Registry),
+		log:          o.Logger,
+		sometimes:    rate.Sometimes{Interval: time.Minute},
+	}
 	provider := sdktrace.NewTracerProvider(
-		sdktrace.WithBatcher(&loggingExporter{SpanExporter: exporter, log: o.Logger, sometimes: rate.Sometimes{Interval: time.Minute}}),
+		sdktrace.WithBatcher(counting, sdktrace.WithMaxQueueSize(maxQueued)),
 		sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.TraceIDRatioBased(o.Sample))),
 		sdktrace.WithResource(process),
 	)
-	return &Tracer{provider, provider.Tracer("github.com/rhumb-lb/rhumb")}, nil
+	return &Tracer{provider, provider.Tracer("github.com/rhumb-lb/rhumb"), counting}, nil
 }
 
 // Close exports the remaining spans and stops the exporter.
@@ -85,8 +99,10 @@ func (t *Tracer) Start(r *http.Request, now time.Time) (traceID string, end func
 		return "", nil
 	}
 	return span.SpanContext().TraceID().String(), func(rec *usage.Record) {
-		describe(span, rec)
-		span.End(trace.WithTimestamp(rec.Time))
+		if t.exporter.reserve() {
+			describe(span, rec)
+			span.End(trace.WithTimestamp(rec.Time))
+		}
 	}
 }
 
@@ -131,17 +147,31 @@ func describe(span trace.Span, rec *usage.Record) {
 	}
 }
 
-// loggingExporter logs failed exports at a limited rate. The SDK would otherwise print each one to
-// standard error, outside the log's format.
-type loggingExporter struct {
+// countingExporter counts the spans that wait and those that are lost. It logs failed exports at a limited rate,
+// whereas the SDK would log each one.
+type countingExporter struct {
 	sdktrace.SpanExporter
+	queued    atomic.Int64
+	dropped   prometheus.Counter
 	log       *slog.Logger
 	sometimes rate.Sometimes
 }
 
+// reserve reports whether the queue has room for one more span, and otherwise counts the span as dropped.
+func (e *countingExporter) reserve() bool {
+	if e.queued.Add(1) <= maxQueued {
+		return true
+	}
+	e.queued.Add(-1)
+	e.dropped.Inc()
+	return false
+}
+
 // ExportSpans implements sdktrace.SpanExporter.
-func (e *loggingExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+func (e *countingExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+	defer e.queued.Add(-int64(len(spans)))
 	if err := e.SpanExporter.ExportSpans(ctx, spans); err != nil {
+		e.dropped.Add(float64(len(spans)))
 		e.sometimes.Do(func() { e.log.Warn("failed to export traces; check agent.tracing.endpoint", "error", err) })
 	}
 	return nil

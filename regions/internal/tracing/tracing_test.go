@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
@@ -27,7 +29,7 @@ func TestSpanReachesCollector(t *testing.T) {
 		exports <- export
 	}))
 	defer server.Close()
-	tracer, err := New(Options{Endpoint: server.URL, Logger: slog.New(slog.DiscardHandler)})
+	tracer, err := New(Options{Endpoint: server.URL, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,5 +62,36 @@ func TestSpanReachesCollector(t *testing.T) {
 	}
 	if numbers["gen_ai.usage.input_tokens"] != 9 || numbers["gen_ai.usage.output_tokens"] != 4 || texts["gen_ai.request.model"] != "alias\uFFFD" || texts["error.type"] != "pod-lost" {
 		t.Errorf("got attributes %v", span.GetAttributes())
+	}
+}
+
+func TestLostSpansAreCounted(t *testing.T) {
+	resume := make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		<-resume
+		w.WriteHeader(http.StatusBadRequest)
+	}))
+	defer server.Close()
+	t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "3600000")
+	t.Setenv("OTEL_BSP_EXPORT_TIMEOUT", "3600000")
+	registry := prometheus.NewRegistry()
+	tracer, err := New(Options{Endpoint: server.URL, Sample: 1, Logger: slog.New(slog.DiscardHandler), Registry: registry})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const excess = 7
+	for range maxQueued + excess {
+		_, end := tracer.Start(httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil), time.Now())
+		end(&usage.Record{Time: time.Now(), Outcome: usage.Served})
+	}
+	if got := testutil.ToFloat64(registry); got != excess {
+		t.Errorf("%v spans were dropped while the collector was blocked, want %d", got, excess)
+	}
+	close(resume)
+	if err := tracer.Close(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if got := testutil.ToFloat64(registry); got != maxQueued+excess || tracer.exporter.queued.Load() != 0 {
+		t.Errorf("%v spans were dropped after the collector refused all, want %d and an empty queue", got, maxQueued+excess)
 	}
 }
