@@ -133,9 +133,7 @@ func (n *Node) assemble() error {
 		n.loop.controller.Recall(kept.Credit)
 	}
 	if o.Journal != "" {
-		if n.journal, err = journal.Open(o.Journal, o.JournalSize, n.log, counters.unsaved.Inc); err != nil {
-			return err
-		}
+		n.journal = journal.New(o.Journal, o.JournalSize, n.log, counters.unsaved.Inc)
 		n.answerer.onDecision = n.journalDecision
 	}
 	n.dashboard.events.Config(o.Now(), adminapi.Info, "Director "+o.Gossip.Name+" started", "")
@@ -159,6 +157,8 @@ func (n *Node) assemble() error {
 	}
 	n.admin = n.adminMux()
 	n.admin.HandleReadiness(n.checkReadiness)
+	n.admin.SetLiveness(n.loop.watchdog.Check)
+	n.loop.watchdog.Register(o.Registry)
 	n.admin.Set(o.Admin)
 	return nil
 }
@@ -207,6 +207,7 @@ func (n *Node) Run(ctx context.Context) error {
 	})
 	g.Go(func() error { return n.addresses.Run(parts) })
 	g.Go(func() error { return n.loop.run(parts, n.wake, n.gossip.Changes(), n.opts.Now) })
+	g.Go(func() error { return n.loop.watchdog.Run(parts, n.log) })
 	g.Go(func() error { return n.census.Run(parts) })
 	g.Go(func() error { return n.usage.Run(parts) })
 	if n.shadow == nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
+	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -55,7 +56,7 @@ func (s *settings) controllerSettings() mind.Settings {
 }
 
 // planLoop drives the controller and publishes a routingState for each plan. Other goroutines may use only state,
-// pending, peers, metrics and the controller's Decided method.
+// pending, peers, metrics, watchdog and the controller's Decided method.
 type planLoop struct {
 	controller *mind.Mind
 	snapshot   func() regions.Snapshot
@@ -79,7 +80,8 @@ type planLoop struct {
 	gen     uint64
 	rebuild bool // the next state must rebuild its answers
 
-	state atomic.Pointer[routingState]
+	state    atomic.Pointer[routingState]
+	watchdog stall.Watchdog
 }
 
 // run steps the controller every [mind.JudgeEvery] and on each probe or status notification, until ctx is
@@ -89,6 +91,7 @@ func (l *planLoop) run(ctx context.Context, probed, received <-chan struct{}, no
 	defer tick.Stop()
 	for {
 		l.withRecover(func() { l.step(now()) })
+		l.watchdog.Advance()
 		select {
 		case <-ctx.Done():
 			return nil

@@ -65,8 +65,9 @@ type Mux struct {
 	mux      *http.ServeMux
 	log      *slog.Logger
 	tls      *livetls.Config
-	tokens   atomic.Pointer[tokens] // nil if no token is required
-	patterns *patterns              // a pointer, so that Mux stays a comparable type
+	tokens   atomic.Pointer[tokens]       // nil if no token is required
+	live     atomic.Pointer[func() error] // nil until SetLiveness
+	patterns *patterns                    // a pointer, so that Mux stays a comparable type
 }
 
 // patterns lists the patterns that a [Mux] serves.
@@ -82,19 +83,30 @@ func NewMux(registry *prometheus.Registry, check func() error, log *slog.Logger)
 	m := &Mux{mux: http.NewServeMux(), log: log, tls: livetls.New(nil), patterns: &patterns{}}
 	m.HandleHTTP("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry}))
 	// Kubelets send no token, and the response reveals only the daemon's health.
-	m.HandlePublic("GET /healthz", healthHandler(check))
+	m.HandlePublic("GET /healthz", m.healthHandler(check))
 	return m
 }
+
+// SetLiveness sets a check whose failure only a restart can fix. While it fails, so do /healthz and /readyz.
+// With the query parameter live, they run no other check, which suits a liveness probe.
+func (m *Mux) SetLiveness(check func() error) { m.live.Store(&check) }
 
 // HandleReadiness serves the result of check at /readyz (200, or 503 with the
 // error). Like /healthz, it needs no token.
 func (m *Mux) HandleReadiness(check func() error) {
-	m.HandlePublic("GET /readyz", healthHandler(check))
+	m.HandlePublic("GET /readyz", m.healthHandler(check))
 }
 
-func healthHandler(check func() error) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		if err := check(); err != nil {
+func (m *Mux) healthHandler(check func() error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var err error
+		if live := m.live.Load(); live != nil {
+			err = (*live)()
+		}
+		if err == nil && !r.URL.Query().Has("live") {
+			err = check()
+		}
+		if err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}

@@ -177,3 +177,28 @@ func TestToken(t *testing.T) {
 		t.Error("a token without TLS opens the API to other machines")
 	}
 }
+
+func TestLiveness(t *testing.T) {
+	var stalled, starting error
+	m := NewMux(prometheus.NewRegistry(), func() error { return starting }, slog.New(slog.DiscardHandler))
+	m.HandleReadiness(func() error { return starting })
+	m.SetLiveness(func() error { return stalled })
+	for _, tt := range []struct {
+		stalled, starting error
+		want              map[string]int
+	}{
+		{nil, nil, map[string]int{"/healthz": 200, "/readyz": 200, "/healthz?live": 200}},
+		{nil, errors.New("starting"), map[string]int{"/healthz": 503, "/readyz": 503, "/healthz?live": 200}},
+		{errors.New("stalled"), nil, map[string]int{"/healthz": 503, "/readyz": 503, "/healthz?live": 503}},
+	} {
+		stalled = tt.stalled
+		starting = tt.starting
+		for path, want := range tt.want {
+			w := httptest.NewRecorder()
+			m.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil))
+			if w.Code != want {
+				t.Errorf("%s with errors %v and %v: got %d, want %d", path, stalled, starting, w.Code, want)
+			}
+		}
+	}
+}

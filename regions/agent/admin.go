@@ -105,6 +105,8 @@ type adminModel struct {
 
 func (a *Agent) adminMux() *admin.Mux {
 	m := admin.NewMux(a.opts.Registry, a.checkLiveness, a.log)
+	m.SetLiveness(a.watchdog.Check)
+	a.watchdog.Register(a.opts.Registry)
 	m.HandleReadiness(a.checkReadiness)
 	m.Handle("GET /api/v1/pods", func(*http.Request) (any, error) { return a.adminPods(), nil })
 	m.Handle("GET /api/v1/engines", func(*http.Request) (any, error) { return a.adminEngines(), nil })

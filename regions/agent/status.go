@@ -67,6 +67,7 @@ func (a *Agent) publish(ctx context.Context) error {
 			a.spill.Replan(now)
 			a.forgetPeers(now)
 		}
+		a.watchdog.Advance()
 		select {
 		case <-ctx.Done():
 			return nil
