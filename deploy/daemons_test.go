@@ -74,11 +74,11 @@ func TestDaemons(t *testing.T) {
 		}},
 		{"probes", checkProbes, []mutation{
 			{"agent.yaml", ", scheme: HTTPS", "", "asks admin by HTTP, which is served by HTTPS"},
-			{"agent.yaml", "port: gateway}\n            initial", "port: gateway, scheme: HTTPS}\n            initial", "asks gateway by HTTPS, which is served by HTTP"},
+			{"agent.yaml", "port: admin, scheme", "port: gateway, scheme", "asks gateway by HTTPS, which is served by HTTP"},
 			{"agent.yaml", "port: admin, scheme", "port: adm, scheme", "has no TCP port adm"},
 			{"triton.yaml", "/v2/models/llama/ready, port: http", "/v2/models/llama/ready, port: openai", "which does not serve /v2"},
 			{"triton.yaml", "/v2/models/llama/ready", "/v2/models/mistral/ready", "no agent has the model mistral"},
-			{"director.yaml", "          livenessProbe:\n            tcpSocket: {port: dns}\n            periodSeconds: 10\n            timeoutSeconds: 5\n            failureThreshold: 6\n", "", "lacks a probe"},
+			{"director.yaml", "          livenessProbe:\n            httpGet: {path: \"/healthz?live\", port: admin, scheme: HTTPS}\n            periodSeconds: 10\n            timeoutSeconds: 5\n            failureThreshold: 6\n", "", "lacks a probe"},
 			{"director.yaml", "tcpSocket: {port: dns}", "tcpSocket: {port: dnss}", "has no TCP port dnss"},
 		}},
 		{"times", checkTimes, []mutation{

@@ -126,6 +126,28 @@ groups:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
           do: "Read the scrape error on Prometheus's targets page, and check that the daemon is running."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbdaemondown
+      - alert: RhumbDaemonStalled
+        expr: rhumb_main_loop_stalled == 1
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "The main loop of {{ $labels.instance }} has stopped"
+          do: "Send the daemon SIGQUIT, which prints its stacks and ends it, and start it again."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbdaemonstalled
+      - alert: RhumbOutputFailing
+        # A single failure stays in the window for five minutes, so only repeated ones fire.
+        expr: >-
+          max by (job, instance) (
+            increase(rhumb_log_lines_dropped_total[5m]) > 0
+            or increase(rhumb_usage_writes_failed_total[5m]) > 0
+            or increase(rhumb_limits_saves_failed_total[5m]) > 0
+            or increase(rhumb_director_state_saves_failed_total[5m]) > 0)
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its log or one of its files"
+          do: "Check the program that reads the daemon's log, and the volume that holds its files."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumboutputfailing
       - alert: RhumbReloadRefused
         expr: rhumb_config_last_reload_successful == 0
         for: 5m

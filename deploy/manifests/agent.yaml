@@ -155,8 +155,9 @@ spec:
             initialDelaySeconds: 5
             periodSeconds: 2
             timeoutSeconds: 2
+          # With ?live, /healthz fails only if the status loop has stalled.
           livenessProbe:
-            httpGet: {path: /v2/health/live, port: gateway}
+            httpGet: {path: "/healthz?live", port: admin, scheme: HTTPS}
             initialDelaySeconds: 5
             periodSeconds: 10
             timeoutSeconds: 5

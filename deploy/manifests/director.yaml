@@ -135,8 +135,9 @@ spec:
             tcpSocket: {port: dns}
             periodSeconds: 2
             timeoutSeconds: 2
+          # With ?live, /healthz fails only if the planning loop has stalled.
           livenessProbe:
-            tcpSocket: {port: dns}
+            httpGet: {path: "/healthz?live", port: admin, scheme: HTTPS}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6

@@ -1,7 +1,6 @@
 # Rendered from deploy/chart by make manifests. See README.md before applying it.
 
-# Exposes the gateway through a TCP load balancer. The agents must terminate TLS (agent.tls), and
-# their liveness probe must use HTTPS.
+# Exposes the gateway through a TCP load balancer. The agents must terminate TLS (agent.tls).
 apiVersion: v1
 kind: Service
 metadata:

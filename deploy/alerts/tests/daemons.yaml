@@ -36,6 +36,34 @@ tests:
         exp_samples:
           - {value: 1, labels: '{alertname="RhumbDaemonDown", severity="ticket", job="d", instance="ns1"}'}
 
+  - name: a main loop stalls
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_main_loop_stalled{job="d", instance="ns1"}', values: '0x9 1x10'}
+    promql_expr_test:
+      - eval_time: 9m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbDaemonStalled", severity="page", job="d", instance="ns1"}'}
+
+  - name: only lasting failures of outputs are reported
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_log_lines_dropped_total{job="a", instance="once"}', values: '0x4 900x30'}
+      - {series: 'rhumb_log_lines_dropped_total{job="a", instance="eu1"}', values: '0x30'}
+      - {series: 'rhumb_usage_writes_failed_total{job="a", instance="eu1"}', values: '0x4 300+300x30'}
+    promql_expr_test:
+      - eval_time: 9m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 16m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbOutputFailing", severity="ticket", job="a", instance="eu1"}'}
+
   - name: a reload is refused and later fixed
     interval: 1m
     input_series:

@@ -1,6 +1,5 @@
 {{- if and .Values.agent.enabled .Values.expose.loadBalancer.enabled }}
-# Exposes the gateway through a TCP load balancer. The agents must terminate TLS (agent.tls), and
-# their liveness probe must use HTTPS.
+# Exposes the gateway through a TCP load balancer. The agents must terminate TLS (agent.tls).
 apiVersion: v1
 kind: Service
 metadata:
