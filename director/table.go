@@ -126,6 +126,14 @@ func (t *Table) Place(id regions.ID) *Place {
 	return nil
 }
 
+// Supply returns a region's supply for a model. Its tier is [Absent] if the table lacks either.
+func (t *Table) Supply(id regions.ID, m regions.ModelName) Supply {
+	if s, i := t.Services[m], indexOf(t.Regions, id); s != nil && i >= 0 {
+		return s.Supply[i]
+	}
+	return Supply{Tier: Absent}
+}
+
 // Away returns the estimated RTT from a cell to each region, or nil for an unknown cell or model.
 func (t *Table) Away(m regions.ModelName, cell regions.CellID) []regions.Micros {
 	c, known := t.cells[cell]

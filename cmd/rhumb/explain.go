@@ -98,10 +98,15 @@ func (e *explanation) String() string {
 		fmt.Fprintf(&b, "traffic from this location is split into 256 buckets; this client is in bucket %d\n", e.Bucket)
 	}
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "REGION\tSTATE\tRTT\tSOURCE\tWAIT\tREQUESTS\tSLOTS\tSHARE\tREASON")
+	fmt.Fprintln(w, "REGION\tSTATE\tRTT\tSOURCE\tWAIT\tTTFT\tSLOWER BY\tREQUESTS\tSLOTS\tSHARE\tREASON")
 	for _, c := range e.Candidates {
 		share := 100 * float64(e.Shares[c.Region]) / 256 // percentage of this cell's clients; Shares counts 256ths
-		fmt.Fprintf(w, "%s\t%s\t%.0f ms\t%s\t%.0f ms\t%.0f\t%.0f\t%.0f %%\t%s\n", c.Region, c.State, c.RTT, c.By, c.Wait, c.Load, c.Slots, share, c.Reason)
+		state := c.State
+		if state == "ready" && c.Failing == 1 {
+			state = "failing"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%.0f ms\t%s\t%.0f ms\t%s\t%s\t%.0f\t%.0f\t%.0f %%\t%s\n",
+			c.Region, state, c.RTT, c.By, c.Wait, millisOrDash(c.TTFT), millisOrDash(c.Slowdown), c.Load, c.Slots, share, c.Reason)
 	}
 	_ = w.Flush() // a strings.Builder cannot fail
 	if len(e.Candidates) > 1 {
@@ -116,4 +121,12 @@ func (e *explanation) String() string {
 		fmt.Fprintf(&b, "if %s is lost or drained, clients fail over to %s%s\n", first.Region, next.Region, when)
 	}
 	return strings.TrimRight(b.String()+formatWarnings(e.Warnings), "\n")
+}
+
+// millisOrDash formats a duration that is zero if unknown or negligible.
+func millisOrDash(ms float64) string {
+	if ms == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.0f ms", ms)
 }

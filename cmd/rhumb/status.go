@@ -22,7 +22,8 @@ func newStatus() *cobra.Command {
 		Use: "status", Short: "Show the health and load of each region", Args: cobra.NoArgs,
 		Long: `Show the health and load of each region, as seen by a director.
 
-STATE is "no-pods" for a ready region in which no pod takes requests.
+STATE is "no-pods" for a ready region in which no pod takes requests, and
+"failing" if its pods pass health checks but fail or stall requests for a model.
 
 HEARD is the source of the status: "gossip"; "link" for a stream opened by the
 agent; "probe" if neither works and the director polls the region; or "not" if
@@ -68,7 +69,7 @@ func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer) error
 type regionList []adminapi.Region
 
 // MarshalJSON writes the fields that are documented for -o json, which are a subset of the admin API's
-// fields. All but addresses are written even if they are empty.
+// fields. All but addresses, failing and slowdown_ms are written even if they are empty.
 func (all regionList) MarshalJSON() ([]byte, error) {
 	type model struct {
 		Name     string  `json:"name"`
@@ -78,6 +79,8 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 		Queued   uint32  `json:"queued"`
 		TTFT     float64 `json:"ttft_ms"`
 		Share    float64 `json:"traffic_share"`
+		Failing  float64 `json:"failing,omitempty"`
+		Slowdown float64 `json:"slowdown_ms,omitempty"`
 	}
 	type region struct {
 		ID     string  `json:"id"`
@@ -92,7 +95,7 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 	}
 	return json.Marshal(mapSlice(all, func(r adminapi.Region) region {
 		models := mapSlice(r.Models, func(m adminapi.Model) model {
-			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share}
+			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share, m.Failing, m.Slowdown}
 		})
 		return region{r.ID, r.State, r.Reason, r.Heard, r.Doubt, r.StatusAge, models, r.Addresses}
 	}))
@@ -121,7 +124,7 @@ func (all regionList) String() string {
 				ttft = fmt.Sprintf("%.0fms", m.TTFT)
 			}
 			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%g\t%d\t%s\t%.0f%%\t%s\n",
-				head, m.Name, m.Pods, int(m.InFlight)+int(m.Queued), m.Slots, m.Queued, ttft, 100*m.Share, r.Reason)
+				head, m.Name, m.Pods, int(m.InFlight)+int(m.Queued), m.Slots, m.Queued, ttft, 100*m.Share, shownReason(&r, &m))
 		}
 	}
 	_ = w.Flush() // a strings.Builder cannot fail
@@ -138,12 +141,30 @@ func (all regionList) String() string {
 	return strings.TrimRight(b.String(), "\n")
 }
 
-// shownState returns a region's state, or "no-pods" for a healthy region that can only spill requests over.
+// shownState returns a region's state, or "no-pods" or "failing" for a reachable region that spills requests over.
 func shownState(r *adminapi.Region) string {
 	if r.State == "ready" && !slices.ContainsFunc(r.Models, func(m adminapi.Model) bool { return m.Pods > 0 }) {
 		return "no-pods"
 	}
+	if r.State == "ready" && slices.ContainsFunc(r.Models, func(m adminapi.Model) bool { return m.Failing == 1 }) {
+		return "failing"
+	}
 	return r.State
+}
+
+// shownReason returns what is wrong with a model in a ready region, or else the reason for the region's state.
+func shownReason(r *adminapi.Region, m *adminapi.Model) string {
+	switch {
+	case r.State != "ready":
+		return r.Reason
+	case m.Failing == 1:
+		return "pods pass health checks, but fail or stall requests"
+	case m.Failing > 0:
+		return fmt.Sprintf("recovering: serves %.0f%% of its requests", 100*(1-m.Failing))
+	case m.Slowdown > 0:
+		return fmt.Sprintf("slow: first token %.0f ms later than in the fastest region", m.Slowdown)
+	}
+	return r.Reason
 }
 
 func newStatusMembers(daemon *adminclient.Options) *cobra.Command {

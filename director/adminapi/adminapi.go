@@ -42,6 +42,11 @@ type Model struct {
 	Queued   uint32  `json:"queued"`
 	Wait     float64 `json:"wait_ms"`
 	TTFT     float64 `json:"ttft_ms,omitempty"` // recent time to first token, without queue time
+	// Failing is 1 while the model's pods fail or stall requests, and falls to 0 as they recover. It is the fraction
+	// of new requests that the region's gateways send elsewhere.
+	Failing float64 `json:"failing,omitempty"`
+	// Slowdown is how much later the first token comes than in the fastest region, for like prompts.
+	Slowdown float64 `json:"slowdown_ms,omitempty"`
 	// Rate and Errors count the requests that arrived at the region's gateways, and those that were rejected or failed.
 	// Both are averaged over about five seconds.
 	Rate   float64   `json:"requests_per_second"`
@@ -133,10 +138,15 @@ type Candidate struct {
 	RTT    float64 `json:"rtt_ms"`
 	// By is the source of RTT: "clients" (measured), "map" (estimated from distance) or "nothing" (the cell has no
 	// location).
-	By     string  `json:"rtt_by"`
-	Wait   float64 `json:"wait_ms"`
-	Load   float64 `json:"load"` // requests in the region when the plan was computed
-	Slots  float64 `json:"capacity"`
-	Target float64 `json:"target,omitempty"` // load at which clients start to overflow; 0 if pinned or frozen
-	Reason string  `json:"reason"`
+	By   string  `json:"rtt_by"`
+	Wait float64 `json:"wait_ms"`
+	// TTFT is the typical time to first token of the region's own prompts. Slowdown is how much longer like prompts
+	// take than in the fastest region. Regions are compared by RTT, Wait and Slowdown.
+	TTFT     float64 `json:"ttft_ms,omitempty"`
+	Slowdown float64 `json:"slowdown_ms,omitempty"`
+	Failing  float64 `json:"failing,omitempty"` // as in [Model]
+	Load     float64 `json:"load"`              // requests in the region when the plan was computed
+	Slots    float64 `json:"capacity"`
+	Target   float64 `json:"target,omitempty"` // load at which clients start to overflow; 0 if pinned or frozen
+	Reason   string  `json:"reason"`
 }

@@ -83,7 +83,7 @@ func (n *Node) adminRegions() []adminapi.Region {
 			a.Addresses = append(a.Addresses, adminapi.Address{Endpoint: x.Endpoint, Address: x.Addr.String(), State: string(x.State), Reason: x.Reason})
 		}
 		for _, m := range r.Models {
-			a.Models = append(a.Models, modelToAPI(&m))
+			a.Models = append(a.Models, modelToAPI(&m, w.table.Supply(r.ID, m.Name)))
 		}
 		if coming, drains := w.drainArrivalWindow(r.ID, now); drains {
 			if left, known := preflight.Empties(r.Models, coming); known {
@@ -97,15 +97,16 @@ func (n *Node) adminRegions() []adminapi.Region {
 	return out
 }
 
-func modelToAPI(m *regions.ModelStatus) adminapi.Model {
+func modelToAPI(m *regions.ModelStatus, planned director.Supply) adminapi.Model {
 	out := adminapi.Model{
 		Name: string(m.Name), Pods: m.Pods.Taking(), Slots: slots(m.Slots), InFlight: m.InFlight, Queued: m.Queued, Wait: ms(m.Wait), TTFT: ms(m.TTFT),
+		Failing: fraction(m.Failing), Slowdown: ms(planned.Slowdown),
 		States: adminapi.PodCounts{
 			Ready: int(m.Pods.Ready), Warming: int(m.Pods.Warming), Ejected: int(m.Pods.Ejected), Draining: int(m.Pods.Draining), Gone: int(m.Pods.Gone),
 		},
 	}
 	if m.HasKV {
-		out.KV = new(float64(m.KV) / float64(regions.Whole))
+		out.KV = new(fraction(m.KV))
 	}
 	return out
 }

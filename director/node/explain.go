@@ -172,6 +172,7 @@ func explanationToAPI(e *director.Explanation, t *director.Table, in *director.I
 		to := adminapi.Candidate{
 			Region: string(c.Region), State: c.State.String(), RTT: ms(c.RTT), By: rttSource(in, e.Decision.Client.Cell, c.Region, t),
 			Wait: ms(c.Wait), Load: slots(have.Load), Slots: slots(have.Capacity), Reason: c.Reason,
+			TTFT: ms(c.TTFT), Slowdown: ms(c.Slowdown), Failing: fraction(have.Failing),
 		}
 		if !e.Stays {
 			to.Target = slots(have.Target())
@@ -180,6 +181,8 @@ func explanationToAPI(e *director.Explanation, t *director.Table, in *director.I
 	}
 	return out
 }
+
+func fraction(p regions.Permille) float64 { return float64(p) / float64(regions.Whole) }
 
 // rttSource returns the source of the plan's RTT between a cell and a region: "clients" if it was measured, "map" if
 // it was estimated from distance, or "nothing" if the cell has no location.

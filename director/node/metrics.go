@@ -48,6 +48,14 @@ func newMetrics(r *prometheus.Registry) *metrics {
 		Name: "rhumb_director_planned_load_slots", Help: "Load that the plan expects in a region, in slots."}, []string{"region", "model"})
 	capacity := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_capacity_slots", Help: "Usable capacity of a region in the plan, in slots."}, []string{"region", "model"})
+	failing := factory.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "rhumb_director_failing_ratio",
+		Help: "1 while a region's pods fail or stall requests for a model. It falls to 0 as they recover.",
+	}, []string{"region", "model"})
+	slowdown := factory.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "rhumb_director_slowdown_seconds",
+		Help: "How much later a region sends the first token than the fastest region, for like prompts. Plans add it to the RTT.",
+	}, []string{"region", "model"})
 	ignoredRTTs := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_region_doubted",
 		Help: "1 if a region's client RTTs are ignored as impossibly low, because a load balancer terminates client connections or the region's location is wrong.",
@@ -60,6 +68,8 @@ func newMetrics(r *prometheus.Registry) *metrics {
 			m.verdict.Reset()
 			planned.Reset()
 			capacity.Reset()
+			failing.Reset()
+			slowdown.Reset()
 			ignoredRTTs.Reset()
 		}
 		for i, p := range t.Regions {
@@ -78,6 +88,8 @@ func newMetrics(r *prometheus.Registry) *metrics {
 				if name != regions.Apex {
 					planned.WithLabelValues(string(p.ID), string(name)).Set(float64(s.Supply[i].Planned) / 1000)
 					capacity.WithLabelValues(string(p.ID), string(name)).Set(float64(s.Supply[i].Capacity) / 1000)
+					failing.WithLabelValues(string(p.ID), string(name)).Set(fraction(s.Supply[i].Failing))
+					slowdown.WithLabelValues(string(p.ID), string(name)).Set(s.Supply[i].Slowdown.Duration().Seconds())
 				}
 			}
 		}

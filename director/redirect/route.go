@@ -38,6 +38,7 @@ type endpoint struct {
 	Addresses []netip.Addr `json:"addresses"`
 	RTT       float64      `json:"rtt_ms"`
 	Wait      float64      `json:"wait_ms"`
+	Slowdown  float64      `json:"slowdown_ms,omitempty"`
 	State     string       `json:"state"`
 	Reason    string       `json:"reason"`
 }
@@ -124,7 +125,7 @@ func (h *Handler) ranked(d *director.Decision, namedBy string) outcome {
 			continue
 		}
 		out.Endpoints = append(out.Endpoints, endpoint{
-			c.Region, base, h.addresses(c), millis(c.RTT), millis(c.Wait), c.State.String(), c.Reason,
+			c.Region, base, h.addresses(c), millis(c.RTT), millis(c.Wait), millis(c.Slowdown), c.State.String(), c.Reason,
 		})
 	}
 	if len(out.Endpoints) == 0 {

@@ -63,7 +63,7 @@ func Attention(o *adminapi.Overview, t *director.Table, cells []regions.Cell, ot
 		}
 	}
 	for i := range o.Models {
-		f.addModel(&o.Models[i])
+		f.addModel(&o.Models[i], t.Services[regions.ModelName(o.Models[i].Model)])
 	}
 	f = append(f, others...)
 	if o.Resilience != nil {
@@ -108,21 +108,32 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 	switch {
 	case m.Pods == 0:
 		add(fmt.Sprintf("%s has no pods for %s", region, m.Name), describeMoves(o, region, m.Name))
+	case m.Failing == 1:
+		add(fmt.Sprintf("%s is failing for %s", region, m.Name),
+			"Its pods pass their health checks, but fail or stall requests. Check its last rollout.", describeMoves(o, region, m.Name))
 	case m.Wait >= longWait:
 		add(fmt.Sprintf("%s is overloaded for %s", region, m.Name),
 			fmt.Sprintf("Its queue holds %s, and a new one waits about %.1f s.", plural(int(m.Queued), "request"), m.Wait/1000), describeMoves(o, region, m.Name))
 	case m.States.Ejected > 0:
 		add(fmt.Sprintf("%s has ejected %s for %s", region, plural(m.States.Ejected, "pod"), m.Name), "The agent's /api/v1/pods gives the reason.")
+	case m.Failing > 0:
+		f.add(adminapi.Info, region, m.Name, fmt.Sprintf("%s is recovering for %s", region, m.Name), "It gets its requests back gradually, in case it fails again.")
+	case m.Slowdown > 0:
+		// Slower GPUs are a lasting choice and not a fault, so this is no warning.
+		f.add(adminapi.Info, region, m.Name, fmt.Sprintf("%s is slow for %s", region, m.Name),
+			fmt.Sprintf("Its first tokens come %.0f ms later than in the fastest region, for like prompts.", m.Slowdown), describeMoves(o, region, m.Name))
 	}
 	if m.Errors >= minErrorRate && m.Errors >= errorRatio*m.Rate {
 		add(fmt.Sprintf("%s of requests for %s fail in %s", percent(m.Errors/max(m.Rate, m.Errors)), m.Name, region))
 	}
 }
 
-func (f *findings) addModel(m *adminapi.Traffic) {
+func (f *findings) addModel(m *adminapi.Traffic, s *director.Service) {
 	switch {
 	case m.Unavailable:
 		f.add(adminapi.Critical, "", m.Model, "No region can serve "+m.Model, "Every region that has the model is lost, drained or without pods.")
+	case s != nil && !slices.ContainsFunc(s.Supply, func(x director.Supply) bool { return x.Tier <= director.Shaky && x.Failing < regions.Whole }):
+		f.add(adminapi.Critical, "", m.Model, m.Model+" is failing in every region", "Clients are routed as usual, since rerouting cannot help.")
 	case m.Load > m.Capacity:
 		f.add(adminapi.Critical, "", m.Model, "The fleet is overloaded for "+m.Model,
 			fmt.Sprintf("%.0f requests are running or queued for %.0f slots. Add pods; rerouting cannot help.", m.Load, m.Capacity))

@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
@@ -29,6 +30,7 @@ type Log struct {
 	byKind    map[string][]adminapi.Event // oldest first
 	overrides []override.Override         // those in effect at the previous plan
 	pods      map[seriesKey]int           // pods in rotation at the previous plan
+	service   map[seriesKey]service       // the models that were failing or slow at the previous plan
 }
 
 // Config records an event about the director's configuration.
@@ -38,7 +40,7 @@ func (l *Log) Config(now time.Time, severity adminapi.Severity, title, detail st
 	l.addLocked(adminapi.Event{Time: now, Kind: "config", Severity: severity, Title: title, Detail: fmt.Sprintf("%.*s", maxDetail, detail)})
 }
 
-// Planned records the changes of overrides, region states and pod counts that led to a plan.
+// Planned records the changes of overrides, region states, pod counts and service that led to a plan.
 func (l *Log) Planned(c *mind.Change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -53,6 +55,7 @@ func (l *Log) Planned(c *mind.Change) {
 		})
 	}
 	l.podsLocked(c)
+	l.serviceLocked(c.Table)
 }
 
 func severityOf(s director.State) adminapi.Severity {
@@ -108,6 +111,43 @@ func (l *Log) podsLocked(c *mind.Change) {
 		}
 	}
 	l.pods = pods
+}
+
+// service is how well a region serves a model.
+type service string
+
+const (
+	servesWell service = ""
+	failing    service = "failing"
+	slow       service = "slow"
+)
+
+func (l *Log) serviceLocked(t *director.Table) {
+	current := map[seriesKey]service{}
+	for _, m := range t.Models() {
+		for i, have := range t.Services[m].Supply {
+			key := seriesKey{t.Regions[i].ID, m}
+			e := adminapi.Event{Time: t.Made, Kind: "region", Severity: adminapi.Info, Region: string(t.Regions[i].ID)}
+			switch {
+			case have.Failing == regions.Whole:
+				current[key] = failing
+				e.Severity, e.Detail = adminapi.Warning, "Its pods fail or stall requests."
+			case have.Slowdown > 0:
+				current[key] = slow
+				e.Detail = fmt.Sprintf("Its first tokens come %d ms later than in the fastest region.", have.Slowdown.Duration().Milliseconds())
+			}
+			switch before, now := l.service[key], current[key]; now {
+			case before:
+				continue
+			case servesWell:
+				e.Title = fmt.Sprintf("%s is no longer %s for %s", e.Region, before, m)
+			default:
+				e.Title = fmt.Sprintf("%s is %s for %s", e.Region, now, m)
+			}
+			l.addLocked(e)
+		}
+	}
+	l.service = current
 }
 
 func (l *Log) addLocked(e adminapi.Event) {

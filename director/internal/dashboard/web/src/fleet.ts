@@ -45,7 +45,10 @@ export function conditionOf(region: Region, name = ""): Condition {
   const models = modelsOf(region, name);
   if (isStale(region)) return { label: "No status", tone: "warning" };
   if (models.every((model) => model.pods_taking === 0)) return { label: "No pods", tone: "warning" };
+  if (models.some((model) => model.failing === 1)) return { label: "Failing", tone: "critical" };
   if (models.some((model) => model.wait_ms >= 1000)) return { label: "Overloaded", tone: "warning" };
+  if (models.some((model) => model.failing)) return { label: "Recovering", tone: "neutral" };
+  if (models.some((model) => model.slowdown_ms)) return { label: "Slow", tone: "neutral" };
   return { label: "Ready", tone: "good" };
 }
 

@@ -20,7 +20,7 @@ function Decision({ explanation, overview, model }: { explanation: Explanation; 
   const lacking = overview.regions.filter((region) => model && modelsOf(region, model).length === 0).map(({ id }) => id);
   const state = ({ region, state }: Candidate) => {
     const current = overview.regions.find(({ id }) => id === region);
-    return current ? <Badge {...conditionOf({ ...current, state })} /> : state;
+    return current ? <Badge {...conditionOf({ ...current, state }, model)} /> : state;
   };
   return (
     <>
@@ -45,6 +45,8 @@ function Decision({ explanation, overview, model }: { explanation: Explanation; 
           ["State", state],
           ["RTT", ({ rtt_ms, rtt_by }) => (rttSources[rtt_by] ? <>{duration(rtt_ms)} <span class="muted wide">{rttSources[rtt_by]}</span></> : missing), "number"],
           ["Queue wait", ({ wait_ms }) => duration(wait_ms), "number wide"],
+          ["TTFT", ({ ttft_ms }) => (ttft_ms ? duration(ttft_ms) : missing), "number wide"],
+          ["Slower by", ({ slowdown_ms }) => (slowdown_ms ? duration(slowdown_ms) : missing), "number wide"],
           ["Load", ({ load, capacity }) => (capacity > 0 ? <Meter load={load} capacity={capacity} /> : missing), "load detours wide"],
           ["Share of these clients", ({ region }) => percent((explanation.shares_of_256[region] ?? 0) / 256), "number wide"],
           ["Reason", ({ reason }) => capitalize(reason), "detours wide below"],
