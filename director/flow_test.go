@@ -61,3 +61,36 @@ func TestCapacityScalesWithServiceTime(t *testing.T) {
 		t.Errorf("it is planned to have %d thousandths of its own slots, want 85000", s.Planned)
 	}
 }
+
+// TestOverflowTieIsStable checks that a new region moves no load between two old ones that are equally far from an
+// overflowing cell.
+func TestOverflowTieIsStable(t *testing.T) {
+	type region struct {
+		at       int32
+		slots    int
+		inFlight uint32
+	}
+	for _, c := range []struct {
+		old      []region
+		newSlots int
+	}{
+		{[]region{{8, 38, 17}, {1, 1, 50}, {7, 11, 7}, {2, 49, 10}}, 2},
+		{[]region{{8, 4, 2}, {6, 3, 5}, {0, 11, 3}}, 3},
+		{[]region{{4, 10, 0}, {7, 7, 14}, {3, 4, 3}, {0, 8, 6}}, 1},
+		{[]region{{7, 35, 103}, {8, 107, 73}, {0, 160, 29}}, 29},
+	} {
+		w := newWorld()
+		w.in.Settled = true
+		for i, r := range c.old {
+			w.region(idsOf("abcd")[i], r.at, model("llama", r.slots, r.inFlight, 0))
+		}
+		before, _ := planned(w.inputs(), epoch)
+		w.region("x", 10, model("llama", c.newSlots, 0, 0))
+		after, _ := planned(w.inputs(), epoch)
+		for i, had := range before.Services["llama"].Supply {
+			if has := after.Services["llama"].Supply[i]; has.Planned > had.Planned {
+				t.Errorf("%v: %s has %d with the new region, %d before", c.old, before.Regions[i].ID, has.Planned, had.Planned)
+			}
+		}
+	}
+}

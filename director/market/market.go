@@ -26,7 +26,8 @@ type Part[S ~int64] struct {
 }
 
 // Clear moves excess demand to regions with spare capacity at minimum total cost. Regions with no capacity are
-// emptied. Excess that fits nowhere stays in the overloaded regions.
+// emptied. Excess that fits nowhere stays in the overloaded regions. If costs tie, regions with lower indices
+// fill first.
 func (s *Split[S]) Clear() { s.clear() }
 
 // clear returns the final tree, whose prices prove optimality, or nil if there was nothing to solve.
@@ -44,6 +45,7 @@ func (s *Split[S]) clear() *tree {
 	}
 	t := newTree(s.Cost, rooms)
 	t.solve(all, order)
+	t.breakTies()
 	s.Parts, s.Load = stay, make([]S, len(s.Load))
 	s.applySolution(t)
 	return t

@@ -60,6 +60,35 @@ func TestClearFillsTheLast(t *testing.T) {
 	}
 }
 
+// TestTiesAreStable checks on degenerate problems that more room in one region adds load to no other.
+func TestTiesAreStable(t *testing.T) {
+	g := rand.New(rand.NewPCG(1, 2))
+	for range 20_000 {
+		cells, n := 1+g.IntN(8), 2+g.IntN(5)
+		home, cost, most := make([][]int64, cells), make([][]regions.Micros, cells), make([]int64, n)
+		for c := range home {
+			home[c], cost[c] = make([]int64, n), make([]regions.Micros, n)
+			for r := range cost[c] {
+				cost[c][r] = regions.Micros(1 + g.IntN(3))
+			}
+			amount := int64(1 + g.IntN(4))
+			home[c][slices.Index(cost[c], slices.Min(cost[c]))] = amount
+			most[g.IntN(n)] += amount + int64(g.IntN(3))
+		}
+		before := splitOf(home, cost, slices.Clone(most))
+		before.Clear()
+		grown := g.IntN(n)
+		most[grown] += int64(1 + g.IntN(4))
+		after := splitOf(home, cost, most)
+		after.Clear()
+		for r := range most {
+			if r != grown && after.Load[r] > before.Load[r] {
+				t.Fatalf("%v at %v: loads are %v within %v, but %v within %v", home, cost, before.Load, before.Most, after.Load, most)
+			}
+		}
+	}
+}
+
 func splitOf(home [][]int64, cost [][]regions.Micros, most []int64) *Split[int64] {
 	s := &Split[int64]{Parts: make([][]Part[int64], len(home)), Cost: cost, Load: make([]int64, len(most)), Most: most, Open: make([]bool, len(most))}
 	for r := range s.Open {
