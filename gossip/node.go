@@ -76,11 +76,13 @@ type Node struct {
 	// true. Both are nil before the first status arrives.
 	syncedAt, completeAt atomic.Pointer[time.Time]
 
+	lastPacket atomic.Pointer[memberlist.Packet] // nil on agents; see joinSender
+
 	inbox   chan inbound
 	states  chan inbound
 	records chan Received
 	changes chan struct{}
-	resyncs chan netip.AddrPort // directors to resync with after a partition
+	resyncs chan netip.AddrPort // members to resync with after a partition or a restart
 
 	ml      atomic.Pointer[memberlist.Memberlist] // nil before Run
 	running atomic.Bool
@@ -189,6 +191,10 @@ func (n *Node) Run(ctx context.Context) error {
 		return fmt.Errorf("gossip member %q: Run called twice", n.opts.Name)
 	}
 	c := n.memberlistConfig()
+	senders := senderTransport{n.transport, make(chan *memberlist.Packet), &n.lastPacket}
+	if n.opts.role() == RoleDirector {
+		c.Transport = filteredTransport{senders, n.members.isBarred}
+	}
 	select {
 	case <-n.killed:
 		return nil
@@ -209,6 +215,9 @@ func (n *Node) Run(ctx context.Context) error {
 	defer stop()
 	var wg sync.WaitGroup
 	wg.Go(func() { n.newReceiver().run(work) })
+	if n.opts.role() == RoleDirector {
+		wg.Go(func() { senders.forward(work) })
+	}
 	wg.Go(func() { n.dispatch(work) })
 	look := rejoin.New(rejoin.Options{
 		Seeds: n.opts.Seeds, Members: n.members.rejoinAddrs(n.opts.Name), Back: n.resyncs, Self: n.addr, Join: n.join, Now: n.now, Log: n.log,

@@ -132,11 +132,7 @@ func (i *receiver) resyncMember(m *member) {
 	switch {
 	case m == nil:
 	case m.Role == RoleDirector && i.opts.role() == RoleDirector:
-		select {
-		case i.resyncs <- m.Addr:
-		//  The queue is full, so skip this resync. The other directors will still sync with each other.
-		default:
-		}
+		i.requestJoin(m.Addr)
 	default:
 		for _, by := range i.store.operators() {
 			i.resendOverrides(&m.node, by)

@@ -38,6 +38,9 @@ type receiver struct {
 
 	logged  map[string]bool
 	settled <-chan time.Time // fires when the node becomes synced
+
+	syncGrace    time.Duration // from the first status until the node is synced
+	senderJoined time.Time     // time of the last join by joinSender
 }
 
 const (
@@ -54,7 +57,7 @@ const (
 func (n *Node) newReceiver() *receiver {
 	return &receiver{
 		Node: n, lastRequest: map[string]time.Time{}, lastResponse: map[string]time.Time{},
-		lastCorrected: map[string]time.Time{}, logged: map[string]bool{},
+		lastCorrected: map[string]time.Time{}, logged: map[string]bool{}, syncGrace: beat.SyncGrace,
 		missing: map[string]*missingStatus{}, peerLimits: map[string]*rate.Limiter{}, operators: map[fleet.KeyID]int{},
 		requestLimit:  rate.NewLimiter(rate.Every(requestInterval), requestBurst),
 		responseLimit: rate.NewLimiter(rate.Every(responseInterval), responseBurst),
@@ -81,6 +84,7 @@ func (i *receiver) run(ctx context.Context) {
 			i.requestOperatorCerts()
 		case <-repair.C:
 			i.repair(i.now())
+			i.joinRestarting(i.now())
 			i.requestMemberCerts()
 			i.requestOperatorCerts()
 		case <-prune.C:
@@ -155,7 +159,7 @@ func (i *receiver) mergeState(in inbound) {
 	i.store.freezeSnapshot(false)
 	if statuses && state.GetWhole() {
 		now := i.now()
-		i.syncBy(now.Add(beat.SyncGrace), now)
+		i.syncBy(now.Add(i.syncGrace), now)
 	}
 	if statuses {
 		i.notifyChanged()
@@ -220,6 +224,9 @@ func (i *receiver) handleEnvelope(raw []byte, received time.Time, by arrival) (s
 	if cert == nil {
 		i.refuse(kind, origin, trust.UnknownKey, nil)
 		i.requestSignerCert(fleet.KeyID(env.GetKeyId()), kind, origin, by)
+		if kind == wire.Kind_STATUS && by == viaDirect && i.members.find(origin) == nil {
+			i.joinSender(i.now())
+		}
 		return false
 	}
 	k := recordKey{role: cert.Role, kind: kind, origin: origin, key: body.GetKey()}
@@ -274,7 +281,7 @@ func (i *receiver) handleEnvelope(raw []byte, received time.Time, by arrival) (s
 func (i *receiver) applyRecord(body *wire.Body, cert *fleet.Cert, received time.Time, j trust.Judgement, now time.Time) {
 	switch {
 	case j.Status != nil:
-		i.syncBy(now.Add(beat.SyncGrace), now.Add(completeGrace))
+		i.syncBy(now.Add(i.syncGrace), now.Add(completeGrace))
 	case j.Digest != nil:
 		i.handleDigest(body, j.Digest, now)
 	case j.Keyring != nil:

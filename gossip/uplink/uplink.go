@@ -43,6 +43,11 @@ const (
 	// minBackoff and maxBackoff bound the reconnect backoff, which doubles on each failure and adds
 	// up to 50% jitter.
 	minBackoff, maxBackoff = time.Second, 15 * time.Second
+	// restartRetry replaces the backoff for restartWindow after a working link has closed. The director is
+	// probably restarting, and if it has no state it cannot answer until 2.2 s after an agent has linked.
+	// The window covers the replacement of a pod.
+	restartRetry  = 250 * time.Millisecond
+	restartWindow = 5 * time.Minute
 	// queueSize is the send queue capacity: the spillover targets of 256 models
 	// plus other messages.
 	queueSize = 512
@@ -187,14 +192,22 @@ type Dialer func(ctx context.Context, address string) (net.Conn, error)
 // Keep maintains a link to the director at address, reconnecting until ctx is canceled.
 func (h *Hub) Keep(ctx context.Context, address string, dial Dialer) {
 	wait, failed := minBackoff, false
+	var restartUntil time.Time
 	for ctx.Err() == nil {
+		began := time.Now()
 		err := h.open(ctx, address, dial)
 		switch {
 		case err == nil:
 			wait, failed = minBackoff, false
+			if time.Since(began) > 2*keepaliveInterval { // a director that rejects the agent closes the link sooner
+				restartUntil = time.Now().Add(restartWindow)
+			}
 		case ctx.Err() == nil && !failed:
 			failed = true
 			h.opts.Log.Warn("failed to link to director; retrying", "address", address, "err", err)
+		}
+		if time.Now().Before(restartUntil) {
+			wait = restartRetry
 		}
 		timer := time.NewTimer(wait + rand.N(wait/2))
 		select {

@@ -258,3 +258,43 @@ func FuzzFrame(f *testing.F) {
 		}
 	})
 }
+
+// An agent links to a restarted director within half a second, and backs off if the director stays away.
+func TestLinkAfterRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := authority(t)
+		d, eu := newEnd(t, a, a, fleet.RoleDirector, "ns1", "ns1"), newEnd(t, a, a, fleet.RoleRegion, "eu", "eu/a")
+		var wg sync.WaitGroup
+		var down atomic.Bool
+		var refused atomic.Int64
+		connect := pipe(t, d.Accept, &wg, down.Load)
+		ctx, cancel := context.WithCancel(t.Context())
+		wg.Go(func() {
+			eu.Keep(ctx, "ns1:7946", func(ctx context.Context, address string) (net.Conn, error) {
+				if down.Load() {
+					refused.Add(1)
+					return nil, errors.New("connection refused")
+				}
+				return connect(ctx, address)
+			})
+		})
+		<-time.After(time.Minute)
+		down.Store(true)
+		<-time.After(time.Minute)
+		d.takeEvents()
+		down.Store(false)
+		<-time.After(500 * time.Millisecond)
+		if got, want := d.takeEvents(), "+eu/a;"; got != want {
+			t.Errorf("after its restart the director notes %q, want %q", got, want)
+		}
+		down.Store(true)
+		<-time.After(restartWindow + time.Minute)
+		refused.Store(0)
+		<-time.After(4 * maxBackoff)
+		if n := refused.Load(); n > 4 {
+			t.Errorf("%d attempts in a minute to reach a director that is long gone", n)
+		}
+		cancel()
+		wg.Wait()
+	})
+}
