@@ -19,6 +19,9 @@ import (
 //
 // A health failure must never make a name disappear: for a configured name, an Answerer returns
 // Found with its last good Answer. Only NotFound results in NXDOMAIN.
+//
+// An Answerer that doubts its data can have the method ReplyDelay() time.Duration. The server holds
+// back every reply for the returned time, so that resolvers prefer the zone's other servers.
 type Answerer interface {
 	// Lookup returns the answer for a client. name is the query name: absolute, lower case and
 	// inside the zone.

@@ -33,14 +33,17 @@ type Server struct {
 	metrics *metrics
 	log     *slog.Logger
 
-	conns    connTable
-	tcpSlots chan struct{} // bounds TCP queries being answered
-	updating chan struct{} // bounds concurrent UDP updates
-	updates  sync.WaitGroup
-	scratch  sync.Pool // *[]byte for TCP replies
-	proxies  atomic.Pointer[[]netip.Prefix]
-	stopping atomic.Bool
-	killed   chan struct{}
+	conns      connTable
+	tcpSlots   chan struct{}  // bounds TCP queries being answered
+	updating   chan struct{}  // bounds concurrent UDP updates
+	delayer    delayer        // the Answerer, or nil if it never delays replies
+	delayed    chan struct{}  // bounds the replies that are held back
+	background sync.WaitGroup // UDP updates and delayed UDP replies
+	scratch    sync.Pool      // *[]byte for TCP replies
+	proxies    atomic.Pointer[[]netip.Prefix]
+	stopping   atomic.Bool
+	killed     chan struct{}
+	done       chan struct{} // closed when Run begins to stop
 
 	mu      sync.Mutex
 	sockets []socket // guarded by mu
@@ -85,12 +88,15 @@ func New(opts Options) (*Server, error) {
 		opts: opts, limits: opts.Limits, metrics: m, log: log,
 		tcpSlots: make(chan struct{}, opts.Limits.TCPWorkers),
 		updating: make(chan struct{}, maxConcurrentUpdates),
+		delayed:  make(chan struct{}, maxDelayed),
 		killed:   make(chan struct{}),
+		done:     make(chan struct{}),
 		handler: &handler{
 			answerer: opts.Answerer, limiter: rrl.New(opts.Rate, now()), now: now, signer: dnssec.New(m.signatures),
 			payload: opts.Limits.UDPPayload, nsid: opts.NSID, log: log, metrics: m,
 		},
 	}
+	s.delayer, _ = opts.Answerer.(delayer)
 	if opts.Tap != "" {
 		if s.handler.tap, err = tap.New(opts.Tap, opts.NSID, log, m.tapDropped.Inc); err != nil {
 			return nil, fmt.Errorf("DNS server: dnstap: %w", err)
@@ -291,8 +297,9 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	cancel()
 	s.stop(sockets)
+	close(s.done)
 	children.Wait()
-	s.updates.Wait()
+	s.background.Wait()
 	for _, socket := range sockets {
 		socket.close()
 	}
@@ -305,6 +312,7 @@ func (s *Server) Answer(query []byte, client netip.Addr) []byte {
 	start := time.Now()
 	reply := s.handler.handle(nil, query, client, overHTTPS)
 	s.metrics.observeDuration(overHTTPS, start, 1)
+	s.delayReply()
 	return reply
 }
 

@@ -225,6 +225,7 @@ func (c *tcpConn) answer(query []byte) {
 	<-s.tcpSlots
 	switch {
 	case frame != nil:
+		s.delayReply()
 		c.send(frame)
 		return
 	case !isResponse(query):

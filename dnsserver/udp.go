@@ -87,6 +87,7 @@ func (s *Server) udpWorker(ctx context.Context, socket *datagram.Socket, shard i
 		}
 		worker.flush()
 		s.metrics.observeDuration(overUDP, start, len(messages))
+		s.delayBatch(batch, messages)
 		for range batch.Send(messages) {
 			if !s.stopped() {
 				s.metrics.drop(overUDP, dropSend)

@@ -30,7 +30,7 @@ func (s *Server) startUpdate(m *datagram.Message, send func(reply []byte) error)
 		return
 	}
 	wire, source := slices.Clone(m.Data), m.From.Addr()
-	s.updates.Go(func() {
+	s.background.Go(func() {
 		defer func() { <-s.updating }()
 		if err := send(s.handler.handle(nil, wire, source, overUDP)); err != nil && !s.stopped() {
 			s.metrics.drop(overUDP, dropSend)
