@@ -126,6 +126,8 @@ const (
 // it a second later. Without a majority, [Inputs.limitRemovals] bounds how much capacity one
 // director removes.
 //
+// If no region is left, those that were lost last keep their confidence and stay in use.
+//
 // An operator's drain overrides both signals.
 func Judge(in Inputs, now time.Time) []Verdict {
 	probes := make(map[regions.ID]Probe, len(in.Probes))
@@ -148,6 +150,7 @@ func Judge(in Inputs, now time.Time) []Verdict {
 			v.State, v.Reason = Draining, "drained "+o.By()
 		}
 	}
+	keepLastView(out, merged)
 	if !slices.ContainsFunc(out, Verdict.usable) {
 		for i := range out {
 			// If no region is usable, either this director was cut off or every region is needed as soon as it

@@ -143,7 +143,7 @@ func tier(v Verdict, pods bool) Tier {
 	switch {
 	case v.State == Draining:
 		return Closed
-	case v.State == Lost || v.State == Unknown:
+	case v.State == Lost && !v.presumedUp() || v.State == Unknown:
 		return Silent
 	case !pods:
 		return Empty
@@ -217,7 +217,7 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 			s.pinned = i
 		}
 	}
-	s.AllLost = best == Empty || best == Silent
+	s.AllLost = best == Empty || best == Silent || best < Silent && keepsLastView(p.places)
 	s.Barred = best == Closed
 	s.rows = make([]row, len(p.in.Cells))
 	if best == Absent {
@@ -282,6 +282,9 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 			total += speed.normalize(i, micro(have.Load)).milli()
 		}
 	}
+	if best == Silent {
+		p.excludeEarlierLosses(f.usable)
+	}
 	if h := s.host; h != nil {
 		if s.hasPolicy() {
 			p.applyPolicy(h, &f, slowdowns)
@@ -332,7 +335,7 @@ func (p *planner) setDefaultDemand(s *Service, f *flow, total regions.MilliSlots
 // regions' loads are not updated.
 func (p *planner) countsAsDemand(i int) bool {
 	gone := []State{Unknown, Lost, Draining}
-	return p.frozen || !slices.Contains(gone, p.places[i].Verdict.State) || p.now.Sub(p.regions[i].Heard) < StaleAfter+p.in.TTL
+	return p.frozen || p.places[i].Verdict.presumedUp() || !slices.Contains(gone, p.places[i].Verdict.State) || p.now.Sub(p.regions[i].Heard) < StaleAfter+p.in.TTL
 }
 
 // reservedFractions returns the fraction of each region's capacity used only for overflow, because of a recent loss,

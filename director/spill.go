@@ -26,7 +26,7 @@ const (
 // a frozen plan. Planned load takes a TTL to arrive, and a target that has filled up by then rejects spillover itself.
 func SpillRows(t *Table, latency Latency, source regions.ID) []regions.SpillRow {
 	from := indexOf(t.Regions, source)
-	if from < 0 {
+	if from < 0 || keepsLastView(t.Regions) { // an old view must not replace the rows from a peer
 		return nil
 	}
 	cell := regions.Cell{ID: regions.CellAt(source), Location: t.Regions[from].Location, Known: true}

@@ -26,6 +26,7 @@ type directorNode struct {
 
 	down       bool
 	isolated   bool          // cut off from gossip
+	replyDelay time.Duration // delay of DNS replies while the director is cut off
 	delay      time.Duration // extra delay on outgoing messages
 	skew       time.Duration // clock offset
 	reports    map[regions.AgentID]regions.Report
@@ -69,6 +70,7 @@ func (d *directorNode) start(reports map[regions.AgentID]regions.Report, control
 		return
 	}
 	d.generation++
+	d.replyDelay = 0
 	d.reports, d.findings, d.table = map[regions.AgentID]regions.Report{}, mind.Findings{}, nil
 	d.snapshot, d.census = regions.Snapshot{}, census.New()
 	d.surveyed, d.geo = &census.Result{}, &geoMap{population: &d.w.population}
@@ -116,6 +118,8 @@ func (d *directorNode) step() {
 		return
 	}
 	d.sharePlannerState()
+	peers := len(d.w.directors) - 1
+	d.replyDelay = when(peers > 0 && director.CutOff(change.Inputs, peers), director.CutOffDelay)
 	if len(d.snapshot.Reports) > 0 {
 		d.table, d.latency, d.answers = change.Table, change.Inputs.Latency, map[rankedKey][]int{}
 		if slices.ContainsFunc(d.w.regions, func(r *region) bool { return r.spec.Autoscale != nil }) { // only autoscalers use it

@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"cmp"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
@@ -82,7 +84,7 @@ func (r *cache) find(w *World, c *client, model regions.ModelName) *entry {
 	return nil
 }
 
-// fetch queries the name servers, usually nearest first, and caches the answer.
+// fetch queries the name servers, usually fastest first, and caches the answer.
 func (w *World) fetch(r *cache, c *client, model regions.ModelName) (Answer, time.Duration, bool) {
 	q := Question{Model: model, Client: w.population.identity(r.cell, r.prefix)}
 	q.Client.Turn = director.Turn(w.clock.Time())
@@ -90,7 +92,7 @@ func (w *World) fetch(r *cache, c *client, model regions.ModelName) (Answer, tim
 		q.Client = w.population.identity(int(c.cell), c.prefix)
 	}
 	var took time.Duration
-	for i, ns := range simulations.Servers(w.order[r.cell], w.rng.IntN) {
+	for i, ns := range simulations.Servers(w.promptFirst(r.cell), w.rng.IntN) {
 		if i == simulations.LastServer {
 			break
 		}
@@ -99,11 +101,22 @@ func (w *World) fetch(r *cache, c *client, model regions.ModelName) (Answer, tim
 			took += simulations.NextServer
 			continue
 		}
-		took += w.queryTime(r.cell, ns)
+		took += w.queryTime(r.cell, ns) + w.directors[ns].replyDelay
 		r.store(w.clock.Now()+took, q, a)
 		return a, took, true
 	}
 	return Answer{}, took, false
+}
+
+// promptFirst returns the directors by distance from a cell, with those that delay their replies last. Resolvers
+// measure the delay, and clients of the redirector no longer find such a director in route.<zone>.
+func (w *World) promptFirst(cell int) []int {
+	if !slices.ContainsFunc(w.directors, func(d *directorNode) bool { return d.replyDelay > 0 }) {
+		return w.order[cell]
+	}
+	return slices.SortedStableFunc(slices.Values(w.order[cell]), func(a, b int) int {
+		return cmp.Compare(w.directors[a].replyDelay, w.directors[b].replyDelay)
+	})
 }
 
 // store caches an answer, applying the resolver's TTL limits.
@@ -120,7 +133,7 @@ func (r *cache) store(now time.Duration, q Question, a Answer) {
 func (w *World) queryRedirector(c *client, model regions.ModelName) (Answer, time.Duration, bool) {
 	q := Question{Model: model, Client: w.population.identity(int(c.cell), c.prefix)}
 	var took time.Duration
-	for i, ns := range w.order[c.cell] {
+	for i, ns := range w.promptFirst(int(c.cell)) {
 		if i == simulations.LastServer {
 			break
 		}
