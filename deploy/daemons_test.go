@@ -80,6 +80,7 @@ func TestDaemons(t *testing.T) {
 			{"triton.yaml", "/v2/models/llama/ready", "/v2/models/mistral/ready", "no agent has the model mistral"},
 			{"director.yaml", "          livenessProbe:\n            httpGet: {path: \"/healthz?live\", port: admin, scheme: HTTPS}\n            periodSeconds: 10\n            timeoutSeconds: 5\n            failureThreshold: 6\n", "", "lacks a probe"},
 			{"director.yaml", "tcpSocket: {port: dns}", "tcpSocket: {port: dnss}", "has no TCP port dnss"},
+			{"director.yaml", "tcpSocket: {port: dns}", "httpGet: {path: /readyz, port: admin, scheme: HTTPS}", "every cut-off director"},
 		}},
 		{"times", checkTimes, []mutation{
 			{"agent.yaml", "terminationGracePeriodSeconds: 660", "terminationGracePeriodSeconds: 600", "is killed after 600 s, before its 625 s"},
@@ -474,6 +475,9 @@ func checkProbes(w *fixture) problems {
 		for _, p := range probes(d.c) {
 			if p.HTTPGet == nil {
 				continue // its port is looked for below
+			}
+			if d.Director != nil && p.HTTPGet.Path == "/readyz" {
+				found.add(d, "a probe of /readyz would take every cut-off director out of its Service")
 			}
 			port, _ := d.port(p.HTTPGet.Port.String(), corev1.ProtocolTCP)
 			served := "HTTP"

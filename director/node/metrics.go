@@ -17,6 +17,7 @@ type metrics struct {
 	built    prometheus.Gauge
 	moved    prometheus.Gauge
 	broken   prometheus.Counter
+	cutOff   prometheus.Gauge
 	verdict  *prometheus.GaugeVec
 	planned  func(*director.Table, director.Latency)
 	spilling prometheus.Counter
@@ -34,6 +35,8 @@ func newMetrics(r *prometheus.Registry) *metrics {
 			Name: "rhumb_director_moved_networks", Help: "Client networks routed by measured RTT instead of their GeoIP location."}),
 		broken: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_plans_failed_total", Help: "Planning attempts that failed, leaving the previous plan in use."}),
+		cutOff: factory.NewGauge(prometheus.GaugeOpts{
+			Name: "rhumb_director_cut_off", Help: "1 while the director reaches no region and answers from its last view of the fleet."}),
 		verdict: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_director_region_state", Help: "Health of a region: 1 for its current state, 0 for the others."}, []string{"region", "state"}),
 		unsaved: factory.NewCounter(prometheus.CounterOpts{

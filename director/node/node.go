@@ -30,6 +30,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/quota/keeper"
 )
 
@@ -60,6 +61,8 @@ type Node struct {
 
 	warned []string // unknown regions already logged; used only by the planning loop
 	hidden []string // hidden models already logged; used only by the planning loop
+
+	loggedContact fleetContact // used only by the planning loop
 
 	listeners []net.Listener
 	secure    []net.Listener // for DNS over TLS
@@ -123,7 +126,7 @@ func (n *Node) assemble() error {
 	set := o.settings()
 	n.loop = &planLoop{
 		controller: mind.New(set.controllerSettings(), kept.Control), snapshot: n.servedSnapshot, synced: node.Synced, complete: node.Complete, probes: n.prober.all, overrides: node.Overrides, measured: n.measured, surveyed: n.census.Result,
-		log: n.log, metrics: counters, onPlan: n.onPlan, reason: n.healthReason, set: set, labels: newLabels(o.Hosts, kept.Names),
+		members: node.Members, log: n.log, metrics: counters, onPlan: n.onPlan, reason: n.healthReason, set: set, labels: newLabels(o.Hosts, kept.Names),
 	}
 	n.loop.decided = n.loop.controller.Decided
 	n.answerer = &answerer{
@@ -152,6 +155,8 @@ func (n *Node) assemble() error {
 			func(c *today.Cell) { n.fillCellRouting(label, c) }, n.log, o.Registry)
 	}
 	n.http = newRedirectServer(handler, o.RedirectTLS, n.log)
+	n.http.yields = n.answerer.yields
+	n.http.limit(guard.New(guard.Options{Limits: o.redirectLimits(fileLimit()), Now: o.Now, Logger: n.log, Registry: o.Registry}))
 	if o.DNSOverHTTPS {
 		n.http.dns = n.dns.Answer
 	}
@@ -176,7 +181,7 @@ func (n *Node) bind() error {
 		if err != nil {
 			return fmt.Errorf("listen for redirect: %w", err)
 		}
-		n.listeners = append(n.listeners, l)
+		n.listeners = append(n.listeners, n.http.guard.Listen(l))
 	}
 	for _, address := range n.opts.DNSOverTLS {
 		l, err := lc.Listen(ctx, "tcp", address)
@@ -337,6 +342,7 @@ func (n *Node) onPlan(c mind.Change) {
 	n.dashboard.events.Planned(&c)
 	n.logUnknownRegions(n.loop.state.Load())
 	n.logHiddenModels(n.loop.state.Load())
+	n.logContact(n.loop.state.Load())
 	if c.Urgent {
 		wake(n.planned)
 		wake(n.changed)

@@ -70,7 +70,7 @@ type Options struct {
 	// Redirect are the redirector's addresses; none means no redirector.
 	Redirect []string
 	// RouteAddrs are the addresses of all directors' redirectors, for the name
-	// route.<zone>.
+	// route.<zone>. Those of dead directors are left out of answers.
 	RouteAddrs []netip.Addr
 	// Location, Scheme and Port determine the form of redirect URLs.
 	Location redirect.Location
@@ -199,6 +199,7 @@ func (n *Node) dnsOptions(o *Options) dnsserver.Options {
 	to.Zone.Reserved = reservedLabels
 	to.Cookies, to.Rate, to.Now = o.Cookies, o.Rate, n.opts.Now
 	to.Proxies, to.Tap = o.Proxies, o.Tap
+	lowerDNSLimits(&to.Limits, fileLimit())
 	to.Updates = dnsserver.Updates{Keys: o.UpdateKeys, Apply: n.applyDNSUpdate}
 	to.Logger, to.Registry = n.opts.Logger.With("director", n.opts.Gossip.Name), n.opts.Registry
 	return to

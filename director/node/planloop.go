@@ -15,6 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
+	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -29,6 +31,7 @@ type settings struct {
 	ttl     time.Duration
 	hold    time.Duration
 	route   []netip.Addr
+	servers []dnsserver.NameServer
 	why     bool
 	hosts   []Host
 	static  map[string]string // see overridingRecords
@@ -37,7 +40,7 @@ type settings struct {
 func (o *Options) settings() *settings {
 	return &settings{
 		name: o.Gossip.Name, geo: o.Geo, correct: o.Correct, ttl: o.TTL, hold: o.Hold, route: o.RouteAddrs, why: o.Why, hosts: o.Hosts,
-		static: overridingRecords(&o.Zone),
+		static: overridingRecords(&o.Zone), servers: o.Zone.NS,
 	}
 }
 
@@ -66,6 +69,7 @@ type planLoop struct {
 	overrides  func() []override.Override
 	measured   func() mind.Measured
 	surveyed   func() *census.Result
+	members    func() []gossip.Member // may be nil
 	decided    demandCounter
 	peers      peerQueue
 	log        *slog.Logger
@@ -77,6 +81,8 @@ type planLoop struct {
 	set     *settings
 	moves   []geo.Move // latest corrections to the GeoIP map
 	labels  *labels
+	roster  roster
+	contact fleetContact
 	gen     uint64
 	rebuild bool // the next state must rebuild its answers
 
@@ -123,9 +129,13 @@ func (l *planLoop) step(now time.Time) {
 	l.correctMap(snapshot)
 	if w := l.state.Load(); w != nil {
 		w.answers.Asked(func(s answers.Key, cell regions.CellID, times int64) { l.decided.count(s.Host, s.Model, cell, times) })
+		if !w.synced && l.synced() {
+			l.controller.Configure(l.set.controllerSettings()) // forces a plan, so that answers begin now and not up to a second later
+		}
 	}
 	for _, other := range l.peers.take() {
 		l.controller.Heard(now, other)
+		l.roster.hear(&other, now)
 	}
 	l.controller.Measured(l.measured())
 	change, planned := l.controller.Step(now, snapshot, l.probes(), l.overrides())
@@ -139,6 +149,7 @@ func (l *planLoop) step(now time.Time) {
 		}
 		l.log.Log(context.Background(), level, "region health verdict changed", "region", v.Region, "from", v.Before.String(), "to", v.State.String(), "reason", l.reason(&v.Verdict))
 	}
+	l.updateContact(&change.Inputs, now)
 	l.publish(snapshot, &change)
 	l.metrics.planned(change.Table, change.Inputs.Latency)
 	if l.onPlan != nil {
@@ -177,7 +188,7 @@ func (l *planLoop) publish(s regions.Snapshot, change *mind.Change) {
 	}
 	w := &routingState{
 		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: l.set.geo, labels: maps.Clone(l.labels.byLabel),
-		static: l.set.static, route: l.set.route, control: l.controller.Control(), credit: l.controller.Accounts(), learnt: l.labels.learnt(), synced: l.synced(), complete: l.complete(),
+		static: l.set.static, route: l.liveRoute(), contact: l.contact, control: l.controller.Control(), credit: l.controller.Accounts(), learnt: l.labels.learnt(), synced: l.synced(), complete: l.complete(),
 	}
 	targets, old := l.labels.names(table, l.set.why), l.state.Load()
 	if old != nil && !l.rebuild && old.sameAnswers(w, targets) {

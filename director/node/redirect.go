@@ -18,6 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/dnsserver/doh"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/livetls"
 )
 
@@ -27,6 +28,8 @@ type redirectServer struct {
 	tls     *livetls.Config
 	handler atomic.Pointer[redirect.Handler]
 	dns     func(query []byte, client netip.Addr) []byte // nil if DNS over HTTPS is disabled
+	guard   *guard.Guard
+	yields  func() bool // reports whether clients should use another director; may be nil
 	// fresh holds the connections that have not finished their first request.
 	fresh sync.Map
 }
@@ -58,7 +61,22 @@ func newRedirectServer(h *redirect.Handler, c *tls.Config, log *slog.Logger) *re
 	return f
 }
 
+// limit puts the server's connections under g. Its listeners must come from [guard.Guard.Listen].
+func (f *redirectServer) limit(g *guard.Guard) {
+	f.guard = g
+	trackFresh := f.server.ConnState
+	g.Attach(f.server)
+	trackIdle := f.server.ConnState
+	f.server.ConnState = func(c net.Conn, state http.ConnState) {
+		trackFresh(c, state)
+		trackIdle(c, state)
+	}
+}
+
 func (f *redirectServer) handle(w http.ResponseWriter, r *http.Request) {
+	if f.yields != nil && f.yields() {
+		w.Header().Set("Connection", "close") // the client looks up route.<zone> again, and a peer answers
+	}
 	h := f.handler.Load()
 	if f.dns == nil || r.URL.Path != doh.Path {
 		h.ServeHTTP(w, r)

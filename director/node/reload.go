@@ -111,6 +111,7 @@ func (n *Node) applyOptions(o *Options) error {
 	}
 	n.http.handler.Store(handler)
 	n.http.tls.Set(o.RedirectTLS)
+	n.http.guard.SetLimits(o.redirectLimits(fileLimit()))
 	n.admin.Set(o.Admin)
 	n.loop.pending.Store(o.settings())
 	n.current = *o

@@ -41,9 +41,7 @@ func TestStagedRollout(t *testing.T) {
 	if err := two.Reload(o2); !later(err) || !strings.Contains(err.Error(), "waiting for") {
 		t.Fatalf("the second director: %v", err)
 	}
-	if err := one.Reload(o1); err != nil {
-		t.Fatal(err)
-	}
+	regionstest.Eventually(t, waitLimit, func() bool { return one.Reload(o1) == nil }, "the first director has its peer's report")
 	regionstest.Eventually(t, waitLimit, func() bool { return two.Reload(o2) == nil }, "it is the second director's turn")
 
 	pods := func(n uint16) {

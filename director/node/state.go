@@ -23,8 +23,9 @@ type routingState struct {
 	names   map[string]name // relative to the zone
 	labels  map[string]regions.ModelName
 	static  map[string]string // see overridingRecords
-	// route lists the addresses of all directors' redirectors.
-	route []netip.Addr
+	// route lists the addresses of the live directors' redirectors.
+	route   []netip.Addr
+	contact fleetContact
 	// synced is set once enough of the fleet is known to route, and complete once enough is known to
 	// answer NXDOMAIN for unknown names.
 	synced, complete bool
@@ -102,6 +103,6 @@ func (w *routingState) sameAnswers(other *routingState, targets map[string]targe
 			return false
 		}
 	}
-	return w.table.Hash == other.table.Hash && w.synced == other.synced && w.complete == other.complete &&
+	return w.table.Hash == other.table.Hash && w.synced == other.synced && w.complete == other.complete && slices.Equal(w.route, other.route) &&
 		maps.EqualFunc(w.names, targets, func(n name, t target) bool { return n.target == t })
 }

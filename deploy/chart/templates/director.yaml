@@ -62,8 +62,9 @@ spec:
             - {name: admin, containerPort: 8088}
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
-          # Do not use /healthz: it fails until a region has joined, and agents join through the
-          # Service, which routes only to ready pods. Startup would deadlock.
+          # Do not use /healthz or /readyz. They fail until a region has joined, and /readyz also
+          # while the director is cut off. Agents join through the Service, which routes only to
+          # ready pods, so the director would never recover, and if all were cut off none would answer.
           readinessProbe:
             tcpSocket: {port: dns}
             periodSeconds: 2

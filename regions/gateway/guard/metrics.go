@@ -25,7 +25,7 @@ func newMetrics(reg *prometheus.Registry, connections func() int) *metrics {
 		}, []string{"reason"}),
 		closed: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_guard_closed_total",
-			Help: "Client connections closed by the gateway: idle ones at a limit (connections, client or memory), and those that canceled too many requests (resets).",
+			Help: "Client connections closed by the gateway or redirector: idle ones at a limit (connections, client or memory), and those that canceled too many requests (resets).",
 		}, []string{"reason"}),
 		asked: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_guard_asked_to_leave_total",
