@@ -18,16 +18,17 @@ const CutOffDelay = 700 * time.Millisecond
 // from a peer that does. in must hold the result of [Judge], and peers is the number of other directors. If all of
 // them are heard and reach no region either, the regions are at fault and no director is better informed.
 func CutOff(in Inputs, peers int) bool {
-	if !slices.ContainsFunc(in.Verdicts, Verdict.unreachable) {
+	if !allUnreachable(in.Verdicts) {
 		return false
-	}
-	for _, v := range in.Verdicts {
-		if !v.unreachable() && v.State != Unknown {
-			return false
-		}
 	}
 	peerSees := slices.ContainsFunc(in.Others, func(s Sight) bool { return len(s.Has) > 0 })
 	return peerSees || len(in.Others) < max(1, peers)
+}
+
+// allUnreachable reports whether some regions are unreachable and no other is known to be alive.
+func allUnreachable(all []Verdict) bool {
+	alive := func(v Verdict) bool { return !v.unreachable() && v.State != Unknown }
+	return slices.ContainsFunc(all, Verdict.unreachable) && !slices.ContainsFunc(all, alive)
 }
 
 // unreachable reports whether the region is lost, or would be if an operator had not drained it.
@@ -43,14 +44,14 @@ func keepsLastView(places []Place) bool {
 	return slices.ContainsFunc(places, func(p Place) bool { return p.Verdict.presumedUp() })
 }
 
-// keepLastView applies when no region is left to serve clients. The likelier cause is this director's own network, so
+// keepLastView applies when all regions are unreachable. The likelier cause is this director's own network, so
 // it presumes that the regions lost last are still up. Regions that it saw fail before them stay out of service, as do
 // those that announced a drain or a shutdown.
 func keepLastView(all []Verdict, merged []regions.Region) {
-	serving := slices.ContainsFunc(all, func(v Verdict) bool { return v.usable() || v.State == Leaving })
+	applies := allUnreachable(all)
 	var lastLoss time.Time
-	for i, v := range all {
-		if v.State == Lost && !merged[i].Draining && v.Gone.After(lastLoss) {
+	for _, v := range all {
+		if v.Gone.After(lastLoss) {
 			lastLoss = v.Gone
 		}
 	}
@@ -60,7 +61,7 @@ func keepLastView(all []Verdict, merged []regions.Region) {
 			continue
 		}
 		v.Confidence = 0 // after a restart, v may be a copy of the saved verdict
-		if serving || v.lostBefore(lastLoss) || merged[i].Draining || merged[i].Stopping {
+		if !applies || v.lostBefore(lastLoss) || merged[i].Draining || merged[i].Stopping {
 			continue
 		}
 		v.Confidence = regions.Whole

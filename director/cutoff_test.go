@@ -102,6 +102,18 @@ func TestLastViewEndsWithFirstRecovery(t *testing.T) {
 	}
 }
 
+func TestDrainingTheLastRegionRevivesNone(t *testing.T) {
+	o := newOutage()
+	o.lose("", time.Second)
+	o.lose("abc", time.Minute)
+	o.orders(override.Override{Do: override.Drain, Region: "d"})
+	for _, lost := range []string{"", "d"} {
+		if best := o.lose(lost, time.Minute).Services["llama"].best(); best != Silent {
+			t.Errorf("with %q lost too, a region is in tier %d", lost, best)
+		}
+	}
+}
+
 // TestLostModelAvoidsEarlierLoss covers a director that still reaches a region, but not one that has the model.
 func TestLostModelAvoidsEarlierLoss(t *testing.T) {
 	o := newOutage()

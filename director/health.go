@@ -126,7 +126,7 @@ const (
 // it a second later. Without a majority, [Inputs.limitRemovals] bounds how much capacity one
 // director removes.
 //
-// If no region is left, those that were lost last keep their confidence and stay in use.
+// If all regions are unreachable, those that were lost last keep their confidence and stay in use.
 //
 // An operator's drain overrides both signals.
 func Judge(in Inputs, now time.Time) []Verdict {
