@@ -117,6 +117,14 @@ groups:
           summary: "No agent in {{ $labels.region }} is connected to a director"
           do: "Check that the directors are running and that the agents can reach their gossip port."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbnodirector
+      - alert: RhumbDirectorCutOff
+        expr: rhumb_director_cut_off == 1
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Director {{ $labels.instance }} reaches no region"
+          do: "Check the director's network. It answers from its last view, and resolvers prefer its peers."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbdirectorcutoff
       - alert: RhumbDaemonDown
         # A target counts as a Rhumb daemon if it has exported rhumb_build_info, whatever its job's name.
         expr: up == 0 and on (job, instance) last_over_time(rhumb_build_info[1d])

@@ -21,6 +21,19 @@ tests:
         exp_samples:
           - {value: 1, labels: '{alertname="RhumbNoDirector", severity="page", region="eu"}'}
 
+  - name: a director is cut off
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_director_cut_off{job="d", instance="ns1"}', values: '0x9 1x9'}
+    promql_expr_test:
+      - eval_time: 11m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 13m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbDirectorCutOff", severity="ticket", job="d", instance="ns1"}'}
+
   - name: only Rhumb's own targets are reported as down
     interval: 1m
     input_series:
