@@ -248,6 +248,9 @@ func (i *receiver) handleEnvelope(raw []byte, received time.Time, by arrival) (s
 	}
 	if own {
 		i.count(kind, "own")
+		if i.opts.role() == RoleDirector { // the record is from before a restart that lost the state
+			i.syncGrace = restartGrace
+		}
 		i.advanceEpoch(body.GetEpoch(), body.GetVersion())
 		return false
 	}

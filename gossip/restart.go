@@ -15,8 +15,8 @@ const (
 	// joinSenderInterval is the minimum interval between two joins by [receiver.joinSender].
 	joinSenderInterval = beat.Every / 2
 
-	// restartGrace replaces [beat.SyncGrace] for a director to which agents were already sending when it started.
-	// It omits the second that they need to learn of a new member.
+	// restartGrace replaces [beat.SyncGrace] for a director that the fleet knew before it started. It omits the
+	// second that agents need to learn of a new member.
 	restartGrace = beat.SyncGrace - time.Second
 
 	// restartWindow is how long after a director has left it is expected back. It covers the replacement of a pod.

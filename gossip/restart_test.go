@@ -7,7 +7,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 
-// A director that restarts with neither state nor seeds knows the whole fleet within 3 s.
+// A director that restarts with neither state nor seeds knows the whole fleet within 2 s, which leaves a
+// second for the process to start.
 func TestRestartWithoutState(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -32,7 +33,7 @@ func TestRestartWithoutState(t *testing.T) {
 					c.stop(w, "ns1")
 					advance(c.down)
 					director = w.add("ns1", noSeeds)
-					w.until(3*time.Second, "the restarted director syncs", director.Synced)
+					w.until(2*time.Second, "the restarted director syncs", director.Synced)
 					if !knowsFleet() {
 						t.Fatalf("it synced with only %v", director.ages())
 					}

@@ -16,8 +16,8 @@ import (
 func (n *Node) Snapshot() regions.Snapshot { return n.store.snapshot() }
 
 // Synced reports whether Snapshot represents the whole fleet rather than the first agents to report. It
-// becomes true 2.2 s after the first status of a peer is accepted, or 1.2 s if agents were already sending
-// to this member when it started, and stays true. A full state exchange (push/pull) does not shorten the
+// becomes true 2.2 s after the first status of a peer is accepted, or 1.2 s for a director that
+// has restarted without state, and stays true. A full state exchange (push/pull) does not shorten the
 // wait, because only a status that comes directly from an agent proves that the agent is alive. Changes is
 // signaled when Synced becomes true.
 func (n *Node) Synced() bool {
