@@ -22,10 +22,28 @@ func (a *Agent) checkSuspicions(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
+		a.suspectWithPeers()
 		for _, c := range a.pool.Canaries(a.opts.Now()) {
 			running.Go(func() { a.sendCanary(ctx, c) })
 		}
 		a.proxy.MoveStalled()
+	}
+}
+
+// suspectWithPeers puts the models under suspicion that any agent of the region finds failing.
+func (a *Agent) suspectWithPeers() {
+	if a.gossip == nil {
+		return
+	}
+	for _, r := range a.gossip.Snapshot().Regions() {
+		if r.ID != a.opts.Region {
+			continue
+		}
+		for i := range r.Models {
+			if r.Models[i].Failing == regions.Whole {
+				a.pool.Suspect(r.Models[i].Name)
+			}
+		}
 	}
 }
 

@@ -96,7 +96,7 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 func (p *Pool) judgePodLocked(now time.Time, s *backend, sight regions.Sight) {
 	switch {
 	case sight == regions.SawReady:
-		s.model.health.generates = true
+		s.model.health.canaryValid = true
 		s.recordStart(now)
 	case !s.probed.Takes():
 	case sight == regions.SawTimeout, s.inFlight > 0 && s.overdue() && !s.explainsSilence(now):

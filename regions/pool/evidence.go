@@ -14,8 +14,8 @@ const (
 	// evidenceFor is how long a result counts.
 	evidenceFor = 30 * time.Second
 
-	// A model is failing if at least minFailures results, and at least one in failingOneIn, are failures. A
-	// failure has usually defeated a retry on a second pod, so pods must fail about half of all attempts.
+	// A model is failing if at least minFailures results, and at least one in failingOneIn, are failures. For
+	// the share, an error that reached its client counts twice.
 	minFailures  = 3
 	failingOneIn = 4
 )
@@ -54,7 +54,7 @@ func (e *evidence) add(t testimony) {
 }
 
 // tally counts one witness's results.
-type tally struct{ failures, results int }
+type tally struct{ failures, unretried, results int }
 
 // tallies counts the unexpired results by witness. Errors that the request may have caused count only if
 // unconfirmed is set.
@@ -69,6 +69,9 @@ func (e evidence) tallies(now time.Time, unconfirmed bool) map[witness]tally {
 		if t.result != Served {
 			n.failures++
 		}
+		if t.result == Erred {
+			n.unretried++
+		}
 		out[t.by] = n
 	}
 	return out
@@ -77,17 +80,17 @@ func (e evidence) tallies(now time.Time, unconfirmed bool) map[witness]tally {
 // failing reports whether the results show that the pods fail valid requests.
 //
 // The witness with the most failures is left out, so that no client can make a model fail for others. It
-// is believed only if it is the sole witness, which requires that canaries have nothing to add. generates
-// means that the model generates text, so that a failed canary cannot be an invalid request. In that case the
-// canary's failure also confirms the errors that clients got.
-func (e evidence) failing(now time.Time, generates, canaryPending bool) bool {
+// is believed only if it is the sole witness, which requires that canaries have nothing to add. If
+// trustCanary is set, a canary's failure also confirms the errors that clients got.
+func (e evidence) failing(now time.Time, trustCanary, canaryPending bool) bool {
 	byWitness := e.tallies(now, false)
-	if generates && byWitness[canaryWitness].failures > 0 {
+	if trustCanary && byWitness[canaryWitness].failures > 0 {
 		byWitness = e.tallies(now, true)
 	}
 	var all, worst tally
 	for _, n := range byWitness {
 		all.failures += n.failures
+		all.unretried += n.unretried
 		all.results += n.results
 		if n.failures > worst.failures || n.failures == worst.failures && n.results < worst.results {
 			worst = n
@@ -95,7 +98,8 @@ func (e evidence) failing(now time.Time, generates, canaryPending bool) bool {
 	}
 	if _, canary := byWitness[canaryWitness]; len(byWitness) > 1 || canary || canaryPending {
 		all.failures -= worst.failures
+		all.unretried -= worst.unretried
 		all.results -= worst.results
 	}
-	return all.failures >= minFailures && failingOneIn*all.failures >= all.results
+	return all.failures >= minFailures && failingOneIn*(all.failures+all.unretried) >= all.results
 }

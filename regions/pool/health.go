@@ -17,18 +17,25 @@ const (
 	Served      Evidence = iota + 1 // a pod began a valid response
 	Erred                           // the client got an error, which its request may have caused
 	FailedHere                      // pods failed a request that another region then served
+	FailedOnPod                     // a pod failed a request that another local pod then served
 	Interrupted                     // a pod broke off a response, and no other could finish it
 )
 
-// patternWithin is the longest interval between two failures of a pod that makes them a pattern.
-const patternWithin = time.Minute
+const (
+	// patternWithin is the longest interval between two failures of a pod that makes them a pattern.
+	patternWithin = time.Minute
+
+	// servesNobody is how long no response must begin before a canary that has never succeeded is believed. Until
+	// then, the model may just reject canaries.
+	servesNobody = 5 * time.Second
+)
 
 // health is the state from which a model is judged to be failing in this region.
 type health struct {
-	evidence  evidence
-	breaker   breaker
-	generates bool             // the model has generated text, so a canary is a valid request
-	diverted  regions.Permille // carries the fraction of a request between calls of Diverts
+	evidence    evidence
+	breaker     breaker
+	canaryValid bool             // a canary has succeeded, so one that fails is not an invalid request
+	diverted    regions.Permille // carries the fraction of a request between calls of Diverts
 
 	failedCanaries int       // consecutive
 	suspected      bool      // a canary is wanted
@@ -72,6 +79,12 @@ func (l *Lease) Testify(now time.Time, req *regions.Request, result Evidence) {
 	p, m := l.pool, l.backend.model
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if result == FailedOnPod {
+		l.backend.blamed = now
+		if !m.mostPodsBlamed(now) {
+			return // outlier detection deals with a few bad pods
+		}
+	}
 	if result == Served {
 		m.health.evidence.add(testimony{by: by, at: now, result: result})
 		return
@@ -82,6 +95,20 @@ func (l *Lease) Testify(now time.Time, req *regions.Request, result Evidence) {
 		m.health.evidence.add(testimony{by: by, at: now, result: result})
 		p.judgeLocked(now, m)
 	}
+}
+
+// mostPodsBlamed reports whether over half of the pods have recently failed a request that another pod served.
+func (m *model) mostPodsBlamed(now time.Time) bool {
+	blamed, taking := 0, 0
+	for _, s := range m.backends {
+		if s.listed && s.probed.Takes() {
+			taking++
+			if now.Sub(s.blamed) < evidenceFor {
+				blamed++
+			}
+		}
+	}
+	return 2*blamed > taking
 }
 
 // witnessOf identifies who controls a request: the region that forwarded it, or else its API key, or else
@@ -96,7 +123,9 @@ func witnessOf(req *regions.Request) witness {
 
 // judgeLocked opens the model's breaker if the evidence calls for it.
 func (p *Pool) judgeLocked(now time.Time, m *model) {
-	if h := &m.health; !h.breaker.open && h.evidence.failing(now, h.generates, h.suspected) {
+	h := &m.health
+	trustCanary := h.canaryValid || now.Sub(h.lastStart) >= servesNobody
+	if !h.breaker.open && h.evidence.failing(now, trustCanary, h.suspected) {
 		p.tripLocked(now, m, "errors")
 	}
 }
@@ -136,6 +165,16 @@ func (p *Pool) tickHealthLocked(now time.Time, m *model, passed time.Duration) {
 // a response. The second rule spares a quiet region from losing one request to each pod.
 func (h *health) stalled() bool {
 	return h.stalledPods > 0 && h.stalledPods >= h.takingPods || min(h.stalledPods, h.newStalls) >= 2
+}
+
+// Suspect has a canary check a model, because another agent of the region finds it failing. An agent with few
+// requests would otherwise lose some of them to find out.
+func (p *Pool) Suspect(name regions.ModelName) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if m := p.models[name]; m != nil {
+		m.health.suspected = true
+	}
 }
 
 // Diverts reports whether a new request should go to another region if one can take it, because the model

@@ -85,7 +85,6 @@ func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 		m.ttft.Add(now, ttft, o.HalfLife)
 		m.speed.add(now, l.speedPoint(ttft))
 	}
-	m.health.generates = true
 	l.recordFirstByte(now, ttft, o.pace(now, m.baseline.ttftFor(cmp.Or(l.uncached, prompt)), l.ownShare(ttft)))
 }
 

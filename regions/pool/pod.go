@@ -59,6 +59,7 @@ type backend struct {
 
 	stall    stall
 	failures failures
+	blamed   time.Time // when the pod last failed a request that another pod then served
 
 	slotless int // requests that take no slot
 	claimed  uint64

@@ -29,6 +29,10 @@ const (
 	slowerThanUsual regions.Permille = 1500
 	becomesUsual                     = time.Hour
 
+	// settledAfter is how long a curve must last to become the usual one. A slowdown arrives in several steps,
+	// none of which need be large.
+	settledAfter = time.Minute
+
 	// A curve expires after longestCurveLife without a sample, so that a region that has lost all its clients
 	// is tried again. A slowdown expires after four times as long as it was observed, and no sooner than
 	// shortestCurveLife.
@@ -40,7 +44,8 @@ const (
 type speed struct {
 	samples   []speedSample // oldest first
 	published regions.TTFTCurve
-	usual     regions.TTFTCurve // the last published curve that was no slowdown
+	changed   time.Time         // when it was published
+	usual     regions.TTFTCurve // the last settled curve that was no slowdown
 	slowSince time.Time         // when the current slowdown began, or zero
 }
 
@@ -101,13 +106,16 @@ func (s *speed) update(now time.Time, late []regions.TTFTPoint) {
 		return
 	}
 	if curve := fitCurve(points); differ(&curve, &s.published) {
-		s.published = curve
+		s.published, s.changed = curve, now
 	}
-	switch {
-	case !exceeds(&s.published, &s.usual, slowerThanUsual), !s.slowSince.IsZero() && now.Sub(s.slowSince) > becomesUsual:
-		s.usual, s.slowSince = s.published, time.Time{}
-	case s.slowSince.IsZero():
+	if !exceeds(&s.published, &s.usual, slowerThanUsual) {
+		s.slowSince = time.Time{}
+	} else if s.slowSince.IsZero() {
 		s.slowSince = now
+	}
+	settled := now.Sub(s.changed) > settledAfter && (s.slowSince.IsZero() || now.Sub(s.slowSince) > becomesUsual)
+	if settled || s.usual == (regions.TTFTCurve{}) {
+		s.usual, s.slowSince = s.published, time.Time{}
 	}
 }
 

@@ -16,8 +16,7 @@ const (
 	// speed. It is about 2,000 tokens, which the slowest GPUs in use achieve.
 	assumedPrefill = 8000
 
-	// Responses that are not streamed are overdue after overdueFactor times the usual service time, or after
-	// unknownService if there is none yet.
+	// unknownService is when responses that are not streamed are overdue, until the usual service time is known.
 	unknownService = time.Minute
 )
 
@@ -94,7 +93,8 @@ func (s *backend) overdue() bool {
 	if usual == 0 {
 		return s.stall.silent >= unknownService
 	}
-	return s.stall.silent >= suspectSilence+CanaryTimeout+overdueFactor*usual
+	// The more requests are running, the sooner one of them should end.
+	return s.stall.silent >= max(suspectSilence+CanaryTimeout, usual+(overdueFactor-1)*usual/time.Duration(max(1, s.inFlight)))
 }
 
 // explainsSilence reports whether the pod's work could keep a healthy pod from answering a canary: long

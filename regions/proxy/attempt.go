@@ -72,7 +72,7 @@ type attempt struct {
 	// aborted means that the connection was lost in a way that may be the engine's rejection of the
 	// request; see mayBeRejected.
 	aborted bool
-	noPort  bool // no pod in the peer region serves the request's API
+	noPort  bool // the peer region cannot serve this request, as when it lacks the API
 	resent  bool // the request was also written to an earlier connection
 
 	// These fields are used for pods that keep working after a disconnect; see
@@ -221,11 +221,20 @@ func (a *attempt) checkResponse(res *http.Response) error {
 	case a.dest.Region != nil && res.Header.Get(NotStartedHeader) != "":
 		a.noPort = res.Header.Get(ReasonHeader) == pool.NoPort.String()
 		return errNoRoom
+	case a.dest.Region != nil && rejectedByGateway(res) && a.x.proxy.opts.Pool.Takes(a.x.req.Model):
+		// The peer lacks the model, or has other limits. The local pods may still serve the request.
+		a.noPort = true
+		return errNoRoom
 	case a.x.req.Frontend == regions.GRPC:
 		return a.checkGRPCResponse(res)
 	default:
 		return nil
 	}
+}
+
+// rejectedByGateway reports whether a peer's gateway, and not its pod, has rejected the request as invalid.
+func rejectedByGateway(res *http.Response) bool {
+	return res.StatusCode >= http.StatusBadRequest && res.StatusCode < http.StatusInternalServerError && res.Header.Get(ReasonHeader) != ""
 }
 
 // onBodyProgress restarts the stall watchdog as the request body is sent. On a

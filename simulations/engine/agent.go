@@ -202,6 +202,7 @@ func (a *agent) publish() {
 // region report.
 func (a *agent) status(now time.Time) *regions.Status {
 	models := a.pool.Models(now, a.queues.Waiting())
+	a.shareSuspicions(models)
 	if a.region.spec.Autoscale != nil {
 		a.facts = scale.NewFacts(now, true, models, scale.Traffic{
 			Refused: a.queues.Refused(now), SpilledIn: a.guests.Counts(), SpilledOut: a.spill.Out(), Diverted: a.spill.Diverted(now), PodSize: a.pool.PodSize,

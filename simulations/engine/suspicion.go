@@ -35,6 +35,18 @@ func (a *agent) checkSuspicions() {
 	}
 }
 
+// shareSuspicions puts the models that this agent finds failing under suspicion at all agents of the region.
+func (a *agent) shareSuspicions(models []regions.ModelStatus) {
+	for i := range models {
+		if models[i].Failing != regions.Whole {
+			continue
+		}
+		for _, other := range a.region.agents {
+			other.pool.Suspect(models[i].Name)
+		}
+	}
+}
+
 // markProgress tells the pool if the pod has sent the agent a token since the last call. Tokens are not events, so
 // it looks at the oldest running stream: a pod's streams advance together.
 func (a *agent) markProgress(p *pod) {

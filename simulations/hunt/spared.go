@@ -9,17 +9,25 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// leaveWithin is how long a region whose pods fail or stall may go on costing requests.
+// leaveWithin is how long a region whose pods fail or stall may go on costing requests. It counts from the
+// first request that meets the fault, since a region without requests cannot know of it.
 const leaveWithin = 20 * time.Second
 
 // harm checks the Spared invariant.
 type harm struct {
 	*watcher
-	faulty map[uint64]*simulations.Fault // by request: the fault that returned it an error
+	met    map[faultOfModel]time.Duration // when a request first met the fault
+	faulty map[uint64]*simulations.Fault  // by request: the fault that returned it an error
+}
+
+type faultOfModel struct {
+	fault *simulations.Fault
+	model regions.ModelName
 }
 
 func (h *harm) begin(w *watcher) {
 	h.watcher, h.faulty = w, map[uint64]*simulations.Fault{}
+	h.met = map[faultOfModel]time.Duration{}
 }
 
 // harmed handles a request that reached a faulty pod. A stall costs it time at least. An error costs nothing if
@@ -54,8 +62,14 @@ func (h *harm) overdue(x engine.Harm, arrived time.Duration) *simulations.Fault 
 	for i := range h.drill.Timeline {
 		f := &h.drill.Timeline[i]
 		whole := f.Do == kind && f.Region == x.Region && f.Pods == 0 && (f.Model == "" || f.Model == x.Model)
-		lasts := f.For == 0 || arrived < f.At+f.For
-		if whole && lasts && arrived >= f.At+leaveWithin && h.canLeave(x.Region, x.Model) {
+		if now := h.world.Now(); !whole || now < f.At || f.For > 0 && now >= f.At+f.For {
+			continue
+		}
+		key := faultOfModel{f, x.Model}
+		if _, met := h.met[key]; !met {
+			h.met[key] = h.world.Now()
+		}
+		if arrived >= h.met[key]+leaveWithin && h.canLeave(x.Region, x.Model) {
 			return f
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -19,7 +20,7 @@ var _ healthJudge = (*pool.Pool)(nil)
 type failover struct {
 	leaves  bool // the request stalled, and should not try another local pod
 	crossed bool // it was retried across regions after an error
-	served  bool // its success on a local pod is recorded
+	served  bool // its success is recorded
 
 	// failedOn is the pod that last failed the request, until the result is recorded, and result is what that
 	// failure shows if no other region serves the request.
@@ -34,10 +35,22 @@ func (s *Search) mayLeave() bool {
 	return judges && s.Places.Spill != nil && req.From == "" && !req.Aside && !pool.Pinned(*req)
 }
 
-// divert tries to lease a peer region before any local pod, if those are likely to fail the request.
-func (s *Search) divert(now time.Time) bool {
+// lastChance is how long before its deadline a request stops waiting for another region, and tries a failing pod.
+const lastChance = time.Second
+
+// divert tries to lease a peer region instead of a local pod that is likely to fail the request. If the peers are
+// full, the request waits for them only while no local pod works at all. decided is false if the search should go
+// on with the local pods.
+func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 	judge, ok := s.Places.Pool.(healthJudge)
-	return ok && s.mayLeave() && s.spills < spillTries && (s.leaves || judge.Diverts(now, s.Request.Model)) && s.spill(now, true)
+	if !ok || !s.mayLeave() || !s.leaves && !judge.Diverts(now, s.Request.Model) {
+		return admit.Pass, false
+	}
+	waits := s.deadline.Sub(now) > lastChance && !judge.Working(now, s.Request.Model)
+	if (waits || s.spills < spillTries) && s.spill(now, true) {
+		return admit.Done, true
+	}
+	return admit.Pass, waits && s.CanSpill(now)
 }
 
 // AfterError decides where to retry a request that got an error at failed. first means that this is the
@@ -98,20 +111,21 @@ func (s *Search) Failed(at Place, end regions.End, output bool) {
 	}
 }
 
-// Served records that a destination has begun a valid response. If it is another region, an earlier failure here
-// was not the request's fault.
+// Served records that a destination has begun a valid response. An earlier error was then not the request's fault.
 func (s *Search) Served(now time.Time, at Place) {
-	switch {
-	case at.Pod != nil && !s.served:
-		s.served = true
-		at.Pod.Testify(now, s.Request, pool.Served)
-	case at.Pod == nil && s.result == pool.Erred:
+	switch erred := s.failedOn != nil && s.result == pool.Erred; {
+	case erred && at.Pod == nil:
 		s.result = pool.FailedHere
-		fallthrough
-	case at.Pod == nil:
-		s.End(now)
+	case erred:
+		s.result = pool.FailedOnPod
+	case at.Pod != nil:
+		s.failedOn = nil // a response that was resumed in this region is no failure of the region
 	}
-	s.failedOn = nil
+	if at.Pod != nil && s.failedOn == nil && !s.served {
+		at.Pod.Testify(now, s.Request, pool.Served)
+	}
+	s.served = true
+	s.End(now)
 }
 
 // End records the failure that the request ended with, if any. Call it when the request is over.

@@ -75,8 +75,8 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	if s.leaves && req.From != "" {
 		return s.refuse(pool.NoPod)
 	}
-	if s.divert(now) {
-		return admit.Done
+	if verdict, decided := s.divert(now); decided {
+		return verdict
 	}
 	refusal := s.claim(now)
 	if refusal == pool.Claimed {

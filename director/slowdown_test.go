@@ -1,0 +1,101 @@
+package director
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/director/policy"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// taking returns an idle model whose prompts of the given size take that many milliseconds.
+func taking(bytes uint32, ms regions.Micros) regions.ModelStatus {
+	m := model("llama", 100, 5, 0)
+	if ms > 0 {
+		m.Curve = regions.TTFTCurve{{Bytes: bytes, TTFT: ms * 1000}}
+	}
+	return m
+}
+
+func usually(m regions.ModelStatus, ms regions.Micros) regions.ModelStatus {
+	m.UsualTTFT = ms * 1000
+	return m
+}
+
+func TestSlowdown(t *testing.T) {
+	unknown := taking(0, 0)
+	for _, c := range []struct {
+		name    string
+		a, b, c regions.ModelStatus
+		want    regions.Micros // of a, in milliseconds
+	}{
+		{"slower", taking(4000, 900), taking(4000, 150), taking(4000, 150), 750},
+		{"slower than the only other", taking(4000, 900), taking(4000, 150), unknown, 750},
+		{"busier", taking(4000, 220), taking(4000, 150), unknown, 0},
+		{"between busier and slower", taking(4000, 700), taking(4000, 400), unknown, 150},
+		{"one decoding step slower", taking(100, 60), taking(100, 15), unknown, 0},
+		{"longer prompts", taking(16_000, 600), taking(4000, 150), unknown, 0},
+		{"much longer prompts", taking(400_000, 30_000), taking(4000, 150), unknown, 0},
+		{"slower than before, beside idle regions", usually(taking(4000, 900), 150), unknown, unknown, 750},
+		{"slower than before, like all", usually(taking(4000, 900), 150), taking(4000, 900), unknown, 0},
+		{"one region claims to be instant", taking(4000, 900), taking(4000, 1), taking(4000, 900), 100},
+		{"two regions have slowed down", usually(taking(4000, 900), 150), taking(4000, 150), taking(4000, 900), 750},
+	} {
+		table := newWorld().region("a", 0, c.a).region("b", 5, c.b).region("c", 9, c.c).plan(epoch)
+		if got := table.Supply("a", "llama").Slowdown / 1000; got != c.want {
+			t.Errorf("%s: the slowdown is %d ms, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestSlowRegionKeepsTrialsAndFarClients(t *testing.T) {
+	table := newWorld().region("a", 0, taking(4000, 120)).region("b", 9, taking(4000, 55)).plan(epoch)
+	for cell, want := range map[int]int{0: 256, 1: 256, 2: 4, 4: 4, 5: 0} { // a is 65 ms slower, and a step is 10 ms
+		if got := share(table, "llama", cell, "a"); got != want {
+			t.Errorf("cell %d: a has %d buckets, want %d", cell, got, want)
+		}
+	}
+	d, _ := Decide(table, "llama", client(3, 0))
+	if got := d.Candidates; !strings.Contains(got[0].Reason, "a, takes 65 ms longer") || got[1].Slowdown != 65_000 || got[1].TTFT != 120_000 {
+		t.Errorf("candidates: %+v", got)
+	}
+}
+
+func TestFastRegionTakesOnlyWhatFits(t *testing.T) {
+	slow, fast := taking(4000, 900), taking(4000, 150)
+	slow.InFlight, fast.InFlight = 60, 60
+	table := newWorld().region("a", 0, slow).region("b", 9, fast).plan(epoch)
+	if got := table.Supply("b", "llama"); got.Given > got.Target() || got.Given < regions.Slots(80) {
+		t.Errorf("the fast region gets %d milli-slots, want its target of %d", got.Given, got.Target())
+	}
+}
+
+func TestOnlyLatencyPoliciesFollowSlowdowns(t *testing.T) {
+	for kind, want := range map[policy.Kind]int{policy.Latency: 4, policy.Geoproximity: 256, policy.Geo: 256, policy.Failover: 256} {
+		choices := []policy.Choice{{Region: "a"}, {Region: "b"}}
+		if kind == policy.Geo {
+			choices[0].Places = []string{"c0"}
+		}
+		tree, err := policy.Build([]policy.Policy{{Name: "p", Kind: kind, To: choices}}, "p")
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := newWorld().region("a", 0, taking(4000, 900)).region("b", 9, taking(4000, 150))
+		w.in.Hosts = []Host{{Label: "chat", Model: "llama", Policy: tree}}
+		if got := share(w.plan(epoch).At("chat"), "llama", 0, "a"); got != want {
+			t.Errorf("%s: the slow region has %d buckets, want %d", kind, got, want)
+		}
+	}
+}
+
+func TestApexFollowsItsModels(t *testing.T) {
+	w := newWorld().region("a", 0, taking(4000, 900)).region("b", 9, taking(4000, 150))
+	w.in.Demand.Mix = map[regions.ModelName]int64{"llama": 100}
+	if got := share(w.plan(epoch), regions.Apex, 0, "a"); got != 4 {
+		t.Errorf("the slow region has %d buckets of the apex, want 4", got)
+	}
+	w.status("a").Models[0] = failingModel(100, 5, regions.Whole)
+	if got := share(w.plan(epoch), regions.Apex, 0, "a"); got != 0 {
+		t.Errorf("the failing region has %d buckets of the apex, want 0", got)
+	}
+}

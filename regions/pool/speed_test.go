@@ -1,0 +1,76 @@
+package pool_test
+
+import (
+	"math"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// streamFor serves four streams a second with noisy times to first token, and returns how often the published
+// curve changed. Prompt sizes are lognormal around median, and slower multiplies the time per byte.
+func (r *region) streamFor(d time.Duration, rng *rand.Rand, median, slower float64) (changes int) {
+	for end := r.now.Add(d); r.now.Before(end); {
+		before, bytes := r.status().Curve, median*math.Exp(rng.NormFloat64())
+		r.serve(int(bytes), time.Duration(slower*(bytes*25+20_000)*math.Exp(0.2*rng.NormFloat64()))*time.Microsecond)
+		r.wait(250 * time.Millisecond)
+		if r.status().Curve != before {
+			changes++
+		}
+	}
+	return changes
+}
+
+func ratio(a, b regions.TTFTCurve) float64 {
+	own, theirs := a.Versus(&b)
+	return float64(own) / float64(theirs)
+}
+
+func TestCurveIsSteadyAndFollowsASlowdown(t *testing.T) {
+	r, rng := newRegion(t, "a=llama:8"), rand.New(rand.NewPCG(1, 2))
+	r.streamFor(time.Minute, rng, 4000, 1)
+	if changes := r.streamFor(10*time.Minute, rng, 4000, 1); changes > 3 {
+		t.Errorf("the curve changed %d times at a steady speed", changes)
+	}
+	usual := r.status()
+	r.streamFor(10*time.Second, rng, 4000, 4)
+	slow := r.status()
+	if got := ratio(slow.Curve, usual.Curve); got < 2 || got > 6 {
+		t.Errorf("the curve is %.1f times slower after 10 s, want 4 within the noise and the hysteresis", got)
+	}
+	if usual.UsualTTFT != 0 || slow.UsualTTFT == 0 || 2*slow.UsualTTFT > slow.Curve.Mean() {
+		t.Errorf("the usual TTFT is %d before and %d during the slowdown to %d", usual.UsualTTFT, slow.UsualTTFT, slow.Curve.Mean())
+	}
+	r.wait(2*time.Minute + time.Second)
+	if got := r.status().Curve; got != (regions.TTFTCurve{}) {
+		t.Errorf("a brief slowdown is still reported after two minutes without requests: %v", got)
+	}
+}
+
+func TestLongPromptsDoNotRaiseTheCurve(t *testing.T) {
+	rng := rand.New(rand.NewPCG(3, 4))
+	short := newRegion(t, "a=llama:8")
+	short.streamFor(time.Minute, rng, 2000, 1)
+	for _, median := range []float64{4000, 8000, 16_000, 200_000} {
+		long := newRegion(t, "a=llama:8")
+		long.streamFor(time.Minute, rng, median, 1)
+		if got := ratio(long.status().Curve, short.status().Curve); got > 1.5 {
+			t.Errorf("with prompts of %g bytes, an equal pod seems %.1f times slower", median, got)
+		}
+	}
+}
+
+func TestLateTokensCountBeforeTheyArrive(t *testing.T) {
+	r := newRegion(t, "a=llama:64")
+	r.streamFor(time.Minute, rand.New(rand.NewPCG(5, 6)), 4000, 1)
+	usual := r.status().Curve
+	for range 8 {
+		r.start(regions.Request{Streams: true, PromptBytes: 4000}).Progress().Mark()
+		r.wait(2 * time.Second)
+	}
+	if got := ratio(r.status().Curve, usual); got < 5 {
+		t.Errorf("the curve is %.1f times slower while no first token comes, want at least 5", got)
+	}
+}

@@ -1,0 +1,116 @@
+package pool_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// timeToStall waits until a pod is found stalled, but no longer than limit. each runs every second.
+func (r *region) timeToStall(limit time.Duration, each func()) time.Duration {
+	began := r.now
+	for len(r.pool.Stalls()) == 0 && r.now.Sub(began) < limit {
+		each()
+		r.wait(time.Second)
+	}
+	return r.now.Sub(began)
+}
+
+func TestStallDetection(t *testing.T) {
+	const never = 5 * time.Minute
+	stream, whole := regions.Request{Streams: true, PromptBytes: 1000}, regions.Request{PromptBytes: 1000}
+	for _, c := range []struct {
+		name     string
+		requests []regions.Request // the pod has two slots
+		tokens   bool
+		canary   regions.Sight
+		want     time.Duration
+	}{
+		{"a stream gets no token", []regions.Request{stream}, false, regions.SawTimeout, 7 * time.Second},
+		{"streams that take all slots get no token", []regions.Request{stream, stream}, false, regions.SawTimeout, 7 * time.Second},
+		{"a whole response does not come", []regions.Request{whole}, false, regions.SawTimeout, 7 * time.Second},
+		{"a whole response is just long", []regions.Request{whole}, false, regions.SawReady, never},
+		{"a stream gets tokens while canaries would queue", []regions.Request{stream}, true, regions.SawTimeout, never},
+		{"whole responses take all slots", []regions.Request{whole, whole}, false, regions.SawTimeout, 12 * time.Second},
+		{"a huge prompt is read", []regions.Request{{Streams: true, PromptBytes: 200_000}}, false, regions.SawTimeout, 62 * time.Second},
+		{"canaries cannot tell", []regions.Request{whole}, false, 0, 15 * time.Second},
+		{"the pod is idle", nil, false, regions.SawTimeout, never},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newRegion(t, "a=llama:2")
+			first := r.start(stream)
+			first.Began(r.now, 100*time.Millisecond, 1000)
+			first.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: 100 * time.Millisecond, Took: 5 * time.Second, Parts: true})
+			r.wait(time.Second)
+			r.canariesGet(c.canary)
+			var last *pool.Lease
+			for _, req := range c.requests {
+				last = r.start(req)
+			}
+			got := r.timeToStall(never, func() {
+				if c.tokens {
+					last.Progress().Mark()
+				}
+			})
+			if got != c.want {
+				t.Errorf("stalled after %s, want %s", got, c.want)
+			}
+			if (c.tokens || last == nil) && r.canaries > 0 {
+				t.Errorf("sent %d canaries without suspicion", r.canaries)
+			}
+		})
+	}
+}
+
+func TestOneStalledPodIsFenced(t *testing.T) {
+	r := newRegion(t, "a=llama:2 b=llama:2")
+	stuck := r.start(regions.Request{Streams: true})
+	r.canary = func(pod regions.PodID) regions.Sight {
+		if pod == stuck.Pod().ID {
+			return regions.SawTimeout
+		}
+		return regions.SawReady
+	}
+	r.wait(time.Minute)
+	if got := r.pool.Stalls(); len(got) != 1 || got[0].Pod != stuck.Pod().ID || !got[0].Others {
+		t.Fatalf("stalls: %+v", got)
+	}
+	if s := r.status(); s.Failing != 0 || s.Slots != regions.Slots(2) || s.Pods.Ejected != 1 {
+		t.Errorf("status: %+v; want the other pod's slots, and the model not failing", s)
+	}
+	for range 2 {
+		if l := r.start(regions.Request{}); l.Pod().ID == stuck.Pod().ID {
+			t.Error("the stalled pod got a request")
+		}
+	}
+	if _, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama"}); refusal != pool.Full {
+		t.Errorf("with the other pod full: %v", refusal)
+	}
+	r.start(regions.Request{Pods: []regions.PodID{stuck.Pod().ID}}) // its state is nowhere else
+
+	stuck.Progress().Mark()
+	r.wait(time.Second)
+	if s := r.status(); s.Slots != regions.Slots(4) {
+		t.Errorf("%d milli-slots after the pod sent a token, want all", s.Slots)
+	}
+}
+
+func TestQuietRegionStallsAsAWhole(t *testing.T) {
+	r := newRegion(t, "a=llama:2 b=llama:2 c=llama:2 d=llama:2")
+	r.canariesGet(regions.SawTimeout)
+	r.start(regions.Request{Streams: true})
+	if !r.failsWithin(12*time.Second, func(int) {}) {
+		t.Fatal("the model is not failing")
+	}
+	r.wait(5 * time.Minute)
+	if r.status().Failing != regions.Whole {
+		t.Error("the model recovers while it is stalled")
+	}
+	r.start(regions.Request{}) // a request with nowhere else to go still gets a pod
+	r.canariesGet(regions.SawReady)
+	if took := r.timeToRecovery(); took > 10*time.Second {
+		t.Errorf("recovery began %s after the repair", took)
+	}
+}
