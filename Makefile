@@ -198,7 +198,7 @@ test-engines: build ## compare real SDKs on llama-server and Triton, direct and 
 	.tools/engines/latest/bin/python $(ENGINES)/suite.py $(ARGS)
 
 .PHONY: demo-real
-demo-real: build ## chat with a real model in three regions while a pod and a region are killed
+demo-real: build ## chat with a real model in three regions while one region fails, stalls and is killed
 	$(ENGINES)/setup demo
 	.tools/engines/latest/bin/python $(ENGINES)/demo.py $(ARGS)
 

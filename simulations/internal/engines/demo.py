@@ -1,4 +1,4 @@
-"""Streams chats from three regions of llama-server while a pod and then a region are killed."""
+"""Streams chats from three regions of llama-server while one region fails, stalls and is killed."""
 
 import argparse
 import time
@@ -12,7 +12,8 @@ import dns.resolver
 import openai
 
 import resolver
-from fleet import HTTP_PORT, ROOT, TTL, ZONE, Failure, Fleet, get_json, http_url, open_fleet
+from breakable import Fault, Relay
+from fleet import HTTP_PORT, POD_PORT, ROOT, TTL, ZONE, Failure, Fleet, get_json, http_url, open_fleet
 
 MODEL = "smol"
 REGIONS = {"eu-west": "aws/eu-west-1", "us-east": "aws/us-east-1", "ap-northeast": "aws/ap-northeast-1"}
@@ -21,6 +22,10 @@ REDIRECTOR = f"route.{ZONE}"
 QUESTION = "Explain in two sentences how a compass works."
 KILL_AFTER_CHUNKS = 8
 FAILOVER_SECONDS = 3 + TTL
+HOME = "eu-west"  # the client's nearest region
+SERVED_AGAIN_SECONDS = {Fault.ERRORS: 10, Fault.STALL: 20}
+LEAVE_SECONDS = 30
+RETURN_SECONDS = 60
 # llama.cpp rounds differently in a batch of prompt tokens than when it generates them one
 # at a time. Without batches, a correctly resumed answer equals the uninterrupted one.
 UNBATCHED = ("--ubatch-size", "1")
@@ -74,18 +79,23 @@ def stream_chat(client: openai.OpenAI, interrupt: Callable[[], None] = lambda: N
     return Answer(chunks, region, bool(response.history))
 
 
-def start(fleet: Fleet) -> dict[str, str]:
-    """Starts the fleet and returns the URL of each pod by name."""
+def start(fleet: Fleet) -> tuple[dict[str, str], list[Relay]]:
+    """Starts the fleet. Returns the URL of each pod by name, and the relays in front of the pods of HOME."""
     print("Starting two directors and three regions of SmolLM2-135M-Instruct. The client is in Ireland.")
     fleet.start_directors(2, scheme="http", port=HTTP_PORT)
     urls: dict[str, str] = {}
+    relays: list[Relay] = []
     for subnet, (region, location) in enumerate(REGIONS.items(), 1):
         pods = [fleet.start_llama(f"{region}-pod-{n}", fleet.host(subnet, 10 + n), MODEL, *UNBATCHED) for n in (1, 2)]
-        fleet.start_region(region, location, [fleet.host(subnet, 1)], pods)
         urls |= {pod["name"]: f"http://{pod['openai']}" for pod in pods}
+        if region == HOME:
+            for n, pod in enumerate(pods, 1):
+                relays.append(Relay((fleet.host(subnet, 20 + n), POD_PORT), (fleet.host(subnet, 10 + n), POD_PORT)))
+                pod["openai"] = f"{fleet.host(subnet, 20 + n)}:{POD_PORT}"
+        fleet.start_region(region, location, [fleet.host(subnet, 1)], pods)
         print(f"   {region:<13} gateway {fleet.host(subnet, 1)}, two llama-servers", flush=True)
     fleet.wait_for_routes(MODEL, len(REGIONS))
-    return urls
+    return urls, relays
 
 
 def check_key_required(host: str) -> None:
@@ -109,13 +119,48 @@ def kill_pod(fleet: Fleet, pods: dict[str, str], client: openai.OpenAI, expected
     print("   Another pod completed the text. It equals the uninterrupted answer.")
 
 
+def ask(client: openai.OpenAI) -> str:
+    """Requests one token and returns the region that generated it."""
+    with create_chat(client, 1) as stream:
+        check(list(stream)[-1].choices[0].finish_reason == "length", "the stream has no ending")
+        return str(stream.response.headers["Rhumb-Region"])
+
+
+def resolves_home(fleet: Fleet, names: dns.resolver.Resolver) -> bool:
+    names.cache.flush()
+    return str(names.resolve(f"{DNS_NAME}.", "A")[0].address) == fleet.host(1 + list(REGIONS).index(HOME), 1)
+
+
+def break_inference(
+    fleet: Fleet, names: dns.resolver.Resolver, relays: list[Relay], client: openai.OpenAI, fault: Fault
+) -> None:
+    """Breaks the pods of HOME and repairs them, while the client sends one request after another."""
+    for relay in relays:
+        relay.fault = fault
+    broken, limit = time.monotonic(), SERVED_AGAIN_SECONDS[fault]
+    region = ask(client)
+    seconds = time.monotonic() - broken
+    check(region != HOME and seconds <= limit, f"{region} served the first request after {seconds:.1f} s")
+    print(f"   The next request is served by {region} after {seconds:.1f} s (limit: {limit} s).", flush=True)
+    while resolves_home(fleet, names):
+        check(time.monotonic() - broken <= LEAVE_SECONDS, f"DNS still answers with {HOME} after {LEAVE_SECONDS} s")
+        ask(client)
+    print(f"   DNS leaves {HOME} after {time.monotonic() - broken:.1f} s. No request has failed.", flush=True)
+
+    for relay in relays:
+        relay.fault = None
+    repaired, in_a_row = time.monotonic(), 0
+    while in_a_row < 5 or not resolves_home(fleet, names):
+        check(time.monotonic() - repaired <= RETURN_SECONDS, f"the client is not back after {RETURN_SECONDS} s")
+        in_a_row = in_a_row + 1 if ask(client) == HOME else 0
+    print(f"   {time.monotonic() - repaired:.1f} s after the repair, {HOME} serves every request again.", flush=True)
+
+
 def measure_failover(client: openai.OpenAI, killed: float) -> tuple[float, str]:
     """Returns the seconds from killed until the first successful request was sent, and its region."""
     while (elapsed := time.monotonic() - killed) <= FAILOVER_SECONDS:
         try:
-            with create_chat(client, 1) as stream:
-                check(list(stream)[-1].choices[0].finish_reason == "length", "the stream has no ending")
-                return elapsed, stream.response.headers["Rhumb-Region"]
+            return elapsed, ask(client)
         except openai.APIConnectionError:
             time.sleep(0.1)
     raise Failure(f"requests to {client.base_url} still fail {FAILOVER_SECONDS} s after the region was killed")
@@ -149,7 +194,7 @@ def kill_region(fleet: Fleet, names: dns.resolver.Resolver, clients: dict[str, o
 
 
 def run(fleet: Fleet) -> None:
-    pods = start(fleet)
+    pods, relays = start(fleet)
     names = resolver.install(fleet.directors)
     by_name, by_redirect = connect(DNS_NAME, fleet.key), connect(REDIRECTOR, fleet.key)
     print(f'\nopenai {openai.__version__}, with an API key, asks: "{QUESTION}"')
@@ -166,10 +211,14 @@ def run(fleet: Fleet) -> None:
     check(answer.chunks == expected.chunks, "the text differs from the answer by DNS name")
     check_key_required(REDIRECTOR)
 
-    print("\n3. A pod is killed in the middle of its answer")
+    for step, fault in enumerate(Fault, 3):
+        print(f"\n{step}. The pods of {HOME} pass their health checks, but {fault.value} to inference requests")
+        break_inference(fleet, names, relays, by_name, fault)
+
+    print("\n5. A pod is killed in the middle of its answer")
     kill_pod(fleet, pods, by_name, expected)
 
-    print("\n4. The client's region is killed")
+    print("\n6. The client's region is killed")
     kill_region(fleet, names, {"DNS name": by_name, "redirect": by_redirect})
 
 
