@@ -125,6 +125,7 @@ func (r release) baseline(t *testing.T, name string, observe func(*testing.T, *f
 		slices.Sort(got)
 		if *writeBaselines {
 			writeFile(file, []byte(strings.Join(slices.Compact(got), "\n")+"\n"))
+			return
 		}
 		for want := range strings.SplitSeq(strings.TrimSpace(string(readFile(file))), "\n") {
 			if slices.Contains(got, cmp.Or(changedDefaults[want], want)) {

@@ -3,8 +3,6 @@ package usagefile
 import (
 	"flag"
 	"os"
-	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -27,45 +25,17 @@ var releasedRecord = usage.Record{
 var releasedSpill = usage.Record{Time: releasedRecord.Time, Outcome: usage.Served, SpilledFrom: "ap"}
 
 // TestWriteFixtures leaves one request only in the saved totals, and two records only in the current file.
+// This file must also compile in each release.
 func TestWriteFixtures(t *testing.T) {
 	if *fixtureDir == "" {
 		t.Skip("run by cmd/internal/compat/regenerate")
 	}
 	f := open(t, *fixtureDir, 0)
 	f.Add(&releasedRecord)
+	f.stale = true // forces a rotation
 	must(t, f.flush())
-	must(t, f.rotate(f.ledger.All()))
 	must(t, os.Remove(f.rotatedPath(1)))
 	f.Add(&releasedRecord)
 	f.Add(&releasedSpill)
 	must(t, f.Close())
-}
-
-func TestReleasedFilesOpen(t *testing.T) {
-	releases, err := os.ReadDir("testdata/released")
-	must(t, err)
-	for _, release := range releases {
-		t.Run(release.Name(), func(t *testing.T) {
-			dir := t.TempDir()
-			must(t, os.CopyFS(dir, os.DirFS(filepath.Join("testdata/released", release.Name()))))
-			f := open(t, dir, 2)
-			want := []usage.Row{{
-				Day: "2024-01-01", Key: "key", Model: "llama", Region: "eu",
-				Requests: 2, Input: 200, Cached: 40, Output: 14, Estimated: 214,
-			}}
-			if got := f.ledger.All().Rows; !slices.Equal(got, want) {
-				t.Errorf("totals = %+v, want %+v", got, want)
-			}
-
-			in, err := os.Open(f.opts.Path)
-			must(t, err)
-			defer in.Close()
-			var records []usage.Record
-			_, _, err = usage.ReadRecords(in, func(r *usage.Record) { records = append(records, *r) })
-			must(t, err)
-			if want := []usage.Record{releasedRecord, releasedSpill}; !slices.Equal(records, want) {
-				t.Errorf("records = %+v, want %+v", records, want)
-			}
-		})
-	}
 }
