@@ -23,7 +23,9 @@ func (o *ejectionLog) update(now time.Time, pods []pool.PodInfo) {
 		switch ejected := p.Why != ""; {
 		case ejected:
 			out[at] = true
-			if !o.ejected[at] {
+			if !o.ejected[at] && p.Until.IsZero() {
+				o.log.Warn("pod ejected", "pod", p.ID, "model", p.Model, "why", p.Why)
+			} else if !o.ejected[at] {
 				o.log.Warn("pod ejected", "pod", p.ID, "model", p.Model, "why", p.Why, "for", p.Until.Sub(now).Round(100*time.Millisecond))
 			}
 		case o.ejected[at]:

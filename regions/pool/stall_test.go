@@ -1,6 +1,7 @@
 package pool_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -79,6 +80,9 @@ func TestOneStalledPodIsFenced(t *testing.T) {
 	}
 	if s := r.status(); s.Failing != 0 || s.Slots != regions.Slots(2) || s.Pods.Ejected != 1 {
 		t.Errorf("status: %+v; want the other pod's slots, and the model not failing", s)
+	}
+	if got := show(r.pool); !strings.Contains(got, string(stuck.Pod().ID)+"/llama ejected") {
+		t.Errorf("pods: %s", got)
 	}
 	for range 2 {
 		if l := r.start(regions.Request{}); l.Pod().ID == stuck.Pod().ID {

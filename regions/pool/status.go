@@ -105,14 +105,13 @@ type PodInfo struct {
 	ID       regions.PodID
 	Model    regions.ModelName
 	State    regions.PodState
-	Why      string    // reason, if ejected by outlier detection
-	Until    time.Time // end of that ejection
+	Why      string    // reason, if ejected as an outlier or as stalled
+	Until    time.Time // end of an outlier's ejection
 	InFlight int       // this agent's requests for the model
 	Slots    int       // full capacity for the model, ignoring slow start
 	Source   regions.SlotsSource
 	Served   uint64 // completed requests
 	Failed   uint64 // failures attributed to the pod
-	Stalled  bool   `json:",omitempty"` // the pod passes its health checks but does not generate
 }
 
 // Lists reports whether the pool knows a model, regardless of pod health.
@@ -140,10 +139,13 @@ func (p *Pool) Pods() []PodInfo {
 		for _, s := range m.backends {
 			info := PodInfo{
 				ID: s.pod.id, Model: m.name, State: s.state(),
-				InFlight: s.inFlight, Slots: s.slots, Source: s.source, Served: s.served, Failed: s.failed, Stalled: s.stall.stalled,
+				InFlight: s.inFlight, Slots: s.slots, Source: s.source, Served: s.served, Failed: s.failed,
 			}
 			if info.State == regions.PodEjected && s.probed.Takes() {
 				info.Why, info.Until = s.why, s.outlier.Until()
+			}
+			if s.fenced() && info.State.Takes() {
+				info.State, info.Why = regions.PodEjected, "stalled: it passes health checks, but generates nothing"
 			}
 			out = append(out, info)
 		}

@@ -5,6 +5,7 @@
 //
 //   - proxy.go, exchange.go: the entry point and the per-request state.
 //   - retry.go: the retry loop. The rules and budgets are in package budget.
+//   - stall.go: moving requests off a pod that has stopped generating.
 //   - destination.go: queueing for a pod, or spilling over by one hop.
 //   - attempt.go, upstream.go, outcome.go: sending once, and reporting the outcome exactly once.
 //   - relay.go, headers.go: copying the response to the client.

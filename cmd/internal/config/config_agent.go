@@ -54,7 +54,7 @@ type Agent struct {
 
 // Probe configures synthetic inference probes.
 type Probe struct {
-	// Interval of one-token probes to pods with no recent successful request: 10s to 1h, or off.
+	// Interval of one-token probes to pods with no recent successful request: 10s to 1h, or off. Errors and stalls trigger such probes in any case.
 	Canary string `mapstructure:"canary" default:"off"`
 	// The probe's prompt.
 	CanaryText string `mapstructure:"canary_text" default:"Hello"`

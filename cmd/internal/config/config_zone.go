@@ -50,7 +50,7 @@ type ServiceName struct {
 	Name string `mapstructure:"name" case:"lower"`
 	// The model to route for. Empty uses the fleet's mix of models.
 	Model string `mapstructure:"model"`
-	// Routing policy, followed while regions have capacity. Empty routes by latency.
+	// Routing policy, followed while regions have capacity. Empty routes by time to first token.
 	Policy string `mapstructure:"policy"`
 	// The only regions that clients may be sent to. Empty allows all.
 	Only []string `mapstructure:"only"`
@@ -62,7 +62,7 @@ type ServiceName struct {
 type Policy struct {
 	// Unique name.
 	Name string `mapstructure:"name"`
-	// One of latency, geoproximity, geo, weighted or failover.
+	// One of latency (time to first token), geoproximity (network distance), geo, weighted or failover.
 	Kind string `mapstructure:"kind" case:"lower"`
 	// Targets, each a region or a policy.
 	To []Choice `mapstructure:"to"`

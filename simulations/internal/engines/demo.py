@@ -23,6 +23,11 @@ QUESTION = "Explain in two sentences how a compass works."
 KILL_AFTER_CHUNKS = 8
 FAILOVER_SECONDS = 3 + TTL
 HOME = "eu-west"  # the client's nearest region
+# All pods share this machine, so a region that seems slow has only met another process.
+BY_DISTANCE = {
+    "names": [{"name": MODEL, "model": MODEL, "policy": "nearest"}],
+    "policies": [{"name": "nearest", "kind": "geoproximity", "to": [{"region": region} for region in REGIONS]}],
+}
 SERVED_AGAIN_SECONDS = {Fault.ERRORS: 10, Fault.STALL: 20}
 LEAVE_SECONDS = 30
 RETURN_SECONDS = 60
@@ -82,7 +87,7 @@ def stream_chat(client: openai.OpenAI, interrupt: Callable[[], None] = lambda: N
 def start(fleet: Fleet) -> tuple[dict[str, str], list[Relay]]:
     """Starts the fleet. Returns the URL of each pod by name, and the relays in front of the pods of HOME."""
     print("Starting two directors and three regions of SmolLM2-135M-Instruct. The client is in Ireland.")
-    fleet.start_directors(2, scheme="http", port=HTTP_PORT)
+    fleet.start_directors(2, BY_DISTANCE, scheme="http", port=HTTP_PORT)
     urls: dict[str, str] = {}
     relays: list[Relay] = []
     for subnet, (region, location) in enumerate(REGIONS.items(), 1):

@@ -181,10 +181,10 @@ class Fleet:
         (self.folder / f"{name}.yaml").write_text(json.dumps(config | sections, indent=2))
         self.start(name, self.rhumb, role, "--config", f"{name}.yaml")
 
-    def start_directors(self, count: int, **redirect: Any) -> None:
+    def start_directors(self, count: int, rules: dict[str, Any] | None = None, **redirect: Any) -> None:
         hosts = {f"ns{n}": self.host(0, n) for n in range(1, count + 1)}
         self.directors = list(hosts.values())
-        zone = {"name": ZONE, "serial": 1, "ttl": f"{TTL}s"}
+        zone = {"name": ZONE, "serial": 1, "ttl": f"{TTL}s"} | (rules or {})
         zone["ns"] = [{"name": name, "addresses": [host]} for name, host in hosts.items()]
         for name, host in hosts.items():
             self.keygen("director", name)
