@@ -5,7 +5,7 @@ package regions
 // points are zero.
 type TTFTCurve [3]TTFTPoint
 
-// TTFTPoint is the median TTFT of prompts of about one size.
+// TTFTPoint is the typical TTFT of prompts of about one size.
 type TTFTPoint struct {
 	Bytes uint32 // uncached prompt size
 	TTFT  Micros

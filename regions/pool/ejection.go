@@ -51,7 +51,8 @@ func (p *Pool) tickLocked(now time.Time) {
 		p.tickHealthLocked(now, m, passed)
 		if compare {
 			p.compareLocked(now, m)
-			m.speed.update(now, m.lateStreams(now))
+			m.sampleLateStreams(now)
+			m.speed.update(now)
 		}
 	}
 	if changed {

@@ -29,6 +29,7 @@ type Lease struct {
 	order     uint64 // position among the backend's claims
 	uncached  int    // prompt bytes that the pod must read
 	work      int    // uncached plus the uncached bytes of earlier streams awaiting a first token
+	sampled   bool   // its wait for the first token is in the model's speed; guarded by the pool's lock
 	streaming bool   // counted in backend.streaming; guarded by the pool's lock
 
 	more    int  // extra slots taken by More; guarded by the pool's lock
@@ -83,8 +84,8 @@ func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 	m, o := l.backend.model, &l.pool.options
 	if l.ahead == 0 {
 		m.ttft.Add(now, ttft, o.HalfLife)
-		m.speed.add(now, l.speedPoint(ttft))
 	}
+	l.sampleSpeed(now, ttft)
 	l.recordFirstByte(now, ttft, o.pace(now, m.baseline.ttftFor(cmp.Or(l.uncached, prompt)), l.ownShare(ttft)))
 }
 

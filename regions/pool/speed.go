@@ -10,11 +10,16 @@ import (
 )
 
 const (
-	// The curve is fitted to the samples of the last speedWindow, but to at least minSpeedSamples. Samples are
-	// at least speedSampleEvery apart, so that a burst cannot fill the window.
-	speedWindow      = 10 * time.Second
+	// The curve is fitted to at most maxSpeedSamples, taken since the pods' speed last changed. They are at least
+	// speedSampleEvery apart, so that a burst cannot replace them all.
+	maxSpeedSamples  = 128
 	speedSampleEvery = 200 * time.Millisecond
 	minSpeedSamples  = 5
+
+	// A run of samples that are all slower than the curve, or all faster, is a change of speed if its probability
+	// is below chanceOfRun. Steady workloads need a run of five, and those where cache hits scatter the samples
+	// need about fifteen.
+	chanceOfRun = 1e-5
 
 	// lateToken is how long a stream waits for its first token before the wait counts as a sample. Otherwise a
 	// severe slowdown would be the last to be noticed.
@@ -42,89 +47,128 @@ const (
 
 // speed measures a model's time to first token by prompt size.
 type speed struct {
-	samples   []speedSample // oldest first
+	samples   []regions.TTFTPoint // oldest first
+	sampled   time.Time           // when the last was taken
+	fresh     bool                // update has not seen that sample
 	published regions.TTFTCurve
 	changed   time.Time         // when it was published
 	usual     regions.TTFTCurve // the last settled curve that was no slowdown
 	slowSince time.Time         // when the current slowdown began, or zero
 }
 
-type speedSample struct {
-	regions.TTFTPoint
-	at time.Time
-}
-
-// speedPoint returns the point for a stream that has waited for the given time, without the time that the
-// pod spent on other prompts.
-func (l *Lease) speedPoint(waited regions.Micros) regions.TTFTPoint {
-	return regions.TTFTPoint{Bytes: uint32(min(max(1, l.uncached), math.MaxInt32)), TTFT: l.ownShare(waited)}
-}
-
-// add records the time to first token of a stream.
-func (s *speed) add(now time.Time, p regions.TTFTPoint) {
-	if n := len(s.samples); n > 0 && now.Sub(s.samples[n-1].at) < speedSampleEvery {
+// sampleSpeed records, once for each stream, how long it has waited for its first token. Streams that are queued
+// in their pod are left out.
+func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
+	s := &l.backend.model.speed
+	if l.sampled || l.ahead > 0 || now.Sub(s.sampled) < speedSampleEvery {
 		return
 	}
-	s.samples = append(s.samples, speedSample{p, now})
-	s.trim(now)
+	l.sampled, s.sampled, s.fresh = true, now, true
+	// The time that the pod spent on other prompts says nothing about its speed.
+	s.samples = append(s.samples, regions.TTFTPoint{Bytes: uint32(min(max(1, l.uncached), math.MaxInt32)), TTFT: l.ownShare(waited)})
+	if len(s.samples) > maxSpeedSamples {
+		s.samples = slices.Delete(s.samples, 0, 1)
+	}
 }
 
-func (s *speed) trim(now time.Time) {
-	for len(s.samples) > minSpeedSamples && now.Sub(s.samples[0].at) > speedWindow {
-		s.samples = slices.Delete(s.samples, 0, 1)
+// sampleLateStreams takes the wait of streams whose first token is late as a sample.
+func (m *model) sampleLateStreams(now time.Time) {
+	for _, s := range m.backends {
+		for _, l := range s.starting {
+			if waited := now.Sub(l.claimedAt); !s.stall.stalled && waited >= max(lateToken, m.firstTokenDue(l.work)) {
+				l.sampleSpeed(now, regions.MicrosOf(waited))
+			}
+		}
 	}
 }
 
 // forget discards the samples and the published curve.
 func (s *speed) forget() { s.samples, s.published = nil, regions.TTFTCurve{} }
 
-// lateStreams returns a point for each stream whose first token is late, unless it is queued in its pod.
-func (m *model) lateStreams(now time.Time) []regions.TTFTPoint {
-	var out []regions.TTFTPoint
-	for _, s := range m.backends {
-		for _, l := range s.starting {
-			waited := now.Sub(l.claimedAt)
-			if l.ahead == 0 && !s.stall.stalled && waited >= max(lateToken, m.firstTokenDue(l.work)) {
-				out = append(out, l.speedPoint(regions.MicrosOf(waited)))
-			}
-		}
-	}
-	return out
-}
-
-// update publishes a new curve if the samples and the late streams clearly differ from the current one.
-func (s *speed) update(now time.Time, late []regions.TTFTPoint) {
-	s.trim(now)
-	if n := len(s.samples); n > 0 && now.Sub(s.samples[n-1].at) > s.life(s.samples[n-1].at) {
+// update publishes a new curve if the samples clearly differ from the current one.
+func (s *speed) update(now time.Time) {
+	if now.Sub(s.sampled) > s.life() {
 		s.forget()
 	}
-	points := late
-	for _, sample := range s.samples {
-		points = append(points, sample.TTFTPoint)
-	}
-	if len(s.samples) < minSpeedSamples {
+	if !s.fresh || len(s.samples) < minSpeedSamples {
 		return
 	}
-	if curve := fitCurve(points); differ(&curve, &s.published) {
+	s.fresh = false
+	run := s.changeOfSpeed()
+	if run > 0 {
+		s.samples = slices.Delete(s.samples, 0, len(s.samples)-run)
+	}
+	if curve := fitCurve(s.samples); differ(&curve, &s.published) && (run > 0 || s.supports(&curve)) {
 		s.published, s.changed = curve, now
 	}
+	s.trackUsual(now)
+}
+
+// deviation returns 1 if a sample is clearly slower than the curve, -1 if it is clearly faster, and otherwise 0.
+func deviation(sample regions.TTFTPoint, curve *regions.TTFTCurve) int {
+	switch alone := (regions.TTFTCurve{sample}); {
+	case exceeds(&alone, curve, speedChange):
+		return 1
+	case exceeds(curve, &alone, speedChange):
+		return -1
+	default:
+		return 0
+	}
+}
+
+// changeOfSpeed returns the number of latest samples that show a new speed, or 0 if they may be chance.
+func (s *speed) changeOfSpeed() int {
+	last := len(s.samples) - 1
+	direction, run := deviation(s.samples[last], &s.published), 0
+	for direction != 0 && run <= last && deviation(s.samples[last-run], &s.published) == direction {
+		run++
+	}
+	if run < minSpeedSamples {
+		return 0
+	}
+	earlier, alike := s.samples[:len(s.samples)-run], 0
+	for _, sample := range earlier {
+		if deviation(sample, &s.published) == direction {
+			alike++
+		}
+	}
+	if math.Pow(float64(alike)/float64(len(earlier)+1), float64(run)) >= chanceOfRun {
+		return 0
+	}
+	return run
+}
+
+// supports reports whether there are enough samples to believe a curve. The more they scatter, the more it takes.
+func (s *speed) supports(curve *regions.TTFTCurve) bool {
+	scattered := 0
+	for _, sample := range s.samples {
+		if deviation(sample, curve) != 0 {
+			scattered++
+		}
+	}
+	share := float64(scattered) / float64(len(s.samples))
+	return float64(len(s.samples)) >= share*share*maxSpeedSamples
+}
+
+// trackUsual notes whether the published curve is a slowdown, and otherwise lets it become the usual one.
+func (s *speed) trackUsual(now time.Time) {
 	if !exceeds(&s.published, &s.usual, slowerThanUsual) {
 		s.slowSince = time.Time{}
 	} else if s.slowSince.IsZero() {
 		s.slowSince = now
 	}
 	settled := now.Sub(s.changed) > settledAfter && (s.slowSince.IsZero() || now.Sub(s.slowSince) > becomesUsual)
-	if settled || s.usual == (regions.TTFTCurve{}) {
+	if settled && s.published != (regions.TTFTCurve{}) || s.usual == (regions.TTFTCurve{}) {
 		s.usual, s.slowSince = s.published, time.Time{}
 	}
 }
 
 // life returns how long the curve stays valid after its last sample.
-func (s *speed) life(lastSample time.Time) time.Duration {
+func (s *speed) life() time.Duration {
 	if s.slowSince.IsZero() {
 		return longestCurveLife
 	}
-	return min(max(4*lastSample.Sub(s.slowSince), shortestCurveLife), longestCurveLife)
+	return min(max(4*s.sampled.Sub(s.slowSince), shortestCurveLife), longestCurveLife)
 }
 
 // usualTTFT returns what the published curve's prompts took before the current slowdown, or 0 without one.
@@ -136,24 +180,36 @@ func (s *speed) usualTTFT() regions.Micros {
 	return usual
 }
 
-// fitCurve divides the points by prompt size into as many groups as have enough samples, and returns each
-// group's median size and time. It reorders the points.
-func fitCurve(points []regions.TTFTPoint) (curve regions.TTFTCurve) {
-	slices.SortFunc(points, func(a, b regions.TTFTPoint) int {
-		return cmp.Or(cmp.Compare(a.Bytes, b.Bytes), cmp.Compare(a.TTFT, b.TTFT))
-	})
-	groups := min(len(points)/minSpeedSamples, len(curve))
-	if points[len(points)-1].Bytes < 2*points[0].Bytes {
+// fitCurve divides the samples by prompt size into as many groups as have enough of them, and returns a point
+// for each group.
+func fitCurve(samples []regions.TTFTPoint) (curve regions.TTFTCurve) {
+	sorted := slices.SortedStableFunc(slices.Values(samples), func(a, b regions.TTFTPoint) int { return cmp.Compare(a.Bytes, b.Bytes) })
+	groups := min(len(sorted)/minSpeedSamples, len(curve))
+	if sorted[len(sorted)-1].Bytes < 2*sorted[0].Bytes {
 		groups = 1
 	}
 	for i := range groups {
-		group := points[i*len(points)/groups : (i+1)*len(points)/groups]
-		middle := (len(group) - 1) / 2
-		curve[i].Bytes = group[middle].Bytes
-		slices.SortFunc(group, func(a, b regions.TTFTPoint) int { return cmp.Compare(a.TTFT, b.TTFT) })
-		curve[i].TTFT = regions.MicrosOf(max(time.Millisecond, group[middle].TTFT.Duration().Round(time.Millisecond)))
+		var sizes, times []int64
+		for _, p := range sorted[i*len(sorted)/groups : (i+1)*len(sorted)/groups] {
+			sizes = append(sizes, int64(p.Bytes))
+			times = append(times, int64(p.TTFT))
+		}
+		took := regions.Micros(middleMean(times)).Duration().Round(time.Millisecond)
+		curve[i] = regions.TTFTPoint{Bytes: uint32(middleMean(sizes)), TTFT: regions.MicrosOf(max(time.Millisecond, took))}
 	}
 	return curve
+}
+
+// middleMean returns the mean of the middle half of the values, which it sorts. Like the median it ignores outliers,
+// but it does not jump between cache hits and misses.
+func middleMean(values []int64) int64 {
+	slices.Sort(values)
+	middle := values[len(values)/4 : len(values)-len(values)/4]
+	var sum int64
+	for _, v := range middle {
+		sum += v
+	}
+	return sum / int64(len(middle))
 }
 
 // differ reports whether one curve is clearly slower than the other, or they have no like prompts.

@@ -49,6 +49,26 @@ func TestCurveIsSteadyAndFollowsASlowdown(t *testing.T) {
 	}
 }
 
+// Without cache-aware balancing, a cache hit looks like a very fast response to a long prompt.
+func TestCacheHitsAreNoChangeOfSpeed(t *testing.T) {
+	r, rng := newRegion(t, "a=llama:8"), rand.New(rand.NewPCG(7, 8))
+	var fastest, slowest regions.Micros = math.MaxInt64, 0
+	for range 4000 {
+		ttft := 800 * time.Millisecond
+		if rng.IntN(2) == 0 {
+			ttft = 50 * time.Millisecond
+		}
+		r.serve(40_000, ttft)
+		r.wait(500 * time.Millisecond)
+		if curve := r.status().Curve; curve.Mean() > 0 {
+			fastest, slowest = min(fastest, curve.Mean()), max(slowest, curve.Mean())
+		}
+	}
+	if slowest == 0 || slowest > 2*fastest {
+		t.Errorf("the curve ranges from %d to %d µs", fastest, slowest)
+	}
+}
+
 func TestLongPromptsDoNotRaiseTheCurve(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	short := newRegion(t, "a=llama:8")
