@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/rhumb-lb/rhumb/internal/damaged"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // errDamaged means that a journal file cannot be appended to and must be set aside.
@@ -47,7 +47,7 @@ func cutTail(f *os.File, intact int64, log *slog.Logger) error {
 	if err != nil || info.Size() == intact {
 		return err
 	}
-	kept, err := damaged.NextPath(f.Name())
+	kept, err := userfile.DamagedPath(f.Name())
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/stall"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 func must(t *testing.T, err error) {
@@ -126,7 +126,7 @@ func TestHungDiskOnlyLosesEntries(t *testing.T) {
 		if failures.Load() != 3+4 {
 			t.Errorf("%d entries were counted as dropped, want 7", failures.Load())
 		}
-		if _, _, err := j.Find("0"); !errors.Is(err, stall.ErrDisk) {
+		if _, _, err := j.Find("0"); !errors.Is(err, userfile.ErrDisk) {
 			t.Errorf("Find returned %v, want an error about the disk", err)
 		}
 		stopped, stop := context.WithCancel(t.Context())

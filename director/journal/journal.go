@@ -13,8 +13,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // Plan records the inputs of one plan.
@@ -74,8 +74,8 @@ type Journal struct {
 	last      uint64 // table hash of the last buffered plan
 	broken    bool   // the last write failed
 
-	disk stall.Disk // runs all operations on ring
-	ring *ring      // nil until the file is open
+	disk userfile.Disk // runs all operations on ring
+	ring *ring         // nil until the file is open
 }
 
 // New returns the journal at path, and limits its size to most bytes. The file is opened or created by the first
@@ -236,5 +236,5 @@ func (j *Journal) At(t time.Time) (Plan, error) {
 // read flushes, then opens both files in one operation, so that rotation cannot intervene.
 func (j *Journal) read() (*reader, error) {
 	j.flush()
-	return stall.Get(&j.disk, func() (*reader, error) { return openReader(j.path) })
+	return userfile.OnDisk(&j.disk, func() (*reader, error) { return openReader(j.path) })
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/internal/damaged"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // magic starts each journal file and guards against overwriting unrelated files.
@@ -80,7 +80,7 @@ func openRing(path string, most int64, log *slog.Logger) (*ring, error) {
 	f, size, err := openForAppend(path, log)
 	if errors.Is(err, errDamaged) {
 		var kept string
-		if kept, err = damaged.SetAside(path); err != nil {
+		if kept, err = userfile.SetAside(path); err != nil {
 			return nil, err
 		}
 		log.Warn("the decision journal is damaged; starting a new one", "file", path, "kept_as", kept)

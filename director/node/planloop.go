@@ -17,8 +17,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
@@ -87,7 +87,7 @@ type planLoop struct {
 	rebuild bool // the next state must rebuild its answers
 
 	state    atomic.Pointer[routingState]
-	watchdog stall.Watchdog
+	watchdog admin.Watchdog
 }
 
 // run steps the controller every [mind.JudgeEvery] and on each probe or status notification, until ctx is

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/clients"
@@ -52,7 +51,7 @@ type Agent struct {
 	tls      *livetls.Config
 	admin    *admin.Mux
 	records  records
-	watchdog stall.Watchdog // watches the status loop
+	watchdog admin.Watchdog // watches the status loop
 
 	listeners     []net.Listener
 	adminListener net.Listener // nil if the admin API is disabled

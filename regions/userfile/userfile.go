@@ -4,6 +4,8 @@
 // It enforces a size limit before reading, and hides the differences between editors and operating
 // systems: the result is UTF-8 without a byte order mark, and lines end in "\n". Every error names
 // the file, the cause and the remedy.
+//
+// [Disk] and [SetAside] keep a daemon running when its own files hang or are damaged.
 package userfile
 
 import (

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
-	"github.com/rhumb-lb/rhumb/internal/stall"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // checker finds invalid, conflicting and missing values in a decoded configuration. It also
@@ -26,7 +26,7 @@ type checker struct {
 	origins map[string]string // variable or flag that set each overridden path
 	dir     string            // base of relative paths
 	servers []server          // listeners seen so far, to detect port conflicts
-	disk    stall.Disk        // opens the directories of output files
+	disk    userfile.Disk     // opens the directories of output files
 
 	skip        bool            // do not read referenced files
 	now         time.Time       // time at which certificates must be valid

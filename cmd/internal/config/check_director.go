@@ -17,7 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/dnsserver/tap"
-	"github.com/rhumb-lb/rhumb/internal/stall"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 func (c *checker) director(d *Director) {
@@ -241,5 +241,5 @@ func (c *checker) location(at string, lat, lon float64) {
 
 // isDiskFailure reports whether err comes from a failed disk or network file system rather than from a wrong path.
 func isDiskFailure(err error) bool {
-	return errors.Is(err, stall.ErrDisk) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ESTALE) || errors.Is(err, syscall.ENOTCONN)
+	return errors.Is(err, userfile.ErrDisk) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ESTALE) || errors.Is(err, syscall.ENOTCONN)
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/stall"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // Keeper persists one director's state. A write that fails or hangs is logged and does not stop the director.
@@ -15,7 +15,7 @@ type Keeper struct {
 	path   string // empty disables persistence
 	log    *slog.Logger
 	failed func()
-	disk   stall.Disk
+	disk   userfile.Disk
 
 	mu        sync.Mutex // held for a write; guards the fields below
 	state     State
@@ -27,7 +27,7 @@ type Keeper struct {
 func NewKeeper(path string, o Owner, now time.Time, log *slog.Logger, failed func()) *Keeper {
 	k := &Keeper{path: path, log: log, failed: failed}
 	if path != "" {
-		s, err := stall.Get(&k.disk, func() (State, error) { return Load(path, o) })
+		s, err := userfile.OnDisk(&k.disk, func() (State, error) { return Load(path, o) })
 		switch {
 		case err == nil && s.Saved.IsZero(): // the previous process saved only its gossip epoch; see [State.Epoch]
 			k.state = s

@@ -9,7 +9,6 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -25,7 +24,7 @@ func (v *Verifier) load(path string) map[string]json.RawMessage {
 		return nil
 	}
 	var cache cacheFormat[json.RawMessage]
-	data, err := stall.Get(&v.disk, func() ([]byte, error) { return userfile.Read(path, 16*maxDocument) })
+	data, err := userfile.OnDisk(&v.disk, func() ([]byte, error) { return userfile.Read(path, 16*maxDocument) })
 	if err == nil {
 		err = json.Unmarshal(data, &cache)
 	}

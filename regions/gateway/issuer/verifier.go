@@ -17,8 +17,8 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // maxToken is the length in bytes above which a token is refused without being parsed.
@@ -58,8 +58,8 @@ type Verifier struct {
 	current atomic.Pointer[config]
 	changed chan struct{} // wakes Run; capacity 1
 
-	disk        stall.Disk  // runs the operations on the cache file
-	unsaved     atomic.Bool // keys have been fetched since the last save
+	disk        userfile.Disk // runs the operations on the cache file
+	unsaved     atomic.Bool   // keys have been fetched since the last save
 	failedSaves prometheus.Counter
 }
 

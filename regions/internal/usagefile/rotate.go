@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/damaged"
 	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // totalsFormat is incremented when an older version could misread the totals file.
@@ -137,7 +137,7 @@ func (f *File) loadTotals() (savedTotals, error) {
 	case err == nil && saved.Format == totalsFormat && saved.Ledger != "":
 		return saved, nil
 	}
-	kept, err := damaged.SetAside(f.totalsPath())
+	kept, err := userfile.SetAside(f.totalsPath())
 	if err != nil {
 		return savedTotals{}, err
 	}

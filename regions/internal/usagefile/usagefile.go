@@ -17,8 +17,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 const (
@@ -53,8 +53,8 @@ type File struct {
 	early   []usage.Record // the pending records, while ledger is nil
 	pending []byte
 
-	disk    stall.Disk // runs all operations on the files and on the fields below
-	out     *os.File   // nil after a rotation, until the next write
+	disk    userfile.Disk // runs all operations on the files and on the fields below
+	out     *os.File      // nil after a rotation, until the next write
 	size    int64
 	rotated int  // number of the latest rotated file
 	stale   bool // the saved totals and the file no longer add up, as after another program has changed the file

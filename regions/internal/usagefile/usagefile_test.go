@@ -16,9 +16,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/internal/stall"
-	"github.com/rhumb-lb/rhumb/internal/stall/stalltest"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -202,11 +202,11 @@ func TestOpenOutlastsAnUnreadableDisk(t *testing.T) {
 func TestHungDiskBlocksNeitherAddNorClose(t *testing.T) {
 	f, err := Open(options(t.TempDir()))
 	must(t, err)
-	stalltest.HangWrites(t, &f.disk, f.totalsPath()+".new")
+	regionstest.HangWrites(t, &f.disk, f.totalsPath()+".new")
 	for range 10 { // enough for a rotation, which saves the totals
 		f.Add(&record)
 	}
-	if err := f.Close(); !errors.Is(err, stall.ErrDisk) {
+	if err := f.Close(); !errors.Is(err, userfile.ErrDisk) {
 		t.Errorf("Close returned %v, want an error about the disk", err)
 	}
 	long := record

@@ -13,8 +13,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/internal/stall"
 	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 const (
@@ -41,7 +41,7 @@ type Keeper struct {
 	Ledger *quota.Ledger
 
 	opts    Options
-	disk    stall.Disk
+	disk    userfile.Disk
 	failed  prometheus.Counter
 	saved   uint64 // the ledger's Stats.Changes at the last save
 	failing bool   // the last save failed
@@ -55,13 +55,13 @@ func New(o Options) *Keeper {
 	if o.Path == "" {
 		return k
 	}
-	entries, err := stall.Get(&k.disk, func() ([]quota.Entry, error) { return load(o.Path) })
+	entries, err := userfile.OnDisk(&k.disk, func() ([]quota.Entry, error) { return load(o.Path) })
 	switch {
 	case err == nil:
 		k.Ledger.Restore(o.Now(), entries)
 		k.saved = k.Ledger.Stats().Changes
 	case errors.Is(err, fs.ErrNotExist):
-	case errors.Is(err, stall.ErrDisk):
+	case errors.Is(err, userfile.ErrDisk):
 		k.opts.Path = "" // the file may be another program's
 		k.failed.Inc()
 		o.Logger.Warn("daily token counts will not be saved until a restart, because their file could not be read", "file", o.Path, "error", err)

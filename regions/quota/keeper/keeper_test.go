@@ -14,8 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/rhumb-lb/rhumb/internal/stall/stalltest"
 	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func open(path string) (*Keeper, *strings.Builder) {
@@ -91,7 +91,7 @@ func TestUnusableFilesAreKept(t *testing.T) {
 func TestHungDiskDoesNotBlockShutdown(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "counts")
 	k, _ := open(path)
-	stalltest.HangWrites(t, &k.disk, path+".new")
+	regionstest.HangWrites(t, &k.disk, path+".new")
 	spend(k, 100)
 	ctx, stop := context.WithCancel(t.Context())
 	stop()

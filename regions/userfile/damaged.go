@@ -1,5 +1,4 @@
-// Package damaged keeps files that a daemon cannot use, so that it can continue without destroying them.
-package damaged
+package userfile
 
 import (
 	"errors"
@@ -8,8 +7,8 @@ import (
 	"os"
 )
 
-// NextPath returns the first unused name of the form path.damaged-N.
-func NextPath(path string) (string, error) {
+// DamagedPath returns the first unused name of the form path.damaged-N.
+func DamagedPath(path string) (string, error) {
 	for n := 1; ; n++ {
 		name := fmt.Sprintf("%s.damaged-%d", path, n)
 		if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
@@ -20,9 +19,10 @@ func NextPath(path string) (string, error) {
 	}
 }
 
-// SetAside renames the file at path to its [NextPath], and returns that name.
+// SetAside renames the file at path to its [DamagedPath], and returns that name. A daemon can then
+// continue without a file that it cannot use, and without destroying it.
 func SetAside(path string) (string, error) {
-	kept, err := NextPath(path)
+	kept, err := DamagedPath(path)
 	if err == nil {
 		err = os.Rename(path, kept)
 	}

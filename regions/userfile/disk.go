@@ -1,5 +1,4 @@
-// Package stall keeps a daemon working while a disk hangs, and detects a main loop that has stopped.
-package stall
+package userfile
 
 import (
 	"cmp"
@@ -8,9 +7,9 @@ import (
 	"time"
 )
 
-// DiskTimeout is the default for [Disk.Timeout]. A busy disk can take seconds to sync a file, and Kubernetes
+// diskTimeout is the default for [Disk.Timeout]. A busy disk can take seconds to sync a file, and Kubernetes
 // allows 30 s for a shutdown.
-const DiskTimeout = 10 * time.Second
+const diskTimeout = 10 * time.Second
 
 // ErrDisk means that a file operation has not returned in time. It may still take effect.
 var ErrDisk = errors.New("the disk does not respond")
@@ -19,7 +18,7 @@ var ErrDisk = errors.New("the disk does not respond")
 // Until that one returns, later operations fail at once, so a hung disk holds a single thread. The zero
 // value is ready for use, and is safe for concurrent use.
 type Disk struct {
-	// Timeout is how long a caller waits for its operation. Zero means [DiskTimeout].
+	// Timeout is how long a caller waits for its operation. Zero means 10 s.
 	Timeout time.Duration
 
 	mu      sync.Mutex      // held while a caller waits
@@ -27,14 +26,14 @@ type Disk struct {
 }
 
 // Do runs operation and returns its error, or [ErrDisk]. The operation can outlive the call, so it must not
-// change the caller's variables; use [Get] for a result.
+// change the caller's variables; use [OnDisk] for a result.
 func (d *Disk) Do(operation func() error) error {
-	_, err := Get(d, func() (struct{}, error) { return struct{}{}, operation() })
+	_, err := OnDisk(d, func() (struct{}, error) { return struct{}{}, operation() })
 	return err
 }
 
-// Get is like [Disk.Do] for an operation that has a result.
-func Get[T any](d *Disk, operation func() (T, error)) (T, error) {
+// OnDisk is like [Disk.Do] for an operation that has a result.
+func OnDisk[T any](d *Disk, operation func() (T, error)) (T, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var none T
@@ -56,7 +55,7 @@ func Get[T any](d *Disk, operation func() (T, error)) (T, error) {
 	select {
 	case <-done:
 		return result, err
-	case <-time.After(cmp.Or(d.Timeout, DiskTimeout)):
+	case <-time.After(cmp.Or(d.Timeout, diskTimeout)):
 		d.overdue = done
 		return none, ErrDisk
 	}

@@ -1,5 +1,4 @@
-// Package stalltest simulates a hung disk.
-package stalltest
+package regionstest
 
 import (
 	"os"
@@ -7,13 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/stall"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // HangWrites puts a named pipe at path, so that an operation of disk that writes there blocks until the
 // test ends. It also shortens the disk's timeout.
-func HangWrites(t *testing.T, disk *stall.Disk, path string) {
+func HangWrites(t *testing.T, disk *userfile.Disk, path string) {
 	t.Helper()
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
@@ -25,7 +23,7 @@ func HangWrites(t *testing.T, disk *stall.Disk, path string) {
 			t.Fatal(err)
 		}
 		defer reader.Close()
-		regionstest.Eventually(t, time.Minute, func() bool {
+		Eventually(t, time.Minute, func() bool {
 			return disk.Do(func() error { return nil }) == nil
 		}, "the blocked operation returns")
 	})

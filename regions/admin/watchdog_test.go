@@ -1,9 +1,7 @@
-package stall
+package admin
 
 import (
 	"context"
-	"errors"
-	"io"
 	"log/slog"
 	"strings"
 	"testing"
@@ -12,49 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
-	"go.uber.org/goleak"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-func TestSlowOperationSucceeds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		got, err := Get(new(Disk), func() (int, error) {
-			<-time.After(DiskTimeout - time.Millisecond)
-			return 7, io.EOF
-		})
-		if got != 7 || !errors.Is(err, io.EOF) {
-			t.Errorf("got %d, %v; want the operation's results", got, err)
-		}
-	})
-}
-
-func TestHungOperationDelaysOneCaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var disk Disk
-		started := make(chan struct{}, 10)
-		recovered := make(chan struct{})
-		write := func() error {
-			started <- struct{}{}
-			<-recovered
-			return nil
-		}
-		start := time.Now()
-		for range 3 {
-			if err := disk.Do(write); !errors.Is(err, ErrDisk) {
-				t.Errorf("got %v from a hung disk", err)
-			}
-		}
-		if took := time.Since(start); took != DiskTimeout || len(started) != 1 {
-			t.Errorf("three calls took %v and started %d operations, want %v and 1", took, len(started), DiskTimeout)
-		}
-		close(recovered)
-		synctest.Wait()
-		if err := disk.Do(write); err != nil {
-			t.Errorf("got %v after the disk recovered", err)
-		}
-	})
-}
 
 func TestWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

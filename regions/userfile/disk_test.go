@@ -1,0 +1,52 @@
+package userfile
+
+import (
+	"errors"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func TestSlowOperationSucceeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		got, err := OnDisk(new(Disk), func() (int, error) {
+			<-time.After(diskTimeout - time.Millisecond)
+			return 7, io.EOF
+		})
+		if got != 7 || !errors.Is(err, io.EOF) {
+			t.Errorf("got %d, %v; want the operation's results", got, err)
+		}
+	})
+}
+
+func TestHungOperationDelaysOneCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var disk Disk
+		started := make(chan struct{}, 10)
+		recovered := make(chan struct{})
+		write := func() error {
+			started <- struct{}{}
+			<-recovered
+			return nil
+		}
+		start := time.Now()
+		for range 3 {
+			if err := disk.Do(write); !errors.Is(err, ErrDisk) {
+				t.Errorf("got %v from a hung disk", err)
+			}
+		}
+		if took := time.Since(start); took != diskTimeout || len(started) != 1 {
+			t.Errorf("three calls took %v and started %d operations, want %v and 1", took, len(started), diskTimeout)
+		}
+		close(recovered)
+		synctest.Wait()
+		if err := disk.Do(write); err != nil {
+			t.Errorf("got %v after the disk recovered", err)
+		}
+	})
+}
