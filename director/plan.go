@@ -225,9 +225,12 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 	}
 	slowdowns := slowdownsOf(supply)
 	f := p.flow(s, best, slowdowns)
+	f.solve()
+	f.applyWeights(p.weights)
 	if slowdowns != nil {
 		byDistance := p.flow(s, best, nil)
-		f.keepTrials(&byDistance)
+		byDistance.start()
+		f.keepTrials(byDistance.x, slowdowns)
 	}
 	if h == nil && m != regions.Apex {
 		p.updateExpectedShares(m, &f)
@@ -264,7 +267,8 @@ func (p *planner) divide(parts []part) *split {
 	return p.rows.row(shares(amounts))
 }
 
-// flow splits a service's load over the regions of the best tier. slowdowns, if not nil, are added to the RTTs.
+// flow sets up the problem of splitting a service's load over the regions of the best tier. slowdowns, if not nil,
+// are added to the RTTs.
 func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 	n := len(s.Supply)
 	speed := relativeSpeeds(s.Supply, best)
@@ -296,8 +300,6 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 	for i, given := range p.hostLoad[s.Model] {
 		f.hostLoad[i] = speed.normalize(i, micro(given))
 	}
-	f.solve()
-	f.applyWeights(p.weights)
 	return f
 }
 

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -114,26 +115,23 @@ func withSlowdowns(rtt [][]regions.Micros, slowdowns []regions.Micros) [][]regio
 	return out
 }
 
-// keepTrials gives one in [trialOneIn] of each cell's clients the region that they have in byDistance, a
-// solution of the same flow without slowdowns. Both solutions respect the regions' limits, and so does a mix.
-func (f *flow) keepTrials(byDistance *flow) {
-	clear(f.load)
+// keepTrials returns one in [trialOneIn] of a slow region's clients to it. home is each cell's split by distance
+// alone. Trials ignore the region's capacity, whose estimate may be as outdated as its speed.
+func (f *flow) keepTrials(home [][]part, slowdowns []regions.Micros) {
 	for c := range f.x {
-		mixed := slices.Clone(f.x[c])
-		for i := range mixed {
-			mixed[i].Amount -= mixed[i].Amount / trialOneIn
-		}
-		for _, trial := range byDistance.x[c] {
-			trial.Amount /= trialOneIn
-			if i := slices.IndexFunc(mixed, func(x part) bool { return x.Region == trial.Region }); i >= 0 {
-				mixed[i].Amount += trial.Amount
-			} else if trial.Amount > 0 {
-				mixed = append(mixed, trial)
+		for _, own := range home[c] {
+			trial := part{Region: own.Region, Amount: own.Amount / trialOneIn}
+			keeps := slices.ContainsFunc(f.x[c], func(x part) bool { return x.Region == trial.Region })
+			if slowdowns[trial.Region] == 0 || trial.Amount == 0 || len(f.x[c]) == 0 || keeps {
+				continue
 			}
-		}
-		f.x[c] = mixed
-		for _, x := range mixed {
-			f.load[x.Region] += x.Amount
+			largest := slices.Index(f.x[c], slices.MaxFunc(f.x[c], func(a, b part) int { return cmp.Compare(a.Amount, b.Amount) }))
+			from := &f.x[c][largest]
+			trial.Amount = min(trial.Amount, from.Amount/2)
+			from.Amount -= trial.Amount
+			f.load[from.Region] -= trial.Amount
+			f.load[trial.Region] += trial.Amount
+			f.x[c] = append(slices.Clip(f.x[c]), trial)
 		}
 	}
 }

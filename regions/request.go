@@ -19,6 +19,9 @@ type Request struct {
 	// Prefix holds the hashes of the prompt's blocks (see package prefix). It is nil unless the model
 	// uses cache-aware balancing.
 	Prefix []uint64
+	// Blocks holds the same hashes for any model, if they were computed. They only serve to tell a cache miss
+	// from a slow pod.
+	Blocks []uint64
 	// Frontend is the protocol port that the request needs. Pods without it are
 	// skipped.
 	Frontend Frontend

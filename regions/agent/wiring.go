@@ -177,6 +177,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	if !o.Standalone {
 		gw.Guest = a.spillVerifier(voucher.NewChecker(o.Region, o.Gossip.Roots))
 		gw.LedgerWait = ledgerWait
+		gw.HashPrompts = true // directors compare regions by their uncached prompts
 		gw.Status = a.statusResponder()
 		a.tickets = newTickets(a)
 		gw.Redeem = a.tickets.redeem

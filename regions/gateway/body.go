@@ -42,7 +42,8 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 		limits.Until = earliest(limits.Until, deadline)
 		// If the body names the model or the path names a route, the serving model is not known yet. For an
 		// empty name, CacheAware reports whether any model needs prefix hashes.
-		if g.opts.CacheAware(v.route.model) || d.routes[v.route.model] != nil && g.opts.CacheAware("") {
+		measured := g.opts.HashPrompts && v.route.frontend != regions.GRPC && v.route.name != routeInfer
+		if measured || g.opts.CacheAware(v.route.model) || d.routes[v.route.model] != nil && g.opts.CacheAware("") {
 			v.hasher = new(prefix.Hasher)
 		}
 		err = v.readBody(r, limits)

@@ -73,6 +73,8 @@ type Options struct {
 	// CacheAware reports whether a model's requests need [regions.Request.Prefix]. An empty name asks
 	// whether any model's do. Nil means that none do.
 	CacheAware func(regions.ModelName) bool
+	// HashPrompts sets [regions.Request.Blocks] for the prompts of all models.
+	HashPrompts bool
 	// Guest verifies the Rhumb-Spill token of a request spilled over from another
 	// region. If it is nil, all such requests are rejected.
 	Guest func(r *http.Request, now time.Time) (regions.Guest, error)
@@ -346,13 +348,17 @@ func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error
 // request collects the inputs for choosing a pod.
 func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 	state := v.state.of(v.route)
-	var blocks []uint64
-	if v.hasher != nil && g.opts.CacheAware(v.route.model) {
+	var blocks, cached []uint64
+	if v.hasher != nil {
 		blocks = v.hasher.Blocks()
+	}
+	if blocks != nil && g.opts.CacheAware(v.route.model) {
+		cached = blocks
 	}
 	return regions.Request{
 		PromptBytes: v.promptBytes,
-		Prefix:      blocks,
+		Prefix:      cached,
+		Blocks:      blocks,
 		State:       state,
 		Model:       v.route.model,
 		Client:      v.client,

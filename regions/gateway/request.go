@@ -34,7 +34,7 @@ type requestState struct {
 	streams          bool           // the client asked for an event stream
 	prompt           []byte         // prefix of the prompt
 	promptBytes      int            // size of the prompt or, if the body has none, of the body
-	hasher           *prefix.Hasher // nil unless the model may use cache-aware balancing
+	hasher           *prefix.Hasher // nil unless the prompt's hashes may be needed
 	done             bool           // the handler returned without a panic
 
 	asked    regions.ModelName // the name that the client sent, if routing replaced it

@@ -124,6 +124,10 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-p.candidates[i].Cached))
 	}
 	l.claimedAt = now
+	l.unseen = max(1, l.uncached)
+	if req.Prefix == nil || !req.Streams {
+		l.unseen = s.unseenBytes(req)
+	}
 	s.expectPrompt(now, max(l.work, req.PromptBytes))
 	return l, Claimed
 }

@@ -24,6 +24,7 @@ type Lease struct {
 	served      uint64 // the pod's completed requests at claim time
 
 	claimedAt time.Time
+	unseen    int // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
 
 	// These are set only for streams.
 	order     uint64 // position among the backend's claims

@@ -57,6 +57,7 @@ type backend struct {
 	lastStarted uint64    // Lease.order of the newest stream that has had its first token
 	streaming   int       // running streams that have had their first token
 
+	outages  uint32 // times that probes took the pod out of rotation
 	stall    stall
 	failures failures
 	blamed   time.Time // when the pod last failed a request that another pod then served
@@ -88,6 +89,7 @@ type model struct {
 	promptBytes balance.Mean[int64]          // uncached bytes of the streams in promptTTFT
 	baseline    baseline
 	speed       speed
+	seen        *seenBlocks // nil until a prompt is recorded
 	health      health
 	guess       int              // guessed maximum slots for pods with no configured or reported value
 	plateau     int              // the latest slots.Limit.Plateau of any pod; 0 if none

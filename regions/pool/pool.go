@@ -171,6 +171,7 @@ func (p *Pool) setState(now time.Time, id regions.PodID, name regions.ModelName,
 	own := s.outlier.Pod()
 	if s.probed.Takes() && !st.Takes() {
 		s.incarnation = new(incarnation)
+		s.outages++
 	}
 	s.probed = st
 	switch st {

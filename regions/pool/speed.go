@@ -21,6 +21,9 @@ const (
 	// need about fifteen.
 	chanceOfRun = 1e-5
 
+	// samplesToRecover is how many samples at the usual speed end a slowdown. A slow region gets few requests.
+	samplesToRecover = 2
+
 	// lateToken is how long a stream waits for its first token before the wait counts as a sample. Otherwise a
 	// severe slowdown would be the last to be noticed.
 	lateToken = 2 * time.Second
@@ -60,12 +63,12 @@ type speed struct {
 // in their pod are left out.
 func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 	s := &l.backend.model.speed
-	if l.sampled || l.ahead > 0 || now.Sub(s.sampled) < speedSampleEvery {
+	if l.sampled || l.unseen == 0 || l.ahead > 0 || now.Sub(s.sampled) < speedSampleEvery {
 		return
 	}
 	l.sampled, s.sampled, s.fresh = true, now, true
 	// The time that the pod spent on other prompts says nothing about its speed.
-	s.samples = append(s.samples, regions.TTFTPoint{Bytes: uint32(min(max(1, l.uncached), math.MaxInt32)), TTFT: l.ownShare(waited)})
+	s.samples = append(s.samples, regions.TTFTPoint{Bytes: uint32(min(l.unseen, math.MaxInt32)), TTFT: l.ownShare(waited)})
 	if len(s.samples) > maxSpeedSamples {
 		s.samples = slices.Delete(s.samples, 0, 1)
 	}
@@ -94,6 +97,11 @@ func (s *speed) update(now time.Time) {
 		return
 	}
 	s.fresh = false
+	if s.recovered() {
+		s.samples = slices.Delete(s.samples, 0, len(s.samples)-samplesToRecover)
+		s.published, s.changed, s.slowSince = s.usual, now, time.Time{}
+		return
+	}
 	run := s.changeOfSpeed()
 	if run > 0 {
 		s.samples = slices.Delete(s.samples, 0, len(s.samples)-run)
@@ -114,6 +122,13 @@ func deviation(sample regions.TTFTPoint, curve *regions.TTFTCurve) int {
 	default:
 		return 0
 	}
+}
+
+// recovered reports whether a slowdown has ended: the latest samples are as fast as usual.
+func (s *speed) recovered() bool {
+	return !s.slowSince.IsZero() && !slices.ContainsFunc(s.samples[len(s.samples)-samplesToRecover:], func(sample regions.TTFTPoint) bool {
+		return deviation(sample, &s.usual) > 0 || deviation(sample, &s.published) >= 0
+	})
 }
 
 // changeOfSpeed returns the number of latest samples that show a new speed, or 0 if they may be chance.
@@ -158,7 +173,7 @@ func (s *speed) trackUsual(now time.Time) {
 		s.slowSince = now
 	}
 	settled := now.Sub(s.changed) > settledAfter && (s.slowSince.IsZero() || now.Sub(s.slowSince) > becomesUsual)
-	if settled && s.published != (regions.TTFTCurve{}) || s.usual == (regions.TTFTCurve{}) {
+	if _, usual := s.published.Versus(&s.usual); s.published != (regions.TTFTCurve{}) && (settled || usual == 0) {
 		s.usual, s.slowSince = s.published, time.Time{}
 	}
 }
@@ -212,10 +227,15 @@ func middleMean(values []int64) int64 {
 	return sum / int64(len(middle))
 }
 
-// differ reports whether one curve is clearly slower than the other, or they have no like prompts.
-func differ(a, b *regions.TTFTCurve) bool {
-	own, _ := a.Versus(b)
-	return own == 0 || exceeds(a, b, speedChange) || exceeds(b, a, speedChange)
+// differ reports whether a new curve is clearly slower or faster than the old one, or is for other prompt sizes.
+func differ(curve, old *regions.TTFTCurve) bool {
+	for _, p := range curve {
+		near := func(o regions.TTFTPoint) bool { return o.Bytes > 0 && p.Bytes/2 <= o.Bytes && o.Bytes/2 <= p.Bytes }
+		if p.Bytes > 0 && !slices.ContainsFunc(old[:], near) {
+			return true
+		}
+	}
+	return exceeds(curve, old, speedChange) || exceeds(old, curve, speedChange)
 }
 
 // exceeds reports whether a is slower than b by more than the ratio.

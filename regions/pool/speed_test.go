@@ -1,12 +1,14 @@
 package pool_test
 
 import (
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
 // streamFor serves four streams a second with noisy times to first token, and returns how often the published
@@ -49,7 +51,46 @@ func TestCurveIsSteadyAndFollowsASlowdown(t *testing.T) {
 	}
 }
 
-// Without cache-aware balancing, a cache hit looks like a very fast response to a long prompt.
+func TestTwoTrialsEndASlowdown(t *testing.T) {
+	r, rng := newRegion(t, "a=llama:8"), rand.New(rand.NewPCG(9, 10))
+	r.streamFor(2*time.Minute, rng, 4000, 1)
+	usual := r.status().Curve
+	r.streamFor(time.Minute, rng, 4000, 6)
+	for _, want := range []bool{false, true} {
+		r.wait(20 * time.Second)
+		r.serve(4000, 120*time.Millisecond)
+		r.wait(time.Second)
+		if got := r.status().Curve; (got == usual) != want {
+			t.Errorf("the curve is %v, and usually %v; want equal: %v", got, usual, want)
+		}
+	}
+}
+
+func TestColdCacheIsNotSlow(t *testing.T) {
+	// curve serves prompts of 40,000 bytes, of which the first 37,000 are one of a number of system prompts.
+	curve := func(systemPrompts int) regions.TTFTCurve {
+		r := newRegion(t, "a=llama:8")
+		for i := range 100 {
+			var h prefix.Hasher
+			fmt.Fprintf(&h, "%-37000d%-3000d", i%systemPrompts, i)
+			ttft := 75 * time.Millisecond
+			if i < systemPrompts {
+				ttft = time.Second
+			}
+			l := r.start(regions.Request{Streams: true, PromptBytes: 40_000, Blocks: h.Blocks()})
+			l.Began(r.now, ttft, 40_000)
+			l.Done(r.now, regions.Outcome{End: regions.EndServed})
+			r.wait(250 * time.Millisecond)
+		}
+		return r.status().Curve
+	}
+	cold, warm := curve(100), curve(1)
+	if own, theirs := cold.Versus(&warm); cold.Mean() != 1_000_000 || warm.Mean() != 75_000 || 2*own > 3*theirs {
+		t.Errorf("the cold region has the curve %v and the warm one %v", cold, warm)
+	}
+}
+
+// A cache hit that the agent does not know of looks like a very fast response to a long prompt.
 func TestCacheHitsAreNoChangeOfSpeed(t *testing.T) {
 	r, rng := newRegion(t, "a=llama:8"), rand.New(rand.NewPCG(7, 8))
 	var fastest, slowest regions.Micros = math.MaxInt64, 0

@@ -124,8 +124,9 @@ func (l *watchedLease) Done(now time.Time, out regions.Outcome) {
 func (a *agent) enter(req regions.Request, k work, g caller) *exchange {
 	limits := proxy.DefaultLimits()
 	req.PromptBytes, req.Prefix = k.prompt*bytesPerToken, nil
+	req.Blocks = k.blocks()
 	if a.region.balance(req.Model) == balance.CacheAwareName {
-		req.Prefix = k.blocks()
+		req.Prefix = req.Blocks
 	}
 	s := &exchange{agent: a, caller: g, req: req, work: k, begun: a.w.clock.Time(), slot: len(a.exchanges)}
 	s.search = place.Search{Places: a.placesFor(s), Request: &s.req, Rest: limits.Rest}

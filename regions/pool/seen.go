@@ -1,0 +1,49 @@
+package pool
+
+import (
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/prefix"
+)
+
+// seenSize is the number of prompt blocks that a model remembers, in 256 KiB.
+const seenSize = 1 << 16
+
+// seenBlocks records which prompt blocks this agent has sent to which pods, for models without cache-aware
+// balancing. A region with cold caches would otherwise look slow, lose its clients and never warm up. A new entry
+// overwrites an old one.
+type seenBlocks [seenSize]uint32
+
+// record notes that a holder was sent a prompt, and returns how many of its leading bytes it had been sent before.
+func (t *seenBlocks) record(holder uint64, blocks []uint64) int {
+	for n := len(blocks); n > 0; n-- {
+		key := blocks[n-1] ^ holder*0x9e3779b97f4a7c15
+		entry, tag := &t[key%seenSize], uint32(key>>32)
+		if *entry == tag {
+			return prefix.Bytes(n)
+		}
+		*entry = tag
+	}
+	return 0
+}
+
+// anyPod is the holder that stands for all pods.
+const anyPod = 1 << 63
+
+// unseenBytes records the request's prompt, and returns how much of it the pod has not cached. It returns 0 if that
+// is in doubt: the prompt began like one that went to another pod, and another agent may have sent it here too.
+func (s *backend) unseenBytes(req *regions.Request) int {
+	if len(req.Blocks) == 0 {
+		return max(1, req.PromptBytes)
+	}
+	m := s.model
+	if m.seen == nil {
+		m.seen = new(seenBlocks)
+	}
+	// A pod that has left rotation has probably lost its cache.
+	here := max(1, req.PromptBytes-m.seen.record(uint64(s.outages)<<32|uint64(s.pod.draw), req.Blocks))
+	anywhere := max(1, req.PromptBytes-m.seen.record(anyPod, req.Blocks))
+	if 2*here > 3*anywhere {
+		return 0
+	}
+	return here
+}
