@@ -67,6 +67,15 @@ groups:
           summary: "Region {{ $labels.region }} is unreachable"
           do: "Run rhumb status to see the reason, and check that the other regions have room for its clients."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbregionlost
+      - alert: RhumbModelFailing
+        # The window keeps the alert firing during the trials between two failures.
+        expr: max by (region, model) (max_over_time(rhumb_director_failing_ratio[1m])) == 1
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "The pods of {{ $labels.model }} in {{ $labels.region }} pass health checks but fail or stall requests"
+          do: "Read the pods' logs, and roll back the region's last change."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbmodelfailing
       - alert: RhumbRegionDegraded
         expr: >-
           max by (region) (rhumb_director_region_state{state=~"degraded|lost|unknown"}) == 1

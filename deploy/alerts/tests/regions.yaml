@@ -26,6 +26,23 @@ tests:
         expr: *firing
         exp_samples: []
 
+  - name: a model fails briefly in one region, and for ten minutes in another
+    interval: 30s
+    input_series:
+      - {series: 'rhumb_director_failing_ratio{job="d", instance="ns1", region="us", model="m"}', values: '0x3 1 0.5 0x40'}
+      - {series: 'rhumb_director_failing_ratio{job="d", instance="ns1", region="eu", model="m"}', values: '0x3 1x9 0.9 1x9 0x20'}
+    promql_expr_test:
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 7m30s
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbModelFailing", severity="page", region="eu", model="m"}'}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples: []
+
   - name: one of two directors loses a region
     interval: 1m
     input_series:
