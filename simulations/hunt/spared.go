@@ -89,7 +89,7 @@ func (h *harm) canLeave(from regions.ID, model regions.ModelName) bool {
 		case f.At > now:
 		case f.Do == simulations.Surge:
 			surge *= max(1, f.By)
-		case f.Do == simulations.HideRegion && f.Region == from:
+		case f.Do == simulations.HideRegion && f.Region == from, f.Do == simulations.Weather && f.Region == "":
 			return false
 		case f.Do != simulations.Invalid:
 			touched = append(touched, f.Region, regions.ID(f.To))
