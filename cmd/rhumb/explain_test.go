@@ -24,3 +24,18 @@ func TestExplainOverflowThreshold(t *testing.T) {
 		}
 	}
 }
+
+func TestExplainShowsTheTerms(t *testing.T) {
+	var e explanation
+	response := `{"candidates": [{"region": "eu", "state": "ready", "rtt_ms": 12, "rtt_by": "map", "wait_ms": 3, "ttft_ms": 900, "slowdown_ms": 750},
+		{"region": "us", "state": "ready", "rtt_ms": 80, "rtt_by": "map", "failing": 1}]}`
+	if err := json.Unmarshal([]byte(response), &e); err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(strings.Fields(e.String()), " ")
+	for _, want := range []string{"WAIT TTFT SLOWER BY", "eu ready 12 ms map 3 ms 900 ms 750 ms", "us failing 80 ms map 0 ms - -"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q in %q", want, got)
+		}
+	}
+}

@@ -44,3 +44,14 @@ func TestStatusShowsQueueTTFTAndShare(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestStatusShowsFailingAndSlowModels(t *testing.T) {
+	got := regionList{{ID: "eu-west", State: "ready", Reason: "healthy", Models: []adminapi.Model{
+		{Name: "a", Pods: 1, Failing: 1}, {Name: "b", Pods: 1, Failing: 0.75}, {Name: "c", Pods: 1, Slowdown: 640},
+	}}}.String()
+	for _, want := range []string{" failing ", "fail or stall requests\n", "recovering: serves 25% of", "slow: first token 640 ms later"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q in:\n%s", want, got)
+		}
+	}
+}

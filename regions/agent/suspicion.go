@@ -2,11 +2,14 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
 // checkSuspicions sends the canaries that the pool asks for when requests fail or stall, and moves requests off
@@ -53,6 +56,9 @@ func (a *Agent) sendCanary(ctx context.Context, c pool.Canary) {
 	sight, err := a.canary.send(timed, c.Pod, c.Model)
 	if ctx.Err() != nil {
 		return // the result reflects the agent's shutdown
+	}
+	if refused, ok := errors.AsType[*triton.StatusError](err); ok && resume.NewPodError(refused.Message).Retryable {
+		sight = regions.SawNotReady // Triton reports a dead engine with status 400
 	}
 	a.log.Debug("sent a canary on suspicion", "pod", c.Pod.ID, "model", c.Model, "result", sight, "error", err)
 	a.pool.CanaryDone(a.opts.Now(), c, sight)

@@ -87,6 +87,9 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 	if !c.forModel {
 		s.stall.checking = false
 		s.stall.nextCanary = now.Add(canaryPause)
+		if sight == 0 && !s.stall.stalled {
+			s.stall.nextCanary = now.Add(suspectSilence) // as after a canary that ended the silence
+		}
 		return
 	}
 	p.judgeModelLocked(now, s.model, sight)

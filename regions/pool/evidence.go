@@ -50,7 +50,8 @@ func (e *evidence) add(t testimony) {
 	case len(all) >= evidenceSize:
 		all = slices.Delete(all, 0, 1)
 	}
-	*e = append(all, t)
+	all = append(all, t)
+	*e = all
 }
 
 // tally counts one witness's results.

@@ -236,10 +236,11 @@ func TestRecoveryIsGradual(t *testing.T) {
 
 func TestHoldDoublesAndIsBounded(t *testing.T) {
 	r := newRegion(t, "a=llama:8")
-	for _, want := range []time.Duration{5, 10, 20, 40, 80, 120, 120} {
+	for _, seconds := range []int{5, 10, 20, 40, 80, 120, 120} {
+		want := time.Duration(seconds) * time.Second
 		r.breakModel(regions.SawReady)
-		if got := r.timeToRecovery(); (got - want*time.Second).Abs() > time.Second {
-			t.Errorf("held for %s, want %s", got, want*time.Second)
+		if got := r.timeToRecovery(); (got - want).Abs() > time.Second {
+			t.Errorf("held for %s, want %s", got, want)
 		}
 	}
 	r.wait(10 * time.Minute)

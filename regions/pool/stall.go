@@ -16,8 +16,12 @@ const (
 	// speed. It is about 2,000 tokens, which the slowest GPUs in use achieve.
 	assumedPrefill = 8000
 
-	// unknownService is when responses that are not streamed are overdue, until the usual service time is known.
-	unknownService = time.Minute
+	// fewRequests is the number of responses that are not streamed below which their silence is weak evidence,
+	// because any one may be many times longer than usual. They are overdue only after longSilence, or longFactor
+	// times the usual service time.
+	fewRequests = 3
+	longSilence = time.Minute
+	longFactor  = 10
 )
 
 // stall tracks whether a pod makes progress with the requests that it has accepted.
@@ -90,18 +94,20 @@ func (s *backend) watchProgress(now time.Time, passed time.Duration) {
 // overdue reports whether the pod's silence has outlasted even a response that is not streamed.
 func (s *backend) overdue() bool {
 	usual := s.model.residence.Value().Duration()
-	if usual == 0 {
-		return s.stall.silent >= unknownService
+	if usual == 0 || s.inFlight < fewRequests && !s.awaitsTokens() {
+		return s.stall.silent >= max(longSilence, longFactor*usual)
 	}
 	// The more requests are running, the sooner one of them should end.
 	return s.stall.silent >= max(suspectSilence+CanaryTimeout, usual+(overdueFactor-1)*usual/time.Duration(max(1, s.inFlight)))
 }
 
+// awaitsTokens reports whether the pod's silence concerns streams, which a healthy pod does not leave silent.
+func (s *backend) awaitsTokens() bool { return s.streaming > 0 || len(s.starting) == s.inFlight }
+
 // explainsSilence reports whether the pod's work could keep a healthy pod from answering a canary: long
 // prompts, or all slots taken by responses that are not streamed.
 func (s *backend) explainsSilence(now time.Time) bool {
-	streams := s.streaming > 0 || len(s.starting) == s.inFlight
-	return now.Before(s.stall.readingUntil) || s.stall.wasFull && !streams && !s.overdue()
+	return now.Before(s.stall.readingUntil) || s.stall.wasFull && !s.awaitsTokens() && !s.overdue()
 }
 
 // markStalled records that the pod has stalled. The first of several also puts the others under suspicion.

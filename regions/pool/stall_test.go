@@ -24,23 +24,24 @@ func TestStallDetection(t *testing.T) {
 	stream, whole := regions.Request{Streams: true, PromptBytes: 1000}, regions.Request{PromptBytes: 1000}
 	for _, c := range []struct {
 		name     string
-		requests []regions.Request // the pod has two slots
+		requests []regions.Request // the pod has three slots
 		tokens   bool
 		canary   regions.Sight
 		want     time.Duration
 	}{
 		{"a stream gets no token", []regions.Request{stream}, false, regions.SawTimeout, 7 * time.Second},
-		{"streams that take all slots get no token", []regions.Request{stream, stream}, false, regions.SawTimeout, 7 * time.Second},
+		{"streams that take all slots get no token", []regions.Request{stream, stream, stream}, false, regions.SawTimeout, 7 * time.Second},
 		{"a whole response does not come", []regions.Request{whole}, false, regions.SawTimeout, 7 * time.Second},
 		{"a whole response is just long", []regions.Request{whole}, false, regions.SawReady, never},
 		{"a stream gets tokens while canaries would queue", []regions.Request{stream}, true, regions.SawTimeout, never},
-		{"whole responses take all slots", []regions.Request{whole, whole}, false, regions.SawTimeout, 12 * time.Second},
-		{"a huge prompt is read", []regions.Request{{Streams: true, PromptBytes: 200_000}}, false, regions.SawTimeout, 62 * time.Second},
-		{"canaries cannot tell", []regions.Request{whole}, false, 0, 15 * time.Second},
+		{"whole responses take all slots", []regions.Request{whole, whole, whole}, false, regions.SawTimeout, 14 * time.Second},
+		{"a huge prompt is read", []regions.Request{{Streams: true, PromptBytes: 200_000}}, false, regions.SawTimeout, 63 * time.Second},
+		{"canaries cannot tell, and a stream gets no token", []regions.Request{stream}, false, 0, 15 * time.Second},
+		{"canaries cannot tell, and a whole response may just be long", []regions.Request{whole}, false, 0, time.Minute},
 		{"the pod is idle", nil, false, regions.SawTimeout, never},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newRegion(t, "a=llama:2")
+			r := newRegion(t, "a=llama:3")
 			first := r.start(stream)
 			first.Began(r.now, 100*time.Millisecond, 1000)
 			first.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: 100 * time.Millisecond, Took: 5 * time.Second, Parts: true})

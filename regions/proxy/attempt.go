@@ -44,6 +44,7 @@ type attempt struct {
 	// charged. events means that the response is being read as a stream.
 	sent         payload
 	repeatable   bool
+	bound        bool // the request must stay on this pod, or takes no slot on it
 	paid, events atomic.Bool
 	stalled      atomic.Bool // the attempt was canceled because its pod has stalled
 
@@ -88,6 +89,7 @@ func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	a.resuming = x.stream != nil && x.stream.begun.Load()
 	a.streamed = x.req.Streams || x.stream != nil // until the response shows otherwise
 	a.whole = body.Whole()
+	a.bound = x.req.Aside || pool.Pinned(x.req)
 	a.repeatable = x.req.Replayable && !x.route.NoReplay && x.tries.Repeatable() && a.whole
 	x.series().inFlight.Inc()
 	if x.req.From != "" && to.Pod != nil {

@@ -30,12 +30,12 @@ func (p *Proxy) MoveStalled() {
 // it reads only fields that are atomic or never change.
 func (a *attempt) canLeave(now time.Time, stall pool.Stall) bool {
 	x := a.x
-	req := regions.Request{Model: x.req.Model, From: x.req.From, Only: x.req.Only, State: x.req.State}
+	req := regions.Request{Model: x.req.Model, From: x.req.From, Only: x.req.Only}
 	resumes := a.events.Load() && x.stream.begun.Load() && x.stream.movable(a)
 	if resumes {
 		req.Same = a.dest.Fingerprint()
 	} else if x.outputSent(a) || !a.repeatable {
 		return false
 	}
-	return !x.req.Aside && x.proxy.places.CanMove(now, req, stall, resumes)
+	return !a.bound && x.proxy.places.CanMove(now, req, stall, resumes)
 }

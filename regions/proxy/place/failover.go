@@ -80,12 +80,9 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 	return s.found, true
 }
 
-// CanMove reports whether a request on a stalled pod has somewhere else to go. begun means that the client has
+// CanMove reports whether an unpinned request on a stalled pod has somewhere else to go. begun means that the client has
 // received output. It is safe for concurrent use.
 func (p *Places) CanMove(now time.Time, req regions.Request, stall pool.Stall, begun bool) bool {
-	if req.State.ID != "" { // the request needs the state that its pod holds
-		return false
-	}
 	// A request from another region can be handed back to it, unless the response has begun.
 	t, ok := p.Spill.(targetChecker)
 	return stall.Others || ok && (req.From == "" || !begun) && t.HasTarget(now, req)

@@ -1,0 +1,51 @@
+package overview
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+func TestFailingAndSlowRegionsAreReported(t *testing.T) {
+	in := fleet(10)
+	for _, r := range in.Snapshot.Reports {
+		llama := &r.Status.Models[0]
+		llama.Curve = regions.TTFTCurve{{Bytes: 4000, TTFT: 100_000}}
+		switch r.Status.Region {
+		case "eu":
+			llama.Failing, r.Status.Models[1].Failing = regions.Whole, regions.Whole
+		case "ap":
+			llama.Curve[0].TTFT = 700_000
+		}
+	}
+	in.Snapshot = regions.NewSnapshot(in.Snapshot.Reports)
+	table := plan(in)
+	o := &adminapi.Overview{Regions: []adminapi.Region{
+		{ID: "ap", Models: []adminapi.Model{{Name: "llama", Pods: 1, Slowdown: 600}}},
+		{ID: "eu", Models: []adminapi.Model{{Name: "llama", Pods: 1, Failing: 1}}},
+	}}
+	o.Models = Traffic(table, in, o.Regions)
+	var got []string
+	for _, f := range Attention(o, table, in.Cells, nil) {
+		got = append(got, string(f.Severity)+": "+f.Title)
+	}
+	want := []string{"critical: mistral is failing in every region", "warning: eu is failing for llama", "info: ap is slow for llama"}
+	if !slices.Equal(got, want) {
+		t.Errorf("findings: %q, want %q", got, want)
+	}
+
+	var log Log
+	log.Planned(&mind.Change{Table: table})
+	log.Planned(&mind.Change{Table: table})
+	log.Planned(&mind.Change{Table: plan(fleet(10))})
+	got = nil
+	for _, e := range log.Events("ap") {
+		got = append(got, e.Title)
+	}
+	if want := []string{"ap is no longer slow for llama", "ap is slow for llama"}; !slices.Equal(got, want) || len(log.Events("eu")) != 4 {
+		t.Errorf("events: %q, want %q; and %d for eu, want 4", got, want, len(log.Events("eu")))
+	}
+}
