@@ -35,6 +35,9 @@ type sample struct {
 
 // change adds by, which may be negative, to the load in flight.
 func (s *usage) change(now time.Time, by regions.MilliSlots) {
+	if n := len(s.samples); n > 0 && s.samples[n-1] != s.now && now.Sub(s.now.at) >= sampled {
+		s.samples = append(s.samples, s.now) // or interpolation would spread a short burst over the pause after it
+	}
 	if now.After(s.now.at) {
 		s.now = sample{now, s.integral(now)}
 	}

@@ -2,6 +2,7 @@ package spill
 
 import (
 	"testing"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -43,5 +44,17 @@ func TestBudgetExcludesReportedLoad(t *testing.T) {
 	}
 	if n := len(s.usage[target{"eu", "llama"}].samples); n > 18 {
 		t.Errorf("%d samples are kept", n)
+	}
+}
+
+func TestOldBurstIsNotCounted(t *testing.T) {
+	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	var u usage
+	u.change(start, regions.Slots(100))
+	u.change(start.Add(200*time.Millisecond), -regions.Slots(100))
+	u.change(start.Add(10*time.Second), regions.Slots(1))
+	u.count(start.Add(10 * time.Second))
+	if u.counted != 0 {
+		t.Errorf("%d milli-slots are counted, ten seconds after a burst", u.counted)
 	}
 }
