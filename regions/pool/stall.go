@@ -36,6 +36,7 @@ type stall struct {
 	readingUntil time.Time
 	// wasFull means that those requests took all slots, so that a canary must wait for one of them to end.
 	wasFull bool
+	slots   int // when the silence began
 }
 
 // Progress is a pod's flag for output since the pool last looked.
@@ -86,8 +87,11 @@ func (s *backend) watchProgress(now time.Time, passed time.Duration) {
 	case s.inFlight > 0:
 		st.silent += passed
 	}
+	if st.silent <= passed { // a stall itself lowers the estimate of the slots
+		st.slots = s.slots
+	}
 	if st.silent < suspectSilence {
-		st.wasFull = s.inFlight >= s.slots
+		st.wasFull = s.inFlight >= st.slots
 	}
 }
 

@@ -66,7 +66,7 @@ func (h *harm) overdue(x engine.Harm, arrived time.Duration) *simulations.Fault 
 			continue
 		}
 		key := faultOfModel{f, x.Model}
-		if _, met := h.met[key]; !met {
+		if met, ok := h.met[key]; !ok || h.restartedSince(x.Region, met) {
 			h.met[key] = h.world.Now()
 		}
 		if arrived >= h.met[key]+leaveWithin && h.canLeave(x.Region, x.Model) {
@@ -74,6 +74,15 @@ func (h *harm) overdue(x engine.Harm, arrived time.Duration) *simulations.Fault 
 		}
 	}
 	return nil
+}
+
+// restartedSince reports whether a fault has stopped or replaced a region's agents or pods since the given time.
+// Agents then have to find out again what the pods do.
+func (h *harm) restartedSince(region regions.ID, since time.Duration) bool {
+	restarts := []simulations.Do{simulations.LoseRegion, simulations.Upgrade, simulations.Crash, simulations.CrashLoop, simulations.Hang}
+	return slices.ContainsFunc(h.drill.Timeline, func(f simulations.Fault) bool {
+		return f.Region == region && slices.Contains(restarts, f.Do) && f.At <= h.world.Now() && f.At+f.For > since
+	})
 }
 
 // roomShare is the utilization up to which the healthy regions count as having room. Beyond it, bursts fill them.
