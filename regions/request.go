@@ -29,6 +29,9 @@ type Request struct {
 	Aside bool
 	// Class is the request's priority in the queue.
 	Class Class
+	// Overtakes means that other requests are queued ahead of this one, so it may only take a slot
+	// that is free.
+	Overtakes bool
 	// MaxWait is how long the request may wait for a slot; 0 is the gateway's default.
 	MaxWait time.Duration
 	// Until is the client's deadline, or zero for none. The remaining time is
@@ -145,4 +148,7 @@ type Outcome struct {
 	// Parts is true for a streamed response, whose first byte marks the first
 	// token. A non-streamed response starts only when generation is complete.
 	Parts bool
+	// PromptTokens is the size of the prompt, and CachedTokens the part of it that the engine found in
+	// its prefix cache. Each is 0 unless the engine reported it.
+	PromptTokens, CachedTokens int
 }

@@ -38,7 +38,7 @@ func (l *queue) remove(now time.Time, t *Ticket) bool {
 // request that would time out before the queue overflows is always told that the queue overflows,
 // since spillover is its only chance to be served.
 func (l *queue) view(timeout time.Duration, o *Options) Line {
-	return Line{l.length, l.overflow || timeout < o.OverflowAbove}
+	return Line{Waiting: l.length, Overflow: l.overflow || timeout < o.OverflowAbove}
 }
 
 // expectedWait estimates the delay of a request behind n others. Without a drain rate, it uses the age

@@ -21,6 +21,7 @@ const (
 // Line is the state of a model's queue, as passed to a [Try].
 type Line struct {
 	Waiting  int  // queue length
+	Ahead    int  // queued requests that a new one would overtake
 	Overflow bool // the request should spill over; see Options
 }
 
@@ -95,6 +96,7 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 		n, line, passing = l.lanes.position(req.Class, req.Key, since), l.view(due.Sub(now), &ls.opts), l.passing
 	}
 	if n == 0 || passing {
+		line.Ahead = n
 		verdict := try(now, line)
 		if verdict == Done {
 			return nil, nil

@@ -24,46 +24,6 @@ func (LeastConnections) Select(_ time.Time, req regions.Request, among []Candida
 	return cheapest(among, func(c *Candidate) float64 { return load(c) * work(c, req.PromptBytes) })
 }
 
-// CacheAware works like [LeastConnections], but does not count the part of the prompt that a pod
-// has cached. A pod that has cached nine tenths of a prompt is therefore preferred until it has ten
-// times the load of another pod, or until it has other long prompts to read first.
-//
-// The next turn of a conversation is tied even more strongly to the pod that served the previous
-// turn. Moving it would make a second pod read and cache the whole history for the sake of one
-// request.
-type CacheAware struct{}
-
-// A pod's cache is ignored while the pod has more than hotFactor times the load of the least loaded
-// one, plus hotSlack requests. A popular prefix is then copied to other pods instead of overloading
-// the first. The slack keeps conversations in place at light load, where ratios mean little.
-const (
-	hotFactor = 2
-	hotSlack  = 4
-)
-
-// stickiness is the divisor applied to the cost of the pod that served a conversation's previous
-// turn. The conversation moves only if that pod has more than this many times as many prompt bytes
-// to read as another pod.
-const stickiness = 4
-
-// Select implements [Selector].
-func (CacheAware) Select(_ time.Time, req regions.Request, among []Candidate) int {
-	lowest, longest := load(&among[0]), 0
-	for i := range among {
-		lowest, longest = min(lowest, load(&among[i])), max(longest, among[i].Cached)
-	}
-	return cheapest(among, func(c *Candidate) float64 {
-		switch {
-		case load(c) > hotFactor*lowest+hotSlack/float64(c.ModelSlots):
-			return load(c) * work(c, req.PromptBytes)
-		case c.Continues && c.Cached == longest:
-			return lowest * work(c, req.PromptBytes-c.Cached) / stickiness
-		default:
-			return load(c) * work(c, req.PromptBytes-c.Cached)
-		}
-	})
-}
-
 // cheapest returns the index of the candidate with the lowest cost, or of the least recently used
 // among equals.
 func cheapest(among []Candidate, cost func(*Candidate) float64) int {

@@ -36,13 +36,16 @@ type Candidate struct {
 	// zero both mean typical; twice Whole means twice as slow.
 	Pace regions.Permille
 	// Prefill is the number of prompt bytes that the pod has yet to read. It is the total uncached
-	// prompt size of this agent's streams that await their first token on the pod.
+	// prompt size of all agents' streams that await their first token on the pod.
 	Prefill int
 	// Cached is how many leading bytes of the request's prompt the pod probably
 	// has in its prefix cache. Continues means that they were the whole prompt of
 	// an earlier request, so that this one is a conversation's next turn.
 	Cached    int
 	Continues bool
+	// RecentBytes is a decayed sum of the prompt bytes that this agent has sent to the pod. The more a
+	// pod is sent, the sooner it evicts a prompt.
+	RecentBytes int
 	// LastClaim is the sequence number of the last request assigned to the pod,
 	// or zero.
 	LastClaim uint64

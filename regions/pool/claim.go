@@ -60,7 +60,7 @@ func (p *Pool) Arrive(name regions.ModelName) bool {
 //
 // A pod must have a free slot both for the model and across all its models,
 // counting the known requests of other agents. Requests with Aside set need no
-// slot.
+// slot. A request may also get a full pod that has its prompt cached, if waiting there is quicker.
 func (p *Pool) Claim(now time.Time, req regions.Request) (*Lease, Refusal) {
 	lease, refusal := p.claim(now, &req)
 	p.metrics.claim(req.Model, refusal)
@@ -76,7 +76,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	}
 	p.tickLocked(now)
 	refusal, trusted := NoPod, false
-	p.candidates, p.backends = p.candidates[:0], p.backends[:0]
+	p.candidates, p.backends, p.full = p.candidates[:0], p.backends[:0], p.full[:0]
 	for _, s := range m.backends {
 		open := s.open()
 		if open == 0 || !s.fits(req) {
@@ -87,8 +87,11 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 			continue
 		}
 		c, room := s.candidate(now, open)
-		if (!room || s.fenced() && !Pinned(*req)) && !req.Aside {
+		if fenced := s.fenced() && !Pinned(*req); (!room || fenced) && !req.Aside {
 			refusal = Full
+			if !fenced {
+				p.full = append(p.full, s)
+			}
 			continue
 		}
 		switch {
@@ -98,10 +101,11 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 			trusted = true
 			p.candidates, p.backends = p.candidates[:0], p.backends[:0]
 		}
-		c.Cached, c.Continues = p.options.Prefixes.Match(now, string(s.pod.id), req)
+		p.describeCache(now, s, req, &c)
 		p.candidates = append(p.candidates, c)
 		p.backends = append(p.backends, s)
 	}
+	p.addWarmPodsLocked(now, req)
 	if len(p.backends) == 0 {
 		return nil, refusal
 	}
@@ -118,8 +122,8 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	s.pod.lastClaim = p.claims
 	s.claim(now, &p.options)
 	p.notifyLoaded()
-	p.options.Prefixes.Add(now, string(s.pod.id), req)
 	l := p.leaseLocked(Lease{backend: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served})
+	l.recordPrompt(now, req)
 	if req.Streams {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-p.candidates[i].Cached))
 	}

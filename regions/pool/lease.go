@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 
@@ -24,7 +25,8 @@ type Lease struct {
 	served      uint64 // the pod's completed requests at claim time
 
 	claimedAt time.Time
-	unseen    int // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
+	unseen    int               // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
+	forecast  *kvcache.Forecast // nil unless the request has prompt hashes
 
 	// These are set only for streams.
 	order     uint64 // position among the backend's claims
@@ -85,6 +87,10 @@ func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 	m, o := l.backend.model, &l.pool.options
 	if l.ahead == 0 {
 		m.ttft.Add(now, ttft, o.HalfLife)
+	}
+	if l.mayMiss() {
+		l.recordFirstByte(now, ttft, regions.Whole)
+		return
 	}
 	l.sampleSpeed(now, ttft)
 	l.recordFirstByte(now, ttft, o.pace(now, m.baseline.ttftFor(cmp.Or(l.uncached, prompt)), l.ownShare(ttft)))
@@ -244,6 +250,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 		s.served++
 		s.model.completions++
 		l.measure(now, out)
+		l.learnRetention(now, out)
 		s.step(now, outlier.Served, &l.pool.options)
 	case regions.EndPodLost, regions.EndPodError, regions.EndTimeout:
 		if out.End == regions.EndTimeout && !out.Parts && s.served > l.served {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
@@ -58,6 +59,7 @@ type backend struct {
 	streaming   int       // running streams that have had their first token
 
 	outages  uint32 // times that probes took the pod out of rotation
+	cache    cache
 	stall    stall
 	failures failures
 	blamed   time.Time // when the pod last failed a request that another pod then served
@@ -88,6 +90,7 @@ type model struct {
 	promptTTFT  balance.Mean[regions.Micros] // time to first token without queueing in the pod
 	promptBytes balance.Mean[int64]          // uncached bytes of the streams in promptTTFT
 	baseline    baseline
+	retention   kvcache.Retention // of all pods together
 	speed       speed
 	seen        *seenBlocks // nil until a prompt is recorded
 	health      health

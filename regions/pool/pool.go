@@ -40,6 +40,7 @@ type Pool struct {
 	rng        *rand.Rand
 	candidates []balance.Candidate // scratch space for Claim
 	backends   []*backend          // scratch space for Claim, parallel to candidates
+	full       []*backend          // scratch space for Claim: pods without a free slot
 	paces      []regions.Permille  // scratch space for compareLocked
 	residences []regions.Permille  // scratch space for compareLocked
 }
@@ -183,7 +184,7 @@ func (p *Pool) setState(now time.Time, id regions.PodID, name regions.ModelName,
 			// A recovered pod is a new process, so earlier failures do not count
 			// against it.
 			s.record.Forget()
-			s.pace, s.limit = 0, slots.Limit{}
+			s.pace, s.limit, s.cache = 0, slots.Limit{}, cache{}
 			s.updateSlots(&p.options)
 		}
 	default:

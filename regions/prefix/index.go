@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 )
 
 const (
@@ -59,18 +60,33 @@ const endMark = 0x9e3779b97f4a7c15
 // Match returns how many leading bytes of the request's prompt were recently sent to holder.
 // continues reports that they were a whole prompt, as when a conversation has its next turn.
 func (x *Index) Match(now time.Time, holder string, req *regions.Request) (bytes int, continues bool) {
+	m := x.Find(now, holder, req)
+	return m.Whole.Bytes, m.Continues
+}
+
+// Find is like [Index.Match], but also reports how long ago the bytes were sent.
+func (x *Index) Find(now time.Time, holder string, req *regions.Request) kvcache.Match {
+	var m kvcache.Match
 	if x == nil || len(req.Prefix) == 0 {
-		return 0, false
+		return m
 	}
 	salt := holderSalt(holder, req)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for n := len(req.Prefix); n > 0; n-- {
-		if key := req.Prefix[n-1] ^ salt; x.hasLocked(now, key) {
-			return Bytes(n), x.hasLocked(now, key^endMark)
+		key := req.Prefix[n-1] ^ salt
+		age, ok := x.ageLocked(now, key)
+		switch {
+		case !ok:
+		case m.Whole.Bytes == 0:
+			m.Whole = kvcache.Sent{Bytes: Bytes(n), Age: age}
+			m.Continues = x.hasLocked(now, key^endMark)
+		case age < m.Whole.Age:
+			m.Head = kvcache.Sent{Bytes: Bytes(n), Age: age}
+			return m
 		}
 	}
-	return 0, false
+	return m
 }
 
 // Add records that the request's prompt was sent to holder.
@@ -116,12 +132,18 @@ func (x *Index) Merge(now time.Time, keys []uint64) {
 }
 
 func (x *Index) hasLocked(now time.Time, key uint64) bool {
+	_, ok := x.ageLocked(now, key)
+	return ok
+}
+
+// ageLocked returns the time since a key was stored, or false if the index does not have it.
+func (x *Index) ageLocked(now time.Time, key uint64) (time.Duration, bool) {
 	if x.entries == nil {
-		return false
+		return 0, false
 	}
 	e := x.entries[key%indexSize]
 	left := time.Duration(e.expires-uint32(now.Unix())) * time.Second // wraps around to decades once expired
-	return uint64(e.tag) == key>>32 && left <= lifetime
+	return max(0, lifetime-time.Second-left), uint64(e.tag) == key>>32 && left <= lifetime
 }
 
 func (x *Index) storeLocked(now time.Time, key uint64) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
@@ -85,5 +86,19 @@ func TestSharing(t *testing.T) {
 	}
 	if n := len(here.Unshared()); n != 1024 {
 		t.Errorf("%d keys wait to be shared, want the limit of 1024", n)
+	}
+}
+
+func TestFindReportsAges(t *testing.T) {
+	var x prefix.Index
+	start := time.Unix(1_700_000_000, 0)
+	x.Add(start, "a", &regions.Request{Prefix: []uint64{1, 2, 3, 4}})
+	x.Add(start.Add(30*time.Second), "a", &regions.Request{Prefix: []uint64{1, 2, 7}})
+	got := x.Find(start.Add(40*time.Second), "a", &regions.Request{Prefix: []uint64{1, 2, 3, 4, 5}})
+	want := kvcache.Match{
+		Whole: kvcache.Sent{Bytes: prefix.Bytes(4), Age: 40 * time.Second}, Head: kvcache.Sent{Bytes: prefix.Bytes(2), Age: 10 * time.Second}, Continues: true,
+	}
+	if got != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

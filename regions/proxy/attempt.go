@@ -346,6 +346,7 @@ func (a *attempt) settle(end regions.End) {
 			x.series().observeTTFT(a.begun.Sub(x.begun)+a.ttft(), a.streamed && !x.duplex())
 		}
 	}
+	a.addCacheReport(&outcome)
 	if a.aborted || a.noPort {
 		// The request itself may be at fault, or may need an API that the region lacks, so do not
 		// count the failure against the pod or region.

@@ -44,8 +44,9 @@ type rig struct {
 	reg    *prometheus.Registry
 	proxy  *proxy.Proxy
 
-	mu     sync.Mutex
-	sights []regions.Observation
+	mu       sync.Mutex
+	sights   []regions.Observation
+	outcomes []regions.Outcome // of released leases
 }
 
 // newRig starts a proxy in front of pods at the given addresses; they are named
@@ -58,6 +59,11 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 		if g.proxy != nil { // nil during setup
 			g.proxy.Free(m)
 		}
+	}
+	pools.OnDone = func(_ time.Time, r pool.Result) {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.outcomes = append(g.outcomes, r.Outcome)
 	}
 	g.pool = pool.New(pools)
 	var set []regions.Pod
@@ -94,8 +100,13 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 		if left, err := rpc.ParseTimeout(r.Header.Get(rpc.TimeoutHeader)); err == nil {
 			until = time.Now().Add(left)
 		}
+		var hashes []uint64
+		if r.Header.Get("Test-Cache-Aware") != "" {
+			hashes = []uint64{1}
+		}
 		g.proxy.Forward(w, r, regions.Request{
-			Model: model, Client: netip.MustParseAddr("198.51.100.7"),
+			Prefix: hashes,
+			Model:  model, Client: netip.MustParseAddr("198.51.100.7"),
 			Replayable: strings.Contains(r.URL.Path, "/generate") || strings.HasSuffix(r.URL.Path, "/ModelStreamInfer") || r.URL.Path == "/v1/completions",
 			Streams:    strings.HasSuffix(r.URL.Path, "/generate_stream") || strings.HasSuffix(r.URL.Path, "/ModelStreamInfer") || r.URL.Path == "/v1/completions",
 			Frontend:   frontendOf(r),

@@ -117,8 +117,8 @@ func (x *exchange) measurePrompt() {
 	}
 }
 
-// tokens returns the tokens of a request that a pod has worked on.
-func (x *exchange) tokens() usage.Tokens {
+// reportedTokens returns the tokens counted in the response. Input is 0 unless the engine reported it.
+func (x *exchange) reportedTokens() usage.Tokens {
 	a, s := x.current, cmp.Or(x.adopted, x.stream)
 	if len(a.message) > 5 { // the first five bytes are gRPC's message header
 		if m := new(inferencepb.ModelInferResponse); proto.Unmarshal(a.message[5:], m) == nil {
@@ -131,6 +131,12 @@ func (x *exchange) tokens() usage.Tokens {
 			t = streamed.Usage()
 		}
 	}
+	return t
+}
+
+// tokens returns the tokens of a request that a pod has worked on.
+func (x *exchange) tokens() usage.Tokens {
+	t := x.reportedTokens()
 	if path := x.in.URL.Path; t.Estimated && (!x.readsText() || strings.HasSuffix(path, "/rerank") || strings.HasSuffix(path, "/embeddings")) {
 		t.Output, t.Estimated = 0, false // text in these responses is not generated
 	}
@@ -138,6 +144,17 @@ func (x *exchange) tokens() usage.Tokens {
 		t = meter.WithInput(t, x.promptText)
 	}
 	return t
+}
+
+// addCacheReport adds the engine's counts of prompt tokens to the outcome, from which cache-aware
+// balancing corrects its estimates. The counts of a resumed stream span several pods, and are left out.
+func (a *attempt) addCacheReport(out *regions.Outcome) {
+	x := a.x
+	if len(x.req.Prefix) == 0 || out.End != regions.EndServed || a.resuming || a != x.current {
+		return
+	}
+	t := x.reportedTokens()
+	out.PromptTokens, out.CachedTokens = int(t.Input), int(t.Cached)
 }
 
 // reportProgress passes on the tokens of the inferences that have finished on an open gRPC stream.

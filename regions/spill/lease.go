@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 )
 
 // usageLocked returns this agent's usage of a target, creating the entry if needed.
@@ -25,6 +26,10 @@ type Lease struct {
 	target   regions.SpillTarget
 	model    regions.ModelName
 	released bool // guarded by the spiller's lock
+
+	// These are set only if the request has prompt hashes.
+	forecast  kvcache.Forecast
+	retention *kvcache.Retention // guarded by the spiller's lock
 }
 
 // Region returns the peer region's ID.
@@ -51,6 +56,8 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 		s.failed[region] = now
 	case out.End == regions.EndNotStarted:
 		s.full[key] = now
+	case out.End == regions.EndServed && l.retention != nil:
+		l.retention.Learn(now, l.forecast, out)
 	}
 }
 

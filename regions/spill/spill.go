@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
@@ -35,14 +36,15 @@ type Options struct {
 type Spiller struct {
 	opts Options
 
-	mu       sync.Mutex
-	rows     map[regions.ModelName]receivedRow
-	fallback map[regions.ModelName]regions.SpillRow // fallback rows computed locally
-	failed   map[regions.ID]time.Time               // latest connection failure
-	full     map[target]time.Time                   // latest rejection for lack of capacity
-	usage    map[target]*usage
-	index    int // this agent's index among the region's live agents
-	agents   int // number of live agents; 0 before Divide
+	mu        sync.Mutex
+	rows      map[regions.ModelName]receivedRow
+	fallback  map[regions.ModelName]regions.SpillRow // fallback rows computed locally
+	failed    map[regions.ID]time.Time               // latest connection failure
+	full      map[target]time.Time                   // latest rejection for lack of capacity
+	usage     map[target]*usage
+	retention map[target]*kvcache.Retention
+	index     int // this agent's index among the region's live agents
+	agents    int // number of live agents; 0 before Divide
 }
 
 type receivedRow struct {
@@ -59,7 +61,7 @@ type target struct {
 func New(o Options) *Spiller {
 	return &Spiller{
 		opts: o, rows: map[regions.ModelName]receivedRow{}, failed: map[regions.ID]time.Time{},
-		full: map[target]time.Time{}, usage: map[target]*usage{},
+		full: map[target]time.Time{}, usage: map[target]*usage{}, retention: map[target]*kvcache.Retention{},
 	}
 }
 
@@ -119,8 +121,9 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, 
 	if best == nil {
 		return nil, false
 	}
-	s.opts.Prefixes.Add(now, holder(best.Region), &req)
-	return s.claimLocked(now, best, req.Model), true
+	lease := s.claimLocked(now, best, req.Model)
+	lease.recordPromptLocked(now, &req)
+	return lease, true
 }
 
 // holder returns a region's name in the prefix index, which also holds pod IDs.

@@ -113,6 +113,8 @@ func (s *exchange) release(how regions.End) {
 	}
 	if how == regions.EndServed {
 		out.TTFT = out.Took // for streams, the pool already has the real TTFT
+		s.cached = s.seq.Cached
+		out.PromptTokens, out.CachedTokens = s.cacheReport()
 	}
 	s.search.Ran(out.Took, s.started && s.seq != nil)
 	lease, p := s.lease, s.pod
@@ -364,6 +366,8 @@ func (h *spillCaller) ended(how outcome) {
 			out.End = regions.EndFailed
 		} else if how != served {
 			out.End = regions.EndPodLost
+		} else {
+			out.PromptTokens, out.CachedTokens = h.remote.cacheReport()
 		}
 		lease := s.spillLease
 		s.spillLease, s.remote = nil, nil

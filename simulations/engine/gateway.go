@@ -67,6 +67,7 @@ type exchange struct {
 	made       int  // tokens when markProgress last looked
 
 	started   bool // the first byte was sent to the caller
+	cached    int  // prompt tokens that the pod which finished the request had cached
 	delivered int  // output tokens delivered by earlier attempts
 	suspect   *pool.Lease
 	retried   bool // the request was retried after an error response

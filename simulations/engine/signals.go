@@ -25,6 +25,15 @@ func (a *agent) scrape() {
 	}
 }
 
+// cacheReport returns the token counts that the engine reports for a completed request. Like the proxy,
+// it leaves out those of a resumed stream.
+func (s *exchange) cacheReport() (prompt, cached int) {
+	if s.delivered > 0 {
+		return 0, 0
+	}
+	return s.work.prompt, s.cached
+}
+
 // sharePrefixes tells the region's other agents which prompt prefixes this agent has sent to which pods.
 func (a *agent) sharePrefixes(now time.Time) {
 	keys := a.prefixes.Unshared()

@@ -13,7 +13,7 @@ var pure = []string{
 	"dnsserver/cookie", "dnsserver/proxy", "dnsserver/rrl", "dnsserver/template", "dnsserver/update",
 	"gossip/beat", "gossip/challenge", "gossip/lane", "gossip/mesh", "gossip/relay", "gossip/ring",
 	"gossip/trust", "gossip/view", "gossip/wire",
-	"regions", "regions/balance", "regions/gateway/affinity", "regions/outlier", "regions/override",
+	"regions", "regions/balance", "regions/gateway/affinity", "regions/internal/kvcache", "regions/outlier", "regions/override",
 	"regions/peek", "regions/prefix", "regions/proxy/budget", "regions/proxy/place", "regions/proxy/resume", "regions/proxy/sse",
 	"regions/quota", "regions/scale", "regions/slots", "regions/spelling", "regions/spill",
 	"simulations/wan/link",

@@ -51,6 +51,8 @@ type Search struct {
 	again     regions.PodID // pod that failed on a reused connection and may be healthy
 	known     bool          // some region has the model
 
+	comparedCaches bool // followCache has run
+
 	deadline time.Time // for all waiting; see Queued
 	failover
 
@@ -78,6 +80,10 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	if verdict, decided := s.divert(now); decided {
 		return verdict
 	}
+	if s.followCache(now) {
+		return admit.Done
+	}
+	req.Overtakes = line.Ahead > 0
 	refusal := s.claim(now)
 	if refusal == pool.Claimed {
 		return admit.Done
@@ -245,6 +251,6 @@ func (s *Search) Another(now time.Time, failed regions.PodID) (Place, bool) {
 // Renew resets the search, for the next request on a stream.
 func (s *Search) Renew() {
 	s.spills, s.again, s.deadline = 0, "", time.Time{}
-	s.failover = failover{}
+	s.failover, s.comparedCaches = failover{}, false
 	s.Request.Tried, s.Request.Same = nil, regions.Fingerprint{}
 }

@@ -91,6 +91,8 @@ type Sequence struct {
 	Talk uint64
 	// First and Done are called at the first token and after the last.
 	First, Done func()
+	// Cached is set by the pod to the number of prompt tokens that it found in its cache.
+	Cached int
 
 	made      int     // tokens generated before the last preemption
 	unread    float64 // prompt tokens left to prefill
@@ -238,9 +240,13 @@ func (p *Pod) step() {
 		case p.admits():
 			s := p.waiting[0]
 			p.waiting = p.waiting[1:]
+			cached := p.cache.find(s.Begins)
+			if s.made == 0 {
+				s.Cached = cached
+			}
 			// The last prompt token is always processed, because it yields the first output
 			// token.
-			s.unread = float64(max(1, s.Prompt+s.made-p.cache.find(s.Begins)))
+			s.unread = float64(max(1, s.Prompt+s.made-cached))
 			p.prompts += s.Prompt + s.made
 			p.prefilling = append(p.prefilling, s)
 			p.cache.shrink(int(p.free()))

@@ -1,0 +1,134 @@
+package pool
+
+import (
+	"math"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+)
+
+// cache is what an agent knows about a pod's prefix cache.
+type cache struct {
+	retention kvcache.Retention
+	sent      kvcache.Fading // prompt bytes
+	match     kvcache.Match  // scratch space for Claim
+}
+
+// describeCache fills in what a candidate has cached of the request's prompt.
+func (p *Pool) describeCache(now time.Time, s *backend, req *regions.Request, c *balance.Candidate) {
+	if len(req.Prefix) == 0 {
+		return
+	}
+	s.cache.match = p.options.Prefixes.Find(now, string(s.pod.id), req)
+	c.Cached = s.cache.retention.Expect(now, s.cache.match)
+	c.Continues = s.cache.match.Continues
+	c.RecentBytes = int(s.cache.sent.Value(now))
+}
+
+// recordPrompt records that the lease's pod is sent the request's prompt.
+func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
+	if len(req.Prefix) == 0 {
+		return
+	}
+	s := l.backend
+	l.pool.options.Prefixes.Add(now, string(s.pod.id), req)
+	l.forecast = &kvcache.Forecast{Match: s.cache.match, PromptBytes: req.PromptBytes, Key: req.Key}
+	s.cache.sent.Add(now, float64(req.PromptBytes))
+}
+
+// mayMiss reports whether a stream's time to first token depends mostly on whether the pod has evicted its
+// prompt. That time then says little about the pod's speed.
+func (l *Lease) mayMiss() bool {
+	if l.forecast == nil {
+		return false
+	}
+	fresh := l.forecast.PromptBytes - l.forecast.Whole.Bytes
+	return l.uncached > 2*max(1, fresh)
+}
+
+// learnRetention corrects the cache estimates from the token counts of a completed request.
+func (l *Lease) learnRetention(now time.Time, out regions.Outcome) {
+	if l.forecast != nil {
+		l.backend.cache.retention.Learn(now, *l.forecast, out)
+		l.backend.model.retention.Learn(now, *l.forecast, out)
+	}
+}
+
+// prefillRate returns the prompt bytes that one of the model's pods reads per second, or 0 if unknown.
+func (m *model) prefillRate() float64 {
+	took := m.promptTTFT.Value().Duration()
+	if took == 0 {
+		return 0
+	}
+	return float64(m.promptBytes.Value()) / took.Seconds()
+}
+
+// addWarmPodsLocked adds to the candidates those full pods that are worth waiting for, because of what
+// they have cached. The request then waits in the engine's own queue, where all agents count it.
+func (p *Pool) addWarmPodsLocked(now time.Time, req *regions.Request) {
+	if len(req.Prefix) == 0 || req.Overtakes || len(req.Tried) > 0 || len(p.full) == 0 {
+		return
+	}
+	free := len(p.candidates)
+	for _, s := range p.full {
+		c, _ := s.candidate(now, s.open())
+		p.describeCache(now, s, req, &c)
+		p.candidates = append(p.candidates, c)
+	}
+	leastCached, leastPrefill := math.MaxInt, math.MaxInt
+	for i := range p.candidates {
+		leastCached = min(leastCached, p.candidates[i].Cached)
+		leastPrefill = min(leastPrefill, p.candidates[i].Prefill)
+	}
+	full := p.candidates[free:]
+	p.candidates = p.candidates[:free]
+	for i, s := range p.full {
+		c := full[i]
+		wait, ok := s.slotWait(c.ModelInFlight, &p.options)
+		c.Prefill = max(c.Prefill, wait) // the pod reads its backlog while the request waits
+		if ok && c.Prefill-leastPrefill < balance.RereadCost*(c.Cached-leastCached) {
+			p.candidates = append(p.candidates, c)
+			p.backends = append(p.backends, s)
+		}
+	}
+}
+
+// slotWait returns the expected wait for a slot on a full pod that has inFlight requests, as the prompt
+// bytes that a pod reads in that time. It returns false if the pod must not be sent more requests, as
+// when the operator has limited them, or if the wait is unknown.
+func (s *backend) slotWait(inFlight int, o *Options) (bytes int, ok bool) {
+	ceiling, _ := s.ceiling(o)
+	capped := s.configured > 0 && inFlight >= s.configured || !o.Infer && inFlight >= ceiling
+	if capped || !s.trusted() || s.open() < s.slots || inFlight < s.slots {
+		return 0, false
+	}
+	wait := s.model.residence.Value().Duration().Seconds() * float64(inFlight-s.slots+1) / float64(s.slots)
+	bytes = int(min(wait*s.model.prefillRate(), maxPrefill))
+	return bytes, bytes > 0
+}
+
+// Caches returns what the model's pods in rotation are expected to have cached of the request's prompt.
+func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var out kvcache.Local
+	m := p.models[req.Model]
+	if m == nil {
+		return out
+	}
+	out.Evicted = m.retention.Evicted(now)
+	out.BytesPerSecond = m.prefillRate()
+	for _, s := range m.backends {
+		if s.open() == 0 || !s.fits(&req) {
+			continue
+		}
+		match := p.options.Prefixes.Find(now, string(s.pod.id), &req)
+		out.Cached = max(out.Cached, s.cache.retention.Expect(now, match))
+		if match.Whole.Bytes > out.Longest.Whole.Bytes {
+			out.Longest = match
+		}
+	}
+	return out
+}

@@ -1,0 +1,118 @@
+package pool_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/prefix"
+)
+
+func caching(text string) *pool.Pool {
+	o := pool.DefaultOptions()
+	o.Infer = true
+	o.Prefixes = new(prefix.Index)
+	o.Selector = func(regions.ModelName) balance.Selector { return balance.CacheAware{} }
+	return readyWith(o, text)
+}
+
+// conversation returns a turn whose prompt has that many blocks: 5 KB for 32, and 60 KB for 72.
+func conversation(id uint64, blocks int) regions.Request {
+	req := regions.Request{Model: "llama", Streams: true, PromptBytes: prefix.Bytes(blocks)}
+	for i := range uint64(blocks) {
+		req.Prefix = append(req.Prefix, (id<<8+i)*0x2545f4914f6cdd1d)
+	}
+	return req
+}
+
+// complete runs a turn on the given pod, or on any. Its first token takes a second and the response
+// four, and the engine reports that cached of 1,000 prompt tokens were in its cache.
+func complete(t *testing.T, p *pool.Pool, now time.Time, req regions.Request, cached int, on ...regions.PodID) regions.PodID {
+	t.Helper()
+	req.Pods = on
+	l, refusal := p.Claim(now, req)
+	if refusal != pool.Claimed {
+		t.Fatalf("claim: %v", refusal)
+	}
+	l.Began(now, time.Second, req.PromptBytes)
+	l.Done(now, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: 4 * time.Second, Parts: true, PromptTokens: 1000, CachedTokens: cached})
+	return l.Pod().ID
+}
+
+func TestEvictedConversationDoesNotWaitForItsPod(t *testing.T) {
+	for cached, want := range map[int]regions.PodID{1000: "a", 1: "b", 0: "a"} { // 0 is an engine without counts
+		p := caching("a=llama:64 b=llama:64")
+		for id := range uint64(10) {
+			complete(t, p, epoch, conversation(id, 72), 0, "a")
+			complete(t, p, epoch, conversation(100+id, 74), 0, "b")
+		}
+		now := at(time.Minute)
+		for id := range uint64(9) {
+			complete(t, p, now, conversation(id, 73), cached, "a")
+			complete(t, p, now, conversation(200+id, 73), 0, "b")
+		}
+		p.SetPeers(now, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 1, Starting: 1, Prefill: 50_000}})
+		if got := complete(t, p, now, conversation(9, 73), 0); got != want {
+			t.Errorf("after reports of %d cached tokens: got pod %s, want %s", cached, got, want)
+		}
+	}
+}
+
+// A pod must not collect conversations until its cache overflows.
+func TestNewConversationsAvoidABusyCache(t *testing.T) {
+	p := caching("a=llama:64 b=llama:64")
+	complete(t, p, epoch, conversation(1, 72), 0, "a")
+	for id := range uint64(5) {
+		if got := complete(t, p, epoch, conversation(10+id, 32), 0); got != "b" {
+			t.Errorf("conversation %d began on pod %s", id, got)
+		}
+	}
+}
+
+func TestConversationWaitsForItsFullPod(t *testing.T) {
+	for name, c := range map[string]struct {
+		pods      string
+		running   uint32 // on pod a, which has memory for 8
+		overtakes bool
+		want      regions.PodID
+	}{
+		"a short wait":        {"a=llama b=llama", 8, false, "a"},
+		"a long wait":         {"a=llama b=llama", 16, false, "b"},
+		"below a maximum":     {"a=llama:16 b=llama:16", 8, false, "a"},
+		"at the maximum":      {"a=llama:8 b=llama:8", 8, false, "b"},
+		"others queue for it": {"a=llama b=llama", 8, true, "b"},
+	} {
+		p := caching(c.pods)
+		complete(t, p, epoch, conversation(1, 72), 0, "a")
+		p.Learn(epoch, "a", "llama", regions.Facts{Active: 8, KV: 900, At: epoch})
+		p.SetPeers(epoch, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: c.running}})
+		p.SetPeers(epoch, "three", []regions.PodLoad{{Pod: "b", Model: "llama", InFlight: 4}})
+		if got := complete(t, p, epoch, conversation(2, 72), 0); got != "b" {
+			t.Errorf("%s: a new conversation got the full pod", name)
+		}
+		next := conversation(1, 73)
+		next.Overtakes = c.overtakes
+		if got := complete(t, p, epoch, next, 0); got != c.want {
+			t.Errorf("%s: got pod %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// Otherwise the pod would be ejected or the region would lose clients, and more caches would be lost.
+func TestEvictionsDoNotMakeAPodLookSlow(t *testing.T) {
+	p := caching("a=llama:64")
+	for id := range uint64(20) {
+		complete(t, p, at(time.Duration(id)*time.Second), conversation(id, 72), 0)
+	}
+	for id := range uint64(20) {
+		now := at(time.Minute + time.Duration(id)*time.Second)
+		complete(t, p, now, conversation(id, 73), 1)
+		for _, point := range p.Models(now, nil)[0].Curve {
+			if point.Bytes > 0 && int(point.Bytes) != prefix.Bytes(72) {
+				t.Fatalf("the pod seems to need %v for %d bytes", point.TTFT.Duration(), point.Bytes)
+			}
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package spill
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+)
+
+// unknownRTT is assumed for a region whose round trip has not been measured. It is about the longest
+// between two regions.
+const unknownRTT = 300 * time.Millisecond
+
+// Warmer returns the region in which a conversation's next few turns are expected to start
+// soonest, or false if that is the local one. It counts round trips and the time to read the prompt.
+//
+// A conversation thus follows its cache to the region where it once spilled over. While the local pods
+// evict conversations between turns, those with little in the cache move to the nearest target that does not.
+func (s *Spiller) Warmer(now time.Time, req regions.Request, local *kvcache.Local) (regions.ID, bool) {
+	if local.BytesPerSecond == 0 {
+		return "", false
+	}
+	remotes := s.outlooks(now, &req)
+	if !local.Longest.Continues && !slices.ContainsFunc(remotes, func(r outlook) bool { return r.Longest.Continues }) {
+		return "", false
+	}
+	localBytes := local.Unread(req.PromptBytes)
+	var best regions.ID
+	var most time.Duration
+	for i := range remotes {
+		r := &remotes[i]
+		saved := time.Duration((localBytes - r.Unread(req.PromptBytes)) / local.BytesPerSecond * float64(time.Second))
+		if saved <= most || best != "" && !r.Longest.Continues { // keep the directors' order among cold regions
+			continue
+		}
+		if saved -= kvcache.Turns * s.rtt(r.region); saved > most {
+			best, most = r.region, saved
+		}
+	}
+	return best, best != ""
+}
+
+// outlook describes a peer region's caches for one request.
+type outlook struct {
+	region regions.ID
+	kvcache.Outlook
+}
+
+// outlooks describes the request's spillover targets, in order.
+func (s *Spiller) outlooks(now time.Time, req *regions.Request) []outlook {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	row, _ := s.rowLocked(now, req.Model)
+	var out []outlook
+	for _, t := range row.Targets {
+		if !allows(req, t.Region) || s.failedLocked(t.Region, now) {
+			continue
+		}
+		match := s.opts.Prefixes.Find(now, holder(t.Region), req)
+		retention := s.retentionLocked(t.Region, req)
+		out = append(out, outlook{t.Region, kvcache.Outlook{Longest: match, Cached: retention.Expect(now, match), Evicted: retention.Evicted(now)}})
+	}
+	return out
+}
+
+// retentionLocked returns the estimate of how long a region keeps the prompts of the request's model or
+// adapter, creating it if needed.
+func (s *Spiller) retentionLocked(region regions.ID, req *regions.Request) *kvcache.Retention {
+	key := target{region, cmp.Or(req.Adapter, req.Model)}
+	if s.retention[key] == nil {
+		s.retention[key] = new(kvcache.Retention)
+	}
+	return s.retention[key]
+}
+
+// recordPromptLocked records that the lease's region is sent the request's prompt.
+func (l *Lease) recordPromptLocked(now time.Time, req *regions.Request) {
+	if len(req.Prefix) == 0 {
+		return
+	}
+	s, region := l.spiller, l.target.Region
+	l.forecast = kvcache.Forecast{Match: s.opts.Prefixes.Find(now, holder(region), req), PromptBytes: req.PromptBytes, Key: req.Key}
+	l.retention = s.retentionLocked(region, req)
+	s.opts.Prefixes.Add(now, holder(region), req)
+}
+
+// rtt returns the round-trip time to a region.
+func (s *Spiller) rtt(to regions.ID) time.Duration {
+	if s.opts.Trips == nil {
+		return unknownRTT
+	}
+	for _, t := range s.opts.Trips() {
+		if t.A == min(to, s.opts.Region) && t.B == max(to, s.opts.Region) {
+			return t.RTT.Duration()
+		}
+	}
+	return unknownRTT
+}
