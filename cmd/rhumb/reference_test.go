@@ -191,7 +191,7 @@ func writeMetricsPage(t *testing.T, w io.Writer) {
 		"See [deploy](../../deploy) for alerts and dashboards.\n")
 	for _, section := range []struct{ title, dir string }{
 		{"Agent", "regions"}, {"Director", "director"}, {"DNS server", "dnsserver"}, {"Gossip", "gossip"},
-		{"Main loop", "internal"}, {"Build, logs, reloads and checks", "cmd"},
+		{"Build, logs, reloads and checks", "cmd"},
 	} {
 		var rows []string
 		for _, source := range parseSources(t, section.dir, "metrics.go") {
