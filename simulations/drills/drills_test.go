@@ -38,7 +38,9 @@ func TestDrills(t *testing.T) {
 		// needs only one region.
 		longest, fewest := 5*time.Minute, 3
 		switch name {
-		case "long-reasoning":
+		case "two-agents-untuned":
+			longest = 6 * time.Minute
+		case "long-reasoning", "coding-agents":
 			longest = 20 * time.Minute
 		case "shared-system-prompt":
 			longest, fewest = 10*time.Minute, 1
