@@ -279,9 +279,17 @@ func listen(tb testing.TB) net.Listener {
 // refusingAddr returns an address that refuses connections.
 func refusingAddr(tb testing.TB) string {
 	tb.Helper()
+	// The local end of an open connection refuses others, and no listener can take its port.
 	l := listen(tb)
-	defer l.Close()
-	return l.Addr().String()
+	conn, err := new(net.Dialer).DialContext(tb.Context(), "tcp", l.Addr().String())
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() {
+		_ = conn.Close()
+		_ = l.Close()
+	})
+	return conn.LocalAddr().String()
 }
 
 // readRequest reads one request off a raw pod's connection, body included.
