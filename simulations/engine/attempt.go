@@ -362,12 +362,13 @@ func (h *spillCaller) ended(how outcome) {
 			return
 		}
 		out := regions.Outcome{End: regions.EndServed, SawBytes: s.started}
-		if how == erred {
-			out.End = regions.EndFailed
-		} else if how != served {
-			out.End = regions.EndPodLost
-		} else {
+		switch how {
+		case served:
 			out.PromptTokens, out.CachedTokens = h.remote.cacheReport()
+		case erred:
+			out.End = regions.EndFailed
+		default:
+			out.End = regions.EndPodLost
 		}
 		lease := s.spillLease
 		s.spillLease, s.remote = nil, nil
