@@ -283,7 +283,7 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 		f.slots[i] = speed.normalize(i, micro(have.Capacity))
 		f.cap[i] = f.slots[i].part(open[i])
 		if p.countsAsDemand(i) {
-			total += speed.normalize(i, micro(have.Load)).milli()
+			total += speed.normalize(i, micro(have.Lasting)).milli()
 		}
 	}
 	if best == Silent {

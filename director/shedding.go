@@ -19,6 +19,10 @@ const (
 	// shedSlots is the smallest capacity that sheds load. In smaller regions moving even one
 	// resolver's clients shifts too much of the load.
 	shedSlots = 40
+
+	// shedGain is how many times its excess a region may shed beyond that excess, per TurnEvery of service time. At
+	// a service time of TurnEvery, the limit lies above the whole ramp.
+	shedGain = 5
 )
 
 // admitFractions returns the fraction of each region's capacity offered to new clients, in
@@ -45,8 +49,19 @@ func (p *planner) admitFractions(all []Supply, best Tier, aside []regions.Permil
 		if out[i] = million; !p.in.Settled && have.Capacity >= regions.Slots(shedSlots) {
 			within := min(shedMost, int64(shedWithin*million/math.Sqrt(float64(have.Capacity)/float64(regions.Slots(1)))))
 			over := min(million, mulDiv(max(0, full-from), million, max(1, within)))
-			out[i] -= over * over / million
+			out[i] -= min(over*over/million, mostShed(full, from, have.Residence))
 		}
 	}
 	return out
+}
+
+// mostShed returns the largest share of new clients that a region sheds, in millionths, when its utilization is full
+// and should be target. A region with short requests empties as soon as clients move, so it would swing between idle
+// and overloaded if it shed much more than its excess. Long requests keep their slots, and call for more.
+func mostShed(full, target int64, residence regions.Micros) int64 {
+	if residence <= 0 {
+		return million
+	}
+	excess := mulDiv(max(0, full-target), million, max(1, full))
+	return excess + mulDiv(excess, shedGain*int64(residence), TurnEvery.Microseconds())
 }
