@@ -214,9 +214,13 @@ func (d *Drawn) decision(t *Table, model regions.ModelName) Decision {
 }
 
 func candidate(t *Table, s *Service, r *row, i uint16, reason string) Candidate {
+	state := t.Regions[i].Verdict.State
+	if state == Ready && s.Supply[i].failing() {
+		state = Degraded
+	}
 	return Candidate{
 		Region: t.Regions[i].ID, Endpoints: t.Regions[i].Endpoints,
-		RTT: r.rtt[i], Wait: s.Supply[i].Wait, State: t.Regions[i].Verdict.State, Reason: reason,
+		RTT: r.rtt[i], Wait: s.Supply[i].Wait, State: state, Reason: reason,
 		TTFT: s.Supply[i].TTFT, Slowdown: s.Supply[i].Slowdown,
 	}
 }

@@ -37,6 +37,8 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 		return "no region is healthy; this is a best guess"
 	case s.pinned >= 0:
 		return "the model is pinned here " + t.Orders.Pinned(s.Model).By()
+	case s.failsEverywhere():
+		return "the model is failing in every region, so clients are routed as usual"
 	case s.Supply[first].failing():
 		return "no healthy region has room, although " + failingReason
 	case s.hasPolicy():
@@ -66,6 +68,12 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 
 // cost returns a region's RTT plus its slowdown.
 func (s *Service) cost(r *row, i uint16) regions.Micros { return r.rtt[i] + s.Supply[i].Slowdown }
+
+// failsEverywhere reports whether the model is failing in all regions that have pods for it.
+func (s *Service) failsEverywhere() bool {
+	works := func(have Supply) bool { return have.Tier <= Shaky && !have.failing() }
+	return slices.ContainsFunc(s.Supply, func(have Supply) bool { return have.failing() }) && !slices.ContainsFunc(s.Supply, works)
+}
 
 // failingNearer reports whether the model is failing in a region that is nearer than the first.
 func (s *Service) failingNearer(r *row, first uint16) bool {

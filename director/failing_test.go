@@ -31,6 +31,9 @@ func TestFailingRegionLosesItsClientsForOneModel(t *testing.T) {
 	if got := d.Candidates; got[0].Region != "b" || got[2].Region != "a" || !strings.Contains(got[0].Reason, "fails or stalls") || !strings.HasPrefix(got[2].Reason, "failing") {
 		t.Errorf("candidates: %+v", got)
 	}
+	if got := d.Candidates; got[0].State != Ready || got[2].State != Degraded {
+		t.Errorf("the healthy region is %s and the failing one %s", got[0].State, got[2].State)
+	}
 	if got := first(table, "mistral", client(0, 0)); got != "a" {
 		t.Errorf("the other model goes to %s", got)
 	}
@@ -58,6 +61,9 @@ func TestModelFailsEverywhere(t *testing.T) {
 	table := w.plan(epoch)
 	if a, b := first(table, "llama", client(0, 0)), first(table, "llama", client(9, 0)); a != "a" || b != "b" {
 		t.Errorf("clients go to %q and %q, want their nearest", a, b)
+	}
+	if d, _ := Decide(table, "llama", client(0, 0)); !strings.Contains(d.Candidates[0].Reason, "failing in every region") {
+		t.Errorf("the reason is %q", d.Candidates[0].Reason)
 	}
 	if got := spillTargets(w, table, "a"); got != "" {
 		t.Errorf("a retries in %q", got)

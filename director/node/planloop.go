@@ -149,6 +149,9 @@ func (l *planLoop) step(now time.Time) {
 		}
 		l.log.Log(context.Background(), level, "region health verdict changed", "region", v.Region, "from", v.Before.String(), "to", v.State.String(), "reason", l.reason(&v.Verdict))
 	}
+	if old := l.state.Load(); old != nil {
+		logServiceChanges(l.log, old.table, change.Table)
+	}
 	l.updateContact(&change.Inputs, now)
 	l.publish(snapshot, &change)
 	l.metrics.planned(change.Table, change.Inputs.Latency)
