@@ -28,6 +28,9 @@ const (
 	// severe slowdown would be the last to be noticed.
 	lateToken = 2 * time.Second
 
+	// othersMargin is how many times their usual time the prompts of other streams may take on a healthy pod.
+	othersMargin = 2
+
 	// speedChange is the ratio by which the pods' speed must change before a new curve is published. Directors
 	// plan with the published curve, so this is the hysteresis that keeps clients from oscillating.
 	speedChange regions.Permille = 1300
@@ -67,11 +70,24 @@ func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 		return
 	}
 	l.sampled, s.sampled, s.fresh = true, now, true
-	// The time that the pod spent on other prompts says nothing about its speed.
-	s.samples = append(s.samples, regions.TTFTPoint{Bytes: uint32(min(l.unseen, math.MaxInt32)), TTFT: l.ownShare(waited)})
+	sample := regions.TTFTPoint{Bytes: uint32(min(l.unseen, math.MaxInt32)), TTFT: waited}
+	// The time that the pod spent on other prompts says nothing about its speed. A delay that those prompts
+	// cannot explain does.
+	sample.TTFT = max(l.ownShare(waited), waited-l.mostForOthers(sample))
+	s.samples = append(s.samples, sample)
 	if len(s.samples) > maxSpeedSamples {
 		s.samples = slices.Delete(s.samples, 0, 1)
 	}
+}
+
+// mostForOthers returns how much of a sample's time the prompts of earlier streams can explain at the usual speed.
+func (l *Lease) mostForOthers(sample regions.TTFTPoint) regions.Micros {
+	alone := regions.TTFTCurve{sample}
+	_, usual := alone.Versus(&l.backend.model.speed.usual)
+	if usual == 0 || l.uncached == 0 {
+		return sample.TTFT
+	}
+	return regions.Micros(othersMargin * float64(usual) * float64(l.work-l.uncached) / float64(l.uncached))
 }
 
 // sampleLateStreams takes the wait of streams whose first token is late as a sample.

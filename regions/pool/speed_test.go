@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
@@ -133,5 +134,36 @@ func TestLateTokensCountBeforeTheyArrive(t *testing.T) {
 	}
 	if got := ratio(r.status().Curve, usual); got < 5 {
 		t.Errorf("the curve is %.1f times slower while no first token comes, want at least 5", got)
+	}
+}
+
+func TestDelayOfConcurrentStreamsCounts(t *testing.T) {
+	// after returns the change in the curve once streams have started in groups of eight, each waiting for
+	// delay plus the prompts of those before it.
+	after := func(delay time.Duration) float64 {
+		const usualTTFT = 120 * time.Millisecond
+		r := newRegion(t, "a=llama:64")
+		r.streamFor(2*time.Minute, rand.New(rand.NewPCG(7, 8)), 4000, 1)
+		usual := r.status().Curve
+		for range 20 {
+			var group []*pool.Lease
+			for range 8 {
+				group = append(group, r.start(regions.Request{Streams: true, PromptBytes: 4000}))
+			}
+			for i, l := range group {
+				if i > 3 {
+					r.wait(250 * time.Millisecond) // so that the later streams are the ones sampled
+				}
+				l.Began(r.now, delay+time.Duration(i+1)*usualTTFT, 4000)
+				l.Done(r.now, regions.Outcome{End: regions.EndServed, Took: time.Second, Parts: true})
+			}
+		}
+		return ratio(r.status().Curve, usual)
+	}
+	if got := after(0); got > 1.5 {
+		t.Errorf("a pod that reads prompts in turn seems %.1f times slower", got)
+	}
+	if got := after(3 * time.Second); got < 15 {
+		t.Errorf("with a delay of 25 times the usual TTFT, the pod seems %.1f times slower", got)
 	}
 }
