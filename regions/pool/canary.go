@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 )
 
 const (
@@ -117,7 +118,7 @@ func (p *Pool) judgeModelLocked(now time.Time, m *model, sight regions.Sight) {
 	h := &m.health
 	h.checking = false
 	failed := sight != 0 && sight != regions.SawReady
-	h.suspected = failed && !h.breaker.open && h.failedCanaries < evidencePerWitness
+	h.suspected = failed && !h.breaker.open && h.failedCanaries < evidencePerSender
 	if !h.suspected {
 		h.nextCanary = now.Add(canaryPause)
 	}
@@ -125,9 +126,9 @@ func (p *Pool) judgeModelLocked(now time.Time, m *model, sight regions.Sight) {
 	case failed:
 		h.failedCanaries++
 		h.breaker.passes = 0
-		h.evidence.add(testimony{by: canaryWitness, at: now, result: FailedHere})
+		h.evidence.add(finalResult{by: sender.Agent, at: now, result: FailedHere})
 	case sight == regions.SawReady:
-		h.evidence.add(testimony{by: canaryWitness, at: now, result: Served})
+		h.evidence.add(finalResult{by: sender.Agent, at: now, result: Served})
 		fallthrough
 	default:
 		h.failedCanaries = 0

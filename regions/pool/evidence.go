@@ -3,13 +3,15 @@ package pool
 import (
 	"slices"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 )
 
 const (
-	// evidenceSize is how many recent results are kept for a model, and evidencePerWitness how many of
-	// them may come from one witness. A client that floods the gateway therefore weighs little.
-	evidenceSize       = 32
-	evidencePerWitness = 6
+	// evidenceSize is how many recent results are kept for a model, and evidencePerSender how many of
+	// them may come from one sender. A client that floods the gateway therefore weighs little.
+	evidenceSize      = 32
+	evidencePerSender = 6
 
 	// evidenceFor is how long a result counts.
 	evidenceFor = 30 * time.Second
@@ -20,23 +22,18 @@ const (
 	failingOneIn = 4
 )
 
-// witness is the source of a result: a hash of a client's identity, or canaryWitness.
-type witness uint64
-
-const canaryWitness witness = 0
-
-// testimony is one request's result.
-type testimony struct {
-	by     witness
+// finalResult is one request's result.
+type finalResult struct {
+	by     sender.ID
 	at     time.Time
 	result Evidence
 }
 
 // evidence holds the recent results of a model's requests, oldest first.
-type evidence []testimony
+type evidence []finalResult
 
-// add records a result, replacing the witness's oldest if it has its fill, or else the oldest of all.
-func (e *evidence) add(t testimony) {
+// add records a result, replacing the sender's oldest if it has its fill, or else the oldest of all.
+func (e *evidence) add(t finalResult) {
 	all, own, oldest := *e, 0, 0
 	for i := len(all) - 1; i >= 0; i-- {
 		if all[i].by == t.by {
@@ -45,7 +42,7 @@ func (e *evidence) add(t testimony) {
 		}
 	}
 	switch {
-	case own >= evidencePerWitness:
+	case own >= evidencePerSender:
 		all = slices.Delete(all, oldest, oldest+1)
 	case len(all) >= evidenceSize:
 		all = slices.Delete(all, 0, 1)
@@ -54,13 +51,13 @@ func (e *evidence) add(t testimony) {
 	*e = all
 }
 
-// tally counts one witness's results.
+// tally counts one sender's results.
 type tally struct{ failures, unretried, results int }
 
-// tallies counts the unexpired results by witness. Errors that the request may have caused count only if
+// tallies counts the unexpired results by sender. Errors that the request may have caused count only if
 // unconfirmed is set.
-func (e evidence) tallies(now time.Time, unconfirmed bool) map[witness]tally {
-	out := map[witness]tally{}
+func (e evidence) tallies(now time.Time, unconfirmed bool) map[sender.ID]tally {
+	out := map[sender.ID]tally{}
 	for _, t := range e {
 		if now.Sub(t.at) > evidenceFor || t.result == Erred && !unconfirmed {
 			continue
@@ -80,16 +77,16 @@ func (e evidence) tallies(now time.Time, unconfirmed bool) map[witness]tally {
 
 // failing reports whether the results show that the pods fail valid requests.
 //
-// The witness with the most failures is left out, so that no client can make a model fail for others. It
-// is believed only if it is the sole witness, which requires that canaries have nothing to add. If
+// The sender with the most failures is left out, so that no client can make a model fail for others. It
+// counts only if it is the sole sender, which requires that canaries have nothing to add. If
 // trustCanary is set, a canary's failure also confirms the errors that clients got.
 func (e evidence) failing(now time.Time, trustCanary, canaryPending bool) bool {
-	byWitness := e.tallies(now, false)
-	if trustCanary && byWitness[canaryWitness].failures > 0 {
-		byWitness = e.tallies(now, true)
+	bySender := e.tallies(now, false)
+	if trustCanary && bySender[sender.Agent].failures > 0 {
+		bySender = e.tallies(now, true)
 	}
 	var all, worst tally
-	for _, n := range byWitness {
+	for _, n := range bySender {
 		all.failures += n.failures
 		all.unretried += n.unretried
 		all.results += n.results
@@ -97,7 +94,7 @@ func (e evidence) failing(now time.Time, trustCanary, canaryPending bool) bool {
 			worst = n
 		}
 	}
-	if _, canary := byWitness[canaryWitness]; len(byWitness) > 1 || canary || canaryPending {
+	if _, canary := bySender[sender.Agent]; len(bySender) > 1 || canary || canaryPending {
 		all.failures -= worst.failures
 		all.unretried -= worst.unretried
 		all.results -= worst.results

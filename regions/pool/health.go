@@ -1,12 +1,10 @@
 package pool
 
 import (
-	"cmp"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 )
 
 // Evidence is what the result of a request says about the health of a model in this region.
@@ -25,7 +23,7 @@ const (
 	// patternWithin is the longest interval between two failures of a pod that makes them a pattern.
 	patternWithin = time.Minute
 
-	// servesNobody is how long no response must begin before a canary that has never succeeded is believed. Until
+	// servesNobody is how long no response must begin before a canary that has never succeeded counts. Until
 	// then, the model may just reject canaries.
 	servesNobody = 5 * time.Second
 )
@@ -69,13 +67,13 @@ func (s *backend) repeats(now, began time.Time) bool {
 	return began.After(s.failures.first)
 }
 
-// Testify records the final result of a request that ran on this lease's pod. It may be called after
+// Report records the final result of a request that ran on this lease's pod. It may be called after
 // [Lease.Done].
-func (l *Lease) Testify(now time.Time, req *regions.Request, result Evidence) {
+func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 	if l.slotless {
 		return
 	}
-	by := witnessOf(req)
+	by := sender.Of(req)
 	p, m := l.pool, l.backend.model
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,13 +84,13 @@ func (l *Lease) Testify(now time.Time, req *regions.Request, result Evidence) {
 		}
 	}
 	if result == Served {
-		m.health.evidence.add(testimony{by: by, at: now, result: result})
+		m.health.evidence.add(finalResult{by: by, at: now, result: result})
 		return
 	}
 	// A one-token canary can confirm an error, but says nothing about long responses.
 	m.health.suspected = m.health.suspected || result != Interrupted
 	if l.backend.repeats(now, l.claimedAt) {
-		m.health.evidence.add(testimony{by: by, at: now, result: result})
+		m.health.evidence.add(finalResult{by: by, at: now, result: result})
 		p.judgeLocked(now, m)
 	}
 }
@@ -109,16 +107,6 @@ func (m *model) mostPodsBlamed(now time.Time) bool {
 		}
 	}
 	return 2*blamed > taking
-}
-
-// witnessOf identifies who controls a request: the region that forwarded it, or else its API key, or else
-// the client's network.
-func witnessOf(req *regions.Request) witness {
-	if name := cmp.Or(string(req.From), req.Key); name != "" {
-		return witness(xxhash.Sum64String(name) | 1)
-	}
-	network := regions.Unit(req.Client).Addr().As16()
-	return witness(xxhash.Sum64(network[:]) | 1)
 }
 
 // judgeLocked opens the model's breaker if the evidence calls for it.

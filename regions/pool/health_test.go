@@ -81,7 +81,7 @@ func (r *region) request(client string, result pool.Evidence) {
 		l = r.start(regions.Request{})
 		l.Done(r.now, regions.Outcome{End: regions.EndFailed})
 	}
-	l.Testify(r.now, &regions.Request{Key: client}, result)
+	l.Report(r.now, &regions.Request{Key: client}, result)
 }
 
 func (r *region) status() regions.ModelStatus { return r.pool.Models(r.now, nil)[0] }
@@ -143,7 +143,7 @@ func TestFailing(t *testing.T) {
 		{"one pod fails requests that the other serves", regions.SawReady, func(r *region, i int) {
 			l := r.start(regions.Request{Pods: []regions.PodID{"a"}})
 			l.Done(r.now, regions.Outcome{End: regions.EndFailed})
-			l.Testify(r.now, &regions.Request{Key: many(i)}, pool.FailedOnPod)
+			l.Report(r.now, &regions.Request{Key: many(i)}, pool.FailedOnPod)
 		}, false},
 		{"one request in ten is served elsewhere", regions.SawReady, func(r *region, i int) {
 			for k := range 9 {
@@ -179,7 +179,7 @@ func TestCrashIsNotFailing(t *testing.T) {
 		r.wait(time.Second)
 		for i, l := range running {
 			l.Done(r.now, regions.Outcome{End: regions.EndPodLost})
-			l.Testify(r.now, &regions.Request{Key: fmt.Sprint(i)}, pool.Interrupted)
+			l.Report(r.now, &regions.Request{Key: fmt.Sprint(i)}, pool.Interrupted)
 		}
 		r.pool.SetState(r.now, "a", "llama", regions.PodGone)
 		r.wait(time.Second)

@@ -78,7 +78,7 @@ func (x *exchange) markKnown() {
 		return
 	}
 	x.known = true
-	x.proxy.budgets.Begin(x.begun, x.req.Model)
+	x.tries.Begin(x.begun, &x.req)
 	if x.req.From != "" {
 		x.proxy.metrics.spilled.WithLabelValues(string(x.req.Model), "in").Inc()
 	}

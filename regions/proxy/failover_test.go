@@ -105,7 +105,7 @@ func failModel(t *testing.T, p *pool.Pool) {
 		now := time.Now().Add(time.Duration(i) * time.Millisecond)
 		lease, _ := p.Claim(now, regions.Request{Model: llama})
 		lease.Done(now, regions.Outcome{End: regions.EndFailed})
-		lease.Testify(now, &regions.Request{Key: fmt.Sprint(i)}, pool.FailedHere)
+		lease.Report(now, &regions.Request{Key: fmt.Sprint(i)}, pool.FailedHere)
 	}
 	if got := p.Models(time.Now(), nil)[0].Failing; got != regions.Whole {
 		t.Fatalf("failing is %d", got)

@@ -204,7 +204,7 @@ func (x *exchange) resolveSuspect(a *attempt) {
 	}
 	if x.suspect != nil || x.doubting {
 		x.doubting = false
-		x.proxy.budgets.Right(now, x.req.Model)
+		x.tries.Right(now)
 	}
 }
 

@@ -90,7 +90,7 @@ func (s *exchange) resolveSuspect(from place.Place) {
 		return
 	}
 	s.doubting = false
-	s.agent.budgets.Right(s.now(), s.req.Model)
+	s.tries.Right(s.now())
 	if notify := s.agent.w.observer.Repeated; notify != nil {
 		notify(Repeat{Process: s.agent.process(), Model: s.req.Model, How: budget.Failed, Right: true})
 	}

@@ -134,7 +134,7 @@ func (a *agent) enter(req regions.Request, k work, g caller) *exchange {
 	s.tries = budget.Tries{Budgets: &a.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
 	a.exchanges = append(a.exchanges, s)
 	a.pool.Arrive(req.Model)
-	a.budgets.Begin(s.begun, req.Model)
+	s.tries.Begin(s.begun, &s.req)
 	if notify := a.w.observer.Entered; notify != nil {
 		notify(a.process(), req.Model)
 	}

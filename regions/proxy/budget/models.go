@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 )
 
 // Models holds a [Budget] per known model. The zero value is ready, and it is safe for
@@ -21,7 +22,9 @@ type model struct {
 }
 
 // Begin registers a request. It must precede any other call for the model.
-func (ms *Models) Begin(now time.Time, m regions.ModelName) {
+func (ms *Models) Begin(now time.Time, m regions.ModelName) { ms.begin(now, m, sender.Agent) }
+
+func (ms *Models) begin(now time.Time, m regions.ModelName, from sender.ID) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	if ms.byModel == nil {
@@ -32,6 +35,7 @@ func (ms *Models) Begin(now time.Time, m regions.ModelName) {
 	}
 	ms.byModel[m].running++
 	ms.byModel[m].budget.Request(now)
+	ms.byModel[m].budget.senders.arrive(now, from)
 }
 
 // End unregisters a request.
@@ -53,16 +57,22 @@ func (ms *Models) Death(now time.Time, m regions.ModelName) bool {
 // Doubt reserves a retry after an error that the request may have caused; see
 // [Budget.Doubt].
 func (ms *Models) Doubt(now time.Time, m regions.ModelName) bool {
+	return ms.doubt(now, m, sender.Agent)
+}
+
+func (ms *Models) doubt(now time.Time, m regions.ModelName, from sender.ID) bool {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	return ms.byModel[m].budget.Doubt(now)
+	return ms.byModel[m].budget.doubt(now, from)
 }
 
 // Right refunds a reserved retry that succeeded; see [Budget.Right].
-func (ms *Models) Right(now time.Time, m regions.ModelName) {
+func (ms *Models) Right(now time.Time, m regions.ModelName) { ms.right(now, m, sender.Agent) }
+
+func (ms *Models) right(now time.Time, m regions.ModelName, from sender.ID) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	ms.byModel[m].budget.Right(now)
+	ms.byModel[m].budget.right(now, from)
 }
 
 // Error reserves a retry after a pod error; see [Budget.Error].

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 )
 
 // How classifies an attempt that failed before the client received a response.
@@ -54,7 +55,17 @@ type Tries struct {
 	Replays, Misses int
 
 	replays, misses int
+	from            sender.ID
 }
+
+// Begin registers the request, like [Models.Begin]. Its retries then count toward its sender's share of the budget.
+func (t *Tries) Begin(now time.Time, req *regions.Request) {
+	t.from = sender.Of(req)
+	t.Budgets.begin(now, t.Model, t.from)
+}
+
+// Right refunds a retry that succeeded; see [Budget.Right].
+func (t *Tries) Right(now time.Time) { t.Budgets.right(now, t.Model, t.from) }
 
 // Repeatable reports whether the Replays limit allows another retry.
 func (t *Tries) Repeatable() bool { return t.replays < t.Replays }
@@ -80,17 +91,17 @@ func (t *Tries) Again(now time.Time, a Attempt) bool {
 	case Busy:
 		return a.Repeatable && t.Miss() && t.Budgets.Error(now, t.Model)
 	case BusyTold:
-		return a.Repeatable && t.Miss() && t.Budgets.Doubt(now, t.Model)
+		return a.Repeatable && t.Miss() && t.Budgets.doubt(now, t.Model, t.from)
 	case Unreached:
 		return a.Resendable && t.Miss() && t.Budgets.Error(now, t.Model)
 	case Told:
 		// The pod reported an error before any output. Retry once; if a second pod also reports an
 		// error, the client gets that error.
-		return !a.Doubted && a.Repeatable && !a.Shown && t.Miss() && t.Budgets.Doubt(now, t.Model)
+		return !a.Doubted && a.Repeatable && !a.Shown && t.Miss() && t.Budgets.doubt(now, t.Model, t.from)
 	case Ailing:
 		return !a.Doubted && a.Repeatable && t.Budgets.Error(now, t.Model)
 	case Failed:
-		return !a.Doubted && a.Repeatable && t.Budgets.Doubt(now, t.Model)
+		return !a.Doubted && a.Repeatable && t.Budgets.doubt(now, t.Model, t.from)
 	case Lost, Aborted:
 		if !a.Repeatable || a.Shown {
 			return false
@@ -98,7 +109,7 @@ func (t *Tries) Again(now time.Time, a Attempt) bool {
 		t.replays++
 		// The pod may have aborted in order to reject the request, so try the
 		// budget for request-caused errors before the one for crashes.
-		doubt := a.How == Aborted && !a.Paid && t.Budgets.Doubt(now, t.Model)
+		doubt := a.How == Aborted && !a.Paid && t.Budgets.doubt(now, t.Model, t.from)
 		return a.Paid || doubt || t.Budgets.Death(now, t.Model)
 	default:
 		return false

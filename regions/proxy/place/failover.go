@@ -119,7 +119,7 @@ func (s *Search) Served(now time.Time, at Place) {
 		s.failedOn = nil // a response that was resumed in this region is no failure of the region
 	}
 	if at.Pod != nil && s.failedOn == nil && !s.served {
-		at.Pod.Testify(now, s.Request, pool.Served)
+		at.Pod.Report(now, s.Request, pool.Served)
 	}
 	s.served = true
 	s.End(now)
@@ -128,7 +128,7 @@ func (s *Search) Served(now time.Time, at Place) {
 // End records the failure that the request ended with, if any. Call it when the request is over.
 func (s *Search) End(now time.Time) {
 	if s.failedOn != nil {
-		s.failedOn.Testify(now, s.Request, s.result)
+		s.failedOn.Report(now, s.Request, s.result)
 		s.failedOn = nil
 	}
 }

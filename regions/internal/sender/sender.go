@@ -1,0 +1,26 @@
+// Package sender identifies the party that controls a request, so that no single party can use up
+// what all requests share.
+package sender
+
+import (
+	"cmp"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// ID is a hash of a sender's identity.
+type ID uint64
+
+// Agent is the ID of the agent's own requests. No client has it.
+const Agent ID = 0
+
+// Of returns the ID of the region that forwarded a request, or else of its API key, or else of the client's network.
+func Of(req *regions.Request) ID {
+	if name := cmp.Or(string(req.From), req.Key); name != "" {
+		return ID(xxhash.Sum64String(name) | 1)
+	}
+	network := regions.Unit(req.Client).Addr().As16()
+	return ID(xxhash.Sum64(network[:]) | 1)
+}
