@@ -1,5 +1,4 @@
 # One client's invalid requests used up the retry budget, and another client got a pod's error.
-name: spared-701024
 about: ""
 rival: ""
 seed: 701024

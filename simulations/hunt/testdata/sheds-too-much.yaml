@@ -1,5 +1,4 @@
 # A region with short requests shed most of its clients for a small excess, and then took them back.
-name: calm-700478
 about: ""
 rival: ""
 seed: 700478

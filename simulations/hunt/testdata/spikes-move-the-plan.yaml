@@ -1,5 +1,4 @@
 # With short requests, the plan followed load spikes that were over before clients could move.
-name: calm-700174
 about: ""
 rival: ""
 seed: 700174
