@@ -1,13 +1,10 @@
 package pool_test
 
 import (
-	"math/rand/v2"
-	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -105,37 +102,5 @@ func TestWarmingAloneServes(t *testing.T) {
 	claim(t, p, "llama")
 	if _, refusal := p.Claim(epoch, regions.Request{Model: "llama"}); refusal != pool.Full {
 		t.Errorf("a second request at once: %v", refusal)
-	}
-}
-
-func BenchmarkClaim(b *testing.B) {
-	text := ""
-	for i := range 100 {
-		text += string([]byte{' ', byte('a' + i/10), byte('0' + i%10)}) + "=llama:8,mistral:8"
-	}
-	for _, name := range balance.Names() {
-		b.Run(name, func(b *testing.B) {
-			o := pool.DefaultOptions()
-			o.Selector = func(regions.ModelName) balance.Selector {
-				s, err := balance.ByName(name, rand.New(rand.NewPCG(1, 2)))
-				if err != nil {
-					b.Fatal(err)
-				}
-				return s
-			}
-			p := readyWith(o, text)
-			req := regions.Request{Model: "llama", Affinity: "session-7", Client: netip.MustParseAddr("192.0.2.7"), URI: "/v2/models/llama/generate"}
-			out := regions.Outcome{End: regions.EndServed, TTFT: 200 * time.Millisecond, Took: 4 * time.Second, Prompt: 2000}
-			now := epoch
-			b.ReportAllocs()
-			for b.Loop() {
-				now = now.Add(time.Millisecond)
-				l, refusal := p.Claim(now, req)
-				if refusal != pool.Claimed {
-					b.Fatal(refusal)
-				}
-				l.Done(now, out)
-			}
-		})
 	}
 }
