@@ -77,6 +77,7 @@ func (a *Agent) assemblePods(parts *slog.Logger) {
 	pools.OnDone = a.requestDone
 	pools.Infer = !o.FixedSlots
 	pools.Prefixes = &a.prefixes
+	pools.ReuseWithin = http1.SafeIdle
 	pools.Selector = func(regions.ModelName) balance.Selector { return newSelector(o.Balance) }
 	a.pool = pool.New(pools)
 	a.sourceMetrics = discovery.NewMetrics(o.Registry)
@@ -228,15 +229,7 @@ func (a *Agent) podChanged(pod regions.PodID, model regions.ModelName, _, to reg
 // ready backs /v2/health/ready. It reports whether the region is not draining
 // and has at least one pod in rotation.
 func (a *Agent) ready() bool {
-	if a.drains() {
-		return false
-	}
-	for _, m := range a.pool.Models(a.opts.Now(), nil) {
-		if m.Pods.Taking() > 0 {
-			return true
-		}
-	}
-	return false
+	return !a.drains() && slices.ContainsFunc(a.models(), a.pool.Takes)
 }
 
 // inFlight returns this agent's request count on each pod.

@@ -21,7 +21,7 @@ func (p *Pool) describeCache(now time.Time, s *backend, req *regions.Request, c 
 	if len(req.Prefix) == 0 {
 		return
 	}
-	s.cache.match = p.options.Prefixes.Find(now, string(s.pod.id), req)
+	s.cache.match = p.matchLocked(now, s, req)
 	c.Cached = s.cache.retention.Expect(now, s.cache.match)
 	c.Continues = s.cache.match.Continues
 	c.RecentBytes = int(s.cache.sent.Value(now))
@@ -34,6 +34,7 @@ func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
 	}
 	s := l.backend
 	l.pool.options.Prefixes.Add(now, string(s.pod.id), req)
+	l.pool.recordHintsLocked(now, s, req)
 	l.forecast = &kvcache.Forecast{Match: s.cache.match, PromptBytes: req.PromptBytes, Key: req.Key}
 	s.cache.sent.Add(now, float64(req.PromptBytes))
 }
@@ -120,11 +121,18 @@ func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
 	}
 	out.Evicted = m.retention.Evicted(now)
 	out.BytesPerSecond = m.prefillRate()
-	for _, s := range m.backends {
+	p.readHintsLocked(now, m, &req)
+	var among []*backend
+	if m.maySample(&req) {
+		among = p.hintedLocked(m, &req)
+	} else {
+		among = p.allowedLocked(m, req.Pods)
+	}
+	for _, s := range among {
 		if s.open() == 0 || !s.fits(&req) {
 			continue
 		}
-		match := p.options.Prefixes.Find(now, string(s.pod.id), &req)
+		match := p.matchLocked(now, s, &req)
 		out.Cached = max(out.Cached, s.cache.retention.Expect(now, match))
 		if match.Whole.Bytes > out.Longest.Whole.Bytes {
 			out.Longest = match

@@ -20,9 +20,9 @@ func (p *Pool) Check(req regions.Request) Refusal {
 	if pinned {
 		refusal = PinnedOut
 	}
-	for _, s := range m.backends {
+	for s := range p.eachAllowedLocked(m, req.Pods) {
 		switch {
-		case !s.listed, req.Pods != nil && !slices.Contains(req.Pods, s.pod.id), pinned && s.open() == 0:
+		case !s.listed, pinned && s.open() == 0:
 		case s.hasPort(req.Frontend):
 			return Claimed
 		case s.open() > 0, req.Frontend != regions.OpenAI && !s.terminating:

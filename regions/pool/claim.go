@@ -75,9 +75,60 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 		return nil, UnknownModel
 	}
 	p.tickLocked(now)
-	refusal, trusted := NoPod, false
+	refusal := p.findCandidatesLocked(now, m, req)
+	p.addWarmPodsLocked(now, req)
+	if len(p.backends) == 0 {
+		return nil, refusal
+	}
+	p.claims++
+	if req.Aside {
+		return p.claimSlotlessLocked(), Claimed
+	}
+	i := p.trialPodLocked(req)
+	if i < 0 {
+		i = m.selector.Select(now, *req, p.candidates)
+	}
+	reuses := p.prefersConnected(m, req)
+	if reuses {
+		i = p.preferConnectedLocked(now, m, i)
+	}
+	s := p.backends[i]
+	inFlight := s.load(now)
+	s.pod.lastClaim = p.claims
+	s.claim(now, &p.options)
+	p.notifyLoaded()
+	l := p.leaseLocked(Lease{backend: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served})
+	l.recordPrompt(now, req)
+	if req.Streams {
+		l.awaitFirstToken(now, max(0, req.PromptBytes-p.candidates[i].Cached))
+	}
+	l.claimedAt, l.reuses = now, reuses
+	l.unseen = max(1, l.uncached)
+	if req.Prefix == nil || !req.Streams {
+		l.unseen = s.unseenBytes(req)
+	}
+	s.expectPrompt(now, max(l.work, req.PromptBytes))
+	return l, Claimed
+}
+
+// findCandidatesLocked fills p.candidates, p.backends and p.full for a request. It returns the refusal that
+// applies if there is no candidate. A large pool is scanned only if samples find no trusted pod with room.
+func (p *Pool) findCandidatesLocked(now time.Time, m *model, req *regions.Request) Refusal {
+	p.readHintsLocked(now, m, req)
+	for i := 0; i < maxSamples && m.maySample(req); i++ {
+		if _, trusted := p.examineLocked(now, req, p.sampleLocked(now, m, req)); trusted {
+			return Claimed
+		}
+	}
+	refusal, _ := p.examineLocked(now, req, p.allowedLocked(m, req.Pods))
+	return refusal
+}
+
+// examineLocked is findCandidatesLocked for the given backends. trusted reports that the candidates are not suspect.
+func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backend) (refusal Refusal, trusted bool) {
+	refusal = NoPod
 	p.candidates, p.backends, p.full = p.candidates[:0], p.backends[:0], p.full[:0]
-	for _, s := range m.backends {
+	for _, s := range among {
 		open := s.open()
 		if open == 0 || !s.fits(req) {
 			continue
@@ -105,35 +156,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 		p.candidates = append(p.candidates, c)
 		p.backends = append(p.backends, s)
 	}
-	p.addWarmPodsLocked(now, req)
-	if len(p.backends) == 0 {
-		return nil, refusal
-	}
-	p.claims++
-	if req.Aside {
-		return p.claimSlotlessLocked(), Claimed
-	}
-	i := p.trialPodLocked(req)
-	if i < 0 {
-		i = m.selector.Select(now, *req, p.candidates)
-	}
-	s := p.backends[i]
-	inFlight := s.load(now)
-	s.pod.lastClaim = p.claims
-	s.claim(now, &p.options)
-	p.notifyLoaded()
-	l := p.leaseLocked(Lease{backend: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served})
-	l.recordPrompt(now, req)
-	if req.Streams {
-		l.awaitFirstToken(now, max(0, req.PromptBytes-p.candidates[i].Cached))
-	}
-	l.claimedAt = now
-	l.unseen = max(1, l.uncached)
-	if req.Prefix == nil || !req.Streams {
-		l.unseen = s.unseenBytes(req)
-	}
-	s.expectPrompt(now, max(l.work, req.PromptBytes))
-	return l, Claimed
+	return refusal, trusted
 }
 
 // leaseBatch is the number of leases allocated together. Leases are never
@@ -177,13 +200,9 @@ func (p *Pool) claimSlotlessLocked() *Lease {
 	return p.leaseLocked(Lease{backend: best, slotless: true})
 }
 
-// fits reports whether the pod meets the request's port, pod and fingerprint
-// constraints.
+// fits reports whether the pod meets the request's port and fingerprint constraints.
 func (s *backend) fits(req *regions.Request) bool {
 	if !s.hasPort(req.Frontend) {
-		return false
-	}
-	if req.Pods != nil && !slices.Contains(req.Pods, s.pod.id) {
 		return false
 	}
 	return req.Same == (regions.Fingerprint{}) || req.Same == s.facts.Fingerprint

@@ -11,7 +11,7 @@ func (p *Pool) Eligible(req regions.Request) []regions.PodID {
 		return nil
 	}
 	var pods []regions.PodID
-	for _, s := range m.backends {
+	for _, s := range p.allowedLocked(m, req.Pods) {
 		if s.open() > 0 && s.fits(&req) {
 			pods = append(pods, s.pod.id)
 		}

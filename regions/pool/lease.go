@@ -19,6 +19,7 @@ type Lease struct {
 	// released before the fingerprint is known. It is guarded by the pool's lock.
 	incarnation *incarnation
 	slotless    bool
+	reuses      bool   // a later request may prefer this pod for the connection
 	slots       int    // the model's slots on the pod at claim time
 	inFlight    int    // the model's other requests on the pod at claim time
 	ahead       int    // the pod's reported queue length at claim time
@@ -251,6 +252,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 		s.model.completions++
 		l.measure(now, out)
 		l.learnRetention(now, out)
+		l.recordConnection(now)
 		s.step(now, outlier.Served, &l.pool.options)
 	case regions.EndPodLost, regions.EndPodError, regions.EndTimeout:
 		if out.End == regions.EndTimeout && !out.Parts && s.served > l.served {

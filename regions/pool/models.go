@@ -38,6 +38,8 @@ func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID) regions.Mode
 	if m := p.models[name]; m != nil {
 		part = *m
 	}
-	part.backends = slices.DeleteFunc(slices.Clone(part.backends), func(s *backend) bool { return !slices.Contains(pods, s.pod.id) })
+	if part.backends = nil; len(pods) > 0 {
+		part.backends = p.allowedLocked(&part, pods)
+	}
 	return part.status(0)
 }

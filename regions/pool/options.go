@@ -24,6 +24,9 @@ type Options struct {
 	Infer bool
 	// Prefixes, if not nil, records which prompts each pod was sent.
 	Prefixes *prefix.Index
+	// ReuseWithin, if positive, is how long a connection may be idle and still carry a KServe HTTP request that
+	// cannot be repeated. Among equally loaded pods, such requests mostly go to one that has a connection.
+	ReuseWithin time.Duration
 	// Outlier configures slow start and ejection.
 	Outlier outlier.Policy
 	// HalfLife is the half-life of the pool's mean service time and TTFT.

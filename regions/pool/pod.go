@@ -82,6 +82,7 @@ type model struct {
 	name        regions.ModelName
 	selector    balance.Selector
 	backends    []*backend // sorted by pod ID
+	connected   connected
 	arrivals    uint64
 	completions uint64
 	residence   balance.Mean[regions.Micros]

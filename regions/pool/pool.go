@@ -16,6 +16,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
@@ -29,7 +30,8 @@ type Pool struct {
 
 	mu         sync.Mutex // guards the fields below, including all pods and models
 	pods       map[regions.PodID]*pod
-	leaving    []*pod // removed pods with requests in flight
+	holders    map[kvcache.Holder]*pod // pods by the ID that prefix hints use
+	leaving    []*pod                  // removed pods with requests in flight
 	models     map[regions.ModelName]*model
 	removed    map[regions.ModelName]*model // no longer known, but may have requests in flight
 	peers      []*peer
@@ -38,6 +40,8 @@ type Pool struct {
 	ticked     time.Time
 	compared   time.Time
 	rng        *rand.Rand
+	shortlist  []*backend          // scratch space: the pods to examine for a request
+	hints      kvcache.Hints       // scratch space: where to look for its prompt
 	candidates []balance.Candidate // scratch space for Claim
 	backends   []*backend          // scratch space for Claim, parallel to candidates
 	full       []*backend          // scratch space for Claim: pods without a free slot
@@ -86,6 +90,7 @@ func (p *Pool) setPods(now time.Time, pods []regions.Pod) {
 	changed := false
 	old := p.pods
 	p.pods = make(map[regions.PodID]*pod, len(pods))
+	p.holders = make(map[kvcache.Holder]*pod, len(pods))
 	for _, spec := range pods {
 		if p.pods[spec.ID] != nil {
 			continue // duplicate ID, which discovery rejects; keep the first
@@ -96,7 +101,7 @@ func (p *Pool) setPods(now time.Time, pods []regions.Pod) {
 		} else {
 			known = p.restoreOrCreateLocked(spec)
 		}
-		p.pods[spec.ID] = known
+		p.pods[spec.ID], p.holders[kvcache.HolderOf(string(spec.ID))] = known, known
 		changed = known.update(spec, &p.options, p.modelLocked) || changed
 	}
 	for _, gone := range old {

@@ -48,6 +48,14 @@ type entry struct {
 	expires uint32 // Unix seconds, modulo 2^32
 }
 
+// unixSeconds returns a time in the form that entries use.
+func unixSeconds(t time.Time) uint32 { return uint32(t.Unix()) }
+
+// left returns the time until the entry expires. It wraps around to decades once the entry has expired.
+func (e entry) left(now uint32) time.Duration {
+	return time.Duration(e.expires-now) * time.Second
+}
+
 // holderSalt returns the value that turns a block's hash into its key at one holder. The value also
 // depends on the model or LoRA adapter, because each has its own cached prefixes.
 func holderSalt(holder string, req *regions.Request) uint64 {
@@ -66,21 +74,40 @@ func (x *Index) Match(now time.Time, holder string, req *regions.Request) (bytes
 
 // Find is like [Index.Match], but also reports how long ago the bytes were sent.
 func (x *Index) Find(now time.Time, holder string, req *regions.Request) kvcache.Match {
+	return x.find(now, holder, req, countdown[maxBlocks-min(len(req.Prefix), maxBlocks):])
+}
+
+// countdown holds the numbers from maxBlocks down to 1.
+var countdown = func() (out [maxBlocks]int) {
+	for i := range out {
+		out[i] = maxBlocks - i
+	}
+	return out
+}()
+
+// find looks for the prompt's leading parts that have the given numbers of blocks, in descending order.
+func (x *Index) find(now time.Time, holder string, req *regions.Request, lengths []int) kvcache.Match {
 	var m kvcache.Match
-	if x == nil || len(req.Prefix) == 0 {
+	if x == nil || len(lengths) == 0 {
 		return m
 	}
-	salt := holderSalt(holder, req)
+	salt, seconds := holderSalt(holder, req), unixSeconds(now)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for n := len(req.Prefix); n > 0; n-- {
+	if x.entries == nil {
+		return m
+	}
+	for _, n := range lengths {
 		key := req.Prefix[n-1] ^ salt
-		age, ok := x.ageLocked(now, key)
+		if uint64(x.entries[key%indexSize].tag) != key>>32 {
+			continue // a short loop lets the processor wait for many entries at once
+		}
+		age, ok := x.ageLocked(seconds, key)
 		switch {
 		case !ok:
 		case m.Whole.Bytes == 0:
 			m.Whole = kvcache.Sent{Bytes: Bytes(n), Age: age}
-			m.Continues = x.hasLocked(now, key^endMark)
+			m.Continues = x.hasLocked(seconds, key^endMark)
 		case age < m.Whole.Age:
 			m.Head = kvcache.Sent{Bytes: Bytes(n), Age: age}
 			return m
@@ -94,18 +121,18 @@ func (x *Index) Add(now time.Time, holder string, req *regions.Request) {
 	if x == nil || len(req.Prefix) == 0 {
 		return
 	}
-	salt := holderSalt(holder, req)
+	salt, seconds := holderSalt(holder, req), unixSeconds(now)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	last := len(req.Prefix) - 1
 	for i, block := range req.Prefix[:last] {
-		x.addLocked(now, block^salt, (i+1)%shareStride == 0 && !x.hasLocked(now, block^salt))
+		x.addLocked(seconds, block^salt, (i+1)%shareStride == 0 && !x.hasLocked(seconds, block^salt))
 	}
-	x.addLocked(now, req.Prefix[last]^salt, true)
-	x.addLocked(now, req.Prefix[last]^salt^endMark, true)
+	x.addLocked(seconds, req.Prefix[last]^salt, true)
+	x.addLocked(seconds, req.Prefix[last]^salt^endMark, true)
 }
 
-func (x *Index) addLocked(now time.Time, key uint64, share bool) {
+func (x *Index) addLocked(now uint32, key uint64, share bool) {
 	x.storeLocked(now, key)
 	if share && len(x.unshared) < maxUnshared {
 		x.unshared = append(x.unshared, key)
@@ -127,30 +154,30 @@ func (x *Index) Merge(now time.Time, keys []uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, key := range keys {
-		x.storeLocked(now, key)
+		x.storeLocked(unixSeconds(now), key)
 	}
 }
 
-func (x *Index) hasLocked(now time.Time, key uint64) bool {
+func (x *Index) hasLocked(now uint32, key uint64) bool {
 	_, ok := x.ageLocked(now, key)
 	return ok
 }
 
 // ageLocked returns the time since a key was stored, or false if the index does not have it.
-func (x *Index) ageLocked(now time.Time, key uint64) (time.Duration, bool) {
+func (x *Index) ageLocked(now uint32, key uint64) (time.Duration, bool) {
 	if x.entries == nil {
 		return 0, false
 	}
 	e := x.entries[key%indexSize]
-	left := time.Duration(e.expires-uint32(now.Unix())) * time.Second // wraps around to decades once expired
+	left := e.left(now)
 	return max(0, lifetime-time.Second-left), uint64(e.tag) == key>>32 && left <= lifetime
 }
 
-func (x *Index) storeLocked(now time.Time, key uint64) {
+func (x *Index) storeLocked(now uint32, key uint64) {
 	if x.entries == nil {
 		x.entries = new([indexSize]entry)
 	}
 	// Expire the entry a second early. hasLocked rejects an expiry more than lifetime ahead, which
 	// would otherwise hide a new entry from a caller whose now is slightly older than this one.
-	x.entries[key%indexSize] = entry{tag: uint32(key >> 32), expires: uint32(now.Add(lifetime - time.Second).Unix())}
+	x.entries[key%indexSize] = entry{tag: uint32(key >> 32), expires: now + uint32(lifetime/time.Second) - 1}
 }

@@ -5,16 +5,12 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 )
 
 // A pod may close a keep-alive connection just as a request is written to it, which looks the same
 // as a pod that read the request and failed. A request that is safe to run twice is resent on a new
 // connection. Any other request avoids connections that the pod may be about to close.
-
-// safeIdle is the longest that a connection may have been idle and still be used for a request that
-// cannot be repeated. It is shorter than any server's keep-alive timeout, and long enough for a
-// busy pod's connections to be reused.
-const safeIdle = 100 * time.Millisecond
 
 // usesKeepAlive reports whether the attempt goes to a pod over HTTP/1.1.
 func (a *attempt) usesKeepAlive() bool {
@@ -32,7 +28,7 @@ func (a *attempt) maxIdle() time.Duration {
 	if a.repeatable {
 		return 0
 	}
-	return safeIdle
+	return http1.SafeIdle
 }
 
 // lostKeptConn reports whether a failed round trip should be retried on a new connection to the

@@ -31,6 +31,11 @@ type Transport struct {
 	closing bool                     // CloseIdle was called, and no request has begun since
 }
 
+// SafeIdle is the longest that a connection may have been idle and still be used for a request that
+// cannot be repeated. It is shorter than any server's keep-alive timeout, and long enough for a
+// busy pod's connections to be reused.
+const SafeIdle = 100 * time.Millisecond
+
 // Options are the settings of one request.
 type Options struct {
 	// Fresh uses a new connection, and closes it after the response.

@@ -1,0 +1,98 @@
+package pool
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/balance"
+)
+
+// A request that cannot be repeated may only reuse a connection that was in use a moment ago. If equally loaded
+// pods took strict turns, each such request to a lightly loaded pool would open a connection.
+
+const (
+	// maxConnected bounds the recently ended requests that a model remembers.
+	maxConnected = 64
+
+	// maxDetours is how many times in a row a connected pod is preferred to the pod whose turn it is. All pods
+	// therefore still get requests, by which their health is judged.
+	maxDetours = 15
+)
+
+// connected lists the pods on which a request has just ended and left a connection, oldest first.
+type connected struct {
+	ends    []ending
+	detours int
+}
+
+type ending struct {
+	on *backend
+	at time.Time
+}
+
+// recordConnection records that the lease's request was served, and has left a connection to its pod.
+func (l *Lease) recordConnection(now time.Time) {
+	if !l.reuses {
+		return
+	}
+	c := &l.backend.model.connected
+	if len(c.ends) == maxConnected {
+		c.ends = slices.Delete(c.ends, 0, maxConnected/2)
+	}
+	c.ends = append(c.ends, ending{l.backend, now})
+}
+
+// latest returns the pod with the newest connection, or nil if that has been idle for longer than maxIdle.
+func (c *connected) latest(now time.Time, maxIdle time.Duration) *backend {
+	if n := len(c.ends); n > 0 && now.Sub(c.ends[n-1].at) <= maxIdle {
+		return c.ends[n-1].on
+	}
+	return nil
+}
+
+// take removes the newest connection to s, and reports whether there was one idle for at most maxIdle.
+func (c *connected) take(now time.Time, s *backend, maxIdle time.Duration) bool {
+	for i := len(c.ends) - 1; i >= 0 && now.Sub(c.ends[i].at) <= maxIdle; i-- {
+		if c.ends[i].on == s {
+			c.ends = slices.Delete(c.ends, i, i+1)
+			return true
+		}
+	}
+	return false
+}
+
+// prefersConnected reports whether a recent connection breaks ties between pods for the request.
+func (p *Pool) prefersConnected(m *model, req *regions.Request) bool {
+	if p.options.ReuseWithin <= 0 || req.Replayable || req.Frontend != regions.HTTP || len(req.Prefix) > 0 {
+		return false
+	}
+	switch m.selector.(type) {
+	case balance.LeastConnections, balance.CacheAware:
+		return true
+	default:
+		return false
+	}
+}
+
+// preferConnectedLocked returns the index of the candidate to use in place of the selector's choice: an equally
+// good one that has a recent connection, or else the choice itself.
+func (p *Pool) preferConnectedLocked(now time.Time, m *model, chosen int) int {
+	c, maxIdle := &m.connected, p.options.ReuseWithin
+	if c.take(now, p.backends[chosen], maxIdle) {
+		return chosen
+	}
+	other := slices.Index(p.backends, c.latest(now, maxIdle))
+	if other < 0 || c.detours >= maxDetours || !equallyLoaded(&p.candidates[other], &p.candidates[chosen]) {
+		c.detours = 0
+		return chosen
+	}
+	c.detours++
+	c.take(now, p.backends[other], maxIdle)
+	return other
+}
+
+func equallyLoaded(a, b *balance.Candidate) bool {
+	return a.InFlight == b.InFlight && a.Slots == b.Slots && a.ModelInFlight == b.ModelInFlight && a.ModelSlots == b.ModelSlots &&
+		a.Prefill == b.Prefill && max(a.Pace, regions.Whole) == max(b.Pace, regions.Whole)
+}
