@@ -121,12 +121,19 @@ func actualBoundary(declared string, body io.Reader) string {
 }
 
 func (v *requestState) scanJSON(body *client.Body) error {
-	o := peek.Object{Keep: affinity.PromptBytes, Triton: v.route.frontend == regions.HTTP, Scalar: v.state.set}
+	o := peek.Object{Keep: affinity.PromptBytes, Triton: v.route.frontend == regions.HTTP}
+	o.Scalar = func(key, value string) {
+		v.state.set(key, value)
+		if o.Triton || !o.InParameters() {
+			v.size.set(key, value)
+		}
+	}
 	if v.hasher != nil {
 		o.PromptTo = v.hasher
 	}
 	_, err := body.WriteTo(&o)
 	v.promptBytes = cmp.Or(o.PromptSize, v.promptBytes)
+	v.measure(&o, body)
 	if v.route.name != routeInfer {
 		v.prompt = o.Prompt
 	} else if v.state.id != "" && body.Length() <= maxDecoded {

@@ -30,7 +30,7 @@ func (g *Gateway) begin(v *requestState, r *http.Request) *http.Request {
 		v.rec.TraceID, v.endSpan = g.opts.Tracer.Start(r, v.begun)
 	}
 	if rpc.IsCall(r) {
-		v.rec.Progress = func(t usage.Tokens) { g.recordProgress(v, t) }
+		v.rec.Progress = func(p meter.Progress) { g.recordProgress(v, p.Tokens) }
 	}
 	return r.WithContext(meter.NewContext(r.Context(), &v.rec))
 }

@@ -27,6 +27,7 @@ type requestState struct {
 	url       url.URL // the URL for the pod
 	routing   routing
 	state     stateFields
+	size      sizeFields
 	release   func() // frees the stored body
 	class     regions.Class
 	// maxWait is the client's queue timeout, and timeout its overall one. Zero means unset.

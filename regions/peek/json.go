@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
@@ -16,8 +18,8 @@ const (
 	maxEscaped = 6
 
 	// maxKey is the length of the longest key that the scanner looks for,
-	// "previous_response_id".
-	maxKey = 20
+	// "max_completion_tokens".
+	maxKey = 21
 
 	// maxDepth bounds the nesting of JSON values. A tool's JSON Schema has about
 	// 20 levels; Python's parser fails near 1,000.
@@ -45,7 +47,8 @@ type Object struct {
 	Scalar func(key, value string)
 	// Model is the value of "model", empty if there was none so far.
 	Model string
-	// Stream is the value of the top-level member "stream".
+	// Stream is the value of the top-level member "stream". Like Python's engines, the scanner accepts
+	// numbers and strings such as 1 and "true".
 	Stream bool
 	// Prompt is the raw prefix of whichever of "text_input", "prompt", "messages" and "input"
 	// comes first.
@@ -54,6 +57,11 @@ type Object struct {
 	// not fail.
 	PromptSize int
 	PromptTo   io.Writer
+	// ContextSize is the raw length of the other members that the model reads, such as "tools" and
+	// "instructions".
+	ContextSize int
+	// Prompts is the number of prompts in "prompt" if that is a list of texts or of lists of tokens.
+	Prompts int
 
 	state  state
 	err    error
@@ -80,6 +88,7 @@ const (
 	memberModel
 	memberStream
 	memberPrompt
+	memberContext
 	memberParameters
 )
 
@@ -134,6 +143,9 @@ func (o *Object) Write(p []byte) (int, error) {
 			if o.PromptTo != nil {
 				_, _ = o.PromptTo.Write(p[n : n+used])
 			}
+		}
+		if o.member == memberContext {
+			o.ContextSize += used
 		}
 		n += used
 	}
@@ -212,7 +224,8 @@ func (o *Object) value(c byte) error {
 			return errNoModel
 		}
 		o.prompt = o.member == memberPrompt
-		o.Stream = o.Stream || o.member == memberStream && c == 't'
+	} else if o.depth == 2 && o.name == "prompt" && o.inArray() && o.member != memberParameters && (c == '"' || c == '[') {
+		o.Prompts++
 	}
 	switch {
 	case c == '"':
@@ -276,7 +289,7 @@ func (o *Object) beginString(key bool) {
 	case !o.atMember():
 	case key:
 		o.room = maxKey * maxEscaped
-	case o.member == memberModel, o.Scalar != nil:
+	case o.member == memberModel, o.member == memberStream, o.Scalar != nil:
 		o.room = maxName * maxEscaped
 	}
 }
@@ -293,8 +306,25 @@ func (o *Object) atMember() bool {
 	return o.depth == 1 || o.depth == 2 && o.member == memberParameters && !o.inArray()
 }
 
-// report passes the current member's value to Scalar.
+// InParameters reports whether the value that is being passed to Scalar is a member of "parameters".
+func (o *Object) InParameters() bool { return o.depth > 1 }
+
+// IsTrue reports whether a value that was passed to [Object.Scalar] means true to an engine that validates
+// its requests with Pydantic.
+func IsTrue(value string) bool {
+	switch strings.ToLower(value) {
+	case "true", "t", "yes", "y", "on":
+		return true
+	}
+	n, err := strconv.ParseFloat(value, 64)
+	return err == nil && n == 1
+}
+
+// report handles the current member's value.
 func (o *Object) report(value string) {
+	if o.member == memberStream && o.depth == 1 {
+		o.Stream = value != "false" && IsTrue(value)
+	}
 	if o.Scalar != nil && o.atMember() && len(value) <= maxName {
 		o.Scalar(o.name, value)
 	}
@@ -365,7 +395,7 @@ func (o *Object) endString() error {
 		}
 		o.Model = name
 	}
-	if o.Scalar != nil && o.atMember() {
+	if (o.Scalar != nil || o.member == memberStream) && o.atMember() {
 		if value, ok := o.unescape(); ok {
 			o.report(value)
 		}
@@ -389,9 +419,12 @@ func (o *Object) handleKey(name string) error {
 		o.member = memberParameters
 		return nil
 	case "text_input", "prompt", "messages", "input":
-		if o.PromptSize == 0 {
+		if o.member = memberContext; o.PromptSize == 0 {
 			o.member = memberPrompt
 		}
+		return nil
+	case "tools", "functions", "instructions", "system", "suffix", "query", "documents", "texts":
+		o.member = memberContext
 		return nil
 	default:
 		return nil

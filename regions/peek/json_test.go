@@ -155,7 +155,9 @@ func oracle(body []byte) (model string, stream, ok bool) {
 			}
 		case "stream":
 			seen[name]++
-			stream = string(value) == "true"
+			text := string(value)
+			_ = json.Unmarshal(value, &text) // unquotes a string
+			stream = len(text) <= 255 && peek.IsTrue(text)
 		}
 	}
 	return model, stream, seen["model"] < 2 && seen["stream"] < 2
@@ -172,7 +174,7 @@ func FuzzObject(f *testing.F) {
 	for _, seed := range []string{
 		`{"model":"llama","stream":true,"messages":[{"role":"user","content":"h\u00e9\ud83d\ude00"}]}`,
 		`{"a":-0.5e+1,"mod\u0065l":"x","b":[[],{},[1,true,null]]}`, `{"model":"a","model":"b"}`, `{"stream":false,"stream":true}`,
-		`{"model":"\ud800x\u0000"}`, `{"model":1}`, ` [] `, `{"":{"":""}}`, `{"prompt":"x","text_input":5}`,
+		`{"model":"\ud800x\u0000"}`, `{"stream":"Yes"}`, `{"stream":1.0}`, `{"stream":[1]}`, `{"model":1}`, ` [] `, `{"":{"":""}}`, `{"prompt":"x","text_input":5}`,
 	} {
 		f.Add([]byte(seed), uint8(3))
 	}

@@ -207,6 +207,7 @@ func (s *stream) await() error {
 func (s *stream) refuse(why string) {
 	if s.calls.Whole() {
 		s.out = s.calls.Refuse(why)
+		s.reportProgress()
 		return
 	}
 	s.endWithError(unservedError(why), errNoDestination)

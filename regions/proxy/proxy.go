@@ -142,7 +142,6 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 		x.fail(err)
 		return
 	}
-	x.measurePrompt()
 	x.begun = p.opts.Now()
 	if !req.Aside && p.opts.Pool.Arrive(req.Model) {
 		// Count the request in the model's retry budget now, since it may queue for a long time

@@ -72,9 +72,7 @@ func (x *exchange) newStream() *stream {
 		}
 		s.openai = answer.NewEventsFrom(profile, limits, x.body, x.body.Content())
 		s.Answer = s.openai
-		if x.req.From != "" && x.in.Header.Get(usageHeader) != "" {
-			s.openai.AppendUsage()
-		}
+		s.shareUsage()
 	case x.req.Streams:
 		if profile.Name == resume.OpenAI().Name {
 			profile = resume.Profile{}

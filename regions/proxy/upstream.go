@@ -23,7 +23,7 @@ func (a *attempt) request() *http.Request {
 	if a.dest.Region != nil {
 		req.Header.Set(SpillHeader, x.proxy.opts.Vouch(a.dest.Region.Region(), x.req))
 		if a.asksUsage {
-			req.Header.Set(usageHeader, "1")
+			req.Header.Set(usageHeader, runningUsage)
 		}
 	}
 	if a.dest.Pod != nil {

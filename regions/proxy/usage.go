@@ -21,7 +21,20 @@ import (
 
 // usageHeader asks a peer region to end an OpenAI stream with its token counts. The peer knows how to
 // get them from its engine, whereas this region does not know what the engine is.
-const usageHeader = "Rhumb-Usage"
+// With the value runningUsage, it also asks for running counts.
+const usageHeader, runningUsage = "Rhumb-Usage", "running"
+
+// shareUsage adds the counts that the region that spilled an OpenAI stream over has asked for.
+func (s *stream) shareUsage() {
+	asked := s.x.in.Header.Get(usageHeader)
+	if s.x.req.From == "" || asked == "" {
+		return
+	}
+	s.openai.AppendUsage()
+	if asked == runningUsage {
+		s.openai.RelayRunningCounts()
+	}
+}
 
 const (
 	// maxRejecters bounds the number of pods that are remembered to reject stream_options.
@@ -34,21 +47,37 @@ const (
 // did not ask for them.
 func (a *attempt) askUsage() {
 	x := a.x
-	if x.stream == nil || x.stream.openai == nil || !x.proxy.opts.AskUsage {
+	a.meter.Expect(x.account.Shape)
+	if x.stream == nil || x.stream.openai == nil {
 		return
 	}
-	r := answer.UsageRequest{Peer: a.dest.Region != nil}
-	if a.dest.Pod != nil {
-		name := x.proxy.opts.Engine(a.dest.PodID())
-		rejected, _ := x.proxy.rejecters.Get(a.podModel())
-		// llama.cpp always reports counts in "timings", which the option would move to another chunk.
-		r.Option = name != engine.LlamaCPP && a.begun.Sub(rejected) > rejectionMemory
-		r.AllByDefault = name == engine.TRTLLM
-		// The known engines send "usage": null either always or never. Others are assumed to follow
-		// OpenAI, which sends it only with the option.
-		r.AddsNull = name == "" || name == engine.Generic
+	r := answer.UsageRequest{Shape: x.account.Shape}
+	switch rejected, _ := x.proxy.rejecters.Get(a.podModel()); {
+	case !x.proxy.opts.AskUsage:
+	case a.dest.Pod == nil:
+		r.Peer, r.Shape.Running = true, meter.RunningPeer
+	case a.begun.Sub(rejected) > rejectionMemory:
+		askEngine(&r, x.proxy.opts.Engine(a.dest.PodID()))
 	}
 	a.asksUsage = x.stream.openai.AskUsage(r)
+}
+
+// askEngine fills in how the named engine is asked for token counts.
+func askEngine(r *answer.UsageRequest, name string) {
+	switch name {
+	case engine.LlamaCPP: // it always reports counts in "timings", which the option would move to another chunk
+		r.Shape.Running = meter.RunningTimings
+	case engine.VLLM, engine.SGLang:
+		r.Option, r.Shape.Running = true, meter.RunningUsage
+	case engine.TRTLLM:
+		r.Option, r.AllByDefault = true, true
+	case "", engine.Generic:
+		// The known engines send "usage": null either always or never. Others are assumed to follow
+		// OpenAI, which sends it only with the option.
+		r.Option, r.AddsNull = true, true
+	default:
+		r.Option = true
+	}
 }
 
 // mayRejectUsage reports whether res may be the pod's rejection of the option that askUsage added.
@@ -60,7 +89,7 @@ func (a *attempt) mayRejectUsage(res *http.Response) bool {
 // resendWithoutUsage repeats a rejected request on the same pod without the added option. If the
 // request itself is invalid, the client thus gets the error that it would have got from the pod.
 func (a *attempt) resendWithoutUsage(to link.Target, req *http.Request) (*http.Response, error) {
-	a.asksUsage = a.x.stream.openai.AskUsage(answer.UsageRequest{})
+	a.asksUsage = a.x.stream.openai.AskUsage(answer.UsageRequest{Shape: a.x.account.Shape})
 	a.first.Store(0)
 	again := *req // copy, because the transport may still be reading req
 	again.Body, again.ContentLength = a.sent.Open(a.onBodyProgress), a.sent.Length()
@@ -103,20 +132,6 @@ func (x *exchange) readsText() bool {
 	}
 }
 
-// largePrompt is the size from which a prompt is searched for attachments. The search takes another
-// pass over the body, and attachments in a smaller prompt distort an estimate only a little.
-const largePrompt = 32 << 10
-
-// measurePrompt records the size of the prompt's text while the body is still available.
-func (x *exchange) measurePrompt() {
-	x.promptText = cmp.Or(x.req.PromptBytes, x.prompt)
-	if x.promptText >= largePrompt && x.req.Frontend == regions.OpenAI && x.req.From == "" && x.readsText() {
-		var found meter.Attachments
-		_, _ = x.body.WriteTo(&found) // after a read error the estimate is merely higher
-		x.promptText = max(1, x.promptText-found.Excess)
-	}
-}
-
 // reportedTokens returns the tokens counted in the response. Input is 0 unless the engine reported it.
 func (x *exchange) reportedTokens() usage.Tokens {
 	a, s := x.current, cmp.Or(x.adopted, x.stream)
@@ -141,7 +156,7 @@ func (x *exchange) tokens() usage.Tokens {
 		t.Output, t.Estimated = 0, false // text in these responses is not generated
 	}
 	if x.readsText() {
-		t = meter.WithInput(t, x.promptText)
+		t = meter.WithInput(t, cmp.Or(x.account.PromptBytes, x.req.PromptBytes, x.prompt))
 	}
 	return t
 }
@@ -161,7 +176,7 @@ func (a *attempt) addCacheReport(out *regions.Outcome) {
 // Such a stream may last for hours, which is too long to wait for its record.
 func (s *stream) reportProgress() {
 	if s.calls != nil && s.x.account.Progress != nil && s.calls.Finished() {
-		s.x.account.Progress(s.calls.TakeUsage(false))
+		s.x.account.Progress(s.calls.TakeProgress())
 	}
 }
 

@@ -11,9 +11,21 @@ import (
 // may use it.
 type Account struct {
 	usage.Record
-	// Progress, if not nil, receives the tokens of inferences that finish while a gRPC stream stays
-	// open. Those tokens are not added to Record.
-	Progress func(usage.Tokens)
+	// PromptBytes is the size of all text that the model reads, or 0 if the gateway has not measured it.
+	PromptBytes int
+	Shape       Shape
+	// Progress, if not nil, is called when inferences finish while a gRPC stream stays open. Their tokens
+	// are not added to Record.
+	Progress func(Progress)
+}
+
+// Progress describes an open gRPC stream. Its messages are numbered from 0.
+type Progress struct {
+	// Tokens are those of the inferences that have finished since the previous report.
+	Tokens usage.Tokens
+	// The messages before number Received have finished, except for those in Running.
+	Received int
+	Running  []int
 }
 
 type accountKey struct{}

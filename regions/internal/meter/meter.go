@@ -15,19 +15,64 @@ const bytesPerToken = 4
 
 // Meter counts the tokens of one response. The zero value is ready to use.
 type Meter struct {
+	tally // of the current choice
+	// running is the latest value of the member runningIn, if it has not been read yet; see [Meter.Running].
+	running   []byte
+	runningIn Member
+
+	index   int     // of the current choice
+	choices []tally // nil while only the first choice has been seen
+	shape   Shape
 	scanner scanner
-	counts  [fields]int64 // the latest value that the engine reported for each field, or 0
+}
+
+// tally holds the counts of one choice.
+type tally struct {
 	// events and text are the number of events with output, and the bytes of text, that have arrived
 	// since the engine last reported its output tokens.
 	events, text int64
+	allEvents    int64
+	counts       [fields]int64 // the latest value that the engine reported for each field, or 0
 }
+
+// Member is a top-level member of an event that holds counts.
+type Member string
+
+// The members that hold counts.
+const (
+	UsageMember   Member = "usage"
+	TimingsMember Member = "timings"
+)
 
 // Event records an event of a stream that carries size bytes of output. It ignores an event without
 // output. Call it before passing on any count from the same event.
 func (m *Meter) Event(size int) {
 	if size > 0 {
+		m.readRunning()
 		m.events++
+		m.allEvents++
 		m.text += int64(size)
+	}
+}
+
+// Counts reads the object that is the value of a member.
+func (m *Meter) Counts(in Member, object []byte) {
+	m.readRunning()
+	m.scanner = scanner{root: inTop.child([]byte(in))}
+	m.Scan(object)
+}
+
+// Running is like [Meter.Event] followed by [Meter.Counts], for an event whose counts include all output so far.
+// It is cheaper, because it reads only the last of consecutive objects.
+func (m *Meter) Running(in Member, object []byte) {
+	m.allEvents++
+	m.running, m.runningIn = append(m.running[:0], object...), in
+}
+
+func (m *Meter) readRunning() {
+	if object := m.running; len(object) > 0 {
+		m.running = object[:0]
+		m.Counts(m.runningIn, object)
 	}
 }
 
@@ -93,9 +138,14 @@ func (m *Meter) set(f field, n int64) {
 	}
 }
 
-// Reported returns only the counts that came from the engine.
+// Reported returns only the counts that came from the engine, for the current choice.
 func (m *Meter) Reported() usage.Tokens {
-	c := &m.counts
+	m.readRunning()
+	return m.reported()
+}
+
+func (y *tally) reported() usage.Tokens {
+	c := &y.counts
 	// Anthropic's input_tokens leaves out the tokens that were read from or written to the cache.
 	t := usage.Tokens{Input: c[fieldInput] + c[fieldCacheRead] + c[fieldCacheWrite], Output: c[fieldOutput]}
 	if t.Output == 0 {
@@ -115,11 +165,25 @@ func (m *Meter) Reported() usage.Tokens {
 // Tokens returns the engine's counts, plus an estimate for any output that they do not cover. Input
 // is 0 if the engine did not report it; see [WithInput].
 func (m *Meter) Tokens() usage.Tokens {
-	t := m.Reported()
-	// Engines stream one token per event. Text that arrives all at once can only be measured by size.
-	more := m.events
-	if more <= 1 {
-		more = estimate(m.text)
+	m.readRunning()
+	if m.choices != nil {
+		return m.sumChoices()
+	}
+	t := m.tokens()
+	if body := &m.scanner.choices; body.count > 1 && m.counts[fieldPredicted] == t.Output && t.Output > 0 {
+		return body.extend(t, m.shape)
+	}
+	return t
+}
+
+// Most engines send an event for each token, but some send many tokens at once. Events are taken to be single
+// tokens unless they have more than maxTokenBytes on average, after an allowance for a few long words.
+const maxTokenBytes, longWordBytes = 8, 16
+
+func (y *tally) tokens() usage.Tokens {
+	t, more := y.reported(), y.events
+	if more <= 1 || y.text > more*maxTokenBytes+longWordBytes {
+		more = estimate(y.text)
 	}
 	t.Output, t.Estimated = t.Output+more, more > 0
 	return t
@@ -132,6 +196,9 @@ func WithInput(t usage.Tokens, promptBytes int) usage.Tokens {
 	}
 	return t
 }
+
+// Estimate returns the usual number of tokens in size bytes of text.
+func Estimate(size int) int64 { return estimate(int64(size)) }
 
 func estimate(size int64) int64 { return (size + bytesPerToken - 1) / bytesPerToken }
 

@@ -45,10 +45,22 @@ func TestOutputAfterAReportIsEstimated(t *testing.T) {
 	var m Meter
 	m.Document([]byte(`{"message":{"usage":{"input_tokens":7,"output_tokens":1}}}`))
 	for range 4 {
-		m.Event(20)
+		m.Event(5)
 	}
 	if got, want := m.Tokens(), (usage.Tokens{Input: 7, Output: 5, Estimated: true}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestEventsWithManyTokensAreEstimatedBySize(t *testing.T) {
+	for _, c := range []struct{ events, size, want int }{{3, 12, 3}, {100, 7, 100}, {10, 36, 90}} {
+		var m Meter
+		for range c.events {
+			m.Event(c.size)
+		}
+		if got := m.Tokens().Output; got != int64(c.want) {
+			t.Errorf("%d events of %d bytes: got %d tokens, want %d", c.events, c.size, got, c.want)
+		}
 	}
 }
 

@@ -1,6 +1,10 @@
 package meter
 
-import "github.com/rhumb-lb/rhumb/regions/internal/jsontext"
+import (
+	"cmp"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
+)
 
 // maxCount is the largest token count that is believed. It keeps sums far from overflow.
 const maxCount = 1 << 30
@@ -34,6 +38,7 @@ const (
 	inUsage
 	inDetails // the details of the input tokens
 	inTimings // llama.cpp's statistics
+	inChoices // the array of choices
 )
 
 // child returns the scope of the object that is the value of key.
@@ -54,7 +59,7 @@ func (s scope) child(key []byte) scope {
 
 // field returns the count that the value of key is, or noField.
 func (s scope) field(key []byte) field {
-	if s == inOther {
+	if s == inOther || s == inChoices {
 		return noField
 	}
 	return fieldNames[s][string(key)]
@@ -73,7 +78,7 @@ var fieldNames = [...]map[string]field{
 // isText reports whether the strings under key are generated text.
 func isText(key []byte) bool {
 	switch string(key) {
-	case "text", "content", "text_output", "reasoning_content", "arguments", "data":
+	case "text", "content", "text_output", "reasoning_content", "reasoning", "thinking", "arguments", "partial_json", "delta", "data":
 		return true
 	default:
 		return false
@@ -95,6 +100,7 @@ func (w *word) text() []byte {
 
 // scanner is the position in a JSON document. It does not validate the document.
 type scanner struct {
+	root              scope    // of the outermost object, if that is not the whole document
 	scopes            [5]scope // indexed by depth; counts are never nested deeper
 	depth             int
 	ended             bool // the document is complete, or is not an object
@@ -103,11 +109,20 @@ type scanner struct {
 	field             field // the count whose value is being read
 	number            int64
 	text              int64 // bytes of generated text
+	choices           bodyChoices
+}
+
+// TextSize returns the bytes of generated text in a JSON object.
+func TextSize(object []byte) int {
+	var m Meter
+	m.Scan(object)
+	return int(m.scanner.text)
 }
 
 // Document reads the counts in one event of a stream. An event that arrives in pieces is continued
 // with [Meter.Scan].
 func (m *Meter) Document(p []byte) {
+	m.readRunning()
 	m.scanner = scanner{}
 	m.Scan(p)
 }
@@ -130,7 +145,7 @@ func (m *Meter) Scan(p []byte) {
 			at += s.readString(p[at:])
 		case c <= ' ':
 		case s.depth == 0:
-			s.depth, s.scopes[1], s.ended = 1, inTop, c != '{'
+			s.depth, s.scopes[1], s.ended = 1, cmp.Or(s.root, inTop), c != '{'
 		case c >= '0' && c <= '9':
 			s.number = min(s.number*10+int64(c-'0'), maxCount+1)
 		case c == ',' || c == '}' || c == ']':
@@ -183,6 +198,8 @@ func (s *scanner) punctuation(c byte) {
 		inner := inOther
 		if c == '{' {
 			inner = s.scope().child(s.key.text())
+		} else if s.scope() == inTop && string(s.key.text()) == "choices" {
+			inner = inChoices
 		}
 		if s.depth++; s.depth < len(s.scopes) {
 			s.scopes[s.depth] = inner
@@ -199,9 +216,15 @@ func (m *Meter) endValue(c byte) {
 	if s.last.size > 0 && isText(s.key.text()) {
 		s.text += int64(s.last.size)
 	}
+	if string(s.key.text()) == "finish_reason" && string(s.last.text()) == "length" {
+		s.choices.atLimit = true
+	}
 	s.field, s.last.size = noField, 0
 	if c != ',' {
 		s.depth--
 		s.ended = s.depth == 0
+		if s.scope() == inChoices {
+			s.choices.end(s.text)
+		}
 	}
 }

@@ -41,6 +41,7 @@ type Calls struct {
 	opaque   bool     // a message could not be parsed, so requests are no longer tracked
 	stateful bool     // the pod holds sequence state between requests
 	draining bool     // the current pod only finishes the requests that it has
+	received int      // number of messages that were parsed
 	begun    bool     // a request has arrived
 	// failed holds the IDs of failed requests. The pod may still send their final
 	// marker (an empty last response), which the client did not ask for.
@@ -176,6 +177,7 @@ func (c *Calls) messageLocked(h *Heard, frame []byte) {
 	case t == nil:
 		if c.opaque {
 			c.untracked.Tensors(m.GetInferResponse())
+			c.finished.Store(c.clientErr == nil)
 		}
 		if !c.isLateMarkerLocked(m) {
 			h.Out = append(h.Out, frame...)
@@ -401,6 +403,7 @@ func (c *Calls) Refuse(cause string) (out []byte) {
 	defer c.mu.Unlock()
 	for _, t := range c.requests {
 		out = t.appendTo(out, t.text.Failed(cause), nil)
+		c.chargeLocked(t, false)
 	}
 	c.requests = nil
 	c.change.Broadcast()

@@ -17,6 +17,7 @@ type streamRequest struct {
 	clientID  string // ID chosen by the client
 	text      *resume.Inference
 	frame     []byte // encoded request for the current pod
+	number    int    // position among the stream's messages, from 0
 	size      int    // size of the original request in bytes
 	sent      bool   // sent to the current pod
 	begun     bool   // sent to an earlier pod

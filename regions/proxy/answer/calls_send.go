@@ -277,7 +277,8 @@ func (c *Calls) begin(m *inferencepb.ModelInferRequest, frame []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.change.Broadcast()
-	t := &streamRequest{clientID: m.GetId(), frame: frame, size: len(frame)}
+	t := &streamRequest{clientID: m.GetId(), frame: frame, size: len(frame), number: c.received}
+	c.received++
 	c.stateful = c.stateful || m.GetParameters()[sequenceID] != nil
 	if t.target = c.targetLocked(m); t.target != nil {
 		m.Id, t.canceled, t.target.canceled = t.target.id, true, true

@@ -2,6 +2,7 @@ package answer
 
 import (
 	"bytes"
+	"math"
 	"slices"
 	"strings"
 
@@ -20,6 +21,8 @@ type UsageRequest struct {
 	AddsNull bool
 	// Peer is for a peer region, which is asked by a header instead.
 	Peer bool
+	// Shape describes the response, and says how to ask for running counts.
+	Shape meter.Shape
 }
 
 // AskUsage applies r to the next attempt, and reports whether that attempt asks for counts that the
@@ -30,14 +33,22 @@ func (e *Events) AskUsage(r UsageRequest) bool {
 	if lacks && r.Option {
 		e.asking = e.session.AskUsage(e.body, r.AllByDefault)
 	}
-	asks := e.asking != nil || lacks && r.Peer
 	e.hidesNull = e.asking != nil && r.AddsNull
-	e.session.HideUsage(asks)
-	return asks
+	e.session.HideUsage(e.asking != nil || lacks && r.Peer)
+	if e.opaque != nil {
+		r.Shape.Running = meter.NotRunning
+	}
+	if running := e.session.Expect(e.payload(), r.Shape); running != nil {
+		e.asking = running
+	}
+	return e.asking != nil || r.Peer && e.opaque == nil && !e.Probing()
 }
 
 // AppendUsage adds a chunk with token counts for a peer region; see [resume.Session.AppendUsage].
 func (e *Events) AppendUsage() { e.session.AppendUsage() }
+
+// RelayRunningCounts keeps running counts for a peer region; see [resume.Session.RelayRunningCounts].
+func (e *Events) RelayRunningCounts() { e.session.RelayRunningCounts() }
 
 // payload returns the outline of the request for the current pod.
 func (e *Events) payload() []byte {
@@ -88,10 +99,13 @@ func (r *relay) Usage() usage.Tokens { return r.progress.meter.Tokens() }
 // meterEvent counts a complete event of the given type.
 func (r *relay) meterEvent(kind string, data []byte) {
 	m := &r.progress.meter
-	if strings.HasSuffix(kind, ".delta") || kind == "content_block_delta" {
-		m.Event(1)
+	switch {
+	case strings.HasSuffix(kind, ".delta"), kind == "content_block_delta":
+		m.Event(max(1, meter.TextSize(data)))
+	case kind == "": // such as a chunk of a chat
+		m.Event(meter.TextSize(data))
 	}
-	if bytes.Contains(data, []byte(`"usage"`)) {
+	if bytes.Contains(data, []byte(`"usage"`)) || bytes.Contains(data, []byte(`"timings"`)) {
 		m.Document(data)
 	}
 }
@@ -105,14 +119,19 @@ func (c *Calls) Finished() bool { return c.finished.Load() }
 func (c *Calls) TakeUsage(all bool) usage.Tokens {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.takeUsageLocked(all)
+}
+
+func (c *Calls) takeUsageLocked(all bool) usage.Tokens {
 	if all {
 		for _, t := range c.requests {
 			c.chargeLocked(t, t.sent && t.podError == nil)
 		}
-		// The responses cannot be told apart by request, so any input count in them is of no use.
-		if output := c.untracked.Tokens().Output; output > 0 {
-			c.used = c.used.Plus(meter.WithInput(usage.Tokens{Output: output}, c.untrackedBytes))
-		}
+	}
+	// Untracked responses cannot be told apart by request, so any input count in them is of no use.
+	if output := c.untracked.Tokens().Output; output >= untrackedBatch || all && output > 0 {
+		c.used = c.used.Plus(meter.WithInput(usage.Tokens{Output: output, Estimated: true}, c.untrackedBytes))
+		c.untracked, c.untrackedBytes = meter.Meter{}, 0
 	}
 	used := c.used
 	c.used = usage.Tokens{}
@@ -120,12 +139,32 @@ func (c *Calls) TakeUsage(all bool) usage.Tokens {
 	return used
 }
 
+// untrackedBatch is the number of output tokens of untracked requests that are reported together.
+const untrackedBatch = 256
+
+// TakeProgress is like TakeUsage(false), but also says which of the stream's messages have finished. Those that
+// are not tracked count as finished.
+func (c *Calls) TakeProgress() meter.Progress {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := meter.Progress{Tokens: c.takeUsageLocked(false), Received: c.received}
+	if c.opaque {
+		p.Received = math.MaxInt
+	}
+	for _, t := range c.requests {
+		if !t.charged {
+			p.Running = append(p.Running, t.number)
+		}
+	}
+	return p
+}
+
 // chargeLocked adds the tokens of a request to the stream's, unless that was done before. A request
 // without any response counts only if the client abandoned it while the pod was working on it.
 func (c *Calls) chargeLocked(t *streamRequest, abandoned bool) {
+	c.finished.Store(c.clientErr == nil)
 	if t.charged || t.target != nil || !t.responded && !abandoned {
 		return
 	}
 	t.charged, c.used = true, c.used.Plus(t.text.Usage())
-	c.finished.Store(c.clientErr == nil)
 }

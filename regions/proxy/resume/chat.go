@@ -22,6 +22,7 @@ func (r *request) readOpenAI(name string, raw []byte) bool {
 			r.refuse(ReasonUnknown, name, false)
 		}
 		r.usage = string(o.value("include_usage")) == "true"
+		r.running = r.usage && string(o.value(continuousUsage)) == "true"
 		return true
 	case name == "temperature":
 		t, err := strconv.ParseFloat(string(raw), 64)

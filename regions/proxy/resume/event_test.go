@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
@@ -504,4 +505,27 @@ func appendEventText(text string, event []byte, name string, cumulative bool) st
 		return e.Text
 	}
 	return text + e.Text
+}
+
+// BenchmarkRepeat measures the path that most tokens of a chat take, without and with running counts.
+func BenchmarkRepeat(b *testing.B) {
+	const chunk = `data: {"id":"chatcmpl-8f1c","object":"chat.completion.chunk","created":1766764800,"model":"llama",` +
+		`"choices":[{"index":0,"delta":{"content":" word"},"logprobs":null,"finish_reason":null,"token_ids":null}]`
+	for name, counts := range map[string]string{"plain": "", "counts": `,"usage":{"prompt_tokens":31,"total_tokens":140,"completion_tokens":109}`} {
+		b.Run(name, func(b *testing.B) {
+			body := []byte(`{"messages":[],"stream":true,"stream_options":{"include_usage":true}}`)
+			s := resume.Open(resume.Chat(), resume.Limits{}, []byte(`{"messages":[{"role":"user"}]}`))
+			s.Expect(body, meter.Shape{Running: meter.RunningUsage})
+			event, spare := []byte(chunk+counts+"}\n\n"), make([]byte, 0, 1024)
+			if _, err := s.Event(event); err != nil {
+				b.Fatal(err)
+			}
+			b.ReportAllocs()
+			for b.Loop() {
+				if _, n := s.Repeat(event, spare); n != len(event) {
+					b.Fatal("the event does not fit the frame")
+				}
+			}
+		})
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
@@ -17,6 +18,10 @@ var framedStreams = []struct {
 	{
 		Chat(), `{"messages":[{"role":"user","content":"a"}],"stream":true,"max_tokens":50}`,
 		`data: {"id":"c","choices":[{"index":0,"delta":{"content":"TEXT"},"finish_reason":null}],"usage":null}` + "\n\n",
+	},
+	{
+		Chat(), `{"messages":[{"role":"user","content":"a"}],"stream":true}`,
+		`data: {"choices":[{"delta":{"content":"TEXT"}}],"usage":{"prompt_tokens":9,"completion_tokens":2,"ms":0.5},"id":"c"}` + "\n\n",
 	},
 	{
 		OpenAI(), `{"prompt":"a","stream":true,"max_tokens":50}`,
@@ -38,6 +43,7 @@ func relayAll(kind int, stream string, shortcut bool) (result string, repeated i
 	limits.Text = 40
 	s := Open(framedStreams[kind].profile, limits, []byte(framedStreams[kind].request))
 	s.ServedBy(Support{Continues: true})
+	s.Expect(nil, meter.Shape{Running: meter.RunningPeer})
 	for p := []byte(stream); len(p) > 0; {
 		var out []byte
 		var n int
@@ -85,6 +91,7 @@ func FuzzRepeat(f *testing.F) {
 		for _, script := range []string{
 			"a\nb \n\\u00e9\n\\ufffd\nc", "a\n\xff\nb", "a\nb\",\"x\":\"y\nc", "a\n\\x\nb", "a\n" + strings.Repeat("long ", 9) + "\nb\nc",
 			"a\nNone>length\nb\nc", "a\nnull>\"stop\"\nb\nc", "a\n2>3\nb\nc", "a\n\"usage\":null>\"usage\":{\"completion_tokens\":7}\nb\nc",
+			"a\n2>12\nb\n12>0\nc\nd", "a\n2>02\nb", "a\n.5>.025\nb\ncompletion>other\nc\nd",
 			"data>event: x\rdata\na\nb", "\"content>\"reasoning\":\"r\",\"content\na\nb", "\"id>\"error\":\"e\",\"id\na\nb",
 		} {
 			f.Add(uint8(kind), script)

@@ -32,6 +32,8 @@ type request struct {
 	limit       int      // 0 if there is none
 	limits      []string // names of the keys that set limit
 	usage       bool     // the client asked for usage
+	running     bool     // the client asked for usage in every event
+	timings     bool     // the client asked for llama.cpp's timings in every event
 	mayAsk      bool     // the request is a JSON object for an OpenAI route, so usage can be asked for
 	hasOptions  bool     // the request has stream_options
 	greedy      bool     // the temperature is 0
@@ -57,6 +59,7 @@ func parseRequest(p Profile, unary bool, body []byte) *request {
 	}
 	r.top = top
 	r.mayAsk, r.hasOptions = p.dialect.choices && len(top.members) > 0, top.value(streamOptions) != nil
+	r.timings = string(top.value(timingsPerToken)) == "true"
 	r.readLevels()
 	r.readAll()
 	r.wantsFinish = p.dialect.choices || p.dialect.hasReturnInputs && string(r.value(returnPrefix+p.dialect.finish)) == "true"

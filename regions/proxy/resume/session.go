@@ -36,10 +36,12 @@ type Session struct {
 	uncounted bool   // an event carried an unknown number of tokens
 	counted   bool   // the final usage was seen
 
-	meter        meter.Meter // counts the tokens, starting again with each continuation of an OpenAI stream
-	events       int64       // events with output
-	hidesUsage   bool        // see HideUsage
-	appendsUsage bool        // see AppendUsage
+	meter         meter.Meter // counts the tokens, starting again with each continuation of an OpenAI stream
+	shape         meter.Shape // see Expect
+	hidesRunning  hiding
+	relaysRunning bool // see RelayRunningCounts
+	hidesUsage    bool // see HideUsage
+	appendsUsage  bool // see AppendUsage
 
 	stopped     bool // a stop string spanned an interruption; the pod is still generating
 	closing     bool // the final event was lost and must be synthesized
@@ -147,15 +149,20 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	s.expectsDone = s.expectsDone || d.choices && o.value("choices") != nil
 	a, ok := d.readInto(o, index)
 	if ok {
-		s.meterEvent(o, max(len(a.text), min(1, len(a.other))))
+		s.meterDecoded(o, &a)
 	}
 	switch {
 	case s.hidesUsage && isEmpty(o.value("choices")) && !isEmpty(o.value("usage")):
-		s.meter.Document(o.text)
+		if !ok {
+			s.meterEvent(o, 0)
+		}
 		return nil, nil
 	case !ok:
 		s.meterEvent(o, outputSize(o))
 		s.disable(ReasonEvent)
+		if hidden := s.appendHidden(nil, o, false); hidden != nil && e.To > 0 {
+			return replaceData(event, e, o.with(hidden...)), nil
+		}
 		return event, nil
 	case isAborted(a.finish) && (s.reason == "" || len(s.strip) > 0):
 		return nil, errAborted
@@ -166,7 +173,7 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	}
 	data := s.rewrite(o, a)
 	s.keepFrame(event, e, o, a)
-	s.counted = s.counted || s.finish != "" && !isEmpty(o.value("usage"))
+	s.counted = s.counted || s.finish != "" && !isEmpty(o.value("usage")) && (a.silent || !s.hidesRunning.usage || s.shape.Running == meter.RunningPeer)
 	switch {
 	case data == nil:
 		return nil, nil
@@ -227,6 +234,7 @@ func (s *Session) rewrite(o object, a decodedEvent) []byte {
 		}
 	}
 	outer = s.appendStripped(append(outer, s.matchFirstPod(o)...))
+	outer = s.appendHidden(outer, o, a.finish != "")
 	data := s.request.dialect.join(o, a, inner, outer)
 	if !d.choices || text != "" {
 		s.saveTemplate(data)

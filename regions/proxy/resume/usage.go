@@ -21,9 +21,6 @@ func (s *Session) Usage() usage.Tokens {
 		t.Input, t.Output = int64(s.probe.original), t.Output+int64(s.kept.carried)
 		t.Cached = min(t.Cached, t.Input)
 	}
-	if s.many && s.events > t.Output { // llama.cpp's timings cover only one of the choices
-		t.Output, t.Estimated = s.events, true
-	}
 	return t
 }
 
@@ -47,16 +44,39 @@ func (i *Inference) Usage() usage.Tokens {
 
 // meterEvent counts an event that carries size bytes of output.
 func (s *Session) meterEvent(o object, size int) {
-	if size > 0 {
-		s.events++
-	}
 	s.meter.Event(size)
 	if d := s.request.dialect; d == nil || !d.choices {
 		s.meter.Step(stepCounts(o))
 	}
-	if !isEmpty(o.value("usage")) || o.value("timings") != nil {
-		s.meter.Document(o.text)
+	for _, member := range countMembers {
+		if object := o.value(string(member)); !isEmpty(object) {
+			s.meter.Counts(member, object)
+		}
 	}
+}
+
+var countMembers = [...]meter.Member{meter.UsageMember, meter.TimingsMember}
+
+// meterDecoded counts an event that the dialect has decoded.
+func (s *Session) meterDecoded(o object, a *decodedEvent) {
+	// llama.cpp sends a chunk with usage and timings after each choice, for that choice alone.
+	if a.silent && !isEmpty(o.value("usage")) && o.value("timings") == nil {
+		s.meter.Total(o.value("usage"))
+		return
+	}
+	if s.many {
+		if index, ok := asCount(a.choice.value("index")); ok {
+			s.meter.Choice(index)
+		}
+	}
+	size := len(a.text)
+	if a.other != "" {
+		size = max(1, meter.TextSize(a.delta.text))
+		if twice := a.delta.value("reasoning"); a.delta.value("reasoning_content") != nil { // vLLM sends both names
+			size = max(1, size-len(twice))
+		}
+	}
+	s.meterEvent(o, size)
 }
 
 // stepCounts returns the token counts in an event of Triton, or 0 for those that it lacks.
@@ -69,7 +89,7 @@ func stepCounts(o object) (input, output int) {
 // outputSize returns the approximate bytes of output in an event that the dialect cannot decode.
 func outputSize(o object) int {
 	if o.text == nil || !isEmpty(o.value("choices")) {
-		return 1
+		return max(1, meter.TextSize(o.text))
 	}
 	return len(o.value("text_output")) - len(`""`)
 }
@@ -96,7 +116,7 @@ func (s *Session) AskUsage(body []byte, allByDefault bool) []byte {
 	top, _ := parseObject(body)
 	if raw := top.value(streamOptions); string(raw) != "null" {
 		own, ok := parseObject(raw)
-		if !ok || allByDefault || string(own.value("continuous_usage_stats")) == "true" {
+		if !ok || allByDefault || string(own.value(continuousUsage)) == "true" {
 			return nil
 		}
 		options = own.with(change{"include_usage", []byte("true")})
