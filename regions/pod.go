@@ -123,11 +123,12 @@ const (
 	SawLost                      // a request in flight lost its connection
 	SawServed                    // a request completed
 	SawAborted                   // a request was dropped before any output; some engines reject requests this way
+	SawPaused                    // the engine reported that it is asleep, paused or draining
 )
 
 // String returns the name used in logs and metrics.
 func (s Sight) String() string {
-	names := [...]string{"nothing", "ready", "not-ready", "refused", "closed", "timeout", "lost", "served", "aborted"}
+	names := [...]string{"nothing", "ready", "not-ready", "refused", "closed", "timeout", "lost", "served", "aborted", "paused"}
 	if int(s) < len(names) {
 		return names[s]
 	}

@@ -18,7 +18,8 @@ type adminPod struct {
 	ID       string `json:"id"`
 	Model    string `json:"model"`
 	State    string `json:"state"`
-	Why      string `json:"why,omitempty"` // reason for the ejection
+	Why      string `json:"why,omitempty"` // reason for the verdict
+	Verdict  string `json:"verdict"`
 	InFlight int    `json:"in_flight"`
 	Slots    int    `json:"slots"`
 	Source   string `json:"slots_source,omitempty"`
@@ -40,7 +41,7 @@ func (a *Agent) adminPods() []adminPod {
 	out := []adminPod{}
 	for _, p := range a.pool.Pods() {
 		row := adminPod{
-			ID: string(p.ID), Model: string(p.Model), State: p.State.String(), Why: p.Why, Engine: a.engine(p.ID),
+			ID: string(p.ID), Model: string(p.Model), State: p.State.String(), Why: p.Why, Verdict: p.Verdict.String(), Engine: a.engine(p.ID),
 			InFlight: p.InFlight, Slots: p.Slots, Served: p.Served, Failed: p.Failed,
 		}
 		if r, known := a.signals.Reading(p.ID, p.Model); known {

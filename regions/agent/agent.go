@@ -39,6 +39,7 @@ type Agent struct {
 	pool     *pool.Pool
 	prefixes prefix.Index
 	runner   *probe.Runner
+	verdicts *verdicts
 	canary   *canary
 	signals  *signals.Signals
 	gossip   *gossip.Node   // nil if standalone

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -119,7 +118,7 @@ func TestAgentShowsItsPodsMetrics(t *testing.T) {
 }
 
 // TestEjectionsAreExplained checks that the admin API shows the ejection
-// reason, and that ejection and readmission are each logged once.
+// reason.
 func TestEjectionsAreExplained(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -142,25 +141,8 @@ func TestEjectionsAreExplained(t *testing.T) {
 		}
 	}
 	_, text := s.get(s.adminURL("/api/v1/pods"))
-	if want := `{"id":"eu-west-0","model":"llama","state":"ejected","why":"consecutive requests failed",`; !strings.Contains(text, want) || strings.Count(text, `"why"`) != 1 {
+	if want := `{"id":"eu-west-0","model":"llama","state":"ejected","why":"consecutive requests failed","verdict":"failing",`; !strings.Contains(text, want) || strings.Count(text, `"why"`) != 1 {
 		t.Errorf("no %s in %s", want, text)
-	}
-	var log strings.Builder
-	o := ejectionLog{log: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-		if a.Key == slog.TimeKey {
-			return slog.Attr{}
-		}
-		return a
-	}}))}
-	now := time.Now()
-	out := pool.PodInfo{ID: "a", Model: "llama", State: regions.PodEjected, Why: "it is slow", Until: now.Add(5 * time.Second)}
-	back := pool.PodInfo{ID: "a", Model: "llama", State: regions.PodWarming}
-	for _, pods := range [][]pool.PodInfo{{}, {out}, {out}, {back}, {back}, {out}, {}} {
-		o.update(now, pods)
-	}
-	const ejected = `level=WARN msg="pod ejected" pod=a model=llama why="it is slow" for=5s` + "\n"
-	if want := ejected + `level=INFO msg="pod no longer ejected" pod=a model=llama state=warming` + "\n" + ejected; log.String() != want {
-		t.Errorf("logged:\n%s\nwant:\n%s", log.String(), want)
 	}
 }
 

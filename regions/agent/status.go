@@ -50,11 +50,10 @@ func (a *Agent) statusResponder() func(question string, now time.Time) []byte {
 func (a *Agent) publish(ctx context.Context) error {
 	tick := time.NewTicker(regions.StatusEvery)
 	defer tick.Stop()
-	ejections := ejectionLog{log: a.log}
 	failing := map[regions.ModelName]bool{}
 	for {
 		now := a.opts.Now()
-		ejections.update(now, a.pool.Pods())
+		a.verdicts.update(now)
 		models := a.pool.Models(now, a.proxy.Waiting())
 		a.logFailing(failing, models)
 		a.facts.Store(a.scaleFacts(now, models))

@@ -108,9 +108,8 @@ func (a *Agent) assembleProbes() {
 	probes.Policy.Canary = o.Canary.Every
 	a.canary = &canary{generate: a.inventory.Canary, full: a.full, text: cmp.Or(o.Canary.Text, defaultCanaryText), log: a.log}
 	probes.Canary = a.canary
-	probes.Logger = a.log
 	probes.Registry = o.Registry
-	probes.OnChange = a.podChanged
+	probes.OnChecks = a.podChecked
 	probes.OnSuspect = a.pool.SetSuspect
 	probes.Ports = prober(a.inventory.ProbePorts)
 	if o.Standalone {
@@ -147,6 +146,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 		to.SpillTLS = a.spillTLS()
 	}
 	to.Observe = a.runner.Observe
+	to.Check = a.runner.Check
 	to.Load = a.handleLoadReport
 	to.ReportsLoad = a.signals.WantsReport
 	to.DialPod = a.inventory.Dial
@@ -161,6 +161,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.Logger = parts
 	to.Registry = o.Registry
 	a.proxy = proxy.New(to)
+	a.verdicts = &verdicts{pool: a.pool, log: a.log, setOut: a.proxy.PodOut, last: map[regions.Seat]standing{}}
 	gw := gateway.DefaultOptions(adapterRouter{a.proxy, a.catalog.Load})
 	gw.Ready = a.ready
 	gw.Models = a.models
@@ -211,18 +212,6 @@ func (a *Agent) handleRecord(r gossip.Received) {
 	case wire.Kind_PODS:
 		a.handlePeerReport(r)
 	default:
-	}
-}
-
-// podChanged propagates a state change found by the probes. It closes idle
-// connections when a pod drains, because they would delay the pod's exit.
-func (a *Agent) podChanged(pod regions.PodID, model regions.ModelName, _, to regions.PodState, _ string) {
-	a.pool.SetState(a.opts.Now(), pod, model, to)
-	a.proxy.PodOut(pod, model, to == regions.PodGone)
-	a.signals.Changed(pod, model, to)
-	a.inventory.Refresh(pod)
-	if to == regions.PodDraining {
-		a.proxy.CloseIdle()
 	}
 }
 

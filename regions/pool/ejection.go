@@ -42,8 +42,10 @@ func (p *Pool) tickLocked(now time.Time) {
 		for _, s := range m.backends {
 			if compare {
 				s.inferQueue(now, &p.options)
+				s.recoverFromRefusal(now, &p.options)
 			}
 			old := s.state()
+			s.sampleOutput(now)
 			s.step(now, outlier.Tick, &p.options)
 			changed = changed || s.state() != old
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 
@@ -40,6 +41,7 @@ type Lease struct {
 	began   bool // guarded by the pool's lock
 	done    bool // guarded by the pool's lock
 	suspect bool // guarded by the pool's lock
+	full    bool // guarded by the pool's lock
 }
 
 // Pod returns the pod as of the claim. Its Models must not be modified.
@@ -172,6 +174,14 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	}
 }
 
+// Full records that the pod refused the request because it is full. Call it before [Lease.Done], which then lowers
+// the pod's slots to the requests that it holds, and counts nothing against its health.
+func (l *Lease) Full() {
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	l.full = true
+}
+
 // Doubt marks the pod as suspect while a request that ended with
 // [regions.EndFailed] is retried elsewhere. Other pods are preferred until
 // [Lease.Blame] or [Lease.Trust]. A pod that fails immediately always has free
@@ -246,8 +256,16 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 // look fast.
 func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 	s := l.backend
+	switch {
+	case l.full:
+		s.recordRefusal(now, &l.pool.options)
+		out.End = regions.EndNotStarted
+	case out.End == regions.EndFailed && l.lost():
+		out.End = regions.EndPodLost
+	}
 	switch out.End {
 	case regions.EndServed:
+		s.fullUntil = time.Time{}
 		s.served++
 		s.model.completions++
 		l.measure(now, out)
@@ -259,6 +277,9 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 			break // the pod completed others meanwhile, so this request may just be long
 		}
 		s.failed++
+		if s.probed.Finding == verdict.Unanswered && !s.delivering {
+			break // the request left a paused pod, which must not be ejected for it when it goes on
+		}
 		s.record.Failed(now, l.inFlight, !l.began)
 		if l.began || out.SawBytes {
 			s.step(now, outlier.Failed, &l.pool.options)

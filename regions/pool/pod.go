@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
@@ -32,7 +33,8 @@ type backend struct {
 	listed      bool
 	terminating bool             // as reported by discovery
 	suspect     bool             // set by SetSuspect
-	probed      regions.PodState // set by SetState
+	delivering  bool             // its output outweighs failed checks, as of the last tick
+	probed      verdict.Checks   // set by SetChecks
 	slots       int              // effective slot count
 	pace        regions.Permille // latency weight for balancing; zero until known
 	inFlight    int
@@ -51,6 +53,7 @@ type backend struct {
 	incarnation    *incarnation
 
 	limit       slots.Limit
+	fullUntil   time.Time // until when it has no room, having refused a request as full
 	gauged      time.Time // when the engine last reported its queue
 	gauges      [3]int    // active, waiting and KV in the last report
 	gaugesMoved time.Time // when gauges last changed, or an agent last had requests on the pod
@@ -58,7 +61,8 @@ type backend struct {
 	lastStarted uint64    // Lease.order of the newest stream that has had its first token
 	streaming   int       // running streams that have had their first token
 
-	outages  uint32 // times that probes took the pod out of rotation
+	wentDown time.Time // when the checks last found the server down
+	outages  uint32    // times that probes took the pod out of rotation
 	cache    cache
 	stall    stall
 	failures failures
@@ -104,21 +108,6 @@ type model struct {
 	podSlots, podConfigured regions.MilliSlots // last result of Pool.PodSize
 }
 
-// state returns the effective state. Removal or termination by discovery takes
-// precedence, then the probe result, then outlier detection.
-func (s *backend) state() regions.PodState {
-	switch {
-	case !s.listed:
-		return regions.PodDraining
-	case s.terminating && s.probed != regions.PodGone:
-		return regions.PodDraining
-	case s.probed.Takes():
-		return s.outlier.Pod()
-	default:
-		return s.probed
-	}
-}
-
 // open returns the number of usable slots, occupied or not. It is zero exactly
 // when the backend is out of rotation.
 func (s *backend) open() int {
@@ -145,12 +134,12 @@ func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 		}
 	}
 	c.Slots = regions.Slots(all)
-	return c, c.ModelInFlight < open && c.InFlight < all
+	return c, c.ModelInFlight < open && c.InFlight < all && !now.Before(s.fullUntil)
 }
 
 // trusted reports whether the pod is not suspect. Suspect pods get requests
 // only when no other pod has a free slot.
-func (s *backend) trusted() bool { return !s.suspect && s.pendingRetries == 0 }
+func (s *backend) trusted() bool { return !s.suspect && s.pendingRetries == 0 && s.probed.Takes() }
 
 // claim counts a request that takes a slot.
 func (s *backend) claim(now time.Time, o *Options) {
@@ -191,7 +180,7 @@ func (p *pod) update(spec regions.Pod, o *Options, find func(regions.ModelName) 
 		}
 		if !s.listed {
 			// Discard state from before the backend was unlisted.
-			s.listed, s.probed, s.suspect, s.outlier, s.pace, changed = true, regions.PodGone, false, outlier.State{}, 0, true
+			s.listed, s.probed, s.suspect, s.outlier, s.pace, changed = true, verdict.Checks{}, false, outlier.State{}, 0, true
 			s.facts, s.incarnation, s.reported, s.peerLoads = regions.Facts{}, new(incarnation), report{}, nil
 			s.limit = slots.Limit{}
 			s.record.Forget()

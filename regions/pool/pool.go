@@ -17,8 +17,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/outlier"
-	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
 // Pool is one agent's view of its region's pods. It is safe for concurrent use.
@@ -156,49 +154,6 @@ func (p *Pool) modelLocked(name regions.ModelName) *model {
 		p.models[name] = m
 	}
 	return m
-}
-
-// SetState applies a probe result and returns the previous effective state. For
-// an unknown pod or model it does nothing and returns [regions.PodGone].
-func (p *Pool) SetState(now time.Time, id regions.PodID, name regions.ModelName, st regions.PodState) (old regions.PodState) {
-	old = p.setState(now, id, name, st)
-	p.notifyFree(name)
-	return old
-}
-
-func (p *Pool) setState(now time.Time, id regions.PodID, name regions.ModelName, st regions.PodState) (old regions.PodState) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	s := p.backendLocked(id, name)
-	if s == nil {
-		return regions.PodGone
-	}
-	old = s.state()
-	own := s.outlier.Pod()
-	if s.probed.Takes() && !st.Takes() {
-		s.incarnation = new(incarnation)
-		s.outages++
-	}
-	s.probed = st
-	switch st {
-	case regions.PodReady:
-		s.step(now, outlier.Known, &p.options)
-	case regions.PodWarming:
-		s.step(now, outlier.Up, &p.options)
-		if own != regions.PodWarming && s.outlier.Pod() == regions.PodWarming {
-			// A recovered pod is a new process, so earlier failures do not count
-			// against it.
-			s.record.Forget()
-			s.pace, s.limit, s.cache = 0, slots.Limit{}, cache{}
-			s.updateSlots(&p.options)
-		}
-	default:
-		s.step(now, outlier.Down, &p.options)
-	}
-	if p.readmitExcessLocked(now, s.model) || s.state() != old {
-		p.notify()
-	}
-	return old
 }
 
 // SetSuspect sets whether a pod is suspected of having failed. A suspect pod

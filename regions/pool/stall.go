@@ -27,6 +27,8 @@ const (
 // stall tracks whether a pod makes progress with the requests that it has accepted.
 type stall struct {
 	progress   Progress
+	delivered  time.Time     // when progress was last found marked
+	fresh      bool          // watchProgress has not seen that output yet
 	silent     time.Duration // time with requests but without output
 	lastOutput time.Time
 	stalled    bool
@@ -78,12 +80,22 @@ func (s *backend) expectPrompt(now time.Time, bytes int) {
 	}
 }
 
+// sampleOutput notes whether the pod has sent output since the last call.
+func (s *backend) sampleOutput(now time.Time) {
+	st := &s.stall
+	if st.progress.marked.Swap(false) {
+		st.delivered, st.fresh = now, true
+	}
+	s.delivering = s.probed.Delivering(st.delivered, now)
+}
+
 // watchProgress updates the pod's silence after some time has passed.
 func (s *backend) watchProgress(now time.Time, passed time.Duration) {
+	s.sampleOutput(now)
 	st := &s.stall
 	switch {
-	case st.progress.marked.Swap(false), !s.probed.Takes():
-		st.silent, st.stalled, st.lastOutput = 0, false, now
+	case st.fresh, !s.probed.Takes():
+		st.silent, st.stalled, st.lastOutput, st.fresh = 0, false, now, false
 	case s.inFlight > 0:
 		st.silent += passed
 	}
@@ -124,11 +136,6 @@ func (p *Pool) markStalled(s *backend) {
 	s.model.health.newStalls++
 	s.model.health.suspected = true
 	p.notify()
-}
-
-// fenced reports whether the pod gets no new requests because it has stalled and others have not.
-func (s *backend) fenced() bool {
-	return s.stall.stalled && s.model.health.stalledPods < s.model.health.takingPods
 }
 
 // Stall is a pod that passes its health checks, but has stopped generating for a model.

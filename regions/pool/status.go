@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 )
 
 // Models returns the status of every known model, sorted by name. The caller
@@ -105,7 +106,8 @@ type PodInfo struct {
 	ID       regions.PodID
 	Model    regions.ModelName
 	State    regions.PodState
-	Why      string    // reason, if ejected as an outlier or as stalled
+	Verdict  verdict.Kind
+	Why      string    // reason for the verdict; empty if nothing is amiss
 	Until    time.Time // end of an outlier's ejection
 	InFlight int       // this agent's requests for the model
 	Slots    int       // full capacity for the model, ignoring slow start
@@ -137,23 +139,39 @@ func (p *Pool) Pods() []PodInfo {
 	var out []PodInfo
 	for _, m := range p.models {
 		for _, s := range m.backends {
-			info := PodInfo{
-				ID: s.pod.id, Model: m.name, State: s.state(),
-				InFlight: s.inFlight, Slots: s.slots, Source: s.source, Served: s.served, Failed: s.failed,
-			}
-			if info.State == regions.PodEjected && s.probed.Takes() {
-				info.Why, info.Until = s.why, s.outlier.Until()
-			}
-			if s.fenced() && info.State.Takes() {
-				info.State, info.Why = regions.PodEjected, "stalled: it passes health checks, but generates nothing"
-			}
-			out = append(out, info)
+			out = append(out, s.info(p.ticked))
 		}
 	}
 	slices.SortStableFunc(out, func(a, b PodInfo) int {
 		return compareBackends(a.ID, b.ID, a.Model, b.Model)
 	})
 	return out
+}
+
+// Pod describes one model on one currently discovered pod.
+func (p *Pool) Pod(id regions.PodID, name regions.ModelName) (_ PodInfo, known bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := p.backendLocked(id, name)
+	if s == nil {
+		return PodInfo{}, false
+	}
+	return s.info(p.ticked), true
+}
+
+func (s *backend) info(now time.Time) PodInfo {
+	v := s.verdict(now)
+	info := PodInfo{
+		ID: s.pod.id, Model: s.model.name, State: v.State, Verdict: v.Kind, Why: v.Why,
+		InFlight: s.inFlight, Slots: s.slots, Source: s.source, Served: s.served, Failed: s.failed,
+	}
+	if v.State == regions.PodEjected {
+		info.Until = s.outlier.Until()
+	}
+	if v.Kind == verdict.Failing && v.State.Takes() {
+		info.State = regions.PodEjected // a stalled pod is only a last resort
+	}
+	return info
 }
 
 // compareBackends orders by pod, then by model.

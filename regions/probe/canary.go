@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 )
 
 // A canary is a synthetic inference probe that generates one token. Triton can
@@ -43,7 +44,7 @@ func (p Policy) StepCanary(s State, obs regions.Observation, now time.Time) Stat
 	if s.canaries < max(1, p.Canaries) {
 		return s
 	}
-	s = p.markDown(s, regions.PodGone, "canary failed repeatedly ("+obs.Sight.String()+"): the pod reports ready but does not generate", now)
+	s = p.markDown(s, regions.PodGone, verdict.FailingCanary, "canary failed repeatedly ("+obs.Sight.String()+"): the pod reports ready but does not generate", now)
 	s.canaryDown = true
 	return s
 }
@@ -75,7 +76,7 @@ const canaryPoll = time.Second
 
 // runCanaries sends canaries to one model on one pod. It has its own goroutine
 // and semaphore, so that a hung canary cannot delay readiness probes.
-func (r *Runner) runCanaries(ctx context.Context, w *watch) {
+func (r *Runner) runCanaries(ctx context.Context, w *watch, m *seat) {
 	var asked time.Time
 	early := rand.Float64() // spread the first canaries over the whole interval
 	tick := time.NewTicker(canaryPoll)
@@ -84,11 +85,11 @@ func (r *Runner) runCanaries(ctx context.Context, w *watch) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-w.ended:
+		case <-m.ended:
 			return
 		case <-tick.C:
 		}
-		pod, state := w.snapshot()
+		pod, state := w.snapshot(m)
 		due, wanted := r.options.Policy.DueCanary(state, asked)
 		if !wanted || time.Until(due) > time.Duration(early*float64(r.options.Policy.Canary)) {
 			continue
@@ -96,17 +97,17 @@ func (r *Runner) runCanaries(ctx context.Context, w *watch) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-w.ended:
+		case <-m.ended:
 			return
 		case r.canarySem <- struct{}{}:
 		}
 		asked, early = time.Now(), rand.Float64()*jitter
-		obs := r.canary(ctx, pod, w.key.Model)
+		obs := r.canary(ctx, pod, m.name)
 		<-r.canarySem
 		if ctx.Err() != nil {
 			return // the result reflects the agent's shutdown, not the pod's health
 		}
-		r.step(w, obs, r.options.Policy.StepCanary, r.metrics.countCanary)
+		r.step(w, m, obs, r.options.Policy.StepCanary, r.metrics.countCanary)
 	}
 }
 

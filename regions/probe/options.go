@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 )
 
 // Prober checks a pod's health.
@@ -28,6 +29,12 @@ type Options struct {
 	Ports Prober
 	// PortsTimeout is how long Ports waits for a response.
 	PortsTimeout time.Duration
+	// Round, if not nil, replaces the prober, Ports, their timeouts and Concurrency. It checks a whole pod, even one
+	// without models, and passes each model's result to report as soon as it is known. Zero means inconclusive.
+	Round func(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight))
+	// After holds slower work that follows a pod's rounds without delaying them. Rounds that end while a function is
+	// running lead to one more call.
+	After []func(context.Context, regions.PodID)
 	// Concurrency is how many probes run at a time.
 	Concurrency int
 	// Canary runs the synthetic inference probes scheduled by [Policy.Canary].
@@ -42,6 +49,8 @@ type Options struct {
 	// receiver. Calls for one pod and model are serialized, and stop once
 	// SetPods removes it. OnChange must be fast and must not call the Runner.
 	OnChange func(pod regions.PodID, model regions.ModelName, from, to regions.PodState, why string)
+	// OnChecks, if not nil, is called when [State.Checks] changes, under the same rules as OnChange.
+	OnChecks func(pod regions.PodID, model regions.ModelName, checks verdict.Checks)
 	// OnSuspect, if not nil, is called when [State.Suspect] changes, under the
 	// same rules as OnChange.
 	OnSuspect func(pod regions.PodID, model regions.ModelName, suspect bool)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 )
 
 // Policy holds the health check thresholds. It does no I/O, so the agent and
@@ -77,19 +78,21 @@ const outFraction = 8
 // yet observed.
 type State struct {
 	pod        regions.PodState
-	since      time.Time // last state change, or the first observation
-	why        string    // reason for the current state
-	down       bool      // has ever been seen down
-	failed     time.Time // latest failed observation
-	recheck    time.Time // when an immediate probe was requested; zero if none
-	lost       time.Time // latest lost request not yet followed by a probe
-	aborted    time.Time // the newest aborted request that no probe has followed
-	timeouts   int       // consecutive timeouts
-	falls      int       // removals from rotation, each within FallMemory of the previous
-	fell       time.Time // latest removal from rotation
-	served     time.Time // latest completed request
-	canaries   int       // consecutive canary failures with no request completed between
-	canaryDown bool      // out of rotation until a canary succeeds
+	finding    verdict.Finding // why it is out of rotation
+	unanswered time.Time       // start of the check that led to the finding Unanswered
+	since      time.Time       // last state change, or the first observation
+	why        string          // reason for the current state
+	down       bool            // has ever been seen down
+	failed     time.Time       // latest failed observation
+	recheck    time.Time       // when an immediate probe was requested; zero if none
+	lost       time.Time       // latest lost request not yet followed by a probe
+	aborted    time.Time       // the newest aborted request that no probe has followed
+	timeouts   int             // consecutive timeouts
+	falls      int             // removals from rotation, each within FallMemory of the previous
+	fell       time.Time       // latest removal from rotation
+	served     time.Time       // latest completed request
+	canaries   int             // consecutive canary failures with no request completed between
+	canaryDown bool            // out of rotation until a canary succeeds
 }
 
 // Pod returns the pod's health state.
@@ -102,6 +105,14 @@ func (s State) Since() time.Time { return s.since }
 // Why returns a human-readable reason for the state, or "" before the first
 // observation.
 func (s State) Why() string { return s.why }
+
+// Checks returns the state as evidence for the pod's verdict.
+func (s State) Checks() verdict.Checks {
+	if s.pod.Takes() {
+		return verdict.Checks{Finding: verdict.Passing, Recovered: s.pod == regions.PodWarming}
+	}
+	return verdict.Checks{Finding: s.finding, Since: s.unanswered}
+}
 
 // Suspect reports whether the pod has lost or aborted a request or timed out,
 // and has not passed a probe since. A suspect pod stays in rotation with the
@@ -116,7 +127,8 @@ func (s State) Suspect() bool {
 //	observation         pod in rotation                 pod out of rotation
 //	ready               not suspect; warming may end    ready if never down, else warming after hold-down
 //	not ready, refused  gone                            gone
-//	closed              draining: may finish streams    draining if ejected, else unchanged
+//	paused              gone                            gone
+//	closed              draining: may finish streams    draining if ejected or timed out, else unchanged
 //	timeout             suspect; gone on the second     gone on the second
 //	lost                suspect; ejected on the second  unchanged
 //	aborted             suspect until the next probe    unchanged
@@ -135,13 +147,15 @@ func (p Policy) Step(s State, obs regions.Observation, now time.Time) State {
 	case regions.SawReady:
 		return p.onReady(s, now.Add(-obs.Took), now)
 	case regions.SawNotReady:
-		return p.markDown(s, regions.PodGone, "the model is not ready", now)
+		return p.markDown(s, regions.PodGone, verdict.NotReady, "the model is not ready", now)
 	case regions.SawRefused:
-		return p.markDown(s, regions.PodGone, "connection refused", now)
+		return p.markDown(s, regions.PodGone, verdict.Refused, "connection refused", now)
+	case regions.SawPaused:
+		return p.markDown(s, regions.PodGone, verdict.Suspended, "the engine accepts no work", now)
 	case regions.SawClosed:
 		return p.onClosed(s, now)
 	case regions.SawTimeout:
-		return p.onTimeout(s, now)
+		return p.onTimeout(s, now.Add(-obs.Took), now)
 	case regions.SawLost:
 		return p.onLost(s, now)
 	case regions.SawAborted:
@@ -175,6 +189,7 @@ func (p Policy) onReady(s State, began, now time.Time) State {
 		}
 		return s.enter(regions.PodReady, "slow start finished", now)
 	case s.canaryDown:
+		s.finding = verdict.FailingCanary
 		return s
 	case !s.down:
 		// Skip slow start, since a restarted agent finds pods that are already
@@ -192,24 +207,24 @@ func (p Policy) onReady(s State, began, now time.Time) State {
 
 // onClosed handles a new connection that was closed without a response.
 func (p Policy) onClosed(s State, now time.Time) State {
-	if !s.pod.Takes() && s.pod != regions.PodEjected {
+	if !s.pod.Takes() && s.pod != regions.PodEjected && s.finding != verdict.Unanswered {
 		s.down, s.failed, s.timeouts = true, now, 0
 		if s.why == "" {
 			s.why = "connection closed without a response"
 		}
 		return s
 	}
-	return p.markDown(s, regions.PodDraining, "connection closed without a response: draining or dead", now)
+	return p.markDown(s, regions.PodDraining, verdict.Closing, "connection closed without a response: draining or dead", now)
 }
 
 // onTimeout handles a probe or connection attempt that timed out.
-func (p Policy) onTimeout(s State, now time.Time) State {
+func (p Policy) onTimeout(s State, began, now time.Time) State {
 	s.timeouts++
 	switch {
 	case !s.lost.IsZero():
-		return p.markDown(s, regions.PodGone, "lost a request, then timed out", now)
+		return p.markUnanswered(s, "lost a request, then timed out", began, now)
 	case s.timeouts >= p.Timeouts:
-		return p.markDown(s, regions.PodGone, "timed out repeatedly", now)
+		return p.markUnanswered(s, "timed out repeatedly", began, now)
 	}
 	s.failed = now
 	if s.pod.Takes() {
@@ -221,22 +236,40 @@ func (p Policy) onTimeout(s State, now time.Time) State {
 	return s
 }
 
+// markUnanswered takes a pod out of rotation for timeouts.
+func (p Policy) markUnanswered(s State, why string, began, now time.Time) State {
+	before := s
+	s = p.markDown(s, regions.PodGone, verdict.Unanswered, why, now)
+	s.unanswered = began
+	switch {
+	case before.pod == regions.PodGone && before.finding != verdict.Unchecked:
+		s.finding, s.unanswered = before.finding, before.unanswered // silence adds nothing to what is known
+	case before.lost.IsZero():
+		s.falls, s.fell = before.falls, before.fell // a pod that was only slow needs no hold-down
+	}
+	return s
+}
+
 // onLost handles a request that lost its connection.
 func (p Policy) onLost(s State, now time.Time) State {
 	switch {
+	case s.Checks().Finding == verdict.Unanswered:
+		s.recheck = now // it may have been serving, and died
+		return s
 	case !s.pod.Takes():
 		return s
 	case s.timeouts > 0:
-		return p.markDown(s, regions.PodEjected, "timed out, then lost a request", now)
+		return p.markDown(s, regions.PodEjected, verdict.LosingRequests, "timed out, then lost a request", now)
 	case !s.lost.IsZero() && now.Sub(s.lost) <= p.LostWithin:
-		return p.markDown(s, regions.PodEjected, "lost two requests in quick succession", now)
+		return p.markDown(s, regions.PodEjected, verdict.LosingRequests, "lost two requests in quick succession", now)
 	}
 	s.lost, s.failed, s.recheck = now, now, now
 	return s
 }
 
 // markDown takes the pod out of rotation, or records that it is still down.
-func (p Policy) markDown(s State, to regions.PodState, why string, now time.Time) State {
+func (p Policy) markDown(s State, to regions.PodState, finding verdict.Finding, why string, now time.Time) State {
+	s.finding, s.unanswered = finding, time.Time{}
 	if s.pod.Takes() {
 		if now.Sub(s.fell) > p.FallMemory {
 			s.falls = 0

@@ -2,24 +2,29 @@ package probe
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 )
 
-// jitter is the maximum fraction by which a probe interval is shortened. It
-// desynchronizes pods within a few seconds. Probes are never delayed, so
-// detection time bounds still hold.
-const jitter = 0.1
+const (
+	// jitter is the maximum fraction by which a probe interval is shortened. It
+	// desynchronizes pods within a few seconds. Probes are never delayed, so
+	// detection time bounds still hold.
+	jitter = 0.1
 
-// Runner probes pods and tracks their states. Each pod and model has its own
-// goroutine with one probe at a time, so a slow pod does not delay the others.
+	// askedSpacing is the least time from one round to the next that [Runner.Check] starts. Clients can cause such
+	// calls at will.
+	askedSpacing = 100 * time.Millisecond
+)
+
+// Runner probes pods and tracks their states. Each pod has its own goroutine, which checks all its models in one
+// round at a time, so a slow pod does not delay the others.
 type Runner struct {
 	options   Options
 	prober    Prober
@@ -29,25 +34,11 @@ type Runner struct {
 	added     chan struct{} // signals new entries in fresh; capacity 1
 
 	mu      sync.Mutex // guards the fields below; acquire before watch.mu
-	watches map[regions.Seat]*watch
-	fresh   []*watch // not yet started
+	watches map[regions.PodID]*watch
+	fresh   []func(context.Context) // loops not yet started
 }
 
-// watch holds the probe loop's state for one model on one pod.
-type watch struct {
-	key   regions.Seat
-	wake  chan struct{} // signals that the state may have changed; capacity 1
-	ended chan struct{}
-
-	mu      sync.Mutex // guards the fields below and serializes OnChange
-	pod     regions.Pod
-	state   State
-	seen    bool
-	stopped bool
-	served  prometheus.Counter // the series that every request updates; nil before the first
-}
-
-// NewRunner returns a runner that uses prober. Probing starts with
+// NewRunner returns a runner that uses prober, which may be nil if [Options.Round] is set. Probing starts with
 // [Runner.Run].
 func NewRunner(o Options, prober Prober) *Runner {
 	if o.Logger == nil {
@@ -55,6 +46,9 @@ func NewRunner(o Options, prober Prober) *Runner {
 	}
 	if o.OnChange == nil {
 		o.OnChange = func(regions.PodID, regions.ModelName, regions.PodState, regions.PodState, string) {}
+	}
+	if o.OnChecks == nil {
+		o.OnChecks = func(regions.PodID, regions.ModelName, verdict.Checks) {}
 	}
 	if o.OnSuspect == nil {
 		o.OnSuspect = func(regions.PodID, regions.ModelName, bool) {}
@@ -74,13 +68,17 @@ func NewRunner(o Options, prober Prober) *Runner {
 	if o.CanaryTimeout <= 0 {
 		o.CanaryTimeout = DefaultOptions().CanaryTimeout
 	}
-	return &Runner{
+	r := &Runner{
 		options: o, prober: prober, metrics: newMetrics(o.Registry),
 		probeSem:  make(chan struct{}, o.Concurrency),
 		canarySem: make(chan struct{}, o.CanaryConcurrency),
 		added:     make(chan struct{}, 1),
-		watches:   map[regions.Seat]*watch{},
+		watches:   map[regions.PodID]*watch{},
 	}
+	if o.Round == nil {
+		r.options.Round = r.probeEach
+	}
+	return r
 }
 
 // Run probes pods until ctx is canceled, waits for running probes and returns
@@ -93,11 +91,8 @@ func (r *Runner) Run(ctx context.Context) error {
 		fresh := r.fresh
 		r.fresh = nil
 		r.mu.Unlock()
-		for _, w := range fresh {
-			all.Go(func() { r.watch(ctx, w) })
-			if r.options.Canary != nil && r.options.Policy.Canary > 0 {
-				all.Go(func() { r.runCanaries(ctx, w) })
-			}
+		for _, loop := range fresh {
+			all.Go(func() { loop(ctx) })
 		}
 		select {
 		case <-ctx.Done():
@@ -113,29 +108,47 @@ func (r *Runner) Run(ctx context.Context) error {
 func (r *Runner) SetPods(pods []regions.Pod) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	wanted := make(map[regions.Seat]bool, len(r.watches))
+	old := r.watches
+	r.watches = make(map[regions.PodID]*watch, len(pods))
 	for _, pod := range pods {
-		for _, m := range pod.Models {
-			k := regions.Seat{Pod: pod.ID, Model: m.Name}
-			wanted[k] = true
-			if w := r.watches[k]; w != nil && w.updateIfSame(pod) {
-				continue
-			} else if w != nil {
-				w.end()
-			}
-			w := &watch{key: k, pod: pod, wake: make(chan struct{}, 1), ended: make(chan struct{})}
-			r.watches[k] = w
-			r.fresh = append(r.fresh, w)
+		if r.watches[pod.ID] != nil {
+			continue // duplicate ID, which discovery rejects; keep the first
 		}
+		w := old[pod.ID]
+		if w != nil && w.sameServer(&pod) {
+			delete(old, pod.ID)
+		} else {
+			w = newWatch(pod.ID)
+			r.fresh = append(r.fresh, func(ctx context.Context) { r.watch(ctx, w) })
+		}
+		r.watches[pod.ID] = w
+		r.setPodLocked(w, pod)
 	}
-	for k, w := range r.watches {
-		if !wanted[k] {
-			w.end()
-			delete(r.watches, k)
-			r.metrics.forget(k.Pod, k.Model)
-		}
+	for _, w := range old {
+		r.setPodLocked(w, regions.Pod{})
+		close(w.ended)
 	}
 	notify(r.added)
+}
+
+// setPodLocked updates a watch, and starts or ends what belongs to the models that it gains or loses.
+func (r *Runner) setPodLocked(w *watch, pod regions.Pod) {
+	added, removed := w.setPod(pod)
+	for _, m := range removed {
+		r.metrics.forget(w.id, m.name)
+	}
+	if r.options.Canary == nil || r.options.Policy.Canary <= 0 {
+		return
+	}
+	for _, m := range added {
+		r.fresh = append(r.fresh, func(ctx context.Context) { r.runCanaries(ctx, w, m) })
+	}
+}
+
+func (r *Runner) find(id regions.PodID) *watch {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.watches[id]
 }
 
 // Observe records a client request's observation of a pod: a connection that
@@ -143,20 +156,41 @@ func (r *Runner) SetPods(pods []regions.Pod) {
 // served. Do not report error responses or slow requests. Unknown pods are
 // ignored.
 func (r *Runner) Observe(obs regions.Observation) {
-	r.mu.Lock()
-	w := r.watches[regions.Seat{Pod: obs.Pod, Model: obs.Model}]
-	r.mu.Unlock()
+	w := r.find(obs.Pod)
 	if w == nil {
 		return
 	}
-	r.apply(w, obs)
+	r.apply(w, w.seat(obs.Model), obs)
 	if obs.Sight != regions.SawServed { // the common case, which never makes a probe due
 		notify(w.wake)
 	}
 }
 
-// watch probes one pod and model whenever it is due.
+// Check starts a round of checks on a pod, and returns when its results have been reported, the pod is removed or ctx
+// is done. Concurrent calls share a round. A round that is already running does not count.
+func (r *Runner) Check(ctx context.Context, pod regions.PodID) {
+	w := r.find(pod)
+	if w == nil {
+		return
+	}
+	select {
+	case <-w.askForRound():
+	case <-w.ended:
+	case <-ctx.Done():
+	}
+}
+
+// watch runs a pod's rounds whenever they are due.
 func (r *Runner) watch(ctx context.Context, w *watch) {
+	var followers sync.WaitGroup
+	defer followers.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	roundEnded := make([]chan struct{}, len(r.options.After))
+	for i, work := range r.options.After {
+		roundEnded[i] = make(chan struct{}, 1)
+		followers.Go(func() { follow(ctx, roundEnded[i], w.id, work) })
+	}
 	var probed time.Time
 	early := 0.0
 	timer := time.NewTimer(0)
@@ -170,128 +204,126 @@ func (r *Runner) watch(ctx context.Context, w *watch) {
 		case <-w.wake:
 		case <-timer.C:
 		}
-		pod, state := w.snapshot()
-		due := r.options.Policy.Due(state, probed)
-		if !probed.IsZero() {
-			due = due.Add(-time.Duration(early * float64(due.Sub(probed))))
-		}
-		if wait := time.Until(due); wait > 0 {
+		if wait := time.Until(w.due(r.options.Policy, probed, early)); wait > 0 {
 			timer.Reset(wait)
 			continue
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-w.ended:
-			return
-		case r.probeSem <- struct{}{}:
-		}
 		probed, early = time.Now(), rand.Float64()*jitter
-		obs := r.probe(ctx, pod, w.key.Model)
-		<-r.probeSem
-		if ctx.Err() != nil {
-			return // the result reflects the agent's shutdown, not the pod's health
+		r.round(ctx, w, probed)
+		for _, c := range roundEnded {
+			notify(c)
 		}
-		r.apply(w, obs)
 		timer.Reset(0)
 	}
 }
 
-// probe runs one readiness probe.
-func (r *Runner) probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
-	began := time.Now()
-	obs := probeWithin(ctx, r.options.Timeout, r.prober, pod, model)
-	if obs.Sight == regions.SawReady && r.options.Ports != nil {
-		obs = probeWithin(ctx, r.options.PortsTimeout, r.options.Ports, pod, model)
+// follow calls work after each signal until ctx is done.
+func follow(ctx context.Context, signal <-chan struct{}, pod regions.PodID, work func(context.Context, regions.PodID)) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-signal:
+			work(ctx, pod)
+		}
 	}
-	obs.Pod, obs.Model, obs.Took = pod.ID, model, time.Since(began)
-	r.metrics.seconds.WithLabelValues(string(model)).Observe(obs.Took.Seconds())
-	return obs
 }
 
-func probeWithin(ctx context.Context, timeout time.Duration, p Prober, pod regions.Pod, model regions.ModelName) regions.Observation {
-	ctx, cancel := withAdaptiveTimeout(ctx, timeout)
+// round checks a pod once.
+func (r *Runner) round(ctx context.Context, w *watch, began time.Time) {
+	pod, seats, awaited := w.beginRound()
+	r.options.Round(ctx, pod, func(model regions.ModelName, sight regions.Sight) {
+		if ctx.Err() != nil {
+			return // the result reflects the agent's shutdown, not the pod's health
+		}
+		took := time.Since(began)
+		r.metrics.seconds.WithLabelValues(string(model)).Observe(took.Seconds())
+		r.apply(w, seats[model], regions.Observation{Pod: w.id, Model: model, Sight: sight, Took: took})
+	})
+	if awaited != nil {
+		close(awaited)
+	}
+}
+
+// probeEach is the default round. It runs the prober, and then Options.Ports, for each model.
+func (r *Runner) probeEach(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
+	var all sync.WaitGroup
+	defer all.Wait()
+	for _, m := range pod.Models {
+		select {
+		case <-ctx.Done():
+			return
+		case r.probeSem <- struct{}{}:
+		}
+		all.Go(func() {
+			sight := probeWithin(ctx, r.options.Timeout, r.prober, pod, m.Name)
+			if sight == regions.SawReady && r.options.Ports != nil {
+				sight = probeWithin(ctx, r.options.PortsTimeout, r.options.Ports, pod, m.Name)
+			}
+			<-r.probeSem
+			report(m.Name, sight)
+		})
+	}
+}
+
+func probeWithin(ctx context.Context, timeout time.Duration, p Prober, pod regions.Pod, model regions.ModelName) regions.Sight {
+	ctx, cancel := deadlines.Adaptive(ctx, timeout)
 	defer cancel()
-	obs := p.Probe(ctx, pod, model)
-	if obs.Sight == 0 && errors.Is(context.Cause(ctx), errTimeout) {
-		obs.Sight = regions.SawTimeout
+	sight := p.Probe(ctx, pod, model).Sight
+	if sight == 0 && deadlines.Expired(ctx) {
+		return regions.SawTimeout
 	}
-	return obs
+	return sight
 }
 
-// apply records an observation from a probe or a request.
-func (r *Runner) apply(w *watch, obs regions.Observation) {
-	r.step(w, obs, r.options.Policy.Step, func(obs regions.Observation) {
+// apply records an observation from a probe or a request. It does nothing if m is nil.
+func (r *Runner) apply(w *watch, m *seat, obs regions.Observation) {
+	r.step(w, m, obs, r.options.Policy.Step, func(obs regions.Observation) {
 		if obs.Sight != regions.SawServed {
 			r.metrics.observed(obs).Inc()
 			return
 		}
-		if w.served == nil {
-			w.served = r.metrics.observed(obs)
+		if m.served == nil {
+			m.served = r.metrics.observed(obs)
 		}
-		w.served.Inc()
+		m.served.Inc()
 	})
 }
 
-// step advances w's state with the given transition function and reports any
+// step advances m's state with the given transition function and reports any
 // change.
-func (r *Runner) step(w *watch, obs regions.Observation, by func(State, regions.Observation, time.Time) State, count func(regions.Observation)) {
+func (r *Runner) step(w *watch, m *seat, obs regions.Observation, by func(State, regions.Observation, time.Time) State, count func(regions.Observation)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.stopped {
+	if m == nil || m.stopped {
 		return
 	}
 	count(obs)
 	if obs.Sight == 0 {
-		r.options.Logger.Debug("probe was inconclusive", "pod", w.key.Pod, "model", w.key.Model)
+		r.options.Logger.Debug("probe was inconclusive", "pod", w.id, "model", m.name)
 		return
 	}
-	old := w.state
-	w.state = by(old, obs, time.Now())
-	from, to, why := old.Pod(), w.state.Pod(), w.state.Why()
-	if suspect := w.state.Suspect(); suspect != old.Suspect() {
-		defer r.options.OnSuspect(w.key.Pod, w.key.Model, suspect) // after OnChange, so that a dead pod never looks healthy
+	old, first := m.state, !m.seen
+	m.state, m.seen = by(old, obs, time.Now()), true
+	if suspect := m.state.Suspect(); suspect != old.Suspect() {
+		defer r.options.OnSuspect(w.id, m.name, suspect) // last, so that a dead pod never looks healthy
 	}
-	first := !w.seen
-	w.seen = true
+	if checks := m.state.Checks(); first || checks != old.Checks() {
+		r.options.OnChecks(w.id, m.name, checks)
+	}
+	from, to, why := old.Pod(), m.state.Pod(), m.state.Why()
 	if from == to && !first {
 		return
 	}
 	if from != to {
-		r.metrics.changed(w.key.Pod, w.key.Model, to)
+		r.metrics.changed(w.id, m.name, to)
 	}
 	was := from.String()
 	if first {
 		was = "new"
 	}
-	r.options.Logger.Info("pod state changed", "pod", w.key.Pod, "model", w.key.Model, "from", was, "to", to, "why", why)
-	r.options.OnChange(w.key.Pod, w.key.Model, from, to, why)
-}
-
-// snapshot returns the current pod and state.
-func (w *watch) snapshot() (regions.Pod, State) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.pod, w.state
-}
-
-// updateIfSame replaces w.pod and returns true if pod is the same server as w.pod.
-func (w *watch) updateIfSame(pod regions.Pod) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.pod.SameServer(&pod) {
-		return false
-	}
-	w.pod = pod
-	return true
-}
-
-// end stops the watch and its callbacks.
-func (w *watch) end() {
-	w.mu.Lock()
-	w.stopped = true
-	w.mu.Unlock()
-	close(w.ended)
+	r.options.Logger.Info("pod state changed", "pod", w.id, "model", m.name, "from", was, "to", to, "why", why)
+	r.options.OnChange(w.id, m.name, from, to, why)
 }
 
 // notify signals c without blocking.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -408,6 +409,48 @@ func TestMetrics(t *testing.T) {
 		}
 		if strings.Contains(text.String(), `value:"b"`) {
 			t.Errorf("a removed pod is left in the metrics:\n%s", text.String())
+		}
+	})
+}
+
+func TestCheckWaitsForANewRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakePods()
+		w.set("a", regions.SawReady)
+		w.took = 50 * ms
+		r := run(t, w, probe.DefaultOptions())
+		r.SetPods(pods("a"))
+		wait(10 * ms) // the first round is running, and will find the pod ready
+		w.set("a", regions.SawNotReady)
+		var all sync.WaitGroup
+		for range 100 {
+			all.Go(func() { r.Check(t.Context(), "a") })
+		}
+		all.Wait()
+		if got := w.takeChanges(); len(got) != 2 || got[1].to != regions.PodGone || time.Since(w.begin) != 150*ms {
+			t.Errorf("after %v: changes %v", time.Since(w.begin), got)
+		}
+		if got := w.probed("a"); len(got) != 2 {
+			t.Errorf("probes at %v, want one for all callers", got)
+		}
+		r.Check(t.Context(), "stranger")
+	})
+}
+
+func TestSlowWorkAfterRoundsDelaysNone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakePods()
+		w.set("a", regions.SawReady)
+		var calls atomic.Int32
+		o := probe.DefaultOptions()
+		o.After = append(o.After, func(ctx context.Context, _ regions.PodID) {
+			calls.Add(1)
+			<-ctx.Done()
+		})
+		run(t, w, o).SetPods(pods("a"))
+		wait(10 * time.Second)
+		if rounds := len(w.probed("a")); rounds < 20 || calls.Load() != 1 {
+			t.Errorf("%d rounds and %d calls, want at least 20 and 1", rounds, calls.Load())
 		}
 	})
 }

@@ -34,6 +34,8 @@ type Options struct {
 	// Observe receives passive health observations. It runs on the request path and must not
 	// block. It may be nil.
 	Observe func(regions.Observation)
+	// Check has a pod's health checked now, and returns when the pool has the result or ctx is done. It may be nil.
+	Check func(ctx context.Context, pod regions.PodID)
 	// Load receives the endpoint-load-metrics header of Triton's responses. It must not block. If
 	// it is nil, load reports are not requested.
 	Load func(pod regions.PodID, model regions.ModelName, report string)
@@ -165,6 +167,9 @@ func (o Options) withDefaults() Options {
 	o.Admit.Now, o.Admit.Registry = o.Now, o.Registry
 	if o.Observe == nil {
 		o.Observe = func(regions.Observation) {}
+	}
+	if o.Check == nil {
+		o.Check = func(context.Context, regions.PodID) {}
 	}
 	if o.Engine == nil {
 		o.Engine = func(regions.PodID) string { return "" }

@@ -50,6 +50,8 @@ type Limit struct {
 	step     int       // the last increase of byQueue at full load
 	adjusted time.Time // when byQueue last changed
 
+	refusal refusal
+
 	proven int // most sequences seen running without a queue
 	// peak is like proven, but counts only reports of the pod's load. It is exact, whereas proven may
 	// include a peer agent's request that had just ended.
@@ -170,7 +172,7 @@ func (l Limit) Guess() int { return min(2*l.proven, maxSlots) }
 
 // Slots returns how many sequences fit now, at most ceiling.
 func (l Limit) Slots(ceiling int) int {
-	for _, n := range [...]int{l.byMemory, l.blocked, l.byQueue} {
+	for _, n := range [...]int{l.byMemory, l.blocked, l.byQueue, l.refusal.limit} {
 		if n > 0 {
 			ceiling = min(ceiling, n)
 		}

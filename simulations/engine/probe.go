@@ -71,16 +71,15 @@ func (x *prober) settled() bool {
 // step applies an observation from a probe or a request and updates the pool.
 func (x *prober) step(obs regions.Observation) {
 	now := x.agent.w.clock.Time()
-	before, wasSuspect := x.state.Pod(), x.state.Suspect()
+	before := x.state
 	x.state = probe.DefaultPolicy().Step(x.state, obs, now)
-	after := x.state.Pod()
-	if after != before {
-		x.agent.pool.SetState(now, x.pod.id, x.pod.model.Name, after)
-		if after == regions.PodGone {
-			x.agent.evacuate(x.pod)
-		}
+	if checks := x.state.Checks(); checks != before.Checks() {
+		x.agent.pool.SetChecks(now, x.pod.id, x.pod.model.Name, checks)
 	}
-	if s := x.state.Suspect(); s != wasSuspect {
+	if x.state.Pod() == regions.PodGone && before.Pod() != regions.PodGone {
+		x.agent.evacuate(x.pod)
+	}
+	if s := x.state.Suspect(); s != before.Suspect() {
 		x.agent.pool.SetSuspect(x.pod.id, x.pod.model.Name, s)
 	}
 }

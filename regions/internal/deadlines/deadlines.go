@@ -1,5 +1,5 @@
-// Package deadlines finds where the deadlines of a request are set. [http.ResponseController] searches
-// the wrappers of a ResponseWriter on every call, which is too slow to do twice per token.
+// Package deadlines holds timeouts that the standard library's do not suit: those of requests, which change twice
+// per token, and those of health checks, which must allow for a starved process.
 package deadlines
 
 import (
@@ -13,7 +13,8 @@ type Setter interface {
 	SetWriteDeadline(time.Time) error
 }
 
-// Of returns the Setter for w. Its methods fail if w supports no deadlines.
+// Of returns the Setter for w. Its methods fail if w supports no deadlines. [http.ResponseController] would search
+// the wrappers of w on every call.
 func Of(w http.ResponseWriter) Setter {
 	for {
 		switch inner := w.(type) {

@@ -1,4 +1,4 @@
-package probe
+package deadlines
 
 import (
 	"context"
@@ -51,9 +51,12 @@ func (p *adaptiveTimeout) advance(now time.Time) bool {
 	return p.left <= 0
 }
 
-// withAdaptiveTimeout returns a context that is canceled with errTimeout after
-// an [adaptiveTimeout] of wait.
-func withAdaptiveTimeout(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
+// Expired reports whether a context from [Adaptive] has timed out.
+func Expired(ctx context.Context) bool { return errors.Is(context.Cause(ctx), errTimeout) }
+
+// Adaptive returns a context for a health check that is canceled after wait, or later while this process is starved
+// of CPU.
+func Adaptive(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	p := newAdaptiveTimeout(wait, time.Now())
 	var mu sync.Mutex // guards p and the timer

@@ -1,0 +1,110 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// verdicts follows the pool's verdicts on pods: it logs each change, and passes it on to the running requests.
+type verdicts struct {
+	pool *pool.Pool
+	log  *slog.Logger
+	// setOut tells the proxy whether requests that stall on a pod should leave it.
+	setOut func(regions.PodID, regions.ModelName, bool)
+
+	mu   sync.Mutex // also orders the calls of setOut
+	last map[regions.Seat]standing
+}
+
+// standing is the part of a verdict whose change is worth a log line.
+type standing struct {
+	state regions.PodState
+	kind  verdict.Kind
+	why   string
+}
+
+func standingOf(p *pool.PodInfo) standing {
+	s := standing{p.State, p.Verdict, p.Why}
+	if s.kind == verdict.Full {
+		s.kind = verdict.Serving
+	}
+	return s
+}
+
+// update follows the changes to all pods.
+func (v *verdicts) update(now time.Time) {
+	pods := v.pool.Pods()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	current := make(map[regions.Seat]bool, len(pods))
+	for i := range pods {
+		at := regions.Seat{Pod: pods[i].ID, Model: pods[i].Model}
+		current[at] = true
+		if last, seen := v.last[at]; seen && last != standingOf(&pods[i]) {
+			v.followLocked(now, at)
+		}
+	}
+	maps.DeleteFunc(v.last, func(at regions.Seat, _ standing) bool { return !current[at] })
+}
+
+// follow follows a change to one pod at once.
+func (v *verdicts) follow(now time.Time, at regions.Seat) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.followLocked(now, at)
+}
+
+func (v *verdicts) followLocked(now time.Time, at regions.Seat) {
+	p, known := v.pool.Pod(at.Pod, at.Model)
+	if !known {
+		return
+	}
+	v.setOut(at.Pod, at.Model, p.State == regions.PodGone)
+	last, seen := v.last[at]
+	next := standingOf(&p)
+	if seen && next == last {
+		return
+	}
+	v.last[at] = next
+	from, level := "new", slog.LevelInfo
+	if seen {
+		from = last.state.String()
+	}
+	if next.kind == verdict.Failing {
+		level = slog.LevelWarn
+	}
+	attrs := []any{"pod", at.Pod, "model", at.Model, "from", from, "to", next.state.String(), "verdict", next.kind.String()}
+	if next.why != "" {
+		attrs = append(attrs, "why", next.why)
+	}
+	if !p.Until.IsZero() {
+		attrs = append(attrs, "for", p.Until.Sub(now).Round(100*time.Millisecond))
+	}
+	v.log.Log(context.Background(), level, "pod state changed", attrs...)
+}
+
+// podChecked passes a new result of a pod's health checks to the pool, and acts on the verdict. It closes idle
+// connections when a pod drains, because they would delay the pod's exit.
+func (a *Agent) podChecked(pod regions.PodID, model regions.ModelName, checks verdict.Checks) {
+	now := a.opts.Now()
+	if restarted := a.pool.SetChecks(now, pod, model, checks); restarted {
+		a.signals.Changed(pod, model, regions.PodGone)
+	}
+	a.verdicts.follow(now, regions.Seat{Pod: pod, Model: model})
+	if checks.Takes() {
+		a.signals.Changed(pod, model, regions.PodReady)
+	}
+	if checks.Finding != verdict.Unanswered {
+		a.inventory.Refresh(pod)
+	}
+	if checks.Finding == verdict.Closing {
+		a.proxy.CloseIdle()
+	}
+}

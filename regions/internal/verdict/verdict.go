@@ -1,0 +1,160 @@
+// Package verdict decides whether a pod gets requests for a model, and why. [Of] is the whole decision. Other
+// packages only gather its [Evidence]: probe and inventory check the pod, and pool follows its requests.
+package verdict
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Kind is the condition of a pod.
+type Kind uint8
+
+// The kinds of verdict.
+const (
+	Paused  Kind = iota // gets no new requests, but may still finish those that it has
+	Serving             // gets requests
+	Full                // healthy, and gets requests as soon as it has room
+	Failing             // passes its health checks, but fails or stalls requests
+	Dead                // its server or engine is down
+)
+
+// String is the kind's name in logs and the admin API.
+func (k Kind) String() string {
+	return [...]string{Paused: "paused", Serving: "serving", Full: "full", Failing: "failing", Dead: "dead"}[k]
+}
+
+// Verdict is the judgement of one model on one pod.
+type Verdict struct {
+	Kind Kind
+	// State says whether the pod is in rotation; see [regions.PodState.Takes].
+	State regions.PodState
+	// Fenced keeps a pod that is in rotation from getting requests that another pod could serve.
+	Fenced bool
+	// Why is the reason. It is empty if nothing is amiss.
+	Why string
+}
+
+// Finding is the conclusion from a pod's recent rounds of checks and broken connections.
+type Finding uint8
+
+// The findings.
+const (
+	Unchecked      Finding = iota
+	Passing                // it answers, is healthy and has the model
+	Unanswered             // checks time out
+	Suspended              // the engine reports that it is asleep, paused or draining
+	Closing                // new connections are closed without a response
+	NotReady               // the engine reports an error, or lacks the model
+	Refused                // new connections are refused
+	LosingRequests         // requests lost their connections, and no check has passed since
+	FailingCanary          // periodic canaries fail
+)
+
+// Checks is the result of a pod's health checks.
+type Checks struct {
+	Finding Finding
+	// Recovered means that the checks pass after having failed a moment ago.
+	Recovered bool
+	// Since is when the check began that led to the finding [Unanswered].
+	Since time.Time
+}
+
+// Takes reports whether the checks alone would leave the pod in rotation.
+func (c *Checks) Takes() bool { return c.Finding == Passing }
+
+// Down reports whether the checks show that the server has stopped or is stopping.
+func (c *Checks) Down() bool {
+	return c.Finding == Refused || c.Finding == NotReady || c.Finding == Closing
+}
+
+// outputLasts is how long output counts as evidence of health. It exceeds the gaps between the tokens of a
+// saturated pod.
+const outputLasts = 2 * time.Second
+
+// Delivering reports whether a pod's last output outweighs its failed checks. Output from before the failure does
+// not, so a pod that freezes leaves rotation as soon as its checks fail.
+func (c *Checks) Delivering(lastOutput, now time.Time) bool {
+	return lastOutput.After(c.Since) && now.Sub(lastOutput) < outputLasts
+}
+
+// Evidence is all that is known about one model on one pod.
+type Evidence struct {
+	// Removed and Terminating come from discovery.
+	Removed, Terminating bool
+	// Finding comes from the health checks.
+	Finding Finding
+	// Delivering is the result of [Checks.Delivering].
+	Delivering bool
+	// Requests is the state that the outcomes of requests have earned: ready, warming, or ejected for the reason in
+	// Ejection. It is gone from when the checks find the pod down until they pass again.
+	Requests regions.PodState
+	Ejection string
+	// Stalled means that the pod has accepted work and produces nothing, not even for a canary. AllStalled means
+	// that so have the model's other pods in rotation.
+	Stalled, AllStalled bool
+	// NoRoom means that all slots are taken, or that the pod has just refused a request as full.
+	NoRoom bool
+}
+
+// Of returns the verdict on a pod. The first rule that applies decides: discovery, then health checks, then the
+// outcomes of requests, then progress, then load.
+func Of(e *Evidence) Verdict {
+	if e.Removed {
+		return out(Paused, regions.PodDraining, "removed by discovery")
+	}
+	checked := ofChecks(e)
+	switch {
+	case e.Terminating && checked.State != regions.PodGone:
+		return out(Paused, regions.PodDraining, "terminating")
+	case checked.Kind != Serving:
+		return checked
+	case e.Requests == regions.PodEjected:
+		return out(Failing, regions.PodEjected, e.Ejection)
+	case e.Stalled && e.AllStalled:
+		return Verdict{Kind: Failing, State: e.Requests, Why: stalled + "; it still gets requests, because no pod does better"}
+	case e.Stalled:
+		return Verdict{Kind: Failing, State: e.Requests, Fenced: true, Why: stalled}
+	case e.NoRoom:
+		checked.Kind = Full
+	}
+	return checked
+}
+
+const stalled = "stalled: it passes health checks, but generates nothing"
+
+// ofChecks returns the verdict that follows from the health checks and the pod's output.
+func ofChecks(e *Evidence) Verdict {
+	switch e.Finding {
+	case Passing:
+		return Verdict{Kind: Serving, State: e.Requests}
+	case Unanswered:
+		if e.Delivering && e.Requests != regions.PodGone {
+			return Verdict{Kind: Serving, State: e.Requests, Why: "busy: health checks time out, but it delivers tokens"}
+		}
+		return out(Paused, regions.PodGone, "health checks time out, and it delivers nothing")
+	case Suspended:
+		if e.Delivering {
+			return out(Paused, regions.PodDraining, "the engine accepts no work, and is finishing its requests")
+		}
+		return out(Paused, regions.PodGone, "the engine is asleep, paused, starting or draining")
+	case Closing:
+		return out(Paused, regions.PodDraining, "new connections are closed without a response: draining or dead")
+	case NotReady:
+		return out(Dead, regions.PodGone, "the engine or the model is not ready")
+	case Refused:
+		return out(Dead, regions.PodGone, "connection refused")
+	case LosingRequests:
+		return out(Failing, regions.PodEjected, "requests lose their connections")
+	case FailingCanary:
+		return out(Failing, regions.PodGone, "canaries fail: it reports ready, but does not generate")
+	default:
+		return out(Paused, regions.PodGone, "no health check has passed yet")
+	}
+}
+
+// out returns the verdict on a pod that is out of rotation.
+func out(kind Kind, state regions.PodState, why string) Verdict {
+	return Verdict{Kind: kind, State: state, Why: why}
+}

@@ -1,0 +1,127 @@
+package probe
+
+import (
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// watch holds the state of one pod's rounds.
+type watch struct {
+	id    regions.PodID
+	wake  chan struct{} // signals that a round may be due; capacity 1
+	ended chan struct{}
+
+	mu      sync.Mutex // guards the fields below and all seats, and serializes the callbacks
+	pod     regions.Pod
+	seats   map[regions.ModelName]*seat // replaced, never modified
+	grew    bool                        // a model was added since the last round began
+	awaited chan struct{}               // closed by the next round to begin; nil if nobody waits
+}
+
+// seat holds the state of one model on a pod.
+type seat struct {
+	name    regions.ModelName
+	ended   chan struct{}
+	state   State
+	seen    bool
+	stopped bool
+	served  prometheus.Counter // the series that every request updates; nil before the first
+}
+
+func newWatch(id regions.PodID) *watch {
+	return &watch{id: id, wake: make(chan struct{}, 1), ended: make(chan struct{})}
+}
+
+func (w *watch) sameServer(pod *regions.Pod) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.pod.SameServer(pod)
+}
+
+// setPod stores pod and returns the models that it gained and lost. The lost ones get no more callbacks.
+func (w *watch) setPod(pod regions.Pod) (added, removed []*seat) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	seats := make(map[regions.ModelName]*seat, len(pod.Models))
+	for _, spec := range pod.Models {
+		m := w.seats[spec.Name]
+		if m == nil {
+			m = &seat{name: spec.Name, ended: make(chan struct{})}
+			added = append(added, m)
+		}
+		seats[spec.Name] = m
+	}
+	for name, m := range w.seats {
+		if seats[name] == nil {
+			m.stopped = true
+			close(m.ended)
+			removed = append(removed, m)
+		}
+	}
+	w.pod, w.seats = pod, seats
+	if len(added) > 0 {
+		w.grew = true
+		notify(w.wake)
+	}
+	return added, removed
+}
+
+// seat returns a model's seat, or nil.
+func (w *watch) seat(name regions.ModelName) *seat {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.seats[name]
+}
+
+// snapshot returns the current pod and a model's state.
+func (w *watch) snapshot(m *seat) (regions.Pod, State) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.pod, m.state
+}
+
+// askForRound returns a channel that is closed when a round that has not begun yet has ended.
+func (w *watch) askForRound() <-chan struct{} {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.awaited == nil {
+		w.awaited = make(chan struct{})
+		notify(w.wake)
+	}
+	return w.awaited
+}
+
+// due returns when the next round should begin: as soon as any model needs it. probed is the start of the previous
+// round, and early the fraction by which to shorten the interval.
+func (w *watch) due(p Policy, probed time.Time, early float64) time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if probed.IsZero() || w.grew {
+		return time.Time{}
+	}
+	wait := p.Every
+	if len(w.seats) > 0 {
+		wait = max(p.Every, p.EveryOut)
+	}
+	for _, m := range w.seats {
+		wait = min(wait, p.Due(m.state, probed).Sub(probed))
+	}
+	wait -= time.Duration(early * float64(wait))
+	if w.awaited != nil {
+		wait = min(wait, askedSpacing)
+	}
+	return probed.Add(wait)
+}
+
+// beginRound returns the pod, its seats and the channel to close after the round, if any.
+func (w *watch) beginRound() (regions.Pod, map[regions.ModelName]*seat, chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	awaited := w.awaited
+	w.awaited, w.grew = nil, false
+	return w.pod, w.seats, awaited
+}
