@@ -105,7 +105,7 @@ func BenchmarkPoolSize(b *testing.B) {
 					if refusal != pool.Claimed {
 						b.Fatal(refusal)
 					}
-					l.Testify(now, &req, pool.Served)
+					l.Report(now, &req, pool.Served)
 					l.Done(now, out)
 				}
 			})
