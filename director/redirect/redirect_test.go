@@ -167,6 +167,7 @@ func TestModelIsNamedByPathHostHeaderOrBody(t *testing.T) {
 		{"body, cut", post("/v1/completions", jsonType, `{"model":"ll`), ""},
 		{"body, empty", post("/v1/completions", jsonType, ``), ""},
 		{"nothing", get("/v1/models", host, ""), ""},
+		{"health", get("/health", host, ""), ""},
 		{"statistics of all models", get("/v2/models/stats", host, ""), ""},
 	} {
 		d := euWest()

@@ -51,7 +51,7 @@ func (t target) clean() bool {
 // gateway may be newer than the director and have more routes.
 func (t target) builtIn() bool {
 	switch t.path {
-	case "/v2", "/rerank", "/v2/rerank", "/tokenize", "/detokenize":
+	case "/health", "/v2", "/rerank", "/v2/rerank", "/tokenize", "/detokenize":
 		return true
 	}
 	return t.clean() && (strings.HasPrefix(t.path, "/v1/") || strings.HasPrefix(t.path, "/v2/models/") || strings.HasPrefix(t.path, "/v2/health/"))

@@ -85,7 +85,8 @@ func checkUnchanged(t *testing.T, c pb.GRPCInferenceServiceClient, token string,
 		}{sent, call}
 	}
 	ready, meta := &pb.ModelReadyRequest{Name: "llama", Version: "1"}, &pb.ModelMetadataRequest{Name: "llama"}
-	config, stats := &pb.ModelConfigRequest{Name: "llama"}, &pb.ModelStatisticsRequest{Name: "llama"}
+	config := &pb.ModelConfigRequest{Name: "llama"}
+	stats := &pb.ModelStatisticsRequest{Name: "llama", Version: "9"} // the gateway answers for versions that it has statistics of
 	infer := streamRequest("llama", "id", "hi", 3)
 	infer.Inputs, infer.RawInputContents = nil, [][]byte{{0, 1, 255}, make([]byte, 70_000)}
 	add("ModelReady", ready, func(ctx context.Context, o ...grpc.CallOption) error {

@@ -162,7 +162,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.Registry = o.Registry
 	a.proxy = proxy.New(to)
 	a.verdicts = &verdicts{pool: a.pool, log: a.log, setOut: a.proxy.PodOut, last: map[regions.Seat]standing{}}
-	gw := gateway.DefaultOptions(adapterRouter{a.proxy, a.catalog.Load})
+	gw := gateway.DefaultOptions(a.newRouter())
 	gw.Ready = a.ready
 	gw.Models = a.models
 	gw.Affinity = a.affinity

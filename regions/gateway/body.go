@@ -168,7 +168,7 @@ func (v *requestState) scanMessage(body *client.Body) error {
 // servers accept such requests, and llama.cpp's /tokenize has no model field.
 func (g *Gateway) defaultModel(v *requestState, r *http.Request) error {
 	switch {
-	case v.route.model != "":
+	case v.route.model != "", v.route.asksStatistics():
 		return nil
 	case v.route.frontend == regions.GRPC:
 		return badRequest("the gRPC message must set model_name")

@@ -286,6 +286,9 @@ func (g *Gateway) handle(v *requestState, r *http.Request) {
 		v.route.serve(g, v)
 		return
 	}
+	if v.route.asksStatistics() && g.statistics(v, r) {
+		return
+	}
 	v.url = *r.URL
 	v.url.Path, v.url.RawPath = v.route.path(), ""
 	r.URL = &v.url

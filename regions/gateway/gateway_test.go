@@ -123,7 +123,6 @@ func TestRoutes(t *testing.T) {
 		{"GET", "/v2/trace/setting", 404, notFound},
 		{"POST", "/v2/models/llama/trace/setting", 404, notFound},
 		{"POST", "/v1/models/llama/load", 404, noOpenAIPath},
-		{"GET", "/v2/models/stats", 404, notFound}, // of all models
 		{"GET", "/v2/models", 404, notFound},
 		{"GET", "/v2/models/", 404, notFound},
 		{"GET", "/v2/", 404, notFound},
@@ -160,6 +159,8 @@ func TestRoutes(t *testing.T) {
 
 		{"GET", "/v2/health/live", 200, ""},
 		{"GET", "/v2/health/ready", 200, ""},
+		{"GET", "/health", 200, ""},
+		{"GET", "/v2/models/stats", 200, `{"model_stats":[]}`},
 	}
 	for _, tt := range tests {
 		t.Run(tt.method+" "+tt.path, func(t *testing.T) {
@@ -205,7 +206,7 @@ func TestForwardedRequestAttributes(t *testing.T) {
 
 func TestHealthReflectsLocalRegion(t *testing.T) {
 	d := open(t, func(o *gateway.Options) { o.Ready = func() bool { return false } })
-	for path, want := range map[string]int{"/v2/health/live": 200, "/v2/health/ready": 400} {
+	for path, want := range map[string]int{"/v2/health/live": 200, "/v2/health/ready": 400, "/health": 503} {
 		res, text := d.do("GET", path)
 		if res.StatusCode != want || text != "" {
 			t.Errorf("%s: %d %q, want %d and nothing", path, res.StatusCode, text, want)

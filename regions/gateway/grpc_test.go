@@ -240,10 +240,6 @@ func TestGRPCRejections(t *testing.T) {
 		"no model": {infer(ctx, &inferencepb.ModelInferRequest{Id: "1"}), codes.InvalidArgument, "must set model_name"},
 		"long":     {infer(ctx, &inferencepb.ModelInferRequest{ModelName: long}), codes.InvalidArgument, "at most 255 bytes"},
 		"class":    {infer(metadata.AppendToOutgoingContext(ctx, "rhumb-priority", "urgent"), &inferencepb.ModelInferRequest{ModelName: "llama"}), codes.InvalidArgument, "Rhumb-Priority"},
-		"all models": {func() error {
-			_, err := triton.ModelStatistics(ctx, &inferencepb.ModelStatisticsRequest{})
-			return err
-		}(), codes.InvalidArgument, "must set model_name"},
 		"load": {func() error {
 			_, err := triton.RepositoryModelLoad(ctx, &inferencepb.RepositoryModelLoadRequest{ModelName: "llama"})
 			return err

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
 
 func writeJSON(w http.ResponseWriter, status int, v any) {
@@ -46,6 +47,15 @@ func (g *Gateway) ready(v *requestState) {
 	v.WriteHeader(http.StatusBadRequest)
 }
 
+// health responds like vLLM, with an empty 200 if ready and an empty 503 otherwise.
+func (g *Gateway) health(v *requestState) {
+	if g.opts.Ready() {
+		v.WriteHeader(http.StatusOK)
+		return
+	}
+	v.WriteHeader(http.StatusServiceUnavailable)
+}
+
 // status serves a director's status probe and reports whether r was a valid one.
 func (g *Gateway) status(v *requestState, r *http.Request) bool {
 	if r.Method != http.MethodGet {
@@ -69,17 +79,18 @@ type listed struct {
 	Object  string            `json:"object"`
 	Created int64             `json:"created"`
 	OwnedBy string            `json:"owned_by"`
+	engine.Details
 }
 
-func (g *Gateway) listed(m regions.ModelName) listed {
-	return listed{ID: m, Object: "model", Created: g.started.Unix(), OwnedBy: "rhumb"}
+func (g *Gateway) listed(v *requestState, m regions.ModelName) listed {
+	return listed{ID: m, Object: "model", Created: g.started.Unix(), OwnedBy: "rhumb", Details: g.details(v, m)}
 }
 
 // list serves GET /v1/models in OpenAI's format.
 func (g *Gateway) list(v *requestState) {
 	data := []listed{}
 	for _, m := range g.names(v) {
-		data = append(data, g.listed(m))
+		data = append(data, g.listed(v, m))
 	}
 	writeJSON(v, http.StatusOK, struct {
 		Object string   `json:"object"`
@@ -88,4 +99,4 @@ func (g *Gateway) list(v *requestState) {
 }
 
 // show serves GET /v1/models/M in OpenAI's format. Unknown models are rejected earlier.
-func (g *Gateway) show(v *requestState) { writeJSON(v, http.StatusOK, g.listed(v.route.model)) }
+func (g *Gateway) show(v *requestState) { writeJSON(v, http.StatusOK, g.listed(v, v.route.model)) }

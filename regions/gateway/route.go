@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
@@ -148,7 +149,7 @@ func routeOf(r *http.Request, path string, extraPaths []string) (route, error) {
 // parse returns the route for a path. The error is a 404, or a 405 for the wrong method.
 func parse(method, path string, extraPaths []string) (route, error) {
 	r, allow, ok := find(path)
-	if slices.Contains(extraPaths, path) {
+	if slices.Contains(extraPaths, path) && (!ok || r.response != "" || method != allow) {
 		r, allow, ok = route{name: routeExtra, frontend: regions.OpenAI, fixed: path}, http.MethodPost, true
 	}
 	// A model name may contain a slash only in a GET. Other methods get 404 rather than 405,
@@ -174,10 +175,10 @@ func find(path string) (r route, allow string, ok bool) {
 		return route{name: routeHealth, serve: (*Gateway).ready}, http.MethodGet, true
 	case "/v1/models":
 		return route{name: routeList, frontend: regions.OpenAI, serve: (*Gateway).list}, http.MethodGet, true
-	case "/v2/models/stats":
-		// This path looks like the metadata of a model named "stats", but Triton would answer it
-		// with the statistics of all models, so it is not served.
-		return route{}, "", false
+	case healthPath:
+		return route{name: routeHealth, serve: (*Gateway).health}, http.MethodGet, true
+	case modelstats.Path: // all models, not the metadata of a model named "stats"
+		return route{name: routeStats}, http.MethodGet, true
 	}
 	if name, ok := openAI[path]; ok {
 		return route{name: name, frontend: regions.OpenAI, fixed: path}, http.MethodPost, true
@@ -241,7 +242,7 @@ func CheckExtraPath(path string) error {
 	if adminPath.MatchString(path) {
 		return fmt.Errorf("%s administers the engine and cannot be opened to clients; call it on the pod directly", path)
 	}
-	if r, _, ok := find(path); ok && r.response == "" || path == statusPath {
+	if r, _, ok := find(path); ok && r.response == "" && path != healthPath || path == statusPath {
 		return fmt.Errorf("%s is a built-in route; remove it from the list", path)
 	}
 	return nil

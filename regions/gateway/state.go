@@ -19,6 +19,8 @@ import (
 type stateFields struct {
 	sequence, previousResponse, id string
 	start, noStore, stop           bool
+	// version is the model version in a gRPC message.
+	version string
 	// message collects the small fields of a ModelInferRequest.
 	message []byte
 }
@@ -57,7 +59,7 @@ func (f *stateFields) messageField(number int, content []byte) {
 func (f *stateFields) decodeMessage() {
 	var m inferencepb.ModelInferRequest
 	_ = proto.Unmarshal(f.message, &m) // the pod rejects a malformed message
-	f.id, f.message = m.GetId(), nil
+	f.id, f.version, f.message = m.GetId(), m.GetModelVersion(), nil
 	for i, input := range m.GetInputs() {
 		if raw := m.GetRawInputContents(); input.GetName() == "stop" {
 			f.stop = slices.Contains(input.GetContents().GetBoolContents(), true) || len(raw) == len(m.GetInputs()) && string(raw[i]) == "\x01"

@@ -26,6 +26,9 @@ const (
 // healthPrefix is the prefix of the health check paths, which need no key.
 const healthPrefix = "/v2/health/"
 
+// healthPath is the health check of vLLM and most other OpenAI-compatible servers.
+const healthPath = "/health"
+
 // statusPath receives directors' status probes. To other clients it looks like an unknown path.
 const statusPath = "/rhumb/status"
 
@@ -33,7 +36,7 @@ const statusPath = "/rhumb/status"
 // health checks and status probes, because failing them would restart the agent or divert the
 // region's traffic.
 func isHealthCheck(uri string) bool {
-	return strings.HasPrefix(uri, healthPrefix) || strings.HasPrefix(uri, statusPath+"?")
+	return uri == healthPath || strings.HasPrefix(uri, healthPrefix) || strings.HasPrefix(uri, statusPath+"?")
 }
 
 // overloaded returns the 503 for memory pressure. It closes the connection so that a retry can

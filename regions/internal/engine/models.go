@@ -21,6 +21,8 @@ type Model struct {
 	Name regions.ModelName `json:"name"`
 	// Base is the base model if this entry is a LoRA adapter, and otherwise empty.
 	Base regions.ModelName `json:"base,omitempty"`
+	// Details holds the entry's fields that the gateway repeats in its own list.
+	Details Details `json:"-"`
 
 	weights weights
 }
@@ -56,7 +58,8 @@ func ParseModels(body []byte) (Engine, []Model, error) {
 	found := Named(Generic)
 	var models []Model
 	seen := map[regions.ModelName]bool{}
-	for _, m := range list.Data {
+	details := parseDetails(body)
+	for n, m := range list.Data {
 		if i := slices.IndexFunc(engines, func(e Engine) bool { return e.Owner == m.Owner }); i >= 0 && m.Owner != "" {
 			found = engines[i]
 		}
@@ -66,7 +69,7 @@ func ParseModels(body []byte) (Engine, []Model, error) {
 		for _, name := range append([]regions.ModelName{m.ID}, m.Aliases...) {
 			if name.Valid() && !seen[name] && len(models) < maxListed {
 				seen[name] = true
-				models = append(models, Model{Name: name, Base: m.Parent, weights: m.weights})
+				models = append(models, Model{Name: name, Base: m.Parent, Details: details[n], weights: m.weights})
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
 
 // Limits on the number of discovered models and adapters, so that all of them fit in a region's
@@ -24,6 +25,8 @@ type Catalog struct {
 	Adapters map[regions.ModelName]Adapter
 	// Discovered holds the models and adapters that were taken from the pods' model lists.
 	Discovered map[regions.ModelName]bool
+	// Details holds the engines' fields for each name in their model lists.
+	Details map[regions.ModelName]engine.Details
 	// Dropped is the number of names left out because of maxModels or maxAdapters.
 	Dropped int
 }
@@ -48,7 +51,7 @@ func (v *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, last 
 }
 
 func resolve(states []state, bases map[regions.ModelName]regions.ModelName, known map[regions.ModelName]bool) Catalog {
-	c := Catalog{Adapters: map[regions.ModelName]Adapter{}}
+	c := Catalog{Adapters: map[regions.ModelName]Adapter{}, Details: map[regions.ModelName]engine.Details{}}
 	c.discover(states, known)
 	for name, base := range bases {
 		c.Adapters[name] = Adapter{Base: base, Pods: []regions.PodID{}}
@@ -65,6 +68,9 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 			}
 		}
 		for _, m := range s.server.Models {
+			if mayServe(pod, m.Name) || mayServe(pod, m.Base) {
+				c.Details[m.Name] = c.Details[m.Name].Merge(m.Details)
+			}
 			base := cmp.Or(bases[m.Name], m.Base)
 			if base == "" || !mayServe(pod, m.Name) || !mayServe(pod, base) {
 				continue

@@ -1,0 +1,82 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/rpc"
+)
+
+// describer is a Forwarder that knows what the pods report about their models, as the agent's does.
+type describer interface {
+	Details(regions.ModelName) engine.Details
+	Statistics(context.Context) (modelstats.Report, error)
+}
+
+// details returns the engines' fields for a name in /v1/models. A route has those of the targets that the
+// request's key may reach.
+func (g *Gateway) details(v *requestState, name regions.ModelName) engine.Details {
+	pods, ok := g.opts.Forward.(describer)
+	if !ok {
+		return engine.Details{}
+	}
+	route := g.policy.Load().routes[name]
+	if route == nil {
+		return pods.Details(name)
+	}
+	var merged engine.Details
+	for _, t := range route.Targets {
+		if t.Weight > 0 && route.Permits(v.key.Allows, t.Model) {
+			merged = merged.Merge(pods.Details(t.Model))
+		}
+	}
+	return merged
+}
+
+// asksStatistics reports whether the request is for Triton's statistics. Without a model, it is for all models.
+func (r route) asksStatistics() bool { return r.name == routeStats || r.name == callStatistics }
+
+// statistics answers a request for Triton's statistics with the sum over the region's pods. It returns false
+// if they have none for the requested model. The request is then forwarded, for the engine's own error or
+// another region's answer.
+func (g *Gateway) statistics(v *requestState, r *http.Request) bool {
+	var all modelstats.Report
+	if pods, ok := g.opts.Forward.(describer); ok {
+		var err error
+		if all, err = pods.Statistics(r.Context()); err != nil {
+			return true // the client has left
+		}
+	}
+	selected := modelstats.Report{Models: []modelstats.Model{}}
+	for _, m := range all.Models {
+		if g.selects(v, m) {
+			selected.Models = append(selected.Models, m)
+		}
+	}
+	switch {
+	case len(selected.Models) == 0 && v.route.model != "":
+		return false
+	case v.route.frontend != regions.GRPC:
+		writeJSON(v, http.StatusOK, selected)
+	default:
+		if message, err := selected.Proto(); err != nil {
+			rpc.Refuse(v, rpc.Internal, "cannot encode the pods' statistics: "+err.Error())
+		} else {
+			rpc.Reply(v, message)
+		}
+	}
+	return true
+}
+
+// selects reports whether m belongs in the response to a request for statistics.
+func (g *Gateway) selects(v *requestState, m modelstats.Model) bool {
+	if v.route.model == "" {
+		return g.hasModel(m.Name) && v.key.Allows(m.Name)
+	}
+	version := cmp.Or(v.state.version, v.route.version)
+	return m.Name == v.route.model && (version == "" || version == m.Version)
+}
