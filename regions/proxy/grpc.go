@@ -20,6 +20,7 @@ import (
 // errDraining if the pod is shutting down and the request can be resent. Such a
 // pod has not started the request.
 func (a *attempt) checkGRPCResponse(res *http.Response) error {
+	shortenStatus(res.Header)
 	code, ok := rpc.Answered(res.Header)
 	if !ok || a.dest.Pod == nil {
 		return nil
@@ -108,6 +109,7 @@ func (a *attempt) callTrailer(lost error) http.Header {
 		return rpc.Trailer(rpc.OK, "")
 	default:
 		h := a.trailer().Clone()
+		shortenStatus(h)
 		maps.DeleteFunc(h, func(name string, _ []string) bool { return strings.HasPrefix(name, "Rhumb-") })
 		return h
 	}

@@ -77,13 +77,13 @@ func (a *attempt) transmit(to link.Target, req *http.Request) (*http.Response, e
 		return links.Pods().Do(a.ctx, req, http1.Options{Fresh: to.Fresh, MaxIdle: a.maxIdle(), Trace: t})
 	}
 	if to.GRPC && !to.Region && !to.Fresh && to.Whole && !a.x.duplex() && unary.Fits(req) {
-		return links.Calls().Do(a.ctx, req, t)
+		return a.call(req)
 	}
 	if _, ok := req.Header["User-Agent"]; !ok {
 		req.Header["User-Agent"] = nil // or net/http would send its own
 	}
 	// net/http redials by itself when it is sure that nothing was sent.
-	return links.To(to).RoundTrip(req.WithContext(httptrace.WithClientTrace(a.ctx, &httptrace.ClientTrace{
+	res, err := links.To(to).RoundTrip(req.WithContext(httptrace.WithClientTrace(a.ctx, &httptrace.ClientTrace{
 		GetConn:              func(string) { a.connected, a.conn = false, nil },
 		GotConn:              func(info httptrace.GotConnInfo) { t.GotConn(info.Conn, info.Reused) },
 		WroteRequest:         func(info httptrace.WroteRequestInfo) { t.WroteRequest(info.Err) },
@@ -93,6 +93,10 @@ func (a *attempt) transmit(to link.Target, req *http.Request) (*http.Response, e
 			return nil
 		},
 	})))
+	if standIn := a.oversizedStatus(to, req, err); standIn != nil {
+		return standIn, nil
+	}
+	return res, err
 }
 
 // attemptTrace records a transport's progress. It implements [http1.Trace]. All methods but GotConn may

@@ -49,6 +49,7 @@ type conn struct {
 	err       error      // ended the connection
 	retired   bool       // no more streams may be reserved
 	goneAway  bool       // the server takes no more streams
+	settled   bool       // the server's first settings have arrived
 	reserved  int        // streams that are open or about to be
 	streams   map[uint32]*stream
 	waiting   map[*stream]struct{} // streams that need room to send
@@ -262,6 +263,8 @@ func (c *conn) handleLocked(frame http2.Frame) error {
 			if err := f.ForeachSetting(c.applyLocked); err != nil {
 				return err
 			}
+			c.settled = true
+			c.wakeSendersLocked()
 		}
 	case *http2.PingFrame:
 		if !f.IsAck() {
@@ -293,7 +296,6 @@ func (c *conn) applyLocked(setting http2.Setting) error {
 			s.window += int(setting.Val) - c.streamWindow
 		}
 		c.streamWindow = int(setting.Val)
-		c.wakeSendersLocked()
 	}
 	return setting.Valid()
 }

@@ -17,15 +17,17 @@ import (
 
 var (
 	errMalformed = errors.New("the HTTP/2 response is malformed, or its headers are too large")
+	errNoRoom    = errors.New("the connection cannot take the stream, of which nothing was sent")
 	errClosed    = errors.New("the response body is closed")
 )
 
 // stream is one call, and the body of its response. The connection's lock guards it. The methods that handle
 // frames accept a nil stream.
 type stream struct {
-	conn *conn
-	ctx  context.Context //nolint:containedctx // a stream is one request
-	wake chan struct{}   // signals a change; capacity 1
+	conn  *conn
+	ctx   context.Context //nolint:containedctx // a stream is one request
+	wake  chan struct{}   // signals a change; capacity 1
+	dials bool            // the connection was opened for this stream
 
 	id      uint32 // 0 until the headers are queued
 	window  int    // bytes that may be sent
@@ -82,18 +84,22 @@ func (s *stream) awaitRoomLocked() error {
 	return s.waitLocked(s.wake)
 }
 
-// openLocked waits for the connection, and queues the request's headers.
+// openLocked waits for the connection, and queues the request's headers. Only one stream is opened before the
+// server's settings have told how many it allows.
 func (s *stream) openLocked(r *http.Request, trace http1.Trace) (err error) {
 	c := s.conn
 	if c.socket == nil {
 		err = s.waitLocked(c.dialed)
 	}
-	for err == nil && c.err == nil && len(c.out) >= maxQueued {
+	for err == nil && c.err == nil && (len(c.out) >= maxQueued || !s.dials && !c.settled) {
 		err = s.awaitRoomLocked()
 	}
 	switch {
 	case err != nil:
 		return err
+	case !s.dials && c.settled && (c.goneAway || c.err != nil || c.reserved > c.maxStreams):
+		s.endLocked(errNoRoom)
+		return errNoRoom
 	case c.goneAway:
 		return ErrRefused
 	case c.err != nil:

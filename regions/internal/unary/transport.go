@@ -54,23 +54,29 @@ func (t *Transport) Do(ctx context.Context, r *http.Request, trace http1.Trace) 
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	s := &stream{conn: t.reserve(ctx, r.URL.Host), ctx: ctx, wake: make(chan struct{}, 1)}
-	err := s.exchange(r, trace)
-	if err != nil {
-		_ = s.Close()
-		return nil, err
+	for {
+		s := &stream{ctx: ctx, wake: make(chan struct{}, 1)}
+		s.conn, s.dials = t.reserve(ctx, r.URL.Host)
+		err := s.exchange(r, trace)
+		if err == nil {
+			s.res.Request, s.res.Body = r, s
+			return &s.res, nil
+		}
+		// The stream that dials a connection never leaves it, so this loop ends.
+		if _ = s.Close(); !errors.Is(err, errNoRoom) {
+			return nil, err
+		}
 	}
-	s.res.Request, s.res.Body = r, s
-	return &s.res, nil
 }
 
-// reserve returns a connection that has room for one more stream. It may still be connecting.
-func (t *Transport) reserve(ctx context.Context, addr string) *conn {
+// reserve returns a connection that has room for one more stream. It may still be connecting. dials reports
+// that it is new.
+func (t *Transport) reserve(ctx context.Context, addr string) (_ *conn, dials bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.conns[addr] {
 		if c.reserve() {
-			return c
+			return c, false
 		}
 	}
 	if t.conns == nil {
@@ -87,7 +93,7 @@ func (t *Transport) reserve(ctx context.Context, addr string) *conn {
 			delete(t.conns, addr)
 		}
 	}()
-	return c
+	return c, true
 }
 
 // CloseIdle closes the idle connections, and the others as soon as their current requests have ended.

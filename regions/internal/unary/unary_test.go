@@ -156,6 +156,28 @@ func TestStreamLimitAndCancellation(t *testing.T) {
 	})
 }
 
+func TestFirstBurstRespectsTheStreamLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := serving(t, func(http.ResponseWriter, *http.Request) { <-time.After(time.Second) })
+		dial := r.Dial
+		r.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			<-time.After(time.Millisecond)
+			return dial(ctx, network, addr)
+		}
+		var calls sync.WaitGroup
+		for range 30 {
+			calls.Go(func() {
+				if _, _, err := r.call(t.Context(), "a"); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		if calls.Wait(); r.dials.Load() != 10 {
+			t.Errorf("%d connections for 30 calls, want 10", r.dials.Load())
+		}
+	})
+}
+
 func TestResponseBeforeTheBodyIsRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := serving(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "no") })

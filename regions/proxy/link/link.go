@@ -29,6 +29,9 @@ const (
 	idleFor = 4 * time.Second
 	// maxResponseHeaders bounds response headers in bytes. Triton's are under 1 KiB.
 	maxResponseHeaders = 64 << 10
+	// maxCallHeaders replaces it for gRPC, whose errors are headers. It holds an error that quotes the largest
+	// unary call on a shared connection, 1 MiB, twice and percent-encoded.
+	maxCallHeaders = 8 << 20
 	// idlePeer is the idle timeout toward peer regions. It is long enough that
 	// intermittent spillover does not pay for a new TCP and TLS handshake (three
 	// round trips) each time. It is half the peer's own idle timeout, so that the
@@ -84,7 +87,7 @@ func New(o Options) *Links {
 	l := &Links{pods: &http1.Transport{
 		Dial: countingDialer(o, o.DialPod), IdleConns: idleConns, IdleTimeout: idleFor, MaxHead: maxResponseHeaders,
 	}}
-	l.calls = &unary.Transport{Dial: countingDialer(o, o.DialPod), IdleTimeout: idleFor, MaxHead: maxResponseHeaders}
+	l.calls = &unary.Transport{Dial: countingDialer(o, o.DialPod), IdleTimeout: idleFor, MaxHead: maxCallHeaders}
 	l.pooled, l.fresh = newTransport(o, o.Dial), newTransport(o, o.Dial)
 	l.pooled.Protocols.SetHTTP1(true)
 	l.fresh.Protocols.SetHTTP1(true)
@@ -101,6 +104,9 @@ func New(o Options) *Links {
 	for _, t := range []*http.Transport{l.secure, l.grpcTLS, l.plain} {
 		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: peerPingAfter, PingTimeout: peerPingWait}
 		t.IdleConnTimeout = idlePeer
+	}
+	for _, t := range []*http.Transport{l.grpc, l.grpcFresh, l.grpcTLS, l.plain} {
+		t.MaxResponseHeaderBytes = maxCallHeaders
 	}
 	l.peers.now = o.Now
 	return l
@@ -128,7 +134,7 @@ func (l *Links) Calls() *unary.Transport { return l.calls }
 // uses Options.DialPod.
 func (l *Links) To(t Target) *http.Transport {
 	switch {
-	case t.GRPC && !t.Region && t.Fresh:
+	case t.GRPC && !t.Region && (t.Fresh || !t.Whole): // a large call can provoke an error that ends its connection
 		return l.grpcFresh
 	case t.GRPC && !t.Region:
 		return l.grpc
