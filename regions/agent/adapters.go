@@ -28,6 +28,12 @@ func (p adapterRouter) Forward(w http.ResponseWriter, r *http.Request, req regio
 	p.Proxy.Forward(w, r, req)
 }
 
+// IsAdapter tells the gateway whether a name is that of a LoRA adapter.
+func (p adapterRouter) IsAdapter(name regions.ModelName) bool {
+	_, ok := p.catalog().Adapters[name]
+	return ok
+}
+
 // withClientName returns req with the model name that the client used. Other regions need that
 // name, not the base model's, to route a request for a LoRA adapter.
 func withClientName(req regions.Request) regions.Request {

@@ -11,7 +11,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
-	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
@@ -21,7 +20,7 @@ import (
 func (g *Gateway) forward(d *accessPolicy, v *requestState, r *http.Request, req regions.Request) {
 	route, fallback := v.routing.route, mayFallBack(v, req)
 	// Triton's HTTP routes name the model only in the path, so their body is copied only to send it twice.
-	if route == nil && v.routing.stored.engine == "" || v.route.frontend == regions.HTTP && !fallback {
+	if route == nil && v.routing.stored.engine == "" && !g.omitsAdapter(v, r) || v.route.frontend == regions.HTTP && !fallback {
 		g.opts.Forward.Forward(d.sealResponseIDs(v, v), r, req)
 		return
 	}
@@ -90,7 +89,8 @@ func (g *Gateway) forwardRewritten(d *accessPolicy, v *requestState, w http.Resp
 			io.Closer
 		}{v.renameMessages(r.Body), r.Body}
 	} else if original.Length() > 0 {
-		body, err := client.Replace(r, g.bodyLimits(), func(to io.Writer) error { return v.rewriteBody(to, original, r.Header) })
+		addModel := g.omitsAdapter(v, r)
+		body, err := client.Replace(r, g.bodyLimits(), func(to io.Writer) error { return v.rewriteBody(to, original, r.Header, addModel) })
 		if err != nil {
 			no := &refusal{retry: 1}
 			if no.status, no.reason, no.text = client.Describe(err); no.status == 0 {
@@ -105,22 +105,29 @@ func (g *Gateway) forwardRewritten(d *accessPolicy, v *requestState, w http.Resp
 	g.opts.Forward.Forward(d.sealResponseIDs(w, v), r, req)
 }
 
-// rewriteBody copies a request's body with the serving model and the engine's response ID.
-func (v *requestState) rewriteBody(to io.Writer, from *client.Body, h http.Header) (err error) {
-	model, boundary := string(v.route.model), peek.Boundary(h.Get("Content-Type"))
+// rewriteBody copies a request's body with the serving model and the engine's response ID. addModel adds the
+// model to a JSON body that names none.
+func (v *requestState) rewriteBody(to io.Writer, from *client.Body, h http.Header, addModel bool) (err error) {
+	model, boundary := string(v.route.model), v.formBoundary(h)
 	switch {
 	case v.route.frontend == regions.GRPC:
 		_, err = io.Copy(to, v.renameMessages(from.Content()))
 	case v.route.frontend == regions.HTTP: // the path names the model
 		_, err = from.WriteTo(to)
-	case boundary != "" && (v.route.name == routeAudio || v.route.name == routeExtra):
+	case boundary != "":
 		err = rewrite.Form(to, from.Content(), boundary, model)
 	default:
 		edits := []rewrite.Edit{{Key: "model", Replace: func(string) string { return model }}}
 		if id := v.routing.stored.engine; id != "" {
 			edits = append(edits, rewrite.Edit{Key: "previous_response_id", Replace: func(string) string { return id }})
 		}
-		_, err = from.WriteTo(&rewrite.JSON{To: to, Edits: edits})
+		var object io.WriterTo = from
+		if addModel {
+			if object, err = rewrite.WithMember(from.Content(), "model", model); err != nil {
+				return err
+			}
+		}
+		_, err = object.WriteTo(&rewrite.JSON{To: to, Edits: edits})
 	}
 	return err
 }

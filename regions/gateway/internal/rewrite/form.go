@@ -7,15 +7,20 @@ import (
 	"strings"
 )
 
-// Form copies a multipart/form-data body and replaces the value of its field "model".
+// Form copies a multipart/form-data body and sets its field "model".
 func Form(to io.Writer, from io.Reader, boundary, model string) error {
 	in, out := multipart.NewReader(from, boundary), multipart.NewWriter(to)
 	if err := out.SetBoundary(boundary); err != nil {
 		return err
 	}
-	for {
+	for named := false; ; {
 		part, err := in.NextRawPart()
 		if errors.Is(err, io.EOF) {
+			if !named {
+				if err := out.WriteField("model", model); err != nil {
+					return err
+				}
+			}
 			return out.Close()
 		}
 		if err != nil {
@@ -23,7 +28,7 @@ func Form(to io.Writer, from io.Reader, boundary, model string) error {
 		}
 		var content io.Reader = part
 		if part.FormName() == "model" {
-			content = strings.NewReader(model)
+			content, named = strings.NewReader(model), true
 			part.Header.Del("Content-Length")
 		}
 		w, err := out.CreatePart(part.Header)
