@@ -34,14 +34,18 @@ func Wrap(c net.Conn) net.Conn {
 	return w
 }
 
-// Listen wraps each connection that l accepts.
+// Listen wraps each connection that l accepts, and makes its writes follow the pace of the client.
 func Listen(l net.Listener) net.Listener { return listener{l} }
 
 type listener struct{ net.Listener }
 
 func (l listener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	return Wrap(c), err
+	c = Wrap(c)
+	if wrapped, ok := c.(*conn); ok {
+		_ = wrapped.raw.Control(limitUnsent) // fails only on a closed connection
+	}
+	return c, err
 }
 
 // conn embeds the interface rather than the TCPConn, whose ReadFrom and WriteTo would miss the deadlines.
