@@ -16,6 +16,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/net/http2"
+
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
@@ -454,6 +456,35 @@ func TestRefusalSparesTheConnection(t *testing.T) {
 		}
 		if dials != want {
 			b.t.Errorf("%d connections for five bad requests, want %d", dials, want)
+		}
+	})
+}
+
+// TestUploadNeedsFewRoundTrips checks the windows and the stream limit that the server announces.
+func TestUploadNeedsFewRoundTrips(t *testing.T) {
+	inBubble(t, func(b *bubble) {
+		c, err := b.door.dial(b.t.Context(), "", "")
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		defer c.Close()
+		go func() { _, _ = io.WriteString(c, preface+settings) }()
+		var streams, stream, conn uint32
+		for frames := http2.NewFramer(nil, c); conn == 0; {
+			switch f, err := frames.ReadFrame(); f := f.(type) {
+			case nil:
+				b.t.Fatal(err)
+			case *http2.SettingsFrame:
+				if !f.IsAck() {
+					streams, _ = f.Value(http2.SettingMaxConcurrentStreams)
+					stream, _ = f.Value(http2.SettingInitialWindowSize)
+				}
+			case *http2.WindowUpdateFrame:
+				conn = f.Increment
+			}
+		}
+		if streams != 1000 || stream != 16<<20 || conn < 7*stream {
+			b.t.Errorf("%d streams with windows of %d bytes, and %d for the connection", streams, stream, conn)
 		}
 	})
 }

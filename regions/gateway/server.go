@@ -1,12 +1,14 @@
 package gateway
 
 import (
+	"cmp"
 	"log/slog"
+	"math"
 	"net/http"
 	"time"
 )
 
-// HeadLimits bounds request headers and idle connections.
+// HeadLimits bounds request headers, idle connections and HTTP/2 streams.
 type HeadLimits struct {
 	// Size is the maximum size of the request line and headers in bytes, at least 8 KiB. Larger
 	// requests get 431. Over HTTP/2 the limit is 4 KiB lower, because only over HTTP/1.1 does
@@ -16,12 +18,18 @@ type HeadLimits struct {
 	Time time.Duration
 	// Idle is how long a connection may wait for its next request.
 	Idle time.Duration
+	// Streams is the maximum number of concurrent requests on an HTTP/2 connection. gRPC clients hold further
+	// calls back without an error. Zero selects the default.
+	Streams int
+	// Window is the HTTP/2 flow control window of a request, in bytes: the most that it can upload per round
+	// trip. It must be at least 64 KiB, which clients may send before they see the setting. Zero selects the default.
+	Window int
 }
 
 // DefaultHeadLimits allows 32 KiB of headers (four times what SDKs send with a large token)
-// within 5 s, and one idle minute.
+// within 5 s, one idle minute, and 1,000 streams that can each upload 160 MB/s at a round trip of 100 ms.
 func DefaultHeadLimits() HeadLimits {
-	return HeadLimits{Size: 32 << 10, Time: 5 * time.Second, Idle: time.Minute}
+	return HeadLimits{Size: 32 << 10, Time: 5 * time.Second, Idle: time.Minute, Streams: 1000, Window: 16 << 20}
 }
 
 // headSlop is the number of header bytes that net/http accepts beyond
@@ -30,15 +38,11 @@ const headSlop = 4 << 10
 
 // Limits per HTTP/2 connection.
 const (
-	// maxStreams bounds concurrent requests (RFC 9113 section 5.1.2 advises at least 100). A peer
-	// gateway that needs more opens another connection.
-	maxStreams = 100
-	// streamWindow is the receive window per request, which allows 640 kB/s at an
-	// RTT of 100 ms. It cannot be smaller, because clients may send the default
-	// 64 KiB before they see the server's settings. connWindow is the receive
-	// window per connection, the largest that net/http accepts; more than 63
-	// unread bodies are needed to fill it and block the other requests.
-	streamWindow, connWindow = 64 << 10, 4<<20 - 1
+	// The window of a connection is that of windowsPerConn streams, so that a few streams that wait for a pod do not
+	// block the others. Package guard bounds the memory of all windows together.
+	windowsPerConn = 8
+	// maxFrame is the largest frame accepted. net/http keeps a buffer of that size for each connection.
+	maxFrame = 64 << 10
 	// pingAfter and pingWait detect a vanished client, as TCP keep-alive does for HTTP/1.1.
 	pingAfter, pingWait = 15 * time.Second, 15 * time.Second
 	// writeWait is how long a write may make no progress. It is the only limit on
@@ -53,6 +57,7 @@ const (
 // time. Whole requests have no timeout, because a stream may last hours; handlers set rolling
 // deadlines. Server errors are caused by clients, so they are logged at debug level.
 func NewServer(h http.Handler, head HeadLimits, log *slog.Logger) *http.Server {
+	streams, window := cmp.Or(head.Streams, DefaultHeadLimits().Streams), cmp.Or(head.Window, DefaultHeadLimits().Window)
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
@@ -61,8 +66,8 @@ func NewServer(h http.Handler, head HeadLimits, log *slog.Logger) *http.Server {
 		Handler:   h,
 		Protocols: protocols,
 		HTTP2: &http.HTTP2Config{
-			MaxConcurrentStreams:      maxStreams,
-			MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: connWindow,
+			MaxConcurrentStreams: streams, MaxReadFrameSize: maxFrame,
+			MaxReceiveBufferPerStream: window, MaxReceiveBufferPerConnection: min(windowsPerConn*window, math.MaxInt32),
 			SendPingTimeout: pingAfter, PingTimeout: pingWait, WriteByteTimeout: writeWait,
 		},
 		ReadHeaderTimeout: head.Time,

@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
 // flood is an attack that repeats one kind of HTTP/2 frame.
@@ -57,7 +59,7 @@ func floods() []flood {
 			_ = f.WritePriority(id, http2.PriorityParam{StreamDep: id})
 		}},
 		{name: "more streams than allowed", n: many, spent: true, each: func(f *frames, i int) {
-			if i < 100 {
+			if i < gateway.DefaultHeadLimits().Streams {
 				f.request("hang")
 			} else {
 				f.open(true)

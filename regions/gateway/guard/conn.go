@@ -23,6 +23,7 @@ type conn struct {
 	schedule Schedule            // changed under the guard's mu
 	use      atomic.Pointer[use] // nil before its first request; written under the guard's mu
 	rtt      atomic.Pointer[rttSample]
+	unread   atomic.Pointer[unread] // nil before its first HTTP/2 request
 
 	gone    bool         // no longer tracked; guard.mu protects this and the following fields
 	entries [2]listEntry // entries in the global and the per-client list
@@ -187,6 +188,9 @@ func (g *Guard) forgetLocked(c *conn) {
 		return
 	}
 	c.gone = true
+	if u := c.unread.Load(); u != nil {
+		u.close()
+	}
 	g.moveLocked(c, nil)
 	g.unuseLocked(c)
 	delete(g.conns, c)
@@ -308,33 +312,3 @@ func (c *conn) isPeer() bool {
 // exempt: those gateways follow the plan themselves, and a GOAWAY could race with requests that must not be sent
 // twice.
 func (c *conn) isDue() bool { return c.schedule.Due(c.guard.now()) && !c.isPeer() }
-
-// Limits on canceled requests per HTTP/2 connection. A request that is reset immediately costs
-// its sender two frames but makes work for a pod (CVE-2023-44487; CVE-2025-8671 for server-sent
-// resets). net/http bounds their concurrency, not their rate. Hedging clients and a hundred
-// users pressing stop stay below these limits.
-const (
-	cancelBurst = 200.0 // cancellations allowed at once: twice a connection's 100 streams
-	cancelRate  = 20.0  // cancellations allowed per second: 100 streams that each time out after 5 s
-)
-
-// countCancel counts a canceled request and closes the connection if it exceeds the limit.
-func (g *Guard) countCancel(c *conn) {
-	now := g.now()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if c.gone || !c.client.IsValid() {
-		return
-	}
-	c.cancels = leakAndAdd(c.cancels, now.Sub(c.since))
-	c.since = now
-	if c.cancels > cancelBurst {
-		g.log.Debug("closed client connection", "client", c.client, "reason", "too many canceled requests")
-		g.closeLocked(c, "resets")
-	}
-}
-
-// leakAndAdd returns the bucket's level after leaking for the given time and adding one request.
-func leakAndAdd(debt float64, after time.Duration) float64 {
-	return max(0, debt-cancelRate*after.Seconds()) + 1
-}

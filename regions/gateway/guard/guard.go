@@ -1,5 +1,5 @@
 // Package guard limits the connections of a client port: their total and per-client number,
-// their age, their rate of canceled requests, and the process's memory. It never inspects
+// their age, their rate of canceled requests, their unread bytes, and the process's memory. It never inspects
 // request contents.
 //
 // Limits on frames, headers and timeouts are enforced by net/http and set in package gateway.
@@ -32,6 +32,9 @@ type Limits struct {
 	Age time.Duration
 	// Memory is the limit on the process's live memory in bytes, excluding garbage.
 	Memory int64
+	// Unread is the limit on the bytes of HTTP/2 request bodies that have arrived but not been read. Beyond it, each
+	// connection may still have 64 KiB.
+	Unread int64
 	// Exempt lists networks of proxies and load balancers, which carry many clients. PerClient and
 	// the limit on canceled requests do not apply to them.
 	Exempt []netip.Prefix
@@ -46,8 +49,9 @@ type Limits struct {
 //   - An age of 5 minutes: long compared to a handshake or a generation, but it keeps clients
 //     from following an old DNS answer for hours.
 //   - Memory from [MemoryLimit].
+//   - 256 MiB of unread bodies, which only gRPC streams that wait for a pod have for long.
 func DefaultLimits() Limits {
-	return Limits{Connections: 50_000, PerClient: 2_000, Age: 5 * time.Minute, Memory: MemoryLimit()}
+	return Limits{Connections: 50_000, PerClient: 2_000, Age: 5 * time.Minute, Memory: MemoryLimit(), Unread: 256 << 20}
 }
 
 // Options configures a [Guard]. All fields are optional.
@@ -76,6 +80,7 @@ type Guard struct {
 	metrics *metrics
 	rules   atomic.Pointer[rules]
 	stage   atomic.Int32 // current memory pressure
+	unread  atomic.Int64 // bytes; see unread
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{}      // guarded by mu, as are the following
@@ -204,9 +209,15 @@ func (g *Guard) handler(next http.Handler) http.Handler {
 			return
 		}
 		if r.ProtoMajor >= 2 {
+			if u := c.countUnread(); r.ContentLength != 0 {
+				body := u.count(r.Body)
+				defer body.end()
+				r.Body = body
+			}
+			began := g.now()
 			defer func() {
 				if r.Context().Err() != nil {
-					g.countCancel(c)
+					g.countCancel(c, began)
 				}
 			}()
 		}

@@ -393,8 +393,8 @@ func TestCancellationRateLimit(t *testing.T) {
 	for debt <= cancelBurst {
 		debt, n = leakAndAdd(debt, time.Millisecond), n+1
 	}
-	if n < 200 || n > 220 {
-		t.Errorf("cut after %d at a thousand a second, want a little over 200", n)
+	if n < 1000 || n > 1120 {
+		t.Errorf("cut after %d at a thousand a second, want a little over 1,000", n)
 	}
 	debt = 0
 	for range 10_000 {
@@ -606,46 +606,42 @@ func TestOldConnections(t *testing.T) {
 // TestResetsAreCut checks that many canceled requests close a connection, but many completed
 // ones do not.
 func TestResetsAreCut(t *testing.T) {
-	for _, exempt := range []bool{false, true} {
-		l := Limits{}
-		if exempt {
-			l.Exempt = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
+	for name, c := range map[string]struct {
+		exempt, peer, completed bool
+		age                     time.Duration
+		cut                     bool
+	}{
+		"reset at once":      {cut: true},
+		"completed":          {completed: true},
+		"abandoned later":    {age: cancelEarly},
+		"through a proxy":    {exempt: true},
+		"from a peer region": {peer: true},
+	} {
+		var l Limits
+		if c.exempt {
+			l.Exempt = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
 		}
-		p := serve(t, false, l, func(_ http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == "/hang" {
-				<-r.Context().Done()
-			}
-		})
-		client, used := p.client(func(p *http.Protocols) { p.SetUnencryptedHTTP2(true) })
-		ask := func(path string, giveUp bool) {
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			r, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url+path, http.NoBody)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if giveUp {
-				time.AfterFunc(time.Millisecond, cancel)
-			}
-			if res, err := client.Do(r); err == nil {
-				_ = res.Body.Close()
-			}
+		start, raw := time.Unix(1_700_000_000, 0), from("192.0.2.1")
+		now := start
+		g := New(Options{Limits: l, Now: func() time.Time { return now }})
+		ctx, cancel := context.WithCancel(withConn(t.Context(), g.track(raw)))
+		if !c.completed {
+			cancel()
 		}
-		for range 1000 {
-			ask("/", false)
-		}
-		if used() != 1 {
-			t.Fatalf("%d connections for finished requests, want 1", used())
-		}
-		if exempt {
-			for range 300 {
-				ask("/hang", true)
+		h := g.handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			if now = start.Add(c.age); c.peer {
+				ForPeer(r.Context())
 			}
-		} else {
-			regionstest.Eventually(t, patience, func() bool { ask("/hang", true); return used() > 1 }, "the connection is cut")
+		}))
+		r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)
+		r.ProtoMajor = 2
+		for range int(2 * cancelBurst) {
+			now = start // they all run at the same time
+			h.ServeHTTP(httptest.NewRecorder(), r)
 		}
-		if cut := testutil.ToFloat64(p.guard.metrics.closed.WithLabelValues("resets")); exempt == (cut > 0) || exempt && used() != 1 {
-			t.Errorf("exempt %v: %v connections cut, %d used", exempt, cut, used())
+		cancel()
+		if counted := testutil.ToFloat64(g.metrics.closed.WithLabelValues("resets")); raw.closed != c.cut || (counted == 1) != c.cut {
+			t.Errorf("%s: closed %v, counted %v", name, raw.closed, counted)
 		}
 	}
 }

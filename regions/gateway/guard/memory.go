@@ -78,6 +78,7 @@ func (g *Guard) Run(ctx context.Context) error {
 	defer tick.Stop()
 	for {
 		g.check()
+		g.settleUnread()
 		select {
 		case <-ctx.Done():
 			return nil

@@ -163,6 +163,7 @@ type wrapper interface {
 // replay returns a checked connection that reads c through in. The head that is unread there must be
 // complete by headBy, unless that is zero.
 func replay(c net.Conn, in input, headBy time.Time) net.Conn {
+	in.conn = c // so that the wrappers see the reads
 	r := heads.Check(&replayConn{Conn: c, in: in, headBy: headBy})
 	if s, ok := c.(secure); ok {
 		return struct {
