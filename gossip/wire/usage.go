@@ -22,7 +22,7 @@ func EncodeUsage(m *quota.Message) ([]byte, error) {
 	for _, e := range m.Entries {
 		x := &UsageEntry{
 			Key: e.Key, Source: e.Source, Day: uint64(e.Day), DayTokens: uint64(e.DayTokens),
-			Open: uint64(e.Open), Reserved: uint64(e.Reserved),
+			Open: uint64(e.Open), Reserved: uint64(e.Reserved), Ceiling: uint64(e.Ceiling),
 		}
 		for _, s := range e.Slots {
 			if age := m.Clock - s.At; age < maxSlotAge {
@@ -62,7 +62,7 @@ func DecodeUsage(b []byte) (*quota.Message, error) {
 	for _, x := range u.GetEntries() {
 		e := quota.Entry{
 			Key: x.GetKey(), Source: x.GetSource(), Day: int64(x.GetDay()), DayTokens: int64(x.GetDayTokens()),
-			Open: int64(x.GetOpen()), Reserved: int64(x.GetReserved()),
+			Open: int64(x.GetOpen()), Reserved: int64(x.GetReserved()), Ceiling: int64(x.GetCeiling()),
 		}
 		for s := x.GetSlots(); len(s) > 0; s = s[slotFields:] {
 			e.Slots = append(e.Slots, quota.Slot{At: m.Clock - int64(s[0]), Requests: int64(s[1]), Tokens: int64(s[2])})
@@ -86,7 +86,7 @@ func checkUsage(u *Usage) error {
 		return errors.New("clock or sent is out of range")
 	}
 	for i, x := range u.GetEntries() {
-		if max(x.GetDay(), x.GetDayTokens(), x.GetOpen(), x.GetReserved()) > quota.MaxCount {
+		if max(x.GetDay(), x.GetDayTokens(), x.GetOpen(), x.GetReserved(), x.GetCeiling()) > quota.MaxCount {
 			return fmt.Errorf("entry %d has a count above %d", i, uint64(quota.MaxCount))
 		}
 		if len(x.GetSlots())%slotFields != 0 {

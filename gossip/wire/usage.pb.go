@@ -129,6 +129,7 @@ type UsageEntry struct {
 	Reserved  uint64                 `protobuf:"varint,6,opt,name=reserved,proto3" json:"reserved,omitempty"`
 	// Three numbers for each slot, oldest first: its age in milliseconds, its requests and its tokens.
 	Slots         []uint64 `protobuf:"varint,7,rep,packed,name=slots,proto3" json:"slots,omitempty"`
+	Ceiling       uint64   `protobuf:"varint,8,opt,name=ceiling,proto3" json:"ceiling,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -210,6 +211,13 @@ func (x *UsageEntry) GetSlots() []uint64 {
 		return x.Slots
 	}
 	return nil
+}
+
+func (x *UsageEntry) GetCeiling() uint64 {
+	if x != nil {
+		return x.Ceiling
+	}
+	return 0
 }
 
 // UsageAsk requests counts that the sender has missed.
@@ -346,7 +354,7 @@ const file_usage_proto_rawDesc = "" +
 	"\x04sent\x18\x04 \x01(\x04R\x04sent\x125\n" +
 	"\aentries\x18\x05 \x03(\v2\x1b.rhumb.gossip.v1.UsageEntryR\aentries\x12+\n" +
 	"\x03ask\x18\x06 \x01(\v2\x19.rhumb.gossip.v1.UsageAskR\x03ask\x12.\n" +
-	"\x04page\x18\a \x01(\v2\x1a.rhumb.gossip.v1.UsagePageR\x04page\"\xad\x01\n" +
+	"\x04page\x18\a \x01(\v2\x1a.rhumb.gossip.v1.UsagePageR\x04page\"\xc7\x01\n" +
 	"\n" +
 	"UsageEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x16\n" +
@@ -356,7 +364,8 @@ const file_usage_proto_rawDesc = "" +
 	"day_tokens\x18\x04 \x01(\x04R\tdayTokens\x12\x12\n" +
 	"\x04open\x18\x05 \x01(\x04R\x04open\x12\x1a\n" +
 	"\breserved\x18\x06 \x01(\x04R\breserved\x12\x14\n" +
-	"\x05slots\x18\a \x03(\x04R\x05slots\"\xba\x01\n" +
+	"\x05slots\x18\a \x03(\x04R\x05slots\x12\x18\n" +
+	"\aceiling\x18\b \x01(\x04R\aceiling\"\xba\x01\n" +
 	"\bUsageAsk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12\x12\n" +

@@ -121,6 +121,9 @@ func (a *Agent) closeRecords() {
 	for r.running.Load() > 0 && ctx.Err() == nil {
 		<-poll.C
 	}
+	if a.gateway != nil {
+		a.gateway.Close()
+	}
 	if r.file != nil {
 		if err := r.file.Close(); err != nil {
 			a.log.Error("failed to write the last request records", "error", err)

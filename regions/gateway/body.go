@@ -160,6 +160,7 @@ func (v *requestState) scanMessage(body *client.Body) error {
 		return errTruncatedCall
 	}
 	v.route.model = regions.ModelName(m.Model)
+	v.measureMessage(body.Length(), body.Bytes)
 	v.state.decodeMessage()
 	return nil
 }

@@ -201,17 +201,19 @@ type Gateway struct {
 	log           *slog.Logger
 	metrics       *metrics
 	splits        *splitMemory
+	background    *backgroundSet
 }
 
-// New returns a Gateway. It starts no goroutines.
+// New returns a Gateway. Its only goroutines follow background responses; see [Gateway.Close].
 func New(o Options) *Gateway {
 	o = o.withDefaults()
 	g := &Gateway{
-		opts:    o,
-		started: o.Now(),
-		log:     o.Logger.With("component", "gateway"),
-		metrics: newMetrics(o.Registry),
-		splits:  newSplitMemory(),
+		opts:       o,
+		started:    o.Now(),
+		log:        o.Logger.With("component", "gateway"),
+		metrics:    newMetrics(o.Registry),
+		splits:     newSplitMemory(),
+		background: newBackgroundSet(),
 	}
 	g.SetPolicy(o.Policy)
 	return g
@@ -244,8 +246,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	v := &requestState{recorder: recorder{ResponseWriter: w}, deadlines: deadlines.Of(w), begun: g.opts.Now(), release: func() {}}
 	defer func() { v.release() }()
 	r = g.begin(v, r)
-	defer g.endGrant(v) // after record, which counts the request's tokens
-	defer g.record(v, r)
+	defer g.finish(v, r)
 	setDeadlines(v, r)
 	g.handle(v, r)
 	v.done = true

@@ -34,7 +34,7 @@ func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	scanner := &peek.Messages{Field: v.state.messageField}
 	to := io.MultiWriter(scanner, first)
 	var prefix bytes.Buffer // compression flag and length
-	_, err := io.CopyN(to, io.TeeReader(messages, &prefix), 5)
+	_, err := io.CopyN(to, io.TeeReader(messages, &prefix), messagePrefix)
 	if err == nil {
 		// Store at most limits.Size bytes. The rest of a larger message is only forwarded.
 		_, err = io.CopyN(to, messages, min(int64(binary.BigEndian.Uint32(prefix.Bytes()[1:])), limits.Size))
@@ -49,10 +49,12 @@ func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	scanner.Field = nil
 	v.state.decodeMessage()
 	v.route.model = regions.ModelName(scanner.Model)
-	r.Body = struct {
+	v.measureMessage(first.Size(), first.Bytes)
+	v.stream = &limitedStream{ReadCloser: struct {
 		io.Reader
 		io.Closer
-	}{io.MultiReader(first.Reader(), closeOnRead{first}, peek.Whole(nil, messages, scanner)), messages}
+	}{io.MultiReader(first.Reader(), closeOnRead{first}, peek.Whole(nil, messages, scanner)), messages}}
+	r.Body = v.stream
 	first.Forget()
 	return nil
 }

@@ -14,7 +14,23 @@ import (
 // It skips requests that take no slot, and those that spilled over from another region, which has
 // already counted them. The caller must call endGrant when the request is done.
 func (g *Gateway) reserve(ctx context.Context, v *requestState) error {
-	if v.key == nil || v.key.Limits == (quota.Limits{}) || v.spilled.From != "" || v.route.takesNoSlot() {
+	if v.spilled.From != "" || v.route.takesNoSlot() {
+		return nil
+	}
+	if err := g.expectBackground(v); err != nil || v.key == nil {
+		return err
+	}
+	if err := g.admitToLedger(ctx, v); err != nil {
+		return err
+	}
+	if v.stream != nil {
+		v.stream.enforce(ctx, g, v)
+	}
+	return nil
+}
+
+func (g *Gateway) admitToLedger(ctx context.Context, v *requestState) error {
+	if v.key.Limits == (quota.Limits{}) {
 		return nil
 	}
 	if wait := g.opts.LedgerWait - v.begun.Sub(g.started); wait > 0 && v.key.Limits.TokensPerDay > 0 {
@@ -24,7 +40,7 @@ func (g *Gateway) reserve(ctx context.Context, v *requestState) error {
 		case <-ctx.Done():
 		}
 	}
-	grant, d := g.opts.Ledger.Admit(g.opts.Now(), v.key.ID, v.key.Limits, v.promptBytes)
+	grant, d := g.opts.Ledger.AdmitSized(g.opts.Now(), v.key.ID, v.key.Limits, g.sizeOf(v))
 	v.grant, v.allowance = grant, &d
 	if grant != nil {
 		return nil
@@ -35,10 +51,37 @@ func (g *Gateway) reserve(ctx context.Context, v *requestState) error {
 		// header tells them not to.
 		v.Header().Set("X-Should-Retry", "false")
 	}
+	return overLimit(v.key.Limits, d)
+}
+
+// overLimit returns the error for a request that the ledger has refused.
+func overLimit(limits quota.Limits, d quota.Decision) *refusal {
+	limit := describeLimit(limits, d.Exceeded)
+	if d.Tokens.Remaining > 0 && (d.Exceeded == quota.Tokens || d.Exceeded == quota.DailyTokens) {
+		limit += ", counting the max_tokens of its requests in progress"
+	}
 	return &refusal{
 		status: http.StatusTooManyRequests, reason: string(d.Exceeded), retry: int(d.RetryAfter / time.Second),
-		text: fmt.Sprintf("this API key has reached its limit of %s; retry in %v", describeLimit(v.key.Limits, d.Exceeded), d.RetryAfter),
+		text: fmt.Sprintf("this API key has reached its limit of %s; retry in %v", limit, d.RetryAfter),
 	}
+}
+
+// finish records a request that has ended. Its grant ends after its tokens have been counted, which for a
+// background response is later.
+func (g *Gateway) finish(v *requestState, r *http.Request) {
+	if v.stream.enforces() {
+		v.stream.end(v)
+	}
+	var follow func()
+	if v.background != nil {
+		follow = g.detach(v)
+	}
+	g.record(v, r)
+	if follow == nil {
+		g.endGrant(v)
+		return
+	}
+	g.background.start(follow)
 }
 
 // endGrant tells the ledger that a request is no longer in progress.

@@ -26,6 +26,7 @@ type metrics struct {
 	badSpillTokens prometheus.Counter
 	tokens         *prometheus.CounterVec // key, model, type, source
 	skipped        prometheus.Counter
+	unsettled      prometheus.Counter
 
 	ended  *series.Cache[endLabels, endSeries]
 	counts *series.Cache[tokenLabels, [3]prometheus.Counter] // input, cached, output
@@ -80,6 +81,10 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 	m.skipped = factory.NewCounter(prometheus.CounterOpts{
 		Name: "rhumb_gateway_records_skipped_total",
 		Help: "Refused requests that got no record because too many were refused in the same second.",
+	})
+	m.unsettled = factory.NewCounter(prometheus.CounterOpts{
+		Name: "rhumb_usage_background_lost_total",
+		Help: "Background responses whose token counts could not be fetched from their pod. They are billed by an estimate, which may lack their output.",
 	})
 	m.ended = series.NewCache(func(l endLabels) endSeries {
 		return endSeries{m.requests.WithLabelValues(l.route, l.model, l.key, strconv.Itoa(l.status)), m.duration.WithLabelValues(l.route, l.model)}

@@ -30,7 +30,7 @@ func (g *Gateway) begin(v *requestState, r *http.Request) *http.Request {
 		v.rec.TraceID, v.endSpan = g.opts.Tracer.Start(r, v.begun)
 	}
 	if rpc.IsCall(r) {
-		v.rec.Progress = func(p meter.Progress) { g.recordProgress(v, p.Tokens) }
+		v.rec.Progress = func(p meter.Progress) { g.recordProgress(v, p) }
 	}
 	return r.WithContext(meter.NewContext(r.Context(), &v.rec))
 }
@@ -52,8 +52,13 @@ const maxLogged = 512
 
 func clip(text string) string { return text[:min(len(text), maxLogged)] }
 
-// recordProgress records the tokens of inferences that have finished on an open gRPC stream.
-func (g *Gateway) recordProgress(v *requestState, t usage.Tokens) {
+// recordProgress records tokens apart from their request's own record: those of inferences that have finished on an
+// open gRPC stream, or those of a background response.
+func (g *Gateway) recordProgress(v *requestState, p meter.Progress) {
+	if v.stream.enforces() {
+		v.stream.settle(p)
+	}
+	t := p.Tokens
 	rec := usage.Record{ID: v.id, TraceID: v.rec.TraceID, Outcome: usage.Open, Tokens: t}
 	if g.describe(v, &rec); rec.Total() > 0 {
 		v.reported = v.reported.Plus(t)
@@ -64,7 +69,7 @@ func (g *Gateway) recordProgress(v *requestState, t usage.Tokens) {
 
 // counted is called with the tokens that a request has used since the previous call.
 func (g *Gateway) counted(v *requestState, t usage.Tokens) {
-	if v.grant != nil {
+	if v.grant != nil && !v.stream.enforces() {
 		v.grant.Use(g.opts.Now(), t.Total())
 	}
 	g.metrics.countTokens(v.key.Label(), g.modelLabel(v), t)

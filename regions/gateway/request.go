@@ -43,6 +43,9 @@ type requestState struct {
 	reported usage.Tokens        // tokens of a gRPC stream that interim records have covered
 	endSpan  func(*usage.Record) // nil without tracing
 	grant    *quota.Grant        // nil unless the request counts toward fleet-wide limits
+
+	stream     *limitedStream    // nil unless the request is a gRPC stream
+	background *backgroundWriter // nil unless the response runs in the background
 }
 
 // recorder records a response's status and size, and adds the request ID to its headers.

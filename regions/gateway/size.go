@@ -1,26 +1,63 @@
 package gateway
 
 import (
+	"encoding/binary"
 	"strconv"
+	"strings"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// sizeFields are the fields of a request that determine how many tokens it can use.
+// sizeFields are the fields of a request that determine how many tokens it can use. Engines differ in which of
+// several fields wins, so the largest value counts.
 type sizeFields struct {
 	samples int // choices for each prompt
+	// maxTokens limits each choice, and maxOutput does so in the Responses API. They are 0 if absent.
+	maxTokens, maxOutput int
+	unlimited            bool // a limit has a value such as -1
+	background           bool
+	call                 quota.Size // of a gRPC request, if its key has token limits
 }
 
 // maxSizeField bounds the value of a size field, so that products of them cannot overflow.
 const maxSizeField = 1 << 24
 
-// set records one field of a request.
+// set records one field or parameter of a request.
 func (f *sizeFields) set(key, value string) {
-	if key == "n" || key == "n_cmpl" {
+	switch strings.TrimPrefix(key, "sampling_param_") {
+	case "n", "n_cmpl":
 		f.samples = max(f.samples, sizeField(value))
+	case "max_tokens", "max_completion_tokens", "n_predict", "request_output_len":
+		f.maxTokens = max(f.maxTokens, sizeField(value))
+		f.unlimited = f.unlimited || sizeField(value) == 0
+	case "max_output_tokens":
+		f.maxOutput = max(f.maxOutput, sizeField(value))
+	case "background":
+		f.background = f.background || peek.IsTrue(value)
+	case "sampling_parameters": // a JSON object in a string, for Triton's vLLM backend
+		nested := peek.Object{Triton: true, Scalar: func(key, value string) {
+			if key != "sampling_parameters" {
+				f.set(key, value)
+			}
+		}}
+		_, _ = nested.Write([]byte(value)) // the pod rejects invalid JSON
 	}
+}
+
+// limit returns the most tokens in each choice, or 0 if the request does not say.
+func (f *sizeFields) limit() int64 {
+	if f.unlimited {
+		return 0
+	}
+	return int64(f.maxTokens)
 }
 
 // sizeField parses a count as leniently as engines do. It returns 0 if the value is not a positive number.
@@ -45,4 +82,92 @@ func (v *requestState) measure(o *peek.Object, body *client.Body) {
 	}
 	v.rec.PromptBytes = size
 	v.rec.Shape = meter.Shape{Prompts: min(o.Prompts, maxSizeField), Samples: v.size.samples}
+}
+
+// sizeOf returns the tokens that a request can use.
+func (g *Gateway) sizeOf(v *requestState) quota.Size {
+	s := quota.Size{Input: meter.Estimate(v.rec.PromptBytes), Choices: int64(v.rec.Shape.Choices()), Output: v.size.limit()}
+	switch v.route.name {
+	case routeEmbeddings, routeRerank:
+		s.Choices = 0
+	case routeResponses:
+		s.Output = int64(v.size.maxOutput)
+	case routeInfer:
+		s = quota.Size{Input: meter.Estimate(v.promptBytes), Choices: 1}
+	case callInfer, callStreamInfer:
+		s = v.size.call
+	}
+	if tensors := v.route.name == routeInfer || v.route.frontend == regions.GRPC; tensors && !g.opts.Generates(v.route.model) {
+		return quota.Size{}
+	}
+	return s
+}
+
+// maxMeasuredCall is the size of the largest gRPC request that is decoded to find its token limit.
+const maxMeasuredCall = 1 << 20
+
+// measureMessage records the size of a gRPC request if the key's limits need it. length and content include the
+// message's prefix.
+func (v *requestState) measureMessage(length int64, content func() []byte) {
+	if v.key == nil || v.key.Limits.TokensPerMinute == 0 && v.key.Limits.TokensPerDay == 0 {
+		return
+	}
+	var message []byte
+	if length <= maxMeasuredCall {
+		message = content()
+	}
+	v.size.call = measureCall(message, length-messagePrefix).size
+}
+
+// measuredCall describes a ModelInferRequest of a text model.
+type measuredCall struct {
+	size    quota.Size
+	cancels bool // it only cancels another request
+}
+
+// measureCall describes a gRPC request of the given size. message is as much of it as is known, with its prefix.
+func measureCall(message []byte, size int64) measuredCall {
+	var m inferencepb.ModelInferRequest
+	if size > maxMeasuredCall || int64(len(message)) != messagePrefix+size || proto.Unmarshal(message[messagePrefix:], &m) != nil {
+		return measuredCall{size: quota.Size{Input: meter.Estimate(int(size)), Choices: 1}}
+	}
+	var f sizeFields
+	for key, p := range m.GetParameters() {
+		if n := p.GetInt64Param(); n != 0 {
+			f.set(key, strconv.FormatInt(n, 10))
+		} else {
+			f.set(key, p.GetStringParam())
+		}
+	}
+	for i, input := range m.GetInputs() {
+		var raw []byte
+		if all := m.GetRawInputContents(); i < len(all) {
+			raw = all[i]
+		}
+		if input.GetName() != "text_input" {
+			f.set(input.GetName(), firstElement(input, raw))
+		}
+	}
+	return measuredCall{
+		size:    quota.Size{Input: meter.Estimate(int(size)), Choices: int64(max(1, f.samples)), Output: f.limit()},
+		cancels: resume.IsCancellation(&m),
+	}
+}
+
+// firstElement returns the first element of a tensor of strings or integers as text.
+func firstElement(input *inferencepb.ModelInferRequest_InferInputTensor, raw []byte) string {
+	switch c := input.GetContents(); {
+	case len(c.GetBytesContents()) > 0:
+		return string(c.GetBytesContents()[0])
+	case len(c.GetIntContents()) > 0:
+		return strconv.Itoa(int(c.GetIntContents()[0]))
+	case len(c.GetUintContents()) > 0:
+		return strconv.Itoa(int(c.GetUintContents()[0]))
+	case len(raw) < 4:
+		return ""
+	case input.GetDatatype() == "BYTES": // a raw string starts with its length
+		return string(raw[4:])
+	default:
+		return strconv.Itoa(int(int32(binary.LittleEndian.Uint32(raw))))
+	}
 }

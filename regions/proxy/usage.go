@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"errors"
+	"math"
 	"net/http"
 	"strings"
 	"time"
@@ -110,6 +111,8 @@ func (a *attempt) meterBody(p []byte) {
 	x := a.x
 	switch {
 	case a.streamed || a.status != http.StatusOK || x.req.Aside:
+	case x.duplex() && x.route.Profile.Name != "" && x.account.Progress != nil:
+		x.account.Progress(meter.Progress{Received: math.MaxInt}) // the profile cannot track a gRPC stream's requests
 	case x.req.Frontend == regions.GRPC:
 		if x.readsText() && a.read <= maxMeteredCall {
 			a.message = append(a.message, p...)

@@ -24,6 +24,7 @@ import (
 // recordingRig is a rig with a gateway in front, whose records a test can read.
 type recordingRig struct {
 	*rig
+	gateway *gateway.Gateway
 	records chan usage.Record
 }
 
@@ -45,7 +46,9 @@ func newRecordingRig(t *testing.T, name string, tune func(*proxy.Options), pods 
 		return regions.Guest{From: "here", Model: llama}, nil
 	}
 	l := listen(t)
-	gatewaytest.Serve(t, gateway.NewServer(gateway.New(o), gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler)), l)
+	g.gateway = gateway.New(o)
+	t.Cleanup(g.gateway.Close)
+	gatewaytest.Serve(t, gateway.NewServer(g.gateway, gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler)), l)
 	g.url, g.addr = "http://"+l.Addr().String(), l.Addr().String()
 	return g
 }

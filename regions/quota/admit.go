@@ -43,19 +43,26 @@ type Grant struct {
 	limits  Limits
 	at      millis // time of admission
 	slot    millis // At of the slot that counts the request
-	prompt  int64  // estimated input tokens
-	pending bool   // the request's estimate is reserved, because Use has not been called
-	urgent  bool   // the key was close to a limit
+	size    Size
+	maximum int64 // the most tokens that the request can use
+	pending bool  // the request's estimate is reserved, because Use has not been called
+	urgent  bool  // the key was close to a limit
 }
 
-// Admit checks a request against the limits of the key with the given ID, and counts the request if
+// Admit is like [Ledger.AdmitSized] for a request that generates one text and states no limit for it.
+func (l *Ledger) Admit(now time.Time, id string, limits Limits, promptBytes int) (*Grant, Decision) {
+	return l.AdmitSized(now, id, limits, Size{Input: promptEstimate(promptBytes), Choices: 1})
+}
+
+// AdmitSized checks a request against the limits of the key with the given ID, and counts the request if
 // it is within them. The grant is nil if the request is refused; otherwise the caller must call
 // [Grant.End]. A refused request is not counted.
 //
-// A request's tokens are known only when it ends. Until then an estimate is reserved for it, based
-// on promptBytes and the key's recent requests. A request is admitted if any tokens are left, so one
-// that is larger than the limit is not refused forever.
-func (l *Ledger) Admit(now time.Time, id string, limits Limits, promptBytes int) (*Grant, Decision) {
+// A request's tokens are known only when it ends, so a token limit makes two checks. Some tokens must be left
+// after those that the requests in progress are expected to use, which keeps a busy key close to its limit. And
+// if all of them use their maximum, the key must exceed the limit by no more than the limit, or than this
+// request's maximum if that is larger.
+func (l *Ledger) AdmitSized(now time.Time, id string, limits Limits, size Size) (*Grant, Decision) {
 	key := hash(id)
 	l.lock(now)
 	defer l.mu.Unlock()
@@ -63,11 +70,12 @@ func (l *Ledger) Admit(now time.Time, id string, limits Limits, promptBytes int)
 	var d Decision
 	if a := l.accounts[shardOf(key)].byKey[key]; a != nil {
 		used = l.sum(a)
-		d = l.check(now, a, limits, used)
+		d = l.check(now, a, limits, used, a.estimate.maximum(size))
 	}
 	var g *Grant
 	if d.Exceeded == "" {
-		g = &Grant{ledger: l, counter: l.counter(key, l.self), limits: limits, at: l.now, prompt: promptEstimate(promptBytes)}
+		c := l.counter(key, l.self)
+		g = &Grant{ledger: l, counter: c, limits: limits, at: l.now, size: size, maximum: c.account.estimate.maximum(size)}
 		g.begin(&used)
 	}
 	clears := time.Duration(used.clears) * time.Millisecond
@@ -92,8 +100,14 @@ func untilMidnight(now time.Time) time.Duration {
 // reached reports whether a limit is set and used up.
 func reached(limit, used int64) bool { return limit > 0 && used >= limit }
 
+// overcommitted reports whether a request with the given maximum could take a key too far beyond a limit,
+// of which up to committed tokens are taken.
+func overcommitted(limit, committed, maximum int64) bool {
+	return reached(limit, committed) && committed+maximum > 2*limit
+}
+
 // check returns the limit that a key has reached, if any, and how long the key must wait.
-func (l *Ledger) check(now time.Time, a *account, limits Limits, used usage) Decision {
+func (l *Ledger) check(now time.Time, a *account, limits Limits, used usage, maximum int64) Decision {
 	var d Decision
 	refuse := func(why Reason, wait time.Duration) {
 		if wait > d.RetryAfter {
@@ -103,7 +117,7 @@ func (l *Ledger) check(now time.Time, a *account, limits Limits, used usage) Dec
 	switch {
 	case reached(limits.TokensPerDay, used.today):
 		refuse(DailyTokens, untilMidnight(now))
-	case reached(limits.TokensPerDay, used.today+used.reserved):
+	case reached(limits.TokensPerDay, used.today+used.reserved), overcommitted(limits.TokensPerDay, used.today+used.ceiling, maximum):
 		refuse(DailyTokens, unknownWait)
 	}
 	if reached(limits.RequestsPerMinute, used.requests) {
@@ -115,6 +129,9 @@ func (l *Ledger) check(now time.Time, a *account, limits Limits, used usage) Dec
 			wait = l.timeToExpire(a, excess, func(s Slot) int64 { return s.Tokens })
 		}
 		refuse(Tokens, wait)
+	}
+	if overcommitted(limits.TokensPerMinute, used.tokens+used.ceiling, maximum) {
+		refuse(Tokens, unknownWait)
 	}
 	if reached(limits.ConcurrentStreams, used.open) {
 		refuse(Streams, unknownWait)
@@ -152,12 +169,13 @@ func (g *Grant) begin(used *usage) {
 		used.clears = max(used.clears, s.At+window-l.now)
 		g.slot = s.At
 	}
-	if limits.TokensPerMinute > 0 || limits.TokensPerDay > 0 {
+	if limits.countsTokens() {
 		g.pending = true
 		g.reserve(1)
 	}
+	committed := used.ceiling + g.maximum
 	g.urgent = reached(limits.RequestsPerMinute, 2*used.requests) || reached(limits.ConcurrentStreams, 2*(used.open+1)) ||
-		reached(limits.TokensPerMinute, 2*(used.tokens+used.reserved+g.prompt+firstOutputEstimate))
+		reached(limits.TokensPerMinute, 2*(used.tokens+committed)) || reached(limits.TokensPerDay, used.today+2*committed)
 	l.changed(c, g.urgent)
 }
 
@@ -165,33 +183,76 @@ func (g *Grant) begin(used *usage) {
 func (g *Grant) reserve(sign int64) {
 	c := g.counter
 	c.pending += sign
-	c.prompts += sign * g.prompt
-	c.reserved = c.account.estimate.total(c.pending, c.prompts)
+	c.prompts += sign * g.size.Input
+	c.ceiling += sign * g.maximum
+	c.reserved = min(c.account.estimate.total(c.pending, c.prompts), c.ceiling)
 }
 
-// Use counts tokens that the request has used. The first call replaces the request's estimate, and
-// its tokens count toward the minute in which the request was admitted. A long-lived stream may call
+// Use counts tokens that the request has used. The first call replaces the request's reservation, and its output
+// is taken to have been generated evenly since the request was admitted. A long-lived stream may call
 // Use again; those tokens count from the time of the call.
 func (g *Grant) Use(now time.Time, tokens int64) {
 	l, c := g.ledger, g.counter
-	if c == nil || tokens <= 0 || g.limits.TokensPerMinute == 0 && g.limits.TokensPerDay == 0 {
+	if c == nil || tokens <= 0 || !g.limits.countsTokens() {
 		return
 	}
 	tokens = min(tokens, MaxCount)
 	l.lock(now)
 	defer l.mu.Unlock()
-	at := l.now
+	since := l.now
 	if g.pending {
-		at, g.pending = g.slot, false
-		c.account.estimate.observe(tokens-g.prompt, l.now-g.at)
+		since, g.pending = g.slot, false
+		output, estimate := tokens-g.size.Input, &c.account.estimate
+		if estimate.observe(output, l.now-g.at); g.size.Output == 0 && g.size.Choices > 0 {
+			estimate.observeUnstated(output / g.size.Choices)
+		}
 		g.reserve(-1)
 	}
-	if c.expire(l.now); g.limits.TokensPerMinute > 0 && l.now-at < window {
-		s := c.slot(at)
-		c.raise(s, s.Requests, min(s.Tokens+tokens, MaxCount))
-		c.unsent |= s.bit()
+	l.count(c, g.limits, since, min(g.size.Input, tokens), tokens)
+	l.changed(c, g.urgent)
+}
+
+// Charge counts tokens that a key has just used outside any grant.
+func (l *Ledger) Charge(now time.Time, id string, limits Limits, tokens int64) {
+	if tokens <= 0 || !limits.countsTokens() {
+		return
 	}
-	if g.limits.TokensPerDay > 0 {
+	key := hash(id)
+	l.lock(now)
+	defer l.mu.Unlock()
+	c := l.counter(key, l.self)
+	l.count(c, limits, l.now, 0, min(tokens, MaxCount))
+	l.changed(c, false)
+}
+
+func (l Limits) countsTokens() bool { return l.TokensPerMinute > 0 || l.TokensPerDay > 0 }
+
+// outputStep is the resolution with which a request's output is spread over its duration. It bounds the slots that
+// one request changes.
+const outputStep = 5 * second
+
+// count adds tokens to one of this process's counters. Of those, input were used at the time since, and the rest
+// evenly from then until now.
+func (l *Ledger) count(c *counter, limits Limits, since millis, input, tokens int64) {
+	if c.expire(l.now); limits.TokensPerMinute > 0 {
+		usedBefore := func(t millis) int64 {
+			switch {
+			case t <= since:
+				return 0
+			case t >= l.now:
+				return tokens
+			default:
+				return input + int64(float64(tokens-input)*float64(t-since)/float64(l.now-since))
+			}
+		}
+		expired := max(0, l.now-since-window+outputStep) / outputStep
+		for at := since + expired*outputStep; at == since || at < l.now; at += outputStep {
+			s := c.slot(at)
+			c.raise(s, s.Requests, min(s.Tokens+usedBefore(at+outputStep)-usedBefore(at), MaxCount))
+			c.unsent |= s.bit()
+		}
+	}
+	if limits.TokensPerDay > 0 {
 		if c.day >= l.today {
 			tokens = min(tokens+c.dayTokens, MaxCount)
 		}
@@ -200,7 +261,6 @@ func (g *Grant) Use(now time.Time, tokens int64) {
 		}
 		l.raiseDay(c, max(l.today, c.day), tokens)
 	}
-	l.changed(c, g.urgent)
 }
 
 // End marks the request as finished. Further calls on the grant have no effect.

@@ -28,6 +28,7 @@ type counter struct {
 	day, dayTokens   int64
 	open             int64 // requests in progress
 	reserved         int64 // estimated tokens of the requests in progress
+	ceiling          int64 // the most tokens that those requests can use
 
 	// The remaining fields are used only in the source's own ledger.
 	pending, prompts int64  // requests whose tokens are not yet known, and their estimated input
@@ -97,6 +98,7 @@ type usage struct {
 	requests, tokens int64 // in the last minute
 	today            int64
 	open, reserved   int64
+	ceiling          int64
 	clears           millis // time until the last slot expires
 }
 
@@ -116,6 +118,7 @@ func (l *Ledger) sum(a *account) usage {
 		if c.source == l.self || c.peer != nil && c.peer.alive(l.now) && l.now-c.updated <= window {
 			u.open += c.open
 			u.reserved += c.reserved
+			u.ceiling += min(c.ceiling, MaxCount)
 		}
 	}
 	return u

@@ -25,7 +25,7 @@ type Limits struct {
 	RequestsPerMinute int64
 	// ConcurrentStreams limits the requests in progress, whether or not their responses are streamed.
 	ConcurrentStreams int64
-	// TokensPerMinute limits the input and output tokens of the requests admitted in any 60 seconds.
+	// TokensPerMinute limits the input and output tokens used in any 60 seconds.
 	TokensPerMinute int64
 	// TokensPerDay limits the input and output tokens used since midnight UTC.
 	TokensPerDay int64

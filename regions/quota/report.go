@@ -60,6 +60,8 @@ type Entry struct {
 	Day, DayTokens int64
 	// Open is the number of requests in progress, and Reserved the tokens that they are expected to use.
 	Open, Reserved int64
+	// Ceiling is the most tokens that those requests can use. Earlier releases do not send it.
+	Ceiling int64
 	// Slots holds the slots that the receiver may lack, oldest first.
 	Slots []Slot
 }
@@ -78,7 +80,7 @@ func (e *Entry) size() int {
 	if e.Source != 0 {
 		return size + 9
 	}
-	size += field(e.Open) + field(e.Reserved) + 3
+	size += field(e.Open) + field(e.Reserved) + field(e.Ceiling) + 3
 	for _, s := range e.Slots {
 		size += 1 + field(s.Requests) + field(s.Tokens)
 	}
@@ -163,7 +165,7 @@ func (l *Ledger) message(now time.Time) Message {
 
 // entry describes one of this process's counters, with the slots whose bits are set in slots.
 func (l *Ledger) entry(c *counter, slots uint64) Entry {
-	e := Entry{Key: c.account.key, Day: c.day, DayTokens: c.dayTokens, Open: c.open, Reserved: c.reserved}
+	e := Entry{Key: c.account.key, Day: c.day, DayTokens: c.dayTokens, Open: c.open, Reserved: c.reserved, Ceiling: min(c.ceiling, MaxCount)}
 	c.expire(l.now)
 	for _, s := range c.slots {
 		if slots&s.bit() != 0 {
@@ -247,5 +249,6 @@ func (l *Ledger) mergeEntry(c *counter, e *Entry, m *Message) {
 	// Unlike the other counts, these can go down, so an old message must not replace a newer one.
 	if m.Seq >= c.seq && c.sourceTime(l.now)-m.Clock < window {
 		c.seq, c.open, c.reserved, c.updated = m.Seq, e.Open, e.Reserved, l.now
+		c.ceiling = max(e.Ceiling, e.Reserved)
 	}
 }

@@ -39,7 +39,7 @@ const (
 	Abandoned   Outcome = "abandoned"   // the client disconnected
 	Redirected  Outcome = "redirected"  // a director sent the client to a region
 	// Open marks an interim record, which has the tokens of the inferences that have finished on a
-	// gRPC stream. The stream's final record does not repeat those tokens.
+	// gRPC stream, or those of a background response. The request's own record does not repeat them.
 	Open Outcome = "open"
 )
 

@@ -180,3 +180,29 @@ func TestLimiterSurvivesReload(t *testing.T) {
 		t.Errorf("one request every two seconds is %s", s)
 	}
 }
+
+func TestChangedRateAppliesAtOnce(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	for _, inRing := range []bool{true, false} {
+		var l *Limiter
+		// exhaust changes the key's rate and burst, and returns the wait once the key is refused.
+		exhaust := func(rate float64, burst int) time.Duration {
+			_, key, _ := Make(pepper, Key{ID: "team", Rate: rate, Burst: burst})
+			ring, err := New(pepper, []Key{key})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if l = NewLimiter(ring, l); !inRing {
+				key.ID = "corp:user"
+			}
+			for {
+				if wait, ok := l.Admit(&key, now); !ok {
+					return wait
+				}
+			}
+		}
+		if got := [...]time.Duration{exhaust(1, 60), exhaust(100, 100), exhaust(2, 2)}; got != [...]time.Duration{time.Second, time.Second / 100, time.Second / 2} {
+			t.Errorf("got the waits %v, want one interval of each rate", got)
+		}
+	}
+}

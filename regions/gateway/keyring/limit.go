@@ -1,18 +1,19 @@
 package keyring
 
 import (
+	"cmp"
 	"math"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 )
 
-// Limiter enforces per-key rate limits with one integer of state per key.
+// Limiter enforces per-key rate limits.
 type Limiter struct {
 	limits map[string]*limit
 	// others holds the state of keys that are not in the Ring, such as those made from JSON Web Tokens.
-	others *lru.Cache[string, *atomic.Int64]
+	others *lru.Cache[string, *limit]
 }
 
 // maxOthers bounds Limiter.others. The key that was used least recently is forgotten first, which gives
@@ -23,29 +24,23 @@ const maxOthers = 1 << 16
 // generic cell rate algorithm (GCRA), in Unix ns: the time at which the key has
 // its full burst available again.
 type limit struct {
-	apart, slack int64 // interval between requests and burst tolerance, in ns
-	tat          *atomic.Int64
+	mu           sync.Mutex
+	apart, slack int64 // interval between requests and burst tolerance with which tat was computed, in ns
+	tat          int64
 }
 
 // NewLimiter returns a Limiter for r. If previous is not nil, keys inherit their state from it. A
 // changed rate applies immediately.
 func NewLimiter(r *Ring, previous *Limiter) *Limiter {
-	l := &Limiter{limits: make(map[string]*limit, len(r.keys))}
-	if previous != nil {
-		l.others = previous.others
-	} else {
-		l.others, _ = lru.New[string, *atomic.Int64](maxOthers) // fails only for a size below 1
+	if previous == nil {
+		previous = new(Limiter)
+		previous.others, _ = lru.New[string, *limit](maxOthers) // fails only for a size below 1
 	}
+	l := &Limiter{limits: make(map[string]*limit, len(r.keys)), others: previous.others}
 	for id, k := range r.keys {
-		if k.Rate == 0 {
-			continue
+		if k.Rate != 0 {
+			l.limits[id] = cmp.Or(previous.limits[id], new(limit))
 		}
-		apart, slack := gcraParams(k.Rate, k.Burst)
-		x := &limit{apart: apart, slack: slack, tat: new(atomic.Int64)}
-		if previous != nil && previous.limits[id] != nil {
-			x.tat = previous.limits[id].tat
-		}
-		l.limits[id] = x
 	}
 	return l
 }
@@ -63,36 +58,36 @@ func gcraParams(rate float64, burst int) (apart, slack int64) {
 // Admit charges one request to a key. If the key is over its limit, it returns the delay until
 // the next request is allowed.
 func (l *Limiter) Admit(k *Key, now time.Time) (wait time.Duration, ok bool) {
-	x := l.limits[k.ID]
-	if x == nil && k.Rate == 0 {
+	if k.Rate == 0 {
 		return 0, true
 	}
+	x := l.limits[k.ID]
 	if x == nil {
-		x = &limit{tat: l.other(k.ID)}
-		x.apart, x.slack = gcraParams(k.Rate, k.Burst)
+		x = l.other(k.ID)
 	}
-	for {
-		tat := x.tat.Load()
-		next, early := admit(tat, now.UnixNano(), x.apart, x.slack)
-		if early > 0 {
-			return time.Duration(early), false
-		}
-		if x.tat.CompareAndSwap(tat, next) {
-			return 0, true
-		}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	apart, slack := gcraParams(k.Rate, k.Burst)
+	if debt := x.tat - now.UnixNano(); debt > 0 && (apart != x.apart || slack != x.slack) {
+		// The key owes the same number of requests at its new rate, but no more than its new burst.
+		x.tat = now.UnixNano() + int64(min(float64(debt)/float64(x.apart)*float64(apart), float64(slack+apart)))
 	}
+	var early int64
+	x.apart, x.slack = apart, slack
+	x.tat, early = admit(x.tat, now.UnixNano(), apart, slack)
+	return time.Duration(early), early == 0
 }
 
 // other returns the state of a key that is not in the Ring.
-func (l *Limiter) other(id string) *atomic.Int64 {
-	if tat, ok := l.others.Get(id); ok {
-		return tat
+func (l *Limiter) other(id string) *limit {
+	if x, ok := l.others.Get(id); ok {
+		return x
 	}
-	tat := new(atomic.Int64)
-	if earlier, ok, _ := l.others.PeekOrAdd(id, tat); ok {
+	x := new(limit)
+	if earlier, ok, _ := l.others.PeekOrAdd(id, x); ok {
 		return earlier
 	}
-	return tat
+	return x
 }
 
 // admit implements the virtual scheduling form of the generic cell rate

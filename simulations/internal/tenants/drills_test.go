@@ -53,18 +53,16 @@ var oneWay = [3][3]time.Duration{
 	{90 * time.Millisecond, 120 * time.Millisecond, 0},
 }
 
-// overload sends one key three times its limit, divided among three regions by shares. The network loses
-// 1% of messages, and all of them between regions for which cut returns true. The result is what was
-// admitted in each second, as a fraction of the limit for a minute.
-func (w *world) overload(t *testing.T, limits quota.Limits, shares [3]float64, minutes int, cut func(at time.Duration, from, to int) bool) []float64 {
-	var ledgers [3]*quota.Ledger
+// fleet returns the ledgers of three regions, which exchange their counts. The network loses the messages for which
+// lose returns true.
+func (w *world) fleet(t *testing.T, lose func(from, to int) bool) (ledgers [3]*quota.Ledger) {
 	var send func(from, to int, m *quota.Message)
 	send = func(from, to int, m *quota.Message) {
 		payload, err := wire.EncodeUsage(m)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if from == to || w.IntN(100) == 0 || cut != nil && cut(w.Now(), from, to) {
+		if from == to || lose(from, to) {
 			return
 		}
 		w.After(oneWay[from][to], func() {
@@ -79,7 +77,6 @@ func (w *world) overload(t *testing.T, limits quota.Limits, shares [3]float64, m
 			}
 		})
 	}
-	admitted := make([]float64, 60*minutes+1)
 	for i := range ledgers {
 		l := quota.New(fmt.Sprint(i), 1, w.Time())
 		ledgers[i] = l
@@ -93,10 +90,21 @@ func (w *world) overload(t *testing.T, limits quota.Limits, shares [3]float64, m
 			}
 			return true
 		})
+	}
+	return ledgers
+}
+
+// overload sends one key three times its limit, divided among three regions by shares. The network loses
+// 1% of messages, and all of them between regions for which cut returns true. The result is what was
+// admitted in each second, as a fraction of the limit for a minute.
+func (w *world) overload(t *testing.T, limits quota.Limits, shares [3]float64, minutes int, cut func(at time.Duration, from, to int) bool) []float64 {
+	admitted := make([]float64, 60*minutes+1)
+	for i, l := range w.fleet(t, func(from, to int) bool { return w.IntN(100) == 0 || cut != nil && cut(w.Now(), from, to) }) {
 		perMinute := float64(limits.RequestsPerMinute + limits.TokensPerMinute/meanTokens)
 		w.arrivals(3*shares[i]*perMinute/60, func() {
 			input, output, took := w.request()
-			g, _ := l.Admit(w.Time(), "team", limits, input*(3+w.IntN(3))) // 3 to 5 bytes per token
+			size := quota.Size{Input: int64(input * (3 + w.IntN(3)) / 4), Choices: 1, Output: 1024} // 3 to 5 bytes per token
+			g, _ := l.AdmitSized(w.Time(), "team", limits, size)
 			if g == nil {
 				return
 			}
@@ -132,7 +140,7 @@ var (
 	kinds = map[string]quota.Limits{"requests": {RequestsPerMinute: 600}, "tokens": {TokensPerMinute: 600 * meanTokens}}
 )
 
-var seeds = flag.Uint64("seeds", 1, "number of runs of each case in TestThreeTimesTheLimit")
+var seeds = flag.Uint64("seeds", 1, "number of runs of each case, or of 20 in TestTokenBound")
 
 // TestThreeTimesTheLimit checks every 60-second period of a three-minute run, starting with idle agents.
 //

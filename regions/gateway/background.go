@@ -1,0 +1,205 @@
+package gateway
+
+import (
+	"context"
+	"net/http"
+	"regexp"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/peek"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// A request to the Responses API with "background" returns before the model has run. The gateway polls the pod
+// for the result, so that its tokens are counted once, whether the client fetches it never or often. Until then
+// the request counts as in progress.
+
+const (
+	// The time between polls is a tenth of the response's age, within these bounds.
+	minPollGap, maxPollGap = 200 * time.Millisecond, 5 * time.Second
+	// maxPollFailure is how long polls may fail before the response is taken to be lost.
+	maxPollFailure = time.Minute
+	// maxBackgroundAge is how long a response may stay unfinished.
+	maxBackgroundAge = 6 * time.Hour
+	// maxBackground bounds the unfinished background responses of one key at one gateway.
+	maxBackground = 4096
+)
+
+// backgroundSet counts the background responses that a gateway follows.
+type backgroundSet struct {
+	mu      sync.Mutex
+	byKey   map[string]int
+	ctx     context.Context //nolint:containedctx // ends at Close
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+func newBackgroundSet() *backgroundSet {
+	ctx, cancel := context.WithCancel(context.Background())
+	return &backgroundSet{byKey: map[string]int{}, ctx: ctx, cancel: cancel}
+}
+
+// add changes the count of a key by n, and reports false instead if that would exceed maxBackground.
+func (b *backgroundSet) add(key string, n int) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.byKey[key]+n > maxBackground {
+		return false
+	}
+	if b.byKey[key] += n; b.byKey[key] == 0 {
+		delete(b.byKey, key)
+	}
+	return true
+}
+
+// start calls follow in a new goroutine or, after Close, in this one.
+func (b *backgroundSet) start(follow func()) {
+	b.mu.Lock()
+	open := b.ctx.Err() == nil
+	if open {
+		b.running.Go(follow)
+	}
+	b.mu.Unlock()
+	if !open {
+		follow()
+	}
+}
+
+// Close stops following the responses that still run in the background, and records estimates for them. Call it
+// when the server has stopped.
+func (g *Gateway) Close() {
+	g.background.mu.Lock()
+	g.background.cancel()
+	g.background.mu.Unlock()
+	g.background.running.Wait()
+}
+
+// backgroundWriter keeps the start of the response to a background request, which has the response's ID.
+type backgroundWriter struct {
+	http.ResponseWriter
+	head []byte
+}
+
+func (w *backgroundWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w *backgroundWriter) Write(p []byte) (int, error) {
+	const maxHead = 4 << 10
+	w.head = append(w.head, p[:min(len(p), maxHead-len(w.head))]...)
+	return w.ResponseWriter.Write(p)
+}
+
+var firstID = regexp.MustCompile(`"id"\s*:\s*"([\w.:=-]{1,255})"`)
+
+// expectBackground prepares to follow a request's response if that will run in the background.
+func (g *Gateway) expectBackground(v *requestState) error {
+	if !v.size.background || v.route.name != routeResponses {
+		return nil
+	}
+	if !g.background.add(keyLabel(v.key), 1) {
+		return &refusal{status: http.StatusTooManyRequests, retry: 1, text: "this API key has too many unfinished background responses"}
+	}
+	v.background = &backgroundWriter{ResponseWriter: v.ResponseWriter}
+	v.ResponseWriter = v.background
+	return nil
+}
+
+// detach prepares to count the tokens of a background request later, unless the engine has reported them already.
+// It returns the function that does so, or nil.
+func (g *Gateway) detach(v *requestState) func() {
+	id := firstID.FindSubmatch(v.background.head)
+	if id == nil || v.status != http.StatusOK || v.rec.Total() > 0 && !v.rec.Estimated {
+		g.background.add(keyLabel(v.key), -1)
+		return nil
+	}
+	d, engineID, estimate := g.policy.Load(), string(id[1]), v.rec.Tokens
+	if opened, _, ok := d.responses.Open(d.owner(v), engineID); ok {
+		engineID = opened
+	}
+	v.rec.Tokens = usage.Tokens{}
+	return func() {
+		tokens, ok := g.follow(v, engineID)
+		if !ok {
+			tokens = estimate
+			g.metrics.unsettled.Inc()
+			g.log.Warn("the token counts of a background response are unknown, so it is billed by an estimate that may lack its output", "request_id", v.id)
+		}
+		g.recordProgress(v, meter.Progress{Tokens: meter.WithInput(tokens, v.rec.PromptBytes)})
+		g.endGrant(v)
+		g.background.add(keyLabel(v.key), -1)
+	}
+}
+
+// follow polls a background response until it has finished, and returns its tokens. ok is false if they are unknown.
+func (g *Gateway) follow(v *requestState, id string) (_ usage.Tokens, ok bool) {
+	began := time.Now()
+	for seen := began; time.Since(seen) < maxPollFailure && time.Since(began) < maxBackgroundAge; {
+		select {
+		case <-time.After(min(max(time.Since(began)/10, minPollGap), maxPollGap)):
+		case <-g.background.ctx.Done():
+			return usage.Tokens{}, false
+		}
+		switch p := g.poll(v, id); {
+		case p.status == http.StatusNotFound:
+			return usage.Tokens{}, false
+		case p.status != http.StatusOK || !p.object.Enough():
+		case p.state == "queued" || p.state == "in_progress":
+			seen = time.Now()
+		default:
+			tokens := p.meter.Tokens()
+			return tokens, tokens.Output > 0
+		}
+	}
+	return usage.Tokens{}, false
+}
+
+// poll fetches a stored response as its client would.
+func (g *Gateway) poll(v *requestState, id string) *polled {
+	ctx, cancel := context.WithTimeout(g.background.ctx, maxPollFailure)
+	defer cancel()
+	p := &polled{header: http.Header{}}
+	p.object.Scalar = func(key, value string) {
+		if key == "status" && !p.object.InParameters() {
+			p.state = value
+		}
+	}
+	path := "/v1/responses/" + id
+	r, err := http.NewRequestWithContext(meter.NewContext(ctx, &meter.Account{Record: usage.Record{ID: v.id}}), http.MethodGet, path, http.NoBody)
+	if err != nil {
+		return p
+	}
+	r.RequestURI = path
+	g.opts.Forward.Forward(p, r, regions.Request{
+		Model: v.route.model, Client: v.client, URI: path, Frontend: regions.OpenAI, Aside: true,
+		State: regions.State{Kind: regions.StateResponse, ID: id}, Key: keyLabel(v.key), Only: v.key.Bound(),
+	})
+	return p
+}
+
+// polled is a ResponseWriter that reads the state and the token counts of a stored response.
+type polled struct {
+	header http.Header
+	status int
+	state  string
+	object peek.Object
+	meter  meter.Meter
+}
+
+func (p *polled) Header() http.Header { return p.header }
+
+func (p *polled) Flush() {}
+
+func (p *polled) WriteHeader(status int) {
+	if p.status < http.StatusOK {
+		p.status = status
+	}
+}
+
+func (p *polled) Write(b []byte) (int, error) {
+	p.WriteHeader(http.StatusOK)
+	p.meter.Body(b)
+	_, _ = p.object.Write(b) // an invalid object is never complete
+	return len(b), nil
+}

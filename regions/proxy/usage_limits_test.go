@@ -1,0 +1,135 @@
+package proxy_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// requireKey makes the rig accept only the given key, and returns its token.
+func (g *recordingRig) requireKey(t *testing.T, key keyring.Key) string {
+	t.Helper()
+	key.ID = "team"
+	pepper := []byte(strings.Repeat("p", keyring.HashSize))
+	token, key, err := keyring.Make(pepper, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ring, err := keyring.New(pepper, []keyring.Key{key})
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.gateway.SetPolicy(gateway.Policy{Keys: ring})
+	return token
+}
+
+// TestEachRequestOnAGRPCStreamIsLimited sends six requests of 20 output tokens at once.
+func TestEachRequestOnAGRPCStreamIsLimited(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		key    keyring.Key
+		buffer int64
+		served int
+		reason string
+	}{
+		{name: "requests", key: keyring.Key{Limits: quota.Limits{RequestsPerMinute: 2}}, served: 2, reason: "limit-requests"},
+		{name: "unparsed requests", key: keyring.Key{Limits: quota.Limits{RequestsPerMinute: 2}}, buffer: 8, served: 2, reason: "limit-requests"},
+		{name: "rate", key: keyring.Key{Rate: .001, Burst: 3}, served: 3, reason: "too-many-requests"},
+		{name: "tokens", key: keyring.Key{Limits: quota.Limits{TokensPerMinute: 40}}, served: 2, reason: "limit-tokens"},
+		{name: "requests wait for their turn", key: keyring.Key{Limits: quota.Limits{ConcurrentStreams: 1}}, served: 6},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			_, addrs := callPods(t, 1)
+			g := newRecordingRig(t, "", func(o *proxy.Options) {
+				if withResume(t)(o); c.buffer > 0 {
+					o.Limits.Buffer = c.buffer
+				}
+			}, addrs...)
+			stream, err := g.grpcClient(t).ModelStreamInfer(metadata.AppendToOutgoingContext(t.Context(), "x-api-key", g.requireKey(t, c.key)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for n := range 6 {
+				_ = stream.Send(generateRequest(fmt.Sprint(n), "one two", 20)) // Recv reports any error
+			}
+			_ = stream.CloseSend()
+			served := map[string]bool{}
+			for err == nil {
+				m, end := stream.Recv()
+				if err = end; err == nil {
+					served[m.GetInferResponse().GetId()] = true
+				}
+			}
+			if refused := status.Code(err) == codes.ResourceExhausted; len(served) != c.served || refused != (c.reason != "") {
+				t.Errorf("%d requests were served before %v, want %d", len(served), err, c.served)
+			}
+			last := g.next()
+			output := last.Output
+			for last.Outcome == usage.Open {
+				last = g.next()
+				output += last.Output
+			}
+			if output != int64(20*c.served) || last.Reason != c.reason {
+				t.Errorf("%d output tokens were billed, and the reason is %q", output, last.Reason)
+			}
+		})
+	}
+}
+
+func TestBackgroundResponseIsBilledOnce(t *testing.T) {
+	var state atomic.Value
+	g := newRecordingRig(t, engine.VLLM, nil, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		switch now := state.Load(); {
+		case r.Method == http.MethodPost, now == "queued":
+			_, _ = io.WriteString(w, `{"id":"resp_1","status":"queued","usage":null}`)
+		case now == "lost" || r.URL.Path != "/v1/responses/resp_1":
+			http.NotFound(w, r)
+		default:
+			_, _ = io.WriteString(w, `{"id":"resp_1","status":"completed","usage":{"input_tokens":10,"output_tokens":4000}}`)
+		}
+	}))
+	token := g.requireKey(t, keyring.Key{Limits: quota.Limits{ConcurrentStreams: 1, TokensPerMinute: 4010}})
+	start := func(outcome usage.Outcome) usage.Record {
+		t.Helper()
+		_, _, _ = g.post("/v1/responses", `{"model":"llama","input":"0123456789","max_output_tokens":4000,"background":true}`, "X-Api-Key", token)
+		return g.want(outcome, usage.Tokens{})
+	}
+	state.Store("queued")
+	first := start(usage.Served)
+	if r := start(usage.Refused); r.Reason != "limit-streams" {
+		t.Errorf("a second request was refused for %q", r.Reason)
+	}
+	state.Store("completed")
+	if r := g.want(usage.Open, exact(10, 0, 4000)); r.ID != first.ID || r.Key != "team" {
+		t.Errorf("got the record %+v after %+v", r, first)
+	}
+	if r := start(usage.Refused); r.Reason != "limit-tokens" {
+		t.Errorf("a later request was refused for %q", r.Reason)
+	}
+
+	token = g.requireKey(t, keyring.Key{})
+	state.Store("queued")
+	start(usage.Served)
+	state.Store("lost")
+	g.want(usage.Open, estimated(3, 0))
+
+	state.Store("queued")
+	start(usage.Served)
+	g.gateway.Close()
+	g.want(usage.Open, estimated(3, 0))
+}
