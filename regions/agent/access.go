@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -16,9 +17,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
-// access is the part of the access policy that the agent reports in its status.
+// access is the configured access policy. It is immutable.
 type access struct {
-	routes []modelroute.Route
+	policy gateway.Policy
 	digest uint64 // of the API keys and issuers; never 0
 }
 
@@ -46,10 +47,29 @@ func (o *Options) checkAccess() error {
 // applyAccess starts using the issuers of o, and returns the policy for the gateway.
 func (a *Agent) applyAccess(o *Options) gateway.Policy {
 	a.tokens.Set(o.Issuers, o.IssuerCache)
-	a.access.Store(&access{routes: o.Routes, digest: o.accessDigest()})
 	p := o.policy()
 	p.Tokens, p.Origins, p.Routes, p.ShareResponses = a.tokens, o.Origins, o.Routes, o.ShareResponses
+	a.access.Store(&access{policy: p, digest: o.accessDigest()})
 	return p
+}
+
+// routes returns the configured routes, and one for each synonym that none of them claims.
+func (x *access) routes(synonyms map[regions.ModelName]regions.ModelName) []modelroute.Route {
+	routes := slices.Clone(x.policy.Routes)
+	for _, name := range slices.Sorted(maps.Keys(synonyms)) {
+		if !slices.ContainsFunc(x.policy.Routes, func(r modelroute.Route) bool { return r.Name == name }) {
+			routes = append(routes, modelroute.Route{Name: name, Targets: []modelroute.Target{{Model: synonyms[name], Weight: 1}}, Synonym: true})
+		}
+	}
+	return routes
+}
+
+// setPolicyLocked gives the gateway the current access policy and synonyms.
+func (a *Agent) setPolicyLocked() {
+	x := a.access.Load()
+	p := x.policy
+	p.Routes = x.routes(a.catalog.Load().Synonyms)
+	a.gateway.SetPolicy(p)
 }
 
 // accessDigest hashes the settings that decide who may send requests. It leaves out where an issuer's

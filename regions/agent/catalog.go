@@ -45,6 +45,9 @@ func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *cat
 		// Keep the previous models, so that a region that has lost all pods still spills requests.
 		maps.Copy(c.settings, last.settings)
 	}
+	if len(c.Pods) == 0 {
+		c.Synonyms = last.Synonyms
+	}
 	for _, m := range configured {
 		if _, adapter := c.Adapters[m.Name]; !adapter {
 			c.settings[m.Name] = m
@@ -90,6 +93,9 @@ func (a *Agent) applyLocked(configured []Model) {
 	}
 	slices.Sort(c.names)
 	a.catalog.Store(c)
+	if !maps.Equal(c.Synonyms, last.Synonyms) {
+		a.setPolicyLocked()
+	}
 	a.reapplyPeersLocked()
 	a.signals.SetPods(c.Pods)
 	a.proxy.Keep(c.Pods)

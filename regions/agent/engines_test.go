@@ -16,6 +16,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -49,6 +50,16 @@ func onePort(t *testing.T, name, models string) *httptest.Server {
 // startWithEngines starts an agent that discovers the servers' models, and waits until it knows their slots.
 func startWithEngines(t *testing.T, o *Options, servers ...*httptest.Server) *site {
 	t.Helper()
+	s := startOnServers(t, o, servers...)
+	regionstest.Eventually(t, testTimeout, func() bool {
+		m := s.pool.Models(time.Now(), nil)
+		return len(m) == 1 && m[0].Slots == regions.Slots(3*len(servers))
+	}, "the pods report their slots")
+	return s
+}
+
+func startOnServers(t *testing.T, o *Options, servers ...*httptest.Server) *site {
+	t.Helper()
 	o.Sources, o.Linger = nil, 0
 	for _, server := range servers {
 		if server.URL == "" {
@@ -71,10 +82,6 @@ func startWithEngines(t *testing.T, o *Options, servers ...*httptest.Server) *si
 			t.Error(err)
 		}
 	})
-	regionstest.Eventually(t, testTimeout, func() bool {
-		m := a.pool.Models(time.Now(), nil)
-		return len(m) == 1 && m[0].Slots == regions.Slots(3*len(servers))
-	}, "the pods report their slots")
 	return s
 }
 
@@ -182,6 +189,63 @@ func TestCanaryTimeoutOnAFullPod(t *testing.T) {
 	for id, want := range map[regions.PodID]regions.Sight{"full": 0, "idle": regions.SawTimeout} {
 		if got := c.Probe(t.Context(), regions.Pod{ID: id}, "m").Sight; got != want {
 			t.Errorf("%s pod: saw %v, want %v", id, got, want)
+		}
+	}
+}
+
+// TestSynonyms checks which name the engine receives, and that a key reaches only the models that it lists.
+func TestSynonyms(t *testing.T) {
+	t.Parallel()
+	const (
+		ollama = `{"id":"m:latest","object":"model","created":1798301883,"owned_by":"library"}`
+		sglang = `{"id":"m","owned_by":"sglang"},{"id":"sql","owned_by":"sglang","parent":"m"}`
+	)
+	// Each row is the name that a key lists, the name that it sends, and the name that runs, if any.
+	for models, rows := range map[string][][3]regions.ModelName{
+		ollama: {{"m", "m", "m:latest"}, {"m", "m:latest", "m:latest"}, {"m:latest", "m", "m:latest"}, {"m:8b", "m", ""}},
+		sglang: {
+			{"sql", "sql", "m:sql"}, {"sql", "m:sql", "m:sql"}, {"m:sql", "sql", "m:sql"}, {"m", "m", "m"},
+			{"m", "m:sql", ""}, {"m", "sql", ""}, {"sql", "m", ""}, {"m:sql", "m", ""},
+		},
+	} {
+		pod := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch body, _ := io.ReadAll(r.Body); r.URL.Path {
+			case "/v1/completions":
+				_, _ = w.Write(body)
+			case "/v1/models":
+				_, _ = fmt.Fprintf(w, `{"data":[%s]}`, models)
+			default:
+				http.NotFound(w, r)
+			}
+		}))
+		t.Cleanup(pod.Close)
+		pepper := make([]byte, keyring.HashSize)
+		var keys []keyring.Key
+		for i, row := range rows {
+			keys = append(keys, keyring.Key{ID: fmt.Sprint("k", i), Hash: keyring.Hash(pepper, "secret"), Models: row[:1]})
+		}
+		o := standaloneOptions()
+		var err error
+		if o.Keys, err = keyring.New(pepper, keys); err != nil {
+			t.Fatal(err)
+		}
+		s := startOnServers(t, &o, pod)
+		regionstest.Eventually(t, testTimeout, s.ready, "the pod is ready")
+		for _, reload := range []bool{false, true} {
+			if reload {
+				if err := s.Reload(o); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for i, row := range rows {
+				res, got, err := s.do(http.MethodPost, s.url("/v1/completions"), `{"model":"`+string(row[1])+`","prompt":"hi"}`, "Authorization", "Bearer "+tokenOf(keys[i].ID))
+				if err != nil {
+					t.Fatal(err)
+				}
+				if ran := strings.Contains(got, `"model":"`+string(row[2])+`"`); row[2] == "" && res.StatusCode != http.StatusForbidden || row[2] != "" && !ran {
+					t.Errorf("a key for %s sent %s: got %d %s, want %q to run", row[0], row[1], res.StatusCode, got, row[2])
+				}
+			}
 		}
 	}
 }

@@ -38,13 +38,11 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	g.Go(func() error { return a.runner.Run(parts) })
 	g.Go(func() error { return a.checkSuspicions(parts) })
-	g.Go(func() error { return a.signals.Run(parts) })
 	g.Go(func() error { return a.publish(parts) })
 	g.Go(func() error { return a.watchdog.Run(parts, a.log) })
 	g.Go(func() error { return a.guard.Run(parts) })
 	g.Go(func() error { return a.counts.Run(parts) })
 	g.Go(func() error { return a.tokens.Run(parts) })
-	g.Go(func() error { return a.inventory.Run(parts) })
 	g.Go(func() error { return a.followInventory(parts) })
 	g.Go(func() error { return a.discover(parts) })
 	g.Go(func() error { return a.records.run(parts) })

@@ -85,6 +85,8 @@ type Options struct {
 	Routes []modelroute.Route
 	// Balance is the default balancing algorithm, one of [balance.Names].
 	Balance string
+	// Probe configures the health checks of pods.
+	Probe Probe
 	// Canary configures synthetic inference probes, which find pods that report
 	// ready but do not generate.
 	Canary Canary
@@ -138,6 +140,15 @@ type Model struct {
 	// weights if the model's version and configuration are equal. That backend does not report its
 	// weights, and a stream may resume only on a pod with the same ones.
 	TrustVersion bool
+}
+
+// Probe configures the health checks of pods. Zero stands for a field's default.
+type Probe struct {
+	// Interval is the time from one round of checks to the next.
+	Interval time.Duration
+	// Timeout is how long a pod has to accept a connection, or to report a model ready on its KServe port. Its other
+	// ports have 2 s to respond, or Timeout if that is longer.
+	Timeout time.Duration
 }
 
 // Upstream holds the credential and TLS settings for requests and probes to pods.
@@ -204,6 +215,9 @@ func (o *Options) complete() error {
 	errs = append(errs, checkEndpoints(o.Endpoints))
 	if len(o.Sources) == 0 {
 		errs = append(errs, errors.New("at least one discovery source is required"))
+	}
+	if o.Probe.Interval < 0 || o.Probe.Timeout < 0 {
+		errs = append(errs, errors.New("the interval and timeout of health checks must not be negative"))
 	}
 	errs = append(errs, o.Admin.Check(), o.checkAccess())
 	for _, path := range o.ExtraPaths {

@@ -46,7 +46,7 @@ func (a *Agent) Reload(o Options) error {
 	}
 	a.inventory.SetAccess(inventory.Access(o.Upstream))
 	a.reloadModels(&o)
-	a.gateway.SetPolicy(a.applyAccess(&o))
+	a.reloadAccess(&o)
 	a.configuredEndpoints.Store(&o.Endpoints)
 	a.extraPaths.Store(&o.ExtraPaths)
 	a.queueWaits.Store(&o.Admit.Waits)
@@ -56,6 +56,14 @@ func (a *Agent) Reload(o Options) error {
 	a.admin.Set(o.Admin)
 	a.shutdown.Store(&shutdownTimeouts{o.Linger, o.Grace})
 	return nil
+}
+
+// reloadAccess applies new keys, issuers, origins and routes.
+func (a *Agent) reloadAccess(o *Options) {
+	a.applyAccess(o)
+	a.podsMu.Lock()
+	defer a.podsMu.Unlock()
+	a.setPolicyLocked()
 }
 
 // reloadModels applies new models and sources.
@@ -98,6 +106,7 @@ func (a *Agent) checkReloadable(o *Options) error {
 		"which pod ports use TLS":         (o.Upstream.TLS == nil) != (a.opts.Upstream.TLS == nil) || !slices.Equal(o.Upstream.TLSPorts, a.opts.Upstream.TLSPorts),
 		"the state file":                  o.StateFile != a.opts.StateFile,
 		"usage and tracing settings":      o.Usage != a.opts.Usage || o.Tracing != a.opts.Tracing,
+		"health checks":                   o.Probe != a.opts.Probe,
 		"canaries":                        o.Canary != a.opts.Canary,
 		"slot learning":                   o.FixedSlots != a.opts.FixedSlots,
 	} {

@@ -203,6 +203,7 @@ func TestReloadChangesNothing(t *testing.T) {
 		"can change queue limits":                    func(o *Options) { o.Admit.Bound++ },
 		"can change canaries":                        func(o *Options) { o.Canary.Every++ },
 		"can change slot learning":                   func(o *Options) { o.FixedSlots = true },
+		"can change health checks":                   func(o *Options) { o.Probe.Interval++ },
 		"can change the member name":                 func(o *Options) { o.Gossip.Name = "eu-west/agent-2" },
 		"can change the gossip addresses":            func(o *Options) { o.Gossip.Bind = netip.MustParseAddrPort("127.0.0.1:1") },
 		"can change gossip encryption":               func(o *Options) { o.Gossip.Keys = nil },
@@ -232,7 +233,7 @@ func TestReloadChangesNothing(t *testing.T) {
 func TestReloadKnowsEveryOption(t *testing.T) {
 	known := map[string]bool{}
 	for _, name := range strings.Fields(`TrustedProxies Keys Issuers IssuerCache ShareResponses Origins Routes Limits Connections TLS Admin Linger Grace
-		Region Location Endpoints Listen Models Head Admit Gossip Canary FixedSlots SourcesKey Upstream ExtraPaths Standalone
+		Region Location Endpoints Listen Models Head Admit Gossip Probe Canary FixedSlots SourcesKey Upstream ExtraPaths Standalone
 		Balance Sources SpillTLS ListenStream Dial Countries Now Logger Registry Version StateFile Tracing Usage`) {
 		known[name] = true
 	}

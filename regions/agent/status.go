@@ -22,7 +22,7 @@ func (a *Agent) status(models []regions.ModelStatus) regions.Status {
 		}
 	}
 	access := a.access.Load()
-	models = withRoutes(access.routes, models)
+	models = withRoutes(access.routes(current.Synonyms), models)
 	return regions.Status{
 		Region: a.opts.Region, Location: a.opts.Location, Endpoints: a.currentEndpoints(), Models: models,
 		Draining: a.drainedBy().Draining, Stopping: a.stopped.Load() != 0,

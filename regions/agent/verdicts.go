@@ -98,7 +98,7 @@ func (a *Agent) podChecked(pod regions.PodID, model regions.ModelName, checks ve
 		a.signals.Changed(pod, model, regions.PodGone)
 	}
 	a.verdicts.follow(now, regions.Seat{Pod: pod, Model: model})
-	if checks.Takes() {
+	if checks.Pass() {
 		a.signals.Changed(pod, model, regions.PodReady)
 	}
 	if checks.Finding != verdict.Unanswered {

@@ -94,28 +94,15 @@ func newSelector(name string) balance.Selector {
 	return chosen
 }
 
-// assembleProbes creates the components that query pods: engine detection,
-// readiness probes, canaries and metrics scraping.
+// assembleProbes creates the components that query pods. The runner has the only schedule: each of its rounds checks
+// a pod's health, and is followed by the inspection and the scrape that are due.
 func (a *Agent) assembleProbes() {
 	o := &a.opts
 	dial := o.Dial
 	if dial == nil {
 		dial = link.Dialer().DialContext
 	}
-	a.inventory = inventory.New(dial, inventory.Access(o.Upstream), a.log)
-
-	probes := probe.DefaultOptions()
-	probes.Policy.Canary = o.Canary.Every
-	a.canary = &canary{generate: a.inventory.Canary, full: a.full, text: cmp.Or(o.Canary.Text, defaultCanaryText), log: a.log}
-	probes.Canary = a.canary
-	probes.Registry = o.Registry
-	probes.OnChecks = a.podChecked
-	probes.OnSuspect = a.pool.SetSuspect
-	probes.Ports = prober(a.inventory.ProbePorts)
-	if o.Standalone {
-		probes.Timeout = probes.PortsTimeout // a standalone agent's pods may be far away
-	}
-	a.runner = probe.NewRunner(probes, prober(a.inventory.Probe))
+	a.inventory = inventory.New(dial, inventory.Access(o.Upstream), o.probeTimeouts(), a.log)
 
 	scrapes := signals.DefaultOptions()
 	scrapes.Learn = !o.FixedSlots
@@ -129,6 +116,27 @@ func (a *Agent) assembleProbes() {
 	scrapes.ReportedSlots = func(pod regions.PodID) int { return a.inventory.Server(pod).Slots }
 	scrapes.Pause = a.scrapePause
 	a.signals = signals.New(scrapes, podReader{a.inventory, a.catalog.Load})
+
+	probes := probe.DefaultOptions()
+	probes.Policy.Every = cmp.Or(o.Probe.Interval, probes.Policy.Every)
+	probes.Round = a.inventory.Check
+	probes.After = append(probes.After, a.inventory.Inspect, a.signals.Refresh)
+	probes.Policy.Canary = o.Canary.Every
+	a.canary = &canary{generate: a.inventory.Canary, full: a.full, text: cmp.Or(o.Canary.Text, defaultCanaryText), log: a.log}
+	probes.Canary = a.canary
+	probes.Registry = o.Registry
+	probes.OnChecks = a.podChecked
+	probes.OnSuspect = a.pool.SetSuspect
+	a.runner = probe.NewRunner(probes, nil)
+}
+
+// probeTimeouts returns the timeouts of health checks.
+func (o *Options) probeTimeouts() inventory.Timeouts {
+	defaults := probe.DefaultOptions()
+	if o.Standalone {
+		defaults.Timeout = defaults.PortsTimeout // a standalone agent's pods may be far away
+	}
+	return inventory.Timeouts{Reach: cmp.Or(o.Probe.Timeout, defaults.Timeout), Answer: max(o.Probe.Timeout, defaults.PortsTimeout)}
 }
 
 // assembleGateway creates the request path: connection guard, gateway, proxy
@@ -284,12 +292,4 @@ func (r podReader) Fingerprint(ctx context.Context, at netip.AddrPort, name regi
 		}
 	}
 	return r.Inventory.Fingerprint(ctx, at, name)
-}
-
-// prober adapts a function to probe.Prober.
-type prober func(context.Context, regions.Pod, regions.ModelName) regions.Sight
-
-// Probe implements probe.Prober.
-func (p prober) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
-	return regions.Observation{Sight: p(ctx, pod, model)}
 }

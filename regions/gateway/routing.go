@@ -48,7 +48,7 @@ func (d *accessPolicy) mayUse(v *requestState) bool {
 		// The client may have named a route that its key lists instead of this model.
 		return d.routes.Reaches(v.key.Allows, v.route.model)
 	default:
-		return v.key.Allows(v.route.model)
+		return d.routes.Lists(v.key.Allows, v.route.model)
 	}
 }
 

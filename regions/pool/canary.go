@@ -102,7 +102,7 @@ func (p *Pool) judgePodLocked(now time.Time, s *backend, sight regions.Sight) {
 	case sight == regions.SawReady:
 		s.model.health.canaryValid = true
 		s.recordStart(now)
-	case !s.probed.Takes():
+	case !s.responsive():
 	case sight == regions.SawTimeout, s.inFlight > 0 && s.overdue() && !s.explainsSilence(now):
 		p.markStalled(s)
 	case s.inFlight == 0:

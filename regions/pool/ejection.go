@@ -174,7 +174,7 @@ func (m *model) canSpare(now time.Time, slow *backend) bool {
 // many of those are ejected.
 func (m *model) countEjected() (taking, ejected int) {
 	for _, s := range m.backends {
-		if !s.listed || s.terminating || !s.probed.Takes() {
+		if !s.listed || s.terminating || !s.responsive() {
 			continue
 		}
 		taking++
@@ -192,7 +192,7 @@ func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
 	for outlier.Excessive(m.countEjected()) {
 		var first *backend
 		for _, s := range m.backends {
-			if s.state() == regions.PodEjected && s.probed.Takes() && (first == nil || s.outlier.Until().Before(first.outlier.Until())) {
+			if s.state() == regions.PodEjected && s.responsive() && (first == nil || s.outlier.Until().Before(first.outlier.Until())) {
 				first = s
 			}
 		}

@@ -57,7 +57,7 @@ type failures struct {
 // repeats records that the pod failed a request that began at the given time, and reports whether it had failed
 // an earlier one by then. A crash fails many requests at once, but is no pattern.
 func (s *backend) repeats(now, began time.Time) bool {
-	if !s.probed.Takes() {
+	if !s.responsive() {
 		return false
 	}
 	if s.failures.of != s.incarnation || now.Sub(s.failures.last) > patternWithin {
@@ -99,7 +99,7 @@ func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 func (m *model) mostPodsBlamed(now time.Time) bool {
 	blamed, taking := 0, 0
 	for _, s := range m.backends {
-		if s.listed && s.probed.Takes() {
+		if s.listed && s.responsive() {
 			taking++
 			if now.Sub(s.blamed) < evidenceFor {
 				blamed++

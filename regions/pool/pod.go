@@ -139,7 +139,7 @@ func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 
 // trusted reports whether the pod is not suspect. Suspect pods get requests
 // only when no other pod has a free slot.
-func (s *backend) trusted() bool { return !s.suspect && s.pendingRetries == 0 && s.probed.Takes() }
+func (s *backend) trusted() bool { return !s.suspect && s.pendingRetries == 0 && s.probed.Pass() }
 
 // claim counts a request that takes a slot.
 func (s *backend) claim(now time.Time, o *Options) {

@@ -94,7 +94,7 @@ func (s *backend) watchProgress(now time.Time, passed time.Duration) {
 	s.sampleOutput(now)
 	st := &s.stall
 	switch {
-	case st.fresh, !s.probed.Takes():
+	case st.fresh, !s.responsive():
 		st.silent, st.stalled, st.lastOutput, st.fresh = 0, false, now, false
 	case s.inFlight > 0:
 		st.silent += passed

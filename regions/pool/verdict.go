@@ -9,15 +9,27 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
-// judge gathers the evidence on the backend and returns its verdict. noRoom only tells full from serving.
-func (s *backend) judge(noRoom bool) verdict.Verdict {
-	return verdict.Of(&verdict.Evidence{
+// evidence gathers what is known about the backend, except for its load.
+func (s *backend) evidence() verdict.Evidence {
+	return verdict.Evidence{
 		Removed: !s.listed, Terminating: s.terminating,
 		Finding: s.probed.Finding, Delivering: s.delivering,
 		Requests: s.outlier.Pod(), Ejection: s.why,
 		Stalled: s.stall.stalled, AllStalled: s.stall.stalled && s.model.health.stalledPods >= s.model.health.takingPods,
-		NoRoom: noRoom,
-	})
+	}
+}
+
+// judge returns the backend's verdict. noRoom only tells full from serving.
+func (s *backend) judge(noRoom bool) verdict.Verdict {
+	e := s.evidence()
+	e.NoRoom = noRoom
+	return verdict.Of(&e)
+}
+
+// responsive reports whether the pod passes its health checks or is only too busy for them.
+func (s *backend) responsive() bool {
+	e := s.evidence()
+	return e.Responsive()
 }
 
 // state returns the backend's state according to its verdict.
@@ -106,15 +118,15 @@ func (s *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (rest
 	if c.Down() {
 		s.wentDown = now
 	}
-	if c.Finding == verdict.Unanswered || c.Takes() && survived {
+	if c.Finding == verdict.Unanswered || c.Pass() && survived {
 		return false
 	}
-	if restarted = wasUp && (wasUnanswered || !c.Takes()); restarted {
+	if restarted = wasUp && (wasUnanswered || !c.Pass()); restarted {
 		s.incarnation = new(incarnation)
 		s.outages++
 		s.step(now, outlier.Down, o)
 	}
-	if c.Takes() {
+	if c.Pass() {
 		s.admit(now, c.Recovered, o)
 	}
 	return restarted

@@ -65,18 +65,16 @@ func (a *attempt) askUsage() {
 
 // askEngine fills in how the named engine is asked for token counts.
 func askEngine(r *answer.UsageRequest, name string) {
-	switch name {
-	case engine.LlamaCPP: // it always reports counts in "timings", which the option would move to another chunk
+	switch engine.Named(name).Usage {
+	case engine.UsageInTimings: // the option would move them to another chunk
 		r.Shape.Running = meter.RunningTimings
-	case engine.VLLM, engine.SGLang:
+	case engine.UsageContinuous:
 		r.Option, r.Shape.Running = true, meter.RunningUsage
-	case engine.TRTLLM:
+	case engine.UsageInAll:
 		r.Option, r.AllByDefault = true, true
-	case "", engine.Generic:
-		// The known engines send "usage": null either always or never. Others are assumed to follow
-		// OpenAI, which sends it only with the option.
+	case engine.UsageLikeOpenAI:
 		r.Option, r.AddsNull = true, true
-	default:
+	case engine.UsageOnRequest:
 		r.Option = true
 	}
 }

@@ -1,7 +1,6 @@
 // Package signals collects load and capacity data from pods: scraped metrics,
 // load reports in response headers, model fingerprints and slot counts. The
-// data informs balancing, operators and autoscalers, and never affects pod
-// health.
+// data informs balancing, operators and autoscalers.
 package signals
 
 import (
@@ -31,18 +30,16 @@ const (
 	retryReports = time.Minute
 )
 
-// Signals scrapes pods and stores the results. Each pod has its own goroutine,
-// so a hung pod does not delay the others.
+// Signals scrapes pods and stores the results.
 type Signals struct {
 	options   Options
 	asker     Asker
 	metrics   *metrics
 	scrapeSem chan struct{} // limits concurrent scrapes
-	added     chan struct{} // signals new entries in fresh; capacity 1
+	added     chan struct{} // signals that watches may have new entries; capacity 1
 
 	mu      sync.Mutex // guards the fields below; acquire before watch.mu
 	watches map[regions.PodID]*watch
-	fresh   []*watch // not yet started
 
 	countMu sync.Mutex
 	counts  map[regions.PodID]int // guarded by countMu
@@ -50,7 +47,7 @@ type Signals struct {
 }
 
 // New returns a Signals that queries pods through asker. Scraping starts with
-// [Signals.Run].
+// [Signals.Run], unless the caller has a schedule of its own for [Signals.Refresh].
 func New(o Options, asker Asker) *Signals {
 	o.complete()
 	s := &Signals{
@@ -71,12 +68,13 @@ func (s *Signals) Run(ctx context.Context) error {
 	defer all.Wait()
 	for {
 		s.mu.Lock()
-		fresh := s.fresh
-		s.fresh = nil
-		s.mu.Unlock()
-		for _, w := range fresh {
-			all.Go(func() { s.watch(ctx, w) })
+		for _, w := range s.watches {
+			if !w.running {
+				w.running = true
+				all.Go(func() { s.watch(ctx, w) })
+			}
 		}
+		s.mu.Unlock()
 		select {
 		case <-ctx.Done():
 			return nil
@@ -99,7 +97,6 @@ func (s *Signals) SetPods(pods []regions.Pod) {
 		w := s.watches[pod.ID]
 		if w == nil || !w.updateIfSame(pod, s.options.Slots) {
 			w = newWatch(pod, s.options.Slots)
-			s.fresh = append(s.fresh, w)
 		}
 		next[pod.ID] = w
 	}
@@ -246,6 +243,27 @@ func (s *Signals) busy(id regions.PodID) bool {
 	return s.counts[id] > 0
 }
 
+// Refresh fetches the metrics and fingerprints of a pod that are due. Calls for one pod must not overlap.
+func (s *Signals) Refresh(ctx context.Context, pod regions.PodID) {
+	if w := s.find(pod); w != nil {
+		s.refresh(ctx, w)
+	}
+}
+
+func (s *Signals) refresh(ctx context.Context, w *watch) {
+	select {
+	case <-ctx.Done():
+		return
+	case <-w.ended:
+		return
+	case s.scrapeSem <- struct{}{}:
+	}
+	defer func() { <-s.scrapeSem }()
+	s.scrape(ctx, w)
+	s.refreshFingerprints(ctx, w)
+	s.updateSlots(w)
+}
+
 // watch runs the scrape loop for one pod.
 func (s *Signals) watch(ctx context.Context, w *watch) {
 	timer := time.NewTimer(0)
@@ -259,17 +277,7 @@ func (s *Signals) watch(ctx context.Context, w *watch) {
 		case <-w.wake:
 		case <-timer.C:
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-w.ended:
-			return
-		case s.scrapeSem <- struct{}{}:
-		}
-		s.scrape(ctx, w)
-		s.refreshFingerprints(ctx, w)
-		s.updateSlots(w)
-		<-s.scrapeSem
+		s.refresh(ctx, w)
 		if ctx.Err() != nil {
 			return
 		}

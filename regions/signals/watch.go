@@ -13,8 +13,9 @@ import (
 
 // watch holds the scrape state of one pod.
 type watch struct {
-	wake  chan struct{} // capacity 1: a fingerprint is due
-	ended chan struct{}
+	wake    chan struct{} // capacity 1: a fingerprint is due
+	ended   chan struct{}
+	running bool // Run has started its loop; guarded by Signals.mu
 
 	mu      sync.Mutex // guards the fields below and serializes OnFacts
 	pod     regions.Pod
@@ -114,7 +115,7 @@ func (s *Signals) scrape(ctx context.Context, w *watch) {
 	case pod.Metrics == (netip.AddrPort{}):
 		return
 	case tried.IsZero():
-	case now.Sub(tried) < s.options.Busy*8/10: // woken early, to fetch a fingerprint
+	case now.Sub(tried) < s.options.Busy*8/10: // too early for anything but a fingerprint
 		return
 	case s.options.Pause != nil && now.Sub(tried) < s.options.Pause(pod.ID):
 		return

@@ -31,6 +31,8 @@ type Route struct {
 	// FallbackWait is how long a request may wait for a slot of the chosen target before it goes to
 	// Fallback. Zero leaves the queue timeout unchanged.
 	FallbackWait time.Duration
+	// Synonym means that Name is another spelling of the only target. A key that lists either may send both.
+	Synonym bool
 }
 
 // Target is a model that serves a share of a route's requests.
@@ -149,6 +151,19 @@ func NewTable(routes []Route) Table {
 		t[r.Name] = &r
 	}
 	return t
+}
+
+// Lists reports whether a key lists model under any spelling.
+func (t Table) Lists(allows Allows, model regions.ModelName) bool {
+	if allows(model) {
+		return true
+	}
+	for _, r := range t {
+		if r.Synonym && r.Leads(model) && allows(r.Name) {
+			return true
+		}
+	}
+	return false
 }
 
 // Reaches reports whether a key may be served by model, either directly or through a route.

@@ -18,11 +18,11 @@ func TestDetails(t *testing.T) {
 		"unexpected types": {`{"id":"smol","max_model_len":"4k","meta":null,"root":"r"}`, `{"root":"r"}`},
 		"large meta":       {`{"id":"smol","meta":"` + strings.Repeat("x", maxMeta) + `"}`, `{}`},
 	} {
-		_, models, err := ParseModels([]byte(`{"data":[null,` + tt.entry + `]}`))
+		list, err := ParseModels([]byte(`{"data":[null,` + tt.entry + `]}`))
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if got, err := json.Marshal(models[0].Details); string(got) != tt.want {
+		if got, err := json.Marshal(list.Models[0].Details); string(got) != tt.want {
 			t.Errorf("%s: got %s, %v; want %s", name, got, err, tt.want)
 		}
 	}

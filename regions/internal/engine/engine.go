@@ -1,37 +1,66 @@
-// Package engine describes how inference servers differ.
+// Package engine describes how inference servers differ. All that is specific to one is a field of its row in the
+// table below.
 package engine
+
+import "net/http"
 
 // Engine is one kind of inference server. The zero value is a server that has
 // not been identified.
 type Engine struct {
 	// Name identifies the engine in configuration, logs and the admin API.
 	Name string
-	// ContinuesChat reports that the engine continues a final assistant message
-	// when a request has continue_final_message and add_generation_prompt: false.
-	ContinuesChat bool
-	// IgnoresDisconnect reports that the OpenAI port keeps generating after its
-	// client has disconnected.
-	IgnoresDisconnect bool
-	// NeedsQuiet reports that the engine notices the disconnect of an unstreamed request only after a
-	// second in which it has not been scraped.
-	NeedsQuiet bool
-	// Owner is the owned_by value by which the engine is recognized in its model list.
-	Owner string
+	// Owners are the owned_by values by which the engine is recognized in its model list.
+	Owners []string
+	// KnownByHealthPath reports that HealthPath identifies the engine if the model list does not. Wraps reports that
+	// its list may even name another engine.
+	KnownByHealthPath, Wraps bool
+
 	// HealthPath is the HTTP path that responds with 200 while the engine can serve. If it is
 	// empty, only the model list is probed.
 	HealthPath string
-	// InfoPath is the HTTP path at which the engine serves an [Info]. It is empty if there is none.
-	InfoPath string
-	Metrics  Metrics
+	// UnreadyStatus is a status below 500 with which HealthPath says that the engine cannot serve, or 0.
+	UnreadyStatus int
+	// UnreadyMeansPaused reports that HealthPath responds with 503 while the engine is alive, and may finish or
+	// continue its requests.
+	UnreadyMeansPaused bool
+	// LoadsOnDemand reports that a request may have to wait for its model to be loaded.
+	LoadsOnDemand bool
+	// InfoPath is the HTTP path at which the engine serves an [Info]. It is empty if there is none. OldInfoPath is for
+	// releases that lack InfoPath.
+	InfoPath, OldInfoPath string
+	Metrics               Metrics
+	// NeedsQuiet reports that the engine notices the disconnect of an unstreamed request only after a
+	// second in which it has not been scraped.
+	NeedsQuiet bool
+	// IgnoresDisconnect reports that the OpenAI port keeps generating after its
+	// client has disconnected.
+	IgnoresDisconnect bool
+
+	// DefaultTag is a suffix of listed names that clients may leave out.
+	DefaultTag string
+	// AdapterSelector joins the names of base model and adapter in a request. It is empty if the adapter's listed
+	// name selects it.
+	AdapterSelector string
+	// AdapterInfix joins those names in a list that marks adapters in no other way.
+	AdapterInfix string
+
+	// Chat and Completion describe the two kinds of generation.
+	Chat, Completion Generation
+	// Usage is how a stream reports its token counts.
+	Usage Usage
 }
 
-// Metrics locates an engine's load gauges. A name is empty if there is no such gauge.
-type Metrics struct {
-	Path    string `json:"path"`
-	Running string `json:"running,omitempty"`
-	Waiting string `json:"waiting,omitempty"`
-	KVCache string `json:"kv_cache,omitempty"`
-}
+// Usage is a way of reporting a stream's token counts.
+type Usage uint8
+
+// The ways of reporting token counts.
+const (
+	UsageLikeOpenAI Usage = iota // on request, and "usage": null in the other events only then
+	UsageOnRequest               // on request, with no effect on the other events
+	UsageContinuous              // also in every event, with continuous_usage_stats
+	UsageInAll                   // on request, and then in every event unless that is declined
+	UsageInTimings               // always, in "timings"
+)
 
 // Engine names.
 const (
@@ -41,44 +70,100 @@ const (
 	TRTLLM   = "trtllm-serve"
 	NIM      = "nim"
 	LlamaCPP = "llama.cpp"
+	Ollama   = "ollama"
 	Generic  = "openai" // any other OpenAI-compatible server
 )
 
 var engines = []Engine{
 	{
-		Name: Triton, Owner: "Triton Inference Server", HealthPath: "/health/ready", IgnoresDisconnect: true,
-		Metrics: Metrics{Path: "/metrics", Waiting: "nv_inference_pending_request_count"},
+		Name: Triton, Owners: []string{"Triton Inference Server"},
+		HealthPath: "/health/ready", UnreadyStatus: http.StatusBadRequest,
+		Metrics:           Metrics{Path: "/metrics", Waiting: "nv_inference_pending_request_count"},
+		IgnoresDisconnect: true,
+		AdapterInfix:      "_lora_",
+		Chat:              Generation{Continues: Never},
+		Usage:             UsageOnRequest,
 	},
 	{
-		Name: VLLM, Owner: "vllm", HealthPath: "/health", ContinuesChat: true,
-		Metrics: Metrics{"/metrics", "vllm:num_requests_running", "vllm:num_requests_waiting", "vllm:kv_cache_usage_perc"},
+		// /health stays 200 while the engine is asleep or frozen. The sleep gauge reveals the first, and a canary the
+		// second. /health_generate would take 20 s to do so, and fails on healthy workers of some platforms.
+		Name: VLLM, Owners: []string{"vllm", "vllm-frontend-rs"},
+		HealthPath: "/health",
+		Metrics: Metrics{
+			Path: "/metrics", Running: "vllm:num_requests_running", Waiting: "vllm:num_requests_waiting", KVCache: "vllm:kv_cache_usage_perc",
+			Sleep: "vllm:engine_sleep_state", AwakeSeries: Label{"sleep_state", "awake"},
+		},
+		Chat:       Generation{Continues: Always, Unlimited: true},
+		Completion: Generation{Continues: Always},
+		Usage:      UsageContinuous,
 	},
 	{
-		// SGLang's /health generates a token by default, which is too slow for a probe.
-		Name: SGLang, Owner: "sglang", InfoPath: "/get_model_info", ContinuesChat: true,
-		Metrics: Metrics{"/metrics", "sglang:num_running_reqs", "sglang:num_queue_reqs", "sglang:token_usage"},
+		// /health generates a token by default, which is too slow for a probe.
+		Name: SGLang, Owners: []string{"sglang"},
+		HealthPath: "/ready", UnreadyMeansPaused: true,
+		InfoPath: "/model_info", OldInfoPath: "/get_model_info",
+		Metrics: Metrics{
+			Path: "/metrics", Running: "sglang:num_running_reqs", Waiting: "sglang:num_queue_reqs", KVCache: "sglang:token_usage",
+			Shards: []string{"tp_rank", "pp_rank", "moe_ep_rank"}, Breakdown: "priority",
+		},
+		AdapterSelector: ":",
+		Chat:            Generation{Continues: Always, Unlimited: true},
+		Completion:      Generation{Continues: Always},
+		Usage:           UsageContinuous,
 	},
 	{
-		Name: TRTLLM, Owner: "tensorrt_llm", HealthPath: "/health",
-		Metrics: Metrics{"/prometheus/metrics", "trtllm_num_requests_running", "trtllm_num_requests_waiting", "trtllm_kv_cache_utilization"},
+		Name: TRTLLM, Owners: []string{"tensorrt_llm"},
+		HealthPath: "/health",
+		Metrics: Metrics{
+			Path: "/prometheus/metrics", Running: "trtllm_num_requests_running", Waiting: "trtllm_num_requests_waiting", KVCache: "trtllm_kv_cache_utilization",
+		},
+		Chat:       Generation{Continues: Never},
+		Completion: Generation{Continues: Always},
+		Usage:      UsageInAll,
 	},
 	{
-		Name: NIM, HealthPath: "/v1/health/ready",
-		Metrics: Metrics{"/v1/metrics", "num_requests_running", "num_requests_waiting", "gpu_cache_usage_perc"},
+		Name: NIM, KnownByHealthPath: true, Wraps: true,
+		HealthPath: "/v1/health/ready",
+		Metrics:    Metrics{Path: "/v1/metrics", Running: "num_requests_running", Waiting: "num_requests_waiting", KVCache: "gpu_cache_usage_perc"},
+		Completion: Generation{Continues: Always},
+		Usage:      UsageOnRequest,
 	},
 	{
-		Name: LlamaCPP, Owner: "llamacpp", HealthPath: "/health", InfoPath: "/props", ContinuesChat: true, NeedsQuiet: true,
-		Metrics: Metrics{Path: "/metrics", Running: "llamacpp:requests_processing", Waiting: "llamacpp:requests_deferred"},
+		Name: LlamaCPP, Owners: []string{"llamacpp"},
+		HealthPath: "/health",
+		InfoPath:   "/props",
+		Metrics:    Metrics{Path: "/metrics", Running: "llamacpp:requests_processing", Waiting: "llamacpp:requests_deferred"},
+		NeedsQuiet: true,
+		Chat:       Generation{Continues: Always, Unlimited: true},
+		Completion: Generation{Continues: Always, Unlimited: true},
+		Usage:      UsageInTimings,
+	},
+	{
+		// owned_by is the namespace of a model, which is "library" unless its name has one.
+		Name: Ollama, Owners: []string{"library"}, KnownByHealthPath: true,
+		HealthPath: "/api/version", LoadsOnDemand: true,
+		DefaultTag: ":latest",
 	},
 	{Name: Generic, HealthPath: "/health"},
 }
 
 // Named returns the engine with the given name, or the zero Engine.
 func Named(name string) Engine {
-	for _, e := range engines {
-		if e.Name == name {
-			return e
+	for i := range engines {
+		if engines[i].Name == name {
+			return engines[i]
 		}
 	}
 	return Engine{}
+}
+
+// Candidates returns the engines whose health paths to try on a server whose model list names e.
+func (e Engine) Candidates() []Engine {
+	all := []Engine{e}
+	for _, other := range engines {
+		if other.KnownByHealthPath && (other.Wraps || e.Name == Generic) {
+			all = append(all, other)
+		}
+	}
+	return all
 }

@@ -9,26 +9,85 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
+// Metrics locates an engine's gauges. A name is empty if there is no such gauge or label.
+type Metrics struct {
+	Path    string `json:"path"`
+	Running string `json:"running,omitempty"`
+	Waiting string `json:"waiting,omitempty"`
+	KVCache string `json:"kv_cache,omitempty"`
+	// Sleep is a gauge whose series with the label AwakeSeries is 0 while the engine accepts requests but runs none.
+	Sleep       string `json:"sleep,omitempty"`
+	AwakeSeries Label  `json:"-"`
+	// Shards are the labels that tell apart processes that run the same requests.
+	Shards []string `json:"-"`
+	// Breakdown is a label that is empty on the total, and set on series that repeat parts of it.
+	Breakdown string `json:"-"`
+}
+
+// Label is a label of a series.
+type Label struct{ Name, Value string }
+
 // Gauges is the load of one model. A field is -1 if the engine does not report it.
 type Gauges struct {
 	Running, Waiting float64
 	KVCache          float64 // utilization from 0 to 1
 }
 
+// Page is what an engine's metrics say.
+type Page struct {
+	// Models is keyed by the model_name label, or by "" if there is none.
+	Models map[regions.ModelName]Gauges
+	// Asleep means that all replicas are.
+	Asleep bool
+}
+
 // maxGauge is the largest gauge value that Parse accepts. It is far above any real number of
 // requests.
 const maxGauge = 1 << 20
 
-// Parse reads the load gauges from a Prometheus text page, keyed by their model_name label, or by
-// "" if they have none. Other metrics are skipped unparsed, and impossible values are ignored.
+// Parse reads the gauges from a Prometheus text page. Other metrics are skipped unparsed, and impossible values are
+// ignored.
 //
-// A data-parallel server has one series per replica: their requests add up, and the fullest KV cache
-// counts. Tensor- and pipeline-parallel ranks share their requests, so only rank 0 counts.
-func (m Metrics) Parse(page []byte) (map[regions.ModelName]Gauges, error) {
+// A data-parallel server has one series per replica: their requests add up, and the fullest KV cache counts.
+func (m Metrics) Parse(text []byte) (Page, error) {
+	samples, err := m.samples(text)
+	if err != nil {
+		return Page{}, err
+	}
+	page, awake := Page{Models: map[regions.ModelName]Gauges{}}, false
+	for _, s := range m.byReplica(samples) {
+		name, value := string(s.Metric[model.MetricNameLabel]), float64(s.Value)
+		if name == m.Sleep {
+			if string(s.Metric[model.LabelName(m.AwakeSeries.Name)]) == m.AwakeSeries.Value {
+				awake = awake || value > 0
+				page.Asleep = !awake
+			}
+			continue
+		}
+		of := regions.ModelName(s.Metric["model_name"])
+		g, seen := page.Models[of]
+		if !seen {
+			g = Gauges{-1, -1, -1}
+		}
+		switch name {
+		case m.Running:
+			g.Running = max(0, g.Running) + value
+		case m.Waiting:
+			g.Waiting = max(0, g.Waiting) + value
+		default:
+			g.KVCache = max(g.KVCache, min(1, value))
+		}
+		page.Models[of] = g
+	}
+	return page, nil
+}
+
+// samples returns the samples of the engine's gauges.
+func (m Metrics) samples(text []byte) (model.Vector, error) {
 	var wanted []byte
-	for line := range bytes.Lines(page) {
+	for line := range bytes.Lines(text) {
 		if end := bytes.IndexAny(line, "{ \t"); end > 0 {
-			if name := string(line[:end]); name == m.Running || name == m.Waiting || name == m.KVCache {
+			if name := string(line[:end]); name == m.Running || name == m.Waiting || name == m.KVCache || name == m.Sleep {
 				wanted = append(wanted, line...)
 			}
 		}
@@ -38,33 +97,32 @@ func (m Metrics) Parse(page []byte) (map[regions.ModelName]Gauges, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := map[regions.ModelName]Gauges{}
-	for name, family := range families {
+	var all model.Vector
+	for _, family := range families {
 		samples, err := expfmt.ExtractSamples(&expfmt.DecodeOptions{}, family)
 		if err != nil {
 			return nil, err
 		}
-		for _, s := range samples {
-			value := float64(s.Value)
-			valid := value >= 0 && value <= maxGauge // false for NaN
-			if !valid || s.Metric["tp_rank"] > "0" || s.Metric["pp_rank"] > "0" {
-				continue
-			}
-			of := regions.ModelName(s.Metric["model_name"])
-			g, seen := out[of]
-			if !seen {
-				g = Gauges{-1, -1, -1}
-			}
-			switch name {
-			case m.Running:
-				g.Running = max(0, g.Running) + value
-			case m.Waiting:
-				g.Waiting = max(0, g.Waiting) + value
-			default:
-				g.KVCache = max(g.KVCache, min(1, value))
-			}
-			out[of] = g
+		all = append(all, samples...)
+	}
+	return all, nil
+}
+
+// byReplica keeps one sample for each gauge and replica: the highest of its shards' totals.
+func (m Metrics) byReplica(samples model.Vector) map[model.Fingerprint]*model.Sample {
+	replicas := map[model.Fingerprint]*model.Sample{}
+	for _, s := range samples {
+		valid := s.Value >= 0 && s.Value <= maxGauge // false for NaN
+		if !valid || s.Metric[model.LabelName(m.Breakdown)] != "" {
+			continue
+		}
+		for _, label := range m.Shards {
+			delete(s.Metric, model.LabelName(label))
+		}
+		id := s.Metric.Fingerprint()
+		if other := replicas[id]; other == nil || s.Value > other.Value {
+			replicas[id] = s
 		}
 	}
-	return out, nil
+	return replicas
 }

@@ -23,6 +23,16 @@ other{ not even valid
 	{SGLang, `sglang:num_running_reqs{model_name="m",tp_rank="0"} 7
 sglang:num_running_reqs{model_name="m",tp_rank="1"} 7
 `, map[regions.ModelName]Gauges{"m": {7, -1, -1}}},
+	// Data-parallel attention: tp_rank counts across replicas, each of which has two shards here.
+	{SGLang, `sglang:num_running_reqs{model_name="m",dp_rank="0",tp_rank="0"} 5
+sglang:num_running_reqs{model_name="m",dp_rank="0",tp_rank="1"} 5
+sglang:num_running_reqs{model_name="m",dp_rank="1",tp_rank="2",moe_ep_rank="2"} 4
+sglang:num_running_reqs{model_name="m",dp_rank="1",tp_rank="3",moe_ep_rank="3"} 4
+`, map[regions.ModelName]Gauges{"m": {9, -1, -1}}},
+	{SGLang, `sglang:num_queue_reqs{model_name="m",priority=""} 20
+sglang:num_queue_reqs{model_name="m",priority="0"} 15
+sglang:num_queue_reqs{model_name="m",priority="1"} 5
+`, map[regions.ModelName]Gauges{"m": {-1, 20, -1}}},
 	{LlamaCPP, "llamacpp:requests_processing 2\nllamacpp:requests_deferred 1\n", map[regions.ModelName]Gauges{"": {2, 1, -1}}},
 	{NIM, "", map[regions.ModelName]Gauges{}},
 	{NIM, "num_requests_running 3\nnum_requests_waiting -1\ngpu_cache_usage_perc NaN\n", map[regions.ModelName]Gauges{"": {3, -1, -1}}},
@@ -32,8 +42,19 @@ sglang:num_running_reqs{model_name="m",tp_rank="1"} 7
 func TestParseGauges(t *testing.T) {
 	for _, c := range gaugePages {
 		got, err := Named(c.engine).Metrics.Parse([]byte(c.page))
-		if (err != nil) != (c.want == nil) || !maps.Equal(got, c.want) {
+		if (err != nil) != (c.want == nil) || !maps.Equal(got.Models, c.want) || got.Asleep {
 			t.Errorf("%q: got %v, %v; want %v", c.page, got, err, c.want)
+		}
+	}
+}
+
+func TestAsleepMeansAllReplicas(t *testing.T) {
+	for second, want := range map[string]bool{"0": true, "1": false} {
+		got, err := Named(VLLM).Metrics.Parse([]byte(`vllm:engine_sleep_state{engine="0",sleep_state="awake"} 0
+vllm:engine_sleep_state{engine="0",sleep_state="discard_all"} 1
+vllm:engine_sleep_state{engine="1",sleep_state="awake"} ` + second + "\n"))
+		if err != nil || got.Asleep != want {
+			t.Errorf("second replica's awake gauge is %s: got %+v, %v", second, got, err)
 		}
 	}
 }
@@ -44,7 +65,7 @@ func FuzzParseGauges(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, name string, page []byte) {
 		got, _ := Named(name).Metrics.Parse(page)
-		for _, g := range got {
+		for _, g := range got.Models {
 			if !(g.Running >= -1 && g.Waiting >= -1 && g.KVCache >= -1 && g.KVCache <= 1) {
 				t.Errorf("gauges out of range: %+v", g)
 			}

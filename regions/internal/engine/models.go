@@ -38,11 +38,24 @@ type weights struct {
 	} `json:"meta"` // llama.cpp
 }
 
-// ParseModels parses the response at [ModelsPath] and identifies the engine by the
-// owner of its models. It skips repeated and invalid names.
-func ParseModels(body []byte) (Engine, []Model, error) {
-	var list struct {
-		Data []struct {
+// List is a server's model list.
+type List struct {
+	// Engine is the one that the owner of the models suggests.
+	Engine Engine
+	// Models are named as requests must name them.
+	Models []Model
+	// Unsupported holds the first few names that were left out because they are not valid model names.
+	Unsupported []string
+}
+
+// maxUnsupported limits [List.Unsupported].
+const maxUnsupported = 16
+
+// ParseModels parses the response at [ModelsPath]. It skips repeated names.
+func ParseModels(body []byte) (List, error) {
+	var response struct {
+		Object string `json:"object"`
+		Data   []struct {
 			weights
 			ID      regions.ModelName   `json:"id"`
 			Aliases []regions.ModelName `json:"aliases"`
@@ -50,34 +63,35 @@ func ParseModels(body []byte) (Engine, []Model, error) {
 			Owner   string              `json:"owned_by"`
 		} `json:"data"`
 	}
-	// The error is ignored: invalid JSON leaves Data nil, and any other error is a type mismatch in
-	// an optional field, which an unknown server may define differently.
-	if _ = json.Unmarshal(body, &list); list.Data == nil {
-		return Engine{}, nil, errors.New(`the response is not a model list: want {"data": [...]}`)
+	// The error is ignored: invalid JSON leaves all fields empty, and any other error is a type mismatch in
+	// an optional field, which an unknown server may define differently. Ollama's empty list has null data.
+	if _ = json.Unmarshal(body, &response); response.Data == nil && response.Object != "list" {
+		return List{}, errors.New(`the response is not a model list: want {"data": [...]}`)
 	}
-	found := Named(Generic)
-	var models []Model
+	list := List{Engine: Named(Generic)}
+	for _, m := range response.Data {
+		if i := slices.IndexFunc(engines, func(e Engine) bool { return slices.Contains(e.Owners, m.Owner) }); i >= 0 {
+			list.Engine = engines[i]
+		}
+	}
 	seen := map[regions.ModelName]bool{}
 	details := parseDetails(body)
-	for n, m := range list.Data {
-		if i := slices.IndexFunc(engines, func(e Engine) bool { return e.Owner == m.Owner }); i >= 0 && m.Owner != "" {
-			found = engines[i]
-		}
+	for n, m := range response.Data {
 		if m.Parent == m.ID {
 			m.Parent = ""
 		}
 		for _, name := range append([]regions.ModelName{m.ID}, m.Aliases...) {
-			if name.Valid() && !seen[name] && len(models) < maxListed {
-				seen[name] = true
-				models = append(models, Model{Name: name, Base: m.Parent, Details: details[n], weights: m.weights})
+			switch name = list.Engine.requestName(name, m.Parent); {
+			case seen[name]:
+			case name.Valid() && len(list.Models) < maxListed:
+				list.Models = append(list.Models, Model{Name: name, Base: m.Parent, Details: details[n], weights: m.weights})
+			case !name.Valid() && name != "" && len(list.Unsupported) < maxUnsupported:
+				list.Unsupported = append(list.Unsupported, fmt.Sprintf("%.256s", name))
 			}
+			seen[name] = true
 		}
 	}
-	if len(models) == 0 && len(list.Data) > 0 {
-		return Engine{}, nil, fmt.Errorf("model name %.255q is not supported: use letters, digits and . _ - : / @ + "+
-			"(set --alias in llama.cpp, --served-model-name in vLLM)", list.Data[0].ID)
-	}
-	return found, models, nil
+	return list, nil
 }
 
 // Info is the response at [Engine.InfoPath].

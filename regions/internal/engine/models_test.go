@@ -4,9 +4,11 @@ import "testing"
 
 func FuzzParseModels(f *testing.F) {
 	f.Add(`{"data":[{"id":"a/b:c","aliases":["a/b:c","*"],"meta":1},{"id":"x","parent":"x"},{"id":"a\nb"},null]}`)
+	f.Add(`{"data":[{"id":"m","owned_by":"sglang"},{"id":"","parent":"m"},{"id":"sql","parent":"m"},{"id":"m:sql"}]}`)
 	f.Add(`<html>`)
 	f.Fuzz(func(t *testing.T, body string) {
-		e, models, err := ParseModels([]byte(body))
+		list, err := ParseModels([]byte(body))
+		e, models := list.Engine, list.Models
 		if (err == nil) != (e.Name != "") {
 			t.Fatalf("engine %q, error %v", e.Name, err)
 		}

@@ -44,6 +44,10 @@ func (a *Access) encrypts(pod *regions.Pod, at netip.AddrPort) bool {
 
 // Dial connects to a pod, using TLS where that is configured.
 func (v *Inventory) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	return v.dialWith(ctx, network, addr, v.dial)
+}
+
+func (v *Inventory) dialWith(ctx context.Context, network, addr string, dial DialFunc) (net.Conn, error) {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return nil, err
@@ -52,7 +56,7 @@ func (v *Inventory) Dial(ctx context.Context, network, addr string) (net.Conn, e
 	if pod.ID == "" { // without the pod, there is no way to tell whether to use TLS
 		return nil, fmt.Errorf("%s is no longer the address of a pod", addr)
 	}
-	conn, err := v.dial(ctx, network, addr)
+	conn, err := dial(ctx, network, addr)
 	if err != nil || !access.encrypts(&pod, at) {
 		return conn, err
 	}

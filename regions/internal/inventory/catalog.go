@@ -23,6 +23,8 @@ type Catalog struct {
 	// Models exclude adapters.
 	Pods     []regions.Pod
 	Adapters map[regions.ModelName]Adapter
+	// Synonyms maps the short names by which clients know models to the names that the pods serve.
+	Synonyms map[regions.ModelName]regions.ModelName
 	// Discovered holds the models and adapters that were taken from the pods' model lists.
 	Discovered map[regions.ModelName]bool
 	// Details holds the engines' fields for each name in their model lists.
@@ -56,9 +58,10 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 	for name, base := range bases {
 		c.Adapters[name] = Adapter{Base: base, Pods: []regions.PodID{}}
 	}
+	var synonyms synonyms
 	for _, s := range states {
 		pod := s.addresses()
-		pod.Models = slices.Clone(pod.Models)
+		pod.Models = s.withAdapterNames(pod.Models)
 		if slots, ok := wildcard(pod); ok {
 			pod.Models = nil
 			for _, m := range s.server.Models {
@@ -82,8 +85,10 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 				c.Adapters[m.Name] = Adapter{Base: base, Pods: append(a.Pods, pod.ID)}
 			}
 		}
+		synonyms.add(&s.server, pod)
 		c.Pods = append(c.Pods, pod)
 	}
+	c.Synonyms = synonyms.unambiguous()
 	for i := range c.Pods {
 		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return c.Adapters[m.Name].Base != "" })
 	}

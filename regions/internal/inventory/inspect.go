@@ -11,15 +11,12 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
-
-// loraSeparator joins base model and adapter in the names of Triton's OpenAI
-// frontend, whose list does not mark adapters in any other way.
-const loraSeparator = "_lora_"
 
 // Server is the result of inspecting a pod.
 type Server struct {
@@ -29,6 +26,8 @@ type Server struct {
 	// work. It is zero if the pod has no such port.
 	Engine engine.Engine
 	Models []engine.Model
+	// Unsupported holds listed names that are not valid model names.
+	Unsupported []string
 	// Slots is the number of sequences that the engine reports it can run, or 0.
 	Slots int
 	// rejectsKey reports that the pod refused the agent's credential. Probes alone would miss this,
@@ -45,11 +44,40 @@ func findModel(models []engine.Model, name regions.ModelName) (engine.Model, boo
 	return engine.Model{}, false
 }
 
-// update inspects a pod and returns its new state. If the pod cannot be
-// identified, earlier findings are kept.
+// Inspect finds out what a pod runs, if that is due. Call it after each round of [Inventory.Check].
+func (v *Inventory) Inspect(ctx context.Context, id regions.PodID) {
+	e, _ := v.find(id)
+	if e == nil {
+		return
+	}
+	select {
+	case <-ctx.Done():
+		return
+	case v.running <- struct{}{}:
+	}
+	defer func() { <-v.running }()
+	v.reopen(ctx, e)
+	v.mu.RLock()
+	due := time.Since(e.inspected) >= inspectEvery
+	v.mu.RUnlock()
+	if due {
+		v.update(ctx, e)
+	}
+}
+
+// update inspects a pod and returns its new state. If the pod cannot be identified, earlier findings are kept and an
+// inspection stays due.
 func (v *Inventory) update(ctx context.Context, e *entry) state {
-	s := v.snapshot(e)
-	found, err := v.inspect(ctx, s.pod, s.server)
+	v.mu.Lock()
+	s, settled := e.state, !e.inspected.IsZero()
+	e.inspected = time.Now()
+	v.mu.Unlock()
+	found, err := v.inspect(ctx, &s, settled)
+	if !found.identified() {
+		v.mu.Lock()
+		e.inspected = time.Time{}
+		v.mu.Unlock()
+	}
 	if ctx.Err() != nil {
 		return s
 	}
@@ -57,8 +85,13 @@ func (v *Inventory) update(ctx context.Context, e *entry) state {
 	if !found.identified() || reflect.DeepEqual(found, s.server) {
 		return s
 	}
-	if found.Engine != s.server.Engine && found.Engine.Name != "" {
+	if was := s.server.Engine; (found.Engine.Name != was.Name || found.Engine.HealthPath != was.HealthPath) && found.Engine.Name != "" {
 		v.log.Info("detected engine", "pod", s.pod.ID, "engine", found.Engine.Name, "health_path", found.Engine.HealthPath, "kserve", found.KServe)
+	}
+	for _, name := range found.Unsupported {
+		if !slices.Contains(s.server.Unsupported, name) {
+			v.log.Warn("pod lists a model that cannot be served", "pod", s.pod.ID, "error", engine.UnsupportedName(name))
+		}
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -67,29 +100,38 @@ func (v *Inventory) update(ctx context.Context, e *entry) state {
 	return e.state
 }
 
-// inspect identifies a pod. It may return a partial result along with an error.
-func (v *Inventory) inspect(ctx context.Context, pod regions.Pod, last Server) (Server, error) {
+// inspect identifies a pod. It may return a partial result along with an error. settled means that nothing suggests
+// another server than before, in which case the rounds have told most of what there is to know about a one-port pod.
+func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Server, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	kserve, kserveErr := v.hasKServe(ctx, pod, last.KServe)
+	pod := last.pod
+	if settled && last.listIsFresh && last.server.identified() && !last.server.KServe && pod.Addr() == cmp.Or(pod.OpenAI, pod.HTTP) {
+		return v.addInfo(ctx, pod.Addr(), last.server)
+	}
+	kserve, kserveErr := v.hasKServe(ctx, pod, last.server.KServe)
 	if kserve && kserveErr != nil {
 		return Server{}, kserveErr
 	}
-	s := Server{KServe: kserve}
 	if !kserve {
 		pod.OpenAI = cmp.Or(pod.OpenAI, pod.HTTP)
 	}
-	var err error
-	if pod.OpenAI.IsValid() {
-		s.Engine, s.Models, err = v.list(ctx, pod.OpenAI)
-		if err != nil && (!kserve || last.Engine.Name != "") {
-			return Server{}, errors.Join(err, kserveErr)
-		}
+	var (
+		list engine.List
+		err  error
+	)
+	if !kserve && last.listIsFresh {
+		list = last.list
+	} else if pod.OpenAI.IsValid() {
+		list, err = readList(ctx, v.client, pod.OpenAI)
 	}
-	if s.KServe || s.Engine.Name == engine.Triton {
-		v.markAdapters(ctx, pod, &s)
+	if err != nil && (!kserve || last.server.Engine.Name != "") {
+		return Server{}, errors.Join(err, kserveErr)
 	}
-	if s.KServe {
+	s := Server{KServe: kserve, Engine: list.Engine, Models: slices.Clone(list.Models), Unsupported: list.Unsupported, Slots: last.server.Slots}
+	v.markAdapters(ctx, pod, &s)
+	if kserve {
+		s.Slots = 0
 		if err := v.addRepository(ctx, pod, &s); err != nil {
 			return Server{}, err
 		}
@@ -98,9 +140,18 @@ func (v *Inventory) inspect(ctx context.Context, pod regions.Pod, last Server) (
 	if s.Engine, err = v.findHealth(ctx, pod.OpenAI, s.Engine); err != nil {
 		return Server{}, err
 	}
-	info, err := v.info(ctx, pod.OpenAI, s.Engine)
-	if s.Slots = info.Slots; err != nil {
-		s.Slots = last.Slots
+	return v.addInfo(ctx, pod.OpenAI, s)
+}
+
+// addInfo completes s with the engine's description of itself.
+func (v *Inventory) addInfo(ctx context.Context, at netip.AddrPort, s Server) (Server, error) {
+	info, err := v.info(ctx, at, s.Engine.InfoPath)
+	if statusOf(err) == http.StatusNotFound && s.Engine.OldInfoPath != "" {
+		s.Engine.InfoPath, s.Engine.OldInfoPath = s.Engine.OldInfoPath, ""
+		info, err = v.info(ctx, at, s.Engine.InfoPath)
+	}
+	if err = unlessAbsent(err); err == nil {
+		s.Slots = info.Slots
 	}
 	// A 401 means that the pod rejects the agent's key only if the agent sent one. If the agent has
 	// no credential, clients may be sending the pod's key themselves, so the pod can still serve
@@ -130,18 +181,13 @@ func (v *Inventory) hasKServe(ctx context.Context, pod regions.Pod, hadKServe bo
 	}
 }
 
-// findHealth tries e's health path and then NVIDIA NIM's, and returns the engine for the first path that
-// the server implements. If it implements neither, findHealth returns e with an empty HealthPath.
+// findHealth tries the health paths of e's candidates, and returns the engine for the first path that
+// the server implements. If it implements none, findHealth returns e with an empty HealthPath.
 func (v *Inventory) findHealth(ctx context.Context, at netip.AddrPort, e engine.Engine) (engine.Engine, error) {
-	if e.HealthPath == "" {
-		return e, nil
-	}
-	// Also try NVIDIA NIM, which has no owned_by value of its own and may report
-	// the engine that it wraps.
-	for _, candidate := range [...]engine.Engine{e, engine.Named(engine.NIM)} {
+	for _, candidate := range e.Candidates() {
 		_, err := v.get(ctx, at, candidate.HealthPath)
 		switch status := statusOf(err); {
-		case err == nil, status >= 500, status == http.StatusBadRequest && e.Name == engine.Triton:
+		case err == nil, status >= 500, status != 0 && status == candidate.UnreadyStatus:
 			return candidate, nil
 		case status == 0:
 			return e, err
@@ -153,8 +199,15 @@ func (v *Inventory) findHealth(ctx context.Context, at netip.AddrPort, e engine.
 
 // markAdapters sets the base of models that are named like Triton's adapters.
 func (v *Inventory) markAdapters(ctx context.Context, pod regions.Pod, s *Server) {
+	infix := s.Engine.AdapterInfix
+	if s.KServe {
+		infix = engine.Named(engine.Triton).AdapterInfix
+	}
+	if infix == "" {
+		return
+	}
 	for i, m := range s.Models {
-		base, _, ok := strings.Cut(string(m.Name), loraSeparator)
+		base, _, ok := strings.Cut(string(m.Name), infix)
 		if _, listed := findModel(s.Models, regions.ModelName(base)); !ok || !listed || m.Base != "" {
 			continue
 		}
@@ -182,26 +235,33 @@ func (v *Inventory) addRepository(ctx context.Context, pod regions.Pod, s *Serve
 	return err
 }
 
-func (v *Inventory) list(ctx context.Context, at netip.AddrPort) (engine.Engine, []engine.Model, error) {
-	body, err := v.get(ctx, at, engine.ModelsPath)
+func readList(ctx context.Context, c *triton.Client, at netip.AddrPort) (engine.List, error) {
+	body, sight, err := c.Fetch(ctx, at, engine.ModelsPath, "")
 	if err != nil {
-		return engine.Engine{}, nil, err
+		return engine.List{}, &requestError{sight, err}
 	}
 	return engine.ParseModels(body)
 }
 
-func (v *Inventory) info(ctx context.Context, at netip.AddrPort, e engine.Engine) (info engine.Info, err error) {
-	if e.InfoPath == "" {
+// info reads the engine's description of itself at path, which may be empty.
+func (v *Inventory) info(ctx context.Context, at netip.AddrPort, path string) (info engine.Info, err error) {
+	if path == "" {
 		return info, nil
 	}
-	body, err := v.get(ctx, at, e.InfoPath)
-	if statusOf(err) == http.StatusNotFound {
-		return info, nil // an engine version without this path, or a proxy that passes only /v1
-	}
+	body, err := v.get(ctx, at, path)
 	if err == nil {
 		err = json.Unmarshal(body, &info)
 	}
 	return info, err
+}
+
+// unlessAbsent drops the error for a missing path: that of another engine version, or behind a proxy that passes
+// only /v1.
+func unlessAbsent(err error) error {
+	if statusOf(err) == http.StatusNotFound {
+		return nil
+	}
+	return err
 }
 
 // requestError is a request's error with its health classification.

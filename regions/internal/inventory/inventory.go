@@ -1,13 +1,12 @@
-// Package inventory finds out what runs behind the addresses that discovery
-// reports: which protocols a pod serves, its engine, its models and their LoRA
-// adapters. It also holds the credential and TLS settings for reaching pods, and
-// probes them in the way that their engine requires.
+// Package inventory asks pods. It finds out what runs behind the addresses that discovery reports: which protocols a
+// pod serves, its engine, its models and their LoRA adapters. It runs the rounds of health checks, in the way that
+// each engine requires, and holds the credential and TLS settings for reaching pods. It has no schedule of its own:
+// probe.Runner calls [Inventory.Check] and [Inventory.Inspect].
 package inventory
 
 import (
 	"context"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"sync"
@@ -15,14 +14,13 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
 const (
-	// inspectEvery is the interval between inspections, which detect new models and adapters.
+	// inspectEvery is the interval between inspections of a pod in which no round has found a change.
 	inspectEvery = 5 * time.Second
-	// retryEvery replaces inspectEvery until a pod has been identified.
-	retryEvery = 500 * time.Millisecond
 	// inspectTimeout bounds each step of an inspection.
 	inspectTimeout = 3 * time.Second
 	// maxInspections is the maximum number of pods inspected concurrently.
@@ -34,13 +32,15 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
 // Inventory inspects a set of pods. It is safe for concurrent use.
 type Inventory struct {
-	dial    DialFunc
-	log     *slog.Logger
-	client  *triton.Client
-	access  atomic.Pointer[Access]
-	running chan struct{} // one token per inspection in progress
-	added   chan struct{}
-	changed chan struct{}
+	dial     DialFunc
+	timeouts Timeouts
+	log      *slog.Logger
+	client   *triton.Client
+	reacher  *triton.Client // like client, but connects within Timeouts.Reach
+	access   atomic.Pointer[Access]
+	running  chan struct{} // one token per inspection in progress
+	checking chan struct{} // one token per health check in progress
+	changed  chan struct{}
 
 	mu      sync.RWMutex // guards the following and every entry
 	entries []*entry
@@ -51,10 +51,9 @@ type Inventory struct {
 // entry holds one pod's inspection state.
 type entry struct {
 	state
-	wake    chan struct{}
-	stop    context.CancelFunc // nil until its goroutine has started
-	checked time.Time          // when the pod's secondary ports last responded
-	logged  map[string]string  // the last problem logged, by check
+	inspected time.Time         // when the last inspection began; zero if the pod must be identified anew
+	checked   time.Time         // when the pod's secondary ports last responded
+	logged    map[string]string // the last problem logged, by check
 }
 
 // state is what is known about a pod. Its slices are never modified.
@@ -62,15 +61,23 @@ type state struct {
 	pod    regions.Pod // as discovered
 	server Server
 	ports  [regions.OpenAI + 1]portState
+	asleep bool // according to its last metrics
+
+	// These spare a pod without KServe from being asked again for what a round has just read.
+	list        engine.List // the last that was read
+	listIsFresh bool        // the last round read it
+	info        engine.Info
+	infoIsFresh bool // read since the last round
 }
 
 // New returns an empty inventory that connects to pods with dial.
-func New(dial DialFunc, access Access, log *slog.Logger) *Inventory {
+func New(dial DialFunc, access Access, timeouts Timeouts, log *slog.Logger) *Inventory {
 	v := &Inventory{
-		dial: dial, log: log, running: make(chan struct{}, maxInspections),
-		added: make(chan struct{}, 1), changed: make(chan struct{}, 1),
+		dial: dial, timeouts: timeouts, log: log, changed: make(chan struct{}, 1),
+		running: make(chan struct{}, maxInspections), checking: make(chan struct{}, maxChecks),
 	}
 	v.client = triton.New(triton.Options{Dial: v.Dial, Prepare: v.Prepare})
+	v.reacher = triton.New(triton.Options{Dial: v.reach, Prepare: v.Prepare})
 	v.access.Store(&access)
 	return v
 }
@@ -86,10 +93,8 @@ func (v *Inventory) SetPods(pods []regions.Pod) {
 	v.entries, v.byID, v.byAddr = nil, map[regions.PodID]*entry{}, map[netip.AddrPort]*entry{}
 	for _, p := range pods {
 		e := old[p.ID]
-		if e != nil && e.pod.HTTP == p.HTTP && e.pod.OpenAI == p.OpenAI && e.pod.GRPC == p.GRPC {
-			delete(old, p.ID)
-		} else {
-			e = &entry{wake: make(chan struct{}, 1), logged: map[string]string{}}
+		if e == nil || e.pod.HTTP != p.HTTP || e.pod.OpenAI != p.OpenAI || e.pod.GRPC != p.GRPC {
+			e = &entry{logged: map[string]string{}}
 		}
 		e.pod = p
 		v.entries, v.byID[p.ID] = append(v.entries, e), e
@@ -99,21 +104,14 @@ func (v *Inventory) SetPods(pods []regions.Pod) {
 			}
 		}
 	}
-	for _, e := range old {
-		if e.stop != nil {
-			e.stop()
-		}
-	}
-	notify(v.added)
 }
 
-// Refresh schedules an inspection of a pod that may have restarted.
+// Refresh makes an inspection due, for a pod that may have restarted.
 func (v *Inventory) Refresh(id regions.PodID) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if e := v.byID[id]; e != nil {
-		e.checked = time.Time{}
-		notify(e.wake)
+		e.checked, e.inspected = time.Time{}, time.Time{}
 	}
 }
 
@@ -149,47 +147,12 @@ func (v *Inventory) at(addr netip.AddrPort) state {
 	return state{}
 }
 
-// Run inspects pods until ctx is done.
-func (v *Inventory) Run(ctx context.Context) error {
-	var all sync.WaitGroup
-	defer all.Wait()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-v.added:
-		}
-		v.mu.Lock()
-		for _, e := range v.entries {
-			if e.stop == nil {
-				ctx, stop := context.WithCancel(ctx)
-				e.stop = stop
-				all.Go(func() { v.watch(ctx, e) })
-			}
-		}
-		v.mu.Unlock()
-	}
-}
-
-func (v *Inventory) watch(ctx context.Context, e *entry) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case v.running <- struct{}{}:
-		}
-		wait := inspectEvery
-		open := v.reopen(ctx, e)
-		if s := v.update(ctx, e); !open || !s.server.identified() {
-			wait = retryEvery
-		}
-		<-v.running
-		select {
-		case <-ctx.Done():
-			return
-		case <-e.wake:
-		case <-time.After(wait - rand.N(wait/10)):
-		}
+// updateAt calls change with the state of the pod at addr, if there is one.
+func (v *Inventory) updateAt(addr netip.AddrPort, change func(*state)) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if e := v.byAddr[addr]; e != nil {
+		change(&e.state)
 	}
 }
 

@@ -69,21 +69,28 @@ type fixture struct {
 
 func inspected(t *testing.T, n network, pod regions.Pod) *fixture {
 	f := &fixture{}
-	f.Inventory = New(n.dial, Access{}, slog.New(slog.NewTextHandler(&f.logs, nil)))
+	f.Inventory = New(n.dial, Access{}, Timeouts{400 * time.Millisecond, 2 * time.Second}, slog.New(slog.NewTextHandler(&f.logs, nil)))
 	pod.ID, pod.Models = "p", []regions.PodModel{{Name: regions.AnyModel}}
 	f.SetPods([]regions.Pod{pod})
-	f.update(t.Context(), f.entries[0])
+	f.round(t)
 	return f
 }
 
 func (f *fixture) pod() *regions.Pod { return &f.Catalog(nil, &Catalog{}).Pods[0] }
 
+// round checks the pod as if it were configured with the model m, and inspects it if that is due.
+func (f *fixture) round(t *testing.T) (sight regions.Sight) {
+	pod := *f.pod()
+	pod.Models = []regions.PodModel{{Name: "m"}}
+	f.Check(t.Context(), pod, func(_ regions.ModelName, got regions.Sight) { sight = got })
+	f.Inspect(t.Context(), pod.ID)
+	return sight
+}
+
 func (f *fixture) wantProbe(t *testing.T, when string, want regions.Sight) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	f.Refresh("p")
-	if got := f.ProbePorts(ctx, *f.pod(), "m"); got != want {
+	f.entries[0].checked = time.Time{}
+	if got := f.round(t); got != want {
 		t.Errorf("%s: probe saw %v, want %v", when, got, want)
 	}
 }
@@ -94,22 +101,26 @@ func TestDetection(t *testing.T) {
 	for _, tt := range []struct{ owner, health, want string }{
 		{"Triton Inference Server", "/health/ready", engine.Triton},
 		{"vllm", "/health", engine.VLLM},
+		{"vllm-frontend-rs", "/health", engine.VLLM},
+		{"sglang", "/ready", engine.SGLang},
 		{"sglang", "", engine.SGLang},
 		{"tensorrt_llm", "/health", engine.TRTLLM},
 		{"system", "/v1/health/ready", engine.NIM},
 		{"llamacpp", "/health", engine.LlamaCPP},
 		{"", "/health", engine.Generic},
-		{"library", "", engine.Generic},
+		{"library", "/api/version", engine.Ollama},
+		{"acme", "/api/version", engine.Ollama},
+		{"acme", "", engine.Generic},
 	} {
 		for _, pod := range []regions.Pod{{OpenAI: openaiPort}, {HTTP: openaiPort}, {HTTP: openaiPort, OpenAI: openaiPort}, {HTTP: httpPort, OpenAI: openaiPort}} {
 			n := network{openaiPort: {"/v1/models": listOf(tt.owner), tt.health: "200"}}
 			f := inspected(t, n, pod)
 			e, p := f.Server("p").Engine, f.pod()
-			if e.Name != tt.want || e.HealthPath != tt.health || p.HTTP.IsValid() || p.OpenAI != openaiPort || p.Metrics.IsValid() != (tt.want != engine.Generic) {
+			if e.Name != tt.want || e.HealthPath != tt.health || p.HTTP.IsValid() || p.OpenAI != openaiPort || p.Metrics.IsValid() != (tt.want != engine.Generic && tt.want != engine.Ollama) {
 				t.Errorf("%v: found %+v on %+v", tt, e, p)
 			}
 			f.wantProbe(t, tt.want, regions.SawReady)
-			if n[openaiPort] = (routes{"/v1/models": listOf(tt.owner), tt.health: "503"}); tt.health != "" {
+			if n[openaiPort] = (routes{"/v1/models": listOf(tt.owner), tt.health: "500"}); tt.health != "" {
 				f.wantProbe(t, tt.want+" unhealthy", regions.SawNotReady)
 			}
 			n[openaiPort] = routes{"/v1/models": `200 {"data":[{"id":"other"}]}`, tt.health: "200"}
@@ -130,14 +141,14 @@ func TestSecondaryPorts(t *testing.T) {
 	pod := regions.Pod{HTTP: httpPort, GRPC: grpcPort, OpenAI: openaiPort}
 	for _, port := range []regions.Frontend{regions.GRPC, regions.OpenAI} {
 		synctest.Test(t, func(t *testing.T) {
-			n := network{httpPort: {}, grpcPort: {}, openaiPort: {}}
+			n := network{httpPort: {"/v2/models/m/ready": "200"}, grpcPort: {}, openaiPort: {}}
 			n[pod.At(port)] = nil
 			f := inspected(t, n, pod)
 			if f.wantProbe(t, "never worked", regions.SawReady); f.pod().At(port).IsValid() {
 				t.Errorf("%v is used although it has never worked", port)
 			}
 			n[pod.At(port)] = routes{}
-			if !f.reopen(t.Context(), f.entries[0]) || !f.pod().At(port).IsValid() {
+			if f.round(t); !f.pod().At(port).IsValid() {
 				t.Errorf("%v is unused although it works", port)
 			}
 			n[pod.At(port)] = nil
@@ -159,6 +170,7 @@ func TestRejectedKeyIsLoggedOnce(t *testing.T) {
 func TestFingerprint(t *testing.T) {
 	of := func(from, to string) regions.Fingerprint {
 		f := inspected(t, network{openaiPort: {
+			"/health":    "200",
 			"/v1/models": strings.Replace(`200 {"data":[{"id":"m","owned_by":"llamacpp","created":11,"root":"22","meta":{"n_ctx":33,"size":44}}]}`, from, to, 1),
 			"/props":     strings.Replace(`200 {"total_slots":55,"model_path":"66","chat_template":"77"}`, from, to, 1),
 		}}, regions.Pod{OpenAI: openaiPort})
@@ -190,7 +202,7 @@ func TestCheckWeights(t *testing.T) {
 
 func TestCanary(t *testing.T) {
 	for response, want := range map[string]regions.Sight{
-		`200 {"choices":[{}]}`: regions.SawReady, `200 {"error":"x"}`: regions.SawNotReady, "500": regions.SawNotReady, "429": 0, "404": 0, "501": 0,
+		`200 {"choices":[{}]}`: regions.SawReady, `200 {"error":"x"}`: regions.SawNotReady, "500": regions.SawNotReady, "429": 0, "503": 0, "529": 0, "404": 0, "501": 0,
 	} {
 		f := inspected(t, network{openaiPort: {"/v1/completions": response}}, regions.Pod{OpenAI: openaiPort})
 		if got, err := f.Canary(t.Context(), *f.pod(), "m", "hi"); got != want {
@@ -251,10 +263,15 @@ func TestPodThatRejectsTheCredentialIsNotReady(t *testing.T) {
 	f.wantProbe(t, "with an accepted credential", regions.SawReady)
 }
 
-func TestUnsupportedModelNameIsLogged(t *testing.T) {
-	f := inspected(t, network{openaiPort: {"/v1/models": `200 {"data":[{"id":"smol (1).gguf"}]}`}}, regions.Pod{OpenAI: openaiPort})
-	if logs := f.logs.String(); !strings.Contains(logs, "smol (1).gguf") || !strings.Contains(logs, "--alias") {
-		t.Error(logs)
+func TestUnsupportedModelNameIsLoggedOnce(t *testing.T) {
+	for _, others := range []string{"", `{"id":"m"},`} {
+		n := network{openaiPort: {"/v1/models": `200 {"data":[` + others + `{"id":"smol (1).gguf"}]}`}}
+		f := inspected(t, n, regions.Pod{OpenAI: openaiPort})
+		n[openaiPort]["/v1/models"] = `200 {"data":[{"id":"new"},{"id":"smol (1).gguf"}]}`
+		f.round(t)
+		if logs := f.logs.String(); strings.Count(logs, "smol (1).gguf") != 1 || !strings.Contains(logs, "--alias") {
+			t.Error(logs)
+		}
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 
 // Metrics reads the metrics page at an address. The gauges of engines other than Triton are
 // converted to the fields that Triton's TensorRT-LLM backend fills, so that callers can treat all
-// engines alike.
+// engines alike. It also notes for the next round whether the engine is asleep.
 func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metrics, error) {
 	s := v.at(at)
 	e := s.server.Engine
@@ -29,7 +29,9 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 	if err != nil && statusOf(err) == 0 {
 		return triton.Metrics{}, err
 	}
-	models, parseErr := e.Metrics.Parse(page)
+	gauges, parseErr := e.Metrics.Parse(page)
+	v.updateAt(at, func(s *state) { s.asleep = gauges.Asleep })
+	models := gauges.Models
 	if parseErr != nil {
 		return triton.Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", at, parseErr)
 	}
@@ -55,25 +57,30 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 	return out, nil
 }
 
-// Fingerprint fetches a model's fingerprint from the pod at the given address. It uses no cached
-// result, because the pod may just have restarted.
+// Fingerprint identifies a model on the pod at the given address. It uses nothing older than the pod's last model
+// list, because the pod may just have restarted.
 func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
-	if s := v.at(at); s.addresses().HTTP.IsValid() {
+	s := v.at(at)
+	if s.addresses().HTTP.IsValid() {
 		return v.client.Fingerprint(ctx, at, s.kserveName(model))
 	}
-	e, models, err := v.list(ctx, at)
-	if err != nil {
-		return regions.Fingerprint{}, err
-	}
-	m, listed := findModel(models, model)
+	m, listed := s.server.Engine.Find(s.list.Models, model)
 	if !listed {
 		return regions.Fingerprint{}, fmt.Errorf("pod %s does not list model %q", at, model)
 	}
-	info, err := v.info(ctx, at, e)
-	if err != nil {
-		return regions.Fingerprint{}, err
+	e := s.list.Engine
+	if !s.infoIsFresh {
+		var err error
+		s.info, err = v.info(ctx, at, e.InfoPath)
+		if statusOf(err) == http.StatusNotFound {
+			s.info, err = v.info(ctx, at, e.OldInfoPath)
+		}
+		if unlessAbsent(err) != nil {
+			return regions.Fingerprint{}, err
+		}
+		v.updateAt(at, func(known *state) { known.info, known.infoIsFresh = s.info, true })
 	}
-	return e.Fingerprint(m, info), nil
+	return e.Fingerprint(m, s.info), nil
 }
 
 // CheckWeights returns an error if a Triton model's fingerprint does not identify its weights. The
@@ -103,8 +110,8 @@ func (v *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model r
 
 // Canary makes a pod generate one token. Its results are those of [triton.Client.Canary].
 func (v *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions.ModelName, text string) (regions.Sight, error) {
+	_, s := v.find(pod.ID)
 	if pod.HTTP.IsValid() {
-		_, s := v.find(pod.ID)
 		sight, _, err := v.client.Canary(ctx, pod.HTTP, s.kserveName(model), text)
 		return sight, err
 	}
@@ -113,10 +120,14 @@ func (v *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions.M
 		return 0, err
 	}
 	body, sight, err := v.client.Fetch(ctx, pod.OpenAI, "/v1/completions", string(request))
-	if status := statusOf(err); status != 0 && status < 500 || status == http.StatusNotImplemented {
-		return 0, err // the server is busy, or the model does not generate text
-	}
-	if err != nil {
+	switch status := statusOf(err); {
+	case status != 0 && status < 500, status == http.StatusNotImplemented:
+		return 0, err // the model does not generate text, or the server limits its rate
+	case status == http.StatusServiceUnavailable, status == statusOverloaded:
+		return 0, err // the server is full; if it is down, its health checks tell
+	case sight == regions.SawTimeout && s.server.Engine.LoadsOnDemand:
+		return 0, err
+	case err != nil:
 		return sight, err
 	}
 	var response struct {

@@ -61,8 +61,8 @@ type Checks struct {
 	Since time.Time
 }
 
-// Takes reports whether the checks alone would leave the pod in rotation.
-func (c *Checks) Takes() bool { return c.Finding == Passing }
+// Pass reports whether the checks find nothing wrong.
+func (c *Checks) Pass() bool { return c.Finding == Passing }
 
 // Down reports whether the checks show that the server has stopped or is stopping.
 func (c *Checks) Down() bool {
@@ -97,6 +97,9 @@ type Evidence struct {
 	// NoRoom means that all slots are taken, or that the pod has just refused a request as full.
 	NoRoom bool
 }
+
+// Responsive reports whether the pod passes its checks or is excused from them, however its requests fare.
+func (e *Evidence) Responsive() bool { return ofChecks(e).Kind == Serving }
 
 // Of returns the verdict on a pod. The first rule that applies decides: discovery, then health checks, then the
 // outcomes of requests, then progress, then load.

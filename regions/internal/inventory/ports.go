@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/netip"
 	"time"
 
@@ -29,50 +28,12 @@ const (
 	portUnused
 )
 
-// portsEvery is how often the secondary ports of a healthy pod are probed,
-// however many models it has.
+// portsEvery is how often the secondary ports of a healthy pod are probed.
 const portsEvery = 2 * time.Second
 
-// Probe is the fast first stage of a health check; [Inventory.ProbePorts] is the second. It checks
-// the model's readiness on the KServe port or, if there is none, that the host accepts a
-// connection.
-func (v *Inventory) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Sight {
-	if !pod.HTTP.IsValid() {
-		conn, err := v.dial(ctx, "tcp", pod.OpenAI.String())
-		if err == nil {
-			_ = conn.Close()
-		}
-		return transportSight(ctx, err, regions.SawRefused)
-	}
-	e, s := v.find(pod.ID)
-	if e == nil {
-		return 0
-	}
-	sight, _, err := v.client.ModelReady(ctx, pod.HTTP, s.kserveName(model))
-	if status := statusOf(err); err == nil || status == http.StatusUnauthorized || status == http.StatusForbidden || errors.Is(err, errHandshake) {
-		v.report(e, "access", err)
-	}
-	return sight
-}
-
-// kserveName returns the model name to use on the KServe port: the base model for an adapter, and
-// otherwise name itself.
-func (s *state) kserveName(name regions.ModelName) regions.ModelName {
-	m, _ := findModel(s.server.Models, name)
-	return cmp.Or(m.Base, name)
-}
-
-// ProbePorts is the second stage of a health check. It checks the OpenAI and gRPC ports.
-func (v *Inventory) ProbePorts(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Sight {
-	e, s := v.find(pod.ID)
-	if e == nil {
-		return 0
-	}
-	if !pod.HTTP.IsValid() {
-		if sight := v.probeOpenAI(ctx, e, s, model); sight != regions.SawReady {
-			return sight
-		}
-	}
+// checkPorts checks a pod's secondary ports, if that is due.
+func (v *Inventory) checkPorts(ctx context.Context, e *entry, pod regions.Pod) regions.Sight {
+	s := v.snapshot(e)
 	v.mu.RLock()
 	fresh := time.Since(e.checked) < portsEvery
 	v.mu.RUnlock()
@@ -100,38 +61,6 @@ func (v *Inventory) ProbePorts(ctx context.Context, pod regions.Pod, model regio
 	return regions.SawReady
 }
 
-// probeOpenAI checks that a pod without KServe is healthy and lists the given model. It reads the
-// model list on every probe, because some engines answer a request for any model name, so a request
-// sent to the wrong model would not fail.
-func (v *Inventory) probeOpenAI(ctx context.Context, e *entry, s state, model regions.ModelName) regions.Sight {
-	at := cmp.Or(s.pod.OpenAI, s.pod.HTTP)
-	_, models, err := v.list(ctx, at)
-	if err != nil {
-		return sightOf(err)
-	}
-	if _, listed := findModel(models, model); !listed {
-		var names []regions.ModelName
-		for _, m := range models[:min(len(models), 8)] {
-			names = append(names, m.Name)
-		}
-		v.report(e, "model list", fmt.Errorf("the pod does not list the model: want %q, found %q; "+
-			"use the engine's name for the model, or set the pod's models", model, names))
-		return regions.SawNotReady
-	}
-	if !s.server.identified() {
-		if s = v.update(ctx, e); !s.server.identified() {
-			return 0
-		}
-	}
-	if s.server.rejectsKey {
-		return regions.SawNotReady
-	}
-	if path := s.server.Engine.HealthPath; path != "" {
-		_, err = v.get(ctx, at, path)
-	}
-	return sightOf(err)
-}
-
 // recordPort records the result of a ping and returns the port's new state.
 func (v *Inventory) recordPort(e *entry, f regions.Frontend, err error) portState {
 	v.report(e, f.String()+" port", err)
@@ -145,16 +74,14 @@ func (v *Inventory) recordPort(e *entry, f regions.Frontend, err error) portStat
 	}
 	if (old == portUnused) != (e.ports[f] == portUnused) {
 		notify(v.changed)
-		notify(e.wake)
+		e.inspected = time.Time{}
 	}
 	return e.ports[f]
 }
 
-// reopen pings a pod's unused ports and puts those that respond into use. It reports whether all of
-// them responded.
-func (v *Inventory) reopen(ctx context.Context, e *entry) bool {
+// reopen pings a pod's unused ports and puts those that respond into use.
+func (v *Inventory) reopen(ctx context.Context, e *entry) {
 	s := v.snapshot(e)
-	all := true
 	for f, port := range s.ports {
 		if port != portUnused {
 			continue
@@ -162,12 +89,9 @@ func (v *Inventory) reopen(ctx context.Context, e *entry) bool {
 		ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 		if v.ping(ctx, &s, regions.Frontend(f)) == nil {
 			v.recordPort(e, regions.Frontend(f), nil)
-		} else {
-			all = false
 		}
 		cancel()
 	}
-	return all
 }
 
 // ping checks that a secondary port responds. A 4xx status counts as a response: Triton's OpenAI

@@ -1,0 +1,216 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+)
+
+// maxChecks is how many checks may hang at once without delaying others. Each holds a file descriptor.
+const maxChecks = 256
+
+// Timeouts bound the checks of a round. Both stretch while this process is starved of CPU.
+type Timeouts struct {
+	// Reach is for connecting to a pod, and for a model's readiness on a KServe port.
+	Reach time.Duration
+	// Answer is for the OpenAI and gRPC ports. Most OpenAI servers run one event loop, which a large prompt blocks.
+	Answer time.Duration
+}
+
+// Check runs one round of health checks on a pod of the catalog, and reports each model's result as soon as it is
+// known. Zero means inconclusive. Only a KServe port is asked about each model; all else is checked once.
+//
+// Every request opens a new connection, because a draining server keeps answering on old ones.
+func (v *Inventory) Check(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
+	e, s := v.find(pod.ID)
+	if e == nil {
+		return
+	}
+	var passed []regions.ModelName
+	if pod.HTTP.IsValid() {
+		passed = v.checkKServe(ctx, e, &s, pod, report)
+	} else {
+		passed = v.checkOpenAI(ctx, e, pod, report)
+	}
+	if len(passed) == 0 {
+		return
+	}
+	sight := v.within(ctx, v.timeouts.Answer, func(ctx context.Context) regions.Sight { return v.checkPorts(ctx, e, pod) })
+	for _, name := range passed {
+		report(name, sight)
+	}
+}
+
+// within runs a check under a timeout, once fewer than maxChecks others are running.
+func (v *Inventory) within(ctx context.Context, timeout time.Duration, check func(context.Context) regions.Sight) regions.Sight {
+	select {
+	case <-ctx.Done():
+		return 0
+	case v.checking <- struct{}{}:
+	}
+	defer func() { <-v.checking }()
+	ctx, cancel := deadlines.Adaptive(ctx, timeout)
+	defer cancel()
+	sight := check(ctx)
+	if sight == 0 && deadlines.Expired(ctx) {
+		return regions.SawTimeout
+	}
+	return sight
+}
+
+// checkKServe asks whether each model is ready. It reports those that are not, and returns the others.
+func (v *Inventory) checkKServe(ctx context.Context, e *entry, s *state, pod regions.Pod, report func(regions.ModelName, regions.Sight)) []regions.ModelName {
+	var (
+		all    sync.WaitGroup
+		mu     sync.Mutex
+		passed []regions.ModelName
+	)
+	for _, m := range pod.Models {
+		all.Go(func() {
+			sight := v.within(ctx, v.timeouts.Reach, func(ctx context.Context) regions.Sight {
+				sight, _, err := v.client.ModelReady(ctx, pod.HTTP, s.kserveName(m.Name))
+				if status := statusOf(err); err == nil || status == http.StatusUnauthorized || status == http.StatusForbidden || errors.Is(err, errHandshake) {
+					v.report(e, "access", err)
+				}
+				return sight
+			})
+			if sight != regions.SawReady {
+				report(m.Name, sight)
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			passed = append(passed, m.Name)
+		})
+	}
+	all.Wait()
+	return passed
+}
+
+// kserveName returns the model name to use on the KServe port: the base model for an adapter, and
+// otherwise name itself.
+func (s *state) kserveName(name regions.ModelName) regions.ModelName {
+	m, _ := findModel(s.server.Models, name)
+	return cmp.Or(m.Base, name)
+}
+
+// checkOpenAI checks that a pod without KServe is healthy and lists its models. It reports the models that fail, and
+// returns the others. It reads the list in every round, because some engines answer a request for any model name, so
+// a request sent to the wrong model would not fail.
+func (v *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) (passed []regions.ModelName) {
+	var (
+		list   engine.List
+		listed bool
+	)
+	health := v.within(ctx, v.timeouts.Answer, func(ctx context.Context) regions.Sight {
+		var err error
+		list, err = readList(ctx, v.reacher, pod.OpenAI)
+		listed = err == nil
+		if v.recordList(e, list, listed); !listed {
+			return healthOf(err)
+		}
+		return v.checkEngine(ctx, e, pod)
+	})
+	runs := v.snapshot(e).server.Engine
+	for _, m := range pod.Models {
+		_, has := runs.Find(list.Models, m.Name)
+		switch {
+		case listed && !has:
+			v.report(e, "model "+string(m.Name), missingModel(m.Name, list.Models))
+			report(m.Name, regions.SawNotReady)
+		case health != regions.SawReady:
+			report(m.Name, health)
+		default:
+			passed = append(passed, m.Name)
+		}
+	}
+	return passed
+}
+
+// recordList keeps the result of reading a pod's model list, and has the pod inspected if the list has changed.
+func (v *Inventory) recordList(e *entry, list engine.List, ok bool) {
+	changed := ok && !reflect.DeepEqual(list, v.snapshot(e).list)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	e.listIsFresh, e.infoIsFresh = ok, false
+	if changed {
+		e.list, e.inspected = list, time.Time{}
+	}
+}
+
+func missingModel(name regions.ModelName, listed []engine.Model) error {
+	var names []regions.ModelName
+	for _, m := range listed[:min(len(listed), 8)] {
+		names = append(names, m.Name)
+	}
+	return fmt.Errorf("the pod does not list the model: want %q, found %q; "+
+		"use the engine's name for the model, or set the pod's models", name, names)
+}
+
+// checkEngine checks whether a pod's engine can serve, in the way that its row in the engine table describes.
+func (v *Inventory) checkEngine(ctx context.Context, e *entry, pod regions.Pod) regions.Sight {
+	s := v.snapshot(e)
+	if !s.server.identified() {
+		if s = v.update(ctx, e); !s.server.identified() {
+			return 0
+		}
+	}
+	if s.server.rejectsKey {
+		return regions.SawNotReady
+	}
+	if path := s.server.Engine.HealthPath; path != "" {
+		_, err := v.get(ctx, pod.OpenAI, path)
+		if statusOf(err) == http.StatusServiceUnavailable && s.server.Engine.UnreadyMeansPaused {
+			return regions.SawPaused
+		}
+		if err != nil {
+			return healthOf(err)
+		}
+	}
+	if !s.asleep {
+		return regions.SawReady
+	}
+	// An idle pod is scraped too rarely to notice promptly that it has woken.
+	_, err := v.Metrics(ctx, pod.Metrics)
+	v.report(e, "sleep gauge", err)
+	if v.snapshot(e).asleep {
+		return regions.SawPaused
+	}
+	return regions.SawReady
+}
+
+// healthOf is sightOf for a health check. A pod that is too loaded for the check has said nothing about its health.
+func healthOf(err error) regions.Sight {
+	if status := statusOf(err); status == http.StatusTooManyRequests || status == statusOverloaded {
+		return 0
+	}
+	return sightOf(err)
+}
+
+// statusOverloaded is the status with which NVIDIA Dynamo and Anthropic's API shed load.
+const statusOverloaded = 529
+
+// reach is [Inventory.Dial] with the timeout for the first connection of a round, so that a lost host is detected
+// sooner than a slow server.
+func (v *Inventory) reach(ctx context.Context, network, addr string) (net.Conn, error) {
+	return v.dialWith(ctx, network, addr, func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ctx, cancel := deadlines.Adaptive(ctx, v.timeouts.Reach)
+		defer cancel()
+		conn, err := v.dial(ctx, network, addr)
+		if err != nil && deadlines.Expired(ctx) {
+			return nil, os.ErrDeadlineExceeded
+		}
+		return conn, err
+	})
+}
