@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"sync"
@@ -487,4 +488,16 @@ func TestUploadNeedsFewRoundTrips(t *testing.T) {
 			b.t.Errorf("%d streams with windows of %d bytes, and %d for the connection", streams, stream, conn)
 		}
 	})
+}
+
+func TestHostHeaderOverHTTP2(t *testing.T) {
+	e := newEngines(t, gateway.Policy{})
+	for hosts, want := range map[string]int{"a.test": http.StatusOK, "A.test": http.StatusOK, "b.test": http.StatusBadRequest, "a.test a.test": http.StatusBadRequest} {
+		// net/http takes Request.Host from :authority or, without that, from the header.
+		r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/models", nil), httptest.NewRecorder()
+		r.ProtoMajor, r.Host, r.Header["Host"] = 2, "a.test", strings.Fields(hosts)
+		if e.gateway.ServeHTTP(w, r); w.Code != want {
+			t.Errorf("Host %s: status %d, want %d", hosts, w.Code, want)
+		}
+	}
 }

@@ -79,9 +79,12 @@ func validate(r *http.Request) (string, error) {
 	if !strings.HasPrefix(r.RequestURI, "/") {
 		return "", badRequest("the request target must be a path that starts with /")
 	}
-	// Over HTTP/2, a Host header could contradict :authority (RFC 9113 section 8.3.1).
-	if _, ok := r.Header["Host"]; ok {
-		return "", badRequest("an HTTP/2 request must not have a Host header; use :authority")
+	// Over HTTP/2, a Host header may replace :authority, as from HAProxy, but not contradict it (RFC 9113 section 8.3.1).
+	if hosts, ok := r.Header["Host"]; ok {
+		if len(hosts) != 1 || !strings.EqualFold(hosts[0], r.Host) {
+			return "", badRequest("an HTTP/2 request may have one Host header, which must agree with :authority")
+		}
+		delete(r.Header, "Host")
 	}
 	raw, _, _ := strings.Cut(r.RequestURI, "?")
 	p, ok := normalize(raw)
