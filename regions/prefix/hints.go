@@ -35,14 +35,14 @@ func (x *Index) AddHints(now time.Time, holder kvcache.Holder, req *regions.Requ
 	if x == nil {
 		return
 	}
-	salt, seconds := holderSalt("", req), unixSeconds(now)
+	salt, w := holderSalt("", req), write{unixSeconds(now), ownerOf(req)}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for i, block := range req.Prefix {
 		last := i == len(req.Prefix)-1
 		if last || (i+1)%shareStride == 0 {
 			key := hintBase(block, salt) ^ uint64(holder)<<32 ^ uint64(holder%hintWays)
-			x.addLocked(seconds, key, last || !x.hasLocked(seconds, key))
+			x.addLocked(w, key, last || !x.hasLocked(w.now, key))
 		}
 	}
 }

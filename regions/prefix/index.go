@@ -39,21 +39,30 @@ const (
 type Index struct {
 	mu       sync.Mutex // guards the fields below
 	entries  *[indexSize]entry
+	owned    [256]int32 // entries by owner; meaningless for nobody
 	unshared []uint64
 }
 
 // entry is one block at one holder. The low bits of its key select the entry.
 type entry struct {
-	tag     uint32 // high bits of the key
-	expires uint32 // Unix seconds, modulo 2^32
+	tag   uint32 // high bits of the key
+	stamp uint32 // the owner in the low 8 bits, and above them the expiry in Unix seconds, modulo 2^24
 }
 
 // unixSeconds returns a time in the form that entries use.
 func unixSeconds(t time.Time) uint32 { return uint32(t.Unix()) }
 
-// left returns the time until the entry expires. It wraps around to decades once the entry has expired.
+// left returns the time until the entry expires. It wraps around to months once the entry has expired.
 func (e entry) left(now uint32) time.Duration {
-	return time.Duration(e.expires-now) * time.Second
+	return time.Duration((e.stamp>>8-now)%(1<<24)) * time.Second
+}
+
+func (e entry) owner() owner { return owner(e.stamp) }
+
+// write tells when and by whom entries are stored.
+type write struct {
+	now uint32
+	by  owner
 }
 
 // holderSalt returns the value that turns a block's hash into its key at one holder. The value also
@@ -124,16 +133,16 @@ func (x *Index) Add(now time.Time, holder string, req *regions.Request) {
 	salt, seconds := holderSalt(holder, req), unixSeconds(now)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	last := len(req.Prefix) - 1
+	last, w := len(req.Prefix)-1, write{seconds, ownerOf(req)}
 	for i, block := range req.Prefix[:last] {
-		x.addLocked(seconds, block^salt, (i+1)%shareStride == 0 && !x.hasLocked(seconds, block^salt))
+		x.addLocked(w, block^salt, (i+1)%shareStride == 0 && !x.hasLocked(seconds, block^salt))
 	}
-	x.addLocked(seconds, req.Prefix[last]^salt, true)
-	x.addLocked(seconds, req.Prefix[last]^salt^endMark, true)
+	x.addLocked(w, req.Prefix[last]^salt, true)
+	x.addLocked(w, req.Prefix[last]^salt^endMark, true)
 }
 
-func (x *Index) addLocked(now uint32, key uint64, share bool) {
-	x.storeLocked(now, key)
+func (x *Index) addLocked(w write, key uint64, share bool) {
+	x.storeLocked(w, key)
 	if share && len(x.unshared) < maxUnshared {
 		x.unshared = append(x.unshared, key)
 	}
@@ -154,7 +163,7 @@ func (x *Index) Merge(now time.Time, keys []uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, key := range keys {
-		x.storeLocked(unixSeconds(now), key)
+		x.storeLocked(write{unixSeconds(now), peers}, key)
 	}
 }
 
@@ -173,11 +182,17 @@ func (x *Index) ageLocked(now uint32, key uint64) (time.Duration, bool) {
 	return max(0, lifetime-time.Second-left), uint64(e.tag) == key>>32 && left <= lifetime
 }
 
-func (x *Index) storeLocked(now uint32, key uint64) {
+func (x *Index) storeLocked(w write, key uint64) {
 	if x.entries == nil {
 		x.entries = new([indexSize]entry)
 	}
+	e := &x.entries[key%indexSize]
+	if x.sparesLocked(w, *e) {
+		return
+	}
+	x.owned[e.owner()]--
+	x.owned[w.by]++
 	// Expire the entry a second early. hasLocked rejects an expiry more than lifetime ahead, which
 	// would otherwise hide a new entry from a caller whose now is slightly older than this one.
-	x.entries[key%indexSize] = entry{tag: uint32(key >> 32), expires: now + uint32(lifetime/time.Second) - 1}
+	*e = entry{tag: uint32(key >> 32), stamp: (w.now+uint32(lifetime/time.Second)-1)<<8 | uint32(w.by)}
 }

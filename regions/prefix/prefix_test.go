@@ -2,6 +2,7 @@ package prefix_test
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -100,5 +101,31 @@ func TestFindReportsAges(t *testing.T) {
 	}
 	if got != want {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestOneSenderCannotEvictOtherConversations(t *testing.T) {
+	var x prefix.Index
+	rng := rand.New(rand.NewPCG(1, 2))
+	flood := func(now time.Time, tables int) {
+		req := &regions.Request{Key: "flood", Prefix: make([]uint64, 128)}
+		for range tables << 20 / len(req.Prefix) {
+			for i := range req.Prefix {
+				req.Prefix[i] = rng.Uint64()
+			}
+			x.Add(now, "one", req)
+		}
+	}
+	chat := request(strings.Repeat("a", 1024))
+	chat.Key = "other"
+	flood(epoch, 1)
+	x.Add(epoch, "one", chat)
+	flood(epoch.Add(time.Minute), 3)
+	if got, continues := x.Match(epoch.Add(time.Minute), "one", chat); got != 1024 || !continues {
+		t.Errorf("after a minute, %d bytes match", got)
+	}
+	flood(epoch.Add(3*time.Minute), 3)
+	if got, continues := x.Match(epoch.Add(3*time.Minute), "one", chat); got == 1024 && continues {
+		t.Error("old entries are spared too")
 	}
 }
