@@ -11,6 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -25,7 +26,7 @@ const errTruncatedCall = peek.BodyError("the gRPC call ended before its first me
 // read receives the request body and extracts the fields that affect routing,
 // wherever they are in the body.
 func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error {
-	limits := g.bodyLimits()
+	limits := g.bodyLimits(v)
 	var deadline time.Time // set by the client's timeout, if any
 	if v.timeout > 0 {
 		deadline = time.Now().Add(v.timeout)
@@ -70,8 +71,15 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 	return no
 }
 
-// bodyLimits returns the forwarder's limits if it has any, or else the proxy's defaults.
-func (g *Gateway) bodyLimits() client.Limits {
+// bodyLimits returns the limits for a request's body.
+func (g *Gateway) bodyLimits(v *requestState) client.Limits {
+	l := g.forwarderLimits()
+	l.Sender = uint64(sender.Of(&regions.Request{Key: keyLabel(v.key), Client: v.client}))
+	return l
+}
+
+// forwarderLimits returns the forwarder's limits if it has any, or else the proxy's defaults.
+func (g *Gateway) forwarderLimits() client.Limits {
 	if f, ok := g.opts.Forward.(interface{ BodyLimits() client.Limits }); ok {
 		return f.BodyLimits()
 	}

@@ -90,7 +90,7 @@ func (g *Gateway) forwardRewritten(d *accessPolicy, v *requestState, w http.Resp
 		}{v.renameMessages(r.Body), r.Body}
 	} else if original.Length() > 0 {
 		addModel := g.omitsAdapter(v, r)
-		body, err := client.Replace(r, g.bodyLimits(), func(to io.Writer) error { return v.rewriteBody(to, original, r.Header, addModel) })
+		body, err := client.Replace(r, g.bodyLimits(v), func(to io.Writer) error { return v.rewriteBody(to, original, r.Header, addModel) })
 		if err != nil {
 			no := &refusal{retry: 1}
 			if no.status, no.reason, no.text = client.Describe(err); no.status == 0 {

@@ -26,7 +26,7 @@ const streamIdle = 10 * time.Minute
 func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	from := &timedReader{ReadCloser: r.Body, ctl: http.NewResponseController(v), limits: limits, due: 1, wait: streamIdle}
 	messages := client.Inflate(r.Header, from, limits)
-	first := &spool.Buffer{Threshold: limits.Buffer}
+	first := &spool.Buffer{Threshold: limits.Buffer, Sender: limits.Sender}
 	v.release = func() {
 		_ = messages.Close()
 		first.Close()

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"sync"
-	"sync/atomic"
 )
 
 // ErrFull is returned when there is no room to store a body.
@@ -28,18 +27,46 @@ var (
 // budget bounds the total size of a set of buffers.
 type budget struct {
 	limit int64
-	used  atomic.Int64
+
+	mu       sync.Mutex // guards the following
+	used     int64
+	bySender map[uint64]int64
 }
 
-// take reserves n more bytes for a buffer that already has held bytes, and reports whether it
+// A sender that holds at most 1/modestShare of a budget may exceed it by 1/overdraft, so that others cannot lock it out.
+const modestShare, overdraft = 16, 4
+
+// take reserves n more bytes for a sender's buffer that already has held bytes, and reports whether it
 // succeeded. A buffer that is the budget's only user may exceed the limit, so that every body of a
 // permitted size can be served.
-func (b *budget) take(n, held int64) bool {
-	if used := b.used.Add(n); used > b.limit && used > held+n {
-		b.used.Add(-n)
+func (b *budget) take(sender uint64, n, held int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	limit := b.limit
+	if b.bySender[sender]+n <= b.limit/modestShare {
+		limit += b.limit / overdraft
+	}
+	if b.used+n > limit && b.used > held {
 		return false
 	}
+	if b.bySender == nil {
+		b.bySender = map[uint64]int64{}
+	}
+	b.used += n
+	b.bySender[sender] += n
 	return true
+}
+
+// give returns n of a sender's bytes.
+func (b *budget) give(sender uint64, n int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.used -= n
+	if left := b.bySender[sender] - n; left > 0 {
+		b.bySender[sender] = left
+	} else {
+		delete(b.bySender, sender)
+	}
 }
 
 // Buffer is written once and can then be read any number of times. It must be
@@ -47,6 +74,8 @@ func (b *budget) take(n, held int64) bool {
 type Buffer struct {
 	// Threshold is the largest size in bytes that stays in memory.
 	Threshold int64
+	// Sender identifies whose body it is.
+	Sender uint64
 
 	data   []byte
 	block  *block // holds data; nil if there is none
@@ -109,7 +138,7 @@ func (b *Buffer) reserve(size int64) error {
 			b.budget = disk
 		}
 	}
-	if !b.budget.take(size-b.held, b.held) {
+	if !b.budget.take(b.Sender, size-b.held, b.held) {
 		return ErrFull
 	}
 	b.held = size
@@ -169,7 +198,7 @@ func (b *Buffer) Close() {
 			_ = b.file.Close() // the content is no longer needed
 		}
 		if b.budget != nil {
-			b.budget.used.Add(-b.held)
+			b.budget.give(b.Sender, b.held)
 		}
 	})
 }

@@ -45,9 +45,26 @@ func TestBuffer(t *testing.T) {
 			first.Close()
 			first.Close()
 			second.Close()
-			if used := pool.used.Load(); used != 0 {
+			if used := pool.used; used != 0 || len(pool.bySender) > 0 {
 				t.Errorf("%d bytes are still reserved", used)
 			}
 		})
+	}
+}
+
+func TestOneSenderCannotLockOutOthers(t *testing.T) {
+	b := &budget{limit: 1600}
+	for i, c := range []struct {
+		sender uint64
+		bytes  int64
+		want   bool
+	}{
+		{1, 800, true}, {1, 800, true}, {1, 1, false},
+		{2, 100, true}, {2, 1, false},
+		{3, 100, true}, {4, 100, true}, {5, 100, true}, {6, 1, false},
+	} {
+		if got := b.take(c.sender, c.bytes, 0); got != c.want {
+			t.Errorf("step %d: got %v", i, got)
+		}
 	}
 }

@@ -38,6 +38,8 @@ type Limits struct {
 	// Until is the deadline at which reading fails with ErrOverdue. The zero
 	// value means no deadline.
 	Until time.Time
+	// Sender identifies the client, so that the room for large bodies is shared fairly.
+	Sender uint64
 }
 
 // Body is a request body. It is either whole (fully received, so it can be sent any number of
@@ -67,7 +69,7 @@ func Read(r *http.Request, ctl *http.ResponseController, l Limits) (*Body, error
 	}
 	began := time.Now()
 	from := &source{from: r.Body, ctl: ctl, left: l.Size, stall: l.Stall, until: l.Until}
-	b := &Body{stored: spool.Buffer{Threshold: l.Buffer}}
+	b := &Body{stored: spool.Buffer{Threshold: l.Buffer, Sender: l.Sender}}
 	if err := b.receive(r, from, l); err != nil {
 		from.release()
 		b.Release()

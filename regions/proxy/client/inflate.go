@@ -57,7 +57,7 @@ func (f *inflater) Read(p []byte) (int, error) {
 // decompressed length must precede it.
 func (f *inflater) nextLocked() error {
 	f.stored.Close()
-	f.stored = spool.Buffer{Threshold: f.limits.Buffer}
+	f.stored = spool.Buffer{Threshold: f.limits.Buffer, Sender: f.limits.Sender}
 	var prefix [5]byte // compression flag and length
 	if _, err := io.ReadFull(f.from, prefix[:]); errors.Is(err, io.ErrUnexpectedEOF) {
 		return peek.BodyError("the gRPC call ended in the middle of a message")
