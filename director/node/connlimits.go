@@ -35,7 +35,7 @@ func fileLimit() int {
 // redirectLimits returns the redirector's connection limits for a process that may open the given number of files.
 func (o *Options) redirectLimits(files int) guard.Limits {
 	total := max(1, min(maxRedirectConns, files/redirectFileDivisor))
-	return guard.Limits{Connections: total, PerClient: max(1, total/clientDivisor), Exempt: o.TrustedProxies}
+	return guard.Limits{Connections: total, PerClient: max(1, total/clientDivisor), Exempt: o.TrustedProxies, ProxyProtocol: o.ProxyProtocol}
 }
 
 // lowerDNSLimits lowers the DNS server's connection limits for a process that may open the given number of files.

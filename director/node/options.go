@@ -90,6 +90,8 @@ type Options struct {
 	Admin admin.Options
 	// TrustedProxies are the peers whose X-Forwarded-For is accepted.
 	TrustedProxies []netip.Prefix
+	// ProxyProtocol are the peers whose connections to the redirector must begin with a PROXY protocol header.
+	ProxyProtocol []netip.Prefix
 	// Origins are the web origins whose pages may call the redirector.
 	Origins []string
 	// Why enables the _why.<zone> TXT record, which explains a client's decision.

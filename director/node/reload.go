@@ -18,7 +18,7 @@ import (
 )
 
 // Reload applies new options without interrupting service. It can change the zone's records, serial,
-// name servers and hosts; Cookies, Rate, Proxies, UpdateKeys, TTL, Hold, Geo, TrustedProxies, Origins and
+// name servers and hosts; Cookies, Rate, Proxies, UpdateKeys, TTL, Hold, Geo, TrustedProxies, ProxyProtocol, Origins and
 // Why; redirect URLs; certificates, gossip keys and the admin token. Static records change before it
 // returns, and routed answers change with the replan that follows at once.
 //

@@ -20,6 +20,7 @@ type conn struct {
 	net.Conn
 	guard    *Guard
 	client   netip.Addr          // zero if exempt or unknown
+	proxied  *proxied            // nil unless the connection begins with a PROXY header
 	schedule Schedule            // changed under the guard's mu
 	use      atomic.Pointer[use] // nil before its first request; written under the guard's mu
 	rtt      atomic.Pointer[rttSample]
@@ -58,7 +59,7 @@ const rttInterval = time.Second
 // unknown. The result is reused for a second.
 func RTT(ctx context.Context, now time.Time, measure func(net.Conn) regions.Micros) regions.Micros {
 	c := connFrom(ctx)
-	if c == nil {
+	if c == nil || c.proxied != nil {
 		return 0
 	}
 	last := c.rtt.Load()
@@ -123,29 +124,44 @@ func (g *Guard) track(raw net.Conn) *conn {
 		g.metrics.refused.WithLabelValues("memory").Inc()
 		return nil
 	}
-	client := rules.clientOf(raw.RemoteAddr())
+	c, client := &conn{Conn: raw, guard: g}, rules.clientOf(raw.RemoteAddr())
+	if len(rules.proxies) > 0 && rules.proxies.Has(regions.ParseHop(raw.RemoteAddr().String())) {
+		c.proxied, client = new(proxied), netip.Addr{}
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if own := g.clients[client]; own != nil && rules.PerClient > 0 && own.count >= rules.PerClient && !g.makeRoomLocked(own, "client") {
-		g.metrics.refused.WithLabelValues("client").Inc()
+	if !g.roomForClientLocked(rules, client) {
 		return nil
 	}
 	if rules.Connections > 0 && g.all.count >= rules.Connections && !g.makeRoomLocked(&g.all, "connections") {
 		g.metrics.refused.WithLabelValues("connections").Inc()
 		return nil
 	}
-	c := &conn{Conn: raw, guard: g, client: client}
 	c.schedule.Open(now, rules.Age, rand.Int64N)
 	g.conns[c] = struct{}{}
 	g.all.count++
-	if client.IsValid() {
+	g.assignLocked(c, client)
+	return c
+}
+
+// roomForClientLocked reports whether a client may have another connection, and counts a refusal if not.
+func (g *Guard) roomForClientLocked(rules *rules, client netip.Addr) bool {
+	if own := g.clients[client]; own != nil && rules.PerClient > 0 && own.count >= rules.PerClient && !g.makeRoomLocked(own, "client") {
+		g.metrics.refused.WithLabelValues("client").Inc()
+		return false
+	}
+	return true
+}
+
+// assignLocked counts a connection that has sent no request against a client, unless that is the zero value.
+func (g *Guard) assignLocked(c *conn, client netip.Addr) {
+	if c.client = client; client.IsValid() {
 		if g.clients[client] == nil {
 			g.clients[client] = &connSet{}
 		}
 		g.clients[client].count++
 	}
 	g.moveLocked(c, func(p *connSet) *list.List { return &p.silent })
-	return c
 }
 
 // makeRoomLocked closes one unused or idle connection and reports whether it found one.

@@ -38,6 +38,9 @@ type Limits struct {
 	// Exempt lists networks of proxies and load balancers, which carry many clients. PerClient and
 	// the limit on canceled requests do not apply to them.
 	Exempt []netip.Prefix
+	// ProxyProtocol lists networks of load balancers whose connections must begin with a PROXY protocol header,
+	// of version 1 or 2. The address in that header is then the connection's remote address.
+	ProxyProtocol []netip.Prefix
 }
 
 // DefaultLimits returns these defaults:
@@ -68,7 +71,7 @@ type Options struct {
 // rules is an immutable Limits prepared for lookups.
 type rules struct {
 	Limits
-	exempt regions.TrustedProxies
+	exempt, proxies regions.TrustedProxies
 }
 
 // Guard enforces [Limits] on a server's connections. Call [Guard.Attach], serve a listener from
@@ -123,7 +126,7 @@ func New(o Options) *Guard {
 
 // SetLimits replaces the limits. Open connections stay open and keep their maximum age.
 func (g *Guard) SetLimits(l Limits) {
-	g.rules.Store(&rules{l, regions.NewTrustedProxies(l.Exempt)})
+	g.rules.Store(&rules{l, regions.NewTrustedProxies(l.Exempt), regions.NewTrustedProxies(l.ProxyProtocol)})
 }
 
 // Connections returns the number of open connections.

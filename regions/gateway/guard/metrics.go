@@ -21,7 +21,7 @@ func newMetrics(reg *prometheus.Registry, connections func() int) *metrics {
 	m := &metrics{
 		refused: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_guard_refused_total",
-			Help: "Client connections refused on accept, by the limit reached: connections, client or memory.",
+			Help: "Client connections refused on accept, by the limit reached: connections, client or memory. proxy-header counts those of a load balancer without a valid PROXY header.",
 		}, []string{"reason"}),
 		closed: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_guard_closed_total",
@@ -40,6 +40,7 @@ func newMetrics(reg *prometheus.Registry, connections func() int) *metrics {
 		m.refused.WithLabelValues(reason)
 		m.closed.WithLabelValues(reason)
 	}
+	m.refused.WithLabelValues("proxy-header")
 	m.closed.WithLabelValues("resets")
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "rhumb_guard_connections",

@@ -83,6 +83,7 @@ func (u *unread) exceeds(limit int64) bool {
 
 // Read receives bytes. Over HTTP/2, it first waits until there is room for them.
 func (c *conn) Read(p []byte) (int, error) {
+	c.awaitProxyHeader()
 	u := c.unread.Load()
 	if u == nil {
 		return c.Conn.Read(p)

@@ -60,6 +60,7 @@ func (c *serverConn) serve() {
 	defer c.cancel()
 	c.socket = sock.Direct(c.conn)
 	c.in.conn, c.watched = c.socket, make(chan struct{}, 1)
+	// RemoteAddr must precede the first read from the socket, because it may consume a PROXY header.
 	c.request = (&http.Request{URL: new(url.URL), Header: http.Header{}, RemoteAddr: c.conn.RemoteAddr().String()}).WithContext(ctx)
 	if tls, ok := c.conn.(secure); ok {
 		c.request.TLS = new(tls.ConnectionState())
