@@ -12,8 +12,10 @@ type Issuer struct {
 	Name string `mapstructure:"name"`
 	// The tokens' `iss` claim. Signing keys are discovered at this URL.
 	URL string `mapstructure:"url"`
-	// The value that the tokens' `aud` claim must contain.
+	// The value that the tokens' `aud` claim must contain. For Amazon Cognito's access tokens, the app's `client_id`.
 	Audience string `mapstructure:"audience"`
+	// Further values that are accepted in place of `audience`.
+	Audiences []string `mapstructure:"audiences"`
 	// URL of the signing keys, for an issuer without discovery.
 	JWKSURL string `mapstructure:"jwks_url"`
 	// The claim that identifies the caller. Defaults to `sub`.

@@ -31,7 +31,7 @@ func (c *Config) applyAccess(o *agent.Options) {
 }
 
 func (i *Issuer) options() issuer.Issuer {
-	o := issuer.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, KeysURL: i.JWKSURL, SubjectClaim: i.SubjectClaim}
+	o := issuer.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, Audiences: i.Audiences, KeysURL: i.JWKSURL, SubjectClaim: i.SubjectClaim}
 	for _, g := range i.Grants {
 		key := keyring.Key{Rate: g.Rate, Burst: g.Burst, Limits: g.Limits.Quota()}
 		key.Class, _ = regions.ParseClass(g.Priority) // normal if empty; the checker rejects other values

@@ -22,8 +22,10 @@ type Issuer struct {
 	Name string
 	// URL must equal the claim "iss". The signing keys are found by OpenID Connect discovery at this URL.
 	URL string
-	// Audience must be in the claim "aud".
-	Audience string
+	// Audience, or one of Audiences, must be in the claim "aud". An access token of Amazon Cognito that lacks
+	// that claim must have it in "client_id".
+	Audience  string
+	Audiences []string
 	// KeysURL, if not empty, is the URL of the signing keys (a JWK set), and no discovery is done.
 	KeysURL string
 	// SubjectClaim is the claim that identifies the caller. The default is "sub".
@@ -56,7 +58,9 @@ func (i *Issuer) Validate() (setting string, err error) {
 		return "url", fmt.Errorf("%q is not an HTTP URL; copy the claim \"iss\" of a token, like https://login.example.com", i.URL)
 	case i.KeysURL != "" && !isURL(i.KeysURL):
 		return "jwks_url", fmt.Errorf("%q is not an HTTP URL; write the URL of the issuer's JWK set, or remove this to use discovery", i.KeysURL)
-	case i.Audience == "":
+	case slices.Contains(i.Audiences, ""):
+		return "audiences", fmt.Errorf("the issuer %q has an empty audience; remove it", i.Name)
+	case i.Audience == "" && len(i.Audiences) == 0:
 		return "audience", fmt.Errorf("the issuer %q has no audience; write the value that tokens for this service have in the claim \"aud\"", i.Name)
 	}
 	for n, g := range i.Grants {
@@ -83,13 +87,45 @@ func isURL(text string) bool {
 // claims is the payload of a token. Numbers are of type json.Number.
 type claims map[string]any
 
-// values returns the scalar values of a claim as text.
-func (c claims) values(name string) []string {
-	value, ok := c[name] // names that are URLs contain dots
-	if parent, rest, nested := strings.Cut(name, "."); !ok && nested {
-		inner, _ := c[parent].(map[string]any)
-		return claims(inner).values(rest)
+// find returns the object that holds the claim with the given path, and the claim's name in it. The names in a path
+// are separated by dots, but may also contain dots, as URLs and host names do. holder is nil if there is no such claim.
+func (c claims) find(path string) (holder claims, name string) {
+	if _, ok := c[path]; ok {
+		return c, path
 	}
+	for at := range len(path) {
+		if inner, ok := c[path[:at]].(map[string]any); ok && path[at] == '.' {
+			if holder, name = claims(inner).find(path[at+1:]); holder != nil {
+				return holder, name
+			}
+		}
+	}
+	return nil, ""
+}
+
+// unverified reports whether the issuer says that it has not verified a claim, as "email_verified" does for "email".
+// Anybody can put any value into such a claim.
+func (c claims) unverified(path string) bool {
+	holder, name := c.find(path)
+	verified, stated := holder[name+"_verified"]
+	return stated && verified != true && verified != "true" // Cognito and Apple send a string
+}
+
+// isFor reports whether a token with these claims and the given audiences is meant for this service.
+func (i *Issuer) isFor(c claims, audiences []string) bool {
+	if len(audiences) == 0 && c["token_use"] == "access" {
+		audiences = c.values("client_id")
+	}
+	return slices.ContainsFunc(audiences, func(a string) bool { return a != "" && a == i.Audience || slices.Contains(i.Audiences, a) })
+}
+
+// values returns the scalar values of a claim as text. An unverified claim has none.
+func (c claims) values(path string) []string {
+	if c.unverified(path) {
+		return nil
+	}
+	holder, name := c.find(path)
+	value := holder[name]
 	if text, ok := value.(string); ok && (name == "scope" || name == "scp") {
 		return strings.Fields(text)
 	}
@@ -112,6 +148,9 @@ func (i *Issuer) keyFor(c claims) (*keyring.Key, error) {
 	claim := i.SubjectClaim
 	if claim == "" {
 		claim = "sub"
+	}
+	if c.unverified(claim) {
+		return nil, fmt.Errorf("the token's issuer has not verified the claim %q, so it does not identify the bearer", claim)
 	}
 	subject := c.values(claim)
 	if len(subject) != 1 || subject[0] == "" {

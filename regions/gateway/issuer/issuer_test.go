@@ -68,28 +68,53 @@ func TestInvalidTokensAreRefused(t *testing.T) {
 		token string
 		want  error
 	}{
-		"valid":                {s.Token(nil), nil},
-		"one of two audiences": {s.Token(fields{"aud": []string{"mail", issuertest.Audience}}), nil},
-		"expired":              {s.Token(fields{"exp": v.now.Add(-time.Second).Unix()}), errExpired},
-		"no expiry":            {s.Token(fields{"exp": nil}), errExpired},
-		"not valid yet":        {s.Token(fields{"nbf": v.now.Add(time.Hour).Unix()}), errSignature},
-		"wrong audience":       {s.Token(fields{"aud": "mail"}), errAudience},
-		"no audience":          {s.Token(fields{"aud": nil}), errAudience},
-		"wrong issuer":         {s.Token(fields{"iss": other.URL}), errIssuer},
-		"issuer is a list":     {s.Token(fields{"iss": []string{s.URL}}), errIssuer},
-		"another issuer's key": {foreign, errSignature},
-		"unsigned":             {header(`{"alg":"none"}`) + "." + valid[1] + ".", errSignature},
-		"signature removed":    {valid[0] + "." + valid[1] + ".", errSignature},
-		"HMAC":                 {other.Token(fields{"iss": s.URL}), errSignature},
-		"claims replaced":      {valid[0] + "." + strings.Split(s.Token(fields{"sub": "root"}), ".")[1] + "." + valid[2], errSignature},
-		"not base64":           {"a.!.c", errMalformed},
-		"too long":             {s.Token(fields{"pad": strings.Repeat("x", maxToken)}), errMalformed},
+		"valid":                 {s.Token(nil), nil},
+		"one of two audiences":  {s.Token(fields{"aud": []string{"mail", issuertest.Audience}}), nil},
+		"expired":               {s.Token(fields{"exp": v.now.Add(-expiryLeeway).Unix()}), errExpired},
+		"just expired":          {s.Token(fields{"exp": v.now.Add(-5 * time.Second).Unix()}), nil},
+		"just expired, forged":  {other.Token(fields{"iss": s.URL, "exp": v.now.Add(-5 * time.Second).Unix()}), errSignature},
+		"Cognito":               {s.Token(fields{"aud": nil, "token_use": "access", "client_id": issuertest.Audience}), nil},
+		"Cognito, another app":  {s.Token(fields{"aud": nil, "token_use": "access", "client_id": "mail"}), errAudience},
+		"client of another API": {s.Token(fields{"aud": "mail", "token_use": "access", "client_id": issuertest.Audience}), errAudience},
+		"no expiry":             {s.Token(fields{"exp": nil}), errExpired},
+		"not valid yet":         {s.Token(fields{"nbf": v.now.Add(time.Hour).Unix()}), errSignature},
+		"wrong audience":        {s.Token(fields{"aud": "mail"}), errAudience},
+		"no audience":           {s.Token(fields{"aud": nil}), errAudience},
+		"wrong issuer":          {s.Token(fields{"iss": other.URL}), errIssuer},
+		"issuer is a list":      {s.Token(fields{"iss": []string{s.URL}}), errIssuer},
+		"another issuer's key":  {foreign, errSignature},
+		"unsigned":              {header(`{"alg":"none"}`) + "." + valid[1] + ".", errSignature},
+		"signature removed":     {valid[0] + "." + valid[1] + ".", errSignature},
+		"HMAC":                  {other.Token(fields{"iss": s.URL}), errSignature},
+		"claims replaced":       {valid[0] + "." + strings.Split(s.Token(fields{"sub": "root"}), ".")[1] + "." + valid[2], errSignature},
+		"not base64":            {"a.!.c", errMalformed},
+		"too long":              {s.Token(fields{"pad": strings.Repeat("x", maxToken)}), errMalformed},
 	} {
 		v.tick(0)
 		v.expect(name, tt.token, tt.want)
 	}
 	if other.Fetches.Load() != 0 {
 		t.Error("an issuer that is not configured was contacted")
+	}
+}
+
+func TestSeveralAudiences(t *testing.T) {
+	s := issuertest.New(t)
+	v := newClocked(t, "", Issuer{Name: "corp", URL: s.URL, Audiences: []string{"web", "cli"}})
+	for audience, want := range map[string]error{"web": nil, "cli": nil, "mail": errAudience, "": errAudience} {
+		v.expect(audience, s.Token(fields{"aud": audience}), want)
+	}
+}
+
+func TestUnverifiedAddressIsNoSubject(t *testing.T) {
+	s := issuertest.New(t)
+	i := corp(s)
+	i.SubjectClaim = "email"
+	v := newClocked(t, "", i)
+	for verified, want := range map[any]bool{true: true, "true": true, nil: true, false: false, "false": false} {
+		if _, err := v.Check(t.Context(), s.Token(fields{"email": "a@example.com", "email_verified": verified}), v.now); (err == nil) != want {
+			t.Errorf("with email_verified %#v: got the error %v", verified, err)
+		}
 	}
 }
 
@@ -110,7 +135,10 @@ func TestSigningAlgorithms(t *testing.T) {
 func TestGrants(t *testing.T) {
 	s := issuertest.New(t)
 	i := corp(s)
-	for _, g := range [][2]string{{"groups", "ml"}, {"realm.roles", "ops"}, {"https://example.com/tier", "2"}, {"scope", "chat"}, {"admin", "true"}} {
+	for _, g := range [][2]string{
+		{"groups", "ml"}, {"realm.roles", "ops"}, {"https://example.com/tier", "2"}, {"scope", "chat"}, {"admin", "true"},
+		{"kubernetes.io.namespace", "team"}, {"access.app.example.com.roles", "llm"}, {"email", "a@example.com"},
+	} {
 		i.Grants = append(i.Grants, Grant{Claim: g[0], Value: g[1], Key: keyring.Key{Models: []regions.ModelName{regions.ModelName(g[1])}}})
 	}
 	v := newClocked(t, "", i)
@@ -127,6 +155,10 @@ func TestGrants(t *testing.T) {
 		{fields{"https://example.com/tier": 2}, "2"},
 		{fields{"scope": "openid chat"}, "chat"},
 		{fields{"admin": true}, "true"},
+		{fields{"kubernetes": fields{"io": 1}, "kubernetes.io": fields{"namespace": "team"}}, "team"},
+		{fields{"access": fields{"app.example.com": fields{"roles": []string{"llm"}}}}, "llm"},
+		{fields{"email": "a@example.com", "email_verified": true}, "a@example.com"},
+		{fields{"email": "a@example.com", "email_verified": false}, ""},
 		{nil, ""},
 	} {
 		key, err := v.Check(t.Context(), s.Token(tt.claims), v.now)

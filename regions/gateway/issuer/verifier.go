@@ -24,6 +24,10 @@ import (
 // maxToken is the length in bytes above which a token is refused without being parsed.
 const maxToken = 16 << 10
 
+// expiryLeeway is how long a token is accepted after it has expired, because clocks differ and requests take time
+// to arrive.
+const expiryLeeway = 30 * time.Second
+
 // Errors of [Verifier.Check] that do not mean that the token is invalid.
 var (
 	// ErrNoGrant means that the token is valid, but its claims match no grant.
@@ -132,11 +136,17 @@ func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (*key
 		return nil, errIssuer
 	}
 	t := &issuers[n]
-	verified, err := oidc.NewVerifier(t.URL, signatures{v, t}, &oidc.Config{
-		SkipClientIDCheck:    true, // the audience is checked below, to give it its own error
-		SupportedSigningAlgs: algorithms,
-		Now:                  func() time.Time { return now },
-	}).Verify(ctx, token)
+	verify := func(at time.Time) (*oidc.IDToken, error) {
+		return oidc.NewVerifier(t.URL, signatures{v, t}, &oidc.Config{
+			SkipClientIDCheck:    true, // the audience is checked below, to give it its own error
+			SupportedSigningAlgs: algorithms,
+			Now:                  func() time.Time { return at },
+		}).Verify(ctx, token)
+	}
+	verified, err := verify(now)
+	if expired, ok := errors.AsType[*oidc.TokenExpiredError](err); ok && now.Before(expired.Expiry.Add(expiryLeeway)) {
+		verified, err = verify(expired.Expiry)
+	}
 	switch {
 	case errors.As(err, new(*oidc.TokenExpiredError)):
 		return nil, errExpired
@@ -144,14 +154,14 @@ func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (*key
 		return nil, ErrUnavailable
 	case err != nil:
 		return nil, errSignature
-	case !slices.Contains(verified.Audience, t.Audience):
+	case !t.isFor(c, verified.Audience):
 		return nil, errAudience
 	}
 	key, err := t.keyFor(c)
 	if err != nil {
 		return nil, err
 	}
-	key.Expires = verified.Expiry
+	key.Expires = verified.Expiry.Add(expiryLeeway)
 	return key, nil
 }
 
