@@ -2,19 +2,16 @@
 package tracing
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"net/url"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/sdk/resource"
@@ -98,52 +95,13 @@ func (t *Tracer) Start(r *http.Request, now time.Time) (traceID string, end func
 	if !span.IsRecording() {
 		return "", nil
 	}
+	describeRequest(span, r)
+	path := r.URL.Path
 	return span.SpanContext().TraceID().String(), func(rec *usage.Record) {
 		if t.exporter.reserve() {
-			describe(span, rec)
+			describeResult(span, path, rec)
 			span.End(trace.WithTimestamp(rec.Time))
 		}
-	}
-}
-
-// operations maps routes to the operation names of the GenAI conventions. Other routes keep their names.
-var operations = map[string]string{
-	"responses": "chat", "messages": "chat",
-	"completions": "text_completion", "generate": "text_completion", "generate_stream": "text_completion",
-}
-
-// describe copies a request's record into its span.
-func describe(span trace.Span, rec *usage.Record) {
-	operation := cmp.Or(operations[rec.Route], rec.Route)
-	if rec.Outcome == usage.Refused {
-		span.SetName(operation) // the client may have made up the model, and span names must be few
-	} else {
-		span.SetName(operation + " " + strings.ToValidUTF8(rec.Model, "\uFFFD"))
-	}
-	span.SetAttributes(
-		attribute.Int("http.response.status_code", rec.Status), attribute.Int("rhumb.retries", rec.Retries), attribute.Int("rhumb.resumes", rec.Resumes),
-		attribute.Float64("rhumb.queue_seconds", time.Duration(rec.Queue).Seconds()), attribute.Float64("rhumb.ttft_seconds", time.Duration(rec.TTFT).Seconds()),
-	)
-	for _, a := range [...]struct{ key, value string }{
-		{"gen_ai.operation.name", operation}, {"gen_ai.request.model", rec.RequestedModel}, {"gen_ai.response.model", rec.Model},
-		{"client.address", rec.Client}, {"error.type", rec.Reason},
-		{"rhumb.request_id", rec.ID}, {"rhumb.key", rec.Key}, {"rhumb.outcome", string(rec.Outcome)}, {"rhumb.pod", rec.Pod},
-		{"rhumb.spilled_to", rec.SpilledTo}, {"rhumb.spilled_from", rec.SpilledFrom},
-	} {
-		if a.value != "" {
-			// OTLP requires UTF-8, and one invalid string from a client would fail the whole batch.
-			span.SetAttributes(attribute.String(a.key, strings.ToValidUTF8(a.value, "\uFFFD")))
-		}
-	}
-	if rec.Total() > 0 {
-		span.SetAttributes(
-			attribute.Int64("gen_ai.usage.input_tokens", rec.Input), attribute.Int64("gen_ai.usage.output_tokens", rec.Output),
-			attribute.Int64("gen_ai.usage.cache_read.input_tokens", rec.Cached), attribute.Bool("rhumb.usage.estimated", rec.Estimated),
-		)
-	}
-	// By the HTTP conventions, a server's span is not an error if the client was at fault.
-	if rec.Status >= http.StatusInternalServerError || rec.Outcome == usage.Interrupted || rec.Outcome == usage.Failed && rec.Status < http.StatusBadRequest {
-		span.SetStatus(codes.Error, rec.Reason)
 	}
 }
 
