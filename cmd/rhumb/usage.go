@@ -88,8 +88,15 @@ func sumUsageFiles(q usage.Query, paths []string) (usage.Report, error) {
 			return fmt.Errorf("%s is listed twice, which would count its requests twice", path)
 		}
 		seen = append(seen, info)
-		records := 0
-		bad, first, err := usage.ReadRecords(f, func(r *usage.Record) { records++; found(r) })
+		records, lost := 0, 0
+		bad, first, err := usage.ReadRecords(f, func(r *usage.Record) {
+			records++
+			lost += r.Lost
+			found(r)
+		})
+		if lost > 0 {
+			warnings = append(warnings, fmt.Sprintf("%s lacks %d records, which its agent lost while the file could not be written", path, lost))
+		}
 		if err == nil && bad > 0 && records == 0 {
 			return fmt.Errorf("%s has no request records; pass uncompressed usage files (see agent.usage.file)", path)
 		}

@@ -45,13 +45,13 @@ func TestUsageFormats(t *testing.T) {
 func TestUsageOfFiles(t *testing.T) {
 	const record = `{"time":"2026-03-01T23:30:00-02:00","key":"a","model":"m","pod":"p","outcome":"served","input_tokens":5,"output_tokens":2}` + "\n"
 	file, other := filepath.Join(t.TempDir(), "usage.jsonl"), filepath.Join(t.TempDir(), "agent.log")
-	for path, text := range map[string]string{file: record + "junk\n" + record, other: "junk\n"} {
+	for path, text := range map[string]string{file: record + "junk\n" + `{"lost":3,` + record[1:], other: "junk\n"} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	out, errs, code := runUsage(t, "--by", "day", "-o", "csv", file)
-	if !strings.HasSuffix(out, "\n2026-03-02,2,10,0,4,0\n") || !strings.Contains(errs, file+":2 ") || code != exitOK {
+	if !strings.HasSuffix(out, "\n2026-03-02,2,10,0,4,0\n") || !strings.Contains(errs, file+":2 ") || !strings.Contains(errs, "lacks 3 records") || code != exitOK {
 		t.Errorf("got status %d, %q and %q", code, errs, out)
 	}
 	for _, args := range [][]string{{file, file}, {other}, {file + ".absent"}, {"--since", "monday", file}, {"--by", "pod", file}, {"-o", "xml", file}} {

@@ -165,6 +165,16 @@ groups:
           summary: "{{ $labels.instance }} cannot write its log or one of its files"
           do: "Check the program that reads the daemon's log, and the volume that holds its files."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumboutputfailing
+      - alert: RhumbUsageLost
+        expr: >-
+          max by (job, instance) (
+            increase(rhumb_usage_records_dropped_total[15m]) > 0
+            or increase(rhumb_usage_background_lost_total[15m]) > 0)
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has lost token usage, so bills will be too low"
+          do: "Check the volume that holds the usage file, and search the log for 'background response'."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbusagelost
       - alert: RhumbReloadRefused
         expr: rhumb_config_last_reload_successful == 0
         for: 5m

@@ -116,7 +116,7 @@ func (n *Node) assemble() error {
 	n.gossip = node
 	n.acme = acme.New(acme.Options{Directors: n.directors, Publish: n.publishChallenges, Now: o.Now})
 	n.census = census.NewReader(census.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.latencyModel, Now: o.Now, Log: n.log})
-	n.usage = fleetusage.New(fleetusage.Options{Agents: n.usageAgents, Dial: node.Dial, Now: o.Now})
+	n.usage = fleetusage.New(fleetusage.Options{Agents: n.usageAgents, Regions: n.usageRegions, Dial: node.Dial, Now: o.Now})
 	n.census.Recall(kept.Memory)
 	n.addresses = addresses.New(addresses.Options{
 		Snapshot: node.Snapshot, Grant: node.GrantOf, Check: o.endpointClient().check, Resolver: o.resolver(),

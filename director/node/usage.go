@@ -5,6 +5,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/internal/fleetusage"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -18,6 +19,14 @@ func (n *Node) usageAgents() (out []fleetusage.Agent) {
 		}
 	}
 	return out
+}
+
+// usageRegions implements [fleetusage.Options.Regions].
+func (n *Node) usageRegions() (known []regions.ID, synced bool) {
+	for _, r := range n.gossip.Snapshot().Regions() {
+		known = append(known, r.ID)
+	}
+	return known, n.gossip.Synced()
 }
 
 // adminUsage serves GET /api/v1/usage.

@@ -111,15 +111,15 @@ func New(o Options) (*Agent, error) {
 	a.queueWaits.Store(&o.Admit.Waits)
 	a.shutdown.Store(&shutdownTimeouts{o.Linger, o.Grace})
 	if err := a.openRecords(); err != nil {
-		a.closeRecords()
+		_ = a.closeRecords() // there are no records yet
 		return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
 	}
 	if err := a.assemble(); err != nil {
-		a.closeRecords()
+		_ = a.closeRecords() // there are no records yet
 		return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
 	}
 	if err := a.bind(); err != nil {
-		a.closeRecords()
+		_ = a.closeRecords() // there are no records yet
 		a.closeListeners()
 		return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
 	}

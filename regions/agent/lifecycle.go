@@ -21,8 +21,9 @@ var errKilled = errors.New("the agent was killed")
 // cancellation it shuts down gracefully: it announces that it is stopping,
 // keeps serving for Linger while asking clients to disconnect, stops accepting
 // requests, waits up to Grace for open streams, and leaves the gossip cluster.
-func (a *Agent) Run(ctx context.Context) error {
-	defer a.closeRecords()
+// It also fails if request records could not be written to the usage file.
+func (a *Agent) Run(ctx context.Context) (err error) {
+	defer func() { err = errors.Join(err, a.closeRecords()) }()
 	defer a.closeListeners()
 	defer a.proxy.CloseIdle()
 	// Components must outlive ctx, because they keep running during shutdown.
@@ -67,7 +68,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		}
 	})
 	a.log.Info("agent started", about...)
-	err := g.Wait()
+	err = g.Wait()
 	if a.isKilled() {
 		return nil
 	}

@@ -111,8 +111,9 @@ func (r *records) run(ctx context.Context) error {
 const closeTimeout = 3 * time.Second
 
 // closeRecords writes the remaining records and spans. Streams that were cut off at shutdown produce
-// their records a moment after the server has closed, so it waits for those first.
-func (a *Agent) closeRecords() {
+// their records a moment after the server has closed, so it waits for those first. It fails if records
+// were lost.
+func (a *Agent) closeRecords() (lost error) {
 	r := &a.records
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -125,15 +126,14 @@ func (a *Agent) closeRecords() {
 		a.gateway.Close()
 	}
 	if r.file != nil {
-		if err := r.file.Close(); err != nil {
-			a.log.Error("failed to write the last request records", "error", err)
-		}
+		lost = r.file.Close()
 	}
 	if r.tracer != nil {
 		if err := r.tracer.Close(ctx); err != nil {
 			a.log.Warn("failed to export the last traces", "error", err)
 		}
 	}
+	return lost
 }
 
 // adminUsage serves GET /api/v1/usage with the totals of this agent alone.

@@ -78,6 +78,8 @@ type Record struct {
 	TraceID string `json:"trace_id,omitempty"`
 	// Skipped is the number of refusals that were left out since the previous record of a refusal.
 	Skipped int `json:"skipped,omitempty"`
+	// Lost is the number of records before this one that the usage file lacks, because it could not be written.
+	Lost int `json:"lost,omitempty"`
 }
 
 // Duration is a [time.Duration] that JSON represents in milliseconds.

@@ -77,6 +77,20 @@ tests:
         exp_samples:
           - {value: 1, labels: '{alertname="RhumbOutputFailing", severity="ticket", job="a", instance="eu1"}'}
 
+  - name: lost usage is reported at once
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_usage_records_dropped_total{job="a", instance="eu1"}', values: '0x4 1x30'}
+      - {series: 'rhumb_usage_background_lost_total{job="a", instance="eu2"}', values: '0x35'}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbUsageLost", severity="ticket", job="a", instance="eu1"}'}
+      - eval_time: 25m
+        expr: *firing
+        exp_samples: []
+
   - name: a reload is refused and later fixed
     interval: 1m
     input_series:

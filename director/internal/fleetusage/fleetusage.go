@@ -58,6 +58,9 @@ type Agent struct {
 // Options configures a [Collector].
 type Options struct {
 	Agents func() []Agent
+	// Regions returns the regions that the director knows of, and whether it has had time to hear from all. After a
+	// restart, it may know a region long before that region's agents.
+	Regions func() (known []regions.ID, synced bool)
 	// Dial opens an authenticated connection to an agent.
 	Dial func(ctx context.Context, agent string) (net.Conn, error)
 	Now  func() time.Time
@@ -71,6 +74,7 @@ type Collector struct {
 	mu      sync.Mutex
 	ledgers map[ledgerID]*usage.Ledger
 	agents  map[string]progress // by name
+	heard   map[regions.ID]bool // the regions of which an agent has been read
 	polled  time.Time           // when the latest complete poll began
 	done    chan struct{}       // closed when the poll that begins next has ended
 }
@@ -93,7 +97,7 @@ type progress struct {
 func New(o Options) *Collector {
 	return &Collector{
 		opts: o, wake: make(chan struct{}, 1), done: make(chan struct{}),
-		ledgers: map[ledgerID]*usage.Ledger{}, agents: map[string]progress{},
+		ledgers: map[ledgerID]*usage.Ledger{}, agents: map[string]progress{}, heard: map[regions.ID]bool{},
 	}
 }
 
@@ -132,6 +136,7 @@ func (c *Collector) Report(ctx context.Context, q usage.Query) usage.Report {
 		}
 	}
 	agents := c.opts.Agents()
+	known, synced := c.opts.Regions()
 	c.mu.Lock()
 	ledgers := slices.Collect(maps.Values(c.ledgers))
 	var warnings []string
@@ -139,6 +144,14 @@ func (c *Collector) Report(ctx context.Context, q usage.Query) usage.Report {
 		if p := c.agents[a.Name]; p.err != nil || p.read.Before(recent) {
 			warnings = append(warnings, p.warning(a.Name))
 		}
+	}
+	for _, region := range known {
+		if !c.heard[region] && !slices.ContainsFunc(agents, func(a Agent) bool { return a.Region == region }) {
+			warnings = append(warnings, fmt.Sprintf("the usage of region %s is missing: this director has not reached any of its agents since it started", region))
+		}
+	}
+	if len(warnings) == 0 && (!synced || len(c.heard) == 0) {
+		warnings = append(warnings, "usage may be missing: this director has not heard from all agents since it started")
 	}
 	c.mu.Unlock()
 	report := q.Report(c.opts.Now(), ledgers...)
@@ -184,7 +197,9 @@ func (c *Collector) poll(ctx context.Context) {
 			}
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.agents[a.Name] = p
+			if c.agents[a.Name] = p; p.err == nil {
+				c.heard[a.Region] = true
+			}
 			return nil
 		})
 	}

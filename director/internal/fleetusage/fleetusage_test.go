@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -35,8 +36,9 @@ func TestReportSurvivesRestartsAndLosses(t *testing.T) {
 	defer server.Close()
 	var lost atomic.Bool
 	c := New(Options{
-		Now:    now,
-		Agents: func() []Agent { return []Agent{{"eu/a", "eu", lost.Load()}} },
+		Now:     now,
+		Regions: func() ([]regions.ID, bool) { return []regions.ID{"eu"}, true },
+		Agents:  func() []Agent { return []Agent{{"eu/a", "eu", lost.Load()}} },
 		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", server.Listener.Addr().String())
 		},
@@ -82,4 +84,17 @@ func TestReportSurvivesRestartsAndLosses(t *testing.T) {
 
 	lost.Store(true)
 	check("lost agent", 4, "eu/a after 2001-09-09T01:46:50Z is missing")
+}
+
+func TestRestartedDirectorWarnsUntilItKnowsTheAgents(t *testing.T) {
+	for want, known := range map[string][]regions.ID{"has not heard from all agents": nil, "region eu is missing": {"eu"}} {
+		c := New(Options{Now: time.Now, Agents: func() []Agent { return nil }, Regions: func() ([]regions.ID, bool) { return known, true }})
+		c.poll(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel() // nothing would answer a request for another poll
+		q, _ := usage.ParseQuery(nil, time.Now())
+		if got := c.Report(ctx, q).Warnings; len(got) != 1 || !strings.Contains(got[0], want) {
+			t.Errorf("got warnings %q, want %q", got, want)
+		}
+	}
 }

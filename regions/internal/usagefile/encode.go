@@ -38,6 +38,9 @@ func appendRecord(b []byte, r *usage.Record) []byte {
 	if b = appendOptional(b, `,"trace_id":`, r.TraceID); r.Skipped != 0 {
 		b = appendInt(b, `,"skipped":`, r.Skipped)
 	}
+	if r.Lost != 0 {
+		b = appendInt(b, `,"lost":`, r.Lost)
+	}
 	return append(b, "}\n"...)
 }
 

@@ -6,6 +6,7 @@
 package usagefile
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -52,6 +53,9 @@ type File struct {
 	ledger  *usage.Ledger  // the totals of all records, including those from before a restart; nil until restored
 	early   []usage.Record // the pending records, while ledger is nil
 	pending []byte
+	added   bool // Add has been called
+	// lost is the number of records that were dropped, and unnoted the part of them that no later record mentions.
+	lost, unnoted int
 
 	disk    userfile.Disk // runs all operations on the files and on the fields below
 	out     *os.File      // nil after a rotation, until the next write
@@ -118,13 +122,18 @@ func (f *File) Add(r *usage.Record) {
 	if f.ledger != nil {
 		f.ledger.Add(r)
 	}
+	f.added = true
 	before := len(f.pending)
-	f.pending = appendRecord(f.pending, r)
-	switch {
-	case len(f.pending) > maxPending:
+	line := *r
+	line.Lost = f.unnoted
+	if f.pending = appendRecord(f.pending, &line); len(f.pending) > maxPending {
 		f.pending = f.pending[:before]
+		f.lost++
+		f.unnoted++
 		f.dropped.Inc()
-	case f.ledger == nil:
+		return
+	}
+	if f.unnoted = 0; f.ledger == nil {
 		f.early = append(f.early, *r)
 	}
 }
@@ -157,12 +166,19 @@ func (f *File) report(err error) {
 	f.failing = err != nil
 }
 
-// Close writes the remaining records and closes the file.
+// Close writes the remaining records and closes the file. It fails if the file lacks any record that was added.
 func (f *File) Close() error {
-	if err := f.disk.Do(func() error { return errors.Join(f.flush(), f.closeFile()) }); err != nil {
+	err := f.disk.Do(func() error { return errors.Join(f.flush(), f.closeFile()) })
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch lost := f.lost + bytes.Count(f.pending, []byte("\n")); {
+	case lost > 0:
+		return errors.Join(fmt.Errorf("%d request records were lost, because the usage file %s could not be written", lost, f.opts.Path), err)
+	case err != nil && f.added:
 		return fmt.Errorf("close usage file: %w", err)
+	default:
+		return nil
 	}
-	return nil
 }
 
 func (f *File) closeFile() error {

@@ -216,3 +216,20 @@ func TestHungDiskBlocksNeitherAddNorClose(t *testing.T) {
 		t.Errorf("%v records were dropped, want 1", dropped)
 	}
 }
+
+func TestLostRecordsAreReported(t *testing.T) {
+	f := open(t, t.TempDir(), 0)
+	f.opts.MaxSize = 1 << 30
+	huge := record
+	huge.Key = strings.Repeat("k", maxPending)
+	for _, r := range []*usage.Record{&huge, &record, &record} {
+		f.Add(r)
+	}
+	if err := f.Close(); err == nil || !strings.Contains(err.Error(), "1 request records were lost") {
+		t.Errorf("Close returned %v", err)
+	}
+	text, err := os.ReadFile(f.opts.Path)
+	if must(t, err); strings.Count(string(text), `"lost":1`) != 1 {
+		t.Errorf("the file has %s, want one record that mentions the loss", text)
+	}
+}
