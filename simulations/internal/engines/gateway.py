@@ -180,8 +180,8 @@ def prepare(fleet: Fleet, options: argparse.Namespace) -> Site:
     # These limits are checked for every request, but never reached.
     limits = (f"--{name}=1000000000" for name in ("requests-per-minute", "tokens-per-minute"))
     fleet.key = fleet.keygen("key", "limited", "--keys", "limited.yaml", *limits)["token"]
-    # A stream has 40 tokens per second, or fewer if all together would have more than 20,000.
-    interval = f"-interval={max(25, options.streams // 20)}ms"
+    # A stream has 40 tokens per second, or fewer if all together would exceed the total rate.
+    interval = f"-interval={max(25, 1000 * options.streams // options.token_rate)}ms"
     addresses = [f"{pod}:{port}" for pod in pods for port in (POD_PORT, GRPC_PORT, OPENAI_PORT)]
     fleet.start("pods", options.pod, interval, *addresses)
     wait_for_port(fleet, pods[-1], OPENAI_PORT)
@@ -199,6 +199,7 @@ def parse_options() -> argparse.Namespace:
     add("--tls", action="store_true", help="use TLS between the clients and the proxy")
     add("--pods", type=positive, default=2, help="mock pods")
     add("--streams", type=positive, default=500, help="concurrent streams")
+    add("--token-rate", type=positive, default=20_000, help="most tokens per second of all streams together")
     add("--prompt-kb", type=positive, default=64, help="size of the chat's prompt, at least 2")
     options = parser.parse_args()
     if options.prompt_kb < 2:
