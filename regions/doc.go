@@ -16,8 +16,9 @@
 //     agent/lifecycle.go runs them, and agent/reload.go applies a new config.
 //  3. discovery finds pods, and internal/inventory detects their engines and
 //     models.
-//  4. probe runs active health checks. signals scrapes the pods' metrics, and
-//     slots estimates their concurrency limits.
+//  4. probe schedules one round of health checks per pod, and internal/verdict
+//     decides whether a pod gets requests. signals scrapes the pods' metrics,
+//     and slots estimates their concurrency limits.
 //  5. pool assigns requests to pods with an algorithm from balance.
 //     pool/ejection.go ejects failing and slow pods by the rules in outlier.
 //  6. gateway accepts requests, admit queues them, proxy forwards and retries
