@@ -80,6 +80,7 @@ type State struct {
 	pod        regions.PodState
 	finding    verdict.Finding // why it is out of rotation
 	unanswered time.Time       // start of the check that led to the finding Unanswered
+	passed     time.Time       // start of the latest check that passed while in rotation
 	since      time.Time       // last state change, or the first observation
 	why        string          // reason for the current state
 	down       bool            // has ever been seen down
@@ -111,7 +112,7 @@ func (s State) Checks() verdict.Checks {
 	if s.pod.Takes() {
 		return verdict.Checks{Finding: verdict.Passing, Recovered: s.pod == regions.PodWarming}
 	}
-	return verdict.Checks{Finding: s.finding, Since: s.unanswered}
+	return verdict.Checks{Finding: s.finding, Since: s.unanswered, Passed: s.passed}
 }
 
 // Suspect reports whether the pod has lost or aborted a request or timed out,
@@ -180,6 +181,9 @@ func (p Policy) onReady(s State, began, now time.Time) State {
 		s.aborted = time.Time{}
 	}
 	s.timeouts, s.lost, s.recheck = 0, time.Time{}, s.aborted
+	if s.pod.Takes() {
+		s.passed = began
+	}
 	switch {
 	case s.pod == regions.PodReady:
 		return s

@@ -44,9 +44,12 @@ type attempt struct {
 	// charged. events means that the response is being read as a stream.
 	sent         payload
 	repeatable   bool
-	bound        bool // the request must stay on this pod, or takes no slot on it
+	bound        bool            // the request must stay on this pod, or takes no slot on it
+	allowed      []regions.PodID // the pods that may serve the request; nil for all
+	size         int             // of the body, in bytes
 	paid, events atomic.Bool
-	stalled      atomic.Bool // the attempt was canceled because its pod has stalled
+	hold         atomic.Int64 // nanoseconds for which the request must stay on a paused pod; see vigil.Holds
+	stalled      atomic.Bool  // the attempt was canceled because its pod has stalled
 
 	res             *http.Response // upstream response; has trailers once its body ends
 	clientRes       *http.Response // copy of a gRPC response for the client
@@ -57,11 +60,15 @@ type attempt struct {
 	failedMidStream bool          // the pod reported an error after some output
 	erred           bool          // the pod reported an error, possibly caused by the request
 	full            bool          // the pod reported a full queue
+	refused         bool          // and that shows its capacity
+	busyText        bool          // in the words of Triton's queue
+	checked         bool          // the pod had a health check after the failure
 	resuming        bool          // the attempt resumes an interrupted response
 	read            int           // response bytes read
 	streamed        bool          // the response is streamed, or is expected to be
 	whole           bool          // the request body was complete when the attempt began
 	settled         bool
+	heardComment    bool // the latest read had only a keep-alive
 	halfClosed      bool // the slot is released and the pod is left to end the stream
 
 	asksUsage bool        // the request asks for token counts that the client did not
@@ -89,6 +96,7 @@ func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	a.resuming = x.stream != nil && x.stream.begun.Load()
 	a.streamed = x.req.Streams || x.stream != nil // until the response shows otherwise
 	a.whole = body.Whole()
+	a.allowed, a.size = x.req.Pods, x.prompt
 	a.bound = x.req.Aside || pool.Pinned(x.req)
 	a.repeatable = x.req.Replayable && !x.route.NoReplay && x.tries.Repeatable() && a.whole
 	x.series().inFlight.Inc()
@@ -96,6 +104,7 @@ func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 		x.proxy.spilledIn.Add(a.begun, x.req.Model, x.req.From, 1)
 	}
 	a.watchdog = vigil.New(func() bool { return x.movable(a) }, func(why error) { a.stop(why) })
+	a.watchdog.Paused = a.podIsPaused
 	return a
 }
 
@@ -280,6 +289,7 @@ func (b answerBody) Read(p []byte) (int, error) {
 // await starts the timeout for a read.
 func (b answerBody) await() {
 	switch {
+	case b.a.heardComment: // the wait goes on
 	case b.a.awaitsToken():
 		b.a.watchdog.Wait(time.Until(b.a.tokenDue), errFirstByteTimeout)
 	case b.a.x.awaitsPod():
@@ -290,9 +300,12 @@ func (b answerBody) await() {
 // received records the result of a read, and returns the error to report.
 func (b answerBody) received(p []byte, err error) error {
 	b.a.read += len(p)
-	b.a.watchdog.Pause()
-	if len(p) > 0 && b.a.status < http.StatusBadRequest && !b.a.awaitsToken() && !b.a.x.req.Aside {
-		b.a.dest.Pod.Progress().Mark()
+	// A keep-alive shows that the server runs, not that its engine does.
+	if b.a.heardComment = b.a.streamed && !b.a.x.duplex() && isComment(p); !b.a.heardComment {
+		b.a.watchdog.Pause()
+		if len(p) > 0 && b.a.status < http.StatusBadRequest && !b.a.awaitsToken() && !b.a.x.req.Aside {
+			b.a.dest.Pod.Progress().Mark()
+		}
 	}
 	b.a.scanErrors(p)
 	b.a.meterBody(p)

@@ -68,7 +68,7 @@ func TestAmbiguousErrorAttribution(t *testing.T) {
 // TestPodErrorIsRetriedOnce checks that a replayable request is retried once after a pod
 // error, and that each failing pod is blamed.
 func TestPodErrorIsRetriedOnce(t *testing.T) {
-	for _, status := range []int{http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout} {
+	for _, status := range []int{http.StatusBadGateway, http.StatusGatewayTimeout} {
 		for _, c := range []struct {
 			name, path             string
 			fails                  int32 // number of failing pods

@@ -40,6 +40,7 @@ type exchange struct {
 	doubting     bool        // a retry is charged to the budget for errors that the request may have caused
 	suspect      *pool.Lease // pod that returned an error; either the pod or the request is at fault
 	stream       *stream     // nil unless the response is streamed
+	beat         heartbeat
 	end          regions.End
 	modelSeries  *modelSeries // nil until series is called
 
@@ -57,6 +58,7 @@ type exchange struct {
 
 func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req regions.Request) *exchange {
 	x := &exchange{proxy: p, limits: limits, in: in, ctx: in.Context(), path: in.URL.Path, w: w, req: req, route: (*p.routes.Load())[req.Model], begun: p.opts.Now()}
+	x.beat.x = x
 	x.account = meter.FromContext(in.Context())
 	x.search = place.Search{Places: &p.places, Request: &x.req, Rest: limits.Rest}
 	x.tries = budget.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
@@ -107,11 +109,16 @@ func (x *exchange) fail(err error) {
 	if f.status == http.StatusBadGateway || f.status == http.StatusGatewayTimeout {
 		x.proxy.log.Warn("request failed", "model", x.req.Model, "path", x.in.URL.Path, "status", f.status, "err", err)
 	}
+	if x.beat.stop() {
+		x.failInStream(f.text)
+		return
+	}
 	f.write(x.w, x.in, x)
 }
 
 // finish releases resources and records the outcome. It also runs after a panic.
 func (x *exchange) finish() {
+	x.beat.stop()
 	x.body.Release()
 	x.trackRunning("")
 	if x.stream != nil && x.stream.calls != nil {

@@ -5,7 +5,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 )
 
-// follow is a cheaper loop of step and sendEvents, for a pod's plain HTTP/1.1 response. It returns when the
+// follow is a cheaper loop of step and heartbeat.send, for a pod's plain HTTP/1.1 response. It returns when the
 // response ends or is interrupted, or false at once for any other kind of response.
 func (s *stream) follow() bool {
 	body, ok := s.from.(answerBody)
@@ -19,7 +19,7 @@ func (s *stream) follow() bool {
 	// The shortcut gets by without the stream, the attempt and the exchange. A token's cost is mostly that of
 	// bringing memory back into the CPU's cache.
 	events, _ := s.Answer.(*answer.Events)
-	w, watchdog, limit, read := s.x.w, body.a.watchdog, s.x.limits.Token, new(0)
+	beat, watchdog, limit, read := &s.x.beat, body.a.watchdog, s.x.limits.Token, new(0)
 	progress := body.a.dest.Pod.Progress()
 	s.buf = nil
 	body.await()
@@ -28,8 +28,8 @@ func (s *stream) follow() bool {
 			if out, rest := events.Repeat(p); len(out) > 0 {
 				watchdog.Pause()
 				progress.Mark()
-				if *read += len(p) - len(rest); w.Send(out) != nil {
-					s.end = w.Failed()
+				if *read += len(p) - len(rest); beat.send(out) != nil {
+					s.end = s.x.w.Failed()
 					return false
 				}
 				if p = rest; len(p) == 0 {
@@ -39,7 +39,7 @@ func (s *stream) follow() bool {
 			}
 		}
 		if s.hear(p, body.received(p, nil)); s.cut == nil && s.end == nil {
-			s.out, s.end = nil, s.x.sendEvents(s.out)
+			s.out, s.end = nil, beat.send(s.out)
 		}
 		if s.cut != nil || s.end != nil {
 			return false

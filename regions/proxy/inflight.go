@@ -53,6 +53,7 @@ func (p *Proxy) PodOut(pod regions.PodID, model regions.ModelName, out bool) {
 	}
 	if out {
 		f.out[s] = true
+		holdCauses(f.at[s])
 	} else {
 		delete(f.out, s)
 	}

@@ -95,6 +95,8 @@ type Limits struct {
 	// Rest is how long an interrupted response waits for a pod that can resume
 	// it, if no region has one.
 	Rest time.Duration
+	// KeepAlive is how long an accepted event stream may be silent before the client gets a comment. Zero means never.
+	KeepAlive time.Duration
 	// Total is the maximum duration of a request. Zero means no limit.
 	Total time.Duration
 	// ClientStall is how long writing one KiB to the client may block. A larger
@@ -126,6 +128,7 @@ type Limits struct {
 //   - Idle: 10 min. Other proxies allow 5 min, but an idle gRPC stream holds only 60 KiB.
 //   - Rest: 5 s, which covers a quick restart of a pod. Reloading a model takes longer than users
 //     will wait.
+//   - KeepAlive: 15 s, a quarter of the idle timeout of common load balancers.
 //   - Dial: 2 s, since a lost SYN is retransmitted after 1 s.
 //   - Body: 100 MiB, to allow for base64 images and audio.
 //   - Buffer: 1 MiB, which holds a prompt of 250,000 tokens and bounds the bodies of 1,000 requests
@@ -139,6 +142,7 @@ func DefaultLimits() Limits {
 		Token:       600 * time.Second,
 		Idle:        10 * time.Minute,
 		Rest:        5 * time.Second,
+		KeepAlive:   15 * time.Second,
 		ClientStall: 30 * time.Second,
 		BodyStall:   30 * time.Second,
 		Dial:        2 * time.Second,

@@ -15,25 +15,15 @@ import (
 // relay sends a response to the client. If its body fails, relay aborts the response by panicking with
 // [http.ErrAbortHandler].
 func (x *exchange) relay(res *http.Response) {
-	x.editResponse(res)
 	defer res.Body.Close()
-	h := x.w.Header()
-	for name, values := range res.Header {
-		if own, ok := h[name]; ok {
-			values = slices.Concat(own, values)
-		}
-		h[name] = values
+	announced := 0
+	if _, streams := res.Body.(*stream); !x.beat.sentHead() {
+		announced = x.writeHead(res)
+	} else if !streams {
+		x.failInStream(errorMessage(res))
+		return
 	}
-	announced := len(res.Trailer)
-	if announced > 0 {
-		h.Add("Trailer", strings.Join(slices.Sorted(maps.Keys(res.Trailer)), ", "))
-	}
-	// A unary gRPC response is one message, which is best sent together with its headers and trailers.
-	unaryCall := x.req.Frontend == regions.GRPC && !x.duplex()
-	if unaryCall && res.ContentLength < 0 {
-		h["Content-Length"] = nil // or the server would add one
-	}
-	x.w.WriteHeader(res.StatusCode)
+	unaryCall := x.unaryCall()
 	var err error
 	if s, ok := res.Body.(*stream); ok {
 		err = x.copyStream(s)
@@ -55,7 +45,7 @@ func (x *exchange) relay(res *http.Response) {
 	if len(res.Trailer) > 0 && !unaryCall {
 		_ = x.w.FlushError() // makes an HTTP/1.1 response chunked; the Writer records any error
 	}
-	prefix := ""
+	h, prefix := x.w.Header(), ""
 	if len(res.Trailer) != announced {
 		prefix = http.TrailerPrefix
 	}
@@ -66,35 +56,52 @@ func (x *exchange) relay(res *http.Response) {
 	}
 }
 
+// writeHead writes the status and headers of res, and returns the number of trailers that it announces.
+func (x *exchange) writeHead(res *http.Response) int {
+	x.editResponse(res)
+	h := x.w.Header()
+	for name, values := range res.Header {
+		if own, ok := h[name]; ok {
+			values = slices.Concat(own, values)
+		}
+		h[name] = values
+	}
+	if len(res.Trailer) > 0 {
+		h.Add("Trailer", strings.Join(slices.Sorted(maps.Keys(res.Trailer)), ", "))
+	}
+	if x.unaryCall() && res.ContentLength < 0 {
+		h["Content-Length"] = nil // or the server would add one
+	}
+	x.w.WriteHeader(res.StatusCode)
+	return len(res.Trailer)
+}
+
+// unaryCall reports whether the response is one gRPC message, which is best sent together with its headers and trailers.
+func (x *exchange) unaryCall() bool { return x.req.Frontend == regions.GRPC && !x.duplex() }
+
 // copyStream sends each part of a stream as soon as it is ready. It needs no buffer of its own.
 func (x *exchange) copyStream(s *stream) error {
-	if len(s.out) == 0 { // there is no first event to send the headers with
+	defer x.beat.stop()
+	if len(s.out) == 0 && !x.beat.sentHead() { // there is no first event to send the headers with
 		if err := x.w.FlushError(); err != nil {
 			return err
 		}
 	}
-	s.relaying = true
+	if s.relaying = true; s.hasComments() {
+		x.beat.begin()
+	}
 	for {
 		out, err := s.next()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err == nil {
-			err = x.sendEvents(out)
+			err = x.beat.send(out)
 		}
 		if err != nil {
 			return err
 		}
 	}
-}
-
-// sendEvents sends a large event in parts, so that a slow client has the stall timeout for each.
-func (x *exchange) sendEvents(out []byte) (err error) {
-	for len(out) > 0 && err == nil {
-		n := min(len(out), copySize)
-		out, err = out[n:], x.w.Send(out[:n])
-	}
-	return err
 }
 
 // copySize is the size of io.Copy's buffer. It matters for large tensors.

@@ -1,12 +1,8 @@
 package proxy
 
 import (
-	"bytes"
 	"errors"
-	"io"
 	"net/http"
-	"slices"
-	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
@@ -33,23 +29,12 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 		res, err := a.send()
 		if err == nil && x.stream != nil && x.stream.accepts(res) {
 			res, err = x.stream.open(res)
+		} else if err == nil {
+			err = a.checkAborted(res)
 		}
-		switch {
-		case err == nil && x.lacksState(res):
-			_ = res.Body.Close()
-			a.settle(regions.EndNotStarted)
-			x.pinNext()
-			continue
-		case err == nil && x.shouldRetryBusy(a, res):
-			_ = res.Body.Close()
-			a.settle(regions.EndNotStarted)
-			x.avoid(a)
-			continue
-		case err == nil:
-			if to, asked := x.retryError(a); asked {
-				_ = res.Body.Close()
-				a.settle(a.classifyResponse())
-				next = to
+		if err == nil {
+			var again bool
+			if next, again = x.retryResponse(a, res); again {
 				continue
 			}
 			if !a.awaitsToken() {
@@ -61,7 +46,7 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 		end, err := a.classifyFailure(err)
 		a.settle(end)
 		if !x.shouldRetry(a, end, err) {
-			if next = x.failOver(a, err); next.None() {
+			if next = x.failOver(a, end); next.None() {
 				return nil, err
 			}
 			continue
@@ -69,6 +54,26 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 		x.proxy.log.Debug("retrying request", "model", x.req.Model, "after", err)
 		x.avoid(a)
 	}
+}
+
+// retryResponse reports whether to discard a response and try again, in which case it ends the attempt. to is the next
+// destination, if one has been claimed.
+func (x *exchange) retryResponse(a *attempt, res *http.Response) (to place.Place, again bool) {
+	end := regions.EndNotStarted
+	if again = x.lacksState(res); again {
+		defer x.pinNext()
+	} else if to, again = x.retryFull(a, res); !again && !a.full {
+		end = a.classifyResponse()
+		if to, again = x.retryError(a); !again && end != regions.EndServed {
+			end = regions.EndPodLost
+			to, again = x.retryIfDead(a)
+		}
+	}
+	if again {
+		_ = res.Body.Close()
+		a.settle(end)
+	}
+	return to, again
 }
 
 // avoid excludes the attempt's destination from the next choice.
@@ -103,7 +108,7 @@ func (x *exchange) shouldRetry(a *attempt, end regions.End, err error) bool {
 		// began, so that a short deadline still allows one failover.
 		return false
 	}
-	again := x.tries.Again(x.proxy.opts.Now(), failure)
+	again := !a.mayHaveKilledPod() && x.tries.Again(x.proxy.opts.Now(), failure)
 	if again && failure.How != budget.NoRoom {
 		x.countRetry()
 	}
@@ -167,9 +172,18 @@ func (x *exchange) retryError(a *attempt) (to place.Place, asked bool) {
 	return to, true
 }
 
-// failOver claims another region for a stream that a second pod has opened with an error.
-func (x *exchange) failOver(a *attempt, err error) place.Place {
-	if !x.doubting || !a.repeatable || a.dest.Pod == nil || x.outputSent(a) || !errors.As(err, new(*resume.PodError)) {
+// failOver claims a destination for a failed request that [exchange.shouldRetry] has declined: a pod with room if
+// its own is dead, or another region if a second pod has failed it and survived.
+func (x *exchange) failOver(a *attempt, end regions.End) place.Place {
+	if a.dest.Pod == nil || x.outputSent(a) || end != regions.EndFailed && end != regions.EndPodLost {
+		return place.Place{}
+	}
+	if to := x.claimBeyondBudget(a); !to.None() {
+		return to
+	}
+	erred := end == regions.EndFailed && x.doubting && a.repeatable
+	dropped := a.aborted && a.whole && !a.repeatable && x.tries.Replayed()
+	if !erred && !dropped || dropped && (a.podIsDead() || a.podIsPaused()) {
 		return place.Place{}
 	}
 	to, asked := x.search.AfterError(x.proxy.opts.Now(), a.dest, false)
@@ -219,49 +233,6 @@ func (x *exchange) clearSuspect() {
 // resendable reports whether the request body can be sent again.
 func (a *attempt) resendable() bool { return a.sent.Whole() || a.x.body.Intact() }
 
-// maxBusy bounds how many bytes of an error response are inspected.
-const maxBusy = 4 << 10
-
-// busyMessages lists Triton's 503 messages for requests that never left its queue.
-var busyMessages = [...]string{"Exceeds maximum queue size", "Request timeout expired"}
-
-// isBusy reports whether an error message is a rejection by the pod's queue.
-func isBusy(message string) bool {
-	return slices.ContainsFunc(busyMessages[:], func(w string) bool { return strings.Contains(message, w) })
-}
-
-// shouldRetryBusy reports whether the pod's queue rejected the request and it
-// should be retried. Part of a Triton ensemble may have run, so only replayable
-// requests qualify.
-func (x *exchange) shouldRetryBusy(a *attempt, res *http.Response) bool {
-	a.inspectError(res)
-	if !a.full {
-		return false
-	}
-	failure := budget.Attempt{How: budget.Busy, Repeatable: a.repeatable}
-	if res.StatusCode == http.StatusBadRequest {
-		failure.How = budget.BusyTold
-	}
-	again := x.tries.Again(x.proxy.opts.Now(), failure)
-	if again {
-		x.countRetry()
-	}
-	return again
-}
-
-// inspectError classifies an error response by its text. Triton returns 400 for any generation that
-// fails before its first response.
-func (a *attempt) inspectError(res *http.Response) {
-	unavailable, bad := res.StatusCode == http.StatusServiceUnavailable, res.StatusCode == http.StatusBadRequest && a.x.generates()
-	if a.dest.Pod == nil || !unavailable && !bad {
-		return
-	}
-	text, err := io.ReadAll(io.LimitReader(res.Body, maxBusy))
-	a.full = err == nil && isBusy(string(text))
-	a.erred = bad && !a.full && resume.NewPodError(string(text)).Retryable
-	res.Body = &gatheredBody{io.MultiReader(bytes.NewReader(text), res.Body), res.Body}
-}
-
 // outputSent reports whether the client may have received part of the attempt's response.
 func (x *exchange) outputSent(a *attempt) bool {
 	if a.events.Load() {
@@ -273,19 +244,4 @@ func (x *exchange) outputSent(a *attempt) bool {
 func (x *exchange) countRetry() {
 	x.account.Retries++
 	x.proxy.metrics.replays.WithLabelValues(string(x.req.Model)).Inc()
-}
-
-// movable reports whether a request stalled on an ejected pod can be retried or resumed. It
-// runs on the watchdog's goroutine.
-func (x *exchange) movable(a *attempt) bool {
-	if a.lingering.Load() || a.events.Load() && x.stream.begun.Load() && x.stream.movable(a) {
-		return true
-	}
-	if x.outputSent(a) || !a.repeatable {
-		return false
-	}
-	if !a.paid.Load() {
-		a.paid.Store(x.proxy.budgets.Death(x.proxy.opts.Now(), x.req.Model))
-	}
-	return a.paid.Load()
 }

@@ -3,7 +3,6 @@ package proxy
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )
@@ -26,16 +25,8 @@ func (p *Proxy) MoveStalled() {
 	}
 }
 
-// canLeave reports whether the attempt can move off its stalled pod. It runs beside the request's goroutine, so
-// it reads only fields that are atomic or never change.
+// canLeave reports whether the attempt can move off its stalled pod.
 func (a *attempt) canLeave(now time.Time, stall pool.Stall) bool {
-	x := a.x
-	req := regions.Request{Model: x.req.Model, From: x.req.From, Only: x.req.Only}
-	resumes := a.events.Load() && x.stream.begun.Load() && x.stream.movable(a)
-	if resumes {
-		req.Same = a.dest.Fingerprint()
-	} else if x.outputSent(a) || !a.repeatable {
-		return false
-	}
-	return !a.bound && x.proxy.places.CanMove(now, req, stall, resumes)
+	resumes := a.resumes()
+	return (resumes || a.repeatable && !a.x.outputSent(a)) && a.hasDestination(now, resumes, stall.Others)
 }

@@ -71,7 +71,7 @@ func (x *exchange) newStream() *stream {
 			profile = resume.Chat()
 		}
 		s.openai = answer.NewEventsFrom(profile, limits, x.body, x.body.Content())
-		s.Answer = s.openai
+		s.Answer, s.openai.PodFailed = s.openai, func() bool { return x.current.podIsDead() }
 		s.shareUsage()
 	case x.req.Streams:
 		if profile.Name == resume.OpenAI().Name {
@@ -114,14 +114,17 @@ func (s *stream) accepts(res *http.Response) bool {
 }
 
 // open starts reading res, waits for its first event and returns the response for the client.
-// It fails if res ends first. SSE comments before the first event are dropped.
+// It fails if res ends first. If that event is an error with a server's status code, the result is a response
+// with that status.
 func (s *stream) open(res *http.Response) (*http.Response, error) {
 	s.x.current.events.Store(true)
 	decodeResponse(res)
 	s.noteEngine()
 	s.from, s.cut = res.Body, nil
-	for s.gotEvent = false; !s.gotEvent && s.end == nil && s.cut == nil; {
-		s.step()
+	s.awaitFirstEvent(res)
+	if podErr, ok := errors.AsType[*resume.PodError](s.cut); ok && !s.gotEvent && podErr.ByServer() {
+		s.cut, s.out = nil, nil
+		return s.x.current.asErrorResponse(res, podErr), nil
 	}
 	if !s.gotEvent && s.cut != nil && !s.opensWithError() {
 		return nil, s.cut
@@ -149,6 +152,20 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 	}
 	return &own, nil
 }
+
+// awaitFirstEvent reads res until it has an event for the client, or ends. Keep-alives may be sent meanwhile.
+func (s *stream) awaitFirstEvent(res *http.Response) {
+	if s.hasComments() {
+		s.x.beat.accept(res)
+		defer s.x.beat.accept(nil)
+	}
+	for s.gotEvent = false; !s.gotEvent && s.end == nil && s.cut == nil; {
+		s.step()
+	}
+}
+
+// hasComments reports whether the client gets server-sent events, among which it ignores comments.
+func (s *stream) hasComments() bool { return s.calls == nil && s.object == nil }
 
 // opensWithError reports whether a stream that begins with a pod error is opened anyway: either it
 // can be resumed, or it cannot be retried and the client should see the error.
@@ -253,6 +270,9 @@ func (s *stream) hear(p []byte, err error) {
 	s.x.proxy.metrics.countInBandErrors(s.x.req.Model, h.Told)
 	s.reportProgress()
 	s.gotEvent = s.gotEvent || h.Some
+	if a.heardComment && s.hasComments() && (!s.gotEvent || len(h.Out) == 0) {
+		s.x.beat.ping() // pass the pod's keep-alive on
+	}
 	s.out, s.cut, s.end = h.Out, h.Cut, h.End
 	if errors.Is(h.End, io.EOF) {
 		a.bodyErr = io.EOF // the response is complete, even if the pod is still generating

@@ -229,25 +229,6 @@ func (s *exchange) onPodLost() {
 	s.failOver(p)
 }
 
-// evacuate moves requests off a hung pod that probes have marked as gone. The requests would
-// otherwise wait until they time out.
-func (a *agent) evacuate(p *pod) {
-	if p.state != hung {
-		return
-	}
-	for _, s := range slices.Clone(p.exchanges) {
-		if s.agent == a {
-			s.after(0, func() {
-				if s.pod == p {
-					s.countTokens()
-					s.abandon(regions.EndPodLost)
-					s.failOver(p)
-				}
-			})
-		}
-	}
-}
-
 // countTokens adds the tokens streamed by the current attempt to the delivered total.
 func (s *exchange) countTokens() {
 	if s.seq != nil && s.started {
@@ -260,10 +241,26 @@ func (s *exchange) countTokens() {
 func (s *exchange) failOver(p *pod) {
 	s.search.Avoid(p.id, false)
 	if !s.started {
-		s.retry(budget.Attempt{How: budget.Lost, Resendable: true})
+		s.retryLost(p)
 		return
 	}
 	s.resumeStream()
+}
+
+// retryLost retries a request that was lost with p. Beyond the budget, that needs a pod with room.
+func (s *exchange) retryLost(p *pod) {
+	repeatable := s.tries.Repeatable()
+	if s.takeRetry(budget.Attempt{How: budget.Lost, Resendable: true, Repeatable: repeatable}) {
+		s.acquire()
+		return
+	}
+	if repeatable {
+		if _, room := s.search.Another(s.now(), p.id); room {
+			s.dispatch(nil)
+			return
+		}
+	}
+	s.reject()
 }
 
 // resumeStream requests the remainder of a started stream, within the resume limits.

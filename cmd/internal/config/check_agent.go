@@ -230,6 +230,9 @@ func (c *checker) limits(l Limits) {
 	between(c, "agent.limits.idle_timeout", l.IdleTimeout, time.Second, time.Hour)
 	between(c, "agent.limits.stream_idle_timeout", l.StreamIdleTimeout, time.Second, 24*time.Hour)
 	between(c, "agent.limits.resume_wait", l.ResumeWait, 0, time.Hour)
+	if l.StreamKeepAlive != 0 {
+		between(c, "agent.limits.stream_keep_alive", l.StreamKeepAlive, 100*time.Millisecond, time.Hour)
+	}
 	between(c, "agent.limits.drain_timeout", l.DrainTimeout, 0, 24*time.Hour)
 	// No machine has the ports, file descriptors and memory for more than ten million connections.
 	between(c, "agent.limits.connections", l.Connections, 1, 10_000_000)

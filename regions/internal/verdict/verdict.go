@@ -59,6 +59,8 @@ type Checks struct {
 	Recovered bool
 	// Since is when the check began that led to the finding [Unanswered].
 	Since time.Time
+	// Passed is when the latest check began that passed, if the checks now fail.
+	Passed time.Time
 }
 
 // Pass reports whether the checks find nothing wrong.

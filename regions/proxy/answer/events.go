@@ -13,6 +13,10 @@ import (
 
 // Events is an [Answer] that relays complete server-sent events.
 type Events struct {
+	// PodFailed reports whether the current pod has failed. It is asked after a server error in the middle of the
+	// output, which the request may have caused. It may be nil.
+	PodFailed func() bool
+
 	session    *resume.Session
 	steady     bool    // the client is receiving the current pod's output, and the next byte begins an event
 	opaque     Payload // the client's body, if it is sent unchanged
@@ -172,7 +176,7 @@ func (e *Events) parse(h Heard, p []byte) Heard {
 		out, err := e.session.Event(event)
 		if podErr, ok := errors.AsType[*resume.PodError](err); ok {
 			h.Sick, h.Told = e.started, h.Told+1
-			if podErr.Retryable {
+			if e.interrupts(podErr) {
 				h.Cut, e.errorEvent = podErr, bytes.Clone(out)
 				break
 			}
@@ -190,6 +194,11 @@ func (e *Events) parse(h Heard, p []byte) Heard {
 		}
 	}
 	return h
+}
+
+// interrupts reports whether another pod may succeed after an error event. Otherwise the error is for the client.
+func (e *Events) interrupts(podErr *resume.PodError) bool {
+	return podErr.Retryable || podErr.ByServer() && (!e.output || e.PodFailed != nil && e.PodFailed())
 }
 
 // Complete reports whether the client has the stream's last event: the end marker

@@ -25,13 +25,15 @@ type relay struct {
 
 // relayProgress describes the current pod's response.
 type relayProgress struct {
-	output   bool   // the model has produced something
-	expects  bool   // the stream's format has a final event
-	ended    bool   // the final event was relayed
-	partial  bool   // an oversized event is being relayed in pieces
-	kind     string // type of that event, if its first piece has it
-	sequence int    // next sequence_number of the Responses API
-	meter    meter.Meter
+	begun      bool   // an event has been relayed
+	output     bool   // the model has produced something
+	expects    bool   // the stream's format has a final event
+	ended      bool   // the final event was relayed
+	reasonless bool   // the latest message_delta had no stop reason, which is how vLLM ends an aborted message
+	partial    bool   // an oversized event is being relayed in pieces
+	kind       string // type of that event, if its first piece has it
+	sequence   int    // next sequence_number of the Responses API
+	meter      meter.Meter
 }
 
 type api int
@@ -91,14 +93,14 @@ func (r *relay) Hear(b []byte) (h Heard) {
 		switch {
 		case tooLong != nil:
 			if event = r.split.Drain(); !p.partial {
-				p.partial, p.kind = true, peekType(event)
+				p.begun, p.partial, p.kind = true, true, peekType(event)
 				p.output = p.output || !isPreamble(p.kind)
 				p.meter.Document(event[max(0, bytes.IndexByte(event, '{')):])
 			} else {
 				p.meter.Scan(event)
 			}
 		case event == nil:
-			h.Some, h.Output = len(h.Out) > 0, p.output
+			h.Some, h.Output = p.begun && len(h.Out) > 0, p.output
 			return h
 		case p.partial:
 			p.meter.Scan(event)
@@ -107,7 +109,10 @@ func (r *relay) Hear(b []byte) (h Heard) {
 			p.expects = p.expects && p.kind != "" // an event of unknown type may have been the final one
 			r.noteType(p.kind)
 		default:
-			r.inspect(&h, event)
+			if r.inspect(&h, event); h.Cut != nil {
+				h.Some, h.Output = p.begun && len(h.Out) > 0, p.output
+				return h
+			}
 		}
 		h.Out = append(h.Out, event...)
 	}
@@ -115,14 +120,16 @@ func (r *relay) Hear(b []byte) (h Heard) {
 
 // inspect records a complete event.
 func (r *relay) inspect(h *Heard, event []byte) {
-	p, data := &r.progress, sse.Parse(event).Data
-	if data == nil {
+	p, parsed := &r.progress, sse.Parse(event)
+	data, first := parsed.Data, !p.begun
+	if p.begun = p.begun || !parsed.Silent; data == nil {
 		return
 	}
 	e := struct {
-		Type     string `json:"type"`
-		Error    any    `json:"error"`
-		Sequence int    `json:"sequence_number"`
+		Type     string          `json:"type"`
+		Error    any             `json:"error"`
+		Sequence int             `json:"sequence_number"`
+		Delta    json.RawMessage `json:"delta"`
 	}{Sequence: p.sequence}
 	_ = json.Unmarshal(data, &e) // events need not be JSON
 	p.sequence = e.Sequence + 1
@@ -130,15 +137,35 @@ func (r *relay) inspect(h *Heard, event []byte) {
 	r.meterEvent(kind, data)
 	if kind == "error" || kind == "response.failed" || e.Error != nil {
 		h.Told++
+		if podErr := resume.ParsePodError(data); first && podErr != nil && podErr.ByServer() {
+			p.begun, h.Cut = false, podErr
+			return
+		}
 		// An error normally counts as the stream's final event, with two exceptions. In the
 		// Messages API it must be named "error", because Anthropic's SDKs raise an exception only
 		// for that name. For otherAPI, the stream may continue after an error.
 		p.ended = p.ended || r.api != otherAPI && (r.api != messagesAPI || kind == "error")
 		return
 	}
+	if r.api == messagesAPI && kind == "message_delta" {
+		p.reasonless = !hasStopReason(e.Delta)
+	}
+	if kind == "message_stop" && p.reasonless || r.api == otherAPI && resume.Aborted(data) {
+		h.Cut = resume.ErrCut
+		return
+	}
 	p.output = p.output || hasOutput(data)
 	p.ended = p.ended || string(data) == "[DONE]"
 	r.noteType(kind)
+}
+
+// hasStopReason reports whether the delta of a message_delta event lacks a null stop reason.
+func hasStopReason(delta []byte) bool {
+	var fields struct {
+		Reason json.RawMessage `json:"stop_reason"`
+	}
+	_ = json.Unmarshal(delta, &fields) // another format has no stop reason to judge
+	return string(fields.Reason) != "null"
 }
 
 // noteType records the type of a complete event.
@@ -162,6 +189,9 @@ func (r *relay) Over(http.Header) (h Heard) {
 	rest := r.split.Rest()
 	if json.Valid(sse.Parse(rest).Data) { // the last event is complete except for its closing blank line
 		r.inspect(&h, rest)
+	}
+	if h.Cut != nil {
+		return h
 	}
 	if r.progress.expects && !r.progress.ended {
 		h.Cut = resume.ErrCut

@@ -98,6 +98,9 @@ func (w *Writer) Failed() error {
 	return nil
 }
 
+// LastWrite returns when the latest write began.
+func (w *Writer) LastWrite() time.Time { return w.since }
+
 // Extend sets the deadline for the next write, if the underlying writer supports deadlines.
 func (w *Writer) Extend() {
 	if w.due <= 0 {

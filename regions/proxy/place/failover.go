@@ -80,6 +80,21 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 	return s.found, true
 }
 
+// AfterRefusal claims another region for a request that an idle pod has refused as full, unless other local pods
+// work. If that region serves it, the refusal counts as a failure here.
+func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
+	judge, ok := s.Places.Pool.(healthJudge)
+	if !ok || s.crossed || !s.mayLeave() || judge.Working(now, s.Request.Model) {
+		return Place{}
+	}
+	s.crossed = true
+	if s.Begin(now); !s.spill(now, true) {
+		return Place{}
+	}
+	s.Failed(refused, regions.EndFailed, false)
+	return s.found
+}
+
 // CanMove reports whether an unpinned request on a stalled pod has somewhere else to go. begun means that the client has
 // received output. It is safe for concurrent use.
 func (p *Places) CanMove(now time.Time, req regions.Request, stall pool.Stall, begun bool) bool {

@@ -33,7 +33,7 @@ func (r *request) readOpenAI(name string, raw []byte) bool {
 	}
 	switch name {
 	case chatLimit, "tools", "parallel_tool_calls", "metadata", "store", "service_tier",
-		"prompt_cache_key", "safety_identifier", "reasoning_effort", "chat_template_kwargs":
+		"safety_identifier", "reasoning_effort", "chat_template_kwargs":
 		return true
 	case "tool_choice":
 		return string(raw) == `"auto"` || string(raw) == `"none"`

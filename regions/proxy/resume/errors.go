@@ -1,6 +1,10 @@
 package resume
 
-import "strings"
+import (
+	"bytes"
+	"regexp"
+	"strings"
+)
 
 // RefusalError reports that a stream cannot be resumed.
 type RefusalError struct {
@@ -22,7 +26,14 @@ type PodError struct {
 	Text string
 	// Retryable means that the text indicates a pod failure, so another pod may succeed.
 	Retryable bool
+	// Code is the HTTP status that the error stands for, or 0 if it names none.
+	Code int
+	// JSON is the object that contained the error, if it has a Code.
+	JSON string
 }
+
+// ByServer reports whether the error's code puts the cause in the server rather than in the request.
+func (e *PodError) ByServer() bool { return e.Code >= statusInternal || e.Code == statusTooMany }
 
 // Error returns the pod's message.
 func (e *PodError) Error() string { return e.Text }
@@ -30,8 +41,13 @@ func (e *PodError) Error() string { return e.Text }
 // HTTP status codes (RFC 9110 section 15).
 const (
 	statusOK          = 200
+	statusBadRequest  = 400
+	statusTooMany     = 429
 	statusInternal    = 500
+	statusBadGateway  = 502
 	statusUnavailable = 503
+	statusOverloaded  = 529 // not registered; used by Anthropic and Dynamo
+	statusLast        = 599
 )
 
 // Status returns the HTTP status with which a generate response reports the
@@ -45,7 +61,8 @@ func (e *PodError) Status() int {
 }
 
 // retryableMessages lists substrings of errors that indicate a pod failure: Triton is stopping, unloading
-// a model or rejecting from its queue, or the backend has died.
+// a model or rejecting from its queue, or the backend has died. They are needed because Triton's error events have
+// no code, and those of older vLLM releases have code 400.
 var retryableMessages = []string{
 	"shutting down",
 	"Server exiting",
@@ -68,16 +85,46 @@ func podError(o object) *PodError {
 	if raw == nil || string(raw) == "null" {
 		return nil
 	}
-	text, ok := asString(raw)
+	if text, ok := asString(raw); ok {
+		return NewPodError(text)
+	}
+	inner, _ := parseObject(raw)
+	text, ok := asString(inner.value("message"))
 	if !ok {
 		text = string(raw)
-		if inner, isObject := parseObject(raw); isObject {
-			if message, ok := asString(inner.value("message")); ok {
-				text = message
-			}
-		}
 	}
-	return NewPodError(text)
+	e := NewPodError(text)
+	if e.Code = statusOf(inner); e.Code != 0 {
+		e.JSON = string(o.text)
+	}
+	return e
+}
+
+// ParsePodError returns the error in an event's data or a response body, or nil.
+func ParsePodError(data []byte) *PodError {
+	o, _ := parseObject(data)
+	return podError(o)
+}
+
+// statusOf returns the HTTP status that an error object names by its code or type, or 0.
+func statusOf(detail object) int {
+	code := bytes.Trim(detail.value("code"), `"`)
+	if n, ok := asCount(code); ok && n >= statusBadRequest && n <= statusLast {
+		return n
+	}
+	if string(code) == "stream_interrupted" { // from the gateway of another region
+		return statusBadGateway
+	}
+	switch string(detail.value("type")) { // Anthropic's API has no codes
+	case `"rate_limit_error"`:
+		return statusTooMany
+	case `"overloaded_error"`:
+		return statusOverloaded
+	case `"api_error"`:
+		return statusInternal
+	default:
+		return 0
+	}
 }
 
 // NewPodError classifies a pod's error message.
@@ -95,6 +142,22 @@ var errAborted = &PodError{Text: "the pod aborted the request in the middle of i
 // isAborted reports whether a finish reason means that vLLM dropped the request, for example at
 // shutdown.
 func isAborted(finish string) bool { return finish == "abort" || finish == "error" }
+
+// abortedChoice matches a choice that the engine dropped. It cannot match inside a string, where quotes are escaped.
+var abortedChoice = regexp.MustCompile(`^"finish_reason":\s?"(abort|error)"`)
+
+// Aborted reports whether an OpenAI response or event has a choice that the engine dropped.
+func Aborted(data []byte) bool {
+	for key := []byte(`"finish_reason"`); ; data = data[len(key):] {
+		at := bytes.Index(data, key)
+		if at < 0 {
+			return false
+		}
+		if data = data[at:]; abortedChoice.Match(data) {
+			return true
+		}
+	}
+}
 
 // Reason is why a stream cannot be resumed. It is safe as a metric label.
 type Reason string

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
 )
 
 // Parameter describes how a request parameter affects resumption.
@@ -20,6 +22,8 @@ type Parameter struct {
 	// foldable means that a generate response can still be assembled from events,
 	// although the parameter prevents resumption.
 	foldable bool
+	// list means that the value may be a list.
+	list bool
 }
 
 // Parameters returns the known parameters. Any other prevents resumption with ReasonUnknown.
@@ -37,7 +41,7 @@ var parameters = []Parameter{
 	{Name: "id", Profiles: tritons},
 	{Name: "model", Profiles: []string{openai}},
 	{Name: "user", Profiles: []string{openai}},
-	{Name: "priority", Profiles: tritons},
+	{Name: "priority", Profiles: []string{vllm, trtllm, llmapi, openai}},
 	{Name: "timeout", Profiles: tritons},
 	{Name: "triton_enable_empty_final_response", Profiles: tritons},
 	{Name: "temperature", Profiles: all},
@@ -46,6 +50,12 @@ var parameters = []Parameter{
 	{Name: "min_p", Profiles: engines},
 	{Name: "ignore_eos", Profiles: engines},
 	{Name: "cache_prompt", Profiles: []string{openai}},
+	{Name: "cache_salt", Profiles: []string{openai}},
+	{Name: "prompt_cache_key", Profiles: []string{openai}},
+	{Name: "request_id", Profiles: []string{openai}},
+	{Name: "stop_token_ids", Profiles: engines, list: true},
+	{Name: "allowed_token_ids", Profiles: engines, list: true},
+	{Name: "lora_path", Profiles: []string{openai}},
 	{Name: "lora_name", Profiles: []string{vllm}},
 	{Name: "end_id", Profiles: []string{trtllm}},
 	{Name: "pad_id", Profiles: []string{trtllm}},
@@ -67,6 +77,7 @@ var parameters = []Parameter{
 	{Name: "early_stopping", Profiles: engines, Reason: ReasonBeams, Unless: []string{"false"}},
 
 	{Name: "logprobs", Profiles: engines, Reason: ReasonScores},
+	{Name: "return_token_ids", Profiles: []string{openai}, Reason: ReasonScores, Unless: []string{"false"}},
 	{Name: "prompt_logprobs", Profiles: engines, Reason: ReasonScores},
 	{Name: "return_logprobs", Profiles: []string{vllm}, Reason: ReasonScores, Unless: []string{"false"}},
 	{Name: "return_cumulative_logprob", Profiles: []string{vllm, llmapi}, Reason: ReasonScores, Unless: []string{"false"}},
@@ -147,7 +158,7 @@ func parameter(profile, name string) (Parameter, bool) {
 // isNeutral reports whether the value is equivalent to omitting the parameter. Numbers may be
 // strings, as in the vLLM backend's own examples.
 func (p Parameter) isNeutral(raw []byte) bool {
-	if string(raw) == "null" {
+	if string(raw) == "null" || isEmptyCollection(raw) && p.Reason != ReasonStructured {
 		return true
 	}
 	number, err := strconv.ParseFloat(strings.Trim(string(raw), `"`), 64)
@@ -160,6 +171,12 @@ func (p Parameter) isNeutral(raw []byte) bool {
 		}
 	}
 	return false
+}
+
+// isEmptyCollection reports whether a value is a list or an object without members. As a schema, an empty object is
+// not neutral: it demands JSON.
+func isEmptyCollection(raw []byte) bool {
+	return (raw[0] == '[' || raw[0] == '{') && jsontext.SkipSpace(raw, 1) == len(raw)-1
 }
 
 // Table returns two Markdown tables: the parameters that allow resumption, grouped by the

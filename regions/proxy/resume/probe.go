@@ -107,7 +107,7 @@ func (s *Session) probeEvent(e sse.Event) error {
 	reply := &s.probe.reply
 	o, _ := parseObject(e.Data)
 	failed := podError(o)
-	if failed != nil && failed.Retryable {
+	if failed != nil && (failed.Retryable || failed.ByServer()) {
 		return failed
 	}
 	reply.ended = reply.ended || failed != nil || bytes.Equal(e.Data, doneMark)

@@ -170,7 +170,7 @@ func (r *request) readOne(name string, raw []byte) {
 	switch {
 	case !known:
 		r.refuse(ReasonUnknown, name, false)
-	case p.Reason == "" && (raw[0] == '{' || raw[0] == '['):
+	case p.Reason == "" && (raw[0] == '{' || raw[0] == '[' && !p.list):
 		r.refuse(ReasonBody, name, false)
 	case p.Reason == "":
 	case r.unary && name == "stream":

@@ -164,7 +164,7 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 			return replaceData(event, e, o.with(hidden...)), nil
 		}
 		return event, nil
-	case isAborted(a.finish) && (s.reason == "" || len(s.strip) > 0):
+	case isAborted(a.finish) && (d.choices || s.reason == "" || len(s.strip) > 0):
 		return nil, errAborted
 	case s.resumes.Count() > 0 && !s.skipOverlap(&a):
 		return nil, s.refuse(ReasonSeam)

@@ -17,7 +17,7 @@ const (
 	// another pod. It is about ten times the usual gap between tokens, so a pod that is draining
 	// but still generating keeps its requests.
 	abandonedWait = time.Second
-	// abandonedLast is like abandonedWait, for requests that cannot move to another pod. They fail
+	// abandonedLast is like abandonedWait, for requests that cannot move off a dead pod. They fail
 	// after this time instead of waiting for the full timeout.
 	abandonedLast = 30 * time.Second
 	// late is the tolerated timer delay. A longer delay means that this process
@@ -27,6 +27,10 @@ const (
 
 // Vigil is the watchdog of one attempt. It is stopped while the proxy waits for the client.
 type Vigil struct {
+	// Paused reports whether a pod out of rotation may yet go on with its requests. One that cannot move then waits
+	// for the full timeout. It runs on the timer's goroutine, and may be nil.
+	Paused func() bool
+
 	mu        sync.Mutex
 	timer     *time.Timer
 	waits     bool
@@ -132,7 +136,7 @@ func (v *Vigil) fire() {
 	switch {
 	case over:
 		v.end(why)
-	case out && silent >= abandonedLast, out && silent >= abandonedWait && v.movable():
+	case out && silent >= abandonedLast && (v.Paused == nil || !v.Paused()), out && silent >= abandonedWait && v.movable():
 		v.end(ErrAbandoned)
 	default:
 		v.mu.Lock()

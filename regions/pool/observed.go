@@ -1,0 +1,21 @@
+package pool
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+)
+
+// Alone reports whether the lease's request is the only one that its pod is known to hold.
+func (l *Lease) Alone(now time.Time) bool {
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	return l.backend.load(now) <= 1
+}
+
+// LastAnswered returns when the latest health check began that the lease's pod answered, if its checks now time out.
+func (l *Lease) LastAnswered() (began time.Time, timesOut bool) {
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	return l.backend.probed.Passed, l.backend.probed.Finding == verdict.Unanswered
+}

@@ -1,0 +1,141 @@
+package proxy
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
+)
+
+// heartbeat writes an event stream to the client, and keeps it from looking dead while it is silent.
+//
+// The response headers normally wait for the first event, so that a failure can still have its own status. A
+// keep-alive sends them early. The request can be retried after that, but its failure is then an error event.
+type heartbeat struct {
+	x *exchange
+
+	mu       sync.Mutex
+	timer    *time.Timer
+	accepted *http.Response // a pod's response whose headers a keep-alive may send
+	since    time.Time      // when the stream was first accepted
+	headSent bool
+	midEvent bool // the client has part of an event
+	stopped  bool
+}
+
+var keepAliveComment = []byte(": keep-alive\n\n")
+
+// isComment reports whether a read from an event stream has nothing but comments.
+func isComment(p []byte) bool { return len(p) > 0 && p[0] == ':' && sse.Parse(p).Silent }
+
+// accept records that a destination has accepted the stream with res, or with nil that it has stopped waiting for
+// that response's first event.
+func (h *heartbeat) accept(res *http.Response) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.accepted = res
+	h.startLocked()
+}
+
+// begin records that the response headers have been written.
+func (h *heartbeat) begin() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.headSent = true
+	h.startLocked()
+}
+
+func (h *heartbeat) startLocked() {
+	if every := h.x.limits.KeepAlive; h.timer == nil && every > 0 {
+		h.since, h.timer = time.Now(), time.AfterFunc(every, h.tick)
+	}
+}
+
+// stop ends the keep-alives, and reports whether the response headers have been written. Nothing else may write to
+// the client before it has returned.
+func (h *heartbeat) stop() (headSent bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.stopped = true; h.timer != nil {
+		h.timer.Stop()
+	}
+	return h.headSent
+}
+
+// sentHead reports whether the response headers have been written.
+func (h *heartbeat) sentHead() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.headSent
+}
+
+// tick sends a keep-alive if the stream has been silent for long enough.
+func (h *heartbeat) tick() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.stopped {
+		return
+	}
+	if h.headSent {
+		h.since = h.x.w.LastWrite()
+	}
+	left := h.x.limits.KeepAlive - time.Since(h.since)
+	if left <= 0 {
+		left = h.x.limits.KeepAlive
+		h.pingLocked()
+	}
+	h.timer.Reset(left)
+}
+
+// ping sends a keep-alive, if the stream is accepted and between two events.
+func (h *heartbeat) ping() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.pingLocked()
+}
+
+func (h *heartbeat) pingLocked() {
+	if !h.headSent && h.accepted != nil {
+		head := http.Response{StatusCode: h.accepted.StatusCode, Header: h.accepted.Header.Clone()}
+		head.Header.Del("Content-Length")
+		h.x.end1xx()
+		h.x.writeHead(&head)
+		h.headSent = true
+	}
+	if h.headSent && !h.midEvent {
+		_ = h.x.w.Send(keepAliveComment) // the Writer records any error
+	}
+}
+
+// send sends events. A large one goes in parts, so that a slow client has the stall timeout for each.
+func (h *heartbeat) send(out []byte) (err error) {
+	if len(out) == 0 {
+		return nil
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.midEvent = !bytes.HasSuffix(out, []byte("\n\n")) && !bytes.HasSuffix(out, []byte("\r\n\r\n"))
+	for len(out) > 0 && err == nil {
+		n := min(len(out), copySize)
+		out, err = out[n:], h.x.w.Send(out[:n])
+	}
+	return err
+}
+
+// failInStream reports a failure to a client that has had only headers and keep-alives.
+func (x *exchange) failInStream(message string) {
+	_ = x.beat.send(x.stream.Interrupt(message)) // the Writer records any error
+}
+
+// errorMessage returns the message of a response that is not the expected stream.
+func errorMessage(res *http.Response) string {
+	body, _ := io.ReadAll(io.LimitReader(res.Body, maxRefusal)) // a partial body still helps
+	if podErr := resume.ParsePodError(body); podErr != nil {
+		return podErr.Text
+	}
+	return "the pod responded with status " + http.StatusText(res.StatusCode) + " instead of a stream"
+}

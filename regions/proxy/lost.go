@@ -1,0 +1,127 @@
+package proxy
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
+)
+
+// checkWait bounds how long a failed request waits for a health check of its pod.
+const checkWait = time.Second
+
+// podIsDead reports whether the attempt's pod is down, which it has checked once if that is not yet known.
+func (a *attempt) podIsDead() bool {
+	if a.dest.Pod == nil {
+		return false
+	}
+	if !a.checked && !a.dest.Pod.Lost() {
+		ctx, cancel := context.WithTimeout(a.x.ctx, checkWait)
+		defer cancel()
+		a.x.proxy.opts.Check(ctx, a.dest.PodID())
+		a.checked = true
+	}
+	return a.dest.Pod.Lost()
+}
+
+// retryIfDead decides about a request that got an error response and no other retry. If the pod is dead, the request
+// counts as lost with it. to is the next destination, if one has been claimed.
+func (x *exchange) retryIfDead(a *attempt) (to place.Place, again bool) {
+	if !a.repeatable || a.mayHaveKilledPod() || !a.podIsDead() {
+		return place.Place{}, false
+	}
+	if x.tries.Again(x.proxy.opts.Now(), budget.Attempt{How: budget.Lost, Repeatable: true}) {
+		x.countRetry()
+		x.search.Avoid(a.dest.PodID(), false)
+		return place.Place{}, true
+	}
+	to = x.claimBeyondBudget(a)
+	return to, !to.None()
+}
+
+// claimBeyondBudget claims a free slot for a request that failed on a dead or sleeping pod. The retry budget protects
+// busy pods, so it does not apply to one with room.
+func (x *exchange) claimBeyondBudget(a *attempt) place.Place {
+	if !a.repeatable || a.mayHaveKilledPod() || !a.podIsDead() && !a.podIsPaused() {
+		return place.Place{}
+	}
+	to, ok := x.search.Another(x.proxy.opts.Now(), a.dest.PodID())
+	if ok {
+		x.countRetry()
+	}
+	return to
+}
+
+// mayHaveKilledPod reports whether the request is huge, and its pod paused after receiving it. A pod is often
+// restarted for such a pause.
+func (a *attempt) mayHaveKilledPod() bool {
+	return time.Duration(a.hold.Load()) == vigil.Forever && !a.answered.Load()
+}
+
+// holdCauses keeps the requests that may have caused a pod's pause from moving to another pod.
+func holdCauses(running map[*attempt]struct{}) {
+	var attempts []*attempt
+	var requests []vigil.Unanswered
+	for a := range running {
+		if !a.answered.Load() && !a.x.duplex() && !a.x.req.Aside {
+			attempts = append(attempts, a)
+			requests = append(requests, vigil.Unanswered{Bytes: a.size, Sent: a.begun})
+		}
+	}
+	if len(attempts) == 0 {
+		return
+	}
+	if answered, paused := attempts[0].dest.Pod.LastAnswered(); paused {
+		for i, hold := range vigil.Holds(requests, answered) {
+			attempts[i].hold.Store(int64(hold))
+		}
+	}
+}
+
+// podIsPaused reports whether the attempt's pod may yet go on with its requests.
+func (a *attempt) podIsPaused() bool {
+	return a.dest.Pod != nil && a.dest.Pod.Verdict(a.x.proxy.opts.Now()).Kind == verdict.Paused
+}
+
+// movable reports whether a request that stalls on a pod out of rotation can be retried or resumed. A request leaves
+// a paused pod only if it has somewhere to go. It runs on the watchdog's goroutine.
+func (x *exchange) movable(a *attempt) bool {
+	if a.lingering.Load() {
+		return true
+	}
+	now, resumes := x.proxy.opts.Now(), a.resumes()
+	switch {
+	case !resumes && (x.outputSent(a) || !a.repeatable):
+		return false
+	case !a.answered.Load() && now.Sub(a.begun) < time.Duration(a.hold.Load()):
+		return false
+	case a.podIsPaused() && !a.hasDestination(now, resumes, true):
+		return false
+	case !resumes && !a.paid.Load():
+		a.paid.Store(x.proxy.budgets.Death(now, x.req.Model))
+	}
+	return resumes || a.paid.Load()
+}
+
+// resumes reports whether the attempt's response has begun and could be continued elsewhere.
+func (a *attempt) resumes() bool {
+	return a.events.Load() && a.x.stream.begun.Load() && a.x.stream.movable(a)
+}
+
+// hasDestination reports whether another region or, if local is set, another pod could serve the request. It runs
+// beside the request's goroutine, so it reads only fields that are atomic or never change.
+func (a *attempt) hasDestination(now time.Time, resumes, local bool) bool {
+	x := a.x
+	req := regions.Request{Model: x.req.Model, Frontend: x.req.Frontend, From: x.req.From, Only: x.req.Only, Pods: a.allowed}
+	if resumes {
+		req.Same = a.dest.Fingerprint()
+	}
+	others := local && slices.ContainsFunc(x.proxy.opts.Pool.Eligible(req), func(id regions.PodID) bool { return id != a.dest.PodID() })
+	return !a.bound && x.proxy.places.CanMove(now, req, pool.Stall{Others: others}, resumes)
+}

@@ -1,0 +1,133 @@
+package proxy
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+)
+
+// statusOverloaded is the status with which Dynamo and Anthropic's API refuse a request.
+const statusOverloaded = 529
+
+// meansFull reports whether a pod's status says that it has no room for the request.
+func meansFull(status int) bool {
+	return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == statusOverloaded
+}
+
+// Triton's messages for requests that never left its queue. They are needed where its status says nothing: over gRPC,
+// and from generate. The second is caused by the request's own timeout, so it says nothing about the pod's capacity.
+const (
+	queueFullMessage    = "Exceeds maximum queue size"
+	queueTimeoutMessage = "Request timeout expired"
+)
+
+// isBusy reports whether an error message is a rejection by Triton's queue.
+func isBusy(message string) bool {
+	return strings.Contains(message, queueFullMessage) || strings.Contains(message, queueTimeoutMessage)
+}
+
+// maxBusy bounds how many bytes of an error response are inspected.
+const maxBusy = 4 << 10
+
+// inspectError classifies a pod's error response. Triton returns 400 for any generation that fails before its first
+// response.
+func (a *attempt) inspectError(res *http.Response) {
+	full, bad := meansFull(res.StatusCode), res.StatusCode == http.StatusBadRequest && a.x.generates()
+	if a.dest.Pod == nil || !full && !bad {
+		return
+	}
+	text, err := io.ReadAll(io.LimitReader(res.Body, maxBusy))
+	res.Body = &gatheredBody{io.MultiReader(bytes.NewReader(text), res.Body), res.Body}
+	a.busyText = err == nil && isBusy(string(text))
+	a.full = full || a.busyText
+	a.erred = !a.full && resume.NewPodError(string(text)).Retryable
+	a.refused = full && !a.x.req.Aside && !bytes.Contains(text, []byte(queueTimeoutMessage))
+}
+
+// retryFull decides about a request that a pod had no room for. to is the next destination, if one has been claimed.
+// Otherwise the request queues again.
+func (x *exchange) retryFull(a *attempt, res *http.Response) (to place.Place, again bool) {
+	if a.inspectError(res); !a.full {
+		return place.Place{}, false
+	}
+	if !a.refused {
+		return place.Place{}, x.retryBusy(a, res)
+	}
+	now := x.proxy.opts.Now()
+	alone := a.dest.Pod.Alone(now)
+	// Part of a Triton ensemble may have run, so there only a request that may run twice is sent again.
+	harmless := a.repeatable || !x.route.NoReplay && x.req.Frontend == regions.OpenAI && a.resendable()
+	if alone && !harmless && a.status == http.StatusServiceUnavailable && !a.busyText {
+		// An idle pod has cost a client its request, and would go on doing so if that did not count against it.
+		a.full = false
+		return place.Place{}, false
+	}
+	a.dest.Pod.Full()
+	if !harmless || x.search.Expired(now) && !x.tries.Miss() {
+		return place.Place{}, false
+	}
+	x.countRetry()
+	if alone && a.repeatable {
+		// A pod that refuses its only request may be broken rather than full, as behind a sidecar. Waiting would then be
+		// futile, so find out.
+		a.observe(regions.SawAborted, now.Sub(a.begun))
+		x.proxy.opts.Pool.Suspect(x.req.Model)
+		to = x.search.AfterRefusal(now, a.dest)
+		x.countSpill(to)
+	}
+	return to, true
+}
+
+// retryBusy reports whether to retry a request that Triton's queue rejected, according to the error's text.
+func (x *exchange) retryBusy(a *attempt, res *http.Response) bool {
+	failure := budget.Attempt{How: budget.Busy, Repeatable: a.repeatable}
+	if res.StatusCode == http.StatusBadRequest {
+		failure.How = budget.BusyTold
+	}
+	again := x.tries.Again(x.proxy.opts.Now(), failure)
+	if again {
+		x.countRetry()
+		x.avoid(a)
+	}
+	return again
+}
+
+// asErrorResponse turns a stream that began with an error event into the response that the event's code stands for.
+func (a *attempt) asErrorResponse(res *http.Response, podErr *resume.PodError) *http.Response {
+	a.events.Store(false)
+	a.status, a.bodyErr = podErr.Code, io.EOF
+	a.streamed, a.erred, a.failedMidStream = false, false, false
+	return withJSONBytes(res, podErr.Code, []byte(podErr.JSON))
+}
+
+// maxInspected is the size of the largest unstreamed response that is checked for an aborted generation.
+const maxInspected = 256 << 10
+
+// errAbortedAnswer is the error for an unstreamed response that the engine cut short.
+var errAbortedAnswer = &resume.PodError{Text: "the pod aborted the request in the middle of its response", Retryable: true}
+
+// checkAborted returns an error if an unstreamed chat or completion has the finish reason "abort". vLLM sends
+// status 200 with it when it is put to sleep.
+func (a *attempt) checkAborted(res *http.Response) error {
+	path := a.x.in.URL.Path
+	if !a.repeatable || a.status != http.StatusOK || path != chatPath && path != completionsPath ||
+		res.ContentLength <= 0 || res.ContentLength > maxInspected {
+		return nil
+	}
+	body := make([]byte, res.ContentLength)
+	n, err := io.ReadFull(res.Body, body)
+	if err == nil && resume.Aborted(body) {
+		_ = res.Body.Close()
+		a.erred = true
+		a.first.Store(0) // the client has none of it
+		return errAbortedAnswer
+	}
+	res.Body = &gatheredBody{io.MultiReader(bytes.NewReader(body[:n]), res.Body), res.Body}
+	return nil
+}
