@@ -1,5 +1,5 @@
 # Needs Go, make, gcc (for the race detector), git and bash. For lint-scripts,
-# test-engines, demo-real and bench-routing, see docs/testing-engines.md. Run make to list the targets.
+# test-engines, test-vllm, demo-real and bench-routing, see docs/testing-engines.md. Run make to list the targets.
 
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -196,6 +196,11 @@ ENGINES := simulations/internal/engines
 test-engines: build ## compare real SDKs on llama-server and Triton, direct and through Rhumb; ARGS="--client http"
 	$(ENGINES)/setup suite
 	.tools/engines/latest/bin/python $(ENGINES)/suite.py $(ARGS)
+
+.PHONY: test-vllm
+test-vllm: build ## run SDKs, benchmark tools and faults under load on real vLLM; ARGS="--step sleep"
+	$(ENGINES)/setup vllm
+	PYTHONPATH=$(ENGINES) .tools/engines/vllm/bin/python -m vllm_suite $(ARGS)
 
 .PHONY: demo-real
 demo-real: build ## chat with a real model in three regions while one region fails, stalls and is killed

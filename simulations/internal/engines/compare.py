@@ -5,9 +5,10 @@ import re
 from typing import Any
 
 CLOCK_FIELD = re.compile(r"created|(created|completed)_at|(prompt|predicted)_(ms|per_token_ms|per_second)")
-ID_FIELDS = {"id", "item_id"}
+ID_FIELDS = {"id", "item_id", "message"}
 # The first form is a response ID that Rhumb has sealed, so that only the creator's key can use it.
-RANDOM_ID = re.compile(r"(?<=^resp_)r1[\w-]{64,}$|[A-Za-z0-9]{32}$")
+# The last is one that vLLM quotes in an error message.
+RANDOM_ID = re.compile(r"(?<=^resp_)r1[\w-]{64,}$|[A-Za-z0-9]{32}$|[0-9a-f]{16}$|(?<='resp_)[0-9a-f]{16}")
 
 
 def normalize(result: Any) -> Any:

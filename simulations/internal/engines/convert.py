@@ -13,11 +13,8 @@ from typing import Any
 
 import gguf
 import numpy as np
-from huggingface_hub import hf_hub_download
 
-REPOSITORY = "HuggingFaceTB/SmolLM2-135M-Instruct"
-REVISION = "12fd25f77366fa6b3b4b768ec3050bf629380bac"
-FILES = ("config.json", "tokenizer.json", "tokenizer_config.json", "model.safetensors")
+from download import download
 
 # The routing benchmark needs thousands of requests in minutes, so it runs only this many of the 30 layers.
 SHALLOW_LAYERS = 2
@@ -99,10 +96,9 @@ def write_model(path: Path, config: dict[str, Any], source: Path, quantize: bool
 
 def main(folder: Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=folder) as download:
-        source = Path(download)
-        for name in FILES:
-            hf_hub_download(REPOSITORY, name, revision=REVISION, local_dir=source)
+    with tempfile.TemporaryDirectory(dir=folder) as temporary:
+        source = Path(temporary)
+        download(source)
         config = json.loads((source / "config.json").read_bytes())
         write_model(folder / "smol.gguf", config, source, quantize=True)
         write_model(folder / "shallow.gguf", config | {"num_hidden_layers": SHALLOW_LAYERS}, source, quantize=False)

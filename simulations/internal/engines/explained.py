@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -11,17 +12,29 @@ class Explanation:
     reason: str
     comparisons: str  # regular expression for the whole of "client/path/case"
     required: tuple[str, ...]  # regular expressions that must all occur in the JSON of Rhumb's result
+    # If set, the results must be equal except for the fields for which it is true, given their name and value.
+    may_differ: Callable[[str, Any], bool] | None = None
 
-    def covers(self, comparison: str, result: Any) -> bool:
-        return bool(re.fullmatch(self.comparisons, comparison)) and all(
-            re.search(pattern, json.dumps(result)) for pattern in self.required
+    def covers(self, comparison: str, direct: Any, result: Any) -> bool:
+        return (
+            bool(re.fullmatch(self.comparisons, comparison))
+            and all(re.search(pattern, json.dumps(result)) for pattern in self.required)
+            and (self.may_differ is None or without(self.may_differ, direct) == without(self.may_differ, result))
         )
 
 
-EXPLANATIONS = [
+def without(dropped: Callable[[str, Any], bool], value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: without(dropped, field) for name, field in value.items() if not dropped(name, field)}
+    if isinstance(value, list):
+        return [without(dropped, item) for item in value]
+    return value
+
+
+FOR_ALL_ENGINES = [
     Explanation(
-        "llama-server ignores the model's name. Rhumb routes by it and returns 404 for an unknown one.",
-        r".*/unknown model",
+        "Rhumb routes by the model's name and returns its own 404 for an unknown one. llama-server ignores the name.",
+        r".*/(error: )?unknown model",
         ('"NotFoundError"', '"model_not_found"|"not_found_error"', "absent"),
     ),
     Explanation(
@@ -30,12 +43,12 @@ EXPLANATIONS = [
         ('"status": 400', "must name its model"),
     ),
     Explanation(
-        "Rhumb reads the body to route it and rejects malformed JSON with 400. llama-server returns 500.",
+        "Rhumb reads the body to route it and rejects malformed JSON with its own 400.",
         r"http/.*/error: truncated JSON",
         ('"status": 400', '"invalid_request_error"', "truncated"),
     ),
     Explanation(
-        "Rhumb decompresses requests, so gzip works. This build of llama-server returns 415.",
+        "Rhumb decompresses requests, so gzip works. The engines reject it.",
         r"http/.*/error: gzip chat",
         ('"status": 200', '"completion_tokens": 2'),
     ),
@@ -44,6 +57,10 @@ EXPLANATIONS = [
         r".*/admin route",
         ('"status": "?(404|StatusCode.UNIMPLEMENTED)',),
     ),
+]
+
+EXPLANATIONS = [
+    *FOR_ALL_ENGINES,
     Explanation(
         "The gateway reports its own name and version, and omits Triton's admin and shared-memory extensions.",
         r"triton-.*/gateway/server metadata",
@@ -53,5 +70,16 @@ EXPLANATIONS = [
         "tritonclient cannot follow redirects. The redirector's error tells it to use the DNS name.",
         r"triton-.*/redirector/infer non-Latin",
         ('"status": "(307|StatusCode.UNIMPLEMENTED)"', "DNS name inference.test"),
+    ),
+]
+
+VLLM_EXPLANATIONS = [
+    *FOR_ALL_ENGINES,
+    Explanation(
+        "Rhumb asks vLLM for token counts in streams and removes those that the client did not ask for. vLLM puts"
+        " system_fingerprint in its last event, which then is a removed one, and a removed count can leave a null.",
+        r".*",
+        ('"chat.completion|"text_completion',),
+        lambda name, value: name == "system_fingerprint" or (name == "usage" and value is None),
     ),
 ]

@@ -15,7 +15,7 @@ import time
 import urllib.request
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
@@ -41,6 +41,16 @@ class Failure(Exception):
     """A check failed or a process did not start."""
 
 
+class Process(Protocol):
+    """The leader of a process group."""
+
+    pid: int
+
+    def poll(self) -> int | None: ...
+
+    def wait(self) -> int | None: ...
+
+
 def get_json(url: str) -> Any:
     with urllib.request.urlopen(url, timeout=10) as response:
         return json.loads(response.read() or "null")
@@ -55,7 +65,7 @@ def die_with_parent() -> None:
     ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
-def cpu_seconds(process: subprocess.Popen[bytes]) -> float:
+def cpu_seconds(process: Process) -> float:
     """Returns the user and system time that a process has used."""
     fields = Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
@@ -68,7 +78,7 @@ class Fleet:
         self.rhumb = rhumb
         self.folder = folder
         self.network = network
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.processes: dict[str, Process] = {}
         self.directors: list[str] = []
         self.log_level = "info"  # of the agents and directors started from now on
         for kind in ("fleet", "gossip", "pepper"):
@@ -108,9 +118,9 @@ class Fleet:
 
     def check_running(self) -> None:
         for name, process in self.processes.items():
-            if process.poll() is not None:
+            if (status := process.poll()) is not None:
                 tail = (self.folder / f"{name}.log").read_text(errors="replace")[-1000:]
-                raise Failure(f"{name} exited with status {process.returncode}:\n{tail}")
+                raise Failure(f"{name} exited with status {status}:\n{tail}")
 
     def wait_until_idle(self) -> None:
         """Waits until the processes together use less than a tenth of a core."""
@@ -123,9 +133,9 @@ class Fleet:
                 return
         raise Failure(f"the processes were still busy after {STARTUP_SECONDS} s without requests")
 
-    def wait_for(self, url: str, ready: Callable[[Any], bool] = lambda _: True) -> None:
+    def wait_for(self, url: str, ready: Callable[[Any], bool] = lambda _: True, seconds: int = STARTUP_SECONDS) -> None:
         """Polls url until it succeeds with a JSON body that satisfies ready."""
-        deadline = time.monotonic() + STARTUP_SECONDS
+        deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
             self.check_running()
             try:
@@ -134,7 +144,7 @@ class Fleet:
             except OSError as error:
                 last = error
             time.sleep(0.2)
-        raise Failure(f"{url} was not ready after {STARTUP_SECONDS} s: {last}")
+        raise Failure(f"{url} was not ready after {seconds} s: {last}")
 
     def start_llama(self, name: str, host: str, model: str, *flags: str) -> dict[str, Any]:
         """Starts llama-server and returns its pod configuration.

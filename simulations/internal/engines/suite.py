@@ -32,34 +32,45 @@ SERVE_CLIENTS = ("openai-latest", "http")
 
 
 def start(fleet: Fleet) -> list[dict[str, Any]]:
-    """Starts the fleet and returns the clients' targets (see clients/common.py), the direct one first."""
-    fleet.start_directors(1, location="endpoint")
+    """Starts llama-servers and Tritons behind Rhumb, and returns the clients' targets."""
     flags = ("--embeddings", "--pooling", "mean", "--chat-template-file", str(HERE / "models/tools.jinja"))
     llamas = [fleet.start_llama(f"llama-{n}", fleet.host(2, n), MODEL, *flags) for n in (1, 2)]
     reranker = fleet.start_llama("reranker", fleet.host(3, 1), "reranker", "--reranking")
     tritons = [fleet.start_triton(f"triton-{n}", fleet.host(4, n), TRITON_MODELS) for n in (1, 2)]
+    return start_paths(fleet, "llama.cpp", llamas, reranker, tritons)
+
+
+def start_paths(
+    fleet: Fleet, engine: str, chats: list[dict[str, Any]], reranker: dict[str, Any], tritons: list[dict[str, Any]]
+) -> list[dict[str, Any]]:
+    """Puts Rhumb in front of running pods and returns the targets (see clients/common.py), the direct one first."""
+    fleet.start_directors(1, location="endpoint")
     agents = [fleet.host(1, n) for n in (1, 2)]
-    fleet.start_region("eu-west", "aws/eu-west-1", agents, [*llamas, reranker, *tritons])
-    for model in (MODEL, "reranker", *TRITON_MODELS):
+    pods = [*chats, reranker, *tritons]
+    models = {model for pod in pods for model in pod["models"]}
+    fleet.start_region("eu-west", "aws/eu-west-1", agents, pods)
+    for model in models:
         fleet.wait_for_routes(model, regions=1)
 
     standalone = fleet.host(5, 1)
-    backends = [f"--backend=http://{pod}" for pod in (llamas[0]["openai"], reranker["openai"], tritons[0]["http"])]
+    triton_http = [pod["http"] for pod in tritons[:1]]
+    backends = [f"--backend=http://{pod}" for pod in (chats[0]["openai"], reranker["openai"], *triton_http)]
     fleet.start("serve", fleet.rhumb, "serve", f"--listen={standalone}:{HTTP_PORT}", *backends)
-    for model in (MODEL, "reranker", *TRITON_MODELS):
+    for model in models:
         fleet.wait_for(f"{http_url(standalone)}/v1/models/{model}")
 
     direct = {
         "path": "direct",
+        "engine": engine,
         "key": fleet.key,
         # llama-server closes a connection after a stream without notice, which races with the next request.
         "headers": {"Connection": "close"},
         "model": MODEL,
-        "llama": f"http://{llamas[0]['openai']}",
+        "url": f"http://{chats[0]['openai']}",
         "reranker": f"http://{reranker['openai']}",
-        "triton_http": [tritons[0]["http"]],
-        "triton_grpc": [tritons[0]["grpc"]],
-        "llama_pods": [f"http://{pod['openai']}" for pod in llamas],
+        "triton_http": triton_http,
+        "triton_grpc": [pod["grpc"] for pod in tritons[:1]],
+        "pods": [f"http://{pod['openai']}" for pod in chats],
         "triton_pods": [f"http://{pod['http']}" for pod in tritons],
     }
 
@@ -68,7 +79,7 @@ def start(fleet: Fleet) -> list[dict[str, Any]]:
         return direct | {
             "path": path,
             "headers": {},
-            "llama": url,
+            "url": url,
             "reranker": url,
             "triton_http": addresses,
             "triton_grpc": addresses,
@@ -99,7 +110,8 @@ class Report:
 
     COLUMNS = ("compared", "equal", "explained", "unexplained")
 
-    def __init__(self) -> None:
+    def __init__(self, explanations: list[Explanation]) -> None:
+        self.explanations = explanations
         self.total: Counter[str] = Counter()
         self.explained: dict[Explanation, list[str]] = defaultdict(list)
         self.problems: list[str] = []
@@ -114,7 +126,7 @@ class Report:
             name = f"{label}/{case}"
             if result == baseline[case]:
                 counts["equal"] += 1
-            elif explanation := next((e for e in EXPLANATIONS if e.covers(name, result)), None):
+            elif explanation := next((e for e in self.explanations if e.covers(name, baseline[case], result)), None):
                 counts["explained"] += 1
                 self.explained[explanation].append(name)
             else:
@@ -135,6 +147,32 @@ class Report:
             raise Failure("no case matches --cases")
 
 
+def compare_paths(
+    fleet: Fleet,
+    targets: list[dict[str, Any]],
+    clients: list[str],
+    cases: str,
+    explanations: list[Explanation],
+    whole: bool,
+) -> str:
+    """Compares the first target with the others. If the run is whole, every explanation must be needed."""
+    direct, *others = targets
+    report = Report(explanations)
+    for client in clients:
+        baseline = run_client(client, direct, cases)
+        for case, result in baseline.items():
+            if not is_valid_baseline(case, result):
+                report.problems.append(f"BROKEN CASE {client}/direct/{case}\n    {abbreviate(result)}")
+        for target in others:
+            if target["path"] != "serve" or client in SERVE_CLIENTS:
+                report.add(f"{client}/{target['path']}", baseline, run_client(client, target, cases))
+        fleet.check_running()
+    if whole:
+        report.problems += [f"UNUSED EXPLANATION {e.reason}" for e in explanations if e not in report.explained]
+    report.finish()
+    return f"{report.total['compared']} comparisons, 0 unexplained"
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test")
@@ -145,21 +183,9 @@ def main() -> None:
     began = time.monotonic()
     with open_fleet(args.rhumb, "suite") as fleet:
         print("Starting three llama-servers, two Tritons, two agents, a director and rhumb serve.\n", flush=True)
-        direct, *targets = start(fleet)
-        report = Report()
-        for client in args.client or CLIENTS:
-            baseline = run_client(client, direct, args.cases)
-            for case, result in baseline.items():
-                if not is_valid_baseline(case, result):
-                    report.problems.append(f"BROKEN CASE {client}/direct/{case}\n    {abbreviate(result)}")
-            for target in targets:
-                if target["path"] != "serve" or client in SERVE_CLIENTS:
-                    report.add(f"{client}/{target['path']}", baseline, run_client(client, target, args.cases))
-            fleet.check_running()
-        if not args.client and not args.cases:
-            report.problems += [f"UNUSED EXPLANATION {e.reason}" for e in EXPLANATIONS if e not in report.explained]
-        report.finish()
-    print(f"\nPASS: {report.total['compared']} comparisons, 0 unexplained, {time.monotonic() - began:.0f} s")
+        whole = not args.client and not args.cases
+        result = compare_paths(fleet, start(fleet), args.client or list(CLIENTS), args.cases, EXPLANATIONS, whole)
+    print(f"\nPASS: {result}, {time.monotonic() - began:.0f} s")
 
 
 if __name__ == "__main__":

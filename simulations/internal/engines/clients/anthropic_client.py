@@ -1,4 +1,4 @@
-"""Cases for the anthropic SDK against llama-server."""
+"""Cases for the anthropic SDK against llama-server or vLLM."""
 
 from functools import partial
 from typing import Any
@@ -6,11 +6,11 @@ from typing import Any
 import anthropic
 
 import common
-from common import CITY, HELLO, NON_LATIN, SIZES, padded_hello, padding
+from common import CITY, HELLO, NON_LATIN, SIZES, UNKNOWN_MODEL, padded_hello, padding
 
 target = common.read_target()
 connect = partial(
-    anthropic.Anthropic, base_url=target.llama, default_headers=target.headers, max_retries=0, timeout=common.TIMEOUT
+    anthropic.Anthropic, base_url=target.url, default_headers=target.headers, max_retries=0, timeout=common.TIMEOUT
 )
 client = connect(api_key=target.key)
 REQUEST = {"model": target.model, "messages": HELLO, "max_tokens": 3}
@@ -42,7 +42,8 @@ def call_tool(streamed: bool) -> Any:
             message = events.get_final_message()
     else:
         message = create(**TOOLS)
-    assert message.content[-1].input == {"city": "東京"}, message
+    city = "Paris" if target.engine == "vllm" else "東京"  # vLLM does not enforce the schema's enum
+    assert message.content[-1].input == {"city": city}, message
     return message
 
 
@@ -67,7 +68,7 @@ cases: common.Cases = {
     "tool call": partial(call_tool, False),
     "tool call stream": partial(call_tool, True),
     "cancel a stream": cancel_stream,
-    "unknown model": partial(create, model="absent"),
+    UNKNOWN_MODEL[target.engine]: partial(create, model="absent"),
     "error: prompt too long": partial(create, system=padding(70_000)),
     "error: prompt too long, stream": partial(stream, system=padding(70_000)),
 }

@@ -7,6 +7,7 @@ A case must fail when sent directly to the engine if and only if its name starts
 
 import json
 import random
+import re
 import sys
 import time
 import urllib.request
@@ -19,8 +20,13 @@ NON_LATIN = "Да 東京 لا 🧭"
 TIMEOUT = 60
 HELLO = [{"role": "user", "content": "Hello"}]
 CITY = {"type": "object", "properties": {"city": {"enum": ["東京"]}}, "required": ["city"]}
-# llama-server extensions that force the output. Several of these characters span tokens.
-SAY_NON_LATIN = {"grammar": f'root ::= "{NON_LATIN}"'}
+# The engines' extensions that force the output. Several of these characters span tokens.
+SAY_NON_LATIN: dict[str, dict[str, Any]] = {
+    "llama.cpp": {"grammar": f'root ::= "{NON_LATIN}"'},
+    "vllm": {"structured_outputs": {"choice": [NON_LATIN]}},
+}
+# llama-server ignores the model's name.
+UNKNOWN_MODEL = {"llama.cpp": "unknown model", "vllm": "error: unknown model"}
 ENDLESS = {"ignore_eos": True, "max_tokens": 4000}
 
 Cases = dict[str, Callable[[], Any]]
@@ -31,16 +37,17 @@ class Target:
     """The addresses of the engines on one path, direct or through Rhumb."""
 
     path: str
+    engine: str  # "llama.cpp" or "vllm"
     key: str
-    headers: dict[str, str]  # for requests to llama-server
+    headers: dict[str, str]  # for requests to url
     only: str  # selects the cases whose names contain it
     model: str
-    llama: str
+    url: str  # serves model
     reranker: str
     triton_http: list[str]  # one for each agent
     triton_grpc: list[str]
-    llama_pods: list[str]  # always direct, for observing the engines
-    triton_pods: list[str]
+    pods: list[str]  # always direct, for observing the engines
+    triton_pods: list[str]  # empty without Triton
 
 
 def read_target() -> Target:
@@ -63,8 +70,16 @@ def fetch_json(url: str, body: Any = None) -> Any:
         return json.load(response)
 
 
+def fetch_text(url: str) -> str:
+    with urllib.request.urlopen(url, timeout=TIMEOUT) as response:
+        return str(response.read(), "utf-8")
+
+
 def count_generating(target: Target) -> int:
-    return sum(slot["is_processing"] for pod in target.llama_pods for slot in fetch_json(pod + "/slots"))
+    if target.engine == "vllm":
+        metrics = "".join(fetch_text(pod + "/metrics") for pod in target.pods)
+        return sum(map(int, re.findall(r"^vllm:num_requests_running\S* (\d+)", metrics, re.MULTILINE)))
+    return sum(slot["is_processing"] for pod in target.pods for slot in fetch_json(pod + "/slots"))
 
 
 def wait_until_idle(count_active: Callable[[], int]) -> str:

@@ -15,8 +15,10 @@ target = common.read_target()
 client = httpx2.Client(
     headers=target.headers | {"Authorization": f"Bearer {target.key}"}, follow_redirects=True, timeout=common.TIMEOUT
 )
-CHAT = target.llama + "/v1/chat/completions"
+CHAT = target.url + "/v1/chat/completions"
 MODEL = {"model": target.model}
+TEXT_FIELD = {"llama.cpp": "content", "vllm": "prompt"}[target.engine]
+CLOSED_ROUTE = {"llama.cpp": "/slots", "vllm": "/metrics"}[target.engine]
 
 
 class Chunks:
@@ -57,13 +59,13 @@ def post(url: str, body: Any, encoding: str = "") -> dict[str, Any]:
 
 def upload_before_model() -> Any:
     files = {"file": ("a.wav", bytes(1_000_000)), "model": (None, target.model)}
-    return summarize(client.post(target.llama + "/v1/audio/transcriptions", files=files).raise_for_status())
+    return summarize(client.post(target.url + "/v1/audio/transcriptions", files=files).raise_for_status())
 
 
 def stream_back_to_back() -> list[Any]:
     """Invites reuse of the connection that llama-server closes after each stream."""
     body = MODEL | {"prompt": "One", "max_tokens": 1, "stream": True}
-    return [post(target.llama + "/v1/completions", body) for _ in range(40)]
+    return [post(target.url + "/v1/completions", body) for _ in range(40)]
 
 
 def describe(error: Exception) -> dict[str, Any] | None:
@@ -78,11 +80,11 @@ cases: common.Cases = {
     "assistant prefill": partial(
         post, CHAT, MODEL | short | {"stream": True, "messages": [*HELLO, {"role": "assistant", "content": "Good"}]}
     ),
-    "tokenize": partial(post, target.llama + "/tokenize", {"content": NON_LATIN * 4000} | MODEL),
-    "tokenize without a model": partial(post, target.llama + "/tokenize", {"content": "north"}),
-    "detokenize": partial(post, target.llama + "/detokenize", {"tokens": [504, 3921, 30]} | MODEL),
+    "tokenize": partial(post, target.url + "/tokenize", {TEXT_FIELD: NON_LATIN * 4000} | MODEL),
+    "tokenize without a model": partial(post, target.url + "/tokenize", {TEXT_FIELD: "north"}),
+    "detokenize": partial(post, target.url + "/detokenize", {"tokens": [504, 3921, 30]} | MODEL),
     "streams back to back": stream_back_to_back,
-    "admin route": lambda: client.get(target.llama + "/slots").raise_for_status().status_code,
+    "admin route": lambda: client.get(target.url + CLOSED_ROUTE).raise_for_status().status_code,
     "error: truncated JSON": partial(post, CHAT, json.dumps(MODEL | short).encode()[:-5]),
     "error: audio before the model field": upload_before_model,
     "error: gzip chat": partial(post, CHAT, short | MODEL, "gzip"),
@@ -97,14 +99,15 @@ for route in ("/rerank", "/v1/rerank"):
     ranking = {"query": "north", "documents": ["compass", NON_LATIN], "model": "reranker"}
     cases[f"rerank at {route}"] = partial(post, target.reranker + route, ranking)
 
-generate = partial(post, f"http://{target.triton_http[0]}/v2/models/echo/generate")
-stream = partial(post, f"http://{target.triton_http[0]}/v2/models/words/generate_stream")
-cases["generate stream non-Latin"] = partial(stream, {"text_input": NON_LATIN})
-cases["error: generate stream that fails at once"] = partial(stream, {"text_input": "!fail"})
-cases["generate stream that fails later"] = partial(stream, {"text_input": "one two !fail"})
-cases["error: generate with an unknown input"] = partial(generate, {"absent": []})
-for label, size in SIZES.items():
-    cases[f"generate {label}"] = partial(generate, {"text_input": padding(size)})
-    cases[f"generate stream {label}"] = partial(stream, {"text_input": padding(size) + " end"})
+if target.triton_pods:
+    generate = partial(post, f"http://{target.triton_http[0]}/v2/models/echo/generate")
+    stream = partial(post, f"http://{target.triton_http[0]}/v2/models/words/generate_stream")
+    cases["generate stream non-Latin"] = partial(stream, {"text_input": NON_LATIN})
+    cases["error: generate stream that fails at once"] = partial(stream, {"text_input": "!fail"})
+    cases["generate stream that fails later"] = partial(stream, {"text_input": "one two !fail"})
+    cases["error: generate with an unknown input"] = partial(generate, {"absent": []})
+    for label, size in SIZES.items():
+        cases[f"generate {label}"] = partial(generate, {"text_input": padding(size)})
+        cases[f"generate stream {label}"] = partial(stream, {"text_input": padding(size) + " end"})
 
 common.run(target, cases, describe)

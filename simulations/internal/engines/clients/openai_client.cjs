@@ -1,4 +1,4 @@
-// Cases for openai for Node against llama-server. common.py describes the protocol.
+// Cases for openai for Node against llama-server or vLLM. common.py describes the protocol.
 /* global console, fetch */
 const assert = require("node:assert/strict");
 const { readFileSync } = require("node:fs");
@@ -10,8 +10,9 @@ const NON_LATIN = "Да 東京 لا 🧭";
 
 const target = JSON.parse(readFileSync(0, "utf8"));
 const { model } = target;
+const vllm = target.engine === "vllm";
 const client = new OpenAI({
-  baseURL: `${target.llama}/v1`,
+  baseURL: `${target.url}/v1`,
   apiKey: target.key,
   defaultHeaders: target.headers,
   maxRetries: 0,
@@ -50,7 +51,11 @@ async function callTool() {
 }
 
 async function countGenerating() {
-  const pods = await Promise.all(target.llama_pods.map(async (pod) => (await fetch(`${pod}/slots`)).json()));
+  if (vllm) {
+    const pages = await Promise.all(target.pods.map(async (pod) => (await fetch(`${pod}/metrics`)).text()));
+    return pages.reduce((sum, page) => sum + Number(page.match(/^vllm:num_requests_running\S* (\S+)/m)[1]), 0);
+  }
+  const pods = await Promise.all(target.pods.map(async (pod) => (await fetch(`${pod}/slots`)).json()));
   return pods.flat().filter((slot) => slot.is_processing).length;
 }
 
@@ -68,16 +73,22 @@ async function cancelStream() {
   assert.fail("the engine is still working on a canceled request");
 }
 
+function embed() {
+  if (!vllm) return client.embeddings.create({ input: NON_LATIN, model });
+  const pooling = client.withOptions({ baseURL: `${target.reranker}/v1` });
+  return pooling.embeddings.create({ input: NON_LATIN, model: "reranker" });
+}
+
+const sayNonLatin = vllm ? { structured_outputs: { choice: [NON_LATIN] } } : { grammar: `root ::= "${NON_LATIN}"` };
 const cases = {
   "chat stream with usage": () => stream({ stream_options: { include_usage: true } }),
-  "chat stream non-Latin": () =>
-    stream({ messages: [user(NON_LATIN)], grammar: `root ::= "${NON_LATIN}"`, max_tokens: 40 }),
+  "chat stream non-Latin": () => stream({ messages: [user(NON_LATIN)], ...sayNonLatin, max_tokens: 40 }),
   "tool call stream": callTool,
   responses: respond,
   "responses stream": () => collect(respond({ stream: true })),
-  embeddings: () => client.embeddings.create({ input: NON_LATIN, model }),
+  embeddings: embed,
   "cancel a stream": cancelStream,
-  "unknown model": () => chat({ model: "absent" }),
+  [vllm ? "error: unknown model" : "unknown model"]: () => chat({ model: "absent" }),
   "error: messages of the wrong type": () => chat({ messages: "Hello" }),
   "error: prompt too long, stream": () => stream({ messages: [user(NON_LATIN.repeat(4000))] }),
 };
@@ -85,6 +96,7 @@ for (const [label, size] of Object.entries(SIZES)) {
   const messages = [user("Hello", "x".repeat(size))];
   cases[`chat ${label}`] = () => chat({ messages });
   cases[`chat stream ${label}`] = () => stream({ messages });
+  if (vllm) continue; // it has no such route for this model, and closes the connection during the upload
   cases[`error: audio ${label} for a text model`] = async () =>
     client.audio.transcriptions.create({ file: await toFile(new Uint8Array(size), "запись.wav"), model });
 }

@@ -1,4 +1,4 @@
-"""Cases for openai-python, in any version, against llama-server."""
+"""Cases for openai-python, in any version, against llama-server or vLLM."""
 
 import contextlib
 from functools import partial
@@ -7,11 +7,11 @@ from typing import Any
 import openai
 
 import common
-from common import CITY, ENDLESS, HELLO, NON_LATIN, SAY_NON_LATIN, SIZES, padded_hello, padding
+from common import CITY, ENDLESS, HELLO, NON_LATIN, SAY_NON_LATIN, SIZES, UNKNOWN_MODEL, padded_hello, padding
 
 target = common.read_target()
 client = openai.OpenAI(
-    base_url=target.llama + "/v1",
+    base_url=target.url + "/v1",
     api_key=target.key,
     default_headers=target.headers,
     max_retries=0,
@@ -20,7 +20,11 @@ client = openai.OpenAI(
 chat = partial(client.chat.completions.create, model=target.model, messages=HELLO, max_tokens=3)
 complete = partial(client.completions.create, model=target.model, prompt="One, two,", max_tokens=3)
 respond = partial(client.responses.create, model=target.model, input="Hello", max_output_tokens=3)
-embed = partial(client.embeddings.create, model=target.model, input=["north", NON_LATIN])
+# A vLLM server either generates or embeds.
+embedder, embedding_model = (target.reranker, "reranker") if target.engine == "vllm" else (target.url, target.model)
+embed = partial(
+    client.copy(base_url=embedder + "/v1").embeddings.create, model=embedding_model, input=["north", NON_LATIN]
+)
 
 # So small a model calls a tool only after it has seen an example.
 CALL = {"id": "1", "type": "function", "function": {"name": "weather", "arguments": '{"city":"Paris"}'}}
@@ -48,7 +52,8 @@ def call_tool(streamed: bool) -> list[Any]:
 
 
 def stream_non_latin() -> list[Any]:
-    chunks = stream(messages=[{"role": "user", "content": NON_LATIN}], max_tokens=40, extra_body=SAY_NON_LATIN)
+    messages = [{"role": "user", "content": NON_LATIN}]
+    chunks = stream(messages=messages, max_tokens=40, extra_body=SAY_NON_LATIN[target.engine])
     assert "".join(chunk.choices[0].delta.content or "" for chunk in chunks) == NON_LATIN, chunks
     return chunks
 
@@ -97,7 +102,7 @@ cases: common.Cases = {
     "embeddings": embed,
     "cancel a stream": cancel_stream,
     "cancel by timeout": time_out,
-    "unknown model": partial(chat, model="absent"),
+    UNKNOWN_MODEL[target.engine]: partial(chat, model="absent"),
     "chat after 24 bad prompts": survive_bad_prompts,
     "error: messages of the wrong type": partial(chat, messages="Hello"),
     "error: malformed tool": partial(chat, tools=[{"type": "function"}]),
