@@ -143,10 +143,13 @@ agent:
   # response times if its engine has no load metrics.
   # learn_slots: true
 
-  # Triton can report a model as ready after its backend process has died. With a canary interval
-  # such as 30s, a pod that has served no request for that long is asked to generate one token, and
-  # is ejected after two consecutive failures.
+  # Health checks of pods.
   probe:
+    # interval: 500ms
+    # timeout: 400ms
+    # Triton can report a model as ready after its backend process has died. With a canary interval
+    # such as 30s, a pod that has served no request for that long is asked to generate one token, and
+    # is ejected after two consecutive failures.
     # canary: off          # or an interval of at least 10s
     # canary_text: Hello
 

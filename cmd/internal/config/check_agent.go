@@ -203,7 +203,10 @@ const (
 )
 
 func (c *checker) probe(p Probe) {
-	every, err := p.interval()
+	// Above 5 s, a pod's load metrics would be too old to use after one failed scrape.
+	between(c, "agent.probe.interval", p.Interval, 100*time.Millisecond, 5*time.Second)
+	between(c, "agent.probe.timeout", p.Timeout, 100*time.Millisecond, time.Minute)
+	every, err := p.canaryInterval()
 	if err != nil {
 		c.fail("agent.probe.canary", err.Error(), "use off or an interval, like 30s")
 	} else if every != 0 {

@@ -31,7 +31,7 @@ type Agent struct {
 	// Estimates a pod's slots (concurrent requests) from response times if its engine's metrics do not
 	// reveal them.
 	LearnSlots bool `mapstructure:"learn_slots" default:"true"`
-	// Synthetic inference probes.
+	// Health checks of pods.
 	Probe Probe `mapstructure:"probe"`
 	// How long a stopping agent keeps accepting requests while clients are rerouted.
 	Linger time.Duration `mapstructure:"linger" default:"25s" reload:"live"`
@@ -52,8 +52,12 @@ type Agent struct {
 	Tracing Tracing `mapstructure:"tracing"`
 }
 
-// Probe configures synthetic inference probes.
+// Probe configures the health checks of pods.
 type Probe struct {
+	// Time between two rounds of checks of a pod: 100ms to 5s. Load metrics are read at most this often.
+	Interval time.Duration `mapstructure:"interval" default:"500ms"`
+	// Time for a pod to accept a connection or report a model ready: 100ms to 1m. OpenAI and gRPC ports have at least 2s to respond.
+	Timeout time.Duration `mapstructure:"timeout" default:"400ms"`
 	// Interval of one-token probes to pods with no recent successful request: 10s to 1h, or off. Errors and stalls trigger such probes in any case.
 	Canary string `mapstructure:"canary" default:"off"`
 	// The probe's prompt.

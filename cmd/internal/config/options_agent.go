@@ -85,7 +85,8 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	}
 	o.Balance, o.StateFile = a.Balance, a.StateFile
 	c.applyAccess(&o)
-	if o.Canary.Every, err = a.Probe.interval(); err != nil {
+	o.Probe = agent.Probe{Interval: a.Probe.Interval, Timeout: a.Probe.Timeout}
+	if o.Canary.Every, err = a.Probe.canaryInterval(); err != nil {
 		return o, fmt.Errorf("agent.probe.canary: %w", err)
 	}
 	o.Canary.Text, o.FixedSlots = a.Probe.CanaryText, !a.LearnSlots
@@ -97,8 +98,8 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	return o, nil
 }
 
-// interval returns the time between canaries (synthetic inference probes), or 0 if they are off.
-func (p Probe) interval() (time.Duration, error) {
+// canaryInterval returns the time between canaries (synthetic inference probes), or 0 if they are off.
+func (p Probe) canaryInterval() (time.Duration, error) {
 	if on, isBool := userfile.ParseBool(p.Canary); isBool && !on {
 		return 0, nil
 	}

@@ -16,5 +16,5 @@ agent:
   tls: {cert_file: gateway.pem}
   balance: fastest
   learn_slots: never
-  probe: {canary: sometimes, canary_text: ""}
+  probe: {interval: 1m, timeout: 1ms, canary: sometimes, canary_text: ""}
   auth: {mode: maybe}
