@@ -56,6 +56,8 @@ type Request struct {
 	Not, Only []ID
 	// Adapter is the LoRA adapter that the client requested, if any. Model is then its base model.
 	Adapter ModelName
+	// Version is the Triton model version that the request names, or 0. Pods that lack it are skipped.
+	Version int64
 	// State identifies the pod-local state that the request uses or creates.
 	State State
 	// Pods restricts the request to these pods of the region. Nil allows all.

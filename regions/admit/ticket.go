@@ -38,9 +38,9 @@ type needs struct {
 	frontend regions.Frontend
 	// same is the model fingerprint (version and configuration) that the pod must have, if any.
 	same  regions.Fingerprint
-	tried bool // the request excludes pods that it has already tried
+	tried bool // the request excludes some pods, such as those that it has already tried
 }
 
 func needsOf(req *regions.Request) needs {
-	return needs{req.Frontend, req.Same, len(req.Tried) > 0 || req.Pods != nil}
+	return needs{req.Frontend, req.Same, len(req.Tried) > 0 || req.Pods != nil || req.Version != 0}
 }

@@ -82,6 +82,7 @@ func (a *Agent) applyLocked(configured []Model) {
 	}
 	a.proxy.SetRoutes(routes)
 	a.pool.SetPods(now, c.Pods)
+	a.pool.SetVersions(c.Versions)
 	for _, name := range last.names {
 		if c.settings[name].Name == "" && (last.settings[name].Name != "" || c.Adapters[name].Base != "") {
 			a.pool.RemoveModel(name)

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync"
 	"testing"
@@ -38,18 +39,27 @@ func echoCall(w http.ResponseWriter, r *http.Request) {
 	endCall(w, "0", "")
 }
 
+// serve serves HTTP/1.1 and HTTP/2 on a new port until the test ends.
+func (m *members) serve(h http.Handler) netip.AddrPort {
+	l, err := m.memory.listen(m.t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	server := &http.Server{Handler: h, Protocols: new(http.Protocols)}
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2(true)
+	go func() { _ = server.Serve(l) }()
+	m.t.Cleanup(func() { _ = server.Close() })
+	return l.Addr().(*net.TCPAddr).AddrPort()
+}
+
 // echoingRegion starts a region with the keys good and bad, whose pods serve gRPC with echoCall.
 func (m *members) echoingRegion(id regions.ID, model string) *site {
 	o, pods := m.options(id, model)
 	o.Keys, o.Limits.Body = ringOf(m.t, "good", "bad"), 2<<20
 	specs := podsOf(m.t, &o)
 	for i := range specs {
-		l, _ := m.memory.listen(m.t.Context(), "tcp", "") // cannot fail in memory
-		server := &http.Server{Handler: http.HandlerFunc(echoCall), Protocols: new(http.Protocols)}
-		server.Protocols.SetUnencryptedHTTP2(true)
-		go func() { _ = server.Serve(l) }()
-		m.t.Cleanup(func() { _ = server.Close() })
-		specs[i].GRPC = l.Addr().(*net.TCPAddr).AddrPort()
+		specs[i].GRPC = m.serve(http.HandlerFunc(echoCall))
 	}
 	setPods(m.t, &o, specs)
 	return m.start(o, pods)

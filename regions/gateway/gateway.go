@@ -365,6 +365,7 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 		Blocks:      blocks,
 		State:       state,
 		Model:       v.route.model,
+		Version:     v.modelVersion(),
 		Client:      v.client,
 		URI:         r.RequestURI,
 		Affinity:    affinity.Of(g.opts.Affinity(v.route.model), r, v.client, keyLabel(v.key), v.prompt),

@@ -198,6 +198,9 @@ func TestForwardedRequestAttributes(t *testing.T) {
 		d.notes.reqs = nil
 		d.do(tt.method, tt.path)
 		want := regions.Request{Model: tt.model, Client: netip.MustParseAddr("127.0.0.1"), URI: tt.path, Replayable: tt.replayable, Streams: tt.streams, Aside: tt.aside}
+		if strings.Contains(tt.path, "/versions/1/") {
+			want.Version = 1
+		}
 		if got := fmt.Sprint(d.notes.reqs); got != fmt.Sprint([]regions.Request{want}) {
 			t.Errorf("%s: got %v, want %v", tt.path, got, want)
 		}

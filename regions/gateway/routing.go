@@ -172,3 +172,13 @@ func (g *Gateway) names(v *requestState) []regions.ModelName {
 	slices.Sort(routes)
 	return append(names, routes...)
 }
+
+// modelVersion returns the Triton model version that the pod will be asked for, or 0 if there is none.
+func (v *requestState) modelVersion() int64 {
+	text := cmp.Or(v.state.version, v.route.version)
+	if text == "" || v.route.frontend == regions.OpenAI {
+		return 0
+	}
+	version, _ := strconv.ParseInt(text, 10, 64) // the pod rejects one that is no number
+	return version
+}

@@ -200,9 +200,9 @@ func (p *Pool) claimSlotlessLocked() *Lease {
 	return p.leaseLocked(Lease{backend: best, slotless: true})
 }
 
-// fits reports whether the pod meets the request's port and fingerprint constraints.
+// fits reports whether the pod meets the request's port, version and fingerprint constraints.
 func (s *backend) fits(req *regions.Request) bool {
-	if !s.hasPort(req.Frontend) {
+	if !s.hasPort(req.Frontend) || s.lacksVersion(req) {
 		return false
 	}
 	return req.Same == (regions.Fingerprint{}) || req.Same == s.facts.Fingerprint

@@ -51,6 +51,7 @@ type backend struct {
 	source         regions.SlotsSource
 	facts          regions.Facts
 	incarnation    *incarnation
+	versions       []int64 // of a Triton model; nil if unknown
 
 	limit       slots.Limit
 	fullUntil   time.Time // until when it has no room, having refused a request as full
@@ -85,7 +86,8 @@ type incarnation struct{ fingerprint regions.Fingerprint }
 type model struct {
 	name        regions.ModelName
 	selector    balance.Selector
-	backends    []*backend // sorted by pod ID
+	backends    []*backend     // sorted by pod ID
+	versions    map[int64]bool // those of any backend
 	connected   connected
 	arrivals    uint64
 	completions uint64

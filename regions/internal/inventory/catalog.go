@@ -25,6 +25,8 @@ type Catalog struct {
 	Adapters map[regions.ModelName]Adapter
 	// Synonyms maps the short names by which clients know models to the names that the pods serve.
 	Synonyms map[regions.ModelName]regions.ModelName
+	// Versions holds the loaded versions of the models on KServe pods, where they are known.
+	Versions map[regions.Seat][]int64
 	// Discovered holds the models and adapters that were taken from the pods' model lists.
 	Discovered map[regions.ModelName]bool
 	// Details holds the engines' fields for each name in their model lists.
@@ -54,6 +56,7 @@ func (v *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, last 
 
 func resolve(states []state, bases map[regions.ModelName]regions.ModelName, known map[regions.ModelName]bool) Catalog {
 	c := Catalog{Adapters: map[regions.ModelName]Adapter{}, Details: map[regions.ModelName]engine.Details{}}
+	c.Versions = map[regions.Seat][]int64{}
 	c.discover(states, known)
 	for name, base := range bases {
 		c.Adapters[name] = Adapter{Base: base, Pods: []regions.PodID{}}
@@ -84,6 +87,9 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 			if a, ok := c.Adapters[m.Name]; !ok || a.Base == base {
 				c.Adapters[m.Name] = Adapter{Base: base, Pods: append(a.Pods, pod.ID)}
 			}
+		}
+		for name, versions := range s.server.versions {
+			c.Versions[regions.Seat{Pod: pod.ID, Model: name}] = versions
 		}
 		synonyms.add(&s.server, pod)
 		c.Pods = append(c.Pods, pod)

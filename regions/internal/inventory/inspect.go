@@ -30,6 +30,8 @@ type Server struct {
 	Unsupported []string
 	// Slots is the number of sequences that the engine reports it can run, or 0.
 	Slots int
+	// versions holds the loaded versions of a KServe pod's models.
+	versions map[regions.ModelName][]int64
 	// rejectsKey reports that the pod refused the agent's credential. Probes alone would miss this,
 	// because llama.cpp serves its health path and model list without authentication.
 	rejectsKey bool
@@ -135,6 +137,7 @@ func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Ser
 		if err := v.addRepository(ctx, pod, &s); err != nil {
 			return Server{}, err
 		}
+		s.versions = v.readVersions(ctx, pod, &s, last.server.versions)
 		return s, err
 	}
 	if s.Engine, err = v.findHealth(ctx, pod.OpenAI, s.Engine); err != nil {

@@ -108,7 +108,7 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return s.refuse(refusal)
 	case req.Same != (regions.Fingerprint{}) && refusal != pool.Full && now.Sub(s.begun) >= s.Rest:
 		return s.refuse(refusal)
-	case refusal == pool.Full && len(req.Tried) == 0 && req.Pods == nil && req.Frontend == regions.HTTP && s.allServe():
+	case refusal == pool.Full && len(req.Tried) == 0 && req.Pods == nil && req.Version == 0 && req.Frontend == regions.HTTP && s.allServe():
 		return admit.Wait
 	default:
 		return admit.Pass
