@@ -116,7 +116,7 @@ func TestRunningCountsAreExactAndInvisible(t *testing.T) {
 func TestClientThatAsksForUsageGetsItOnce(t *testing.T) {
 	g := newRecordingRig(t, engine.VLLM, nil, startPod(t, countingEngine(engine.VLLM)))
 	_, got, _ := g.post("/v1/completions", `{"stream_options":{"include_usage":true},`+streamRequest[1:])
-	if strings.Count(got, `"usage":{`) != 1 || !strings.Contains(got, `"choices":[],"usage":{`) {
+	if strings.Count(got, `"usage"`) != 1 || !strings.Contains(got, `"choices":[],"usage":{`) {
 		t.Errorf("the client got %s", got)
 	}
 	g.want(usage.Served, exact(100, 0, 40))

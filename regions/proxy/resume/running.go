@@ -57,11 +57,7 @@ func (s *Session) appendHidden(changes []change, o object, last bool) []change {
 		return changes
 	}
 	if s.hidesRunning.usage && !isEmpty(o.value("usage")) {
-		var value []byte
-		if s.request.usage {
-			value = []byte("null") // as OpenAI sends
-		}
-		changes = append(changes, change{"usage", value})
+		changes = append(changes, change{"usage", nil})
 	}
 	if s.hidesRunning.timings && !last && o.value("timings") != nil { // the last event has them unasked
 		changes = append(changes, change{"timings", nil})
