@@ -53,14 +53,20 @@ func (w *Writer) WriteHeader(status int) {
 	w.Lift()
 }
 
+// maxWrite is the most bytes that are written under one deadline, so that a slow but steady reader can meet it.
+const maxWrite = 32 << 10
+
 // Write writes a part of the body.
-func (w *Writer) Write(p []byte) (int, error) {
-	w.Extend()
-	n, err := w.ResponseWriter.Write(p)
-	w.due -= n
-	w.Lift()
+func (w *Writer) Write(p []byte) (written int, err error) {
+	for more := true; more; more = written < len(p) && err == nil {
+		w.Extend()
+		var n int
+		n, err = w.ResponseWriter.Write(p[written:min(written+maxWrite, len(p))])
+		written, w.due = written+n, w.due-n
+		w.Lift()
+	}
 	w.recordError(err)
-	return n, err
+	return written, err
 }
 
 // FlushError sends buffered data to the client.
@@ -74,6 +80,12 @@ func (w *Writer) FlushError() error {
 
 // Send writes a part of the body and flushes it.
 func (w *Writer) Send(p []byte) error {
+	if len(p) > maxWrite {
+		if _, err := w.Write(p); err != nil {
+			return err
+		}
+		return w.FlushError()
+	}
 	w.Extend()
 	n, err := w.ResponseWriter.Write(p)
 	if w.due -= n; err == nil {

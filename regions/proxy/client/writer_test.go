@@ -4,8 +4,10 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -37,4 +39,32 @@ func TestFailedDuringFlush(t *testing.T) {
 	if err := w.Failed(); !errors.Is(err, errGone) {
 		t.Error(err)
 	}
+}
+
+// steadyReader is the ResponseWriter of a client that reads 20 kB a second.
+type steadyReader struct {
+	http.ResponseWriter
+	deadline time.Time
+}
+
+func (w *steadyReader) SetWriteDeadline(t time.Time) error { w.deadline = t; return nil }
+func (w *steadyReader) FlushError() error                  { return nil }
+
+func (w *steadyReader) Write(p []byte) (int, error) {
+	if <-time.After(time.Duration(len(p)) * time.Second / 20_000); time.Now().After(w.deadline) {
+		return 0, os.ErrDeadlineExceeded
+	}
+	return len(p), nil
+}
+
+func TestSteadyReaderGetsALargePart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, part := client.NewWriter(&steadyReader{}, 30*time.Second), make([]byte, 4<<20)
+		if n, err := w.Write(part); n != len(part) || err != nil {
+			t.Errorf("Write: %d bytes, %v", n, err)
+		}
+		if err := w.Send(part); err != nil {
+			t.Errorf("Send: %v", err)
+		}
+	})
 }
