@@ -48,6 +48,9 @@ fleet:
 # there are none, or clients could spoof their location.
 trusted_proxies: []
 
+# TCP load balancers that pass on the client's address in a PROXY protocol header.
+# proxy_protocol: []
+
 # Web origins whose pages may call the gateway.
 # cors_origins: [https://app.example.com]   (for example; by default, none)
 
@@ -197,6 +200,9 @@ agent:
     # connections: 50000   # concurrent client connections
     # connections_per_client: 2000   # per IPv4 address or IPv6 /64; trusted proxies are exempt
     # connection_age: 5m   # ask the client to reconnect after this long, ±20%
+    # http2_streams: 1000  # concurrent requests on one HTTP/2 connection or gRPC channel
+    # http2_window: 16MiB  # the most that one of them can upload per round trip
+    # http2_buffer: 256MiB # for uploads that have arrived but not been read, over all connections
     # memory: 0B           # reject new work above this much live memory; 0B is 80% of GOMEMLIMIT, if set
     drain_timeout: 300s    # for requests in flight at shutdown
 

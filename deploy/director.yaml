@@ -78,6 +78,9 @@ zone:
 # Proxies in front of the redirector whose X-Forwarded-For header is trusted.
 trusted_proxies: []
 
+# TCP load balancers that pass on the client's address in a PROXY protocol header.
+# proxy_protocol: []
+
 # Web origins whose pages may call the redirector.
 # cors_origins: [https://app.example.com]   (for example; by default, none)
 

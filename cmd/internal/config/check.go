@@ -125,6 +125,9 @@ func (c *checker) common() {
 	for i, p := range c.cfg.TrustedProxies {
 		c.network(index("trusted_proxies", i), p)
 	}
+	for i, p := range c.cfg.ProxyProtocol {
+		c.network(index("proxy_protocol", i), p)
+	}
 }
 
 func (c *checker) gossip(g *Gossip) {

@@ -241,6 +241,9 @@ func (c *checker) limits(l Limits) {
 	between(c, "agent.limits.connections", l.Connections, 1, 10_000_000)
 	between(c, "agent.limits.connections_per_client", l.ConnectionsPerClient, 1, 10_000_000)
 	between(c, "agent.limits.connection_age", l.ConnectionAge, 10*time.Second, 24*time.Hour)
+	between(c, "agent.limits.http2_streams", l.HTTP2Streams, 1, 100_000)
+	between(c, "agent.limits.http2_window", l.HTTP2Window, 64*kib, 128*mib)
+	between(c, "agent.limits.http2_buffer", l.HTTP2Buffer, mib, 1024*gib)
 	if l.Memory != 0 {
 		between(c, "agent.limits.memory", l.Memory, 64*mib, 1024*gib)
 	}

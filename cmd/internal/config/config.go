@@ -33,6 +33,9 @@ type Config struct {
 	// Networks whose X-Forwarded-For header is trusted. Empty trusts none, so that clients cannot
 	// choose their own location.
 	TrustedProxies []netip.Prefix `mapstructure:"trusted_proxies" reload:"live"`
+	// Networks of load balancers whose connections to the gateway or the redirector must begin with a PROXY
+	// protocol header, version 1 or 2.
+	ProxyProtocol []netip.Prefix `mapstructure:"proxy_protocol" reload:"live"`
 	// Web origins whose pages may call the gateway or the redirector, like https://app.example.com or
 	// `https://*.example.com`. Empty turns CORS off.
 	CORSOrigins []string `mapstructure:"cors_origins" reload:"live"`

@@ -209,6 +209,12 @@ type Limits struct {
 	ConnectionsPerClient int `mapstructure:"connections_per_client" default:"2000" reload:"live"`
 	// Connection age, with 20% jitter, at which a client is asked to reconnect.
 	ConnectionAge time.Duration `mapstructure:"connection_age" default:"5m" reload:"live"`
+	// Maximum concurrent requests on an HTTP/2 connection or gRPC channel.
+	HTTP2Streams int `mapstructure:"http2_streams" default:"1000"`
+	// Most that an HTTP/2 or gRPC request can upload per round trip.
+	HTTP2Window Size `mapstructure:"http2_window" default:"16MiB"`
+	// Memory for HTTP/2 and gRPC uploads that have arrived but not been read, over all connections.
+	HTTP2Buffer Size `mapstructure:"http2_buffer" default:"256MiB" reload:"live"`
 	// Live memory above which new work is rejected. 0B means 80% of GOMEMLIMIT, if that is set.
 	Memory Size `mapstructure:"memory" default:"0B" reload:"live"`
 }

@@ -92,6 +92,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	o.Canary.Text, o.FixedSlots = a.Probe.CanaryText, !a.LearnSlots
 	o.Listen, o.TrustedProxies = a.Listen, c.TrustedProxies
 	a.Limits.apply(&o)
+	o.Connections.ProxyProtocol = c.ProxyProtocol
 	a.applyRecords(&o)
 	o.Admit.Waits = waits
 	o.Linger, o.Countries = a.Linger, geo.CountryOf
@@ -118,9 +119,10 @@ func (l Limits) apply(o *agent.Options) {
 	o.Admit.LongestWait = max(o.Admit.LongestWait, l.QueueWait)
 	o.Limits.Total, o.Limits.ClientStall, o.Limits.Idle = l.TotalTimeout, l.WriteTimeout, l.StreamIdleTimeout
 	o.Limits.Rest, o.Limits.KeepAlive = l.ResumeWait, l.StreamKeepAlive
-	o.Head = gateway.HeadLimits{Size: int(l.Header), Time: l.HeaderTimeout, Idle: l.IdleTimeout}
+	o.Head = gateway.HeadLimits{Size: int(l.Header), Time: l.HeaderTimeout, Idle: l.IdleTimeout, Streams: l.HTTP2Streams, Window: int(l.HTTP2Window)}
 	o.Grace = l.DrainTimeout
 	o.Connections = guard.Limits{Connections: l.Connections, PerClient: l.ConnectionsPerClient, Age: l.ConnectionAge, Memory: int64(l.Memory)}
+	o.Connections.Unread = int64(l.HTTP2Buffer)
 	if l.Memory == 0 {
 		o.Connections.Memory = guard.MemoryLimit()
 	}

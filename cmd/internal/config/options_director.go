@@ -52,7 +52,7 @@ func (c *Config) DirectorOptions(now time.Time) (node.Options, error) {
 	if o.Zone.Keys, err = c.Zone.keys(); err != nil {
 		return o, fmt.Errorf("zone.dnssec.key_dir: %w", err)
 	}
-	o.StateFile, o.TrustedProxies = d.StateFile, c.TrustedProxies
+	o.StateFile, o.TrustedProxies, o.ProxyProtocol = d.StateFile, c.TrustedProxies, c.ProxyProtocol
 	o.Resolvers, o.Origins = d.Resolvers, c.CORSOrigins
 	o.Hold, o.Moves, o.Rollout, o.Journal, o.JournalSize = d.Hold, d.Moves, d.Rollout, d.Journal.Path, int64(d.Journal.Size)
 	o.Shadow = d.Shadow.options()

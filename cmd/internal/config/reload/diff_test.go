@@ -13,7 +13,7 @@ import (
 
 // live lists the reloadable settings. All others need a restart.
 var live = []string{
-	"log.level", "admin.token_file", "admin.read_token_file", "admin.tls.cert_file", "admin.tls.key_file", "trusted_proxies",
+	"log.level", "admin.token_file", "admin.read_token_file", "admin.tls.cert_file", "admin.tls.key_file", "trusted_proxies", "proxy_protocol",
 	"gossip.key_file", "fleet.cert_file", "fleet.key_file", "fleet.revoked_file",
 	"zone.serial", "zone.ns", "zone.names", "zone.policies", "zone.ttl", "zone.static", "zone.file", "zone.dnssec.key_dir", "zone.dnssec.withdraw",
 	"director.dns.why", "director.dns.cookie_file", "director.dns.update_keys_file", "director.dns.proxies", "director.dns.rate.answers", "director.dns.rate.denials", "director.dns.rate.slip",
@@ -21,7 +21,7 @@ var live = []string{
 	"director.redirect.tls.cert_file", "director.redirect.tls.key_file", "director.geo.file", "director.geo.files", "director.geo.overrides", "director.geo.correct",
 	"agent.tls.cert_file", "agent.tls.key_file", "agent.linger",
 	"agent.limits.body", "agent.limits.first_byte_timeout", "agent.limits.total_timeout", "agent.limits.read_timeout", "agent.limits.write_timeout", "agent.limits.stream_idle_timeout", "agent.limits.resume_wait", "agent.limits.stream_keep_alive", "agent.limits.drain_timeout",
-	"agent.limits.connections", "agent.limits.connections_per_client", "agent.limits.connection_age", "agent.limits.memory",
+	"agent.limits.connections", "agent.limits.connections_per_client", "agent.limits.connection_age", "agent.limits.memory", "agent.limits.http2_buffer",
 	"agent.auth.mode", "agent.auth.keys_file", "agent.auth.pepper_file",
 	"agent.auth.issuers", "agent.auth.issuer_cache", "agent.auth.share_responses", "agent.routes", "cors_origins",
 	"director.redirect.tickets", "agent.endpoints", "agent.models", "agent.discovery", "agent.extra_paths",
