@@ -208,9 +208,11 @@ demo-real: build ## chat with a real model in three regions while one region fai
 	.tools/engines/latest/bin/python $(ENGINES)/demo.py $(ARGS)
 
 .PHONY: test-usage
-test-usage: build ## compare recorded token usage with what llama-server told the clients; ARGS="--requests 50"
+test-usage: build ## compare bills with the token counts of llama-server and vLLM; ARGS="--requests 50"
 	$(ENGINES)/setup demo
 	.tools/engines/latest/bin/python $(ENGINES)/metering.py $(ARGS)
+	$(ENGINES)/setup vllm
+	.tools/engines/vllm/bin/python $(ENGINES)/billing.py
 
 .PHONY: bench-routing
 bench-routing: build ## compare cache hits and TTFT with sglang-router, vllm-router and HAProxy; ARGS=--help
