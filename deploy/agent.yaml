@@ -49,7 +49,7 @@ fleet:
 trusted_proxies: []
 
 # TCP load balancers that pass on the client's address in a PROXY protocol header.
-# proxy_protocol: []
+# proxy_protocol: [10.0.0.0/24]   (for example; by default, none)
 
 # Web origins whose pages may call the gateway.
 # cors_origins: [https://app.example.com]   (for example; by default, none)

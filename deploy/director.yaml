@@ -79,7 +79,7 @@ zone:
 trusted_proxies: []
 
 # TCP load balancers that pass on the client's address in a PROXY protocol header.
-# proxy_protocol: []
+# proxy_protocol: [10.0.0.0/24]   (for example; by default, none)
 
 # Web origins whose pages may call the redirector.
 # cors_origins: [https://app.example.com]   (for example; by default, none)
