@@ -2,7 +2,6 @@
 
 import json
 import re
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -12,20 +11,19 @@ class Explanation:
     reason: str
     comparisons: str  # regular expression for the whole of "client/path/case"
     required: tuple[str, ...]  # regular expressions that must all occur in the JSON of Rhumb's result
-    # If set, the results must be equal except for the fields for which it is true, given their name and value.
-    may_differ: Callable[[str, Any], bool] | None = None
+    except_for: str = ""  # if set, the results must be equal apart from the fields of this name
 
     def covers(self, comparison: str, direct: Any, result: Any) -> bool:
         return (
             bool(re.fullmatch(self.comparisons, comparison))
             and all(re.search(pattern, json.dumps(result)) for pattern in self.required)
-            and (self.may_differ is None or without(self.may_differ, direct) == without(self.may_differ, result))
+            and (not self.except_for or without(self.except_for, direct) == without(self.except_for, result))
         )
 
 
-def without(dropped: Callable[[str, Any], bool], value: Any) -> Any:
+def without(dropped: str, value: Any) -> Any:
     if isinstance(value, dict):
-        return {name: without(dropped, field) for name, field in value.items() if not dropped(name, field)}
+        return {name: without(dropped, field) for name, field in value.items() if name != dropped}
     if isinstance(value, list):
         return [without(dropped, item) for item in value]
     return value
@@ -76,10 +74,10 @@ EXPLANATIONS = [
 VLLM_EXPLANATIONS = [
     *FOR_ALL_ENGINES,
     Explanation(
-        "Rhumb asks vLLM for token counts in streams and removes those that the client did not ask for. vLLM puts"
-        " system_fingerprint in its last event, which then is a removed one, and a removed count can leave a null.",
+        "Rhumb asks vLLM for token counts in every stream, and removes the usage event if the client did not ask for"
+        " it. vLLM puts system_fingerprint only in that event.",
         r".*",
         ('"chat.completion|"text_completion',),
-        lambda name, value: name == "system_fingerprint" or (name == "usage" and value is None),
+        except_for="system_fingerprint",
     ),
 ]
