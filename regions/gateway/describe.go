@@ -61,7 +61,7 @@ func (g *Gateway) statistics(v *requestState, r *http.Request) bool {
 	case len(selected.Models) == 0 && v.route.model != "":
 		return false
 	case v.route.frontend != regions.GRPC:
-		writeJSON(v, http.StatusOK, selected)
+		writeJSON(v, selected)
 	default:
 		if message, err := selected.Proto(); err != nil {
 			rpc.Refuse(v, rpc.Internal, "cannot encode the pods' statistics: "+err.Error())

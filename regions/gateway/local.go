@@ -9,7 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
 
-func writeJSON(w http.ResponseWriter, status int, v any) {
+func writeJSON(w http.ResponseWriter, v any) {
+	status := http.StatusOK
 	body, err := json.Marshal(v)
 	if err != nil {
 		status, body = http.StatusInternalServerError, []byte(`{"error":"internal error"}`)
@@ -28,7 +29,7 @@ var extensions = []string{"classification", "sequence", "schedule_policy", "mode
 
 // serverMetadata answers GET /v2.
 func (g *Gateway) serverMetadata(v *requestState) {
-	writeJSON(v, http.StatusOK, struct {
+	writeJSON(v, struct {
 		Name       string   `json:"name"`
 		Version    string   `json:"version"`
 		Extensions []string `json:"extensions"`
@@ -92,11 +93,11 @@ func (g *Gateway) list(v *requestState) {
 	for _, m := range g.names(v) {
 		data = append(data, g.listed(v, m))
 	}
-	writeJSON(v, http.StatusOK, struct {
+	writeJSON(v, struct {
 		Object string   `json:"object"`
 		Data   []listed `json:"data"`
 	}{"list", data})
 }
 
 // show serves GET /v1/models/M in OpenAI's format. Unknown models are rejected earlier.
-func (g *Gateway) show(v *requestState) { writeJSON(v, http.StatusOK, g.listed(v, v.route.model)) }
+func (g *Gateway) show(v *requestState) { writeJSON(v, g.listed(v, v.route.model)) }

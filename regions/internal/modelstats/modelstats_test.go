@@ -124,7 +124,7 @@ func TestPodWithoutAReportKeepsItsCounts(t *testing.T) {
 		})
 		want := func(when string, count uint64, within time.Duration) {
 			t.Helper()
-			time.Sleep(roundGap)
+			time.Sleep(roundGap) //nolint:forbidigo // virtual time
 			began := time.Now()
 			got, err := c.Collect(t.Context())
 			if err != nil || got.Models[0].Inferences != count || time.Since(began) > within {
@@ -148,7 +148,7 @@ func TestCallersShareAFreshRound(t *testing.T) {
 		var rounds atomic.Int64
 		c := NewCollector(func() []Pod { return []Pod{{Address: address(1)}} }, func(context.Context, netip.AddrPort) ([]byte, error) {
 			body := counting(rounds.Add(1))
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) //nolint:forbidigo // virtual time
 			return body, nil
 		})
 		var callers sync.WaitGroup
@@ -158,7 +158,7 @@ func TestCallersShareAFreshRound(t *testing.T) {
 			}
 		}
 		callers.Go(func() { want(1) })
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond) //nolint:forbidigo // virtual time
 		for range 100 {
 			callers.Go(func() { want(2) })
 		}

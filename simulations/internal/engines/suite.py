@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from compare import abbreviate, describe_difference, is_valid_baseline, normalize
+from deltas import join_deltas
 from explained import EXPLANATIONS, Explanation
 from fleet import HERE, HTTP_PORT, ROOT, TOOLS, TRITON, Failure, Fleet, die_with_parent, http_url, open_fleet
 
@@ -102,7 +103,8 @@ def run_client(client: str, target: dict[str, Any], only: str) -> dict[str, Any]
         )
     except (OSError, subprocess.SubprocessError) as error:
         raise Failure(f"{client}/{target['path']}: {error}") from error
-    return {result.pop("case"): normalize(result) for result in map(json.loads, output.splitlines())}
+    results = {result.pop("case"): normalize(result) for result in map(json.loads, output.splitlines())}
+    return dict(join_deltas(results)) if target["engine"] == "vllm" else results
 
 
 class Report:
