@@ -62,7 +62,7 @@ func TestRequestsGoToPodsWithTheirVersion(t *testing.T) {
 				if res, text, err := s.do(http.MethodPost, s.url(path), `{"inputs":[]}`); err != nil || res.StatusCode != status {
 					m.t.Fatalf("request %d to %s: %s, %v", i, path, text, err)
 				}
-				res, err := (&http.Client{Transport: calls}).Post(s.url(service+"ModelInfer"), "application/grpc", strings.NewReader(call)) //nolint:noctx // virtual time
+				res, err := (&http.Client{Transport: calls}).Post(s.url(service+"ModelInfer"), "application/grpc", strings.NewReader(call))
 				if err != nil {
 					m.t.Fatal(err)
 				}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"log/slog"
@@ -16,8 +17,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"golang.org/x/net/http2"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -470,20 +469,21 @@ func TestUploadNeedsFewRoundTrips(t *testing.T) {
 		}
 		defer c.Close()
 		go func() { _, _ = io.WriteString(c, preface+settings) }()
-		var streams, stream, conn uint32
-		for frames := http2.NewFramer(nil, c); conn == 0; {
-			switch f, err := frames.ReadFrame(); f := f.(type) {
-			case nil:
+		const settingsFrame, windowUpdate, maxStreams, initialWindow = 4, 8, 3, 4
+		announced, conn := map[uint16]uint32{}, uint32(0)
+		for head := make([]byte, 9); conn == 0; {
+			if _, err := io.ReadFull(c, head); err != nil {
 				b.t.Fatal(err)
-			case *http2.SettingsFrame:
-				if !f.IsAck() {
-					streams, _ = f.Value(http2.SettingMaxConcurrentStreams)
-					stream, _ = f.Value(http2.SettingInitialWindowSize)
-				}
-			case *http2.WindowUpdateFrame:
-				conn = f.Increment
+			}
+			payload, _ := io.ReadAll(io.LimitReader(c, int64(binary.BigEndian.Uint32(head)>>8)))
+			for ; head[3] == settingsFrame && len(payload) >= 6; payload = payload[6:] {
+				announced[binary.BigEndian.Uint16(payload)] = binary.BigEndian.Uint32(payload[2:])
+			}
+			if head[3] == windowUpdate {
+				conn = binary.BigEndian.Uint32(payload)
 			}
 		}
+		streams, stream := announced[maxStreams], announced[initialWindow]
 		if streams != 1000 || stream != 16<<20 || conn < 7*stream {
 			b.t.Errorf("%d streams with windows of %d bytes, and %d for the connection", streams, stream, conn)
 		}

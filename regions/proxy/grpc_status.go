@@ -39,7 +39,7 @@ func startsCharacter(message string, i int) bool {
 	if strings.Contains(message[i-2:i], "%") {
 		return false
 	}
-	return message[i] != '%' || i+1 == len(message) || !strings.Contains("89ABab", message[i+1:i+2])
+	return message[i] != '%' || i+1 == len(message) || !strings.ContainsRune("89ABab", rune(message[i+1]))
 }
 
 // maxResends is how many times a call is sent to the same pod again because a connection did not take it.

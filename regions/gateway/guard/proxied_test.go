@@ -37,7 +37,7 @@ func (p *port) askThrough(header string) string {
 		c, header = tls.Client(c, config), ""
 	}
 	_, _ = io.WriteString(c, header+"GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-	res, err := http.ReadResponse(bufio.NewReader(c), nil) //nolint:bodyclose // that would wait for the end of the response
+	res, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil || res.StatusCode != http.StatusOK {
 		return "refused"
 	}
