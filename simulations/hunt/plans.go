@@ -165,15 +165,17 @@ func (p *plans) second() {
 const oscillationLead = 30 * time.Second
 
 func (p *plans) share(i int, m regions.ModelName, t *director.Table) {
-	var sum, load regions.MilliSlots
-	for _, s := range t.Services[m].Supply {
-		sum, load = sum+s.Planned, load+s.Load
+	rates := plannedRates(t.Services[m].Supply)
+	var sum float64
+	var load regions.MilliSlots
+	for r, s := range t.Services[m].Supply {
+		sum, load = sum+rates[r], load+s.Load
 	}
 	if sum == 0 {
 		return
 	}
-	for r, s := range t.Services[m].Supply {
-		key, x := shareKey{i, m, t.Regions[r].ID}, float64(s.Planned)/float64(sum)
+	for r, rate := range rates {
+		key, x := shareKey{i, m, t.Regions[r].ID}, rate/sum
 		w := p.reversals[key]
 		if w == nil {
 			w = &swing{extreme: x}
@@ -191,20 +193,28 @@ func (p *plans) share(i int, m regions.ModelName, t *director.Table) {
 	}
 }
 
-// sum adds the traffic that the directors' latest plans give each region for model m to p.sums. It
-// converts slots to request rates, because a request holds a slot for longer on a slower GPU.
+// sum adds the traffic that the directors' latest plans give each region for model m to p.sums.
 func (p *plans) sum(m regions.ModelName) {
 	for i, x := range p.last {
 		if x.Table == nil || p.world.Life(i) != x.Life || x.Table.Services[m] == nil {
 			continue
 		}
-		supply := x.Table.Services[m].Supply
-		var fallback regions.Micros // longest service time; used for regions with no measurement of their own
-		for _, s := range supply {
-			fallback = max(fallback, s.Residence)
-		}
-		for r, s := range supply {
-			p.sums[x.Table.Regions[r].ID] += float64(s.Planned) / float64(max(1, cmp.Or(s.Residence, fallback)))
+		for r, rate := range plannedRates(x.Table.Services[m].Supply) {
+			p.sums[x.Table.Regions[r].ID] += rate
 		}
 	}
+}
+
+// plannedRates converts the regions' planned slots to request rates, because a request holds a slot for longer on a
+// slower GPU.
+func plannedRates(supply []director.Supply) []float64 {
+	var fallback regions.Micros // longest service time; used for regions with no measurement of their own
+	for _, s := range supply {
+		fallback = max(fallback, s.Residence)
+	}
+	rates := make([]float64, len(supply))
+	for r, s := range supply {
+		rates[r] = float64(s.Planned) / float64(max(1, cmp.Or(s.Residence, fallback)))
+	}
+	return rates
 }
