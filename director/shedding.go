@@ -20,8 +20,8 @@ const (
 	// resolver's clients shifts too much of the load.
 	shedSlots = 40
 
-	// shedGain is how many times its excess a region may shed beyond that excess, per TurnEvery of service time. At
-	// a service time of TurnEvery, the limit lies above the whole ramp.
+	// shedGain is how many times its excess a region may shed beyond that excess, at a service time of TurnEvery.
+	// That is above the whole ramp. It falls with the square of the service time.
 	shedGain = 5
 )
 
@@ -63,5 +63,6 @@ func mostShed(full, target int64, residence regions.Micros) int64 {
 		return million
 	}
 	excess := mulDiv(max(0, full-target), million, max(1, full))
-	return excess + mulDiv(excess, shedGain*int64(residence), TurnEvery.Microseconds())
+	turns := mulDiv(int64(residence), million, TurnEvery.Microseconds())
+	return excess + mulDiv(shedGain*excess, mulDiv(turns, turns, million), million)
 }
