@@ -61,6 +61,7 @@ type attempt struct {
 	erred           bool          // the pod reported an error, possibly caused by the request
 	full            bool          // the pod reported a full queue
 	refused         bool          // and that shows its capacity
+	refusedBefore   bool          // the same pod had refused the request already
 	busyText        bool          // in the words of Triton's queue
 	checked         bool          // the pod had a health check after the failure
 	resuming        bool          // the attempt resumes an interrupted response

@@ -36,10 +36,11 @@ type exchange struct {
 	current *attempt
 	// candidates are the untried pods that may hold req.State, such as a stored response.
 	candidates   []regions.PodID
-	retriedError bool        // an error response was already retried
-	doubting     bool        // a retry is charged to the budget for errors that the request may have caused
-	suspect      *pool.Lease // pod that returned an error; either the pod or the request is at fault
-	stream       *stream     // nil unless the response is streamed
+	refusedBy    []regions.PodID // pods that had no room for the request
+	retriedError bool            // an error response was already retried
+	doubting     bool            // a retry is charged to the budget for errors that the request may have caused
+	suspect      *pool.Lease     // pod that returned an error; either the pod or the request is at fault
+	stream       *stream         // nil unless the response is streamed
 	beat         heartbeat
 	end          regions.End
 	modelSeries  *modelSeries // nil until series is called

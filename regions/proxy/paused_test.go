@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,58 +40,106 @@ func (l *pipeListener) Accept() (net.Conn, error) {
 func (l *pipeListener) Close() error   { l.once.Do(func() { close(l.closed) }); return nil }
 func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// pause sends a request to pod a, which pauses for ten minutes less a second. The pause begins after head, the start
-// of a stream, or else before any response. The pod passes its last health check at the given time after the request.
-// pause returns the response and how long it took.
-func pause(t *testing.T, others int, body, head string, passed time.Duration) (text string, took time.Duration) {
-	const lasts = 599 * time.Second
-	l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
-	healthy := chatEngine{}.handler(t, new(atomic.Int32))
-	server := &http.Server{Handler: firstThen(1, func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		w.Header().Set("Content-Type", "text/event-stream")
-		if fmt.Fprint(w, head); head != "" {
-			_ = http.NewResponseController(w).Flush()
-		}
-		select {
-		case <-time.After(lasts):
-			fmt.Fprint(w, `data: {"choices":[{"delta":{"content":"the same pod"},"finish_reason":"stop"}]}`+"\n\ndata: [DONE]\n\n")
-		case <-r.Context().Done():
-		}
-	}, healthy)}
-	go func() { _ = server.Serve(l) }()
-	defer server.Close()
+// virtualRig is a proxy in front of vLLM pods a, b, c …, for use in virtual time. Only a is ready at first.
+type virtualRig struct {
+	t     *testing.T
+	pool  *pool.Pool
+	proxy *proxy.Proxy
+}
 
-	pods, began := pool.New(pool.DefaultOptions()), time.Now()
+func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc) *virtualRig {
+	l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+	server := &http.Server{Handler: pod}
+	go func() { _ = server.Serve(l) }()
+	g := &virtualRig{t: t, pool: pool.New(pool.DefaultOptions())}
 	var set []regions.Pod
-	for i := range 1 + others {
-		set = append(set, regions.Pod{ID: regions.PodID(rune('a' + i)), OpenAI: netip.MustParseAddrPort(fmt.Sprint("192.0.2.1:", i+1)), Models: []regions.PodModel{{Name: llama, Slots: 8}}})
+	for i := range pods {
+		set = append(set, regions.Pod{
+			ID: regions.PodID(rune('a' + i)), OpenAI: netip.MustParseAddrPort(fmt.Sprint("192.0.2.1:", i+1)), Models: []regions.PodModel{{Name: llama, Slots: 8}},
+		})
 	}
-	pods.SetPods(began, set)
-	admit := func(pod regions.PodID) {
-		pods.SetState(time.Now(), pod, llama, regions.PodReady)
-		pods.Learn(time.Now(), pod, llama, regions.Facts{Fingerprint: loaded})
-	}
-	admit("a")
-	o := proxy.DefaultOptions("here", pods)
+	g.pool.SetPods(time.Now(), set)
+	g.admit("a")
+	o := proxy.DefaultOptions("here", g.pool)
 	o.Engine = func(regions.PodID) string { return engine.VLLM }
 	o.Dial = func(context.Context, string, string) (net.Conn, error) {
 		near, far := net.Pipe()
 		l.conns <- far
 		return near, nil
 	}
-	p := proxy.New(o)
-	defer p.CloseIdle()
-	time.AfterFunc(2*time.Second, func() {
-		for _, pod := range set[1:] {
-			admit(pod.ID)
-		}
-		pods.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now(), Passed: began.Add(passed)})
-		p.PodOut("a", llama, true)
+	g.proxy = proxy.New(o)
+	t.Cleanup(func() {
+		g.proxy.CloseIdle()
+		_ = server.Close()
 	})
-	w := httptest.NewRecorder()
-	p.Forward(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, chatURL, strings.NewReader(body)), regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: true})
-	return w.Body.String(), time.Since(began)
+	return g
+}
+
+func (g *virtualRig) admit(pod regions.PodID) {
+	g.pool.SetState(time.Now(), pod, llama, regions.PodReady)
+	g.pool.Learn(time.Now(), pod, llama, regions.Facts{Fingerprint: loaded})
+}
+
+// stream returns the response to a streamed chat, and how long it took.
+func (g *virtualRig) stream(body string, fields ...string) (*httptest.ResponseRecorder, time.Duration) {
+	w, began := httptest.NewRecorder(), time.Now()
+	req := regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: true}
+	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), req)
+	return w, time.Since(began)
+}
+
+// pause sends a request to pod a, which pauses for ten minutes less a second. The pause begins after head, the start
+// of a stream, or else before any response. The pod passes its last health check at the given time after the request.
+// pause returns the response and how long it took.
+func pause(t *testing.T, others int, body, head string, passed time.Duration) (string, time.Duration) {
+	g := newVirtualRig(t, 1+others, firstThen(1, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("Content-Type", "text/event-stream")
+		if fmt.Fprint(w, head); head != "" {
+			_ = http.NewResponseController(w).Flush()
+		}
+		select {
+		case <-time.After(599 * time.Second):
+			fmt.Fprint(w, `data: {"choices":[{"delta":{"content":"the same pod"},"finish_reason":"stop"}]}`+"\n\ndata: [DONE]\n\n")
+		case <-r.Context().Done():
+		}
+	}, healthyChat(t)))
+	began := time.Now()
+	time.AfterFunc(2*time.Second, func() {
+		if others > 0 {
+			g.admit("b")
+		}
+		g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now(), Passed: began.Add(passed)})
+		g.proxy.PodOut("a", llama, true)
+	})
+	w, took := g.stream(body)
+	return w.Body.String(), took
+}
+
+func TestRequestThatIsAlwaysRefusedDelaysNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		refusal, healthy := recorded(t, "python-queue-limit-200-error-event"), healthyChat(t)
+		g := newVirtualRig(t, 1, func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Test-Refuse") != "" {
+				refusal.serve(w, r)
+			} else {
+				healthy(w, r)
+			}
+		})
+		var refused sync.WaitGroup
+		refused.Go(func() {
+			if w, took := g.stream(streamChat, "Test-Refuse", "1"); w.Code != http.StatusTooManyRequests || took < 30*time.Second {
+				t.Errorf("after %s, got %d %s; want 429 after the queue's wait", took, w.Code, w.Body)
+			}
+		})
+		for range 20 {
+			<-time.After(1010 * time.Millisecond)
+			if w, took := g.stream(streamChat); !isWholeChat(w.Body.String()) || took > 0 {
+				t.Errorf("after %s, got %d %s", took, w.Code, w.Body)
+			}
+		}
+		refused.Wait()
+	})
 }
 
 func TestRequestsOnAPausedPod(t *testing.T) {

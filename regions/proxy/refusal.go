@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
 // statusOverloaded is the status with which Dynamo and Anthropic's API refuse a request.
@@ -38,6 +41,11 @@ const maxBusy = 4 << 10
 // inspectError classifies a pod's error response. Triton returns 400 for any generation that fails before its first
 // response.
 func (a *attempt) inspectError(res *http.Response) {
+	if a.full && a.x.req.Frontend == regions.GRPC {
+		a.busyText = true
+		a.refused = a.status == http.StatusServiceUnavailable && strings.Contains(res.Header.Get(rpc.MessageHeader), queueFullMessage)
+		return
+	}
 	full, bad := meansFull(res.StatusCode), res.StatusCode == http.StatusBadRequest && a.x.generates()
 	if a.dest.Pod == nil || !full && !bad {
 		return
@@ -49,6 +57,9 @@ func (a *attempt) inspectError(res *http.Response) {
 	a.erred = !a.full && resume.NewPodError(string(text)).Retryable
 	a.refused = full && !a.x.req.Aside && !bytes.Contains(text, []byte(queueTimeoutMessage))
 }
+
+// askAgainAfter is how long a request waits after a pod has refused it more than once.
+const askAgainAfter = 250 * time.Millisecond
 
 // retryFull decides about a request that a pod had no room for. to is the next destination, if one has been claimed.
 // Otherwise the request queues again.
@@ -68,12 +79,18 @@ func (x *exchange) retryFull(a *attempt, res *http.Response) (to place.Place, ag
 		a.full = false
 		return place.Place{}, false
 	}
-	a.dest.Pod.Full()
-	if !harmless || x.search.Expired(now) && !x.tries.Miss() {
+	// An engine may refuse one request for good. That must not keep the pod from serving others, so only a request's
+	// first refusal counts, and its last, after which the queue turns it away.
+	expired := x.search.Expired(now)
+	if a.refusedBefore = !expired && slices.Contains(x.refusedBy, a.dest.PodID()); !a.refusedBefore {
+		x.refusedBy = append(x.refusedBy, a.dest.PodID())
+		a.dest.Pod.Full()
+	}
+	if !harmless || expired && !x.tries.Miss() {
 		return place.Place{}, false
 	}
 	x.countRetry()
-	if alone && a.repeatable {
+	if alone && a.repeatable && !a.busyText {
 		// A pod that refuses its only request may be broken rather than full, as behind a sidecar. Waiting would then be
 		// futile, so find out.
 		a.observe(regions.SawAborted, now.Sub(a.begun))

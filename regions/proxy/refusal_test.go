@@ -28,7 +28,7 @@ func TestTrailersOnlyErrorRetries(t *testing.T) {
 	}{
 		{"infer, shutting down", "14", going, false, false, 2, "closed"},
 		{"infer, queue full", "14", full, false, false, 1, ""}, // it may be an ensemble's second step
-		{"text, queue full", "14", full, true, true, 2, ""},
+		{"text, queue full", "14", full, true, true, 3, ""}, // it queues until a pod takes it
 		{"infer, other words", "14", "the backend is not well", false, false, 1, ""},
 		{"infer, other code", "13", going, false, false, 1, ""},
 		{"text, shutting down", "14", going, true, true, 2, "closed"},
@@ -41,9 +41,12 @@ func TestTrailersOnlyErrorRetries(t *testing.T) {
 				if _, err := io.ReadFull(r.Body, make([]byte, 5)); err != nil {
 					t.Error(err)
 				}
-				calls.Add(1)
 				h := w.Header()
 				h.Set("Content-Type", "application/grpc")
+				if calls.Add(1) > 2 {
+					h.Set("Grpc-Status", "3")
+					return
+				}
 				h.Set("Grpc-Status", c.code)
 				h.Set("Grpc-Message", c.words)
 			}
@@ -56,7 +59,9 @@ func TestTrailersOnlyErrorRetries(t *testing.T) {
 				if tune != nil {
 					tune(o)
 				}
-				o.Admit.MaxWait = wait
+				if c.calls < 3 {
+					o.Admit.MaxWait = wait
+				}
 			}, startH2(t, refuse), startH2(t, refuse))
 			client := g.grpcClient(t)
 			var err error
@@ -69,7 +74,11 @@ func TestTrailersOnlyErrorRetries(t *testing.T) {
 			} else {
 				_, err = client.ModelInfer(t.Context(), generateRequest("1", "hi", 1))
 			}
-			if want := map[string]codes.Code{"13": codes.Internal, "14": codes.Unavailable}[c.code]; status.Code(err) != want {
+			want := map[string]codes.Code{"13": codes.Internal, "14": codes.Unavailable}[c.code]
+			if c.calls == 3 {
+				want = codes.InvalidArgument
+			}
+			if status.Code(err) != want {
 				t.Errorf("the client got %v, want %v", err, want)
 			}
 			if n := calls.Load(); n != c.calls {

@@ -73,6 +73,9 @@ func (x *exchange) retryResponse(a *attempt, res *http.Response) (to place.Place
 		_ = res.Body.Close()
 		a.settle(end)
 	}
+	if again && a.refusedBefore && to.None() {
+		x.sleepUntil(x.proxy.opts.Now().Add(askAgainAfter)) // the queue notices if the client has left
+	}
 	return to, again
 }
 
