@@ -288,6 +288,7 @@ func TestADeadPodAtTheNextRequest(t *testing.T) {
 		c := g.openGRPCStream(t)
 		for turn := range 4 {
 			if turn == 1 {
+				g.waitForRelease() // or the next request would join the first one's call
 				pods[0].Crash()
 			}
 			if err := c.Send(generateRequest("x", "hi", 3)); err != nil {

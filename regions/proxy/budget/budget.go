@@ -5,11 +5,7 @@
 // arrivals. [Tries] applies the rules to one request.
 package budget
 
-import (
-	"time"
-
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
-)
+import "time"
 
 const (
 	// span is the length of the budgets' sliding window.
@@ -32,7 +28,6 @@ const (
 // Budget holds one model's retry budgets. The zero value is full. It has no lock or clock.
 type Budget struct {
 	requests, deaths, errors, doubts window
-	senders                          senders
 }
 
 // Request counts an arrival.
@@ -51,23 +46,16 @@ func (b *Budget) Error(now time.Time) bool {
 
 // Doubt reserves a retry after an error that the request may have caused, and reports whether
 // the budget allows it.
-func (b *Budget) Doubt(now time.Time) bool { return b.doubt(now, sender.Agent) }
+func (b *Budget) Doubt(now time.Time) bool { return b.doubts.take(now, b.doubtLimit(now)) }
 
-// doubt is like Doubt, and also limits the sender to its share.
-func (b *Budget) doubt(now time.Time, from sender.ID) bool {
-	limit := max(doubtLeast, b.requests.sum(now)*doubtNum/doubtDen)
-	return b.senders.take(now, from, limit-b.doubts.sum(now)) && b.doubts.take(now, limit)
+func (b *Budget) doubtLimit(now time.Time) int {
+	return max(doubtLeast, b.requests.sum(now)*doubtNum/doubtDen)
 }
 
 // Right refunds a retry reserved with [Budget.Doubt] if that retry succeeded,
 // since the work was done only once. A pod that fails every request thus cannot
 // exhaust the budget; only retries that fail again use it up.
-func (b *Budget) Right(now time.Time) { b.right(now, sender.Agent) }
-
-func (b *Budget) right(now time.Time, from sender.ID) {
-	b.doubts.refund(now)
-	b.senders.refund(now, from)
-}
+func (b *Budget) Right(now time.Time) { b.doubts.refund(now) }
 
 // parts is the number of buckets per window. A bucket expires as a whole, so a retry may count
 // against its budget for up to a tenth of the window longer than span.

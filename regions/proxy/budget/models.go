@@ -18,6 +18,7 @@ type Models struct {
 // model holds one model's budget and its number of requests in flight.
 type model struct {
 	budget  Budget
+	senders senders
 	running int
 }
 
@@ -35,7 +36,7 @@ func (ms *Models) begin(now time.Time, m regions.ModelName, from sender.ID) {
 	}
 	ms.byModel[m].running++
 	ms.byModel[m].budget.Request(now)
-	ms.byModel[m].budget.senders.arrive(now, from)
+	ms.byModel[m].senders.arrive(now, from)
 }
 
 // End unregisters a request.
@@ -63,7 +64,9 @@ func (ms *Models) Doubt(now time.Time, m regions.ModelName) bool {
 func (ms *Models) doubt(now time.Time, m regions.ModelName, from sender.ID) bool {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	return ms.byModel[m].budget.doubt(now, from)
+	of := ms.byModel[m]
+	left := of.budget.doubtLimit(now) - of.budget.doubts.sum(now)
+	return of.senders.take(now, from, left) && of.budget.Doubt(now)
 }
 
 // Right refunds a reserved retry that succeeded; see [Budget.Right].
@@ -72,7 +75,8 @@ func (ms *Models) Right(now time.Time, m regions.ModelName) { ms.right(now, m, s
 func (ms *Models) right(now time.Time, m regions.ModelName, from sender.ID) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	ms.byModel[m].budget.right(now, from)
+	ms.byModel[m].budget.Right(now)
+	ms.byModel[m].senders.refund(now, from)
 }
 
 // Error reserves a retry after a pod error; see [Budget.Error].
