@@ -283,7 +283,7 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 		f.slots[i] = speed.normalize(i, micro(have.Capacity))
 		f.cap[i] = f.slots[i].part(open[i])
 		if p.countsAsDemand(i) {
-			total += speed.normalize(i, micro(have.Lasting)).milli()
+			total += speed.normalize(i, micro(p.demandIn(&have))).milli()
 		}
 	}
 	if best == Silent {
@@ -330,6 +330,15 @@ func (p *planner) setDefaultDemand(s *Service, f *flow, total regions.MilliSlots
 			f.deviation[i] += microSlots(mulDiv(int64(-stray), int64(-all), int64(missing)))
 		}
 	}
+}
+
+// demandIn returns the load that a region adds to the demand. Spikes are left out, since they are over before
+// clients can move.
+func (p *planner) demandIn(have *Supply) regions.MilliSlots {
+	if p.in.Undamped {
+		return have.Load
+	}
+	return have.Lasting
 }
 
 // countsAsDemand reports whether a region's load counts as demand. A lost region's load counts for one TTL, as

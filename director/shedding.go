@@ -49,7 +49,11 @@ func (p *planner) admitFractions(all []Supply, best Tier, aside []regions.Permil
 		if out[i] = million; !p.in.Settled && have.Capacity >= regions.Slots(shedSlots) {
 			within := min(shedMost, int64(shedWithin*million/math.Sqrt(float64(have.Capacity)/float64(regions.Slots(1)))))
 			over := min(million, mulDiv(max(0, full-from), million, max(1, within)))
-			out[i] -= min(over*over/million, mostShed(full, from, have.Residence))
+			shed := over * over / million
+			if !p.in.Undamped {
+				shed = min(shed, mostShed(full, from, have.Residence))
+			}
+			out[i] -= shed
 		}
 	}
 	return out
