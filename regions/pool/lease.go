@@ -265,7 +265,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 	}
 	switch out.End {
 	case regions.EndServed:
-		s.fullUntil = time.Time{}
+		s.fullUntil, s.refusesIdle = time.Time{}, false
 		s.served++
 		s.model.completions++
 		l.measure(now, out)

@@ -54,6 +54,7 @@ type backend struct {
 	versions       []int64 // of a Triton model; nil if unknown
 
 	limit       slots.Limit
+	refusesIdle bool      // its latest refusal came while it held no request, and it has served none since
 	fullUntil   time.Time // until when it has no room, having refused a request as full
 	gauged      time.Time // when the engine last reported its queue
 	gauges      [3]int    // active, waiting and KV in the last report

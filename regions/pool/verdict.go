@@ -15,7 +15,8 @@ func (s *backend) evidence() verdict.Evidence {
 		Removed: !s.listed, Terminating: s.terminating,
 		Finding: s.probed.Finding, Delivering: s.delivering,
 		Requests: s.outlier.Pod(), Ejection: s.why,
-		Stalled: s.stall.stalled, AllStalled: s.stall.stalled && s.model.health.stalledPods >= s.model.health.takingPods,
+		RefusesIdle: s.refusesIdle,
+		Stalled:     s.stall.stalled, AllStalled: s.stall.stalled && s.model.health.stalledPods >= s.model.health.takingPods,
 	}
 }
 

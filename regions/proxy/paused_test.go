@@ -132,6 +132,10 @@ func TestRequestThatIsAlwaysRefusedDelaysNoOther(t *testing.T) {
 				t.Errorf("after %s, got %d %s; want 429 after the queue's wait", took, w.Code, w.Body)
 			}
 		})
+		synctest.Wait()
+		if why := g.pool.Pods()[0].Why; !strings.Contains(why, "broken") {
+			t.Errorf("the reason for an idle pod that refuses is %q", why)
+		}
 		for range 20 {
 			<-time.After(1010 * time.Millisecond)
 			if w, took := g.stream(streamChat); !isWholeChat(w.Body.String()) || took > 0 {

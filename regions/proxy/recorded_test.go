@@ -200,7 +200,7 @@ func TestFullPodQueuesItsRequestAndStaysIn(t *testing.T) {
 				t.Errorf("got %d %s", status, text)
 			}
 			g.waitForRelease()
-			if pod := g.pool.Pods()[0]; !pod.State.Takes() || pod.Failed != 0 || pod.Slots >= 8 {
+			if pod := g.pool.Pods()[0]; pod.Why != "" || !pod.State.Takes() || pod.Failed != 0 || pod.Slots >= 8 {
 				t.Errorf("the pod is %s with %d failures and %d of its 8 slots", pod.State, pod.Failed, pod.Slots)
 			}
 		})

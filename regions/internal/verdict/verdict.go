@@ -98,6 +98,8 @@ type Evidence struct {
 	Stalled, AllStalled bool
 	// NoRoom means that all slots are taken, or that the pod has just refused a request as full.
 	NoRoom bool
+	// RefusesIdle means that it has refused a request as full while it held no other, and has served none since.
+	RefusesIdle bool
 }
 
 // Responsive reports whether the pod passes its checks or is excused from them, however its requests fare.
@@ -121,6 +123,8 @@ func Of(e *Evidence) Verdict {
 		return Verdict{Kind: Failing, State: e.Requests, Why: stalled + "; it still gets requests, because no pod does better"}
 	case e.Stalled:
 		return Verdict{Kind: Failing, State: e.Requests, Fenced: true, Why: stalled}
+	case e.RefusesIdle:
+		checked.Kind, checked.Why = Full, "it refuses requests although it is not known to hold any: it is broken, or has other clients"
 	case e.NoRoom:
 		checked.Kind = Full
 	}

@@ -21,6 +21,7 @@ func TestOf(t *testing.T) {
 		"healthy":                 {Evidence{Finding: Passing, Requests: ready}, Verdict{Kind: Serving, State: ready}},
 		"in slow start":           {Evidence{Finding: Passing, Requests: warming}, Verdict{Kind: Serving, State: warming}},
 		"full":                    {Evidence{Finding: Passing, Requests: ready, NoRoom: true}, Verdict{Kind: Full, State: ready}},
+		"refusing":                {Evidence{Finding: Passing, Requests: ready, RefusesIdle: true}, Verdict{Kind: Full, State: ready, Why: "broken"}},
 		"busy":                    {Evidence{Finding: Unanswered, Requests: ready, Delivering: true}, Verdict{Kind: Serving, State: ready, Why: "busy"}},
 		"busy and failing":        {Evidence{Finding: Unanswered, Requests: ejected, Ejection: "errors", Delivering: true}, out(Failing, ejected, "errors")},
 		"silent":                  {Evidence{Finding: Unanswered, Requests: ready}, out(Paused, gone, "time out")},
