@@ -142,6 +142,7 @@ func (s *backend) recordRefusal(now time.Time, o *Options) {
 
 // recoverFromRefusal gradually undoes recordRefusal.
 func (s *backend) recoverFromRefusal(now time.Time, o *Options) {
+	s.refusesIdle = s.refusesIdle && now.Sub(s.fullUntil) < evidenceFor
 	if limit, raised := s.limit.Recover(s.load(now), now); raised {
 		s.limit = limit
 		s.updateSlots(o)
