@@ -16,6 +16,8 @@ type Facts struct {
 	// utilization.
 	Waiting, Active int
 	KV              Permille
+	// Generated is a counter that rises while the engine generates, or 0 if it has none.
+	Generated int64
 	// At is the time of the pod's report, or zero if there is none.
 	At time.Time
 }

@@ -136,6 +136,9 @@ func (s *backend) inferQueue(now time.Time, o *Options) {
 // recordRefusal lowers the slots of a pod that has refused a request as full to the requests that it holds.
 func (s *backend) recordRefusal(now time.Time, o *Options) {
 	s.fullUntil, s.refusesIdle = now.Add(refusalPause), s.load(now) == 0
+	if s.refusesIdle {
+		return // the refusal has another cause than the number of requests
+	}
 	s.limit = s.limit.Refused(s.load(now), now)
 	s.updateSlots(o)
 }

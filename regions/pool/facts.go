@@ -57,6 +57,9 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	s.incarnation.fingerprint = f.Fingerprint
 	ceiling, source := s.ceiling(&p.options)
 	fresh := f.At.After(s.facts.At)
+	if fresh && f.Generated > s.facts.Generated && s.facts.Generated > 0 {
+		s.stall.progress.Mark() // responses that are not streamed show no tokens
+	}
 	s.facts = f
 	if f.At.After(s.reported.at) && (f.Active >= 0 || f.Waiting >= 0) {
 		waiting := max(0, f.Waiting)

@@ -119,3 +119,23 @@ func TestQuietRegionStallsAsAWhole(t *testing.T) {
 		t.Errorf("recovery began %s after the repair", took)
 	}
 }
+
+func TestEngineCounterShowsProgress(t *testing.T) {
+	for step, stalls := range map[int64]bool{40: false, 0: true} {
+		r := newRegion(t, "a=llama:32")
+		r.serve(1000, 100*time.Millisecond)
+		r.wait(time.Second)
+		r.canariesGet(regions.SawTimeout) // they queue behind the responses
+		for range 6 {
+			r.start(regions.Request{PromptBytes: 1000})
+		}
+		generated := int64(100)
+		took := r.timeToStall(time.Minute, func() {
+			generated += step
+			r.pool.Learn(r.now, "a", "llama", regions.Facts{Active: 4, Waiting: 2, Generated: generated, At: r.now})
+		})
+		if took < time.Minute != stalls {
+			t.Errorf("with %d tokens a second, the wait for a stall ended after %s", step, took)
+		}
+	}
+}

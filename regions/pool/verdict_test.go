@@ -1,6 +1,7 @@
 package pool_test
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -141,7 +142,7 @@ func TestRefusalLowersSlotsAndEjectsNothing(t *testing.T) {
 		refused := 0
 		for range 240 {
 			refused += r.fill(&running, capacity)
-			if got := r.wantVerdict("at capacity", verdict.Full, regions.PodReady); got.Slots != max(1, capacity) || got.Failed != 0 {
+			if got := r.wantVerdict("at capacity", verdict.Full, regions.PodReady); got.Slots != cmp.Or(capacity, 64) || got.Failed != 0 {
 				t.Fatalf("capacity %d: %d slots and %d failures", capacity, got.Slots, got.Failed)
 			}
 			r.wait(pool.CanariesEvery)
@@ -161,6 +162,10 @@ func TestRefusalLowersSlotsAndEjectsNothing(t *testing.T) {
 
 func TestRefusalIsForgottenWithoutLoad(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
+	var running []*pool.Lease
+	r.fill(&running, 1)
+	running[0].Done(r.now, regions.Outcome{End: regions.EndClientGone})
+	r.wait(time.Second)
 	r.fill(new([]*pool.Lease), 0)
 	r.wait(4 * time.Minute)
 	if got := r.wantVerdict("idle", verdict.Serving, regions.PodReady); got.Slots != 64 {

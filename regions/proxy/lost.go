@@ -95,14 +95,16 @@ func (x *exchange) movable(a *attempt) bool {
 	if a.lingering.Load() {
 		return true
 	}
-	now, resumes := x.proxy.opts.Now(), a.resumes()
+	now, resumes, paused := x.proxy.opts.Now(), a.resumes(), a.podIsPaused()
 	switch {
 	case !resumes && (x.outputSent(a) || !a.repeatable):
 		return false
 	case !a.answered.Load() && now.Sub(a.begun) < time.Duration(a.hold.Load()):
 		return false
-	case a.podIsPaused() && !a.hasDestination(now, resumes, true):
+	case paused && !a.hasDestination(now, resumes, true):
 		return false
+	case paused:
+		a.paid.Store(true) // the pod has done no work that a retry would double
 	case !resumes && !a.paid.Load():
 		a.paid.Store(x.proxy.budgets.Death(now, x.req.Model))
 	}

@@ -196,9 +196,16 @@ func TestFullPodQueuesItsRequestAndStaysIn(t *testing.T) {
 				served = stopped.serve
 			}
 			g := newVLLMRig(t, nil, firstThen(refusals, c.refusal.serve, served))
-			if status, text := g.chat(c.path, streamChat); status != http.StatusOK || !isWholeChat(text) && text != stopped.body {
-				t.Errorf("got %d %s", status, text)
-			}
+			running, _ := g.pool.Claim(time.Now(), regions.Request{Model: llama})
+			var client sync.WaitGroup
+			client.Go(func() {
+				if status, text := g.chat(c.path, streamChat); status != http.StatusOK || !isWholeChat(text) && text != stopped.body {
+					t.Errorf("got %d %s", status, text)
+				}
+			})
+			regionstest.Eventually(t, patience, func() bool { return g.proxy.WaitingFor(llama) == 1 }, "the request to queue")
+			running.Done(time.Now(), regions.Outcome{End: regions.EndServed})
+			client.Wait()
 			g.waitForRelease()
 			if pod := g.pool.Pods()[0]; pod.Why != "" || !pod.State.Takes() || pod.Failed != 0 || pod.Slots >= 8 {
 				t.Errorf("the pod is %s with %d failures and %d of its 8 slots", pod.State, pod.Failed, pod.Slots)

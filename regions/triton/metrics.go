@@ -47,6 +47,7 @@ type ModelMetrics struct {
 type Batch struct {
 	Waiting, Active, Scheduled, Context int64
 	Max                                 int64 // maximum batch size
+	Generated                           int64 // a counter that rises while the engine generates; 0 if it has none
 }
 
 // KVCache holds TensorRT-LLM's KV cache gauges, in blocks.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )
 
@@ -51,6 +52,11 @@ func (s *exchange) leaveHungPod(delay time.Duration) {
 		}
 		s.countTokens()
 		s.abandon(regions.EndPodLost)
-		s.failOver(p)
+		s.search.Avoid(p.id, false)
+		if s.started {
+			s.resumeStream()
+			return
+		}
+		s.retry(budget.Attempt{How: budget.Lost, Resendable: true, Paid: true})
 	})
 }

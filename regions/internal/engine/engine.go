@@ -91,7 +91,7 @@ var engines = []Engine{
 		HealthPath: "/health",
 		Metrics: Metrics{
 			Path: "/metrics", Running: "vllm:num_requests_running", Waiting: "vllm:num_requests_waiting", KVCache: "vllm:kv_cache_usage_perc",
-			Sleep: "vllm:engine_sleep_state", AwakeSeries: Label{"sleep_state", "awake"},
+			Sleep: "vllm:engine_sleep_state", AwakeSeries: Label{"sleep_state", "awake"}, Generated: "vllm:generation_tokens_total",
 		},
 		Chat:       Generation{Continues: Always, Unlimited: true},
 		Completion: Generation{Continues: Always},
@@ -104,7 +104,7 @@ var engines = []Engine{
 		InfoPath: "/model_info", OldInfoPath: "/get_model_info",
 		Metrics: Metrics{
 			Path: "/metrics", Running: "sglang:num_running_reqs", Waiting: "sglang:num_queue_reqs", KVCache: "sglang:token_usage",
-			Shards: []string{"tp_rank", "pp_rank", "moe_ep_rank"}, Breakdown: "priority",
+			Shards: []string{"tp_rank", "pp_rank", "moe_ep_rank"}, Breakdown: "priority", Generated: "sglang:generation_tokens_total",
 		},
 		AdapterSelector: ":",
 		Chat:            Generation{Continues: Always, Unlimited: true},
@@ -124,7 +124,7 @@ var engines = []Engine{
 	{
 		Name: NIM, KnownByHealthPath: true, Wraps: true,
 		HealthPath: "/v1/health/ready",
-		Metrics:    Metrics{Path: "/v1/metrics", Running: "num_requests_running", Waiting: "num_requests_waiting", KVCache: "gpu_cache_usage_perc"},
+		Metrics:    Metrics{Path: "/v1/metrics", Running: "num_requests_running", Waiting: "num_requests_waiting", KVCache: "gpu_cache_usage_perc", Generated: "generation_tokens_total"},
 		Completion: Generation{Continues: Always},
 		Usage:      UsageOnRequest,
 	},
@@ -132,7 +132,7 @@ var engines = []Engine{
 		Name: LlamaCPP, Owners: []string{"llamacpp"},
 		HealthPath: "/health",
 		InfoPath:   "/props",
-		Metrics:    Metrics{Path: "/metrics", Running: "llamacpp:requests_processing", Waiting: "llamacpp:requests_deferred"},
+		Metrics:    Metrics{Path: "/metrics", Running: "llamacpp:requests_processing", Waiting: "llamacpp:requests_deferred", Generated: "llamacpp:n_decode_total"},
 		NeedsQuiet: true,
 		Chat:       Generation{Continues: Always, Unlimited: true},
 		Completion: Generation{Continues: Always, Unlimited: true},

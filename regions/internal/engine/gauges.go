@@ -15,6 +15,8 @@ type Metrics struct {
 	Running string `json:"running,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
 	KVCache string `json:"kv_cache,omitempty"`
+	// Generated is a counter that rises while the engine generates.
+	Generated string `json:"generated,omitempty"`
 	// Sleep is a gauge whose series with the label AwakeSeries is 0 while the engine accepts requests but runs none.
 	Sleep       string `json:"sleep,omitempty"`
 	AwakeSeries Label  `json:"-"`
@@ -39,11 +41,16 @@ type Page struct {
 	Models map[regions.ModelName]Gauges
 	// Asleep means that all replicas are.
 	Asleep bool
+	// Generated is the sum of the counters of generated tokens, or 0 if there are none.
+	Generated int64
 }
 
 // maxGauge is the largest gauge value that Parse accepts. It is far above any real number of
 // requests.
 const maxGauge = 1 << 20
+
+// maxCounter is the same for counters.
+const maxCounter = 1 << 48
 
 // Parse reads the gauges from a Prometheus text page. Other metrics are skipped unparsed, and impossible values are
 // ignored.
@@ -57,6 +64,10 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 	page, awake := Page{Models: map[regions.ModelName]Gauges{}}, false
 	for _, s := range m.byReplica(samples) {
 		name, value := string(s.Metric[model.MetricNameLabel]), float64(s.Value)
+		if name == m.Generated {
+			page.Generated += int64(value)
+			continue
+		}
 		if name == m.Sleep {
 			if string(s.Metric[model.LabelName(m.AwakeSeries.Name)]) == m.AwakeSeries.Value {
 				awake = awake || value > 0
@@ -87,7 +98,7 @@ func (m Metrics) samples(text []byte) (model.Vector, error) {
 	var wanted []byte
 	for line := range bytes.Lines(text) {
 		if end := bytes.IndexAny(line, "{ \t"); end > 0 {
-			if name := string(line[:end]); name == m.Running || name == m.Waiting || name == m.KVCache || name == m.Sleep {
+			if name := string(line[:end]); name == m.Running || name == m.Waiting || name == m.KVCache || name == m.Sleep || name == m.Generated {
 				wanted = append(wanted, line...)
 			}
 		}
@@ -112,7 +123,8 @@ func (m Metrics) samples(text []byte) (model.Vector, error) {
 func (m Metrics) byReplica(samples model.Vector) map[model.Fingerprint]*model.Sample {
 	replicas := map[model.Fingerprint]*model.Sample{}
 	for _, s := range samples {
-		valid := s.Value >= 0 && s.Value <= maxGauge // false for NaN
+		counter := string(s.Metric[model.MetricNameLabel]) == m.Generated
+		valid := s.Value >= 0 && (s.Value <= maxGauge || counter && s.Value <= maxCounter) // false for NaN
 		if !valid || s.Metric[model.LabelName(m.Breakdown)] != "" {
 			continue
 		}

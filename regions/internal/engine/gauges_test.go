@@ -72,3 +72,12 @@ func FuzzParseGauges(f *testing.F) {
 		}
 	})
 }
+
+func TestGeneratedTokensAddUp(t *testing.T) {
+	got, err := Named(VLLM).Metrics.Parse([]byte(`vllm:generation_tokens_total{engine="0",model_name="smol"} 4.8e+09
+vllm:generation_tokens_total{engine="1",model_name="smol"} 48.0
+`))
+	if err != nil || got.Generated != 4_800_000_048 || len(got.Models) != 0 {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}

@@ -7,7 +7,7 @@ import "time"
 
 const (
 	// hugeRequest is the size from which tokenizing can outlast the health checks.
-	hugeRequest = 1 << 20
+	hugeRequest = 512 << 10
 	// standsOut is how many times larger than the others a smaller request must be to be the likely cause of a pause.
 	standsOut = 4
 	// likelyHold is how long that request stays on the paused pod.
