@@ -113,7 +113,7 @@ func (x *exchange) movable(a *attempt) bool {
 
 // resumes reports whether the attempt's response has begun and could be continued elsewhere.
 func (a *attempt) resumes() bool {
-	return a.events.Load() && a.x.stream.begun.Load() && a.x.stream.movable(a)
+	return a.events.Load() && a.x.stream.begun.Load() && !a.x.stream.spent.Load() && a.x.stream.movable(a)
 }
 
 // hasDestination reports whether another region or, if local is set, another pod could serve the request. It runs

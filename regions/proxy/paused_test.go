@@ -1,6 +1,7 @@
 package proxy_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -114,6 +116,41 @@ func pause(t *testing.T, others int, body, head string, passed time.Duration) (s
 	})
 	w, took := g.stream(body)
 	return w.Body.String(), took
+}
+
+func TestStreamWithoutResumesWaitsForItsPod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		// Probes are answered at once. The stream itself pauses its pod for 20 s after each event.
+		var g *virtualRig
+		var runs atomic.Int32
+		healthy := healthyChat(t)
+		g = newVirtualRig(t, 2, func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			r.Body = io.NopCloser(bytes.NewReader(body))
+			if bytes.Contains(body, []byte(`"max_tokens":4`)) {
+				healthy(w, r)
+				return
+			}
+			w.Header().Set("Content-Type", "text/event-stream")
+			fmt.Fprintf(w, `data: {"choices":[{"delta":{"content":%q}}]}`+"\n\n", string([]rune(chatText)[runs.Add(1)-1]))
+			_ = http.NewResponseController(w).Flush()
+			pod := regions.PodID(rune('a' + (runs.Load()-1)%2))
+			<-time.After(time.Second)
+			g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now()})
+			g.proxy.PodOut(pod, llama, true)
+			other := map[regions.PodID]regions.PodID{"a": "b", "b": "a"}[pod]
+			g.admit(other)
+			g.proxy.PodOut(other, llama, false)
+			select {
+			case <-time.After(20 * time.Second):
+				fmt.Fprint(w, `data: {"choices":[{"delta":{},"finish_reason":"stop"}]}`+"\n\ndata: [DONE]\n\n")
+			case <-r.Context().Done():
+			}
+		})
+		if w, _ := g.stream(streamChat); !strings.HasSuffix(w.Body.String(), "[DONE]\n\n") || runs.Load() != 4 {
+			t.Errorf("after %d runs, want 4, got\n%s", runs.Load(), w.Body)
+		}
+	})
 }
 
 func TestRequestThatIsAlwaysRefusedDelaysNoOther(t *testing.T) {

@@ -125,6 +125,8 @@ func (s *stream) sendContinuation(lost *attempt) error {
 		return err
 	}
 	s.resumes = x.resumed
+	// Each request of a gRPC stream has its own count.
+	s.spent.Store(s.calls == nil && s.resumes > resume.DefaultLimits().Resumes)
 	x.proxy.metrics.resumed(x.req.Model, nil)
 	x.proxy.log.Info("stream resumed", "model", x.req.Model, "from", lost.dest.String(), "at", x.current.dest.String(), "resumes", x.resumed)
 	return nil

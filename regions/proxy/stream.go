@@ -44,6 +44,8 @@ type stream struct {
 	// the response can be resumed. They are atomic because the watchdog reads
 	// them.
 	begun, resumable atomic.Bool
+	// spent means that the response has been resumed as often as is allowed.
+	spent atomic.Bool
 }
 
 // newStream returns a stream if the request is streamed or can be converted to one, and
