@@ -152,8 +152,9 @@ func TestResumeInAnotherRegion(t *testing.T) {
 			here.slow(true)
 			lose := func() {
 				regionstest.Eventually(t, testTimeout, func() bool {
-					return slices.ContainsFunc(pods, func(p *tritontest.Pod) bool { return inFlightOn(p) > 0 })
-				}, "a pod writes")
+					writing := slices.ContainsFunc(pods, func(p *tritontest.Pod) bool { return inFlightOn(p) > 0 })
+					return writing && here.pool.Models(time.Now(), nil)[0].TTFT > 0
+				}, "the agent has a pod's first token")
 				for _, p := range pods {
 					p.Crash()
 				}
