@@ -134,7 +134,7 @@ func TestStreamWithoutResumesWaitsForItsPod(t *testing.T) {
 			w.Header().Set("Content-Type", "text/event-stream")
 			fmt.Fprintf(w, `data: {"choices":[{"delta":{"content":%q}}]}`+"\n\n", string([]rune(chatText)[runs.Add(1)-1]))
 			_ = http.NewResponseController(w).Flush()
-			pod := regions.PodID(rune('a' + (runs.Load()-1)%2))
+			pod := regions.PodID('a' + (runs.Load()-1)%2)
 			<-time.After(time.Second)
 			g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now()})
 			g.proxy.PodOut(pod, llama, true)
