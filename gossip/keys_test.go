@@ -179,8 +179,12 @@ func TestKeyringStatusIsRepublished(t *testing.T) {
 		key := ring.Secret(gossipKey).ID()
 		w.until(30*time.Second, "all hold the key", func() bool { return d.seesKeyEverywhere(key) && d.alive() == 3 })
 		advance(30 * time.Second)
-		if n := d.metric("rhumb_gossip_refused_total", "reason=replayed"); n != 0 {
-			t.Errorf("%v records count as replayed", n)
+		// Statuses are left out: one that a push/pull overtakes does count as replayed.
+		records := func(result string) float64 {
+			return d.metric("rhumb_gossip_records_total", "kind=keys", "result="+result)
+		}
+		if records("accepted") == 0 || records("refused") != 0 {
+			t.Errorf("%v keyring records were accepted and %v refused", records("accepted"), records("refused"))
 		}
 		if err := d.Revoke(w.revoked(nil, "eu-west/a").DER); err != nil {
 			t.Fatal(err)
