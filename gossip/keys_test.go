@@ -179,12 +179,10 @@ func TestKeyringStatusIsRepublished(t *testing.T) {
 		key := ring.Secret(gossipKey).ID()
 		w.until(30*time.Second, "all hold the key", func() bool { return d.seesKeyEverywhere(key) && d.alive() == 3 })
 		advance(30 * time.Second)
-		// Statuses are left out: one that a push/pull overtakes does count as replayed.
-		records := func(result string) float64 {
-			return d.metric("rhumb_gossip_records_total", "kind=keys", "result="+result)
-		}
-		if records("accepted") == 0 || records("refused") != 0 {
-			t.Errorf("%v keyring records were accepted and %v refused", records("accepted"), records("refused"))
+		// A status that a push/pull overtakes does count as replayed. No other record may.
+		statuses := d.metric("rhumb_gossip_records_total", "kind=status", "result=refused")
+		if n := d.metric("rhumb_gossip_refused_total", "reason=replayed"); n > statuses {
+			t.Errorf("%v records count as replayed, and only %v statuses were refused", n, statuses)
 		}
 		if err := d.Revoke(w.revoked(nil, "eu-west/a").DER); err != nil {
 			t.Fatal(err)
