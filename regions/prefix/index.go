@@ -39,7 +39,7 @@ const (
 type Index struct {
 	mu       sync.Mutex // guards the fields below
 	entries  *[indexSize]entry
-	owned    [256]int32 // entries by owner; meaningless for nobody
+	owned    [256]int32 // entries by owner; meaningless for noOwner
 	unshared []uint64
 }
 

@@ -14,8 +14,8 @@ import (
 type owner uint8
 
 const (
-	nobody owner = iota // the entry is unused
-	peers               // the entry came from another agent
+	noOwner owner = iota // the entry is unused
+	peers                // the entry came from another agent
 	firstSender
 )
 
@@ -34,5 +34,5 @@ func ownerOf(req *regions.Request) owner {
 // sparesLocked reports whether a write must leave an entry as it is.
 func (x *Index) sparesLocked(w write, e entry) bool {
 	left := e.left(w.now)
-	return x.owned[w.by] > dominant && e.owner() != w.by && e.owner() != nobody && left <= lifetime && left > lifetime-sparedFor
+	return x.owned[w.by] > dominant && e.owner() != w.by && e.owner() != noOwner && left <= lifetime && left > lifetime-sparedFor
 }

@@ -19,7 +19,7 @@ type watch struct {
 	pod     regions.Pod
 	seats   map[regions.ModelName]*seat // replaced, never modified
 	grew    bool                        // a model was added since the last round began
-	awaited chan struct{}               // closed by the next round to begin; nil if nobody waits
+	awaited chan struct{}               // closed by the next round to begin; nil if there is no waiter
 }
 
 // seat holds the state of one model on a pod.

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-// Bodies that nobody reads must stay within the limit, and hold up neither other clients nor, later, themselves.
+// Unread bodies must stay within the limit, must not delay other clients, and must still be readable later.
 func TestUnreadBodiesAreBounded(t *testing.T) {
 	const limit, parked, size = 256 << 10, 8, 900 << 10 // net/http's default window is 1 MiB
 	release := make(chan struct{})

@@ -51,7 +51,7 @@ type Inventory struct {
 // entry holds one pod's inspection state.
 type entry struct {
 	state
-	inspected time.Time         // when the last inspection began; zero if the pod must be identified anew
+	inspected time.Time         // when the last inspection began; zero if the pod must be inspected again
 	checked   time.Time         // when the pod's secondary ports last responded
 	logged    map[string]string // the last problem logged, by check
 }
