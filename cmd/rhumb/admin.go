@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"time"
 
@@ -12,13 +13,16 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
+
+const adminVariable = "RHUMB_ADMIN"
 
 // addAdminFlags adds the flags for connecting to a daemon's admin API.
 func addAdminFlags(cmd *cobra.Command) *adminclient.Options {
 	o := &adminclient.Options{}
-	stringFromEnv(cmd.PersistentFlags(), &o.Address, "admin", "RHUMB_ADMIN", "127.0.0.1:8088",
+	stringFromEnv(cmd.PersistentFlags(), &o.Address, "admin", adminVariable, "127.0.0.1:8088",
 		"`address` of a director's admin API: IP:PORT on this host, or https://HOST:PORT")
 	addCredentialFlags(cmd.PersistentFlags(), o)
 	return o
@@ -35,6 +39,10 @@ func addCredentialFlags(flags *pflag.FlagSet, o *adminclient.Options) {
 // becomes a usage error.
 func withClient(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclient.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
+		fromContext, err := applyContext(cmd, o)
+		if err != nil {
+			return badInput{err}
+		}
 		c, err := adminclient.New(*o)
 		if err != nil {
 			return badInput{err}
@@ -42,6 +50,10 @@ func withClient(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclie
 		err = do(cmd, c, args)
 		if r, ok := errors.AsType[*adminclient.StatusError](err); ok && r.Status == http.StatusBadRequest {
 			return badInput{fmt.Errorf("%s: %w", cmd.CommandPath(), err)}
+		}
+		if fromContext && errors.As(err, new(*url.Error)) {
+			file, _ := home.ContextFile() // it has just been read
+			return fmt.Errorf("%w; the address is from %s, and --admin selects another", err, file)
 		}
 		return err
 	}

@@ -36,7 +36,7 @@ func TestAdminSettingsFromEnvironment(t *testing.T) {
 
 // An operator's shell also starts daemons, which reject variables that look like misspelled settings.
 func TestClientVariablesAreNotSettings(t *testing.T) {
-	for _, name := range []string{"RHUMB_ADMIN", "RHUMB_TOKEN", "RHUMB_TOKEN_FILE", "RHUMB_CA_FILE", "RHUMB_OPERATOR", "RHUMB_FLEET"} {
+	for _, name := range []string{"RHUMB_ADMIN", "RHUMB_TOKEN", "RHUMB_TOKEN_FILE", "RHUMB_CA_FILE", "RHUMB_OPERATOR", "RHUMB_FLEET", "RHUMB_HOME"} {
 		t.Setenv(name, "x")
 	}
 	if code, out, errs := rhumb(t, "check", "config", "../../deploy/director.yaml", "--skip-files"); code != exitOK || strings.Contains(out+errs, "RHUMB_") {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,10 +10,20 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(gossiptest.Patient{M: m}) }
+func TestMain(m *testing.M) {
+	state, err := os.MkdirTemp("", "rhumb-home") // tests must not use the developer's keys and context
+	if err := errors.Join(err, os.Setenv(home.Variable, state)); err != nil {
+		panic(err)
+	}
+	goleak.VerifyTestMain(gossiptest.Patient{M: m}, goleak.Cleanup(func(code int) {
+		_ = os.RemoveAll(state)
+		os.Exit(code)
+	}))
+}
 
 // rhumb runs a command line and returns its exit code and what it printed.
 func rhumb(t *testing.T, args ...string) (code int, stdout, stderr string) {

@@ -1,0 +1,96 @@
+package home
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/rhumb-lb/rhumb/regions/userfile"
+)
+
+const (
+	contextName = "context.json"
+	maxContext  = 1 << 20
+)
+
+// Context holds the defaults of the admin commands' flags. It names files, and holds no secret itself.
+type Context struct {
+	// Source is the command that wrote the context: serve, init or join.
+	Source string `json:"source"`
+	// Admin lists admin APIs of one fleet, as for --admin, in order of preference.
+	Admin     []string `json:"admin"`
+	TokenFile string   `json:"token_file,omitempty"`
+	CAFile    string   `json:"ca_file,omitempty"`
+	// Operator and Fleet are the values of --as and --fleet.
+	Operator string `json:"operator,omitempty"`
+	Fleet    string `json:"fleet,omitempty"`
+}
+
+// ContextFile returns the path of the stored context.
+func ContextFile() (string, error) {
+	dir, err := Dir()
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(dir, contextName), nil
+}
+
+// LoadContext returns the stored context, or the zero value if this user has none.
+func LoadContext() (Context, error) {
+	var c Context
+	file, err := ContextFile()
+	if err != nil {
+		return c, nil //nolint:nilerr // without a state directory there is no context
+	}
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+		return c, nil
+	}
+	text, err := userfile.Read(file, maxContext)
+	if err != nil {
+		return c, fmt.Errorf("read the stored context: %w", err)
+	}
+	if json.Unmarshal(text, &c) != nil || len(c.Admin) == 0 {
+		return Context{}, fmt.Errorf(`%s is not a context like {"admin": ["127.0.0.1:8088"]}; correct or delete it`, file)
+	}
+	return c, nil
+}
+
+// Save atomically replaces the stored context. It makes paths absolute, so that commands work in any directory.
+func (c Context) Save() error {
+	for _, path := range []*string{&c.TokenFile, &c.CAFile, &c.Operator, &c.Fleet} {
+		if *path == "" {
+			continue
+		}
+		absolute, err := filepath.Abs(*path)
+		if err != nil {
+			return fmt.Errorf("save the context: %w", err)
+		}
+		*path = absolute
+	}
+	text, _ := json.MarshalIndent(c, "", "  ") // strings always marshal
+	if err := replace(contextName, append(text, '\n')); err != nil {
+		return fmt.Errorf("save the context: %w", err)
+	}
+	return nil
+}
+
+// replace atomically writes a file in the state directory.
+func replace(name string, data []byte) error {
+	dir, err := Create()
+	if err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(dir, "."+name+"-*")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(f.Name()) }() // fails after a successful rename
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), filepath.Join(dir, name))
+}
