@@ -105,6 +105,6 @@ func (a *Agent) podChecked(pod regions.PodID, model regions.ModelName, checks ve
 		a.inventory.Refresh(pod)
 	}
 	if checks.Finding == verdict.Closing {
-		a.proxy.CloseIdle()
+		a.proxy.CloseIdleTo(a.inventory.Pod(pod))
 	}
 }

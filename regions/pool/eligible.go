@@ -18,3 +18,19 @@ func (p *Pool) Eligible(req regions.Request) []regions.PodID {
 	}
 	return pods
 }
+
+// HasOther reports whether [Pool.Eligible] would return any pod but the given one.
+func (p *Pool) HasOther(req regions.Request, than regions.PodID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[req.Model]
+	if m == nil {
+		return false
+	}
+	for s := range p.eachAllowedLocked(m, req.Pods) {
+		if s.pod.id != than && s.open() > 0 && s.fits(&req) {
+			return true
+		}
+	}
+	return false
+}

@@ -143,6 +143,8 @@ type Stall struct {
 	regions.Seat
 	// Others reports whether the model has a pod in rotation that is not stalled.
 	Others bool
+	// Silent is how long the pod has held requests without any output.
+	Silent time.Duration
 }
 
 // Stalls returns the stalled pods that hold requests, sorted by model and pod.
@@ -154,7 +156,7 @@ func (p *Pool) Stalls() []Stall {
 		for _, s := range m.backends {
 			if s.stall.stalled && s.inFlight > 0 {
 				others := slices.ContainsFunc(m.backends, func(o *backend) bool { return o.open() > 0 && !o.stall.stalled })
-				out = append(out, Stall{regions.Seat{Pod: s.pod.id, Model: m.name}, others})
+				out = append(out, Stall{regions.Seat{Pod: s.pod.id, Model: m.name}, others, s.stall.silent})
 			}
 		}
 	}

@@ -2,7 +2,7 @@ package proxy
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -21,14 +21,42 @@ func (a *attempt) podIsDead() bool {
 	if a.dest.Pod == nil {
 		return false
 	}
-	if !a.checked && !a.dest.Pod.Lost() {
-		ctx, cancel := context.WithTimeout(a.x.ctx, checkWait)
-		defer cancel()
-		a.x.proxy.opts.Check(ctx, a.dest.PodID())
+	if !a.checked {
+		a.x.check(a.dest.Pod)
 		a.checked = true
 	}
 	return a.dest.Pod.Lost()
 }
+
+// check waits for a health check of a lease's pod, unless the pod is known to be down.
+func (x *exchange) check(lease *pool.Lease) {
+	if !lease.Lost() {
+		ctx, cancel := context.WithTimeout(x.ctx, checkWait)
+		defer cancel()
+		x.proxy.opts.Check(ctx, lease.Pod().ID)
+	}
+}
+
+// lostSecondPod reports whether the attempt's pod died with the request, as did one that had responded with an error
+// before. Both count as lost, like pods that close the connection.
+func (a *attempt) lostSecondPod() bool {
+	first, started := a.x.suspect, !a.nothingWritten() && (!a.settled || a.x.end != regions.EndNotStarted)
+	if first == nil || first.Pod().ID == a.dest.PodID() || !started || !a.podIsDead() {
+		return false
+	}
+	a.x.check(first)
+	return first.Lost()
+}
+
+// explain returns the client's error for an attempt that is not retried. A dead pod has not rejected the request.
+func (a *attempt) explain(err error) error {
+	if errors.Is(err, errAborted) && a.podIsDead() {
+		return &lostError{a.dest, errPodDied}
+	}
+	return err
+}
+
+var errPodDied = errors.New("the pod died before any output")
 
 // retryIfDead decides about a request that got an error response and no other retry. If the pod is dead, the request
 // counts as lost with it. to is the next destination, if one has been claimed.
@@ -58,10 +86,10 @@ func (x *exchange) claimBeyondBudget(a *attempt) place.Place {
 	return to
 }
 
-// mayHaveKilledPod reports whether the request is huge, and its pod paused after receiving it. A pod is often
-// restarted for such a pause.
+// mayHaveKilledPod reports whether the request has lost two pods, or is huge and its pod paused after receiving it.
+// A pod is often restarted for such a pause.
 func (a *attempt) mayHaveKilledPod() bool {
-	return time.Duration(a.hold.Load()) == vigil.Forever && !a.answered.Load()
+	return time.Duration(a.hold.Load()) == vigil.Forever && !a.answered.Load() || a.lostSecondPod()
 }
 
 // holdCauses keeps the requests that may have caused a pod's pause from moving to another pod.
@@ -124,6 +152,6 @@ func (a *attempt) hasDestination(now time.Time, resumes, local bool) bool {
 	if resumes {
 		req.Same = a.dest.Fingerprint()
 	}
-	others := local && slices.ContainsFunc(x.proxy.opts.Pool.Eligible(req), func(id regions.PodID) bool { return id != a.dest.PodID() })
+	others := local && x.proxy.opts.Pool.HasOther(req, a.dest.PodID())
 	return !a.bound && x.proxy.places.CanMove(now, req, pool.Stall{Others: others}, resumes)
 }

@@ -47,6 +47,9 @@ type virtualRig struct {
 	t     *testing.T
 	pool  *pool.Pool
 	proxy *proxy.Proxy
+	pods  []regions.Pod
+	dials atomic.Int32
+	check func(regions.PodID) // stands for a round of health checks; may be nil
 }
 
 func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc) *virtualRig {
@@ -54,17 +57,22 @@ func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc) *virtualRig {
 	server := &http.Server{Handler: pod}
 	go func() { _ = server.Serve(l) }()
 	g := &virtualRig{t: t, pool: pool.New(pool.DefaultOptions())}
-	var set []regions.Pod
 	for i := range pods {
-		set = append(set, regions.Pod{
+		g.pods = append(g.pods, regions.Pod{
 			ID: regions.PodID(rune('a' + i)), OpenAI: netip.MustParseAddrPort(fmt.Sprint("192.0.2.1:", i+1)), Models: []regions.PodModel{{Name: llama, Slots: 8}},
 		})
 	}
-	g.pool.SetPods(time.Now(), set)
+	g.pool.SetPods(time.Now(), g.pods)
 	g.admit("a")
 	o := proxy.DefaultOptions("here", g.pool)
 	o.Engine = func(regions.PodID) string { return engine.VLLM }
+	o.Check = func(_ context.Context, pod regions.PodID) {
+		if g.check != nil {
+			g.check(pod)
+		}
+	}
 	o.Dial = func(context.Context, string, string) (net.Conn, error) {
+		g.dials.Add(1)
 		near, far := net.Pipe()
 		l.conns <- far
 		return near, nil

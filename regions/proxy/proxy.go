@@ -111,9 +111,18 @@ func (p *Proxy) SetRoutes(routes map[regions.ModelName]Route) { p.routes.Store(&
 // it at shutdown, before waiting for requests to finish.
 func (p *Proxy) Dismiss() { p.idleStreams.dismiss() }
 
-// CloseIdle closes idle upstream connections. Call it at shutdown and when a pod drains,
-// because a stopping pod waits for its idle connections.
+// CloseIdle closes idle upstream connections. Call it at shutdown.
 func (p *Proxy) CloseIdle() { p.links.CloseIdle() }
+
+// CloseIdleTo closes the idle connections to a pod that drains, because it waits for them before it stops.
+func (p *Proxy) CloseIdleTo(pod regions.Pod) {
+	p.links.Pods().CloseIdleTo(pod.HTTP.String())
+	p.links.Pods().CloseIdleTo(pod.OpenAI.String())
+	if pod.GRPC.IsValid() {
+		p.links.Calls().CloseIdleTo(pod.GRPC.String())
+		p.links.To(link.Target{GRPC: true, Whole: true}).CloseIdleConnections() // net/http cannot select a host
+	}
+}
 
 // Forward sends r to a pod that serves req.Model and streams the response to w. The method,
 // path and query are sent unchanged, so the caller must validate them, and must remove

@@ -47,7 +47,7 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 		a.settle(end)
 		if !x.shouldRetry(a, end, err) {
 			if next = x.failOver(a, end); next.None() {
-				return nil, err
+				return nil, a.explain(err)
 			}
 			continue
 		}
@@ -161,7 +161,7 @@ func (x *exchange) retryError(a *attempt) (to place.Place, asked bool) {
 		failure.How = budget.Failed
 	}
 	now, first := x.proxy.opts.Now(), !x.retriedError && x.suspect == nil
-	if first && !x.tries.Again(now, failure) {
+	if first && !x.tries.Again(now, failure) || a.lostSecondPod() {
 		return place.Place{}, false
 	}
 	if to, asked = x.search.AfterError(now, a.dest, first); !asked {
@@ -186,7 +186,7 @@ func (x *exchange) failOver(a *attempt, end regions.End) place.Place {
 	}
 	erred := end == regions.EndFailed && x.doubting && a.repeatable
 	dropped := a.aborted && a.whole && !a.repeatable && x.tries.Replayed()
-	if !erred && !dropped || dropped && (a.podIsDead() || a.podIsPaused()) {
+	if !erred && !dropped || erred && a.lostSecondPod() || dropped && (a.podIsDead() || a.podIsPaused()) {
 		return place.Place{}
 	}
 	to, asked := x.search.AfterError(x.proxy.opts.Now(), a.dest, false)

@@ -7,19 +7,32 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )
 
+// stallLimit is how long a stream that cannot move waits on a stalled pod, if a new request could be served
+// elsewhere. Such a pod passes its liveness probe, and keep-alives defeat the client's timeout, so nothing else would
+// end the wait before the token timeout.
+const stallLimit = 30 * time.Second
+
 // MoveStalled takes requests off the pods that the pool has found stalled, if they can be retried or resumed
-// and have somewhere else to go. The others keep waiting. Call it several times a second.
+// and have somewhere else to go. Other streams fail after 30 s if their clients could retry, and the rest keep
+// waiting. Call it several times a second.
 func (p *Proxy) MoveStalled() {
 	stalls, now := p.opts.Pool.Stalls(), p.opts.Now()
 	p.inFlight.mu.Lock()
 	defer p.inFlight.mu.Unlock()
 	for _, stall := range stalls {
 		for a := range p.inFlight.at[stall.Seat] {
-			if !a.stalled.Load() && a.watchdog.Waiting() && a.canLeave(now, stall) {
+			switch {
+			case a.stalled.Load() || !a.watchdog.Waiting():
+			case a.canLeave(now, stall):
 				// The stall is confirmed, so the retry is not charged to a budget.
 				a.paid.Store(true)
 				a.stalled.Store(true)
 				a.stop(vigil.ErrAbandoned)
+			case !a.waitsInVain(now, stall):
+			case a.x.outputSent(a):
+				a.stop(errStalled)
+			default:
+				a.stop(errFirstByteTimeout)
 			}
 		}
 	}
@@ -29,4 +42,9 @@ func (p *Proxy) MoveStalled() {
 func (a *attempt) canLeave(now time.Time, stall pool.Stall) bool {
 	resumes := a.resumes()
 	return (resumes || a.repeatable && !a.x.outputSent(a)) && a.hasDestination(now, resumes, stall.Others)
+}
+
+// waitsInVain reports whether the attempt is a stream that has reached stallLimit.
+func (a *attempt) waitsInVain(now time.Time, stall pool.Stall) bool {
+	return a.events.Load() && !a.x.duplex() && min(stall.Silent, now.Sub(a.begun)) >= stallLimit && a.hasDestination(now, false, stall.Others)
 }

@@ -104,6 +104,15 @@ func (t *Transport) CloseIdle() {
 	}
 }
 
+// CloseIdleTo closes the idle connections to one address.
+func (t *Transport) CloseIdleTo(addr string) {
+	t.mu.Lock()
+	idle := t.idle[addr]
+	delete(t.idle, addr)
+	t.mu.Unlock()
+	closeAll(idle)
+}
+
 func closeAll(conns []*clientConn) {
 	for _, c := range conns {
 		_ = c.conn.Close()

@@ -121,6 +121,12 @@ func (v *Inventory) Server(id regions.PodID) Server {
 	return s.server
 }
 
+// Pod returns a pod as it was discovered, or the zero Pod.
+func (v *Inventory) Pod(id regions.PodID) regions.Pod {
+	_, s := v.find(id)
+	return s.pod
+}
+
 // find returns a pod's entry, or nil, and a copy of its state.
 func (v *Inventory) find(id regions.PodID) (*entry, state) {
 	v.mu.RLock()

@@ -101,11 +101,22 @@ func (t *Transport) CloseIdle() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, conns := range t.conns {
-		for _, c := range conns {
-			c.mu.Lock()
-			c.retireLocked()
-			c.mu.Unlock()
-		}
+		retire(conns)
+	}
+}
+
+// CloseIdleTo is [Transport.CloseIdle] for one address.
+func (t *Transport) CloseIdleTo(addr string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	retire(t.conns[addr])
+}
+
+func retire(conns []*conn) {
+	for _, c := range conns {
+		c.mu.Lock()
+		c.retireLocked()
+		c.mu.Unlock()
 	}
 }
 

@@ -15,6 +15,9 @@ type RefusalError struct {
 
 // Error returns the reason and, if known, the parameter that caused it.
 func (e *RefusalError) Error() string {
+	if e.Detail == "" && e.Reason == ReasonOff {
+		return "not resumable: the engine is not known to continue this kind of request, or the model has no profile"
+	}
 	if e.Detail == "" {
 		return "not resumable: " + string(e.Reason)
 	}
