@@ -15,7 +15,8 @@ import (
 // Source reports the current set of a region's pods.
 type Source interface {
 	// Run emits the pod set at startup and on every change, from one goroutine.
-	// Each set passes [Validate], is owned by the receiver and replaces the
+	// Each set passes [Validate], unless two host names lead to one server, which
+	// [Union] counts once. The set is owned by the receiver and replaces the
 	// previous one. Run returns nil when ctx is canceled, or an error on
 	// permanent failure.
 	Run(ctx context.Context, emit func([]regions.Pod)) error

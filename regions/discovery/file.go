@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"slices"
 	"time"
@@ -29,7 +30,7 @@ const (
 type FileOptions struct {
 	Path string
 	// Decode parses the file, and should include line numbers in errors. It may
-	// be given a partly written file.
+	// be given a partly written file. Pods may have host names, as for [NewStatic].
 	Decode func(path string, text []byte) ([]regions.Pod, error)
 }
 
@@ -54,6 +55,7 @@ type fileState struct {
 	decoded bool
 	next    []regions.Pod // decoded pods, if err is nil
 	err     error
+	problem error // err, or why the last read failed
 
 	emitted []regions.Pod
 	begun   bool
@@ -65,13 +67,16 @@ type fileState struct {
 // any pod.
 func (f *File) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	defer f.End()
+	r := &hostResolver{journal: f.Journal, lookup: net.DefaultResolver.LookupNetIP, emit: emit}
+	defer r.workers.Wait()
 	var w fileState
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		if pods, ok := f.poll(&w); ok {
-			f.Found(len(pods))
-			emit(clone(pods))
+		pods, ok := f.poll(&w)
+		r.setListError(w.problem)
+		if ok {
+			r.set(ctx, pods)
 		}
 		select {
 		case <-ctx.Done():
@@ -86,7 +91,7 @@ func (f *File) Run(ctx context.Context, emit func([]regions.Pod)) error {
 func (f *File) poll(w *fileState) (pods []regions.Pod, ok bool) {
 	text, err := read(f.opts.Path)
 	if err != nil {
-		f.Wrong(err)
+		w.problem = err
 		return nil, false
 	}
 	before, had := w.next, w.decoded && w.err == nil
@@ -94,7 +99,7 @@ func (f *File) poll(w *fileState) (pods []regions.Pod, ok bool) {
 		w.sum, w.decoded = sum, true
 		w.next, w.err = f.decode(text)
 	}
-	f.Wrong(w.err)
+	w.problem = w.err
 	if w.err != nil || w.begun && equalPods(w.next, w.emitted) {
 		return nil, false
 	}
@@ -116,7 +121,7 @@ func (f *File) decode(text []byte) ([]regions.Pod, error) {
 	if len(pods) > MaxPods {
 		return nil, fmt.Errorf("%s has %d pods; the limit per source is %d", f.opts.Path, len(pods), MaxPods)
 	}
-	if err := Validate(pods); err != nil {
+	if err := validateNamed(pods); err != nil {
 		return nil, fmt.Errorf("%s: %w", f.opts.Path, err)
 	}
 	return pods, nil
@@ -147,6 +152,6 @@ func read(path string) ([]byte, error) {
 func equalPods(a, b []regions.Pod) bool {
 	return slices.EqualFunc(a, b, func(x, y regions.Pod) bool {
 		return slices.Equal(x.Models, y.Models) && x.ID == y.ID && x.HTTP == y.HTTP && x.GRPC == y.GRPC &&
-			x.OpenAI == y.OpenAI && x.Metrics == y.Metrics && x.Terminating == y.Terminating
+			x.OpenAI == y.OpenAI && x.Metrics == y.Metrics && x.Terminating == y.Terminating && x.Host == y.Host && x.TLS == y.TLS
 	})
 }

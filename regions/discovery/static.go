@@ -1,8 +1,11 @@
 package discovery
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
+	"net"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -10,21 +13,41 @@ import (
 
 // Static is a [Source] with a fixed list of pods.
 type Static struct {
-	pods []regions.Pod
+	pods    []regions.Pod
+	journal *Journal
 }
 
-// NewStatic returns a source for a copy of pods, which must pass [Validate].
+// NewStatic returns a source for a copy of pods, which must pass [Validate]. A pod with a Host may have only a port in
+// its addresses. The source then resolves the name, and follows it as it changes.
 func NewStatic(pods []regions.Pod) (*Static, error) {
-	if err := Validate(pods); err != nil {
+	if err := validateNamed(pods); err != nil {
 		return nil, fmt.Errorf("validate static pods: %w", err)
 	}
-	return &Static{pods: clone(pods)}, nil
+	name := "static"
+	if len(pods) > 0 {
+		name += " " + string(pods[0].ID) // an agent may have several lists
+	}
+	return &Static{pods: clone(pods), journal: NewJournal(name)}, nil
 }
 
-// Run emits the pods once and blocks until ctx is done. It returns nil.
+// Report gives the source a logger and metrics, which it uses if it has names to resolve. Call it before Run.
+func (s *Static) Report(log *slog.Logger, m *Metrics) {
+	if slices.ContainsFunc(s.pods, func(p regions.Pod) bool { return p.Host != "" }) {
+		s.journal.Report(log, m)
+	}
+}
+
+// Run emits the pods, and again whenever a host name moves, until ctx is done. It returns nil.
 func (s *Static) Run(ctx context.Context, emit func([]regions.Pod)) error {
-	emit(clone(s.pods))
+	return s.run(ctx, net.DefaultResolver.LookupNetIP, emit)
+}
+
+func (s *Static) run(ctx context.Context, lookup lookupFunc, emit func([]regions.Pod)) error {
+	r := &hostResolver{journal: cmp.Or(s.journal, NewJournal("static")), lookup: lookup, emit: emit}
+	defer r.journal.End()
+	r.set(ctx, s.pods)
 	<-ctx.Done()
+	r.workers.Wait()
 	return nil
 }
 

@@ -34,11 +34,19 @@ func ParseFloat(text string) (value float64, ok bool) {
 // threeDecimals matches numbers such as "1.000", which is a thousand in much of Europe.
 var threeDecimals = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}\.\d{3}$`)
 
-// ParseInt parses a whole number in any form that [ParseFloat] accepts, such as "8.0" or "1e3". It
-// rejects the ambiguous form "1.000".
+// exponents maps the suffixes of large numbers to their exponents.
+var exponents = map[string]string{"k": "e3", "K": "e3", "M": "e6", "B": "e9", "G": "e9"}
+
+// ParseInt parses a whole number in any form that [ParseFloat] accepts, such as "8.0" or "1e3", or
+// with one of the suffixes k, M, and B or G, such as "2.5M". It rejects the ambiguous forms "1.000" and "5m".
 func ParseInt(text string) (value int64, ok bool) {
 	const maxExact = 1 << 53 // above this, a float64 skips whole numbers
 	text = strings.TrimSpace(text)
+	if number := strings.TrimRight(text, "kKMBG"); !threeDecimals.MatchString(number) {
+		if exponent, found := exponents[text[len(number):]]; found {
+			text = number + exponent
+		}
+	}
 	f, ok := ParseFloat(text)
 	if !ok {
 		return 0, false

@@ -31,6 +31,7 @@ func TestParseFloat(t *testing.T) {
 func TestParseInt(t *testing.T) {
 	checkParser(t, ParseInt, map[string]int64{"8": 8, "+8": 8, "8.0": 8, "010": 10, "1e3": 1000, "1_000": 1000, "9007199254740993": 1<<53 + 1},
 		"", "1.5", "1.000", "1,000", "0x10", "1e30", "9223372036854775808")
+	checkParser(t, ParseInt, map[string]int64{"5M": 5e6, "2.5k": 2500, "1.1M": 1_100_000, "1B": 1e9}, "M", "5m", "5MB", "1.000k", "0.0001k", "1e3k")
 }
 
 func TestParseDuration(t *testing.T) {

@@ -42,6 +42,7 @@ func (c *checker) all() {
 	if c.cfg.Agent == nil && c.cfg.Director == nil {
 		c.fail("", "neither an agent nor a director section", "add the section for the daemon to run")
 	}
+	c.detectStandalone()
 	c.common()
 	c.zone(&c.cfg.Zone)
 	if c.cfg.Director != nil {
@@ -116,11 +117,9 @@ func (c *checker) common() {
 	c.oneOf("log.level", c.cfg.Log.Level, "debug", "info", "warn", "error")
 	c.oneOf("log.format", c.cfg.Log.Format, "text", "json")
 	c.admin(&c.cfg.Admin)
-	c.gossip(&c.cfg.Gossip)
-	c.file("fleet.ca_file", &c.cfg.Fleet.CAFile, "rhumb keygen fleet")
-	c.file("fleet.cert_file", &c.cfg.Fleet.CertFile, c.keygen())
-	c.file("fleet.key_file", &c.cfg.Fleet.KeyFile, c.keygen())
-	c.file("fleet.revoked_file", &c.cfg.Fleet.RevokedFile, optional)
+	if !c.cfg.loaded.standalone {
+		c.membership()
+	}
 	c.corsOrigins(c.cfg.CORSOrigins)
 	for i, p := range c.cfg.TrustedProxies {
 		c.network(index("trusted_proxies", i), p)
@@ -130,11 +129,23 @@ func (c *checker) common() {
 	}
 }
 
+// membership checks the sections that a member of a fleet needs.
+func (c *checker) membership() {
+	c.gossip(&c.cfg.Gossip)
+	c.file("fleet.ca_file", &c.cfg.Fleet.CAFile, "rhumb keygen fleet")
+	c.file("fleet.cert_file", &c.cfg.Fleet.CertFile, c.keygen())
+	c.file("fleet.key_file", &c.cfg.Fleet.KeyFile, c.keygen())
+	c.file("fleet.revoked_file", &c.cfg.Fleet.RevokedFile, optional)
+}
+
 func (c *checker) gossip(g *Gossip) {
 	c.listener("gossip.bind", g.Bind)
 	bound, bindErr := bindAddress(g.Bind)
 	advertised, err := netip.ParseAddrPort(g.Advertise)
+	host, port, _ := net.SplitHostPort(g.Advertise)
+	isNamed := err != nil && isName(strings.ToLower(host)) && strings.Trim(host, "0123456789.") != "" && isPort(port)
 	switch {
+	case isNamed: // resolved when the daemon starts
 	case g.Advertise != "" && (err != nil || advertised.Addr().IsUnspecified() || advertised.Addr().IsMulticast() || advertised.Port() == 0):
 		c.fail("gossip.advertise", fmt.Sprintf("%q is not an address that other members can connect to", g.Advertise), "write this machine's IP address and the port, like 192.0.2.1:7946")
 	case g.Advertise == "" && bindErr == nil && bound.Addr().IsUnspecified():
@@ -162,7 +173,7 @@ func (c *checker) gossip(g *Gossip) {
 	for i, p := range g.Allow {
 		c.network(index("gossip.allow", i), p)
 	}
-	if !advertised.IsValid() {
+	if !advertised.IsValid() && !isNamed {
 		advertised = bound
 	}
 	own := advertised.Addr().Unmap()

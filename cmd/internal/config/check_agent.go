@@ -20,12 +20,9 @@ func (c *checker) agent(a *Agent) {
 	if err := regions.ID(a.Region).Validate(); err != nil {
 		c.fail("agent.region", fmt.Sprintf("%q is not a valid region name", a.Region), "write a lower-case DNS label, like eu-west")
 	}
-	if !c.doc.Has("agent.location") {
-		c.fail("agent.location", "is missing", "set the region's location, like aws/us-east-1 or {lat: 50.11, lon: 8.68}")
-	} else {
-		c.location("agent.location", a.Location.Lat, a.Location.Lon)
+	if !c.cfg.loaded.standalone {
+		c.placement(a)
 	}
-	c.endpoints(a.Endpoints)
 	c.models(a)
 	c.routes(a)
 	c.discovery(a)
@@ -50,6 +47,16 @@ func (c *checker) agent(a *Agent) {
 		}
 	}
 	c.distinct("agent.extra_paths", a.ExtraPaths)
+}
+
+// placement checks the settings by which directors send clients to the agent.
+func (c *checker) placement(a *Agent) {
+	if !c.doc.Has("agent.location") {
+		c.fail("agent.location", "is missing", "set the region's location, like aws/us-east-1 or {lat: 50.11, lon: 8.68}")
+	} else {
+		c.location("agent.location", a.Location.Lat, a.Location.Lon)
+	}
+	c.endpoints(a.Endpoints)
 }
 
 func notInName(r rune) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/podsfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -80,51 +81,33 @@ func (c *checker) staticSource(at string, d *Discovery, known map[string]bool, n
 	c.nonEmpty(at+".pods", len(d.Pods), "list the pods: - {name: pod-1, http: 10.0.0.1:8000}")
 	for j, p := range d.Pods {
 		path := index(at+".pods", j)
-		c.pod(path, p, known)
+		key, address := c.pod(path, p, known)
 		if first, duplicate := names[p.Name]; duplicate {
 			c.fail(path+".name", fmt.Sprintf("%q is already the name of %s", p.Name, first), "name each pod differently")
 			continue
 		}
 		names[p.Name] = path
-		key, address := ".http", p.HTTP
-		if address == "" {
-			key, address = ".openai", p.OpenAI
-		}
 		if first, duplicate := names["at "+address]; duplicate && address != "" {
-			c.fail(path+key, fmt.Sprintf("%s is already the address of %s", address, first), "list each server once, with all of its models")
+			c.fail(strict.Join(path, key), fmt.Sprintf("%s is already the address of %s", address, first), "list each server once, with all of its models")
 		}
 		names["at "+address] = path
 	}
 }
 
-func (c *checker) pod(at string, p Pod, known map[string]bool) {
+// pod checks a static pod, and returns the key and the address that identify its server.
+func (c *checker) pod(at string, p Pod, known map[string]bool) (key, server string) {
 	if p.Name == "" || len(p.Name) > 253 || strings.ContainsFunc(p.Name, notInName) {
 		c.fail(at+".name", fmt.Sprintf("%q is not a valid pod name", p.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_' and '-'")
 	}
-	by := map[string]string{}
-	for _, x := range [...]struct{ key, address string }{{"http", p.HTTP}, {"grpc", p.GRPC}, {"openai", p.OpenAI}, {"metrics", p.Metrics}} {
-		if x.address == "" && (x.key != "http" || p.OpenAI != "") {
-			continue
-		}
-		c.podAddress(strict.Join(at, x.key), x.address)
-		if other, duplicate := by[x.address]; duplicate && (x.address != p.OpenAI || x.address == p.GRPC) {
-			c.fail(strict.Join(at, x.key), fmt.Sprintf("%s is also the %s address", x.address, other), "use a separate address for each protocol; "+tritonPorts)
-		}
-		by[x.address] = x.key
-	}
+	key, server = p.addresses().Parse(new(regions.Pod), func(key, what, remedy string) { c.fail(strict.Join(at, key), what, remedy) })
 	c.podModels(at, p.Models, known)
 	between(c, at+".slots", p.Slots, 0, maxSlots)
+	return key, server
 }
 
-// podAddress checks that addr is IP:port.
-func (c *checker) podAddress(path, addr string) {
-	if at, err := netip.ParseAddrPort(addr); err != nil || at.Port() == 0 {
-		c.fail(path, fmt.Sprintf("%q is not IP:port", addr), "write it like 192.0.2.1:8000 or [2001:db8::1]:8000; for host names, use type: dns")
-	}
+func (p Pod) addresses() podsfile.Addresses {
+	return podsfile.Addresses{HTTP: p.HTTP, GRPC: p.GRPC, OpenAI: p.OpenAI, Metrics: p.Metrics}
 }
-
-// tritonPorts is a hint for errors about mixed-up ports.
-const tritonPorts = "Triton's ports are 8000, 8001 for gRPC, 8002 for metrics and 9000 for OpenAI"
 
 // dnsName checks the name of a DNS source. It does no lookup, since the name may not resolve on the
 // machine that checks the file.
@@ -202,7 +185,7 @@ func (c *checker) podTemplate(at string, d *Discovery, known map[string]bool) {
 	}{{"http_port", d.HTTPPort, d.httpPort()}, {"grpc_port", d.GRPCPort, d.GRPCPort}, {"openai_port", d.OpenAIPort, d.OpenAIPort}, {"metrics_port", d.MetricsPort, d.MetricsPort}} {
 		between(c, strict.Join(at, p.key), p.port, 0, maxPort)
 		if other, duplicate := ports[p.is]; duplicate && (p.is != d.OpenAIPort || p.is == d.GRPCPort) {
-			c.fail(strict.Join(at, p.key), fmt.Sprintf("%d is also the %s", p.is, other), "use a separate port for each protocol; "+tritonPorts)
+			c.fail(strict.Join(at, p.key), fmt.Sprintf("%d is also the %s", p.is, other), "use a separate port for each protocol; "+podsfile.TritonPorts)
 		}
 		if p.is != 0 {
 			ports[p.is] = p.key

@@ -6,7 +6,7 @@ import "time"
 // starts. The other checks exist to give a line and a remedy; this one catches whatever they miss.
 func (c *checker) startup() {
 	for _, role := range c.cfg.Roles() {
-		if role != c.certified {
+		if role != c.certified && !c.cfg.loaded.standalone {
 			// Only a file with both sections gets here: its certificate can have just one role.
 			c.warn(role, "cannot start with the certificate in fleet.cert_file, which is for the other daemon",
 				"start it with --set fleet.cert_file=FILE --set fleet.key_file=FILE, or give it a file of its own")

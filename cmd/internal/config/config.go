@@ -24,7 +24,7 @@ type Config struct {
 	Log Log `mapstructure:"log"`
 	// The admin API, `/metrics`, `/healthz` and `/readyz`.
 	Admin Admin `mapstructure:"admin"`
-	// Fleet membership, by SWIM gossip.
+	// Fleet membership, by SWIM gossip. An agent without this section, `fleet`, `agent.location` and `agent.endpoints` runs alone.
 	Gossip Gossip `mapstructure:"gossip"`
 	// This member's identity. Create the files with `rhumb keygen`.
 	Fleet Fleet `mapstructure:"fleet"`
@@ -52,6 +52,9 @@ type loadedFiles struct {
 	records  []string // the records of zone.file that are served
 	geo      *geo.Map // nil if no GeoIP database was read
 	geoCache *geoCache
+
+	standalone bool        // the file describes an agent outside any fleet
+	advertised *netip.Addr // the address of a name in gossip.advertise, once resolved; shared with reloads
 }
 
 // Log configures logging, which always goes to standard error.
@@ -86,14 +89,14 @@ type Admin struct {
 type Gossip struct {
 	// Listen address for UDP and TCP.
 	Bind string `mapstructure:"bind" default:"0.0.0.0:7946"`
-	// IP:port that other members connect to. Required if `bind` is a wildcard.
+	// Host and port that other members connect to. A name is resolved at startup. Required if `bind` is a wildcard.
 	Advertise string `mapstructure:"advertise"`
 	// Members to join, as host:port.
 	Seeds []string `mapstructure:"seeds"`
 	// Gossip addresses of directors that cannot connect to this agent. The agent opens a TLS stream to each
 	// of them instead.
 	Links []string `mapstructure:"links"`
-	// File of gossip keys, one per line. The first key encrypts. The daemon rewrites the file when keys are
+	// Required in a fleet. File of gossip keys, one per line. The first key encrypts. The daemon rewrites the file when keys are
 	// rotated.
 	KeyFile string `mapstructure:"key_file" reload:"live"`
 	// Label on gossip packets, which keeps fleets that share a network apart.
@@ -104,11 +107,11 @@ type Gossip struct {
 
 // Fleet configures the daemon's identity.
 type Fleet struct {
-	// The fleet's CA certificate.
+	// Required in a fleet. The fleet's CA certificate.
 	CAFile string `mapstructure:"ca_file"`
-	// This member's certificate.
+	// Required in a fleet. This member's certificate.
 	CertFile string `mapstructure:"cert_file" reload:"live"`
-	// This member's private key.
+	// Required in a fleet. This member's private key.
 	KeyFile string `mapstructure:"key_file" reload:"live"`
 	// List of revoked certificates. Setting it on one member is enough, because that member distributes the
 	// list.

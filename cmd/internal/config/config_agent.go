@@ -7,21 +7,21 @@ import (
 
 // Agent holds the settings specific to agents.
 type Agent struct {
-	// The agent's name, unique within the region.
+	// Required in a fleet. The agent's name, unique within the region.
 	Name string `mapstructure:"name"`
-	// Region name, a DNS label.
+	// Required in a fleet. Region name, a DNS label.
 	Region string `mapstructure:"region"`
-	// Coordinates, or a cloud region such as aws/us-east-1.
+	// Required in a fleet. Coordinates, or a cloud region such as aws/us-east-1.
 	Location Location `mapstructure:"location"`
-	// Where clients reach the region.
+	// Required in a fleet. Where clients reach the region.
 	Endpoints []Endpoint `mapstructure:"endpoints" reload:"live"`
 	// Models to serve. Empty serves those that the pods list.
 	Models []Model `mapstructure:"models" reload:"live"`
 	// Aliases, weighted splits and fallbacks for model names; see docs/access.md.
 	Routes []Route `mapstructure:"routes" reload:"live"`
-	// Sources of pods.
+	// Required. Sources of pods.
 	Discovery []Discovery `mapstructure:"discovery" reload:"live"`
-	// The gateway's listen addresses.
+	// Required. The gateway's listen addresses.
 	Listen []string `mapstructure:"listen"`
 	// Enables HTTPS at the gateway.
 	TLS TLS `mapstructure:"tls" reload:"live"`
@@ -33,7 +33,7 @@ type Agent struct {
 	LearnSlots bool `mapstructure:"learn_slots" default:"true"`
 	// Health checks of pods.
 	Probe Probe `mapstructure:"probe"`
-	// How long a stopping agent keeps accepting requests while clients are rerouted.
+	// How long a stopping agent keeps accepting requests while clients are rerouted. Outside a fleet, the default is 0s.
 	Linger time.Duration `mapstructure:"linger" default:"25s" reload:"live"`
 	// Request and connection limits.
 	Limits Limits `mapstructure:"limits"`
@@ -75,7 +75,7 @@ type Location struct {
 
 // Endpoint is a public address of the region.
 type Endpoint struct {
-	// Scheme, host and optional port.
+	// Required. Scheme, host and optional port.
 	URL string `mapstructure:"url"`
 	// Addresses served in DNS. If omitted, directors serve the host's own addresses and follow its DNS records.
 	Addresses []netip.Addr `mapstructure:"addresses"`
@@ -83,7 +83,7 @@ type Endpoint struct {
 
 // Model is a model that the region serves.
 type Model struct {
-	// The engine's name for the model.
+	// Required. The engine's name for the model.
 	Name string `mapstructure:"name"`
 	// Base model of a LoRA adapter, if the engine does not report it.
 	Base string `mapstructure:"base"`
@@ -109,11 +109,11 @@ type Model struct {
 // Discovery is a source of pods. Types static and file list each pod; dns and kubernetes discover
 // addresses and apply the same ports and models to each.
 type Discovery struct {
-	// One of static, file, dns or kubernetes.
+	// Required. One of static, file, dns or kubernetes.
 	Type string `mapstructure:"type" case:"lower"`
 	// For static: the pods. Each needs `http`, `openai` or both.
 	Pods []Pod `mapstructure:"pods"`
-	// For file: a list of pods, reread every second.
+	// For file: a list of pods. A change applies within 2 s.
 	File string `mapstructure:"file"`
 	// The Kubernetes Service, or the DNS name (a trailing dot skips search domains).
 	Name string `mapstructure:"name"`
@@ -154,15 +154,16 @@ type PortNames struct {
 
 // Pod is a statically configured inference server.
 type Pod struct {
-	// Unique name.
+	// Required. Unique name.
 	Name string `mapstructure:"name"`
-	// IP:port of the KServe HTTP API.
+	// The KServe HTTP API, as HOST:PORT or a URL. A name is one pod, and is resolved again as it changes. An https URL
+	// encrypts all of the pod's ports.
 	HTTP string `mapstructure:"http"`
-	// IP:port of the gRPC API.
+	// The gRPC API, in the same form.
 	GRPC string `mapstructure:"grpc"`
-	// IP:port of the OpenAI API.
+	// The OpenAI API, in the same form.
 	OpenAI string `mapstructure:"openai"`
-	// IP:port of the Prometheus endpoint.
+	// The Prometheus endpoint, in the same form.
 	Metrics string `mapstructure:"metrics"`
 	// Models that the pod serves. Defaults to all.
 	Models []string `mapstructure:"models"`
@@ -251,7 +252,7 @@ type UpstreamTLS struct {
 	Enabled bool `mapstructure:"enabled" default:"false"`
 	// CA certificate. Defaults to the system roots.
 	CAFile string `mapstructure:"ca_file" reload:"live"`
-	// Name to verify. Defaults to the pod's IP address.
+	// Name to verify. Defaults to the pod's host name or IP address.
 	ServerName string `mapstructure:"server_name" reload:"live"`
 	// Optional client certificate.
 	CertFile string `mapstructure:"cert_file" reload:"live"`

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -89,9 +90,10 @@ func Parse(name string, data []byte, src Source) (*Config, error) {
 		return nil, doc.Err()
 	}
 	foldCase(reflect.ValueOf(cfg), "")
-	cfg.loaded.geoCache = new(geoCache)
+	cfg.loaded.geoCache, cfg.loaded.advertised = new(geoCache), new(netip.Addr)
 	if src.Previous != nil {
 		cfg.loaded.geoCache = cmp.Or(src.Previous.loaded.geoCache, cfg.loaded.geoCache)
+		cfg.loaded.advertised = cmp.Or(src.Previous.loaded.advertised, cfg.loaded.advertised)
 	}
 	c := &checker{
 		name: name, cfg: cfg, doc: doc, origins: origins, dir: filepath.Dir(name), skip: src.SkipFiles, knownModels: src.Models,

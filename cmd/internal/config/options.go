@@ -57,7 +57,7 @@ func (c *Config) gossipOptions(id *fleet.Identity, roots *fleet.Roots) (gossip.O
 		return o, fmt.Errorf("gossip.bind: %w", err)
 	}
 	if c.Gossip.Advertise != "" {
-		if o.Advertise, err = netip.ParseAddrPort(c.Gossip.Advertise); err != nil {
+		if o.Advertise, err = c.advertisedAddress(o.Bind.Addr()); err != nil {
 			return o, fmt.Errorf("gossip.advertise: %w", err)
 		}
 	}
@@ -89,15 +89,23 @@ func (c *Config) adminOptions() (admin.Options, error) {
 	return o, err
 }
 
-// serverTLS loads a server certificate, or returns nil if none is set. It requires TLS 1.2, since
-// RFC 8996 deprecates earlier versions.
+// serverTLS loads a server certificate, or returns nil if none is set.
 func serverTLS(path string, t TLS) (*tls.Config, error) {
 	if t.CertFile == "" {
 		return nil, nil //nolint:nilnil // nil means that TLS is off
 	}
-	pair, err := readKeyPair(t.CertFile, t.KeyFile)
+	c, err := t.Load()
 	if err != nil {
 		return nil, fmt.Errorf("%s.cert_file: %w", path, err)
+	}
+	return c, nil
+}
+
+// Load reads the certificate and key for a server. It requires TLS 1.2, since RFC 8996 deprecates earlier versions.
+func (t TLS) Load() (*tls.Config, error) {
+	pair, err := readKeyPair(t.CertFile, t.KeyFile)
+	if err != nil {
+		return nil, err
 	}
 	return &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}, nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"net/netip"
 	"strconv"
 	"strings"
 	"time"
@@ -30,22 +29,12 @@ import (
 // logger, registry and version. c.Agent must not be nil.
 func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	a, o := c.Agent, agent.DefaultOptions()
-	id, roots, err := c.identity(now)
+	o.Region, o.Standalone = regions.ID(a.Region), c.loaded.standalone
+	err := c.applyMembership(&o, now)
 	if err != nil {
 		return o, err
 	}
-	if id.Cert.Role != fleet.RoleRegion || id.Cert.Name != a.Region {
-		return o, fmt.Errorf("fleet.cert_file: the certificate belongs to the %s %q, not region %q; issue one with rhumb keygen region %s",
-			id.Cert.Role, id.Cert.Name, a.Region, a.Region)
-	}
-	if o.Gossip, err = c.gossipOptions(id, roots); err != nil {
-		return o, err
-	}
 	o.Gossip.Name = a.Region + "/" + a.Name
-	o.Region, o.Location = regions.ID(a.Region), microdegrees(a.Location.Lat, a.Location.Lon)
-	if o.Endpoints, err = a.endpoints(id.Cert); err != nil {
-		return o, err
-	}
 	waits := map[regions.ModelName]time.Duration{}
 	for i, m := range a.Models {
 		affinity, err := regions.ParseAffinity(m.Affinity)
@@ -97,6 +86,28 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	o.Admit.Waits = waits
 	o.Linger, o.Countries = a.Linger, geo.CountryOf
 	return o, nil
+}
+
+// applyMembership puts the agent's identity, gossip settings, location and endpoints into o, unless it is standalone.
+func (c *Config) applyMembership(o *agent.Options, now time.Time) error {
+	if o.Standalone {
+		return nil
+	}
+	a := c.Agent
+	id, roots, err := c.identity(now)
+	if err != nil {
+		return err
+	}
+	if id.Cert.Role != fleet.RoleRegion || id.Cert.Name != a.Region {
+		return fmt.Errorf("fleet.cert_file: the certificate belongs to the %s %q, not region %q; issue one with rhumb keygen region %s",
+			id.Cert.Role, id.Cert.Name, a.Region, a.Region)
+	}
+	if o.Gossip, err = c.gossipOptions(id, roots); err != nil {
+		return err
+	}
+	o.Location = microdegrees(a.Location.Lat, a.Location.Lon)
+	o.Endpoints, err = a.endpoints(id.Cert)
+	return err
 }
 
 // canaryInterval returns the time between canaries (synthetic inference probes), or 0 if they are off.
@@ -230,18 +241,10 @@ func (d Discovery) source(a *Agent) (discovery.Source, error) {
 	var pods []regions.Pod
 	for i, p := range d.Pods {
 		pod := regions.Pod{ID: regions.PodID(p.Name), Models: models(p.Models, p.Slots)}
-		for _, x := range []struct {
-			key, text string
-			into      *netip.AddrPort
-		}{{"http", p.HTTP, &pod.HTTP}, {"grpc", p.GRPC, &pod.GRPC}, {"openai", p.OpenAI, &pod.OpenAI}, {"metrics", p.Metrics, &pod.Metrics}} {
-			if x.text == "" {
-				continue
-			}
-			at, err := netip.ParseAddrPort(x.text)
-			if err != nil {
-				return nil, fmt.Errorf("%s.%s: %q is not IP:port; for host names, use type: dns", index("pods", i), x.key, x.text)
-			}
-			*x.into = at
+		var err error
+		p.addresses().Parse(&pod, func(key, what, remedy string) { err = fmt.Errorf("%s.%s: %s; %s", index("pods", i), key, what, remedy) })
+		if err != nil {
+			return nil, err
 		}
 		pods = append(pods, pod)
 	}
@@ -291,6 +294,11 @@ func (a Auth) keys() (*keyring.Ring, error) {
 	if a.Mode != "keys" {
 		return nil, nil //nolint:nilnil // nil means that authentication is off
 	}
+	return a.LoadKeys()
+}
+
+// LoadKeys reads the pepper and the API keys.
+func (a Auth) LoadKeys() (*keyring.Ring, error) {
 	pepper, err := ReadPepper(a.PepperFile)
 	if err != nil {
 		return nil, fmt.Errorf("agent.auth.pepper_file: %w", err)

@@ -4,7 +4,6 @@ package podsfile
 
 import (
 	"fmt"
-	"net/netip"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
@@ -16,7 +15,7 @@ type file struct {
 	Pods []entry `mapstructure:"pods"`
 }
 
-// entry is one pod. Addresses are IP:port, or empty for an unsupported protocol.
+// entry is one pod. See [Addresses] for the form of its addresses.
 type entry struct {
 	Name    string `mapstructure:"name"`
 	HTTP    string `mapstructure:"http"`
@@ -49,21 +48,17 @@ func (r Rules) Decode(path string, text []byte) ([]regions.Pod, error) {
 		doc.Fail(1, "pods", "is missing", `list the pods: - {name: pod-1, http: 10.0.0.1:8000}, or write "pods: []" if there are none`)
 	}
 	out := make([]regions.Pod, 0, len(f.Pods))
-	names, addresses := map[string]int{}, map[netip.AddrPort]int{}
+	names, addresses := map[string]int{}, map[string]int{}
 	for i, e := range f.Pods {
 		c := &entryChecker{doc: doc, at: fmt.Sprintf("pods[%d]", i)}
 		p := c.pod(e, r)
 		if first, duplicate := names[e.Name]; duplicate {
 			c.fail("name", fmt.Sprintf("%q is already the name of pods[%d]", e.Name, first), "name each pod differently")
 		}
-		if first, duplicate := addresses[p.Addr()]; duplicate && p.Addr().IsValid() {
-			key := "http"
-			if e.HTTP == "" {
-				key = "openai"
-			}
-			c.fail(key, fmt.Sprintf("%s is already the address of pods[%d]", p.Addr(), first), "list each server once, with all of its models")
+		if first, duplicate := addresses[c.server]; duplicate && c.server != "" {
+			c.fail(c.serverKey, fmt.Sprintf("%s is already the address of pods[%d]", c.server, first), "list each server once, with all of its models")
 		}
-		names[e.Name], addresses[p.Addr()] = i, i
+		names[e.Name], addresses[c.server] = i, i
 		out = append(out, p)
 	}
 	if err := doc.Err(); err != nil {
@@ -76,6 +71,8 @@ func (r Rules) Decode(path string, text []byte) ([]regions.Pod, error) {
 type entryChecker struct {
 	doc *strict.Document
 	at  string
+
+	serverKey, server string // see Addresses.Parse
 }
 
 func (c *entryChecker) fail(key, what, remedy string) {
@@ -89,24 +86,7 @@ func (c *entryChecker) pod(e entry, r Rules) regions.Pod {
 		c.fail("name", fmt.Sprintf("%q is not a valid pod name", e.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_', '/' and '-'")
 	}
 	p := regions.Pod{ID: regions.PodID(e.Name), Terminating: e.Terminating}
-	by := map[netip.AddrPort]string{}
-	for _, x := range [...]struct {
-		key, text string
-		into      *netip.AddrPort
-	}{{"http", e.HTTP, &p.HTTP}, {"grpc", e.GRPC, &p.GRPC}, {"openai", e.OpenAI, &p.OpenAI}, {"metrics", e.Metrics, &p.Metrics}} {
-		if x.text == "" && (x.key != "http" || e.OpenAI != "") {
-			continue
-		}
-		at, err := netip.ParseAddrPort(x.text)
-		switch other, duplicate := by[at]; {
-		case err != nil || at.Port() == 0 || at.Addr().IsUnspecified():
-			c.fail(x.key, fmt.Sprintf("%q is not the IP and port of a pod", x.text), "write it like 10.0.0.1:8000 or [fd00::1]:8000; for host names, use discovery type dns")
-		case duplicate && (x.text != e.OpenAI || x.text == e.GRPC):
-			c.fail(x.key, fmt.Sprintf("%s is also the %s address", at, other), "use a separate address for each protocol; Triton's ports are 8000, 8001 for gRPC, 8002 for metrics and 9000 for OpenAI")
-		default:
-			*x.into, by[at] = at, x.key
-		}
-	}
+	c.serverKey, c.server = Addresses{e.HTTP, e.GRPC, e.OpenAI, e.Metrics}.Parse(&p, c.fail)
 	known, seen := map[string]bool{}, map[string]bool{}
 	for _, m := range r.Models {
 		known[m] = true

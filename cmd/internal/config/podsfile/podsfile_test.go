@@ -55,8 +55,8 @@ func TestDecodeBroken(t *testing.T) {
 		{"# nothing\n", "pods.yaml:1: pods: is missing"},
 		{"pods:\n  - name: a\n    http", "pods.yaml:3: invalid YAML"},
 		{"pods:\n  - {name: a, http: \"10.0.0.1:8000\", metrik: x}", `pods.yaml:2: pods[0].metrik: no such key; `},
-		{"pods:\n  - name: a\n    http: triton-0:8000\n", `pods.yaml:3: pods[0].http: "triton-0:8000" is not the IP and port of a pod; write it like`},
-		{"pods:\n  - name: a\n", `pods.yaml:2: pods[0].http: "" is not the IP and port`},
+		{"pods:\n  - name: a\n    http: triton-0\n", `pods.yaml:3: pods[0].http: "triton-0" is not the address of a pod; write it like`},
+		{"pods:\n  - name: a\n", `pods.yaml:2: pods[0].http: "" is not the address`},
 		{"pods:\n  - {name: a, http: \"10.0.0.1:0\"}", `pods[0].http: "10.0.0.1:0" is not`},
 		{"pods:\n  - {name: a, http: \"0.0.0.0:1\"}", `pods[0].http: "0.0.0.0:1" is not`},
 		{"pods:\n  - {http: \"10.0.0.1:8000\"}", `pods[0].name: "" is not a valid pod name`},
@@ -90,7 +90,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if err := discovery.Validate(pods); err != nil {
+		if _, err := discovery.NewStatic(pods); err != nil {
 			t.Errorf("%q: %v", text, err)
 		}
 		if cut < 0 || cut > len(text) {

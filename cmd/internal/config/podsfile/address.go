@@ -1,0 +1,101 @@
+package podsfile
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Addresses holds a pod's addresses as they are written: each is HOST:PORT, a URL, or empty.
+type Addresses struct{ HTTP, GRPC, OpenAI, Metrics string }
+
+// TritonPorts is a hint for errors about mixed-up ports.
+const TritonPorts = "Triton's ports are 8000, 8001 for gRPC, 8002 for metrics and 9000 for OpenAI"
+
+// Parse sets the addresses, Host and TLS of p, and calls fail for each key that is wrong. An address with a host name gets
+// only its port; package discovery resolves the name. Parse returns the key and the HOST:PORT that identify the server.
+func (a Addresses) Parse(p *regions.Pod, fail func(key, what, remedy string)) (key, server string) {
+	keys, scheme := map[string]string{}, ""
+	for _, x := range [...]struct {
+		key, text, path string
+		into            *netip.AddrPort
+	}{{"http", a.HTTP, "/v1", &p.HTTP}, {"grpc", a.GRPC, "", &p.GRPC}, {"openai", a.OpenAI, "/v1", &p.OpenAI}, {"metrics", a.Metrics, "/metrics", &p.Metrics}} {
+		if x.text == "" && (x.key != "http" || a.OpenAI != "") {
+			continue
+		}
+		at, ok := parseAddress(x.text, x.path)
+		other, duplicate := keys[at.String()]
+		switch {
+		case !ok && strings.ContainsAny(x.text, "@?"): // not quoted, because it may hold a secret
+			fail(x.key, "has a user or a query", "put the pods' credential in agent.upstream.credential_file")
+		case !ok:
+			fail(x.key, fmt.Sprintf("%q is not the address of a pod", x.text), "write it like 10.0.0.1:8000, [fd00::1]:8000, gpu-1:8000 or https://gpu-1.example.com")
+		case duplicate && (other == "grpc" || x.key != "openai" && other != "openai"):
+			fail(x.key, fmt.Sprintf("%s is also the %s address", at, other), "use a separate address for each protocol; "+TritonPorts)
+		case at.name != "" && p.Host != "" && at.name != p.Host:
+			fail(x.key, fmt.Sprintf("the pod already has the host name %s", p.Host), "use one name for all of a pod's ports")
+		case at.scheme != "" && scheme != "" && at.scheme != scheme:
+			fail(x.key, "the pod has both http and https URLs", "write HOST:PORT, and list the encrypted ports in agent.upstream.tls.ports")
+		default:
+			*x.into, keys[at.String()] = at.AddrPort, x.key
+			p.Host, scheme = cmp.Or(p.Host, at.name), cmp.Or(scheme, at.scheme)
+			if server == "" && (x.key == "http" || x.key == "openai") {
+				key, server = x.key, at.String()
+			}
+		}
+	}
+	p.TLS = scheme == "https"
+	return key, server
+}
+
+// address is one parsed address. If it has a name, AddrPort has only a port.
+type address struct {
+	netip.AddrPort
+	scheme, name string
+}
+
+// String returns HOST:PORT.
+func (a address) String() string {
+	if a.name == "" {
+		return a.AddrPort.String()
+	}
+	return net.JoinHostPort(a.name, strconv.Itoa(int(a.Port())))
+}
+
+// hostName allows underscores, which names of containers may have. The last label is not a number, so that a mistyped IP
+// address is an error.
+var hostName = regexp.MustCompile(`^([\w-]{1,63}\.)*[\w-]*[a-z][\w-]*\.?$`)
+
+// parseAddress parses HOST:PORT, or an http or https URL whose path is empty or equal to path.
+func parseAddress(text, path string) (a address, ok bool) {
+	if strings.Contains(text, "://") {
+		u, err := url.Parse(text)
+		if err != nil || u.User != nil || u.RawQuery != "" || u.Fragment != "" || !slices.Contains([]string{"", path}, strings.TrimSuffix(u.Path, "/")) {
+			return a, false
+		}
+		standard, known := map[string]string{"http": "80", "https": "443"}[u.Scheme]
+		if !known {
+			return a, false
+		}
+		a.scheme, text = u.Scheme, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), standard))
+	}
+	host, number, _ := net.SplitHostPort(text) // an error leaves number empty
+	port, err := strconv.ParseUint(number, 10, 16)
+	if err != nil || port == 0 {
+		return a, false
+	}
+	addr, err := netip.ParseAddr(host)
+	if a.AddrPort = netip.AddrPortFrom(addr, uint16(port)); err == nil {
+		return a, !addr.IsUnspecified()
+	}
+	a.name = strings.ToLower(host)
+	return a, len(host) <= 254 && hostName.MatchString(a.name)
+}

@@ -1,0 +1,40 @@
+package podsfile
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+func TestAddresses(t *testing.T) {
+	for _, c := range []struct {
+		Addresses
+		want string // the server, Host and TLS, or the error
+	}{
+		{Addresses{HTTP: "[fd00::1]:8000"}, `[fd00::1]:8000 "" false`},
+		{Addresses{HTTP: "localhost:8000", GRPC: "LOCALHOST:8001"}, `localhost:8000 "localhost" false`},
+		{Addresses{OpenAI: "https://llm.example.com/v1/", Metrics: "https://llm.example.com/metrics"}, `llm.example.com:443 "llm.example.com" true`},
+		{Addresses{HTTP: "http://10.0.0.1"}, `10.0.0.1:80 "" false`},
+		{Addresses{HTTP: "app_llm_1:80", OpenAI: "http://app_llm_1"}, `app_llm_1:80 "app_llm_1" false`},
+		{Addresses{HTTP: "10.0.0.256:80"}, "is not the address of a pod"},
+		{Addresses{HTTP: "gpu"}, "is not the address of a pod"},
+		{Addresses{HTTP: "http://gpu/api"}, "is not the address of a pod"},
+		{Addresses{HTTP: "ftp://gpu:21"}, "is not the address of a pod"},
+		{Addresses{HTTP: "http://u:secret@gpu"}, "http: has a user or a query"},
+		{Addresses{HTTP: "a:1", Metrics: "b:2"}, "metrics: the pod already has the host name a"},
+		{Addresses{HTTP: "https://a", Metrics: "http://a:2"}, "both http and https"},
+		{Addresses{GRPC: "a:80", OpenAI: "http://a"}, "openai: a:80 is also the grpc address"},
+	} {
+		var p regions.Pod
+		got := ""
+		_, server := c.Parse(&p, func(key, what, _ string) { got += key + ": " + what })
+		if got == "" {
+			got = fmt.Sprintf("%s %q %t", server, p.Host, p.TLS)
+		}
+		if !strings.Contains(got, c.want) || strings.Contains(got, "secret") {
+			t.Errorf("%+v: got %s, want %s", c.Addresses, got, c.want)
+		}
+	}
+}

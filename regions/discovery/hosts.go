@@ -1,0 +1,210 @@
+package discovery
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// pausePerHost lengthens the interval between lookups for each further name, which limits a source to 50 per second.
+const pausePerHost = 20 * time.Millisecond
+
+// lookupFunc has the signature of [net.Resolver.LookupNetIP].
+type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
+
+// target is a host name and the port at which its addresses are tried.
+type target struct {
+	host string
+	port uint16
+}
+
+// addressesOf returns pointers to a pod's addresses.
+func addressesOf(p *regions.Pod) []*netip.AddrPort {
+	return []*netip.AddrPort{&p.HTTP, &p.OpenAI, &p.GRPC, &p.Metrics}
+}
+
+// isUnresolved reports whether an address has only a port.
+func isUnresolved(at *netip.AddrPort) bool { return !at.Addr().IsValid() && at.Port() != 0 }
+
+// targetOf returns the name to resolve for a pod, if it has an address that consists of only a port.
+func targetOf(p *regions.Pod) (t target, named bool) {
+	all := addressesOf(p)
+	if i := slices.IndexFunc(all, isUnresolved); i >= 0 && p.Host != "" {
+		return target{p.Host, all[i].Port()}, true
+	}
+	return t, false
+}
+
+// withAddress returns p with addr in each of its addresses that has only a port.
+func withAddress(p regions.Pod, addr netip.Addr) regions.Pod {
+	for _, at := range addressesOf(&p) {
+		if isUnresolved(at) {
+			*at = netip.AddrPortFrom(addr, at.Port())
+		}
+	}
+	return p
+}
+
+// validateNamed is like [Validate], but also accepts pods that have a Host, and only a port in an address.
+func validateNamed(pods []regions.Pod) error {
+	pods = slices.Clone(pods)
+	for i := range pods {
+		if t, named := targetOf(&pods[i]); named {
+			pods[i] = withAddress(pods[i], netip.IPv6Loopback().WithZone(t.host)) // the zone tells hosts apart
+		}
+	}
+	return Validate(pods)
+}
+
+// hostResolver turns a source's pods that have host names into pods with addresses, and follows the names as they change.
+// A name is one pod even if it has several addresses. If a lookup fails, the pod keeps its last address.
+type hostResolver struct {
+	journal *Journal
+	lookup  lookupFunc
+	emit    func([]regions.Pod)
+	workers sync.WaitGroup
+
+	mu        sync.Mutex // guards the fields below, and is held while using journal and emit
+	listed    []regions.Pod
+	listErr   error // why the source could not be read
+	names     map[target]*followed
+	emitted   []regions.Pod
+	hasListed bool
+	begun     bool
+}
+
+// followed is the state of one name.
+type followed struct {
+	stop  context.CancelFunc
+	tried bool
+	addr  netip.Addr // invalid until a lookup succeeds
+	err   error
+}
+
+// set replaces the listed pods. Their names are followed until ctx is canceled; the caller must then wait for r.workers.
+func (r *hostResolver) set(ctx context.Context, pods []regions.Pod) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	names := map[target]*followed{}
+	for i := range pods {
+		t, named := targetOf(&pods[i])
+		if !named || names[t] != nil {
+			continue
+		}
+		if names[t] = r.names[t]; names[t] == nil {
+			following, stop := context.WithCancel(ctx)
+			f := &followed{stop: stop}
+			names[t] = f
+			r.workers.Go(func() { r.follow(following, t, f) })
+		}
+	}
+	for t, f := range r.names {
+		if names[t] == nil {
+			f.stop()
+		}
+	}
+	r.listed, r.names, r.hasListed = pods, names, true
+	r.publishLocked()
+}
+
+// setListError records why the list of pods could not be read, or nil if it could.
+func (r *hostResolver) setListError(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.listErr = err
+	r.publishLocked()
+}
+
+// follow looks up one name until ctx is canceled. Each name has its own goroutine, so a slow one delays no other.
+func (r *hostResolver) follow(ctx context.Context, t target, f *followed) {
+	var addr netip.Addr
+	for {
+		found, err := resolve(ctx, r.lookup, t, addr)
+		if ctx.Err() != nil {
+			return
+		}
+		addr = found
+		r.mu.Lock()
+		f.tried, f.addr, f.err = true, addr, err
+		r.publishLocked()
+		pause := max(retryDelay, time.Duration(len(r.names))*pausePerHost)
+		r.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+	}
+}
+
+// publishLocked emits the pods that have addresses, if they have changed. It waits for the first lookup of each name,
+// because a running pod would otherwise be missing for a moment after a reload.
+func (r *hostResolver) publishLocked() {
+	var pods []regions.Pod
+	var failed error
+	complete := r.hasListed
+	for _, p := range r.listed {
+		t, named := targetOf(&p)
+		if !named {
+			pods = append(pods, p)
+			continue
+		}
+		f := r.names[t]
+		complete = complete && f.tried
+		if failed == nil {
+			failed = f.err
+		}
+		if f.addr.IsValid() {
+			pods = append(pods, withAddress(p, f.addr))
+		}
+	}
+	if r.listErr != nil {
+		r.journal.Wrong(r.listErr)
+	} else {
+		r.journal.Away(failed)
+	}
+	unavailable := len(pods) == 0 && failed != nil
+	if !complete || unavailable || r.begun && equalPods(pods, r.emitted) {
+		return
+	}
+	r.begun, r.emitted = true, pods
+	r.journal.Found(len(pods))
+	r.emit(clone(pods))
+}
+
+// resolve returns an address of the host, or current with an error. It prefers addresses that accept connections,
+// because a server on localhost often listens on only one address family. The address in current is tried first, so that
+// the pod keeps its address while that works.
+func resolve(ctx context.Context, lookup lookupFunc, t target, current netip.Addr) (netip.Addr, error) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	addrs, err := lookup(ctx, "ip", t.host)
+	if err != nil {
+		return current, err
+	}
+	for i := range addrs {
+		addrs[i] = addrs[i].Unmap()
+	}
+	if addrs = slices.DeleteFunc(addrs, netip.Addr.IsUnspecified); len(addrs) == 0 {
+		return current, errors.New(t.host + " has no address that can be dialed")
+	}
+	if i := slices.Index(addrs, current); i > 0 {
+		addrs[0], addrs[i] = addrs[i], addrs[0]
+	}
+	if len(addrs) > 1 {
+		dialer := net.Dialer{Timeout: retryDelay}
+		for _, at := range withPort(addrs, t.port) {
+			if conn, err := dialer.DialContext(ctx, "tcp", at.String()); err == nil {
+				_ = conn.Close()
+				return at.Addr(), nil
+			}
+		}
+	}
+	return addrs[0], nil
+}
