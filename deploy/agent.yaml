@@ -43,6 +43,7 @@ fleet:
   cert_file: /etc/rhumb/eu-west.pem
   key_file: /etc/rhumb/eu-west.key
   revoked_file: ""       # certificate revocation list (rhumb keygen revoke)
+  # gateway_ca_file: tls-ca.crt    (for example) a private CA of the gateways' certificates
 
 # Proxies in front of the gateway whose X-Forwarded-For header is trusted. Leave this empty if
 # there are none, or clients could spoof their location.
@@ -180,6 +181,10 @@ agent:
   tls:
     cert_file: /etc/rhumb/gateway.pem
     key_file: /etc/rhumb/gateway.key
+  # acme:                          (for example) an automatic certificate, in place of tls; needs zone.name
+  #   directory: https://acme.example.com/directory
+  #   email: ops@example.com
+  #   state_file: acme.json
 
   # By default, timeouts limit periods of inactivity, not a request's total duration.
   limits:

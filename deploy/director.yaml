@@ -39,6 +39,7 @@ fleet:
   cert_file: /etc/rhumb/ns1.pem
   key_file: /etc/rhumb/ns1.key
   revoked_file: ""       # certificate revocation list (rhumb keygen revoke)
+  # gateway_ca_file: tls-ca.crt    (for example) a private CA of the gateways' certificates
 
 # This section must be identical on all directors.
 zone:

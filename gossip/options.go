@@ -109,6 +109,9 @@ type Options struct {
 	// loads only for their own region; directors receive no pod loads. Up to 256
 	// records are queued; the rest are dropped and counted.
 	OnRecord func(Received)
+	// OnChallenges is set on directors. It receives the records that a member has passed to
+	// [Node.PresentChallenges] at the given time, and returns an error to refuse them. It must not block.
+	OnChallenges func(from *fleet.Cert, member string, all []DNSChallenge, at time.Time) error
 	// Ledger, if set, exchanges the counts for fleet-wide limits with the ledgers of other members. It
 	// must have been created with Name.
 	Ledger *quota.Ledger
@@ -188,7 +191,7 @@ func (o *Options) Check(now time.Time) error {
 
 // Fixed returns the names of the settings that differ between o and other and
 // that require a restart to change. Callbacks and stateful fields (Seeds,
-// Epochs, Memory, Transport, Impair, OnRecord, Ledger, Now, Logger, Registry)
+// Epochs, Memory, Transport, Impair, OnRecord, OnChallenges, Ledger, Now, Logger, Registry)
 // are not compared.
 func (o *Options) Fixed(other *Options) []string {
 	var names []string

@@ -312,11 +312,14 @@ func (i *receiver) handleDuplicate(k recordKey, raw []byte, by arrival, behind b
 	i.sendCorrection(k)
 }
 
-// dispatchRecord handles leave records and queues other records for OnRecord.
+// dispatchRecord handles leave records and ACME challenges, and queues other records for OnRecord.
 func (i *receiver) dispatchRecord(body *wire.Body, cert *fleet.Cert, received time.Time, j trust.Judgement) {
 	switch {
 	case body.GetKind() == wire.Kind_RECORD && body.GetKey() == leaveKey:
 		i.members.markLeft(body.GetOrigin(), roleOf(cert), received)
+		return
+	case body.GetKind() == wire.Kind_RECORD && body.GetKey() == challengesKey:
+		i.handleChallenges(body, cert, received)
 		return
 	case j.Row != nil && i.opts.role() == RoleAgent && j.Row.Source != i.opts.region():
 		//  These spillover targets are meant for another region.

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/autotls"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
 	"github.com/rhumb-lb/rhumb/cmd/internal/expiry"
@@ -23,7 +24,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
-func newAgent() *cobra.Command {
+func newAgent() *cobra.Command { return agentRole().command() }
+
+func newDirector() *cobra.Command { return directorRole().command() }
+
+func agentRole() role[agent.Options] {
 	return role[agent.Options]{
 		name: "agent", short: "Run the agent of a region",
 		long: `Run the agent of a region. It discovers and probes inference pods, proxies
@@ -33,15 +38,18 @@ SIGTERM drains the agent; a second SIGTERM stops it immediately. SIGHUP or a
 file change reloads the configuration.`,
 		options: func(cfg *config.Config, k *daemonEnv) (agent.Options, error) {
 			o, err := cfg.AgentOptions(time.Now())
+			if err != nil {
+				return o, err
+			}
 			o.Logger, o.Registry, o.Version = k.log, k.registry, k.build.Version
-			return o, err
+			return o, k.secureGateway(cfg, &o)
 		},
 		start:        func(o agent.Options) (daemon[agent.Options], error) { return agent.New(o) },
 		certificates: agentCertificates,
-	}.command()
+	}
 }
 
-func newDirector() *cobra.Command {
+func directorRole() role[node.Options] {
 	return role[node.Options]{
 		name: "director", short: "Run a director, which routes clients by DNS and HTTP redirect",
 		long: `Run a director. It receives region status, plans traffic and routes clients by
@@ -50,12 +58,15 @@ DNS and HTTP redirect.
 SIGTERM stops the director. SIGHUP or a file change reloads the configuration.`,
 		options: func(cfg *config.Config, k *daemonEnv) (node.Options, error) {
 			o, err := cfg.DirectorOptions(time.Now())
+			if err != nil {
+				return o, err
+			}
 			o.Logger, o.Registry = k.log, k.registry
-			return o, err
+			return o, k.secureRedirector(cfg, &o)
 		},
 		start:        func(o node.Options) (daemon[node.Options], error) { return node.New(o) },
 		certificates: directorCertificates,
-	}.command()
+	}
 }
 
 // settingsHelp is appended to the help of both daemons.
@@ -83,6 +94,7 @@ type daemonEnv struct {
 	registry *prometheus.Registry
 	build    telemetry.Build
 	expiry   expiry.Monitor
+	acme     *autotls.Manager // nil without an automatic certificate
 }
 
 // role describes how to run one kind of daemon.
@@ -98,7 +110,10 @@ func (r role[O]) command() *cobra.Command {
 	src := config.Source{Environ: os.Environ()}
 	cmd := &cobra.Command{
 		Use: r.name, Short: r.short, Long: r.long + settingsHelp, Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return r.run(cmd, file, src) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			queueStreams(cmd)
+			return r.run(cmd.Context(), cmd.ErrOrStderr(), file, src)
+		},
 	}
 	cmd.Flags().StringVarP(&file, "config", "c", "", "configuration `file`")
 	cmd.Flags().StringArrayVar(&src.Set, "set", nil, "override a setting with `path=value`; can be repeated")
@@ -106,12 +121,11 @@ func (r role[O]) command() *cobra.Command {
 	return cmd
 }
 
-func (r role[O]) run(cmd *cobra.Command, file string, src config.Source) error {
+func (r role[O]) run(ctx context.Context, logTo io.Writer, file string, src config.Source) error {
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP) // register first: by default SIGHUP kills the process
 	defer signal.Stop(hangup)
-	queueStreams(cmd)
-	cfg, k, err := r.load(cmd.ErrOrStderr(), file, src)
+	cfg, k, err := r.load(logTo, file, src)
 	if err != nil {
 		return badInput{err}
 	}
@@ -127,7 +141,7 @@ func (r role[O]) run(cmd *cobra.Command, file string, src config.Source) error {
 	}
 	k.expiry.Set(r.certificates(o))
 	k.registry.MustRegister(&k.expiry)
-	g, ctx := errgroup.WithContext(cmd.Context())
+	g, ctx := errgroup.WithContext(ctx)
 	ctx, stop := context.WithCancel(ctx)
 	g.Go(func() error {
 		defer stop()
@@ -135,6 +149,7 @@ func (r role[O]) run(cmd *cobra.Command, file string, src config.Source) error {
 	})
 	g.Go(func() error { return r.watch(ctx, w, d, k) })
 	g.Go(func() error { return k.expiry.Run(ctx, k.log) })
+	g.Go(func() error { return k.runACME(ctx, d) })
 	return g.Wait()
 }
 

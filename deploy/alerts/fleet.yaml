@@ -183,6 +183,14 @@ groups:
           summary: "{{ $labels.instance }} rejected its new configuration and still uses the previous one"
           do: "Search the log for 'configuration not reloaded' or 'configuration rolled back'. Fix the file before the daemon restarts."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbreloadrefused
+      - alert: RhumbCertificateOrderFailing
+        expr: rhumb_acme_failing == 1
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot obtain, renew or store its automatic TLS certificate"
+          do: "Search the log for component=acme, and run rhumb check delegation."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbcertificateorderfailing
       - alert: RhumbCertificateExpiring
         expr: rhumb_certificate_expiry_timestamp_seconds - time() < 14 * 86400 >= 2 * 86400
         for: 5m

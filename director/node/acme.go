@@ -2,15 +2,19 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/acme"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/internal/challenges"
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
@@ -20,6 +24,41 @@ const challengesKey = "director/certificates"
 
 func (n *Node) publishChallenges(payload []byte) error {
 	return n.gossip.Publish(gossip.Record{Kind: wire.Kind_RECORD, Key: challengesKey, Payload: payload, Audience: gossip.Audience{Role: gossip.RoleDirector}})
+}
+
+// PresentChallenges has all directors serve the ACME challenges for this director's own certificate; see
+// [gossip.Node.PresentChallenges].
+func (n *Node) PresentChallenges(ctx context.Context, all []gossip.DNSChallenge) error {
+	return n.gossip.PresentChallenges(ctx, all)
+}
+
+// handleChallenges serves a member's ACME challenges if it may serve their names.
+func (n *Node) handleChallenges(from *fleet.Cert, member string, all []gossip.DNSChallenge, at time.Time) error {
+	if n.opts.isShadow() {
+		return nil // no authority queries this director
+	}
+	w := n.loop.state.Load()
+	zone := challenges.Zone{Name: strings.TrimSuffix(n.answerer.zone, "."), Routed: func(host string) bool {
+		x, known := w.names[host]
+		return known && x.service != nil && !x.why
+	}}
+	if err := n.presented.Set(zone, from, member, all, at); err != nil {
+		n.log.Warn("refused a member's ACME challenges", "member", member, "error", err)
+		return err
+	}
+	// Resolvers look up the parents of a challenge's name first, and the authority checks them for CAA records.
+	_, listed := w.names[from.Name+"."+regionLabel]
+	if !w.synced && n.opts.Now().Sub(n.created) < firstSync || from.Role == fleet.RoleRegion && !listed {
+		return errors.New("it does not answer for the member's names yet")
+	}
+	return nil
+}
+
+// challengeTexts returns the TXT values of a challenge name, which is relative to the zone.
+func (n *Node) challengeTexts(name string) []string {
+	all := append(n.acme.Texts(name), n.presented.Texts(name, n.opts.Now())...)
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // applyDNSUpdate applies a dynamic update. Only ACME challenge records may change.
@@ -37,7 +76,7 @@ func (n *Node) applyDNSUpdate(ctx context.Context, changes []update.Change) erro
 // adminChallenges returns the live ACME challenge records.
 func (n *Node) adminChallenges() []adminapi.Challenge {
 	out := []adminapi.Challenge{}
-	for _, r := range n.acme.All() {
+	for _, r := range append(n.acme.All(), n.presented.All(n.opts.Now())...) {
 		out = append(out, adminapi.Challenge{Name: r.Name + "." + n.answerer.zone, Value: r.Value, Expires: time.UnixMicro(r.Expires).UTC()})
 	}
 	return out

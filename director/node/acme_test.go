@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -117,5 +118,34 @@ func TestChallenges(t *testing.T) {
 	}
 	if got := texts(t, two, apex); len(got) != 0 {
 		t.Errorf("after a removal by the admin API: %v", got)
+	}
+}
+
+// TestMembersPresentOnlyTheirOwnChallenges checks the path from a region's agent to the directors' DNS answers.
+func TestMembersPresentOnlyTheirOwnChallenges(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	d := m.director(m.options())
+	eu := m.agent("eu-west", dublin, serves("llama", 24, 2))
+	m.agent("us-east", dublin, serves("llama", 24, 2))
+	value := strings.Repeat("a", 43)
+	proof := func(host string) []gossip.DNSChallenge {
+		return []gossip.DNSChallenge{{Name: "_acme-challenge." + host, Value: value}}
+	}
+	for host, member := range map[string]interface {
+		PresentChallenges(context.Context, []gossip.DNSChallenge) error
+	}{"eu-west.region.inference.test": eu, "route.inference.test": d} {
+		regionstest.Eventually(t, waitLimit, func() bool { return member.PresentChallenges(t.Context(), proof(host)) == nil }, "the director accepts "+host)
+		if got := texts(t, d, "_acme-challenge."+host); !slices.Equal(got, []string{value}) {
+			t.Errorf("the challenge of %s has the values %v", host, got)
+		}
+	}
+	for _, host := range []string{"us-east.region.inference.test", "us-east.route.inference.test", "region.inference.test"} {
+		regionstest.Eventually(t, waitLimit, func() bool {
+			return strings.Contains(fmt.Sprint(eu.PresentChallenges(t.Context(), proof(host))), "may not serve")
+		}, "the director refuses "+host)
+		if got := texts(t, d, "_acme-challenge."+host); len(got) > 0 {
+			t.Errorf("the challenge of %s has the values %v", host, got)
+		}
 	}
 }

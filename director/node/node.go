@@ -20,6 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
+	"github.com/rhumb-lb/rhumb/director/internal/challenges"
 	"github.com/rhumb-lb/rhumb/director/internal/fleetusage"
 	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/director/mind"
@@ -38,6 +39,7 @@ import (
 type Node struct {
 	opts      Options
 	log       *slog.Logger
+	created   time.Time
 	gossip    *gossip.Node
 	keeper    *statefile.Keeper
 	counts    *keeper.Keeper   // the agents' counts for fleet-wide limits, kept for agents that restart
@@ -48,7 +50,8 @@ type Node struct {
 	census    *census.Reader
 	usage     *fleetusage.Collector
 	answerer  *answerer
-	acme      *acme.Book // ACME challenge records
+	acme      *acme.Book       // ACME challenge records
+	presented challenges.Table // the members' own ACME challenge records
 	dns       *dnsserver.Server
 	http      *redirectServer // the redirector
 	shadow    *today.Shadow   // nil unless in shadow mode
@@ -81,7 +84,7 @@ func New(o Options) (*Node, error) {
 		return nil, fmt.Errorf("director: %w", err)
 	}
 	n := &Node{
-		opts: o, log: o.Logger.With("component", "director", "director", o.Gossip.Name),
+		opts: o, log: o.Logger.With("component", "director", "director", o.Gossip.Name), created: o.Now(),
 		wake: make(chan struct{}, 1), planned: make(chan struct{}, 1), changed: make(chan struct{}, 1), killed: make(chan struct{}),
 	}
 	n.current, n.stage = o, rollout.New(o.Gossip.Name, o.digest(), o.Now())
@@ -107,6 +110,7 @@ func (n *Node) assemble() error {
 	}, o.Now(), n.log, counters.unsaved.Inc)
 	kept := n.keeper.State()
 	g.Epochs, g.Memory, g.OnRecord = n.keeper, kept.Gossip, n.handleRecord
+	g.OnChallenges = n.handleChallenges
 	n.counts = keeper.New(keeper.Options{Name: g.Name, Path: o.limitsFile(), Now: o.Now, Logger: n.log, Registry: o.Registry})
 	g.Ledger = n.counts.Ledger
 	node, err := gossip.New(g)
@@ -130,7 +134,7 @@ func (n *Node) assemble() error {
 	}
 	n.loop.decided = n.loop.controller.Decided
 	n.answerer = &answerer{
-		zone: canonical(o.Zone.Name), now: o.Now, state: &n.loop.state, texts: n.acme.Texts, decided: n.loop.controller.Decided, name: o.Gossip.Name,
+		zone: canonical(o.Zone.Name), now: o.Now, state: &n.loop.state, texts: n.challengeTexts, decided: n.loop.controller.Decided, name: o.Gossip.Name,
 	}
 	if len(kept.Credit) > 0 {
 		n.loop.controller.Recall(kept.Credit)

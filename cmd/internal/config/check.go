@@ -136,6 +136,7 @@ func (c *checker) membership() {
 	c.file("fleet.cert_file", &c.cfg.Fleet.CertFile, c.keygen())
 	c.file("fleet.key_file", &c.cfg.Fleet.KeyFile, c.keygen())
 	c.file("fleet.revoked_file", &c.cfg.Fleet.RevokedFile, optional)
+	c.file("fleet.gateway_ca_file", &c.cfg.Fleet.GatewayCAFile, optional)
 }
 
 func (c *checker) gossip(g *Gossip) {

@@ -29,6 +29,7 @@ func (c *checker) agent(a *Agent) {
 	c.nonEmpty("agent.listen", len(a.Listen), "list the gateway's addresses, like :8080")
 	c.listeners("agent.listen", a.Listen)
 	c.tls("agent.tls", &a.TLS)
+	c.acme("agent", &a.ACME, a.TLS)
 	c.oneOf("agent.balance", a.Balance, balance.Names()...)
 	if a.Balance == "hash" && len(a.Models) == 0 {
 		c.warn("agent.balance", "hash has no key without agent.models, so least-connections is used", "list the models, each with an affinity")

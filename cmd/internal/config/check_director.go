@@ -26,7 +26,7 @@ func (c *checker) director(d *Director) {
 	}
 	c.listeners("director.dns.listen", d.DNS.Listen)
 	c.listeners("director.dns.tls", d.DNS.TLS)
-	if len(d.DNS.TLS) > 0 && d.Redirect.TLS.CertFile == "" {
+	if len(d.DNS.TLS) > 0 && d.Redirect.TLS.CertFile == "" && d.Redirect.ACME.Directory == "" {
 		c.fail("director.dns.tls", "needs a certificate", "set director.redirect.tls")
 	}
 	if d.DNS.HTTPS && len(d.Redirect.Listen) == 0 {
@@ -49,6 +49,7 @@ func (c *checker) director(d *Director) {
 	between(c, "director.redirect.port", d.Redirect.Port, 0, math.MaxUint16)
 	c.addresses("director.redirect.addresses", d.Redirect.Addresses)
 	c.tls("director.redirect.tls", &d.Redirect.TLS)
+	c.acme("director.redirect", &d.Redirect.ACME, d.Redirect.TLS)
 	c.outputFile("director.state_file", &d.StateFile)
 	c.outputFile("director.journal.path", &d.Journal.Path)
 	between(c, "director.journal.size", d.Journal.Size, minJournal, maxJournal)

@@ -38,6 +38,11 @@ func (c *checker) contents() {
 			c.fail(path, "contains the same token as admin.token_file, so it would allow changes", "write a different token to it")
 		}
 	}
+	if path := "fleet.gateway_ca_file"; c.readable(path, c.cfg.Fleet.GatewayCAFile) {
+		if _, err := c.cfg.GatewayTrust(); err != nil {
+			c.failWith(path, err, "name the certificate of the CA that signed the gateways' certificates")
+		}
+	}
 	c.keyPair("admin.tls", c.cfg.Admin.TLS)
 	if d := c.cfg.Director; d != nil {
 		c.keyPair("director.redirect.tls", d.Redirect.TLS)

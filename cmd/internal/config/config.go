@@ -73,6 +73,16 @@ type TLS struct {
 	KeyFile string `mapstructure:"key_file"`
 }
 
+// ACME configures a TLS certificate that the daemon obtains and renews itself.
+type ACME struct {
+	// URL of the certificate authority's ACME directory. Setting it accepts the authority's terms of service.
+	Directory string `mapstructure:"directory"`
+	// Optional contact address of the account.
+	Email string `mapstructure:"email"`
+	// File in which the daemon keeps its account, certificate and key. Required. Each daemon needs its own.
+	StateFile string `mapstructure:"state_file" file:"output"`
+}
+
 // Admin configures the admin API.
 type Admin struct {
 	// Listen address. An address other than loopback requires a token and TLS.
@@ -116,6 +126,8 @@ type Fleet struct {
 	// List of revoked certificates. Setting it on one member is enough, because that member distributes the
 	// list.
 	RevokedFile string `mapstructure:"revoked_file" reload:"live"`
+	// Private CAs that are trusted, besides the system's, for the TLS certificates of gateways and of the ACME server.
+	GatewayCAFile string `mapstructure:"gateway_ca_file"`
 }
 
 // Roles returns the daemons that the file configures: agent, director or both.

@@ -25,6 +25,8 @@ type Agent struct {
 	Listen []string `mapstructure:"listen"`
 	// Enables HTTPS at the gateway.
 	TLS TLS `mapstructure:"tls" reload:"live"`
+	// Enables HTTPS with an automatic certificate, in place of `tls`. Needs `zone.name`; see docs/certificates.md.
+	ACME ACME `mapstructure:"acme"`
 	// Pod selection: least-connections, cache-aware, round-robin, weighted, ip-hash, uri-hash, hash,
 	// peak-ewma or lanes.
 	Balance string `mapstructure:"balance" default:"least-connections" case:"lower"`

@@ -82,6 +82,8 @@ type Redirect struct {
 	Addresses []netip.Addr `mapstructure:"addresses" reload:"live"`
 	// Enables HTTPS.
 	TLS TLS `mapstructure:"tls" reload:"live"`
+	// Enables HTTPS with an automatic certificate, in place of `tls`; see docs/certificates.md.
+	ACME ACME `mapstructure:"acme"`
 }
 
 // Journal configures the log of plan inputs and decisions.

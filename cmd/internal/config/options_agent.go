@@ -66,8 +66,11 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	if o.Admin, err = c.adminOptions(); err != nil {
 		return o, err
 	}
-	if o.TLS, err = serverTLS("agent.tls", a.TLS); err != nil {
+	if o.TLS, err = listenerTLS("agent.tls", a.TLS, a.ACME); err != nil {
 		return o, err
+	}
+	if o.SpillTLS, err = c.GatewayTrust(); err != nil {
+		return o, fmt.Errorf("fleet.gateway_ca_file: %w", err)
 	}
 	if o.Keys, err = a.Auth.keys(); err != nil {
 		return o, err

@@ -40,8 +40,11 @@ func (c *Config) DirectorOptions(now time.Time) (node.Options, error) {
 	if o.Admin, err = c.adminOptions(); err != nil {
 		return o, err
 	}
-	if o.RedirectTLS, err = serverTLS("director.redirect.tls", d.Redirect.TLS); err != nil {
+	if o.RedirectTLS, err = listenerTLS("director.redirect.tls", d.Redirect.TLS, d.Redirect.ACME); err != nil {
 		return o, err
+	}
+	if o.ProbeTLS, err = c.GatewayTrust(); err != nil {
+		return o, fmt.Errorf("fleet.gateway_ca_file: %w", err)
 	}
 	if o.Geo, err = c.geoMap(); err != nil {
 		return o, err

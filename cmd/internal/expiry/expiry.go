@@ -28,16 +28,25 @@ type Certificate struct {
 
 // Monitor is a Prometheus collector of expiry times that also logs warnings. The zero value has no
 // certificates. It is safe for concurrent use.
-type Monitor struct{ current atomic.Pointer[[]Certificate] }
+type Monitor struct {
+	current   atomic.Pointer[[]Certificate]
+	automatic atomic.Pointer[Certificate]
+}
 
 // Set replaces the certificates. Their names must be distinct.
 func (m *Monitor) Set(all []Certificate) { m.current.Store(&all) }
 
-func (m *Monitor) certificates() []Certificate {
-	if all := m.current.Load(); all != nil {
-		return *all
+// SetAutomatic replaces the certificate that the daemon renews itself, which [Monitor.Set] does not affect.
+func (m *Monitor) SetAutomatic(c Certificate) { m.automatic.Store(&c) }
+
+func (m *Monitor) certificates() (all []Certificate) {
+	if configured := m.current.Load(); configured != nil {
+		all = append(all, *configured...)
 	}
-	return nil
+	if c := m.automatic.Load(); c != nil {
+		all = append(all, *c)
+	}
+	return all
 }
 
 // Run logs the certificates that have expired or are due for renewal, until ctx is canceled.

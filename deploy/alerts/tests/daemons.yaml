@@ -107,6 +107,17 @@ tests:
         expr: *firing
         exp_samples: []
 
+  - name: one daemon's certificate orders fail briefly, and another's keep failing
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_acme_failing{job="d", instance="ns1"}', values: '1x9 0x30'}
+      - {series: 'rhumb_acme_failing{job="d", instance="ns2"}', values: '1x40'}
+    promql_expr_test:
+      - eval_time: 35m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbCertificateOrderFailing", severity="ticket", job="d", instance="ns2"}'}
+
   - name: certificates expire in 15 days, 13 days and 1 day, and one has expired
     interval: 1m
     input_series:

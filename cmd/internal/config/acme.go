@@ -1,0 +1,84 @@
+package config
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net/mail"
+	"net/netip"
+	"net/url"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
+)
+
+// acme checks the automatic certificate of the listener whose section is at parent.
+func (c *checker) acme(parent string, a *ACME, files TLS) {
+	at := parent + ".acme"
+	if *a == (ACME{}) {
+		return
+	}
+	if u, err := url.Parse(a.Directory); err != nil || u.Scheme != "https" || u.Host == "" {
+		c.fail(at+".directory", fmt.Sprintf("%q is not an https URL", a.Directory), "write the URL of the authority's ACME directory; see docs/certificates.md")
+	}
+	if parsed, err := mail.ParseAddress(a.Email); a.Email != "" && (err != nil || parsed.Address != a.Email) {
+		c.fail(at+".email", fmt.Sprintf("%q is not an email address", a.Email), "write it like ops@example.com")
+	}
+	if a.StateFile == "" {
+		c.fail(at+".state_file", "is missing", "name a file on persistent storage, because authorities limit how often they issue a certificate")
+	}
+	c.outputFile(at+".state_file", &a.StateFile)
+	if files.CertFile != "" {
+		c.fail(at, "cannot be combined with "+parent+".tls", "remove one of them")
+	}
+	if c.cfg.loaded.standalone || c.cfg.Director == nil && c.cfg.Zone.Name == "" {
+		c.fail(at, "needs zone.name and a fleet whose directors serve that zone", "set zone.name and join a fleet, or use "+parent+".tls with your own certificate")
+	}
+}
+
+// listenerTLS is like serverTLS for a listener that can use ACME. With ACME, the caller must set GetCertificate.
+func listenerTLS(path string, files TLS, a ACME) (*tls.Config, error) {
+	if a.Directory != "" {
+		return &tls.Config{MinVersion: tls.VersionTLS12}, nil
+	}
+	return serverTLS(path, files)
+}
+
+// GatewayHosts returns the configured names under which clients reach the agent by HTTPS: those of its endpoints and
+// of zone.names.
+func (c *Config) GatewayHosts() (hosts []string) {
+	for _, configured := range c.Agent.Endpoints {
+		e, err := regions.ParseEndpoint(configured.URL)
+		if _, notIP := netip.ParseAddr(e.Host); err == nil && notIP != nil && e.Scheme == "https" {
+			hosts = append(hosts, strings.ToLower(strings.TrimSuffix(e.Host, ".")))
+		}
+	}
+	for _, n := range c.Zone.Names {
+		if n.Name != "@" {
+			hosts = append(hosts, n.Name+"."+c.Zone.Name)
+		}
+	}
+	return hosts
+}
+
+// GatewayTrust returns the TLS configuration for connections to gateways and to the ACME authority. It returns nil if
+// only the system's CAs are trusted.
+func (c *Config) GatewayTrust() (*tls.Config, error) {
+	file := c.Fleet.GatewayCAFile
+	if file == "" {
+		return nil, nil //nolint:nilnil // nil means the default
+	}
+	text, err := userfile.ReadPEM(file)
+	if err != nil {
+		return nil, err
+	}
+	roots, err := x509.SystemCertPool()
+	if err != nil { // a minimal image may have none
+		roots = x509.NewCertPool()
+	}
+	if !roots.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s contains no PEM certificate", file)
+	}
+	return &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, nil
+}

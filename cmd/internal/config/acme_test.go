@@ -1,0 +1,43 @@
+package config
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+const acmeAgent = `gossip: {key_file: g, advertise: "192.0.2.1:7946"}
+fleet: {ca_file: a, cert_file: b, key_file: c}
+zone: {name: z.test, names: [{name: "@"}, {name: chat.eu}]}
+agent:
+  name: a
+  region: eu
+  location: aws/eu-west-1
+  listen: [":443"]
+  endpoints: [{url: "https://LB.example.test"}, {url: "https://192.0.2.1"}, {url: "http://plain.example.test"}]
+  discovery: [{type: dns, name: pods.test.}]
+  acme: {directory: "https://acme.test/dir", state_file: acme.json}
+`
+
+func TestACMESettings(t *testing.T) {
+	cfg, err := Parse("agent.yaml", []byte(acmeAgent), Source{SkipFiles: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := cfg.GatewayHosts(); !slices.Equal(got, []string{"lb.example.test", "chat.eu.z.test"}) {
+		t.Errorf("hosts = %v", got)
+	}
+	for _, c := range []struct{ old, edited, want string }{
+		{"https://acme.test", "http://acme.test", "agent.acme.directory"},
+		{`directory: "https://acme.test/dir", `, "", "agent.acme.directory"}, // there is no default authority
+		{", state_file: acme.json", "", "agent.acme.state_file"},
+		{"state_file:", "email: ops, state_file:", "agent.acme.email"},
+		{"  acme:", "  tls: {cert_file: x, key_file: y}\n  acme:", "cannot be combined with agent.tls"},
+		{"zone:", "#", "needs zone.name"},
+	} {
+		_, err := Parse("agent.yaml", []byte(strings.Replace(acmeAgent, c.old, c.edited, 1)), Source{SkipFiles: true})
+		if err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%q in place of %q: got %v, want %q", c.edited, c.old, err, c.want)
+		}
+	}
+}

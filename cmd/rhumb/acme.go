@@ -1,0 +1,56 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/autotls"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/expiry"
+	"github.com/rhumb-lb/rhumb/director/node"
+	"github.com/rhumb-lb/rhumb/regions/agent"
+)
+
+// secureGateway connects an agent's listener to its automatic certificate, if it has one.
+func (k *daemonEnv) secureGateway(cfg *config.Config, o *agent.Options) error {
+	return k.useACME(o.TLS, cfg.Agent.ACME, o.SpillTLS, autotls.GatewayNames(cfg.Zone.Name, cfg.Agent.Region, cfg.GatewayHosts()...),
+		expiry.Certificate{Name: "gateway", Setting: "agent.acme"})
+}
+
+// secureRedirector connects a director's listeners to their automatic certificate, if they have one.
+func (k *daemonEnv) secureRedirector(cfg *config.Config, o *node.Options) error {
+	return k.useACME(o.RedirectTLS, cfg.Director.Redirect.ACME, o.ProbeTLS, autotls.RedirectorNames(cfg.Zone.Name, o.Gossip.Name),
+		expiry.Certificate{Name: "redirect", Setting: "director.redirect.acme"})
+}
+
+// useACME creates the certificate manager on the first call, and updates its names on a reload.
+func (k *daemonEnv) useACME(listener *tls.Config, a config.ACME, trust *tls.Config, names autotls.Names, watched expiry.Certificate) (err error) {
+	if a.Directory == "" {
+		return nil
+	}
+	if k.acme == nil {
+		watched.Remedy = "automatic renewal is failing; the log has the cause"
+		k.acme, err = autotls.New(autotls.Options{
+			Directory: a.Directory, Email: a.Email, StateFile: a.StateFile, Trust: trust, Names: names, Log: k.log, Registry: k.registry,
+			Changed: func(leaf *x509.Certificate) {
+				watched.Certificate = leaf
+				k.expiry.SetAutomatic(watched)
+			},
+		})
+		if err != nil {
+			return err
+		}
+	}
+	k.acme.SetNames(names)
+	listener.GetCertificate = k.acme.GetCertificate
+	return nil
+}
+
+// runACME keeps the daemon's automatic certificate valid, if it has one, until ctx is canceled.
+func (k *daemonEnv) runACME(ctx context.Context, daemon any) error {
+	if via, ok := daemon.(autotls.Presenter); ok && k.acme != nil {
+		k.acme.Run(ctx, via)
+	}
+	return nil
+}
