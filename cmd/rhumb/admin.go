@@ -17,13 +17,16 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
-const adminVariable = "RHUMB_ADMIN"
+const (
+	adminVariable    = "RHUMB_ADMIN"
+	defaultAdminAddr = "127.0.0.1:8088"
+)
 
 // addAdminFlags adds the flags for connecting to a daemon's admin API.
 func addAdminFlags(cmd *cobra.Command) *adminclient.Options {
 	o := &adminclient.Options{}
-	stringFromEnv(cmd.PersistentFlags(), &o.Address, "admin", adminVariable, "127.0.0.1:8088",
-		"`address` of a director's admin API: IP:PORT on this host, or https://HOST:PORT")
+	stringFromEnv(cmd.PersistentFlags(), &o.Address, "admin", adminVariable, defaultAdminAddr,
+		"`address` of the admin API: IP:PORT on this host, or https://HOST:PORT; rhumb serve, init and join store another default")
 	addCredentialFlags(cmd.PersistentFlags(), o)
 	return o
 }

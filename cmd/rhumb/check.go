@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
@@ -24,6 +25,7 @@ func newCheck() *cobra.Command {
 
 func newCheckConfig() *cobra.Command {
 	src := config.Source{Environ: os.Environ()}
+	var prints bool
 	cmd := &cobra.Command{
 		Use:   "config FILE",
 		Short: "Validate a configuration file",
@@ -44,11 +46,15 @@ such as a CNAME without its final dot or a certificate that expires soon.`,
 				return v.reportErrors(cmd, err)
 			}
 			v.OK, v.Roles = true, cfg.Roles()
+			if prints {
+				v.Settings = cfg.Effective()
+			}
 			return show(cmd, v)
 		},
 	}
 	cmd.Flags().StringArrayVar(&src.Set, "set", nil, "override a setting with `path=value`; can be repeated")
 	cmd.Flags().StringArrayVar(&src.Models, "model", nil, "warn if a static record hides this `model`, in addition to those in the state file; can be repeated")
+	cmd.Flags().BoolVar(&prints, "print", false, "also print the settings that apply, with defaults and overrides")
 	cmd.Flags().BoolVar(&src.SkipFiles, "skip-files", false, "do not read the files that the configuration references")
 	return cmd
 }
@@ -60,6 +66,7 @@ type checkResult struct {
 	Roles    []string         `json:"roles,omitempty"`
 	Problems []config.Problem `json:"problems,omitempty"`
 	Warnings []config.Problem `json:"warnings,omitempty"`
+	Settings map[string]any   `json:"settings,omitempty"`
 }
 
 // String formats the result for a valid file, with any warnings first.
@@ -67,6 +74,12 @@ func (v checkResult) String() string {
 	var b strings.Builder
 	for _, p := range v.Warnings {
 		fmt.Fprintf(&b, "warning: %v\n", p)
+	}
+	if v.Settings != nil {
+		e := yaml.NewEncoder(&b)
+		e.SetIndent(2)
+		_, _ = e.Encode(v.Settings), e.Close() // plain values always encode
+		b.WriteString("# ")
 	}
 	fmt.Fprintf(&b, "%s: ok (%s)", v.File, strings.Join(v.Roles, ", "))
 	return b.String()

@@ -44,7 +44,7 @@ file change reloads the configuration.`,
 			o.Logger, o.Registry, o.Version = k.log, k.registry, k.build.Version
 			return o, k.secureGateway(cfg, &o)
 		},
-		start:        func(o agent.Options) (daemon[agent.Options], error) { return agent.New(o) },
+		start:        newAgentDaemon,
 		certificates: agentCertificates,
 	}
 }

@@ -6,13 +6,18 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 	"github.com/rhumb-lb/rhumb/simulations/live"
@@ -126,7 +131,7 @@ func demoActions(at *layout.Layout) []*cobra.Command {
 	crash.Use, crash.Args = "crash REGION [POD]", cobra.RangeArgs(1, 2)
 	return []*cobra.Command{
 		crash,
-		demoAction(at, "lose", "Kill a region's agent and pods without warning"),
+		demoAction(at, "lose", "Kill a region's agent and pods without warning, and wait for the failover"),
 		demoAction(at, "darken", "Black-hole a region, so that connections to it hang"),
 		demoAction(at, "mute", "Partition a region from gossip; it keeps serving and directors probe it"),
 		demoAction(at, "heal", "Undo a region's faults and end its drain"),
@@ -160,10 +165,44 @@ func sendDemoAction(cmd *cobra.Command, l layout.Layout, o world.Order) error {
 	if errors.Is(err, world.ErrRefused) {
 		return badInput{fmt.Errorf("rhumb demo %s: %w", o.Do, err)}
 	}
-	if err == nil {
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "done: %s %s\n", o.Do, o.Region)
+	if err != nil {
+		return err
 	}
+	note := ""
+	if o.Do == "lose" || o.Do == "darken" {
+		began := time.Now()
+		if err := awaitLoss(cmd.Context(), l, o.Region); err != nil {
+			cmd.PrintErrf("warning: the directors have not marked %s lost: %v\n", o.Region, err)
+		} else {
+			note = fmt.Sprintf("the directors marked it lost after %.1f s\n", time.Since(began).Seconds())
+		}
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "done: %s %s\n%s", o.Do, o.Region, note)
 	return err
+}
+
+// awaitLoss waits until the plan of each of the demo's directors has a region as lost.
+func awaitLoss(ctx context.Context, l layout.Layout, region string) error {
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	isLost := func(r adminapi.Region) bool { return r.ID == region && r.State == director.Lost.String() }
+	for i := range layout.Directors {
+		c, err := adminclient.New(adminclient.Options{Address: l.Admin(i).String()})
+		if err != nil {
+			return err
+		}
+		for {
+			all, err := c.Regions(ctx)
+			if err != nil {
+				return err
+			}
+			if slices.ContainsFunc(all, isLost) {
+				break
+			}
+			time.Sleep(50 * time.Millisecond) // the next call notices if ctx has ended
+		}
+	}
+	return nil
 }
 
 func demoImpairment(at *layout.Layout) *cobra.Command {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +12,8 @@ import (
 )
 
 func TestDemoCommands(t *testing.T) {
-	at := []string{"demo", "--net", layout.Random().Net.String(), "--port", "28080"}
+	l := layout.Layout{Net: layout.Random().Net, Port: 28080}
+	at := []string{"demo", "--net", l.Net.String(), "--port", "28080"}
 	ctx, stop := context.WithCancel(context.Background())
 	var out, errs strings.Builder
 	done := make(chan int, 1)
@@ -26,6 +28,18 @@ func TestDemoCommands(t *testing.T) {
 	}
 	if code, _, stderr := rhumb(t, at...); code != exitUsage || !strings.Contains(stderr, "address in use") || !strings.Contains(stderr, "--net") {
 		t.Errorf("second demo on the same addresses: exit %d, %s", code, stderr)
+	}
+	explain := []string{"explain", "81.2.69.1", "llama", "--admin", l.Admin(0).String()}
+	sendsToEurope := regexp.MustCompile(`(?m)^REGION.*\neu-west`).MatchString
+	regionstest.Eventually(t, 30*time.Second, func() bool {
+		_, out, _ := rhumb(t, explain...)
+		return sendsToEurope(out)
+	}, "London is sent to eu-west")
+	if code, _, stderr := rhumb(t, append(at, "lose", "eu-west")...); code != exitOK || stderr != "" {
+		t.Errorf("lose eu-west: exit %d, %s", code, stderr)
+	}
+	if code, out, _ := rhumb(t, explain...); code != exitOK || sendsToEurope(out) {
+		t.Errorf("directly after the loss: exit %d, %s", code, out)
 	}
 	stop()
 	if code := <-done; code != exitOK || errs.String() != "" {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/baseline"
@@ -172,7 +173,7 @@ a director. Prints how long clients were affected, for each routing method.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.Net, "net", o.Net, "network `backend` for live runs: loopback, wan (Linux, root) or auto")
-	f.DurationVar(&x.TTL, "ttl", x.TTL, "TTL of DNS answers, 5s to 60s")
+	f.DurationVar(&x.TTL, "ttl", director.DefaultTTL, "TTL of DNS answers, 5s to 60s")
 	f.IntVar(&x.Runs, "runs", x.Runs, "number of runs per fault")
 	f.StringVar(&x.Only, "only", "", "run only faults whose name contains this `text`")
 	return cmd

@@ -20,7 +20,7 @@ func newExplain() *cobra.Command {
 		Long: `Show where a client is routed for a model or the zone apex, and why. CLIENT is
 an IP address, a /24 or a /48.
 
-With --resolver, CLIENT is a resolver that sends no EDNS Client Subnet. If
+With --as-resolver, CLIENT is a resolver that sends no EDNS Client Subnet. If
 traffic from its location is split, its answers rotate between the regions.
 
 --at shows the routing at a past time. --replay recomputes a decision from its
@@ -59,7 +59,8 @@ command's output. Both require director.journal.`,
 		return show(cmd, &e)
 	})
 	cmd.Flags().StringVar(&host, "host", "", "host `name` in the zone that the client looks up, such as chat")
-	cmd.Flags().BoolVar(&resolver, "resolver", false, "treat CLIENT as a resolver without EDNS Client Subnet")
+	cmd.Flags().BoolVar(&resolver, "as-resolver", false, "treat CLIENT as a resolver without EDNS Client Subnet")
+	cmd.Flags().BoolVar(&resolver, "resolver", false, "the same as --as-resolver")
 	cmd.Flags().StringVar(&at, "at", "", "`time` in the past, like 2026-01-02T15:04:05Z")
 	cmd.Flags().StringVar(&replay, "replay", "", "recompute the decision with this `ID`")
 	return cmd

@@ -16,7 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -361,87 +360,6 @@ type pepper struct {
 // String describes the result and the next step.
 func (p pepper) String() string {
 	return "pepper  " + p.File + "\nCopy it only to the gateways that accept the keys. Create keys with rhumb keygen key."
-}
-
-func keygenKey() *cobra.Command {
-	var k keyring.Key
-	var pepperFile, keysFile, priority, expires string
-	var models, within []string
-	cmd := &cobra.Command{
-		Use:   "key ID",
-		Short: "Generate an API key and its entry for the keys file",
-		Long: `Generate an API key. The token is printed once and never stored; the entry for
-agent.auth.keys_file contains only its hash. With --keys, the entry is appended
-to that file, which is created if needed and which running agents reload
-automatically. ID identifies the key in logs and metrics.`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			k.ID = args[0]
-			var ok bool
-			if k.Class, ok = regions.ParseClass(priority); !ok {
-				return badInput{fmt.Errorf("--priority %s: want high, normal or low", priority)}
-			}
-			k.Models, k.Regions = namesOf[regions.ModelName](models), namesOf[regions.ID](within)
-			var err error
-			if k.Expires, err = parseExpiry(expires, time.Now()); err != nil {
-				return badInput{fmt.Errorf("--expires: %w", err)}
-			}
-			if k.Expired(time.Now()) {
-				return badInput{fmt.Errorf("--expires %s: that time has passed", expires)}
-			}
-			if _, err := os.Stat(pepperFile); err != nil && !cmd.Flags().Changed("pepper") {
-				pepperFile = filepath.Join(filepath.Dir(keysFile), pepperFile)
-			}
-			key, err := makeKey(k, pepperFile, keysFile)
-			if err != nil {
-				return badInput{err}
-			}
-			return show(cmd, key)
-		},
-	}
-	cmd.Flags().StringVar(&pepperFile, "pepper", "pepper", "pepper `file` from rhumb keygen pepper; the default is also looked for beside --keys")
-	cmd.Flags().StringVar(&keysFile, "keys", "", "keys `file` to add the entry to")
-	cmd.Flags().StringArrayVar(&models, "model", nil, "restrict the key to this `model`; can be repeated (default: all)")
-	cmd.Flags().StringArrayVar(&within, "region", nil, "restrict the key to this `region`; can be repeated (default: all)")
-	cmd.Flags().Float64Var(&k.Rate, "rate", 0, "sustained limit in `requests` per second at each agent; 0 for no limit")
-	cmd.Flags().IntVar(&k.Burst, "burst", 0, "burst size in `requests`; 0 for one second at --rate")
-	cmd.Flags().Int64Var(&k.Limits.RequestsPerMinute, "requests-per-minute", 0, "limit on `requests` per minute across the fleet; 0 for no limit")
-	cmd.Flags().Int64Var(&k.Limits.ConcurrentStreams, "concurrent-streams", 0, "limit on `requests` in progress across the fleet; 0 for no limit")
-	cmd.Flags().Int64Var(&k.Limits.TokensPerMinute, "tokens-per-minute", 0, "limit on input and output `tokens` per minute across the fleet; 0 for no limit")
-	cmd.Flags().Int64Var(&k.Limits.TokensPerDay, "tokens-per-day", 0, "limit on input and output `tokens` per UTC day across the fleet; 0 for no limit")
-	cmd.Flags().StringVar(&expires, "expires", "never", "`time` from which the key is refused: "+expirySyntax)
-	cmd.Flags().StringVar(&priority, "priority", regions.ClassNormal.String(), "default and highest priority `class` of the key's requests: high, normal or low")
-	return cmd
-}
-
-// apiKey is the output of rhumb keygen key.
-type apiKey struct {
-	ID    string `json:"id"`
-	Token string `json:"token"`
-	Entry string `json:"entry"`               // for the keys file
-	File  string `json:"keys_file,omitempty"` // set if the entry was appended
-}
-
-// makeKey generates a key and appends it to keysFile, if that is set.
-func makeKey(k keyring.Key, pepperFile, keysFile string) (apiKey, error) {
-	pepper, err := config.ReadPepper(pepperFile)
-	if err != nil {
-		return apiKey{}, fmt.Errorf("--pepper: %w; create one with rhumb keygen pepper", err)
-	}
-	token, k, err := keyring.Make(pepper, k)
-	if err == nil && keysFile != "" {
-		err = keysfile.Append(keysFile, k)
-	}
-	return apiKey{ID: k.ID, Token: token, Entry: keysfile.Entry(k), File: keysFile}, err
-}
-
-// String describes the result and the next step.
-func (k apiKey) String() string {
-	text := fmt.Sprintf("token  %s\nGive this token to the client. It is not stored and cannot be shown again.\n", k.Token)
-	if k.File != "" {
-		return text + "added to " + k.File
-	}
-	return text + "Add to the list \"keys\" of the keys file:\n\n" + k.Entry
 }
 
 func keygenDNSSEC() *cobra.Command {

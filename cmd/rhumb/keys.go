@@ -26,7 +26,7 @@ const copyNote = "Copy the file to every region; agents reload it automatically.
 
 func newKeys() *cobra.Command {
 	var file string
-	group := newGroup("keys", "List, revoke and expire API keys", &cobra.Command{
+	group := newGroup("keys", "Create, list, revoke and expire API keys", newKeysCreate(&file), &cobra.Command{
 		Use: "list", Short: "List the API keys in a keys file", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			keys, err := keysfile.Load(file)
@@ -39,7 +39,9 @@ func newKeys() *cobra.Command {
 	}, &cobra.Command{
 		Use: "revoke ID", Short: "Remove an API key from a keys file", Args: cobra.ExactArgs(1),
 		Long: `Remove an API key from a keys file. Agents refuse the key within seconds of
-receiving the file. Responses that are already running finish.`,
+receiving the file. Responses that are already running finish.
+
+To revoke the certificate of a member or an operator, use rhumb keygen revoke.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := keysfile.Remove(file, args[0]); err != nil {
 				return badInput{err}
@@ -62,7 +64,14 @@ receiving the file. Responses that are already running finish.`,
 			return show(cmd, keyChange{ID: args[0], File: file, Expires: expires})
 		},
 	})
-	group.PersistentFlags().StringVar(&file, "keys", "keys.yaml", "keys `file`, as in agent.auth.keys_file")
+	group.PersistentFlags().StringVar(&file, "keys", "keys.yaml", "keys `file`; if the default does not exist, and for create, the one in the state directory")
+	for _, sub := range group.Commands() {
+		sub.PreRun = func(cmd *cobra.Command, _ []string) {
+			if own := homeKeysFile(); !cmd.Flags().Changed("keys") && isAbsent(file) && !isAbsent(own) {
+				file = own
+			}
+		}
+	}
 	return group
 }
 
@@ -156,8 +165,12 @@ type keyChange struct {
 
 // String describes the result and the next step.
 func (c keyChange) String() string {
-	if c.Revoked {
-		return fmt.Sprintf("removed %s from %s\n%s", c.ID, c.File, copyNote)
+	note := "\n" + copyNote
+	if c.File == homeKeysFile() {
+		note = "" // rhumb serve reads this file
 	}
-	return fmt.Sprintf("set the expiry of %s in %s to %s\n%s", c.ID, c.File, formatExpiry(c.Expires), copyNote)
+	if c.Revoked {
+		return fmt.Sprintf("removed %s from %s%s", c.ID, c.File, note)
+	}
+	return fmt.Sprintf("set the expiry of %s in %s to %s%s", c.ID, c.File, formatExpiry(c.Expires), note)
 }

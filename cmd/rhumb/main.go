@@ -80,13 +80,18 @@ func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "rhumb",
 		Short:         "Route inference traffic to the region that responds fastest",
+		Version:       strings.TrimPrefix(telemetry.ReadBuild().String(), "rhumb "),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
+	root.SetVersionTemplate("rhumb {{.Version}}\n")
 	root.PersistentFlags().StringP("output", "o", "text", "`format` of the output: text or json")
 	root.AddCommand(newAgent(), newCheck(), newDemo(), newDirector(), newDrill(), newGossip(), newInit(), newKeygen(), newKeys(), newPod(), newRenew(), newServe(), newVersion(), newWAN(),
 		newDrain(), newUndrain(), newWeight(), newPin(), newUnpin(), newFreeze(false), newFreeze(true), newOverrides(), newExplain(), newStatus())
 	root.AddCommand(newUsage())
+	groupCommands(root)
+	addExamples(root)
+	unifyFlags(root)
 	wrapArgErrors(root)
 	return root
 }

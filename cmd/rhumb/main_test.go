@@ -59,6 +59,7 @@ func TestExitCodes(t *testing.T) {
 		{"check config " + bad, exitUsage, "", bad + ":2: agnet: no such key; did you mean agent?"},
 		{"check config --set zone.ttl=1 --skip-files ../../deploy/director.yaml", exitUsage, "", "flag --set: zone.ttl"},
 		{"check config --skip-files ../../deploy/director.yaml", exitOK, "../../deploy/director.yaml: ok (director)\n", ""},
+		{"check config --skip-files --print --set agent.limits.body=1MiB ../../deploy/agent.yaml", exitOK, "    body: 1MiB\n    connect_timeout: 2s\n", ""},
 		{"check config --skip-files ../../deploy/agent.yaml", exitOK, "../../deploy/agent.yaml: ok (agent)\n", ""},
 	}
 	for _, test := range tests {

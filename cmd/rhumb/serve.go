@@ -1,69 +1,86 @@
 package main
 
 import (
-	"context"
-	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"log/slog"
 	"net"
 	"net/netip"
 	"net/url"
 	"strconv"
 	"strings"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/expiry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
 
-// defaultServeAddr is the default listen address of rhumb serve. Its port avoids the engines' default
-// ports: 8000 to 8002, 8080, 9000 and 30000.
-const defaultServeAddr = "127.0.0.1:8400"
+// The default addresses of rhumb serve. They avoid the ports of a director, and the engines' default ports: 8000 to 8002,
+// 8080, 9000 and 30000.
+const (
+	defaultServeAddr  = "127.0.0.1:8400"
+	defaultServeAdmin = "127.0.0.1:8488"
+)
 
 type serveFlags struct {
-	backends        []string
-	listen, keyFile string
-	cacheAware      bool
+	backends      []string
+	listen, admin string
+	keyFile       string // the backends' key
+	keysFile      string // the clients' keys
+	needsKeys     bool   // keysFile was given, or has existed
+	tls           config.TLS
+	cacheAware    bool
 }
 
 func newServe() *cobra.Command {
 	var f serveFlags
 	cmd := &cobra.Command{
 		Use:   "serve --backend URL [--backend URL ...]",
-		Short: "Balance requests across inference servers, without configuration",
-		Long: `Run an agent in front of OpenAI-compatible or Triton servers, without API keys,
-a configuration file or a director. It discovers the backends' models, waits for
-one to be ready and prints a request to try. Backends may start later.
+		Short: "Run a gateway for inference servers, with keys, usage and a dashboard",
+		Long: `Run a gateway in front of OpenAI-compatible or Triton servers, without a
+configuration file. It discovers the backends' models, waits for one to be ready,
+and prints the dashboard's address and a request to try. Backends may start later.
 
-Ctrl-C gives running requests one second to finish. For API keys, TLS, metrics or
-several regions, use rhumb agent.`,
-		Example: "  rhumb serve --backend http://localhost:8080 --backend http://localhost:8081",
-		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+Clients need an API key from the moment that rhumb keys create has made one. Keys
+and usage records are kept in the state directory, which is $RHUMB_HOME or
+~/.local/state/rhumb. Changes of keys and certificates apply without a restart.
+
+Ctrl-C gives running requests one second to finish. For other settings, such as
+timeouts and model aliases, give rhumb agent a configuration file.`,
+		Example: `  rhumb serve --backend http://localhost:8080,http://localhost:8081
+  rhumb serve --backend http://gpu-1:8000 --listen :443 --tls-cert cert.pem --tls-key key.pem`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
-	cmd.Flags().StringArrayVar(&f.backends, "backend", nil, "http or https `URL` of an inference server, with or without /v1; can be repeated")
-	cmd.Flags().StringVar(&f.listen, "listen", defaultServeAddr, "`address` for clients")
-	cmd.Flags().StringVar(&f.keyFile, "backend-key-file", "", "`file` with the API key that is sent to every backend")
-	cmd.Flags().BoolVar(&f.cacheAware, "cache-aware", false, "send each request to the backend that has the start of its prompt cached")
+	flags := cmd.Flags()
+	flags.StringArrayVar(&f.backends, "backend", nil, "http or https `URL` of an inference server, with or without /v1; can be repeated")
+	flags.StringVar(&f.listen, "listen", defaultServeAddr, "`address` for clients")
+	flags.StringVar(&f.admin, "admin", defaultServeAdmin, "loopback `address` for the dashboard, metrics and admin API")
+	flags.StringVar(&f.keysFile, "keys", "", "`file` of API keys, with the file \"pepper\" beside it (default: in the state directory)")
+	flags.StringVar(&f.tls.CertFile, "tls-cert", "", "PEM certificate `file`, which enables HTTPS")
+	flags.StringVar(&f.tls.KeyFile, "tls-key", "", "PEM `file` with the certificate's private key")
+	flags.StringVar(&f.keyFile, "backend-key-file", "", "`file` with the API key that is sent to every backend")
+	flags.BoolVar(&f.cacheAware, "cache-aware", false, "send each request to the backend that has the start of its prompt cached")
+	cmd.MarkFlagsRequiredTogether("tls-cert", "tls-key")
 	return cmd
 }
 
-// options returns the options of a standalone agent.
+// options returns the options of a standalone agent, except for those that come from files.
 func (f *serveFlags) options() (agent.Options, error) {
-	o := agent.DefaultOptions()
-	o.Standalone, o.Region, o.Listen = true, "local", []string{f.listen}
-	o.Linger, o.Grace, o.Version = 0, time.Second, telemetry.ReadBuild().Version
+	o, build := agent.DefaultOptions(), telemetry.ReadBuild()
+	o.Standalone, o.Region, o.Listen = true, config.StandaloneName, []string{f.listen}
+	o.Gossip.Name = config.StandaloneName + "/" + config.StandaloneName
+	o.Linger, o.Grace = 0, time.Second
+	o.Version, o.Registry = build.Version, telemetry.NewRegistry(build)
 	if f.cacheAware {
 		o.Balance = balance.CacheAwareName
 	}
@@ -73,6 +90,9 @@ func (f *serveFlags) options() (agent.Options, error) {
 	if _, _, err := net.SplitHostPort(f.listen); err != nil { // net.Listen takes "" for every interface
 		return o, fmt.Errorf("--listen %q: want HOST:PORT, such as %s", f.listen, defaultServeAddr)
 	}
+	if f.admin = strings.Replace(f.admin, "localhost:", "127.0.0.1:", 1); admin.CheckAddress(f.admin) != nil {
+		return o, fmt.Errorf("--admin %q: want a loopback address, such as %s; to reach it from elsewhere, use ssh -L or rhumb agent", f.admin, defaultServeAdmin)
+	}
 	for i, backend := range f.backends {
 		source, err := discovery.NewURL(backend)
 		if err != nil {
@@ -80,42 +100,141 @@ func (f *serveFlags) options() (agent.Options, error) {
 		}
 		o.Sources = append(o.Sources, source)
 	}
-	if f.keyFile != "" {
-		key, err := config.ReadCredential(f.keyFile)
-		if err != nil {
-			return o, fmt.Errorf("--backend-key-file: %w", err)
-		}
-		o.Upstream.Credential = key
-	}
 	return o, nil
+}
+
+// files returns the files that readFiles reads.
+func (f *serveFlags) files() []string {
+	return []string{f.keyFile, f.keysFile, pepperBeside(f.keysFile), f.tls.CertFile, f.tls.KeyFile}
+}
+
+// readFiles puts the keys and the certificate into o. Once there has been a keys file, its absence is an error, so that
+// deleting it cannot open a running gateway to everyone.
+func (f *serveFlags) readFiles(o *agent.Options) (err error) {
+	if f.keyFile != "" {
+		if o.Upstream.Credential, err = config.ReadCredential(f.keyFile); err != nil {
+			return fmt.Errorf("--backend-key-file: %w", err)
+		}
+	}
+	if f.tls != (config.TLS{}) {
+		if o.TLS, err = f.tls.Load(); err != nil {
+			return fmt.Errorf("--tls-cert and --tls-key: %w", err)
+		}
+	}
+	if f.needsKeys = f.needsKeys || !isAbsent(f.keysFile); f.needsKeys {
+		if o.Keys, err = (config.Auth{KeysFile: f.keysFile, PepperFile: pepperBeside(f.keysFile)}).LoadKeys(); err != nil {
+			return fmt.Errorf("read the API keys: %w", err)
+		}
+	}
+	return nil
 }
 
 func (f *serveFlags) run(cmd *cobra.Command) error {
 	o, err := f.options()
+	if f.needsKeys = cmd.Flags().Changed("keys"); !f.needsKeys {
+		f.keysFile = homeKeysFile()
+	}
+	version := versionOf(f.files())
+	if err == nil {
+		err = f.readFiles(&o)
+	}
 	if err != nil {
 		return badInput{err}
 	}
 	queueStreams(cmd)
-	o.Logger = newServeLogger(cmd.ErrOrStderr())
-	adoptLog(cmd.ErrOrStderr(), o.Logger)
-	a, err := agent.New(o)
-	if cause, ok := errors.AsType[*net.OpError](err); ok {
-		return badInput{fmt.Errorf("--listen %s: %w; choose a free HOST:PORT, such as 127.0.0.1:8401", f.listen, cause.Err)}
-	} else if err != nil {
+	stderr := cmd.ErrOrStderr()
+	o.Logger = newServeLogger(stderr)
+	adoptLog(stderr, o.Logger)
+	release, err := keepUsage(&o)
+	if err != nil {
+		fmt.Fprintf(stderr, "Warning: usage and daily limits start from zero with each run, because %v. Set $%s to another directory.\n", err, home.Variable)
+	} else {
+		defer release()
+	}
+	adminListener, err := f.listenAdmin(cmd)
+	if err != nil {
 		return badInput{err}
 	}
-	addr := a.Addrs()[0]
-	for _, backend := range f.backends {
-		if pointsAt(backend, addr) {
-			a.Kill()
-			return badInput{fmt.Errorf("--backend %s is this command's own address; choose another --listen", backend)}
+	defer func() { _ = adminListener.Close() }()
+	a, err := f.start(o)
+	if err != nil {
+		return badInput{err}
+	}
+	status := "rhumb status --admin " + adminListener.Addr().String()
+	if release != nil {
+		if restore := lendContext(adminListener.Addr().String()); restore != nil {
+			defer restore()
+			status = "rhumb status"
 		}
 	}
-	fmt.Fprint(cmd.ErrOrStderr(), listenNotice(addr))
+	fmt.Fprint(stderr, listenNotice(a.Addrs()[0], &o))
+	banner := serving{URL: clientURL(a.Addrs()[0], o.TLS), Dashboard: "http://" + adminListener.Addr().String(), status: status}
+
+	var certificates expiry.Monitor
+	certificates.Set(appendTLS(nil, "gateway", "agent.tls", o.TLS))
+	o.Registry.MustRegister(&certificates)
+	var hasKeys atomic.Bool
+	hasKeys.Store(o.Keys != nil)
 	g, ctx := errgroup.WithContext(cmd.Context())
 	g.Go(func() error { return a.Run(ctx) })
-	g.Go(func() error { return announce(ctx, cmd, a) })
+	g.Go(func() error { return a.Admin().Serve(ctx, adminListener) })
+	g.Go(func() error { return certificates.Run(ctx, o.Logger) })
+	g.Go(func() error { return announce(ctx, cmd, a.Agent, banner, hasKeys.Load) })
+	g.Go(func() error {
+		watchFiles(ctx, f.files(), version, func() {
+			if updated, ok := f.reload(a, o); ok {
+				certificates.Set(appendTLS(nil, "gateway", "agent.tls", updated.TLS))
+				if !hasKeys.Swap(updated.Keys != nil) && updated.Keys != nil {
+					fmt.Fprintln(stderr, "Clients need an API key from now on.")
+				}
+			}
+		})
+		return nil
+	})
 	return g.Wait()
+}
+
+// reload reads the files again and applies them to a, which was started with o.
+func (f *serveFlags) reload(a standalone, o agent.Options) (updated agent.Options, ok bool) {
+	err := f.readFiles(&o)
+	if err == nil {
+		err = a.Reload(o)
+	}
+	if err != nil {
+		o.Logger.Error("changed files not applied; keeping the previous keys and certificate", "error", err)
+		a.ReloadFailed(err)
+	}
+	return o, err == nil
+}
+
+// listenAdmin binds the admin API. If the default address is taken, as by another rhumb serve, it takes a free port.
+func (f *serveFlags) listenAdmin(cmd *cobra.Command) (net.Listener, error) {
+	var lc net.ListenConfig
+	l, err := lc.Listen(cmd.Context(), "tcp", f.admin)
+	if err != nil && !cmd.Flags().Changed("admin") {
+		l, err = lc.Listen(cmd.Context(), "tcp", "127.0.0.1:0")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--admin: %w; choose a free address", err)
+	}
+	return l, nil
+}
+
+// start creates the agent and binds its gateway.
+func (f *serveFlags) start(o agent.Options) (standalone, error) {
+	a, err := agent.New(o)
+	if cause, ok := errors.AsType[*net.OpError](err); ok {
+		return standalone{}, fmt.Errorf("--listen %s: %w; choose a free HOST:PORT, such as 127.0.0.1:8401", f.listen, cause.Err)
+	} else if err != nil {
+		return standalone{}, err
+	}
+	for _, backend := range f.backends {
+		if pointsAt(backend, a.Addrs()[0]) {
+			a.Kill()
+			return standalone{}, fmt.Errorf("--backend %s is this command's own address; choose another --listen", backend)
+		}
+	}
+	return withDashboard(a), nil
 }
 
 // pointsAt reports whether a backend URL obviously refers to the gateway's own listen address,
@@ -133,102 +252,3 @@ func pointsAt(backend string, addr netip.AddrPort) bool {
 }
 
 var loopback = netip.MustParseAddr("127.0.0.1")
-
-// localURL returns the URL at which this machine reaches the listener at addr.
-func localURL(addr netip.AddrPort) string {
-	if addr.Addr().IsUnspecified() {
-		addr = netip.AddrPortFrom(loopback, addr.Port())
-	}
-	return "http://" + addr.String()
-}
-
-// listenNotice returns the start-up message, with a warning if other machines can reach addr.
-func listenNotice(addr netip.AddrPort) string {
-	text := fmt.Sprintf("Listening on %s. Waiting for a backend with a ready model.\n", addr)
-	if !addr.Addr().IsLoopback() {
-		text += "Warning: there are no API keys, so anyone who can reach this address can use the backends. To require keys, use rhumb agent.\n"
-	}
-	return text
-}
-
-// announce prints an example request once a model is ready.
-func announce(ctx context.Context, cmd *cobra.Command, a *agent.Agent) error {
-	for {
-		if model, frontend, ok := a.Ready(); ok {
-			base := localURL(a.Addrs()[0])
-			return show(cmd, serving{URL: base, Model: model, Example: exampleRequest(base, model, frontend)})
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
-}
-
-// serving is the output of rhumb serve.
-type serving struct {
-	URL     string            `json:"url"`
-	Model   regions.ModelName `json:"model"`
-	Example string            `json:"example"`
-}
-
-// String returns the text form.
-func (s serving) String() string {
-	return fmt.Sprintf("Ready at %s. Try:\n\n  %s\n", s.URL, s.Example)
-}
-
-// exampleRequest returns a shell command that sends a request to model. The model's name comes from a
-// backend and is not trusted, so it is escaped and quoted.
-func exampleRequest(base string, model regions.ModelName, frontend regions.Frontend) string {
-	path, body := "/v2/models/"+url.PathEscape(string(model))+"/generate", `{"text_input":"Hello","max_tokens":32}`
-	if frontend == regions.OpenAI {
-		name, _ := json.Marshal(model) // strings always marshal
-		path, body = "/v1/chat/completions", `{"model":`+string(name)+`,"messages":[{"role":"user","content":"Hello"}],"max_tokens":32}`
-	}
-	return "curl " + shellQuote(base+path) + " -H 'Content-Type: application/json' \\\n    -d " + shellQuote(body)
-}
-
-// shellQuote returns s as one word of a POSIX shell.
-func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-
-// newServeLogger returns a logger of warnings for a terminal. It omits attributes
-// that matter only in a fleet and adds a hint to common connection errors.
-func newServeLogger(w io.Writer) *slog.Logger {
-	replace := func(_ []string, a slog.Attr) slog.Attr {
-		if a.Key == "component" || a.Key == "region" {
-			return slog.Attr{}
-		}
-		switch v := a.Value.Any().(type) {
-		case time.Time:
-			return slog.String(a.Key, v.Format(time.TimeOnly))
-		case error:
-			if a.Key == "err" && errors.Is(v, io.ErrUnexpectedEOF) {
-				break // a request failed, so the backend has passed its health checks and its URL is right
-			}
-			if hint := backendHint(v); hint != "" {
-				return slog.Group("", a.Key, v.Error(), "hint", hint)
-			}
-		}
-		return a
-	}
-	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: replace}))
-}
-
-// backendHint returns the likely remedy for a failure to reach a backend, or "".
-func backendHint(err error) string {
-	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return "start the backend or correct the port in --backend; rhumb keeps trying"
-	case errors.As(err, new(*net.DNSError)):
-		return "check the host name in --backend; rhumb keeps trying"
-	case errors.As(err, new(tls.RecordHeaderError)):
-		return "the backend does not use TLS; write http:// in --backend"
-	case errors.As(err, new(*tls.CertificateVerificationError)):
-		return "use a host name that the certificate lists, and set SSL_CERT_FILE if its CA is private"
-	case errors.Is(err, io.ErrUnexpectedEOF):
-		return "the backend closed the connection; if it uses TLS, write https:// in --backend"
-	default:
-		return ""
-	}
-}

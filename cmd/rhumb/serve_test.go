@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
@@ -133,7 +134,7 @@ func TestServeAddresses(t *testing.T) {
 		{"192.0.2.1:8400", "http://192.0.2.1:8400", true, false},
 	} {
 		addr := netip.MustParseAddrPort(c.listen)
-		url, exposed, loop := localURL(addr), strings.Contains(listenNotice(addr), "Warning"), pointsAt("http://localhost:8400/v1", addr)
+		url, exposed, loop := localURL(addr), strings.Contains(listenNotice(addr, &agent.Options{}), "Warning"), pointsAt("http://localhost:8400/v1", addr)
 		if url != c.url || exposed != c.exposed || loop != c.loop {
 			t.Errorf("%s: URL %s, exposed %v, loop %v", c.listen, url, exposed, loop)
 		}

@@ -20,7 +20,8 @@ import (
 func newStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the health and load of each region", Args: cobra.NoArgs,
-		Long: `Show the health and load of each region, as seen by a director.
+		Long: `Show the health and load of each region, as seen by a director. rhumb serve and
+an agent outside a fleet report themselves as the region "local".
 
 STATE is "no-pods" for a ready region in which no pod takes requests, and
 "failing" if its pods pass health checks but fail or stall requests for a model.
@@ -36,7 +37,7 @@ Below the table are the endpoint addresses that are not up, and warnings about
 routing rules, names and certificates. With -o json, warnings go to standard error.`,
 	}
 	daemon := addAdminFlags(cmd)
-	cmd.AddCommand(newStatusMembers(daemon), newStatusDistances(daemon))
+	cmd.AddCommand(newStatusMembers(daemon), newStatusPods(daemon), newStatusDistances(daemon))
 	repeat := cmd.Flags().BoolP("watch", "w", false, "refresh every second until interrupted; with -o json, print one line each time")
 	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		out := cmd.OutOrStdout()

@@ -1,7 +1,10 @@
 package main
 
 import (
+	"bufio"
+	"bytes"
 	"encoding/csv"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -89,7 +92,10 @@ func sumUsageFiles(q usage.Query, paths []string) (usage.Report, error) {
 		}
 		seen = append(seen, info)
 		records, lost := 0, 0
-		bad, first, err := usage.ReadRecords(f, func(r *usage.Record) {
+		in := bufio.NewReader(f)
+		head, _ := in.Peek(in.Size()) // ReadRecords meets the same error
+		head = bytes.Clone(head)
+		bad, first, err := usage.ReadRecords(in, func(r *usage.Record) {
 			records++
 			lost += r.Lost
 			found(r)
@@ -98,7 +104,7 @@ func sumUsageFiles(q usage.Query, paths []string) (usage.Report, error) {
 			warnings = append(warnings, fmt.Sprintf("%s lacks %d records, which its agent lost while the file could not be written", path, lost))
 		}
 		if err == nil && bad > 0 && records == 0 {
-			return fmt.Errorf("%s has no request records; pass uncompressed usage files (see agent.usage.file)", path)
+			return fmt.Errorf("%s has no request records; %s", path, diagnoseUsageFile(head))
 		}
 		if bad > 0 {
 			warnings = append(warnings, fmt.Sprintf("%s:%d is not a request record; lines ignored in this file: %d", path, first, bad))
@@ -120,6 +126,27 @@ func sumUsageFiles(q usage.Query, paths []string) (usage.Report, error) {
 	}
 	report.Warnings = warnings
 	return report, nil
+}
+
+// diagnoseUsageFile returns why a file that begins with head has no records, and the remedy.
+func diagnoseUsageFile(head []byte) string {
+	line, _, _ := bytes.Cut(bytes.TrimSpace(head), []byte("\n"))
+	err := json.Unmarshal(line, new(usage.Record))
+	wrongType, isWrongType := errors.AsType[*json.UnmarshalTypeError](err)
+	switch {
+	case bytes.HasPrefix(line, []byte("[")):
+		return "it is a JSON array, so convert it to one record per line with jq -c '.[]'"
+	case bytes.Contains(line, []byte("}\r{")):
+		return `its lines end in carriage returns, so convert it with tr '\r' '\n'`
+	case !bytes.HasPrefix(line, []byte("{")):
+		return "pass uncompressed usage files (see agent.usage.file)"
+	case isWrongType:
+		return fmt.Sprintf("the field %s is a JSON %s, so write it as the agent does, with numbers unquoted", wrongType.Field, wrongType.Value)
+	case errors.As(err, new(*time.ParseError)):
+		return "write times like 2026-12-01T15:04:05Z"
+	default:
+		return "each line must be one JSON object with a time and an outcome (see agent.usage.file)"
+	}
 }
 
 // usageTable is a report with the columns that it is grouped by.

@@ -15,7 +15,7 @@ type Region struct {
 	Lat        float64   `json:"lat"`
 	Lon        float64   `json:"lon"`
 	StatusAge  float64   `json:"status_age_ms"`
-	Heard      string    `json:"heard"`                 // status source: "gossip", "link", "probe", or "not" if stale
+	Heard      string    `json:"heard"`                 // status source: "gossip", "link", "probe", "local", or "not" if stale
 	Doubt      string    `json:"doubt,omitempty"`       // why the region's client RTTs are ignored, and the remedy
 	Empty      *float64  `json:"empty_in_ms,omitempty"` // estimated time until a drained region is idle
 	Share      float64   `json:"traffic_share"`         // fraction of the fleet's recent requests, 0 to 1

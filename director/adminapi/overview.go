@@ -8,6 +8,8 @@ type Overview struct {
 	Zone     string    `json:"zone"`
 	Time     time.Time `json:"time"`    // when the overview was built, by the director's clock
 	Planned  time.Time `json:"planned"` // when the current plan was computed
+	// Standalone is set if an agent outside any fleet responds. It is the only region, and has no plan.
+	Standalone bool `json:"standalone,omitempty"`
 	// Demo is set if the director is part of rhumb demo and serves POST /api/v1/demo.
 	Demo      bool             `json:"demo,omitempty"`
 	Attention []Finding        `json:"attention"` // most severe first

@@ -104,6 +104,9 @@ type adminModel struct {
 	TTFTMS     float64 `json:"ttft_ms"`
 }
 
+// Admin returns the admin API. Routes may be added to it until it starts to serve.
+func (a *Agent) Admin() *admin.Mux { return a.admin }
+
 func (a *Agent) adminMux() *admin.Mux {
 	m := admin.NewMux(a.opts.Registry, a.checkLiveness, a.log)
 	m.SetLiveness(a.watchdog.Check)

@@ -37,6 +37,9 @@ func checkGranted(id *fleet.Identity, all []regions.Endpoint) error {
 // certificate that allows them. Gossip switches to that certificate a second later, and until then the previous
 // endpoints stay in use.
 func (a *Agent) currentEndpoints() []regions.Endpoint {
+	if a.opts.Standalone {
+		return nil
+	}
 	if next := a.configuredEndpoints.Load(); next != a.publishedEndpoints.Load() && checkGranted(a.gossip.Identity(), *next) == nil {
 		a.publishedEndpoints.Store(next)
 	}

@@ -9,6 +9,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
+// Status returns the region's current status, as this agent sees it.
+func (a *Agent) Status() regions.Status {
+	return a.status(a.pool.Models(a.opts.Now(), a.proxy.Waiting()))
+}
+
 // status builds the region's current status. Gossip fills in Agent, Epoch and
 // Version.
 func (a *Agent) status(models []regions.ModelStatus) regions.Status {

@@ -11,7 +11,7 @@ type Agent struct {
 	Name string `mapstructure:"name"`
 	// Required in a fleet. Region name, a DNS label.
 	Region string `mapstructure:"region"`
-	// Required in a fleet. Coordinates, or a cloud region such as aws/us-east-1.
+	// Required in a fleet. Coordinates, a cloud region such as aws/us-east-1, its city, or a country code.
 	Location Location `mapstructure:"location"`
 	// Required in a fleet. Where clients reach the region.
 	Endpoints []Endpoint `mapstructure:"endpoints" reload:"live"`

@@ -152,17 +152,20 @@ func (Location) Named(code string) (values map[string]string, what, remedy strin
 	return map[string]string{"lat": degrees(at.Lat), "lon": degrees(at.Lon)}, "", ""
 }
 
-// cloudRegion returns the location of a cloud region, or a problem and its remedy.
+// cloudRegion returns the location of a cloud region, city or country, or a problem and its remedy.
 func cloudRegion(code string) (at regions.Location, what, remedy string) {
 	all, err := places.Clouds()
 	if err != nil {
 		return at, err.Error(), "write latitude and longitude"
 	}
+	if at, err = places.Lookup(code); err == nil {
+		return at, "", ""
+	}
+	if what, remedy = splitRemedy(err, ""); !strings.HasPrefix(what, "unknown") {
+		return at, what, remedy
+	}
 	var codes []string
 	for _, p := range all {
-		if p.Code == code {
-			return p.Location, "", ""
-		}
 		codes = append(codes, p.Code)
 	}
 	remedy = "write one like aws/us-east-1, gcp/europe-west4 or azure/japaneast, or lat and lon"

@@ -6,7 +6,9 @@ import (
 	_ "embed" // the cloud regions
 	"encoding/csv"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -41,7 +43,7 @@ func Clouds() ([]Place, error) { return readClouds() }
 // World returns the populated countries, sorted by code. Callers must not modify the slice.
 func World() ([]Place, error) { return readCountries() }
 
-// Lookup resolves a cloud region ("aws/eu-west-1"), a country ("IE", its population centroid) or
+// Lookup resolves a cloud region ("aws/eu-west-1" or "eu-west-1"), its city ("Dublin"), a country ("IE", its population centroid) or
 // "latitude,longitude" in degrees ("53.35,-6.26").
 func Lookup(at string) (regions.Location, error) {
 	if lat, lon, ok := strings.Cut(at, ","); ok {
@@ -54,7 +56,32 @@ func Lookup(at string) (regions.Location, error) {
 	if p, ok := all[at]; ok {
 		return p.Location, nil
 	}
-	return regions.Location{}, fmt.Errorf("unknown location %q; write a cloud region like aws/eu-west-1, a country like IE, or degrees like \"53.35,-6.26\"", at)
+	return lookupLoosely(at, all)
+}
+
+// lookupLoosely resolves a cloud region without its provider, or its city, in any letter case. Places
+// that share the name must be within about 100 km of each other.
+func lookupLoosely(at string, all map[string]Place) (regions.Location, error) {
+	var found []Place
+	for _, code := range slices.Sorted(maps.Keys(all)) {
+		p := all[code]
+		_, bare, isCloud := strings.Cut(code, "/")
+		city, _, _ := strings.Cut(p.Name, ",")
+		if isCloud && at != "" && slices.ContainsFunc([]string{bare, city}, func(name string) bool { return strings.EqualFold(name, at) }) {
+			found = append(found, p)
+		}
+	}
+	if len(found) == 0 {
+		return regions.Location{}, fmt.Errorf("unknown location %q; write a cloud region like aws/eu-west-1, a country like IE, or degrees like \"53.35,-6.26\"", at)
+	}
+	const degree = 1e6
+	first := found[0]
+	for _, p := range found {
+		if math.Hypot(float64(p.Location.Lat-first.Location.Lat), float64(p.Location.Lon-first.Location.Lon)) > degree {
+			return regions.Location{}, fmt.Errorf("the location %q is ambiguous; write %s (%s) or %s (%s)", at, first.Code, first.Name, p.Code, p.Name)
+		}
+	}
+	return first.Location, nil
 }
 
 func degrees(at, lat, lon string) (regions.Location, error) {

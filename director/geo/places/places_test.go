@@ -65,3 +65,16 @@ func TestBrokenTables(t *testing.T) {
 		}
 	}
 }
+
+func TestLookupAcceptsShortNames(t *testing.T) {
+	for short, code := range map[string]string{"eu-west-1": "aws/eu-west-1", "frankfurt": "aws/eu-central-1"} {
+		want, _ := Lookup(code)
+		if got, err := Lookup(short); err != nil || got != want {
+			t.Errorf("%s: got %v, %v, want %v", short, got, err, want)
+		}
+	}
+	twins := map[string]Place{"a/x": {Code: "a/x"}, "b/x": {Code: "b/x", Location: regions.Location{Lat: 5e6}}}
+	if _, err := lookupLoosely("x", twins); err == nil {
+		t.Error("accepted a name of two distant places")
+	}
+}

@@ -75,6 +75,11 @@ func Attention(o *adminapi.Overview, t *director.Table, cells []regions.Cell, ot
 			f.add(adminapi.Info, x.Region, "", "Override in effect: "+x.Description, fmt.Sprintf("Set by %s: %s", x.Owner, x.Reason))
 		}
 	}
+	return ranked(f)
+}
+
+// ranked sorts f by severity, and returns at most maxFindings.
+func ranked(f findings) []adminapi.Finding {
 	order := []adminapi.Severity{adminapi.Critical, adminapi.Warning, adminapi.Info}
 	slices.SortStableFunc(f, func(a, b adminapi.Finding) int {
 		return slices.Index(order, a.Severity) - slices.Index(order, b.Severity)

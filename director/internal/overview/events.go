@@ -54,7 +54,7 @@ func (l *Log) Planned(c *mind.Change) {
 			Time: c.Table.Made, Kind: "region", Severity: severityOf(v.State), Region: string(v.Region), Title: title, Detail: sentence(v.Reason),
 		})
 	}
-	l.podsLocked(c)
+	l.podsLocked(c.Inputs.Snapshot, c.Table.Made)
 	l.serviceLocked(c.Table)
 }
 
@@ -92,15 +92,22 @@ func (l *Log) overridesLocked(active []override.Override, now time.Time) {
 	l.overrides = active
 }
 
-func (l *Log) podsLocked(c *mind.Change) {
+// Sampled records the changes of pod counts where there are no plans.
+func (l *Log) Sampled(s regions.Snapshot, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.podsLocked(s, now)
+}
+
+func (l *Log) podsLocked(s regions.Snapshot, now time.Time) {
 	pods := make(map[seriesKey]int, len(l.pods))
-	for _, r := range c.Inputs.Snapshot.Regions() {
+	for _, r := range s.Regions() {
 		for _, m := range r.Models {
 			key, count := seriesKey{r.ID, m.Name}, m.Pods.Taking()
 			pods[key] = count
 			if before, known := l.pods[key]; known && before != count {
 				e := adminapi.Event{
-					Time: c.Table.Made, Kind: "pods", Severity: adminapi.Info, Region: string(r.ID),
+					Time: now, Kind: "pods", Severity: adminapi.Info, Region: string(r.ID),
 					Title: fmt.Sprintf("%s has %s for %s (was %d)", r.ID, plural(count, "pod"), m.Name, before),
 				}
 				if count < before && (count == 0 || m.Pods.Ejected > 0) {

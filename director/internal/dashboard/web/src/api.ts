@@ -19,7 +19,7 @@ class StatusError extends Error {
 }
 
 export const messageOf = (error: unknown): string =>
-  error instanceof StatusError ? error.message : "The director did not respond.";
+  error instanceof StatusError ? error.message : "Rhumb did not respond.";
 
 async function request(path: string, init: RequestInit): Promise<Response> {
   const headers = new Headers(init.headers);

@@ -8,17 +8,30 @@ import { EventsView } from "./views/events";
 import { OverviewView } from "./views/overview";
 import { RegionView } from "./views/region";
 import { RegionsView } from "./views/regions";
+import { StandaloneView } from "./views/standalone";
 import { UsageView } from "./views/usage";
 import { WhatIfView } from "./views/whatif";
 import { WhyView } from "./views/why";
 import { Badge, Heading, Notice, Select } from "./widgets";
 import "./style.css";
 
-const tabs: { view: string; title: string; component: FunctionComponent<ViewProps> }[] = [
+interface Tab {
+  view: string;
+  title: string;
+  component: FunctionComponent<ViewProps>;
+}
+
+const fleetTabs: Tab[] = [
   { view: "", title: "Overview", component: OverviewView },
   { view: "regions", title: "Regions", component: RegionsView },
   { view: "why", title: "Why", component: WhyView },
   { view: "whatif", title: "What if", component: WhatIfView },
+  { view: "events", title: "Events", component: EventsView },
+  { view: "usage", title: "Usage", component: UsageView },
+];
+
+const standaloneTabs: Tab[] = [
+  { view: "", title: "Overview", component: StandaloneView },
   { view: "events", title: "Events", component: EventsView },
   { view: "usage", title: "Usage", component: UsageView },
 ];
@@ -81,15 +94,17 @@ function App() {
   const isStale = useStaleness(feed);
   const { view, params } = useRoute();
   const { overview } = feed;
-  const tab = tabs.find((x) => x.view === (view === "region" ? "regions" : view)) ?? tabs[0]!;
-  const View = view === "region" ? RegionView : tab.component;
+  const tabs = overview?.standalone ? standaloneTabs : fleetTabs;
+  const isRegion = view === "region" && !overview?.standalone;
+  const tab = tabs.find((x) => x.view === (isRegion ? "regions" : view)) ?? tabs[0]!;
+  const View = isRegion ? RegionView : tab.component;
   const changeToken = (token: string | null) => {
     saveToken(token);
     setSession(session + 1);
   };
 
   const critical = overview?.attention.filter((finding) => finding.severity === "critical").length ?? 0;
-  const title = `${isStale ? "(stale) " : critical > 0 ? `(${critical}) ` : ""}${view === "region" ? params.id : tab.title} · Rhumb`;
+  const title = `${isStale ? "(stale) " : critical > 0 ? `(${critical}) ` : ""}${isRegion ? params.id : tab.title} · Rhumb`;
   useEffect(() => void (document.title = title), [title]);
 
   // A link within a view disappears when it is followed. Move the focus to the new view, as a page load would.
@@ -108,7 +123,7 @@ function App() {
       <header>
         <div class="masthead">
           <a class="brand" href={href("")}><img src="assets/icon.svg" alt="" width="22" height="22" />Rhumb</a>
-          <span class="muted zone">{overview && `${overview.zone} · director ${overview.director}`}</span>
+          <span class="muted zone">{overview && (overview.standalone ? "Standalone gateway" : `${overview.zone} · director ${overview.director}`)}</span>
           <span role="status">{overview && (isStale ? <Badge label="Stale" tone="warning" /> : <Badge label="Live" tone="good" />)}</span>
           <ThemeSelect />
           {overview && savedToken() && <button onClick={() => changeToken(null)}>Sign out</button>}

@@ -34,7 +34,7 @@ export function EventsView({ overview, eventVersion }: ViewProps) {
   const [filter, setFilter] = useState("");
   return (
     <>
-      <Heading title="Events" lead={`What ${overview.director} has seen since it started, newest first.`}>
+      <Heading title="Events" lead={`What ${overview.standalone ? "this gateway" : overview.director} has seen since it started, newest first.`}>
         <Search label="Filter events" value={filter} onChange={setFilter} />
         <Select label="Kind" value={kind} onChange={setKind}
           options={[["", "All kinds"], ["region", "Region states"], ["pods", "Pods"], ["override", "Overrides"], ["config", "Configuration"]]} />

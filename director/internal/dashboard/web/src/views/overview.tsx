@@ -28,7 +28,7 @@ export function Findings({ findings }: { findings: Finding[] }) {
   );
 }
 
-function Attention({ findings }: { findings: Finding[] }) {
+export function Attention({ findings }: { findings: Finding[] }) {
   return (
     <Card title="Needs attention" class="attention" aside={findings.length > 0 && <span class="muted">{findings.length}</span>}>
       {findings.length > 0 ? (
@@ -40,12 +40,13 @@ function Attention({ findings }: { findings: Finding[] }) {
   );
 }
 
-function Headline({ overview }: { overview: Overview }) {
+export function Headline({ overview }: { overview: Overview }) {
   const { regions, models, attention } = overview;
   const problems = attention.filter((finding) => finding.severity !== "info");
   const lost = regions.filter((region) => region.state === "lost").map((region) => region.id);
   const ready = regions.filter((region) => region.state === "ready").length;
   let title = ready === regions.length ? "All regions are serving" : `${ready} of ${plural(regions.length, "region")} serving`;
+  if (overview.standalone) title = ready ? `Serving ${plural(models.length, "model")}` : "Draining";
   if (problems[0]) title = lost.length > 1 ? `${list(lost)} are lost` : problems[0].title;
   // Some warnings are whole paragraphs, which belong in the list and not in the headline.
   if (title.length > 70) title = `${plural(problems.length, "problem")} to look at`;
@@ -57,7 +58,7 @@ function Headline({ overview }: { overview: Overview }) {
   return (
     <Heading title={<><Icon tone={problems[0] ? toneOf(problems[0].severity) : "good"} /><span aria-live="polite">{title}</span></>}>
       <dl class="stats">
-        <div><dt>Regions ready</dt><dd>{ready} <span class="muted">of {regions.length}</span></dd></div>
+        {!overview.standalone && <div><dt>Regions ready</dt><dd>{ready} <span class="muted">of {regions.length}</span></dd></div>}
         <div><dt>Requests/s</dt><dd>{decimal(rate)}</dd></div>
         <div><dt>Errors</dt><dd>{rate > 0 ? percent(Math.min(1, errors / rate)) : missing}</dd></div>
         <div><dt>Busiest model</dt><dd>{percent(peak)} <span class="muted">full</span></dd></div>

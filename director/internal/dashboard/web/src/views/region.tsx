@@ -22,16 +22,15 @@ const charts: ChartSpec[] = [
   { title: "Errors per second", format: decimal, minTop: 1, lines: [{ label: "Failed or rejected", color: "--critical", value: (point) => point.errors_per_second }] },
 ];
 
-function LastHour({ region, model, now }: { region: Region; model: string; now: number }) {
+export function LastHour({ region, model, now, onModel }: { region: Region; model: string; now: number; onModel: (name: string) => void }) {
   const history = useResource<History>(withQuery("history", { region: region.id, model }), { every: 5000 });
   const { data } = history;
   return (
     <Card title="Last hour" aside={
-      <Select label="Model" value={model} options={optionsOf(region.models.map(({ name }) => name))}
-        onChange={(name) => navigate("region", { id: region.id, model: name })} />
+      <Select label="Model" value={model} options={optionsOf(region.models.map(({ name }) => name))} onChange={onModel} />
     }>
       <Progress of={history} />
-      {data?.points.length === 0 && <Empty>This director has no samples of {model} from the last hour.</Empty>}
+      {data?.points.length === 0 && <Empty>There are no samples of {model} from the last hour.</Empty>}
       {data && data.points.length > 0 && <div class="charts">{charts.map((spec) => <Chart spec={spec} history={data} now={now} />)}</div>}
     </Card>
   );
@@ -88,7 +87,8 @@ export function RegionView({ overview, params, eventVersion }: ViewProps) {
         <Table label="Models" rows={pools} id={(pool) => pool.model.name} limit={8}
           columns={[["Model", (pool) => <strong>{pool.model.name}</strong>, "first"], ...poolColumns]} />
       </Card>
-      {model && <LastHour region={region} model={model.name} now={Date.parse(overview.time) / 1000} />}
+      {model && <LastHour region={region} model={model.name} now={Date.parse(overview.time) / 1000}
+        onModel={(name) => navigate("region", { id: region.id, model: name })} />}
       <div class="pair">
         <Pods region={region} />
         <Addresses region={region} />

@@ -29,10 +29,11 @@ export function UsageView({ overview, params }: ViewProps) {
   const split: Column<UsageRow>[] = by === "none" ? [] : [[capitalize(by), detail]];
   return (
     <>
-      <Heading title="Usage" lead="Requests and tokens per API key in all regions. Days are in UTC.">
+      <Heading title="Usage" lead={`Requests and tokens per API key${overview.standalone ? "" : " in all regions"}. Days are in UTC.`}>
         <Search label="Filter usage" value={filter} onChange={setFilter} />
         <Select label="Period" value={days} options={periods} onChange={(value) => navigate("usage", { days: value, by })} />
-        <Select label="Grouping" value={by} options={splits} onChange={(value) => navigate("usage", { days, by: value })} />
+        <Select label="Grouping" value={by} options={splits.filter(([value]) => value !== "region" || !overview.standalone)}
+          onChange={(value) => navigate("usage", { days, by: value })} />
       </Heading>
       <Progress of={usage} />
       {usage.data?.warnings?.slice(0, 5).map((warning) => <Notice tone="warning">{sentence(warning)}</Notice>)}

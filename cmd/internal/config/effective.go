@@ -1,0 +1,48 @@
+package config
+
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+)
+
+// Effective returns the settings that apply, by their keys, after defaults and overrides. It omits empty settings that
+// have no default. Secrets are in files, so only their paths appear.
+func (c *Config) Effective() map[string]any {
+	all := effectiveMapping(reflect.ValueOf(c).Elem())
+	if c.loaded.standalone {
+		delete(all, "gossip")
+	}
+	if c.Director == nil && c.Zone.Name == "" {
+		delete(all, "zone")
+	}
+	return all
+}
+
+func effectiveMapping(v reflect.Value) map[string]any {
+	out := map[string]any{}
+	for field, value := range v.Fields() {
+		if field.IsExported() && (!value.IsZero() || field.Tag.Get("default") != "") {
+			out[field.Tag.Get("mapstructure")] = effectiveValue(reflect.Indirect(value))
+		}
+	}
+	return out
+}
+
+func effectiveValue(v reflect.Value) any {
+	if strict.IsMapping(v.Type()) {
+		return effectiveMapping(v)
+	}
+	if _, ok := v.Interface().(fmt.Stringer); ok {
+		return short(v.Interface())
+	}
+	if v.Kind() != reflect.Slice {
+		return v.Interface()
+	}
+	items := make([]any, v.Len())
+	for i := range items {
+		items[i] = effectiveValue(reflect.Indirect(v.Index(i)))
+	}
+	return items
+}

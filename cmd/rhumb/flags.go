@@ -1,0 +1,73 @@
+package main
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/rhumb-lb/rhumb/regions/userfile"
+)
+
+// A flag whose help has repeatable takes a list. It becomes commaList for those that are split at commas.
+const (
+	repeatable = "can be repeated"
+	commaList  = "repeat or separate with commas"
+)
+
+// unifyFlags makes the flags of cmd and its subcommands read numbers as the configuration file does, and lists with commas.
+func unifyFlags(cmd *cobra.Command) {
+	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
+		flags.VisitAll(func(f *pflag.Flag) {
+			syntax, _ := pflag.UnquoteUsage(f)
+			switch kind := f.Value.Type(); {
+			case kind == "int", kind == "int64", kind == "uint16":
+				f.Value = amountValue{f.Value}
+			case kind == "stringArray" && strings.Contains(f.Usage, repeatable) && !strings.ContainsAny(syntax, ",="):
+				f.Value, f.Usage = listValue{f.Value}, strings.Replace(f.Usage, repeatable, commaList, 1)
+				f.DefValue = strings.TrimPrefix(f.DefValue, "[]") // pflag hides an empty default only for its own types
+			}
+		})
+	}
+	for _, sub := range cmd.Commands() {
+		unifyFlags(sub)
+	}
+}
+
+// amountValue is an integer flag that accepts 5M, and for which a leading zero does not mean octal.
+type amountValue struct{ pflag.Value }
+
+// Set implements [pflag.Value].
+func (v amountValue) Set(text string) error {
+	if n, ok := userfile.ParseInt(text); ok {
+		if v.Value.Set(strconv.FormatInt(n, 10)) != nil {
+			return errors.New("out of range")
+		}
+		return nil
+	}
+	if v.Value.Set(text) != nil { // pflag also reads hexadecimal
+		return errors.New("want a whole number, like 500, 20k or 1.5M")
+	}
+	return nil
+}
+
+// listValue is a repeatable flag that also splits its values at commas.
+type listValue struct{ pflag.Value }
+
+// Set implements [pflag.Value].
+func (v listValue) Set(text string) error {
+	for item := range strings.SplitSeq(text, ",") {
+		if item = strings.TrimSpace(item); item == "" {
+			return errors.New("the list has an empty item") // dropping it could turn a restriction into none
+		}
+		if err := v.Value.Set(item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// String implements [pflag.Value]. It returns "" for an empty list.
+func (v listValue) String() string { return strings.TrimPrefix(v.Value.String(), "[]") }

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// helpGroups sorts the top-level commands in rhumb --help. The first title also heads the whole list.
+var helpGroups = []struct{ title, commands string }{
+	{"Available Commands:\n\nOne machine", "serve keys usage status demo"},
+	{"Set up a fleet", "invite join run init check agent director"},
+	{"Steer traffic", "explain drain undrain weight pin unpin freeze unfreeze overrides"},
+	{"Certificates and secrets", "keygen renew gossip"},
+	{"Clients", "connect"},
+	{"Rehearse and test", "drill pod wan"},
+	{"Other", "version"},
+}
+
+// examples holds the examples of the commands that do not set their own. A parent without one shows its subcommands' first.
+var examples = map[string][]string{
+	"":                 {"serve --backend http://localhost:8080", "keys create alice --tokens-per-day 5M", "demo"},
+	"agent":            {"agent -c agent.yaml --set log.level=debug"},
+	"director":         {"director -c director.yaml"},
+	"check answers":    {"check answers api.example.com --host chat"},
+	"check config":     {"check config agent.yaml", "check config director.yaml --skip-files --print"},
+	"check delegation": {"check delegation --config director.yaml"},
+	"check fleet":      {"check fleet fleet --wait 5m"},
+	"check regions":    {"check regions inference.example.com --key-file api.token"},
+	"demo":             {"demo", "demo --check"},
+	"demo crash":       {"demo crash eu-west 1"},
+	"demo darken":      {"demo darken eu-west"},
+	"demo drain":       {"demo drain eu-west"},
+	"demo heal":        {"demo heal eu-west"},
+	"demo lose":        {"demo lose eu-west"},
+	"demo mute":        {"demo mute eu-west"},
+	"demo undrain":     {"demo undrain eu-west"},
+	"demo weather":     {"demo weather --delay 200ms --loss 5"},
+	"drill check":      {"drill check outage.yaml"},
+	"drill failover":   {"drill failover --runs 5"},
+	"drill list":       {"drill list"},
+	"drill policies":   {"drill policies"},
+	"drill run":        {"drill run region-loss", "drill run flash-crowd --compare all --html report.html"},
+	"drill show":       {"drill show region-loss > outage.yaml"},
+
+	"explain":   {"explain 81.2.69.1 llama"},
+	"drain":     {"drain eu-west --over 10m --wait --reason upgrade --as alice"},
+	"undrain":   {"undrain eu-west --as alice"},
+	"weight":    {"weight eu-west 50 --for 2h --reason canary --as alice"},
+	"pin":       {"pin 203.0.113.0/24 eu-west --reason debugging --as alice"},
+	"unpin":     {"unpin 203.0.113.0/24 --as alice"},
+	"freeze":    {"freeze --for 1h --reason incident --as alice"},
+	"unfreeze":  {"unfreeze --as alice"},
+	"overrides": {"overrides"},
+
+	"gossip key add":    {"gossip key add new.key"},
+	"gossip key list":   {"gossip key list"},
+	"gossip key remove": {"gossip key remove KEY"},
+	"gossip key use":    {"gossip key use KEY"},
+	"gossip revoke":     {"gossip revoke revoked.pem"},
+	"gossip revoked":    {"gossip revoked > revoked.pem"},
+	"keygen director":   {"keygen director ns1"},
+	"keygen dnssec":     {"keygen dnssec inference.example.com --out dnssec"},
+	"keygen fleet":      {"keygen fleet --out keys"},
+	"keygen gossip":     {"keygen gossip --out gossip.key"},
+	"keygen key":        {"keygen key alice --keys keys.yaml --model llama,mistral --tokens-per-day 5M"},
+	"keygen operator":   {"keygen operator alice"},
+	"keygen pepper":     {"keygen pepper --out pepper"},
+	"keygen region":     {"keygen region eu-west --endpoint https://eu-west.example.com=192.0.2.10"},
+	"keygen revoke":     {"keygen revoke eu-west.pem"},
+	"keys create":       {"keys create alice --tokens-per-day 5M", "keys create ci --model llama,mistral --expires 90d"},
+	"keys expire":       {"keys expire alice 30d"},
+	"keys list":         {"keys list"},
+	"keys revoke":       {"keys revoke alice"},
+
+	"init": {"init --zone inference.example.com --model llama --region eu,location=aws/eu-west-1,address=192.0.2.10 --director ns1,address=192.0.2.1,region=eu"},
+	"pod":  {"pod --model llama,mistral --openai 127.0.0.1:9000"},
+
+	"status":           {"status", "status --watch"},
+	"status distances": {"status distances"},
+	"status members":   {"status members"},
+	"version":          {"version -o json"},
+	"wan cut":          {"wan cut us-east eu-west"},
+	"wan exec":         {"wan exec us-east -- ip address"},
+	"wan heal":         {"wan heal"},
+	"wan list":         {"wan list"},
+	"wan shape":        {"wan shape us-east eu-west --delay 80ms --loss 1%"},
+	"wan up":           {"wan up wan.yaml"},
+}
+
+// groupCommands puts the subcommands of root into helpGroups.
+func groupCommands(root *cobra.Command) {
+	for _, g := range helpGroups {
+		for _, cmd := range root.Commands() {
+			if slices.Contains(strings.Fields(g.commands), cmd.Name()) {
+				cmd.GroupID = g.title
+				if !root.ContainsGroup(g.title) {
+					root.AddGroup(&cobra.Group{ID: g.title, Title: g.title})
+				}
+			}
+		}
+	}
+	last := helpGroups[len(helpGroups)-1].title
+	root.SetHelpCommandGroupID(last)
+	root.SetCompletionCommandGroupID(last)
+}
+
+// addExamples gives cmd and its subcommands the examples that they lack.
+func addExamples(cmd *cobra.Command) {
+	var shown []string
+	for _, sub := range cmd.Commands() {
+		addExamples(sub)
+		if first, _, _ := strings.Cut(sub.Example, "\n"); first != "" && !strings.HasSuffix(first, `\`) {
+			shown = append(shown, first)
+		}
+	}
+	if own := examples[strings.TrimSpace(strings.TrimPrefix(cmd.CommandPath(), "rhumb"))]; own != nil {
+		shown = mapSlice(own, func(line string) string { return "  rhumb " + line })
+	}
+	if cmd.Example == "" {
+		cmd.Example = strings.Join(shown, "\n")
+	}
+}

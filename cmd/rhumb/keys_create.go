@@ -1,0 +1,166 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+)
+
+// keyFlags holds the flags that describe a new API key.
+type keyFlags struct {
+	key               keyring.Key
+	models, regions   []string
+	priority, expires string
+}
+
+func (f *keyFlags) add(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&f.models, "model", nil, "restrict the key to this `model`; can be repeated (default: all)")
+	flags.StringArrayVar(&f.regions, "region", nil, "restrict the key to this `region`; can be repeated (default: all)")
+	flags.Float64Var(&f.key.Rate, "rate", 0, "sustained limit in `requests` per second at each agent; 0 for no limit")
+	flags.IntVar(&f.key.Burst, "burst", 0, "burst size in `requests`; 0 for one second at --rate")
+	flags.Int64Var(&f.key.Limits.RequestsPerMinute, "requests-per-minute", 0, "limit on `requests` per minute across the fleet; 0 for no limit")
+	flags.Int64Var(&f.key.Limits.ConcurrentStreams, "concurrent-streams", 0, "limit on `requests` in progress across the fleet; 0 for no limit")
+	flags.Int64Var(&f.key.Limits.TokensPerMinute, "tokens-per-minute", 0, "limit on input and output `tokens` per minute across the fleet; 0 for no limit")
+	flags.Int64Var(&f.key.Limits.TokensPerDay, "tokens-per-day", 0, "limit on input and output `tokens` per UTC day across the fleet; 0 for no limit")
+	flags.StringVar(&f.expires, "expires", "never", "`time` from which the key is refused: "+expirySyntax)
+	flags.StringVar(&f.priority, "priority", regions.ClassNormal.String(), "default and highest priority `class` of the key's requests: high, normal or low")
+}
+
+// parse returns the key that the flags describe, which has no hash yet.
+func (f *keyFlags) parse(id string, now time.Time) (k keyring.Key, err error) {
+	k = f.key
+	k.ID, k.Models, k.Regions = id, namesOf[regions.ModelName](f.models), namesOf[regions.ID](f.regions)
+	var ok bool
+	if k.Class, ok = regions.ParseClass(f.priority); !ok {
+		return k, fmt.Errorf("--priority %s: want high, normal or low", f.priority)
+	}
+	if k.Expires, err = parseExpiry(f.expires, now); err != nil {
+		return k, fmt.Errorf("--expires: %w", err)
+	}
+	if k.Expired(now) {
+		return k, fmt.Errorf("--expires %s: that time has passed", f.expires)
+	}
+	return k, nil
+}
+
+// pepperBeside returns the path of the pepper that belongs to a keys file.
+func pepperBeside(keysFile string) string { return filepath.Join(filepath.Dir(keysFile), pepperName) }
+
+// newKeysCreate returns rhumb keys create. chosen is the value of --keys.
+func newKeysCreate(chosen *string) *cobra.Command {
+	var f keyFlags
+	cmd := &cobra.Command{
+		Use: "create ID", Short: "Create an API key and print its token", Args: cobra.ExactArgs(1),
+		Long: `Create an API key. Its token is printed once, alone on standard output, and is
+never stored. ID identifies the key in usage reports, logs and metrics.
+
+Without --keys, the key goes to the state directory, where rhumb serve finds it.
+The first key also creates the secret that hashes tokens, in the file "pepper"
+beside the keys file.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			k, err := f.parse(args[0], time.Now())
+			if err != nil {
+				return badInput{err}
+			}
+			file := *chosen
+			if !cmd.Flags().Changed("keys") {
+				dir, err := home.Dir()
+				if err != nil {
+					return badInput{err}
+				}
+				file = filepath.Join(dir, keysName)
+			}
+			// A new pepper would not match the keys that the file already has.
+			if pepper := pepperBeside(file); isAbsent(pepper) && isAbsent(file) {
+				if err := saveSecret(pepper, keyring.HashSize); err != nil && isAbsent(pepper) { // another process may have been first
+					return err
+				}
+			} else if isAbsent(pepper) {
+				return badInput{fmt.Errorf("%s has no pepper beside it; use rhumb keygen key %s --keys %[1]s --pepper FILE", file, k.ID)}
+			}
+			key, err := makeKey(k, pepperBeside(file), file)
+			if err != nil {
+				return badInput{err}
+			}
+			if wantsJSON(cmd) {
+				return show(cmd, key)
+			}
+			cmd.PrintErrf("Added %s to %s. The token cannot be shown again.\n", key.ID, key.File)
+			return show(cmd, lines{key.Token})
+		},
+	}
+	f.add(cmd.Flags())
+	return cmd
+}
+
+func keygenKey() *cobra.Command {
+	var f keyFlags
+	var pepperFile, keysFile string
+	cmd := &cobra.Command{
+		Use:   "key ID",
+		Short: "Generate an API key and its entry for the keys file",
+		Long: `Generate an API key. The token is printed once and never stored; the entry for
+agent.auth.keys_file contains only its hash. With --keys, the entry is appended
+to that file, which is created if needed and which running agents reload
+automatically. ID identifies the key in logs and metrics.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			k, err := f.parse(args[0], time.Now())
+			if err != nil {
+				return badInput{err}
+			}
+			if _, err := os.Stat(pepperFile); err != nil && !cmd.Flags().Changed("pepper") {
+				pepperFile = filepath.Join(filepath.Dir(keysFile), pepperFile)
+			}
+			key, err := makeKey(k, pepperFile, keysFile)
+			if err != nil {
+				return badInput{err}
+			}
+			return show(cmd, key)
+		},
+	}
+	cmd.Flags().StringVar(&pepperFile, "pepper", "pepper", "pepper `file` from rhumb keygen pepper; the default is also looked for beside --keys")
+	cmd.Flags().StringVar(&keysFile, "keys", "", "keys `file` to add the entry to")
+	f.add(cmd.Flags())
+	return cmd
+}
+
+// apiKey is the output of rhumb keygen key.
+type apiKey struct {
+	ID    string `json:"id"`
+	Token string `json:"token"`
+	Entry string `json:"entry"`               // for the keys file
+	File  string `json:"keys_file,omitempty"` // set if the entry was appended
+}
+
+// makeKey generates a key and appends it to keysFile, if that is set.
+func makeKey(k keyring.Key, pepperFile, keysFile string) (apiKey, error) {
+	pepper, err := config.ReadPepper(pepperFile)
+	if err != nil {
+		return apiKey{}, fmt.Errorf("--pepper: %w; create one with rhumb keygen pepper", err)
+	}
+	token, k, err := keyring.Make(pepper, k)
+	if err == nil && keysFile != "" {
+		err = keysfile.Append(keysFile, k)
+	}
+	return apiKey{ID: k.ID, Token: token, Entry: keysfile.Entry(k), File: keysFile}, err
+}
+
+// String describes the result and the next step.
+func (k apiKey) String() string {
+	text := fmt.Sprintf("token  %s\nGive this token to the client. It is not stored and cannot be shown again.\n", k.Token)
+	if k.File != "" {
+		return text + "added to " + k.File
+	}
+	return text + "Add to the list \"keys\" of the keys file:\n\n" + k.Entry
+}

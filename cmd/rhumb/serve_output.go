@@ -1,0 +1,148 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/agent"
+)
+
+// localURL returns the URL at which this machine reaches the listener at addr.
+func localURL(addr netip.AddrPort) string {
+	if addr.Addr().IsUnspecified() {
+		addr = netip.AddrPortFrom(loopback, addr.Port())
+	}
+	return "http://" + addr.String()
+}
+
+// clientURL is like localURL, but with a certificate it uses HTTPS and a name that the certificate lists.
+func clientURL(addr netip.AddrPort, c *tls.Config) string {
+	if c == nil {
+		return localURL(addr)
+	}
+	leaf, plain := c.Certificates[0].Leaf, strings.TrimPrefix(localURL(addr), "http://")
+	if host, _, _ := net.SplitHostPort(plain); leaf != nil && leaf.VerifyHostname(host) != nil {
+		for _, name := range leaf.DNSNames {
+			if !strings.HasPrefix(name, "*") {
+				return "https://" + net.JoinHostPort(name, strconv.Itoa(int(addr.Port())))
+			}
+		}
+	}
+	return "https://" + plain
+}
+
+// listenNotice returns the start-up message, with a warning if other machines can reach addr without a key or TLS.
+func listenNotice(addr netip.AddrPort, o *agent.Options) string {
+	text := fmt.Sprintf("Listening on %s. Waiting for a backend with a ready model.\n", addr)
+	switch {
+	case addr.Addr().IsLoopback():
+	case o.Keys == nil:
+		text += "Warning: there are no API keys, so anyone who can reach this address can use the backends. To require one, run rhumb keys create NAME.\n"
+	case o.TLS == nil:
+		text += "Warning: API keys cross the network unencrypted. Add --tls-cert and --tls-key, unless a proxy in front provides TLS.\n"
+	}
+	return text
+}
+
+// announce completes s with an example request and prints it, once a model is ready.
+func announce(ctx context.Context, cmd *cobra.Command, a *agent.Agent, s serving, hasKeys func() bool) error {
+	for {
+		if model, frontend, ok := a.Ready(); ok {
+			s.Model, s.Example = model, exampleRequest(s.URL, model, frontend)
+			if hasKeys() {
+				s.Example += " \\\n" + `    -H "Authorization: Bearer $OPENAI_API_KEY"`
+			}
+			return show(cmd, s)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+// serving is the output of rhumb serve.
+type serving struct {
+	URL       string            `json:"url"`
+	Model     regions.ModelName `json:"model"`
+	Example   string            `json:"example"`
+	Dashboard string            `json:"dashboard"`
+
+	status string // the command that shows the gateway's status
+}
+
+// String returns the text form.
+func (s serving) String() string {
+	return fmt.Sprintf("Ready at %s. Try:\n\n  %s\n\nSee %s for the dashboard, or run %s.", s.URL, s.Example, s.Dashboard, s.status)
+}
+
+// exampleRequest returns a shell command that sends a request to model. The model's name comes from a
+// backend and is not trusted, so it is escaped and quoted.
+func exampleRequest(base string, model regions.ModelName, frontend regions.Frontend) string {
+	path, body := "/v2/models/"+url.PathEscape(string(model))+"/generate", `{"text_input":"Hello","max_tokens":32}`
+	if frontend == regions.OpenAI {
+		name, _ := json.Marshal(model) // strings always marshal
+		path, body = "/v1/chat/completions", `{"model":`+string(name)+`,"messages":[{"role":"user","content":"Hello"}],"max_tokens":32}`
+	}
+	return "curl " + shellQuote(base+path) + " -H 'Content-Type: application/json' \\\n    -d " + shellQuote(body)
+}
+
+// shellQuote returns s as one word of a POSIX shell.
+func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+
+// newServeLogger returns a logger of warnings for a terminal. It omits attributes
+// that matter only in a fleet and adds a hint to common connection errors.
+func newServeLogger(w io.Writer) *slog.Logger {
+	replace := func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == "component" || a.Key == "region" {
+			return slog.Attr{}
+		}
+		switch v := a.Value.Any().(type) {
+		case time.Time:
+			return slog.String(a.Key, v.Format(time.TimeOnly))
+		case error:
+			if a.Key == "err" && errors.Is(v, io.ErrUnexpectedEOF) {
+				break // a request failed, so the backend has passed its health checks and its URL is right
+			}
+			if hint := backendHint(v); hint != "" {
+				return slog.Group("", a.Key, v.Error(), "hint", hint)
+			}
+		}
+		return a
+	}
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: replace}))
+}
+
+// backendHint returns the likely remedy for a failure to reach a backend, or "".
+func backendHint(err error) string {
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return "start the backend or correct the port in --backend; rhumb keeps trying"
+	case errors.As(err, new(*net.DNSError)):
+		return "check the host name in --backend; rhumb keeps trying"
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return "the backend does not use TLS; write http:// in --backend"
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return "use a host name that the certificate lists, and set SSL_CERT_FILE if its CA is private"
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return "the backend closed the connection; if it uses TLS, write https:// in --backend"
+	default:
+		return ""
+	}
+}

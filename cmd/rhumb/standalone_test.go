@@ -1,0 +1,217 @@
+package main
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/simulations/layout"
+)
+
+// chatBackend starts a server of the model "m" whose responses use 1,000 tokens each, and returns its URL by name.
+func chatBackend(t *testing.T) string {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		switch r.URL.Path {
+		case "/v1/models":
+			_, _ = io.WriteString(w, `{"object":"list","data":[{"id":"m"}]}`)
+		case "/v1/chat/completions":
+			_, _ = io.WriteString(w, `{"choices":[{"message":{"content":"hi"},"finish_reason":"stop"}],"usage":{"prompt_tokens":400,"completion_tokens":600}}`)
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	t.Cleanup(s.Close)
+	return strings.Replace(s.URL, "127.0.0.1", "localhost", 1)
+}
+
+// chatStatus sends a chat request and returns its status, or 0 if there is no response.
+func chatStatus(t *testing.T, client *http.Client, base, token string) int {
+	t.Helper()
+	body := `{"model":"m","messages":[{"role":"user","content":"hi"}],"max_tokens":8}`
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, base+"/v1/chat/completions", strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Close = true
+	req.Header.Set("Authorization", "Bearer "+token)
+	res, err := client.Do(req)
+	if err != nil {
+		return 0
+	}
+	defer res.Body.Close()
+	_, _ = io.Copy(io.Discard, res.Body)
+	return res.StatusCode
+}
+
+// startServe runs rhumb serve on free ports until stop is called or the test ends, and waits until it is ready.
+func startServe(t *testing.T, args ...string) (s serving, stop func()) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 4*waitTimeout)
+	output, stdout := io.Pipe()
+	exit := make(chan int, 1)
+	go func() {
+		defer stdout.Close()
+		exit <- run(ctx, append([]string{"serve", "-o", "json", "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0"}, args...), stdout, t.Output())
+	}()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		_, _ = io.Copy(io.Discard, output)
+		if code := <-exit; code != exitOK {
+			t.Errorf("exit code %d", code)
+		}
+		http.DefaultClient.CloseIdleConnections()
+	})
+	t.Cleanup(stop)
+	if err := json.NewDecoder(output).Decode(&s); err != nil {
+		t.Fatal(err)
+	}
+	return s, stop
+}
+
+func createKey(t *testing.T, args ...string) (token string) {
+	t.Helper()
+	code, out, errs := rhumb(t, append([]string{"keys", "create"}, args...)...)
+	if code != exitOK {
+		t.Fatalf("keys create: exit %d, %s", code, errs)
+	}
+	return strings.TrimSpace(out)
+}
+
+func expectOutput(t *testing.T, args, pattern string) {
+	t.Helper()
+	regionstest.Eventually(t, waitTimeout, func() bool {
+		_, out, errs := rhumb(t, strings.Fields(args)...)
+		return regexp.MustCompile(pattern).MatchString(out + errs)
+	}, "rhumb "+args+" prints "+pattern)
+}
+
+func fetchText(t *testing.T, url string) string {
+	t.Helper()
+	res, err := http.Get(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	text, _ := io.ReadAll(res.Body)
+	return string(text)
+}
+
+func TestServeLimitsKeysAndKeepsUsage(t *testing.T) {
+	t.Setenv(home.Variable, filepath.Join(t.TempDir(), "new"))
+	backend, token := chatBackend(t), createKey(t, "alice", "--tokens-per-day", "1k")
+	s, stop := startServe(t, "--backend", backend)
+	if without, with := chatStatus(t, http.DefaultClient, s.URL, "wrong"), chatStatus(t, http.DefaultClient, s.URL, token); without != 401 || with != 200 {
+		t.Fatalf("without the key %d, with it %d", without, with)
+	}
+	expectOutput(t, "status", `local +ready +local +0s +m +1 `)
+	expectOutput(t, "status pods", `localhost:\d+ +m +serving`)
+	expectOutput(t, "usage --since 2000-01-01", `alice +m +1 +400 +0 +600`)
+	for path, want := range map[string]string{"/": "<title>Rhumb", "/metrics": "rhumb_build_info", "/api/v1/overview": `"standalone":true`} {
+		if text := fetchText(t, s.Dashboard+path); !strings.Contains(text, want) {
+			t.Errorf("%s lacks %s: %s", path, want, text)
+		}
+	}
+	second, stopSecond := startServe(t, "--backend", backend)
+	if status := chatStatus(t, http.DefaultClient, second.URL, "wrong"); status != 401 {
+		t.Errorf("a second gateway answers a wrong key with %d", status)
+	}
+	stopSecond()
+	stop()
+	if stored, err := home.LoadContext(); err != nil || len(stored.Admin) > 0 {
+		t.Errorf("left the context %+v, %v", stored, err)
+	}
+
+	s, _ = startServe(t, "--backend", backend)
+	expectOutput(t, "usage --since 2000-01-01", `alice +m +1 +400 +0 +600`)
+	regionstest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, s.URL, token) == 429 }, "the limit applies")
+}
+
+func TestServeFollowsTheKeysFile(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv(home.Variable, dir)
+	fleet := home.Context{Source: "init", Admin: []string{"https://192.0.2.1:8088"}}
+	if err := fleet.Save(); err != nil {
+		t.Fatal(err)
+	}
+	s, _ := startServe(t, "--backend", chatBackend(t))
+	if stored, _ := home.LoadContext(); stored.Source != fleet.Source {
+		t.Errorf("replaced a fleet's context by %+v", stored)
+	}
+	await := func(token string, want int, what string) {
+		t.Helper()
+		regionstest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, s.URL, token) == want }, what)
+	}
+	await("", 200, "no key is needed at first")
+	token := createKey(t, "alice")
+	await("", 401, "a key is needed")
+	await(token, 200, "the new key works")
+	expectOutput(t, "keys revoke alice", "removed alice")
+	await(token, 401, "the revoked key is refused")
+	if err := os.Remove(filepath.Join(dir, keysName)); err != nil {
+		t.Fatal(err)
+	}
+	expectOutput(t, "status --admin "+s.Dashboard, "warning: Configuration reload rejected")
+	await("", 401, "a key is still needed")
+}
+
+func TestServeOverTLS(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv(home.Variable, dir)
+	donor := httptest.NewTLSServer(nil) // its client trusts its certificate
+	defer donor.Close()
+	key, err := x509.MarshalPKCS8PrivateKey(donor.TLS.Certificates[0].PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	both := filepath.Join(dir, "tls.pem")
+	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: donor.Certificate().Raw}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
+	if err := os.WriteFile(both, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s, _ := startServe(t, "--backend", chatBackend(t), "--tls-cert", both, "--tls-key", both)
+	if status := chatStatus(t, donor.Client(), s.URL, ""); status != 200 || !strings.HasPrefix(s.URL, "https://") {
+		t.Errorf("%s: status %d", s.URL, status)
+	}
+}
+
+func TestAgentWithoutFleetServesKeysAndStatus(t *testing.T) {
+	dir, at := t.TempDir(), layout.Random()
+	token, file := createKey(t, "alice", "--keys", filepath.Join(dir, keysName)), filepath.Join(dir, "agent.yaml")
+	text := `admin: {listen: "` + at.AgentAdmin(0).String() + `"}
+agent:
+  listen: ["` + at.Gateway(0).String() + `"]
+  discovery: [{type: static, pods: [{name: a, openai: "` + chatBackend(t) + `/v1"}]}]
+  auth: {mode: keys, keys_file: keys.yaml, pepper_file: pepper}
+`
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	expectOutput(t, "check config "+file, `^\S+: ok \(agent\)`)
+	var agent sync.WaitGroup
+	t.Cleanup(agent.Wait)
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	agent.Go(func() { run(t.Context(), []string{"agent", "-c", file}, io.Discard, t.Output()) })
+	regionstest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, at.GatewayURL(0), token) == 200 }, "the key works")
+	if status := chatStatus(t, http.DefaultClient, at.GatewayURL(0), "wrong"); status != 401 {
+		t.Errorf("wrong key: %d", status)
+	}
+	regionstest.Eventually(t, waitTimeout, func() bool {
+		var o adminapi.Overview
+		err := json.Unmarshal([]byte(fetchText(t, "http://"+at.AgentAdmin(0).String()+"/api/v1/overview")), &o)
+		return err == nil && o.Standalone && len(o.Models) == 1 && len(o.Attention) == 0
+	}, "the overview has a healthy model")
+}

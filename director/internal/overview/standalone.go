@@ -1,0 +1,45 @@
+package overview
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+)
+
+// Standalone returns the overview of an agent outside any fleet, whose annotated status is r. Such an agent has no plan,
+// so there are no flows, overrides or resilience. others are findings from elsewhere.
+func Standalone(r *adminapi.Region, now time.Time, others []adminapi.Finding) *adminapi.Overview {
+	o := &adminapi.Overview{
+		Standalone: true, Director: r.ID, Time: now, Planned: now,
+		Regions: []adminapi.Region{*r}, Models: []adminapi.Traffic{}, Overrides: []adminapi.ActiveOverride{},
+	}
+	f := findings{}
+	if len(r.Models) == 0 {
+		f.add(adminapi.Critical, "", "", "No pod has a model yet", "Start an inference server, or check its address. The log gives the reason.")
+	}
+	for i := range r.Models {
+		m := &r.Models[i]
+		o.Models = append(o.Models, adminapi.Traffic{
+			Model: m.Name, Unavailable: m.Pods == 0, Capacity: m.Slots, Load: float64(m.InFlight) + float64(m.Queued), Rate: m.Rate,
+			Regions: []adminapi.Supply{}, Flows: []adminapi.Flow{}, Moves: []adminapi.Move{},
+		})
+		if m.Pods == 0 {
+			f.add(adminapi.Critical, "", m.Name, "No pod can serve "+m.Name, "The table of pods gives the reason.")
+			continue
+		}
+		if m.States.Gone > 0 {
+			f.add(adminapi.Warning, "", m.Name, fmt.Sprintf("%s is unavailable on %s", m.Name, plural(m.States.Gone, "pod")), "The table of pods gives the reason.")
+		}
+		f.addPool(o, "this gateway", m)
+	}
+	for i := range f {
+		f[i].Region = ""
+		if rest, found := strings.CutPrefix(f[i].Title, "this "); found {
+			f[i].Title = "This " + rest
+		}
+	}
+	o.Attention = ranked(append(f, others...))
+	return o
+}
