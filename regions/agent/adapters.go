@@ -28,6 +28,11 @@ func (p adapterRouter) Forward(w http.ResponseWriter, r *http.Request, req regio
 	p.Proxy.Forward(w, r, req)
 }
 
+// RouteOf tells the gateway how a model recovers from a lost pod. An adapter has its base model's settings.
+func (p adapterRouter) RouteOf(name regions.ModelName) proxy.Route {
+	return p.Proxy.RouteOf(cmp.Or(p.catalog().Adapters[name].Base, name))
+}
+
 // IsAdapter tells the gateway whether a name is that of a LoRA adapter.
 func (p adapterRouter) IsAdapter(name regions.ModelName) bool {
 	_, ok := p.catalog().Adapters[name]

@@ -58,7 +58,8 @@ func misdirected(to []regions.ID) error {
 	for i, r := range to {
 		names[i] = string(r)
 	}
-	return &refusal{status: http.StatusMisdirectedRequest, text: "requests with this API key are served in " + strings.Join(names, ", ") + " only"}
+	text := "requests with this API key are served in " + strings.Join(names, ", ") + " only"
+	return &refusal{status: http.StatusMisdirectedRequest, text: text, notStarted: true}
 }
 
 // writeError writes err in the error format of the client's protocol.

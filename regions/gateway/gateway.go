@@ -11,6 +11,7 @@
 package gateway
 
 import (
+	"cmp"
 	"log/slog"
 	"net/http"
 	"net/netip"
@@ -270,6 +271,10 @@ func (g *Gateway) handle(v *requestState, r *http.Request) {
 	if path == statusPath && g.status(v, r) {
 		return
 	}
+	if path == termsPath && r.Method == http.MethodGet {
+		g.serveTerms(d, v, r)
+		return
+	}
 	// Resolve the route for logs and metrics, but report its error only after authentication.
 	v.route, err = routeOf(r, path, d.extraPaths)
 	if err := g.identify(d, v, r, path); err != nil {
@@ -377,7 +382,7 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 		Replayable:  v.route.replayable(g.opts.Generates) && state.Kind != regions.StateSequence,
 		Streams:     v.streams || v.route.name == routeGenerateStream || v.route.name == callStreamInfer,
 		From:        v.spilled.From,
-		Same:        v.spilled.Same,
+		Same:        cmp.Or(v.spilled.Same, v.continues.Weights),
 		Key:         keyLabel(v.key),
 		Only:        v.key.Bound(),
 	}

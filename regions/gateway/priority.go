@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
@@ -18,7 +19,7 @@ const (
 // longestWait bounds Rhumb-Max-Wait. Anything longer is presumably a typo.
 const longestWait = 24 * time.Hour
 
-// parseOptions reads the request's priority, queue timeout and gRPC deadline.
+// parseOptions reads the request's priority, queue timeout and gRPC deadline, and the stream that it continues.
 // The priority is capped at the API key's priority, or at normal if keys are
 // not in use, since every client could otherwise claim the highest.
 func (v *requestState) parseOptions(h http.Header) error {
@@ -35,6 +36,9 @@ func (v *requestState) parseOptions(h http.Header) error {
 			return badHeader(classHeader, "high, normal or low")
 		}
 		v.class = min(c, most)
+	}
+	if values, ok := h[offer.Header]; ok {
+		v.continues = offer.Parse(values[0])
 	}
 	if values, ok := h[waitHeader]; ok {
 		d, known := parseWait(values[0])

@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -23,6 +24,7 @@ type requestState struct {
 	client    netip.Addr
 	key       *keyring.Key  // nil if unauthenticated
 	spilled   regions.Guest // From is set if another region spilled the request over
+	continues offer.Offer   // of the stream that the client continues, if any
 	route     route
 	url       url.URL // the URL for the pod
 	routing   routing

@@ -17,6 +17,7 @@ const (
 	routeNone           = "none"
 	routeHealth         = "health"
 	routeStatus         = "status"
+	routeTerms          = "terms"
 	routeServer         = "server"
 	routeList           = "list"
 	routeMetadata       = "metadata"

@@ -108,6 +108,11 @@ func (v *requestState) stateHash() (hash uint64, ok bool) {
 // holder returns the target that holds the state that a routed request continues, if that is known.
 func (g *Gateway) holder(v *requestState) (modelroute.Target, bool) {
 	route, stored := v.routing.route, v.routing.stored
+	if began := v.continues; began.Model != "" && stored.engine == "" {
+		return route.Find(v.key.Allows, func(t modelroute.Target) bool {
+			return t.Model == began.Model && (t.Version == 0 || int64(t.Version) == began.Version)
+		})
+	}
 	if stored.engine != "" {
 		return route.Find(v.key.Allows, func(t modelroute.Target) bool { return stored.heldBy(t.Model) })
 	}

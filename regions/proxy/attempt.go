@@ -11,6 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
@@ -50,6 +51,8 @@ type attempt struct {
 	paid, events atomic.Bool
 	hold         atomic.Int64 // nanoseconds for which the request must stay on a paused pod; see vigil.Holds
 	stalled      atomic.Bool  // the attempt was canceled because its pod has stalled
+
+	offer atomic.Pointer[offer.Offer] // of a region that has made one
 
 	res             *http.Response // upstream response; has trailers once its body ends
 	clientRes       *http.Response // copy of a gRPC response for the client
@@ -161,6 +164,9 @@ func (a *attempt) send() (*http.Response, error) {
 	a.watchdog.Pause()
 	a.status = res.StatusCode
 	a.streamed = a.x.duplex() || a.x.stream != nil && a.x.stream.accepts(res)
+	if a.dest.Region != nil {
+		a.takeOffer(res.Header)
+	}
 	if err := a.checkResponse(res); err != nil {
 		_ = res.Body.Close()
 		return nil, err
@@ -230,6 +236,8 @@ func (a *attempt) checkResponse(res *http.Response) error {
 	switch {
 	case res.StatusCode == http.StatusSwitchingProtocols:
 		return errSwitched
+	case a.x.fleet != nil:
+		return a.checkWeights(res)
 	case a.dest.Region != nil && res.Header.Get(NotStartedHeader) != "":
 		a.noPort = res.Header.Get(ReasonHeader) == pool.NoPort.String()
 		return errNoRoom

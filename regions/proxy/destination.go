@@ -13,6 +13,9 @@ import (
 
 // choose claims a local pod or else a peer region, queueing if necessary.
 func (x *exchange) choose() (place.Place, error) {
+	if x.fleet != nil {
+		return x.chooseRegion(true)
+	}
 	now := x.proxy.opts.Now()
 	x.search.Begin(now)
 	if x.req.Aside {

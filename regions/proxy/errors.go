@@ -139,6 +139,10 @@ func responseForError(err error) errorResponse {
 		return errorResponse{status: podErr.Status(), reason: "pod-error", text: podErr.Text, retry: retryAfter()}
 	case errors.As(err, &refused) && refused.refusal == pool.UnknownModel:
 		return errorResponse{status: http.StatusNotFound, reason: "unknown-model", text: refused.Error()}
+	case errors.As(err, new(noRegionError)):
+		return errorResponse{status: http.StatusServiceUnavailable, reason: "no-region", text: err.Error(), retry: retryAfter()}
+	case errors.Is(err, errNoRoom):
+		return errorResponse{status: http.StatusServiceUnavailable, reason: "no-pod", text: "no region could take the request, try again", retry: retryAfter()}
 	case errors.As(err, new(*noPortError)):
 		return errorResponse{status: http.StatusNotImplemented, reason: pool.NoPort.String(), text: err.Error(), notStarted: true}
 	case errors.As(err, &refused) && refused.refusal == pool.PinnedOut:
@@ -197,7 +201,9 @@ func retryAfter() time.Duration { return time.Second + rand.N(2*time.Second) }
 // the stream discards the rest of the request.
 func (f errorResponse) write(w http.ResponseWriter, r *http.Request, x *exchange) {
 	h := w.Header()
-	h.Set(RegionHeader, string(x.proxy.opts.Region))
+	if x.fleet == nil {
+		h.Set(RegionHeader, string(x.proxy.opts.Region))
+	}
 	h.Set(ReasonHeader, f.reason)
 	if f.notStarted {
 		h.Set(NotStartedHeader, "1")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -28,6 +29,11 @@ type exchange struct {
 	body   *client.Body
 	prompt int       // body size in bytes
 	begun  time.Time // when the body had been read
+
+	fleet Fleet // nil unless the proxy runs beside the client
+	// offered is the weights that the caller was told, and continued is the offer of the region whose stream is resumed.
+	offered   regions.Fingerprint
+	continued offer.Offer
 
 	search  place.Search // chooses destinations for req
 	tries   budget.Tries // counts failed attempts
@@ -58,7 +64,7 @@ type exchange struct {
 }
 
 func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req regions.Request) *exchange {
-	x := &exchange{proxy: p, limits: limits, in: in, ctx: in.Context(), path: in.URL.Path, w: w, req: req, route: (*p.routes.Load())[req.Model], begun: p.opts.Now()}
+	x := &exchange{proxy: p, limits: limits, in: in, ctx: in.Context(), path: in.URL.Path, w: w, req: req, route: p.RouteOf(req.Model), begun: p.opts.Now()}
 	x.beat.x = x
 	x.account = meter.FromContext(in.Context())
 	x.search = place.Search{Places: &p.places, Request: &x.req, Rest: limits.Rest}
@@ -75,6 +81,11 @@ func (x *exchange) roundTrip() (*http.Response, error) {
 		body = x.stream
 	}
 	defer x.body.Forget()
+	if x.req.Same != (regions.Fingerprint{}) {
+		// The caller continues a stream, and can try another region instead of waiting for these weights.
+		x.search.Rest = 0
+		defer func() { x.search.Rest = x.limits.Rest }()
+	}
 	if x.stream != nil && x.stream.object != nil {
 		return x.stream.gather()
 	}
@@ -94,8 +105,12 @@ func (x *exchange) tracksRequests() bool {
 // fail writes the error response for a request that no pod responded to.
 func (x *exchange) fail(err error) {
 	f := responseForError(err)
-	if f.reason == "pod-lost" && !x.written {
+	switch {
+	case f.reason != "pod-lost":
+	case !x.written:
 		f.text = "failed to connect to a pod or to another region; the request did not run"
+	case x.fleet != nil:
+		f.text = "the connection to the region was lost before it responded; the request may have run"
 	}
 	x.failure = f
 	if x.end == 0 {

@@ -169,7 +169,7 @@ func (s *stream) routeNextRequest() {
 	x.begun = x.proxy.opts.Now()
 	x.tries.Renew()
 	x.search.Renew()
-	x.retriedError = false
+	x.retriedError, x.refusedBy = false, nil
 	x.clearSuspect()
 	if s.calls.Leaves() {
 		x.avoid(x.current)

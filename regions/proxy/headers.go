@@ -131,6 +131,7 @@ func (x *exchange) editResponse(res *http.Response) {
 			res.Header.Set(PodHeader, string(a.dest.PodID()))
 		}
 	}
+	x.makeOffer(a, res.Header)
 	if s == nil && x.req.Frontend == regions.OpenAI && isEventStream(res) {
 		x.adoptStream(res)
 	}

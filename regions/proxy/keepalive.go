@@ -20,7 +20,7 @@ func (a *attempt) usesKeepAlive() bool {
 // needsNewConn reports whether the attempt must not reuse a connection. OpenAI-compatible servers
 // may close even a recently used one without warning, right after a stream or an error.
 func (a *attempt) needsNewConn() bool {
-	return a.x.tries.Replayed() || a.usesKeepAlive() && !a.repeatable && a.x.req.Frontend == regions.OpenAI
+	return a.x.tries.Replayed() && a.x.fleet == nil || a.usesKeepAlive() && !a.repeatable && a.x.req.Frontend == regions.OpenAI
 }
 
 // maxIdle returns the longest that the attempt's connection may have been idle, or 0 for no limit.

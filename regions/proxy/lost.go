@@ -150,7 +150,7 @@ func (a *attempt) hasDestination(now time.Time, resumes, local bool) bool {
 	x := a.x
 	req := regions.Request{Model: x.req.Model, Frontend: x.req.Frontend, From: x.req.From, Only: x.req.Only, Pods: a.allowed}
 	if resumes {
-		req.Same = a.dest.Fingerprint()
+		req.Same = a.fingerprint()
 	}
 	others := local && x.proxy.opts.Pool.HasOther(req, a.dest.PodID())
 	return !a.bound && x.proxy.places.CanMove(now, req, pool.Stall{Others: others}, resumes)

@@ -7,6 +7,7 @@
 //   - retry.go: the retry loop. The rules and budgets are in package budget.
 //   - stall.go: moving requests off a pod that has stopped generating.
 //   - destination.go: queueing for a pod, or spilling over by one hop.
+//   - fleet.go: running beside a client, with whole regions as the destinations.
 //   - attempt.go, upstream.go, outcome.go: sending once, and reporting the outcome exactly once.
 //   - relay.go, headers.go: copying the response to the client.
 //   - stream.go, resume.go: relaying a stream, and continuing it on another pod. follow.go is the loop
@@ -76,7 +77,7 @@ func New(o Options) *Proxy {
 	p := &Proxy{
 		opts:      o,
 		owners:    newOwnerTable(),
-		links:     link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, Now: o.Now}),
+		links:     link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, RegionTimeout: o.RegionTimeout, Now: o.Now}),
 		admission: admit.New(o.Admit),
 		log:       o.Logger.With("component", "proxy"),
 		metrics:   newMetrics(o.Registry),
@@ -107,6 +108,9 @@ func (p *Proxy) SetLimits(l Limits) { p.limits.Store(&l) }
 // SetRoutes replaces [Options.Routes] for new requests. The map must not be modified afterwards.
 func (p *Proxy) SetRoutes(routes map[regions.ModelName]Route) { p.routes.Store(&routes) }
 
+// RouteOf returns a model's entry in [Options.Routes].
+func (p *Proxy) RouteOf(m regions.ModelName) Route { return (*p.routes.Load())[m] }
+
 // Dismiss ends idle gRPC streams with UNAVAILABLE, including those that become idle later. Call
 // it at shutdown, before waiting for requests to finish.
 func (p *Proxy) Dismiss() { p.idleStreams.dismiss() }
@@ -132,6 +136,11 @@ func (p *Proxy) CloseIdleTo(pod regions.Pod) {
 // one that cannot be reported in-band panics with [http.ErrAbortHandler], so that a truncated
 // response never looks complete. Enclosing handlers must propagate that panic.
 func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+	p.serve(w, r, req, nil)
+}
+
+// serve handles a request with the proxy's pods and peer regions or, if fleet is not nil, with that.
+func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, req regions.Request, fleet Fleet) {
 	limits := *p.limits.Load()
 	cw := client.NewWriter(w, limits.ClientStall)
 	// Clear the caller's deadlines, which are meant for short responses.
@@ -139,6 +148,9 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 	_, _ = timer.SetReadDeadline(time.Time{}), timer.SetWriteDeadline(time.Time{})
 	x := newExchange(p, limits, cw, r, req)
 	defer x.finish()
+	if x.fleet = fleet; fleet != nil {
+		x.route = fleet.Route()
+	}
 	if err := checkHeaders(r.Header); err != nil {
 		x.fail(err)
 		return
@@ -152,7 +164,7 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 		return
 	}
 	x.begun = p.opts.Now()
-	if !req.Aside && p.opts.Pool.Arrive(req.Model) {
+	if fleet != nil || !req.Aside && p.opts.Pool.Arrive(req.Model) {
 		// Count the request in the model's retry budget now, since it may queue for a long time
 		// before it gets a pod.
 		x.markKnown()

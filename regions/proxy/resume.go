@@ -18,7 +18,7 @@ import (
 // fingerprint (version and configuration), which is looked up on each call because it may become
 // known during a stall.
 func (s *stream) movable(a *attempt) bool {
-	return s.resumable.Load() && a.dest.Fingerprint() != (regions.Fingerprint{})
+	return s.resumable.Load() && a.fingerprint() != (regions.Fingerprint{})
 }
 
 // resumeOrFail handles an interruption: it continues the stream on another pod, or ends it with an
@@ -84,7 +84,7 @@ func (s *stream) prepareContinuation(lost *attempt) ([]byte, error) {
 	switch {
 	case s.x.route.NoResume, !s.x.end.Resumable():
 		return nil, errNoResume
-	case lost.dest.Fingerprint() == (regions.Fingerprint{}) && s.x.req.Same == (regions.Fingerprint{}):
+	case lost.fingerprint() == (regions.Fingerprint{}) && s.x.req.Same == (regions.Fingerprint{}):
 		return nil, errNoFingerprint
 	default:
 		out, err := s.Continue(s.x.proxy.opts.Now())
@@ -106,7 +106,10 @@ func (s *stream) prepareContinuation(lost *attempt) ([]byte, error) {
 func (s *stream) sendContinuation(lost *attempt) error {
 	x := s.x
 	if x.req.Same == (regions.Fingerprint{}) {
-		x.req.Same = lost.dest.Fingerprint()
+		x.req.Same = lost.fingerprint()
+	}
+	if o := lost.offer.Load(); o != nil && o.Weights == x.req.Same {
+		x.continued = *o
 	}
 	x.avoid(lost)
 	if s.openai != nil && x.req.Affinity == "" {
@@ -164,10 +167,11 @@ func interruptionMessage(cut error) string {
 // supports resumption.
 func (s *stream) noteEngine() {
 	x := s.x
-	if s.openai == nil || x.current.dest.Pod == nil {
+	name, known := x.current.engineName()
+	if s.openai == nil || !known {
 		return
 	}
-	e, chat := engine.Named(x.proxy.opts.Engine(x.current.dest.PodID())), x.in.URL.Path == chatPath
+	e, chat := engine.Named(name), x.in.URL.Path == chatPath
 	declared := x.route.Profile.Name == resume.OpenAI().Name || !chat && x.route.Profile.Name != ""
 	s.openai.ServedBy(resume.Support{Continues: e.Resumes(chat, declared), Unlimited: e.UnlimitedByDefault(chat)})
 }

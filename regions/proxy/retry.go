@@ -16,6 +16,7 @@ import (
 func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 	var next place.Place // destination already claimed for the next attempt
 	for {
+		x.keepOffer()
 		to := next
 		if next = (place.Place{}); to.None() {
 			var err error
@@ -25,10 +26,11 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 		}
 		a := newAttempt(x, to, body)
 		x.current = a
-		x.trackRunning(to.PodID())
+		x.trackRunning(x.holder(to))
 		res, err := a.send()
 		if err == nil && x.stream != nil && x.stream.accepts(res) {
 			res, err = x.stream.open(res)
+			x.keepOffer()
 		} else if err == nil {
 			err = a.checkAborted(res)
 		}
@@ -40,7 +42,7 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 			if !a.awaitsToken() {
 				x.resolveSuspect(a)
 			}
-			x.rememberOwner(to.PodID(), res)
+			x.rememberOwner(x.holder(to), res)
 			return res, nil
 		}
 		end, err := a.classifyFailure(err)
@@ -62,6 +64,8 @@ func (x *exchange) retryResponse(a *attempt, res *http.Response) (to place.Place
 	end := regions.EndNotStarted
 	if again = x.lacksState(res); again {
 		defer x.pinNext()
+	} else if x.fleet != nil {
+		to, again = x.retryInFleet(a, res)
 	} else if to, again = x.retryFull(a, res); !again && !a.full {
 		end = a.classifyResponse()
 		if to, again = x.retryError(a); !again && end != regions.EndServed {
@@ -85,8 +89,8 @@ func (x *exchange) avoid(a *attempt) {
 		x.search.Stalled(x.proxy.opts.Now(), x.outputSent(a))
 	}
 	switch {
-	// Only pods, and regions that lack the request's API, are excluded here. A region's other
-	// failures are recorded when its lease is released.
+	// Only pods, and regions that lack the request's API or have broken off its response, are excluded here.
+	// A region's other failures are recorded when its lease is released.
 	case a.aborted, a.dest.Pod != nil && a.erred && x.req.From != "":
 		// The request itself may have caused the failure. If it cannot spill over,
 		// allow an immediate retry on the same pod, so that the client gets the
@@ -94,7 +98,7 @@ func (x *exchange) avoid(a *attempt) {
 		x.search.Avoid(a.dest.PodID(), !x.search.CanSpill(x.proxy.opts.Now()))
 	case a.dest.Pod != nil:
 		x.search.Avoid(a.dest.PodID(), a.reused)
-	case a.noPort:
+	case a.noPort, a.dest.Region != nil && x.fleet == nil && a.events.Load() && x.outputSent(a):
 		x.search.Exclude(a.dest.Region.Region())
 	}
 }
@@ -105,6 +109,9 @@ func (x *exchange) shouldRetry(a *attempt, end regions.End, err error) bool {
 	failure := x.describeAttempt(a, end, err)
 	if failure.How == budget.Told || a.aborted {
 		x.markSuspect(a)
+	}
+	if end == regions.EndPodLost && a.regionIsLost() {
+		failure.Paid = true
 	}
 	if failure.How == budget.Unreached && x.search.Expired(a.begun) {
 		// Give up after a connect timeout only if the queue deadline had passed before the attempt

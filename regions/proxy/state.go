@@ -34,6 +34,10 @@ func (x *exchange) pin() {
 		}
 		return
 	}
+	if x.fleet != nil {
+		x.pinRegion(owner)
+		return
+	}
 	// With no eligible pod and no known owner, do not pin the request. It then
 	// spills over, as the request that created the state must have done.
 	if pods := x.proxy.opts.Pool.Eligible(x.req); len(pods) > 0 || known {

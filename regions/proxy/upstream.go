@@ -18,16 +18,22 @@ import (
 // request returns the request for the attempt's destination. It has no context; see transmit.
 func (a *attempt) request() *http.Request {
 	x, body := a.x, a.sent
-	req := &http.Request{Method: x.in.Method, Host: a.host, Header: x.outboundHeader()}
+	req := &http.Request{Method: x.in.Method, Host: a.host}
 	req.URL = &url.URL{Scheme: a.scheme, Host: a.host, Path: x.path, RawPath: x.in.URL.RawPath, RawQuery: cleanQuery(x.in.URL.RawQuery)}
-	if a.dest.Region != nil {
+	switch {
+	case a.dest.Pod != nil:
+		req.Header = x.outboundHeader()
+		x.proxy.opts.Prepare(req)
+	case x.fleet != nil:
+		req.Header = x.clientHeader()
+		a.askForOffer(req.Header)
+	default:
+		req.Header = x.outboundHeader()
 		req.Header.Set(SpillHeader, x.proxy.opts.Vouch(a.dest.Region.Region(), x.req))
+		a.askForOffer(req.Header)
 		if a.asksUsage {
 			req.Header.Set(usageHeader, runningUsage)
 		}
-	}
-	if a.dest.Pod != nil {
-		x.proxy.opts.Prepare(req)
 	}
 	if !x.req.Until.IsZero() {
 		req.Header.Set(rpc.TimeoutHeader, rpc.FormatTimeout(x.req.Until.Sub(a.begun)))

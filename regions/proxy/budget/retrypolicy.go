@@ -42,7 +42,7 @@ type Attempt struct {
 	// Doubted means that the request was already retried on another pod after an
 	// error that it may have caused.
 	Doubted bool
-	// Paid means that the retry was already reserved with [Models.Death].
+	// Paid means that the retry was already reserved with [Models.Death], or needs no budget.
 	Paid bool
 }
 
@@ -93,7 +93,7 @@ func (t *Tries) Again(now time.Time, a Attempt) bool {
 	case BusyTold:
 		return a.Repeatable && t.Miss() && t.Budgets.doubt(now, t.Model, t.from)
 	case Unreached:
-		return a.Resendable && t.Miss() && t.Budgets.Error(now, t.Model)
+		return a.Resendable && t.Miss() && (a.Paid || t.Budgets.Error(now, t.Model))
 	case Told:
 		// The pod reported an error before any output. Retry once; if a second pod also reports an
 		// error, the client gets that error.

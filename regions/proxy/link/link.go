@@ -52,7 +52,9 @@ type Options struct {
 	DialPod DialFunc
 	// TLS configures HTTPS to peer regions. Nil uses the system roots and no client certificate.
 	TLS *tls.Config
-	Now func() time.Time
+	// RegionTimeout is the time within which pings end a silent HTTP/2 connection to a region. Zero means 5 s.
+	RegionTimeout time.Duration
+	Now           func() time.Time
 }
 
 // DialFunc opens a connection.
@@ -101,8 +103,12 @@ func New(o Options) *Links {
 	l.grpcTLS.Protocols.SetHTTP2(true)
 	l.plain = newTransport(o, l.peers.dial(o.Dial))
 	l.plain.Protocols.SetUnencryptedHTTP2(true)
+	pingAfter, pingWait := peerPingAfter, peerPingWait
+	if o.RegionTimeout > 0 {
+		pingAfter, pingWait = o.RegionTimeout/4, o.RegionTimeout*2/3
+	}
 	for _, t := range []*http.Transport{l.secure, l.grpcTLS, l.plain} {
-		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: peerPingAfter, PingTimeout: peerPingWait}
+		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingWait}
 		t.IdleConnTimeout = idlePeer
 	}
 	for _, t := range []*http.Transport{l.grpc, l.grpcFresh, l.grpcTLS, l.plain} {

@@ -1,0 +1,114 @@
+package connect
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+)
+
+// trip supplies the regions for one request. It implements [proxy.Fleet].
+type trip struct {
+	proxy    *Proxy
+	model    regions.ModelName
+	route    *route // nil if routeErr is set
+	routeErr error
+	terms    terms
+	hurried  bool // do not wait for a region to return
+}
+
+// Route implements proxy.Fleet.
+func (t *trip) Route() proxy.Route { return t.terms.route }
+
+// Regions implements proxy.Fleet.
+func (t *trip) Regions() []regions.ID {
+	if t.route == nil {
+		return nil
+	}
+	var up, down []regions.ID
+	for _, id := range t.candidates(t.terms.only) {
+		if t.isDown(id) {
+			down = append(down, id)
+		} else {
+			up = append(up, id)
+		}
+	}
+	return append(up, down...)
+}
+
+// candidates returns the regions of the route, or those among only if that is not empty. These come last if they have
+// left the route: a drained region still serves.
+func (t *trip) candidates(only []regions.ID) []regions.ID {
+	if len(only) == 0 {
+		return t.route.ranked
+	}
+	ranked := slices.DeleteFunc(slices.Clone(t.route.ranked), func(id regions.ID) bool { return !slices.Contains(only, id) })
+	for _, id := range only {
+		if !slices.Contains(ranked, id) && t.proxy.known.get(id) != nil {
+			ranked = append(ranked, id)
+		}
+	}
+	return ranked
+}
+
+func (t *trip) isDown(id regions.ID) bool { return t.proxy.known.get(id).isDown() }
+
+// pollEvery is how often a waiting request looks for a region that has returned.
+const pollEvery = 50 * time.Millisecond
+
+// Lease implements proxy.Fleet.
+func (t *trip) Lease(ctx context.Context, req regions.Request, wait bool) (place.SpillLease, error) {
+	if len(req.Only) == 0 { // otherwise it names the region that holds the request's state
+		req.Only = t.terms.only
+	}
+	deadline := time.Now().Add(t.proxy.opts.RegionTimeout)
+	for t.routeErr == nil {
+		// A stream may have run for long, so use the latest route.
+		if r, _, err := t.proxy.routeFor(ctx, t.model); err == nil {
+			t.route = r
+		}
+		candidates := t.candidates(req.Only)
+		id, mayReturn := place.ChooseRegion(candidates, t.isDown, &req)
+		if id != "" {
+			return t.proxy.known.get(id).lease(), nil
+		}
+		if !wait || t.hurried || !mayReturn {
+			return nil, t.explain(candidates, req.Only)
+		}
+		if time.Now().After(deadline) {
+			t.hurried = true
+			return t.proxy.known.get(candidates[0]).lease(), nil // in case only its health check fails
+		}
+		select {
+		case <-time.After(pollEvery):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return nil, t.routeErr
+}
+
+// explain returns the error for a request that none of candidates can take.
+func (t *trip) explain(candidates, only []regions.ID) error {
+	if len(candidates) == 0 {
+		return fmt.Errorf("this API key is served in %v only, and the route for model %q has %v", only, t.model, t.route.ranked)
+	}
+	const listed = 3
+	var reasons []string
+	for _, id := range candidates[:min(len(candidates), listed)] {
+		reason := "refused the request"
+		if err := t.proxy.known.get(id).failure(); err != nil {
+			reason = err.Error()
+		}
+		reasons = append(reasons, fmt.Sprintf("%s: %s", id, reason))
+	}
+	return fmt.Errorf("no region can take the request (%s)", strings.Join(reasons, "; "))
+}
+
+// Lost implements proxy.Fleet.
+func (t *trip) Lost(ctx context.Context, id regions.ID) bool { return t.proxy.known.get(id).lost(ctx) }

@@ -1,0 +1,67 @@
+package gateway
+
+import (
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/shape"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// NewRelay returns the handler of a proxy that runs beside a client. It describes each request as a region's gateway
+// would, and passes it on unchanged. Keys, aliases and unknown paths are left to the region. The model may be empty.
+func NewRelay(to Forwarder) http.Handler {
+	// Whether a model's gRPC streams may be retried is not known here, so the Forwarder must check that.
+	return relay{New(Options{Forward: to, Generates: func(regions.ModelName) bool { return true }})}
+}
+
+type relay struct{ gateway *Gateway }
+
+// ServeHTTP implements http.Handler.
+func (h relay) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	v := &requestState{recorder: recorder{ResponseWriter: w}, deadlines: deadlines.Of(w), begun: time.Now(), release: func() {}}
+	defer func() { v.release() }()
+	r = r.WithContext(r.Context()) // a copy, because the body is replaced
+	v.id = usage.RequestID(r.Header[usage.IDHeader])
+	r.Header.Set(usage.IDHeader, v.id) // the same in every region that gets the request
+	req, err := h.describe(v, r)
+	if err != nil {
+		v.Header().Del("Rhumb-Region")
+		writeError(v, r, err)
+		return
+	}
+	h.gateway.opts.Forward.Forward(w, r, req)
+}
+
+// describe receives the body of a known route, and returns what decides about retries.
+func (h relay) describe(v *requestState, r *http.Request) (regions.Request, error) {
+	path, err := validate(r)
+	if err != nil {
+		return regions.Request{}, err
+	}
+	if v.route, err = routeOf(r, path, nil); err != nil && rpc.IsCall(r) {
+		return regions.Request{}, err // it may be a stream, whose body never ends
+	}
+	if err != nil || v.route.serve != nil {
+		safe := err == nil || r.Method == http.MethodGet || r.Method == http.MethodOptions
+		return regions.Request{Frontend: shape.FrontendOf(r), Aside: safe, Replayable: safe}, nil
+	}
+	if err := v.parseOptions(r.Header); err != nil {
+		return regions.Request{}, err
+	}
+	g := h.gateway
+	err = g.read(g.policy.Load(), v, r)
+	if no, ok := errors.AsType[*refusal](err); err != nil && (!ok || no.param != "model") { // a region may have a default model
+		return regions.Request{}, err
+	}
+	req := g.request(v, r)
+	req.Same = regions.Fingerprint{}
+	state := req.State
+	stateful := v.size.background || state.ID != "" && (state.Kind != regions.StateRequest || !state.Creates)
+	req.Replayable = (req.Replayable || req.Aside) && !stateful
+	return req, nil
+}

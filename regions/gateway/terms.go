@@ -1,0 +1,89 @@
+package gateway
+
+import (
+	"net/http"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+)
+
+// termsPath tells a client's proxy what it must know before it sends a request: ?model=NAME.
+const termsPath = "/rhumb/terms"
+
+// terms is the response at termsPath.
+type terms struct {
+	// Regions are those that the key is restricted to, if any.
+	Regions []regions.ID `json:"regions,omitempty"`
+	// Profile, NoReplay and NoResume are the model's settings; see [proxy.Route].
+	Profile  string `json:"profile,omitempty"`
+	NoReplay bool   `json:"no_replay,omitempty"`
+	NoResume bool   `json:"no_resume,omitempty"`
+}
+
+// recoverer is a Forwarder that knows how each model recovers from a lost pod.
+type recoverer interface {
+	RouteOf(regions.ModelName) proxy.Route
+}
+
+// serveTerms needs a key, but does not count against its rate: the request that follows must not be refused because
+// of this one. It is also served in regions that the key may not use.
+func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) {
+	v.route.name = routeTerms
+	if d.keys != nil {
+		var err error
+		if v.key, err = d.check(r.Context(), tokenOf(r), v.begun); err != nil {
+			writeError(v, r, err)
+			return
+		}
+	}
+	route := g.recoveryOf(d, v, regions.ModelName(r.URL.Query().Get("model")))
+	v.Header().Set("Cache-Control", "no-store")
+	writeJSON(v, terms{Regions: v.key.Bound(), Profile: profileName(route.Profile), NoReplay: route.NoReplay, NoResume: route.NoResume})
+}
+
+// recoveryOf returns the settings that hold for every model that may serve the key's requests for name.
+func (g *Gateway) recoveryOf(d *accessPolicy, v *requestState, name regions.ModelName) proxy.Route {
+	models, ok := g.opts.Forward.(recoverer)
+	switch route := d.routes[name]; {
+	case !ok, route == nil && !d.routes.Lists(v.key.Allows, name):
+		return proxy.Route{}
+	case route == nil:
+		return models.RouteOf(name)
+	default:
+		var all []proxy.Route
+		for _, t := range route.Targets {
+			if route.Permits(v.key.Allows, t.Model) {
+				all = append(all, models.RouteOf(t.Model))
+			}
+		}
+		if route.Fallback != "" && v.key.Allows(route.Fallback) {
+			all = append(all, models.RouteOf(route.Fallback))
+		}
+		return strictest(all)
+	}
+}
+
+// strictest returns the settings that are safe for all of routes.
+func strictest(routes []proxy.Route) (common proxy.Route) {
+	for i, r := range routes {
+		if i == 0 {
+			common.Profile = r.Profile
+		} else if r.Profile != common.Profile {
+			common.Profile = resume.Profile{}
+		}
+		common.NoReplay = common.NoReplay || r.NoReplay
+		common.NoResume = common.NoResume || r.NoResume
+	}
+	return common
+}
+
+// profileName returns the name that [resume.NewProfile] accepts for p, or "".
+func profileName(p resume.Profile) string {
+	for _, name := range resume.Names() {
+		if named, _ := resume.NewProfile(name); named == p {
+			return name
+		}
+	}
+	return ""
+}

@@ -1,0 +1,132 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+)
+
+// Fleet supplies the regions for one request of a proxy that runs beside a client; see [Proxy.Relay].
+type Fleet interface {
+	// Route returns how the request's model recovers from a loss.
+	Route() Route
+	// Regions returns the regions that may serve the request, best first.
+	Regions() []regions.ID
+	// Lease claims the best region that req allows. If wait is set, it may wait for one to become reachable. The text
+	// of its error is for the client.
+	Lease(ctx context.Context, req regions.Request, wait bool) (place.SpillLease, error)
+	// Lost checks a region, and reports whether it is down.
+	Lost(ctx context.Context, region regions.ID) bool
+}
+
+// Relay is like [Proxy.Forward], but acts as the client: it sends r to a region of fleet with the client's own
+// credential and headers, and retries and resumes it in other regions. It does not use the proxy's pods or queue.
+func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet Fleet) {
+	p.serve(w, r, req, fleet)
+}
+
+// noRegionError reports that a Fleet has no region for a request.
+type noRegionError struct{ error }
+
+// errOtherWeights is the error for a continuation that a region of an earlier release has served without checking.
+var errOtherWeights = errors.New("the region does not confirm that it has the same weights")
+
+// chooseRegion claims a region of the exchange's Fleet.
+func (x *exchange) chooseRegion(wait bool) (place.Place, error) {
+	req := x.req
+	if len(req.Pods) > 0 { // regions hold state in the place of pods
+		req.Only = []regions.ID{regions.ID(req.Pods[0])}
+	}
+	lease, err := x.fleet.Lease(x.ctx, req, wait)
+	switch {
+	case err == nil:
+		return place.Place{Region: lease}, nil
+	case x.cause() != nil:
+		return place.Place{}, x.cause()
+	default:
+		return place.Place{}, noRegionError{err}
+	}
+}
+
+// regionIsLost reports whether the attempt's region is down. Every request there must then move, which doubles no
+// work, so the retry budget does not apply.
+func (a *attempt) regionIsLost() bool {
+	return a.x.fleet != nil && a.x.fleet.Lost(a.x.ctx, a.dest.Region.Region())
+}
+
+// checkWeights returns an error if a region has begun a continuation with weights that may differ.
+func (a *attempt) checkWeights(res *http.Response) error {
+	if same := a.x.req.Same; same == (regions.Fingerprint{}) || a.fingerprint() == same || !a.x.stream.accepts(res) {
+		return nil
+	}
+	a.noPort = true
+	return errors.Join(errNoRoom, errOtherWeights)
+}
+
+// retryInFleet claims another region for a request that a region has refused, or whose load balancer has found no
+// gateway. Other errors are final, because the region has already retried and spilled over. Without another region,
+// the client gets the response.
+func (x *exchange) retryInFleet(a *attempt, res *http.Response) (to place.Place, again bool) {
+	h, status := res.Header, res.StatusCode
+	switch {
+	case h.Get(NotStartedHeader) != "", status == http.StatusMisdirectedRequest:
+		again = a.resendable()
+	case !a.repeatable:
+	case h.Get(ReasonHeader) == "no-pod":
+		again = true
+	case h.Get(RegionHeader) == "" && status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
+		again = a.regionIsLost() || x.tries.Again(x.proxy.opts.Now(), budget.Attempt{How: budget.Ailing, Repeatable: true})
+	}
+	if !again || !x.tries.Miss() {
+		return place.Place{}, false
+	}
+	x.search.Exclude(a.dest.Region.Region())
+	to, err := x.chooseRegion(false)
+	return to, err == nil
+}
+
+// pinRegion restricts a stateful request to the region that holds its state. If that is not known, the regions are
+// asked in turn.
+func (x *exchange) pinRegion(owner regions.PodID) {
+	switch state := x.req.State; {
+	case state.Kind == regions.StateSequence && state.Creates:
+		return
+	case owner != "":
+		x.candidates = []regions.PodID{owner}
+	default:
+		for _, id := range x.fleet.Regions() {
+			x.candidates = append(x.candidates, regions.PodID(id))
+		}
+		x.candidates = x.candidates[:min(len(x.candidates), x.limits.Misses)]
+	}
+	if len(x.candidates) > 0 {
+		x.pinNext()
+	}
+}
+
+// holder returns the name under which a destination is remembered to hold state, or "" if it is not remembered.
+func (x *exchange) holder(at place.Place) regions.PodID {
+	if x.fleet != nil {
+		return regions.PodID(at.Region.Region())
+	}
+	return at.PodID()
+}
+
+// clientHeader returns the headers of a request that is relayed for a client.
+func (x *exchange) clientHeader() http.Header {
+	h := x.outboundHeader()
+	h.Del("X-Forwarded-Proto")
+	h.Del("X-Forwarded-Host")
+	for name, values := range x.in.Header {
+		if strings.HasPrefix(name, "Rhumb-") && name != SpillHeader && name != offer.Header {
+			h[name] = values
+		}
+	}
+	return h
+}

@@ -1,0 +1,68 @@
+package proxy
+
+import (
+	"cmp"
+	"net/http"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+)
+
+// A stream from another region can be resumed because that region says what generates it; see package offer.
+
+// fingerprint identifies the weights that serve the attempt. It is zero if they are not known.
+func (a *attempt) fingerprint() regions.Fingerprint {
+	if o := a.offer.Load(); o != nil {
+		return o.Weights
+	}
+	return a.dest.Fingerprint()
+}
+
+// engineName returns the name of the engine that serves the attempt. known is false for a region that made no offer.
+func (a *attempt) engineName() (name string, known bool) {
+	if a.dest.Pod != nil {
+		return a.x.proxy.opts.Engine(a.dest.PodID()), true
+	}
+	if o := a.offer.Load(); o != nil {
+		return o.Engine, true
+	}
+	return "", false
+}
+
+// askForOffer adds the header to a request for another region. A peer learns the weights of a continuation from the
+// spillover token instead.
+func (a *attempt) askForOffer(h http.Header) {
+	switch x := a.x; {
+	case x.stream == nil && !x.wantsOffer():
+	case x.fleet != nil && x.req.Same != (regions.Fingerprint{}):
+		h.Set(offer.Header, x.continued.String())
+	default:
+		h.Set(offer.Header, offer.Ask)
+	}
+}
+
+// takeOffer records and removes the offer in another region's response.
+func (a *attempt) takeOffer(h http.Header) {
+	if o := offer.Parse(h.Get(offer.Header)); o != (offer.Offer{}) {
+		a.offer.Store(&o)
+	}
+	h.Del(offer.Header)
+}
+
+// wantsOffer reports whether the caller may continue the response elsewhere.
+func (x *exchange) wantsOffer() bool { return x.req.Streams && x.in.Header[offer.Header] != nil }
+
+// makeOffer describes the attempt in the response's headers, if the caller has asked for that.
+func (x *exchange) makeOffer(a *attempt, h http.Header) {
+	weights := a.fingerprint()
+	if !x.wantsOffer() || x.route.NoResume || weights == (regions.Fingerprint{}) {
+		return
+	}
+	engine, _ := a.engineName()
+	h.Set(offer.Header, offer.Offer{Weights: weights, Engine: engine, Model: cmp.Or(x.req.Adapter, x.req.Model), Version: x.req.Version}.String())
+	x.offered = weights
+}
+
+// keepOffer restricts further attempts to the weights that the caller was told. That matters after a keep-alive has
+// sent the headers early, and for the later requests of a gRPC stream.
+func (x *exchange) keepOffer() { x.req.Same = cmp.Or(x.req.Same, x.offered) }

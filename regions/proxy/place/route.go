@@ -1,0 +1,28 @@
+package place
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// RegionTimeout is the default time within which a client's proxy gives up on a silent region. It also bounds how
+// long a request waits there for an unreachable region to return.
+const RegionTimeout = 3 * time.Second
+
+// ChooseRegion returns the region to which a client's proxy sends req: the first in route that req allows and that is
+// not down. If there is none, it returns "", and wait reports whether the request should wait for one to return.
+func ChooseRegion(route []regions.ID, down func(regions.ID) bool, req *regions.Request) (chosen regions.ID, wait bool) {
+	for _, id := range route {
+		if slices.Contains(req.Not, id) || len(req.Only) > 0 && !slices.Contains(req.Only, id) {
+			continue
+		}
+		if !down(id) {
+			return id, false
+		}
+		// If a region has refused the request, the client's own network works, and the others are really lost.
+		wait = len(req.Not) == 0
+	}
+	return "", wait
+}
