@@ -37,7 +37,9 @@ func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	_, err := io.CopyN(to, io.TeeReader(messages, &prefix), messagePrefix)
 	if err == nil {
 		// Store at most limits.Size bytes. The rest of a larger message is only forwarded.
-		_, err = io.CopyN(to, messages, min(int64(binary.BigEndian.Uint32(prefix.Bytes()[1:])), limits.Size))
+		size := min(int64(binary.BigEndian.Uint32(prefix.Bytes()[1:])), limits.Size)
+		first.Expect(size)
+		_, err = io.CopyN(to, messages, size)
 	}
 	if errors.Is(err, io.EOF) {
 		err = errTruncatedCall

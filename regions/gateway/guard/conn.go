@@ -24,7 +24,7 @@ type conn struct {
 	schedule Schedule            // changed under the guard's mu
 	use      atomic.Pointer[use] // nil before its first request; written under the guard's mu
 	rtt      atomic.Pointer[rttSample]
-	unread   atomic.Pointer[unread] // nil before its first HTTP/2 request
+	unread   atomic.Pointer[unread] // nil while it uses HTTP/1
 
 	gone    bool         // no longer tracked; guard.mu protects this and the following fields
 	entries [2]listEntry // entries in the global and the per-client list
@@ -138,6 +138,7 @@ func (g *Guard) track(raw net.Conn) *conn {
 		return nil
 	}
 	c.schedule.Open(now, rules.Age, rand.Int64N)
+	c.startCountingLocked()
 	g.conns[c] = struct{}{}
 	g.all.count++
 	g.assignLocked(c, client)

@@ -211,7 +211,9 @@ func (g *Guard) handler(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		if r.ProtoMajor >= 2 {
+		if r.ProtoMajor < 2 {
+			c.stopCounting()
+		} else {
 			if u := c.countUnread(); r.ContentLength != 0 {
 				body := u.count(r.Body)
 				defer body.end()

@@ -2,6 +2,7 @@ package guard
 
 import (
 	"io"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,8 +30,10 @@ type unread struct {
 
 	mu            sync.Mutex // guards the following
 	bytes         int64
-	open, reading int  // bodies that have not ended, and those of them that are in a Read
-	moved         bool // a body has been read since the last settle
+	arrived       int64 // all bytes so far
+	settled       int64 // the value of arrived at the last settle
+	open, reading int   // bodies that have not ended, and those of them that are in a Read
+	moved         bool  // a body has been read since the last settle
 	closed        bool
 }
 
@@ -51,6 +54,7 @@ func (u *unread) setLocked(bytes int64) {
 func (u *unread) received(n int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	u.arrived += int64(n)
 	u.setLocked(u.bytes + int64(n))
 }
 
@@ -61,14 +65,14 @@ func (u *unread) close() {
 	u.setLocked(0)
 }
 
-// settle resets the count if all bodies have been waiting for bytes since the last call.
+// settle drops the bytes that arrived before its last call, if all bodies have been waiting for more since then.
 func (u *unread) settle() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.reading == u.open && !u.moved {
-		u.setLocked(0)
+		u.setLocked(min(u.bytes, u.arrived-u.settled))
 	}
-	u.moved = false
+	u.moved, u.settled = false, u.arrived
 }
 
 // exceeds reports whether the connection must wait before it receives more.
@@ -81,7 +85,7 @@ func (u *unread) exceeds(limit int64) bool {
 	return u.bytes > unreadFloor
 }
 
-// Read receives bytes. Over HTTP/2, it first waits until there is room for them.
+// Read receives bytes. Unless the connection uses HTTP/1, it first waits until there is room for them.
 func (c *conn) Read(p []byte) (int, error) {
 	c.awaitProxyHeader()
 	u := c.unread.Load()
@@ -92,6 +96,7 @@ func (c *conn) Read(p []byte) (int, error) {
 		select {
 		case <-u.dropped:
 		case <-time.After(settleEvery):
+			runtime.Gosched() // a handler that only waits for the CPU must not seem to wait for bytes
 			u.settle()
 		}
 	}
@@ -100,15 +105,33 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// countUnread returns the count of an HTTP/2 connection, and starts it at the first request.
+// startCountingLocked counts a connection's bytes. A new connection cannot wait for its first request to show
+// the protocol: on a busy machine, a whole window arrives before the handler runs.
+func (c *conn) startCountingLocked() *unread {
+	u := &unread{total: &c.guard.unread, dropped: make(chan struct{}, 1), closed: c.gone}
+	c.unread.Store(u)
+	return u
+}
+
+// countUnread returns the count of an HTTP/2 connection, which may have begun with HTTP/1.
 func (c *conn) countUnread() *unread {
 	if u := c.unread.Load(); u != nil {
 		return u
 	}
 	c.guard.mu.Lock()
 	defer c.guard.mu.Unlock()
-	c.unread.CompareAndSwap(nil, &unread{total: &c.guard.unread, dropped: make(chan struct{}, 1), closed: c.gone})
-	return c.unread.Load()
+	if u := c.unread.Load(); u != nil {
+		return u
+	}
+	return c.startCountingLocked()
+}
+
+// stopCounting is for HTTP/1, whose bodies stay in the kernel until they are read.
+func (c *conn) stopCounting() {
+	if u := c.unread.Load(); u != nil {
+		c.unread.Store(nil)
+		u.close()
+	}
 }
 
 // settleUnread corrects the counts of all connections once they near the limit.
@@ -144,15 +167,16 @@ func (b *countedBody) Read(p []byte) (int, error) {
 	u := b.of
 	u.mu.Lock()
 	b.setReadingLocked(!b.ended)
+	before := u.arrived
 	u.mu.Unlock()
 	n, err := b.ReadCloser.Read(p)
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	left := u.bytes - int64(n)
 	if drained := n < len(p); drained && u.reading == u.open {
-		u.setLocked(0)
-	} else {
-		u.setLocked(u.bytes - int64(n))
+		left = min(left, u.arrived-before) // what has arrived meanwhile may have come after the read
 	}
+	u.setLocked(left)
 	u.moved = true
 	if b.setReadingLocked(false); err != nil {
 		b.endLocked()

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -55,4 +57,40 @@ func TestUnreadBodiesAreBounded(t *testing.T) {
 	close(release)
 	uploads.Wait()
 	regionstest.Eventually(t, patience, func() bool { return p.guard.unread.Load() < unreadFloor }, "the count returns to nothing")
+}
+
+// On a busy machine, a connection can receive much before its first handler starts.
+func TestBytesCountBeforeTheFirstHandler(t *testing.T) {
+	g := New(Options{Limits: DefaultLimits()})
+	near, far := net.Pipe()
+	c := g.track(near)
+	defer func() { _ = c.Close() }()
+	go func() { _, _ = far.Write(make([]byte, 1000)) }()
+	if _, err := io.ReadFull(c, make([]byte, 1000)); err != nil {
+		t.Fatal(err)
+	}
+	if c.countUnread().settle(); g.unread.Load() != 1000 {
+		t.Errorf("%d bytes are counted, want 1000", g.unread.Load())
+	}
+	if c.stopCounting(); g.unread.Load() != 0 {
+		t.Errorf("%d bytes of HTTP/1 are counted", g.unread.Load())
+	}
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+// A handler can lose the CPU between emptying its body and updating the count.
+func TestBytesThatFollowAReadStayCounted(t *testing.T) {
+	const framing, read, later = 9, 100, 5000
+	u := &unread{total: new(atomic.Int64)}
+	u.received(framing + read)
+	body := u.count(io.NopCloser(readerFunc(func([]byte) (int, error) {
+		u.received(later)
+		return read, nil
+	})))
+	if _, _ = body.Read(make([]byte, 2*read)); u.total.Load() != later {
+		t.Errorf("%d bytes are counted, want %d", u.total.Load(), later)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"sync"
 )
 
@@ -23,6 +24,10 @@ var (
 	// default maximum size.
 	memory = &budget{limit: 128 << 20}
 )
+
+// writers holds a token for each write to a file that is in progress. A thousand uploads would otherwise
+// be runnable at once, and every other request and health check would wait behind all of them for the CPU.
+var writers = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 
 // budget bounds the total size of a set of buffers.
 type budget struct {
@@ -84,13 +89,24 @@ type Buffer struct {
 	budget *budget // nil until the size exceeds Threshold
 	closed sync.Once
 	held   int64 // bytes reserved from budget
+	large  bool  // the size is expected to exceed Threshold
 }
+
+// largeStart is how much of a body that is expected to be large must arrive before it gets a file.
+const largeStart = 16 << 10
+
+// Expect announces the final size. Content that will exceed the threshold moves to a file early, because
+// otherwise each upload in progress would hold that much memory.
+func (b *Buffer) Expect(size int64) { b.large = b.large || size > b.Threshold }
 
 // Write appends p. Any error wraps [ErrFull].
 func (b *Buffer) Write(p []byte) (int, error) {
 	size := b.size + int64(len(p))
-	if size > b.Threshold {
-		if err := b.reserve(size); err != nil {
+	if size > b.Threshold || b.large && size > largeStart {
+		writers <- struct{}{}
+		defer func() { <-writers }()
+		// Reserving at least the threshold makes the budget bound the number of open files too.
+		if err := b.reserve(max(size, b.Threshold)); err != nil {
 			return 0, err
 		}
 	}
@@ -130,7 +146,7 @@ func (b *Buffer) grow(n int) {
 	b.block = larger
 }
 
-// reserve makes room for a size above the threshold.
+// reserve makes room for content that is too large for memory.
 func (b *Buffer) reserve(size int64) error {
 	if b.budget == nil {
 		b.budget = memory

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 )
 
 func TestBuffer(t *testing.T) {
@@ -67,4 +68,24 @@ func TestOneSenderCannotLockOutOthers(t *testing.T) {
 			t.Errorf("step %d: got %v", i, got)
 		}
 	}
+}
+
+func TestWritesToFilesTakeTurns(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	defer func(was chan struct{}) { writers = was }(writers)
+	synctest.Test(t, func(t *testing.T) {
+		writers = make(chan struct{}, 1)
+		writers <- struct{}{}
+		small, large := &Buffer{Threshold: 4}, &Buffer{Threshold: 4}
+		defer large.Close()
+		go func() { _, _ = io.WriteString(large, "12345") }()
+		_, _ = io.WriteString(small, "1234")
+		if synctest.Wait(); small.Size() != 4 || large.Size() != 0 {
+			t.Errorf("during another write, the sizes are %d and %d", small.Size(), large.Size())
+		}
+		<-writers
+		if synctest.Wait(); large.Size() != 5 || len(writers) > 0 {
+			t.Errorf("afterwards, the size is %d and %d tokens are held", large.Size(), len(writers))
+		}
+	})
 }

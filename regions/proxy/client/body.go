@@ -5,6 +5,7 @@ package client
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -88,6 +89,8 @@ func Read(r *http.Request, ctl *http.ResponseController, l Limits) (*Body, error
 
 func (b *Body) receive(r *http.Request, from io.Reader, l Limits) (err error) {
 	_, encoded := r.Header["Content-Encoding"]
+	var to io.Writer = &b.stored
+	b.stored.Expect(r.ContentLength)
 	switch {
 	case !encoded && !rpc.IsCall(r) && r.ContentLength > 0 && r.ContentLength <= l.Buffer:
 		// Read straight into memory. If the body goes on beyond its declared length, decode gets the rest.
@@ -100,12 +103,27 @@ func (b *Body) receive(r *http.Request, from io.Reader, l Limits) (err error) {
 	case rpc.IsCall(r):
 		messages := Inflate(r.Header, io.NopCloser(from), l)
 		defer messages.Close()
-		from = messages
+		from, to = messages, messageStore{&b.stored}
 	}
-	_, err = decode(&b.stored, from, strings.Join(r.Header["Content-Encoding"], ","), l.Size)
+	_, err = decode(to, from, strings.Join(r.Header["Content-Encoding"], ","), l.Size)
 	b.length = b.stored.Size()
 	delete(r.Header, "Content-Encoding")
 	return err
+}
+
+// messageStore stores a gRPC call, which announces its size in its first bytes rather than in a header.
+type messageStore struct{ buffer *spool.Buffer }
+
+func (m messageStore) Write(p []byte) (int, error) {
+	const prefix = 5 // compression flag and length
+	start := m.buffer.Bytes()
+	if m.buffer.Size() == 0 {
+		start = p
+	}
+	if len(start) >= prefix {
+		m.buffer.Expect(prefix + int64(binary.BigEndian.Uint32(start[1:])))
+	}
+	return m.buffer.Write(p)
 }
 
 var copyBuffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
