@@ -33,6 +33,21 @@ func (g *Gateway) omitsAdapter(v *requestState, r *http.Request) bool {
 	return o.Model == ""
 }
 
+// mayUseAdapters reports whether the key lists the adapters in the body's "lora_path", each by its own name or in
+// SGLang's form MODEL:ADAPTER.
+func (v *requestState) mayUseAdapters() bool {
+	for _, name := range v.adapters {
+		if adapter := regions.ModelName(name); !v.key.Allows(adapter) && !v.key.Allows(v.route.model+":"+adapter) {
+			return false
+		}
+	}
+	return true
+}
+
+func forbiddenAdapter() error {
+	return &refusal{status: http.StatusForbidden, param: "lora_path", text: `this API key may not use an adapter in "lora_path"; add it to the key's models`}
+}
+
 // formBoundary returns the boundary of a request's multipart form, or "" if the body is no form.
 func (v *requestState) formBoundary(h http.Header) string {
 	if v.route.name != routeAudio && v.route.name != routeExtra {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
@@ -40,5 +41,24 @@ func TestAdapterFromAHeaderReachesThePod(t *testing.T) {
 	w := e.send("", "POST /v1/completions", `{"model":null}`, "Rhumb-Model", "v2")
 	if w.Code == http.StatusOK && !strings.HasSuffix(e.last, `,"model":"v2"}`) {
 		t.Errorf("a null model was forwarded as %s", e.last)
+	}
+}
+
+func TestKeyMustListTheAdaptersInLoraPath(t *testing.T) {
+	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "any"}, keyring.Key{ID: "listed", Models: []regions.ModelName{"v1", "own", "v1:sql"}})
+	for _, c := range []struct{ key, fields, want string }{
+		{"any", `"lora_path":"other"`, "v1"},
+		{"listed", `"lora_path":null`, "v1"},
+		{"listed", `"lora_path":["own",null,"sql"],"user":"other"`, "v1"},
+		{"listed", `"metadata":{"lora_path":"other"}`, "v1"},
+		{"listed", `"lora_path":"other"`, "403"},
+		{"listed", `"lora\u005fpath":"other"`, "403"},
+		{"listed", `"lora_path":["own","other"]`, "403"},
+		{"listed", `"lora_path":"other","lora_path":"own"`, "403"},
+		{"listed", `"lora_path":"` + strings.Repeat("x", 256) + `"`, "400"},
+	} {
+		if got := e.served(c.key, "POST /v1/completions", `{"model":"v1",`+c.fields+`}`); got != c.want {
+			t.Errorf("key %s with %.60s: got %s, want %s", c.key, c.fields, got, c.want)
+		}
 	}
 }

@@ -155,7 +155,7 @@ func (v *requestState) scanJSON(body *client.Body) error {
 	case !o.Enough():
 		return peek.BodyError("the body must be a JSON object, but it is empty or truncated")
 	}
-	v.route.model, v.streams = regions.ModelName(o.Model), o.Stream
+	v.route.model, v.streams, v.adapters = regions.ModelName(o.Model), o.Stream, o.Adapters
 	return nil
 }
 
@@ -168,7 +168,7 @@ func (v *requestState) scanMessage(body *client.Body) error {
 		return errTruncatedCall
 	}
 	v.route.model = regions.ModelName(m.Model)
-	v.measureMessage(body.Length(), body.Bytes)
+	v.measureMessage(body.Content)
 	v.state.decodeMessage()
 	return nil
 }

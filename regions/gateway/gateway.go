@@ -31,6 +31,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -203,6 +204,7 @@ type Gateway struct {
 	metrics       *metrics
 	splits        *splitMemory
 	background    *backgroundSet
+	paces         meter.Paces
 }
 
 // New returns a Gateway. Its only goroutines follow background responses; see [Gateway.Close].
@@ -341,6 +343,9 @@ func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error
 	}
 	if err := g.resolve(d, v, r); err != nil {
 		return err
+	}
+	if !v.mayUseAdapters() {
+		return forbiddenAdapter()
 	}
 	if v.spilled.From != "" && v.spilled.Model != v.route.model {
 		return notStarted("the spillover token is for another model")

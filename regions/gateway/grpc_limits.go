@@ -8,13 +8,14 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/spool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -41,23 +42,27 @@ type limitedStream struct {
 	done    <-chan struct{} // closed when the read is to be given up
 	stop    func()
 
-	head     bytes.Buffer // the start of the current message
-	left     int64        // bytes of that message that follow head
-	messages int          // number of messages that have begun
+	limits   client.Limits
+	message  io.Reader // the rest of the current message
+	left     int64     // bytes of that rest
+	messages int       // number of messages that have begun
+	grants   streamGrants
 
 	mu      sync.Mutex
-	grants  map[int]*quota.Grant // by the number of their message
+	head    *spool.Buffer // holds the current message if it was measured; may be nil
 	refused *refusal
 }
 
 // enforce makes the stream check its requests, the first of which has been admitted with v.grant.
 func (s *limitedStream) enforce(ctx context.Context, g *Gateway, v *requestState) {
-	s.gateway, s.key, s.tracked, s.grants = g, v.key, g.opts.Generates(v.route.model), map[int]*quota.Grant{}
+	s.gateway, s.key, s.tracked = g, v.key, g.opts.Generates(v.route.model)
+	s.grants.now, s.grants.closed = g.opts.Now, !s.tracked
 	ctx, s.stop = context.WithCancel(ctx)
 	s.done = ctx.Done()
 	v.ResponseWriter = &readStopper{v.ResponseWriter, s.stop}
 	if s.tracked && v.grant != nil {
-		s.grants[0], v.grant = v.grant, nil
+		s.grants.add(0, v.grant, v.size.call)
+		v.grant = nil
 	}
 }
 
@@ -83,26 +88,36 @@ func (s *limitedStream) Read(p []byte) (int, error) {
 	if !s.enforces() {
 		return s.ReadCloser.Read(p)
 	}
-	if s.head.Len() == 0 && s.left == 0 {
+	if s.left == 0 {
 		if err := s.nextMessage(); err != nil {
-			s.head.Reset()
-			s.left = 0
+			s.endMessage()
 			return 0, err
 		}
 	}
-	if s.head.Len() > 0 {
-		n, _ := s.head.Read(p)
-		if s.head.Len() == 0 {
-			s.head = bytes.Buffer{} // free the memory, since streams are long-lived
-		}
-		return n, nil
+	n, err := s.message.Read(p[:min(int64(len(p)), s.left)])
+	if s.left -= int64(n); s.left == 0 {
+		s.endMessage()
 	}
-	n, err := s.ReadCloser.Read(p[:min(int64(len(p)), s.left)])
-	s.left -= int64(n)
 	return n, err
 }
 
-// nextMessage reads the start of a message and admits it.
+// endMessage frees the storage of the current message, since streams are long-lived.
+func (s *limitedStream) endMessage() {
+	s.message, s.left = nil, 0
+	s.store(nil)
+}
+
+// store makes head, which may be nil, the stored part of the current message.
+func (s *limitedStream) store(head *spool.Buffer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.head != nil {
+		s.head.Close()
+	}
+	s.head = head
+}
+
+// nextMessage reads as much of a message as is needed to measure it, and admits it.
 func (s *limitedStream) nextMessage() error {
 	if s.refused != nil {
 		return io.EOF
@@ -111,22 +126,27 @@ func (s *limitedStream) nextMessage() error {
 	if _, err := io.ReadFull(s.ReadCloser, prefix[:]); err != nil {
 		return err
 	}
-	s.head.Write(prefix[:])
 	size, number := int64(binary.BigEndian.Uint32(prefix[1:])), s.messages
-	s.left, s.messages = size, number+1
-	if key := s.currentKey(); number == 0 || key.Rate == 0 && key.Limits == (quota.Limits{}) {
+	s.message = io.MultiReader(bytes.NewReader(prefix[:]), s.ReadCloser)
+	s.left, s.messages = messagePrefix+size, number+1
+	key := s.currentKey()
+	if number == 0 || key.Rate == 0 && key.Limits == (quota.Limits{}) {
 		return nil
 	}
-	if size <= maxDecoded || size <= maxMeasuredCall && s.tracked {
-		if _, err := io.CopyN(&s.head, s.ReadCloser, size); errors.Is(err, io.EOF) {
+	head := &spool.Buffer{Threshold: messagePrefix + maxMeasuredCall, Sender: s.limits.Sender}
+	s.store(head)
+	if size <= maxDecoded || s.tracked && (size <= maxMeasuredCall || limitsTokens(key) && size <= s.limits.Size) {
+		head.Expect(s.left)
+		if _, err := io.CopyN(head, s.message, s.left); errors.Is(err, io.EOF) {
 			return io.ErrUnexpectedEOF
 		} else if err != nil {
 			return err
 		}
-		s.left = 0
+		s.message = head.Reader()
 	}
-	call := measureCall(s.head.Bytes(), size)
+	call := measureCall(head.Reader(), size)
 	if call.cancels {
+		s.grants.add(number, nil, quota.Size{})
 		return nil
 	}
 	if err := s.hold(s.checkRate); err != nil {
@@ -191,40 +211,27 @@ func (s *limitedStream) checkLimits(number int, size quota.Size) (time.Duration,
 	if grant == nil {
 		return d.RetryAfter, overLimit(limits, d)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.tracked && s.grants != nil {
-		s.grants[number] = grant
-	} else {
-		grant.End(g.opts.Now())
-	}
+	s.grants.add(number, grant, size)
 	return 0, nil
 }
 
 // settle counts the tokens of the requests that have finished, and ends their grants.
 func (s *limitedStream) settle(p meter.Progress) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now, tokens := s.gateway.opts.Now(), p.Tokens.Total()
-	for number, grant := range s.grants {
-		if number < p.Received && !slices.Contains(p.Running, number) {
-			grant.Use(now, tokens)
-			grant.End(now)
-			delete(s.grants, number)
-			tokens = 0
-		}
+	g := s.gateway
+	if tokens := s.grants.settle(p); tokens > 0 {
+		g.opts.Ledger.Charge(g.opts.Now(), s.key.ID, s.currentKey().Limits, tokens)
 	}
-	s.gateway.opts.Ledger.Charge(now, s.key.ID, s.currentKey().Limits, tokens)
 }
 
 // end settles the remaining requests of a stream that has ended, whose tokens are in its record. If a request was
 // refused, it replaces the status OK.
 func (s *limitedStream) end(v *requestState) {
 	s.stop()
+	s.store(nil)
+	s.grants.close()
 	s.settle(meter.Progress{Tokens: v.rec.Tokens, Received: math.MaxInt})
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.grants = nil
 	h := v.Header()
 	if code, ok := rpc.Answered(h); s.refused == nil || !ok || code != rpc.OK {
 		return

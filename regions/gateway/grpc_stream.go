@@ -51,8 +51,8 @@ func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	scanner.Field = nil
 	v.state.decodeMessage()
 	v.route.model = regions.ModelName(scanner.Model)
-	v.measureMessage(first.Size(), first.Bytes)
-	v.stream = &limitedStream{ReadCloser: struct {
+	v.measureMessage(first.Reader)
+	v.stream = &limitedStream{limits: limits, ReadCloser: struct {
 		io.Reader
 		io.Closer
 	}{io.MultiReader(first.Reader(), closeOnRead{first}, peek.Whole(nil, messages, scanner)), messages}}

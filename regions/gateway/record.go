@@ -62,15 +62,16 @@ func (g *Gateway) recordProgress(v *requestState, p meter.Progress) {
 	rec := usage.Record{ID: v.id, TraceID: v.rec.TraceID, Outcome: usage.Open, Tokens: t}
 	if g.describe(v, &rec); rec.Total() > 0 {
 		v.reported = v.reported.Plus(t)
-		g.counted(v, t)
+		g.counted(v, t, 0)
 		g.opts.Record(&rec)
 	}
 }
 
-// counted is called with the tokens that a request has used since the previous call.
-func (g *Gateway) counted(v *requestState, t usage.Tokens) {
+// counted is called with the tokens that a request has used since the previous call, and those that count
+// only toward its key's limits.
+func (g *Gateway) counted(v *requestState, t usage.Tokens, unbilled int64) {
 	if v.grant != nil && !v.stream.enforces() {
-		v.grant.Use(g.opts.Now(), t.Total())
+		v.grant.Use(g.opts.Now(), t.Total()+unbilled)
 	}
 	g.metrics.countTokens(v.key.Label(), g.modelLabel(v), t)
 }
@@ -105,8 +106,8 @@ func (g *Gateway) record(v *requestState, r *http.Request) {
 		g.metrics.calls.WithLabelValues(rec.Route, model, rec.GRPCStatus).Inc()
 	}
 	rec.Outcome = cmp.Or(rec.Outcome, usage.Served)
-	if rec.Total() > 0 {
-		g.counted(v, rec.Tokens)
+	if unbilled := g.estimateUnseen(v); rec.Total() > 0 {
+		g.counted(v, rec.Tokens, unbilled)
 	}
 	keep := v.route.model != ""
 	if rec.Outcome == usage.Refused && (rec.Route != routeNone || rec.Status != http.StatusNotFound) {

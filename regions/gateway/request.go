@@ -35,6 +35,7 @@ type requestState struct {
 	// maxWait is the client's queue timeout, and timeout its overall one. Zero means unset.
 	maxWait, timeout time.Duration
 	streams          bool           // the client asked for an event stream
+	adapters         []string       // LoRA adapters that the body selects apart from its model
 	prompt           []byte         // prefix of the prompt
 	promptBytes      int            // size of the prompt or, if the body has none, of the body
 	hasher           *prefix.Hasher // nil unless the prompt's hashes may be needed

@@ -2,12 +2,15 @@ package gateway
 
 import (
 	"encoding/binary"
+	"io"
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -24,7 +27,7 @@ type sizeFields struct {
 	maxTokens, maxOutput int
 	unlimited            bool // a limit has a value such as -1
 	background           bool
-	call                 quota.Size // of a gRPC request, if its key has token limits
+	call                 quota.Size // of a gRPC request; see measureMessage
 }
 
 // maxSizeField bounds the value of a size field, so that products of them cannot overflow.
@@ -103,20 +106,60 @@ func (g *Gateway) sizeOf(v *requestState) quota.Size {
 	return s
 }
 
-// maxMeasuredCall is the size of the largest gRPC request that is decoded to find its token limit.
-const maxMeasuredCall = 1 << 20
+// limitsTokens reports whether a key, which may be nil, has a limit on tokens.
+func limitsTokens(key *keyring.Key) bool {
+	return key != nil && (key.Limits.TokensPerMinute > 0 || key.Limits.TokensPerDay > 0)
+}
 
-// measureMessage records the size of a gRPC request if the key's limits need it. length and content include the
-// message's prefix.
-func (v *requestState) measureMessage(length int64, content func() []byte) {
-	if v.key == nil || v.key.Limits.TokensPerMinute == 0 && v.key.Limits.TokensPerDay == 0 {
-		return
+// measureMessage records the size of a gRPC request, which it decodes only if the key's limits need that.
+// content includes the message's prefix.
+func (v *requestState) measureMessage(content func() *io.SectionReader) {
+	if v.size.call = (quota.Size{Choices: 1}); limitsTokens(v.key) {
+		message := content()
+		v.size.call = measureCall(message, message.Size()-messagePrefix).size
 	}
-	var message []byte
-	if length <= maxMeasuredCall {
-		message = content()
+}
+
+// A gRPC request is measured by at most maxMeasuredFields that have maxMeasuredCall bytes in all. Fields above
+// maxMeasuredField hold a prompt or an image, and not a setting.
+const maxMeasuredFields, maxMeasuredCall, maxMeasuredField = 4096, 1 << 20, 64 << 10
+
+// smallFields returns a message, without its prefix, in which the large fields are empty. They keep their
+// place, since tensors and their contents are matched by position. ok is false if that is not possible.
+func smallFields(message *io.SectionReader) (small []byte, ok bool) {
+	at := int64(messagePrefix)
+	buf := make([]byte, 2*binary.MaxVarintLen64)
+	for range maxMeasuredFields {
+		if at >= message.Size() || len(small) > maxMeasuredCall {
+			return small, at == message.Size()
+		}
+		n, _ := message.ReadAt(buf, at) // a short read leaves an invalid field
+		number, kind, tagSize := protowire.ConsumeTag(buf[:n])
+		if tagSize < 0 {
+			return nil, false
+		}
+		if kind != protowire.BytesType { // not a field of a request
+			size := protowire.ConsumeFieldValue(number, kind, buf[tagSize:n])
+			if at += int64(tagSize + size); size < 0 {
+				return nil, false
+			}
+			continue
+		}
+		length, lengthSize := protowire.ConsumeVarint(buf[tagSize:n])
+		if at += int64(tagSize + lengthSize); lengthSize < 0 || length > uint64(message.Size()-at) {
+			return nil, false
+		}
+		var content []byte
+		if length <= maxMeasuredField {
+			content = make([]byte, length)
+			if n, _ := message.ReadAt(content, at); n < len(content) {
+				return nil, false
+			}
+		}
+		small = protowire.AppendBytes(protowire.AppendTag(small, number, kind), content)
+		at += int64(length)
 	}
-	v.size.call = measureCall(message, length-messagePrefix).size
+	return nil, false
 }
 
 // measuredCall describes a ModelInferRequest of a text model.
@@ -126,9 +169,9 @@ type measuredCall struct {
 }
 
 // measureCall describes a gRPC request of the given size. message is as much of it as is known, with its prefix.
-func measureCall(message []byte, size int64) measuredCall {
+func measureCall(message *io.SectionReader, size int64) measuredCall {
 	var m inferencepb.ModelInferRequest
-	if size > maxMeasuredCall || int64(len(message)) != messagePrefix+size || proto.Unmarshal(message[messagePrefix:], &m) != nil {
+	if small, ok := smallFields(message); !ok || message.Size() != messagePrefix+size || proto.Unmarshal(small, &m) != nil {
 		return measuredCall{size: quota.Size{Input: meter.Estimate(int(size)), Choices: 1}}
 	}
 	var f sizeFields
@@ -150,7 +193,7 @@ func measureCall(message []byte, size int64) measuredCall {
 	}
 	return measuredCall{
 		size:    quota.Size{Input: meter.Estimate(int(size)), Choices: int64(max(1, f.samples)), Output: f.limit()},
-		cancels: resume.IsCancellation(&m),
+		cancels: size <= maxMeasuredCall && resume.IsCancellation(&m),
 	}
 }
 

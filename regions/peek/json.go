@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -24,11 +25,15 @@ const (
 	// maxDepth bounds the nesting of JSON values. A tool's JSON Schema has about
 	// 20 levels; Python's parser fails near 1,000.
 	maxDepth = 256
+
+	// maxAdapters bounds the distinct adapters of one request.
+	maxAdapters = 256
 )
 
 const (
 	errNoObject = BodyError("the body must be a JSON object")
 	errNoModel  = BodyError(`"model" must be a string of at most 255 bytes`)
+	errAdapters = BodyError(`"lora_path" must have at most 256 names of at most 255 bytes`)
 	errDeep     = BodyError("the body nests values deeper than 256 levels")
 )
 
@@ -62,6 +67,8 @@ type Object struct {
 	ContextSize int
 	// Prompts is the number of prompts in "prompt" if that is a list of texts or of lists of tokens.
 	Prompts int
+	// Adapters holds the distinct names in "lora_path", by which SGLang selects LoRA adapters.
+	Adapters []string
 
 	state  state
 	err    error
@@ -90,6 +97,7 @@ const (
 	memberPrompt
 	memberContext
 	memberParameters
+	memberAdapters
 )
 
 // state is the scanner's state.
@@ -286,6 +294,8 @@ func (o *Object) endValue() {
 func (o *Object) beginString(key bool) {
 	o.state, o.key, o.raw, o.truncated, o.room = stateText, key, o.raw[:0], false, 0
 	switch {
+	case o.member == memberAdapters && !key:
+		o.room = maxName * maxEscaped
 	case !o.atMember():
 	case key:
 		o.room = maxKey * maxEscaped
@@ -395,12 +405,30 @@ func (o *Object) endString() error {
 		}
 		o.Model = name
 	}
+	if o.member == memberAdapters {
+		if err := o.addAdapter(); err != nil {
+			return err
+		}
+	}
 	if (o.Scalar != nil || o.member == memberStream) && o.atMember() {
 		if value, ok := o.unescape(); ok {
 			o.report(value)
 		}
 	}
 	o.endValue()
+	return nil
+}
+
+// addAdapter records the captured string as the name of an adapter.
+func (o *Object) addAdapter() error {
+	name, ok := o.unescape()
+	switch {
+	case ok && (name == "" || slices.Contains(o.Adapters, name)):
+	case !ok || len(name) > maxName || len(o.Adapters) == maxAdapters:
+		return errAdapters
+	default:
+		o.Adapters = append(o.Adapters, name)
+	}
 	return nil
 }
 
@@ -417,6 +445,9 @@ func (o *Object) handleKey(name string) error {
 		o.member, seen = memberStream, &o.seen.stream
 	case "parameters":
 		o.member = memberParameters
+		return nil
+	case "lora_path":
+		o.member = memberAdapters
 		return nil
 	case "text_input", "prompt", "messages", "input":
 		if o.member = memberContext; o.PromptSize == 0 {

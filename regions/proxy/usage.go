@@ -3,7 +3,6 @@ package proxy
 import (
 	"cmp"
 	"errors"
-	"math"
 	"net/http"
 	"strings"
 	"time"
@@ -108,9 +107,9 @@ const maxMeteredCall = 1 << 20
 func (a *attempt) meterBody(p []byte) {
 	x := a.x
 	switch {
+	case x.duplex() && x.stream == nil && len(p) > 0 && x.route.Profile.Name != "" && x.account.Progress != nil:
+		x.account.Progress(meter.Progress{Untracked: true}) // the profile cannot track a gRPC stream's requests
 	case a.streamed || a.status != http.StatusOK || x.req.Aside:
-	case x.duplex() && x.route.Profile.Name != "" && x.account.Progress != nil:
-		x.account.Progress(meter.Progress{Received: math.MaxInt}) // the profile cannot track a gRPC stream's requests
 	case x.req.Frontend == regions.GRPC:
 		if x.readsText() && a.read <= maxMeteredCall {
 			a.message = append(a.message, p...)
@@ -203,6 +202,19 @@ func (x *exchange) fillRecord() {
 	gaveUp := (rec.Outcome == usage.Abandoned || rec.Reason == "deadline") && a.status < http.StatusBadRequest
 	if !x.req.Aside && (rec.Outcome == usage.Served || rec.Outcome == usage.Interrupted || gaveUp && (a.delivered.Load() || x.produced)) {
 		rec.Tokens = x.tokens()
+		x.timeOnPod(gaveUp)
+	}
+}
+
+// timeOnPod notes how long the request has run, from which the gateway estimates output that it has not seen.
+func (x *exchange) timeOnPod(gaveUp bool) {
+	account, a := x.account, x.current
+	account.Unseen = gaveUp && x.end == regions.EndClientGone && account.Estimated && !a.streamed && x.readsText() && !a.podIsPaused()
+	switch {
+	case account.Unseen && a.ttft() > 0: // the output was complete when the response began
+		account.OnPod = a.ttft()
+	case account.Unseen, account.Outcome == usage.Served && account.Resumes == 0:
+		account.OnPod = x.proxy.opts.Now().Sub(a.begun)
 	}
 }
 

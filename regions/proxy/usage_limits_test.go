@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -17,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -132,4 +135,58 @@ func TestBackgroundResponseIsBilledOnce(t *testing.T) {
 	start(usage.Served)
 	g.gateway.Close()
 	g.want(usage.Open, estimated(3, 0))
+}
+
+func TestAbandonedResponseIsBilledByItsTime(t *testing.T) {
+	var elapsed atomic.Int64
+	began, started := time.Now(), make(chan struct{})
+	g := newRecordingRig(t, engine.VLLM, func(o *proxy.Options) {
+		o.Now = func() time.Time { return began.Add(time.Duration(elapsed.Load())) }
+	}, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if r.Header.Get("Test-Pod") == "" {
+			elapsed.Add(int64(time.Second))
+			_, _ = io.WriteString(w, `{"usage":{"prompt_tokens":3,"completion_tokens":100}}`)
+			return
+		}
+		elapsed.Add(int64(2 * time.Second))
+		started <- struct{}{}
+		<-r.Context().Done()
+	}))
+	_, _, _ = g.post("/v1/completions", unaryRequest)
+	g.want(usage.Served, exact(3, 0, 100))
+	for request, output := range map[string]int64{unaryRequest: 200, streamRequest: 0} {
+		conn := g.dial()
+		fmt.Fprintf(conn, "POST /v1/completions HTTP/1.1\r\nHost: x\r\nTest-Pod: silent\r\nContent-Length: %d\r\n\r\n%s", len(request), request)
+		<-started
+		_ = conn.Close()
+		g.want(usage.Abandoned, estimated(3, output))
+	}
+}
+
+// A stream whose requests are relayed unparsed must still learn when they end.
+func TestUntrackedRequestsTakeTurns(t *testing.T) {
+	_, addrs := callPods(t, 1)
+	g := newRecordingRig(t, "", func(o *proxy.Options) {
+		withResume(t)(o)
+		o.Limits.Buffer = 8
+	}, addrs...)
+	token := g.requireKey(t, keyring.Key{Limits: quota.Limits{ConcurrentStreams: 1}})
+	stream, err := g.grpcClient(t).ModelStreamInfer(metadata.AppendToOutgoingContext(t.Context(), "x-api-key", token))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range []string{"a", "b", "c"} {
+		r := generateRequest(id, "one two", 5)
+		r.Parameters["triton_enable_empty_final_response"] = &inferencepb.InferParameter{ParameterChoice: &inferencepb.InferParameter_BoolParam{BoolParam: true}}
+		_ = stream.Send(r) // Recv reports any error
+	}
+	_ = stream.CloseSend()
+	var order []string
+	for m, err := stream.Recv(); err == nil; m, err = stream.Recv() {
+		order = append(order, m.GetInferResponse().GetId())
+	}
+	if got := strings.Join(slices.Compact(order), ""); got != "abc" {
+		t.Errorf("the responses came in the order %s", got)
+	}
 }

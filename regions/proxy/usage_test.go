@@ -259,7 +259,9 @@ func TestResumedTritonRequestCountsOnce(t *testing.T) {
 func TestUnfinishedRequests(t *testing.T) {
 	// The pod sends three words, and then breaks the stream or waits for the client to leave.
 	started := make(chan struct{}, 1)
-	g := newRecordingRig(t, engine.Generic, nil, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+	now := time.Now() // so that no unseen output is estimated
+	stopClock := func(o *proxy.Options) { o.Now = func() time.Time { return now } }
+	g := newRecordingRig(t, engine.Generic, stopClock, startPod(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		if r.Header.Get("Test-Pod") != "silent" {
 			respondWith(eventsOf(tokenChunk, tokenChunk, tokenChunk))(w, r)

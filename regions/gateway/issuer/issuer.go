@@ -104,11 +104,16 @@ func (c claims) find(path string) (holder claims, name string) {
 }
 
 // unverified reports whether the issuer says that it has not verified a claim, as "email_verified" does for "email".
-// Anybody can put any value into such a claim.
+// Anybody can put any value into such a claim. A token that says nothing passes, because issuers whose addresses
+// come from an administrator often send no such claim.
 func (c claims) unverified(path string) bool {
 	holder, name := c.find(path)
 	verified, stated := holder[name+"_verified"]
-	return stated && verified != true && verified != "true" // Cognito and Apple send a string
+	if !stated && name == "email" {
+		verified, stated = holder["xms_edov"] // Microsoft Entra ID: the owner of the address's domain is verified
+	}
+	text := fmt.Sprint(verified) // some issuers send a string
+	return stated && text != "true" && text != "1"
 }
 
 // isFor reports whether a token with these claims and the given audiences is meant for this service.

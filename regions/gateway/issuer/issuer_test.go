@@ -111,9 +111,11 @@ func TestUnverifiedAddressIsNoSubject(t *testing.T) {
 	i := corp(s)
 	i.SubjectClaim = "email"
 	v := newClocked(t, "", i)
-	for verified, want := range map[any]bool{true: true, "true": true, nil: true, false: false, "false": false} {
-		if _, err := v.Check(t.Context(), s.Token(fields{"email": "a@example.com", "email_verified": verified}), v.now); (err == nil) != want {
-			t.Errorf("with email_verified %#v: got the error %v", verified, err)
+	for verified, want := range map[any]bool{true: true, "true": true, nil: true, false: false, "false": false, "1": true, "0": false} {
+		for _, claim := range []string{"email_verified", "xms_edov"} {
+			if _, err := v.Check(t.Context(), s.Token(fields{"email": "a@example.com", claim: verified}), v.now); (err == nil) != want {
+				t.Errorf("with %s %#v: got the error %v", claim, verified, err)
+			}
 		}
 	}
 }

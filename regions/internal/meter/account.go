@@ -2,6 +2,7 @@ package meter
 
 import (
 	"context"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -14,6 +15,10 @@ type Account struct {
 	// PromptBytes is the size of all text that the model reads, or 0 if the gateway has not measured it.
 	PromptBytes int
 	Shape       Shape
+	// OnPod is how long one pod worked on the request, if it was served without resuming or if Unseen is set.
+	OnPod time.Duration
+	// Unseen reports that the client left before a response that is not streamed had shown its output.
+	Unseen bool
 	// Progress, if not nil, is called when inferences finish while a gRPC stream stays open. Their tokens
 	// are not added to Record.
 	Progress func(Progress)
@@ -26,6 +31,10 @@ type Progress struct {
 	// The messages before number Received have finished, except for those in Running.
 	Received int
 	Running  []int
+	// Untracked reports that responses cannot be matched with the messages from number Received on. Ended is how
+	// many of those messages are known to have finished since the previous report.
+	Untracked bool
+	Ended     int
 }
 
 type accountKey struct{}

@@ -54,6 +54,7 @@ type Calls struct {
 	// untracked and untrackedBytes measure the responses and the size of requests that were not parsed.
 	untracked      meter.Meter
 	untrackedBytes int
+	ends           untrackedEnds
 	finished       atomic.Bool // see Finished
 
 	// Parser state for the current pod's response.
@@ -177,6 +178,7 @@ func (c *Calls) messageLocked(h *Heard, frame []byte) {
 	case t == nil:
 		if c.opaque {
 			c.untracked.Tensors(m.GetInferResponse())
+			c.ends.hear(m)
 			c.finished.Store(c.clientErr == nil)
 		}
 		if !c.isLateMarkerLocked(m) {

@@ -2,11 +2,11 @@ package answer
 
 import (
 	"bytes"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -139,18 +139,29 @@ func (c *Calls) takeUsageLocked(all bool) usage.Tokens {
 	return used
 }
 
+// untrackedEnds counts the responses that end an untracked request.
+type untrackedEnds struct {
+	count  int
+	failed bool // the latest response was an error, which a final marker may follow
+}
+
+func (e *untrackedEnds) hear(m *inferencepb.ModelStreamInferResponse) {
+	r, failed := m.GetInferResponse(), m.GetErrorMessage() != ""
+	if failed || r.GetParameters()["triton_final_response"].GetBoolParam() && (!e.failed || len(r.GetOutputs()) > 0) {
+		e.count++
+	}
+	e.failed = failed
+}
+
 // untrackedBatch is the number of output tokens of untracked requests that are reported together.
 const untrackedBatch = 256
 
-// TakeProgress is like TakeUsage(false), but also says which of the stream's messages have finished. Those that
-// are not tracked count as finished.
+// TakeProgress is like TakeUsage(false), but also says which of the stream's messages have finished.
 func (c *Calls) TakeProgress() meter.Progress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p := meter.Progress{Tokens: c.takeUsageLocked(false), Received: c.received}
-	if c.opaque {
-		p.Received = math.MaxInt
-	}
+	p := meter.Progress{Tokens: c.takeUsageLocked(false), Received: c.received, Untracked: c.opaque, Ended: c.ends.count}
+	c.ends.count = 0
 	for _, t := range c.requests {
 		if !t.charged {
 			p.Running = append(p.Running, t.number)

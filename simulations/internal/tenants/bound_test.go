@@ -1,6 +1,7 @@
 package tenants_test
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -14,7 +15,22 @@ type job struct {
 	begun, took time.Duration
 }
 
-func (j job) maximum() int64 { return j.size.Input + j.size.Choices*j.size.Output }
+// leastAssumed is the least output that a ledger assumes of a request that states no limit.
+const leastAssumed = 1024
+
+// maximum returns the most tokens that a ledger can reserve for the job.
+func (j job) maximum() int64 {
+	return j.size.Input + j.size.Choices*cmp.Or(j.size.Output, 2*longestUnstated)
+}
+
+// withinAssumption returns the job without the output that the bound does not cover.
+func (j job) withinAssumption() job {
+	if j.size.Output == 0 && j.size.Choices > 0 {
+		j.output = min(j.output, leastAssumed)
+		j.size.Output = leastAssumed
+	}
+	return j
+}
 
 // usedIn returns the tokens that the job uses between two times.
 func (j job) usedIn(from, to time.Duration) int64 {
@@ -40,6 +56,10 @@ func (w *world) mixedJob(kind int) job {
 		j.size.Output, j.output, j.took = 20_000, 10_000+w.Int64N(10_000), time.Duration(60+w.IntN(90))*time.Second
 	case 4: // several samples
 		j.size.Choices, j.size.Output, j.output = 8, 1000, 8*w.Int64N(1000)
+	case 5: // a chat that states no limit
+		j.output = w.Int64N(leastAssumed)
+	case 6: // a reasoning model that states none
+		j.output = w.Int64N(longestUnstated)
 	default: // an embedding of a long document
 		j.size = quota.Size{Input: w.Int64N(100_000)}
 	}
@@ -47,7 +67,8 @@ func (w *world) mixedJob(kind int) job {
 }
 
 const (
-	boundKinds, boundRun = 6, 10 * time.Minute
+	boundKinds, boundRun = 8, 10 * time.Minute
+	longestUnstated      = 20_000
 	// heardWithin is the time in which a report reaches all regions.
 	heardWithin = 750 * time.Millisecond
 )
@@ -95,9 +116,10 @@ func (w *world) bursts(t *testing.T, limits quota.Limits, window time.Duration, 
 
 // TestTokenBound checks the bound on token limits over mixed workloads. A key exceeds a limit by at most the limit
 // again, or by one request if that is larger. Each region that takes part in a simultaneous burst can admit that much.
+// A request that states no limit counts with the output that is assumed of it.
 func TestTokenBound(t *testing.T) {
 	for seed := range 20 * *seeds {
-		for _, regions := range []int{1, 3} {
+		for _, regions := range []int{1, 2, 3} {
 			w := newWorld(seed, false)
 			limit := []int64{1000, 10_000, 100_000, 1_000_000}[seed/2%4]
 			// A minute's count has a resolution of 5 s, and the second in which a request begins may expire as a whole.
@@ -109,6 +131,7 @@ func TestTokenBound(t *testing.T) {
 			for from := time.Duration(0); from < boundRun; from += time.Second {
 				used, excess := int64(0), limit
 				for _, j := range admitted {
+					j = j.withinAssumption()
 					used += j.usedIn(from, from+period)
 					if j.begun < from+period && j.begun+j.took >= from {
 						excess = max(excess, j.maximum())
