@@ -120,7 +120,7 @@ const configIntro = "# Configuration\n\n" +
 	"`--set zone.ttl=30s`. Outside the file, separate list items with commas; lists of mappings need the file. Unknown keys\n" +
 	"and misspelled variables are errors. Durations and sizes need a unit (`20s`, `64KiB`). Relative paths start at the\n" +
 	"file's directory. Validate with `rhumb check config FILE`; see [deploy](../../deploy) for examples.\n\n" +
-	"Daemons poll their files every two seconds and reload on SIGHUP. Settings marked *live*, and the files they name, are\n" +
+	"Daemons poll their files every second and reload on SIGHUP. Settings marked *live*, and the files they name, are\n" +
 	"applied together. If any other setting changed, the whole reload is rejected until a restart.\n"
 
 func writeConfigPage(t *testing.T, w io.Writer) {

@@ -61,14 +61,14 @@ func TestUnmarkedRequestsEndAfterSilence(t *testing.T) {
 		admit(0)
 		for range 10 {
 			grants.settle(meter.Progress{Untracked: true})
-			if time.Sleep(quietUnmarked / 2); admit(1) {
+			if <-time.After(quietUnmarked / 2); admit(1) {
 				t.Fatal("a request has ended while the pod responds")
 			}
 		}
-		if time.Sleep(quietUnmarked); !admit(1) {
+		if <-time.After(quietUnmarked); !admit(1) {
 			t.Fatal("the request has not ended")
 		}
-		if time.Sleep(time.Minute); admit(2) {
+		if <-time.After(time.Minute); admit(2) {
 			t.Error("a request has ended without any response")
 		}
 	})

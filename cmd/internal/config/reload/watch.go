@@ -16,7 +16,7 @@ import (
 // pollInterval is how often files are checked. Polling is more reliable than notifications:
 // Kubernetes swaps a symbolic link two directories up, editors rename files, and network file
 // systems send no events.
-const pollInterval = 2 * time.Second
+const pollInterval = time.Second
 
 // Watcher reloads the configuration of a running daemon. Create it with [New] and set the exported
 // fields before calling [Watcher.Run].

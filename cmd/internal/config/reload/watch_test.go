@@ -220,7 +220,7 @@ func TestDeferralAndRollback(t *testing.T) {
 			t.Errorf("logged %s", r.log.String())
 		}
 		r.applyErr = nil
-		for range 5 { // half a minute
+		for range 30 * time.Second / (3 * pollInterval) {
 			r.advance()
 		}
 		r.wantReloads(1, 0)
