@@ -87,10 +87,11 @@ type Agent struct {
 	sourcesKey    string                  // current Options.SourcesKey; used only by Reload
 	sourceMetrics *discovery.Metrics
 
-	podsMu  sync.Mutex
-	removed map[regions.ModelName]bool // models that reloads have removed; guarded by podsMu
-	pods    *discovery.Union           // guarded by podsMu
-	peers   map[string]peerReport      // loads of the region's other agents, by name; guarded by podsMu
+	podsMu   sync.Mutex
+	removed  map[regions.ModelName]bool // models that reloads have removed; guarded by podsMu
+	pods     *discovery.Union           // guarded by podsMu
+	podNames map[uint32]regions.PodID   // result of podNamesLocked, or nil if outdated; guarded by podsMu
+	peers    map[string]peerReport      // loads of the region's other agents, by name; guarded by podsMu
 }
 
 // New creates an agent and binds its listeners, so that address conflicts are

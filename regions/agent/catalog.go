@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
@@ -114,6 +115,19 @@ func (a *Agent) followInventory(ctx context.Context) error {
 		a.podsMu.Lock()
 		a.applyLocked(a.catalog.Load().configured)
 		a.podsMu.Unlock()
+		a.coalesce(ctx)
+	}
+}
+
+// coalescePerPod limits work that visits every pod to a few percent of a core.
+const coalescePerPod = 200 * time.Microsecond
+
+// coalesce waits after such work for a pod's change, so that further changes are handled together. A change to every
+// pod, as at startup, would otherwise take quadratic time.
+func (a *Agent) coalesce(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(time.Duration(len(a.catalog.Load().Pods)) * coalescePerPod):
 	}
 }
 

@@ -126,25 +126,28 @@ func (a *Agent) handlePeerReport(r gossip.Received) {
 	defer a.podsMu.Unlock()
 	w := peerReport{loads, r.Heard}
 	a.peers[r.Body.Origin] = w
-	a.applyPeerLocked(r.Body.Origin, w, a.podNamesLocked())
+	a.applyPeerLocked(r.Body.Origin, w)
 }
 
 // reapplyPeersLocked applies the stored peer reports after the pod set changes.
 // A pod that this agent has just discovered may already be full of peers'
 // requests.
 func (a *Agent) reapplyPeersLocked() {
-	names := a.podNamesLocked()
+	a.podNames = nil
 	for agent, w := range a.peers {
-		a.applyPeerLocked(agent, w, names)
+		a.applyPeerLocked(agent, w)
 	}
 }
 
 // applyPeerLocked passes a peer's report to the pool. It skips pods that are
 // unknown here or whose ID hashes collide.
-func (a *Agent) applyPeerLocked(agent string, w peerReport, names map[uint32]regions.PodID) {
+func (a *Agent) applyPeerLocked(agent string, w peerReport) {
+	if a.podNames == nil {
+		a.podNames = a.podNamesLocked()
+	}
 	var out []regions.PodLoad
 	for _, l := range w.loads {
-		if id := names[l.Pod]; id != "" {
+		if id := a.podNames[l.Pod]; id != "" {
 			out = append(out, regions.PodLoad{Pod: id, Model: l.Model, InFlight: l.InFlight, Starting: l.Starting, Prefill: l.Prefill})
 		}
 	}

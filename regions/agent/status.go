@@ -55,7 +55,7 @@ func (a *Agent) statusResponder() func(question string, now time.Time) []byte {
 func (a *Agent) publish(ctx context.Context) error {
 	tick := time.NewTicker(regions.StatusEvery)
 	defer tick.Stop()
-	failing := map[regions.ModelName]bool{}
+	failing, changed := map[regions.ModelName]bool{}, false
 	for {
 		now := a.opts.Now()
 		a.verdicts.update(now)
@@ -72,10 +72,15 @@ func (a *Agent) publish(ctx context.Context) error {
 			a.forgetPeers(now)
 		}
 		a.watchdog.Advance()
+		if changed {
+			a.coalesce(ctx)
+		}
+		changed = false
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-a.pool.Changed():
+			changed = true
 		case <-a.publishNow:
 		case <-tick.C:
 		}

@@ -38,10 +38,10 @@ func (m *model) status(queued int) regions.ModelStatus {
 		Queued: uint32(queued), TTFT: cmp.Or(m.ttft.Value(), m.first.Value()), Residence: m.residence.Value(), Arrivals: m.arrivals, Completions: m.completions,
 	}
 	for _, s := range m.backends {
-		if s.fenced() && s.state().Takes() {
+		if v := s.judge(false); v.Fenced && v.State.Takes() {
 			out.Pods.Ejected++
 		} else {
-			count(&out.Pods, s.state())
+			count(&out.Pods, v.State)
 			out.Slots += regions.Slots(s.open())
 		}
 		out.InFlight += uint32(s.inFlight)
@@ -136,15 +136,15 @@ func (p *Pool) Takes(name regions.ModelName) bool {
 func (p *Pool) Pods() []PodInfo {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var out []PodInfo
+	out := slices.Grow([]PodInfo(nil), len(p.pods))
 	for _, m := range p.models {
 		for _, s := range m.backends {
 			out = append(out, s.info(p.ticked))
 		}
 	}
-	slices.SortStableFunc(out, func(a, b PodInfo) int {
-		return compareBackends(a.ID, b.ID, a.Model, b.Model)
-	})
+	if len(p.models) > 1 { // a model's backends are in order
+		slices.SortStableFunc(out, func(a, b PodInfo) int { return compareBackends(a.ID, b.ID, a.Model, b.Model) })
+	}
 	return out
 }
 

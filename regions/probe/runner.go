@@ -213,7 +213,7 @@ func (r *Runner) watch(ctx context.Context, w *watch) {
 		for _, c := range roundEnded {
 			notify(c)
 		}
-		timer.Reset(0)
+		timer.Reset(time.Until(w.due(r.options.Policy, probed, early)))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -100,6 +101,8 @@ type call struct {
 	statusOnly   bool   // skip the body of a 200 response
 }
 
+var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
+
 // exchange sends one request on a new connection and reads the response.
 func (c *Client) exchange(ctx context.Context, at netip.AddrPort, req call) (response, error) {
 	if c.options.Timeout > 0 {
@@ -120,7 +123,11 @@ func (c *Client) exchange(ctx context.Context, at netip.AddrPort, req call) (res
 		return response{}, noResponseFailure(ctx, fmt.Errorf("send the request: %w", err))
 	}
 	counted := &countingReader{r: io.LimitReader(conn, headerLimit+c.options.MaxBody)}
-	resp, err := http.ReadResponse(bufio.NewReader(counted), &http.Request{Method: req.method})
+	reader := readers.Get().(*bufio.Reader)
+	defer readers.Put(reader)
+	reader.Reset(counted)
+	defer reader.Reset(nil)
+	resp, err := http.ReadResponse(reader, &http.Request{Method: req.method})
 	if err != nil && counted.n == 0 {
 		return response{}, noResponseFailure(ctx, fmt.Errorf("read response: %w", err))
 	}

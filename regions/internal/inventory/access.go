@@ -52,7 +52,7 @@ func (v *Inventory) dialWith(ctx context.Context, network, addr string, dial Dia
 	if err != nil {
 		return nil, err
 	}
-	access, pod := v.access.Load(), v.at(at).pod
+	access, pod := v.access.Load(), v.podAt(at)
 	if pod.ID == "" { // without the pod, there is no way to tell whether to use TLS
 		return nil, fmt.Errorf("%s is no longer the address of a pod", addr)
 	}
@@ -79,7 +79,7 @@ func (v *Inventory) dialWith(ctx context.Context, network, addr string, dial Dia
 // Prepare sets the host name and the credential of a request to a pod.
 func (v *Inventory) Prepare(r *http.Request) {
 	at, _ := netip.ParseAddrPort(r.URL.Host)
-	access, pod := v.access.Load(), v.at(at).pod
+	access, pod := v.access.Load(), v.podAt(at)
 	secure, host := access.encrypts(&pod, at), pod.Host
 	if secure && access.TLS != nil {
 		host = cmp.Or(host, access.TLS.ServerName)

@@ -48,7 +48,7 @@ func findModel(models []engine.Model, name regions.ModelName) (engine.Model, boo
 
 // Inspect finds out what a pod runs, if that is due. Call it after each round of [Inventory.Check].
 func (v *Inventory) Inspect(ctx context.Context, id regions.PodID) {
-	e, _ := v.find(id)
+	e := v.entry(id)
 	if e == nil {
 		return
 	}
@@ -125,7 +125,7 @@ func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Ser
 	if !kserve && last.listIsFresh {
 		list = last.list
 	} else if pod.OpenAI.IsValid() {
-		list, err = readList(ctx, v.client, pod.OpenAI)
+		list, err = v.readListAgain(ctx, last, pod.OpenAI)
 	}
 	if err != nil && (!kserve || last.server.Engine.Name != "") {
 		return Server{}, errors.Join(err, kserveErr)
@@ -236,6 +236,16 @@ func (v *Inventory) addRepository(ctx context.Context, pod regions.Pod, s *Serve
 		}
 	}
 	return err
+}
+
+// readListAgain reads the model list at a pod's OpenAI address, on a kept connection if there is one.
+func (v *Inventory) readListAgain(ctx context.Context, s *state, at netip.AddrPort) (engine.List, error) {
+	if at == s.pod.OpenAI {
+		if status, body := v.getKept(ctx, s, engine.ModelsPath); status == http.StatusOK {
+			return engine.ParseModels(body)
+		}
+	}
+	return readList(ctx, v.client, at)
 }
 
 func readList(ctx context.Context, c *triton.Client, at netip.AddrPort) (engine.List, error) {

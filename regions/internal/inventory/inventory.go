@@ -62,6 +62,7 @@ type state struct {
 	server Server
 	ports  [regions.OpenAI + 1]portState
 	asleep bool // according to its last metrics
+	kept   *keptConns
 
 	// These spare a pod without KServe from being asked again for what a round has just read.
 	list        engine.List // the last that was read
@@ -94,7 +95,7 @@ func (v *Inventory) SetPods(pods []regions.Pod) {
 	for _, p := range pods {
 		e := old[p.ID]
 		if e == nil || e.pod.HTTP != p.HTTP || e.pod.OpenAI != p.OpenAI || e.pod.GRPC != p.GRPC {
-			e = &entry{logged: map[string]string{}}
+			e = &entry{state: state{kept: new(keptConns)}, logged: map[string]string{}}
 		}
 		e.pod = p
 		v.entries, v.byID[p.ID] = append(v.entries, e), e
@@ -117,8 +118,12 @@ func (v *Inventory) Refresh(id regions.PodID) {
 
 // Server returns the result of a pod's last successful inspection, or the zero Server.
 func (v *Inventory) Server(id regions.PodID) Server {
-	_, s := v.find(id)
-	return s.server
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	if e := v.byID[id]; e != nil {
+		return e.server
+	}
+	return Server{}
 }
 
 // Pod returns a pod as it was discovered, or the zero Pod.
@@ -135,6 +140,23 @@ func (v *Inventory) find(id regions.PodID) (*entry, state) {
 		return e, e.state
 	}
 	return nil, state{}
+}
+
+// entry returns a pod's entry, or nil.
+func (v *Inventory) entry(id regions.PodID) *entry {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.byID[id]
+}
+
+// podAt returns the pod at addr, or the zero Pod.
+func (v *Inventory) podAt(addr netip.AddrPort) regions.Pod {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	if e := v.byAddr[addr]; e != nil {
+		return e.pod
+	}
+	return regions.Pod{}
 }
 
 func (v *Inventory) snapshot(e *entry) state {
@@ -166,10 +188,15 @@ func (v *Inventory) updateAt(addr netip.AddrPort, change func(*state)) {
 // marks the problem as solved.
 func (v *Inventory) report(e *entry, check string, err error) {
 	v.mu.Lock()
+	if err == nil {
+		delete(e.logged, check)
+		v.mu.Unlock()
+		return
+	}
 	id, last, kind := e.pod.ID, e.logged[check], kindOf(err)
 	e.logged[check] = kind
 	v.mu.Unlock()
-	if err != nil && kind != last {
+	if kind != last {
 		v.log.Warn("pod check failed", "pod", id, "check", check, "error", err)
 	}
 }

@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/netip"
 	"time"
+
+	"golang.org/x/net/http2"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
@@ -31,15 +34,16 @@ const (
 // portsEvery is how often the secondary ports of a healthy pod are probed.
 const portsEvery = 2 * time.Second
 
-// checkPorts checks a pod's secondary ports, if that is due.
+// portsAreDue reports whether to check a pod's secondary ports.
+func (v *Inventory) portsAreDue(e *entry) bool {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return time.Since(e.checked) >= portsEvery
+}
+
+// checkPorts checks a pod's secondary ports.
 func (v *Inventory) checkPorts(ctx context.Context, e *entry, pod regions.Pod) regions.Sight {
 	s := v.snapshot(e)
-	v.mu.RLock()
-	fresh := time.Since(e.checked) < portsEvery
-	v.mu.RUnlock()
-	if fresh {
-		return regions.SawReady
-	}
 	for _, f := range [...]regions.Frontend{regions.GRPC, regions.OpenAI} {
 		if !pod.At(f).IsValid() || pod.At(f) == pod.Addr() || s.ports[f] == portUnused {
 			continue
@@ -81,11 +85,14 @@ func (v *Inventory) recordPort(e *entry, f regions.Frontend, err error) portStat
 
 // reopen pings a pod's unused ports and puts those that respond into use.
 func (v *Inventory) reopen(ctx context.Context, e *entry) {
-	s := v.snapshot(e)
-	for f, port := range s.ports {
+	v.mu.RLock()
+	ports := e.ports
+	v.mu.RUnlock()
+	for f, port := range ports {
 		if port != portUnused {
 			continue
 		}
+		s := v.snapshot(e)
 		ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 		if v.ping(ctx, &s, regions.Frontend(f)) == nil {
 			v.recordPort(e, regions.Frontend(f), nil)
@@ -98,23 +105,29 @@ func (v *Inventory) reopen(ctx context.Context, e *entry) {
 // frontend returns one while any model on the pod is loading.
 func (v *Inventory) ping(ctx context.Context, s *state, f regions.Frontend) error {
 	if f == regions.GRPC {
+		if v.onKept(ctx, s, f, exchangeSettings) {
+			return nil
+		}
 		return v.pingGRPC(ctx, s.pod.GRPC)
 	}
-	_, err := v.get(ctx, s.pod.OpenAI, cmp.Or(s.server.Engine.HealthPath, engine.ModelsPath))
+	path := cmp.Or(s.server.Engine.HealthPath, engine.ModelsPath)
+	if status, _ := v.getKept(ctx, s, path); status == http.StatusOK || status/100 == 4 {
+		return nil
+	}
+	_, err := v.get(ctx, s.pod.OpenAI, path)
 	if statusOf(err)/100 == 4 {
 		return nil
 	}
 	return err
 }
 
+// emptySettings is an HTTP/2 frame.
+const emptySettings = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+
 // pingGRPC checks that the server starts an HTTP/2 connection (RFC 9113, section 3.4). Unlike an
 // RPC, this works even if Triton restricts access to its APIs.
 func (v *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
-	const (
-		preface       = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-		emptySettings = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
-		frameType     = 3 // offset in a frame header
-	)
+	const frameType = 3 // offset in a frame header
 	conn, err := v.Dial(ctx, "tcp", at.String())
 	if err != nil {
 		return &requestError{transportSight(ctx, err, regions.SawRefused), err}
@@ -122,7 +135,7 @@ func (v *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	var header [len(emptySettings)]byte
-	if _, err = io.WriteString(conn, preface+emptySettings); err == nil {
+	if _, err = io.WriteString(conn, http2.ClientPreface+emptySettings); err == nil {
 		_, err = io.ReadFull(conn, header[:])
 	}
 	if err != nil {

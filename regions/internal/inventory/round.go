@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"reflect"
 	"sync"
@@ -31,22 +32,29 @@ type Timeouts struct {
 // Check runs one round of health checks on a pod of the catalog, and reports each model's result as soon as it is
 // known. Zero means inconclusive. Only a KServe port is asked about each model; all else is checked once.
 //
-// Every request opens a new connection, because a draining server keeps answering on old ones.
+// Every request to the pod's main port opens a new connection, because a draining server keeps answering on old ones.
 func (v *Inventory) Check(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
-	e, s := v.find(pod.ID)
+	e := v.entry(pod.ID)
 	if e == nil {
 		return
 	}
 	var passed []regions.ModelName
 	if pod.HTTP.IsValid() {
-		passed = v.checkKServe(ctx, e, &s, pod, report)
+		passed = v.checkKServe(ctx, e, pod, report)
 	} else {
 		passed = v.checkOpenAI(ctx, e, pod, report)
 	}
 	if len(passed) == 0 {
+		e.kept.close()
 		return
 	}
-	sight := v.within(ctx, v.timeouts.Answer, func(ctx context.Context) regions.Sight { return v.checkPorts(ctx, e, pod) })
+	if pod.HTTP.IsValid() {
+		e.kept.open(ctx)
+	}
+	sight := regions.SawReady
+	if v.portsAreDue(e) {
+		sight = v.within(ctx, v.timeouts.Answer, func(ctx context.Context) regions.Sight { return v.checkPorts(ctx, e, pod) })
+	}
 	for _, name := range passed {
 		report(name, sight)
 	}
@@ -70,32 +78,44 @@ func (v *Inventory) within(ctx context.Context, timeout time.Duration, check fun
 }
 
 // checkKServe asks whether each model is ready. It reports those that are not, and returns the others.
-func (v *Inventory) checkKServe(ctx context.Context, e *entry, s *state, pod regions.Pod, report func(regions.ModelName, regions.Sight)) []regions.ModelName {
+func (v *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) []regions.ModelName {
 	var (
 		all    sync.WaitGroup
 		mu     sync.Mutex
 		passed []regions.ModelName
 	)
-	for _, m := range pod.Models {
-		all.Go(func() {
-			sight := v.within(ctx, v.timeouts.Reach, func(ctx context.Context) regions.Sight {
-				sight, _, err := v.client.ModelReady(ctx, pod.HTTP, s.kserveName(m.Name))
-				if status := statusOf(err); err == nil || status == http.StatusUnauthorized || status == http.StatusForbidden || errors.Is(err, errHandshake) {
-					v.report(e, "access", err)
-				}
-				return sight
-			})
-			if sight != regions.SawReady {
-				report(m.Name, sight)
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			passed = append(passed, m.Name)
-		})
+	check := func(name regions.ModelName) {
+		if sight := v.checkModel(ctx, e, pod.HTTP, name); sight != regions.SawReady {
+			report(name, sight)
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		passed = append(passed, name)
+	}
+	for i, m := range pod.Models {
+		if i < len(pod.Models)-1 {
+			all.Go(func() { check(m.Name) })
+		} else {
+			check(m.Name) // a new goroutine would have to grow its stack
+		}
 	}
 	all.Wait()
 	return passed
+}
+
+// checkModel asks a KServe port whether a model is ready.
+func (v *Inventory) checkModel(ctx context.Context, e *entry, at netip.AddrPort, name regions.ModelName) regions.Sight {
+	v.mu.RLock()
+	name = e.kserveName(name)
+	v.mu.RUnlock()
+	return v.within(ctx, v.timeouts.Reach, func(ctx context.Context) regions.Sight {
+		sight, _, err := v.client.ModelReady(ctx, at, name)
+		if status := statusOf(err); err == nil || status == http.StatusUnauthorized || status == http.StatusForbidden || errors.Is(err, errHandshake) {
+			v.report(e, "access", err)
+		}
+		return sight
+	})
 }
 
 // kserveName returns the model name to use on the KServe port: the base model for an adapter, and

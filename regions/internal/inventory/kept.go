@@ -1,0 +1,174 @@
+package inventory
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"sync"
+	"time"
+
+	"golang.org/x/net/http2"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// A new connection costs more than twice the CPU time of a request on an open one. The KServe port needs one in every
+// round, because nothing else shows that a pod drains. Its secondary ports need only show that they respond, so their
+// connections stay open while the pod passes its checks. Only a success counts on such a connection. After anything
+// else, the caller asks again on a new one.
+
+const (
+	// maxKeptBytes bounds what one exchange on a kept connection reads.
+	maxKeptBytes = 1 << 20
+
+	// maxFrameSize is HTTP/2's default limit.
+	maxFrameSize = 16 << 10
+)
+
+// keptConns holds a pod's idle connections, by port.
+type keptConns struct {
+	mu    sync.Mutex
+	stop  func() bool // cancels the closing by context; nil while no connections may be kept
+	conns [regions.OpenAI + 1]net.Conn
+}
+
+// open allows connections to be kept until ctx is done or close is called.
+func (k *keptConns) open(ctx context.Context) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.stop == nil {
+		k.stop = context.AfterFunc(ctx, k.close)
+	}
+}
+
+// close closes the connections, for which a stopping pod would wait.
+func (k *keptConns) close() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.stop == nil {
+		return
+	}
+	k.stop()
+	k.stop = nil
+	for f, conn := range k.conns {
+		if conn != nil {
+			_ = conn.Close()
+			k.conns[f] = nil
+		}
+	}
+}
+
+// take removes a port's connection, which may be nil, and reports whether connections may be kept.
+func (k *keptConns) take(f regions.Frontend) (_ net.Conn, open bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	conn := k.conns[f]
+	k.conns[f] = nil
+	return conn, k.stop != nil
+}
+
+// put keeps a connection, or closes it.
+func (k *keptConns) put(f regions.Frontend, conn net.Conn) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.stop == nil || k.conns[f] != nil {
+		_ = conn.Close()
+		return
+	}
+	k.conns[f] = conn
+}
+
+// exchangeFunc sends a request and reads the response. isNew means that the connection has not been used.
+type exchangeFunc func(w io.Writer, r *bufio.Reader, isNew bool) (reusable bool, err error)
+
+var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
+
+// onKept runs an exchange on the kept connection to a secondary port, and reports whether it succeeded. A port with
+// TLS has none, since only a handshake shows that its certificate is still good.
+func (v *Inventory) onKept(ctx context.Context, s *state, f regions.Frontend, exchange exchangeFunc) bool {
+	at := s.pod.At(f)
+	if at == s.pod.Addr() || s.ports[f] == portUnused || v.access.Load().encrypts(&s.pod, at) {
+		return false
+	}
+	conn, open := s.kept.take(f)
+	if !open {
+		return false
+	}
+	isNew := conn == nil
+	if isNew {
+		var err error
+		if conn, err = v.Dial(ctx, "tcp", at.String()); err != nil {
+			return false
+		}
+	}
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
+	r := readers.Get().(*bufio.Reader)
+	defer readers.Put(r)
+	r.Reset(io.LimitReader(conn, maxKeptBytes))
+	defer r.Reset(nil)
+	reusable, err := exchange(conn, r, isNew)
+	if stop() && err == nil && reusable && r.Buffered() == 0 {
+		s.kept.put(f, conn)
+	} else {
+		_ = conn.Close()
+	}
+	return err == nil
+}
+
+// getKept sends a GET request on the kept connection to a pod's OpenAI port. The status is 0 if that fails.
+func (v *Inventory) getKept(ctx context.Context, s *state, path string) (status int, body []byte) {
+	ok := v.onKept(ctx, s, regions.OpenAI, func(w io.Writer, r *bufio.Reader, _ bool) (bool, error) {
+		req := &http.Request{Method: http.MethodGet, URL: &url.URL{Host: s.pod.OpenAI.String(), Path: path}, Header: http.Header{"User-Agent": {"rhumb"}}}
+		v.Prepare(req)
+		if err := req.Write(w); err != nil {
+			return false, err
+		}
+		res, err := http.ReadResponse(r, req)
+		if err != nil {
+			return false, err
+		}
+		defer func() { _ = res.Body.Close() }()
+		status = res.StatusCode
+		body, err = io.ReadAll(res.Body)
+		return !res.Close && status >= http.StatusOK, err
+	})
+	if !ok {
+		return 0, nil
+	}
+	return status, body
+}
+
+var errGoingAway = errors.New("the server is closing the connection")
+
+// exchangeSettings has an HTTP/2 server acknowledge empty settings (RFC 9113, section 6.5.3). A ping would be simpler,
+// but gRPC servers close a connection for too many.
+func exchangeSettings(w io.Writer, r *bufio.Reader, isNew bool) (reusable bool, err error) {
+	request := emptySettings
+	if isNew {
+		request = http2.ClientPreface + emptySettings
+	}
+	_, err = io.WriteString(w, request)
+	framer := http2.NewFramer(w, r)
+	framer.SetMaxReadFrameSize(maxFrameSize)
+	for acknowledged := false; err == nil && (!acknowledged || r.Buffered() > 0); {
+		var frame http2.Frame
+		frame, err = framer.ReadFrame()
+		switch frame := frame.(type) {
+		case *http2.SettingsFrame:
+			if frame.IsAck() {
+				acknowledged = true
+			} else {
+				err = framer.WriteSettingsAck()
+			}
+		case *http2.PingFrame:
+			err = framer.WritePing(true, frame.Data)
+		case *http2.GoAwayFrame:
+			err = errGoingAway
+		}
+	}
+	return true, err
+}
