@@ -29,7 +29,9 @@ type Canary struct {
 
 	backend  *backend
 	began    time.Time
-	forModel bool // it checks the model, on any pod, and not this pod's silence
+	held     int    // requests on the pod at that time
+	ended    uint64 // and those that it had ended
+	forModel bool   // it checks the model, on any pod, and not this pod's silence
 }
 
 // Canaries returns the canaries that are due. The caller must send each and pass the result to
@@ -44,15 +46,19 @@ func (p *Pool) Canaries(now time.Time) []Canary {
 			st := &s.stall
 			if (st.stalled || st.silent >= suspectSilence) && s.listed && !st.checking && !now.Before(st.nextCanary) {
 				st.checking = true
-				out = append(out, Canary{Pod: *s.pod.spec, Model: m.name, backend: s, began: now})
+				out = append(out, s.canary(now, false))
 			}
 		}
 		if s := m.nextToCheck(now); s != nil {
 			m.health.checking = true
-			out = append(out, Canary{Pod: *s.pod.spec, Model: m.name, backend: s, began: now, forModel: true})
+			out = append(out, s.canary(now, true))
 		}
 	}
 	return out
+}
+
+func (s *backend) canary(now time.Time, forModel bool) Canary {
+	return Canary{Pod: *s.pod.spec, Model: s.model.name, backend: s, began: now, held: s.inFlight, ended: s.ended, forModel: forModel}
 }
 
 func (p *Pool) sortedModelsLocked() []*model {
@@ -83,6 +89,9 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 	s.watchProgress(now, 0)
 	if sight == regions.SawTimeout && (s.stall.lastOutput.After(c.began) || s.explainsSilence(now)) {
 		sight = 0 // the pod is busy
+	}
+	if sight == regions.SawReady {
+		s.recordOvertaking(c.held, c.ended)
 	}
 	p.judgePodLocked(now, s, sight)
 	if !c.forModel {

@@ -38,10 +38,6 @@ const (
 
 	// minInferred is the lowest slot limit that the pool infers for a pod from late first tokens.
 	minInferred = 4
-
-	// refusalPause is how long a pod that has refused a request as full gets no other, unless it completes one. The
-	// lowered slots alone would leave room on a pod that refuses its only request.
-	refusalPause = 250 * time.Millisecond
 )
 
 // updateSlots recomputes the slot count: the pod's maximum, lowered to what fits in it now.
@@ -131,25 +127,6 @@ func (s *backend) inferQueue(now time.Time, o *Options) {
 	}
 	s.limit = s.limit.Queue(load, now)
 	s.updateSlots(o)
-}
-
-// recordRefusal lowers the slots of a pod that has refused a request as full to the requests that it holds.
-func (s *backend) recordRefusal(now time.Time, o *Options) {
-	s.fullUntil, s.refusesIdle = now.Add(refusalPause), s.load(now) == 0
-	if s.refusesIdle {
-		return // the refusal has another cause than the number of requests
-	}
-	s.limit = s.limit.Refused(s.load(now), now)
-	s.updateSlots(o)
-}
-
-// recoverFromRefusal gradually undoes recordRefusal.
-func (s *backend) recoverFromRefusal(now time.Time, o *Options) {
-	s.refusesIdle = s.refusesIdle && now.Sub(s.fullUntil) < evidenceFor
-	if limit, raised := s.limit.Recover(s.load(now), now); raised {
-		s.limit = limit
-		s.updateSlots(o)
-	}
 }
 
 // streamLoad estimates the pod's running and waiting requests from the progress of its streams.

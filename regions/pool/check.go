@@ -38,16 +38,13 @@ func (p *Pool) Check(req regions.Request) Refusal {
 // Pinned reports whether a request needs state that only the pods in req.Pods hold.
 func Pinned(req regions.Request) bool { return req.Pods != nil && req.Adapter == "" }
 
-// AllServe reports whether every pod of a model has the frontend's port.
+// AllServe reports whether every pod of a model has the frontend's port, and offers the same room to all senders.
 func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
-	return m == nil || !slices.ContainsFunc(m.backends, func(s *backend) bool { return !s.hasPort(f) })
+	return m == nil || !slices.ContainsFunc(m.backends, func(s *backend) bool { return !s.hasPort(f) || s.limitsSender() })
 }
 
-// hasPort reports whether the pod has a port for f. A pod without an OpenAI port is assumed to have
-// the KServe HTTP port.
-func (s *backend) hasPort(f regions.Frontend) bool {
-	return s.pod.spec.At(f).IsValid() || f == regions.HTTP && !s.pod.spec.OpenAI.IsValid()
-}
+// hasPort reports whether the pod has a port for f.
+func (s *backend) hasPort(f regions.Frontend) bool { return int(f) < len(s.ports) && s.ports[f] }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 )
 
 // Refusal is the reason a request was not assigned a pod.
@@ -75,6 +76,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 		return nil, UnknownModel
 	}
 	p.tickLocked(now)
+	m.senders.add(now, sender.Of(req))
 	refusal := p.findCandidatesLocked(now, m, req)
 	p.addWarmPodsLocked(now, req)
 	if len(p.backends) == 0 {
@@ -97,7 +99,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	s.pod.lastClaim = p.claims
 	s.claim(now, &p.options)
 	p.notifyLoaded()
-	l := p.leaseLocked(Lease{backend: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served})
+	l := p.leaseLocked(Lease{backend: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served, ended: s.ended, by: m.senders.last})
 	l.recordPrompt(now, req)
 	if req.Streams {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-p.candidates[i].Cached))
@@ -138,7 +140,7 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 			continue
 		}
 		c, room := s.candidate(now, open)
-		if fenced := s.fenced() && !Pinned(*req); (!room || fenced) && !req.Aside {
+		if fenced := s.fenced() && !Pinned(*req) || s.refuses(now, s.model.senders.last); (!room || fenced) && !req.Aside {
 			refusal = Full
 			if !fenced {
 				p.full = append(p.full, s)

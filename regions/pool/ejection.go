@@ -46,7 +46,9 @@ func (p *Pool) tickLocked(now time.Time) {
 			}
 			old := s.state()
 			s.sampleOutput(now)
-			s.step(now, outlier.Tick, &p.options)
+			if s.outlier.Pod() != regions.PodReady { // time changes nothing for a ready pod
+				s.step(now, outlier.Tick, &p.options)
+			}
 			changed = changed || s.state() != old
 		}
 		changed = p.checkSaturationLocked(now, m) || changed

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
@@ -25,6 +26,8 @@ type Lease struct {
 	inFlight    int    // the model's other requests on the pod at claim time
 	ahead       int    // the pod's reported queue length at claim time
 	served      uint64 // the pod's completed requests at claim time
+	ended       uint64 // and its ended ones
+	by          sender.ID
 
 	claimedAt time.Time
 	unseen    int               // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
@@ -105,6 +108,11 @@ func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions
 	l.began = true
 	p, s := l.pool, l.backend
 	s.recordStart(now)
+	if l.done {
+		s.recordOvertaking(l.inFlight, l.ended+1) // its own end is not among theirs
+	} else {
+		s.recordOvertaking(l.inFlight, l.ended)
+	}
 	s.model.first.Add(now, took, p.options.HalfLife)
 	s.record.Answered(now, pace, l.inFlight)
 	s.step(now, outlier.Answered, &p.options)
@@ -175,7 +183,7 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 }
 
 // Full records that the pod refused the request because it is full. Call it before [Lease.Done], which then lowers
-// the pod's slots to the requests that it holds, and counts nothing against its health.
+// the pod's slots to the requests that it holds, for this sender or for all, and counts nothing against its health.
 func (l *Lease) Full() {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
@@ -258,7 +266,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 	s := l.backend
 	switch {
 	case l.full:
-		s.recordRefusal(now, &l.pool.options)
+		s.recordRefusal(now, l.by, &l.pool.options)
 		out.End = regions.EndNotStarted
 	case out.End == regions.EndFailed && l.lost():
 		out.End = regions.EndPodLost

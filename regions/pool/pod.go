@@ -31,12 +31,14 @@ type backend struct {
 	// listed is true while discovery lists this model on this pod. An unlisted
 	// backend is kept until its last request ends.
 	listed      bool
-	terminating bool             // as reported by discovery
-	suspect     bool             // set by SetSuspect
-	delivering  bool             // its output outweighs failed checks, as of the last tick
-	probed      verdict.Checks   // set by SetChecks
-	slots       int              // effective slot count
-	pace        regions.Permille // latency weight for balancing; zero until known
+	terminating bool                     // as reported by discovery
+	suspect     bool                     // set by SetSuspect
+	delivering  bool                     // its output outweighs failed checks, as of the last tick
+	probed      verdict.Checks           // set by SetChecks
+	slots       int                      // effective slot count
+	ports       [regions.OpenAI + 1]bool // the frontends that it serves
+	refused     *refused                 // nil until it refuses a request as full
+	pace        regions.Permille         // latency weight for balancing; zero until known
 	inFlight    int
 	prefill     int // uncached prompt bytes of the starting streams
 	peerLoads   []peerLoad
@@ -90,6 +92,8 @@ type model struct {
 	backends    []*backend     // sorted by pod ID
 	versions    map[int64]bool // those of any backend
 	connected   connected
+	senders     senders
+	parallel    int // the most requests that a pod has been seen to run at once
 	arrivals    uint64
 	completions uint64
 	residence   balance.Mean[regions.Micros]
@@ -185,13 +189,17 @@ func (p *pod) update(spec regions.Pod, o *Options, find func(regions.ModelName) 
 			// Discard state from before the backend was unlisted.
 			s.listed, s.probed, s.suspect, s.outlier, s.pace, changed = true, verdict.Checks{}, false, outlier.State{}, 0, true
 			s.facts, s.incarnation, s.reported, s.peerLoads = regions.Facts{}, new(incarnation), report{}, nil
-			s.limit = slots.Limit{}
+			s.limit, s.refused, s.refusesIdle = slots.Limit{}, nil, false
 			s.record.Forget()
 		}
 		before := s.slots
 		s.configured = m.Slots
 		s.updateSlots(o)
 		changed = changed || s.slots != before
+	}
+	for _, s := range p.backends {
+		// A pod without an OpenAI port is assumed to have the KServe HTTP port.
+		s.ports = [...]bool{regions.HTTP: spec.HTTP.IsValid() || !spec.OpenAI.IsValid(), regions.GRPC: spec.GRPC.IsValid(), regions.OpenAI: spec.OpenAI.IsValid()}
 	}
 	return changed
 }

@@ -83,10 +83,10 @@ func (s *backend) expectPrompt(now time.Time, bytes int) {
 // sampleOutput notes whether the pod has sent output since the last call.
 func (s *backend) sampleOutput(now time.Time) {
 	st := &s.stall
-	if st.progress.marked.Swap(false) {
+	if st.progress.marked.Load() && st.progress.marked.Swap(false) {
 		st.delivered, st.fresh = now, true
 	}
-	s.delivering = s.probed.Delivering(st.delivered, now)
+	s.delivering = !s.probed.Pass() && s.probed.Delivering(st.delivered, now)
 }
 
 // watchProgress updates the pod's silence after some time has passed.
@@ -103,8 +103,20 @@ func (s *backend) watchProgress(now time.Time, passed time.Duration) {
 		st.slots = s.slots
 	}
 	if st.silent < suspectSilence {
-		st.wasFull = s.inFlight >= st.slots
+		st.wasFull = s.inFlight >= st.slots || s.inFlight > 0 && s.mayBeFull()
 	}
+}
+
+// mayBeFull reports whether the pod's requests may take all its real slots. Its own are only an estimate, no pod has been
+// seen to run more, and no token counter would show that it works.
+func (s *backend) mayBeFull() bool {
+	return s.source == regions.SlotsLearned && s.facts.Generated <= 0 && s.inFlight >= s.model.parallel
+}
+
+// recordOvertaking records that the pod has responded to a request that was sent when it held some others, and had ended
+// a given number. Engines start requests in order, so it ran beside those that are left.
+func (s *backend) recordOvertaking(held int, ended uint64) {
+	s.model.parallel = max(s.model.parallel, 1+held-int(s.ended-ended))
 }
 
 // overdue reports whether the pod's silence has outlasted even a response that is not streamed.

@@ -1,6 +1,7 @@
 package pool_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -136,6 +137,35 @@ func TestEngineCounterShowsProgress(t *testing.T) {
 		})
 		if took < time.Minute != stalls {
 			t.Errorf("with %d tokens a second, the wait for a stall ended after %s", step, took)
+		}
+	}
+}
+
+func TestPodOfUnknownSizeMayBeFull(t *testing.T) {
+	for name, c := range map[string]struct {
+		ranAtOnce int
+		generated int64
+		want      time.Duration
+	}{
+		"it may have two slots":      {2, 0, 63 * time.Second},
+		"it has run three at once":   {3, 0, 7 * time.Second},
+		"its token counter is stuck": {2, 100, 7 * time.Second},
+	} {
+		r := newRegion(t, "a=llama")
+		var earlier []*pool.Lease
+		for range c.ranAtOnce {
+			earlier = append(earlier, r.start(regions.Request{}))
+		}
+		for _, l := range slices.Backward(earlier) {
+			l.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: time.Second})
+		}
+		r.pool.Learn(r.now, "a", "llama", regions.Facts{Active: -1, Waiting: -1, Generated: c.generated, At: r.now})
+		r.wait(time.Second)
+		r.canariesGet(regions.SawTimeout)
+		r.start(regions.Request{})
+		r.start(regions.Request{})
+		if got := r.timeToStall(5*time.Minute, func() {}); got != c.want {
+			t.Errorf("%s: stalled after %s, want %s", name, got, c.want)
 		}
 	}
 }

@@ -29,12 +29,20 @@ func (s *backend) judge(noRoom bool) verdict.Verdict {
 
 // responsive reports whether the pod passes its health checks or is only too busy for them.
 func (s *backend) responsive() bool {
+	if s.probed.Pass() {
+		return true
+	}
 	e := s.evidence()
 	return e.Responsive()
 }
 
 // state returns the backend's state according to its verdict.
-func (s *backend) state() regions.PodState { return s.judge(false).State }
+func (s *backend) state() regions.PodState {
+	if s.listed && verdict.Untroubled(s.terminating, s.probed.Finding) {
+		return s.outlier.Pod()
+	}
+	return s.judge(false).State
+}
 
 // fenced reports whether the pod is in rotation only for requests that no other pod can serve.
 func (s *backend) fenced() bool { return s.stall.stalled && s.judge(false).Fenced }
@@ -144,7 +152,7 @@ func (s *backend) admit(now time.Time, recovered bool, o *Options) {
 	if !wasWarming && s.outlier.Pod() == regions.PodWarming {
 		// A recovered pod is a new process, so earlier failures do not count against it.
 		s.record.Forget()
-		s.pace, s.limit, s.cache = 0, slots.Limit{}, cache{}
+		s.pace, s.limit, s.cache, s.refused, s.refusesIdle = 0, slots.Limit{}, cache{}, nil, false
 		s.updateSlots(o)
 	}
 }

@@ -160,6 +160,36 @@ func TestRefusalLowersSlotsAndEjectsNothing(t *testing.T) {
 	}
 }
 
+func TestRefusalsOfOneSenderLimitNoOther(t *testing.T) {
+	r := newRegion(t, "a=llama:64")
+	refuse := func(key string) (asked bool) {
+		l, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama", Key: key})
+		if refusal == pool.Claimed {
+			l.Full()
+			l.Done(r.now, regions.Outcome{End: regions.EndPodError})
+		}
+		return refusal == pool.Claimed
+	}
+	asked := 0
+	for range 40 {
+		r.start(regions.Request{Key: "good"})
+		for refuse("bad") {
+			asked++
+		}
+		if r.pool.AllServe("llama", regions.HTTP) {
+			t.Fatal("the queue may hold other senders behind the refused one")
+		}
+		r.wait(pool.CanariesEvery)
+	}
+	if got := r.wantVerdict("one sender refused", verdict.Serving, regions.PodReady); got.Slots != 64 || asked == 0 || asked > 10 {
+		t.Errorf("%d slots after %d refusals in 10 s; want 64, and at most one refusal a second", got.Slots, asked)
+	}
+	refuse("good")
+	if got := r.wantVerdict("two senders refused", verdict.Full, regions.PodReady); got.Slots != 40 {
+		t.Errorf("%d slots, want 40", got.Slots)
+	}
+}
+
 func TestRefusalIsForgottenWithoutLoad(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
 	var running []*pool.Lease

@@ -60,6 +60,7 @@ func (x *Index) Hints(now time.Time, req *regions.Request, exists func(kvcache.H
 	if x.entries == nil {
 		return
 	}
+	x.preloadLocked(req.Prefix, salt, shareStride)
 	// read adds the hints for the first n blocks to out.
 	read := func(n int) {
 		base, useful := hintBase(req.Prefix[n-1], salt), false

@@ -37,10 +37,11 @@ const (
 //
 // The zero value is ready to use, and it is safe for concurrent use. A nil Index holds nothing.
 type Index struct {
-	mu       sync.Mutex // guards the fields below
-	entries  *[indexSize]entry
-	owned    [256]int32 // entries by owner; meaningless for noOwner
-	unshared []uint64
+	mu        sync.Mutex // guards the fields below
+	entries   *[indexSize]entry
+	owned     [256]int32 // entries by owner; meaningless for noOwner
+	unshared  []uint64
+	preloaded uint32 // keeps the compiler from removing preloadLocked
 }
 
 // entry is one block at one holder. The low bits of its key select the entry.
@@ -133,12 +134,26 @@ func (x *Index) Add(now time.Time, holder string, req *regions.Request) {
 	salt, seconds := holderSalt(holder, req), unixSeconds(now)
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.preloadLocked(req.Prefix, salt, 1)
 	last, w := len(req.Prefix)-1, write{seconds, ownerOf(req)}
 	for i, block := range req.Prefix[:last] {
 		x.addLocked(w, block^salt, (i+1)%shareStride == 0 && !x.hasLocked(seconds, block^salt))
 	}
 	x.addLocked(w, req.Prefix[last]^salt, true)
 	x.addLocked(w, req.Prefix[last]^salt^endMark, true)
+}
+
+// preloadLocked reads the entries of every stride-th block. The processor waits for all their cache misses at once in
+// this loop, and for one after the other in a longer one.
+func (x *Index) preloadLocked(blocks []uint64, salt uint64, stride int) {
+	if x.entries == nil {
+		return
+	}
+	var tags uint32
+	for i := stride - 1; i < len(blocks); i += stride {
+		tags ^= x.entries[(blocks[i]^salt)%indexSize].tag
+	}
+	x.preloaded = tags
 }
 
 func (x *Index) addLocked(w write, key uint64, share bool) {

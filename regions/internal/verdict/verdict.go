@@ -131,6 +131,10 @@ func Of(e *Evidence) Verdict {
 	return checked
 }
 
+// Untroubled reports whether the state of a listed pod's verdict is simply [Evidence.Requests]. It spares a large pool
+// from gathering the evidence on most pods.
+func Untroubled(terminating bool, finding Finding) bool { return !terminating && finding == Passing }
+
 const stalled = "stalled: it passes health checks, but generates nothing"
 
 // ofChecks returns the verdict that follows from the health checks and the pod's output.

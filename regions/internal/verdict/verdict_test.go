@@ -67,3 +67,20 @@ func TestDelivering(t *testing.T) {
 		}
 	}
 }
+
+func TestUntroubledAgreesWithOf(t *testing.T) {
+	for _, requests := range []regions.PodState{regions.PodGone, regions.PodWarming, regions.PodReady, regions.PodEjected} {
+		for finding := range FailingCanary + 1 {
+			for flags := range 1 << 6 {
+				set := func(bit int) bool { return flags>>bit&1 == 1 }
+				e := Evidence{
+					Requests: requests, Finding: finding,
+					Terminating: set(0), Delivering: set(1), Stalled: set(2), AllStalled: set(3), NoRoom: set(4), RefusesIdle: set(5),
+				}
+				if Untroubled(e.Terminating, finding) && (Of(&e).State != requests || !e.Responsive()) {
+					t.Errorf("%+v: %+v", e, Of(&e))
+				}
+			}
+		}
+	}
+}
