@@ -260,6 +260,7 @@ def open_fleet(rhumb: Path, name: str) -> Iterator[Fleet]:
     logs = TOOLS / "logs" / name
     with socket.socket(type=socket.SOCK_DGRAM) as claim, tempfile.TemporaryDirectory(prefix="rhumb-") as folder:
         fleet = Fleet(rhumb.resolve(), Path(folder), claim_network(claim))
+        os.environ["RHUMB_HOME"] = f"{folder}/state"  # not the developer's own keys and context
         try:
             yield fleet
             fleet.check_running()

@@ -83,7 +83,7 @@ export function Chart({ spec, history, now }: { spec: ChartSpec; history: Histor
     <figure class="chart">
       <figcaption>{spec.title}</figcaption>
       <div ref={element} hidden={!isReported} />
-      {!isReported && <Empty>The region has not reported this.</Empty>}
+      {!isReported && <Empty>No pod has reported this.</Empty>}
     </figure>
   );
 }

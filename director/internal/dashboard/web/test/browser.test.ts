@@ -5,7 +5,7 @@ import { after, afterEach, before, describe, it } from "node:test";
 import axe from "axe-core";
 import { type Browser, type Page, chromium } from "playwright-core";
 import type { Overview, Plan } from "../src/schema";
-import { Daemons, Demo, type Fleet, LargeFleet, eventually, patience } from "./fleets";
+import { Daemons, Demo, type Fleet, LargeFleet, Standalone, eventually, patience } from "./fleets";
 
 const desktop = { width: 1280, height: 800 };
 const phone = { width: 375, height: 740 };
@@ -86,6 +86,29 @@ async function audit(name: string): Promise<void> {
     assert.deepEqual(serious.map(({ id, nodes }) => `${name}, ${colorScheme}: ${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`), []);
   }
 }
+
+await describe("rhumb serve", () => {
+  const gateway = new Standalone();
+  before(async () => {
+    await gateway.start();
+    await openPage(gateway);
+  });
+  afterEach(checkNoProblems);
+  after(() => closePage(gateway));
+
+  void it("shows pods, usage and the loss of a pod, and nothing about regions", async () => {
+    await page.getByRole("heading", { name: "Serving 1 model" }).waitFor();
+    assert.deepEqual(await page.getByRole("navigation").getByRole("link").allInnerTexts(), ["Overview", "Events", "Usage"]);
+    await card("Pods").getByText("No model", { exact: true }).waitFor();
+    await audit("standalone");
+    await tab("Usage").click();
+    await page.getByRole("cell", { name: "alice" }).waitFor();
+    await gateway.killPod();
+    await tab("Overview").click();
+    await page.getByRole("heading", { name: "No pod can serve llama" }).waitFor();
+    await photograph("standalone-down");
+  });
+});
 
 await describe("rhumb demo", () => {
   const demo = new Demo();

@@ -2,7 +2,7 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -113,6 +113,29 @@ export class Demo extends Fleet {
     this.env = { RHUMB_ADMIN: `${net}.0.1:8088`, RHUMB_OPERATOR: /RHUMB_OPERATOR="(.*)"/.exec(output)![1]! };
     return output.split("\n")[0]!;
   }
+}
+
+/** rhumb serve with an API key, in front of a simulated pod and an address where nothing listens. */
+export class Standalone extends Fleet {
+  async start(): Promise<void> {
+    this.dir = await mkdtemp(join(tmpdir(), "rhumb-browser-"));
+    this.env = { RHUMB_HOME: this.dir };
+    await this.shell("rhumb keys create alice > alice.token");
+    const pod = start(["pod", "--listen", `${net}.1.11:8000`, "--metrics-listen", ""], this.dir);
+    this.killPod = () => kill(pod);
+    start(["serve", "--keys", "keys.yaml", "--listen", `${net}.1.1:8080`, "--admin", `${net}.0.1:8088`,
+      "--backend", `http://${net}.1.11:8000,http://${net}.1.12:8000`], this.dir);
+    await eventually(async () => {
+      const response = await fetch(`http://${net}.1.1:8080/v2/models/llama/generate`, {
+        method: "POST",
+        headers: { Authorization: `Bearer ${(await readFile(join(this.dir, "alice.token"), "utf8")).trim()}` },
+        body: JSON.stringify({ text_input: "hi", max_tokens: 4 }),
+      });
+      if (!response.ok) throw new Error(await response.text());
+    });
+  }
+
+  killPod = (): Promise<void> => Promise.resolve();
 }
 
 /** One process per daemon, with keys, configuration files and admin tokens as in production. Only us-east has mistral. */
