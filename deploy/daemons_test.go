@@ -131,6 +131,9 @@ func TestMain(m *testing.M) {
 	if folder, err = os.MkdirTemp("", "rhumb-deploy"); err != nil {
 		panic(err)
 	}
+	if err := os.Setenv("RHUMB_HOME", folder); err != nil { // rhumb init must not replace the developer's context
+		panic(err)
+	}
 	code := m.Run()
 	_ = os.RemoveAll(folder)
 	os.Exit(code)

@@ -29,7 +29,7 @@ func fleetCertificates(o *gossip.Options) []expiry.Certificate {
 	}
 	own := &x509.Certificate{NotBefore: o.Identity.Cert.NotBefore, NotAfter: o.Identity.Cert.NotAfter}
 	return []expiry.Certificate{
-		{Name: "member", Setting: "fleet.cert_file", Remedy: "run rhumb renew and deliver the new files; no restart is needed", Certificate: own},
+		{Name: "member", Setting: "fleet.cert_file", Remedy: "run rhumb renew and deliver the new files, or rhumb invite if this machine joined; no restart is needed", Certificate: own},
 		{Name: "ca", Setting: "fleet.ca_file", Remedy: "replace the fleet's CA as docs/certificates.md describes", Certificate: o.Roots.LastToExpire()},
 	}
 }

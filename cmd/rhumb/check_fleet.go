@@ -47,6 +47,7 @@ Exits with 1 if any request fails.`,
 		},
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 0, "repeat the check for up to this `duration` until it passes")
+	cmd.Flags().StringArrayVar(&c.models, "model", nil, "a `model` to test, if rhumb init has recorded none; can be repeated")
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "`file` with an API key (default: keys/api.token in DIRECTORY)")
 	cmd.Flags().Uint16Var(&c.options.Port, "port", 443, "`port` of the gateways")
 	cmd.Flags().Uint16Var(&c.dnsPort, "dns-port", 53, "DNS `port` of the directors")
@@ -56,6 +57,7 @@ Exits with 1 if any request fails.`,
 // fleetCheck sends test requests to the regions that rhumb init has recorded.
 type fleetCheck struct {
 	spec    scaffold.Spec
+	models  []string
 	options smoketest.Options
 	dnsPort uint16
 }
@@ -66,6 +68,12 @@ func (c *fleetCheck) load(dir, keyFile string) (err error) {
 		return fmt.Errorf("%s has no %s; give the directory that rhumb init wrote", dir, scaffold.StateFile)
 	} else if err != nil {
 		return err
+	}
+	if (len(c.spec.Models) == 0) == (len(c.models) == 0) {
+		return errors.New("give --model if, and only if, rhumb init has recorded no models")
+	}
+	for _, name := range c.models {
+		c.spec.Models = append(c.spec.Models, scaffold.Model{Name: name})
 	}
 	c.options.Zone = c.spec.Zone
 	if c.options.Key, err = userfile.ReadLine(cmp.Or(keyFile, filepath.Join(dir, scaffold.TokenFile))); err != nil {

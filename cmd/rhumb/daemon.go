@@ -112,7 +112,11 @@ func (r role[O]) command() *cobra.Command {
 		Use: r.name, Short: r.short, Long: r.long + settingsHelp, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			queueStreams(cmd)
-			return r.run(cmd.Context(), cmd.ErrOrStderr(), file, src)
+			serve, err := r.prepare(cmd.ErrOrStderr(), file, src)
+			if err != nil {
+				return err
+			}
+			return serve(cmd.Context())
 		},
 	}
 	cmd.Flags().StringVarP(&file, "config", "c", "", "configuration `file`")
@@ -121,36 +125,47 @@ func (r role[O]) command() *cobra.Command {
 	return cmd
 }
 
-func (r role[O]) run(ctx context.Context, logTo io.Writer, file string, src config.Source) error {
+// prepareFunc loads a configuration file and binds the daemon's ports. It returns the function that runs the daemon.
+type prepareFunc func(logTo io.Writer, file string, src config.Source) (serve func(context.Context) error, err error)
+
+// prepare is a [prepareFunc].
+func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve func(context.Context) error, err error) {
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP) // register first: by default SIGHUP kills the process
-	defer signal.Stop(hangup)
+	defer func() {
+		if err != nil {
+			signal.Stop(hangup)
+		}
+	}()
 	cfg, k, err := r.load(logTo, file, src)
 	if err != nil {
-		return badInput{err}
+		return nil, badInput{err}
 	}
 	w := r.watcher(cfg, k, file, src)
 	w.Hangup = hangup
 	o, err := r.options(cfg, k)
 	if err != nil {
-		return badInput{fmt.Errorf("%s: %w", file, err)}
+		return nil, badInput{fmt.Errorf("%s: %w", file, err)}
 	}
 	d, err := r.start(o)
 	if err != nil {
-		return badInput{fmt.Errorf("%s: %w", file, err)}
+		return nil, badInput{fmt.Errorf("%s: %w", file, err)}
 	}
 	k.expiry.Set(r.certificates(o))
 	k.registry.MustRegister(&k.expiry)
-	g, ctx := errgroup.WithContext(ctx)
-	ctx, stop := context.WithCancel(ctx)
-	g.Go(func() error {
-		defer stop()
-		return d.Run(ctx)
-	})
-	g.Go(func() error { return r.watch(ctx, w, d, k) })
-	g.Go(func() error { return k.expiry.Run(ctx, k.log) })
-	g.Go(func() error { return k.runACME(ctx, d) })
-	return g.Wait()
+	return func(ctx context.Context) error {
+		defer signal.Stop(hangup)
+		g, ctx := errgroup.WithContext(ctx)
+		ctx, stop := context.WithCancel(ctx)
+		g.Go(func() error {
+			defer stop()
+			return d.Run(ctx)
+		})
+		g.Go(func() error { return r.watch(ctx, w, d, k) })
+		g.Go(func() error { return k.expiry.Run(ctx, k.log) })
+		g.Go(func() error { return k.runACME(ctx, d) })
+		return g.Wait()
+	}, nil
 }
 
 // load reads the configuration and sets up logging and metrics.

@@ -68,14 +68,13 @@ var examples = map[string][]string{
 	"keygen operator":   {"keygen operator alice"},
 	"keygen pepper":     {"keygen pepper --out pepper"},
 	"keygen region":     {"keygen region eu-west --endpoint https://eu-west.example.com=192.0.2.10"},
-	"keygen revoke":     {"keygen revoke eu-west.pem"},
+	"keygen revoke":     {"keygen revoke eu-west", "keygen revoke alice.pem"},
 	"keys create":       {"keys create alice --tokens-per-day 5M", "keys create ci --model llama,mistral --expires 90d"},
 	"keys expire":       {"keys expire alice 30d"},
 	"keys list":         {"keys list"},
 	"keys revoke":       {"keys revoke alice"},
 
-	"init": {"init --zone inference.example.com --model llama --region eu,location=aws/eu-west-1,address=192.0.2.10 --director ns1,address=192.0.2.1,region=eu"},
-	"pod":  {"pod --model llama,mistral --openai 127.0.0.1:9000"},
+	"pod": {"pod --model llama,mistral --openai 127.0.0.1:9000"},
 
 	"status":           {"status", "status --watch"},
 	"status distances": {"status distances"},

@@ -1,35 +1,42 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 )
 
-// defaultFleetDir is the directory that rhumb init writes and rhumb check fleet reads.
+// defaultFleetDir is the directory that rhumb init writes, and that commands which need its files read.
 const defaultFleetDir = "fleet"
 
+type initFlags struct {
+	change                scaffold.Change
+	dir                   string
+	routed, usage, invite bool
+	invitations           inviteFlags
+}
+
 func newInit() *cobra.Command {
-	var change scaffold.Change
-	var dir string
-	var routed bool
+	var f initFlags
 	cmd := &cobra.Command{
 		Use: "init", Args: cobra.NoArgs,
-		Short: "Generate a fleet's keys, Helm values, configuration and DNS delegation",
-		Long: `Generate everything that a fleet needs: keys, Helm values for each cluster,
-configuration for machines without Kubernetes, and the parent zone's records.
+		Short: "Describe a fleet, and generate its keys, settings and DNS delegation",
+		Long: `Generate a fleet's keys, the parent zone's records and its members' settings.
+--deploy chooses how members get their files:
 
-  rhumb init --zone inference.example.com --model llama \
-    --region us-east,location=aws/us-east-1,address=192.0.2.10 \
-    --region eu-west,lat=53.35,lon=-6.26,host=eu.example.com \
-    --director ns1,address=192.0.2.1,region=us-east \
-    --director ns2,address=198.51.100.1,region=eu-west
+  helm    values for each Kubernetes cluster
+  join    by invitation; each machine makes its own keys
+  copy    a directory to copy to each machine
+
+A director with region= and no address of its own shares that region's machine.
 
 The flags are saved in init.json, so a later run needs only what changes. An
 entry replaces the one of the same name. After changing a file in keys/, run
@@ -38,70 +45,98 @@ rhumb init without flags to update the other files.
 Keys are never overwritten. If a file that you edited needs an update, the new
 version is written to FILE.new and the command exits with 1 until you have
 merged and deleted it. See deploy/README.md for the fields and files.`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if cmd.Flags().Changed("routed") {
-				change.Routed = &routed
-			}
-			result, err := scaffold.Run(dir, change, time.Now())
-			if err != nil {
-				return badInput{err}
-			}
-			if err := show(cmd, initResult{result, dir}); err != nil || len(result.Conflicts) == 0 {
-				return err
-			}
-			return fmt.Errorf("edited files were not updated: %s; merge each FILE.new into FILE and delete it", strings.Join(result.Conflicts, ", "))
-		},
+		Example: `  rhumb init --zone inference.example.com --invite \
+    --region us-east,location=aws/us-east-1,address=192.0.2.10 \
+    --region eu-west,lat=53.35,lon=-6.26,address=198.51.100.10 \
+    --director ns1,region=us-east --director ns2,region=eu-west
+  rhumb init --zone inference.example.com --deploy helm --model llama \
+    --region us-east,location=aws/us-east-1,host=us.example.com \
+    --director ns1,address=192.0.2.1,region=us-east`,
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
-	f := cmd.Flags()
-	f.StringVar(&dir, "out", defaultFleetDir, "output `directory`")
-	f.StringVar(&change.Zone, "zone", "", "`domain` that will be delegated to the directors")
-	f.StringArrayVar(&change.Models, "model", nil, "a model, `NAME[,KEY=VALUE...]` with the keys service, profile and host; can be repeated")
-	f.StringArrayVar(&change.Regions, "region", nil, "a region, `NAME,KEY=VALUE...` with the keys location or lat and lon, address or host, and model; can be repeated")
-	f.StringArrayVar(&change.Directors, "director", nil, "a director, `NAME,KEY=VALUE...` with the keys address and region; can be repeated")
-	f.StringArrayVar(&change.Remove, "remove", nil, "remove the region, director or model with this `name`; can be repeated")
-	f.StringVar(&change.Image, "image", "", "container image, `REPOSITORY:TAG` (default: the chart's)")
-	f.StringVar(&change.Namespace, "namespace", "", "Kubernetes `namespace` (default: inference)")
-	f.BoolVar(&routed, "routed", false, "directors can connect to agents, so agents need no gossip.links")
+	flags, change := cmd.Flags(), &f.change
+	flags.StringVar(&f.dir, "out", defaultFleetDir, "output `directory`")
+	flags.StringVar(&change.Zone, "zone", "", "`domain` that will be delegated to the directors")
+	flags.StringVar(&change.Deploy, "deploy", "", "`kind` of deployment: helm, join or copy (default: the files for both helm and copy)")
+	flags.StringArrayVar(&change.Models, "model", nil, "a model, `NAME[,KEY=VALUE...]` with the keys service, profile and host; optional on machines; can be repeated")
+	flags.StringArrayVar(&change.Regions, "region", nil, "a region, `NAME,KEY=VALUE...` with the keys location or lat and lon, address or host, and model; can be repeated")
+	flags.StringArrayVar(&change.Directors, "director", nil, "a director, `NAME,KEY=VALUE...` with the keys address and region; can be repeated")
+	flags.StringArrayVar(&change.Remove, "remove", nil, "remove the region, director or model with this `name`; can be repeated")
+	flags.StringVar(&change.ACME, "acme", "", "get TLS certificates from the ACME directory at this `URL` and accept its terms, or off (default: a private CA)")
+	flags.StringVar(&change.ACMEEmail, "acme-email", "", "contact `address` for the ACME accounts")
+	flags.StringVar(&change.Image, "image", "", "container image, `REPOSITORY:TAG` (default: the chart's)")
+	flags.StringVar(&change.Namespace, "namespace", "", "Kubernetes `namespace` (default: inference)")
+	flags.BoolVar(&f.routed, "routed", false, "directors can connect to agents, so agents need no gossip.links")
+	flags.BoolVar(&f.usage, "usage", false, "agents write a record of each request to a usage file")
+	flags.BoolVar(&f.invite, "invite", false, "deploy by join, and continue with rhumb invite")
+	f.invitations.add(flags)
 	return cmd
 }
 
-// initResult is the output of rhumb init.
-type initResult struct {
-	*scaffold.Result
-	Dir string `json:"directory"`
+// complete checks the flags and transfers the remaining ones to f.change.
+func (f *initFlags) complete(cmd *cobra.Command) error {
+	if cmd.Flags().Changed("routed") {
+		f.change.Routed = &f.routed
+	}
+	if cmd.Flags().Changed("usage") {
+		f.change.Usage = &f.usage
+	}
+	switch {
+	case !f.invite && slices.ContainsFunc([]string{"listen", "advertise", "valid"}, cmd.Flags().Changed):
+		return errors.New("--listen, --advertise and --valid need --invite")
+	case !f.invite:
+		return nil
+	case f.change.Deploy != "" && f.change.Deploy != scaffold.DeployJoin:
+		return fmt.Errorf("--invite cannot be combined with --deploy %s; remove one", f.change.Deploy)
+	}
+	f.change.Deploy = scaffold.DeployJoin
+	return f.invitations.check()
 }
 
-// String summarizes the changes and lists the next steps.
-func (r initResult) String() string {
-	var b strings.Builder
-	path := func(name string) string { return shellWord(filepath.Join(r.Dir, name)) }
-	b.WriteString(formatWarnings(r.Warnings))
-	fmt.Fprintf(&b, "files written to %s: %d\n", r.Dir, len(r.Written))
-	for _, name := range r.Edited {
-		fmt.Fprintf(&b, "kept your edits in %s\n", path(name))
+func (f *initFlags) run(cmd *cobra.Command) error {
+	if err := f.complete(cmd); err != nil {
+		return badInput{err}
 	}
-	for _, name := range r.Unused {
-		fmt.Fprintf(&b, "no longer used: %s\n", path(name))
+	result, err := scaffold.Run(f.dir, f.change, time.Now())
+	if err != nil {
+		return badInput{err}
 	}
-	if len(r.Conflicts) > 0 {
-		return strings.TrimSuffix(b.String(), "\n")
+	if err := saveInitContext(f.dir, result.Spec.Deploy); err != nil {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("admin commands will need their flags: %v", err))
 	}
-	b.WriteString("\nInstall each new cluster and upgrade each changed one, with its context name and any values files of your own:\n")
-	for _, name := range r.Spec.Releases() {
-		fmt.Fprintf(&b, "  helm upgrade --install rhumb deploy/chart --kube-context %s -n %s --create-namespace -f %s -f %s\n",
-			name, r.Spec.Namespace, path(name+"/values.yaml"), path(name+"/secrets.yaml"))
+	out := initResult{Result: result, Dir: f.dir, inviting: f.invite}
+	for _, name := range f.change.Remove {
+		if len(scaffold.CertificatesOf(filepath.Join(f.dir, scaffold.KeysDir), name)) > 0 && !result.Spec.HasMember(name) {
+			out.removed = append(out.removed, name)
+		}
 	}
-	fmt.Fprintf(&b, "Test the fleet:\n  rhumb check fleet %s --wait 5m\n", path(""))
-	fmt.Fprintf(&b, "Add the records in %s to the parent zone, and back up %s.", path("dns"), path("keys"))
-	return b.String()
+	if err := show(cmd, out); err != nil {
+		return err
+	}
+	if err := conflictError(result.Conflicts); err != nil || !f.invite {
+		return err
+	}
+	return f.invitations.run(cmd, f.dir, nil)
 }
 
-// shellWord quotes a path only if a shell would otherwise interpret it.
-func shellWord(path string) string {
-	if plainPath.MatchString(path) {
-		return path
+// conflictError returns the error for edited files whose update is waiting, or nil if there are none.
+func conflictError(files []string) error {
+	if len(files) == 0 {
+		return nil
 	}
-	return shellQuote(path)
+	return fmt.Errorf("edited files were not updated: %s; merge each FILE.new into FILE and delete it", strings.Join(files, ", "))
 }
 
-var plainPath = regexp.MustCompile(`^[\w./-]+$`)
+// saveInitContext points the admin commands at the fleet in dir. On a machine that has joined a fleet, they keep
+// using its own daemon.
+func saveInitContext(dir, deploy string) error {
+	if old, err := home.LoadContext(); err == nil && old.Source == "join" {
+		return nil
+	}
+	key := func(name string) string { return filepath.Join(dir, scaffold.KeysDir, name) }
+	c := home.Context{Source: "init", Admin: []string{"127.0.0.1:8088"}, Operator: key("operator"), Fleet: key("fleet.pem")}
+	if deploy != scaffold.DeployJoin { // otherwise rhumb join adds the machine's own token
+		c.Admin, c.TokenFile, c.CAFile = []string{"https://127.0.0.1:8088"}, key(scaffold.AdminTokenFile), key("admin.crt")
+	}
+	return c.Save()
+}

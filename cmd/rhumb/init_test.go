@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
@@ -37,6 +38,7 @@ func runDaemon(t *testing.T, daemon, dir, at string, settings ...string) {
 // TestInitThenCheckFleet starts a director and an agent from the generated files, and sends a request through
 // both.
 func TestInitThenCheckFleet(t *testing.T) {
+	t.Setenv(home.Variable, t.TempDir())
 	a := layout.Random().Net.Addr().As4()
 	address := func(host byte) string { return netip.AddrFrom4([4]byte{a[0], a[1], 8, host}).String() }
 	director, agent, dir := address(1), address(2), filepath.Join(t.TempDir(), "my fleet")
@@ -73,6 +75,10 @@ func TestInitThenCheckFleet(t *testing.T) {
 	code, stdout, stderr = rhumb(t, append(check, "--key-file", write("wrong.token", "wrong\n"))...)
 	if code != exitFailed || !strings.Contains(stdout, "401") || !strings.Contains(stderr, "1 of 1 failed") {
 		t.Errorf("check with a wrong key: exit %d\n%s%s", code, stdout, stderr)
+	}
+
+	if stored, err := home.LoadContext(); err != nil || stored.Admin[0] != "https://127.0.0.1:8088" || !strings.HasPrefix(stored.CAFile, dir) || isAbsent(stored.TokenFile) {
+		t.Errorf("the stored context is %+v, %v", stored, err)
 	}
 
 	write("eu/values.yaml", "# mine\n")

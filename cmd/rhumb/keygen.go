@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"net/netip"
 	"os"
@@ -16,13 +15,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // lifetime validates --days and converts it to a duration.
@@ -87,18 +84,6 @@ func makeKeyDir(dir string) error {
 	return nil
 }
 
-// revokedList is the output of rhumb keygen revoke.
-type revokedList struct {
-	File         string `json:"list_file"`
-	Number       uint64 `json:"number"`
-	Certificates int    `json:"certificates"`
-}
-
-// String describes the result and the next step.
-func (l revokedList) String() string {
-	return fmt.Sprintf("list          %s\nnumber        %d\ncertificates  %d\nGive it to a director: rhumb gossip revoke %s", l.File, l.Number, l.Certificates, l.File)
-}
-
 func keygenFleet() *cobra.Command {
 	var name, dir string
 	var days int
@@ -142,9 +127,10 @@ func usageNote(role fleet.Role) string {
 // keygenMember returns the command that issues a region, director or operator certificate.
 func keygenMember(role fleet.Role) *cobra.Command {
 	var (
-		caFile, keyFile, dir string
-		endpoints            []string
-		slots, days          int
+		ca          caFlags
+		dir         string
+		endpoints   []string
+		slots, days int
 	)
 	cmd := &cobra.Command{
 		Use:   string(role) + " NAME",
@@ -155,7 +141,7 @@ func keygenMember(role fleet.Role) *cobra.Command {
 			if err != nil {
 				return badInput{err}
 			}
-			authority, err := fleet.LoadAuthority(caFile, keyFile)
+			authority, err := ca.load(cmd)
 			if err != nil {
 				return badInput{fmt.Errorf("%w (create the CA with rhumb keygen fleet)", err)}
 			}
@@ -170,8 +156,7 @@ func keygenMember(role fleet.Role) *cobra.Command {
 			return show(cmd, k)
 		},
 	}
-	cmd.Flags().StringVar(&caFile, "fleet", "fleet.pem", "the fleet's certificate `file`")
-	cmd.Flags().StringVar(&keyFile, "fleet-key", "fleet.key", "the fleet's key `file`")
+	ca.add(cmd.Flags())
 	cmd.Flags().StringVar(&dir, "out", ".", "output `directory`")
 	cmd.Flags().IntVar(&days, "days", 365, "validity in `days`")
 	if role == fleet.RoleRegion {
@@ -235,60 +220,6 @@ func parseAddresses(list string) (addrs []netip.Addr, blocks []netip.Prefix, err
 		blocks = append(blocks, p)
 	}
 	return addrs, blocks, nil
-}
-
-func keygenRevoke() *cobra.Command {
-	var caFile, keyFile, file string
-	cmd := &cobra.Command{
-		Use:   "revoke CERTIFICATE...",
-		Short: "Add certificates to the fleet's signed revocation list",
-		Long: `Add certificates (.pem files) to the revocation list, creating it if needed.
-Distribute the list with rhumb gossip revoke, or set fleet.revoked_file on any
-one member.`,
-		Args: cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			authority, err := fleet.LoadAuthority(caFile, keyFile)
-			if err != nil {
-				return badInput{err}
-			}
-			list, err := revoke(authority, file, args)
-			if err != nil {
-				return badInput{err}
-			}
-			return show(cmd, revokedList{file, list.Number, list.Count()})
-		},
-	}
-	cmd.Flags().StringVar(&caFile, "fleet", "fleet.pem", "the fleet's certificate `file`")
-	cmd.Flags().StringVar(&keyFile, "fleet-key", "fleet.key", "the fleet's key `file`")
-	cmd.Flags().StringVar(&file, "list", "revoked.pem", "revocation list `file`")
-	return cmd
-}
-
-// revoke adds the named certificate files to the revocation list and replaces it atomically.
-func revoke(authority *fleet.Authority, file string, names []string) (list *fleet.Revoked, err error) {
-	old, err := userfile.ReadPEM(file)
-	isNew := errors.Is(err, fs.ErrNotExist)
-	if err == nil {
-		list, err = fleet.NewRoots(authority).ParseRevoked(old)
-	}
-	if err != nil && !isNew {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	var certs [][]byte
-	for _, name := range names {
-		b, err := userfile.ReadPEM(name)
-		if err != nil {
-			return nil, err
-		}
-		certs = append(certs, b)
-	}
-	if list, err = authority.Revoke(list, certs, time.Now()); err != nil {
-		return nil, err
-	}
-	if isNew {
-		return list, fleet.WriteNew(file, list.MarshalPEM())
-	}
-	return list, keysfile.Replace(file, list.MarshalPEM())
 }
 
 func keygenGossip() *cobra.Command {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
@@ -134,6 +135,9 @@ func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (r
 	}
 	var all renewals
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if slices.Contains(scaffold.Joined(f.dir), name) && isAbsent(filepath.Join(f.dir, name+".pem")) {
+			return nil, fmt.Errorf("%s holds its own key; renew it with rhumb invite %[1]s", name)
+		}
 		r := renewal{Cert: filepath.Join(f.dir, name+".pem"), Key: filepath.Join(f.dir, name+".key")}
 		if r.oldPEM, err = userfile.ReadPEM(r.Cert); err != nil {
 			return nil, err
@@ -148,6 +152,9 @@ func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (r
 		}
 		r.Role, r.Name, r.Expires = r.previous.Role, r.previous.Name, r.identity.Cert.NotAfter
 		all = append(all, r)
+	}
+	if joined := scaffold.Joined(f.dir); len(joined) > 0 && !named {
+		fmt.Fprintf(cmd.ErrOrStderr(), "skipping %s, which hold their own keys: renew them with rhumb invite NAME...\n", strings.Join(joined, ", "))
 	}
 	if len(all) == 0 {
 		return nil, fmt.Errorf("--dir %s has no pair of files NAME.pem and NAME.key that belongs to a member of this fleet", f.dir)

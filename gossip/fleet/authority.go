@@ -74,22 +74,22 @@ type Request struct {
 
 // Issue generates a key pair and signs a certificate for it.
 func (a *Authority) Issue(r Request, now time.Time) (*Identity, error) {
-	identity, err := a.issue(r, now)
+	pub, priv, err := newKey()
+	var cert *Cert
+	if err == nil {
+		cert, err = a.certify(r, pub, now)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("issue a certificate for %s %q: %w", r.Role, r.Name, err)
 	}
-	return identity, nil
+	return &Identity{Cert: cert, key: priv}, nil
 }
 
-func (a *Authority) issue(r Request, now time.Time) (*Identity, error) {
+func (a *Authority) certify(r Request, pub ed25519.PublicKey, now time.Time) (*Cert, error) {
 	if err := a.check(r, now); err != nil {
 		return nil, err
 	}
 	grant, err := r.Grant.extension()
-	if err != nil {
-		return nil, err
-	}
-	pub, priv, err := newKey()
 	if err != nil {
 		return nil, err
 	}
@@ -111,11 +111,7 @@ func (a *Authority) issue(r Request, now time.Time) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	cert, err := certFromX509(x)
-	if err != nil {
-		return nil, err
-	}
-	return &Identity{Cert: cert, key: priv}, nil
+	return certFromX509(x)
 }
 
 func (a *Authority) check(r Request, now time.Time) error {

@@ -16,7 +16,10 @@ import (
 // Change holds the flags of rhumb init. Empty fields keep the fleet's current values.
 type Change struct {
 	Zone, Namespace, Image string
-	Routed                 *bool
+	Routed, Usage          *bool
+	Deploy                 string
+	// ACME is a directory URL, or "off".
+	ACME, ACMEEmail string
 	// Models, Regions and Directors have the form NAME,KEY=VALUE,... An entry replaces the existing one
 	// of the same name.
 	Models, Regions, Directors []string
@@ -34,7 +37,19 @@ func (s *Spec) apply(c Change) error {
 	if c.Routed != nil {
 		s.Routed = *c.Routed
 	}
+	if c.Usage != nil {
+		s.Usage = *c.Usage
+	}
+	s.Deploy, s.ACME, s.ACMEEmail = cmp.Or(c.Deploy, s.Deploy), cmp.Or(c.ACME, s.ACME), cmp.Or(c.ACMEEmail, s.ACMEEmail)
+	if s.ACME == "off" {
+		s.ACME, s.ACMEEmail = "", ""
+	}
 	before := slices.Clone(s.Directors)
+	for i := range s.Directors { // a director that has its region's addresses follows them
+		if d := &s.Directors[i]; slices.Equal(d.Addresses, s.regionAddresses(d)) {
+			d.Addresses = nil
+		}
+	}
 	for _, name := range c.Remove {
 		if !remove(&s.Regions, name) && !remove(&s.Directors, name) && !remove(&s.Models, name) {
 			return fmt.Errorf("--remove %s: the fleet has no region, director or model of this name", name)
@@ -46,6 +61,14 @@ func (s *Spec) apply(c Change) error {
 		merge(&s.Directors, "--director", c.Directors, parseDirector),
 	); err != nil {
 		return err
+	}
+	for i := range s.Directors {
+		if d := &s.Directors[i]; len(d.Addresses) == 0 {
+			d.Addresses = s.regionAddresses(d)
+		}
+	}
+	if s.Deploy == "" && len(before) == 0 && s.hasSharedMachine() { // a new fleet that Helm cannot deploy
+		s.Deploy = DeployCopy
 	}
 	if !slices.EqualFunc(before, s.Directors, func(a, b Director) bool { return a.Name == b.Name && slices.Equal(a.Addresses, b.Addresses) }) {
 		s.Serial++

@@ -19,7 +19,6 @@ import (
 )
 
 const (
-	keysDir  = "keys"
 	apiToken = "api.token" // the token of the first API key
 )
 
@@ -51,11 +50,13 @@ func (k *keyStore) has(name string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-func (k *keyStore) read(name string) ([]byte, error) { return userfile.Read(k.path(name), maxFile) }
+func (k *keyStore) read(name string) ([]byte, error) { return readFile(k.path(name)) }
+
+func readFile(path string) ([]byte, error) { return userfile.Read(path, maxFile) }
 
 func (k *keyStore) record(names ...string) {
 	for _, name := range names {
-		k.written = append(k.written, keysDir+"/"+name)
+		k.written = append(k.written, KeysDir+"/"+name)
 	}
 }
 
@@ -84,17 +85,35 @@ func (k *keyStore) ensure(s *Spec, isNew bool) error {
 	if err := k.ensureFleet(s, isNew); err != nil {
 		return err
 	}
-	for _, name := range []string{"gossip.key", "pepper", "admin.token", "acme.key"} {
+	secrets := []string{"gossip.key", "pepper"}
+	if s.Deploy != DeployJoin { // a joined machine makes its own admin token
+		secrets = append(secrets, AdminTokenFile)
+	}
+	if s.usesHelm() {
+		secrets = append(secrets, "acme.key")
+	}
+	for _, name := range secrets {
 		if k.has(name) {
 			continue
 		}
-		secret := make([]byte, secretSize)
-		_, _ = rand.Read(secret) // never fails
-		if err := k.create(name, []byte(base64.StdEncoding.EncodeToString(secret)+"\n")); err != nil {
+		if err := k.create(name, newSecret()); err != nil {
 			return err
 		}
 	}
-	return errors.Join(k.ensureAPIKey(), k.ensureAdminCert(s), k.ensureGatewayCert(s))
+	return errors.Join(k.ensureAPIKey(), k.ensureTLS(s))
+}
+
+// newSecret returns random bytes as one line of base64.
+func newSecret() []byte {
+	secret := make([]byte, secretSize)
+	_, _ = rand.Read(secret) // never fails
+	return []byte(base64.StdEncoding.EncodeToString(secret) + "\n")
+}
+
+// regionRequest returns the request for a region's certificate, which grants its one endpoint.
+func (s *Spec) regionRequest(r *Region) (fleet.Request, error) {
+	endpoint, err := regions.ParseEndpoint(s.URL(r), r.Addresses...)
+	return fleet.Request{Role: fleet.RoleRegion, Name: r.Name, Grant: fleet.Grant{Endpoints: []regions.Endpoint{endpoint}}}, err
 }
 
 // ensureFleet creates the fleet's CA and the members' certificates.
@@ -108,23 +127,32 @@ func (k *keyStore) ensureFleet(s *Spec, isNew bool) error {
 			return err
 		}
 	}
+	if isNew { // later, the operator may have taken the files away
+		if err := k.issue(fleet.Request{Role: fleet.RoleOperator, Name: "operator"}); err != nil {
+			return err
+		}
+	}
+	if s.Deploy == DeployJoin {
+		return nil
+	}
+	return k.ensureMembers(s)
+}
+
+// ensureMembers creates the keys and certificates of regions and directors.
+func (k *keyStore) ensureMembers(s *Spec) error {
 	var wanted []fleet.Request
 	for i := range s.Regions {
-		r := &s.Regions[i]
-		endpoint, err := regions.ParseEndpoint(s.URL(r), r.Addresses...)
+		r, err := s.regionRequest(&s.Regions[i])
 		if err != nil {
 			return err
 		}
-		if err := k.checkGrant(r.Name, endpoint); err != nil {
+		if err := k.checkGrant(r.Name, r.Grant.Endpoints[0]); err != nil {
 			return err
 		}
-		wanted = append(wanted, fleet.Request{Role: fleet.RoleRegion, Name: r.Name, Grant: fleet.Grant{Endpoints: []regions.Endpoint{endpoint}}})
+		wanted = append(wanted, r)
 	}
 	for _, d := range s.Directors {
 		wanted = append(wanted, fleet.Request{Role: fleet.RoleDirector, Name: d.Name})
-	}
-	if isNew { // later, the operator may have taken the files away
-		wanted = append(wanted, fleet.Request{Role: fleet.RoleOperator, Name: "operator"})
 	}
 	for _, request := range wanted {
 		if err := k.issue(request); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"embed"
 	"encoding/json"
+	"hash/crc32"
 	"net/netip"
 	"path"
 	"slices"
@@ -17,6 +18,8 @@ const (
 	machinesDir = "machines"
 	dnsDir      = "dns"
 	gossipPort  = 7946
+	// sharedGossipPort is the agent's port on a machine whose director has gossipPort.
+	sharedGossipPort = 7947
 )
 
 //go:embed templates
@@ -43,7 +46,7 @@ func execute(name string, data any) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// member is the input of the templates. It describes one machine or Helm release; a release can have both a
+// member is the input of the templates. It describes one daemon on a machine, or one Helm release; a release can have both a
 // Region and a Director. The templates of the delegation use only the Spec.
 type member struct {
 	*Spec
@@ -51,26 +54,81 @@ type member struct {
 	Region   *Region
 	Director *Director
 
-	Daemon    string // for a machine: "agent" or "director"
-	Discovery string // for an agent's machine: the source of pods, in YAML
+	HasCA bool // the fleet has a private CA for TLS
+
+	// The following fields are for a daemon on a machine.
+	Daemon       string // "agent" or "director"
+	Shared       bool   // the machine runs both daemons
+	Discovery    string // an agent's source of pods, in YAML
+	Backends     []string
+	DNSAddresses []netip.Addr
 
 	keys *keyStore
 }
 
-// machines returns one member for each region and each director.
-func (s *Spec) machines() (all []member) {
-	for i := range s.Regions {
-		all = append(all, member{Spec: s, Name: s.Regions[i].Name, Region: &s.Regions[i], Daemon: "agent", Discovery: "{type: file, file: pods.yaml}"})
+// daemons returns one member for each daemon of a machine.
+func (s *Spec) daemons(m Machine) (all []member) {
+	shared := m.Region != nil && m.Director != nil
+	if m.Region != nil {
+		all = append(all, member{Spec: s, Name: m.Region.Name, Region: m.Region, Daemon: "agent", Shared: shared, Discovery: "{type: file, file: pods.yaml}"})
 	}
-	for i := range s.Directors {
-		all = append(all, member{Spec: s, Name: s.Directors[i].Name, Director: &s.Directors[i], Daemon: "director"})
+	if m.Director != nil {
+		all = append(all, member{Spec: s, Name: m.Director.Name, Director: m.Director, Daemon: "director", Shared: shared})
 	}
 	return all
 }
 
+// allDaemons returns one member for each region, followed by one for each director.
+func (s *Spec) allDaemons() []member {
+	var all []member
+	for _, m := range s.Machines() {
+		all = append(all, s.daemons(m)...)
+	}
+	slices.SortStableFunc(all, func(a, b member) int { return strings.Compare(a.Daemon, b.Daemon) })
+	return all
+}
+
+// Joins reports whether the machine gets its files from rhumb join.
+func (m member) Joins() bool { return m.Deploy == DeployJoin }
+
+// GossipFile returns the name of the daemon's gossip key file. Two daemons cannot share one, because each rewrites
+// it during a rotation.
+func (m member) GossipFile() string {
+	if m.Shared && m.Director != nil {
+		return m.Name + "-gossip.key"
+	}
+	return "gossip.key"
+}
+
+// SharedGossip returns the gossip address of an agent that shares its machine with a director.
+func (m member) SharedGossip() netip.AddrPort {
+	return netip.AddrPortFrom(m.Region.Addresses[0], sharedGossipPort)
+}
+
+// DNSListen returns the name server's listen addresses.
+func (m member) DNSListen() []string {
+	if len(m.DNSAddresses) == 0 {
+		return []string{":53"}
+	}
+	return mapped(m.DNSAddresses, func(a netip.Addr) string { return netip.AddrPortFrom(a, 53).String() })
+}
+
+// RedirectListen returns the redirector's listen addresses. A gateway on the same machine has port 443. The other
+// redirectors then use its second port too, because clients reach all under one name.
+func (m member) RedirectListen() []string {
+	switch {
+	case m.sharesMachine(m.Director):
+		return []string{":8443"}
+	case m.hasSharedMachine():
+		return []string{":443", ":8443"}
+	default:
+		return []string{":443"}
+	}
+}
+
 // releases returns one member for each region, and one for each director that is in no region's cluster.
 func (s *Spec) releases() (all []member) {
-	for _, m := range s.machines() {
+	for _, m := range s.allDaemons() {
 		if m.Region != nil {
 			m.Director = s.directorIn(m.Name)
 		} else if m.Director.Region != "" {
@@ -147,13 +205,15 @@ func (m member) Key(name string) (string, error) {
 // not all remove a final newline.
 func (m member) Line(name string) (string, error) { return userfile.ReadLine(m.keys.path(name)) }
 
-// NameServer returns the DNS address of the first director.
+// NameServer returns the DNS address of the director that takes a release's ACME challenges: its own, or else one chosen
+// by its name, so that renewals do not all depend on one director.
 func (m member) NameServer() string {
-	return netip.AddrPortFrom(m.Directors[0].Addresses[0], 53).String()
+	d := m.Director
+	if d == nil {
+		d = &m.Directors[crc32.ChecksumIEEE([]byte(m.Name))%uint32(len(m.Directors))]
+	}
+	return netip.AddrPortFrom(d.Addresses[0], 53).String()
 }
-
-// HasCA reports whether the fleet has a private CA for TLS.
-func (m member) HasCA() bool { return m.keys.has(tlsCA + ".crt") }
 
 // record is a set of glue records.
 type record struct {
@@ -209,24 +269,42 @@ func render(s *Spec, keys *keyStore) (map[string][]byte, error) {
 	r.add(dnsDir+"/delegation.zone", zone)
 	r.addAs(dnsDir+"/route53/main.tf", "route53.tf", zone)
 	r.addAs(dnsDir+"/clouddns/main.tf", "clouddns.tf", zone)
-	for _, m := range s.releases() {
-		m.keys = keys
-		r.add(m.Name+"/values.yaml", m)
-		r.add(m.Name+"/secrets.yaml", m)
-	}
-	for _, m := range s.machines() {
-		m.keys = keys
-		dir := path.Join(machinesDir, m.Name)
-		r.add(path.Join(dir, m.Daemon+".yaml"), m)
-		r.addAs(path.Join(dir, m.Daemon+".env"), "env", m)
-		r.copyKeys(dir, "fleet.pem", m.Name+".pem", m.Name+".key", "gossip.key", "admin.token", "admin.crt", "admin.key", "tls.crt", "tls.key")
-		if m.HasCA() {
-			r.copyKeys(path.Join(dir, "trust"), tlsCA+".crt")
+	hasCA := keys.has(tlsCA + ".crt")
+	if s.usesHelm() {
+		for _, m := range s.releases() {
+			m.keys, m.HasCA = keys, hasCA
+			r.add(m.Name+"/values.yaml", m)
+			r.add(m.Name+"/secrets.yaml", m)
 		}
-		if m.Region != nil {
-			r.copyKeys(dir, "pepper", "keys.yaml")
-			r.add(path.Join(dir, "pods.yaml"), m)
+	}
+	if s.usesCopy() {
+		for _, machine := range s.Machines() {
+			for _, m := range s.daemons(machine) {
+				m.HasCA = hasCA
+				r.addDaemon(MachineDir(machine), m)
+			}
 		}
 	}
 	return r.files, r.err
+}
+
+// MachineDir returns the path of a machine's files in the output directory.
+func MachineDir(m Machine) string { return path.Join(machinesDir, m.Name()) }
+
+// addDaemon adds the files of one daemon to its machine's directory.
+func (r *renderer) addDaemon(dir string, m member) {
+	r.add(path.Join(dir, m.Daemon+".yaml"), m)
+	r.addAs(path.Join(dir, m.Daemon+".env"), "env", m)
+	r.copyKeys(dir, "fleet.pem", m.Name+".pem", m.Name+".key", "gossip.key", AdminTokenFile, "admin.crt", "admin.key")
+	r.files[path.Join(dir, m.GossipFile())] = r.files[path.Join(dir, "gossip.key")]
+	if m.ACME == "" {
+		r.copyKeys(dir, "tls.crt", "tls.key")
+	}
+	if m.HasCA {
+		r.copyKeys(path.Join(dir, "trust"), tlsCA+".crt")
+	}
+	if m.Region != nil {
+		r.copyKeys(dir, "pepper", "keys.yaml")
+		r.add(path.Join(dir, PodsFile), m)
+	}
 }

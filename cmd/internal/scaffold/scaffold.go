@@ -3,10 +3,14 @@
 //
 // The directory has two inputs: the description in init.json and the keys in keys/. All other files are
 // rendered from those on every run, which is how a renewed certificate or a new API key reaches them.
+//
+// With [DeployJoin], machines get their files by invitation instead: admit.go is the side of rhumb invite,
+// and join.go that of rhumb join.
 package scaffold
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +18,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
@@ -23,8 +28,9 @@ import (
 // Paths in the output directory that other commands read.
 const (
 	StateFile = "init.json"
-	TokenFile = keysDir + "/" + apiToken
-	CAFile    = keysDir + "/" + tlsCA + ".crt"
+	TokenFile = KeysDir + "/" + apiToken
+	CAFile    = KeysDir + "/" + tlsCA + ".crt"
+	KeysDir   = "keys"
 )
 
 // stateVersion is the format version of StateFile.
@@ -64,7 +70,11 @@ func parseState(data []byte) (s state, err error) {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&s); err != nil {
-		return s, fmt.Errorf("line %d: %w", 1+bytes.Count(data[:errorOffset(err, d)], []byte("\n")), err)
+		line := 1 + bytes.Count(data[:errorOffset(err, d)], []byte("\n"))
+		if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			return s, fmt.Errorf("line %d: %s cannot be this %s", line, cmp.Or(strings.TrimPrefix(e.Field, "Spec."), "the content"), e.Value)
+		}
+		return s, fmt.Errorf("line %d: %s", line, strings.TrimPrefix(err.Error(), "json: "))
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return s, errors.New("there is text after the closing brace")
@@ -113,7 +123,7 @@ func Run(dir string, change Change, now time.Time) (*Result, error) {
 	if err := s.apply(change); err != nil {
 		return nil, err
 	}
-	keys := &keyStore{dir: filepath.Join(dir, keysDir), now: now}
+	keys := &keyStore{dir: filepath.Join(dir, KeysDir), now: now}
 	if _, err := s.checkConfigs(keys.dir, config.Source{SkipFiles: true}); err != nil {
 		return nil, err
 	}
@@ -121,7 +131,7 @@ func Run(dir string, change Change, now time.Time) (*Result, error) {
 		return nil, err
 	}
 	// With Serving, an expired TLS certificate is only a warning, so it cannot hold up other renewals.
-	warnings, err := s.checkConfigs(keys.dir, config.Source{Serving: true, Now: func() time.Time { return now }})
+	warnings, err := s.checkConfigs(keys.dir, config.Source{SkipFiles: s.Deploy == DeployJoin, Serving: true, Now: func() time.Time { return now }})
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +158,8 @@ func (s *Spec) checkConfigs(keysPath string, src config.Source) (warnings []stri
 			warnings = append(warnings, text)
 		}
 	}
-	for _, m := range s.machines() {
+	for _, m := range s.allDaemons() {
+		m.Shared = false // keysPath has only one gossip key file
 		// The pods file is not in keysPath, so the check uses a source that needs no file.
 		m.Discovery = "{type: dns, name: pods.invalid.}"
 		text, err := execute(m.Daemon+".yaml", m)

@@ -96,7 +96,7 @@ func (d *directory) files() map[string]string {
 }
 
 func (d *directory) gatewayCert() *x509.Certificate {
-	pair, err := (&keyStore{dir: d.file(keysDir)}).loadPair("tls")
+	pair, err := (&keyStore{dir: d.file(KeysDir)}).loadPair("tls")
 	d.must(err)
 	return pair.cert
 }
@@ -127,6 +127,11 @@ func TestMachinesAreValidAndSafe(t *testing.T) {
 	}
 	if strings.Contains(files["no/secrets.yaml"], strings.Split(files["keys/us-east.key"], "\n")[1]) {
 		t.Error("one region's secrets contain another's key")
+	}
+	for release, own := range map[string]string{"us-east": "192.0.2.1", "ns2": "198.51.100.1"} {
+		if !strings.Contains(files[release+"/values.yaml"], `nameserver: "`+own+`:53"`) {
+			t.Errorf("%s does not send its ACME challenges to its own director", release)
+		}
 	}
 	if got := files["no/values.yaml"]; strings.Contains(got, "Mistral") || !strings.Contains(got, `region: "no"`) {
 		t.Errorf("the region must have a quoted name and only its own model:\n%s", got)
@@ -251,7 +256,7 @@ func TestExistingKeysAreUsed(t *testing.T) {
 	d := &directory{t, t.TempDir(), start}
 	authority, err := fleet.NewAuthority("old", start, caLifetime)
 	d.must(err)
-	d.must(os.Mkdir(d.file(keysDir), 0o700))
+	d.must(os.Mkdir(d.file(KeysDir), 0o700))
 	d.must(fleet.Save(authority, d.file("keys/fleet.pem"), d.file("keys/fleet.key")))
 	want := d.files()["keys/fleet.pem"]
 	d.run(example())
@@ -292,10 +297,17 @@ func TestBadInputChangesNothing(t *testing.T) {
 	d.fails(Change{Models: []string{"a", "a"}}, "given twice")
 	d.fails(Change{Directors: []string{"dns,address=203.0.113.1"}}, "ns1 to ns99")
 	d.fails(Change{Directors: []string{"ns3,address=203.0.113.1,region=us-east"}}, "already has the director ns1")
+	d.fails(Change{Directors: []string{"ns2,address=192.0.2.10"}}, "add region=us-east")
+	d.fails(Change{Directors: []string{"ns1,region=us-east"}}, "in Kubernetes it cannot share")
+	d.fails(Change{Deploy: DeployJoin, Directors: []string{"ns2,region=no"}}, "give address=")
+	d.fails(Change{Deploy: "ansible"}, "helm, join or copy")
+	d.fails(Change{ACME: "https://acme.test/dir"}, "cert-manager")
+	d.fails(Change{Deploy: DeployCopy, ACME: "acme.test"}, "not an https URL")
 	state := d.files()[StateFile]
 	for text, want := range map[string]string{
 		strings.Replace(state, `"version": 1`, `"version": 2`, 1): "format version is 2",
 		strings.Replace(state, `"serial": 1`, `"serial": x`, 1):   "line 4",
+		strings.Replace(state, `"serial": 1`, `"serial": "1"`, 1): "line 4: serial cannot be this string",
 		state + state: "after the closing brace",
 	} {
 		d.write(StateFile, text)

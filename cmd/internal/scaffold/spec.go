@@ -21,11 +21,31 @@ type Spec struct {
 	// Image is REPOSITORY:TAG. Empty uses the chart's default.
 	Image string `json:"image,omitempty"`
 	// Routed is set if directors can connect to agents. Otherwise agents use gossip.links.
-	Routed    bool       `json:"routed"`
+	Routed bool `json:"routed"`
+	// Deploy is how members get their files: one of the Deploy constants. Empty writes the files for both
+	// DeployHelm and DeployCopy.
+	Deploy string `json:"deploy,omitempty"`
+	// ACME is the directory URL of the authority for TLS certificates. Empty uses a private CA.
+	ACME      string `json:"acme,omitempty"`
+	ACMEEmail string `json:"acme_email,omitempty"`
+	// Usage is set if agents write a usage file.
+	Usage bool `json:"usage,omitempty"`
+
 	Models    []Model    `json:"models"`
 	Regions   []Region   `json:"regions"`
 	Directors []Director `json:"directors"`
 }
+
+// Kinds of deployment.
+const (
+	DeployHelm = "helm" // one Helm release for each cluster
+	DeployJoin = "join" // machines join by invitation and make their own keys
+	DeployCopy = "copy" // a directory is copied to each machine
+)
+
+func (s *Spec) usesHelm() bool { return s.Deploy == "" || s.Deploy == DeployHelm }
+
+func (s *Spec) usesCopy() bool { return s.Deploy == "" || s.Deploy == DeployCopy }
 
 // Model is a model and the Kubernetes Service of its pods.
 type Model struct {
@@ -51,7 +71,7 @@ type Director struct {
 	Name      string       `json:"name"`
 	Addresses []netip.Addr `json:"addresses"`
 	// Region names the region whose Helm release includes the director. If it is empty, the director has
-	// a release of its own.
+	// a release of its own. A director with one of its region's addresses runs on that region's machine.
 	Region string `json:"region,omitempty"`
 }
 
@@ -63,9 +83,9 @@ func (s *Spec) ModelsOf(r *Region) []Model {
 }
 
 // URL returns the URL of a region's endpoint.
-func (s *Spec) URL(r *Region) string {
-	return "https://" + cmp.Or(r.Host, r.Name+".region."+s.Zone)
-}
+func (s *Spec) URL(r *Region) string { return "https://" + s.host(r) }
+
+func (s *Spec) host(r *Region) string { return cmp.Or(r.Host, r.Name+".region."+s.Zone) }
 
 // Releases returns the names of the Helm releases' directories.
 func (s *Spec) Releases() []string {
@@ -79,14 +99,20 @@ var (
 )
 
 // reservedNames would collide with a directory or a key file.
-var reservedNames = []string{keysDir, machinesDir, dnsDir, "fleet", "gossip", "operator", "admin", "acme", "tls", tlsCA}
+var reservedNames = []string{KeysDir, machinesDir, dnsDir, "fleet", "gossip", "operator", "admin", "acme", "tls", tlsCA}
 
 // validate checks what the validation of the rendered configuration files does not cover.
 func (s *Spec) validate() error {
 	switch {
 	case s.Zone == "":
 		return errors.New("the fleet has no zone; give --zone, such as --zone inference.example.com")
-	case len(s.Models) == 0:
+	case !slices.Contains([]string{"", DeployHelm, DeployJoin, DeployCopy}, s.Deploy):
+		return fmt.Errorf("--deploy %s: write helm, join or copy", s.Deploy)
+	case s.ACME != "" && s.usesHelm():
+		return errors.New("--acme needs --deploy join or --deploy copy; in Kubernetes, use the chart's example cert-manager.yaml")
+	case s.ACME == "" && s.ACMEEmail != "":
+		return errors.New("--acme-email needs --acme")
+	case len(s.Models) == 0 && s.usesHelm(): // on machines, agents serve the models that their pods list
 		return errors.New("the fleet has no model; give --model, such as --model llama")
 	case len(s.Regions) == 0:
 		return errors.New("the fleet has no region; give --region, such as --region eu-west,location=aws/eu-west-1,address=192.0.2.10")
@@ -98,7 +124,7 @@ func (s *Spec) validate() error {
 		return fmt.Errorf("image %q: write REPOSITORY:TAG, such as registry.example.com/rhumb:1.0.0", s.Image)
 	}
 	for _, m := range s.Models {
-		if !labelPattern.MatchString(m.Service) {
+		if s.usesHelm() && !labelPattern.MatchString(m.Service) {
 			return fmt.Errorf("model %q: %q is not a valid Service name; set service= to the Service of the model's pods", m.Name, m.Service)
 		}
 	}
@@ -145,12 +171,14 @@ func (s *Spec) validateDirector(d *Director) error {
 	switch {
 	case !regions.NameServerLabel(d.Name):
 		return errors.New("the name must be one of ns1 to ns99")
+	case d.Region != "" && indexOf(s.Regions, d.Region) < 0:
+		return fmt.Errorf("the fleet has no region %q; name another, or omit region=", d.Region)
 	case len(d.Addresses) == 0:
-		return errors.New("give address= with the static IP address that the zone will be delegated to")
+		return errors.New("give address= with the static IP address that the zone will be delegated to, or region= to share that region's machine")
 	case d.Region == "":
 		return nil
-	case !slices.ContainsFunc(s.Regions, func(r Region) bool { return r.Name == d.Region }):
-		return fmt.Errorf("the fleet has no region %q; name another, or omit region=", d.Region)
+	case s.usesHelm() && s.sharesMachine(d):
+		return fmt.Errorf("in Kubernetes it cannot share the address of region %s; give it its own with address=, or use --deploy join or --deploy copy", d.Region)
 	}
 	if first := s.directorIn(d.Region); first != d {
 		return fmt.Errorf("region %s already has the director %s; directors must not share a cluster", d.Region, first.Name)
@@ -158,16 +186,21 @@ func (s *Spec) validateDirector(d *Director) error {
 	return nil
 }
 
-// validateDistinct checks that no two members share a name or an address. Both daemons use port 443.
+// validateDistinct checks that no two machines share a name or an address.
 func (s *Spec) validateDistinct() error {
 	owners := map[string]string{}
-	for _, m := range s.machines() {
+	for _, m := range s.allDaemons() {
 		claims := mapped(m.Addresses(), func(a netip.Addr) string { return "address " + a.String() })
 		for _, claim := range append(claims, "name "+m.Name) {
-			if owner, taken := owners[claim]; taken {
-				return fmt.Errorf("%s: the %s is already used by %s; give each region and director its own", m.Name, claim, owner)
+			owner, taken := owners[claim]
+			switch {
+			case !taken:
+				owners[claim] = m.Name
+			case m.Director == nil || indexOf(s.Regions, owner) < 0 || m.Director.Region != "" && m.Director.Region != owner:
+				return fmt.Errorf("%s: the %s is already used by %s; give each machine its own", m.Name, claim, owner)
+			case m.Director.Region == "":
+				return fmt.Errorf("%s: the %s is already used by %s; to run both on one machine, add region=%[3]s", m.Name, claim, owner)
 			}
-			owners[claim] = m.Name
 		}
 	}
 	return nil

@@ -45,6 +45,19 @@ func (k *keyStore) template(name string, lifetime time.Duration) *x509.Certifica
 	}
 }
 
+// ensureTLS creates the TLS certificates that the kind of deployment needs.
+func (k *keyStore) ensureTLS(s *Spec) (err error) {
+	switch {
+	case s.Deploy != DeployJoin && s.ACME != "":
+		return k.ensureAdminCert(s)
+	case s.Deploy != DeployJoin:
+		return errors.Join(k.ensureAdminCert(s), k.ensureGatewayCert(s))
+	case s.ACME == "" && !k.has(tlsCA+".crt"):
+		_, err = k.ensureCA(s)
+	}
+	return err
+}
+
 // ensureAdminCert creates the admin API's self-signed certificate. Clients use it as their CA file.
 func (k *keyStore) ensureAdminCert(s *Spec) error {
 	if k.has("admin.crt") {
@@ -90,7 +103,7 @@ func (k *keyStore) ensureGatewayCert(s *Spec) error {
 		return nil
 	}
 	if ca, err := k.loadPair(tlsCA); err == nil && current.cert.CheckSignatureFrom(ca.cert) == nil {
-		cert, err := sign(t, current.key, ca)
+		cert, err := sign(t, current.key.Public(), ca)
 		if err != nil {
 			return err
 		}
@@ -133,15 +146,15 @@ func (k *keyStore) createPair(name string, t *x509.Certificate, ca *signer) erro
 	if ca == nil {
 		ca = &signer{t, key}
 	}
-	cert, err := sign(t, key, ca)
+	cert, err := sign(t, key.Public(), ca)
 	if err != nil {
 		return err
 	}
-	der, err := x509.MarshalPKCS8PrivateKey(key)
+	text, err := encodeKey(key)
 	if err != nil {
 		return err
 	}
-	if err := k.create(name+".key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})); err != nil {
+	if err := k.create(name+".key", text); err != nil {
 		return err
 	}
 	return k.create(name+".crt", cert)
@@ -162,10 +175,19 @@ func (k *keyStore) loadPair(name string) (*signer, error) {
 }
 
 // sign returns a PEM certificate for key.
-func sign(t *x509.Certificate, key crypto.Signer, ca *signer) ([]byte, error) {
-	der, err := x509.CreateCertificate(rand.Reader, t, ca.cert, key.Public(), ca.key)
+func sign(t *x509.Certificate, key crypto.PublicKey, ca *signer) ([]byte, error) {
+	der, err := x509.CreateCertificate(rand.Reader, t, ca.cert, key, ca.key)
 	if err != nil {
 		return nil, err
 	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), nil
+	return encodeCert(der), nil
+}
+
+func encodeCert(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+}
+
+func encodeKey(key crypto.Signer) ([]byte, error) {
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
 }

@@ -1,0 +1,197 @@
+package scaffold
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// Files in a joined machine's directory that other commands read.
+const (
+	joinFile       = "join.json"
+	AdminTokenFile = "admin.token"
+	PodsFile       = "pods.yaml"
+)
+
+// joinVersion is the format version of joinFile.
+const joinVersion = 1
+
+// joinState is the content of joinFile.
+type joinState struct {
+	Version int    `json:"version"`
+	Name    string `json:"name"`
+	// Files has the same meaning as in [state].
+	Files map[string]string `json:"files"`
+}
+
+// Join describes one run of rhumb join.
+type Join struct {
+	// Dir is where the machine keeps its configuration, keys and state.
+	Dir string
+	// Name, Pins and Redeem come from the invitation.
+	Name   string
+	Pins   func(caDER []byte) bool
+	Redeem func(request []byte) (response []byte, err error)
+	// Backends are the URLs of the region's inference servers. If there are none, an existing list is kept.
+	Backends []string
+	// DNSAddresses are the local addresses for the name server. Empty means all.
+	DNSAddresses []netip.Addr
+}
+
+// Run makes new keys, has them certified and writes the machine's files. On a machine that has joined before, it
+// replaces keys and settings but keeps the user's edits. It uses the invitation only after checking the directory.
+func (j Join) Run() (Machine, *Result, error) {
+	previous, err := j.checkDir()
+	if err != nil {
+		return Machine{}, nil, err
+	}
+	keys, request, err := newApplication()
+	if err != nil {
+		return Machine{}, nil, err
+	}
+	response, err := j.Redeem(request)
+	if err != nil {
+		return Machine{}, nil, err
+	}
+	m, result, err := j.install(response, keys, previous)
+	if err != nil {
+		return Machine{}, nil, fmt.Errorf("%w; then get a new invitation with rhumb invite %s", err, j.Name)
+	}
+	return m, result, nil
+}
+
+// checkDir creates the directory and returns the state of an earlier run for the same machine, if any.
+func (j Join) checkDir() (s joinState, err error) {
+	if err := os.MkdirAll(j.Dir, 0o700); err != nil {
+		return s, err
+	}
+	probe, err := os.CreateTemp(j.Dir, ".probe")
+	if err != nil {
+		return s, fmt.Errorf("%w; run this command as the user that owns %s", err, j.Dir)
+	}
+	if err := errors.Join(probe.Close(), os.Remove(probe.Name())); err != nil {
+		return s, err
+	}
+	file := filepath.Join(j.Dir, joinFile)
+	data, err := readFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	}
+	switch {
+	case err != nil:
+		return s, err
+	case json.Unmarshal(data, &s) != nil || s.Version != joinVersion:
+		return s, fmt.Errorf("%s is damaged or from a newer rhumb; delete it to join anew", file)
+	case s.Name != j.Name:
+		return s, fmt.Errorf("this machine has joined as %s, but the invitation is for %s; use the right invitation, or delete %s", s.Name, j.Name, j.Dir)
+	case !holdsCA(filepath.Join(j.Dir, "fleet.pem"), j.Pins):
+		return s, fmt.Errorf("this machine has joined another fleet, or the invitation was altered; to leave that fleet, delete %s", j.Dir)
+	}
+	return s, nil
+}
+
+// machineKeys are a machine's new private keys in PEM format.
+type machineKeys struct{ region, director, tls []byte }
+
+// newApplication makes all keys that a machine may need, and the encoded application for them.
+func newApplication() (keys machineKeys, request []byte, err error) {
+	_, region, regionErr := ed25519.GenerateKey(rand.Reader)
+	_, director, directorErr := ed25519.GenerateKey(rand.Reader)
+	listener, listenerErr := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err := errors.Join(regionErr, directorErr, listenerErr); err != nil {
+		return keys, nil, err
+	}
+	var a application
+	for _, k := range []struct {
+		key      crypto.Signer
+		pem, csr *[]byte
+	}{{region, &keys.region, &a.Region}, {director, &keys.director, &a.Director}, {listener, &keys.tls, &a.TLS}} {
+		if *k.pem, err = encodeKey(k.key); err != nil {
+			return keys, nil, err
+		}
+		if *k.csr, err = x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, k.key); err != nil {
+			return keys, nil, err
+		}
+	}
+	request, err = json.Marshal(a)
+	return keys, request, err
+}
+
+// install writes the files that follow from the inviter's response.
+func (j Join) install(response []byte, keys machineKeys, previous joinState) (Machine, *Result, error) {
+	var w welcome
+	if err := json.Unmarshal(response, &w); err != nil {
+		return Machine{}, nil, fmt.Errorf("read the inviter's response: %w; use the same version of rhumb on both machines", err)
+	}
+	if err := w.Fleet.validate(); err != nil {
+		return Machine{}, nil, fmt.Errorf("the fleet's description is invalid: %w", err)
+	}
+	m, ok := w.Fleet.machine(j.Name)
+	if !ok {
+		return Machine{}, nil, fmt.Errorf("the fleet's description has no machine %q; add it with rhumb init", j.Name)
+	}
+	store := &keyStore{dir: j.Dir}
+	r := &renderer{files: map[string][]byte{}}
+	secrets := w.secrets(m, keys)
+	// The daemons maintain their gossip keys, and the user the list of pods.
+	initial := map[string][]byte{AdminTokenFile: newSecret()}
+	for _, d := range w.Fleet.daemons(m) {
+		d.HasCA, d.DNSAddresses, d.Backends = w.TLSCA != "", j.DNSAddresses, j.Backends
+		r.add(d.Daemon+".yaml", d)
+		initial[d.GossipFile()] = []byte(w.GossipKey)
+		if d.Region != nil && (len(j.Backends) > 0 || !store.has(PodsFile)) {
+			var err error
+			if secrets[PodsFile], err = execute(PodsFile, d); err != nil {
+				return m, nil, err
+			}
+		}
+	}
+	if r.err != nil {
+		return m, nil, r.err
+	}
+	maps.DeleteFunc(initial, func(name string, _ []byte) bool { return previous.Name != "" && store.has(name) })
+	maps.Copy(secrets, initial)
+	for _, name := range slices.Sorted(maps.Keys(secrets)) {
+		if err := writeFile(store.path(name), secrets[name]); err != nil {
+			return m, nil, err
+		}
+	}
+	result := &Result{Spec: w.Fleet}
+	hashes, err := result.write(j.Dir, r.files, previous.Files)
+	if err != nil {
+		return m, nil, err
+	}
+	data, _ := json.MarshalIndent(joinState{Version: joinVersion, Name: j.Name, Files: hashes}, "", "  ") // strings always marshal
+	return m, result, writeFile(store.path(joinFile), append(data, '\n'))
+}
+
+// secrets returns the certificates and keys that every join replaces, by file name.
+func (w *welcome) secrets(m Machine, keys machineKeys) map[string][]byte {
+	files := map[string][]byte{"fleet.pem": []byte(w.CA)}
+	if r := m.Region; r != nil {
+		files[r.Name+".pem"], files[r.Name+".key"] = []byte(w.RegionCert), keys.region
+		files["pepper"], files["keys.yaml"] = []byte(w.Pepper), []byte(w.APIKeys)
+	}
+	if d := m.Director; d != nil {
+		files[d.Name+".pem"], files[d.Name+".key"] = []byte(w.DirectorCert), keys.director
+	}
+	if w.TLSCert != "" {
+		files["tls.crt"], files["tls.key"] = []byte(w.TLSCert), keys.tls
+	}
+	if w.TLSCA != "" {
+		files[tlsCA+".crt"] = []byte(w.TLSCA)
+	}
+	return files
+}

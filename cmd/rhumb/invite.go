@@ -1,0 +1,193 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+)
+
+// maxInvitation is the longest time for which an invitation can be valid.
+const maxInvitation = 24 * time.Hour
+
+// inviteFlags are the flags of rhumb invite, which rhumb init --invite shares.
+type inviteFlags struct {
+	listen, advertise string
+	valid             time.Duration
+}
+
+func (f *inviteFlags) add(flags *pflag.FlagSet) {
+	flags.StringVar(&f.listen, "listen", ":7948", "`address` on which to wait for the invited machines")
+	flags.StringVar(&f.advertise, "advertise", "", "`HOST[:PORT]` at which the invited machines reach this one (default: an address of this machine)")
+	flags.DurationVar(&f.valid, "valid", 30*time.Minute, "`time` for which invitations are valid, at most 24h")
+}
+
+func newInvite() *cobra.Command {
+	var f inviteFlags
+	var dir string
+	cmd := &cobra.Command{
+		Use:   "invite [NAME...]",
+		Short: "Invite machines to join a fleet, or to renew their certificates",
+		Long: `Print a rhumb join command for each named region or director, or for all that
+have not joined, and wait until they have. Run this where rhumb init wrote the
+fleet's keys. This machine is needed only until the command ends.
+
+An invitation works once, and only for its own name and addresses. Invite a
+machine again to renew its certificates, or to give it new settings and API keys.`,
+		Example: "  rhumb invite\n  rhumb invite eu-west --advertise 192.0.2.10 --valid 5m",
+		RunE:    func(cmd *cobra.Command, names []string) error { return f.run(cmd, dir, names) },
+	}
+	cmd.Flags().StringVar(&dir, "dir", defaultFleetDir, "`directory` that rhumb init wrote")
+	f.add(cmd.Flags())
+	return cmd
+}
+
+func (f *inviteFlags) check() error {
+	if f.valid <= 0 || f.valid > maxInvitation {
+		return fmt.Errorf("--valid %v: write a time of at most 24h, such as 30m", f.valid)
+	}
+	return nil
+}
+
+func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error {
+	local, _ := memberDir() // without a state directory, this machine has not joined
+	inviter, err := scaffold.NewInviter(dir, local)
+	if _, missing := scaffold.Load(dir); errors.Is(missing, fs.ErrNotExist) {
+		err = fmt.Errorf("%s has no %s; run rhumb init --deploy join first, or give its directory with --dir", dir, scaffold.StateFile)
+	}
+	if err = cmp.Or(f.check(), err); err != nil {
+		return badInput{err}
+	}
+	machines, err := inviter.Select(names)
+	if err != nil {
+		return badInput{err}
+	}
+	all := mapSlice(inviter.Spec.Machines(), scaffold.Machine.Name)
+	if len(machines) == 0 {
+		return show(cmd, invitations{Joined: all})
+	}
+	l, err := new(net.ListenConfig).Listen(cmd.Context(), "tcp", f.listen)
+	if err != nil {
+		return badInput{fmt.Errorf("--listen: %w", err)}
+	}
+	defer func() { _ = l.Close() }()
+	address, err := f.address(cmd, l.Addr().(*net.TCPAddr).AddrPort(), &inviter.Spec)
+	if err != nil {
+		return badInput{fmt.Errorf("--advertise: %w", err)}
+	}
+	out := invitations{Address: address, Expires: time.Now().Add(f.valid), valid: f.valid}
+	server := invite.NewServer(invite.Options{
+		CA: inviter.CA(), Address: address, Names: mapSlice(machines, scaffold.Machine.Name), Expires: out.Expires, Now: time.Now,
+		Admit: func(name string, request []byte) ([]byte, error) { return inviter.Admit(name, request, time.Now()) },
+		Report: func(name, from string, err error) {
+			host, _, _ := net.SplitHostPort(from)
+			if err != nil {
+				fmt.Fprintf(cmd.ErrOrStderr(), "refused %s from %s: %v\n", name, host, err)
+			} else {
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s joined from %s\n", name, host)
+			}
+		},
+	})
+	for i, invitation := range server.Invitations() {
+		out.Machines = append(out.Machines, invited{Name: invitation.Name, Host: machines[i].Host(), Roles: machines[i].Roles(), Invitation: invitation.Text()})
+	}
+	if err := show(cmd, out); err != nil {
+		return err
+	}
+	return server.Serve(cmd.Context(), l)
+}
+
+// address returns the HOST:PORT for the invitations, given the listener's address.
+func (f *inviteFlags) address(cmd *cobra.Command, bound netip.AddrPort, spec *scaffold.Spec) (string, error) {
+	if _, _, err := net.SplitHostPort(f.advertise); err == nil {
+		return f.advertise, invite.CheckAddress(f.advertise)
+	}
+	host := strings.Trim(f.advertise, "[]")
+	if host == "" {
+		own := bound.Addr().Unmap()
+		if own.IsUnspecified() {
+			var err error
+			if own, err = ownAddress(cmd.Context(), spec); err != nil {
+				return "", fmt.Errorf("cannot tell how the fleet reaches this machine: %w; give its address", err)
+			}
+		}
+		if own.IsPrivate() && !spec.Directors[0].Addresses[0].IsPrivate() {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s is a private address; if the machines cannot reach it, run rhumb invite --advertise PUBLIC-ADDRESS\n", own)
+		}
+		host = own.String()
+	}
+	address := net.JoinHostPort(host, strconv.Itoa(int(bound.Port())))
+	return address, invite.CheckAddress(address)
+}
+
+// ownAddress returns this machine's address in the fleet, or else the one from which it would reach the first director.
+func ownAddress(ctx context.Context, spec *scaffold.Spec) (netip.Addr, error) {
+	hosts := mapSlice(spec.Machines(), scaffold.Machine.Host)
+	for _, a := range interfaceAddresses() {
+		if slices.Contains(hosts, a.String()) {
+			return a, nil
+		}
+	}
+	// Connecting a UDP socket only selects a route; nothing is sent.
+	conn, err := new(net.Dialer).DialContext(ctx, "udp", netip.AddrPortFrom(spec.Directors[0].Addresses[0], 53).String())
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap(), conn.Close()
+}
+
+// interfaceAddresses returns this machine's addresses, except loopback and link-local ones.
+func interfaceAddresses() (all []netip.Addr) {
+	found, _ := net.InterfaceAddrs() // callers have a fallback
+	for _, a := range found {
+		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
+			all = append(all, p.Addr())
+		}
+	}
+	return all
+}
+
+// invitations is the output of rhumb invite. If nobody is left to invite, only Joined is set.
+type invitations struct {
+	Address  string    `json:"address,omitempty"`
+	Expires  time.Time `json:"expires,omitzero"`
+	Machines []invited `json:"machines,omitempty"`
+	Joined   []string  `json:"joined,omitempty"`
+
+	valid time.Duration
+}
+
+type invited struct {
+	Name       string `json:"name"`
+	Host       string `json:"host"`
+	Roles      string `json:"roles"`
+	Invitation string `json:"invitation"`
+}
+
+// String lists the command to run on each machine.
+func (all invitations) String() string {
+	if len(all.Machines) == 0 {
+		return "Every machine has joined. To renew certificates or deliver changes, run rhumb invite " + strings.Join(all.Joined, " ")
+	}
+	var b strings.Builder
+	b.WriteString("Run each command on its machine. Add --backend URL for each of a region's inference servers.\n\n")
+	for _, m := range all.Machines {
+		fmt.Fprintf(&b, "%s, %s:\n  rhumb join %s\n", m.Host, m.Roles, shellWord(m.Invitation))
+	}
+	valid := strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(all.valid.String())
+	fmt.Fprintf(&b, "\nEach works once. Waiting at %s for up to %s.", all.Address, valid)
+	return b.String()
+}

@@ -1,0 +1,183 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/miekg/dns"
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/regions/discovery"
+)
+
+// memberDir returns the directory that rhumb join writes and rhumb run reads. It is apart from the files of rhumb
+// serve, whose API keys a fleet's must not replace.
+func memberDir() (string, error) {
+	dir, err := home.Dir()
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(dir, "member"), nil
+}
+
+func newJoin() *cobra.Command {
+	var backends []string
+	cmd := &cobra.Command{
+		Use:   "join INVITATION",
+		Short: "Join a fleet with an invitation",
+		Long: `Make this machine's private keys, and get its certificates and settings from the
+machine that runs rhumb invite. Then start it with rhumb run. If INVITATION is -,
+it is read from standard input.
+
+Joining again renews the certificates and updates the settings and API keys. Your
+edits are kept. The files are in member/ under $RHUMB_HOME, by default
+~/.local/state/rhumb.`,
+		Example: "  rhumb join eu-west@192.0.2.10:7948/CODE --backend http://localhost:8000",
+		Args:    cobra.ExactArgs(1),
+		RunE:    func(cmd *cobra.Command, args []string) error { return runJoin(cmd, args[0], backends) },
+	}
+	cmd.Flags().StringArrayVar(&backends, "backend", nil, "`URL` of one of the region's inference servers; can be repeated")
+	return cmd
+}
+
+func runJoin(cmd *cobra.Command, text string, backends []string) error {
+	if text == "-" {
+		text, _ = bufio.NewReader(io.LimitReader(cmd.InOrStdin(), 4<<10)).ReadString('\n') // Parse rejects a partial line
+	}
+	invitation, err := invite.Parse(text)
+	if err != nil {
+		return badInput{err}
+	}
+	for i, backend := range backends {
+		if _, err := discovery.NewURL(backend); err != nil {
+			return badInput{fmt.Errorf("--backend %d of %d: %w", i+1, len(backends), err)} // the URL may hold a secret
+		}
+	}
+	dir, err := memberDir()
+	if err != nil {
+		return badInput{err}
+	}
+	before := loadMember(dir)
+	machine, result, err := scaffold.Join{
+		Dir: dir, Name: invitation.Name, Pins: invitation.Pins, Backends: backends, DNSAddresses: nameServerAddresses(),
+		Redeem: func(request []byte) ([]byte, error) { return invitation.Redeem(cmd.Context(), request) },
+	}.Run()
+	if err != nil {
+		return err
+	}
+	out := joined{Zone: result.Spec.Zone, Roles: machine.Roles(), Dir: dir, Again: len(before) > 0, Unused: result.Unused}
+	if machine.Region == nil && len(backends) > 0 {
+		out.Warnings = append(out.Warnings, "--backend has no effect, because this machine is not a region")
+	}
+	out.NoPods = machine.Region != nil && len(backends) == 0 && !out.Again
+	if err := out.inspect(machine, before); err != nil {
+		return err
+	}
+	if err := show(cmd, out); err != nil {
+		return err
+	}
+	return conflictError(mapSlice(result.Conflicts, func(name string) string { return filepath.Join(dir, name) }))
+}
+
+// loadMember returns the valid configurations in a joined machine's directory, by daemon.
+func loadMember(dir string) map[string]*config.Config {
+	all := map[string]*config.Config{}
+	for _, daemon := range []string{"agent", "director"} {
+		if cfg, err := config.Load(filepath.Join(dir, daemon+".yaml"), config.Source{SkipFiles: true}); err == nil {
+			all[daemon] = cfg
+		}
+	}
+	return all
+}
+
+// nameServerAddresses returns the addresses on which a director must listen if a local resolver, such as
+// systemd-resolved, has port 53 of a loopback address. Otherwise it returns nil, which means all.
+func nameServerAddresses() []netip.Addr {
+	resolvers, err := dns.ClientConfigFromFile("/etc/resolv.conf")
+	if err != nil || !slices.ContainsFunc(resolvers.Servers, func(server string) bool {
+		a, _ := netip.ParseAddr(server)
+		return a.IsLoopback()
+	}) {
+		return nil
+	}
+	return interfaceAddresses()
+}
+
+// joined is the output of rhumb join.
+type joined struct {
+	Zone  string `json:"zone"`
+	Roles string `json:"roles"`
+	Dir   string `json:"directory"`
+	// Again is set if the machine had joined before. Restart then lists the changes that a running
+	// daemon cannot apply.
+	Again    bool     `json:"again"`
+	Restart  []string `json:"restart,omitempty"`
+	NoPods   bool     `json:"no_pods,omitempty"`
+	Unused   []string `json:"unused,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// inspect checks the machine's new files, compares them with the earlier configurations, and points the admin commands
+// at the machine's director or, without one, its agent.
+func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Config) error {
+	var cfg *config.Config
+	for _, daemon := range machine.Daemons() {
+		var err error
+		if cfg, err = config.Load(filepath.Join(j.Dir, daemon+".yaml"), config.Source{}); err != nil {
+			return fmt.Errorf("this machine has joined, but its configuration needs a correction:\n%w", err)
+		}
+		if old := before[daemon]; old != nil {
+			_, restart := reload.Diff(old, cfg)
+			j.Restart = append(j.Restart, restart...)
+		} else if j.Again {
+			j.Restart = append(j.Restart, "the new "+daemon)
+		}
+	}
+	c := home.Context{Source: "join", Admin: []string{cfg.Admin.Listen}, TokenFile: cfg.Admin.TokenFile}
+	// On the machine that ran rhumb init, overrides stay signed with the fleet's operator certificate.
+	if old, err := home.LoadContext(); err == nil && sameContent(old.Fleet, cfg.Fleet.CAFile) {
+		c.Operator, c.Fleet = old.Operator, old.Fleet
+	}
+	if cfg.Admin.TLS.CertFile != "" {
+		j.Warnings = append(j.Warnings, "the admin API uses TLS, so the stored context was left as it is")
+		return nil
+	}
+	return c.Save()
+}
+
+func sameContent(a, b string) bool {
+	first, firstErr := os.ReadFile(a)
+	second, secondErr := os.ReadFile(b)
+	return firstErr == nil && secondErr == nil && bytes.Equal(first, second)
+}
+
+// String reports the result and the next step.
+func (j joined) String() string {
+	text := formatWarnings(j.Warnings) + fmt.Sprintf("Joined %s as %s. Files are in %s.\n", j.Zone, j.Roles, j.Dir)
+	for _, name := range j.Unused {
+		text += fmt.Sprintf("Delete %s and restart, because this machine has lost that role.\n", shellWord(filepath.Join(j.Dir, name)))
+	}
+	if j.NoPods {
+		text += "List the region's inference servers in " + scaffold.PodsFile + " there.\n"
+	}
+	switch {
+	case len(j.Restart) > 0:
+		return text + "Restart rhumb run. Until then it applies none of the changes, because of " + strings.Join(j.Restart, ", ") + "."
+	case j.Again:
+		return text + "If rhumb run is running, it loads the changes within four seconds."
+	default:
+		return text + "Start it: rhumb run"
+	}
+}

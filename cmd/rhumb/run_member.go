@@ -1,0 +1,74 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+)
+
+func newRun() *cobra.Command {
+	return &cobra.Command{
+		Use:   "run [DIRECTORY]",
+		Short: "Run this machine's agent and director",
+		Long: `Run the daemons that agent.yaml and director.yaml in DIRECTORY configure, in one
+process. The default is the directory that rhumb join wrote.
+
+Signals and reloads work as for rhumb agent and rhumb director. RHUMB_AGENT_
+variables apply to the agent, RHUMB_DIRECTOR_ ones to the director, and others to
+both.`,
+		Example: "  rhumb run\n  rhumb run /etc/rhumb",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return runMember(cmd, args[0])
+			}
+			dir, err := memberDir()
+			if err != nil {
+				return badInput{err}
+			}
+			return runMember(cmd, dir)
+		},
+	}
+}
+
+// runMember starts neither daemon unless both can bind their ports, and stops both if one fails.
+func runMember(cmd *cobra.Command, dir string) error {
+	queueStreams(cmd)
+	var daemons []func(context.Context) error
+	for _, d := range []struct {
+		name, otherPrefix string
+		prepare           prepareFunc
+	}{{"director", "RHUMB_AGENT_", directorRole().prepare}, {"agent", "RHUMB_DIRECTOR_", agentRole().prepare}} {
+		file := filepath.Join(dir, d.name+".yaml")
+		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		environ := slices.DeleteFunc(os.Environ(), func(variable string) bool { return strings.HasPrefix(variable, d.otherPrefix) })
+		serve, err := d.prepare(cmd.ErrOrStderr(), file, config.Source{Environ: environ})
+		if errors.Is(err, syscall.EACCES) {
+			return fmt.Errorf("%w; ports below 1024 need root or the capability CAP_NET_BIND_SERVICE", err)
+		} else if err != nil {
+			return err
+		}
+		daemons = append(daemons, serve)
+	}
+	if len(daemons) == 0 {
+		return badInput{fmt.Errorf("%s has no agent.yaml or director.yaml; run rhumb join first, as this user", dir)}
+	}
+	g, ctx := errgroup.WithContext(cmd.Context())
+	for _, serve := range daemons {
+		g.Go(func() error { return serve(ctx) })
+	}
+	return g.Wait()
+}
