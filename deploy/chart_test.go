@@ -213,6 +213,25 @@ func TestChart(t *testing.T) {
 	}
 }
 
+// TestChartFailover checks that autoscalers follow the failover metric only if it has a target.
+func TestChartFailover(t *testing.T) {
+	f := newFleet(t)
+	for template, c := range map[string]struct{ kind, want string }{
+		"hpa.yaml":          {"hpa", `name: rhumb_scale_failover_pods\s+selector:\s+matchLabels: {model: llama}\s+target: .*averageValue: 650m`},
+		"scaledobject.yaml": {"keda", `max\(rhumb_scale_failover_pods{.*model=.?"llama.*\s+threshold: "0.65"\s+#.*\s+ignoreNullValues: "false"`},
+	} {
+		render := func(target string) string {
+			return renderChart(t, f.values("us-east", "--set", "autoscaling.kind="+c.kind+",autoscaling.failover="+target)...)[template][0]
+		}
+		if got := render("0.65"); !regexp.MustCompile(c.want).MatchString(got) {
+			t.Errorf("%s does not follow the failover metric:\n%s", template, got)
+		}
+		if got := render("0"); strings.Contains(got, "failover") {
+			t.Errorf("%s follows the failover metric without a target:\n%s", template, got)
+		}
+	}
+}
+
 // TestChartRestarts checks which changes replace the pods.
 func TestChartRestarts(t *testing.T) {
 	f := newFleet(t)
@@ -264,6 +283,7 @@ func TestChartRejects(t *testing.T) {
 		"agent.config.agent.linger=10m":                                 "terminationGracePeriodSeconds",
 		"check.enabled=true,director.enabled=false":                     "needs a director",
 		"expose.ingress.enabled=true,expose.loadBalancer.enabled=false": "trusted_proxies",
+		"autoscaling.failover=65":                                       "failover",
 		"autoscaling.kind=hpa,autoscaling.targets[0].minReplicas=0":     "cannot scale to zero",
 		"autoscaling.kind=hpa,autoscaling.targets[0].model=meta/llama":  "not a valid label value",
 	} {

@@ -11,6 +11,10 @@ rules:
           and (count by (namespace, model) (<<.Series>>{<<.LabelMatchers>>})
             >= on (namespace) group_left () count by (namespace) (up{job="rhumb-agent"}))
         )
+    # Needed only with autoscaling.failover. Each agent reports the figure of its whole region.
+    - seriesQuery: rhumb_scale_failover_pods{namespace!=""}
+      resources: {overrides: {namespace: {resource: namespace}}}
+      metricsQuery: max by (model) (<<.Series>>{<<.LabelMatchers>>})
   custom:
     # Needed only with autoscaling.gpu.
     - seriesQuery: nv_gpu_utilization{namespace!="",pod!=""}

@@ -18,6 +18,7 @@
 //  5. ttl.go: how an answer's TTL is chosen.
 //  6. decide.go, explain.go: lookups and their explanations.
 //  7. spill.go, rehome.go: where gateways spill over, and which connections they close.
+//  8. diverted.go, headroom.go: the figures that autoscalers follow.
 //
 // # Subpackages
 //

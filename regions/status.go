@@ -155,6 +155,10 @@ type SpillRow struct {
 	// Diverted is the load that directors would send to this region if it had enough pods, but
 	// send to other regions instead. It counts toward the region's autoscaling demand.
 	Diverted MilliSlots
+	// Failover is the capacity that this region needs so that the load still fits after the loss of any
+	// one region. It is valid only if HasFailover is set, which older directors do not do.
+	Failover    MilliSlots `json:",omitempty"`
+	HasFailover bool       `json:",omitempty"`
 	// Table is the hash of the routing table that the row was derived from.
 	Table uint64
 }

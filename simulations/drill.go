@@ -83,6 +83,9 @@ type Autoscale struct {
 	Max int `yaml:"max"`
 	// Target is the desired ratio of demand to slots, in thousandths.
 	Target regions.Permille `yaml:"target"`
+	// Failover is the desired ratio of load to slots after the loss of any one region, in thousandths.
+	// Zero scales on demand alone.
+	Failover regions.Permille `yaml:"failover"`
 	// Start is the time from scale-up until a pod serves, covering node, image, weights and
 	// warm-up.
 	Start time.Duration `yaml:"start"`

@@ -103,6 +103,15 @@ groups:
           summary: 'No pod in {{ $labels.region }} takes requests for {{ or $labels.model "any model" }}'
           do: "Get /api/v1/pods from an agent's admin port to see each pod's state."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbnopods
+      - alert: RhumbNoFailoverCapacity
+        # The threshold ignores the trace that a short burst leaves in the directors' moving average.
+        expr: max by (model) (rhumb_director_failover_shortfall_slots) > 0.5
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The load of {{ $labels.model }} would not fit after the loss of one region"
+          do: "Open What if in the dashboard to see which loss, and add pods in the other regions."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbnofailovercapacity
       - alert: RhumbDiscoveryFailing
         expr: >-
           max by (region, name) (rhumb_discovery_away

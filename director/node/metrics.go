@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,6 +24,24 @@ type metrics struct {
 	spilling prometheus.Counter
 	unsaved  prometheus.Counter
 	probes   *prometheus.CounterVec
+
+	shortfall shortfallGauge
+}
+
+// shortfallGauge exports [director.Headroom.Shortfall] by model.
+type shortfallGauge struct {
+	gauge  *prometheus.GaugeVec
+	models []regions.ModelName
+}
+
+func (s *shortfallGauge) set(t *director.Table, h *director.Headroom) {
+	if models := t.Models(); !slices.Equal(models, s.models) { // drop the series of removed models
+		s.models = models
+		s.gauge.Reset()
+	}
+	for _, m := range s.models {
+		s.gauge.WithLabelValues(string(m)).Set(float64(h.Shortfall(m)) / 1000)
+	}
 }
 
 func newMetrics(r *prometheus.Registry) *metrics {
@@ -47,6 +66,10 @@ func newMetrics(r *prometheus.Registry) *metrics {
 		spilling: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_spill_rows_sent_total", Help: "Messages that told a region's agents which other regions may take their excess requests."}),
 	}
+	m.shortfall.gauge = factory.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "rhumb_director_failover_shortfall_slots",
+		Help: "Load that would not fit after the worst loss of one region, in slots. It leaves out load that only one region may serve.",
+	}, []string{"model"})
 	planned := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_planned_load_slots", Help: "Load that the plan expects in a region, in slots."}, []string{"region", "model"})
 	capacity := factory.NewGaugeVec(prometheus.GaugeOpts{

@@ -10,17 +10,22 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// spill sends each region its spillover targets and its diverted load, every [director.SpillEvery] and whenever changed
-// is signaled.
+// spill sends each region its spillover targets and its autoscaling figures, every [director.SpillEvery] and whenever
+// changed is signaled.
 func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 	tick := time.NewTicker(director.SpillEvery)
 	defer tick.Stop()
+	var headroom director.Headroom
 	for {
 		if w := n.loop.state.Load(); w != nil {
 			var diverted director.Diversion
-			n.loop.withRecover(func() { diverted = director.Diverted(w.table, w.inputs) })
+			n.loop.withRecover(func() {
+				diverted = director.Diverted(w.table, w.inputs)
+				headroom.Observe(w.table, w.inputs)
+				n.loop.metrics.shortfall.set(w.table, &headroom)
+			})
 			for _, p := range w.table.Regions {
-				n.spillTo(w, p.ID, diverted)
+				n.spillTo(w, p.ID, diverted, &headroom)
 			}
 		}
 		select {
@@ -32,10 +37,11 @@ func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 	}
 }
 
-func (n *Node) spillTo(w *routingState, region regions.ID, diverted director.Diversion) {
+func (n *Node) spillTo(w *routingState, region regions.ID, diverted director.Diversion, headroom *director.Headroom) {
 	rows := director.SpillRows(w.table, w.latency, region)
 	w.table.SetRehome(rows, n.opts.Now())
 	diverted.Fill(rows)
+	headroom.Fill(rows)
 	for _, row := range rows {
 		payload, err := wire.EncodeSpillRow(&row)
 		if err == nil {

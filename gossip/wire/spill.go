@@ -32,10 +32,16 @@ func EncodeSpillRow(r *regions.SpillRow) ([]byte, error) {
 	if r.Diverted < 0 {
 		return nil, fmt.Errorf("encode spill row: negative diverted load %d", r.Diverted)
 	}
+	if r.Failover < 0 {
+		return nil, fmt.Errorf("encode spill row: negative failover capacity %d", r.Failover)
+	}
 	m := &SpillRow{
 		Source: string(r.Source), Model: string(r.Model), Table: r.Table,
 		LifetimeMs: uint32(r.Lifetime.Milliseconds()), Leave: uint32(r.Leave), Diverted: uint64(r.Diverted),
 		RehomeMinMs: uint64(r.Rehome.Min.Milliseconds()), RehomeMaxMs: uint64(r.Rehome.Max.Milliseconds()),
+	}
+	if r.HasFailover {
+		m.Failover = new(uint64(r.Failover))
 	}
 	for i := range r.Targets {
 		t := &r.Targets[i]
@@ -77,6 +83,7 @@ func DecodeSpillRow(b []byte) (*regions.SpillRow, error) {
 		Lifetime: time.Duration(m.GetLifetimeMs()) * time.Millisecond, Leave: regions.Permille(m.GetLeave()),
 		Rehome:   regions.AgeRange{Min: decodeAge(m.GetRehomeMinMs()), Max: decodeAge(m.GetRehomeMaxMs())},
 		Diverted: regions.MilliSlots(min(m.GetDiverted(), uint64(MaxSlots))),
+		Failover: regions.MilliSlots(min(m.GetFailover(), uint64(MaxSlots))), HasFailover: m.Failover != nil,
 	}
 	for _, t := range m.GetTargets() {
 		e, known := decodeEndpoint(t.GetEndpoint())

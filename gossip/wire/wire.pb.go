@@ -952,7 +952,10 @@ type SpillRow struct {
 	RehomeMinMs uint64 `protobuf:"varint,7,opt,name=rehome_min_ms,json=rehomeMinMs,proto3" json:"rehome_min_ms,omitempty"`
 	RehomeMaxMs uint64 `protobuf:"varint,8,opt,name=rehome_max_ms,json=rehomeMaxMs,proto3" json:"rehome_max_ms,omitempty"`
 	// Load that the plan sends elsewhere for lack of pods, in thousandths of a slot. Older agents ignore it.
-	Diverted      uint64 `protobuf:"varint,9,opt,name=diverted,proto3" json:"diverted,omitempty"`
+	Diverted uint64 `protobuf:"varint,9,opt,name=diverted,proto3" json:"diverted,omitempty"`
+	// Capacity that the source needs so that the loss of any one region still fits, in thousandths of a slot.
+	// Older directors omit it, and older agents ignore it.
+	Failover      *uint64 `protobuf:"varint,10,opt,name=failover,proto3,oneof" json:"failover,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1046,6 +1049,13 @@ func (x *SpillRow) GetRehomeMaxMs() uint64 {
 func (x *SpillRow) GetDiverted() uint64 {
 	if x != nil {
 		return x.Diverted
+	}
+	return 0
+}
+
+func (x *SpillRow) GetFailover() uint64 {
+	if x != nil && x.Failover != nil {
+		return *x.Failover
 	}
 	return 0
 }
@@ -2074,7 +2084,7 @@ const file_wire_proto_rawDesc = "" +
 	"\bstopping\x18\x03 \x01(\bR\bstopping\x12\x1c\n" +
 	"\tendpoints\x18\x04 \x01(\x06R\tendpoints\x12\x14\n" +
 	"\x05slots\x18\x05 \x01(\x04R\x05slots\x12\x12\n" +
-	"\x04load\x18\x06 \x01(\rR\x04load\"\xa1\x02\n" +
+	"\x04load\x18\x06 \x01(\rR\x04load\"\xcf\x02\n" +
 	"\bSpillRow\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x126\n" +
@@ -2085,7 +2095,10 @@ const file_wire_proto_rawDesc = "" +
 	"\x05table\x18\x06 \x01(\x06R\x05table\x12\"\n" +
 	"\rrehome_min_ms\x18\a \x01(\x04R\vrehomeMinMs\x12\"\n" +
 	"\rrehome_max_ms\x18\b \x01(\x04R\vrehomeMaxMs\x12\x1a\n" +
-	"\bdiverted\x18\t \x01(\x04R\bdiverted\"t\n" +
+	"\bdiverted\x18\t \x01(\x04R\bdiverted\x12\x1f\n" +
+	"\bfailover\x18\n" +
+	" \x01(\x04H\x00R\bfailover\x88\x01\x01B\v\n" +
+	"\t_failover\"t\n" +
 	"\vSpillTarget\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x125\n" +
 	"\bendpoint\x18\x02 \x01(\v2\x19.rhumb.gossip.v1.EndpointR\bendpoint\x12\x16\n" +
@@ -2251,6 +2264,7 @@ func file_wire_proto_init() {
 		return
 	}
 	file_wire_proto_msgTypes[5].OneofWrappers = []any{}
+	file_wire_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

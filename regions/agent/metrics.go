@@ -26,7 +26,14 @@ var demandPodsDesc = prometheus.NewDesc(
 	[]string{"model"}, nil,
 )
 
-// demand is the Prometheus collector for the autoscaling metric. It omits the series while demand
+var failoverPodsDesc = prometheus.NewDesc(
+	"rhumb_scale_failover_pods",
+	"Full pods that this region needs so that the fleet's load still fits after the loss of any one region. "+
+		"Each agent reports the figure of its whole region. Absent while no director sends it.",
+	[]string{"model"}, nil,
+)
+
+// demand is the Prometheus collector for the autoscaling metrics. It omits the series while demand
 // is unknown, so that an autoscaler keeps the current replica count.
 type demand struct {
 	facts func() *scale.Facts
@@ -37,6 +44,7 @@ type demand struct {
 func (d *demand) Describe(to chan<- *prometheus.Desc) {
 	to <- demandDesc
 	to <- demandPodsDesc
+	to <- failoverPodsDesc
 }
 
 // Collect implements prometheus.Collector.
@@ -51,6 +59,9 @@ func (d *demand) Collect(to chan<- prometheus.Metric) {
 	}
 	for _, m := range facts.Models {
 		to <- prometheus.MustNewConstMetric(demandPodsDesc, prometheus.GaugeValue, m.PodsOrFirst(), string(m.Name))
+		if pods, known := m.FailoverPods(); known {
+			to <- prometheus.MustNewConstMetric(failoverPodsDesc, prometheus.GaugeValue, pods, string(m.Name))
+		}
 	}
 }
 

@@ -8,19 +8,20 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/scale"
 )
 
-// scaleFacts collects the inputs of the demand metric.
+// scaleFacts collects the inputs of the autoscaling metrics.
 func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.Facts {
 	a.clients.Forget(now)
 	out, adapters := map[regions.ModelName]regions.MilliSlots{}, a.catalog.Load().Adapters
-	var diverted map[regions.ModelName]regions.MilliSlots
+	var diverted, failover map[regions.ModelName]regions.MilliSlots
 	if a.spill != nil {
-		diverted = a.spill.Diverted(now)
+		diverted, failover = a.spill.Diverted(now), a.spill.Failover(now)
 		for name, n := range a.spill.Out() {
 			out[cmp.Or(adapters[name].Base, name)] += n
 		}
 	}
 	return scale.NewFacts(now, a.foundAll(), models, scale.Traffic{
-		Refused: a.proxy.Refused(), SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, PodSize: a.pool.PodSize,
+		Refused: a.proxy.Refused(), SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, Failover: failover,
+		PodSize: a.pool.PodSize,
 	})
 }
 

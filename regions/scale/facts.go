@@ -10,6 +10,8 @@ import (
 type Traffic struct {
 	Refused, SpilledIn   map[regions.ModelName]int
 	SpilledOut, Diverted map[regions.ModelName]regions.MilliSlots
+	// Failover lacks the models whose figure is unknown.
+	Failover map[regions.ModelName]regions.MilliSlots
 	// PodSize returns [Model.PodSlots] and [Model.ConfiguredSlots].
 	PodSize func(regions.ModelName) (fitting, configured regions.MilliSlots)
 }
@@ -20,10 +22,12 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 	f := &Facts{At: now, Complete: complete}
 	for _, m := range models {
 		fitting, configured := t.PodSize(m.Name)
+		failover, hasFailover := t.Failover[m.Name]
 		f.Models = append(f.Models, Model{
 			Name: m.Name, InFlight: m.InFlight, Queued: m.Queued,
 			Refused: uint32(t.Refused[m.Name]), SpilledOut: t.SpilledOut[m.Name], SpilledIn: uint32(max(0, t.SpilledIn[m.Name])),
 			Diverted: t.Diverted[m.Name], PodSlots: fitting, ConfiguredSlots: configured,
+			Failover: failover, HasFailover: hasFailover,
 		})
 	}
 	return f

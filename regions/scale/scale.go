@@ -56,6 +56,10 @@ type Model struct {
 	// PodSlots is how many requests fit in one pod, and ConfiguredSlots is the operator's maximum.
 	// Each is zero if unknown.
 	PodSlots, ConfiguredSlots regions.MilliSlots
+	// Failover is the capacity that the whole region needs so that the loss of any one region still
+	// fits. It comes from the directors, and is valid only if HasFailover is set.
+	Failover    regions.MilliSlots
+	HasFailover bool
 }
 
 // Slots is the demand for one model.
@@ -102,12 +106,17 @@ const firstPod = 0.5
 
 // PodsOrFirst is like [Model.Pods], but also has a result for a region that has not had a pod yet: zero
 // without demand, and otherwise enough to start one pod.
-func (m *Model) PodsOrFirst() float64 {
-	pods, known := m.Pods()
-	if !known && pods > 0 {
+func (m *Model) PodsOrFirst() float64 { return m.podsOrFirst(m.requests()) }
+
+// FailoverPods converts [Model.Failover] to pods as [Model.PodsOrFirst] does for demand. It returns false if the
+// figure is unknown.
+func (m *Model) FailoverPods() (float64, bool) { return m.podsOrFirst(m.Failover), m.HasFailover }
+
+func (m *Model) podsOrFirst(load regions.MilliSlots) float64 {
+	if m.PodSlots <= 0 && load > 0 {
 		return firstPod
 	}
-	return pods
+	return float64(load) / float64(max(1, m.PodSlots))
 }
 
 // demand returns a model's requests in units of configured slots.

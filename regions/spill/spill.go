@@ -50,6 +50,7 @@ type Spiller struct {
 type receivedRow struct {
 	regions.SpillRow
 	received time.Time
+	failover failoverPeak
 }
 
 type target struct {
@@ -73,7 +74,7 @@ func (s *Spiller) Heard(now time.Time, row regions.SpillRow) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.rows[row.Model] = receivedRow{row, now}
+	s.rows[row.Model] = receivedRow{row, now, s.rows[row.Model].failover.with(now, &row)}
 	s.countLocked(now, row)
 }
 

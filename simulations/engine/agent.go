@@ -205,7 +205,8 @@ func (a *agent) status(now time.Time) *regions.Status {
 	a.shareSuspicions(models)
 	if a.region.spec.Autoscale != nil {
 		a.facts = scale.NewFacts(now, true, models, scale.Traffic{
-			Refused: a.queues.Refused(now), SpilledIn: a.guests.Counts(), SpilledOut: a.spill.Out(), Diverted: a.spill.Diverted(now), PodSize: a.pool.PodSize,
+			Refused: a.queues.Refused(now), SpilledIn: a.guests.Counts(), SpilledOut: a.spill.Out(), Diverted: a.spill.Diverted(now),
+			Failover: a.spill.Failover(now), PodSize: a.pool.PodSize,
 		})
 	}
 	if a.region.slotFactor != 1 {

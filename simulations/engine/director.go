@@ -37,6 +37,7 @@ type directorNode struct {
 	table      *director.Table
 	latency    director.Latency    // latencies used to compute the current plan
 	diverted   director.Diversion  // load that the current plan diverts; nil without autoscalers
+	headroom   director.Headroom   // unused without autoscalers
 	answers    map[rankedKey][]int // answer cache for the current plan
 	overrides  []override.Override
 	generation int // number of times the director has started
@@ -70,7 +71,7 @@ func (d *directorNode) start(reports map[regions.AgentID]regions.Report, control
 		return
 	}
 	d.generation++
-	d.replyDelay = 0
+	d.replyDelay, d.headroom = 0, director.Headroom{}
 	d.reports, d.findings, d.table = map[regions.AgentID]regions.Report{}, mind.Findings{}, nil
 	d.snapshot, d.census = regions.Snapshot{}, census.New()
 	d.surveyed, d.geo = &census.Result{}, &geoMap{population: &d.w.population}
@@ -122,8 +123,9 @@ func (d *directorNode) step() {
 	d.replyDelay = when(peers > 0 && director.CutOff(change.Inputs, peers), director.CutOffDelay)
 	if len(d.snapshot.Reports) > 0 {
 		d.table, d.latency, d.answers = change.Table, change.Inputs.Latency, map[rankedKey][]int{}
-		if slices.ContainsFunc(d.w.regions, func(r *region) bool { return r.spec.Autoscale != nil }) { // only autoscalers use it
+		if slices.ContainsFunc(d.w.regions, func(r *region) bool { return r.spec.Autoscale != nil }) { // only autoscalers use them
 			d.diverted = director.Diverted(change.Table, change.Inputs)
+			d.headroom.Observe(change.Table, change.Inputs)
 		}
 	}
 	if notify := d.w.observer.Planned; notify != nil {
@@ -223,6 +225,7 @@ func (d *directorNode) sendSpillRows() {
 		}
 		d.table.SetRehome(rows, d.now())
 		d.diverted.Fill(rows)
+		d.headroom.Fill(rows)
 		for _, a := range r.agents {
 			if d.w.net.Lost(r.index) {
 				continue

@@ -75,7 +75,7 @@ func (r *region) begin() error {
 	return nil
 }
 
-// autoscale runs a HorizontalPodAutoscaler per model on the agents' demand metric. Pods that
+// autoscale runs a HorizontalPodAutoscaler per model on the agents' metrics. Pods that
 // are not terminating count as replicas.
 func (r *region) autoscale() {
 	spec := r.spec.Autoscale
@@ -93,6 +93,14 @@ func (r *region) autoscale() {
 			}
 			total, err := r.demand(m.Name)
 			have, now := len(r.replicas(m.Name)), r.w.clock.Now()
+			if spec.Failover > 0 {
+				// An HPA follows the highest of its metrics, and does not scale down while one is missing.
+				pods, known := r.failoverPods(m.Name)
+				if pods /= share(spec.Failover); !known {
+					pods = float64(have)
+				}
+				total = max(total, pods*s.Target)
+			}
 			if want := s.Step(now, have, total, err == nil); want != have {
 				r.w.recorder.Event(now, "%s: autoscaler set %d pods (was %d) for %s", r.spec.Name, want, have, m.Name)
 				r.scale(m.Name, want, spec.Start)
@@ -120,6 +128,21 @@ func (r *region) demand(m regions.ModelName) (float64, error) {
 		}
 	}
 	return total, nil
+}
+
+// failoverPods returns the highest failover figure of the region's agents, or false if none has one.
+func (r *region) failoverPods(m regions.ModelName) (most float64, known bool) {
+	for _, a := range r.agents {
+		if a.facts == nil {
+			continue
+		}
+		for _, x := range a.facts.Models {
+			if pods, ok := x.FailoverPods(); ok && x.Name == m {
+				most, known = max(most, pods), true
+			}
+		}
+	}
+	return most, known
 }
 
 // replicas returns the non-terminating pods of model m, or of all models if m is empty.

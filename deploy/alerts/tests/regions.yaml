@@ -43,6 +43,24 @@ tests:
         expr: *firing
         exp_samples: []
 
+  - name: one model lacks failover capacity while pods start, and another for an hour
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_director_failover_shortfall_slots{job="d", instance="ns1", model="growing"}', values: '40x15 0.2x60'}
+      - {series: 'rhumb_director_failover_shortfall_slots{job="d", instance="ns1", model="capped"}', values: '12x60 0x15'}
+      - {series: 'rhumb_director_failover_shortfall_slots{job="d", instance="ns2", model="capped"}', values: '11x60 0x15'}
+    promql_expr_test:
+      - eval_time: 29m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 45m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbNoFailoverCapacity", severity="ticket", model="capped"}'}
+      - eval_time: 62m
+        expr: *firing
+        exp_samples: []
+
   - name: one of two directors loses a region
     interval: 1m
     input_series:

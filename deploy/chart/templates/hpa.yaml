@@ -1,6 +1,7 @@
 {{- $scaling := .Values.autoscaling }}
 {{- if eq $scaling.kind "hpa" }}
 {{- range $scaling.targets }}
+{{- $model := .model }}
 {{- if not (regexMatch "^[A-Za-z0-9]([\\w.-]{0,61}[A-Za-z0-9])?$" .model) }}
 {{- fail (printf "an HPA cannot select the model %q, which is not a valid label value; set autoscaling.kind to keda" .model) }}
 {{- end }}
@@ -29,6 +30,16 @@ spec:
           selector:
             matchLabels: {model: {{ toYaml .model }}}
         target: {type: AverageValue, averageValue: {{ round (mulf $scaling.demand 1000) 0 }}m}
+    {{- with $scaling.failover }}
+    # The pods that this region needs so that the loss of any one region still fits.
+    - type: External
+      external:
+        metric:
+          name: rhumb_scale_failover_pods
+          selector:
+            matchLabels: {model: {{ toYaml $model }}}
+        target: {type: AverageValue, averageValue: {{ round (mulf . 1000) 0 }}m}
+    {{- end }}
     {{- with $scaling.cpu }}
     - type: Resource
       resource:

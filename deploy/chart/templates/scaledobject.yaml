@@ -35,6 +35,12 @@ spec:
     {{- include "rhumb.prometheusTrigger" (dict "keda" $scaling.keda "query" $query "threshold" $scaling.demand) | nindent 4 }}
         # The query is empty while any agent's demand is unknown. That must not count as zero.
         ignoreNullValues: "false"
+    {{- if $scaling.failover }}
+    {{- $query = printf "max(rhumb_scale_failover_pods{namespace=%q,model=%q})" $namespace .model }}
+    {{- include "rhumb.prometheusTrigger" (dict "keda" $scaling.keda "query" $query "threshold" $scaling.failover) | nindent 4 }}
+        # The query is empty while no director is reachable. That must not count as zero.
+        ignoreNullValues: "false"
+    {{- end }}
     {{- if $scaling.gpu }}
     {{- $query = printf "sum(avg by (pod) (nv_gpu_utilization{namespace=%q,pod=~\"%s-[^-]+-[^-]+\"}))" $namespace .deployment }}
     {{- include "rhumb.prometheusTrigger" (dict "keda" $scaling.keda "query" $query "threshold" (divf $scaling.gpu 100)) | nindent 4 }}

@@ -3,7 +3,6 @@
 package kube
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,8 +10,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	appsv1 "k8s.io/api/apps/v1"
 
 	"github.com/rhumb-lb/rhumb/simulations/client"
 )
@@ -66,6 +63,7 @@ func TestKubernetes(t *testing.T) {
 	t.Run("director-restart", testDirectorRestart)
 	t.Run("renew-and-rotate", func(t *testing.T) { testRenewAndRotate(t, monitor) })
 	t.Run("autoscale", func(t *testing.T) { testAutoscale(t, clusters[0]) })
+	t.Run("failover", func(t *testing.T) { testFailover(t, monitor, clusters[0], clusters[1]) })
 	t.Run("lost-region", func(t *testing.T) { testLostRegion(t, monitor, clusters[2]) })
 }
 
@@ -265,40 +263,6 @@ func testRenewAndRotate(t *testing.T, monitor prometheus) {
 	if alerts := monitor.firedSince(t, began); len(alerts) > 0 {
 		t.Errorf("alerts during the renewal and the rotation: %v", alerts)
 	}
-}
-
-// testAutoscale has the HPA controller follow a surge of demand in one region.
-func testAutoscale(t *testing.T, c *cluster) {
-	// The pods do not report their slots, and an estimate would make the number of pods depend on the machine's speed.
-	// The chart's default would take half an hour to scale down.
-	run(t, `helm upgrade rhumb deploy/chart --kube-context `+c.name+` -n inference --wait --reset-then-reuse-values \
-		-f fleet/`+c.name+`/values.yaml --set 'agent.config.agent.models[0].slots=8' --set-json 'autoscaling={
-		"kind": "hpa", "targets": [{"deployment": "triton-llama", "model": "llama", "minReplicas": 2, "maxReplicas": 8}],
-		"behavior": {"scaleDown": {"stabilizationWindowSeconds": 15, "policies": [{"type": "Pods", "value": 2, "periodSeconds": 10}]}}}'`)
-	awaitPods := func(want int32) {
-		began := time.Now()
-		await(t, 5*time.Minute, func() error {
-			var d appsv1.Deployment
-			body, err := c.api.Get().AbsPath("/apis/apps/v1/namespaces/inference/deployments/triton-llama").DoRaw(t.Context())
-			check(t, err)
-			check(t, json.Unmarshal(body, &d))
-			if *d.Spec.Replicas != want || d.Status.ReadyReplicas != want {
-				return fmt.Errorf("%d of %d pods are ready, want %d", d.Status.ReadyReplicas, *d.Spec.Replicas, want)
-			}
-			return nil
-		})
-		t.Logf("%d pods are ready after %v", want, time.Since(began).Round(time.Second))
-	}
-	steady := startSteadyLoad(t)
-	sh(t, `kubectl --context $1 -n inference wait --for condition=ScalingActive hpa/triton-llama --timeout 2m`, c.name)
-	awaitPods(2)
-	// At 70% of 8 slots each, seven pods hold 39 requests.
-	surge := startLoad(t, 48, 100, c.name+".route."+zone)
-	awaitPods(8)
-	surge.finish(t, c.name)
-	awaitPods(2)
-	steady.finish(t, regions...)
-	t.Log(sh(t, `kubectl --context $1 -n inference get events --field-selector reason=SuccessfulRescale -o custom-columns=RESCALES:message`, c.name))
 }
 
 // testLostRegion checks that the loss of a region raises its alert and no other, and that its clients are served elsewhere.

@@ -158,26 +158,30 @@ func readYAML(t *testing.T, name string, v any) string {
 	return string(data)
 }
 
-// startAdapter stands in for prometheus-adapter. It serves the external metrics API from p with the query in
+// startAdapter stands in for prometheus-adapter. It serves the external metrics API from p with the queries in
 // deploy/prometheus-adapter.yaml.
 func (c *cluster) startAdapter(t *testing.T, p prometheus) {
 	var values struct {
 		Rules struct {
-			External []struct{ MetricsQuery string }
+			External []struct{ SeriesQuery, MetricsQuery string }
 		}
 	}
 	readYAML(t, "deploy/prometheus-adapter.yaml", &values)
-	template := values.Rules.External[0].MetricsQuery
+	templates, resources := map[string]string{}, []string{}
+	for _, rule := range values.Rules.External {
+		name, _, _ := strings.Cut(rule.SeriesQuery, "{")
+		templates[name] = rule.MetricsQuery
+		resources = append(resources, fmt.Sprintf(`{"name":%q,"namespaced":true,"kind":"ExternalMetricValueList","verbs":["get"]}`, name))
+	}
 
 	const version = "external.metrics.k8s.io/v1beta1"
 	mux := http.NewServeMux()
 	mux.HandleFunc("/apis/"+version, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprintf(w, `{"kind":"APIResourceList","apiVersion":"v1","groupVersion":%q,"resources":[
-			{"name":"rhumb_scale_demand_pods","namespaced":true,"kind":"ExternalMetricValueList","verbs":["get"]}]}`, version)
+		fmt.Fprintf(w, `{"kind":"APIResourceList","apiVersion":"v1","groupVersion":%q,"resources":[%s]}`, version, strings.Join(resources, ","))
 	})
 	mux.HandleFunc("/apis/"+version+"/namespaces/{namespace}/{metric}", func(w http.ResponseWriter, r *http.Request) {
-		items, err := externalMetric(r, p, template)
+		items, err := externalMetric(r, p, templates[r.PathValue("metric")])
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return

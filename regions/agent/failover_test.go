@@ -1,0 +1,46 @@
+package agent
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
+)
+
+func TestFailoverPodsMetric(t *testing.T) {
+	t.Parallel()
+	const name = "rhumb_scale_failover_pods"
+	m := newMembers(t)
+	o, pods := m.options("us-east", "llama")
+	var skipped atomic.Int64
+	o.Now = func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
+	s := m.start(o, pods)
+	absent := func() bool { return testutil.GatherAndCompare(o.Registry, strings.NewReader(""), name) == nil }
+
+	row := regions.SpillRow{Source: "us-east", Model: "llama", Lifetime: 5 * time.Minute, Table: 1}
+	m.sends(s, row)
+	s.waitForDemand(0)
+	if !absent() {
+		t.Error("the metric has a value although the director sent no figure")
+	}
+
+	row.Table, row.Failover, row.HasFailover = 2, regions.Slots(2*podSlots+podSlots/2), true
+	m.sends(s, row)
+	regionstest.Eventually(t, testTimeout, func() bool {
+		families, _ := o.Registry.Gather() // a failure leaves the metric out
+		for _, f := range families {
+			if f.GetName() == name {
+				return f.GetMetric()[0].GetGauge().GetValue() == 2.5
+			}
+		}
+		return false
+	}, "the metric is 2.5 pods")
+
+	skipped.Store(int64(row.Lifetime))
+	regionstest.Eventually(t, testTimeout, func() bool { return len(demands(t, o.Registry)) == 1 && absent() }, "the metric expires without directors")
+}

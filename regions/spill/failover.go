@@ -1,0 +1,43 @@
+package spill
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// failoverPeak holds the highest [regions.SpillRow.Failover] of the current and the previous period, each as long as
+// a row's lifetime. The latest figure would jump between those of directors that have run for different times.
+type failoverPeak struct {
+	current, previous regions.MilliSlots
+	periodEnd         time.Time
+	expires           time.Time
+}
+
+// with returns the peak after a row has arrived.
+func (p failoverPeak) with(now time.Time, row *regions.SpillRow) failoverPeak {
+	switch {
+	case !row.HasFailover:
+		return p
+	case !now.Before(p.expires):
+		p = failoverPeak{periodEnd: now.Add(row.Lifetime)}
+	case !now.Before(p.periodEnd):
+		p = failoverPeak{previous: p.current, periodEnd: now.Add(row.Lifetime)}
+	}
+	p.current, p.expires = max(p.current, row.Failover), now.Add(row.Lifetime)
+	return p
+}
+
+// Failover returns, per model, the capacity that the whole region needs so that the loss of any one region still fits.
+// A model is missing unless a director has recently sent that figure.
+func (s *Spiller) Failover(now time.Time) map[regions.ModelName]regions.MilliSlots {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := map[regions.ModelName]regions.MilliSlots{}
+	for m, row := range s.rows {
+		if now.Before(row.failover.expires) {
+			out[m] = max(row.failover.current, row.failover.previous)
+		}
+	}
+	return out
+}

@@ -1,0 +1,83 @@
+//go:build linux
+
+package kube
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+)
+
+// upgradeWithSlots upgrades a cluster's release with the given Helm flags, and configures eight slots per pod. The pods
+// do not report their slots, and an estimate would make the number of pods depend on the machine's speed.
+func (c *cluster) upgradeWithSlots(t *testing.T, flags string) {
+	run(t, `helm upgrade rhumb deploy/chart --kube-context `+c.name+` -n inference --wait --reset-then-reuse-values \
+		-f fleet/`+c.name+`/values.yaml --set 'agent.config.agent.models[0].slots=8' `+flags)
+}
+
+// startAutoscaler creates an HPA with the given failover target. The chart's default behavior would take half an hour to
+// scale down.
+func (c *cluster) startAutoscaler(t *testing.T, failover float64) {
+	c.upgradeWithSlots(t, fmt.Sprintf(`--set-json 'autoscaling={"kind": "hpa", "failover": %v,
+		"targets": [{"deployment": "triton-llama", "model": "llama", "minReplicas": 2, "maxReplicas": 8}],
+		"behavior": {"scaleDown": {"stabilizationWindowSeconds": 15, "policies": [{"type": "Pods", "value": 2, "periodSeconds": 10}]}}}'`, failover))
+	sh(t, `kubectl --context $1 -n inference wait --for condition=ScalingActive hpa/triton-llama --timeout 2m`, c.name)
+}
+
+// awaitPods waits until the cluster has the given number of inference pods, all of them ready.
+func (c *cluster) awaitPods(t *testing.T, want int32) {
+	t.Helper()
+	began := time.Now()
+	await(t, 5*time.Minute, func() error {
+		var d appsv1.Deployment
+		body, err := c.api.Get().AbsPath("/apis/apps/v1/namespaces/inference/deployments/triton-llama").DoRaw(t.Context())
+		check(t, err)
+		check(t, json.Unmarshal(body, &d))
+		if *d.Spec.Replicas != want || d.Status.ReadyReplicas != want {
+			return fmt.Errorf("%d of %d pods are ready, want %d", d.Status.ReadyReplicas, *d.Spec.Replicas, want)
+		}
+		return nil
+	})
+	t.Logf("%d pods are ready after %v", want, time.Since(began).Round(time.Second))
+}
+
+// rescales returns the HPA controller's reasons for its changes.
+func (c *cluster) rescales(t *testing.T) string {
+	return sh(t, `kubectl --context $1 -n inference get events --field-selector reason=SuccessfulRescale -o custom-columns=RESCALES:message`, c.name)
+}
+
+// testAutoscale has the HPA controller follow a surge of demand in one region.
+func testAutoscale(t *testing.T, c *cluster) {
+	c.startAutoscaler(t, 0)
+	steady := startSteadyLoad(t)
+	c.awaitPods(t, 2)
+	// At 70% of 8 slots each, seven pods hold 39 requests.
+	surge := startLoad(t, 48, 100, c.name+".route."+zone)
+	c.awaitPods(t, 8)
+	surge.finish(t, c.name)
+	c.awaitPods(t, 2)
+	steady.finish(t, regions...)
+	t.Log(c.rescales(t))
+}
+
+// testFailover has the HPA controller of an idle region start the pods that the loss of a busy region would need.
+func testFailover(t *testing.T, monitor prometheus, idle, busy *cluster) {
+	busy.upgradeWithSlots(t, "")
+	idle.startAutoscaler(t, 0.2)
+	idle.awaitPods(t, 2)
+	awaitDaemons(t, monitor)
+	// Each of the two other regions would take six requests. At 20% of 8 slots, those need four pods.
+	load := startLoad(t, 12, 100, busy.name+".route."+zone)
+	idle.awaitPods(t, 4)
+	monitor.await(t, time.Minute, `max(rhumb_director_failover_shortfall_slots) == 0`)
+	load.finish(t, busy.name)
+	idle.awaitPods(t, 2)
+	rescales := idle.rescales(t)
+	if t.Log(rescales); !strings.Contains(rescales, "New size: 4; reason: external metric rhumb_scale_failover_pods") {
+		t.Error("the failover metric did not cause the scale-up")
+	}
+}
