@@ -202,6 +202,11 @@ test-vllm: build ## run SDKs, benchmark tools and faults under load on real vLLM
 	$(ENGINES)/setup vllm
 	PYTHONPATH=$(ENGINES) .tools/engines/vllm/bin/python -m vllm_suite $(ARGS)
 
+.PHONY: test-resume
+test-resume: build ## kill pods during reasoning, text and tool calls, in three APIs; ARGS="--engine vllm --every 1"
+	$(ENGINES)/setup resume
+	.tools/engines/vllm/bin/python $(ENGINES)/resuming.py $(ARGS)
+
 .PHONY: demo-real
 demo-real: build ## chat with a real model in three regions while one region fails, stalls and is killed
 	$(ENGINES)/setup demo

@@ -33,11 +33,12 @@ def sum_metric(url: str, series: str) -> float:
 class Pod:
     """A vLLM server at a fixed address. It can be started again, with other flags."""
 
-    def __init__(self, fleet: Fleet, name: str, host: str, model: str) -> None:
+    def __init__(self, fleet: Fleet, name: str, host: str, model: str, weights: Path = WEIGHTS) -> None:
         self.fleet = fleet
         self.name = name
         self.host = host
         self.model = model
+        self.weights = weights
         self.url = http_url(host, POD_PORT)
         self.config: dict[str, Any] = {"name": name, "openai": f"{host}:{POD_PORT}", "models": [model]}
         self.started_with: tuple[Sequence[str], dict[str, str]] | None = None
@@ -53,7 +54,7 @@ class Pod:
         self.stop()
         self.started_with = (flags, environment)
         arguments = (
-            *("serve", str(WEIGHTS), "--served-model-name", self.model),
+            *("serve", str(self.weights), "--served-model-name", self.model),
             *("--host", self.host, "--port", str(POD_PORT), "--dtype", "float32", "--enforce-eager", *flags),
         )
         self.fleet.processes[self.name] = Command(arguments, environment, self.fleet.folder / f"{self.name}.log")

@@ -1,6 +1,7 @@
 """Executes the steps that vLLM's scheduler plans.
 
-If PLAINCPU_STEP_SECONDS is set, the worker is paced: a step computes nothing and takes that long.
+If PLAINCPU_STEP_SECONDS is set, the worker is paced: a step computes nothing and takes that long. Otherwise
+PLAINCPU_DELAY_SECONDS is added to each step.
 """
 
 import os
@@ -30,6 +31,7 @@ class Worker(WorkerBase):
         self.sequences: dict[str, Sequence] = {}
         self.adapters: set[int] = set()
         self.step_seconds = float(os.environ.get("PLAINCPU_STEP_SECONDS", 0))
+        self.delay_seconds = float(os.environ.get("PLAINCPU_DELAY_SECONDS", 0))
         tokenizer = Tokenizer.from_file(f"{self.model_config.model}/tokenizer.json")
         self.cycle: list[int] = tokenizer.encode(f" {PACED_WORDS}").ids
 
@@ -80,6 +82,7 @@ class Worker(WorkerBase):
         if self.step_seconds:
             time.sleep(self.step_seconds)
             return None
+        time.sleep(self.delay_seconds)
         # One sequence at a time is slower than a batch, but the results do not depend on concurrent requests.
         self.hidden = [self.model.forward(sequence) for sequence in self.batch]
         if self.model_config.runner_type != "pooling":
